@@ -6,7 +6,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { OPEN_END, RangeQuery, Store } from '../dist/mvcc/index.js'
-import { LevelBackend } from '../dist/storage/index.js'
+import { openStoreIn } from '../dist-test/test/support/disk-store.js'
+import { folderBytes } from './support/bench-server.mjs'
 
 const { values: flags } = parseArgs({
   options: {
@@ -88,7 +89,7 @@ const options = {
     throw error
   },
 }
-let backend = await LevelBackend.open(path, { syncWrites: !flags['no-sync'] })
+let backend = await openStoreIn(path, { syncWrites: !flags['no-sync'] })
 let store = await Store.open(backend, options)
 
 const commit = async () => {
@@ -142,13 +143,13 @@ say('  of that in transactions', Math.round(applyMs), 'ms')
 say('  per put in transactions', ((applyMs * 1000) / KEYS).toFixed(2), 'us')
 say('batches written', writes, '')
 memory('filled')
-say('files', Math.round((await backend.fileBytes()) / 1e6), 'MB')
+say('files', Math.round(folderBytes(path) / 1e6), 'MB')
 say('in use', Math.round(store.inUseBytes / 1e6), 'MB')
 
 await store.close()
 await backend.close()
 started = performance.now()
-backend = await LevelBackend.open(path)
+backend = await openStoreIn(path)
 say('open LevelDB', Math.round(performance.now() - started), 'ms')
 started = performance.now()
 startedCpu = cpuMs()
@@ -218,7 +219,7 @@ say('in use', Math.round(store.inUseBytes / 1e6), 'MB')
 started = performance.now()
 await backend.reclaim()
 say('reclaim', Math.round(performance.now() - started), 'ms')
-say('files', Math.round((await backend.fileBytes()) / 1e6), 'MB')
+say('files', Math.round(folderBytes(path) / 1e6), 'MB')
 {
   const txn = store.beginWrite()
   started = performance.now()

@@ -31,26 +31,30 @@ export interface RowSink {
   delete(bucket: Bucket, key: Uint8Array): void
 }
 
-/** A consistent view of all rows, unaffected by later writes. Replaced rows use disk space until it is closed. */
-export interface BackendView {
-  /** Like `Backend.scan`, as of the creation of the view. */
+/** Rows to read in order: a backend as of each call, or a view of one. */
+export interface RowSource {
+  /**
+   * Yields the rows of `[lo, hi)` in key order (`hi` undefined: to the end of the bucket), in slices of about
+   * `sliceBytes` each. Rows are owned.
+   */
   scan(bucket: Bucket, lo: Uint8Array, hi: Uint8Array | undefined, sliceBytes?: number): AsyncIterable<BackendSlice>
+  /**
+   * Yields the outline (mvcc/outline.ts) of each row of the bucket `key`, in key order, without reading the rows.
+   * Absent where none are stored.
+   */
+  outlines?(): AsyncIterable<readonly Uint8Array[]>
+}
+
+/** A consistent view of all rows, unaffected by later writes. Replaced rows use disk space until it is closed. */
+export interface BackendView extends RowSource {
   /** Closes the view; scans in progress end with an error. Idempotent. */
   close(): Promise<void>
 }
 
-export interface Backend {
-  /**
-   * Reads one row as of the last completed write. The result is owned. Blocks for a read of the page cache, and while
-   * LevelDB creates a file: up to 24 ms under a thousand writers; never for the bucket `meta`.
-   */
+export interface Backend extends RowSource {
+  /** Reads one row as of the last completed write, and blocks meanwhile. The result is owned. @throws StoreDamaged */
   get(bucket: Bucket, key: Uint8Array): Uint8Array | undefined
-  /**
-   * Yields the rows of `[lo, hi)` in key order (`hi` undefined: to the end of the bucket), as of the call, in slices of
-   * about `sliceBytes` each. Rows are owned.
-   */
-  scan(bucket: Bucket, lo: Uint8Array, hi: Uint8Array | undefined, sliceBytes?: number): AsyncIterable<BackendSlice>
-  /** Opens a view of all rows as of the last completed write. Created in this turn; the caller closes it. */
+  /** Opens a view of all rows, while no write is under way. Created in this turn; the caller closes it. */
   view(): BackendView
   /**
    * Writes one atomic batch; calls may overlap and are written in call order, later rows win over earlier ones of the
@@ -58,16 +62,14 @@ export interface Backend {
    * memory may be reused. After a failed write every later one fails.
    */
   write(rows: readonly BackendRow[]): Promise<void>
-  /** Makes all completed writes durable. */
+  /** Makes all completed writes final: no repair of a damaged end returns to a state before them. */
   sync(): Promise<void>
   /** Returns the space of deleted rows to the file system without blocking reads or writes. */
   reclaim(): Promise<void>
-  /** Returns the size of the files on disk. */
-  fileBytes(): Promise<number>
   close(): Promise<void>
 }
 
-/** Thrown when files of a store are damaged, and it cannot be opened without their content. Nothing was changed. */
+/** Thrown when files of a store are damaged, and their content is needed. Nothing was changed. */
 export class StoreDamaged extends Error {
   override readonly name = 'StoreDamaged'
   /** `reason` describes the damage in `file`, and its place. */

@@ -1,4 +1,4 @@
-// File operations of the log and the snapshots, behind an interface so that a simulator can lose, tear and delay
+// File operations of the log, the snapshots and the value files, behind an interface so that a simulator can lose, tear and delay
 // writes.
 
 export interface FileSystem {
@@ -10,6 +10,8 @@ export interface FileSystem {
   readFile(path: string): Promise<Uint8Array>
   /** `create` fails when the file exists, `edit` when it does not. Mode 0600. */
   open(path: string, how: 'create' | 'edit' | 'read'): Promise<FileHandle>
+  /** Creates an empty file unless it exists, and blocks meanwhile: for a process that is about to end. */
+  touchNow(path: string): void
   rename(from: string, to: string): Promise<void>
   /** Does nothing when the file does not exist. */
   remove(path: string): Promise<void>
@@ -35,6 +37,8 @@ export interface FileHandle {
   writeDurably(bytes: Uint8Array, position: number): Promise<void>
   /** Reads up to `length` bytes; shorter only at the end of the file. */
   read(position: number, length: number): Promise<Uint8Array>
+  /** Like `read`, but blocks. */
+  readNow(position: number, length: number): Uint8Array
   /** fdatasync: the data and the size are on stable storage when it resolves. */
   syncData(): Promise<void>
   /** Cuts the file or extends it with zeros. */

@@ -27,6 +27,7 @@ export const nodeFileSystem = (): FileSystem => ({
     }),
   readFile: (path) => readFile(path),
   open: openFile,
+  touchNow: (path) => fs.closeSync(fs.openSync(path, 'a', 0o600)),
   rename,
   remove: (path) => rm(path, { force: true }),
   removeTree: (path) => rm(path, { force: true, recursive: true }),
@@ -83,6 +84,16 @@ class NodeFile implements FileHandle {
     const bytes = Buffer.allocUnsafeSlow(Math.max(0, Math.min(length, size - position)))
     const count = await readAll(this.#fd, bytes, position)
     return count === bytes.length ? bytes : bytes.subarray(0, count)
+  }
+
+  readNow(position: number, length: number): Uint8Array {
+    const bytes = Buffer.allocUnsafeSlow(length)
+    for (let end = 0; end < length;) {
+      const count = fs.readSync(this.#fd, bytes, end, length - end, position + end)
+      if (count === 0) return bytes.subarray(0, end)
+      end += count
+    }
+    return bytes
   }
 
   syncData(): Promise<void> {

@@ -78,8 +78,8 @@ export class ChunkView {
       const room = this.end(i) - this.start(i)
       const keyBytes = this.tombstone(i) ? TOMBSTONE_KEY_BYTES : REVISION_KEY_BYTES
       if (room < keyBytes) throw new CorruptStore('chunk row with a short revision')
-      const key = this.bytes.subarray(this.start(i), this.start(i) + keyBytes)
-      if (isTombstoneKey(key) !== this.tombstone(i)) throw new CorruptStore('chunk row with a false tombstone')
+      if (isTombstoneKey(this.bytes, this.start(i), keyBytes) !== this.tombstone(i))
+        throw new CorruptStore('chunk row with a false tombstone')
       if (i > 0 && compareRevisions(this.main(i - 1), this.sub(i - 1), this.main(i), this.sub(i)) >= 0)
         throw new CorruptStore('chunk row out of order')
     }
@@ -201,16 +201,18 @@ export class ChunkBuilder {
   }
 }
 
+export const DEAD_ROW_KEY_BYTES = REVISION_KEY_BYTES + 1
+
 /** Returns the key of the row that lists the removed revisions of the chunk at (main, sub). Owned. */
 export const deadRowKey = (main: number, sub: number): Uint8Array => {
-  const key = new Uint8Array(REVISION_KEY_BYTES + 1)
+  const key = new Uint8Array(DEAD_ROW_KEY_BYTES)
   key.set(revisionKey(main, sub))
   key[REVISION_KEY_BYTES] = DEAD_MARK
   return key
 }
 
 export const isDeadRowKey = (key: Uint8Array): boolean =>
-  key.length === REVISION_KEY_BYTES + 1 && key[REVISION_KEY_BYTES] === DEAD_MARK
+  key.length === DEAD_ROW_KEY_BYTES && key[REVISION_KEY_BYTES] === DEAD_MARK
 
 export const isDead = (bits: Uint8Array | undefined, i: number): boolean =>
   bits !== undefined && ((bits[i >> 3] ?? 0) & (1 << (i & 7))) !== 0

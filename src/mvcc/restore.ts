@@ -1,27 +1,23 @@
-// Rebuilds the index from the rows of the bucket `key`: of an existing store, or of a new one while they arrive.
+// Rebuilds the index from the outlines of the bucket `key`: of an existing store, or of a new one while its rows arrive.
 
-import { EMPTY_BYTES, equalBytes, type Key, type LeaseId, NO_LEASE } from '../base/index.js'
+import { type Key, type LeaseId, NO_LEASE } from '../base/index.js'
 import type { Backend, BackendSlice, Logger } from '../env/index.js'
-import { KeyValueView, MalformedMessage } from '../proto/index.js'
-import { ChunkView, isDead, isDeadRowKey } from './chunk.js'
+import { DEAD_ROW_KEY_BYTES } from './chunk.js'
 import { CorruptStore } from './corrupt-store.js'
 import { KeyIndex } from './key-index.js'
 import { KeyRecord } from './key-record.js'
-import { compareRevisions, isTombstoneKey, mainOf, REVISION_KEY_BYTES, subOf } from './revision-key.js'
+import { type ChunkOutline, outlineOf, OutlineReader } from './outline.js'
+import { compareRevisions } from './revision-key.js'
 import { RevisionLog } from './revision-log.js'
 import type { RowMemory } from './row-memory.js'
 import type { Steps } from './slices.js'
 
-/** Bytes per slice of the scan: a few milliseconds of work. */
-const SCAN_BYTES = 1024 * 1024
 /** Keys sorted at once: about 5 ms. */
 const RUN_LENGTH = 8192
 const STEP = 1024
 
 /** Called for every live key that has a lease. */
 export type OnLeasedKey = (key: Key, lease: LeaseId) => void
-
-type Row = BackendSlice[number]
 
 export interface RestoreOptions {
   readonly logger: Logger
@@ -46,15 +42,13 @@ export class Restore {
   readonly log: RevisionLog
   readonly #backend: Backend
   readonly #logger: Logger
-  readonly #kv = new KeyValueView()
+  readonly #reader = new OutlineReader((chunk) => this.#chunk(chunk))
   readonly #record = new KeyRecord(this.index.records)
   readonly #indexesAtOnce: boolean
   /** Record ids of keys that are not in the index yet. */
   readonly #ids = new Map<Key, number>()
   /** Leases of live keys. */
   readonly #leases = new Map<Key, LeaseId>()
-  /** The last chunk, held until the next row: that may list its removed revisions. */
-  #pending: Row | undefined
   #lastMain = 0
   #lastSub = -1
 
@@ -73,10 +67,9 @@ export class Restore {
     return this.#lastMain
   }
 
-  /** Reads all rows of the backend. @throws CorruptStore */
-  async scan(): Promise<void> {
-    for await (const slice of this.#backend.scan('key', EMPTY_BYTES, undefined, SCAN_BYTES)) this.add(slice)
-    this.end()
+  /** Reads all outlines of the backend. @throws CorruptStore */
+  scan(): Promise<void> {
+    return this.#reader.readAll(this.#backend)
   }
 
   /**
@@ -84,78 +77,39 @@ export class Restore {
    * order.
    */
   add(slice: BackendSlice): void {
-    for (const row of slice) {
-      const chunk = this.#pending
-      if (!isDeadRowKey(row.key)) {
-        if (chunk !== undefined) this.#chunk(chunk, undefined)
-        this.#pending = row
-      } else if (chunk !== undefined && equalBytes(chunk.key, row.key.subarray(0, REVISION_KEY_BYTES))) {
-        this.#chunk(chunk, row)
-        this.#pending = undefined
-      } else {
-        throw new CorruptStore('list of gone revisions without its chunk')
-      }
-    }
-    if (this.#pending !== undefined) this.#pending = copyOf(this.#pending)
+    this.#reader.add(slice.map(outlineOf))
   }
 
   /** Called after the last row. @throws CorruptStore */
   end(): void {
-    const chunk = this.#pending
-    this.#pending = undefined
-    if (chunk !== undefined) this.#chunk(chunk, undefined)
+    this.#reader.end()
   }
 
-  #chunk({ key, value }: Row, deadRow: Row | undefined): void {
-    if (isTombstoneKey(key)) throw new CorruptStore('chunk named by a tombstone')
-    const view = new ChunkView(value)
-    view.check()
-    if (view.main(0) !== mainOf(key, 0) || view.sub(0) !== subOf(key, 0) || key.length !== REVISION_KEY_BYTES)
-      throw new CorruptStore('chunk under a foreign name')
-    const dead = deadRow?.value
+  #chunk(chunk: ChunkOutline): void {
+    chunk.next()
+    const { main, sub, dead } = chunk
+    if (compareRevisions(this.#lastMain, this.#lastSub, main, sub) >= 0)
+      throw new CorruptStore(`revision ${main}.${sub} after ${this.#lastMain}.${this.#lastSub}`)
     let deadCount = 0
-    for (let i = 0; i < view.count; i++) {
-      const main = view.main(i)
-      const sub = view.sub(i)
-      if (i === 0 && compareRevisions(this.#lastMain, this.#lastSub, main, sub) >= 0)
-        throw new CorruptStore(`revision ${main}.${sub} after ${this.#lastMain}.${this.#lastSub}`)
-      this.#lastMain = main
-      this.#lastSub = sub
-      if (isDead(dead, i)) deadCount++
-      else this.#revision(view, i, main, sub)
-    }
-    this.log.adopt(
-      view.main(0),
-      view.sub(0),
-      value.length,
-      deadCount,
-      deadRow === undefined ? 0 : deadRow.key.length + deadRow.value.length,
-    )
+    do {
+      if (chunk.isDead) deadCount++
+      else if (chunk.isTombstone) this.#tombstone(chunk.key(), chunk)
+      else this.#put(chunk.key(), chunk)
+    } while (chunk.next())
+    this.#lastMain = chunk.main
+    this.#lastSub = chunk.sub
+    this.log.adopt(main, sub, chunk.rowBytes, deadCount, dead === undefined ? 0 : DEAD_ROW_KEY_BYTES + dead.length)
   }
 
-  #revision(view: ChunkView, i: number, main: number, sub: number): void {
-    try {
-      if (view.tombstone(i)) this.#tombstone(view, i, main, sub)
-      else this.#put(view, i, main, sub)
-    } catch (error) {
-      if (error instanceof MalformedMessage) throw new CorruptStore(`revision ${main}.${sub}`, { cause: error })
-      throw error
-    }
-  }
-
-  #put(view: ChunkView, i: number, main: number, sub: number): void {
-    const kv = this.#kv.load(view.bytes, view.valueStart(i), view.end(i))
-    const key = kv.key()
-    const { lease } = kv
+  #put(key: Key, { main, sub, createRevision, version, lease }: ChunkOutline): void {
     const id = this.#idOf(key)
-    if (id === undefined) this.#enter(key, this.index.records.add(key, kv.createRevision, kv.version, main, sub))
+    if (id === undefined) this.#enter(key, this.index.records.add(key, createRevision, version, main, sub))
     else this.index.putAgain(this.#record.moveTo(id), main, sub)
     if (lease !== NO_LEASE) this.#leases.set(key, lease)
     else if (this.#leases.size > 0) this.#leases.delete(key)
   }
 
-  #tombstone(view: ChunkView, i: number, main: number, sub: number): void {
-    const key = this.#kv.load(view.bytes, view.valueStart(i), view.end(i)).key()
+  #tombstone(key: Key, { main, sub }: ChunkOutline): void {
     const id = this.#idOf(key)
     if (id === undefined) this.#enter(key, this.index.records.addTombstone(key, main, sub))
     else if (this.#record.moveTo(id).live) this.index.tombstone(this.#record, main, sub)
@@ -206,8 +160,6 @@ export class Restore {
     return runs[0] ?? EMPTY_RUN
   }
 }
-
-const copyOf = ({ key, value }: Row): Row => ({ key: Uint8Array.from(key), value: Uint8Array.from(value) })
 
 interface Run {
   readonly keys: Key[]

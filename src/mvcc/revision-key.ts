@@ -70,12 +70,12 @@ export const mainOf = (bytes: Uint8Array, at: number): number => readUint64(byte
 export const subOf = (bytes: Uint8Array, at: number): number => readUint64(bytes, at + 9)
 
 /**
- * Checks that `bytes` is a complete revision key; returns `true` for a tombstone's.
+ * Checks that `length` bytes from `at` on are a complete revision key; returns `true` for a tombstone's.
  * @throws CorruptStore when it is neither.
  */
-export const isTombstoneKey = (bytes: Uint8Array): boolean => {
-  const tombstone = bytes.length === TOMBSTONE_KEY_BYTES && bytes[REVISION_KEY_BYTES] === TOMBSTONE_MARK
-  if ((bytes.length !== REVISION_KEY_BYTES && !tombstone) || bytes[8] !== SEPARATOR)
-    throw new CorruptStore(`malformed revision key of ${bytes.length} bytes`)
+export const isTombstoneKey = (bytes: Uint8Array, at = 0, length = bytes.length): boolean => {
+  const tombstone = length === TOMBSTONE_KEY_BYTES && bytes[at + REVISION_KEY_BYTES] === TOMBSTONE_MARK
+  if ((length !== REVISION_KEY_BYTES && !tombstone) || bytes[at + 8] !== SEPARATOR)
+    throw new CorruptStore(`malformed revision key of ${length} bytes`)
   return tombstone
 }

@@ -2,10 +2,11 @@
 // database.
 
 import { concatBytes, EMPTY_BYTES } from '../base/index.js'
-import type { BackendView, RowSink } from '../env/index.js'
+import type { RowSink, RowSource } from '../env/index.js'
 import { CHUNK_BYTES, CHUNK_ENTRY_BYTES, ChunkBuilder, ChunkView, isDead, isDeadRowKey } from './chunk.js'
 import { lostPutsOf } from './lost-puts.js'
-import { isTombstoneKey, mainOf, revisionKey, subOf } from './revision-key.js'
+import { OutlineReader } from './outline.js'
+import { isTombstoneKey, mainOf, REVISION_KEY_BYTES, revisionKey, subOf, TOMBSTONE_KEY_BYTES } from './revision-key.js'
 
 export interface RevisionRow {
   /** 17 bytes, 18 for a tombstone. */
@@ -39,9 +40,6 @@ export class RevisionRows {
   }
 }
 
-/** Source of a scan: a backend, or a view of one. */
-export type RowSource = Pick<BackendView, 'scan'>
-
 /**
  * Yields all revisions of a backend that etcd would have, as of the call, in order and in slices; views into the rows
  * read.
@@ -63,22 +61,18 @@ export async function* scanRevisions(source: RowSource, sliceBytes?: number): As
   }
 }
 
-/** Measures the same rows in the same order, without creating them. */
+/** Measures the same rows in the same order, without reading them. */
 export const measureRevisions = async (
   source: RowSource,
   row: (keyBytes: number, valueBytes: number) => void,
-  sliceBytes?: number,
 ): Promise<void> => {
   const lost = await lostPutsOf(source)
-  for await (const chunks of scanChunks(source, sliceBytes)) {
-    for (const { view, dead } of chunks) {
-      for (let i = 0; i < view.count; i++) {
-        if (isDead(dead, i) || lost.has(view.main(i), view.sub(i))) continue
-        const valueStart = view.valueStart(i)
-        row(valueStart - view.start(i), view.end(i) - valueStart)
-      }
+  await new OutlineReader((chunk) => {
+    while (chunk.next()) {
+      if (chunk.isDead || lost.has(chunk.main, chunk.sub)) continue
+      row(chunk.isTombstone ? TOMBSTONE_KEY_BYTES : REVISION_KEY_BYTES, chunk.valueBytes)
     }
-  }
+  }).readAll(source)
 }
 
 interface StoredChunk {

@@ -72,9 +72,6 @@ export class MemoryBackend implements Backend {
 
   async sync(): Promise<void> {}
   async reclaim(): Promise<void> {}
-  async fileBytes(): Promise<number> {
-    return this.keyRowBytes
-  }
   async close(): Promise<void> {}
 
   /** Copies rows, as real backends do: their memory belongs to others. */

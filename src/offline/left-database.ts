@@ -1,16 +1,22 @@
 // Writes etcd's database into the data directory of a member that was killed, or that did not write it when it stopped.
 
 import { NO_INDEX } from '../base/index.js'
-import { type FileSystem, silentLogger } from '../env/index.js'
+import { type Clock, type FileSystem, silentLogger } from '../env/index.js'
 import { type LeftDatabase, appliedIndexOf, catchUpStore, leaveDatabase, openNewest } from '../member/index.js'
-import { LevelBackend, hasWal, levelFolders, planSnapshotFile, readWal } from '../storage/index.js'
+import { outlineOf } from '../mvcc/index.js'
+import { hasWal, levelFolders, openDiskStore, planSnapshotFile, readWal } from '../storage/index.js'
 
 /** The server must be stopped. Durable when it resolves. @throws Error without a store or a log, and BackendLocked */
-export async function leaveDatabaseIn(fs: FileSystem, dataDir: string, walDir: string): Promise<LeftDatabase> {
+export async function leaveDatabaseIn(
+  fs: FileSystem,
+  clock: Clock,
+  dataDir: string,
+  walDir: string,
+): Promise<LeftDatabase> {
   const [memberDir, snapDir] = [`${dataDir}/member`, `${dataDir}/member/snap`]
   const parts = {
     fs,
-    folders: levelFolders(fs, memberDir, (path) => LevelBackend.open(path)),
+    folders: levelFolders(fs, memberDir, (path) => openDiskStore(path, { fs, clock, logger: silentLogger, outlineOf })),
     logger: silentLogger,
   }
   if ((await parts.folders.list()).length === 0) throw new Error(`${memberDir}: no store of quorate`)

@@ -2,15 +2,16 @@
 
 import { crc32c } from '@node-rs/crc32'
 import { hexId } from '../base/index.js'
-import type { Clock, FileSystem, Logger, StoreFolder } from '../env/index.js'
+import type { Backend, Clock, FileSystem, Logger, StoreFolder } from '../env/index.js'
 import { noMetrics, silentLogger } from '../env/index.js'
 import { loadState } from '../member/index.js'
+import { outlineOf } from '../mvcc/index.js'
 import {
   EtcdDatabase,
   fileSource,
-  LevelBackend,
   levelFolders,
   listSnapFiles,
+  openDiskStore,
   readSnapFile,
   readWal,
 } from '../storage/index.js'
@@ -58,7 +59,7 @@ interface LogRange {
 
 /**
  * The server must be stopped: locked parts are problems. Changes nothing except for what LevelDB cleans up when it
- * opens a store. The store's index is built in memory, as a server does it.
+ * opens a store, and a missing or damaged index. The store's index is built in memory, as a server does it.
  */
 export const verifyDataDir = async (options: VerifyOptions): Promise<readonly Finding[]> => {
   const { fs, dataDir } = options
@@ -82,7 +83,7 @@ export const verifyDataDir = async (options: VerifyOptions): Promise<readonly Fi
       }),
     )
   }
-  const folders = levelFolders(fs, memberDir, (path) => LevelBackend.open(path))
+  const folders = levelFolders(fs, memberDir, (path) => openStore(options, path))
   const stores = await folders.list()
   const states: Finding[] = []
   for (const folder of stores) states.push(await examine(folder, () => readStore(options, folder, log)))
@@ -145,12 +146,16 @@ const checkApplied = (applied: number, log: LogRange | undefined): void => {
     throw new Error(`holds everything up to index ${applied}, but the log ends at ${log.last}`)
 }
 
+const openStore = ({ fs, clock, logger }: VerifyOptions, path: string): Promise<Backend> =>
+  openDiskStore(path, { fs, clock, logger, outlineOf, keepsFormat: true })
+
 const readStore = async (
-  { clock, dataDir }: VerifyOptions,
+  options: VerifyOptions,
   folder: StoreFolder,
   log: LogRange | undefined,
 ): Promise<Finding['facts']> => {
-  const backend = await LevelBackend.open(`${dataDir}/member/${folder}`)
+  const { clock, dataDir } = options
+  const backend = await openStore(options, `${dataDir}/member/${folder}`)
   try {
     let failure: Error | undefined
     const state = await loadState(backend, {

@@ -156,7 +156,7 @@ async function openData(
   { report, closers, onRows, fetch, place }: BootstrapParts,
   rebuild: Rebuild | undefined,
 ): Promise<OpenData> {
-  const folders = storeFolders(config, env)
+  const folders = storeFolders(config, env, () => report.progress())
   if (env.storage === undefined) {
     await prepareDataDir(config, env)
     await importEtcd(config, {

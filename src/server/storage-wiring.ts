@@ -26,15 +26,15 @@ import {
   loadState,
   startLog,
 } from '../member/index.js'
-import type { CompactionObserver } from '../mvcc/index.js'
+import { type CompactionObserver, outlineOf } from '../mvcc/index.js'
 import {
   BackendLocked,
-  LevelBackend,
   WalCorrupt,
   type WalOptions,
   createWal,
   hasWal,
   levelFolders,
+  openDiskStore,
   openWal,
   readWal,
 } from '../storage/index.js'
@@ -43,19 +43,30 @@ const LOCK_RETRY_MS = 100
 const LOCK_REPORT_MS = 10_000
 
 /** Opening a store waits while another process has it open, as etcd does for its database file. */
-export const storeFolders = (config: ServerConfig, env: ServerEnvironment): BackendFolders =>
-  env.storage?.stores ?? levelFolders(env.fs, config.memberDir, (path) => openBackend(path, config, env))
+export const storeFolders = (config: ServerConfig, env: ServerEnvironment, onProgress?: () => void): BackendFolders =>
+  env.storage?.stores ?? levelFolders(env.fs, config.memberDir, (path) => openBackend(path, config, env, onProgress))
 
 export const hasLog = ({ walDir }: ServerConfig, { fs, storage }: ServerEnvironment): Promise<boolean> =>
   storage === undefined ? hasWal(fs, walDir) : storage.log.exists()
 
-async function openBackend(path: string, config: ServerConfig, env: ServerEnvironment): Promise<LevelBackend> {
-  const { clock, logger } = env
+async function openBackend(
+  path: string,
+  config: ServerConfig,
+  env: ServerEnvironment,
+  onProgress: (() => void) | undefined,
+): Promise<Backend> {
+  const { fs, clock, logger } = env
   const startedMs = clock.monotonicMs()
   let reported = false
   for (;;) {
     try {
-      const backend = await LevelBackend.open(path, {
+      const backend = await openDiskStore(path, {
+        fs,
+        clock,
+        logger,
+        outlineOf,
+        onProgress,
+        onDamage: env.onFatal,
         syncWrites: !config.unsafeNoFsync,
         onRepair: ({ path, reason }) => logger.warn('repaired backend db', { path, reason }),
       })

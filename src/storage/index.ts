@@ -1,5 +1,6 @@
-// LevelDB backend.
-export { BackendLocked, LevelBackend, type LevelBackendOptions, levelFolders } from './leveldb/index.js'
+// The store on disk.
+export { BackendLocked, levelFolders } from './leveldb/index.js'
+export { type DiskStoreOptions, openDiskStore } from './values/disk-store.js'
 
 // etcd's log and snapshot files.
 export { WalCorrupt, MalformedRecord } from './wal/errors.js'

@@ -4,12 +4,12 @@ import { cpSync, existsSync, readFileSync, readdirSync, renameSync, writeFileSyn
 import { join } from 'node:path'
 import t from 'tap'
 import type { ClusterMember } from '../support/cluster.js'
+import { openStoreIn } from '../support/disk-store.js'
 import type { MemberListResponse, RangeResponse } from '../support/messages.js'
 import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 import { EMPTY_BYTES } from '#src/base/index.js'
 import type { BackendRow } from '#src/env/index.js'
-import { LevelBackend } from '#src/storage/index.js'
 
 t.setTimeout(0)
 
@@ -299,7 +299,7 @@ t.test('the data of a member that lost entries can become a cluster of its own',
 /** Replaces a value that every member has by another one, with correct checksums. */
 const exchange = async ({ dataDir }: ClusterMember, value: string, other: string): Promise<void> => {
   const folder = ['store', 'store.next'].find((name) => existsSync(join(dataDir, 'member', name)))!
-  const backend = await LevelBackend.open(join(dataDir, 'member', folder), { syncWrites: true })
+  const backend = await openStoreIn(join(dataDir, 'member', folder), { syncWrites: true })
   const rows: BackendRow[] = []
   for await (const slice of backend.scan('key', EMPTY_BYTES, undefined)) {
     for (const row of slice) {

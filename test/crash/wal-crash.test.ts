@@ -371,6 +371,7 @@ const changed = (fs: FileSystem, changes: Partial<FileSystem>): FileSystem => ({
   makeDirectory: (path) => fs.makeDirectory(path),
   list: (path) => fs.list(path),
   exists: (path) => fs.exists(path),
+  touchNow: (path) => fs.touchNow(path),
   readFile: (path) => fs.readFile(path),
   open: (path, how) => fs.open(path, how),
   rename: (from, to) => fs.rename(from, to),

@@ -8,7 +8,7 @@ import { parse } from 'yaml'
 import { run } from '#src/commands/backup/run.js'
 import { ownUrl } from '#src/commands/health.js'
 import { urlTexts } from '#src/config/index.js'
-import { LevelBackend } from '#src/storage/index.js'
+import { openStoreIn } from '../support/disk-store.js'
 import { freePort } from '../support/ports.js'
 import { missing, repositoryRoot } from '../support/repository.js'
 import { waitFor } from '../support/wait.js'
@@ -67,7 +67,7 @@ t.test('a member that still works on its data has started for Kubernetes, and is
   const workbench = new Workbench(t)
   const dataDir = join(workbench.folder(), 'data')
   // The start waits for it, as it does for any long work.
-  const store = await LevelBackend.open(join(dataDir, 'member/store'))
+  const store = await openStoreIn(join(dataDir, 'member/store'))
   const metrics = `http://127.0.0.1:${await freePort()}`
   const starting = workbench.start('quorate', { dataDir, flags: ['--listen-metrics-urls', metrics] })
   const statusOf = async (probe: Probe | undefined): Promise<number> => {

@@ -9,10 +9,11 @@ import t from 'tap'
 import { EMPTY_BYTES } from '#src/base/index.js'
 import { nodeFileSystem } from '#src/host/index.js'
 import { authpb } from '#src/proto/index.js'
-import { BboltReader, LevelBackend, type Row, fileSource } from '#src/storage/index.js'
+import { BboltReader, type Row, fileSource } from '#src/storage/index.js'
 import { Generator, newWorld } from '../differential/generator.js'
 import { GrpcSide, type Side, runHistory } from '../differential/history.js'
 import { type Operation, write } from '../differential/operation.js'
+import { openStoreIn } from '../support/disk-store.js'
 import { etcdctl } from '../support/etcdctl.js'
 import { GrpcClient, type Outcome } from '../support/grpc-client.js'
 import { SeededRandom } from '../support/random.js'
@@ -123,7 +124,7 @@ const accountsInDatabase = async (dataDir: string, textOf: TextOf): Promise<Rows
 }
 
 const accountsInStore = async (dataDir: string, textOf: TextOf): Promise<Rows> => {
-  const backend = await LevelBackend.open(join(dataDir, 'member/store'))
+  const backend = await openStoreIn(join(dataDir, 'member/store'))
   const rows: Rows = {}
   for (const bucket of AUTH_BUCKETS) {
     rows[bucket] = []

@@ -185,6 +185,7 @@ t.test('a full disk ends the snapshot without a trace', async (t) => {
   const full = (disk: FileSystem): FileSystem => ({
     list: (path) => disk.list(path),
     exists: (path) => disk.exists(path),
+    touchNow: (path) => disk.touchNow(path),
     readFile: (path) => disk.readFile(path),
     rename: (from, to) => disk.rename(from, to),
     remove: (path) => disk.remove(path),

@@ -63,12 +63,6 @@ export class SimBackend implements Backend {
 
   async reclaim(): Promise<void> {}
 
-  async fileBytes(): Promise<number> {
-    let bytes = 0
-    for (const { key, value } of this.#rows.values()) bytes += key.length + value.length
-    return bytes
-  }
-
   async close(): Promise<void> {}
 
   #apply(rows: readonly BackendRow[]): void {

@@ -247,6 +247,11 @@ export class SimFileSystem implements FileSystem {
     return this.#handle(file)
   }
 
+  touchNow(path: string): void {
+    const { directory, name } = this.#parent(path)
+    if (!directory.names.has(name)) directory.change(new Map([[name, new SimFile()]]))
+  }
+
   async rename(from: string, to: string): Promise<void> {
     await this.#operation()
     const source = this.#parent(from)
@@ -336,6 +341,10 @@ export class SimFileSystem implements FileSystem {
       read: async (position, length) => {
         use()
         await this.#turn()
+        return file.bytes.slice(position, position + length)
+      },
+      readNow: (position, length) => {
+        use()
         return file.bytes.slice(position, position + length)
       },
       syncData: async () => {

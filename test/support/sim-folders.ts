@@ -44,7 +44,6 @@ export class SimFolders implements BackendFolders {
       },
       sync: () => store.sync(),
       reclaim: () => store.reclaim(),
-      fileBytes: () => store.fileBytes(),
       close: () => store.close(),
     }
   }

@@ -27,6 +27,7 @@ const fillable = (): { fs: FileSystem; isFull: boolean; failures: number } => {
         return {
           write: file.write.bind(file),
           read: file.read.bind(file),
+          readNow: file.readNow.bind(file),
           syncData: file.syncData.bind(file),
           truncate: file.truncate.bind(file),
           preallocate: file.preallocate.bind(file),

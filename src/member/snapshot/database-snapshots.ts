@@ -1,5 +1,5 @@
 // Snapshots for clients: the member's state at one revision as an etcd database file, generated while it is sent. The
-// rows are read twice, first for their sizes, because the file begins with numbers that depend on all of them.
+// sizes of all rows are read first, from their outlines, because the file begins with numbers that depend on them.
 
 import { EMPTY_BYTES, formatMs } from '../../base/index.js'
 import {
@@ -11,9 +11,10 @@ import {
   type Histogram,
   type Logger,
   type PlanDatabaseFile,
+  type RowSource,
   type Status,
 } from '../../env/index.js'
-import { LOST_PUTS_KEY, measureRevisions, scanRevisions } from '../../mvcc/index.js'
+import { LOST_PUTS_KEY, measureRevisions, outlinesOf, scanRevisions } from '../../mvcc/index.js'
 import { errors } from '../../proto/index.js'
 import type { SnapshotBlob } from '../api.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
@@ -113,8 +114,9 @@ export class DatabaseSnapshots {
     const startedMs = clock.monotonicMs()
     const { view, snapshot } = await committer.capture()
     reader.view = view
-    const source: Pick<BackendView, 'scan'> = {
+    const source: RowSource = {
       scan: (bucket, lo, hi) => this.#inTurns(reader, view.scan(bucket, lo, hi, SLICE_BYTES)),
+      outlines: () => this.#inTurns(reader, outlinesOf(view)),
     }
     const version = await storageVersionOf(source)
     const file = await planFile(databaseBuckets(source))
@@ -129,7 +131,7 @@ export class DatabaseSnapshots {
     logger.info('successfully sent database snapshot to client', { ...facts, took })
   }
 
-  async *#inTurns(reader: Reader, slices: AsyncIterable<BackendSlice>): AsyncGenerator<BackendSlice, void, undefined> {
+  async *#inTurns<T>(reader: Reader, slices: AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
     for await (const slice of slices) {
       if (reader.ended !== undefined) throw reader.ended
       yield slice
@@ -147,19 +149,19 @@ export class DatabaseSnapshots {
 }
 
 /** Returns the contents of etcd's buckets. All except `key` have the same rows in this store, but for one of `meta`. */
-export const databaseBuckets = (source: Pick<BackendView, 'scan'>): DatabaseBucket[] =>
+export const databaseBuckets = (source: RowSource): DatabaseBucket[] =>
   BUCKETS.map((name) =>
     name === 'key'
       ? { name, rows: () => scanRevisions(source), measure: (row) => measureRevisions(source, row) }
       : { name, rows: () => (name === 'meta' ? metaRows(source) : source.scan(name, EMPTY_BYTES, undefined)) },
   )
 
-async function* metaRows(source: Pick<BackendView, 'scan'>): AsyncGenerator<BackendSlice, void, undefined> {
+async function* metaRows(source: RowSource): AsyncGenerator<BackendSlice, void, undefined> {
   for await (const slice of source.scan('meta', EMPTY_BYTES, undefined))
     yield slice.filter(({ key }) => !LOST_PUTS_KEY.equals(key))
 }
 
-const storageVersionOf = async (source: Pick<BackendView, 'scan'>): Promise<string> => {
+const storageVersionOf = async (source: RowSource): Promise<string> => {
   for await (const slice of source.scan('meta', STORAGE_VERSION, undefined)) {
     const row = slice.find(({ key }) => STORAGE_VERSION.equals(key))
     if (row !== undefined) return Buffer.from(row.value).toString()

@@ -1,7 +1,8 @@
 // A store as etcd's database file, without the checksum of snapshots for clients: for members that run etcd, and for an etcd that
 // takes over this member's data directory.
 
-import type { BackendSlice, BackendView, DatabaseFile, PlanDatabaseFile } from '../../env/index.js'
+import type { DatabaseFile, PlanDatabaseFile, RowSource } from '../../env/index.js'
+import { outlinesOf } from '../../mvcc/index.js'
 import { databaseBuckets } from './database-snapshots.js'
 
 export interface EtcdFile {
@@ -11,23 +12,24 @@ export interface EtcdFile {
 }
 
 /**
- * Reads all rows of `view` once, and once more while the pages are read. `pause` is called after each `sliceBytes` of stored bytes, for
+ * Reads the sizes of all rows of `view`, and the rows while the pages are read. `pause` is called after each `sliceBytes` of stored bytes, for
  * other work of the process.
  */
 export async function planEtcdFile(
-  view: Pick<BackendView, 'scan'>,
+  view: RowSource,
   planFile: PlanDatabaseFile,
   sliceBytes: number,
   pause: () => Promise<void>,
 ): Promise<EtcdFile> {
-  async function* inTurns(slices: AsyncIterable<BackendSlice>): AsyncGenerator<BackendSlice, void, undefined> {
+  async function* inTurns<T>(slices: AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
     for await (const slice of slices) {
       yield slice
       await pause()
     }
   }
-  const source: Pick<BackendView, 'scan'> = {
+  const source: RowSource = {
     scan: (bucket, lo, hi) => inTurns(view.scan(bucket, lo, hi, sliceBytes)),
+    outlines: () => inTurns(outlinesOf(view)),
   }
   const file = await planFile(databaseBuckets(source))
   return { sizeBytes: file.sizeBytes, pages: withoutChecksum(file) }

@@ -1,6 +1,7 @@
 // A backend that can be exchanged while the parts of a member use it.
 
 import type { Backend, BackendRow, BackendSlice, BackendView, Bucket } from '../../env/index.js'
+import { outlinesOf } from '../../mvcc/index.js'
 
 /** A backend and the number of its running reads and writes. */
 class Usage {
@@ -69,6 +70,7 @@ export class SwitchedBackend implements Backend {
     usage.enter()
     return {
       scan: (bucket, lo, hi, sliceBytes) => view.scan(bucket, lo, hi, sliceBytes),
+      outlines: () => outlinesOf(view),
       close: async () => {
         await view.close()
         if (open) usage.leave()
@@ -87,10 +89,6 @@ export class SwitchedBackend implements Backend {
 
   reclaim(): Promise<void> {
     return this.#during((backend) => backend.reclaim())
-  }
-
-  fileBytes(): Promise<number> {
-    return this.#during((backend) => backend.fileBytes())
   }
 
   close(): Promise<void> {

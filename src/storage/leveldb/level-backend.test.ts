@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, symlinkSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, statSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { spawn } from 'node:child_process'
@@ -102,13 +102,14 @@ t.test('rows survive a restart', async (t) => {
     const again = await LevelBackend.open(path)
     t.same(await scanned(again, 'key'), ['a=1'])
     t.same(await scanned(again, 'lease'), ['b='])
-    t.ok((await again.fileBytes()) > 0)
     await again.close()
   }
 })
 
 t.test('reclaiming returns the space of deleted rows to the file system', async (t) => {
-  const backend = await LevelBackend.open(folder(), { syncWrites: false })
+  const path = folder()
+  const backend = await LevelBackend.open(path, { syncWrites: false })
+  const fileBytes = (): number => readdirSync(path).reduce((sum, name) => sum + statSync(join(path, name)).size, 0)
   // Incompressible rows, so that file sizes reflect them.
   let state = 1
   const noise = Buffer.from(Array.from({ length: 50_000 }, () => (state = Math.imul(state, 48271) >>> 0) >>> 24))
@@ -116,11 +117,11 @@ t.test('reclaiming returns the space of deleted rows to the file system', async 
   for (let i = 0; i < 400; i++)
     await backend.write([{ bucket: 'key', key: key(i), value: noise.subarray(i * 50, i * 50 + 30_000) }])
   await backend.reclaim()
-  const before = await backend.fileBytes()
+  const before = fileBytes()
   for (let i = 0; i < 400; i++)
     if (i % 10 !== 0) await backend.write([{ bucket: 'key', key: key(i), value: undefined }])
   await backend.reclaim()
-  const after = await backend.fileBytes()
+  const after = fileBytes()
   t.ok(before > 5_000_000 && after < before / 4, `${before} bytes became ${after}`)
   t.equal((await scanned(backend, 'key')).length, 40)
   await backend.close()

@@ -1,7 +1,7 @@
-// The state machine's rows in one LevelDB. A row's key is one byte for its bucket, then the row key, so buckets are
-// adjacent and rows keep their order. The bucket `key` is the last one, and contains `meta` as one row (meta-row.ts).
+// Buckets in one LevelDB: the catalogue of a store (../values/disk-store.ts). A row's key is one byte for its bucket,
+// then the row key, so buckets are adjacent and rows keep their order.
 
-import { mkdir, readdir, realpath, rename, stat } from 'node:fs/promises'
+import { mkdir, readdir, realpath, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ClassicLevel } from 'classic-level'
 import {
@@ -12,7 +12,6 @@ import {
   type Bucket,
   BUCKETS,
 } from '../../env/index.js'
-import { isMetaRowKey, MetaRow } from './meta-row.js'
 import { checkStore, type StoreRepair } from './store-check.js'
 
 /**
@@ -62,7 +61,7 @@ const ROW_BYTES = 1024
 /** More rows than any slice holds, so that only the byte limit applies. */
 const SLICE_ROWS_MAX = 100_000
 
-// `key` is the last bucket: a file that spans revisions and other rows would overlap all later revisions.
+// These numbers are stored: `key` is the last bucket.
 const BUCKET_BYTES = Object.fromEntries(
   [...BUCKETS.filter((bucket) => bucket !== 'key'), 'key'].map((bucket, i) => [bucket, i]),
 ) as Readonly<Record<Bucket, number>>
@@ -78,15 +77,13 @@ export class LevelBackend implements Backend {
   readonly #path: string
   readonly #level: Level
   readonly #syncWrites: boolean
-  readonly #meta: MetaRow
   /** The last write; later ones wait for it, since LevelDB does not order overlapping writes. */
   #lastWrite: Promise<void> = Promise.resolve()
   #closing: Promise<void> | undefined
 
-  private constructor(path: string, level: Level, meta: MetaRow, syncWrites: boolean) {
+  private constructor(path: string, level: Level, syncWrites: boolean) {
     this.#path = path
     this.#level = level
-    this.#meta = meta
     this.#syncWrites = syncWrites
   }
 
@@ -107,7 +104,7 @@ export class LevelBackend implements Backend {
         await repair.apply()
       }
       const level = await openLevel(folder)
-      return new LevelBackend(folder, level, await metaRowOf(level), options.syncWrites ?? true)
+      return new LevelBackend(folder, level, options.syncWrites ?? true)
     } catch (error) {
       OPEN_HERE.delete(folder)
       if (isLocked(error)) throw new BackendLocked(path, error)
@@ -116,7 +113,7 @@ export class LevelBackend implements Backend {
   }
 
   get(bucket: Bucket, key: Uint8Array): Uint8Array | undefined {
-    return bucket === 'meta' ? this.#meta.get(key) : this.#level.getSync(rowKey(bucket, key))
+    return this.#level.getSync(rowKey(bucket, key))
   }
 
   scan(
@@ -151,7 +148,6 @@ export class LevelBackend implements Backend {
     sliceBytes: number,
     snapshot?: Snapshot,
   ): AsyncIterable<BackendSlice> {
-    if (bucket === 'meta') return metaSlices(this.#level.iterator({ ...LAST_KEY_ROW, snapshot }), lo, hi)
     return this.#slices(this.#level.iterator({ ...rangeOf(bucket, lo, hi, sliceBytes), snapshot }))
   }
 
@@ -167,9 +163,8 @@ export class LevelBackend implements Backend {
    */
   async #writeBatch(rows: readonly BackendRow[]): Promise<void> {
     const batch = this.#level.batch()
-    const meta = this.#meta.batchOf(rows)
     let pieceBytes = 0
-    for (const { bucket, key, value } of meta.rows) {
+    for (const { bucket, key, value } of rows) {
       if (pieceBytes > PIECE_BYTES) {
         pieceBytes = 0
         await new Promise((resolve) => setImmediate(resolve))
@@ -179,7 +174,6 @@ export class LevelBackend implements Backend {
       pieceBytes += ROW_BYTES + key.length + (value?.length ?? 0)
     }
     await batch.write({ sync: this.#syncWrites })
-    meta.written()
   }
 
   async *#slices(iterator: RowIterator): AsyncGenerator<BackendSlice> {
@@ -191,13 +185,7 @@ export class LevelBackend implements Backend {
         // Let LevelDB read the next slice while the caller works on this one.
         next = iterator.nextv(SLICE_ROWS_MAX)
         next.catch(() => undefined)
-        const rows: { key: Uint8Array; value: Uint8Array }[] = []
-        for (const [levelKey, value] of entries) {
-          const key = levelKey.subarray(1)
-          if (levelKey[0] === BUCKET_BYTES.key && isMetaRowKey(key)) this.#meta.noteSeen(key)
-          else rows.push({ key, value })
-        }
-        if (rows.length > 0) yield rows
+        yield entries.map(([key, value]) => ({ key: key.subarray(1), value }))
       }
     } finally {
       await iterator.close()
@@ -206,19 +194,12 @@ export class LevelBackend implements Backend {
 
   async sync(): Promise<void> {
     await this.#lastWrite
-    // Synced batches need nothing more. Otherwise compact a range after all rows: LevelDB then writes the log's rows
-    // into a table file, which it syncs, and rewrites no row.
-    if (!this.#syncWrites) await this.#level.compactRange(AFTER_LAST_BUCKET, AFTER_LAST_BUCKET)
+    // Compact a range after all rows: LevelDB then writes the log's rows into a table, which it syncs, and rewrites no row.
+    await this.#level.compactRange(AFTER_LAST_BUCKET, AFTER_LAST_BUCKET)
   }
 
   async reclaim(): Promise<void> {
     await this.#level.compactRange(Uint8Array.of(0), AFTER_LAST_BUCKET)
-  }
-
-  async fileBytes(): Promise<number> {
-    const names = await readdir(this.#path)
-    const sizes = await Promise.all(names.map((name) => sizeOf(join(this.#path, name))))
-    return sizes.reduce((sum, size) => sum + size, 0)
   }
 
   close(): Promise<void> {
@@ -256,14 +237,6 @@ const openLevel = async (path: string): Promise<Level> => {
   const level: Level = new ClassicLevel<Uint8Array, Uint8Array>(path, {
     keyEncoding: 'view',
     valueEncoding: 'view',
-    // Measured with 20,000 rows of 16 KB: compression costs 5 % of the CPU of a fill and has no visible effect on
-    // reads; larger write buffers gain little, larger blocks nothing, since most rows are larger than a block.
-    compression: true,
-    // LevelDB holds at most twice this in memory.
-    writeBufferSize: 8 * 1024 * 1024,
-    cacheSize: 8 * 1024 * 1024,
-    // LevelDB keeps 1000 files open: enough for the largest store that the quota allows.
-    maxFileSize: 8 * 1024 * 1024,
   })
   await level.open()
   return level
@@ -279,37 +252,6 @@ const rangeOf = (bucket: Bucket, lo: Uint8Array, hi: Uint8Array | undefined, sli
 interface RowIterator {
   nextv(size: number): Promise<[Uint8Array, Uint8Array][]>
   close(): Promise<void>
-}
-
-/** The bucket `meta` lies in the last row of the bucket `key`. */
-const LAST_KEY_ROW = { gte: Uint8Array.of(BUCKET_BYTES.key), lt: AFTER_LAST_BUCKET, reverse: true, fillCache: false }
-
-const metaRowOf = async (level: Level): Promise<MetaRow> => {
-  try {
-    return new MetaRow(await lastKeyRow(level.iterator(LAST_KEY_ROW)))
-  } catch (error) {
-    await level.close()
-    throw error
-  }
-}
-
-/** Returns the row and ends the iterator. */
-const lastKeyRow = async (iterator: RowIterator): Promise<{ key: Uint8Array; value: Uint8Array } | undefined> => {
-  try {
-    const [entry] = await iterator.nextv(1)
-    return entry === undefined ? undefined : { key: entry[0].subarray(1), value: entry[1] }
-  } finally {
-    await iterator.close()
-  }
-}
-
-async function* metaSlices(
-  iterator: RowIterator,
-  lo: Uint8Array,
-  hi: Uint8Array | undefined,
-): AsyncGenerator<BackendSlice> {
-  const rows = new MetaRow(await lastKeyRow(iterator)).between(lo, hi)
-  if (rows.length > 0) yield rows
 }
 
 const rowKey = (bucket: Bucket, key: Uint8Array): Uint8Array => {
@@ -335,14 +277,4 @@ const systemCause = (folder: string, error: unknown): string => {
   const name = file.split('/').at(-1) ?? ''
   const cause = words.charAt(0).toLowerCase() + words.slice(1)
   return name === '' || folder.endsWith(name) ? cause : `${name}: ${cause}`
-}
-
-/** Returns 0 for a file that LevelDB removed meanwhile. */
-const sizeOf = async (path: string): Promise<number> => {
-  try {
-    return (await stat(path)).size
-  } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return 0
-    throw error
-  }
 }

@@ -1,13 +1,12 @@
-// The two places for a member's store, as LevelDB folders side by side.
+// The two places for a member's store, as folders side by side.
 
-import { type BackendFolders, type FileSystem, STORE_FOLDERS, type StoreFolder } from '../../env/index.js'
-import type { LevelBackend } from './level-backend.js'
+import { type Backend, type BackendFolders, type FileSystem, STORE_FOLDERS, type StoreFolder } from '../../env/index.js'
 
-/** `open` opens the LevelDB in an existing folder. `memberDirectory` must exist. */
+/** `open` opens the store in an existing folder. `memberDirectory` must exist. */
 export const levelFolders = (
   fs: FileSystem,
   memberDirectory: string,
-  open: (path: string) => Promise<LevelBackend>,
+  open: (path: string) => Promise<Backend>,
 ): BackendFolders => {
   const pathOf = (folder: StoreFolder): string => `${memberDirectory}/${folder}`
   return {

@@ -18,7 +18,6 @@ const SLICE_BYTES = 256 * 1024
 export class VolatileBackend implements Backend {
   readonly #buckets = new Map<Bucket, Rows>(BUCKETS.map((bucket) => [bucket, new Map()]))
   readonly #disk: MemoryDisk
-  #bytes = 0
 
   constructor(disk: MemoryDisk) {
     this.#disk = disk
@@ -60,7 +59,6 @@ export class VolatileBackend implements Backend {
     for (const { bucket, key, value } of rows) {
       const all = this.#buckets.get(bucket)!
       const name = textOf(key)
-      this.#bytes += (value?.length ?? 0) - (all.get(name)?.length ?? 0)
       if (value === undefined) all.delete(name)
       else all.set(name, value.slice())
     }
@@ -72,10 +70,6 @@ export class VolatileBackend implements Backend {
   }
 
   async reclaim(): Promise<void> {}
-
-  async fileBytes(): Promise<number> {
-    return this.#bytes
-  }
 
   async close(): Promise<void> {}
 }

@@ -22,7 +22,6 @@ const withBackend = (backend: Backend, write: (rows: readonly BackendRow[]) => P
   write,
   sync: () => backend.sync(),
   reclaim: () => backend.reclaim(),
-  fileBytes: () => backend.fileBytes(),
   close: () => backend.close(),
 })
 

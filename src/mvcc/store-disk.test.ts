@@ -1,13 +1,15 @@
-// Compares a store on LevelDB with one in memory over the same history, through restarts.
+// Compares a store on disk with one in memory over the same history, through restarts.
 import { mkdtempSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { leaseId, NO_LEASE } from '../base/index.js'
-import type { Backend } from '../env/index.js'
-import { LevelBackend } from '../storage/index.js'
+import { type Backend, silentLogger } from '../env/index.js'
+import { nodeFileSystem, systemClock } from '../host/index.js'
+import { openDiskStore } from '../storage/index.js'
 import { hashBackend } from './backend-hash.js'
 import { OPEN_END } from './key-index.js'
+import { outlineOf } from './outline.js'
 import { RangeQuery } from './range.js'
 import type { Store } from './store.js'
 import { commit, key, MemoryBackend, openStore, seededRandom, sweep } from './testing.js'
@@ -37,14 +39,22 @@ const play = async (store: Store, backend: Backend, round: number): Promise<void
   await commit(store, backend)
 }
 
-t.test('a store on LevelDB is the same after every restart', async (t) => {
+t.test('a store on disk is the same after every restart', async (t) => {
   const path = join(mkdtempSync(join(tmpdir(), 'store-level-')), 'store')
   const memory = new MemoryBackend()
   let expected = await openStore(memory)
   for (let round = 0; round < ROUNDS; round++) {
-    const backend = await LevelBackend.open(path, { syncWrites: false })
+    const backend = await openDiskStore(path, {
+      fs: nodeFileSystem(),
+      clock: systemClock,
+      logger: silentLogger,
+      outlineOf,
+      syncWrites: false,
+      fileBytes: 200_000,
+    })
     const store = await openStore(backend, { cacheBytes: 200_000 })
     await play(store, backend, round)
+    if (round % 3 === 1) await backend.reclaim()
     await play(expected, memory, round)
     const all = new RangeQuery(key('\0'), OPEN_END)
     t.same(store.rangeSync(all), expected.rangeSync(all), `round ${round}: all keys`)

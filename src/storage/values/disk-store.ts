@@ -1,0 +1,190 @@
+// A member's store on disk: the bucket `key` in value files, everything else in the catalogue, which is a LevelDB in the
+// same folder (docs/design/0006).
+
+import { formatMs, keyOf } from '../../base/index.js'
+import type {
+  Backend,
+  BackendRow,
+  BackendSlice,
+  BackendView,
+  Bucket,
+  Clock,
+  FileSystem,
+  Logger,
+  StoreDamaged,
+} from '../../env/index.js'
+import { LevelBackend, type LevelBackendOptions } from '../leveldb/index.js'
+import type { OutlineOf } from './file-format.js'
+import { hasOldRows, readFormat1, removeOldRows, upgrade } from './format-1.js'
+import { ValueView } from './places.js'
+import { Upkeep } from './upkeep.js'
+import type { ValueFile } from './value-file.js'
+import { FORMAT_VERSION, ValueLog, VERSION_KEY } from './value-log.js'
+
+const FILE_BYTES = 64 * 1024 * 1024
+const SLICE_BYTES = 256 * 1024
+
+export interface DiskStoreOptions extends LevelBackendOptions {
+  readonly fs: FileSystem
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly outlineOf: OutlineOf
+  /**
+   * Called when a value of the open store is found damaged; the next attempt to open it then throws `StoreDamaged`.
+   * With it, all values are checked in the background.
+   */
+  readonly onDamage?: (error: StoreDamaged) => void
+  /** Called while opening makes progress. */
+  readonly onProgress?: (() => void) | undefined
+  /** Opens a store of an earlier format for reading only, instead of upgrading it. */
+  readonly keepsFormat?: boolean
+  /** Size from which a value file takes no further batch. Default 64 MiB. */
+  readonly fileBytes?: number
+}
+
+/** Opens the store in `folder`, which is created if missing. @throws BackendLocked, BackendNotOpened, StoreDamaged */
+export const openDiskStore = async (folder: string, options: DiskStoreOptions): Promise<Backend> =>
+  DiskStore.open(await LevelBackend.open(folder, options), folder, options)
+
+export class DiskStore implements Backend {
+  readonly #catalogue: Backend
+  readonly #options: DiskStoreOptions
+  readonly #log: ValueLog
+  readonly #upkeep: Upkeep
+  readonly #views = new Set<ValueView>()
+  #stage: 'opening' | 'open' | 'damaged' | 'closed' = 'opening'
+  #closing: Promise<void> | undefined
+
+  private constructor(catalogue: Backend, folder: string, options: DiskStoreOptions) {
+    const { fileBytes = FILE_BYTES } = options
+    const onDamage = (file: ValueFile, error: StoreDamaged): void => this.#noteDamage(file, error)
+    this.#catalogue = catalogue
+    this.#options = options
+    this.#log = new ValueLog(catalogue, { ...options, folder, onDamage }, fileBytes)
+    this.#upkeep = new Upkeep(this.#log, { ...options, deadBytesMin: fileBytes / 16 })
+  }
+
+  /** Owns `catalogue`, also when it fails. @throws StoreDamaged */
+  static async open(catalogue: Backend, folder: string, options: DiskStoreOptions): Promise<Backend> {
+    const { clock, logger, onProgress = () => undefined, keepsFormat = false } = options
+    const store = new DiskStore(catalogue, folder, options)
+    try {
+      const hasOld = await hasOldRows(catalogue)
+      const version = catalogue.get('key', VERSION_KEY)?.[0] ?? (hasOld ? 1 : FORMAT_VERSION)
+      if (version > FORMAT_VERSION) throw new Error(`${folder}: the store has format ${version} of a later release`)
+      if (version === 1 && keepsFormat) return await readFormat1(catalogue)
+      await store.#log.open(onProgress)
+      if (hasOld && !keepsFormat) {
+        const startedMs = clock.monotonicMs()
+        logger.info('upgrading the store', { path: folder, format: FORMAT_VERSION })
+        if (version === 1) await upgrade(catalogue, store.#log, onProgress)
+        await removeOldRows(catalogue, onProgress)
+        logger.info('upgraded the store', { path: folder, took: formatMs(clock.monotonicMs() - startedMs) })
+      }
+    } catch (error) {
+      await store.close()
+      throw error
+    }
+    store.#stage = 'open'
+    if (options.onDamage !== undefined) store.#upkeep.check()
+    return store
+  }
+
+  get(bucket: Bucket, key: Uint8Array): Uint8Array | undefined {
+    if (bucket !== 'key') return this.#catalogue.get(bucket, key)
+    this.#mustBeOpen()
+    const place = this.#log.places.get(keyOf(key))
+    return place?.file.readNow(place.record).value
+  }
+
+  scan(
+    bucket: Bucket,
+    lo: Uint8Array,
+    hi: Uint8Array | undefined,
+    sliceBytes = SLICE_BYTES,
+  ): AsyncIterable<BackendSlice> {
+    if (bucket !== 'key') return this.#catalogue.scan(bucket, lo, hi, sliceBytes)
+    const view = this.#valueView()
+    return closing(view, view.scan(lo, hi, sliceBytes))
+  }
+
+  outlines(): AsyncIterable<readonly Uint8Array[]> {
+    const view = this.#valueView()
+    return closing(view, view.outlines())
+  }
+
+  view(): BackendView {
+    const values = this.#valueView()
+    const others = this.#catalogue.view()
+    return {
+      scan: (bucket, lo, hi, sliceBytes = SLICE_BYTES) =>
+        bucket === 'key' ? values.scan(lo, hi, sliceBytes) : others.scan(bucket, lo, hi, sliceBytes),
+      outlines: () => values.outlines(),
+      close: async () => void (await Promise.all([values.close(), others.close()])),
+    }
+  }
+
+  async write(rows: readonly BackendRow[]): Promise<void> {
+    await this.#log.write(rows)
+    this.#upkeep.cleanSoon()
+  }
+
+  sync(): Promise<void> {
+    return this.#catalogue.sync()
+  }
+
+  async reclaim(): Promise<void> {
+    await this.#upkeep.cleanAll()
+    await this.#catalogue.reclaim()
+  }
+
+  close(): Promise<void> {
+    this.#closing ??= this.#close()
+    return this.#closing
+  }
+
+  async #close(): Promise<void> {
+    this.#stage = 'closed'
+    for (const view of this.#views) await view.close()
+    await this.#upkeep.close()
+    await this.#log.close()
+    await this.#catalogue.close()
+  }
+
+  #valueView(): ValueView {
+    this.#mustBeOpen()
+    const view = new ValueView(this.#log.places, () => {
+      this.#views.delete(view)
+      this.#upkeep.noteReleased()
+    })
+    this.#views.add(view)
+    return view
+  }
+
+  /** The descriptors of closed files may belong to other files by now. */
+  #mustBeOpen(): void {
+    if (this.#stage === 'closed') throw new Error('the store is closed')
+  }
+
+  /** Stops all writes: the read may have interrupted a change of the state in memory. */
+  #noteDamage(file: ValueFile, error: StoreDamaged): void {
+    const { logger, onDamage } = this.#options
+    if (this.#stage !== 'open' || onDamage === undefined) return
+    this.#stage = 'damaged'
+    this.#log.fail(error)
+    try {
+      file.markSuspect()
+    } catch (failure) {
+      logger.warn('failed to mark a damaged value file for the next start', { error: failure })
+    }
+    onDamage(error)
+  }
+}
+
+async function* closing<T>(view: ValueView, slices: AsyncIterable<T>): AsyncGenerator<T> {
+  try {
+    yield* slices
+  } finally {
+    await view.close()
+  }
+}

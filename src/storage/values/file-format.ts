@@ -1,0 +1,106 @@
+// The formats of a value file, of its index, and of the row that describes both. Numbers are big-endian.
+//
+//   NNNNNNNN.val   records without gaps
+//     size  content
+//     4     CRC-32C of the rest of the record, continued from `seedOf` the record's place
+//     2     bytes of the key
+//     4     bytes of the value
+//           key, value
+//
+//   NNNNNNNN.idx   one entry for each record, in the same order
+//     4     bytes of the record
+//     2     bytes of the key
+//     4     bytes of the outline
+//           key, outline
+//
+//   the file's row
+//     6     bytes of the value file that count; a crash may leave more
+//     6     the same for the index
+//     4     CRC-32C of those bytes of the index
+//           one bit for each record (bit i&7 of byte i>>3), set when it is deleted or replaced; missing bytes are zero
+
+import { crc32c } from '@node-rs/crc32'
+
+/** Bytes before the key, in a record and in an entry. */
+export const HEAD_BYTES = 10
+const KEY_SIZE_AT = 4
+const BODY_SIZE_AT = 6
+const ROW_HEAD_BYTES = 16
+
+export interface Row {
+  readonly key: Uint8Array
+  readonly value: Uint8Array
+}
+
+/** Returns the part of a row that a start needs. The result is owned. */
+export type OutlineOf = (row: Row) => Uint8Array
+
+/** The committed extent of a value file and its index. */
+export interface Extent {
+  readonly valueBytes: number
+  readonly indexBytes: number
+  readonly indexCrc: number
+}
+
+export const NO_EXTENT: Extent = { valueBytes: 0, indexBytes: 0, indexCrc: 0 }
+
+export const bufferOf = (bytes: Uint8Array): Buffer =>
+  Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+
+/** Ties a checksum to its place, so that a block which the disk wrote elsewhere is damage too. */
+export const seedOf = (fileNumber: number, offset: number): number => (Math.imul(fileNumber, 0x9e3779b1) ^ offset) >>> 0
+
+export const recordBytesOf = ({ key, value }: Row): number => HEAD_BYTES + key.length + value.length
+
+/** Returns the end of the key of the record or entry at `at`, whose head must be in `bytes`. */
+export const keyEnd = (bytes: Buffer, at: number): number => at + HEAD_BYTES + bytes.readUInt16BE(at + KEY_SIZE_AT)
+
+/** Returns the end of the record or entry at `at`, whose head must be in `bytes`. */
+export const endOf = (bytes: Buffer, at: number): number => keyEnd(bytes, at) + bytes.readUInt32BE(at + BODY_SIZE_AT)
+
+const putKeyAndBody = (target: Buffer, at: number, key: Uint8Array, body: Uint8Array): number => {
+  target.writeUInt16BE(key.length, at + KEY_SIZE_AT)
+  target.writeUInt32BE(body.length, at + BODY_SIZE_AT)
+  target.set(key, at + HEAD_BYTES)
+  target.set(body, at + HEAD_BYTES + key.length)
+  return at + HEAD_BYTES + key.length + body.length
+}
+
+/** Writes a record at `at` and returns its end. */
+export const putRecord = (target: Buffer, at: number, { key, value }: Row, seed: number): number => {
+  const end = putKeyAndBody(target, at, key, value)
+  target.writeUInt32BE(crc32c(target.subarray(at + KEY_SIZE_AT, end), seed), at)
+  return end
+}
+
+/** Returns views into the record `bytes[at, end)`; undefined when it is damaged or cut short. */
+export const readRecord = (bytes: Buffer, at: number, end: number, seed: number): Row | undefined => {
+  if (end > bytes.length || end - at < HEAD_BYTES || endOf(bytes, at) !== end) return undefined
+  if (bytes.readUInt32BE(at) !== crc32c(bytes.subarray(at + KEY_SIZE_AT, end), seed)) return undefined
+  const valueStart = keyEnd(bytes, at)
+  return { key: bytes.subarray(at + HEAD_BYTES, valueStart), value: bytes.subarray(valueStart, end) }
+}
+
+export const encodeEntry = (row: Row, outline: Uint8Array): Buffer => {
+  const entry = Buffer.allocUnsafe(HEAD_BYTES + row.key.length + outline.length)
+  entry.writeUInt32BE(recordBytesOf(row))
+  putKeyAndBody(entry, 0, row.key, outline)
+  return entry
+}
+
+export const encodeFileRow = ({ valueBytes, indexBytes, indexCrc }: Extent, dead: readonly number[]): Buffer => {
+  const row = Buffer.alloc(ROW_HEAD_BYTES + dead.length)
+  row.writeUIntBE(valueBytes, 0, 6)
+  row.writeUIntBE(indexBytes, 6, 6)
+  row.writeUInt32BE(indexCrc, 12)
+  row.set(dead, ROW_HEAD_BYTES)
+  return row
+}
+
+export const decodeFileRow = (bytes: Uint8Array): { extent: Extent; dead: number[] } => {
+  const row = bufferOf(bytes)
+  return {
+    extent: { valueBytes: row.readUIntBE(0, 6), indexBytes: row.readUIntBE(6, 6), indexCrc: row.readUInt32BE(12) },
+    dead: [...row.subarray(ROW_HEAD_BYTES)],
+  }
+}

@@ -1,0 +1,89 @@
+// Stores of format 1, which have all rows in LevelDB: reads them, and upgrades them.
+//
+// Their bucket `meta` is one row among the revisions, written anew with each batch. The last such row is valid:
+//
+//   key     17 bytes of a revision, 0xff, 8 bytes of a sequence number
+//   value   for each row of `meta`: u16 key length, key, u32 value length, value; big-endian
+
+import { compareBytes, EMPTY_BYTES, equalBytes } from '../../base/index.js'
+import type { Backend, BackendRow, BackendSlice, Bucket } from '../../env/index.js'
+import { ByteReader } from '../leveldb/byte-reader.js'
+import { bufferOf, type Row } from './file-format.js'
+import { FILE_ROWS, type ValueLog } from './value-log.js'
+
+const SLICE_BYTES = 8 * 1024 * 1024
+
+const isMetaRow = ({ key }: Row): boolean => key.length === 26 && key[17] === 0xff
+
+const oldRows = (catalogue: Backend, sliceBytes = SLICE_BYTES): AsyncIterable<BackendSlice> =>
+  catalogue.scan('key', EMPTY_BYTES, FILE_ROWS, sliceBytes)
+
+/** Tells whether LevelDB holds rows of format 1: the store's, or those that an interrupted upgrade has left. */
+export async function hasOldRows(catalogue: Backend): Promise<boolean> {
+  for await (const _ of oldRows(catalogue, 1)) return true
+  return false
+}
+
+/** Copies all revisions to value files. One batch at the end makes them count; until then the store is unchanged. */
+export async function upgrade(catalogue: Backend, log: ValueLog, onProgress: () => void): Promise<void> {
+  let meta: Row | undefined
+  try {
+    for await (const slice of oldRows(catalogue)) {
+      meta = slice.findLast(isMetaRow) ?? meta
+      await log.add(slice.filter((row) => !isMetaRow(row)))
+      onProgress()
+    }
+  } catch (error) {
+    // The disk may be full, and the earlier release needs the space back.
+    await Promise.allSettled([...log.places.files.values()].map((file) => file.remove()))
+    throw error
+  }
+  await log.write(decodeMetaRows(meta?.value ?? EMPTY_BYTES).map((row) => ({ bucket: 'meta', ...row })))
+}
+
+/** Frees the rows that `upgrade` has copied. One stays until the space is free, so that the next start would go on. */
+export async function removeOldRows(catalogue: Backend, onProgress: () => void): Promise<void> {
+  const deletions: BackendRow[] = []
+  for await (const slice of oldRows(catalogue)) {
+    for (const { key } of slice) deletions.push({ bucket: 'key', key, value: undefined })
+    await catalogue.write(deletions.splice(0, deletions.length - 1))
+    onProgress()
+  }
+  await catalogue.reclaim()
+  await catalogue.write(deletions)
+  await catalogue.reclaim()
+}
+
+/** Returns the store as it is, for reading only. */
+export async function readFormat1(catalogue: Backend): Promise<Backend> {
+  let last: Row | undefined
+  for await (const slice of oldRows(catalogue)) last = slice.findLast(isMetaRow) ?? last
+  const meta = decodeMetaRows(last?.value ?? EMPTY_BYTES).sort((a, b) => compareBytes(a.key, b.key))
+  async function* scan(bucket: Bucket, lo: Uint8Array, hi: Uint8Array | undefined): AsyncGenerator<BackendSlice> {
+    if (bucket === 'meta')
+      yield meta.filter(({ key }) => compareBytes(key, lo) >= 0 && (hi === undefined || compareBytes(key, hi) < 0))
+    for await (const slice of catalogue.scan(bucket, lo, hi))
+      yield bucket === 'key' ? slice.filter((row) => !isMetaRow(row)) : slice
+  }
+  const refuse = (): Promise<void> => Promise.reject(new Error('a store of format 1 is read-only'))
+  return {
+    get: (bucket, key) =>
+      bucket === 'meta' ? meta.find((row) => equalBytes(row.key, key))?.value : catalogue.get(bucket, key),
+    scan,
+    view: () => ({ scan, close: async () => undefined }),
+    write: refuse,
+    sync: refuse,
+    reclaim: refuse,
+    close: () => catalogue.close(),
+  }
+}
+
+/** @throws MalformedFile */
+export function decodeMetaRows(bytes: Uint8Array): Row[] {
+  const reader = new ByteReader(bytes)
+  const field = (sizeBytes: number): Uint8Array =>
+    reader.take(bufferOf(reader.take(sizeBytes)).readUIntBE(0, sizeBytes))
+  const rows: Row[] = []
+  while (!reader.isAtEnd) rows.push({ key: field(2), value: field(4) })
+  return rows
+}

@@ -1,0 +1,177 @@
+// The places of all live rows in the value files, by key, and views that read them in key order.
+
+import sortedBtree from 'sorted-btree'
+import { type Key, keyOf } from '../../base/index.js'
+import type { BackendSlice } from '../../env/index.js'
+import type { Row } from './file-format.js'
+import type { ValueFile } from './value-file.js'
+
+const BTree = sortedBtree.default
+type Tree = InstanceType<typeof BTree<Key, number>>
+
+/** A place is one number: the file's number times this, plus the record's. No batch has so many rows. */
+const RECORDS_MAX = 2 ** 22
+const NODE_KEYS = 64
+/** Sorts after every key. */
+const END = '\u0100' as Key
+/** Rows that a view looks up at once, and outline bytes in a slice: about a millisecond of work each. */
+const STEP_ROWS = 1024
+const OUTLINE_SLICE_BYTES = 128 * 1024
+/** Reads that one scan has under way. The log's writes share the four threads of Node.js with them. */
+const RUNS_MAX = 2
+
+export interface Place {
+  readonly file: ValueFile
+  readonly record: number
+}
+
+/** Ascending records of one file that one read covers. */
+interface Run {
+  readonly file: ValueFile
+  readonly records: number[]
+}
+
+export class Places {
+  /** Files by number, oldest first. */
+  readonly files: Map<number, ValueFile>
+  readonly #tree: Tree
+
+  constructor(files = new Map<number, ValueFile>(), tree: Tree = new BTree(undefined, compareKeys, NODE_KEYS)) {
+    this.files = files
+    this.#tree = tree
+  }
+
+  get(key: Key): Place | undefined {
+    const place = this.#tree.get(key)
+    return place === undefined ? undefined : this.#decode(place)
+  }
+
+  set(key: Key, file: ValueFile, record: number): void {
+    this.#tree.set(key, file.number * RECORDS_MAX + record)
+  }
+
+  delete(key: Key): void {
+    this.#tree.delete(key)
+  }
+
+  /** Returns a copy that shares memory with this object until one of them changes. */
+  clone(): Places {
+    return new Places(new Map(this.files), this.#tree.clone())
+  }
+
+  /** Yields the places of `[lo, hi)` in key order, some at a time. */
+  *between(lo: Key, hi: Key): Generator<Place[]> {
+    for (let from = lo; from < hi;) {
+      const pairs = this.#tree.getRange(from, hi, false, STEP_ROWS)
+      if (pairs.length === 0) return
+      yield pairs.map((pair) => this.#decode(pair[1]))
+      from = `${pairs.at(-1)![0]}\0` as Key
+    }
+  }
+
+  #decode(place: number): Place {
+    return { file: this.files.get(Math.floor(place / RECORDS_MAX))!, record: place % RECORDS_MAX }
+  }
+}
+
+const compareKeys = (a: Key, b: Key): number => (a < b ? -1 : a === b ? 0 : 1)
+
+/** The rows in the value files as of one moment. Their files stay until it is closed. */
+export class ValueView {
+  readonly #places: Places
+  readonly #onClosed: () => void
+  readonly #liveBytes = new Map<ValueFile, number>()
+  readonly #reads = new Set<Promise<unknown>>()
+  #closing: Promise<void> | undefined
+
+  constructor(places: Places, onClosed: () => void) {
+    this.#places = places.clone()
+    this.#onClosed = onClosed
+    for (const file of this.#places.files.values()) {
+      file.readers++
+      this.#liveBytes.set(file, file.liveBytes)
+    }
+  }
+
+  /** Like `Backend.scan`. Reads ahead while the caller works on a slice. */
+  async *scan(lo: Uint8Array, hi: Uint8Array | undefined, sliceBytes: number): AsyncGenerator<BackendSlice> {
+    const runs = this.#runs(keyOf(lo), hi === undefined ? END : keyOf(hi))
+    const ahead: Promise<Row[]>[] = []
+    let slice: Row[] = []
+    let bytes = 0
+    for (;;) {
+      while (ahead.length < RUNS_MAX) {
+        const { done, value: run } = runs.next()
+        if (done === true) break
+        ahead.push(this.#track(() => run.file.read(run.records)))
+      }
+      const rows = await ahead.shift()
+      if (rows === undefined) break
+      for (const row of rows) {
+        slice.push(row)
+        bytes += row.key.length + row.value.length
+        if (bytes < sliceBytes) continue
+        yield slice
+        slice = []
+        bytes = 0
+      }
+    }
+    if (slice.length > 0) yield slice
+  }
+
+  /** Like `Backend.outlines`. An index is in memory from the first row of its file to the last. */
+  async *outlines(): AsyncGenerator<Uint8Array[]> {
+    const indexes = new Map<ValueFile, { outlineAt: (record: number) => Uint8Array; leftBytes: number }>()
+    let slice: Uint8Array[] = []
+    let bytes = 0
+    for (const places of this.#places.between('' as Key, END)) {
+      for (const { file, record } of places) {
+        let index = indexes.get(file)
+        if (index === undefined) {
+          index = { outlineAt: await this.#track(() => file.outlines()), leftBytes: this.#liveBytes.get(file)! }
+          indexes.set(file, index)
+        }
+        if ((index.leftBytes -= file.bytesOf(record)) === 0) indexes.delete(file)
+        const outline = index.outlineAt(record)
+        slice.push(outline)
+        if ((bytes += outline.length) < OUTLINE_SLICE_BYTES) continue
+        yield slice
+        slice = []
+        bytes = 0
+      }
+    }
+    if (slice.length > 0) yield slice
+  }
+
+  /** Idempotent. Resolves when no read is under way. */
+  close(): Promise<void> {
+    this.#closing ??= Promise.allSettled(this.#reads).then(() => {
+      for (const file of this.#places.files.values()) file.readers--
+      this.#onClosed()
+    })
+    return this.#closing
+  }
+
+  *#runs(lo: Key, hi: Key): Generator<Run, void> {
+    let run: Run | undefined
+    for (const places of this.#places.between(lo, hi)) {
+      for (const { file, record } of places) {
+        if (run?.file !== file || !file.continues(run.records, record)) {
+          if (run !== undefined) yield run
+          run = { file, records: [] }
+        }
+        run.records.push(record)
+      }
+    }
+    if (run !== undefined) yield run
+  }
+
+  #track<T>(read: () => Promise<T>): Promise<T> {
+    if (this.#closing !== undefined) throw new Error('the view is closed')
+    const reading = read()
+    const forget = (): boolean => this.#reads.delete(reading)
+    this.#reads.add(reading)
+    reading.then(forget, forget)
+    return reading
+  }
+}

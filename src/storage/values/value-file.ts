@@ -1,0 +1,366 @@
+// One value file with its index (file-format.ts). Records are numbered from 0 and never change. The index is derived
+// from them: it is not synced with each batch, and is rebuilt whenever it differs from the checksum in the file's row.
+
+import { crc32c } from '@node-rs/crc32'
+import { EMPTY_BYTES, type Key, keyOfRange } from '../../base/index.js'
+import { type FileHandle, type FileSystem, type Logger, StoreDamaged } from '../../env/index.js'
+import { shorten } from '../wal/segment-removal.js'
+import {
+  bufferOf,
+  decodeFileRow,
+  encodeEntry,
+  encodeFileRow,
+  endOf,
+  type Extent,
+  HEAD_BYTES,
+  keyEnd,
+  NO_EXTENT,
+  type OutlineOf,
+  putRecord,
+  readRecord,
+  recordBytesOf,
+  type Row,
+  seedOf,
+} from './file-format.js'
+
+/** Bytes that are read, written or freed in one call: less than a millisecond of work. */
+export const PIECE_BYTES = 1024 * 1024
+/** Dead bytes between two records up to which one read covers both. */
+const GAP_BYTES_MAX = 128 * 1024
+
+export interface ValueFileParts {
+  readonly fs: FileSystem
+  readonly logger: Logger
+  readonly folder: string
+  readonly outlineOf: OutlineOf
+  /** Called before a read throws `error`. */
+  readonly onDamage: (file: ValueFile, error: StoreDamaged) => void
+}
+
+/** A file that ends with `suspect` is empty: it tells the next start to check the value file before it serves. */
+type Ending = 'val' | 'idx' | 'suspect'
+
+/** Returns the number in the name of a value file or of one beside it; undefined for other names. */
+export const fileNumberOf = (name: string): number | undefined =>
+  /^\d{8,}\.(val|idx|suspect)$/.test(name) ? Number.parseInt(name, 10) : undefined
+
+const pathOf = (folder: string, number: number, ending: Ending): string =>
+  `${folder}/${String(number).padStart(8, '0')}.${ending}`
+
+interface Writer {
+  readonly values: FileHandle
+  readonly index: FileHandle
+  readonly piece: Buffer
+}
+
+export class ValueFile {
+  readonly number: number
+  /** Number of views that may read the file; it is not removed before they are closed. */
+  readers = 0
+  readonly #parts: ValueFileParts
+  readonly #handle: FileHandle
+  #extent: Extent
+  readonly #dead: number[]
+  #deadBytes = 0
+  /** Offset of each record, and the end of the last one. */
+  readonly #offsets = [0]
+  #writer: Writer | undefined
+
+  private constructor(parts: ValueFileParts, number: number, handle: FileHandle, extent: Extent, dead: number[]) {
+    this.number = number
+    this.#parts = parts
+    this.#handle = handle
+    this.#extent = extent
+    this.#dead = dead
+  }
+
+  /** Creates an empty file, whose name is durable when it resolves. */
+  static async create(parts: ValueFileParts, number: number): Promise<ValueFile> {
+    const { fs, folder } = parts
+    for (const ending of ['val', 'idx'] as const)
+      await (await fs.open(pathOf(folder, number, ending), 'create')).close()
+    await fs.syncDirectory(folder)
+    return new ValueFile(parts, number, await fs.open(pathOf(folder, number, 'val'), 'read'), NO_EXTENT, [])
+  }
+
+  /** Opens the file that `row` describes; `load` must follow. @throws StoreDamaged */
+  static async open(parts: ValueFileParts, number: number, row: Uint8Array): Promise<ValueFile> {
+    const path = pathOf(parts.folder, number, 'val')
+    const { extent, dead } = decodeFileRow(row)
+    const handle = await parts.fs.open(path, 'read').catch((error: unknown) => {
+      throw codeOf(error) === 'ENOENT' ? new StoreDamaged(path, 'missing') : error
+    })
+    return new ValueFile(parts, number, handle, extent, dead)
+  }
+
+  get count(): number {
+    return this.#offsets.length - 1
+  }
+
+  get sizeBytes(): number {
+    return this.#extent.valueBytes
+  }
+
+  get deadBytes(): number {
+    return this.#deadBytes
+  }
+
+  get liveBytes(): number {
+    return this.sizeBytes - this.#deadBytes
+  }
+
+  /** The file's row, with all appends and deletions so far. */
+  get row(): Uint8Array {
+    return encodeFileRow(this.#extent, this.#dead)
+  }
+
+  bytesOf(record: number): number {
+    return this.#offsets[record + 1]! - this.#offsets[record]!
+  }
+
+  isDead(record: number): boolean {
+    return record >> 3 < this.#dead.length && (this.#dead[record >> 3]! & (1 << (record & 7))) !== 0
+  }
+
+  markDead(record: number): void {
+    while (this.#dead.length <= record >> 3) this.#dead.push(0)
+    this.#dead[record >> 3]! |= 1 << (record & 7)
+    this.#deadBytes += this.bytesOf(record)
+  }
+
+  /**
+   * Reads the index and returns the key of each record. Reads values only to rebuild the index, or when an earlier run
+   * found damage.
+   * @throws StoreDamaged
+   */
+  async load(): Promise<Key[]> {
+    const { fs } = this.#parts
+    const [sizeBytes, isSuspect, stored] = await Promise.all([
+      this.#handle.sizeBytes(),
+      fs.exists(this.#path('suspect')),
+      this.#readIndex(),
+    ])
+    if (sizeBytes < this.sizeBytes) throw this.#damage(`${sizeBytes} bytes instead of ${this.sizeBytes}`)
+    const keys = this.#enter(stored ?? (await this.#rebuildIndex()))
+    if (isSuspect) {
+      for (const records of this.livePieces()) await this.read(records)
+      await fs.remove(this.#path('suspect'))
+    }
+    return keys
+  }
+
+  /** Has the next start check this file. Blocks, because the process is about to end. */
+  markSuspect(): void {
+    this.#parts.fs.touchNow(this.#path('suspect'))
+  }
+
+  /** Reads one record, and blocks meanwhile. @throws StoreDamaged */
+  readNow(record: number): Row {
+    const start = this.#offsets[record]!
+    let bytes: Uint8Array
+    try {
+      bytes = this.#handle.readNow(start, this.bytesOf(record))
+    } catch (error) {
+      throw this.#readError(error)
+    }
+    return this.#recordIn(bufferOf(bytes), start, start, this.#offsets[record + 1]!)
+  }
+
+  /** Tells whether one `read` should cover `next` together with `records`, which are at least one. */
+  continues(records: readonly number[], next: number): boolean {
+    const offsets = this.#offsets
+    const gapBytes = offsets[next]! - offsets[records.at(-1)! + 1]!
+    return gapBytes >= 0 && gapBytes <= GAP_BYTES_MAX && offsets[next + 1]! - offsets[records[0]!]! <= PIECE_BYTES
+  }
+
+  /** Returns the bytes from the first of ascending records to the end of the last. */
+  spanBytes(records: readonly number[]): number {
+    return this.#offsets[records.at(-1)! + 1]! - this.#offsets[records[0]!]!
+  }
+
+  /** Reads ascending records, and all bytes between them, in one call. @throws StoreDamaged */
+  async read(records: readonly number[]): Promise<Row[]> {
+    const offsets = this.#offsets
+    const start = offsets[records[0]!]!
+    const bytes = await this.#readBytes(start, this.spanBytes(records))
+    return records.map((record) => this.#recordIn(bytes, start, offsets[record]!, offsets[record + 1]!))
+  }
+
+  /** Yields the live records, in groups for `read`. */
+  *livePieces(): Generator<number[], void> {
+    const { count } = this
+    let piece: number[] = []
+    for (let record = 0; record < count; record++) {
+      if (this.isDead(record)) continue
+      if (piece.length > 0 && !this.continues(piece, record)) {
+        yield piece
+        piece = []
+      }
+      piece.push(record)
+    }
+    if (piece.length > 0) yield piece
+  }
+
+  /** Returns the outline of each record by its number. @throws StoreDamaged */
+  async outlines(): Promise<(record: number) => Uint8Array> {
+    const index = (await this.#readIndex()) ?? (await this.#indexOfValues())
+    const starts: number[] = []
+    for (let at = 0; at < index.length; at = endOf(index, at)) starts.push(at)
+    return (record) => index.subarray(keyEnd(index, starts[record]!), endOf(index, starts[record]!))
+  }
+
+  /**
+   * Appends a record for each row, and returns their keys. They are durable when it resolves, and count once `row` is
+   * stored. When it fails, nothing was appended.
+   */
+  async append(rows: readonly Row[]): Promise<Key[]> {
+    const { values, index, piece } = (this.#writer ??= await this.#openWriter())
+    const { indexBytes, indexCrc } = this.#extent
+    const entries: Buffer[] = []
+    let offset = this.sizeBytes
+    for (let i = 0; i < rows.length;) {
+      const firstBytes = recordBytesOf(rows[i]!)
+      const target = firstBytes > piece.length ? Buffer.allocUnsafeSlow(firstBytes) : piece
+      let end = 0
+      for (; i < rows.length && end + recordBytesOf(rows[i]!) <= target.length; i++) {
+        end = putRecord(target, end, rows[i]!, seedOf(this.number, offset + end))
+        entries.push(encodeEntry(rows[i]!, this.#parts.outlineOf(rows[i]!)))
+      }
+      await values.write(target.subarray(0, end), offset)
+      offset += end
+    }
+    const added = Buffer.concat(entries)
+    await index.write(added, indexBytes)
+    await values.syncData()
+    this.#extent = { valueBytes: offset, indexBytes: indexBytes + added.length, indexCrc: crc32c(added, indexCrc) }
+    return this.#enter(added)
+  }
+
+  /** Ends appending for now, and syncs the index. */
+  async finish(): Promise<void> {
+    const writer = this.#writer
+    this.#writer = undefined
+    if (writer === undefined) return
+    try {
+      await writer.index.syncData()
+    } finally {
+      await Promise.all([writer.values.close(), writer.index.close()])
+    }
+  }
+
+  async close(): Promise<void> {
+    await this.finish().finally(() => this.#handle.close())
+  }
+
+  /** Closes and deletes the file, which no stored row may describe any more. */
+  async remove(): Promise<void> {
+    const { fs } = this.#parts
+    await this.close()
+    await shorten(fs, this.#path('val'), PIECE_BYTES)
+    await fs.remove(this.#path('val'))
+    await fs.remove(this.#path('idx'))
+  }
+
+  /** Cuts off the remains of a batch that a crash interrupted. */
+  async #openWriter(): Promise<Writer> {
+    const { fs } = this.#parts
+    const values = await fs.open(this.#path('val'), 'edit')
+    let index: FileHandle | undefined
+    try {
+      index = await fs.open(this.#path('idx'), 'edit')
+      await values.truncate(this.#extent.valueBytes)
+      await index.truncate(this.#extent.indexBytes)
+      return { values, index, piece: Buffer.allocUnsafeSlow(PIECE_BYTES) }
+    } catch (error) {
+      await Promise.all([values.close(), index?.close()])
+      throw error
+    }
+  }
+
+  /** Adds the records of index entries, and returns their keys. */
+  #enter(entries: Buffer): Key[] {
+    const offsets = this.#offsets
+    const keys: Key[] = []
+    for (let at = 0; at < entries.length; at = endOf(entries, at)) {
+      const record = this.count
+      offsets.push(offsets[record]! + entries.readUInt32BE(at))
+      if (this.isDead(record)) this.#deadBytes += this.bytesOf(record)
+      keys.push(keyOfRange(entries, at + HEAD_BYTES, keyEnd(entries, at)))
+    }
+    return keys
+  }
+
+  /** Returns undefined when the index is missing or damaged. */
+  async #readIndex(): Promise<Buffer | undefined> {
+    const { indexBytes, indexCrc } = this.#extent
+    const bytes = await this.#parts.fs.readFile(this.#path('idx')).catch((error: unknown) => {
+      if (codeOf(error) === 'ENOENT' || codeOf(error) === 'EIO') return EMPTY_BYTES
+      throw error
+    })
+    const index = bufferOf(bytes).subarray(0, indexBytes)
+    return index.length === indexBytes && crc32c(index) === indexCrc ? index : undefined
+  }
+
+  async #rebuildIndex(): Promise<Buffer> {
+    const { fs, logger } = this.#parts
+    const path = this.#path('idx')
+    const index = await this.#indexOfValues()
+    await fs.remove(path)
+    const file = await fs.open(path, 'create')
+    await file.write(index, 0).finally(() => file.close())
+    logger.warn('rebuilt a missing or damaged index from its values', { path })
+    return index
+  }
+
+  async #indexOfValues(): Promise<Buffer> {
+    const { sizeBytes } = this
+    const entries: Buffer[] = []
+    let block = bufferOf(EMPTY_BYTES)
+    let blockStart = 0
+    const hold = async (start: number, end: number): Promise<void> => {
+      if (end <= blockStart + block.length) return
+      if (end <= sizeBytes) block = await this.#readBytes((blockStart = start), Math.max(end - start, PIECE_BYTES))
+      if (end > blockStart + block.length) throw this.#damage(`damaged record at offset ${start}`)
+    }
+    for (let start = 0; start < sizeBytes;) {
+      await hold(start, start + HEAD_BYTES)
+      const end = blockStart + endOf(block, start - blockStart)
+      await hold(start, end)
+      const row = this.#recordIn(block, blockStart, start, end)
+      entries.push(encodeEntry(row, this.#parts.outlineOf(row)))
+      start = end
+    }
+    return Buffer.concat(entries)
+  }
+
+  async #readBytes(start: number, length: number): Promise<Buffer> {
+    try {
+      return bufferOf(await this.#handle.read(start, length))
+    } catch (error) {
+      throw this.#readError(error)
+    }
+  }
+
+  /** Returns the record at the file offsets `[start, end)`; `block` begins at `blockStart`. */
+  #recordIn(block: Buffer, blockStart: number, start: number, end: number): Row {
+    const row = readRecord(block, start - blockStart, end - blockStart, seedOf(this.number, start))
+    if (row === undefined) throw this.#damage(`damaged record at offset ${start}`)
+    return row
+  }
+
+  #readError(error: unknown): unknown {
+    return codeOf(error) === 'EIO' ? this.#damage('input/output error') : error
+  }
+
+  #damage(reason: string): StoreDamaged {
+    const error = new StoreDamaged(this.#path('val'), reason)
+    this.#parts.onDamage(this, error)
+    return error
+  }
+
+  #path(ending: Ending): string {
+    return pathOf(this.#parts.folder, this.number, ending)
+  }
+}
+
+const codeOf = (error: unknown): unknown => (error as NodeJS.ErrnoException).code

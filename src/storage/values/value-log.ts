@@ -1,0 +1,223 @@
+// The rows of the bucket `key` in append-only value files (docs/design/0006). A batch has three stages:
+//
+//   append   new records go to the newest file, which is synced. After a crash here they lie beyond its stored extent.
+//   commit   one atomic batch of the catalogue holds the rows of all files that changed, and those of other buckets.
+//   show     readers get the new places, in one turn.
+//
+// Invariant: the catalogue describes only durable records, and exactly one live record for each key.
+//
+// In its own bucket `key` the catalogue has, behind all revisions of format 1:
+//
+//   0xfe, u48 number   the row of a value file
+//   26 times 0xff      the format's version, one byte. Releases of format 1 take it for a malformed row and refuse to
+//                      start; without it they would see a store without an applied index, and remove it.
+
+import { invariant, type Key, keyOf } from '../../base/index.js'
+import type { Backend, BackendRow } from '../../env/index.js'
+import { bufferOf, type Row } from './file-format.js'
+import { Places } from './places.js'
+import { fileNumberOf, ValueFile, type ValueFileParts } from './value-file.js'
+
+export const FORMAT_VERSION = 2
+export const VERSION_KEY = new Uint8Array(26).fill(0xff)
+export const FILE_ROWS = Uint8Array.of(0xfe)
+
+/** A file takes no further batch from this many records on: its row has a bit for each, and is written often. */
+const FILE_RECORDS = 8192
+/** Files whose indexes a start reads at the same time. */
+const LOADS_MAX = 4
+
+/** A live row that moves out of its file. */
+export interface Moved {
+  readonly row: Row
+  readonly record: number
+}
+
+/** Appended rows that readers do not see yet. */
+interface Staged {
+  readonly file: ValueFile
+  readonly first: number
+  readonly keys: readonly Key[]
+}
+
+export class ValueLog {
+  readonly places = new Places()
+  readonly #catalogue: Backend
+  readonly #parts: ValueFileParts
+  readonly #fileBytes: number
+  /** The file that takes the next records, unless it is full. */
+  #newest: ValueFile | undefined
+  #lastNumber = 0
+  #isTidy = false
+  #hasVersion = false
+  /** Files whose stored rows are out of date. */
+  readonly #changed = new Set<ValueFile>()
+  #queue: Promise<unknown> = Promise.resolve()
+  #failure: { readonly error: unknown } | undefined
+
+  /** `fileBytes`: size from which a file takes no further batch. */
+  constructor(catalogue: Backend, parts: ValueFileParts, fileBytes: number) {
+    this.#catalogue = catalogue
+    this.#parts = parts
+    this.#fileBytes = fileBytes
+  }
+
+  /** Reads the indexes of all files. `close` must follow, also when it fails. @throws StoreDamaged */
+  async open(onProgress: () => void): Promise<void> {
+    const { places } = this
+    for await (const slice of this.#catalogue.scan('key', FILE_ROWS, VERSION_KEY)) {
+      for (const { key, value } of slice) {
+        this.#lastNumber = bufferOf(key).readUIntBE(1, 6)
+        this.#newest = await ValueFile.open(this.#parts, this.#lastNumber, value)
+        places.files.set(this.#lastNumber, this.#newest)
+      }
+    }
+    for (const left = [...places.files.values()]; left.length > 0; onProgress()) {
+      const files = left.splice(0, LOADS_MAX)
+      const loads = await Promise.allSettled(files.map((file) => file.load()))
+      for (const [i, load] of loads.entries()) {
+        if (load.status === 'rejected') throw load.reason
+        const file = files[i]!
+        load.value.forEach((key, record) => file.isDead(record) || places.set(key, file, record))
+      }
+    }
+  }
+
+  /** Like `Backend.write`. */
+  write(rows: readonly BackendRow[]): Promise<void> {
+    return this.#inOrder(() => this.#orFail(this.#write(rows)))
+  }
+
+  /** Appends rows with new keys, which the next `write` commits. */
+  add(rows: readonly Row[]): Promise<void> {
+    return this.#inOrder(async () => this.#show(await this.#append(rows)))
+  }
+
+  /** Has no further record appended to `file`. */
+  retire(file: ValueFile): Promise<void> {
+    return this.#inOrder(async () => {
+      if (file !== this.#newest) return
+      this.#newest = undefined
+      await file.finish()
+    })
+  }
+
+  /** Moves rows of a retired file to the newest one, unless they died meanwhile. A full disk fails only this call. */
+  move(from: ValueFile, moved: readonly Moved[]): Promise<void> {
+    return this.#inOrder(async () => {
+      const staged = await this.#append(moved.filter(({ record }) => !from.isDead(record)).map(({ row }) => row))
+      await this.#orFail(this.#commit(staged, [], []))
+    })
+  }
+
+  /** Takes a retired file without live records out of the store for good. The caller removes it. */
+  drop(file: ValueFile): Promise<void> {
+    return this.#inOrder(async () => {
+      invariant(file.liveBytes === 0, 'a dropped value file has no live record')
+      await this.#orFail(this.#catalogue.write([fileRow(file, undefined)]))
+      // A repair of the catalogue must not return to a state that needs the file.
+      await this.#catalogue.sync()
+      this.places.files.delete(file.number)
+    })
+  }
+
+  /** Fails all later writes. */
+  fail(error: unknown): void {
+    this.#failure ??= { error }
+  }
+
+  /** Waits for the writes so far, and closes all files. */
+  async close(): Promise<void> {
+    this.#queue = this.#queue.then(() => this.fail(new Error('the store is closed')))
+    await this.#queue
+    // Only the sync of an index can fail, which the next start repairs.
+    await Promise.allSettled([...this.places.files.values()].map((file) => file.close()))
+  }
+
+  #inOrder(work: () => Promise<void>): Promise<void> {
+    const done = this.#queue.then(() => {
+      if (this.#failure !== undefined) throw this.#failure.error
+      return work()
+    })
+    this.#queue = done.catch(() => undefined)
+    return done
+  }
+
+  /** Fails all later writes if `work` fails: none may be stored without it. */
+  async #orFail(work: Promise<void>): Promise<void> {
+    try {
+      await work
+    } catch (error) {
+      this.fail(error)
+      throw error
+    }
+  }
+
+  async #write(rows: readonly BackendRow[]): Promise<void> {
+    const others: BackendRow[] = []
+    const last = new Map<Key, BackendRow>()
+    for (const row of rows) {
+      if (row.bucket === 'key') last.set(keyOf(row.key), row)
+      else others.push(row)
+    }
+    const puts: Row[] = []
+    const deleted: Key[] = []
+    for (const [name, { key, value }] of last) {
+      if (value === undefined) deleted.push(name)
+      else puts.push({ key, value })
+    }
+    if (!this.#hasVersion) others.push({ bucket: 'key', key: VERSION_KEY, value: Uint8Array.of(FORMAT_VERSION) })
+    this.#hasVersion = true
+    await this.#commit(await this.#append(puts), deleted, others)
+  }
+
+  async #append(rows: readonly Row[]): Promise<Staged | undefined> {
+    if (!this.#isTidy) await this.#removeStrays()
+    if (rows.length === 0) return undefined
+    let file = this.#newest
+    if (file === undefined || file.sizeBytes >= this.#fileBytes || file.count >= FILE_RECORDS) {
+      await file?.finish()
+      // A repair of the catalogue loses one file at most, which the raft log usually still covers.
+      if (file !== undefined) await this.#catalogue.sync()
+      file = this.#newest = await ValueFile.create(this.#parts, ++this.#lastNumber)
+      this.places.files.set(file.number, file)
+    }
+    const first = file.count
+    const keys = await file.append(rows)
+    this.#changed.add(file)
+    return { file, first, keys }
+  }
+
+  async #commit(staged: Staged | undefined, deleted: readonly Key[], others: readonly BackendRow[]): Promise<void> {
+    for (const key of [...(staged?.keys ?? []), ...deleted]) {
+      const old = this.places.get(key)
+      if (old === undefined) continue
+      old.file.markDead(old.record)
+      this.#changed.add(old.file)
+    }
+    await this.#catalogue.write([...others, ...[...this.#changed].map((file) => fileRow(file, file.row))])
+    this.#changed.clear()
+    this.#show(staged)
+    for (const key of deleted) this.places.delete(key)
+  }
+
+  #show(staged: Staged | undefined): void {
+    staged?.keys.forEach((key, i) => this.places.set(key, staged.file, staged.first + i))
+  }
+
+  /** Removes files that a crash left without a row. Not at the start: one that is refused changes nothing. */
+  async #removeStrays(): Promise<void> {
+    const { fs, folder } = this.#parts
+    for (const name of await fs.list(folder)) {
+      const number = fileNumberOf(name)
+      if (number !== undefined && !this.places.files.has(number)) await fs.remove(`${folder}/${name}`)
+    }
+    this.#isTidy = true
+  }
+}
+
+const fileRow = ({ number }: ValueFile, value: Uint8Array | undefined): BackendRow => {
+  const key = Buffer.alloc(7, FILE_ROWS)
+  key.writeUIntBE(number, 1, 6)
+  return { bucket: 'key', key, value }
+}

@@ -1,0 +1,280 @@
+// The store on a disk that loses unsynced data: crashes and disk errors at any step of writing, cleaning and upgrading,
+// and damage to each kind of its files. SEEDS sets the number of random histories.
+import t from 'tap'
+import { EMPTY_BYTES } from '#src/base/index.js'
+import { type Backend, type BackendRow, type RowSource, silentLogger, StoreDamaged } from '#src/env/index.js'
+import { HandClock } from '#src/env/testing.js'
+import { MemoryBackend } from '#src/mvcc/testing.js'
+import { DiskStore, type DiskStoreOptions } from '#src/storage/values/disk-store.js'
+import { VERSION_KEY } from '#src/storage/values/value-log.js'
+import { SeededRandom } from '../support/random.js'
+import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
+
+const SEEDS = Number(process.env.SEEDS ?? 60)
+const FOLDER = '/store'
+const FILE_BYTES = 6000
+
+t.setTimeout(0)
+
+const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
+const outlineOf: DiskStoreOptions['outlineOf'] = ({ key, value }) => Buffer.concat([key, value.subarray(0, 2)])
+
+/** Returns all rows as text, after comparing them with their outlines. */
+async function stateOf(source: RowSource): Promise<string> {
+  const [rows, expected, outlines]: [string[], string[], string[]] = [[], [], []]
+  for (const bucket of ['key', 'meta'] as const) {
+    for await (const slice of source.scan(bucket, EMPTY_BYTES, undefined, 1000)) {
+      rows.push(...slice.map(({ key, value }) => `${bucket} ${hex(key)} ${hex(value)}`))
+      if (bucket === 'key') expected.push(...slice.map(outlineOf).map(hex))
+    }
+  }
+  for await (const slice of source.outlines?.() ?? []) outlines.push(...slice.map(hex))
+  if (source.outlines !== undefined && outlines.join() !== expected.join()) throw new Error('wrong outlines')
+  return rows.join('\n')
+}
+
+/** Its writes are steps of the disk, so that a crash can come before and after each. */
+class Catalogue extends MemoryBackend {
+  /** Number of batches that a repair cannot take back. */
+  final = 0
+  step = async (): Promise<void> => undefined
+
+  override async write(rows: readonly BackendRow[]): Promise<void> {
+    await this.step()
+    await super.write(rows)
+    await this.step()
+  }
+
+  override async sync(): Promise<void> {
+    this.final = this.batches.length
+  }
+}
+
+class Machine {
+  readonly random: SeededRandom
+  readonly fs: SimFileSystem
+  readonly clock = new HandClock({ turns: 'process' })
+  readonly catalogue = new Catalogue()
+  readonly model = new MemoryBackend()
+  readonly warnings: string[] = []
+  readonly damages: string[] = []
+
+  constructor(seed: number) {
+    this.random = new SeededRandom(seed)
+    this.fs = new SimFileSystem({ random: this.random })
+    this.catalogue.step = () => this.fs.remove('/nothing')
+  }
+
+  async open(more: Partial<DiskStoreOptions> = {}, catalogue: Backend = this.catalogue): Promise<Backend> {
+    const { fs, clock } = this
+    const logger = { ...silentLogger, warn: (message: string) => void this.warnings.push(message) }
+    const onDamage = ({ message }: Error): void => void this.damages.push(message)
+    await fs.makeDirectory(FOLDER)
+    return DiskStore.open(catalogue, FOLDER, { fs, clock, logger, outlineOf, onDamage, fileBytes: FILE_BYTES, ...more })
+  }
+
+  batch(): BackendRow[] {
+    const { random } = this
+    const rows = Array.from({ length: random.below(8) }, (): BackendRow => {
+      const value = random.chance(30) ? undefined : random.bytes(random.below(900))
+      return { bucket: 'key', key: Buffer.of(0, random.below(60)), value }
+    })
+    return [...rows, { bucket: 'meta', key: Buffer.from('index'), value: random.bytes(8) }]
+  }
+
+  async fill(store: Backend, batches: number): Promise<void> {
+    for (let i = 0; i < batches; i++) {
+      const rows = this.batch()
+      await store.write(rows)
+      await this.model.write(rows)
+    }
+  }
+
+  /** Leaves a closed store of several files without dead records. */
+  async filled(): Promise<this> {
+    const store = await this.open()
+    await this.fill(store, 40)
+    await store.reclaim()
+    await store.close()
+    return this
+  }
+
+  async pass(seconds: number): Promise<void> {
+    for (let i = 0; i < seconds; i++) {
+      await this.clock.advance(1000)
+      await this.clock.yieldTurn()
+    }
+  }
+
+  async paths(ending: string): Promise<string[]> {
+    return (await this.fs.list(FOLDER)).filter((name) => name.endsWith(ending)).map((name) => `${FOLDER}/${name}`)
+  }
+
+  async valueBytes(): Promise<number> {
+    return (await this.paths('.val')).reduce((sum, path) => sum + this.fs.content(path).length, 0)
+  }
+
+  /** Flips a random bit, and returns the way back. */
+  flip(path: string): () => void {
+    const whole = this.fs.content(path).slice()
+    const bytes = whole.slice()
+    bytes[this.random.below(bytes.length)]! ^= 1 << this.random.below(8)
+    this.fs.replace(path, bytes)
+    return () => this.fs.replace(path, whole)
+  }
+}
+
+const mustBeDisk = (error: unknown): void => {
+  if (!(error instanceof SimCrashed) && (error as NodeJS.ErrnoException).code !== 'EIO') throw error
+}
+
+t.test('keeps every completed batch, and the interrupted one whole or not at all', async (t) => {
+  const outcomes = { kept: 0, lost: 0 }
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    const machine = new Machine(seed)
+    const { fs, random, model } = machine
+    let interrupted: BackendRow[] | undefined
+    for (let life = 0; life < 8; life++) {
+      fs.crash({ random, crashAt: 1 + random.below(250), ...(random.chance(30) && { failAt: random.below(100) }) })
+      let store: Backend | undefined
+      const reclaims: Promise<void>[] = []
+      try {
+        store = await machine.open()
+        const found = await stateOf(store)
+        if (interrupted !== undefined) {
+          const isKept = found !== (await stateOf(model))
+          outcomes[isKept ? 'kept' : 'lost']++
+          if (isKept) await model.write(interrupted)
+        }
+        if (found !== (await stateOf(model))) throw new Error(`seed ${seed}, life ${life}: a state that never was`)
+        for (;;) {
+          await store.write((interrupted = machine.batch()))
+          await model.write(interrupted)
+          interrupted = undefined
+          if (random.chance(10)) reclaims.push(store.reclaim().catch(mustBeDisk))
+        }
+      } catch (error) {
+        mustBeDisk(error)
+      }
+      await Promise.all(reclaims)
+      await store?.close()
+    }
+  }
+  t.ok(outcomes.kept > 0 && outcomes.lost > 0, JSON.stringify(outcomes))
+})
+
+t.test('opens in the state of any batch to which a repair of the catalogue can return', async (t) => {
+  const machine = new Machine(1)
+  const { catalogue, model } = machine
+  const store = await machine.open()
+  const states = new Set([''])
+  let repairs = 0
+  for (let i = 0; i < 60; i++) {
+    await machine.fill(store, 1)
+    states.add(await stateOf(model))
+    if (i % 7 === 6) await store.reclaim()
+    for (let count = catalogue.final; count < catalogue.batches.length; count++, repairs++) {
+      const earlier = await machine.open({}, catalogue.crashed(count))
+      if (!states.has(await stateOf(earlier))) t.fail(`batch ${count}`)
+      await earlier.close()
+    }
+  }
+  t.ok(repairs > 60)
+})
+
+t.test('frees dead records by itself, but not under an open view', async (t) => {
+  const machine = await new Machine(2).filled()
+  const store = await machine.open()
+  const [view, before, pinned] = [store.view(), await stateOf(store), await machine.paths('.val')]
+  await machine.fill(store, 300)
+  const writtenBytes = await machine.valueBytes()
+  await machine.pass(20)
+  t.ok((await machine.valueBytes()) < writtenBytes / 4)
+  t.equal(await stateOf(view), before)
+  await view.close()
+  await t.rejects(stateOf(view), /the view is closed/)
+  await machine.pass(1)
+  t.notOk((await machine.paths('.val')).some((path) => pinned.includes(path)))
+  t.equal(await stateOf(store), await stateOf(machine.model))
+  await store.close()
+  t.equal(machine.fs.openHandles, 0)
+})
+
+t.test('rebuilds a missing or damaged index, and says so once', async (t) => {
+  const machine = await new Machine(3).filled()
+  const { fs, random, warnings } = machine
+  for (let i = 0; i < 60; i++) {
+    const path = random.pick(await machine.paths('.idx'))
+    if (i % 3 === 0) await fs.remove(path)
+    else if (i % 3 === 1) fs.replace(path, fs.content(path).subarray(0, random.below(fs.content(path).length)))
+    else machine.flip(path)
+    for (const _ of ['first start', 'second start']) {
+      const store = await machine.open()
+      if ((await stateOf(store)) !== (await stateOf(machine.model))) t.fail(`round ${i}`)
+      await store.close()
+    }
+  }
+  t.same(warnings, Array(60).fill('rebuilt a missing or damaged index from its values'))
+})
+
+t.test(
+  'a start reads no value; damage is found by a read or in the background, and refuses the next start',
+  async (t) => {
+    const machine = await new Machine(4).filled()
+    for (let i = 0; i < 30; i++) {
+      const path = machine.random.pick(await machine.paths('.val'))
+      const message = new RegExp(`^${path}: damaged record at offset \\d+$`)
+      const mend = machine.flip(path)
+      const store = await machine.open()
+      for await (const _ of store.outlines!());
+      t.same(machine.damages, [])
+      if (i % 3 === 0) await machine.pass(10)
+      else if (i % 3 === 1) await t.rejects(stateOf(store), message)
+      else t.throws(() => Array.from({ length: 60 }, (_, key) => store.get('key', Buffer.of(0, key))), message)
+      t.match(machine.damages.splice(0).join(), message)
+      await t.rejects(store.write(machine.batch()), message)
+      await store.close()
+      if (i % 2 === 0) await machine.fs.remove(path.replace('.val', '.idx'))
+      await t.rejects(machine.open(), message)
+      mend()
+      await (await machine.open()).close()
+    }
+    t.equal(machine.fs.openHandles, 0)
+  },
+)
+
+t.test('refuses a store with a short or missing value file, and one of a later format', async (t) => {
+  const machine = await new Machine(5).filled()
+  const path = (await machine.paths('.val'))[1]!
+  machine.fs.replace(path, machine.fs.content(path).subarray(0, -1))
+  await t.rejects(machine.open(), StoreDamaged)
+  await machine.fs.remove(path)
+  await t.rejects(machine.open(), new StoreDamaged(path, 'missing'))
+  await machine.catalogue.write([{ bucket: 'key', key: VERSION_KEY, value: Buffer.of(3) }])
+  await t.rejects(machine.open(), { name: 'Error', message: /format 3 of a later release/ })
+})
+
+t.test('upgrades a store of format 1 through a crash or an error at any step', async (t) => {
+  let steps = 0
+  for (let isDone = false; !isDone; steps++) {
+    const machine = new Machine(steps)
+    const { catalogue, fs, model, random } = machine
+    for (let i = 1; i <= 20; i++) {
+      const key = Buffer.alloc(17).fill(i, 7, 8)
+      const chunk: BackendRow = { bucket: 'key', key, value: random.bytes(900) }
+      const metaKey = Buffer.concat([key, Buffer.of(0xff), Buffer.alloc(8, i)])
+      await catalogue.write([chunk, { bucket: 'key', key: metaKey, value: Buffer.of(0, 1, 7, 0, 0, 0, 1, i) }])
+      await model.write([chunk, { bucket: 'meta', key: Buffer.of(7), value: Buffer.of(i) }])
+    }
+    fs.crash({ random, [steps % 2 === 0 ? 'crashAt' : 'failAt']: 1 + (steps >> 1) })
+    await machine.open().then(() => (isDone = true), mustBeDisk)
+    for (const keepsFormat of [true, false, false]) {
+      fs.crash({ random })
+      const { length } = catalogue.batches
+      if ((await stateOf(await machine.open({ keepsFormat }))) !== (await stateOf(model))) t.fail(`step ${steps}`)
+      if (keepsFormat && catalogue.batches.length > length) t.fail('a reader has changed the store')
+    }
+    if (catalogue.keyRowBytes > 200) t.fail(`step ${steps}: old rows are left`)
+  }
+  t.ok(steps > 100, `${steps} steps`)
+})

@@ -1,0 +1,8 @@
+// Opens the store of a stopped server.
+import { type Backend, silentLogger } from '#src/env/index.js'
+import { nodeFileSystem, systemClock } from '#src/host/index.js'
+import { outlineOf } from '#src/mvcc/index.js'
+import { openDiskStore } from '#src/storage/index.js'
+
+export const openStoreIn = (folder: string, { syncWrites = true } = {}): Promise<Backend> =>
+  openDiskStore(folder, { fs: nodeFileSystem(), clock: systemClock, logger: silentLogger, outlineOf, syncWrites })
