@@ -7,9 +7,7 @@
 import { writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { parseArgs } from 'node:util'
-import { BenchServer, rangeMethod } from './support/bench-server.mjs'
-import { RawClient } from './support/raw-client.mjs'
-import { rangeRequest, readRange } from './support/requests.mjs'
+import { BenchServer } from './support/bench-server.mjs'
 
 const { values: options } = parseArgs({
   options: {
@@ -33,29 +31,6 @@ const delay = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
 const seconds = (ms) => Number((ms / 1000).toFixed(2))
 const spread = (perTxn) => (perTxn === 1 ? { connections: 50, inFlight: 10 } : { connections: 8, inFlight: 4 })
 
-/** The client does the same for each key, whatever the size of the answers. */
-const list = async (server, pageKeys) => {
-  const client = await RawClient.open(server.port)
-  const cpuSeconds = server.cpuSeconds()
-  const startedMs = performance.now()
-  const end = Buffer.of(0)
-  let from = Buffer.of(0)
-  let keys = 0
-  let longestMs = 0
-  for (;;) {
-    const pageMs = performance.now()
-    const page = readRange(await client.call(rangeMethod, rangeRequest(from, end, pageKeys)))
-    longestMs = Math.max(longestMs, performance.now() - pageMs)
-    keys += page.keys
-    if (!page.more) break
-    from = Buffer.concat([page.last, Buffer.of(0)])
-  }
-  client.close()
-  if (keys !== KEYS) throw new Error(`${server.kind} lists ${keys} keys`)
-  const cpu = Number((server.cpuSeconds() - cpuSeconds).toFixed(2))
-  return { seconds: seconds(performance.now() - startedMs), cpu, longestMs: Math.round(longestMs) }
-}
-
 const measure = async (kind) => {
   const server = new BenchServer(kind, { nodeFlags: options['node-flags'].split(' ').filter((flag) => flag !== '') })
   try {
@@ -65,9 +40,9 @@ const measure = async (kind) => {
     result.loadCpu = server.cpuSeconds()
     await delay(SETTLE_MS)
     result.loaded = server.memory()
-    result.pages = await list(server, PAGE_KEYS)
+    result.pages = await server.list(KEYS, PAGE_KEYS)
     result.afterPages = server.memory()
-    result.whole = await list(server, 0)
+    result.whole = await server.list(KEYS, 0)
     result.afterWhole = server.memory()
     result.diskMib = server.diskMib()
     const restarts = []

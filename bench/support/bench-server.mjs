@@ -13,7 +13,7 @@ import { findTool } from '../../scripts/tools.mjs'
 import { targetOf } from './load-connection.mjs'
 import { cpuSecondsOf } from './measured-child.mjs'
 import { RawClient, RawMethod } from './raw-client.mjs'
-import { rangeRequest } from './requests.mjs'
+import { rangeRequest, readRange } from './requests.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '../..')
 const PROBE_MS = 10
@@ -23,6 +23,7 @@ export const rangeMethod = new RawMethod('/etcdserverpb.KV/Range')
 
 export class BenchServer {
   #kind
+  #etcd
   #flags
   #nodeFlags
   #name
@@ -33,8 +34,9 @@ export class BenchServer {
   #metricsPort = 0
 
   /** `ca`: certificate (PEM) that clients check; the flags must name it and its key. */
-  constructor(kind, { flags = [], nodeFlags = [], name = 'default', ca } = {}) {
+  constructor(kind, { flags = [], nodeFlags = [], name = 'default', ca, etcd = findTool('etcd') } = {}) {
     this.#kind = kind
+    this.#etcd = etcd
     this.#flags = flags
     this.#nodeFlags = nodeFlags
     this.#name = name
@@ -70,9 +72,7 @@ export class BenchServer {
     this.#metricsPort ||= await freePort()
     const cluster = initialCluster ?? (await this.member())
     const [command, first] =
-      this.#kind === 'etcd'
-        ? [findTool('etcd'), []]
-        : [process.execPath, [...this.#nodeFlags, join(root, 'bin/quorate.js')]]
+      this.#kind === 'etcd' ? [this.#etcd, []] : [process.execPath, [...this.#nodeFlags, join(root, 'bin/quorate.js')]]
     const client = `${this.ca === undefined ? 'http' : 'https'}://127.0.0.1:${this.port}`
     const peer = `http://127.0.0.1:${this.#peerPort}`
     const startedMs = performance.now()
@@ -142,8 +142,30 @@ export class BenchServer {
   }
 
   diskMib() {
-    const sizes = readdirSync(this.dataDir, { recursive: true }).map((name) => statSync(join(this.dataDir, name)).size)
-    return Math.round(sizes.reduce((sum, size) => sum + size, 0) / 2 ** 20)
+    return Math.round(folderBytes(this.dataDir) / 2 ** 20)
+  }
+
+  /** Lists all keys in pages; 0 is one page. The client does the same for each key, whatever the size of the answers. */
+  async list(expectedKeys, pageKeys) {
+    const client = await RawClient.open(this.port)
+    const cpuSeconds = this.cpuSeconds()
+    const startedMs = performance.now()
+    const end = Buffer.of(0)
+    let from = Buffer.of(0)
+    let keys = 0
+    let longestMs = 0
+    for (;;) {
+      const pageMs = performance.now()
+      const page = readRange(await client.call(rangeMethod, rangeRequest(from, end, pageKeys)))
+      longestMs = Math.max(longestMs, performance.now() - pageMs)
+      keys += page.keys
+      if (!page.more) break
+      from = Buffer.concat([page.last, Buffer.of(0)])
+    }
+    client.close()
+    if (keys !== expectedKeys) throw new Error(`${this.kind} lists ${keys} keys`)
+    const cpu = Number((this.cpuSeconds() - cpuSeconds).toFixed(2))
+    return { seconds: Math.round((performance.now() - startedMs) / 10) / 100, cpu, longestMs: Math.round(longestMs) }
   }
 
   /** Runs the load process against this server and returns what it reports. */
@@ -153,6 +175,9 @@ export class BenchServer {
 
   #remove = () => rmSync(this.#folder, { recursive: true, force: true })
 }
+
+export const folderBytes = (path) =>
+  readdirSync(path, { recursive: true }).reduce((sum, name) => sum + statSync(join(path, name)).size, 0)
 
 /** Returns the message in the last line of a log, in JSON or plain text. */
 const lastWords = (log) => {

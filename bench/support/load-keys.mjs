@@ -1,21 +1,22 @@
 // Load process: writes keys and prints how long it took. Its own process, so that it shares no event loop with anything.
 //
 //   node bench/support/load-keys.mjs '{"port":2379,"writes":1000000,"keys":1000000,"perTxn":100,"connections":8,"inFlight":4}'
+//
+// `every`: writes only one in so many keys.
 import { randomBytes } from 'node:crypto'
 import { RawClient, RawMethod } from './raw-client.mjs'
 import { putRequest, txnOfPuts } from './requests.mjs'
 
-const { port, writes, keys, perTxn, connections, inFlight } = JSON.parse(process.argv[2])
-const VALUE_BYTES = 256
+const { port, writes, keys, perTxn, connections, inFlight, valueBytes = 256, every = 1 } = JSON.parse(process.argv[2])
 /** Prime, so that stepping by it visits all keys in an order that is none. */
 const STEP = 7_368_787
 /** Longer than the window of any compression, so that values do not shrink. */
 const noise = randomBytes(4 * 1024 * 1024)
 
-const keyAt = (i) => Buffer.from(`/registry/pods/${String((i * STEP) % keys).padStart(17, '0')}`)
+const keyAt = (i) => Buffer.from(`/registry/pods/${String((i * every * STEP) % keys).padStart(17, '0')}`)
 const valueAt = (i) => {
-  const at = (i * 257) % (noise.length - VALUE_BYTES)
-  return noise.subarray(at, at + VALUE_BYTES)
+  const at = (i * (valueBytes + 1)) % (noise.length - valueBytes)
+  return noise.subarray(at, at + valueBytes)
 }
 
 const single = new RawMethod('/etcdserverpb.KV/Put')

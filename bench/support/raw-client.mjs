@@ -69,6 +69,7 @@ export class RawClient {
   #nextStream = 1
   #rest = Buffer.alloc(0)
   #sendWindow = 65_535
+  #streamWindow = 65_535
   #received = 0
   #calls = new Map()
   /** Frames that wait for the window, oldest first. */
@@ -102,15 +103,13 @@ export class RawClient {
     socket.write(frame(TYPE.windowUpdate, 0, 0, uint32(WINDOW_MAX - 65_535)))
   }
 
-  /**
-   * Resolves with the answer's message bytes, or with their number when `discard` is set. `message` must fit into a stream's
-   * first window (64 KiB). @throws when the server answers with an error.
-   */
+  /** Resolves with the answer's message bytes, or with their number when `discard` is set. @throws when the server answers with an error. */
   call(method, message, discard = false) {
     return new Promise((resolve, reject) => {
       const stream = this.#nextStream
       this.#nextStream += 2
-      this.#calls.set(stream, { resolve, reject, discard, parts: [], size: 0, path: method.path })
+      const call = { resolve, reject, discard, parts: [], size: 0, path: method.path, usedWindow: 0 }
+      this.#calls.set(stream, call)
       this.#send(frame(TYPE.headers, FLAG.endHeaders, stream, this.#secure ? method.secureBlock : method.block))
       const body = Buffer.allocUnsafe(5 + message.length)
       body[0] = 0
@@ -119,7 +118,7 @@ export class RawClient {
       for (let at = 0; at < body.length; at += DATA_FRAME_BYTES) {
         const last = at + DATA_FRAME_BYTES >= body.length
         const piece = body.subarray(at, at + DATA_FRAME_BYTES)
-        this.#send(frame(TYPE.data, last ? FLAG.endStream : 0, stream, piece), piece.length)
+        this.#send(frame(TYPE.data, last ? FLAG.endStream : 0, stream, piece), piece.length, call)
       }
     })
   }
@@ -128,12 +127,15 @@ export class RawClient {
     this.#socket.destroy()
   }
 
-  #send(bytes, windowBytes = 0) {
-    if (this.#waiting.length > 0 || windowBytes > this.#sendWindow) {
-      this.#waiting.push({ bytes, windowBytes })
+  #send(bytes, windowBytes = 0, call = undefined) {
+    const isBlocked =
+      call !== undefined && windowBytes > Math.min(this.#sendWindow, this.#streamWindow - call.usedWindow)
+    if (this.#waiting.length > 0 || isBlocked) {
+      this.#waiting.push({ bytes, windowBytes, call })
       return
     }
     this.#sendWindow -= windowBytes
+    if (call !== undefined) call.usedWindow += windowBytes
     this.#out.push(bytes)
     if (this.#flushScheduled) return
     this.#flushScheduled = true
@@ -144,11 +146,10 @@ export class RawClient {
     })
   }
 
-  #windowGrew(bytes) {
-    this.#sendWindow += bytes
+  #sendWaiting() {
     const waiting = this.#waiting
     this.#waiting = []
-    for (const { bytes: frameBytes, windowBytes } of waiting) this.#send(frameBytes, windowBytes)
+    for (const { bytes: frameBytes, windowBytes, call } of waiting) this.#send(frameBytes, windowBytes, call)
   }
 
   #onData(chunk) {
@@ -176,12 +177,17 @@ export class RawClient {
         break
       case TYPE.settings:
         if (!(flags & FLAG.ack)) this.#socket.write(frame(TYPE.settings, FLAG.ack, 0))
+        for (let at = 0; at < payload.length; at += 6)
+          if (payload.readUInt16BE(at) === SETTING.initialWindow) this.#streamWindow = payload.readUInt32BE(at + 2)
+        this.#sendWaiting()
         return
       case TYPE.ping:
         if (!(flags & FLAG.ack)) this.#socket.write(frame(TYPE.ping, FLAG.ack, 0, payload))
         return
       case TYPE.windowUpdate:
-        if (stream === 0) this.#windowGrew(payload.readUInt32BE(0))
+        if (stream === 0) this.#sendWindow += payload.readUInt32BE(0)
+        else if (this.#calls.has(stream)) this.#calls.get(stream).usedWindow -= payload.readUInt32BE(0)
+        this.#sendWaiting()
         return
       case TYPE.rstStream:
         this.#end(stream, 'stream reset')
