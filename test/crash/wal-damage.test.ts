@@ -198,3 +198,33 @@ t.test('refuses a damaged segment before the last one, even if it looks torn', a
     await t.rejects(read(fs), new RegExp(`${first}: .* at offset ${offset}$`))
   }
 })
+
+t.test('a start reads the segments before its snapshot only when it needs them', async (t) => {
+  const fs = await makeLog(1, 100, 2000)
+  await fs.makeDirectory(SNAP)
+  const opened = async (startMax?: number): Promise<string> => {
+    const { wal, recovered } = await openWal(fs, DIR, SNAP, options(2000), index(startMax ?? 100))
+    await wal.close()
+    return summary(recovered)
+  }
+  const all = await opened()
+  const { wal } = await openWal(fs, DIR, SNAP, options(2000))
+  const confState = {
+    voters: [IDENTITY.memberId],
+    learners: [],
+    votersOutgoing: [],
+    learnersNext: [],
+    autoLeave: false,
+  }
+  await wal.saveSnapshot({ index: index(70), term: term(2), confState, data: Buffer.from('{}') })
+  await wal.close()
+  const behindSnapshot = summary(await read(fs))
+  const first = (await segments(fs))[0]!
+  const whole = fs.content(first)
+  fs.replace(first, whole.slice().fill(1, 500, 510))
+  t.equal(await opened(), behindSnapshot)
+  await t.rejects(opened(69), WalCorrupt, 'a store behind the snapshot needs them')
+  fs.replace(first, whole)
+  fs.replace(`${SNAP}/${(await fs.list(SNAP))[0]}`, Buffer.from('broken'))
+  t.equal(await opened(), all, 'so does a log whose snapshot is broken')
+})

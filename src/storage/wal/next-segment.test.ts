@@ -91,3 +91,16 @@ t.test('on a full disk the zeros are dropped, and the file is created anew when 
   t.equal(await file.sizeBytes(), SEGMENT)
   await file.close()
 })
+
+t.test('writes no zeros for large appends', async (t) => {
+  const { next, pieces } = setUp(t)
+  next.follow(0)
+  await until(() => sum(pieces) === 1024 * KIB)
+  for (const offset of [1024 * KIB, 2048 * KIB]) next.follow(offset, 1024 * KIB)
+  await until(() => {
+    next.follow(2048 * KIB + 400)
+    return sum(pieces) > 1024 * KIB
+  })
+  await next.discard()
+  t.equal(sum(pieces), (1024 + 64) * KIB, 'but for the small one behind them')
+})

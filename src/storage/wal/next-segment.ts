@@ -17,6 +17,8 @@ const PIECE_BYTES_MIN = 64 * 1024
 const PIECE_BYTES_MAX = 256 * 1024
 /** Filling stays this far ahead of the log's own progress. */
 const LEAD = 1024 * 1024
+/** Appends of this size gain nothing from zeros, which would only double the bytes written. */
+const LARGE_APPEND_BYTES = 512 * 1024
 
 const ZEROS = new Uint8Array(PIECE_BYTES_MAX)
 
@@ -39,9 +41,10 @@ export class NextSegment {
     this.#work = this.#guard(this.#create())
   }
 
-  /** Reports the end offset of the current segment: the next one is filled to there, and a little further. */
-  follow(offset: number): void {
+  /** Reports an append that ends at `offset` of the current segment: the next one is filled to there, and a little further. */
+  follow(offset: number, appendedBytes = 0): void {
     const target = Math.min(offset + LEAD, this.#segmentBytes)
+    if (appendedBytes >= LARGE_APPEND_BYTES) this.#filled = Math.max(this.#filled, target)
     if (this.#filling || this.#taken || this.#hasFailed || this.#filled >= target) return
     this.#filling = true
     const before = this.#work
@@ -88,8 +91,8 @@ export class NextSegment {
     while (this.#filled < target && !this.#taken && this.#file !== undefined) {
       const wanted = Math.min(Math.max(target - this.#filled, PIECE_BYTES_MIN), PIECE_BYTES_MAX)
       const length = Math.min(wanted, this.#segmentBytes - this.#filled)
-      await this.#file.writeDurably(ZEROS.subarray(0, length), this.#filled)
       this.#filled += length
+      await this.#file.writeDurably(ZEROS.subarray(0, length), this.#filled - length)
     }
   }
 

@@ -8,7 +8,7 @@ import { WalCorrupt } from './errors.js'
 import { RecordType } from './frame.js'
 import { EMPTY_HARD_STATE, encodeMetadata, encodeSnapshotRecord, type Metadata } from './messages.js'
 import { RecordBuffer } from './record-buffer.js'
-import { recover, type Recovery } from './recover.js'
+import { recover, recoverFromSnapshot, type Recovery } from './recover.js'
 import { newestRun, segmentName, segmentsOf, type SegmentName } from './segment-name.js'
 import { SEGMENT_BYTES, Wal, type LockedSegment, type WalOptions } from './wal.js'
 
@@ -98,7 +98,7 @@ const makeFirstSegment = async (
 }
 
 /**
- * Opens a log for appending: locks and reads all segments, and cuts off a torn tail (keeping a copy in
+ * Opens a log for appending: locks all segments, reads those that it needs, and cuts off a torn tail (keeping a copy in
  * `<segment>.broken`). `startMax` is the applied index of the store. The log then starts at an earlier snapshot than
  * the newest, if its entries lead from there to its end.
  * @throws WalCorrupt when the log is damaged, FileLocked when another process has it open.
@@ -118,7 +118,7 @@ export const openWal = async (
   try {
     // Remove prepared segments that a crash left behind.
     for (const name of names.filter((name) => name.endsWith('.tmp'))) await fs.remove(`${directory}/${name}`)
-    const recovery = await recover(fs, directory, segments, snapDirectory, options.logger, startMax)
+    const recovery = await recoverFromSnapshot(fs, directory, segments, snapDirectory, options.logger, startMax)
     const lastPath = `${directory}/${segments.at(-1)!.name}`
     if (recovery.torn !== undefined) await keepBroken(fs, lastPath, recovery, options)
     file = await fs.open(lastPath, 'edit')

@@ -1,4 +1,4 @@
-// Reads all segments once, chooses the start snapshot, and collects the entries after it.
+// Reads segments once, chooses the start snapshot, and collects the entries after it.
 //
 // Rules (as in etcd's server/storage/wal/wal.go): a later record overrides its own index and drops everything after it;
 // the last hard state wins; metadata is the same in every segment; a snapshot is valid once it was committed and its
@@ -26,7 +26,7 @@ import {
   type Metadata,
   type SnapshotRecord,
 } from './messages.js'
-import type { SegmentName } from './segment-name.js'
+import { type SegmentName, segmentsFrom } from './segment-name.js'
 import { readSegment, type RecordVisitor } from './segment-reader.js'
 
 export interface Recovery {
@@ -70,6 +70,26 @@ export const recover = async (
     const lastIndex = log.entries.at(-1)?.index ?? log.snapshot?.index ?? index(0)
     return { log, metadata: scan.metadata!, lastIndex, endOffset: end.offset, crc: end.crc, torn: end.torn }
   }
+}
+
+/**
+ * Like `recover`, without reading the segments that end before the start: they are kept for operators and for a store
+ * that loses its end. Reads all segments when the newest `.snap` file turns out not to be the start.
+ */
+export const recoverFromSnapshot: typeof recover = async (fs, directory, segments, snapDirectory, logger, startMax) => {
+  const start = (await listSnapFiles(fs, snapDirectory)).find(({ index }) => index <= (startMax ?? Infinity))
+  const needed = segmentsFrom(segments, start?.index ?? 0)
+  if (needed.length < segments.length) {
+    try {
+      const recovery = await recover(fs, directory, needed, snapDirectory, logger, startMax)
+      const { snapshot } = recovery.log
+      const hasFile = await fs.exists(`${snapDirectory}/${start!.name}`)
+      if (hasFile && snapshot?.index === start!.index) return recovery
+    } catch (error) {
+      if (!(error instanceof WalCorrupt)) throw error
+    }
+  }
+  return recover(fs, directory, segments, snapDirectory, logger, startMax)
 }
 
 const readAll = async (fs: FileSystem, directory: string, segments: readonly SegmentName[], scan: Scan) => {

@@ -36,3 +36,9 @@ export const newestRun = (segments: readonly SegmentName[]): SegmentName[] => {
 }
 
 export const hex16 = (value: number): string => value.toString(16).padStart(16, '0')
+
+/** Returns the segments that a log with a snapshot at `index` needs: from the last one that begins before it. */
+export const segmentsFrom = <S extends SegmentName>(segments: readonly S[], index: number): S[] => {
+  const later = segments.findIndex((segment) => segment.index >= index)
+  return segments.slice(Math.max(0, (later === -1 ? segments.length : later) - 1))
+}

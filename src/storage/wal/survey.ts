@@ -7,7 +7,7 @@ import { decodeV2Store } from '../snap/v2-store.js'
 import { MalformedRecord, WalCorrupt } from './errors.js'
 import { RecordType } from './frame.js'
 import { type Metadata, decodeEntry, decodeMetadata } from './messages.js'
-import { segmentsOf } from './segment-name.js'
+import { type SegmentName, segmentsFrom, segmentsOf } from './segment-name.js'
 import { readSegment } from './segment-reader.js'
 
 export interface LogSurvey {
@@ -17,7 +17,7 @@ export interface LogSurvey {
   readonly peerUrls: readonly string[]
 }
 
-/** Reads each file up to its first damage. */
+/** Reads each file up to its first damage; of the segments only those that the newest good snapshot needs. */
 export async function surveyLog(fs: FileSystem, directory: string, snapDirectory: string): Promise<LogSurvey> {
   let identity: Metadata | undefined
   const urls: string[] = []
@@ -27,15 +27,20 @@ export async function surveyLog(fs: FileSystem, directory: string, snapDirectory
       if (type === RecordType.entry) urls.unshift(...urlsOfChange(decodeEntry(bytes, start, end)))
     },
   }
-  for (const { name } of segmentsOf(await fs.list(directory))) {
-    await tolerant(() => readSegment(fs, `${directory}/${name}`, true, 0, visitor))
-  }
-  for (const { name } of (await listSnapFiles(fs, snapDirectory)).reverse()) {
+  let snapshotIndex = 0
+  for (const { name, index } of (await listSnapFiles(fs, snapDirectory)).reverse()) {
     const snapshot = await tolerant(async () =>
       decodeV2Store((await readSnapFile(fs, `${snapDirectory}/${name}`)).data),
     )
-    urls.unshift(...(snapshot?.members ?? []).flatMap(({ peerUrls }) => peerUrls))
+    if (snapshot === undefined || snapshot.members.length === 0) continue
+    urls.unshift(...snapshot.members.flatMap(({ peerUrls }) => peerUrls))
+    snapshotIndex = index
   }
+  const read = ({ name }: SegmentName): Promise<unknown> =>
+    tolerant(() => readSegment(fs, `${directory}/${name}`, true, 0, visitor))
+  const segments = segmentsOf(await fs.list(directory))
+  for (const segment of segmentsFrom(segments, snapshotIndex)) await read(segment)
+  for (const segment of segments) if (identity === undefined) await read(segment)
   return { identity, peerUrls: [...new Set(urls)] }
 }
 

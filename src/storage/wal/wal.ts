@@ -19,7 +19,7 @@ import { RecordType } from './frame.js'
 import { encodeSnapshotRecord, isEmptyHardState } from './messages.js'
 import { NextSegment } from './next-segment.js'
 import { RecordBuffer } from './record-buffer.js'
-import { segmentName, segmentsOf } from './segment-name.js'
+import { segmentName, segmentsFrom, segmentsOf } from './segment-name.js'
 import { removeSegments } from './segment-removal.js'
 
 /** etcd's value, which is not 64 MiB. */
@@ -120,6 +120,7 @@ export class Wal implements LogStorage {
   /** File offset of the first byte in `#records`. */
   #flushedTo: number
   #bytesSinceSync = 0
+  #lastSyncBytes = 0
   /** The last hard state written, and the last one accepted for writing. */
   #hardState: LogHardState
   #acceptedState: LogHardState
@@ -201,12 +202,9 @@ export class Wal implements LogStorage {
   }
 
   async release(index: Index): Promise<void> {
-    // Release up to, but excluding, the last segment that begins before `index`: it may hold the entries right after
-    // it.
-    const later = this.#segments.findIndex((segment) => segment.index >= index)
-    const keep = Math.max(0, (later === -1 ? this.#segments.length : later) - 1)
-    const released = this.#segments.slice(0, keep)
-    this.#segments = this.#segments.slice(keep)
+    const kept = segmentsFrom(this.#segments, index)
+    const released = this.#segments.slice(0, -kept.length)
+    this.#segments = kept
     for (const { lock } of released) await lock.release()
   }
 
@@ -312,7 +310,7 @@ export class Wal implements LogStorage {
       this.#rotate().then(this.#drive, this.#onFailed)
       return false
     }
-    this.#next.follow(this.#flushedTo)
+    this.#next.follow(this.#flushedTo, this.#lastSyncBytes)
     return true
   }
 
@@ -398,6 +396,7 @@ export class Wal implements LogStorage {
     const { clock, onSync, logger } = this.#options
     this.#forgetWritten()
     const tookMs = clock.monotonicMs() - this.#syncStartedMs
+    this.#lastSyncBytes = this.#bytesSinceSync
     onSync?.(tookMs, this.#bytesSinceSync)
     this.#bytesSinceSync = 0
     if (tookMs > SLOW_SYNC_MS) logger.warn('slow fdatasync', { took: formatMs(tookMs), 'expected-duration': '1s' })
