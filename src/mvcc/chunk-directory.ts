@@ -29,21 +29,27 @@ export class Chunk {
   }
 }
 
+/**
+ * A gap buffer: a compaction replaces chunks from front to back, and the unused slots travel with it. Closing them up
+ * at each replacement would move the whole rest of a large directory each time.
+ */
 export class ChunkDirectory {
   readonly #chunks: Chunk[] = []
   /** First main revisions of the chunks, side by side: a search touches no chunk. */
   readonly #mains: number[] = []
+  #gapStart = 0
+  #gapLength = 0
 
   get length(): number {
-    return this.#chunks.length
+    return this.#chunks.length - this.#gapLength
   }
 
   at(pos: number): Chunk | undefined {
-    return this.#chunks[pos]
+    return this.#chunks[this.#slotOf(pos)]
   }
 
   get last(): Chunk | undefined {
-    return this.#chunks[this.#chunks.length - 1]
+    return this.at(this.length - 1)
   }
 
   /** Adds a chunk after all others. */
@@ -54,22 +60,50 @@ export class ChunkDirectory {
 
   /** Replaces `count` chunks from `pos` on; the new ones are in order and fit between their neighbours. */
   replace(pos: number, count: number, chunks: readonly Chunk[]): void {
-    this.#mains.splice(pos, count, ...chunks.map(({ main }) => main))
-    for (const chunk of this.#chunks.splice(pos, count, ...chunks)) chunk.dropped = !chunks.includes(chunk)
+    for (let i = pos; i < pos + count; i++) this.at(i)!.dropped = true
+    if (pos < this.#gapStart) this.closeGap()
+    if (this.#gapLength === 0) this.#gapStart = pos
+    while (this.#gapStart < pos) this.#putBeforeGap(this.at(this.#gapStart)!)
+    this.#gapLength += count
+    for (const chunk of chunks) {
+      if (this.#gapLength > 0) this.#gapLength--
+      else {
+        this.#chunks.splice(this.#gapStart, 0, chunk)
+        this.#mains.splice(this.#gapStart, 0, chunk.main)
+      }
+      this.#putBeforeGap(chunk)
+    }
+  }
+
+  /** Frees the slots of replaced chunks. */
+  closeGap(): void {
+    this.#chunks.splice(this.#gapStart, this.#gapLength)
+    this.#mains.splice(this.#gapStart, this.#gapLength)
+    this.#gapStart = this.#gapLength = 0
   }
 
   /** Returns the position of the last chunk that starts at or before (main, sub), or -1. */
   locate(main: number, sub: number): number {
     const mains = this.#mains
     let lo = 0
-    let hi = mains.length
+    let hi = this.length
     while (lo < hi) {
       const mid = (lo + hi) >>> 1
-      const first = mains[mid]!
-      if (first < main || (first === main && this.#chunks[mid]!.sub <= sub)) lo = mid + 1
+      const slot = this.#slotOf(mid)
+      const first = mains[slot]!
+      if (first < main || (first === main && this.#chunks[slot]!.sub <= sub)) lo = mid + 1
       else hi = mid
     }
     return lo - 1
+  }
+
+  #slotOf(pos: number): number {
+    return pos < this.#gapStart ? pos : pos + this.#gapLength
+  }
+
+  #putBeforeGap(chunk: Chunk): void {
+    this.#chunks[this.#gapStart] = chunk
+    this.#mains[this.#gapStart++] = chunk.main
   }
 }
 

@@ -132,16 +132,20 @@ export class Compactor {
     const begun = clock.monotonicMs()
     const filtered = await runner.runAsync(survivorSteps(index, at, true))
     const sweep = new Sweep(index, log, at, previous, filtered)
+    let batchEnd = batchLimit
     for (let done = false; !done;) {
       if (this.#stopped) return
       const sliceMs = clock.monotonicMs()
       const before = sweep.removed
-      done = sweep.step(batchLimit)
+      done = sweep.step(batchEnd - sweep.visited)
       this.removed += sweep.removed - before
       observer?.onSlice(clock.monotonicMs() - sliceMs)
       if (log.queuedRows > 0) this.#parts.onRows()
       if (log.pendingBytes + log.writingBytes > UNWRITTEN_BYTES_MAX) await this.#writtenUpTo(log.nextBatch)
-      if (!done) await this.#pause()
+      // A batch of large values takes several turns.
+      const isBatchOver = sweep.visited >= batchEnd
+      if (isBatchOver) batchEnd = sweep.visited + batchLimit
+      if (!done) await (isBatchOver ? this.#pause() : clock.yieldTurn())
     }
     await runner.runAsync(pruneSteps(index, at))
     if (this.#stopped) return

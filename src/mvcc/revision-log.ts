@@ -188,6 +188,11 @@ export class RevisionLog {
     this.#directory.replace(pos, count, chunks)
   }
 
+  /** Called after the last `replace` of a pass. */
+  endReplacing(): void {
+    this.#directory.closeGap()
+  }
+
   /** Queues a row change; an undefined value deletes. The arguments become frozen. */
   queueRow(bucket: Bucket, key: Uint8Array, value: Uint8Array | undefined): void {
     const id = bucket + keyOf(key)

@@ -15,6 +15,9 @@ import { type HashKvResult, RevisionHasher, digestsOf } from './hash.js'
 import type { KeyIndex } from './key-index.js'
 import type { RevisionLog } from './revision-log.js'
 
+/** Row bytes after which a step ends, however few revisions they hold: about a millisecond. */
+const STEP_BYTES = 1024 * 1024
+
 /** Result of the pass for one chunk. */
 interface Verdict {
   readonly dead: Uint8Array
@@ -42,6 +45,8 @@ export class Sweep {
   /** Position of the next chunk. Only passes move chunks, and passes run one after the other. */
   #pos = 0
   #removed = 0
+  /** Number of revisions that the pass has looked at. */
+  visited = 0
 
   constructor(index: KeyIndex, log: RevisionLog, at: number, previous: number, filtered: boolean) {
     this.#index = index
@@ -65,13 +70,14 @@ export class Sweep {
   /** Tells whether the pass has kept a lost put. */
   readonly keepsLost = (main: number, sub: number): boolean => this.#lost.get(main)?.includes(sub) === true
 
-  /** Processes about `revisionsMax` further revisions; true when the pass is over. */
+  /** Processes up to about `revisionsMax` further revisions; true when the pass is over. */
   step(revisionsMax: number): boolean {
     this.#log.pack()
     const rewrite = new Rewrite(this.#log)
-    let left = revisionsMax
+    const visitedMax = this.visited + revisionsMax
+    let bytes = 0
     let chunk = this.#log.chunkAt(this.#pos)
-    while (chunk !== undefined && chunk.main <= this.#at && left > 0) {
+    while (chunk !== undefined && chunk.main <= this.#at && this.visited < visitedMax && bytes < STEP_BYTES) {
       const view = this.#log.view(chunk, false)
       const verdict = this.#judge(view)
       this.#removed += verdict.deadCount - chunk.deadCount
@@ -82,7 +88,8 @@ export class Sweep {
         this.#pos = rewrite.finish(this.#pos) + 1
         if (verdict.deadCount > chunk.deadCount) this.#log.setDead(chunk, verdict.deadCount, verdict.dead)
       }
-      left -= view.count
+      this.visited += view.count
+      bytes += view.bytes.length
       chunk = this.#log.chunkAt(this.#pos)
     }
     // Finish the rewrite before each pause: the newest chunk may be extended meanwhile, and rows are borrowed only for
@@ -90,7 +97,9 @@ export class Sweep {
     this.#pos = rewrite.finish(this.#pos)
     this.#hasher.settle()
     this.#whole?.settle()
-    return chunk === undefined || chunk.main > this.#at
+    const isOver = chunk === undefined || chunk.main > this.#at
+    if (isOver) this.#log.endReplacing()
+    return isOver
   }
 
   #judge(view: ChunkView): Verdict {
