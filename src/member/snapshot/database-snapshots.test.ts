@@ -41,6 +41,8 @@ const setUp = async () => {
     const confState = { voters, learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false }
     return { snapshot: { index: index(5), term: term(1), confState, data: new Uint8Array(0) }, view: own }
   }
+  // Each slice uses up a turn.
+  clock.lookMs = 1
   const turning = {
     monotonicMs: () => clock.monotonicMs(),
     yieldTurn: async () => void state.turns++,

@@ -20,11 +20,13 @@ import type { SnapshotBlob } from '../api.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
 
 /**
- * Maximum of concurrent snapshots. Each has its own view of the store, and uses about 2 MiB including the transport's
+ * Maximum of concurrent snapshots. Each has its own view of the store, and uses about 5 MiB including the transport's
  * queue.
  */
 const SNAPSHOTS_MAX = 16
-/** Stored bytes processed per turn: about half a millisecond. */
+/** A turn takes further slices until it is this long. */
+const TURN_MS = 0.5
+/** Stored bytes processed at once: a turn's work if the values are small. */
 export const SLICE_BYTES = 32 * 1024
 const STORAGE_VERSION = Buffer.from('storageVersion')
 
@@ -132,11 +134,15 @@ export class DatabaseSnapshots {
   }
 
   async *#inTurns<T>(reader: Reader, slices: AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
+    const { clock } = this.#options
+    let turnMs = clock.monotonicMs()
     for await (const slice of slices) {
       if (reader.ended !== undefined) throw reader.ended
       yield slice
-      this.#turn = this.#turn.then(() => this.#options.clock.yieldTurn())
+      if (clock.monotonicMs() - turnMs < TURN_MS) continue
+      this.#turn = this.#turn.then(() => clock.yieldTurn())
       await this.#turn
+      turnMs = clock.monotonicMs()
     }
   }
 

@@ -6,13 +6,15 @@ import { withSha256 } from './trailer.js'
 import { writeDatabase } from './writer.js'
 
 export const SNAPSHOT_BLOB_BYTES = 32 * 1024
+/** Pages are made in chunks of several blobs: only a blob that spans two chunks is copied. */
+const CHUNK_BYTES = 8 * SNAPSHOT_BLOB_BYTES
 
 /** @throws RowsChanged while chunks are read, when the rows differ from those of the first pass */
 export const planSnapshotFile: PlanDatabaseFile = async (buckets) => {
   const plan = await planDatabase(buckets)
   return {
     sizeBytes: plan.sizeBytes,
-    chunks: () => withSha256(inBlobs(writeDatabase(plan, buckets, SNAPSHOT_BLOB_BYTES), SNAPSHOT_BLOB_BYTES)),
+    chunks: () => withSha256(inBlobs(writeDatabase(plan, buckets, CHUNK_BYTES), SNAPSHOT_BLOB_BYTES)),
   }
 }
 
