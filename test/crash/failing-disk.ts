@@ -8,8 +8,8 @@ import type { SeededRandom } from '../support/random.js'
 import { missing, repositoryRoot } from '../support/repository.js'
 
 const LOG = '/wal/'
-/** Segments of the log and the next one, `.snap` files, and each kind of file that LevelDB writes. */
-const FILES = [LOG, '.tmp', '/snap/', '/store/', '/store/', '.ldb', 'MANIFEST', 'CURRENT']
+/** Segments of the log and the next one, `.snap` files, and each kind of file of the store. */
+const FILES = [LOG, '.tmp', '/snap/', '/store/', '.val', '.idx', '.ldb', 'MANIFEST', 'CURRENT']
 const { EIO, ENOSPC, EROFS, EDQUOT } = constants.errno
 const ERRORS = [EIO, ENOSPC, EROFS, EDQUOT]
 

@@ -82,6 +82,7 @@ const DAMAGE: Readonly<Record<string, (member: ClusterMember) => void>> = {
   'the log of the store': (member) => flip(storeFiles(member, /\.log$/).at(-1), (bytes) => endOf(bytes) - 9),
   // Written from the log of the store at the last start.
   'a table of the store': (member) => flip(storeFiles(member, /\.ldb$/).at(-1), middle),
+  'an index of the store': (member) => flip(storeFiles(member, /\.idx$/).at(-1), middle),
   'a snapshot': (member) => flip(filesOf(member, 'snap', /\.snap$/).at(-1), middle),
   'the MANIFEST of the store': (member) => flip(storeFiles(member, /^MANIFEST/).at(-1), middle),
   'the log, at its end': (member) => flip(filesOf(member, 'wal', /\.wal$/).at(-1), (bytes) => endOf(bytes) - 2),

@@ -87,7 +87,7 @@ t.test(`revisions lost in a damaged store are restored from the log (seed ${SEED
   const whole = join(workbench.folder(), 'whole')
   cpSync(dataDir, whole, { recursive: true })
   const size = readFileSync(storeFile(server.options, '.log')).length
-  t.ok(size > 200_000, `${size} bytes of batches`)
+  t.ok(size > 2000, `${size} bytes of batches`)
   const again = async (what: string, damage: () => void): Promise<void> => {
     rmSync(dataDir, { recursive: true })
     cpSync(whole, dataDir, { recursive: true })
@@ -96,9 +96,13 @@ t.test(`revisions lost in a damaged store are restored from the log (seed ${SEED
     t.equal(await stateOf(server), expected, what)
     await server.kill()
   }
-  for (const at of [60, 120_000, random.below(size)])
+  for (const at of [60, size >> 1, random.below(size)])
     await again(`log, offset ${at}`, () => flip(storeFile(server.options, '.log'), at))
   t.match(server.log, /repaired backend db.*damaged at offset/)
+  await again('index', () => flip(storeFile(server.options, '.idx'), 100))
+  t.match(server.log, /rebuilt a missing or damaged index/)
+  await again('a missing value file', () => rmSync(storeFile(server.options, '.val')))
+  t.match(server.log, /set a damaged store aside/)
   await again('MANIFEST', () => flip(storeFile(server.options, 'MANIFEST-'), 20))
   t.match(server.log, /set a damaged store aside/)
   t.ok(existsSync(join(dataDir, 'member/store.broken')), 'what was damaged is kept')
@@ -112,40 +116,48 @@ t.test('a member of a cluster catches up on the lost part of its store', async (
   await fill(first, new SeededRandom(SEED))
   await stateOf(second)
   await second.kill()
-  flip(storeFile(second, '.log'), 100_000)
+  flip(storeFile(second, '.log'), 2000)
   await second.start()
   t.match(second.log, /repaired backend db/)
   t.equal(await stateOf(second), await stateOf(first))
 })
 
-t.test('refuses a damaged table when the beginning of the log was dropped, and changes nothing', async (t) => {
-  const workbench = new Workbench(t)
-  const server = await workbench.start('quorate', { flags: ['--snapshot-count=10'] })
-  const client = new GrpcClient(server.endpoint)
-  const random = new SeededRandom(SEED)
-  // More than the 64 MB of a log segment.
-  const noise = Buffer.from(random.bytes(1_400_000))
-  for (let i = 0; i < 80; i++) await put(client, `k${i}`, i < 50 ? noise : Buffer.from('small'))
-  client.close()
-  const expected = await stateOf(server)
-  await server.kill()
+t.test(
+  'ends at a damaged value; without the beginning of the log it refuses to start, and changes nothing',
+  async (t) => {
+    const workbench = new Workbench(t)
+    const server = await workbench.start('quorate', { flags: ['--snapshot-count=10'] })
+    const client = new GrpcClient(server.endpoint)
+    const random = new SeededRandom(SEED)
+    // More than the 64 MB of a log segment.
+    const noise = Buffer.from(random.bytes(1_400_000))
+    for (let i = 0; i < 80; i++) await put(client, `k${i}`, i < 50 ? noise : Buffer.from('small'))
+    client.close()
+    const expected = await stateOf(server)
+    await server.kill()
 
-  const log = join(server.options.dataDir, 'member/wal')
-  const [first, ...others] = readdirSync(log).filter((name) => name.endsWith('.wal'))
-  t.ok(others.length > 0, 'there are several segments')
-  rmSync(join(log, first!))
-  const table = storeFile(server.options, '.ldb')
-  const namesBefore = readdirSync(join(table, '..')).join()
-  flip(table, 1_000_000)
-  for (let attempt = 0; attempt < 2; attempt++) {
-    const refusal = await server.restart().then(
-      () => 'started',
-      (error: unknown) => String(error),
-    )
-    t.match(refusal, new RegExp(`${table}: damaged block at offset \\d+; .*put back a copy .* or remove the member`))
-  }
-  flip(table, 1_000_000)
-  t.equal(readdirSync(join(table, '..')).join(), namesBefore)
-  await server.restart()
-  t.equal(await stateOf(server), expected, 'the file as it was')
-})
+    const log = join(server.options.dataDir, 'member/wal')
+    const [first, ...others] = readdirSync(log).filter((name) => name.endsWith('.wal'))
+    t.ok(others.length > 0, 'there are several segments')
+    rmSync(join(log, first!))
+    const values = storeFile(server.options, '.val')
+    flip(values, 1_000_000)
+    // The check may end a slow start before it is ready.
+    await server.restart().catch(() => undefined)
+    t.equal((await server.exited).code, 1)
+    t.match(server.log, /the server cannot go on.*damaged record at offset/)
+    for (let attempt = 0; attempt < 2; attempt++) {
+      const refusal = await server.restart().then(
+        () => 'started',
+        (error: unknown) => String(error),
+      )
+      t.match(
+        refusal,
+        new RegExp(`${values}: damaged record at offset \\d+; .*put back a copy .* or remove the member`),
+      )
+    }
+    flip(values, 1_000_000)
+    await server.restart()
+    t.equal(await stateOf(server), expected, 'the file as it was')
+  },
+)

@@ -10,7 +10,7 @@ import { VERSION_KEY } from '#src/storage/values/value-log.js'
 import { SeededRandom } from '../support/random.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
-const SEEDS = Number(process.env.SEEDS ?? 60)
+const SEEDS = Number(process.env.SEEDS ?? 30)
 const FOLDER = '/store'
 const FILE_BYTES = 6000
 

@@ -13,6 +13,8 @@ export interface StoredValues {
   /** Line of `etcdctl member list`. */
   readonly member: string
   readonly lease: { readonly id: string; readonly keys: readonly string[] }
+  /** Given when authentication is on. */
+  readonly accounts?: { readonly users: readonly string[]; readonly roles: readonly string[] }
 }
 
 export interface Release {
@@ -39,6 +41,23 @@ export const RELEASES: readonly Release[] = [
       },
       member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:27379, false',
       lease: { id: '3513a289b2820ee5', keys: ['leased/one'] },
+    },
+  },
+  {
+    commit: 'aa2450f',
+    dataVersion: 1,
+    hasAccounts: true,
+    stored: {
+      revision: 217,
+      hash: 1367765697,
+      compactRevision: 100,
+      contents: {
+        180: '26dce4c9a9d3b59b519c18b98518abb4436d3b107bcaca8877d2bd8f47f09ffc',
+        217: '0eac91d87adde6c48d8495828d7e786a048b72821e3dc5aa2064a971df163e83',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:27379, false',
+      lease: { id: '3513a2a7a778f0b1', keys: ['leased/one'] },
+      accounts: { users: ['ann', 'root'], roles: ['app'] },
     },
   },
 ]

@@ -1,10 +1,13 @@
 // Clusters of a release and the current build: members are replaced one by one while clients continue, and each build
 // sends the other snapshots when the log is not enough.
 import { randomBytes } from 'node:crypto'
+import { renameSync } from 'node:fs'
+import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import type { Cluster, ClusterMember } from '../support/cluster.js'
 import type { LeaseGrantResponse, LeaseKeepAliveResponse, LeaseTimeToLiveResponse } from '../support/messages.js'
 import { freePort } from '../support/ports.js'
+import { quorateCommand } from '../support/quorate-command.js'
 import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 import { buildRelease, cannotBuild } from './build-release.js'
@@ -104,11 +107,28 @@ const catchUp = async (t: Test, leading: string | undefined, lagging: string | u
   await sameHashes(t, cluster)
 }
 
+/** The way of docs/operating.md, "Restart and upgrade". */
+const goBack = async (t: Test, released: string): Promise<void> => {
+  const workbench = new Workbench(t)
+  const cluster = await workbench.startCluster({ kind: 'quorate', size: 1, flags: SHORT_LOG })
+  const member = cluster.member('m1')
+  await write(member, 150)
+  const hashes = await cluster.hashes()
+  await member.terminate()
+  await t.rejects(member.start({ mainPath: released }), /malformed row of the bucket meta/)
+  t.match(await quorateCommand(workbench, ['snapshot', 'save', '--data-dir', member.dataDir]), { code: 0 })
+  renameSync(join(member.dataDir, 'member/store'), join(workbench.folder(), 'store'))
+  await member.start({ mainPath: released })
+  t.same(await cluster.hashes(), hashes)
+}
+
 for (const { commit } of RELEASES) {
   t.test(`clusters with members of ${commit} and the current build`, { skip: cannotBuild(commit) }, async (t) => {
     const released = buildRelease(commit, new Workbench(t).folder())
     await t.test('replaces three members one by one', (t) => replaceOneByOne(t, released))
     await t.test('released members get a snapshot from a current leader', (t) => catchUp(t, TODAY, released))
     await t.test('current members get a snapshot from a released leader', (t) => catchUp(t, released, TODAY))
+    if (commit === RELEASES.at(-1)!.commit)
+      await t.test('a member goes back to the release', (t) => goBack(t, released))
   })
 }

@@ -5,6 +5,7 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { brotliDecompressSync } from 'node:zlib'
 import t, { type Test } from 'tap'
+import { openStoreIn } from '../support/disk-store.js'
 import { GrpcClient } from '../support/grpc-client.js'
 import type {
   HashKVResponse,
@@ -14,6 +15,7 @@ import type {
   PutResponse,
   RangeResponse,
 } from '../support/messages.js'
+import { quorateCommand } from '../support/quorate-command.js'
 import { missing, repositoryRoot } from '../support/repository.js'
 import { Workbench } from '../support/workbench.js'
 import { RELEASES, type StoredValues } from './releases.js'
@@ -76,6 +78,7 @@ for (const { commit, dataVersion, stored } of RELEASES) {
   t.test(`opens the data directory of ${commit} (version ${dataVersion})`, { skip: missing('tar') }, async (t) => {
     const workbench = new Workbench(t)
     const dataDir = unpack(commit, workbench.folder())
+    t.match(await quorateCommand(workbench, ['verify', '--data-dir', dataDir]), { code: 0 })
     const server = await workbench.start('quorate', { dataDir, flags: FLAGS })
     const client = workbench.own(new GrpcClient(server.endpoint))
     const newestRevision = async (): Promise<number> =>
@@ -83,6 +86,19 @@ for (const { commit, dataVersion, stored } of RELEASES) {
         (await client.call<RangeResponse>('KV/Range', { key: Buffer.from('k'), count_only: true })).header.revision,
       )
 
+    t.match(server.log, 'upgraded the store', 'the start upgrades it, not verify')
+    if (stored.accounts !== undefined) {
+      await t.rejects(newestRevision(), /user name is empty/)
+      // The passwords were not recorded: switch authentication off in the copy.
+      await server.terminate()
+      const store = await openStoreIn(join(dataDir, 'member/store'))
+      await store.write([{ bucket: 'auth', key: Buffer.from('authEnabled'), value: Buffer.of(0) }])
+      await store.close()
+      await server.restart()
+      const { users } = await client.call<{ users: string[] }>('Auth/UserList')
+      const { roles } = await client.call<{ roles: string[] }>('Auth/RoleList')
+      t.same({ users, roles }, stored.accounts)
+    }
     t.equal(await newestRevision(), stored.revision, 'newest revision')
     await checkValues(t, client, stored)
 
