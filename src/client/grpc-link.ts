@@ -14,6 +14,8 @@ export interface GrpcLinkOptions {
   readonly tls: ClientTls | undefined
   readonly user: User | undefined
   readonly onEvent?: ((event: ClientEvent) => void) | undefined
+  /** Channel options of gRPC that replace the defaults. */
+  readonly settings?: Readonly<Record<string, number>>
 }
 
 const SETTINGS = {
@@ -42,12 +44,23 @@ export class GrpcLink implements Link {
     const endpoint = parseEndpoint(options.endpoint)
     const { clock, user, tls, onEvent } = options
     const credentials = credentialsOf(endpoint, tls)
-    this.#channel = new UserChannel({ clock, endpoint, credentials, user, settings: SETTINGS })
+    this.#channel = new UserChannel({
+      clock,
+      endpoint,
+      credentials,
+      user,
+      settings: { ...SETTINGS, ...options.settings },
+    })
     if (onEvent !== undefined) this.#report(onEvent)
   }
 
   get endpoint(): string {
     return this.#options.endpoint
+  }
+
+  /** Tells whether there is a connection, and starts one if there is none. */
+  connect(): boolean {
+    return this.#channel.channel.getChannel().getConnectivityState(true) === connectivityState.READY
   }
 
   /** Tells of each connection and of its end, until the link is closed. */

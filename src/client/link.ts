@@ -1,6 +1,6 @@
 // Interface to one server, independent of gRPC and processes.
 
-import { Code, type Codec, type Method } from '../env/index.js'
+import { Code, type Codec, type Method, type Status } from '../env/index.js'
 import { EtcdError, type ErrorCode } from './api.js'
 
 export interface ServiceName {
@@ -82,6 +82,11 @@ const NAMES: Readonly<Record<Exclude<Code, 0>, ErrorCode>> = {
   [Code.dataLoss]: 'DATA_LOSS',
   [Code.unauthenticated]: 'UNAUTHENTICATED',
 }
+
+export const statusOf = ({ code, message }: EtcdError): Status => ({
+  code: Object.values(Code).find((number) => number !== Code.ok && NAMES[number] === code) ?? Code.unknown,
+  message,
+})
 
 export const errorOf = (code: number, message: string): EtcdError =>
   new EtcdError(NAMES[code as Exclude<Code, 0>] ?? 'UNKNOWN', message)

@@ -100,7 +100,7 @@ const keyIn = (key: Uint8Array, prefix: Uint8Array): Uint8Array => {
   return joined(prefix, key)
 }
 
-const rangeIn = ({ key, rangeEnd }: KeyRange, prefix: Uint8Array): KeyRange => ({
+export const rangeIn = ({ key, rangeEnd }: KeyRange, prefix: Uint8Array): KeyRange => ({
   key: keyIn(key, prefix),
   rangeEnd: rangeEnd.length === 0 ? rangeEnd : isOpenEnd(rangeEnd) ? endOfPrefix(prefix) : joined(prefix, rangeEnd),
 })
@@ -127,7 +127,7 @@ const {
 } = etcdserverpb
 
 /** The request for the whole store. The given one is not modified. */
-const prefixed = <T>(request: T, prefix: Uint8Array): T => {
+export const prefixed = <T>(request: T, prefix: Uint8Array): T => {
   const inner = <U>(part: U): U => prefixed(part, prefix)
   const change = (message: unknown): unknown => {
     if (
@@ -158,7 +158,7 @@ const prefixed = <T>(request: T, prefix: Uint8Array): T => {
 }
 
 /** The response as the namespace sees it. A server in this process may keep the given one. */
-const within = <T>(response: T, prefix: Uint8Array): T => {
+export const within = <T>(response: T, prefix: Uint8Array): T => {
   const inner = <U>(part: U): U => within(part, prefix)
   const pair = (encoded: Uint8Array): Uint8Array => {
     const kv = mvccpb.KeyValueCodec.decode(encoded, 0, encoded.length)
