@@ -7,7 +7,7 @@ import { ignoreSignals } from './signals.js'
 export const SUBCOMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   backup: async () => (await import('./backup/index.js')).backup,
   gateway: async () => (await import('./gateway/index.js')).gateway,
-  'grpc-proxy': async () => (await import('./grpc-proxy.js')).grpcProxy,
+  'grpc-proxy': async () => (await import('./grpc-proxy/index.js')).grpcProxy,
   health: async () => (await import('./health.js')).health,
   leave: async () => (await import('./leave.js')).leave,
   snapshot: async () => (await import('./snapshot.js')).snapshot,

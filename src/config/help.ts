@@ -11,6 +11,9 @@ const COMMANDS = `  etcd backup
   etcd gateway
     Pass connections on to the members of a cluster.
 
+  etcd grpc-proxy
+    Serve the API in front of a cluster, with shared watches and cached reads.
+
   etcd health
     Ask a member whether it serves.
 

@@ -16,6 +16,16 @@ export { type PeerHttpDeps, createPeerHandler } from './peer-handler.js'
 export { type FileCounts, addProcessMetrics } from './process-metrics.js'
 export { FIGURES_EVERY_MS, RecentFigures } from './recent-figures.js'
 export { type ServerFacts, addServerFacts } from './server-facts.js'
-export { type Respond, type RespondAt, notFound, onlyGet, route, sendError, sendJson } from './respond.js'
+export {
+  type Respond,
+  type RespondAt,
+  notFound,
+  onlyGet,
+  route,
+  send,
+  sendError,
+  sendGuessed,
+  sendJson,
+} from './respond.js'
 export type { StatusPageOptions } from './status-page.js'
 export { unfedReason } from './unfed-metrics.js'

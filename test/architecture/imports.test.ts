@@ -37,7 +37,8 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   launch: [],
   offline: [...core, 'raft', 'mvcc', 'lease', 'apply', 'member', 'storage'],
   backup: [...core, 'storage', 'client', 'offline'],
-  commands: [...services, ...shell, 'server', 'launch', 'client', 'offline', 'backup'],
+  proxy: [...core, 'client'],
+  commands: [...services, ...shell, 'server', 'launch', 'client', 'offline', 'backup', 'proxy'],
   embed: [...core, 'calls', 'config', 'host', 'http', 'storage', 'transport', 'server', 'client'],
 }
 

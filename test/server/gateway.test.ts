@@ -46,5 +46,4 @@ t.test('a failed start explains the reason', async (t) => {
   const own = ['gateway', 'start', `--listen-addr=127.0.0.1:${port}`, `--endpoints=localhost:${port}`]
   t.match(await run(...own), { code: 1, stdout: /should not resolve to the gateway listen addr/ })
   t.match(await run('gateway'), { code: 0, stdout: /^gateway related command/, stderr: '' })
-  t.match(await run('grpc-proxy', 'start'), { code: 1, stdout: '', stderr: /^grpc-proxy is not built yet/ })
 })

@@ -213,7 +213,7 @@ t.test('a wrong command names the right one, and all of them are in the help', a
   }
   const { status, stdout, stderr } = program('--help')
   t.equal(status, 0)
-  for (const name of Object.keys(SUBCOMMANDS).filter((name) => name !== 'grpc-proxy')) {
+  for (const name of Object.keys(SUBCOMMANDS)) {
     for (const text of [stdout, stderr]) t.match(text, new RegExp(`^  etcd ${name}$`, 'm'))
   }
 })

@@ -7,7 +7,7 @@ export interface Flag {
   readonly name: string
   /** A single letter. */
   readonly short?: string
-  readonly kind: 'string' | 'bool' | 'uint' | 'duration'
+  readonly kind: 'string' | 'bool' | 'int' | 'uint' | 'duration'
   /** Default in the form in which it would be given. */
   readonly value: string
   readonly help: string
@@ -49,7 +49,8 @@ export class FlagValues {
   }
 
   count(name: string): number {
-    return Number(parseInteger(this.text(name), 'uint64'))
+    const text = this.text(name)
+    return Number(parseInteger(text, /^[+-]/.test(text) ? 'int64' : 'uint64'))
   }
 
   durationMs(name: string): number {
@@ -133,10 +134,11 @@ const problemOf = (kind: Flag['kind'], text: string): string | undefined => {
       return undefined
     case 'bool':
       return parseBoolean(text) === undefined ? `strconv.ParseBool: parsing ${quote(text)}: invalid syntax` : undefined
+    case 'int':
     case 'uint': {
-      const value = parseInteger(text, 'uint64')
+      const value = parseInteger(text, `${kind}64`)
       if (typeof value === 'number') return undefined
-      return `strconv.ParseUint: parsing ${quote(text)}: ${value === 'range' ? 'value out of range' : 'invalid syntax'}`
+      return `strconv.${kind === 'int' ? 'ParseInt' : 'ParseUint'}: parsing ${quote(text)}: ${value === 'range' ? 'value out of range' : 'invalid syntax'}`
     }
     case 'duration': {
       const parsed = parseDuration(text)

@@ -31,7 +31,7 @@ interface Found {
 export const discoverEndpoints = async (
   options: DiscoveryOptions,
   { resolver, logger }: { readonly resolver: Resolver; readonly logger: Logger },
-): Promise<ServiceRecord[]> => {
+): Promise<(ServiceRecord & { readonly url: string })[]> => {
   const { domain, serviceName, insecure } = options
   const found: Found[] = []
   const failures: string[] = []
@@ -48,13 +48,13 @@ export const discoverEndpoints = async (
   if (failures.length === SERVICES.length) throw new Error(`dns lookup errors: ${failures.join(' and ')}`)
   const fields = (some: readonly Found[]) => ({ 'srv-server': domain, endpoints: some.map(({ url }) => url) })
   logger.info('discovered cluster from SRV', fields(found))
-  if (insecure) return found.map(({ record }) => record)
+  if (insecure) return found.map(({ record, url }) => ({ ...record, url }))
 
   logger.info('validating discovered SRV endpoints', fields(found))
   const { valid, error } = await validate(found, options)
   if (error === undefined) logger.info('using validated discovered SRV endpoints', fields(valid))
   else logger.warn('failed to validate discovered endpoints', { ...fields(valid), error })
-  return valid.map(({ record }) => record)
+  return valid.map(({ record, url }) => ({ ...record, url }))
 }
 
 const validate = async (

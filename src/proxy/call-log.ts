@@ -1,0 +1,52 @@
+// `--experimental-enable-grpc-logging`: a line for each message, with its JSON form.
+//
+// Differs: the messages of the Auth service are logged without content, since they hold passwords and tokens.
+
+import type { Codec, Logger, Service } from '../env/index.js'
+import { etcdserverpb } from '../proto/index.js'
+import { type JsonCodec, gatewayRoutes } from '../proto/json/index.js'
+
+/** Larger messages are logged without content. */
+const CONTENT_BYTES_MAX = 64 * 1024
+
+export const loggedService = ({ name, methods }: Service, logger: Logger): Service => ({
+  name,
+  methods: methods.map((method) => {
+    const isSecret = name === etcdserverpb.AuthService.name
+    const route = isSecret
+      ? undefined
+      : gatewayRoutes.find((each) => each.service === name && each.method === method.name)
+    const log = (
+      verb: string,
+      field: string,
+      json: JsonCodec<unknown> | undefined,
+      message: unknown,
+      size: number,
+    ): void => {
+      const content = size > CONTENT_BYTES_MAX ? undefined : json?.toJson(decoded(message))
+      logger.info(`${verb} payload logged as ${field} field`, {
+        'grpc.service': name,
+        'grpc.method': method.name,
+        size,
+        [field]: content,
+      })
+    }
+    const codec: Codec<unknown> = {
+      decode(bytes, start, end) {
+        const request = method.request.decode(bytes, start, end)
+        log('received', 'grpc.request.content', route?.request, request, end - start)
+        return request
+      },
+      encode(response) {
+        const bytes = method.response.encode(response)
+        log('returned response', 'grpc.response.content', route?.response, response, bytes.length)
+        return bytes
+      },
+    }
+    return { ...method, request: codec, response: codec }
+  }),
+})
+
+/** Ranges are answered with encoded responses. */
+const decoded = (message: unknown): unknown =>
+  message instanceof Uint8Array ? etcdserverpb.RangeResponseCodec.decode(message, 0, message.length) : message
