@@ -15,6 +15,7 @@
 //   --only "a|b"       only rows whose names contain one of the words
 //   --cold             measures the start and first writes of fresh servers (support/cold.mjs), with one and three members
 //                      unless `--members` is given
+//   --proxy            loads each contender through its own `grpc-proxy`; CPU and memory are those of the proxies
 //   --node-flags=F     Node.js flags for our server, for example "--max-semi-space-size=32"
 //   --server-flags=F   our server's own flags, for example "--backend-batch-interval=500ms"
 import { writeFileSync } from 'node:fs'
@@ -43,6 +44,7 @@ const { values: options } = parseArgs({
     'node-flags': { type: 'string' },
     'server-flags': { type: 'string' },
     list: { type: 'boolean', default: false },
+    proxy: { type: 'boolean', default: false },
     cold: { type: 'boolean', default: false },
   },
 })
@@ -69,7 +71,7 @@ const groups = (members === 1 ? singleGroups(options.list ? {} : makeCertificate
     warming: group.rows.find(({ name }) => name === (group.warmedBy ?? group.rows[0].name)),
     rows: group.rows.filter(({ name }) => words.some((word) => name.includes(word))),
   }))
-  .filter(({ rows }) => rows.length > 0)
+  .filter(({ rows, tls }) => rows.length > 0 && !(options.proxy && tls !== undefined))
 const rows = groups.flatMap((group) => group.rows)
 if (options.list) {
   for (const { name, target, note } of rows)
@@ -135,6 +137,7 @@ async function runGroup(group, contender, round) {
   const own = contender === 'quorate' ? serverFlags : []
   const cluster = new BenchCluster(contender, {
     ...group.tls,
+    proxy: options.proxy,
     members,
     nodeFlags,
     flags: [...(group.tls?.flags ?? []), ...own],

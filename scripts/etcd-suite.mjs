@@ -6,6 +6,7 @@
 //   node scripts/etcd-suite.mjs TestCtlV3 TestAuth    only tests whose names hold one of the words
 //   --jobs 3        how many at once, each in a network of its own
 //   --etcd PATH     another server, for example real etcd
+//   --proxy         the end-to-end tests with `etcd grpc-proxy` in front of each member (etcd's build tag cluster_proxy)
 //   --beside PATH   a second server, in the place of etcd's last release: runs the tests of clusters that have both, and of those that move from one
 //                   to the other. One of the two is this program:
 //                       --etcd .reference/3.7/etcd --beside bin/quorate.js
@@ -31,7 +32,6 @@ const LIMIT_S = 400
 const FAILURE_LINES = 60
 
 const DATABASE = "reads or damages etcd's database file, which lies elsewhere here"
-const PROXY = 'etcd grpc-proxy is not built'
 const ONE_RELEASE = 'the second server has to be one minor version older'
 /** Tests that expect a cluster to rise by itself when its last member of an older etcd has left. */
 const RISES = /^TestReleaseUpgrade$|^TestDowngradeCancellationAfter|^TestDowngradeUpgradeClusterOf3/
@@ -54,10 +54,6 @@ const EXCEPTIONS = {
   'TestHTTPLivezReadyzHandler/corrupt': DATABASE,
   TestEtctlutlMigrate: DATABASE,
   TestForceNewCluster_MemberCount: DATABASE,
-  TestGrpcProxyAutoSync: PROXY,
-  TestGrpcProxyTLSVersions: PROXY,
-  TestGrpcproxyAndCommonName: PROXY,
-  TestGrpcproxyAndListenCipherSuite: PROXY,
 }
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
@@ -69,19 +65,23 @@ const { values, positionals: words } = parseArgs({
     jobs: { type: 'string', default: '3' },
     etcd: { type: 'string', default: quorate },
     beside: { type: 'string' },
+    proxy: { type: 'boolean', default: false },
   },
 })
 
 if (!existsSync(join(folder, 'ready'))) fetchSuite()
+if (values.proxy && !existsSync(binaryOf('e2e')))
+  go('test', '-tags', 'e2e,cluster_proxy', '-c', '-o', binaryOf('e2e'), './e2e')
 const programs = join(folder, 'bin')
 place('etcd', values.etcd)
 place('etcd-last-release', values.beside)
 const isOneRelease = values.beside === undefined || releaseOf(values.etcd) === releaseOf(values.beside)
 
-const queue = PACKAGES.flatMap((name) => {
-  const names = run(join(folder, `${name}.test`), ['-test.list', '.'], join(folder, 'tests', name)).match(/^Test\w+/gm)
-  return names.map((test) => ({ package: name, test }))
-})
+const queue = (values.proxy ? ['e2e'] : PACKAGES)
+  .flatMap((name) => {
+    const names = run(binaryOf(name), ['-test.list', '.'], join(folder, 'tests', name)).match(/^Test\w+/gm)
+    return names.map((test) => ({ package: name, test }))
+  })
   .filter(({ test }) => values.beside === undefined || BESIDE.test(test))
   .filter(({ test }) => words.length === 0 || words.some((word) => test.includes(word)))
 const counts = { passed: 0, failed: 0, skipped: 0 }
@@ -134,7 +134,7 @@ function runTest({ package: name, test }) {
   const left = Object.keys(EXCEPTIONS).flatMap((part) => (part.startsWith(`${test}/`) ? [`^${part}$`] : []))
   if (values.beside !== undefined) left.push(...NOT_BESIDE)
   const command = [
-    ...[join(folder, `${name}.test`), '-test.v', `-test.timeout=${LIMIT_S}s`, `-bin-dir=${programs}`],
+    ...[binaryOf(name), '-test.v', `-test.timeout=${LIMIT_S}s`, `-bin-dir=${programs}`],
     ...[`-test.run=^${test}$`, `-test.skip=${left.join('|')}`],
   ]
   // Own network and process namespaces, so that no process outlives its test.
@@ -170,10 +170,16 @@ function reasonOf(output) {
   return output.match(/^ {4}\S+\.go:\d+: .+$/gm)?.at(-1) ?? '    of no use with this kind of cluster'
 }
 
+function binaryOf(name) {
+  return join(folder, `${name}${values.proxy ? '-proxy' : ''}.test`)
+}
+
+function go(...args) {
+  run('go', args, join(folder, 'tests'), { ...process.env, GOFLAGS: '-mod=mod' })
+}
+
 /** Builds tests and tools once. */
 function fetchSuite() {
-  const environment = { ...process.env, GOFLAGS: '-mod=mod' }
-  const build = (...args) => run('go', args, tests, environment)
   rmSync(folder, { recursive: true, force: true })
   mkdirSync(join(folder, 'bin'), { recursive: true })
   console.log(`fetching and building the tests of etcd ${VERSION}`)
@@ -193,8 +199,7 @@ function fetchSuite() {
       .replace('WithGoFailEnabled(true)', 'WithGoFailEnabled(false)')
       .replace('Weight: 60}', 'Weight: 0}'),
   )
-  for (const tool of ['etcdctl', 'etcdutl'])
-    build('build', '-o', join(folder, 'bin', tool), `go.etcd.io/etcd/${tool}/v3`)
-  for (const name of PACKAGES) build('test', '-tags', 'e2e', '-c', '-o', join(folder, `${name}.test`), `./${name}`)
+  for (const tool of ['etcdctl', 'etcdutl']) go('build', '-o', join(folder, 'bin', tool), `go.etcd.io/etcd/${tool}/v3`)
+  for (const name of PACKAGES) go('test', '-tags', 'e2e', '-c', '-o', join(folder, `${name}.test`), `./${name}`)
   writeFileSync(join(folder, 'ready'), '')
 }

@@ -29,18 +29,22 @@ export class BenchServer {
   #name
   #folder = mkdtempSync(join(tmpdir(), 'quorate-bench-'))
   #child
+  #hasProxy
+  /** The member, while `#child` is its proxy. */
+  #behind
   port = 0
   #peerPort = 0
   #metricsPort = 0
 
   /** `ca`: certificate (PEM) that clients check; the flags must name it and its key. */
-  constructor(kind, { flags = [], nodeFlags = [], name = 'default', ca, etcd = findTool('etcd') } = {}) {
+  constructor(kind, { flags = [], nodeFlags = [], name = 'default', ca, etcd = findTool('etcd'), proxy = false } = {}) {
     this.#kind = kind
     this.#etcd = etcd
     this.#flags = flags
     this.#nodeFlags = nodeFlags
     this.#name = name
     this.ca = ca
+    this.#hasProxy = proxy
     process.once('exit', this.#remove)
   }
 
@@ -84,6 +88,16 @@ export class BenchServer {
       ...['--listen-metrics-urls', `http://127.0.0.1:${this.#metricsPort}`],
       ...this.#flags,
     ])
+    const tookMs = await this.#ready(startedMs)
+    if (!this.#hasProxy) return tookMs
+    this.port = await freePort()
+    this.#behind = this.#child
+    const own = [`--listen-addr=127.0.0.1:${this.port}`, '--advertise-client-url=', `--endpoints=${client}`]
+    this.#child = new Child(command, [...first, 'grpc-proxy', 'start', ...own])
+    return this.#ready(startedMs)
+  }
+
+  async #ready(startedMs) {
     while (performance.now() - startedMs < START_TIMEOUT_MS) {
       if (!this.#child.running) break
       if (await this.#answers()) return performance.now() - startedMs
@@ -108,12 +122,14 @@ export class BenchServer {
   }
 
   async stop(signal = 'SIGTERM') {
-    this.#child.signal(signal)
-    await this.#child.exited
+    for (const child of [this.#child, this.#behind]) {
+      child?.signal(signal)
+      await child?.exited
+    }
   }
 
   async close() {
-    if (this.#child?.running) await this.stop('SIGKILL')
+    await this.stop('SIGKILL')
     process.off('exit', this.#remove)
     this.#remove()
   }
