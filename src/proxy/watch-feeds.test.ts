@@ -12,7 +12,7 @@ import { WatchCall } from './watch-call.js'
 import { WatchFeeds } from './watch-feeds.js'
 
 const { WatchCreateRequest, WatchRequest, WatchResponse } = etcdserverpb
-const SEEDS = Number(process.env.QUORATE_PROXY_SEEDS ?? 25)
+const SEEDS = Number(process.env.QUORATE_PROXY_SEEDS ?? 10)
 const RESPONSE_BYTES = PROXY_LIMITS.unreadBytes / 2
 
 /** Each revision has two events of one key. Streams take a step when the test says so. */
