@@ -59,6 +59,9 @@ const openFile = async (path: string, how: 'create' | 'edit' | 'read'): Promise<
   }
 }
 
+/** A longer read asks for the file's size first: its length may come from a damaged file. */
+const UNCHECKED_BYTES_MAX = 1024 * 1024
+
 class NodeFile implements FileHandle {
   readonly #fd: number
   /** A second descriptor of the same file, whose writes are durable when they return. */
@@ -80,7 +83,7 @@ class NodeFile implements FileHandle {
   }
 
   async read(position: number, length: number): Promise<Uint8Array> {
-    const { size } = await statDescriptor(this.#fd)
+    const size = length > UNCHECKED_BYTES_MAX ? await this.sizeBytes() : Infinity
     const bytes = Buffer.allocUnsafeSlow(Math.max(0, Math.min(length, size - position)))
     const count = await readAll(this.#fd, bytes, position)
     return count === bytes.length ? bytes : bytes.subarray(0, count)

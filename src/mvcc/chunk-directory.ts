@@ -107,6 +107,9 @@ export class ChunkDirectory {
   }
 }
 
+/** A full cache evicts many rows at once: each walk of a `Set` first skips all slots that were deleted before. */
+const SHRUNK_SHARE = 0.99
+
 /**
  * Cache of rows that are in memory only because they were read or written, within a byte budget. Eviction is by second
  * chance (clock algorithm).
@@ -144,7 +147,7 @@ export class ChunkCache {
   #shrink(): void {
     // A used chunk goes to the end of the queue once; the loop ends because its flag is cleared.
     for (const chunk of this.#queue) {
-      if (this.#bytes <= this.bytesMax) return
+      if (this.#bytes <= this.bytesMax * SHRUNK_SHARE) return
       this.#queue.delete(chunk)
       if (chunk.used) {
         chunk.used = false

@@ -5,11 +5,14 @@
 // Only values by revision are kept, which never change. The index alone decides which of them a page shows.
 
 import type { Key } from '../base/index.js'
+import { CHUNK_BYTES } from './chunk.js'
 import type { FoundValue } from './found-value.js'
 import { nextKey } from './key-index.js'
 
 /** Maximum of values fetched for later pages, in bytes. */
 export const AHEAD_BYTES_MAX = 16 * 1024 * 1024
+/** Larger pairs have a row each, so that no later page needs it again. */
+const SHARING_PAIR_BYTES_MAX = CHUNK_BYTES / 2
 /** Read-ahead is dropped after this many deleted keys in a row, ... */
 const SKIPPED_MAX = 16
 /** ... and after this many keys written since their values were fetched. */
@@ -21,6 +24,8 @@ export class PageList {
   next: Key | undefined
   /** True when a page was read since another list last wanted this place. */
   used = true
+  /** Size of the pages so far. */
+  sizeBytes = 0
   #pairBytes = 1
   /** Number of keys fetched last beyond the requested page. */
   #aheadKeys = 0
@@ -37,7 +42,7 @@ export class PageList {
 
   /** Returns how many keys after the page's `limit` to fetch as well. Called before each page is read. */
   aheadOf(limit: number): number {
-    if (this.left >= limit) return 0
+    if (this.left >= limit || this.#pairBytes > SHARING_PAIR_BYTES_MAX) return 0
     const most = Math.floor(AHEAD_BYTES_MAX / this.#pairBytes)
     this.#aheadKeys = Math.min(Math.max(limit, 2 * this.#aheadKeys), most)
     return this.#aheadKeys - (this.#aheadKeys % limit)
@@ -75,6 +80,7 @@ export class PageList {
   /** Reports that a page of `keys` keys and `bytes` bytes was read, which ends with `last`. */
   pageRead(last: Key, keys: number, bytes: number): void {
     this.next = nextKey(last)
+    this.sizeBytes += bytes
     this.#pairBytes = Math.max(1, bytes / keys)
   }
 }

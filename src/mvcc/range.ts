@@ -308,7 +308,9 @@ function* encodeSteps(
   list: PageList | undefined,
 ): Steps<number> {
   const ready = list !== undefined && list.left > 0 ? list : undefined
-  let cached = length <= CACHED_FETCH_MAX
+  // A list that has outgrown the cache would only push its own rows out.
+  const fits = list === undefined || list.sizeBytes < log.cacheBytesMax
+  let cached = fits && length <= CACHED_FETCH_MAX
   const found = Array.from({ length: Math.min(length, FETCH_STEP) }, () => new FoundValue())
   const { mains, subs } = matches
   for (let from = 0; from < length; from += FETCH_STEP) {
@@ -327,7 +329,7 @@ function* encodeSteps(
     if (from === 0 && !cached && ready === undefined) {
       if (pairs.sizeBytes < to * DIRECT_PAIR_BYTES) return to
       // A list that fits is likely to be requested again: clients list everything when they start.
-      cached = (pairs.sizeBytes / to) * length * ROW_SHARE < log.cacheBytesMax
+      cached = fits && (pairs.sizeBytes / to) * length * ROW_SHARE < log.cacheBytesMax
     }
     yield
   }
