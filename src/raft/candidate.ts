@@ -116,7 +116,12 @@ export const learnCommit = (raft: Raft, { commit, rejectHint }: Message): void =
 /** Advances the election timer of a node that does not lead. */
 export const tickElection = (raft: Raft): void => {
   raft.electionElapsed++
-  if (raft.electionElapsed < raft.electionTimeout || !raft.promotable) return
+  if (raft.electionElapsed < raft.electionTimeout) return
+  if (!raft.promotable) {
+    // A learner never campaigns, and would name its last leader for ever. Clients of a replica must learn of the loss.
+    if (raft.config.isReadReplica === true) raft.leader = NO_MEMBER
+    return
+  }
   raft.electionElapsed = 0
   campaign(raft, 'election')
 }

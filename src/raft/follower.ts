@@ -6,6 +6,7 @@ import { configurationError, configurationOf } from './configuration.js'
 import { Message, MessageType } from './pb.js'
 import type { Snapshot } from './pb.js'
 import type { Raft } from './raft.js'
+import { READ_REPLICA } from './replica-feed.js'
 import { BINDS_PROPOSALS } from './replication.js'
 
 export const stepFollower = (raft: Raft, message: Message): void => {
@@ -105,6 +106,7 @@ const handleHeartbeat = (raft: Raft, message: Message): void => {
   raft.log.commitTo(message.commit)
   const response = raft.newMessage(MessageType.MsgHeartbeatResp, message.from)
   response.context = message.context
+  if (raft.config.isReadReplica === true) response.rejectHint = READ_REPLICA
   raft.send(response)
 }
 

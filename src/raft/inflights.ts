@@ -68,6 +68,11 @@ export class Inflights {
     }
   }
 
+  /** Admits one append at a time from now on; the window grows again with each acknowledged one. */
+  narrow(): void {
+    this.#windowBytes = Math.min(1, this.#maxBytes)
+  }
+
   /** Empties the window. With `startSmall` it admits one append at first, and grows with each acknowledged one. */
   reset(startSmall = false): void {
     this.#windowBytes = startSmall ? Math.min(1, this.#maxBytes) : this.#maxBytes

@@ -14,6 +14,7 @@ import { quorumReached } from './quorum.js'
 import type { Payload, Raft } from './raft.js'
 import { decodePosition } from './read-index.js'
 import type { ReadAnswer, ReadRequest } from './read-index.js'
+import { READ_REPLICA, feedAll, feedReader } from './replica-feed.js'
 import type { ProposalDropReason } from './trace.js'
 
 export const becomeLeading = (raft: Raft): void => {
@@ -45,6 +46,7 @@ export const stepLeader = (raft: Raft, message: Message): void => {
       break
     case MessageType.MsgHeartbeatResp:
       peer.recentActive = true
+      peer.servesReads = message.rejectHint === READ_REPLICA
       if (peer.repeatDue) repeatLost(raft, peer)
       raft.reads.acknowledge(message.from, decodePosition(message.context))
       answerConfirmedReads(raft)
@@ -235,6 +237,8 @@ export const readAsLeader = (raft: Raft, request: ReadRequest): void => {
 }
 
 const addRead = (raft: Raft, request: ReadRequest): void => {
+  const asker = raft.peers.get(request.from)
+  if (asker?.isReadReplica === true) feedReader(raft, asker)
   if (isConfirmedByAsking(raft, request)) {
     answerRead(raft, { from: request.from, context: request.context, index: raft.log.committed })
     return
@@ -293,6 +297,8 @@ export const tickLeader = (raft: Raft): void => {
   if (raft.heartbeatElapsed >= raft.config.heartbeatTicks) {
     raft.heartbeatElapsed = 0
     raft.heartbeatWanted = true
+    raft.isRegularHeartbeat = true
+    feedAll(raft)
     for (const peer of raft.peers.values()) peer.repeatDue = true
     // Differs: etcd tells it once. The target ignores that while it has a committed configuration change to apply.
     if (raft.peers.get(raft.transferee)?.match === raft.log.lastIndex) sendTimeoutNow(raft)

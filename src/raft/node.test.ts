@@ -388,3 +388,18 @@ t.test('answers an append that only raises the commit index, unless the leader i
     t.equal(sent.filter(({ type }) => type === MessageType.MsgAppResp).length, answers, leaderIs)
   }
 })
+
+t.test('slowing down narrows the window of a member that catches up, unless the quorum needs it', async (t) => {
+  for (const isNeeded of [false, true]) {
+    const { node } = leader({ maxSizePerMessageBytes: 0, maxInflightBytes: 400_000 })
+    node.propose(Array.from({ length: 20 }, () => new Uint8Array(100_000)))
+    settle(node)
+    for (let acked = 5; acked <= 21 && !isNeeded; acked += 4) {
+      node.step(message(MessageType.MsgAppResp, 2, 2, { index: index(acked) }))
+      settle(node)
+    }
+    node.slowDown(id(3))
+    node.step(message(MessageType.MsgAppResp, 3, 2, { index: index(5) }))
+    t.equal(node.ready().messages.filter(({ to }) => to === id(3)).length, isNeeded ? 4 : 2)
+  }
+})

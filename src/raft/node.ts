@@ -35,6 +35,7 @@ import type { ConfChange, ConfChangeV2, ConfState, Snapshot } from './pb.js'
 import { Raft } from './raft.js'
 import type { Payload } from './raft.js'
 import type { ReadState } from './read-index.js'
+import { feedBehind, feedNext } from './replica-feed.js'
 import { flushReplication } from './replication.js'
 import type { RaftConfig, RaftState } from './settings.js'
 import { statusOf } from './status.js'
@@ -181,6 +182,22 @@ export class RawNode {
     if (this.raft.role === 'leader' && peer !== undefined) onSnapshotReported(peer, ok)
   }
 
+  /** Narrows the window of appends to `id` if the others commit without it and it has entries to catch up on. */
+  slowDown(id: MemberId): void {
+    const peer = this.raft.peers.get(id)
+    if (peer?.state === 'replicate' && peer.next <= this.raft.log.committed) peer.inflights.narrow()
+  }
+
+  /** True while appends to read replicas wait for `feedReplica` or the next heartbeat. */
+  get hasUnfedReplicas(): boolean {
+    return this.raft.unfed.size > 0
+  }
+
+  /** Releases the appends to the read replica that has waited longest. */
+  feedReplica(): void {
+    feedNext(this.raft)
+  }
+
   // --- Work to do ---
 
   hasReady(): boolean {
@@ -297,6 +314,7 @@ export class RawNode {
    * need a snapshot.
    */
   compact(index: Index): void {
+    if (feedBehind(this.raft, index)) flushReplication(this.raft)
     this.raft.log.compact(index)
   }
 

@@ -40,6 +40,10 @@ export class Progress {
   /** A regular heartbeat was sent and is not yet answered. */
   repeatDue = false
   isLearner: boolean
+  /** The peer has announced that it serves reads while it is a learner. */
+  servesReads = false
+  /** Appends to this read replica are not held back until it was sent the whole log. */
+  isFeeding = false
   wantsAppend: WantsAppend = WantsAppend.no
   /** Highest commit index sent; keeps empty appends from repeating it. */
   #sentCommit: Index = toIndex(0)
@@ -74,6 +78,10 @@ export class Progress {
     this.pendingSnapshot = snapshotIndex
     this.next = toIndex(snapshotIndex + 1)
     this.#sentCommit = snapshotIndex
+  }
+
+  get isReadReplica(): boolean {
+    return this.servesReads && this.isLearner
   }
 
   get isPaused(): boolean {

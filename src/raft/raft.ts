@@ -93,6 +93,10 @@ export class Raft {
   /** Leader: heartbeats, appends to build at the next `ready`; collected so that one turn sends each peer at most one round. */
   heartbeatWanted = false
   appendsWanted = false
+  /** Leader: the wanted heartbeats are regular ones. Those that only confirm reads leave read replicas out. */
+  isRegularHeartbeat = false
+  /** Leader: read replicas whose appends are held back, longest first. */
+  readonly unfed = new Set<Progress>()
 
   constructor(config: RaftConfig, state: RaftState) {
     checkConfig(config)
@@ -215,6 +219,8 @@ export class Raft {
     this.reads.reset()
     this.heartbeatWanted = false
     this.appendsWanted = false
+    this.isRegularHeartbeat = false
+    this.unfed.clear()
     this.peers = new Map()
     this.rebuildPeers()
   }

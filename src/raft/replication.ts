@@ -8,6 +8,7 @@ import { WantsAppend } from './progress.js'
 import type { Progress } from './progress.js'
 import type { Raft } from './raft.js'
 import { encodePosition } from './read-index.js'
+import { maybeHold } from './replica-feed.js'
 
 /**
  * `rejectHint` of a leader's appends and heartbeats, which have no other use for it: this leader takes a forwarded proposal only in the
@@ -21,14 +22,16 @@ export const flushReplication = (raft: Raft): void => {
   if (raft.heartbeatWanted) {
     raft.heartbeatWanted = false
     sendHeartbeats(raft)
+    raft.isRegularHeartbeat = false
   }
   if (!raft.appendsWanted) return
   raft.appendsWanted = false
   for (const [id, peer] of raft.peers) {
-    if (peer.wantsAppend === WantsAppend.no) continue
+    if (peer.wantsAppend === WantsAppend.no || (peer.isReadReplica && maybeHold(raft, peer))) continue
     let more = maybeSendAppend(raft, id, peer, peer.wantsAppend === WantsAppend.always)
     peer.wantsAppend = WantsAppend.no
     while (more) more = maybeSendAppend(raft, id, peer, false)
+    peer.isFeeding &&= peer.next <= raft.log.lastIndex
   }
 }
 
@@ -40,7 +43,7 @@ const sendHeartbeats = (raft: Raft): void => {
   const newestRead = raft.reads.newest
   const context = newestRead === 0 ? EMPTY_BYTES : encodePosition(newestRead)
   for (const [id, peer] of raft.peers) {
-    if (id === raft.id) continue
+    if (id === raft.id || (peer.isReadReplica && !raft.isRegularHeartbeat)) continue
     const message = raft.newMessage(MessageType.MsgHeartbeat, id)
     message.commit = toIndex(Math.min(peer.match, raft.log.committed))
     message.context = context

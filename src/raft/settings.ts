@@ -50,6 +50,11 @@ export interface RaftConfig {
    */
   readonly stepDownOnRemoval: boolean
   /**
+   * While this node is a learner, it lets the leader batch its appends (replica-feed.ts), and forgets a leader that is
+   * silent for an election timeout. Default: false.
+   */
+  readonly isReadReplica?: boolean
+  /**
    * Returns a snapshot for a follower that needs compacted entries; its metadata must name an applied position, not
    * before the compaction. Undefined means "not now": the node asks again later.
    */

@@ -133,6 +133,7 @@ export class World {
         maxUncommittedBytes: options.maxUncommittedBytes,
         packRun: PACK_RUNS[Number(id) % PACK_RUNS.length]!,
         stepDownOnRemoval: options.stepDownOnRemoval,
+        isReadReplica: options.learners > 1,
         random: this.random.fork(Number(id)),
       },
       disk,
