@@ -2,9 +2,10 @@
 // everything that does not depend on them (docs/architecture.md, "the way of a write").
 
 import type { Index, MemberId, Term } from '../../base/index.js'
-import type { Clock, LogSnapshot, LogStorage, Logger } from '../../env/index.js'
+import type { Clock, LogSnapshot, LogStorage, Logger, Timer } from '../../env/index.js'
 import { raftpb } from '../../proto/index.js'
 import type { Acceptance, AppendJob, RawNode, Ready } from '../../raft/index.js'
+import { CommitTimes } from './commit-times.js'
 import type { HeartbeatGaps } from './heartbeat-gaps.js'
 
 export interface RaftObserver {
@@ -38,8 +39,11 @@ const TURN_BUDGET_MS = 1
 const CATCHING_UP_MS = 2000
 /** Longer turns are stalls of the machine. */
 const REST_MS_MAX = 50
+/** Pause between feeding one read replica and the next. */
+const FEED_MS = 2
 
 export class RaftDriver {
+  readonly commitTimes: CommitTimes
   readonly #node: RawNode
   readonly #log: LogStorage
   readonly #peers: PeerSender
@@ -47,6 +51,7 @@ export class RaftDriver {
   readonly #logger: Logger
   readonly #observer: RaftObserver
   readonly #heartbeats: HeartbeatGaps
+  #feedTimer: Timer | undefined
   #pumping = false
   #continueScheduled = false
   #restsUntilMs = -Infinity
@@ -72,6 +77,7 @@ export class RaftDriver {
     this.#logger = options.logger
     this.#observer = options.observer
     this.#heartbeats = options.heartbeats
+    this.commitTimes = new CommitTimes(options.clock)
   }
 
   get node(): RawNode {
@@ -173,6 +179,7 @@ export class RaftDriver {
         this.#continueLater(nowMs < this.#restsUntilMs ? Math.min(nowMs - startedMs, REST_MS_MAX) : 0)
         break
       }
+      if (this.#node.hasUnfedReplicas) this.#feedTimer ??= this.#clock.after(FEED_MS, this.#feed)
     } catch (error) {
       this.#fail(error)
     } finally {
@@ -180,15 +187,23 @@ export class RaftDriver {
     }
   }
 
+  readonly #feed = (): void => {
+    this.#feedTimer = undefined
+    this.#node.feedReplica()
+    this.pump()
+  }
+
   /** Accepts no further input, and resolves once no log write is in flight. */
   async stop(): Promise<void> {
     this.#stopped = true
+    this.#feedTimer?.cancel()
     if (this.#appendsInFlight > 0) await new Promise<void>((resolve) => (this.#idle = resolve))
   }
 
   #carryOut(ready: Ready): void {
     if (ready.softState !== undefined) {
       this.#heartbeats.reset()
+      this.commitTimes.reset()
       this.#observer.onLeadership(ready.softState.leader, this.#node.term)
     }
     // A configuration change takes effect when it is applied. A follower applies it before it sends anything, or it
@@ -196,6 +211,8 @@ export class RaftDriver {
     // removal. In all other cases new entries are sent first. Messages without entries at most announce a commit, so
     // they are sent after the results of applied entries.
     const hasNews = ready.append !== undefined && ready.append.entries.length > 0
+    if (ready.committedEntries.length > 0) this.commitTimes.onCommitted(ready.committedEntries.at(-1)!.index)
+    if (hasNews) this.commitTimes.onAppend(ready.append.entries[0]!.index)
     const applyFirst = ready.committedEntries.some(isConfChange) ? this.#node.role !== 'leader' : !hasNews
     if (applyFirst && ready.committedEntries.length > 0) this.#observer.onCommitted(ready.committedEntries)
     this.#send(ready.messages)

@@ -1,34 +1,116 @@
-// Limits the rate at which a snapshot is sent, because it shares event loop, disk and network with clients on both
-// members.
+// Sets the speed at which a member catches up, because that shares event loops, disks and links with clients.
+//
+// Ten times a second the leader judges whether clients are delayed: writes take much longer to commit than before the
+// transfer, or its event loop, which every read waits for, is late. Then the speed drops by a third; otherwise it
+// rises by a quarter. Commits that do not happen at all delay nobody: the quorum may be waiting for this very member.
+//
+// Rejected: a fixed speed. It is too slow for an idle cluster and too fast for a thin link.
 
-import type { Clock } from '../../env/index.js'
+import type { Clock, Timer } from '../../env/index.js'
+import type { CommitTimes } from '../consensus/commit-times.js'
 
-const BYTES_PER_MS = (32 * 1024 * 1024) / 1000
-/** Start slower: the receiver has often just started, and neither side has compiled this code yet. */
-const START_MS = 1000
-const START_BYTES_PER_MS = BYTES_PER_MS / 4
+/** One MiB/s in bytes per millisecond, the unit of all speeds here. */
+const MIB_S = (1024 * 1024) / 1000
+/** The receiver has often just started, and neither side has compiled this code yet. */
+const FIRST_SPEED = 16 * MIB_S
 /**
- * After this time the limit ends. The log after the snapshot is kept in memory only up to a bound (docs/limits.md), and
- * a snapshot whose log has exceeded it is useless.
+ * Lowest speed at the start, and the time in which it doubles. The log after the snapshot is kept only up to a bound
+ * (docs/limits.md), so a transfer has to end even if clients are slow for another reason.
  */
-const PACED_MS = 20_000
+const FLOOR_SPEED = 8 * MIB_S
+const FLOOR_DOUBLES_MS = 4000
+const RISE = 1.25
+const DROP = 2 / 3
+
+/** Interval of the timer that shows the delay of the event loop. */
+const LOOK_MS = 10
+const JUDGE_MS = 100
+/** Delay that is tolerated: of the event loop, and of commits beyond twice their usual time. */
+const TOLERATED_MS = 5
 /** Maximum time that a transfer makes up after waiting for the receiver, and the shortest pause. */
 const SLACK_MS = 5
+/** Time after a snapshot for which the log behind it gives way to clients. */
+const LOG_PACED_MS = 10_000
 
-/** Yields the same chunks at the limited rate. */
+export type CommitSamples = Pick<CommitTimes, 'listen' | 'usualMs'>
+type PaceClock = Pick<Clock, 'monotonicMs' | 'after'>
+
+/** Yields the same chunks as fast as clients allow. */
 export async function* paced(
   chunks: AsyncIterable<Uint8Array>,
-  clock: Pick<Clock, 'monotonicMs' | 'after'>,
+  clock: PaceClock,
+  commits: CommitSamples,
+  ended: AbortSignal,
 ): AsyncGenerator<Uint8Array, void, void> {
+  ended.throwIfAborted()
   const startedMs = clock.monotonicMs()
-  let dueMs = startedMs
-  for await (const chunk of chunks) {
-    yield chunk
-    const nowMs = clock.monotonicMs()
-    if (nowMs - startedMs > PACED_MS) continue
-    const bytesPerMs = nowMs - startedMs < START_MS ? START_BYTES_PER_MS : BYTES_PER_MS
-    dueMs = Math.max(dueMs, nowMs - SLACK_MS) + chunk.length / bytesPerMs
-    if (dueMs - nowMs < SLACK_MS) continue
-    await new Promise<void>((resolve) => clock.after(dueMs - nowMs, resolve))
+  let speed = FIRST_SPEED
+  let sentBytes = 0
+  const { cancel } = judgeDelays(clock, commits, Infinity, (isDelayed, periodMs) => {
+    // Stay near the speed that was reached: a limit far above it would take many steps to have an effect.
+    const reached = sentBytes / periodMs
+    const wanted = isDelayed ? Math.min(speed, Math.max(reached, speed / 2)) * DROP : speed * RISE
+    const floor = FLOOR_SPEED * 2 ** ((clock.monotonicMs() - startedMs) / FLOOR_DOUBLES_MS)
+    speed = Math.max(floor, Math.min(wanted, Math.max(speed, 2 * reached)))
+    sentBytes = 0
+  })
+  // A transport that fails may leave this generator unfinished.
+  ended.addEventListener('abort', cancel)
+  try {
+    let dueMs = startedMs
+    for await (const chunk of chunks) {
+      sentBytes += chunk.length
+      yield chunk
+      const nowMs = clock.monotonicMs()
+      dueMs = Math.max(dueMs, nowMs - SLACK_MS) + chunk.length / speed
+      if (dueMs - nowMs >= SLACK_MS) await new Promise<void>((resolve) => clock.after(dueMs - nowMs, resolve))
+    }
+  } finally {
+    ended.removeEventListener('abort', cancel)
+    cancel()
+  }
+}
+
+/** Calls `slowDown` whenever clients are delayed, for some seconds after a snapshot. */
+export const paceLog = (clock: PaceClock, commits: CommitSamples, slowDown: () => void): Timer =>
+  judgeDelays(clock, commits, LOG_PACED_MS, (isDelayed) => {
+    if (isDelayed) slowDown()
+  })
+
+/** Reports for each period whether clients were delayed in it, until `forMs` is over or it is canceled. */
+function judgeDelays(
+  clock: PaceClock,
+  commits: CommitSamples,
+  forMs: number,
+  onPeriod: (isDelayed: boolean, periodMs: number) => void,
+): { readonly cancel: () => void } {
+  let lookedMs = clock.monotonicMs()
+  const endMs = lookedMs + forMs
+  const newPeriod = () => ({ beganMs: lookedMs, looks: 0, commitsMs: 0, commitSquares: 0 })
+  let period = newPeriod()
+  const stopListening = commits.listen((ms) => {
+    period.commitsMs += ms
+    period.commitSquares += ms * ms
+  })
+  const look = (): void => {
+    lookedMs = clock.monotonicMs()
+    if (lookedMs >= endMs) return stopListening()
+    timer = clock.after(LOOK_MS, look)
+    period.looks++
+    const { beganMs, looks, commitsMs, commitSquares } = period
+    const periodMs = lookedMs - beganMs
+    if (periodMs < JUDGE_MS) return
+    period = newPeriod()
+    // Weigh each commit by its length: a long one holds up as many more clients.
+    const commitMs = commitsMs === 0 ? 0 : commitSquares / commitsMs
+    const lateMs = periodMs / looks - LOOK_MS
+    onPeriod(Math.max(commitMs - 2 * commits.usualMs, lateMs) > TOLERATED_MS, periodMs)
+  }
+  let timer = clock.after(LOOK_MS, look)
+  return {
+    cancel: () => {
+      timer.cancel()
+      stopListening()
+    },
   }
 }

@@ -4,6 +4,7 @@ import { index, term } from '../../base/index.js'
 import { silentLogger } from '../../env/index.js'
 import { MemoryBackend } from '../../mvcc/testing.js'
 import { type MemberRecord, raftpb } from '../../proto/index.js'
+import { CommitTimes } from '../consensus/commit-times.js'
 import type { Capture } from '../state/backend-committer.js'
 import { HandClock } from '../../env/testing.js'
 import { planTextFile } from '../testing.js'
@@ -74,7 +75,11 @@ const setup = () => {
     committer: { capture },
     membership: { members: () => state.voters.map(memberOf) },
     driver: {
-      node: { termAt: (at) => (at >= state.firstIndex ? term(3) : undefined) },
+      node: {
+        termAt: (at) => (at >= state.firstIndex ? term(3) : undefined),
+        slowDown: (id) => void reports.push(`${id} slower`),
+      },
+      commitTimes: new CommitTimes(clock),
       reportSnapshot: (to, ok) => void reports.push(`${to} ${ok}`),
     },
   })
@@ -265,5 +270,19 @@ t.test('close ends transfers without a report, and closes every view', async (t)
   t.equal(state.openViews, 0)
   t.same(reports, [])
   t.equal(sender.source(), undefined)
+  t.equal(clock.timers, 0)
+})
+
+t.test('the log behind a snapshot that has arrived gives way to clients', async (t) => {
+  const { clock, sent, reports, sender, prepare, messageTo } = setup()
+  const snapshot = await prepare()
+  for (const to of [2, 3, 4]) sender.send(messageTo(to, snapshot))
+  for (const { to, end } of sent) end(to !== 3n)
+  await clock.advance(500)
+  t.equal(reports.splice(0).length, 3)
+  clock.skip(200)
+  await clock.advance(500)
+  t.same(reports, ['2 slower', '4 slower'])
+  await sender.close()
   t.equal(clock.timers, 0)
 })

@@ -10,7 +10,7 @@ import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { BackendCommitter, Capture } from '../state/backend-committer.js'
 import { SLICE_BYTES } from './database-snapshots.js'
 import { planEtcdFile } from './etcd-file.js'
-import { paced } from './pace.js'
+import { paceLog, paced } from './pace.js'
 import { encodeRows } from './row-stream.js'
 
 /** Maximum of concurrent transfers; each holds about three chunks. */
@@ -27,7 +27,9 @@ export interface SenderOptions {
   readonly committer: Pick<BackendCommitter, 'capture'>
   readonly membership: Pick<Membership, 'members'>
   /** Receives the result of each transfer, unless a later one to the same member replaced it. */
-  readonly driver: Pick<RaftDriver, 'reportSnapshot'> & { readonly node: Pick<RaftDriver['node'], 'termAt'> }
+  readonly driver: Pick<RaftDriver, 'reportSnapshot' | 'commitTimes'> & {
+    readonly node: Pick<RaftDriver['node'], 'termAt' | 'slowDown'>
+  }
 }
 
 interface Prepared {
@@ -51,6 +53,8 @@ export class SnapshotSender {
   /** Snapshots with an open view. The last one is offered unless it is retired. */
   readonly #prepared: Prepared[] = []
   readonly #transfers = new Set<Transfer>()
+  /** Members that were sent a snapshot lately, and the timer that paces the log behind it. */
+  #following: { readonly ids: Set<MemberId>; readonly timer: Timer } | undefined
   #openViews = 0
   /** Number of calls of `forget`. A capture that began before the last one is not offered. */
   #forgotten = 0
@@ -114,6 +118,7 @@ export class SnapshotSender {
    */
   forget(): void {
     this.#forgotten++
+    this.#following?.timer.cancel()
     for (const { abort } of this.#transfers) abort.abort()
     for (const prepared of [...this.#prepared]) this.#retire(prepared)
   }
@@ -162,23 +167,35 @@ export class SnapshotSender {
     const { network, clusterId, logger, driver, clock } = this.#options
     const { index, term } = prepared.snapshot.metadata!
     const { signal } = transfer.abort
+    const ended = new AbortController()
     let ok = false
     try {
       const chunks = network.isEtcd(transfer.to)
         ? await this.#pages(prepared, signal)
         : encodeRows(prepared.view, { clusterId, index, term })
-      ok = await network.sendSnapshot(message, paced(chunks, clock), signal)
+      ok = await network.sendSnapshot(message, paced(chunks, clock, driver.commitTimes, ended.signal), signal)
     } catch (error) {
       if (!signal.aborted) logger.error('sending a snapshot broke off', { 'remote-peer-id': hexId(transfer.to), error })
     }
+    ended.abort()
     this.#transfers.delete(transfer)
     prepared.users--
     if (prepared.users === 0) {
       if (prepared.retired) this.#drop(prepared)
       else this.#keep(prepared)
     }
+    if (ok && !signal.aborted) this.#paceLogOf(transfer.to)
     if (ok) this.#holdUntilMs = clock.monotonicMs() + UNUSED_MS
     if (!this.#closed && !transfer.superseded) driver.reportSnapshot(transfer.to, ok)
+  }
+
+  #paceLogOf(id: MemberId): void {
+    const { clock, driver } = this.#options
+    const earlier = clock.monotonicMs() < this.#holdUntilMs ? this.#following?.ids : undefined
+    const ids = new Set(earlier).add(id)
+    this.#following?.timer.cancel()
+    const timer = paceLog(clock, driver.commitTimes, () => ids.forEach((each) => driver.node.slowDown(each)))
+    this.#following = { ids, timer }
   }
 
   /** Plans the whole file before it is sent, because etcd ends a transfer that pauses for 5 seconds. */
