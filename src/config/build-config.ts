@@ -94,6 +94,9 @@ export const buildConfig = (parts: ConfigParts, lines: LogLine[]): ServerConfig 
     maxLearners: settings.get('max-learners'),
     selfHealing: settings.get('quorate-self-healing'),
     removeAfterMs: settings.get('quorate-remove-after') / MILLISECOND_NS,
+    readReplica: settings.get('quorate-learner-reads')
+      ? { lagMaxMs: settings.get('quorate-learner-max-lag') / MILLISECOND_NS || Infinity }
+      : undefined,
     restoreFrom: settings.get('quorate-restore-from'),
     rootPasswordFile: settings.get('quorate-root-password-file'),
     backendBatchIntervalMs: timerMs(settings.get('backend-batch-interval') || BACKEND_BATCH_INTERVAL_NS),

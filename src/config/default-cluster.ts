@@ -7,7 +7,7 @@ import { type ListenUrl, joinHostPort } from './urls.js'
 /** Address of the interface of the default route, or the reason why there is none. */
 export type DefaultHost = { readonly address: string } | { readonly error: string }
 
-const DEFAULT_CLUSTER = 'default=http://localhost:2380'
+export const DEFAULT_CLUSTER = 'default=http://localhost:2380'
 const DEFAULT_PEER = 'http://localhost:2380'
 const DEFAULT_CLIENT = 'http://localhost:2379'
 

@@ -33,6 +33,8 @@ const OWN = [
   'enable-ui',
   'quorate-expect',
   'quorate-remove-after',
+  'quorate-learner-reads',
+  'quorate-learner-max-lag',
   'quorate-root-password-file',
   'quorate-self-healing',
   'quorate-auto-disarm',

@@ -21,6 +21,18 @@ export const quorateFlags = {
     WORKS,
     'Remove a member that was away for so long, if at least three healthy voters remain. 0 disables it.',
   ),
+  'quorate-learner-reads': row(
+    'bool',
+    'false',
+    WORKS,
+    'Serve reads and watches as a learner; with --initial-cluster-state=auto, join as one and never ask for a vote.',
+  ),
+  'quorate-learner-max-lag': row(
+    'duration',
+    '0s',
+    WORKS,
+    'Refuse reads and end watches while the state of this read replica may be older than this. 0 disables it.',
+  ),
   'quorate-restore-from': row(
     'string',
     '',

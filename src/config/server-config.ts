@@ -164,6 +164,8 @@ export interface ServerConfig {
   readonly selfHealing: boolean
   /** Time after which the leader removes an absent member; 0: never. */
   readonly removeAfterMs: number
+  /** Undefined unless this member serves reads as a learner. `lagMaxMs` is Infinity without a bound. */
+  readonly readReplica: { readonly lagMaxMs: number } | undefined
   /** Folder or URL of the archive that a new cluster begins with; empty for none. */
   readonly restoreFrom: string
   /** Path; empty for no accounts. */

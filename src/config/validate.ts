@@ -1,6 +1,7 @@
 // Rules that combine several flags, in etcd's order and words. The first broken rule is reported.
 
 import { formatDuration } from '../base/index.js'
+import { DEFAULT_CLUSTER } from './default-cluster.js'
 import { resolveGates } from './feature-gates.js'
 import { quote } from './go-text.js'
 import { type LogLine, line } from './outcome.js'
@@ -14,6 +15,9 @@ const ELECTION_MAX_MS = 50_000
 /** A member that restarts must not lose its place. */
 const REMOVE_AFTER_MIN_NS = 10_000 * 1_000_000
 
+/** A replica measures its lag five times a second. */
+const LAG_MIN_NS = 500 * 1_000_000
+
 const MILLION = 1_000_000
 
 /** Adds the warnings of the rules to `lines`. Returns the error of the first broken rule. */
@@ -25,6 +29,7 @@ export const validate = (settings: Settings, advertiseMissing: boolean, lines: L
   (advertiseMissing ? UNSET_ADVERTISE : undefined) ??
   compactionModeRule(settings) ??
   absenceRule(settings) ??
+  replicaRules(settings) ??
   tracingRule(settings) ??
   featureRules(settings, lines) ??
   tlsRules(settings)
@@ -145,6 +150,22 @@ const absenceRule = (settings: Settings): string | undefined => {
   const removeAfter = settings.get('quorate-remove-after')
   if (removeAfter === 0 || removeAfter >= REMOVE_AFTER_MIN_NS) return undefined
   return '--quorate-remove-after must be 0 or at least 10s, so that a member can restart'
+}
+
+const replicaRules = (settings: Settings): string | undefined => {
+  const lagMax = settings.get('quorate-learner-max-lag')
+  if (!settings.get('quorate-learner-reads'))
+    return lagMax === 0 ? undefined : '--quorate-learner-max-lag needs --quorate-learner-reads'
+  if (lagMax !== 0 && lagMax < LAG_MIN_NS) return '--quorate-learner-max-lag must be 0 or at least 500ms'
+  if (settings.get('initial-cluster-state') !== 'auto') return undefined
+  const needs = '--quorate-learner-reads with --initial-cluster-state=auto needs'
+  if (settings.get('max-learners') < 2) return `${needs} --max-learners of at least 2, the same on all members`
+  // Founders vote. Discovery and the default list could make this member one of them.
+  const listed = settings.get('initial-cluster')
+  const cluster = parseCluster(listed)
+  const founders = cluster.ok ? [...cluster.value.keys()].slice(0, settings.get('quorate-expect') || undefined) : []
+  const mayFound = listed === '' || listed === DEFAULT_CLUSTER || founders.includes(settings.get('name'))
+  return mayFound ? `${needs} an --initial-cluster that lists the voters, without this member` : undefined
 }
 
 const tracingRule = (settings: Settings): string | undefined => {

@@ -216,6 +216,10 @@ export interface FlagOptions {
   readonly quorateSelfHealing?: boolean | undefined
   /** Remove a member that was away for so long, if at least three healthy voters remain. 0 disables it. Default: `0s`. */
   readonly quorateRemoveAfter?: number | string | undefined
+  /** Serve reads and watches as a learner; with --initial-cluster-state=auto, join as one and never ask for a vote. Default: `false`. */
+  readonly quorateLearnerReads?: boolean | undefined
+  /** Refuse reads and end watches while the state of this read replica may be older than this. 0 disables it. Default: `0s`. */
+  readonly quorateLearnerMaxLag?: number | string | undefined
   /** Archive of quorate backup, a folder or s3://bucket/prefix: a new cluster begins with its newest state. */
   readonly quorateRestoreFrom?: string | undefined
   /** End the alarm NOSPACE once the live data takes less than four fifths of the quota again. Default: `false`. */

@@ -39,6 +39,10 @@ export interface MemberApi {
   /** `NO_MEMBER` while no leader is known. */
   readonly leader: MemberId
   readonly isLearner: boolean
+  /** True for a learner that serves reads. */
+  readonly isReadReplica: boolean
+  /** Refusal of reads while a read replica lags beyond its bound; otherwise undefined. */
+  readonly lagRefusal: Status | undefined
   /**
    * False when the cluster version is one that this server does not support. True until the cluster has decided on a
    * version.
@@ -215,6 +219,8 @@ export interface JoinRequest {
   readonly peerUrls: readonly string[]
   /** The member runs, and asks to become a voter. */
   readonly isRunning: boolean
+  /** `--max-learners` of a read replica, which stays a learner; 0 for a member that will vote. */
+  readonly replicaLearnersMax: number
 }
 
 export interface Replacement {

@@ -55,6 +55,8 @@ export interface MemberOptions {
   readonly strictReconfigCheck: boolean
   /** Time after which the leader removes an absent member; 0: never. */
   readonly removeAfterMs: number
+  /** Serve reads as a learner, up to a lag that may be Infinity. Undefined: a learner serves as little as etcd's. */
+  readonly readReplica?: { readonly lagMaxMs: number } | undefined
   readonly corruption: CorruptionOptions
   /** Interval of the leader's check whether a downgrade is complete; 0 disables it. */
   readonly downgradeCheckMs: number

@@ -3,7 +3,7 @@
 
 import { type AppliedPoint, type ApplyOutcome, NEWEST_RELEASE, type StateMachine } from '../apply/index.js'
 import { type ClusterId, type Index, type MemberId, NO_MEMBER, type Term } from '../base/index.js'
-import { type Caller, MEMBER, type SnapshotReceipt, type Status, type Timer, noJournal } from '../env/index.js'
+import { type Caller, Code, MEMBER, type SnapshotReceipt, type Status, type Timer, noJournal } from '../env/index.js'
 import { type RangeAnswer, bodyOf, costOf, errors, etcdserverpb, type raftpb, requestKindOf } from '../proto/index.js'
 import type { WatchSink } from '../mvcc/index.js'
 import type { PeerStatus } from '../raft/index.js'
@@ -28,6 +28,7 @@ import type { RaftDriver } from './consensus/raft-driver.js'
 import { TickSource } from './consensus/tick-source.js'
 import type { Proposer } from './inflight/proposer.js'
 import type { ReadBarrier } from './inflight/read-barrier.js'
+import { PROBE_MS } from './inflight/replica-lag.js'
 import { TxnRanges, isAnyTurnedAround } from './inflight/txn-ranges.js'
 import { LeaseKeeper } from './leases/lease-keeper.js'
 import { LeaseRequests } from './leases/lease-requests.js'
@@ -41,6 +42,9 @@ import { CheckedWatches, WatchPump } from './watch-pump.js'
 const BACKLOG_MAX = 5000
 const HOUSEKEEPING_MS = 100
 const PURGE_PERIOD_MS = 30_000
+
+/** UNAVAILABLE makes clients try another endpoint. */
+const LAGGING: Status = { code: Code.unavailable, message: 'etcdserver: read replica lags too far behind' }
 
 export class Member implements MemberApi {
   readonly parts: MemberParts
@@ -127,6 +131,19 @@ export class Member implements MemberApi {
 
   get isLearner(): boolean {
     return this.parts.membership.get(this.id)?.isLearner ?? false
+  }
+
+  get isReadReplica(): boolean {
+    return this.#replica.lag !== undefined && this.isLearner
+  }
+
+  /** Upper bound of the age of a read replica's state; 0 on other members. */
+  get lagMs(): number {
+    return this.isReadReplica ? this.#replica.lag!.ms : 0
+  }
+
+  get lagRefusal(): Status | undefined {
+    return this.lagMs > (this.options.readReplica?.lagMaxMs ?? Infinity) ? LAGGING : undefined
   }
 
   get isCapable(): boolean {
@@ -354,6 +371,7 @@ export class Member implements MemberApi {
       clock.every(HOUSEKEEPING_MS, () => this.#housekeep()),
       clock.every(PURGE_PERIOD_MS, () => this.#purge()),
     )
+    if (this.#replica.lag !== undefined) this.#timers.push(clock.every(PROBE_MS, () => this.#probeLag()))
     this.#driver.pump()
     // A single voter can elect itself at once, without an election time-out.
     const members = membership.members()
@@ -468,6 +486,11 @@ export class Member implements MemberApi {
   #tick(): void {
     this.#leadership.onTick(this.parts.clock.monotonicMs())
     this.#driver.tick()
+  }
+
+  /** Also probes while a joining member is not in its own membership yet. */
+  #probeLag(): void {
+    if (this.parts.membership.get(this.id)?.isLearner !== false) this.#replica.lag?.probe()
   }
 
   #housekeep(): void {

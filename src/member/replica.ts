@@ -40,6 +40,7 @@ import { startNode, startRetention } from './consensus/start-node.js'
 import { AppliedWaits } from './inflight/applied-waits.js'
 import { Proposer } from './inflight/proposer.js'
 import { ReadBarrier } from './inflight/read-barrier.js'
+import { ReplicaLag } from './inflight/replica-lag.js'
 import { RequestDurations } from './inflight/request-durations.js'
 import { RequestIds } from './inflight/request-ids.js'
 import { TimeoutCauses } from './inflight/timeout-cause.js'
@@ -68,6 +69,8 @@ export class Replica implements StateMachineListener, RaftObserver {
   readonly machine: StateMachine
   readonly driver: RaftDriver
   readonly barrier: ReadBarrier
+  /** Undefined unless the member serves reads as a learner. */
+  readonly lag: ReplicaLag | undefined
   readonly leadership: Leadership
   readonly committer: BackendCommitter
   readonly proposer: Proposer
@@ -129,6 +132,7 @@ export class Replica implements StateMachineListener, RaftObserver {
       onLong: parts.onLongBarrier,
       busyPoll: parts.busyPoll,
     }))
+    this.lag = options.readReplica && new ReplicaLag({ clock, ids, driver, machine })
     const leadership = (this.leadership = new Leadership({ self, clock, barrier, tickMs: options.heartbeatMs }))
     const committer = (this.committer = new BackendCommitter({
       ...parts,
@@ -211,6 +215,7 @@ export class Replica implements StateMachineListener, RaftObserver {
   }
 
   onReadIndex(context: Uint8Array, index: Index): void {
+    this.lag?.onReadIndex(context, index)
     this.barrier.onReadIndex(context, index)
   }
 
@@ -227,6 +232,7 @@ export class Replica implements StateMachineListener, RaftObserver {
     this.metrics.hasLeader.set(leader === NO_MEMBER ? 0 : 1)
     this.metrics.isLeader.set(this.leadership.isLeader ? 1 : 0)
     if (leader === NO_MEMBER) return
+    this.lag?.probe()
     this.proposer.flush()
     this.cluster.onLeader()
   }

@@ -60,6 +60,8 @@ export interface SimWorld {
   newFolders?(): BackendFolders
   /** Metrics of all members; undefined disables them. */
   readonly metrics?: LabelledMetrics
+  /** Default: 1. */
+  readonly learnersMax?: number
 }
 
 export interface ClusterNode {
@@ -108,7 +110,12 @@ export class SimCluster {
   }
 
   /** Creates and connects a member; the caller opens it. */
-  async start(name: string, start: FirstStart, disk?: ClusterNode['disk']): Promise<ClusterNode> {
+  async start(
+    name: string,
+    start: FirstStart,
+    disk?: ClusterNode['disk'],
+    own: Partial<MemberOptions> = {},
+  ): Promise<ClusterNode> {
     const { clock } = this
     const { provider, backend, folders } = disk ?? {
       provider: new MemoryLogProvider(),
@@ -128,7 +135,7 @@ export class SimCluster {
       clock,
       logger,
       metrics: noMetrics,
-      learnersMax: 1,
+      learnersMax: this.#world.learnersMax ?? 1,
       leaseMinTtlSeconds: 2,
       leaseCheckpoints: false,
       expiredRetryMs: 7000,
@@ -157,7 +164,7 @@ export class SimCluster {
         onFatal: (error) => fatal.push(error),
         onRemoved: () => late.node!.removals++,
       },
-      { ...CLUSTER_OPTIONS, ...this.#options, name },
+      { ...CLUSTER_OPTIONS, ...this.#options, ...own, name },
     )
     const node: ClusterNode = {
       ...{ name, member, state, network, logger, fatal },

@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { CallMetadata, GatedStream, MethodInfo, Status } from '../env/index.js'
-import { computeMemberId, errors, etcdserverpb } from '../proto/index.js'
+import { computeMemberId, errors, etcdserverpb, healthpb, v3electionpb } from '../proto/index.js'
 import { RequestGate } from './request-gate.js'
 import { FakeMember, make } from './testing.js'
 import { HandClock } from '../env/testing.js'
@@ -101,4 +101,33 @@ t.test('closing leaves no timer', async (t) => {
   gate.close()
   gate.close()
   t.equal(clock.timers, 0)
+})
+
+t.test('a read replica serves reads within its bound, and snapshots beyond it', async (t) => {
+  const { member, gate, clock } = setUp()
+  member.isLearner = member.isReadReplica = true
+  const { KVService, LeaseService, MaintenanceService, WatchService } = etcdserverpb
+  const services = [
+    KVService,
+    WatchService,
+    LeaseService,
+    MaintenanceService,
+    v3electionpb.ElectionService,
+    healthpb.HealthService,
+  ]
+  const calls = services.flatMap(({ name: service, methods }) =>
+    Object.values<{ name: string }>(methods).map(({ name: method }) => ({ ...watch, service, method, open: stream() })),
+  )
+  const served = () => calls.filter((call) => gate.openStream(call, metadata(), call.open) === undefined)
+  const names = (some: typeof calls): string => some.map(({ method }) => method).join(' ')
+  const within = served()
+  clock.tick(5000)
+  t.equal(
+    names(within.filter(({ open }) => open.status === undefined)),
+    'Range RangeStream Watch LeaseTimeToLive LeaseLeases Snapshot Leader Observe Check List Watch',
+  )
+  member.lagRefusal = errors.timeout
+  clock.tick(1000)
+  t.equal(names(within.filter(({ open }) => open.status !== errors.timeout)), 'Snapshot')
+  t.equal(names(served()), 'Snapshot')
 })

@@ -1,10 +1,10 @@
 // Checks of every call before it reaches a service, in etcd's order: capability, learner, API version, leader.
 
-import { type MemberId, NO_MEMBER } from '../base/index.js'
+import { NO_MEMBER } from '../base/index.js'
 import type { CallGate, CallMetadata, Clock, GatedStream, MethodInfo, Status, Timer } from '../env/index.js'
 import type { MemberApi } from '../member/index.js'
-import { etcdserverpb } from '../proto/index.js'
 import { errors } from './error-catalogue.js'
+import { isRead, learnerRefusal } from './learner-calls.js'
 
 export interface RequestGateOptions {
   readonly member: MemberApi
@@ -19,8 +19,6 @@ const API_VERSION = 'client-api-version'
 const REQUIRE_LEADER = 'hasleader'
 /** Number of consecutive checks without a leader after which streams that require one are ended. */
 const LEADERLESS_LOOKS_MAX = 3
-/** The only stream that a learner serves. */
-const LEARNER_STREAM = { service: 'etcdserverpb.Maintenance', method: 'Snapshot' }
 /** Replacement for bytes in metadata that are not UTF-8. */
 const REPLACEMENT = '\uFFFD'
 
@@ -28,6 +26,8 @@ export class RequestGate implements CallGate {
   readonly #options: RequestGateOptions
   /** Open streams that require a leader. */
   readonly #streams = new Set<GatedStream>()
+  /** Open streams that end when this read replica lags beyond its bound. */
+  readonly #readers = new Set<GatedStream>()
   #leaderlessLooks = 0
   #timer: Timer | undefined
 
@@ -48,26 +48,31 @@ export class RequestGate implements CallGate {
     this.#timer?.cancel()
     this.#timer = undefined
     this.#streams.clear()
+    this.#readers.clear()
   }
 
-  unary(_method: MethodInfo, request: unknown, metadata: CallMetadata): Status | undefined {
-    return this.#check('unary', metadata, () => isForLearners(request, this.#options.member.id))
+  unary(method: MethodInfo, request: unknown, metadata: CallMetadata): Status | undefined {
+    return this.#check('unary', metadata, method, request)
   }
 
   openStream(method: MethodInfo, metadata: CallMetadata, stream: GatedStream): Status | undefined {
-    const refusal = this.#check('stream', metadata, () => isForLearnersStream(method))
-    if (refusal === undefined && metadata.get(REQUIRE_LEADER) === 'true') this.#streams.add(stream)
-    return refusal
+    const refusal = this.#check('stream', metadata, method, undefined)
+    if (refusal !== undefined) return refusal
+    if (metadata.get(REQUIRE_LEADER) === 'true') this.#streams.add(stream)
+    if (this.#options.member.isReadReplica && isRead(method)) this.#readers.add(stream)
+    return undefined
   }
 
   closeStream(stream: GatedStream): void {
     this.#streams.delete(stream)
+    this.#readers.delete(stream)
   }
 
-  #check(kind: 'unary' | 'stream', metadata: CallMetadata, forLearners: () => boolean): Status | undefined {
+  #check(kind: 'unary' | 'stream', metadata: CallMetadata, method: MethodInfo, request: unknown): Status | undefined {
     const { member } = this.#options
     if (!member.isCapable) return errors.notCapable
-    if (member.isLearner && !forLearners()) return errors.notSupportedForLearner
+    const refusal = member.isLearner ? learnerRefusal(member, method, request) : undefined
+    if (refusal !== undefined) return refusal
     const version = metadata.get(API_VERSION)
     if (version?.includes(REPLACEMENT) === true) return errors.invalidClientApiVersion
     this.#options.onClientRequest?.(kind, version ?? 'unknown')
@@ -77,6 +82,8 @@ export class RequestGate implements CallGate {
 
   /** Reopening streams costs clients much more than a refused call, so a short time without leader is tolerated. */
   #look(): void {
+    const { lagRefusal } = this.#options.member
+    if (lagRefusal !== undefined) for (const stream of [...this.#readers]) stream.abort(lagRefusal)
     if (this.#options.member.leader !== NO_MEMBER) {
       this.#leaderlessLooks = 0
       return
@@ -86,17 +93,3 @@ export class RequestGate implements CallGate {
     this.#streams.clear()
   }
 }
-
-const isForLearnersStream = ({ service, method }: MethodInfo): boolean =>
-  service === LEARNER_STREAM.service && method === LEARNER_STREAM.method
-
-/**
- * Unary calls that a learner serves. Differs: etcd's takes no login, does not list the members, and refuses to leave its
- * cluster.
- */
-const isForLearners = (request: unknown, self: MemberId): boolean =>
-  request instanceof etcdserverpb.StatusRequest ||
-  request instanceof etcdserverpb.AuthenticateRequest ||
-  (request instanceof etcdserverpb.MemberListRequest && !request.linearizable) ||
-  (request instanceof etcdserverpb.MemberRemoveRequest && request.id === self) ||
-  (request instanceof etcdserverpb.RangeRequest && request.serializable)

@@ -125,6 +125,8 @@ export class FakeMember implements MemberApi {
   readonly clusterId = 0xdefn
   leader: MemberId = this.id
   isLearner = false
+  isReadReplica = false
+  lagRefusal: Status | undefined
   isCapable = true
   revision = 1
   compactRevision = -1

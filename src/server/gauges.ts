@@ -35,6 +35,10 @@ export function addServerGauges(metrics: MetricsRegistry, config: ServerConfig, 
   metrics.gaugeFrom('quorate_leases', 'Leases that are not over.', () => member.parts.lessor.size)
   const held = 'Whether the cluster keeps its version until an operator raises it: 1 if so.'
   metrics.gaugeFrom('quorate_cluster_version_held', held, () => (member.cluster.version.isHeld ? 1 : 0))
+  if (config.readReplica !== undefined) {
+    const lag = 'Upper bound of the age of the state of this read replica; 0 on a voter.'
+    metrics.gaugeFrom('quorate_learner_lag_seconds', lag, () => member.lagMs / 1000)
+  }
   addEtcdMembers(metrics, member)
   addFacts(metrics, config, member)
   addProgress(metrics, member)

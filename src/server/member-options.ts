@@ -41,6 +41,7 @@ export function memberOptions(config: ServerConfig): MemberOptions {
     serverVersion: SERVER_VERSION,
     strictReconfigCheck: config.strictReconfigCheck,
     removeAfterMs: config.removeAfterMs,
+    readReplica: config.readReplica,
     corruption: {
       initialCheck: isOn(config, 'InitialCorruptCheck'),
       periodMs: config.corruptCheckMs,

@@ -50,9 +50,11 @@ export function memberHealth(member: Member): HealthSource {
   return {
     alarms: () => [...new Set(member.parts.alarms.list().map(({ alarm }) => alarmName(alarm)))],
     leaderKnown: () => member.leader !== 0n,
-    isLearner: () => member.isLearner,
+    isLearner: () => member.isLearner && !member.isReadReplica,
     serializableRead: read,
     linearizableRead: async () => {
+      const { lagRefusal } = member
+      if (lagRefusal !== undefined) throw asError(lagRefusal)
       await barrierOf(member)
       await read()
     },

@@ -41,6 +41,7 @@ const GIVEN: Partial<Record<FlagName, readonly string[]>> = {
     ...['--enable-log-rotation', '--log-outputs=file'],
   ],
   'quorate-remove-after': ['--quorate-remove-after=1h'],
+  'quorate-learner-max-lag': ['--quorate-learner-max-lag=7s', '--quorate-learner-reads'],
   'log-level': ['--log-level=debug'],
   'log-format': ['--log-format=console'],
   metrics: ['--metrics=extensive'],

@@ -11,6 +11,7 @@ const requestOf = (id: bigint, place: bigint, more: Partial<JoinRequest> = {}): 
   name: `m${place}`,
   peerUrls: [urlOf(place)],
   isRunning: false,
+  replicaLearnersMax: 0,
   ...more,
 })
 
@@ -19,10 +20,14 @@ interface Setup {
   /** Time for which silent members have been away. */
   readonly awayMs?: number
   readonly submits?: number
+  readonly learnersMax?: number
 }
 
-const setup = (members: readonly MemberRecord[], { silent = [], awayMs = 60_000, submits }: Setup = {}) => {
-  const leader = new OneLeader(members, silent, submits)
+const setup = (
+  members: readonly MemberRecord[],
+  { silent = [], awayMs = 60_000, submits, learnersMax }: Setup = {},
+) => {
+  const leader = new OneLeader(members, silent, submits, learnersMax)
   const { membership } = leader
   const joins = new Joins({
     ...leader.parts,
@@ -144,4 +149,15 @@ t.test('refuses incomplete requests, and those that it must not serve', async (t
   leader.state.leads = false
   t.equal(await ask(requestOf(40n, 4n)), errors.notLeader.message)
   t.equal(leader.state.changes, 0)
+})
+
+t.test('read replicas leave a place for voters, take none of theirs, and agree on the number of places', async (t) => {
+  const { ask } = setup([record(1n), record(2n), record(3n), record(4n, true)], { silent: [3n, 4n], learnersMax: 3 })
+  const replica = { replicaLearnersMax: 3 }
+  t.match(await ask(requestOf(15n, 5n, { replicaLearnersMax: 2 })), 'is 2 on the read replica and 3 on the leader')
+  t.match(await ask(requestOf(13n, 3n, replica)), 'is a voter')
+  t.equal(await ask(requestOf(15n, 5n, replica)), 'ok')
+  t.match(await ask(requestOf(16n, 6n, replica)), 'the last place is kept')
+  t.equal(await ask(requestOf(14n, 4n, replica)), 'ok', 'one that lost its disk has its place again')
+  t.equal(await ask(requestOf(17n, 7n)), 'ok', 'a voter still joins')
 })

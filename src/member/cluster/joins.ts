@@ -52,7 +52,7 @@ export class Joins {
     return { kind: 'ok', members: membership.members().map(memberMessage) }
   }
 
-  async #admit({ id, name, peerUrls }: JoinRequest): Promise<Status | undefined> {
+  async #admit({ id, name, peerUrls, replicaLearnersMax }: JoinRequest): Promise<Status | undefined> {
     const { membership, own, journal, clock } = this.#host
     if (membership.get(id) !== undefined) return undefined
     if (membership.isRemoved(id)) return errors.memberNotFound
@@ -63,6 +63,8 @@ export class Joins {
       .members()
       .filter((member) => name !== '' && member.name === name && !sameUrl.includes(member))
     const [old, ...more] = [...sameUrl, ...sameName]
+    const whyNot = replicaLearnersMax === 0 ? undefined : this.#whyNoReplica(replicaLearnersMax, old)
+    if (whyNot !== undefined) return refusalOf(whyNot)
     if (old !== undefined) {
       const why = this.#whyStays(old, sameUrl.includes(old)) ?? whyUnclear([old, ...more])
       if (why !== undefined) return refusalOf(why)
@@ -88,6 +90,20 @@ export class Joins {
       'added-member-peer-urls': peerUrls,
     })
     return undefined
+  }
+
+  /** Returns why a read replica cannot join, in the place of `old` if there is one. */
+  #whyNoReplica(itsLearnersMax: number, old: MemberRecord | undefined): string | undefined {
+    const { membership } = this.#host
+    const { learnersMax } = membership
+    // Each member judges additions in the log by its own value, so the replica would come to another membership.
+    if (itsLearnersMax !== learnersMax)
+      return `--max-learners is ${itsLearnersMax} on the read replica and ${learnersMax} on the leader; they must be equal`
+    if (old?.isLearner === false)
+      return `${describeMembers([old])} is a voter, whose place no read replica takes; remove it first`
+    const learners = membership.members().filter(({ isLearner }) => isLearner).length
+    if (old !== undefined || learners + 1 < learnersMax) return undefined
+    return `--max-learners is ${learnersMax}, and the last place is kept for voters that join or are rebuilt`
   }
 
   /** Returns why `old` keeps its place. */

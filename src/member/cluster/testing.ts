@@ -29,8 +29,8 @@ export class OneLeader {
   readonly waits = new Map<string, string>()
   readonly steps: string[] = []
 
-  constructor(members: readonly MemberRecord[], silent: readonly bigint[] = [], submits = Infinity) {
-    this.membership = new Membership({ put: () => undefined, delete: () => undefined }, 1)
+  constructor(members: readonly MemberRecord[], silent: readonly bigint[] = [], submits = Infinity, learnersMax = 1) {
+    this.membership = new Membership({ put: () => undefined, delete: () => undefined }, learnersMax)
     for (const member of members) this.membership.add(member)
     this.silent = new Set(silent)
     this.state = { leads: true, submits, changes: 0, etcd: false }

@@ -22,7 +22,7 @@ interface Recovered {
 /** The applied index is that of the backend; the configuration belongs to the same index. */
 export function startNode(
   { started, applied, membership, random }: Recovered & { readonly membership: Membership; readonly random: Random },
-  options: { readonly electionTicks: number; readonly preVote: boolean },
+  options: { readonly electionTicks: number; readonly preVote: boolean; readonly readReplica?: object | undefined },
   snapshotSource: RaftConfig['snapshotSource'],
 ): RawNode {
   const { recovered } = started
@@ -36,6 +36,7 @@ export function startNode(
       ...DEFAULT_LIMITS,
       maxCommittedBytesPerReady: APPLY_TURN_BYTES,
       stepDownOnRemoval: false,
+      isReadReplica: options.readReplica !== undefined,
       random,
       snapshotSource,
     },

@@ -273,14 +273,14 @@ export class ReadBarrier {
   }
 }
 
-const encodeContext = (id: bigint): Uint8Array => {
+export const encodeContext = (id: bigint): Uint8Array => {
   const bytes = new Uint8Array(CONTEXT_BYTES)
   new DataView(bytes.buffer).setBigUint64(0, id)
   return bytes
 }
 
 /** Returns undefined for a context that no barrier has created. */
-const decodeContext = (bytes: Uint8Array): bigint | undefined =>
+export const decodeContext = (bytes: Uint8Array): bigint | undefined =>
   bytes.length === CONTEXT_BYTES
     ? new DataView(bytes.buffer, bytes.byteOffset, CONTEXT_BYTES).getBigUint64(0)
     : undefined

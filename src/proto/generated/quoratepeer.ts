@@ -771,6 +771,8 @@ export class JoinMemberRequest {
   peerUrls: string[] = []
   /** The member runs, and asks to become a voter. */
   isRunning: boolean = false
+  /** --max-learners of a read replica, which stays a learner; 0 for a member that will vote. */
+  replicaLearnersMax: number = 0
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -794,6 +796,10 @@ export function readJoinMemberRequest(r: Reader, end: number, m: JoinMemberReque
         m.isRunning = r.bool(end)
         break
       }
+      case 40: {
+        m.replicaLearnersMax = r.uint53(end)
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -802,6 +808,10 @@ export function readJoinMemberRequest(r: Reader, end: number, m: JoinMemberReque
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeJoinMemberRequest(w: Writer, m: JoinMemberRequest): void {
+  if (m.replicaLearnersMax !== 0) {
+    w.int53(m.replicaLearnersMax)
+    w.varint32(40)
+  }
   if (m.isRunning) {
     w.bool(m.isRunning)
     w.varint32(32)

@@ -16,7 +16,10 @@ const GONE_MS = 10_000
 
 const TASK = 'join the cluster'
 
-type JoinConfig = Pick<ServerConfig, 'name' | 'advertisePeerUrls' | 'initialCluster' | 'requestTimeoutMs'>
+type JoinConfig = Pick<
+  ServerConfig,
+  'name' | 'advertisePeerUrls' | 'initialCluster' | 'requestTimeoutMs' | 'readReplica' | 'maxLearners'
+>
 
 export interface JoinParts extends ReplaceParts {
   readonly random: Pick<Random, 'uint64'>
@@ -74,6 +77,7 @@ const isOfSameJoin = (
   last?.reason === 'empty' &&
   last.stage === 'replacing' &&
   last.clusterId === clusterId &&
+  last.isVoter === (config.readReplica === undefined) &&
   last.peerUrls.join() === ownUrls(config).join()
 
 /** The new id is durable before anybody hears of it. */
@@ -91,7 +95,7 @@ async function newRecord(
     oldId: NO_MEMBER,
     newId: computeMemberId(peerUrls, `joins ${hexId(random.uint64())}`),
     peerUrls,
-    isVoter: true,
+    isVoter: config.readReplica === undefined,
     others: [],
   }
   await write(record)
@@ -122,15 +126,16 @@ type JoinAnswer =
 
 /** Asks all members at once: only the leader decides, and a repeated request changes nothing. */
 async function askForPlace(
-  { newId, clusterId, peerUrls }: RebuildRecord,
+  { newId, clusterId, peerUrls, isVoter }: RebuildRecord,
   others: readonly PeerEndpoint[],
-  { name, requestTimeoutMs }: JoinConfig,
+  { name, requestTimeoutMs, maxLearners }: JoinConfig,
   ask: AskPeer,
 ): Promise<JoinAnswer> {
   const request = new quoratepeer.JoinMemberRequest()
   request.id = newId
   request.name = name
   request.peerUrls = [...peerUrls]
+  request.replicaLearnersMax = isVoter ? 0 : maxLearners
   const followers: MemberId[] = []
   const tooOld: MemberId[] = []
   /** Rejects if the member cannot decide. */

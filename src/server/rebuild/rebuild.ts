@@ -166,7 +166,7 @@ export class Rebuild {
         const fields = { 'local-member-id': hexId(member.id) }
         if (!isJoin) logger.info('rebuilt this member from the others', fields)
         journal.waits(VOTE, undefined)
-        if (isJoin) journal.did('became a voter', fields)
+        if (isJoin) journal.did(known.isLearner ? 'became a read replica' : 'became a voter', fields)
         return
       }
       if (known !== undefined && isJoin) {
