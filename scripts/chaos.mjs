@@ -5,6 +5,7 @@
 //   npm run chaos -- --etcd 3.7,3.7                  two of the three members are real etcd 3.7
 //   npm run chaos -- --fault kill-leader,loss        only these; --list names them all
 //   --rounds N  --members 3|5  --seed N              the seed repeats the choices, not the timing
+//   --replicas N                                     read replicas beside the members
 //   --keep                                           keep logs and histories also when nothing is wrong
 //   --plant stale-reads|missed-events                make this mistake on purpose: it must be found
 //   --verbose                                        print what is done to the cluster

@@ -9,7 +9,7 @@ import { subjectKind } from '../support/server.js'
 import { inTurn } from './faults/index.js'
 import { SMALL_LOG_FLAGS, loseMajority } from './faults/membership.js'
 import { killAll, killLeader, pauseLeader, terminateLeader } from './faults/processes.js'
-import { partitionLeader, partitionLeaderLong } from './faults/links.js'
+import { partitionLeader, partitionLeaderLong, partitionReplicas } from './faults/links.js'
 import type { Subject } from './cluster/member.js'
 import { lineOf, HEADER } from './main.js'
 import { runFault } from './run.js'
@@ -63,6 +63,27 @@ t.test('so do two members and one of etcd 3.7', { skip }, async (t) => {
   t.same(report.violations, [], `logs and histories of a failure are in ${folder}`)
   t.equal(report.rounds, BESIDE_ETCD.length)
   t.ok(report.acknowledgedWrites > 50, 'the load was real')
+})
+
+const WITH_REPLICAS = [partitionReplicas, killAll]
+
+t.test('so do three members with two read replicas', { skip: subject === 'etcd' && skip }, async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
+  const fault = { ...inTurn('replicas', WITH_REPLICAS), flags: [...SMALL_LOG_FLAGS, '--strict-reconfig-check=false'] }
+  const rounds = WITH_REPLICAS.length
+  const report = await runFault({
+    subject,
+    fault,
+    rounds,
+    members: 3,
+    replicas: 2,
+    seed: SEED,
+    folder,
+    ignoreTimes: true,
+  })
+  t.comment(`note: ${lineOf(report)}`)
+  t.same(report.violations, [], `logs and histories of a failure are in ${folder}`)
+  t.ok(report.acknowledgedWrites > 20 && report.replicaReads > 5, `${report.replicaReads} reads at replicas`)
 })
 
 /**

@@ -21,7 +21,7 @@ export const finishRun = async (
   report: (violation: Violation) => void,
 ): Promise<Finish> => {
   const leader = await cluster.leader()
-  const members = [leader, ...cluster.members.filter((member) => member !== leader)]
+  const members = [leader, ...cluster.all.filter((member) => member !== leader)]
   const revision = Math.max(...(await Promise.all(members.map(readRevision))))
   await waitFor('all watchers', () => watchers.behind(revision).length === 0, { timeoutMs: WATCHERS_TIMEOUT_MS }).catch(
     () => report(violation('watch late', `at revision ${revision}: ${watchers.behind(revision).join(', ')}`)),

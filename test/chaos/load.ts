@@ -82,13 +82,15 @@ class LoadClient {
   async #step(): Promise<void> {
     const { recorder } = this.#options
     const { member, client } = this.#connection()
-    const operation = await recorder.call(this.#name, member, client, this.#request(), this.#timeoutMs)
+    const operation = await recorder.call(this.#name, member, client, this.#requestFor(member), this.#timeoutMs)
     const { answer } = operation
     if (answer === undefined) {
       if (this.#pin === undefined) this.#position++
       await delay(PAUSE_AFTER_FAILURE_MS)
       return
     }
+    // Otherwise all writers would end up at replicas.
+    if (member.options.isReplica && this.#pin === undefined && this.#random.chance(20)) this.#position++
     this.#newest = Math.max(this.#newest, answer.revision)
     const actions = answer.succeeded ? operation.request.then : operation.request.otherwise
     for (const [i, action] of actions.entries()) {
@@ -109,6 +111,14 @@ class LoadClient {
       this.#client = new GrpcClient(member.endpoint)
     }
     return { member, client: this.#client }
+  }
+
+  /** Read replicas get only reads. */
+  #requestFor({ options }: Member): Request {
+    for (;;) {
+      const request = this.#request()
+      if (!options.isReplica || request.then.every(({ type }) => type === 'get')) return request
+    }
   }
 
   #request(): Request {

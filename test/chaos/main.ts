@@ -19,6 +19,7 @@ export interface ChaosOptions {
   readonly faults: readonly string[]
   readonly rounds: number
   readonly members: number
+  readonly replicas: number
   readonly seed: number
   readonly keep: boolean
   readonly verbose: boolean
@@ -42,18 +43,18 @@ export const listFaults = (): string => FAULTS.map(({ name }) => name).join(', '
 
 /** Resolves with true when there was no violation. */
 export const chaos = async (options: ChaosOptions, print: (line: string) => void): Promise<boolean> => {
-  const { subject, etcd, rounds, members, seed, keep, verbose } = options
+  const { subject, etcd, rounds, members, replicas, seed, keep, verbose } = options
   const beside = etcd.length === 0 ? '' : `, of them etcd ${etcd.join(' and ')}`
-  print(`${subject}, ${members} members${beside}, ${rounds} rounds each, seed ${seed}`)
+  print(`${subject}, ${members} members${beside}, ${replicas} read replicas, ${rounds} rounds each, seed ${seed}`)
   print(HEADER)
-  const programs = `--server ${subject}${etcd.length === 0 ? '' : ` --etcd ${etcd.join(',')}`} --members ${members}`
+  const programs = `--server ${subject}${etcd.length === 0 ? '' : ` --etcd ${etcd.join(',')}`} --members ${members} --replicas ${replicas}`
   let good = true
   for (const fault of chooseFaults(options.faults, members)) {
     const folder = mkdtempSync(join(tmpdir(), `quorate-chaos-${fault.name}-`))
     const plant = options.plant === undefined ? {} : { plant: options.plant }
     const say = verbose ? (line: string) => print(`    ${line}`) : undefined
     const report = await runFault({
-      ...{ subject, etcd, fault, rounds, members, seed, folder, keep, ...plant },
+      ...{ subject, etcd, fault, rounds, members, replicas, seed, folder, keep, ...plant },
       ...(say === undefined ? {} : { say }),
     })
     print(lineOf(report))

@@ -15,6 +15,7 @@ export const readOptions = (args: readonly string[]): ChaosOptions | 'list' => {
       fault: { type: 'string', default: 'all' },
       rounds: { type: 'string', default: '10' },
       members: { type: 'string', default: '3' },
+      replicas: { type: 'string', default: '0' },
       seed: { type: 'string', default: String(Date.now() % 1_000_000) },
       keep: { type: 'boolean', default: false },
       verbose: { type: 'boolean', default: false },
@@ -29,6 +30,8 @@ export const readOptions = (args: readonly string[]): ChaosOptions | 'list' => {
     throw new RangeError('--rounds and --seed take numbers')
   }
   if (!(members >= 1 && members <= 9)) throw new RangeError('--members takes a number from 1 to 9')
+  if (!/^[0-9]$/.test(values.replicas)) throw new RangeError('--replicas takes a number from 0 to 9')
+  const replicas = Number(values.replicas)
   const etcd = values.etcd.split(',').flatMap((text) => {
     const version = VERSIONS.find((known) => known === text)
     if (version === undefined && values.etcd !== '')
@@ -41,5 +44,5 @@ export const readOptions = (args: readonly string[]): ChaosOptions | 'list' => {
   if (plant !== values.plant) throw new RangeError(`no mistake ${values.plant}`)
   const faults = values.fault.split(',')
   chooseFaults(faults, members)
-  return values.list ? 'list' : { subject, etcd, faults, rounds, members, seed, keep, verbose, plant }
+  return values.list ? 'list' : { subject, etcd, faults, rounds, members, replicas, seed, keep, verbose, plant }
 }

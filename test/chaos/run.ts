@@ -33,6 +33,8 @@ export interface RunOptions {
   readonly fault: Fault
   readonly rounds: number
   readonly members: number
+  /** Number of read replicas beside the members. */
+  readonly replicas?: number
   readonly seed: number
   /** Holds data, logs and histories; removed when there was no violation. */
   readonly folder: string
@@ -49,6 +51,8 @@ export interface RunReport extends Verdict {
   readonly fault: string
   readonly rounds: number
   readonly operations: number
+  /** Number of linearizable reads that read replicas answered. */
+  readonly replicaReads: number
   readonly seconds: number
   /** Time from the end of the fault until all members were healthy, per round. */
   readonly recoveriesMs: readonly number[]
@@ -79,17 +83,28 @@ class Run {
   }
 
   async run(): Promise<RunReport> {
-    const { fault, subject, etcd = [], members, folder } = this.#options
+    const { fault, subject, etcd = [], members, replicas = 0, folder } = this.#options
     const startedMs = nowMs()
     const flags = [...DEFAULT_FLAGS, ...(fault.flags ?? [])]
-    const cluster = await Cluster.start({ subject, etcd, size: members, folder, random: this.#random.fork(), flags })
+    const cluster = await Cluster.start({
+      subject,
+      etcd,
+      size: members,
+      replicas,
+      folder,
+      random: this.#random.fork(),
+      flags,
+    })
     const finished = await this.#hurt(cluster).finally(() => cluster.close())
     for (const text of cluster.accidents) this.#others.push(violation('process', text))
+    const names = cluster.replicas.map(({ name }) => name)
+    const atReplicas = this.#recorder.operations.filter(({ member }) => names.includes(member))
     return {
       ...this.#judge(finished),
       fault: fault.name,
       rounds: this.#rounds.length,
       operations: this.#recorder.operations.length,
+      replicaReads: atReplicas.filter(({ request, answer }) => answer !== undefined && !request.serializable).length,
       seconds: (nowMs() - startedMs) / 1000,
       recoveriesMs: this.#recoveriesMs,
     }
@@ -97,7 +112,7 @@ class Run {
 
   /** Runs all rounds. True when the members returned their final state. */
   async #hurt(cluster: Cluster): Promise<boolean> {
-    const members = (): Cluster['members'] => cluster.members
+    const members = (): Cluster['members'] => cluster.all
     const load = new Load({
       recorder: this.#recorder,
       random: this.#random.fork(),

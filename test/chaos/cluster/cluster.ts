@@ -19,11 +19,17 @@ const MEMBER_CALL_TIMEOUT_MS = 8_000
 /** Changes of the membership are refused until the cluster has been connected for 5 s. */
 const MEMBER_CHANGE_TIMEOUT_MS = 60_000
 
+const REPLICA_FLAGS = ['--quorate-learner-reads']
+/** Every second replica has a bound on its lag. */
+const BOUNDED_FLAGS = [...REPLICA_FLAGS, '--quorate-learner-max-lag=2s']
+
 export interface ClusterOptions {
   readonly subject: Subject
   /** Versions of real etcd that the first members run instead, one each. A member that is added later runs the program of an old one. */
   readonly etcd?: readonly ReferenceVersion[]
   readonly size: number
+  /** Number of read replicas beside the `size` voters; they run quorate. */
+  readonly replicas?: number
   readonly folder: string
   readonly random: SeededRandom
   readonly flags?: readonly string[]
@@ -41,6 +47,7 @@ export class Cluster {
   /** Unexpected ends of processes. */
   readonly accidents: string[] = []
   readonly #options: ClusterOptions
+  /** Read replicas included. */
   #members: Member[] = []
   /** Removed members, whose processes may still run. */
   #former: Member[] = []
@@ -63,6 +70,10 @@ export class Cluster {
     try {
       for (const member of members) member.start({ initialCluster, state: 'new', token })
       await cluster.waitHealthy()
+      for (let i = 0; i < (options.replicas ?? 0); i++) {
+        await cluster.#join(await cluster.#create(i % 2 === 0 ? REPLICA_FLAGS : BOUNDED_FLAGS), true)
+        await cluster.waitHealthy()
+      }
     } catch (error) {
       await cluster.close()
       throw error
@@ -70,7 +81,16 @@ export class Cluster {
     return cluster
   }
 
+  /** Members that vote, or are about to. */
   get members(): readonly Member[] {
+    return this.#members.filter(({ options }) => !options.isReplica)
+  }
+
+  get replicas(): readonly Member[] {
+    return this.#members.filter(({ options }) => options.isReplica)
+  }
+
+  get all(): readonly Member[] {
     return this.#members
   }
 
@@ -136,7 +156,7 @@ export class Cluster {
     member.wipe()
     member.mayExit = false
     this.#former = this.#former.filter((other) => other !== member)
-    await this.#join(member, false)
+    await this.#join(member, member.options.isReplica)
   }
 
   async #join(member: Member, learner: boolean): Promise<void> {
@@ -187,13 +207,15 @@ export class Cluster {
     this.network.close()
   }
 
-  async #create(): Promise<Member> {
-    const { subject, size, folder, flags = [], etcd = [] } = this.#options
+  async #create(replicaFlags: readonly string[] = []): Promise<Member> {
+    const { subject, size, folder, flags = [], etcd = [], replicas = 0 } = this.#options
+    const isReplica = replicaFlags.length > 0
     const version = subject === 'etcd' ? '3.5' : etcd[this.#created % size]
     const name = `m${++this.#created}`
     const [clientPort, peerPort] = [await freePort(), await freePort()]
     return new Member({
-      etcd: version,
+      etcd: isReplica ? undefined : version,
+      isReplica,
       name,
       clientPort,
       peerPort,
@@ -203,6 +225,8 @@ export class Cluster {
       flags: [
         ...[`--heartbeat-interval=${HEARTBEAT_MS}`, `--election-timeout=${ELECTION_TIMEOUT_MS}`],
         ...['--experimental-watch-progress-notify-interval=1s', '--logger=zap', '--log-level=info'],
+        ...(replicas === 0 ? [] : [`--${version === '3.5' ? 'experimental-' : ''}max-learners=${replicas + 1}`]),
+        ...replicaFlags,
         ...flags,
       ],
       onUnexpectedExit: (member, exit) => this.accidents.push(describeAccident(member, exit)),
@@ -224,9 +248,11 @@ export class Cluster {
     }
     if (leaders.size > 1) return `leaders ${[...leaders].join(' and ')}`
     const reads = await Promise.all(
-      this.#members.map(async ({ name, client }) => {
+      this.#members.map(async ({ name, client, options }) => {
         const read = await client.attempt<RangeResponse>('KV/Range', { key: Buffer.from('health') })
-        return read.ok || read.failure.details === LEARNER_REFUSAL ? '' : `${name}: ${read.failure.message}`
+        return read.ok || (read.failure.details === LEARNER_REFUSAL && !options.isReplica)
+          ? ''
+          : `${name}: ${read.failure.message}`
       }),
     )
     return reads.find((text) => text !== '') ?? ''

@@ -14,6 +14,7 @@ export interface MemberOptions {
   /** Version of real etcd; undefined for a member of quorate. */
   readonly etcd: ReferenceVersion | undefined
   readonly name: string
+  readonly isReplica: boolean
   readonly clientPort: number
   readonly peerPort: number
   /** Port at which other members reach it. */

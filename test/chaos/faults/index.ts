@@ -27,6 +27,7 @@ const SINGLE: readonly Fault[] = [
   processes.pauseMember,
   processes.rollingRestart,
   links.partitionLeader,
+  links.partitionReplicas,
   links.partitionMinority,
   links.partitionHalves,
   links.oneWay,

@@ -56,6 +56,16 @@ export const partitionLeaderLong: Fault = {
   run: isolateLeader(5000, 6000),
 }
 
+/** The replicas go on to hear a leader that the others have replaced. */
+export const partitionReplicas: Fault = {
+  name: 'partition-replicas',
+  summary: 'the leader and the read replicas apart from the other voters for 3-5 s',
+  async run(context) {
+    const { member } = await mustLead(context.cluster)
+    return cutOff(context, [member, ...context.cluster.replicas], [3000, 5000])
+  },
+}
+
 export const partitionMinority: Fault = {
   name: 'partition-minority',
   summary: 'the smaller half, without the leader, for 1-8 s; the leader must stay',

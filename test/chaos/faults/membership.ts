@@ -115,7 +115,7 @@ export const loseMajority: Fault = {
   // With the first addition there are two voters, and one of them has still to start.
   slowsWrites: true,
   async run({ cluster, random, note }) {
-    await Promise.all(cluster.members.map((member) => member.kill()))
+    await Promise.all(cluster.all.map((member) => member.kill()))
     const survivor = random.pick(await furthest(cluster.members))
     note(`keep ${survivor.name}`)
     const lost = await cluster.abandonOthers(survivor)

@@ -8,7 +8,7 @@ export const killMember: Fault = {
   name: 'kill-member',
   summary: 'SIGKILL of any member, restart after 0.2-3 s',
   async run({ cluster, random, note }) {
-    const member = random.pick(cluster.members)
+    const member = random.pick(cluster.all)
     note(`kill ${member.name}`)
     const quorumFromMs = performance.now()
     await member.kill()
@@ -40,10 +40,10 @@ export const killAll: Fault = {
   summary: 'SIGKILL of all members at once, restart of all',
   async run({ cluster, random, note }) {
     note('kill all')
-    await Promise.all(cluster.members.map((member) => member.kill()))
+    await Promise.all(cluster.all.map((member) => member.kill()))
     await delay(between(random, 0, 500))
     note('start all')
-    for (const member of cluster.members) member.start()
+    for (const member of cluster.all) member.start()
     return { quorumFromMs: performance.now() }
   },
 }
@@ -53,7 +53,7 @@ export const crashLoop: Fault = {
   name: 'crash-loop',
   summary: 'SIGKILL of one member three times, each time while it starts',
   async run({ cluster, random, note }) {
-    const member = random.pick(cluster.members)
+    const member = random.pick(cluster.all)
     const quorumFromMs = performance.now()
     for (let i = 0; i < 3; i++) {
       note(`kill ${member.name}`)
@@ -76,7 +76,7 @@ export const pauseLeader: Fault = {
 export const pauseMember: Fault = {
   name: 'pause-member',
   summary: 'SIGSTOP of any member for 0.5-8 s',
-  run: async (context) => pause(context, context.random.pick(context.cluster.members), 8_000),
+  run: async (context) => pause(context, context.random.pick(context.cluster.all), 8_000),
 }
 
 export const terminateLeader: Fault = {
