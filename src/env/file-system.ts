@@ -1,7 +1,11 @@
 // File operations of the log, the snapshots and the value files, behind an interface so that a simulator can lose, tear and delay
 // writes.
 
+import type { Sealer } from './sealer.js'
+
 export interface FileSystem {
+  /** Set for an encrypted member: log, snapshot files and store seal their content with it. */
+  readonly sealer?: Sealer
   /** Creates a directory with missing parents; mode 0700. Durable when it resolves. */
   makeDirectory(path: string): Promise<void>
   /** Returns the names in the directory, sorted; none when it does not exist. */

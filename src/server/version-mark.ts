@@ -2,7 +2,7 @@
 
 import type { FileSystem } from '../env/index.js'
 import type { VersionMark } from '../member/index.js'
-import { writeWhole } from './whole-file.js'
+import { writeWhole } from '../storage/index.js'
 
 const NAME = 'held-version'
 

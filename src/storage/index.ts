@@ -1,10 +1,12 @@
 // The store on disk.
 export { BackendLocked, levelFolders } from './leveldb/index.js'
-export { type DiskStoreOptions, openDiskStore } from './values/disk-store.js'
+export type { DiskStoreOptions } from './values/disk-store.js'
+export { openDiskStore } from './values/open-store.js'
 
 // etcd's log and snapshot files.
 export { WalCorrupt, MalformedRecord } from './wal/errors.js'
 export { createWal, hasWal, openWal, readWal, type OpenedWal } from './wal/open.js'
+export { sealLog } from './wal/seal-log.js'
 export { type LogSurvey, surveyLog } from './wal/survey.js'
 export { SEGMENT_BYTES, type Wal, type WalOptions } from './wal/wal.js'
 export { type Metadata } from './wal/messages.js'
@@ -13,6 +15,10 @@ export { decodeV2Store, encodeV2Store, type SnapshotMember, type SnapshotMembers
 
 // etcd's database files.
 export * from './bbolt/index.js'
+
+// Small files of a member.
+export { ENCRYPTION_GUARD, KEYRING_FILES, finishSealing, isEncrypted } from './encrypted-directory.js'
+export { writeWhole } from './whole-file.js'
 
 // Storage in memory, for members without a disk.
 export * from './memory/index.js'

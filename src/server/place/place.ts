@@ -9,7 +9,7 @@ import type { FirstStart, Member, Started } from '../../member/index.js'
 import type { ServerEnvironment } from '../environment.js'
 import { type ExistingCluster, type FetchPage, clusterFrom } from '../existing-cluster.js'
 import { type MembersFromDns, membersFromDnsInTime } from '../found-members.js'
-import { writeWhole } from '../whole-file.js'
+import { writeWhole } from '../../storage/index.js'
 import { ask } from './ask.js'
 import type { FirstState } from './first-state.js'
 import {

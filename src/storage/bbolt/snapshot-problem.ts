@@ -43,6 +43,7 @@ const problemOfHead = (head: Buffer): string | undefined => {
   const [format] = FORMATS.find(([, start, at = 0]) => hex.startsWith(start, 2 * at)) ?? []
   if (format !== undefined) return `${format}: unpack it first`
   const start = head.toString('utf8').trimStart().slice(0, SHOWN_CHARACTERS).trimEnd()
+  if (start.startsWith('quorate sealed')) return 'encrypted: make a plain copy with quorate decrypt first'
   const isText = start !== '' && !/[\p{Cc}\ufffd]/u.test(start.replaceAll(/\s/g, ''))
   return isText ? `not a snapshot: it begins with ${JSON.stringify(start)}` : 'not a snapshot'
 }

@@ -1,9 +1,11 @@
 // Raft snapshot files in member/snap: `<term, 16 hex>-<index, 16 hex>.snap`.
 
-import type { FileSystem, Logger, LogSnapshot } from '../../env/index.js'
+import { type FileSystem, type Logger, type LogSnapshot, isSealed, sealerFor } from '../../env/index.js'
 import { MalformedRecord, WalCorrupt } from '../wal/errors.js'
 import { hex16 } from '../wal/segment-name.js'
 import { decodeSnapFile, encodeSnapFile } from './snap-file.js'
+
+const SEAL_CONTEXT = Buffer.from('snapshot of the log')
 
 export interface SnapFileName {
   readonly name: string
@@ -42,7 +44,8 @@ export const saveSnapFile = async (fs: FileSystem, directory: string, snapshot: 
   await fs.remove(temporary)
   const file = await fs.open(temporary, 'create')
   try {
-    await file.writeDurably(encodeSnapFile(snapshot), 0)
+    const bytes = encodeSnapFile(snapshot)
+    await file.writeDurably(fs.sealer?.seal(bytes, SEAL_CONTEXT) ?? bytes, 0)
   } finally {
     await file.close()
   }
@@ -63,7 +66,7 @@ export const loadSnapFile = async (
   const path = `${directory}/${name}`
   const bytes = await fs.readFile(path)
   try {
-    const snapshot = decodeSnapFile(bytes)
+    const snapshot = decodeStored(fs, path, bytes)
     if (snapshot.term !== term || snapshot.index !== index)
       throw new MalformedRecord('snapshot is not what its name says')
     return snapshot
@@ -79,11 +82,18 @@ export const loadSnapFile = async (
 export const readSnapFile = async (fs: FileSystem, path: string): Promise<LogSnapshot> => {
   const bytes = await fs.readFile(path)
   try {
-    return decodeSnapFile(bytes)
+    return decodeStored(fs, path, bytes)
   } catch (error) {
     if (error instanceof MalformedRecord) throw new WalCorrupt(path, error.message)
     throw error
   }
+}
+
+/** @throws MalformedRecord, KeyRefused */
+const decodeStored = ({ sealer }: FileSystem, path: string, bytes: Uint8Array): LogSnapshot => {
+  const plain = isSealed(bytes) ? sealerFor(path, sealer).open(bytes, SEAL_CONTEXT, path) : bytes
+  if (plain === undefined) throw new MalformedRecord('encrypted snapshot fails authentication')
+  return decodeSnapFile(plain)
 }
 
 /**

@@ -13,7 +13,7 @@ import type {
   Logger,
   StoreDamaged,
 } from '../../env/index.js'
-import { LevelBackend, type LevelBackendOptions } from '../leveldb/index.js'
+import type { LevelBackendOptions } from '../leveldb/index.js'
 import type { OutlineOf } from './file-format.js'
 import { hasOldRows, readFormat1, removeOldRows, upgrade } from './format-1.js'
 import { ValueView } from './places.js'
@@ -41,10 +41,6 @@ export interface DiskStoreOptions extends LevelBackendOptions {
   /** Size from which a value file takes no further batch. Default 64 MiB. */
   readonly fileBytes?: number
 }
-
-/** Opens the store in `folder`, which is created if missing. @throws BackendLocked, BackendNotOpened, StoreDamaged */
-export const openDiskStore = async (folder: string, options: DiskStoreOptions): Promise<Backend> =>
-  DiskStore.open(await LevelBackend.open(folder, options), folder, options)
 
 export class DiskStore implements Backend {
   readonly #catalogue: Backend

@@ -8,7 +8,13 @@
 
 import { FieldReader } from './protobuf.js'
 
-export const RecordType = { metadata: 1, entry: 2, state: 3, crc: 4, snapshot: 5 } as const
+/** `sealedEntries` is not etcd's (sealed-entries.ts). */
+export const RecordType = { metadata: 1, entry: 2, state: 3, crc: 4, snapshot: 5, sealedEntries: 120 } as const
+
+export interface RecordVisitor {
+  /** Called for each checked record, with its data in `bytes[start, end)`. @throws MalformedRecord to refuse it. */
+  visit(type: number, bytes: Uint8Array, start: number, end: number): void
+}
 
 export const LENGTH_WORD_SIZE = 8
 /** Size of a sector, which a disk writes whole or not at all; etcd's rule for torn records relies on it. */

@@ -23,16 +23,15 @@ import {
   readLengthWord,
   RecordType,
   RecordView,
+  type RecordVisitor,
   SECTOR_SIZE,
 } from './frame.js'
+import { unsealing } from './sealed-entries.js'
+
+export type { RecordVisitor }
 
 /** Bytes read at once. Entries are views into such blocks; adjacent entries are usually released together. */
 const BLOCK_SIZE = 1024 * 1024
-
-export interface RecordVisitor {
-  /** Called for each checked record, with its data in `bytes[start, end)`. @throws MalformedRecord to refuse it. */
-  visit(type: number, bytes: Uint8Array, start: number, end: number): void
-}
 
 export interface SegmentEnd {
   /** End offset of the last valid record. */
@@ -56,7 +55,9 @@ export const readSegment = async (
 ): Promise<SegmentEnd> => {
   const file = await fs.open(path, 'read')
   try {
-    return await new SegmentReader(path, file, await file.sizeBytes(), isLast, crc).read(visitor)
+    return await new SegmentReader(path, file, await file.sizeBytes(), isLast, crc).read(
+      unsealing(visitor, fs.sealer, path),
+    )
   } finally {
     await file.close()
   }

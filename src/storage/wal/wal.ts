@@ -20,6 +20,7 @@ import { encodeSnapshotRecord, isEmptyHardState } from './messages.js'
 import { NextSegment } from './next-segment.js'
 import { RecordBuffer } from './record-buffer.js'
 import { segmentName, segmentsFrom, segmentsOf } from './segment-name.js'
+import { SealedEntries } from './sealed-entries.js'
 import { removeSegments } from './segment-removal.js'
 
 /** etcd's value, which is not 64 MiB. */
@@ -114,6 +115,8 @@ export class Wal implements LogStorage {
   readonly #options: WalOptions
   readonly #segmentBytes: number
   readonly #records: RecordBuffer
+  /** Undefined in a plain log. */
+  readonly #sealed: SealedEntries | undefined
   #segments: LockedSegment[]
   #file: FileHandle
   #next: NextSegment
@@ -150,6 +153,7 @@ export class Wal implements LogStorage {
     this.#options = options
     this.#segmentBytes = options.segmentBytes ?? SEGMENT_BYTES
     this.#records = new RecordBuffer(state.crc)
+    this.#sealed = state.fs.sealer && new SealedEntries(state.fs.sealer, this.#records)
     this.#segments = [...state.segments]
     this.#file = state.file
     this.#flushedTo = state.offset
@@ -321,6 +325,7 @@ export class Wal implements LogStorage {
     for (const job of batch) {
       mustSync ||= job.mustSync
       for (const entry of job.entries) this.#addEntry(entry)
+      this.#sealed?.flush()
       if (job.hardState !== undefined) this.#addHardState(job.hardState)
     }
     return mustSync || this.#records.length > UNWRITTEN_BYTES_MAX ? this.#writeDurably(false) : undefined
@@ -343,6 +348,7 @@ export class Wal implements LogStorage {
         inPieces = true
         await this.#writePiece()
       }
+      this.#sealed?.flush()
       if (hardState !== undefined) this.#addHardState(hardState)
       if (snapshot !== undefined && !job.replaces) {
         this.#records.addRaw(RecordType.snapshot, encodeSnapshotRecord(snapshot))
@@ -353,7 +359,8 @@ export class Wal implements LogStorage {
   }
 
   #addEntry(entry: LogEntry): void {
-    this.#records.addEntry(entry)
+    if (this.#sealed === undefined) this.#records.addEntry(entry)
+    else this.#sealed.addEntry(entry)
     this.#lastIndex = entry.index
   }
 

@@ -1,0 +1,30 @@
+// Authenticated encryption as the storage uses it; encryption/ implements it.
+
+export interface Sealer {
+  /** Encrypts `plain` (borrowed). `context` names its place, and is needed to open it. The result is owned. */
+  seal(plain: Uint8Array, context: Uint8Array): Uint8Array
+  /**
+   * Decrypts a message into owned bytes. Returns undefined when it is damaged or belongs to another context.
+   * @throws KeyRefused with `path` when its key is unknown
+   */
+  open(sealed: Uint8Array, context: Uint8Array, path: string): Uint8Array | undefined
+}
+
+/** A key is missing or wrong. This is never damage: nothing may be repaired or replaced because of it. */
+export class KeyRefused extends Error {
+  override readonly name = 'KeyRefused'
+}
+
+/** First bytes of a sealed message. No protobuf message and no JSON text begins with them. */
+export const SEAL_MARK = Uint8Array.of(0x00, 0x51, 0x45, 0x01)
+
+export const isSealed = (bytes: Uint8Array): boolean => SEAL_MARK.every((byte, i) => bytes[i] === byte)
+
+export const withoutKeyring = (path: string): KeyRefused =>
+  new KeyRefused(`${path} is encrypted, but its member has no keyring`)
+
+/** Returns the sealer for the encrypted data at `path`. @throws KeyRefused without one */
+export const sealerFor = (path: string, sealer: Sealer | undefined): Sealer => {
+  if (sealer === undefined) throw withoutKeyring(path)
+  return sealer
+}

@@ -1,0 +1,36 @@
+// Marks of an encrypted member's folder. A start without keys looks for them without loading encryption/.
+
+import { dirname } from 'node:path'
+import type { FileSystem } from '../env/index.js'
+
+export const KEYRING_FILES = ['keyring', 'keyring.copy'] as const
+
+/**
+ * A folder with the name of the file by which etcd and older releases test whether they can write. They stop there, before
+ * they could take encrypted files for damaged ones and replace them.
+ */
+export const ENCRYPTION_GUARD = '.touch'
+
+/** Row of the bucket `meta` that only an encrypted store has. */
+export const SEALED_STORE_KEY = Buffer.from('quorate_encrypted')
+
+export async function isEncrypted(fs: FileSystem, memberDir: string): Promise<boolean> {
+  const namesIn = (path: string): Promise<string[]> =>
+    fs.list(path).catch((error: NodeJS.ErrnoException) => {
+      // A start reports these with etcd's messages.
+      if (error.code === 'ENOTDIR' || error.code === 'EACCES') return []
+      throw error
+    })
+  const names = await namesIn(memberDir)
+  if (KEYRING_FILES.some((name) => names.includes(name))) return true
+  return names.includes(ENCRYPTION_GUARD) && (await namesIn(`${memberDir}/${ENCRYPTION_GUARD}`)).length > 0
+}
+
+/** Puts the encrypted copy of the store in `folder` in its place, if the plain one has left it (values/sealed-store.ts). */
+export async function finishSealing(fs: FileSystem, folder: string): Promise<void> {
+  if (!(await fs.exists(`${folder}.plain`))) return
+  if (!(await fs.exists(folder))) await fs.rename(`${folder}.sealing`, folder)
+  await fs.syncDirectory(dirname(folder))
+  await fs.removeTree(`${folder}.plain`)
+  await fs.syncDirectory(dirname(folder))
+}

@@ -1,0 +1,195 @@
+// An encrypted store: a layer that seals each row, with its bucket and key as context, before the store on disk sees it.
+// Checksums, repairs and cleaning below it work on ciphertext.
+//
+//   bucket                  stored key             stored value
+//   key                     as it is: a revision   u32 size, sealed outline; sealed value
+//   authUsers, authRoles    HMAC of the name       sealed: u32 size, name; value
+//   others                  as it is: ids          sealed value
+//
+// A record holds its sealed outline because an index must be rebuilt byte for byte, and sealing twice gives other bytes.
+
+import { createHmac } from 'node:crypto'
+import { EMPTY_BYTES, compareBytes, concatBytes, equalBytes } from '../../base/index.js'
+import {
+  type Backend,
+  type BackendRow,
+  type BackendSlice,
+  type BackendView,
+  type Bucket,
+  type Clock,
+  type RowSource,
+  type Sealer,
+  StoreDamaged,
+} from '../../env/index.js'
+import { SEALED_STORE_KEY } from '../encrypted-directory.js'
+import { type OutlineOf, type Row, bufferOf } from './file-format.js'
+
+const SIZE_BYTES = 4
+const OUTLINE = Buffer.from('outline')
+/** Bytes that are sealed in one turn: about a millisecond. A row costs as much as `ROW_BYTES` on top of its size. */
+const TURN_BYTES = 1024 * 1024
+const ROW_BYTES = 16 * 1024
+
+export interface SealedRowsParts {
+  readonly folder: string
+  readonly sealer: Sealer
+  /** Key of the HMAC that hides names. */
+  readonly namesKey: Uint8Array
+  readonly clock: Clock
+  readonly outlineOf: OutlineOf
+  readonly onDamage?: ((error: StoreDamaged) => void) | undefined
+}
+
+/** Outline of a stored row, for the store below. */
+export const sealedOutlineOf: OutlineOf = ({ value }) => Buffer.from(split(value)[0])
+
+export class SealedRows implements Backend {
+  readonly #store: Backend
+  readonly #parts: SealedRowsParts
+  /** Later writes wait for it, and fail with it. */
+  #lastWrite: Promise<void> = Promise.resolve()
+  #damage: StoreDamaged | undefined
+
+  /** Owns `store`. */
+  constructor(store: Backend, parts: SealedRowsParts) {
+    this.#store = store
+    this.#parts = parts
+  }
+
+  get(bucket: Bucket, name: Uint8Array): Uint8Array | undefined {
+    const key = this.#storedKey(bucket, name)
+    const value = this.#store.get(bucket, key)
+    return value && this.#openRow(bucket, { key, value }).value
+  }
+
+  scan(bucket: Bucket, lo: Uint8Array, hi: Uint8Array | undefined, sliceBytes?: number): AsyncIterable<BackendSlice> {
+    return this.#scan(this.#store, bucket, lo, hi, sliceBytes)
+  }
+
+  outlines(): AsyncIterable<readonly Uint8Array[]> {
+    return this.#openOutlines(this.#store.outlines!())
+  }
+
+  view(): BackendView {
+    const view = this.#store.view()
+    return {
+      scan: (bucket, lo, hi, sliceBytes) => this.#scan(view, bucket, lo, hi, sliceBytes),
+      outlines: () => this.#openOutlines(view.outlines!()),
+      close: () => view.close(),
+    }
+  }
+
+  write(rows: readonly BackendRow[]): Promise<void> {
+    this.#lastWrite = this.#lastWrite.then(() => this.#write(rows))
+    return this.#lastWrite
+  }
+
+  sync(): Promise<void> {
+    return this.#store.sync()
+  }
+
+  reclaim(): Promise<void> {
+    return this.#store.reclaim()
+  }
+
+  async close(): Promise<void> {
+    await Promise.allSettled([this.#lastWrite])
+    await this.#store.close()
+  }
+
+  async #write(rows: readonly BackendRow[]): Promise<void> {
+    const sealed: BackendRow[] = []
+    let turnBytes = 0
+    for (const row of rows) {
+      sealed.push(this.#sealRow(row))
+      if (row.value === undefined || (turnBytes += ROW_BYTES + row.value.length) < TURN_BYTES) continue
+      turnBytes = 0
+      await this.#parts.clock.yieldTurn()
+    }
+    // The failed read may have interrupted a change of the state in memory.
+    if (this.#damage !== undefined) throw this.#damage
+    await this.#store.write(sealed)
+  }
+
+  /** Begins the scan below at once, since it sees the rows as of the call. */
+  #scan(
+    source: RowSource,
+    bucket: Bucket,
+    lo: Uint8Array,
+    hi: Uint8Array | undefined,
+    sliceBytes: number | undefined,
+  ): AsyncIterable<BackendSlice> {
+    if (!hasNames(bucket)) return this.#openSlices(bucket, source.scan(bucket, lo, hi, sliceBytes))
+    return sortedBetween(this.#openSlices(bucket, source.scan(bucket, EMPTY_BYTES, undefined, sliceBytes)), lo, hi)
+  }
+
+  async *#openSlices(bucket: Bucket, slices: AsyncIterable<BackendSlice>): AsyncGenerator<BackendSlice> {
+    for await (const slice of slices) {
+      const rows = bucket === 'meta' ? slice.filter(({ key }) => !equalBytes(key, SEALED_STORE_KEY)) : slice
+      if (rows.length > 0) yield rows.map((row) => this.#openRow(bucket, row))
+    }
+  }
+
+  async *#openOutlines(slices: AsyncIterable<readonly Uint8Array[]>): AsyncGenerator<readonly Uint8Array[]> {
+    for await (const slice of slices) yield slice.map((outline) => this.#open(outline, OUTLINE))
+  }
+
+  #storedKey(bucket: Bucket, key: Uint8Array): Uint8Array {
+    return hasNames(bucket) ? createHmac('sha256', this.#parts.namesKey).update(contextOf(bucket, key)).digest() : key
+  }
+
+  #sealRow({ bucket, key: name, value }: BackendRow): BackendRow {
+    const { sealer, outlineOf } = this.#parts
+    const key = this.#storedKey(bucket, name)
+    if (value === undefined) return { bucket, key, value }
+    const sealed = sealer.seal(hasNames(bucket) ? join(name, value) : value, contextOf(bucket, key))
+    if (bucket !== 'key') return { bucket, key, value: sealed }
+    return { bucket, key, value: join(sealer.seal(outlineOf({ key, value }), OUTLINE), sealed) }
+  }
+
+  #openRow(bucket: Bucket, { key, value }: Row): Row {
+    const plain = this.#open(bucket === 'key' ? split(value)[1] : value, contextOf(bucket, key))
+    if (!hasNames(bucket)) return { key, value: plain }
+    const [name, rest] = split(plain)
+    return { key: name, value: rest }
+  }
+
+  #open(sealed: Uint8Array, context: Uint8Array): Uint8Array {
+    const { sealer, folder, onDamage } = this.#parts
+    const plain = sealer.open(sealed, context, folder)
+    if (plain !== undefined) return plain
+    this.#damage = new StoreDamaged(folder, 'an encrypted row fails authentication')
+    onDamage?.(this.#damage)
+    throw this.#damage
+  }
+}
+
+const hasNames = (bucket: Bucket): boolean => bucket === 'authUsers' || bucket === 'authRoles'
+
+const contextOf = (bucket: Bucket, key: Uint8Array): Uint8Array => concatBytes([Buffer.from(`row ${bucket} `), key])
+
+function join(first: Uint8Array, second: Uint8Array): Uint8Array {
+  const size = Buffer.allocUnsafe(SIZE_BYTES)
+  size.writeUInt32BE(first.length)
+  return concatBytes([size, first, second])
+}
+
+function split(bytes: Uint8Array): [Uint8Array, Uint8Array] {
+  const end = SIZE_BYTES + (bytes.length < SIZE_BYTES ? 0 : bufferOf(bytes).readUInt32BE())
+  return [bytes.subarray(SIZE_BYTES, end), bytes.subarray(end)]
+}
+
+/** Holds all rows at once, as a member does with its users and roles anyway. */
+async function* sortedBetween(
+  slices: AsyncIterable<BackendSlice>,
+  lo: Uint8Array,
+  hi: Uint8Array | undefined,
+): AsyncGenerator<BackendSlice> {
+  const rows: Row[] = []
+  for await (const slice of slices) {
+    for (const row of slice) {
+      if (compareBytes(row.key, lo) >= 0 && (hi === undefined || compareBytes(row.key, hi) < 0)) rows.push(row)
+    }
+  }
+  if (rows.length > 0) yield rows.sort((a, b) => compareBytes(a.key, b.key))
+}

@@ -1,0 +1,99 @@
+// Encrypts a log that was written without keys.
+//
+// Checksums run through all segments, so these cannot be replaced one by one. All records go into one new segment, whose
+// sequence number leaves a gap: readers take only the newest run of segments, so one rename replaces the whole log.
+
+import type { Index } from '../../base/index.js'
+import type { FileHandle, FileLock, FileSystem, Sealer } from '../../env/index.js'
+import { listSnapFiles, loadSnapFile, saveSnapFile } from '../snap/snap-directory.js'
+import { WalCorrupt } from './errors.js'
+import { RecordType } from './frame.js'
+import { decodeEntry } from './messages.js'
+import { RecordBuffer } from './record-buffer.js'
+import { recover } from './recover.js'
+import { SealedEntries } from './sealed-entries.js'
+import { type SegmentName, newestRun, segmentName, segmentsOf } from './segment-name.js'
+import { readSegment } from './segment-reader.js'
+import type { WalOptions } from './wal.js'
+
+/**
+ * Rewrites the log and its snapshot files, and drops a torn tail. Durable when it resolves; can be repeated after a crash.
+ * `applied` is the store's index: damage before a snapshot that the store holds does not stop it.
+ * @throws WalCorrupt and FileLocked before anything is replaced
+ */
+export async function sealLog(
+  fs: FileSystem & { readonly sealer: Sealer },
+  directory: string,
+  snapDirectory: string,
+  { logger }: Pick<WalOptions, 'logger'>,
+  applied: Index,
+): Promise<void> {
+  const all = segmentsOf(await fs.list(directory))
+  const run = newestRun(all)
+  if (run.length === 0) return
+  const pathOf = ({ name }: SegmentName): string => `${directory}/${name}`
+  const temporary = `${directory}/sealed.tmp`
+  /** Returns the first segment that was copied. */
+  const copy = async (segments: readonly SegmentName[]): Promise<SegmentName> => {
+    await fs.remove(temporary)
+    const file = await fs.open(temporary, 'create')
+    try {
+      await copyRecords(fs, segments.map(pathOf), file).finally(() => file.close())
+      return segments[0]!
+    } catch (error) {
+      if (!(error instanceof WalCorrupt)) throw error
+      const later = segments.filter((segment) => pathOf(segment) > error.path)
+      if (later.length === 0 || later[0]!.index > applied) throw error
+      const { snapshot } = (await recover(fs, directory, later, snapDirectory, logger, applied)).log
+      if (snapshot === undefined || snapshot.index > applied) throw error
+      logger.warn('dropping damaged segments that the log no longer needs', { error })
+      return copy(later)
+    }
+  }
+  const locks: FileLock[] = []
+  try {
+    for (const segment of run) locks.push(await fs.lock(pathOf(segment)))
+    const { index } = await copy(run)
+    await fs.rename(temporary, `${directory}/${segmentName(run.at(-1)!.sequence + 2, index)}`)
+    await fs.syncDirectory(directory)
+  } finally {
+    for (const lock of locks) await lock.release()
+  }
+  for (const segment of all) await fs.remove(pathOf(segment))
+  await fs.syncDirectory(directory)
+  for (const name of await listSnapFiles(fs, snapDirectory)) {
+    const snapshot = await loadSnapFile(fs, snapDirectory, name, logger)
+    if (snapshot !== undefined) await saveSnapFile(fs, snapDirectory, snapshot)
+  }
+}
+
+/** Holds one segment in memory at a time. */
+async function copyRecords(
+  fs: FileSystem & { readonly sealer: Sealer },
+  paths: readonly string[],
+  file: FileHandle,
+): Promise<void> {
+  const records = new RecordBuffer(0)
+  const entries = new SealedEntries(fs.sealer, records)
+  records.addCrc()
+  let [crc, offset] = [0, 0]
+  for (const path of paths) {
+    const types = new Set<number>()
+    const end = await readSegment(fs, path, path === paths.at(-1), crc, {
+      visit: (type, bytes, start, end) => {
+        if (type === RecordType.entry) return entries.addEntry(decodeEntry(bytes, start, end))
+        types.add(type)
+        entries.flush()
+        if (type !== RecordType.crc) records.addRaw(type, bytes.subarray(start, end))
+      },
+    })
+    // In the copy, a segment that lost its content could not be noticed any more.
+    if (!types.has(RecordType.metadata)) throw new WalCorrupt(path, 'no metadata record', end.offset)
+    crc = end.crc
+    entries.flush()
+    await file.write(records.view(), offset)
+    offset += records.length
+    records.clear()
+  }
+  await file.syncData()
+}
