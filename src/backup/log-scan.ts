@@ -2,9 +2,8 @@
 
 import { EMPTY_BYTES } from '../base/index.js'
 import { etcdserverpb, MalformedMessage, modRevisionOf, mvccpb } from '../proto/index.js'
-import type { ByteSource } from '../storage/index.js'
 import { decodeLeases, type LeaseListing } from './lease-log.js'
-import { decodeStart, isDamage, type LogItem, readRecords, RecordKind, type Damage } from './records.js'
+import { decodeStart, isDamage, type LogItem, type LogSource, readRecords, RecordKind, type Damage } from './records.js'
 import { type KeyChange, Revisions } from './revisions.js'
 
 /** Revisions `(after, to]` without a gap. */
@@ -37,14 +36,14 @@ export interface LogScan {
 }
 
 /** Scans the whole log and skips unreadable parts. */
-export const scanLog = async (source: ByteSource): Promise<LogScan> => {
+export const scanLog = async (source: LogSource): Promise<LogScan> => {
   const scanner = new LogScanner()
   for await (const items of readRecords(source)) for (const item of items) scanner.take(item)
   return scanner
 }
 
 /** Marks in ascending order of both time and revision. The clock of an archiver may go back, its marks do not. */
-export async function* readMarks(source: ByteSource): AsyncGenerator<readonly Mark[], void, undefined> {
+export async function* readMarks(source: LogSource): AsyncGenerator<readonly Mark[], void, undefined> {
   let marks: Mark[] = []
   const scanner = new LogScanner((mark) => marks.push(mark))
   for await (const items of readRecords(source)) {
@@ -56,7 +55,7 @@ export async function* readMarks(source: ByteSource): AsyncGenerator<readonly Ma
 
 /** Changes of the revisions `(after, to]` of a run, in slices, oldest first. */
 export async function* readRun(
-  source: ByteSource,
+  source: LogSource,
   { position }: Run,
   after: number,
   to: number,

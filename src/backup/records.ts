@@ -50,6 +50,11 @@ export interface Damage {
 
 export type LogItem = LogRecord | Damage
 
+export interface LogSource extends ByteSource {
+  /** Decrypts the records of an encrypted log. */
+  readonly unseal?: (item: LogItem) => LogItem
+}
+
 export const isDamage = (item: LogItem): item is Damage => !('payload' in item)
 
 export const HEAD_BYTES = 16
@@ -76,7 +81,7 @@ export const encodeRecord = (kind: number, timeMs: number, payload: Uint8Array):
  * that was being written when its archiver was killed is damage up to the end of the file.
  */
 export async function* readRecords(
-  source: ByteSource,
+  source: LogSource,
   position = 0,
   blockBytes = BLOCK_BYTES,
 ): AsyncGenerator<LogItem[], void, undefined> {
@@ -115,7 +120,7 @@ export async function* readRecords(
       items.push(itemAt(block, at, end, start))
       at = end
     }
-    if (items.length > 0) yield items
+    if (items.length > 0) yield source.unseal === undefined ? items : items.map(source.unseal)
     start += at
     at = 0
     const length = Math.min(Math.max(blockBytes, wanted), fileEnd - start)

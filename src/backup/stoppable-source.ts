@@ -25,8 +25,7 @@ export const stoppableSource = (source: ArchiveSource, signal: AbortSignal): Arc
 }
 
 const stoppableReader = (reader: ArchiveReader, signal: AbortSignal): ArchiveReader => ({
-  path: reader.path,
-  sizeBytes: reader.sizeBytes,
+  ...reader,
   read: (position, length) => orStopped(reader.read(position, length), signal),
   close: () => reader.close(),
 })

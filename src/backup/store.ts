@@ -1,13 +1,14 @@
 // Storage of an archive. Files are written once: full snapshots as a whole, logs by appending until they are closed.
 
 import type { ByteSource } from '../storage/index.js'
+import type { LogSource } from './records.js'
 
 export interface ArchiveFile {
   readonly name: string
   readonly sizeBytes: number
 }
 
-export interface ArchiveReader extends ByteSource {
+export interface ArchiveReader extends LogSource {
   close(): Promise<void>
 }
 

@@ -6,6 +6,7 @@ import { ignoreSignals } from './signals.js'
 /** Maps the first argument to a command. Any other argument is a flag of the server. */
 export const SUBCOMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   backup: async () => (await import('./backup/index.js')).backup,
+  decrypt: async () => (await import('./decrypt.js')).decrypt,
   gateway: async () => (await import('./gateway/index.js')).gateway,
   'grpc-proxy': async () => (await import('./grpc-proxy/index.js')).grpcProxy,
   health: async () => (await import('./health.js')).health,

@@ -4,6 +4,7 @@ import { giveToOwner, nodeFileSystem, systemClock } from '../host/index.js'
 import { type Finding, type VerifiedDir, furthestLogs, verifyDataDir } from '../offline/index.js'
 import { STORE_FOLDERS, silentLogger } from '../env/index.js'
 import type { Command } from './command.js'
+import { KEYS_FLAG, keysOf } from './cli/encryption-keys.js'
 import { CommandFailed, Exit, type Subcommand, runSubcommand } from './cli/run.js'
 
 const command: Subcommand = {
@@ -19,6 +20,7 @@ const command: Subcommand = {
       value: '',
       help: 'Path to the WAL directory (use --data-dir if none given); one for each --data-dir, in the same order',
     },
+    KEYS_FLAG,
     { name: 'write-out', short: 'w', kind: 'string', value: 'simple', help: 'set the output format (json, simple)' },
   ],
   run: async (flags, args) => {
@@ -34,9 +36,10 @@ const command: Subcommand = {
     for (const dataDir of dataDirs) {
       if (!(await fs.exists(`${dataDir}/member`))) throw new CommandFailed(`${dataDir}: no data directory of a member`)
     }
+    const keys = await keysOf(flags)
     const dirs: VerifiedDir[] = []
     for (const [i, dataDir] of dataDirs.entries()) {
-      const options = { fs, clock: systemClock, logger: silentLogger, dataDir, walDir: walDirs[i] || undefined }
+      const options = { fs, clock: systemClock, logger: silentLogger, dataDir, walDir: walDirs[i] || undefined, keys }
       dirs.push({ dataDir, findings: await verifyDataDir(options) })
       // LevelDB writes some of its files anew when it opens a store.
       for (const folder of STORE_FOLDERS) {

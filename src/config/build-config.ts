@@ -97,6 +97,7 @@ export const buildConfig = (parts: ConfigParts, lines: LogLine[]): ServerConfig 
     readReplica: settings.get('quorate-learner-reads')
       ? { lagMaxMs: settings.get('quorate-learner-max-lag') / MILLISECOND_NS || Infinity }
       : undefined,
+    encryptionKeys: settings.get('quorate-encryption-keys'),
     restoreFrom: settings.get('quorate-restore-from'),
     rootPasswordFile: settings.get('quorate-root-password-file'),
     backendBatchIntervalMs: timerMs(settings.get('backend-batch-interval') || BACKEND_BATCH_INTERVAL_NS),

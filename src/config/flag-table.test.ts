@@ -31,6 +31,7 @@ force-new-cluster unsafe-no-fsync config-file version`
 /** Flags that etcd does not have. */
 const OWN = [
   'enable-ui',
+  'quorate-encryption-keys',
   'quorate-expect',
   'quorate-remove-after',
   'quorate-learner-reads',

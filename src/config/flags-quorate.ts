@@ -39,6 +39,12 @@ export const quorateFlags = {
     WORKS,
     'Archive of quorate backup, a folder or s3://bucket/prefix: a new cluster begins with its newest state.',
   ),
+  'quorate-encryption-keys': row(
+    'string',
+    '',
+    WORKS,
+    'Encrypt the data directory with the keys in this file, which is read again when it changes.',
+  ),
   'quorate-auto-disarm': row(
     'bool',
     'false',

@@ -8,6 +8,9 @@ export const SERVER_VERSION = '3.7.1'
 const COMMANDS = `  etcd backup
     Back up a cluster continuously, and restore any moment.
 
+  etcd decrypt
+    Make a plain copy of an encrypted snapshot, or of files that a member kept.
+
   etcd gateway
     Pass connections on to the members of a cluster.
 

@@ -168,6 +168,8 @@ export interface ServerConfig {
   readonly readReplica: { readonly lagMaxMs: number } | undefined
   /** Folder or URL of the archive that a new cluster begins with; empty for none. */
   readonly restoreFrom: string
+  /** Path of the key file; empty for no encryption at rest. */
+  readonly encryptionKeys: string
   /** Path; empty for no accounts. */
   readonly rootPasswordFile: string
 

@@ -222,6 +222,8 @@ export interface FlagOptions {
   readonly quorateLearnerMaxLag?: number | string | undefined
   /** Archive of quorate backup, a folder or s3://bucket/prefix: a new cluster begins with its newest state. */
   readonly quorateRestoreFrom?: string | undefined
+  /** Encrypt the data directory with the keys in this file, which is read again when it changes. */
+  readonly quorateEncryptionKeys?: string | undefined
   /** End the alarm NOSPACE once the live data takes less than four fifths of the quota again. Default: `false`. */
   readonly quorateAutoDisarm?: boolean | undefined
   /** Create the user root with the password in this file and switch authentication on, if the cluster never had a user. */

@@ -4,7 +4,7 @@ import { NO_INDEX } from '../base/index.js'
 import { type Clock, type FileSystem, silentLogger } from '../env/index.js'
 import { type LeftDatabase, appliedIndexOf, catchUpStore, leaveDatabase, openNewest } from '../member/index.js'
 import { outlineOf } from '../mvcc/index.js'
-import { hasWal, levelFolders, openDiskStore, planSnapshotFile, readWal } from '../storage/index.js'
+import { hasWal, isEncrypted, levelFolders, openDiskStore, planSnapshotFile, readWal } from '../storage/index.js'
 
 /** The server must be stopped. Durable when it resolves. @throws Error without a store or a log, and BackendLocked */
 export async function leaveDatabaseIn(
@@ -14,6 +14,11 @@ export async function leaveDatabaseIn(
   walDir: string,
 ): Promise<LeftDatabase> {
   const [memberDir, snapDir] = [`${dataDir}/member`, `${dataDir}/member/snap`]
+  if (await isEncrypted(fs, memberDir)) {
+    throw new Error(
+      `${memberDir} is encrypted, so etcd cannot take it over: replace the member, or restore a snapshot of it`,
+    )
+  }
   const parts = {
     fs,
     folders: levelFolders(fs, memberDir, (path) => openDiskStore(path, { fs, clock, logger: silentLogger, outlineOf })),

@@ -9,6 +9,7 @@
 
 import { dirname } from 'node:path'
 import { type ClusterId, hexId } from '../base/index.js'
+import { Keyring, type SecretKey, sealedFileSystem } from '../encryption/index.js'
 import type { Clock, FileHandle, FileSystem, LogProvider, Logger } from '../env/index.js'
 import { type InitialMember, createRestoredLog, initialMembers } from '../member/index.js'
 import type { MemberRecord } from '../proto/index.js'
@@ -39,6 +40,8 @@ export interface RestoreTarget {
   readonly initial: readonly InitialMember[]
   readonly token: string
   readonly bumpRevision: number
+  /** With keys, the directory is encrypted from its first byte. */
+  readonly keys?: readonly SecretKey[]
   /** Size of a log segment; tests use less than etcd's 64,000,000. */
   readonly segmentBytes?: number
   readonly onProgress?: ((step: 'reading' | 'writing', share: number) => void) | undefined
@@ -79,7 +82,7 @@ export const restoreSnapshot = async (options: RestoreOptions): Promise<void> =>
  * @throws RestoreRefused BboltCorrupt BootstrapFailed
  */
 export const restoreState = async (options: RestoreTarget, open: () => Promise<StoredState>): Promise<void> => {
-  const { fs, dataDir, walDir } = options
+  const { fs, dataDir, walDir, keys = [] } = options
   await checkPlaces(options)
   const members = initialMembers(options.initial, options.token)
   const part = `${dataDir}/${PART}`
@@ -90,9 +93,11 @@ export const restoreState = async (options: RestoreTarget, open: () => Promise<S
   try {
     for (const path of [part, walPart]) await fs.removeTree(path)
     await fs.makeDirectory(`${part}/snap`)
-    await writeRestored(options, await open(), members, `${part}/snap/${database}`)
+    const target =
+      keys.length === 0 ? options : { ...options, fs: sealedFileSystem(fs, await Keyring.create(fs, part, keys)) }
+    await writeRestored(target, await open(), members, `${part}/snap/${database}`)
     await fs.makeDirectory(dirname(walPart))
-    await makeLog(options, walPart, `${part}/snap`)
+    await makeLog(target, walPart, `${part}/snap`)
     await fs.syncDirectory(`${part}/snap`)
     const memberDir = `${dataDir}/member`
     made.push(memberDir)

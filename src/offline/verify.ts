@@ -3,6 +3,7 @@
 import { crc32c } from '@node-rs/crc32'
 import { hexId } from '../base/index.js'
 import type { Backend, Clock, FileSystem, Logger, StoreFolder } from '../env/index.js'
+import { Keyring, type SecretKey, sealedFileSystem } from '../encryption/index.js'
 import { noMetrics, silentLogger } from '../env/index.js'
 import { loadState } from '../member/index.js'
 import { outlineOf } from '../mvcc/index.js'
@@ -22,6 +23,7 @@ export interface VerifyOptions {
   readonly logger: Logger
   readonly dataDir: string
   readonly walDir: string | undefined
+  readonly keys?: readonly SecretKey[]
 }
 
 /** Result for one part of a data directory: its contents or its problem. */
@@ -60,8 +62,17 @@ interface LogRange {
 /**
  * The server must be stopped: locked parts are problems. Changes nothing except for what LevelDB cleans up when it
  * opens a store, and a missing or damaged index. The store's index is built in memory, as a server does it.
+ * @throws KeyRefused: without its key, a directory must not count as a damaged one
  */
 export const verifyDataDir = async (options: VerifyOptions): Promise<readonly Finding[]> => {
+  const keyring = await Keyring.read(options.fs, `${options.dataDir}/member`, options.keys ?? [])
+  if (keyring === undefined) return verifyParts(options)
+  const facts = { keys: keyring.keyIds.join(' '), converted: keyring.isConverted ? 'yes' : 'not yet' }
+  const findings = await verifyParts({ ...options, fs: sealedFileSystem(options.fs, keyring) })
+  return [...findings, { part: 'encryption', facts, problem: undefined }]
+}
+
+const verifyParts = async (options: VerifyOptions): Promise<readonly Finding[]> => {
   const { fs, dataDir } = options
   const memberDir = `${dataDir}/member`
   const walDir = options.walDir ?? `${memberDir}/wal`

@@ -8,6 +8,7 @@ import {
   type OpenStore,
   type Started,
   SwitchedBackend,
+  appliedIndexOf,
   catchUpStore,
   forceNewCluster,
   withoutUnfinished,
@@ -175,6 +176,7 @@ async function openData(
   const start =
     rebuild?.firstStart ?? place?.start ?? (await planStart(config, await hasLog(config, env), { ...env, fetch }))
   report.step('bootstrapping storage')
+  await env.encryption?.convertLog(appliedIndexOf(backend))
   const started = await openLog(config, env, start, await logStartMax(folders, opened))
   // The log needs this closer until it belongs to a member.
   const log = closers.push(() => started.log.close())
@@ -188,6 +190,7 @@ async function openData(
   const isForced = config.forceNewCluster && !started.isNew
   const asked = isForced ? await forceNewCluster(whole, state, env.logger) : whole
   await place?.settle(asked)
+  if (env.encryption !== undefined) closers.push(await env.encryption.follow())
   closers.splice(log - 1, 1)
   report.step('bootstrap successfully')
   return { store, backend, state, started: asked }

@@ -44,7 +44,8 @@ export async function identifyDataDir({ dataDir }: ServerConfig, { folders, logg
 /** Creates missing folders and checks that each is writable. @throws Error with etcd's message */
 export async function prepareDataDir(config: ServerConfig, parts: DataDirParts): Promise<void> {
   await makeFolder(config.dataDir, 'access data directory', parts)
-  await makeFolder(config.memberDir, 'access member directory', parts)
+  // The folder of an encrypted member fails this test on purpose (`ENCRYPTION_GUARD`).
+  if (parts.fs.sealer === undefined) await makeFolder(config.memberDir, 'access member directory', parts)
   await makeFolder(config.snapDir, 'access snap directory', parts)
   if (!(await hasWal(parts.fs, config.walDir))) return
   await failAs('write to WAL directory', () => parts.folders.probe(config.walDir))

@@ -2,6 +2,7 @@
 
 import type { LookupHost } from '../config/index.js'
 import type { MemberId } from '../base/index.js'
+import type { MemberEncryption } from '../encryption/index.js'
 import type {
   BackendFolders,
   BusyPoll,
@@ -42,10 +43,15 @@ export interface Archives {
   contentOf(from: string): Promise<string>
   /**
    * Saves the newest state as a snapshot file, with a revision above all that clients can have seen. Returns the
-   * archived revision.
+   * archived revision. `keyFile` is empty without encryption.
    * @throws Error if a part that it needs is missing or damaged
    */
-  saveNewest(from: string, path: string, logger: Logger): Promise<number>
+  saveNewest(
+    from: string,
+    keyFile: string,
+    path: string,
+    env: Pick<ServerEnvironment, 'fs' | 'logger'>,
+  ): Promise<number>
 }
 
 export interface ServerEnvironment {
@@ -53,6 +59,8 @@ export interface ServerEnvironment {
   readonly random: Random
   readonly busyPoll: BusyPoll
   readonly fs: FileSystem
+  /** Set by the server for an encrypted member, together with `fs`. */
+  readonly encryption?: MemberEncryption
   /** Replaces the files in the data directory. */
   readonly storage?: StateStorage
   readonly peers?: ProcessPeers

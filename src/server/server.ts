@@ -57,6 +57,7 @@ import { type OpenData, bootstrap } from './bootstrap.js'
 import { withBoundPorts } from './bound-ports.js'
 import { connectionsMaxOf } from './connections-max.js'
 import { identifyDataDir } from './data-dir.js'
+import { withEncryption } from './encryption-wiring.js'
 import { membersFromDns } from './found-members.js'
 import { openFirstAccounts, readRootPassword } from './first-accounts.js'
 import { LateGateway } from './gateway-wiring.js'
@@ -85,7 +86,8 @@ const NO_AUTO = '--initial-cluster-state=auto needs a data directory and peer po
 export class Server {
   /** Includes the members that were found by discovery. */
   #config: ServerConfig
-  readonly #env: ServerEnvironment
+  /** Includes the encryption, once its keys are read. */
+  #env: ServerEnvironment
   readonly #report: StartReport
   readonly #journal: LoggedJournal
   /** Closers of the open parts, oldest first. */
@@ -153,6 +155,7 @@ export class Server {
     const rootPassword = given.rootPasswordFile === '' ? undefined : await readRootPassword(fs, given.rootPasswordFile)
     if (storage === undefined) await identifyDataDir(given, this.#env)
     const report = this.#report
+    this.#env = await withEncryption(given, this.#env, () => report.progress())
     report.configuring('peer')
     const peerTls = await openPeerTls(given, this.#env)
     const peerPort = await this.#bind('peer', given.listenPeerUrls, peerTls.listen)

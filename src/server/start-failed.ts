@@ -1,6 +1,6 @@
 // Errors of a failed start, with the log lines that report them.
 
-import { FileLocked, type LogFields } from '../env/index.js'
+import { FileLocked, KeyRefused, type LogFields } from '../env/index.js'
 import { VersionTooLow } from '../member/index.js'
 import { ImportRefused } from '../migration/index.js'
 import { BboltCorrupt, WalCorrupt } from '../storage/index.js'
@@ -40,6 +40,7 @@ export class DiscoveryFailed extends Error {
 /** Converts any error of a start to the form in which etcd reports it. Most causes share one message. */
 export function startFailure(error: unknown): StartFailed {
   if (error instanceof StartFailed) return error
+  if (error instanceof KeyRefused) return new StartFailed('missing or wrong encryption key', { error })
   if (error instanceof WalCorrupt) return new StartFailed('failed to read WAL, cannot be repaired', { error })
   if (error instanceof ImportRefused || error instanceof BboltCorrupt) {
     return new StartFailed('failed to import the data of etcd', { error })

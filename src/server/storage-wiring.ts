@@ -83,6 +83,7 @@ async function openBackend(
       logger.info('db file is flocked by another process, or taking too long', { path })
     }
     await new Promise<void>((resolve) => clock.after(LOCK_RETRY_MS, resolve))
+    await env.encryption?.reread()
   }
 }
 

@@ -38,7 +38,8 @@ export class WayBack {
     const { memberDir } = this.#config
     const { network, state } = this.#parts
     const { clusterVersion } = state.membership
-    if (storage !== undefined) return
+    // etcd cannot take over an encrypted log.
+    if (storage !== undefined || fs.sealer !== undefined) return
     if (state.membership.members().some(({ id }) => network.isEtcd(id))) this.#reason = 'other members run etcd'
     else if (clusterVersion !== undefined && isLowerVersion(clusterVersion, SERVER_VERSION)) {
       this.#reason = `the cluster is at version ${clusterVersion}`

@@ -1,4 +1,5 @@
 import { Archive, isoTime, listSpans, type SpanRange } from '../../backup/index.js'
+import { KEYS_FLAG } from '../cli/encryption-keys.js'
 import { checkFormat, type Field, FORMAT_FLAG, formatRows, humanBytes } from '../cli/format.js'
 import { CommandFailed, Exit, type Subcommand } from '../cli/run.js'
 import { FROM_FLAG, openSource } from './place.js'
@@ -6,7 +7,7 @@ import { FROM_FLAG, openSource } from './place.js'
 export const list: Subcommand = {
   usage: '--from {archive} [flags]',
   summary: 'Tells which moments an archive can restore',
-  flags: [FROM_FLAG, FORMAT_FLAG],
+  flags: [FROM_FLAG, KEYS_FLAG, FORMAT_FLAG],
   run: async (flags, args) => {
     if (args.length > 0) throw new CommandFailed('backup list takes no arguments', Exit.badArguments)
     const format = flags.text(FORMAT_FLAG.name)

@@ -3,9 +3,10 @@
 import { randomBytes } from 'node:crypto'
 import { access, constants } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { type ArchiveStore, FolderStore } from '../../backup/index.js'
+import { type ArchiveStore, FolderStore, SealedStore } from '../../backup/index.js'
 import type { S3Store } from '../../backup/s3/index.js'
 import { nodeFileSystem, systemClock } from '../../host/index.js'
+import { keysOf } from '../cli/encryption-keys.js'
 import { fileError, isDirectory } from '../cli/file-error.js'
 import type { Flag, FlagValues } from '../cli/flags.js'
 import { CommandFailed, Exit } from '../cli/run.js'
@@ -17,7 +18,12 @@ export const TO_FLAG: Flag = { name: 'to', kind: 'string', value: '', help: HELP
 const S3 = 's3://'
 
 /** Opens the archive for writing. Creates a missing folder, but not a missing bucket. */
-export const openTarget = async (flags: FlagValues, writer: string): Promise<ArchiveStore> => {
+export const openTarget = async (flags: FlagValues, writer: string): Promise<SealedStore> => {
+  const keys = await keysOf(flags)
+  return new SealedStore(await prepareTarget(flags, writer), keys)
+}
+
+const prepareTarget = async (flags: FlagValues, writer: string): Promise<ArchiveStore> => {
   const path = pathOf(flags, TO_FLAG.name)
   if (path.startsWith(S3)) {
     const store = await openS3(TO_FLAG.name, path, writer)
@@ -35,10 +41,10 @@ export const openTarget = async (flags: FlagValues, writer: string): Promise<Arc
 }
 
 /** Opens the archive for reading. */
-export const openSource = async (flags: FlagValues): Promise<ArchiveStore> =>
-  openArchive(FROM_FLAG.name, pathOf(flags, FROM_FLAG.name))
+export const openSource = async (flags: FlagValues): Promise<SealedStore> =>
+  new SealedStore(await openArchive(FROM_FLAG.name, pathOf(flags, FROM_FLAG.name)), await keysOf(flags))
 
-/** Like `openSource`; `flag` is the one that names `path`. */
+/** Opens the files as they are stored; `flag` is the one that names `path`. */
 export const openArchive = async (flag: string, path: string): Promise<ArchiveStore> => {
   const fs = nodeFileSystem()
   if (path.startsWith(S3)) return openS3(flag, path, undefined)

@@ -3,9 +3,11 @@ import { createServer, type Server } from 'node:http'
 import { Archiver } from '../../backup/index.js'
 import { Client } from '../../client/index.js'
 import { type Parsed, splitHostPort } from '../../config/index.js'
-import { EARLY_LOGGING, onStopSignal, openLogger, systemClock } from '../../host/index.js'
+import { followKeyFile } from '../../encryption/index.js'
+import { EARLY_LOGGING, nodeFileSystem, onStopSignal, openLogger, systemClock } from '../../host/index.js'
 import { metricsPage, MetricsRegistry } from '../../http/index.js'
 import { CONNECTION_FLAGS, connectionOf, tlsOf } from '../cli/connection.js'
+import { KEYS_FLAG } from '../cli/encryption-keys.js'
 import type { Flag, FlagValues } from '../cli/flags.js'
 import { CommandFailed, Exit, type Subcommand } from '../cli/run.js'
 import { openTarget, TO_FLAG } from './place.js'
@@ -21,6 +23,7 @@ export const run: Subcommand = {
   flags: [
     { name: 'endpoints', kind: 'string', value: '127.0.0.1:2379', help: 'members to begin with; others are learned' },
     TO_FLAG,
+    KEYS_FLAG,
     ...CONNECTION_FLAGS,
     duration('keepalive-time', '10s', 'keepalive time of the connection'),
     duration('full-every', '24h', 'time between two full snapshots'),
@@ -56,12 +59,20 @@ export const run: Subcommand = {
       syncIntervalMs: atLeast(flags, 'sync-interval', 0),
       leaseIntervalMs: atLeast(flags, 'lease-interval', 200),
     })
-    await archiver.open()
+    await archiver.open().catch((error: unknown) => {
+      page?.close()
+      throw error
+    })
+    const keyFile = flags.text(KEYS_FLAG.name)
+    const parts = { fs: nodeFileSystem(), clock: systemClock, logger, metrics }
+    const endKeys =
+      keyFile === '' ? undefined : await followKeyFile(keyFile, parts, async (keys) => store.useKeys(keys))
     // The archiver's timers do not keep the process alive, and there may be no connection.
     const alive = setInterval(() => undefined, TIMER_MAX_MS)
     await new Promise<void>((resolve) => {
       onStopSignal(logger, async () => {
         await archiver.close()
+        await endKeys?.()
         page?.close()
         clearInterval(alive)
         resolve()

@@ -1,4 +1,5 @@
-import { Archive, type ArchiveFinding, verifyArchive } from '../../backup/index.js'
+import { Archive, type ArchiveFinding, type SealedStore, verifyArchive } from '../../backup/index.js'
+import { KEYS_FLAG } from '../cli/encryption-keys.js'
 import { CommandFailed, Exit, type Subcommand } from '../cli/run.js'
 import { FROM_FLAG, openSource } from './place.js'
 
@@ -7,6 +8,7 @@ export const verify: Subcommand = {
   summary: 'Reads every byte of an archive and tells what is damaged or missing',
   flags: [
     FROM_FLAG,
+    KEYS_FLAG,
     { name: 'write-out', short: 'w', kind: 'string', value: 'simple', help: 'set the output format (json, simple)' },
   ],
   run: async (flags, args) => {
@@ -14,7 +16,7 @@ export const verify: Subcommand = {
     const format = flags.text('write-out')
     if (format !== 'simple' && format !== 'json') throw new CommandFailed('unsupported output format', Exit.badFormat)
     const findings: ArchiveFinding[] = []
-    for await (const finding of verifyArchive(await Archive.open(await openSource(flags)))) {
+    for await (const finding of findingsOf(await openSource(flags))) {
       findings.push(finding)
       if (format === 'simple') process.stdout.write(lineOf(finding))
     }
@@ -23,6 +25,19 @@ export const verify: Subcommand = {
     if (wrong.length > 0) throw new CommandFailed(`${wrong.length} of ${findings.length} parts are not sound`)
     if (findings.length === 0) throw new CommandFailed('the archive is empty')
   },
+}
+
+/** A sound encrypted archive ends with the keys that it needs. */
+async function* findingsOf(store: SealedStore): AsyncGenerator<ArchiveFinding> {
+  let isSound = true
+  for await (const finding of verifyArchive(await Archive.open(store))) {
+    isSound &&= finding.problem === undefined
+    yield finding
+  }
+  const ids = [...store.keysMet].filter((id) => id !== undefined)
+  if (!isSound || ids.length === 0) return
+  const facts = { keys: ids.sort().join(' '), plain: store.keysMet.has(undefined) ? 'some' : 'none' }
+  yield { part: 'encryption', facts, problem: undefined }
 }
 
 const jsonOf = ({ part, facts, problem }: ArchiveFinding): object => ({

@@ -4,6 +4,7 @@ import { resolve } from 'node:path'
 import { type Parsed, newClusterProblem, parseCluster, parseUrlList, urlTexts } from '../../config/index.js'
 import { lookupHost } from '../../host/index.js'
 import type { RestoreTarget } from '../../offline/index.js'
+import { KEYS_FLAG, keysOf } from './encryption-keys.js'
 import type { Flag, FlagValues } from './flags.js'
 import { CommandFailed } from './run.js'
 
@@ -16,9 +17,10 @@ export const NEW_MEMBER_FLAGS: readonly Flag[] = [
   text('initial-cluster', 'default=http://localhost:2380', 'Members of the new cluster, each with its peer URLs'),
   text('initial-cluster-token', 'etcd-cluster', 'Token of the new cluster'),
   text('initial-advertise-peer-urls', 'http://localhost:2380', "This member's peer URLs"),
+  KEYS_FLAG,
 ]
 
-export type NewMember = Pick<RestoreTarget, 'name' | 'dataDir' | 'walDir' | 'initial' | 'token'>
+export type NewMember = Pick<RestoreTarget, 'name' | 'dataDir' | 'walDir' | 'initial' | 'token' | 'keys'>
 
 /** @throws CommandFailed if the members cannot form a cluster */
 export const newMemberOf = async (flags: FlagValues): Promise<NewMember> => {
@@ -35,6 +37,7 @@ export const newMemberOf = async (flags: FlagValues): Promise<NewMember> => {
     dataDir,
     walDir: isUsual ? undefined : walDir,
     initial: [...initialCluster].map(([member, urls]) => ({ name: member, peerUrls: urlTexts(urls) })),
+    keys: await keysOf(flags),
     token: flags.text('initial-cluster-token'),
   }
 }

@@ -74,7 +74,7 @@ export class FirstState {
   }
 
   async #read(): Promise<void> {
-    const { fs, logger } = this.#env
+    const { fs } = this.#env
     const { journal } = this.#parts
     const from = this.#config.restoreFrom
     const content = await this.#contentOf()
@@ -84,7 +84,7 @@ export class FirstState {
       this.#state = ''
     } else {
       const archives = await this.#env.archives!()
-      const revision = await archives.saveNewest(from, this.#path, logger)
+      const revision = await archives.saveNewest(from, this.#config.encryptionKeys, this.#path, this.#env)
       const file = await fs.open(this.#path, 'read')
       try {
         const digest = await file.read((await file.sizeBytes()) - DIGEST_BYTES, DIGEST_BYTES)
