@@ -1,6 +1,8 @@
 // SIGKILL at any moment under load loses no acknowledged write, leaves no partial effect, never reuses a revision, and
 // does not change permissions. ROUNDS sets the number of kills, SEED repeats a run's random choices (not its timing).
+// With ENCRYPTED=1 the member is encrypted.
 import t, { type Test } from 'tap'
+import { keysFlag } from '../encryption/secrets.js'
 import { SeededRandom } from '../support/random.js'
 import { Workbench } from '../support/workbench.js'
 import { Authentication } from './kill-authentication.js'
@@ -29,6 +31,7 @@ async function killUnderLoad(t: Test, rounds: number, authentication?: Authentic
   t.comment(`note: seed ${SEED}`)
   const workbench = new Workbench(t)
   const flags = [
+    ...(process.env.ENCRYPTED === '1' ? [keysFlag(workbench.folder(), 'a')] : []),
     `--snapshot-count=${SNAPSHOT_COUNT}`,
     '--snapshot-catchup-entries=100',
     '--max-wals=2',

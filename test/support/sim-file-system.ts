@@ -222,6 +222,7 @@ export class SimFileSystem implements FileSystem {
   async list(path: string): Promise<string[]> {
     await this.#turn()
     const node = this.#find(path)
+    if (node instanceof SimFile) throw failure('ENOTDIR', path)
     return node instanceof SimDirectory ? [...node.names.keys()].sort() : []
   }
 

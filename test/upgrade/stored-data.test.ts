@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { brotliDecompressSync } from 'node:zlib'
 import t, { type Test } from 'tap'
 import { openStoreIn } from '../support/disk-store.js'
+import { keysFlag } from '../encryption/secrets.js'
 import { GrpcClient } from '../support/grpc-client.js'
 import type {
   HashKVResponse,
@@ -74,7 +75,23 @@ const checkValues = async (t: Test, client: GrpcClient, stored: StoredValues): P
   t.ok(Number(TTL) > 0, 'the lease runs')
 }
 
+/** Switches authentication off in the copy, since the passwords were not recorded. */
+const switchAuthOff = async (dataDir: string): Promise<void> => {
+  const store = await openStoreIn(join(dataDir, 'member/store'))
+  await store.write([{ bucket: 'auth', key: Buffer.from('authEnabled'), value: Buffer.of(0) }])
+  await store.close()
+}
+
 for (const { commit, dataVersion, stored } of RELEASES) {
+  t.test(`encrypts the data directory of ${commit}`, { skip: missing('tar') }, async (t) => {
+    const workbench = new Workbench(t)
+    const flags = [...FLAGS, keysFlag(workbench.folder(), 'a')]
+    const dataDir = unpack(commit, workbench.folder())
+    if (stored.accounts !== undefined) await switchAuthOff(dataDir)
+    const server = await workbench.start('quorate', { dataDir, flags })
+    await checkValues(t, workbench.own(new GrpcClient(server.endpoint)), stored)
+  })
+
   t.test(`opens the data directory of ${commit} (version ${dataVersion})`, { skip: missing('tar') }, async (t) => {
     const workbench = new Workbench(t)
     const dataDir = unpack(commit, workbench.folder())
@@ -89,11 +106,8 @@ for (const { commit, dataVersion, stored } of RELEASES) {
     t.match(server.log, 'upgraded the store', 'the start upgrades it, not verify')
     if (stored.accounts !== undefined) {
       await t.rejects(newestRevision(), /user name is empty/)
-      // The passwords were not recorded: switch authentication off in the copy.
       await server.terminate()
-      const store = await openStoreIn(join(dataDir, 'member/store'))
-      await store.write([{ bucket: 'auth', key: Buffer.from('authEnabled'), value: Buffer.of(0) }])
-      await store.close()
+      await switchAuthOff(dataDir)
       await server.restart()
       const { users } = await client.call<{ users: string[] }>('Auth/UserList')
       const { roles } = await client.call<{ roles: string[] }>('Auth/RoleList')
