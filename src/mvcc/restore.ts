@@ -6,14 +6,13 @@ import { DEAD_ROW_KEY_BYTES } from './chunk.js'
 import { CorruptStore } from './corrupt-store.js'
 import { KeyIndex } from './key-index.js'
 import { KeyRecord } from './key-record.js'
+import { sortKeySteps } from './key-sort.js'
 import { type ChunkOutline, outlineOf, OutlineReader } from './outline.js'
 import { compareRevisions } from './revision-key.js'
 import { RevisionLog } from './revision-log.js'
 import type { RowMemory } from './row-memory.js'
 import type { Steps } from './slices.js'
 
-/** Keys sorted at once: about 5 ms. */
-const RUN_LENGTH = 8192
 const STEP = 1024
 
 /** Called for every live key that has a lease. */
@@ -129,8 +128,10 @@ export class Restore {
   /** Adds all remaining keys to the index in key order, which is much cheaper than in order of revisions. */
   *fillSteps(onLeasedKey: OnLeasedKey): Steps<void> {
     if (!this.#indexesAtOnce) {
-      const { ids } = yield* this.#sortSteps()
-      yield* this.index.loadSteps(ids)
+      // Records are numbered in the order of their creation, so the position of a key is its id.
+      const keys = [...this.#ids.keys()]
+      this.#ids.clear()
+      yield* this.index.loadSteps(yield* sortKeySteps(keys))
     }
     let told = 0
     for (const [key, lease] of this.#leases) {
@@ -139,46 +140,4 @@ export class Restore {
     }
     this.#leases.clear()
   }
-
-  /** Sorts all ids by key: short runs natively, then merged. */
-  *#sortSteps(): Steps<Run> {
-    const all = [...this.#ids.keys()]
-    let runs: Run[] = []
-    for (let lo = 0; lo < all.length; lo += RUN_LENGTH) {
-      const keys = all.slice(lo, lo + RUN_LENGTH).sort()
-      // Look the ids up now, while the run's entries are in the cache; in key order over all runs each would be a cache
-      // miss.
-      runs.push({ keys, ids: keys.map((key) => this.#ids.get(key)!) })
-      yield
-    }
-    this.#ids.clear()
-    while (runs.length > 1) {
-      const merged: Run[] = []
-      for (let i = 0; i < runs.length; i += 2) merged.push(yield* mergeSteps(runs[i]!, runs[i + 1] ?? EMPTY_RUN))
-      runs = merged
-    }
-    return runs[0] ?? EMPTY_RUN
-  }
-}
-
-interface Run {
-  readonly keys: Key[]
-  readonly ids: number[]
-}
-
-const EMPTY_RUN: Run = { keys: [], ids: [] }
-
-function* mergeSteps(left: Run, right: Run): Steps<Run> {
-  const length = left.keys.length + right.keys.length
-  const keys = new Array<Key>(length)
-  const ids = new Array<number>(length)
-  let l = 0
-  let r = 0
-  for (let at = 0; at < length; at++) {
-    const takeLeft = l < left.keys.length && (r >= right.keys.length || left.keys[l]! < right.keys[r]!)
-    keys[at] = takeLeft ? left.keys[l]! : right.keys[r]!
-    ids[at] = takeLeft ? left.ids[l++]! : right.ids[r++]!
-    if (at % STEP === 0) yield
-  }
-  return { keys, ids }
 }
