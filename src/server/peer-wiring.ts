@@ -20,7 +20,6 @@ import {
   createPeerNetwork,
   fetchPage,
   guardedQueries,
-  peerChannelCredentials,
   peerFrameBytes,
   peerRequestOptions,
 } from '../transport/index.js'
@@ -66,7 +65,7 @@ export function networkOptions(
     writeTimeoutMs: config.peerWriteTimeoutMs,
     localAddress: config.peerLocalAddress,
     maxRequestBytes: config.maxRequestBytes,
-    credentials: (url) => peerChannelCredentials(url, tls),
+    tls,
     requestOptions: () => peerRequestOptions(tls),
   }
 }

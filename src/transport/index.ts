@@ -20,7 +20,7 @@ export {
 } from './peer/index.js'
 export { opensslCiphers, suitesFit } from './tls/cipher-suites.js'
 export { type NameLookup, systemNames } from './tls/client-names.js'
-export { type PeerDialTls, peerChannelCredentials, peerCredentials, peerRequestOptions } from './tls/peer-tls.js'
+export { type PeerDialTls, peerCredentials, peerRequestOptions } from './tls/peer-tls.js'
 export { type PairFiles, selfSignedPair } from './tls/self-signed.js'
 export {
   type OnReplaced,

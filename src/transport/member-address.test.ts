@@ -3,8 +3,9 @@ import { type RequestListener, createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
-import { dialTarget, memberAddress } from './member-address.js'
+import { authorityOf, memberAddress } from './member-address.js'
 import { fetchPage } from './page-client.js'
+import { joinHostPort } from './url-parts.js'
 
 t.test('converts URLs of members to addresses', async (t) => {
   for (const [url, target, name, secure] of [
@@ -13,15 +14,22 @@ t.test('converts URLs of members to addresses', async (t) => {
     ['https://[::1]:2380', '[::1]:2380', '::1', true],
     ['http://[fe80::1%25eth0]:2380', '[fe80::1%eth0]:2380', 'fe80::1', false],
     ['http://user@a:1?x=y#z', 'a:1', 'a', false],
-    ['unix://name:1', 'unix:name:1', 'name', false],
-    ['unixs:///run/a%20b/e.sock:12', 'unix:/run/a b/e.sock:12', 'e.sock', true],
-    ['unix:/run/e.sock', 'unix:/run/e.sock', 'e.sock', false],
-    ['unix:////run/e.sock', 'unix:/run/e.sock', 'e.sock', false],
-    ['unix:///run/%zz', 'unix:/run/%zz', '%zz', false],
+    ['unix://name:1', 'name:1', 'name', false],
+    ['unixs:///run/a%20b/e.sock:12', '/run/a b/e.sock:12', 'e.sock', true],
+    ['unix:/run/e.sock', '/run/e.sock', 'e.sock', false],
+    ['unix:////run/e.sock', '//run/e.sock', 'e.sock', false],
+    ['unix:///run/%zz', '/run/%zz', '%zz', false],
   ] as const) {
     const address = memberAddress(url)
-    t.same([dialTarget(address), address.name, address.secure], [target, name, secure], url)
+    const { place } = address
+    t.same(
+      ['socketPath' in place ? place.socketPath : joinHostPort(place), address.name, address.secure],
+      [target, name, secure],
+      url,
+    )
   }
+  t.equal(authorityOf(memberAddress('http://[fe80::1%25eth0]:2380')), '[fe80::1]:2380')
+  t.equal(authorityOf(memberAddress('unix:/run/e.sock')), 'localhost')
   for (const url of ['', 'ftp://a:1', 'http://a', 'a:1', 'http://::1:1']) t.throws(() => memberAddress(url), url)
 })
 

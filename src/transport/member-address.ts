@@ -31,7 +31,6 @@ export function memberAddress(url: string): MemberAddress {
   return { secure, name: place.host.replace(/%.*$/, ''), place }
 }
 
-/** Returns the target for gRPC channels. */
-export const dialTarget = ({ place }: MemberAddress): string =>
-  // Two slashes would begin a host.
-  'socketPath' in place ? `unix:${place.socketPath.replace(/^\/+/, '/')}` : joinHostPort(place)
+/** Returns the `:authority` of gRPC calls. */
+export const authorityOf = ({ name, place }: MemberAddress): string =>
+  'socketPath' in place ? 'localhost' : joinHostPort({ host: name, port: place.port })

@@ -18,13 +18,21 @@ import type { Http2Stream } from './stream.js'
 
 const UNLIMITED_STREAMS = 2 ** 32 - 1
 
-/** Encodes our settings as a frame. Owned result. */
-export function settingsFrame(concurrentStreamsMax: number): Uint8Array {
-  const pairs: [number, number][] = [
+type Pair = readonly [name: number, value: number]
+
+/** Encodes the settings of our server as a frame. Owned result. */
+export const settingsFrame = (concurrentStreamsMax: number): Uint8Array =>
+  frameWith(concurrentStreamsMax < UNLIMITED_STREAMS ? [[Setting.maxConcurrentStreams, concurrentStreamsMax]] : [])
+
+/** The same for our client. */
+export const clientSettingsFrame = (): Uint8Array => frameWith([[Setting.enablePush, 0]])
+
+function frameWith(more: readonly Pair[]): Uint8Array {
+  const pairs: Pair[] = [
     [Setting.initialWindowSize, HTTP2_LIMITS.streamWindowBytes],
     [Setting.maxHeaderListSize, HTTP2_LIMITS.headerListBytes],
+    ...more,
   ]
-  if (concurrentStreamsMax < UNLIMITED_STREAMS) pairs.push([Setting.maxConcurrentStreams, concurrentStreamsMax])
   const frame = new Uint8Array(FRAME_HEAD_BYTES + 6 * pairs.length)
   writeFrameHead(frame, 0, 6 * pairs.length, FrameType.settings, 0, 0)
   for (const [i, [name, value]] of pairs.entries()) {
@@ -34,7 +42,7 @@ export function settingsFrame(concurrentStreamsMax: number): Uint8Array {
   return frame
 }
 
-/** Applies the client's settings in order; unknown ones are ignored. A returned code is that of a connection error. */
+/** Applies the peer's settings in order; unknown ones are ignored. A returned code is that of a connection error. */
 export function applySettings(
   sender: Sender,
   streams: Iterable<Http2Stream>,

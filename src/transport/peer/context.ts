@@ -1,7 +1,9 @@
 // State shared by all links of a server.
 
 import type { MemberId } from '../../base/index.js'
-import { DialedChannel, insecureCredentials } from './dialed-call.js'
+import type { PreparedField } from '../hpack/index.js'
+import { Turns } from '../http2/index.js'
+import { DialedChannel } from './dialed-channel.js'
 import { BatchWriter } from './frames.js'
 import { PEER_LIMITS, peerFrameBytes } from './limits.js'
 import type { KnownEntries, PeerNetworkOptions } from './options.js'
@@ -16,6 +18,7 @@ export class PeerContext {
   readonly frameBytesMax: number
   readonly readTimeoutMs: number
   readonly writeTimeoutMs: number
+  #turns: Turns | undefined
 
   constructor(options: PeerNetworkOptions) {
     this.options = options
@@ -26,10 +29,15 @@ export class PeerContext {
     this.writeTimeoutMs = options.writeTimeoutMs ?? PEER_LIMITS.silenceMs
   }
 
-  /** Opens a channel. @throws errors of the provider of credentials. */
-  dial(url: string, receiveBytesMax: number = PEER_LIMITS.replyBytes): DialedChannel {
-    const secrets = (this.options.credentials ?? insecureCredentials)(url)
-    return new DialedChannel(url, secrets, receiveBytesMax, this.options.localAddress)
+  /** Opens a channel whose calls carry `metadata`. @throws as the constructor of `DialedChannel` */
+  dial(
+    url: string,
+    receiveBytesMax: number = PEER_LIMITS.replyBytes,
+    metadata?: readonly PreparedField[],
+  ): DialedChannel {
+    const { clock, tls, localAddress } = this.options
+    const turns = (this.#turns ??= new Turns(clock))
+    return new DialedChannel(url, { clock, tls, localAddress, turns }, receiveBytesMax, metadata).open()
   }
 
   /** Returns `delayMs`, varied by 20 %. */

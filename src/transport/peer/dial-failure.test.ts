@@ -1,23 +1,18 @@
 import t from 'tap'
 import { closedFailure, connectFailure, handshakeFailure } from './dial-failure.js'
 
-const unconnected = (cause: string): string =>
-  `No connection established. Last error: ${cause}. Resolution note: any text`
 const failed = (code: string, more: object = {}): Error => Object.assign(new Error('as Node.js says'), { code }, more)
 
 t.test('explains connections that could not be made', async (t) => {
-  for (const [details, expected] of [
-    [
-      unconnected('Error: connect ECONNREFUSED 10.0.0.1:2380 (2026-01-02T03:04:05.678Z)'),
-      'dial tcp 10.0.0.1:2380: connect: connection refused',
-    ],
-    [unconnected('Error: connect EHOSTUNREACH [::1]:1'), 'dial tcp [::1]:1: connect: no route to host'],
-    [unconnected('Error: connect ENOENT /run/a'), 'dial unix /run/a: connect: no such file or directory'],
-    [unconnected('Error: connect EWHATEVER 1.1.1.1:1'), 'connect EWHATEVER 1.1.1.1:1'],
-    ['Name resolution failed: getaddrinfo ENOTFOUND no.example', 'dial tcp: lookup no.example: no such host'],
+  for (const [message, expected] of [
+    ['connect ECONNREFUSED 10.0.0.1:2380', 'dial tcp 10.0.0.1:2380: connect: connection refused'],
+    ['connect EHOSTUNREACH [::1]:1', 'dial tcp [::1]:1: connect: no route to host'],
+    ['connect ENOENT /run/a', 'dial unix /run/a: connect: no such file or directory'],
+    ['connect EWHATEVER 1.1.1.1:1', 'connect EWHATEVER 1.1.1.1:1'],
+    ['getaddrinfo ENOTFOUND no.example', 'dial tcp: lookup no.example: no such host'],
     ['something else', 'something else'],
   ] as const) {
-    t.equal(connectFailure(details), expected)
+    t.equal(connectFailure(message), expected)
   }
 })
 
@@ -48,9 +43,8 @@ t.test('explains handshakes that failed on this side', async (t) => {
 })
 
 t.test('explains connections closed after the handshake', async (t) => {
-  t.equal(closedFailure(unconnected('Failed to connect')), 'remote error: tls: bad certificate')
+  t.equal(closedFailure(undefined), 'remote error: tls: bad certificate')
   const alert =
     'error:0A:SSL routines:ssl3_read_bytes:tlsv13 alert certificate required:rec_layer_s3.c:1:SSL alert number 116'
-  t.equal(closedFailure(unconnected(alert)), 'remote error: tls: certificate required')
-  t.equal(closedFailure('12 UNIMPLEMENTED: no such method'), '12 UNIMPLEMENTED: no such method')
+  t.equal(closedFailure(new Error(alert)), 'remote error: tls: certificate required')
 })

@@ -44,20 +44,16 @@ function wrongName({ host = '', cert }: SocketError): string {
  * Explains a connection that the other member closed after the handshake, before its first frame. In TLS 1.3 it checks
  * our certificate only then, and a quorate member closes without an alert when it refuses the certificate.
  */
-export const closedFailure = (details: string): string =>
-  details.startsWith(UNCONNECTED) ? alertText(/\balert ([a-z ]+)/.exec(details)?.[1] ?? 'bad certificate') : details
+export const closedFailure = (error: TlsError | undefined): string =>
+  alertText(/\balert ([a-z ]+)/.exec(error?.message ?? '')?.[1] ?? 'bad certificate')
 
-/** Beginning of grpc-js' message when a call found no connection. */
-const UNCONNECTED = 'No connection established'
-
-/** Explains a connection that could not be made, from grpc-js' message. */
-export function connectFailure(details: string): string {
-  const cause = /Last error: (?:Error: )?(.*?)(?: \(\d{4}-\S+\))?\. Resolution note: /s.exec(details)?.[1] ?? details
-  const system = /^connect (E[A-Z]+) (\S+)/.exec(cause)
+/** Explains a connection that could not be made, from the message of its error. */
+export function connectFailure(message: string): string {
+  const system = /^connect (E[A-Z]+) (\S+)/.exec(message)
   const text = SYSTEM[system?.[1] ?? '']
   if (system !== null && text !== undefined) {
     return `dial ${system[2]!.startsWith('/') ? 'unix' : 'tcp'} ${system[2]}: ${text}`
   }
-  const unknown = /getaddrinfo (?:ENOTFOUND|EAI_AGAIN) (\S+)/.exec(details)?.[1]
-  return unknown === undefined ? cause : `dial tcp: lookup ${unknown}: no such host`
+  const unknown = /getaddrinfo (?:ENOTFOUND|EAI_AGAIN) (\S+)/.exec(message)?.[1]
+  return unknown === undefined ? message : `dial tcp: lookup ${unknown}: no such host`
 }

@@ -14,7 +14,8 @@ import { type MemberId, hexId } from '../../base/index.js'
 import type { Timer } from '../../env/index.js'
 import { quoratepeer, type raftpb } from '../../proto/index.js'
 import type { PeerContext } from './context.js'
-import { type CallListener, DialedCall, type DialedChannel } from './dialed-call.js'
+import { type CallListener, DialedCall } from './dialed-call.js'
+import type { DialedChannel } from './dialed-channel.js'
 import { creditOf, helloFrame, pingFrame, tracesFrame } from './frames.js'
 import { PeerCode, codeText, helloOf } from './handshake.js'
 import { LaneQueue } from './lane-queue.js'
@@ -227,8 +228,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   }
 
   onEnd(reason: string): void {
-    const isDialing = this.#state === 'dialing'
-    this.#fail(isDialing ? (this.#channel?.failureOf(reason) ?? reason) : reason, PEER_LIMITS.redialMs)
+    this.#fail(reason, PEER_LIMITS.redialMs)
   }
 
   // ---- dialling
@@ -251,7 +251,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
       this.#fail(error instanceof Error ? error.message : String(error), PEER_LIMITS.refusedRedialMs)
       return
     }
-    this.#call = new DialedCall(this.#channel.channel, this.#kind.path, quoratepeer.LaneReplyCodec, this)
+    this.#call = new DialedCall(this.#channel, this.#kind.path, quoratepeer.LaneReplyCodec, this)
     this.#call.write(helloFrame(helloOf(options, this.#kind.lane, this.#owner.id, this.#context.incarnationId)))
   }
 

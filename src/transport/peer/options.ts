@@ -1,11 +1,11 @@
 // Options and interface of the links between members.
 
-import type { ChannelCredentials } from '@grpc/grpc-js'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { RequestOptions } from 'node:https'
 import type { ClusterId, MemberId } from '../../base/index.js'
 import type { Clock, LabelledMetrics, Logger, PeerNetwork, PeerReceiver, Random, Service } from '../../env/index.js'
 import type { quoratepeer, raftpb } from '../../proto/index.js'
+import type { PeerDialTls } from '../tls/peer-tls.js'
 
 /** Kinds of log entries that a member applies. Releases skip entries that they do not know. */
 export type KnownEntries = Pick<quoratepeer.HelloAck, 'hasAccounts' | 'hasDowngrades'>
@@ -33,11 +33,8 @@ export interface PeerNetworkOptions {
   readonly random: Random
   readonly logger: Logger
   readonly metrics: LabelledMetrics
-  /**
-   * Returns the credentials for a member's URL; default: none for http, an error for https. Called for every new
-   * connection.
-   */
-  readonly credentials?: ((url: string) => ChannelCredentials) | undefined
+  /** TLS for members with secure URLs; without it they cannot be dialled. */
+  readonly tls?: PeerDialTls | undefined
   /** Returns the TLS options for an HTTPS request to a member of etcd. Called for every request. */
   readonly requestOptions?: (() => RequestOptions) | undefined
   /**

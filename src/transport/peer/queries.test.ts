@@ -118,6 +118,16 @@ t.test('reaches a member again after its return', async (t) => {
   await t.rejects(ask(a, b), /unknown service/, 'it answers, though it does not know')
 })
 
+t.test('the first query after a restart of the other member dials again', async (t) => {
+  const { a, b } = await asked(t)
+  await ask(a, b)
+  await b.close()
+  const again = await startMember(2, { port: b.port })
+  t.teardown(() => again.close())
+  await connected(a, again)
+  await t.rejects(ask(a, b), { message: /unknown service/, code: 12 })
+})
+
 t.test('answers only members that address this one', async (t) => {
   const { b, removed } = await asked(t)
   const client = new Client(b.url.slice(7), credentials.createInsecure())

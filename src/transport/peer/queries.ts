@@ -1,6 +1,5 @@
 // Queries between members: unary calls whose metadata names the cluster, the sender and the receiver.
 
-import { Client, Metadata, credentials } from '@grpc/grpc-js'
 import { type ClusterId, type MemberId, hexId } from '../../base/index.js'
 import {
   type CallMetadata,
@@ -14,8 +13,10 @@ import {
   noMetrics,
 } from '../../env/index.js'
 import { quoratepeer } from '../../proto/index.js'
+import { PreparedField } from '../hpack/index.js'
 import { PeerContext } from './context.js'
-import type { DialedChannel } from './dialed-call.js'
+import { DialedCall } from './dialed-call.js'
+import type { DialedChannel } from './dialed-channel.js'
 import { REMOVED_TEXT } from './handshake.js'
 import { PEER_LIMITS } from './limits.js'
 import type { PeerNetworkOptions } from './options.js'
@@ -67,7 +68,7 @@ const idOf = (text: string | undefined): bigint | undefined =>
 export class QueryLane {
   readonly #context: PeerContext
   readonly #urls: () => readonly string[]
-  readonly #metadata = new Metadata()
+  readonly #metadata: readonly PreparedField[]
   #connection: Connection | undefined
   #urlPos = 0
   readonly #waiting = new Set<() => void>()
@@ -76,9 +77,11 @@ export class QueryLane {
   constructor(context: PeerContext, id: MemberId, urls: () => readonly string[]) {
     this.#context = context
     this.#urls = urls
-    this.#metadata.set(CLUSTER, hexId(context.options.clusterId))
-    this.#metadata.set(FROM, hexId(context.options.memberId))
-    this.#metadata.set(TO, hexId(id))
+    this.#metadata = [
+      new PreparedField(CLUSTER, hexId(context.options.clusterId), true),
+      new PreparedField(FROM, hexId(context.options.memberId), true),
+      new PreparedField(TO, hexId(id), true),
+    ]
   }
 
   /** @throws PeerUnavailable */
@@ -88,6 +91,7 @@ export class QueryLane {
         reject(new PeerUnavailable(this.#isStopped ? 'the link is closed' : 'too many questions wait for an answer'))
         return
       }
+      const bytes = method.request.encode(request)
       let connection: Connection
       try {
         connection = this.#open()
@@ -100,10 +104,10 @@ export class QueryLane {
         this.#waiting.delete(give)
         connection.leave()
       }
-      const giveUp = (reason: string, cause?: unknown): void => {
+      const giveUp = (reason: string): void => {
         settle()
         call.cancel()
-        reject(new PeerUnavailable(reason, { cause }))
+        reject(new PeerUnavailable(reason))
       }
       const give = (): void => giveUp('the link is closed')
       // The connection may be dead without an error, and would stay so for minutes: the next query dials again.
@@ -113,22 +117,23 @@ export class QueryLane {
       })
       this.#waiting.add(give)
       connection.enter()
-      const call = connection.client.makeUnaryRequest(
-        `/${service}/${method.name}`,
-        (message: Req) => Buffer.from(method.request.encode(message)),
-        (bytes: Buffer) => method.response.decode(bytes, 0, bytes.length),
-        request,
-        this.#metadata,
-        (error, response) => {
-          if (!this.#waiting.has(give)) return
+      let response: Res | undefined
+      const call = new DialedCall(connection.channel, `/${service}/${method.name}`, method.response, {
+        onReply: (reply) => {
+          if (response === undefined) response = reply
+          else giveUp('Too many responses received')
+        },
+        onWritable: () => undefined,
+        onEnd: (message, code) => {
           settle()
-          if (error !== null) {
-            if (Number(error.code) === Code.unavailable) this.#hangUp(connection)
-            reject(new PeerUnavailable(error.details, { cause: error }))
-          } else if (response === undefined) reject(new PeerUnavailable('no answer'))
+          if (code === Code.unavailable) this.#hangUp(connection)
+          if (code !== Code.ok)
+            reject(new PeerUnavailable(message, { cause: Object.assign(new Error(message), { code }) }))
+          else if (response === undefined) reject(new PeerUnavailable('no answer'))
           else resolve(response)
         },
-      )
+      })
+      call.write(bytes, true)
     })
   }
 
@@ -141,11 +146,12 @@ export class QueryLane {
   }
 
   #open(): Connection {
-    if (this.#connection !== undefined) return this.#connection
+    if (this.#connection?.channel.isSpent === false) return this.#connection
+    this.#connection?.retire()
     const urls = this.#urls()
     const url = urls[this.#urlPos % Math.max(1, urls.length)]
     if (url === undefined) throw new Error('no address')
-    this.#connection = new Connection(url, this.#context.dial(url, this.#context.frameBytesMax))
+    this.#connection = new Connection(this.#context.dial(url, this.#context.frameBytesMax, this.#metadata))
     return this.#connection
   }
 
@@ -160,14 +166,12 @@ export class QueryLane {
 
 /** A connection to one address; once retired, it closes with its last query. */
 class Connection {
-  readonly client: Client
-  readonly #channel: DialedChannel
+  readonly channel: DialedChannel
   #questions = 0
   #isRetired = false
 
-  constructor(url: string, dialed: DialedChannel) {
-    this.#channel = dialed
-    this.client = new Client(url, credentials.createInsecure(), { channelOverride: dialed.channel })
+  constructor(channel: DialedChannel) {
+    this.channel = channel
   }
 
   enter(): void {
@@ -182,12 +186,11 @@ class Connection {
   /** Allows no further queries. */
   retire(): void {
     this.#isRetired = true
-    this.#channel.close()
     this.#cutIfUnused()
   }
 
   #cutIfUnused(): void {
-    if (this.#isRetired && this.#questions === 0) this.#channel.cut()
+    if (this.#isRetired && this.#questions === 0) this.channel.cut()
   }
 }
 

@@ -11,7 +11,8 @@ import { crc32c } from '@node-rs/crc32'
 import { type MemberId, formatMs, hexId } from '../../base/index.js'
 import { Writer, quoratepeer, raftpb } from '../../proto/index.js'
 import type { PeerContext } from './context.js'
-import { type CallListener, DialedCall, type DialedChannel } from './dialed-call.js'
+import { type CallListener, DialedCall } from './dialed-call.js'
+import type { DialedChannel } from './dialed-channel.js'
 import { Lane, PeerCode, codeText, helloOf } from './handshake.js'
 import { PEER_LIMITS } from './limits.js'
 
@@ -98,7 +99,7 @@ export class SnapshotUpload implements CallListener<quoratepeer.SnapshotReply> {
   async #transfer(message: raftpb.Message, source: ChunkSource): Promise<boolean> {
     if (this.#problem !== undefined) return false
     this.#channel = this.#context.dial(this.#url)
-    const call = new DialedCall(this.#channel.channel, PATH, quoratepeer.SnapshotReplyCodec, this)
+    const call = new DialedCall(this.#channel, PATH, quoratepeer.SnapshotReplyCodec, this)
     this.#call = call
     const frame = new quoratepeer.SnapshotFrame()
     frame.hello = helloOf(this.#context.options, Lane.LANE_SNAPSHOT, this.#to, this.#context.incarnationId)
@@ -116,7 +117,7 @@ export class SnapshotUpload implements CallListener<quoratepeer.SnapshotReply> {
     const hash = createHash('sha256')
     const chunk = Buffer.allocUnsafeSlow(chunkBytes)
     // Reuse one buffer for all frames: the call no longer needs it when it is writable again. New buffers would be
-    // another copy of all rows in V8's external memory, beside LevelDB's and grpc-js', and every 64 MiB of it cause a
+    // another copy of all rows in V8's external memory, beside LevelDB's, and every 64 MiB of it cause a
     // full collection.
     const frames = new Writer(chunkBytes + FRAME_HEAD_BYTES)
     for (;;) {

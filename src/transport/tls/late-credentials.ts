@@ -4,7 +4,7 @@ import { ChannelCredentials } from '@grpc/grpc-js'
 
 /**
  * Becomes a subclass of grpc-js' class with the first instance. An ordinary `extends` would load grpc-js at every
- * start, and a single member never needs it.
+ * start, and members do not dial each other with it.
  */
 function Late(this: object): void {
   if (!(this instanceof ChannelCredentials)) Object.setPrototypeOf(Late.prototype, ChannelCredentials.prototype)

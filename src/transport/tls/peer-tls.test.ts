@@ -6,11 +6,14 @@ import { listenSpecs } from '../address.js'
 import { opensslCiphers } from './cipher-suites.js'
 import { ServicePort } from '../service-port.js'
 import { createGrpcServer } from '../grpc/index.js'
+import { Turns } from '../http2/index.js'
 import { fetchPage } from '../page-client.js'
+import { DialedCall } from '../peer/dialed-call.js'
+import { DialedChannel } from '../peer/dialed-channel.js'
 import { type PeerDialTls, peerCredentials, peerRequestOptions } from './peer-tls.js'
 import { selfSignedPair } from './self-signed.js'
 import { CertificateLab, missingOpenssl } from './testing-certificates.js'
-import { echoService, grpcOptions, realClock, say } from '../testing.js'
+import { echoService, grpcOptions, path, realClock, say, textCodec } from '../testing.js'
 import { authorityFile, tlsFiles } from './tls-files.js'
 import type { TlsSettings } from './tls-settings.js'
 
@@ -66,6 +69,15 @@ const serve = async (t: Test, tls: TlsSettings) => {
   return port.listeners[0]!.port
 }
 
+/** Makes a call as members do, and returns the response or the error. */
+const sayAsMember = (url: string, tls: PeerDialTls): Promise<string> => {
+  const channel = new DialedChannel(url, { clock: realClock, turns: new Turns(realClock), tls }, 100).open()
+  return new Promise<string>((resolve) => {
+    const listener = { onReply: resolve, onWritable: () => undefined, onEnd: resolve }
+    new DialedCall(channel, path('Say'), textCodec, listener).write(Buffer.from('hello'), true)
+  }).finally(() => channel.cut())
+}
+
 /** Makes a gRPC call and fetches a page over HTTPS, and returns both responses or errors. */
 const dial = async (tcpPort: number, tls: PeerDialTls, host = '127.0.0.1'): Promise<string> => {
   const client = new Client(`${host}:${tcpPort}`, peerCredentials(tls, host), {
@@ -74,6 +86,8 @@ const dial = async (tcpPort: number, tls: PeerDialTls, host = '127.0.0.1'): Prom
   })
   const call = await say(client, 'Say', 'hello')
   client.close()
+  const own = await sayAsMember(`https://${host}:${tcpPort}`, tls)
+  if ((own === 'hello') !== (call === 'hello')) throw new Error(`a member got "${own}", grpc-js "${call}"`)
   const page = await fetchPage(`https://${host}:${tcpPort}`, '/', 10_000, peerRequestOptions(tls)).then(
     ({ body }) => body,
     (error: Error) => error.message,

@@ -4,7 +4,6 @@ import { ChannelCredentials } from '@grpc/grpc-js'
 import type { RequestOptions } from 'node:https'
 import { type Socket, isIP } from 'node:net'
 import { type PeerCertificate, type SecureVersion, checkServerIdentity, connect, createSecureContext } from 'node:tls'
-import { memberAddress } from '../member-address.js'
 import type { TlsMaterial } from './tls-files.js'
 import { type AllowedNames, REJECTED, namesAdmit } from './tls-settings.js'
 import { LateCredentials } from './late-credentials.js'
@@ -30,16 +29,10 @@ type SecureConnector = ReturnType<ChannelCredentials['_createSecureConnector']>
 type ConnectorParameters = Parameters<ChannelCredentials['_createSecureConnector']>
 
 /**
- * Returns credentials for a channel to `host` (of the member's URL, without port). Files are read for each connection,
+ * Returns credentials for a channel of grpc-js to `host` (without port). Files are read for each connection,
  * so a channel uses replaced certificates by itself.
  */
 export const peerCredentials = (tls: PeerDialTls, host: string): ChannelCredentials => new PeerCredentials(tls, host)
-
-/** Returns credentials for a channel to a member's `url`, plain or with TLS according to its scheme. */
-export const peerChannelCredentials = (url: string, tls: PeerDialTls): ChannelCredentials => {
-  const { secure, name } = memberAddress(url)
-  return secure ? peerCredentials(tls, name) : ChannelCredentials.createInsecure()
-}
 
 class PeerCredentials extends LateCredentials {
   readonly #tls: PeerDialTls
@@ -71,7 +64,8 @@ class PeerCredentials extends LateCredentials {
   }
 }
 
-const secured = (socket: Socket, settings: PeerDialTls, host: string): Promise<Socket> =>
+/** Makes the handshake for HTTP/2 on a connected socket, with the files as they are now. */
+export const secured = (socket: Socket, settings: PeerDialTls, host: string): Promise<Socket> =>
   new Promise((resolve, reject) => {
     const name = settings.serverName ?? host
     const tls = connect({

@@ -1,0 +1,343 @@
+// One HTTP/2 connection, the client's side (RFC 9113). Output, flow control and the splitting of frames are the
+// server's own parts. Every violation of the protocol ends the whole connection: its owner dials again.
+
+import type { Socket } from 'node:net'
+import type { Clock } from '../../env/index.js'
+import { CompressionError, type HeaderField, HpackDecoder, type PreparedField } from '../hpack/index.js'
+import { HTTP2_PREFACE } from '../sniff.js'
+import { ControlFrames } from './control-frames.js'
+import { FrameReader, type FrameSink } from './frame-reader.js'
+import { HeaderBlock, headerFragment } from './header-block.js'
+import { HTTP2_LIMITS } from './limits.js'
+import { CHUNK_BYTES, Output, type Turns } from './output.js'
+import {
+  ErrorCode,
+  Flag,
+  FrameType,
+  INITIAL_WINDOW_BYTES,
+  STREAM_ID_MAX,
+  Setting,
+  readUint31,
+  readUint32,
+} from './protocol.js'
+import { Sender, type SenderOwner } from './sender.js'
+import { applySettings, clientSettingsFrame } from './settings.js'
+import { Http2Stream, type StreamOwner } from './stream.js'
+
+/** Receives the server's side of a stream. Nothing follows `onEnd`, `onReset` or a reset by the client. */
+export interface ResponseReader {
+  /** Receives the header fields, and later the trailers. */
+  onFields(fields: readonly HeaderField[]): void
+  /** Receives a piece of the body: `bytes[start, end)`, frozen. */
+  onData(bytes: Buffer, start: number, end: number): void
+  /** Called when the socket has taken everything that was written to the stream; may be repeated. */
+  onDrained(): void
+  onEnd(): void
+  onReset(code: number): void
+}
+
+export interface DialedOwner {
+  /** Called when `hasRoom` or `isLeaving` may have become true; first for the server's SETTINGS. */
+  onChanged(): void
+  /** Called once, when the socket is closed. Readers of open streams are not told. */
+  onClosed(error: Error | undefined): void
+}
+
+export class ProtocolError extends Error {
+  override readonly name = 'ProtocolError'
+  override readonly message = 'Protocol error'
+}
+
+interface Exchange {
+  readonly stream: Http2Stream
+  readonly reader: ResponseReader
+}
+
+export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
+  // Only servers ask for the identity of the other side.
+  readonly peer = ''
+  readonly commonName = undefined
+
+  readonly #socket: Socket
+  readonly #clock: Clock
+  readonly #turns: Turns
+  readonly #owner: DialedOwner
+  readonly #output: Output
+  readonly #control: ControlFrames
+  readonly #sender: Sender
+  readonly #frames = new FrameReader(this, HTTP2_LIMITS.frameBytes)
+  readonly #decoder = new HpackDecoder(HTTP2_LIMITS.headerTableBytes, HTTP2_LIMITS.headerListBytes)
+  readonly #exchanges = new Map<number, Exchange>()
+  #block: HeaderBlock | undefined
+  #nextId = 1
+  #streamsMax = STREAM_ID_MAX
+  /** Received bytes for which the server has not got the connection's credit back. */
+  #owedBytes = 0
+  #hasSettings = false
+  #isLeaving = false
+  #turnDue = false
+  #error: Error | undefined
+
+  /** `socket` is connected, and owned. */
+  constructor(socket: Socket, clock: Clock, turns: Turns, owner: DialedOwner) {
+    this.#socket = socket
+    this.#clock = clock
+    this.#turns = turns
+    this.#owner = owner
+    this.#output = new Output(socket, turns, clock, () => this.onQueued())
+    this.#control = new ControlFrames(this.#output, () => this.onQueued())
+    this.#sender = new Sender(this.#output, this)
+  }
+
+  /** Sends the preface and starts reading. */
+  open(): void {
+    const socket = this.#socket
+    socket.on('error', (error) => (this.#error ??= error))
+    socket.on('end', () => socket.destroy())
+    socket.on('close', () => {
+      this.#output.close()
+      for (const stream of this.#streams()) this.#forget(stream)
+      this.#owner.onClosed(this.#error)
+    })
+    this.#turns.arrivals.listen(socket, (chunk) => this.#frames.read(chunk, 0))
+    this.#control.raw(HTTP2_PREFACE)
+    this.#control.raw(clientSettingsFrame())
+    this.#control.windowUpdate(0, HTTP2_LIMITS.connectionWindowBytes - INITIAL_WINDOW_BYTES)
+  }
+
+  /** True once no further stream will ever be opened. */
+  get isLeaving(): boolean {
+    return this.#isLeaving || this.#socket.destroyed
+  }
+
+  get hasRoom(): boolean {
+    return this.#hasSettings && !this.isLeaving && this.#exchanges.size < this.#streamsMax
+  }
+
+  /** Opens a stream with these header fields. Allowed only while `hasRoom`. */
+  request(fields: readonly PreparedField[], reader: ResponseReader): Http2Stream {
+    const stream = new Http2Stream(this.#nextId, this, this.#sender.streamWindow, -1, false)
+    this.#nextId += 2
+    if (this.#nextId > STREAM_ID_MAX) this.#isLeaving = true
+    this.#exchanges.set(stream.id, { stream, reader })
+    this.writeHeaders(stream, fields, false)
+    return stream
+  }
+
+  /** Closes after the last open stream. Idempotent. */
+  leave(): void {
+    this.#isLeaving = true
+    this.onQueued()
+  }
+
+  // ---- calls of streams and of the sender
+
+  writeHeaders(stream: Http2Stream, fields: readonly PreparedField[], end: boolean): void {
+    this.#sender.writeHeaders(stream, fields, end)
+    this.onQueued()
+  }
+
+  writeBody(stream: Http2Stream, prefix: Uint8Array, bytes: Uint8Array): void {
+    this.#sender.writeBody(stream, prefix, bytes)
+    this.onQueued()
+  }
+
+  endStream(stream: Http2Stream): void {
+    this.#sender.endStream(stream, undefined)
+  }
+
+  resetStream(stream: Http2Stream, code: ErrorCode): void {
+    this.#control.rstStream(stream.id, code)
+    this.#forget(stream)
+  }
+
+  giveCredit(stream: Http2Stream): void {
+    if (stream.owedBytes < HTTP2_LIMITS.streamWindowBytes / 4) return
+    this.#control.windowUpdate(stream.id, stream.owedBytes)
+    stream.owedBytes = 0
+  }
+
+  onStreamEnded(): void {
+    this.onQueued()
+  }
+
+  onQueued(): void {
+    if (this.#turnDue) return
+    this.#turnDue = true
+    this.#turns.add(this)
+  }
+
+  // ---- writing
+
+  onTurnEnd(): void {
+    this.#turnDue = false
+    if (!this.#socket.writable) return
+    const sender = this.#sender
+    const output = this.#output
+    sender.endTurn()
+    let writtenBytes = 0
+    do {
+      sender.pump()
+      writtenBytes += output.flush()
+    } while (sender.canPump && !output.isBlocked && writtenBytes < HTTP2_LIMITS.turnBytes)
+    if (this.#isLeaving && this.#exchanges.size === 0) return this.#endSocket()
+    if (output.isBlocked) return
+    // Writers of large messages go on in the next turn, so that ticks and heartbeats come in between.
+    if (writtenBytes >= CHUNK_BYTES) return this.onQueued()
+    for (const { stream, reader } of this.#exchanges.values()) if (stream.queuedBytes === 0) reader.onDrained()
+  }
+
+  #endSocket(): void {
+    const socket = this.#socket
+    this.#frames.stop()
+    this.#control.goAway(0, ErrorCode.noError, '')
+    this.#output.flush()
+    this.#output.close()
+    socket.end().unref()
+    // Not on the clock: this may outlast the owner, which leaves no timers there.
+    const timer = setTimeout(() => socket.destroy(), HTTP2_LIMITS.lingerMs).unref()
+    socket.once('close', () => clearTimeout(timer))
+  }
+
+  // ---- reading
+
+  onFrame(type: number, flags: number, id: number, bytes: Buffer, start: number, end: number): boolean {
+    if (this.#socket.destroyed) return false
+    // Only acknowledgements can pile up in the output: for a server that sends PINGs or SETTINGS, and reads nothing.
+    const isValid = this.#read(type, flags, id, bytes, start, end) && this.#output.heldBytes <= HTTP2_LIMITS.outputBytes
+    if (!isValid) this.#socket.destroy(new ProtocolError())
+    return isValid
+  }
+
+  onOversizeFrame(): void {
+    this.#socket.destroy(new ProtocolError())
+  }
+
+  /** False for an invalid frame, as the methods below. Frames of closed streams and of unknown types are skipped. */
+  #read(type: number, flags: number, id: number, bytes: Buffer, start: number, end: number): boolean {
+    const block = this.#block
+    if (block !== undefined) {
+      return type === FrameType.continuation && id === block.id && this.#onFragment(block, flags, bytes, start, end)
+    }
+    if (!this.#hasSettings && type !== FrameType.settings) return false
+    const isOurs = id % 2 === 1 && id < this.#nextId
+    switch (type) {
+      case FrameType.data:
+        return isOurs && this.#onData(flags, id, bytes, start, end)
+      case FrameType.headers: {
+        const part = headerFragment(flags, id, bytes, start, end)
+        if (!isOurs || typeof part === 'number') return false
+        const begun = new HeaderBlock(id, flags, this.#clock.monotonicMs())
+        return this.#onFragment(begun, flags, bytes, part.start, part.end)
+      }
+      case FrameType.rstStream:
+        if (!isOurs || end - start !== 4) return false
+        this.#onReset(id, readUint32(bytes, start))
+        return true
+      case FrameType.settings:
+        return id === 0 && ((flags & Flag.ack) === 0 ? this.#onSettings(bytes, start, end) : start === end)
+      case FrameType.ping:
+        if (id !== 0 || end - start !== 8) return false
+        if ((flags & Flag.ack) === 0) this.#control.pong(bytes, start)
+        return true
+      case FrameType.goAway:
+        if (id !== 0 || end - start < 8) return false
+        this.#onGoAway(readUint31(bytes, start))
+        return true
+      case FrameType.windowUpdate:
+        return (id === 0 || isOurs) && end - start === 4 && this.#onCredit(id, readUint31(bytes, start))
+      default:
+        return type !== FrameType.pushPromise && type !== FrameType.continuation
+    }
+  }
+
+  #onData(flags: number, id: number, bytes: Buffer, start: number, end: number): boolean {
+    const sizeBytes = end - start
+    if ((flags & Flag.padded) !== 0) {
+      if (sizeBytes === 0 || bytes[start]! >= sizeBytes) return false
+      end -= bytes[start++]!
+    }
+    this.#owedBytes += sizeBytes
+    if (this.#owedBytes >= HTTP2_LIMITS.connectionWindowBytes / 4) {
+      this.#control.windowUpdate(0, this.#owedBytes)
+      this.#owedBytes = 0
+    }
+    const exchange = this.#exchanges.get(id)
+    if (exchange === undefined) return true
+    exchange.stream.owedBytes += sizeBytes
+    this.giveCredit(exchange.stream)
+    exchange.reader.onData(bytes, start, end)
+    if ((flags & Flag.endStream) !== 0) this.#onEnd(id)
+    return true
+  }
+
+  #onFragment(block: HeaderBlock, flags: number, bytes: Buffer, start: number, end: number): boolean {
+    if (!block.add(bytes, start, end)) return false
+    this.#block = (flags & Flag.endHeaders) === 0 ? block : undefined
+    if (this.#block !== undefined) return true
+    const whole = block.whole()
+    let fields: HeaderField[]
+    try {
+      fields = this.#decoder.decode(whole, 0, whole.length)
+    } catch (error) {
+      if (error instanceof CompressionError) return false
+      throw error
+    }
+    if (this.#decoder.oversize) return false
+    this.#exchanges.get(block.id)?.reader.onFields(fields)
+    if ((block.flags & Flag.endStream) !== 0) this.#onEnd(block.id)
+    return true
+  }
+
+  #onSettings(bytes: Buffer, start: number, end: number): boolean {
+    if ((end - start) % 6 !== 0) return false
+    if (applySettings(this.#sender, this.#streams(), bytes, start, end) !== undefined) return false
+    for (let pos = start; pos < end; pos += 6) {
+      if (bytes.readUInt16BE(pos) === Setting.maxConcurrentStreams) this.#streamsMax = readUint32(bytes, pos + 2)
+    }
+    this.#control.settingsAck()
+    this.#hasSettings = true
+    this.#owner.onChanged()
+    return true
+  }
+
+  #onCredit(id: number, creditBytes: number): boolean {
+    if (creditBytes === 0) return false
+    if (id === 0) return this.#sender.onConnectionCredit(creditBytes)
+    const exchange = this.#exchanges.get(id)
+    return exchange === undefined || this.#sender.onStreamCredit(exchange.stream, creditBytes)
+  }
+
+  #onGoAway(lastId: number): void {
+    this.leave()
+    for (const { id } of this.#streams()) if (id > lastId) this.#onReset(id, ErrorCode.refusedStream)
+    this.#owner.onChanged()
+  }
+
+  #onEnd(id: number): void {
+    const exchange = this.#exchanges.get(id)
+    if (exchange === undefined) return
+    if (!exchange.stream.isEnded) this.#control.rstStream(id, ErrorCode.noError)
+    this.#forget(exchange.stream)
+    exchange.reader.onEnd()
+  }
+
+  #onReset(id: number, code: number): void {
+    const exchange = this.#exchanges.get(id)
+    if (exchange === undefined) return
+    this.#forget(exchange.stream)
+    exchange.reader.onReset(code)
+  }
+
+  #forget(stream: Http2Stream): void {
+    stream.isClosed = true
+    this.#sender.drop(stream)
+    this.#exchanges.delete(stream.id)
+    if (this.isLeaving) this.onQueued()
+    else this.#owner.onChanged()
+  }
+
+  #streams(): Http2Stream[] {
+    return Array.from(this.#exchanges.values(), ({ stream }) => stream)
+  }
+}

@@ -1,0 +1,151 @@
+// Makes one HTTP/2 connection to a member: name lookup, TCP, TLS, the server's SETTINGS. The addresses of a name are
+// tried side by side, each a little after the one before (RFC 8305), and the first that answers wins.
+// `autoSelectFamily` of Node.js would give up slow addresses, and does nothing when a local address is given.
+
+import type { LookupAddress } from 'node:dns'
+import { lookup } from 'node:dns/promises'
+import { type NetConnectOpts, type Socket, connect, isIP } from 'node:net'
+import type { Timer } from '../../env/index.js'
+import { DialedConnection, ProtocolError, type Turns } from '../http2/index.js'
+import type { MemberAddress } from '../member-address.js'
+import { secured } from '../tls/peer-tls.js'
+import { closedFailure, connectFailure, handshakeFailure } from './dial-failure.js'
+import type { PeerNetworkOptions } from './options.js'
+
+export interface DialOptions extends Pick<PeerNetworkOptions, 'clock' | 'tls' | 'localAddress'> {
+  readonly turns: Turns
+  /** Default: the system's resolver. */
+  readonly addressesOf?: (host: string) => Promise<readonly LookupAddress[]>
+}
+
+/** Never called within a method of `Dial`, nor after `cut`. */
+export interface DialOwner {
+  /** Called when `connection` was made, may have room again, or leaves. */
+  onChanged(): void
+  /** Called once, when the dial has failed or its connection is closed. */
+  onLost(reason: string): void
+}
+
+const NEXT_ADDRESS_MS = 250
+
+export class Dial {
+  connection: DialedConnection | undefined
+  /** True once an address has accepted the TCP connection. */
+  isConnected = false
+  readonly #address: MemberAddress
+  readonly #options: DialOptions
+  readonly #owner: DialOwner
+  /** Sockets of the attempts under way; later the winner alone. */
+  readonly #sockets = new Set<Socket>()
+  #untried: NetConnectOpts[] = []
+  #timer: Timer | undefined
+  #failure = ''
+  #isOver = false
+
+  /** A secure `address` needs `options.tls`. */
+  constructor(address: MemberAddress, options: DialOptions, owner: DialOwner) {
+    this.#address = address
+    this.#options = options
+    this.#owner = owner
+  }
+
+  start(): void {
+    this.#targets().then(
+      (targets) => {
+        this.#untried = targets
+        this.#tryNext()
+      },
+      (error: Error) => this.#lose(connectFailure(error.message)),
+    )
+  }
+
+  /** Closes every socket at once. Idempotent. */
+  cut(): void {
+    this.#isOver = true
+    this.#keepOnly(undefined)
+  }
+
+  async #targets(): Promise<NetConnectOpts[]> {
+    const { place } = this.#address
+    if ('socketPath' in place) return [{ path: place.socketPath }]
+    const { localAddress, addressesOf = (host) => lookup(host, { all: true }) } = this.#options
+    const hosts = isIP(place.host) === 0 ? alternating(await addressesOf(place.host)) : [place.host]
+    const from = localAddress === undefined ? {} : { localAddress }
+    return hosts.map((host) => ({ host, port: place.port, noDelay: true, ...from }))
+  }
+
+  #tryNext(): void {
+    if (this.#isOver) return
+    this.#timer?.cancel()
+    const target = this.#untried.shift()
+    if (this.#untried.length > 0) this.#timer = this.#options.clock.after(NEXT_ADDRESS_MS, () => this.#tryNext())
+    if (target !== undefined) void this.#attempt(target)
+    else if (this.#sockets.size === 0) this.#lose(this.#failure)
+  }
+
+  /** Never rejects. */
+  async #attempt(target: NetConnectOpts): Promise<void> {
+    let socket: Socket
+    try {
+      socket = connect(target)
+    } catch (error) {
+      // The port is out of range.
+      return this.#lose(connectFailure((error as Error).message))
+    }
+    this.#sockets.add(socket)
+    const error = await new Promise<Error | undefined>((resolve) => socket.on('error', resolve).on('connect', resolve))
+    // The failure of an address that took the connection tells more.
+    if (error !== undefined)
+      return this.#onFailed(socket, this.isConnected ? this.#failure : connectFailure(error.message))
+    this.isConnected = true
+    try {
+      const { secure, name } = this.#address
+      this.#greet(socket, secure ? await secured(socket, this.#options.tls!, name) : socket)
+    } catch (error) {
+      this.#onFailed(socket, handshakeFailure(error as Error))
+    }
+  }
+
+  /** `carrier` is `socket`, or TLS on top of it. */
+  #greet(socket: Socket, carrier: Socket): void {
+    const connection = new DialedConnection(carrier, this.#options.clock, this.#options.turns, {
+      onChanged: () => {
+        if (!this.#sockets.has(socket)) return
+        if (this.connection === undefined) this.#keepOnly(socket)
+        this.connection = connection
+        this.#owner.onChanged()
+      },
+      onClosed: (error) => {
+        if (this.connection === connection) this.#lose(error?.message ?? 'Connection dropped')
+        else if (carrier !== socket && !(error instanceof ProtocolError)) this.#onFailed(socket, closedFailure(error))
+        else this.#onFailed(socket, error?.message ?? 'Failed to connect')
+      },
+    })
+    connection.open()
+  }
+
+  #onFailed(socket: Socket, failure: string): void {
+    if (!this.#sockets.delete(socket)) return
+    socket.destroy()
+    this.#failure = failure
+    this.#tryNext()
+  }
+
+  #keepOnly(winner: Socket | undefined): void {
+    this.#timer?.cancel()
+    for (const socket of this.#sockets) if (socket !== winner) this.#sockets.delete(socket.destroy())
+  }
+
+  #lose(reason: string): void {
+    if (this.#isOver) return
+    this.cut()
+    this.#owner.onLost(reason)
+  }
+}
+
+/** Orders addresses so that IPv4 and IPv6 take turns: a whole family may be unreachable. */
+function alternating(found: readonly LookupAddress[]): string[] {
+  const first = found.filter(({ family }) => family === found[0]!.family)
+  const second = found.filter((address) => !first.includes(address))
+  return found.flatMap((_, i) => [first[i], second[i]].flatMap((one) => one?.address ?? []))
+}

@@ -1,0 +1,112 @@
+// A connection to one URL of a member, with its gRPC calls. It is dialled once: its owner replaces a spent channel.
+
+import { Code, type Status } from '../../env/index.js'
+import { PreparedField } from '../hpack/index.js'
+import type { DialedConnection } from '../http2/index.js'
+import { authorityOf, memberAddress } from '../member-address.js'
+import { Dial, type DialOptions, type DialOwner } from './dial.js'
+
+export interface ChannelCall {
+  /** Called when the connection has room for the call's stream. */
+  begin(connection: DialedConnection): void
+  /** Called when the call cannot begin, or has lost its connection. */
+  finish(status: Status): void
+}
+
+export class DialedChannel implements DialOwner {
+  readonly receiveBytesMax: number
+  readonly #dial: Dial
+  /** Header fields of every call; pseudo-header fields come first. */
+  readonly #fields: readonly PreparedField[]
+  readonly #paths = new Map<string, readonly PreparedField[]>()
+  readonly #calls = new Set<ChannelCall>()
+  /** Calls without a stream yet, in order. */
+  readonly #waiting = new Set<ChannelCall>()
+  #isClosed = false
+
+  /** @throws Error when `url` is no address of a member, or needs TLS and `options` have none. */
+  constructor(url: string, options: DialOptions, receiveBytesMax: number, metadata: readonly PreparedField[] = []) {
+    const address = memberAddress(url)
+    if (address.secure && options.tls === undefined) throw new Error(`no TLS for ${url}`)
+    this.receiveBytesMax = receiveBytesMax
+    this.#dial = new Dial(address, options, this)
+    this.#fields = [
+      new PreparedField(':method', 'POST'),
+      new PreparedField(':scheme', address.secure ? 'https' : 'http'),
+      new PreparedField(':authority', authorityOf(address), true),
+      new PreparedField('content-type', 'application/grpc', true),
+      new PreparedField('te', 'trailers', true),
+      ...metadata,
+    ]
+  }
+
+  /** Starts dialling. Called once. */
+  open(): this {
+    this.#dial.start()
+    return this
+  }
+
+  /** True once the other side has accepted the connection. */
+  get isConnected(): boolean {
+    return this.#dial.isConnected
+  }
+
+  /** True once the channel takes no new calls. */
+  get isSpent(): boolean {
+    return this.#isClosed || this.#dial.connection?.isLeaving === true
+  }
+
+  /** Closes after all written bytes; the calls must have ended. Idempotent. */
+  close(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    if (this.#dial.connection === undefined) this.#dial.cut()
+    else this.#dial.connection.leave()
+  }
+
+  /** Closes at once; open calls are not told. Idempotent. */
+  cut(): void {
+    this.#isClosed = true
+    this.#dial.cut()
+  }
+
+  // ---- used by calls
+
+  fieldsOf(path: string): readonly PreparedField[] {
+    let fields = this.#paths.get(path)
+    if (fields === undefined)
+      this.#paths.set(path, (fields = [new PreparedField(':path', path, true), ...this.#fields]))
+    return fields
+  }
+
+  /** Allowed only until `isSpent`. */
+  add(call: ChannelCall): void {
+    this.#calls.add(call)
+    this.#waiting.add(call)
+    this.onChanged()
+  }
+
+  delete(call: ChannelCall): void {
+    this.#calls.delete(call)
+    this.#waiting.delete(call)
+  }
+
+  // ---- calls of the dial
+
+  onChanged(): void {
+    const { connection } = this.#dial
+    if (connection === undefined) return
+    for (const call of this.#waiting) {
+      if (connection.isLeaving) call.finish({ code: Code.unavailable, message: 'Connection dropped' })
+      else if (connection.hasRoom) {
+        this.#waiting.delete(call)
+        call.begin(connection)
+      }
+    }
+  }
+
+  onLost(reason: string): void {
+    this.#isClosed = true
+    for (const call of this.#calls) call.finish({ code: Code.unavailable, message: reason })
+  }
+}
