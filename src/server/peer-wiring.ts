@@ -5,9 +5,9 @@ import { FIRST_REVISION } from '../auth/index.js'
 import { Invoker } from '../calls/index.js'
 import type { ServerConfig } from '../config/index.js'
 import { SERVER_VERSION } from '../config/index.js'
-import { MEMBER, type PeerReceiver, type Service } from '../env/index.js'
+import { Code, MEMBER, type PeerReceiver, type Service, type Status, streamMethod } from '../env/index.js'
 import type { LoadedState, Member, Started } from '../member/index.js'
-import { errors, type raftpb } from '../proto/index.js'
+import { errors, quoratepeer, type raftpb } from '../proto/index.js'
 import { peerQueryService } from '../rpc/index.js'
 import {
   type GrpcServer,
@@ -123,4 +123,32 @@ export function createPeerGrpc(
     stoppedStatus: errors.stopped,
     http,
   })
+}
+
+const NO_PLACE: Status = { code: Code.unavailable, message: 'the member has not joined its cluster yet' }
+
+/**
+ * Refuses every call of other members while this one looks for its place. After a TLS handshake they would take a closed
+ * connection for a refusal of their certificate; an unanswered one would hold up those that ask all members.
+ */
+export function createWaitingGrpc(config: ServerConfig, env: ServerEnvironment, http: RequestListener): GrpcServer {
+  const ignore = (): void => undefined
+  const unused = quoratepeer.VersionRequestCodec
+  // Queries are streams here too, so that no request is read.
+  const refusing = ({ name }: { readonly name: string }) =>
+    streamMethod({
+      name,
+      kind: 'bidi_stream',
+      request: unused,
+      response: unused,
+      open: (call) => {
+        call.fail(NO_PLACE)
+        return { onMessage: ignore, onHalfClose: ignore, onCancel: ignore, onDrain: ignore }
+      },
+    })
+  const services = [quoratepeer.RaftService, quoratepeer.QueryService].map(({ name, methods }) => ({
+    name,
+    methods: Object.values(methods).map(refusing),
+  }))
+  return createPeerGrpc(config, env, services, http)
 }

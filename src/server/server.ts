@@ -52,7 +52,15 @@ import {
 } from '../transport/index.js'
 import type { Tracing } from '../tracing/index.js'
 import { ApplyWatch } from './apply-watch.js'
-import { createNetwork, createPeerGrpc, pageFetcher, peerListener, queriesOf, receiverOf } from './peer-wiring.js'
+import {
+  createNetwork,
+  createPeerGrpc,
+  createWaitingGrpc,
+  pageFetcher,
+  peerListener,
+  queriesOf,
+  receiverOf,
+} from './peer-wiring.js'
 import { type OpenData, bootstrap } from './bootstrap.js'
 import { withBoundPorts } from './bound-ports.js'
 import { connectionsMaxOf } from './connections-max.js'
@@ -205,7 +213,10 @@ export class Server {
     const place = isAuto ? new Place(config, this.#env, { fetch, journal, firstState, onWaiting }) : undefined
     const placePages = place === undefined ? undefined : new Map([[PLACE_PAGE, place.page]])
     // The other members ask for this one while it looks for its place.
-    if (placePages !== undefined) peerPort.serve({ http: route(placePages, notFound) })
+    if (placePages !== undefined) {
+      const http = route(placePages, notFound)
+      peerPort.serve({ grpc: createWaitingGrpc(config, this.#env, http), http })
+    }
     const parts = { report, dial, journal, closers: this.#closers, onRows, fetch, firstState, place }
     const data = await bootstrap(config, this.#env, parts)
     const { state, started } = data

@@ -5,7 +5,7 @@ import type { Cluster, ClusterMember } from '../support/cluster.js'
 import { etcdctl } from '../support/etcdctl.js'
 import { quorateCommand } from '../support/quorate-command.js'
 import { missing } from '../support/repository.js'
-import { startSecureCluster } from '../support/secure-cluster.js'
+import { secured, startSecureCluster } from '../support/secure-cluster.js'
 import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 
@@ -72,6 +72,21 @@ t.test('members with certificates begin, and take back one without data', { skip
   await last.ready()
   t.match(last.log, /joined a running cluster/)
 })
+
+t.test(
+  'a member with TLS that waits for its place tells so to those that dial it',
+  { skip: missingOpenssl },
+  async (t) => {
+    const workbench = new Workbench(t)
+    const cluster = await workbench.makeCluster(secured(workbench.own(new CertificateLab()), { size: 2 }))
+    const [dialling, waiting] = cluster.members as [ClusterMember, ClusterMember]
+    waiting.launch({ state: 'auto', initialCluster: cluster.initialCluster() })
+    await says(waiting, /is not there/)
+    dialling.launch({ state: 'new', initialCluster: cluster.initialCluster() })
+    await says(dialling, /prober detected unhealthy status.*(has not joined its cluster yet|bad certificate)/)
+    t.notMatch(dialling.log, /bad certificate/)
+  },
+)
 
 t.test('the first of a list begin; a longer list and a new address let others join', async (t) => {
   const cluster = await makeCluster(t, 4)
