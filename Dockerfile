@@ -23,7 +23,11 @@ RUN cp /src/package-lock.json . \
 FROM ${SYSTEM_IMAGE}
 COPY --from=build /usr/local/bin/node /usr/local/bin/node
 COPY --from=build /opt/quorate /usr/local
-# Node.js keeps compiled code in the user's home. A new named volume gets the owner and the mode of the folder that it covers.
+# Compiled code beside the server's script serves every user from the first start on, also on a read-only file system.
+RUN XDG_CACHE_HOME=/tmp etcd --version \
+  && install -m 0644 /tmp/quorate/server-*.code /usr/local/lib/node_modules/quorate/bundle \
+  && rm -r /tmp/quorate
+# Subcommands keep compiled code in the user's home. A new named volume gets the owner and the mode of the folder that it covers.
 RUN groupadd --gid 1000 etcd \
   && useradd --uid 1000 --gid etcd --create-home --shell /usr/sbin/nologin etcd \
   && install --directory --owner=etcd --group=etcd --mode=0700 /var/lib/etcd

@@ -1,8 +1,12 @@
 #!/usr/bin/env node
 // The commands `etcd` and `quorate`. The program is made when the package is packed; a copy from git may have come without it.
 // Old versions of Node.js have to read this file to say that they are too old: no top-level await, no `node:`.
-import './node-version.cjs'
-import { existsSync } from 'fs'
+import { createRequire } from 'module'
+
+// Importing these would load the lexer for CommonJS and everything behind the getters of `fs`.
+const require = createRequire(import.meta.url)
+require('./node-version.cjs')
+const { existsSync } = require('fs')
 
 const program = new URL('../bundle/main.js', import.meta.url)
 if (existsSync(program)) import(program)

@@ -1,6 +1,6 @@
 // Bundles src/main.ts (the program) and src/index.ts (the library) with their dependencies into bundle/: main.js,
-// library.cjs behind index.js and index.cjs, and one file for each part that is loaded only when it is needed. Types
-// are in bundle/types/, the status page is in bundle/ui/.
+// server.cjs, library.cjs behind index.js and index.cjs, and one file for each part that is loaded only when it is
+// needed. Types are in bundle/types/, the status page is in bundle/ui/.
 //
 //   node scripts/bundle.mjs              does nothing when bundle/ is newer than its sources
 //   node scripts/bundle.mjs --force
@@ -26,6 +26,7 @@ import { commonJsTypes, library } from './bundle/library.mjs'
 import { licencesOf } from './bundle/licences.mjs'
 import { LATE_PACKAGES, packages } from './bundle/packages.mjs'
 import { positionsOf } from './bundle/positions.mjs'
+import { PARTS, script, serverFromScript } from './bundle/script.mjs'
 import { TIME_BANNER, timeDefines } from './bundle/time.mjs'
 import { typesOf } from './bundle/types.mjs'
 import { statusPage } from './bundle/ui.mjs'
@@ -54,13 +55,15 @@ async function bundle() {
     write: false,
     logLevel: 'warning',
   }
-  const results = await Promise.all([
+  const [server, forPrograms, ...results] = await Promise.all([
+    script(root, options, outside, 'src/commands/serve.ts', 'server'),
+    library(root, options, outside),
     build({
       ...options,
-      entryPoints: ['src/main.ts'],
+      entryPoints: [['./src/main.ts', 'main'], ...PARTS].map(([path, out]) => ({ in: path, out })),
       splitting: true,
       format: 'esm',
-      plugins: [packages(root, outside)],
+      plugins: [serverFromScript, packages(root, outside)],
       // Bundled CommonJS modules need `require`.
       banner: {
         js: `import { createRequire as $createRequire } from 'node:module'; const require = $createRequire(import.meta.url);`,
@@ -75,17 +78,16 @@ async function bundle() {
       banner: { js: TIME_BANNER },
     }),
   ])
-  const files = new Map()
+  const files = new Map([...server.files, ['server.cjs.positions', positionsOf(server.map)], ...forPrograms.files])
   for (const { path, contents, text } of results.flatMap(({ outputFiles }) => outputFiles)) {
     if (path.endsWith('.map')) files.set(`${basename(path, '.map')}.positions`, positionsOf(text))
     else files.set(basename(path), contents)
   }
-  const chunks = Object.entries(results[0].metafile.outputs).flatMap(([path, { entryPoint = '' }]) =>
-    entryPoint.startsWith('named:') ? [[entryPoint.slice('named:'.length), basename(path)]] : [],
-  )
-  const forPrograms = await library(root, options, outside, new Map(chunks))
-  for (const [name, contents] of forPrograms.files) files.set(name, contents)
-  const inputs = [...results.flatMap(({ metafile }) => Object.keys(metafile.inputs)), ...forPrograms.inputs]
+  const inputs = [
+    ...results.flatMap(({ metafile }) => Object.keys(metafile.inputs)),
+    ...server.inputs,
+    ...forPrograms.inputs,
+  ]
   files.set('THIRD-PARTY-LICENSES.txt', licencesOf(root, inputs))
   const types = typesOf(join(root, 'src'), 'index.ts')
   for (const [name, text] of [...types, ...commonJsTypes(types)]) files.set(`types/${name}`, text)

@@ -1,27 +1,16 @@
 // Packages the library: one CommonJS file, whose compiled code can be cached, and its entry points. Types for both
 // kinds of modules.
-import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { build } from 'esbuild'
-import { packages } from './packages.mjs'
+import { script } from './script.mjs'
 import { TIME_BANNER, TIME_FILE, timeDefines, timeFile } from './time.mjs'
 
-/** Creates the URL of the file on first use, because `URL` is slow to load. */
-const IMPORT_META = `'use strict'; const $import = { get url() { return require('node:url').pathToFileURL(__filename).href } };`
-
-/** `chunks`: files of packages that are loaded late, by the name of the package. Gives the files, by name, and the inputs. */
-export async function library(root, options, outside, chunks) {
+/** Gives the files, by name, and the inputs. */
+export async function library(root, options, outside) {
   const common = { ...options, splitting: false, format: 'cjs', sourcemap: false }
   const [code, loader] = await Promise.all([
-    build({
-      ...common,
-      entryPoints: [{ in: 'src/index.ts', out: 'library' }],
-      outExtension: { '.js': '.cjs' },
-      define: { 'import.meta.url': '$import.url', ...timeDefines },
-      banner: { js: `${IMPORT_META} ${TIME_BANNER}` },
-      plugins: [latePackages(chunks), packages(root, outside, true)],
-    }),
+    script(root, { ...common, define: timeDefines, banner: TIME_BANNER, isLate: true }, outside, 'src/index.ts', 'library'),
     build({
       ...common,
       // Old versions of Node.js have to read the file to refuse it.
@@ -30,19 +19,17 @@ export async function library(root, options, outside, chunks) {
       outExtension: { '.js': '.cjs' },
     }),
   ])
-  const [{ text, contents }] = code.outputFiles
-  const id = createHash('sha256').update(contents).digest('hex').slice(0, 16)
   // esbuild names the exports so, for Node.js.
-  const names = /0 && \(module\.exports = \{([^}]*)\}\)/.exec(text)?.[1].replace(/\s+/g, ' ').replace(/,? $/, '')
+  const names = /0 && \(module\.exports = \{([^}]*)\}\)/.exec(code.text)?.[1].replace(/\s+/g, ' ').replace(/,? $/, '')
   if (names === undefined) throw new Error('the library has no exports')
   return {
     files: new Map([
-      ['library.cjs', contents],
+      ...code.files,
       [TIME_FILE, timeFile],
-      ['index.cjs', `${versionCheck(root)}${loader.outputFiles[0].text}${loadedBy(id)}`],
+      ['index.cjs', `${versionCheck(root)}${loader.outputFiles[0].text}${LOAD}`],
       ['index.js', `import library from './index.cjs'\nexport const {${names} } = library\n`],
     ]),
-    inputs: Object.keys(code.metafile.inputs),
+    inputs: code.inputs,
   }
 }
 
@@ -54,18 +41,9 @@ const versionCheck = (root) => {
 }
 
 /** Bundlers follow the `require`. When they convert this file to an ES module, `__dirname` is missing. */
-const loadedBy = (id) => `const plainly = () => require('./library.cjs');
-module.exports = typeof __dirname === 'undefined' ? plainly() : module.exports.loadLibrary(__dirname, '${id}', plainly);
+const LOAD = `const plainly = () => require('./library.cjs');
+module.exports = typeof __dirname === 'undefined' ? plainly() : module.exports.loadLibrary(__dirname, plainly);
 `
-
-const latePackages = (chunks) => ({
-  name: 'late-packages',
-  setup({ onResolve }) {
-    onResolve({ filter: /^[^./]/ }, ({ path, kind }) =>
-      kind === 'dynamic-import' && chunks.has(path) ? { path: `./${chunks.get(path)}`, external: true } : undefined,
-    )
-  },
-})
 
 /** Types of ES modules as those of CommonJS ones: a copy of each file, by `{ file: text }`. */
 export const commonJsTypes = (types) =>

@@ -27,7 +27,7 @@ const AWS_PACKAGES = /^@(aws-sdk|smithy)\//
  * - Modules of Node.js and the packages `outside` are required, not imported: an import reads every property of the module, also those
  *   that load more when they are first read. `import 'node:http'` costs 40 ms on Node.js 24, since it loads undici.
  * - With `isLate` some modules of Node.js wait until something of them is used.
- * - A CommonJS package behind `import()` gets its exports by name, as Node.js gives them; esbuild has only `default`.
+ * - A CommonJS package behind `import()`, or as an entry point, gets its exports by name, as Node.js gives them; esbuild has only `default`.
  * - The code of classic-level is inside, its native part stays where it was installed. They must be of one version, so package.json
  *   names it exactly.
  */
@@ -46,6 +46,7 @@ export const packages = (root, outside, isLate = false) => ({
     onResolve({ filter: /^[^./]/ }, ({ path, kind, namespace }) => {
       const isOutside = path.startsWith('node:') || outside.includes(path) || path === NATIVE_STORE
       if (isOutside) return kind === 'import-statement' ? { path, namespace: 'required' } : { path, external: true }
+      if (kind === 'entry-point') return { path, namespace: 'named' }
       if (namespace !== 'file') return undefined
       if (LATE_PACKAGES.has(path)) return { path, namespace: 'late' }
       return kind === 'dynamic-import' ? { path, namespace: 'named' } : undefined

@@ -32,7 +32,6 @@ import {
   unsyncedFileSystem,
 } from '../host/index.js'
 import { MetricsRegistry, addProcessMetrics } from '../http/index.js'
-import { keepCompiledCode } from '../launch/index.js'
 import { Server, startFailure } from '../server/index.js'
 
 /** Used if the system does not report how many files a process may open. */
@@ -99,7 +98,6 @@ async function run({ config, lines }: RunOutcome): Promise<void> {
   undo()
   onStopSignal(logger, () => server.close())
   await notifyReady(logger)
-  keepCompiledCode()
 }
 
 /** Exits when an output cannot be opened, which is an error of the flags, as in etcd. */

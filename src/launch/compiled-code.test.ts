@@ -29,6 +29,7 @@ t.test('creates the folder in the user’s cache directory, accessible only to t
   t.equal(cacheFolder({ HOME }), folder, 'again')
   const chosen = join(HOME, 'chosen')
   t.equal(cacheFolder({ HOME, XDG_CACHE_HOME: chosen }), join(chosen, 'quorate'))
+  t.equal(cacheFolder({ XDG_CACHE_HOME: chosen, NODE_COMPILE_CACHE: HOME }), join(HOME, 'quorate'))
   t.equal(cacheFolder({ HOME, XDG_CACHE_HOME: 'relative' }), folder, 'as the specification of that variable says')
 })
 

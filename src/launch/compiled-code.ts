@@ -1,45 +1,24 @@
-// Caches compiled code of the program between starts where Node.js can (22.1 and later): compiling is a third of a
-// start.
+// The folder for compiled code between starts: compiling is a third of a start.
 
 import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import * as nodeModule from 'node:module'
-import { isAbsolute, join } from 'node:path'
+import { isAbsolute, join, resolve } from 'node:path'
 
-type Environment = Readonly<Record<string, string | undefined>>
+export type Environment = Readonly<Record<string, string | undefined>>
 
-/** Time after which everything that a start compiles is compiled. */
-const KEEP_AFTER_MS = 2000
 const KEPT_MS = 30 * 24 * 3600 * 1000
 /** Write permission of the group and of others. */
 const WRITABLE_BY_OTHERS = 0o022
 
 /**
- * Loads code from `cacheFolder` from now on, if possible. If NODE_COMPILE_CACHE is set, Node.js uses that folder by
- * itself. Never fails: without a folder the code is compiled.
+ * Lets Node.js 22.1 and later cache the ES modules of the subcommands in `cacheFolder`. If NODE_COMPILE_CACHE is set,
+ * Node.js uses that folder by itself. Never fails: without a folder the code is compiled.
  */
 export const useCompiledCode = (env: Environment = process.env): void => {
   const enable = functionOf('enableCompileCache')
-  const folder = enable === undefined ? undefined : ownFolder(env)
+  const folder = enable === undefined || env['NODE_COMPILE_CACHE'] !== undefined ? undefined : cacheFolder(env)
   if (folder !== undefined) enable?.(folder)
 }
-
-/**
- * Writes the compiled code soon, so that even a killed process leaves it, and removes old files. Node.js writes a
- * temporary file and renames it: several members may start at once.
- */
-export const keepCompiledCode = (env: Environment = process.env): void => {
-  const flush = functionOf('flushCompileCache')
-  if (flush === undefined) return
-  const keep = (): void => {
-    flush()
-    const folder = ownFolder(env)
-    if (folder !== undefined) removeOld(folder, Date.now())
-  }
-  setTimeout(keep, KEEP_AFTER_MS).unref()
-}
-
-const ownFolder = (env: Environment): string | undefined =>
-  env['NODE_COMPILE_CACHE'] === undefined ? cacheFolder(env) : undefined
 
 /** Each version of the program and of Node.js adds files. The next start creates those that are still used again. */
 export const removeOld = (folder: string, nowMs: number): void => {
@@ -55,16 +34,16 @@ export const removeOld = (folder: string, nowMs: number): void => {
 }
 
 /**
- * Returns the folder `quorate` in the user's cache directory ($XDG_CACHE_HOME, or .cache in $HOME), created when it is
- * missing. Code in it is executed, so it must belong to the user that runs the program, and be writable only by that
- * user. Undefined when there is none and it cannot be created.
+ * Returns the folder `quorate` in $NODE_COMPILE_CACHE, $XDG_CACHE_HOME or $HOME/.cache, created when it is missing.
+ * Code in it is executed, so it must belong to the user that runs the program, and be writable only by that user.
+ * Undefined when there is none and it cannot be created.
  */
 export const cacheFolder = (env: Environment, userId = process.getuid?.()): string | undefined => {
-  const { XDG_CACHE_HOME: chosen = '', HOME: home = '' } = env
+  const { NODE_COMPILE_CACHE: named = '', XDG_CACHE_HOME: chosen = '', HOME: home = '' } = env
   if (userId === undefined) return undefined
   try {
-    let parent = chosen
-    if (!isAbsolute(chosen)) {
+    let parent = named === '' ? chosen : resolve(named)
+    if (!isAbsolute(parent)) {
       // With `sudo` the home may belong to another user, who could not write there any more.
       if (!isAbsolute(home) || statSync(home).uid !== userId) return undefined
       parent = join(home, '.cache')

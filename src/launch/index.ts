@@ -1,3 +1,4 @@
-export { keepCompiledCode, useCompiledCode } from './compiled-code.js'
+export { loadScript } from './cached-script.js'
+export { useCompiledCode } from './compiled-code.js'
 export { platformProblem } from './platforms.js'
 export { nameSources } from './source-names.js'

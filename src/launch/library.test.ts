@@ -1,7 +1,8 @@
-import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import t from 'tap'
 import { loadLibrary } from './library.js'
 
@@ -17,12 +18,13 @@ t.test(
     const folder = mkdtempSync(join(tmpdir(), 'quorate-library-'))
     t.teardown(() => rmSync(folder, { recursive: true, force: true }))
     writeFileSync(join(folder, 'library.cjs'), SOURCE)
+    symlinkSync(fileURLToPath(new URL('../../node_modules', import.meta.url)), join(folder, 'node_modules'))
     const env = { XDG_CACHE_HOME: folder }
     const cache = join(folder, 'quorate')
     const plainly = (): Record<string, unknown> =>
       createRequire(import.meta.url)(join(folder, 'library.cjs')) as Record<string, unknown>
-    const start = async (build: string, variables: Record<string, string> = env): Promise<void> => {
-      const { startIt, other } = loadLibrary(folder, build, plainly, variables) as {
+    const start = async (variables: Record<string, string> = env): Promise<void> => {
+      const { startIt, other } = loadLibrary(folder, plainly, variables) as {
         startIt: (a: number, b: number) => Promise<unknown>
         other: () => Error
       }
@@ -34,23 +36,20 @@ t.test(
       return readdirSync(cache)
     }
 
-    await start('a', { ...env, NODE_DISABLE_COMPILE_CACHE: '1' })
+    await start({ ...env, NODE_DISABLE_COMPILE_CACHE: '1' })
     t.notOk(readdirSync(folder).includes('quorate'))
-    await start('a')
+    await start()
     const [name] = await filesAfter(1)
     const path = join(cache, name!)
     const kept = readFileSync(path)
-    await start('a')
+    await start()
     await pause(100)
     t.same(readFileSync(path), kept, 'nothing is written again')
 
     const damaged = Buffer.from(kept)
     damaged.fill(0, damaged.length >> 1)
     writeFileSync(path, damaged)
-    await start('a')
+    await start()
     while (readFileSync(path).equals(damaged)) await pause(5)
-
-    await start('b')
-    t.equal((await filesAfter(2)).length, 2, 'another build has code of its own')
   },
 )

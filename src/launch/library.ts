@@ -1,22 +1,17 @@
 // Loads the package for programs. Compiling it takes most of the time until `startEtcd` resolves, so the compiled code
-// is cached, in the same folder as the program's (compiled-code.ts). Node.js' own cache would affect all other code in
-// the process too.
+// is cached.
 
-import { createHash } from 'node:crypto'
-import { readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
+import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { Script, constants, runInThisContext } from 'node:vm'
-import { cacheFolder, removeOld } from './compiled-code.js'
+import { runInThisContext } from 'node:vm'
+import { type Exports as Library, loadScript } from './cached-script.js'
+import type { Environment } from './compiled-code.js'
 import { platformProblem } from './platforms.js'
 
-type Environment = Readonly<Record<string, string | undefined>>
-type Library = Readonly<Record<string, unknown>>
 type Start = (...options: readonly unknown[]) => Promise<unknown>
 
 /** Time after a start when the first calls are compiled too. */
 const KEEP_AFTER_MS = 50
-const DIGEST_BYTES = 32
 
 /** As `load`. @throws Error that says so where the packages have no build for this platform */
 export const loadLibrary = (...parts: Parameters<typeof load>): Library => {
@@ -29,53 +24,19 @@ export const loadLibrary = (...parts: Parameters<typeof load>): Library => {
 }
 
 /**
- * `folder` is that of the bundle, `build` differs between builds. `plainly` loads the same file through Node.js: where
- * nothing can be cached, and in programs bundled into one file with it.
+ * `folder` is that of the bundle. `plainly` loads the same file through Node.js: under test runners, and in programs
+ * bundled into one file with it.
  */
-const load = (folder: string, build: string, plainly: () => Library, env: Environment = process.env): Library => {
+const load = (folder: string, plainly: () => Library, env: Environment = process.env): Library => {
   const path = join(folder, 'library.cjs')
-  const importModuleDynamically = importsAsUsual()
-  const cache = isOwnRealm() && !isLeftToNode(env) ? cacheFolder(env) : undefined
-  const found = statSync(path, { throwIfNoEntry: false })
-  if (importModuleDynamically === undefined || cache === undefined || found === undefined) return plainly()
-  // V8 compares only the length of a source, not its text, so the time of the last edit is a part of the name.
-  const source = `${build}-${Math.trunc(found.mtimeMs).toString(36)}`
-  const file = join(cache, `library-${source}-${process.version}-${process.arch}`)
-  const cachedData = read(file)
-  const script = new Script(
-    `(function (exports, require, module, __filename, __dirname) {${readFileSync(path, 'utf8')}\n})`,
-    { filename: path, cachedData, importModuleDynamically },
-  )
-  const module: { exports: Library } = { exports: {} }
-  const run = script.runInThisContext() as (...parts: readonly unknown[]) => void
-  run(module.exports, createRequire(path), module, path, folder)
-  if (cachedData !== undefined && script.cachedDataRejected !== true) return module.exports
-  return keeping(module.exports, () => keep(cache, file, script))
+  if (!isOwnRealm() || !existsSync(path)) return plainly()
+  // Compiling every function would delay the first start, often the only one, and change a flag of the host's V8.
+  const { exports, keep } = loadScript(path, 'used', env)
+  return keep === undefined ? exports : keeping(exports, keep)
 }
-
-/** Undefined before Node.js 20.12, where a script has no `import()`. */
-const importsAsUsual = (): number | undefined =>
-  (constants as Partial<typeof constants> | undefined)?.USE_MAIN_CONTEXT_DEFAULT_LOADER
 
 /** Test runners load each file in a realm of its own, with other classes than a script would see. */
 const isOwnRealm = (): boolean => runInThisContext('Object') === Object
-
-const isLeftToNode = (env: Environment): boolean =>
-  env['NODE_COMPILE_CACHE'] !== undefined || env['NODE_DISABLE_COMPILE_CACHE'] !== undefined
-
-/** Reads a checksum, then the code: V8 does not verify it, and a crash of the machine may have left half of it. */
-const read = (file: string): Buffer | undefined => {
-  try {
-    const bytes = readFileSync(file)
-    const code = bytes.subarray(DIGEST_BYTES)
-    return digestOf(code).equals(bytes.subarray(0, DIGEST_BYTES)) ? code : undefined
-  } catch {
-    // The first start, or the file is being removed.
-    return undefined
-  }
-}
-
-const digestOf = (bytes: Uint8Array): Buffer => createHash('sha256').update(bytes).digest()
 
 /** Calls `keep` once, soon after the first server has started. */
 const keeping = (library: Library, keep: () => void): Library => {
@@ -90,21 +51,4 @@ const keeping = (library: Library, keep: () => void): Library => {
     }
   const starts = Object.entries(library).filter(([name]) => name.startsWith('start'))
   return { ...library, ...Object.fromEntries(starts.map(([name, start]) => [name, starting(start as Start)])) }
-}
-
-/** Writes the file atomically: several processes may start at once. */
-const keep = (folder: string, file: string, script: Script): void => {
-  const temporary = `${file}.${process.pid}`
-  try {
-    const code = script.createCachedData()
-    try {
-      writeFileSync(temporary, Buffer.concat([digestOf(code), code]), { mode: 0o600 })
-      renameSync(temporary, file)
-    } finally {
-      rmSync(temporary, { force: true })
-    }
-    removeOld(folder, Date.now())
-  } catch {
-    // Read-only, full or missing: the next start compiles again.
-  }
 }

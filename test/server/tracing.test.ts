@@ -250,22 +250,11 @@ t.test('an exhausted collector gets spans again only if it says when, and large 
   t.equal(clock.timers, 0)
 })
 
-t.test('without the flag no tracing code is loaded', async (t) => {
-  const read = (file: string): string => readFileSync(join(repositoryRoot, 'bundle', file), 'utf8')
-  /** Returns the files loaded together with `file`; those behind `import()` are not. */
-  const loaded = new Set<string>()
-  const load = (file: string): void => {
-    if (loaded.has(file)) return
-    loaded.add(file)
-    for (const [, next] of read(file).matchAll(/^(?:import|\} from) ?.*?"\.\/([\w-]+\.js)";?$/gm)) load(next!)
-  }
-  const [, serve] = /import\("\.\/(serve-\w+\.js)"\)/.exec(read('main.js')) ?? []
-  load('main.js')
-  load(serve!)
-  const sources = [...loaded].map(read)
-  t.ok(
-    sources.some((source) => source.includes('distributed tracing setup enabled')),
-    'the server was found',
-  )
-  t.notOk(sources.some((source) => source.includes('failed to send traces to the collector')))
+t.test('without the flag no tracing code runs', async (t) => {
+  // The bundler wraps a module in a function `init_...`, which each importer calls.
+  const script = readFileSync(join(repositoryRoot, 'bundle/server.cjs'), 'utf8')
+  const [, init] = /var (\w+) = __esm\(\{\s*"src\/tracing\/index\.ts"/.exec(script) ?? []
+  const calls = script.split('\n').filter((line) => line.includes(`${init}()`))
+  t.equal(calls.length, 1)
+  t.match(calls[0], /Tracing.* = await /)
 })

@@ -1,0 +1,65 @@
+// Builds the server and the library as scripts: one CommonJS file each, whose compiled code can be cached
+// (src/launch/cached-script.ts). Large parts that few need stay in ES modules of their own.
+import { join, relative } from 'node:path'
+import { build } from 'esbuild'
+import { packages } from './packages.mjs'
+
+/**
+ * Targets of `import()` that stay outside of scripts, with the names of their files. A part has its own copy of each
+ * module of src/ that it uses: `instanceof` does not work across its border.
+ */
+export const PARTS = new Map([
+  ...['asn1js', 'jose', 'pkijs', 'ws'].map((name) => [name, name]),
+  ['./src/commands/backup/newest.js', 'newest'],
+])
+
+/** Creates the URL of the file on first use, because `URL` is slow to load. */
+const IMPORT_META = `const $import = { get url() { return require('node:url').pathToFileURL(__filename).href } };`
+
+/** Bundles `entry` into NAME.cjs. `isLate` is that of `packages`. Gives its text and source map, the files by name, and the inputs. */
+export async function script(root, { banner = '', define, isLate, ...options }, outside, entry, name) {
+  const importsFile = `${name}-imports.cjs`
+  const { outputFiles, metafile } = await build({
+    ...options,
+    entryPoints: [{ in: `./${entry}`, out: name }],
+    format: 'cjs',
+    outExtension: { '.js': '.cjs' },
+    define: { 'import.meta.url': '$import.url', ...define },
+    banner: { js: `'use strict'; ${IMPORT_META} const $later = (path) => require('./${importsFile}')[path](); ${banner}` },
+    plugins: [parts(root), packages(root, outside, isLate)],
+  })
+  const textOf = (ending) => outputFiles.find(({ path }) => path.endsWith(ending))?.text
+  // `import()` in a script is missing before Node.js 20.12 and experimental since, so a plain module does it. The new
+  // word is as long as the old one: the source map stays right.
+  const imports = Object.values(metafile.outputs).flatMap((output) => output.imports)
+  const paths = [...new Set(imports.filter(({ kind }) => kind === 'dynamic-import').map(({ path }) => `"${path}"`))]
+  const text = paths.reduce((code, path) => code.replaceAll(`import(${path})`, `$later(${path})`), textOf('.cjs'))
+  const files = new Map([
+    [`${name}.cjs`, text],
+    [importsFile, paths.map((path) => `exports[${path}] = () => import(${path})\n`).join('')],
+  ])
+  return { text, map: textOf('.map'), files, inputs: Object.keys(metafile.inputs) }
+}
+
+const parts = (root) => ({
+  name: 'parts',
+  setup({ onResolve }) {
+    onResolve({ filter: /./ }, ({ path, kind, resolveDir }) => {
+      if (kind !== 'dynamic-import') return undefined
+      const name = PARTS.get(path) ?? PARTS.get(`./${relative(root, join(resolveDir, path)).replaceAll('\\', '/')}`)
+      return name === undefined ? undefined : { path: `./${name}.js`, external: true }
+    })
+  },
+})
+
+/** Makes the program take src/commands/serve.ts from server.cjs. */
+export const serverFromScript = {
+  name: 'server-from-script',
+  setup({ onLoad }) {
+    onLoad({ filter: /src.commands.serve\.ts$/ }, () => ({
+      contents: `import { fileURLToPath } from 'node:url'
+import { loadScript } from '../launch/index.js'
+export const { serve } = loadScript(fileURLToPath(new URL('server.cjs', import.meta.url)), 'whole').exports`,
+    }))
+  },
+}

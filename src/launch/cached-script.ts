@@ -1,0 +1,182 @@
+// Runs a CommonJS file of the bundle with a code cache of its own. Node.js' cache exists only from 22.1 on, holds only
+// functions that have run, and affects all other code in the process.
+//
+//   SCRIPT-KEY.code   code, as V8 serialises it
+//                     u32 CRC-32C of the source and the code
+//
+// V8 checks its version, its flags and the length of the source, but neither the text of the source nor the code: with
+// a damaged file it would crash. KEY separates installations, versions of Node.js and flags of V8.
+
+import { isAscii } from 'node:buffer'
+import {
+  accessSync,
+  closeSync,
+  constants,
+  fstatSync,
+  openSync,
+  readSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs'
+import { createRequire } from 'node:module'
+import { basename, dirname, join } from 'node:path'
+import { Script } from 'node:vm'
+import { type Environment, cacheFolder, removeOld } from './compiled-code.js'
+
+export type Exports = Readonly<Record<string, unknown>>
+
+export interface LoadedScript {
+  readonly exports: Exports
+  /** Writes the functions compiled so far; undefined when there is nothing to write, or no place. Never fails. */
+  readonly keep: (() => void) | undefined
+}
+
+type Extent = 'whole' | 'used'
+type Checksum = (bytes: Uint8Array | string, before?: number) => number
+
+const CHECKSUM_BYTES = 4
+/** V8's code begins with its magic number and hashes of its version, the source's length and its flags. */
+const V8_HEADER_BYTES = 16
+
+/**
+ * Runs the file at `path`, which must not use `import()`. Its code is read from its own folder, where an image has it,
+ * or from `cacheFolder`. Missing code is written there: for `whole` at once and with every function, so that it does
+ * not depend on the work of this process; for `used` by `keep`, which V8 accepts only if no flag has changed by then.
+ */
+export function loadScript(path: string, extent: Extent, env: Environment = process.env): LoadedScript {
+  const files = new BorrowedFiles()
+  const { script, keep } = compiled(path, extent, env, files)
+  files.release()
+  const module = { exports: {} }
+  const body = script.runInThisContext() as (...parts: readonly unknown[]) => void
+  body(module.exports, createRequire(path), module, path, dirname(path))
+  return { exports: module.exports, keep }
+}
+
+function compiled(
+  path: string,
+  extent: Extent,
+  env: Environment,
+  files: BorrowedFiles,
+): { readonly script: Script; readonly keep?: () => void } {
+  const source = files.read(path, '(function (exports, require, module, __filename, __dirname) {', '\n})')
+  // Node.js keeps long Latin-1 strings outside of V8's heap.
+  const compile = (cachedData?: Buffer): Script =>
+    new Script(source.toString(isAscii(source) ? 'latin1' : 'utf8'), { filename: path, cachedData })
+  if (env['NODE_DISABLE_COMPILE_CACHE'] !== undefined) return { script: compile() }
+
+  const require = createRequire(path)
+  const { crc32c } = require('@node-rs/crc32') as { crc32c: Checksum }
+  const sourceSum = crc32c(source)
+  const sumOf: Checksum = (code) => crc32c(code, sourceSum)
+  const name = nameOf(path, crc32c)
+  const shipped = readCode(files, join(dirname(path), name), sumOf)
+  const folder = shipped === undefined ? cacheFolder(env) : undefined
+  if (folder === undefined) return { script: compile(shipped) }
+
+  const file = join(folder, name)
+  const code = readCode(files, file, sumOf)
+  if (code !== undefined || !isWritable(folder)) {
+    const script = compile(code)
+    // Made by another build of this version of Node.js: the next start replaces it.
+    if (script.cachedDataRejected === true) remove(file)
+    return { script }
+  }
+  if (extent === 'used') {
+    const script = compile()
+    return { script, keep: () => write(file, script, sumOf) }
+  }
+  const { setFlagsFromString } = require('node:v8') as typeof import('node:v8')
+  setFlagsFromString('--no-lazy')
+  const script = compile()
+  setFlagsFromString('--lazy')
+  write(file, script, sumOf)
+  return { script }
+}
+
+/** Code keeps the path of its source for stack traces, so that is a part of the key. */
+const nameOf = (path: string, checksum: Checksum): string => {
+  const v8 = checksum(new Script('').createCachedData().subarray(0, V8_HEADER_BYTES))
+  return `${basename(path, '.cjs')}-${checksum(`${path} ${process.version} ${process.arch}`, v8).toString(16)}.code`
+}
+
+const readCode = (files: BorrowedFiles, file: string, sumOf: Checksum): Buffer | undefined => {
+  try {
+    const bytes = files.read(file)
+    const code = bytes.subarray(0, -CHECKSUM_BYTES)
+    return sumOf(code) === bytes.readUInt32LE(code.length) ? code : undefined
+  } catch {
+    // The first start, or the file is empty or being removed.
+    return undefined
+  }
+}
+
+/** Writes the file atomically: several processes may start at once. The checksum covers those with equal ids. */
+const write = (file: string, script: Script, sumOf: Checksum): void => {
+  const temporary = `${file}.${process.pid}`
+  try {
+    const code = script.createCachedData()
+    const sum = Buffer.alloc(CHECKSUM_BYTES)
+    sum.writeUInt32LE(sumOf(code))
+    writeFileSync(temporary, code, { mode: 0o600 })
+    writeFileSync(temporary, sum, { mode: 0o600, flag: 'a' })
+    renameSync(temporary, file)
+  } catch {
+    // Full or missing: the next start compiles again.
+    remove(temporary)
+  }
+  removeOld(dirname(file), Date.now())
+}
+
+const isWritable = (folder: string): boolean => {
+  try {
+    accessSync(folder, constants.W_OK)
+    return true
+  } catch {
+    return false
+  }
+}
+
+const remove = (file: string): void => {
+  try {
+    rmSync(file)
+  } catch {
+    // Missing or read-only.
+  }
+}
+
+/** Node.js 20 has resizable buffers, the types of ES2023 do not. */
+const Resizable = ArrayBuffer as unknown as new (
+  sizeBytes: number,
+  options: { maxByteLength: number },
+) => ArrayBuffer & { resize(sizeBytes: number): void }
+
+/** Contents of files in memory that returns to the system at `release`; other buffers stay until a full collection. */
+class BorrowedFiles {
+  readonly #memories: InstanceType<typeof Resizable>[] = []
+
+  /** Returns the file's bytes between two ASCII texts. */
+  read(path: string, before = '', after = ''): Buffer {
+    const fd = openSync(path, 'r')
+    try {
+      const end = before.length + fstatSync(fd).size
+      const memory = new Resizable(end + after.length, { maxByteLength: end + after.length })
+      this.#memories.push(memory)
+      const bytes = Buffer.from(memory)
+      for (let pos = bytes.write(before); pos < end;) {
+        const sizeBytes = readSync(fd, bytes, pos, end - pos, null)
+        if (sizeBytes === 0) throw new Error(`${path} was truncated while it was read`)
+        pos += sizeBytes
+      }
+      bytes.write(after, end)
+      return bytes
+    } finally {
+      closeSync(fd)
+    }
+  }
+
+  release(): void {
+    for (const memory of this.#memories) memory.resize(0)
+  }
+}
