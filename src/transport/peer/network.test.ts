@@ -170,7 +170,11 @@ t.test('tries addresses in turn, and accepts new ones', async (t) => {
 })
 
 t.test('forwarded proposals come last in their lane', async (t) => {
-  const [a, b] = await pair(t)
+  // The order holds within one turn of decoding, which does not end while time stands still.
+  const [a, b] = [await startMember(1, { clock: new HandClock({ turns: 'process' }) }), await startMember(2)]
+  t.teardown(() => Promise.all([a.close(), b.close()]))
+  join(a, b)
+  await connected(a, b)
   b.network.send([
     message(MessageType.MsgProp, 77n as never, a, { entries: entries(0, 1, 10) }),
     message(MessageType.MsgApp, b, a, { index: index(1) }),
