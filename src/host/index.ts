@@ -15,6 +15,7 @@ export {
   loggerOver,
   openLogger,
 } from './process-logger.js'
+export { RotatedFiles, type RotationOptions, backupsOf } from './rotating-file.js'
 export { notifyReady } from './sd-notify.js'
 export { endEarlyAsProcessOne, onStopSignal, setProcessTitle } from './signals.js'
 export { stayAwake } from './stay-awake.js'

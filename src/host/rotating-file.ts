@@ -23,19 +23,17 @@ const MODE = 0o600
 export class RotatingFile {
   readonly #path: string
   readonly #options: RotationOptions
-  readonly #nowMs: () => number
+  readonly #rotated: RotatedFiles
   #fd: number
   #sizeBytes: number
   /** The file ends with an incomplete line, because the disk was full. */
   #isTorn = false
-  /** The background work, one rotation after the other. */
-  #tidying: Promise<void> = Promise.resolve()
 
   /** @throws the error of opening the file. */
   constructor(path: string, options: RotationOptions, nowMs: () => number = Date.now) {
     this.#path = path
     this.#options = options
-    this.#nowMs = nowMs
+    this.#rotated = new RotatedFiles(path, options, nowMs)
     this.#fd = openSync(path, 'a', MODE)
     this.#sizeBytes = fstatSync(this.#fd).size
   }
@@ -61,19 +59,45 @@ export class RotatingFile {
   /** Resolves when the background work is done too. */
   async close(): Promise<void> {
     closeSync(this.#fd)
-    await this.#tidying
+    await this.#rotated.idle()
   }
 
   #rotate(): void {
-    const fd = openRenamed(this.#path, this.#backupPath())
+    const fd = openRenamed(this.#path, this.#rotated.nextPath())
     closeSync(this.#fd)
     this.#fd = fd
     this.#sizeBytes = 0
+    this.#rotated.tidy()
+  }
+}
+
+/** The renamed files of a log at `path`. */
+export class RotatedFiles {
+  readonly #path: string
+  readonly #options: RotationOptions
+  readonly #nowMs: () => number
+  /** The background work, one rotation after the other. */
+  #tidying: Promise<void> = Promise.resolve()
+
+  constructor(path: string, options: RotationOptions, nowMs: () => number) {
+    this.#path = path
+    this.#options = options
+    this.#nowMs = nowMs
+  }
+
+  /** Resolves when the background work is done. */
+  idle(): Promise<void> {
+    return this.#tidying
+  }
+
+  /** Deletes and compresses files in the background. */
+  tidy(): void {
     // An error here (a full disk, a manually deleted file) must not affect the server; the next rotation tries again.
     this.#tidying = this.#tidying.then(() => this.#tidy()).catch(() => undefined)
   }
 
-  #backupPath(): string {
+  /** Returns an unused name for the current file. */
+  nextPath(): string {
     const extension = extname(this.#path)
     const stem = basename(this.#path, extension)
     const pathAt = (timeMs: number): string =>
@@ -117,7 +141,10 @@ const backupWallMs = (timeMs: number, localTime: boolean): number =>
   localTime ? timeMs + new Date(timeMs).getTimezoneOffset() * 60_000 : timeMs
 
 /** Returns the renamed files of `path` among `names`, newest first; times are those in the names, read as UTC. */
-const backupsOf = (path: string, names: readonly string[]): { readonly name: string; readonly timeMs: number }[] => {
+export const backupsOf = (
+  path: string,
+  names: readonly string[],
+): { readonly name: string; readonly timeMs: number }[] => {
   const extension = extname(path)
   const prefix = `${basename(path, extension)}-`
   return names
