@@ -3,7 +3,8 @@
 //
 // An adapter decodes a request, creates the object that the service answers (`InvokedUnary`, `InvokedStream`), and
 // calls `invoke` or `open`. It then reports the progress to the invoker: `received` and `sent` for messages, `answered`
-// when the service has answered a unary call, and `ended` or `closed` once for every call.
+// when the service has answered a unary call, and `ended` or `closed` once for every call. It reports a call
+// that it refuses before it has such an object with `refused`.
 
 import {
   ANONYMOUS,
@@ -38,6 +39,8 @@ interface Invoked {
   startedMs: number
   /** The caller if the adapter knows it; otherwise the invoker identifies it. */
   readonly caller?: Caller | undefined
+  /** State of an invoker that audits the call. */
+  trail?: unknown
   /** Ends the call because its deadline has passed. */
   onDeadline(): void
 }
@@ -171,14 +174,19 @@ export class Invoker {
   }
 
   /** Reports the end of a unary call, whatever the reason; refused calls too. */
-  ended({ info }: UnaryEndpoint, { startedMs }: InvokedUnary, code: Code): void {
+  ended({ info }: UnaryEndpoint, { startedMs }: InvokedUnary, { code }: Status): void {
     this.#handled(info, startedMs, code)
   }
 
   /** Like `ended`, for a stream. */
-  closed({ info }: StreamEndpoint, call: InvokedStream, code: Code): void {
+  closed({ info }: StreamEndpoint, call: InvokedStream, { code }: Status): void {
     this.#gate?.closeStream(call)
     this.#handled(info, call.startedMs, code)
+  }
+
+  /** Reports a call that its adapter refused for its headers or its encoding. */
+  refused(_endpoint: Endpoint, _call: Call, _status: Status): void {
+    // Metrics leave these calls out, as etcd's do. The audit log overrides this.
   }
 
   #handled(info: MethodInfo, startedMs: number, code: Code): void {

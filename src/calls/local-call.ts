@@ -7,6 +7,7 @@ import { NOT_STARTED } from './invoker.js'
 /** Longest delay of a timer; later deadlines need several. */
 const TIMER_MS_MAX = 2 ** 31 - 1
 
+export const OK: Status = { code: Code.ok, message: '' }
 export const CANCELED: Status = { code: Code.canceled, message: 'context canceled' }
 const DEADLINE: Status = { code: Code.deadlineExceeded, message: 'context deadline exceeded' }
 
@@ -38,6 +39,7 @@ export class CallFailed extends Error {
 export abstract class LocalCall implements Call {
   /** Set by the invoker. */
   startedMs = NOT_STARTED
+  trail: unknown = undefined
   readonly caller: Caller | undefined
   readonly deadlineMs: number | undefined
   readonly #origin: Call
@@ -64,6 +66,10 @@ export abstract class LocalCall implements Call {
 
   get commonName(): string | undefined {
     return this.#origin.commonName
+  }
+
+  get via(): Call['via'] {
+    return this.#origin.via ?? 'process'
   }
 
   get isEnded(): boolean {

@@ -6,14 +6,12 @@
 
 import { RingQueue } from '../base/index.js'
 import type { CancelCause, Clock, Status, StreamHandler } from '../env/index.js'
-import { Code } from '../env/index.js'
 import type { StreamEndpoint } from './endpoint.js'
 import type { InvokedStream, Invoker } from './invoker.js'
-import { CANCELED, LocalCall, type LocalCallOptions } from './local-call.js'
+import { CANCELED, LocalCall, type LocalCallOptions, OK } from './local-call.js'
 
 /** The same as for a connection. */
 const HIGH_WATER_BYTES = 1024 * 1024
-const OK: Status = { code: Code.ok, message: '' }
 
 export interface StreamReceiver<Res> {
   /** Called in order; the receiver owns the message. */
@@ -137,7 +135,7 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
     if (!this.settle()) return false
     this.#handler = undefined
     this.#end = status
-    this.#invoker.closed(this.#endpoint, this, status.code)
+    this.#invoker.closed(this.#endpoint, this, status)
     this.#schedule()
     return true
   }

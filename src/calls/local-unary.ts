@@ -1,10 +1,9 @@
 // Unary call from inside the process.
 
 import type { AnswerWatcher, CancelCause, Clock, Status } from '../env/index.js'
-import { Code } from '../env/index.js'
 import type { UnaryEndpoint } from './endpoint.js'
 import type { InvokedUnary, Invoker } from './invoker.js'
-import { CallFailed, LocalCall, type LocalCallOptions } from './local-call.js'
+import { CallFailed, LocalCall, type LocalCallOptions, OK } from './local-call.js'
 
 /** Receives the result once, possibly before `start` returns. */
 export interface Outcome {
@@ -51,7 +50,7 @@ export class LocalUnary extends LocalCall implements InvokedUnary {
       // Services answer with views of reused memory and in forms made for encoding. The copy has neither.
       const bytes = pieces === undefined ? response.encode(message) : undefined
       this.#invoker.sent(this.#endpoint, bytes?.length ?? sizeOf(pieces))
-      this.#invoker.ended(this.#endpoint, this, Code.ok)
+      this.#invoker.ended(this.#endpoint, this, OK)
       if (bytes === undefined) this.#outcome.resolveLong?.(message)
       else this.#outcome.resolve(response.decode(bytes, 0, bytes.length))
     }
@@ -77,7 +76,7 @@ export class LocalUnary extends LocalCall implements InvokedUnary {
 
   #finish(status: Status): boolean {
     if (!this.settle()) return false
-    this.#invoker.ended(this.#endpoint, this, status.code)
+    this.#invoker.ended(this.#endpoint, this, status)
     this.#outcome.reject(new CallFailed(status))
     return true
   }

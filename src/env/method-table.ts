@@ -56,6 +56,8 @@ export interface Call {
   readonly peer: string
   /** Common name of the client's verified certificate; empty when it has none, undefined without a certificate. */
   readonly commonName?: string | undefined
+  /** Source of a call that did not come by gRPC. */
+  readonly via?: 'gateway' | 'process' | undefined
   /** Time on the clock's monotonic scale; undefined without `grpc-timeout`. */
   readonly deadlineMs: number | undefined
 }

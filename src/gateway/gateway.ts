@@ -2,14 +2,14 @@
 
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import type { Invoker } from '../calls/index.js'
-import type { Clock, Status } from '../env/index.js'
+import type { Call, Clock, Status } from '../env/index.js'
 import { type GatewayRoute, gatewayRoutes } from '../proto/json/index.js'
 import { type ErrorForm, errorFormFor, failureJson, routingFailures } from './failures.js'
 import { HttpOutlet } from './http-outlet.js'
 import { InOrder } from './in-order.js'
 import { type CallSetup, type Held, JsonCall } from './json-call.js'
 import { GATEWAY_LIMITS } from './limits.js'
-import { deadlineOf, originOf } from './origin.js'
+import { HttpOrigin, deadlineOf } from './origin.js'
 import type { Outlet } from './outlet.js'
 import { Websockets, asksForWebsocket } from './websockets.js'
 
@@ -22,6 +22,8 @@ export interface GatewayOptions {
   readonly stoppedStatus: Status
   /** Returns address and port of a client, for logs. */
   readonly peerOf: (socket: IncomingMessage['socket']) => string
+  /** Returns the common name of a client's verified certificate, for logs. */
+  readonly commonNameOf?: (socket: IncomingMessage['socket']) => string | undefined
 }
 
 /** Everything about a request except its body. */
@@ -29,7 +31,7 @@ interface Target {
   readonly path: string
   readonly method: string | undefined
   readonly headers: IncomingHttpHeaders
-  readonly peer: string
+  readonly origin: Call
   readonly errorForm: ErrorForm
 }
 
@@ -68,7 +70,7 @@ export class Gateway {
     const { headers, method, socket } = request
     const outlet = new HttpOutlet(response, this.#options.clock, () => call?.drained())
     const errorForm = errorFormFor(headers['user-agent'])
-    const target = { path, method, headers, peer: this.#options.peerOf(socket), errorForm }
+    const target = { path, method, headers, origin: this.#originOf(headers, socket), errorForm }
     const call = this.#open(target, outlet, request)
     let unseenBytes = 0
     request.on('data', (chunk: Buffer) => {
@@ -83,10 +85,10 @@ export class Gateway {
   }
 
   async #talk(request: IncomingMessage, response: ServerResponse, path: string): Promise<void> {
-    const peer = this.#options.peerOf(request.socket)
     const socket = await this.#websockets.accept(request, response)
     if (socket === undefined) return
-    const target = { path, method: 'POST', headers: socket.headers, peer, errorForm: '3.7' } as const
+    const origin = this.#originOf({ ...socket.headers, 'user-agent': request.headers['user-agent'] }, request.socket)
+    const target = { path, method: 'POST', headers: socket.headers, origin, errorForm: '3.7' } as const
     const call = this.#open(target, socket, socket)
     socket.listen({
       onText: (text) => call?.push(text),
@@ -95,11 +97,17 @@ export class Gateway {
     })
   }
 
+  #originOf(headers: IncomingHttpHeaders, socket: IncomingMessage['socket']): Call {
+    const { peerOf, commonNameOf } = this.#options
+    return new HttpOrigin(headers, peerOf(socket), () => commonNameOf?.(socket))
+  }
+
   /** Returns undefined after it refused the call. */
   #open(target: Target, outlet: Outlet, source: CallSetup['source']): JsonCall | undefined {
     const { invoker, clock, receiveBytesMax, stoppedStatus } = this.#options
-    const { errorForm, headers, peer } = target
+    const { errorForm, headers, origin } = target
     const refuse = (status: Status): undefined => {
+      if (endpoint !== undefined) invoker.refused(endpoint, origin, status)
       outlet.fail(status, failureJson(status, errorForm))
       return undefined
     }
@@ -112,7 +120,7 @@ export class Gateway {
     const call = new JsonCall({
       ...{ invoker, clock, receiveBytesMax, held: this.#held },
       ...{ route, endpoint, outlet, source, errorForm },
-      options: { origin: originOf(headers, peer), deadlineMs },
+      options: { origin, deadlineMs },
     })
     this.#calls.add(call)
     if (this.#isStopping && call.isEndless) call.refuse(stoppedStatus)

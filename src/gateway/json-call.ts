@@ -89,9 +89,10 @@ export class JsonCall {
   /** Ends the call and sends the reason to the client. */
   refuse(status: Status): void {
     this.#dropRequests()
-    const { outlet, errorForm } = this.#setup
-    if (this.#invocation === undefined) outlet.fail(status, failureJson(status, errorForm))
-    else this.#invocation.cut('shutdown', status)
+    if (this.#invocation !== undefined) return this.#invocation.cut('shutdown', status)
+    const { invoker, endpoint, options, outlet, errorForm } = this.#setup
+    invoker.refused(endpoint, options.origin, status)
+    outlet.fail(status, failureJson(status, errorForm))
   }
 
   #invoke(): Invocation {

@@ -7,7 +7,7 @@ const METADATA_PREFIX = 'grpc-metadata-'
 /** Marks a call that came through the gateway: its caller is not identified by a certificate. */
 const GATEWAY_MARK = 'grpcgateway-accept'
 
-/** Metadata from `authorization` and from `Grpc-Metadata-...` headers. */
+/** Metadata from `authorization`, `user-agent` and `Grpc-Metadata-...` headers. */
 export class HeaderMetadata implements CallMetadata {
   readonly #headers: IncomingHttpHeaders
 
@@ -17,22 +17,32 @@ export class HeaderMetadata implements CallMetadata {
 
   get(name: string): string | undefined {
     if (name === GATEWAY_MARK) return this.#headers.accept ?? ''
-    const own = name === 'authorization' ? this.#headers.authorization : undefined
+    const own = name === 'authorization' || name === 'user-agent' ? this.#headers[name] : undefined
     const value = own ?? this.#headers[METADATA_PREFIX + name]
     // Header values arrive with one code unit per byte.
     return typeof value === 'string' ? Buffer.from(value, 'latin1').toString('utf8') : undefined
   }
 }
 
-/**
- * Returns the call without a common name, even if the client has a certificate: as in etcd, only tokens identify
- * callers of the gateway.
- */
-export const originOf = (headers: IncomingHttpHeaders, peer: string): Call => ({
-  metadata: new HeaderMetadata(headers),
-  peer,
-  deadlineMs: undefined,
-})
+/** The client of an HTTP request. */
+export class HttpOrigin implements Call {
+  readonly via = 'gateway'
+  readonly deadlineMs = undefined
+  readonly metadata: CallMetadata
+  readonly peer: string
+  readonly #readName: () => string | undefined
+
+  constructor(headers: IncomingHttpHeaders, peer: string, readName: () => string | undefined) {
+    this.metadata = new HeaderMetadata(headers)
+    this.peer = peer
+    this.#readName = readName
+  }
+
+  /** For logs. As in etcd, only tokens identify callers of the gateway: see `GATEWAY_MARK`. */
+  get commonName(): string | undefined {
+    return this.#readName()
+  }
+}
 
 const UNIT_MS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 1000, m: 1, u: 1e-3, n: 1e-6 }
 

@@ -51,7 +51,7 @@ export class LateGateway {
   async #load(): Promise<Gateway> {
     const { Gateway } = await import('../gateway/index.js')
     const { clock, invoker, receiveBytesMax } = this.#wiring
-    const options = { clock, invoker, receiveBytesMax, stoppedStatus: errors.stopped, peerOf: addressOf }
+    const options = { clock, invoker, receiveBytesMax, stoppedStatus: errors.stopped, peerOf: addressOf, commonNameOf }
     this.#gateway = new Gateway(options)
     if (this.#isClosed) this.#gateway.close()
     return this.#gateway

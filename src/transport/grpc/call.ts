@@ -45,6 +45,7 @@ export interface Received {
 }
 
 const OK: Status = { code: Code.ok, message: '' }
+const RESET: Status = { code: Code.canceled, message: 'context canceled' }
 const MALFORMED: unique symbol = Symbol('malformed')
 
 export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
@@ -54,6 +55,7 @@ export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
   readonly #context: ConnectionContext
   /** Set by the invoker. */
   startedMs = NOT_STARTED
+  trail: unknown = undefined
   #deadline: Deadline | undefined = undefined
   #hasAnswered = false
   #isEnded = false
@@ -107,11 +109,11 @@ export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
   /** Tells the service that the call ended for another reason than its response. */
   protected abstract notify(cause: CancelCause): void
   /** Reports the end of the call to the invoker. */
-  protected abstract reportEnd(code: Code): void
+  protected abstract reportEnd(status: Status): void
 
   onReset(lost: boolean): void {
     if (this.#isEnded) return
-    this.#settle(Code.canceled)
+    this.#settle(RESET)
     this.notify(lost ? 'transport' : 'canceled')
   }
 
@@ -203,7 +205,7 @@ export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
   /** Ends the call with the service's status. False when it was already over. */
   protected finish(status: Status): boolean {
     if (this.#isEnded) return false
-    this.#settle(status.code)
+    this.#settle(status)
     if (this.#hasAnswered) this.#stream.end(trailersOf(status))
     else if (status.code !== Code.ok) this.#refuse(failureFields(status))
     else {
@@ -223,7 +225,7 @@ export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
     this.#stream.respond(fields, true)
   }
 
-  #settle(code: Code): void {
+  #settle(status: Status): void {
     this.#isEnded = true
     const { server } = this.#context
     server.openCalls--
@@ -232,7 +234,7 @@ export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
       this.#context.partialBytes -= this.#heldBytes
       this.#heldBytes = 0
     }
-    this.reportEnd(code)
+    this.reportEnd(status)
   }
 }
 

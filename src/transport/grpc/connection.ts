@@ -94,14 +94,14 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
     }
     const timeoutMs = admit(request)
     if (typeof timeoutMs !== 'number') {
-      refuse(stream, timeoutMs.httpStatus, timeoutMs.status)
+      this.#refuse(stream, request, timeoutMs.httpStatus, timeoutMs.status)
       return
     }
     const deadlineMs = timeoutMs === Number.POSITIVE_INFINITY ? timeoutMs : this.server.clock.monotonicMs() + timeoutMs
     const endpoint = this.server.invoker.find(request.path)
-    if (endpoint === undefined) refuse(stream, 200, this.#unknown(request.path))
+    if (endpoint === undefined) this.#refuse(stream, request, 200, this.#unknown(request.path))
     else if (!isKnownEncoding(request.grpcEncoding)) {
-      refuse(stream, 200, grpcText.noDecompressor(request.grpcEncoding ?? ''))
+      this.#refuse(stream, request, 200, grpcText.noDecompressor(request.grpcEncoding ?? ''))
     } else if (isUnary(endpoint)) {
       stream.reader = new UnaryRpc(stream, request, endpoint, this, deadlineMs)
     } else {
@@ -122,6 +122,17 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
   onClosed(): void {
     this.#keepalive?.cancel()
     this.#setup.onClosed(this)
+  }
+
+  /** Ends a request before it becomes a call. */
+  #refuse(stream: Http2Stream, request: Request, httpStatus: number, status: Status): void {
+    const { invoker } = this.server
+    const endpoint = invoker.find(request.path)
+    if (endpoint !== undefined) {
+      const { peer, commonName } = stream.owner
+      invoker.refused(endpoint, { metadata: this.metadataOf(request), peer, commonName, deadlineMs: undefined }, status)
+    }
+    stream.respond(failureFields(status, httpStatus), true)
   }
 
   #unknown(path: string): Status {
@@ -164,8 +175,3 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
 
 const TOO_MANY_PINGS = 'too_many_pings'
 const TIMER_MAX_MS = 2 ** 31 - 1
-
-/** Ends a request before it becomes a call. */
-function refuse(stream: Http2Stream, httpStatus: number, status: Status): void {
-  stream.respond(failureFields(status, httpStatus), true)
-}

@@ -1,7 +1,7 @@
 // A call with a stream of responses, and often of requests.
 
 import type { InvokedStream, StreamEndpoint } from '../../calls/index.js'
-import type { CancelCause, Code, Status, StreamHandler, StreamMethod } from '../../env/index.js'
+import type { CancelCause, Status, StreamHandler, StreamMethod } from '../../env/index.js'
 import { grpcText } from './grpc-text.js'
 import type { Http2Stream, Request } from '../http2/index.js'
 import { BaseCall, type ConnectionContext } from './call.js'
@@ -94,8 +94,8 @@ export class StreamRpc extends BaseCall implements InvokedStream {
     this.#readOn()
   }
 
-  protected override reportEnd(code: Code): void {
-    this.server.invoker.closed(this.#endpoint, this, code)
+  protected override reportEnd(status: Status): void {
+    this.server.invoker.closed(this.#endpoint, this, status)
   }
 
   protected override notify(cause: CancelCause): void {

@@ -1,7 +1,7 @@
 // A call with one request and one response.
 
 import type { InvokedUnary, UnaryEndpoint } from '../../calls/index.js'
-import type { AnswerWatcher, CancelCause, Code, Status } from '../../env/index.js'
+import type { AnswerWatcher, CancelCause, Status } from '../../env/index.js'
 import { grpcText } from './grpc-text.js'
 import type { Http2Stream, Request } from '../http2/index.js'
 import { readUint32 } from '../http2/protocol.js'
@@ -91,8 +91,8 @@ export class UnaryRpc extends BaseCall implements InvokedUnary {
     // A single response needs no flow control.
   }
 
-  protected override reportEnd(code: Code): void {
-    this.server.invoker.ended(this.#endpoint, this, code)
+  protected override reportEnd(status: Status): void {
+    this.server.invoker.ended(this.#endpoint, this, status)
   }
 
   protected override notify(cause: CancelCause): void {
