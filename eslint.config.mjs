@@ -54,6 +54,7 @@ export default tseslint.config(
   {
     files: ['src/**/*.ts'],
     ignores: [
+      'src/audit/{file-sink,socket-sink,read-files}.ts',
       'src/host/**',
       'src/storage/**',
       'src/transport/**',

@@ -5,6 +5,7 @@ import { ignoreSignals } from './signals.js'
 
 /** Maps the first argument to a command. Any other argument is a flag of the server. */
 export const SUBCOMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
+  audit: async () => (await import('./audit.js')).audit,
   backup: async () => (await import('./backup/index.js')).backup,
   decrypt: async () => (await import('./decrypt.js')).decrypt,
   gateway: async () => (await import('./gateway/index.js')).gateway,

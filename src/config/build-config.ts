@@ -2,6 +2,7 @@
 
 import { formatDuration, formatMs } from '../base/index.js'
 import { join } from 'node:path'
+import { auditConfig } from './audit-config.js'
 import { discoveryConfig } from './discovery-config.js'
 import { HOUR_NS, MILLISECOND_NS, MINUTE_NS, SECOND_NS } from './duration.js'
 import { formatGates, resolveGates } from './feature-gates.js'
@@ -129,6 +130,7 @@ export const buildConfig = (parts: ConfigParts, lines: LogLine[]): ServerConfig 
     downgradeCheckMs: settings.get('downgrade-check-time') / MILLISECOND_NS,
     gates: resolveGates(settings.get('feature-gates')),
     logging,
+    audit: auditConfig(settings),
     tracing: {
       enabled: settings.get('enable-distributed-tracing'),
       address: settings.get('distributed-tracing-address'),

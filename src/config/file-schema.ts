@@ -27,6 +27,8 @@ export interface FileEntry {
 /** Flags whose comma-separated value is a list in the file. */
 const LISTS: ReadonlySet<FlagName> = new Set<FlagName>([
   'log-outputs',
+  'quorate-audit-kinds',
+  'quorate-audit-prefixes',
   'cipher-suites',
   'discovery-endpoints',
   'client-cert-allowed-hostname',

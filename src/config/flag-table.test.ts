@@ -32,6 +32,7 @@ force-new-cluster unsafe-no-fsync config-file version`
 const OWN = [
   'enable-ui',
   'quorate-encryption-keys',
+  ...['output', 'kinds', 'prefixes', 'read-percent', 'rotation', 'buffer-bytes'].map((end) => `quorate-audit-${end}`),
   'quorate-expect',
   'quorate-remove-after',
   'quorate-learner-reads',

@@ -3,6 +3,42 @@
 import { WORKS, row } from './flag-row.js'
 
 export const quorateFlags = {
+  'quorate-audit-output': row(
+    'string',
+    '',
+    WORKS,
+    'Write an audit log to this file, or to the socket unix:PATH or tcp://HOST:PORT.',
+  ),
+  'quorate-audit-kinds': row(
+    'list',
+    'write,auth,admin,denied',
+    WORKS,
+    'Kinds of calls in the audit log: write, read, lease, auth, admin, status, denied, or all.',
+  ),
+  'quorate-audit-prefixes': row(
+    'list',
+    '',
+    WORKS,
+    'Audit reads and writes only of keys with one of these prefixes; %XX stands for a byte.',
+  ),
+  'quorate-audit-read-percent': row(
+    'uint',
+    '100',
+    WORKS,
+    'Share of the reads that the audit log gets, chosen at random.',
+  ),
+  'quorate-audit-rotation': row(
+    'string',
+    '{"maxsize": 100, "maxbackups": 10}',
+    WORKS,
+    'Rotation of the audit file, in the form of --log-rotation-config-json.',
+  ),
+  'quorate-audit-buffer-bytes': row(
+    'uint',
+    '33554432',
+    WORKS,
+    'Memory for audit lines that wait for their output; further lines are dropped and counted.',
+  ),
   'quorate-expect': row(
     'uint',
     '0',

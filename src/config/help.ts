@@ -5,7 +5,10 @@ import { FLAG_GROUPS } from './flag-table.js'
 /** Version that the server reports to clients, tools and other members. */
 export const SERVER_VERSION = '3.7.1'
 
-const COMMANDS = `  etcd backup
+const COMMANDS = `  etcd audit
+    Search the audit log.
+
+  etcd backup
     Back up a cluster continuously, and restore any moment.
 
   etcd decrypt

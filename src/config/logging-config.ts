@@ -67,6 +67,11 @@ const rotationConfig = (targets: readonly string[], text: string): Parsed<LogRot
   if (files.length > 1 || (targets.length === 1 && files.length === 0)) {
     return failed('--log-outputs requires a single file path when --log-rotate-config-json is defined')
   }
+  return parseRotation(text)
+}
+
+/** Reads the JSON of `--log-rotation-config-json`. */
+export const parseRotation = (text: string): Parsed<LogRotation> => {
   const json = parseJson(text)
   if (!json.ok) return failed(`improperly formatted log rotation config: ${json.error}`)
   const invalid = (kind: string, what: string) =>
@@ -98,7 +103,8 @@ const rotationOf = (fields: Partial<Record<keyof typeof ROTATION_FIELDS, number 
   compress: fields.compress === true,
 })
 
-const isRotationField = (name: string): name is keyof typeof ROTATION_FIELDS => Object.hasOwn(ROTATION_FIELDS, name)
+export const isRotationField = (name: string): name is keyof typeof ROTATION_FIELDS =>
+  Object.hasOwn(ROTATION_FIELDS, name)
 
 const parseJson = (text: string): Parsed<unknown> => {
   try {

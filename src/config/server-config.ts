@@ -1,5 +1,6 @@
 // Typed, immutable configuration of the server. All of its values were checked.
 
+import type { Key } from '../base/index.js'
 import type { FeatureGate } from './feature-gates.js'
 import type { ListenUrl } from './urls.js'
 
@@ -17,6 +18,17 @@ export type AuthTokenConfig =
       readonly privateKeyFile: string
       readonly ttlMs: number
     }
+
+export interface AuditConfig {
+  readonly output:
+    | { readonly file: string; readonly rotation: LogRotation }
+    | { readonly socket: { readonly path: string } | { readonly host: string; readonly port: number } }
+  readonly kinds: readonly string[]
+  /** Empty for all keys. */
+  readonly prefixes: readonly Key[]
+  readonly readPercent: number
+  readonly bufferBytes: number
+}
 
 export interface TlsFiles {
   /** Paths; empty if not given. */
@@ -223,6 +235,8 @@ export interface ServerConfig {
 
   readonly gates: readonly FeatureGate[]
   readonly logging: LoggingConfig
+  /** Undefined without an audit log. */
+  readonly audit: AuditConfig | undefined
   readonly tracing: TracingConfig
   /** Fields of the line `starting an etcd server` that are derived from flags, in order. */
   readonly startFields: Readonly<Record<string, unknown>>

@@ -2,6 +2,7 @@
 
 import { formatDuration } from '../base/index.js'
 import { DEFAULT_CLUSTER } from './default-cluster.js'
+import { auditRule } from './audit-config.js'
 import { resolveGates } from './feature-gates.js'
 import { quote } from './go-text.js'
 import { type LogLine, line } from './outcome.js'
@@ -31,6 +32,7 @@ export const validate = (settings: Settings, advertiseMissing: boolean, lines: L
   absenceRule(settings) ??
   replicaRules(settings) ??
   tracingRule(settings) ??
+  auditRule(settings) ??
   featureRules(settings, lines) ??
   tlsRules(settings)
 

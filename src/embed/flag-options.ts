@@ -210,6 +210,18 @@ export interface FlagOptions {
   readonly warningApplyDuration?: number | string | undefined
   /** Answering a request for longer than this is logged. Default: `300ms`. */
   readonly warningUnaryRequestDuration?: number | string | undefined
+  /** Write an audit log to this file, or to the socket unix:PATH or tcp://HOST:PORT. */
+  readonly quorateAuditOutput?: string | undefined
+  /** Kinds of calls in the audit log: write, read, lease, auth, admin, status, denied, or all. Default: `write,auth,admin,denied`. */
+  readonly quorateAuditKinds?: string | readonly string[] | undefined
+  /** Audit reads and writes only of keys with one of these prefixes; %XX stands for a byte. */
+  readonly quorateAuditPrefixes?: string | readonly string[] | undefined
+  /** Share of the reads that the audit log gets, chosen at random. Default: `100`. */
+  readonly quorateAuditReadPercent?: number | undefined
+  /** Rotation of the audit file, in the form of --log-rotation-config-json. Default: `{"maxsize": 100, "maxbackups": 10}`. */
+  readonly quorateAuditRotation?: string | undefined
+  /** Memory for audit lines that wait for their output; further lines are dropped and counted. Default: `33554432`. */
+  readonly quorateAuditBufferBytes?: number | undefined
   /** With --initial-cluster-state=auto: number of members that begin the cluster, the first ones of the list; 0 is all. Default: `0`. */
   readonly quorateExpect?: number | undefined
   /** Rebuild this member from the others when its data is damaged or differs from theirs. Default: `true`. */

@@ -38,7 +38,7 @@ export {
   requestKindOf,
   requestText,
 } from './requests/kinds.js'
-export type { Attribute } from './requests/text.js'
+export { type Attribute, hexLease } from './requests/text.js'
 export { decodeLogged, readDeepRequest } from './requests/deep-txn.js'
 export * from './downgrade-json.js'
 export * from './member-json.js'

@@ -3,6 +3,7 @@
 
 import type { ServerEnvironment } from './environment.js'
 import { type ListenUrl, type ServerConfig, parsePeerUrls, urlTexts } from '../config/index.js'
+import type { Audit } from '../audit/index.js'
 import { type MemberId, hexId } from '../base/index.js'
 import { Invoker, LocalChannel } from '../calls/index.js'
 import {
@@ -61,6 +62,7 @@ import {
   queriesOf,
   receiverOf,
 } from './peer-wiring.js'
+import { openAudit } from './audit-wiring.js'
 import { type OpenData, bootstrap } from './bootstrap.js'
 import { withBoundPorts } from './bound-ports.js'
 import { connectionsMaxOf } from './connections-max.js'
@@ -107,6 +109,8 @@ export class Server {
   #traces: TraceLines | undefined
   /** Undefined without tracing. */
   #tracing: Tracing | undefined
+  /** Undefined without an audit log. */
+  #audit: Audit | undefined
   #closing: Promise<void> | undefined
   #channel: LocalChannel | undefined
   /** Status that the gRPC health service reports. */
@@ -201,6 +205,8 @@ export class Server {
     const tracing = await openTracing(config, this.#env)
     this.#tracing = tracing
     this.#closers.push(async () => tracing?.close())
+    this.#audit = await openAudit(config, this.#env)
+    this.#closers.push(async () => this.#audit?.close())
     // Open this before anything is written, so that a start with wrong keys can be repeated.
     const login = await openLogin(config, this.#env, () => state.accounts.revision)
     this.#closers.push(async () => login.tokens.close())
@@ -433,8 +439,8 @@ export class Server {
         }),
       planDatabaseFile: planSnapshotFile,
     }
-    const followed = this.#tracing?.follow(parts, (request) => network.sendTraced(request))
-    return new Member(followed ?? parts, memberOptions(this.#config))
+    const followed = this.#tracing?.follow(parts, (request) => network.sendTraced(request)) ?? parts
+    return new Member(this.#audit?.follow(followed) ?? followed, memberOptions(this.#config))
   }
 
   #slowApplies(): Counter {
@@ -500,15 +506,17 @@ export class Server {
     const identifyLater = (call: Call, gaveUp: AbortSignal): Promise<Caller> =>
       member.accounts.callerLater(call, gaveUp)
     // Services that build on others call them like a client, but do not count as clients in the metrics.
-    const inner = new Invoker({ gate: openGate(), requests: log, identify, identifyLater, services: basic, clock })
+    const innerOptions = { gate: openGate(), requests: log, identify, identifyLater, services: basic, clock }
+    const inner = this.#audit?.invoker(innerOptions, 'services') ?? new Invoker(innerOptions)
     const channel = new LocalChannel(inner, clock)
     const services = [...basic, ...traced(coordinationServices({ member, clock, channel }))]
     const clients = openGate((kind, version) => requests(kind, version).inc())
     const gate = this.#env.outerGate?.(clients) ?? clients
-    const invoker = new Invoker({
+    const options = {
       ...{ gate: this.#tracing?.gate(gate) ?? gate, observer, requests: log, identify, identifyLater },
       ...{ services, clock },
-    })
+    }
+    const invoker = this.#audit?.invoker(options, 'clients') ?? new Invoker(options)
     this.#channel = new LocalChannel(invoker, clock)
     return invoker
   }

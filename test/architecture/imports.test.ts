@@ -8,7 +8,7 @@ const root = join(import.meta.dirname, '../../../src')
 
 const core = ['base', 'env', 'proto']
 const services = [...core, 'raft', 'mvcc', 'lease', 'auth', 'apply', 'member', 'rpc']
-const shell = ['calls', 'storage', 'transport', 'http', 'gateway', 'config', 'host']
+const shell = ['calls', 'storage', 'transport', 'http', 'gateway', 'config', 'host', 'audit']
 /** Folder -> folders it may import. */
 const MAY_IMPORT: Record<string, readonly string[]> = {
   base: [],
@@ -31,6 +31,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   migration: [...core, 'mvcc', 'apply', 'member', 'storage'],
   encryption: [...core, 'storage'],
   tracing: [...core, 'member'],
+  audit: [...core, 'mvcc', 'calls', 'member', 'host'],
   ui: [],
   client: core,
   discovery: [...core, 'config', 'client'],

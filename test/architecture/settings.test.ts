@@ -28,6 +28,8 @@ const OTHER: Readonly<Record<Exclude<Kind, 'bool' | 'ignored'>, string>> = {
   gates: 'CompactHashCheck=false',
 }
 
+const audited = (...flags: string[]): string[] => ['output=file', ...flags].map((flag) => `--quorate-audit-${flag}`)
+
 /** Flags that need other flags with them. */
 const GIVEN: Partial<Record<FlagName, readonly string[]>> = {
   'election-timeout': ['--election-timeout=7000'],
@@ -42,6 +44,11 @@ const GIVEN: Partial<Record<FlagName, readonly string[]>> = {
   ],
   'quorate-remove-after': ['--quorate-remove-after=1h'],
   'quorate-learner-max-lag': ['--quorate-learner-max-lag=7s', '--quorate-learner-reads'],
+  'quorate-audit-kinds': audited('kinds=all'),
+  'quorate-audit-prefixes': audited('prefixes=other'),
+  'quorate-audit-read-percent': audited('kinds=read', 'read-percent=7'),
+  'quorate-audit-rotation': audited('rotation={}'),
+  'quorate-audit-buffer-bytes': audited('buffer-bytes=700000'),
   'log-level': ['--log-level=debug'],
   'log-format': ['--log-format=console'],
   metrics: ['--metrics=extensive'],

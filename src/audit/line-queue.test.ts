@@ -1,0 +1,68 @@
+import t from 'tap'
+import { escapeKey, keyOf } from '../base/index.js'
+import { seededRandom } from '../base/testing.js'
+import { type LogFields, noMetrics, silentLogger } from '../env/index.js'
+import { HandClock } from '../env/testing.js'
+import { LineQueue, type Sink } from './line-queue.js'
+import { LineWriter } from './line-writer.js'
+
+function add(queue: LineQueue, fields: string): void {
+  queue.begin().text(fields)
+  queue.end()
+}
+
+function setUp(write: Sink['write']) {
+  const clock = new HandClock()
+  const told = { dropped: 0 }
+  const warn = (_: string, fields?: LogFields): void => void (told.dropped += Number(fields?.['dropped'] ?? 0))
+  const env = { clock, logger: { ...silentLogger, warn }, metrics: noMetrics }
+  return { clock, told, queue: new LineQueue({ write, close: async () => undefined }, 'm', 50_000, env) }
+}
+
+t.test('with failed and partial writes, each line arrives whole and in order or is counted at its place', async (t) => {
+  const random = seededRandom(1)
+  let text = ''
+  let failsPercent = 30
+  const { clock, told, queue } = setUp(async (bytes) => {
+    if (random.below(100) < failsPercent) throw new Error('full')
+    const taken = Math.min(bytes.length, 1 + random.below(40_000))
+    text += Buffer.from(bytes.subarray(0, taken)).toString()
+    return taken
+  })
+  for (let n = 0; n < 3000; n++) {
+    add(queue, `,"n":${n},"pad":"${'x'.repeat(n % 1000 === 0 ? 60_000 : random.below(1000))}"`)
+    if (n % 20 === 0) await clock.advance(random.below(100))
+  }
+  failsPercent = 0
+  await queue.close()
+  let [next, lastSeq, gaps] = [0, 0, 0]
+  for (const line of text.trimEnd().split('\n')) {
+    const { n = next, seq, dropped = 0 } = JSON.parse(line) as { n?: number; seq: number; dropped?: number }
+    if (n !== next || seq !== lastSeq + dropped + 1) t.fail(line)
+    next += dropped || 1
+    gaps += dropped
+    lastSeq = seq
+  }
+  t.equal(next, 3000)
+  t.ok(gaps > 100 && gaps < 2900, `${gaps} dropped`)
+  t.equal(told.dropped, gaps)
+  t.equal(clock.timers, 0)
+})
+
+t.test('closes beside a write that never ends, and tells its lines', async (t) => {
+  const { clock, told, queue } = setUp(() => new Promise(() => undefined))
+  add(queue, '')
+  await clock.advance(100)
+  add(queue, '')
+  await Promise.all([queue.close(), clock.advance(2000)])
+  t.equal(told.dropped, 2)
+  t.equal(clock.timers, 0)
+})
+
+t.test('the writer agrees with strings, also beyond its first buffer', async (t) => {
+  const numbers = Array.from({ length: 16 }, (_, power) => [10 ** power - 1, 10 ** power]).flat()
+  const key = Uint8Array.from({ length: 250_000 }, (_, i) => i)
+  const writer = new LineWriter()
+  for (const number of numbers) writer.integer(number)
+  t.ok(keyOf(writer.key(key).take()) === numbers.join('') + escapeKey(keyOf(key)))
+})

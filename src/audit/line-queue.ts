@@ -1,0 +1,182 @@
+// Numbers the lines and holds them until their output takes them. `end` never waits: without room it drops the line,
+// and the loss is told in a metric, in the server's log, and in a line at the place of the gap.
+//
+// Lines are gathered into blocks, which leave with one write at a time. A failed write is repeated,
+// so an outage that fits into the buffer loses nothing.
+
+import { EMPTY_BYTES } from '../base/index.js'
+import type { Clock, Counter, Logger, Metrics, Timer } from '../env/index.js'
+import { LineWriter, ascii } from './line-writer.js'
+import { GAP, field } from './line.js'
+
+export interface Sink {
+  /** Resolves with the number of bytes taken, at least one. `bytes` are borrowed. One call at a time. */
+  write(bytes: Uint8Array): Promise<number>
+  /** May be called during a write, and does not wait for it. */
+  close(): Promise<void>
+}
+
+export interface QueueEnvironment {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly metrics: Metrics
+}
+
+/** Longest wait of a line for others. A write for each turn would compete with the syncs of the raft log. */
+const GATHER_MS = 50
+const BLOCK_BYTES = 256 * 1024
+const RETRY_MS = 250
+const WARN_MS = 10_000
+const CLOSE_MS = 2000
+const NEWLINE = 0x0a
+
+export class LineQueue {
+  readonly #sink: Sink
+  readonly #member: string
+  readonly #bytesMax: number
+  readonly #env: QueueEnvironment
+  readonly #droppedTotal: Counter
+  readonly #writer = new LineWriter()
+  /** Position in the writer of the line that has begun. */
+  #linePos = 0
+  readonly #blocks: Uint8Array[] = []
+  /** Size of all waiting lines. */
+  #bytes = 0
+  #seq = 0
+  /** Beginning of the lines of the millisecond `#startMs`. */
+  #start: Uint8Array = EMPTY_BYTES
+  #startMs = -1
+  /** Dropped lines that the audit log has not told yet, and the time of the first. */
+  #gap = 0
+  #gapSince = ''
+  /** Dropped lines that the server's log has not told yet. */
+  #untold = 0
+  #warnTimer: Timer | undefined
+  #failedMs = -Infinity
+  #writeTimer: Timer | undefined
+  #writing: Promise<void> | undefined
+  #state: 'open' | 'closing' | 'closed' = 'open'
+
+  constructor(sink: Sink, member: string, bytesMax: number, env: QueueEnvironment) {
+    this.#sink = sink
+    this.#member = field('member', member)
+    this.#bytesMax = bytesMax
+    this.#env = env
+    this.#droppedTotal = env.metrics.counter('quorate_audit_dropped_lines_total', 'Audit lines that found no room.')
+    env.metrics.gaugeFrom('quorate_audit_buffered_bytes', 'Audit lines that wait for their output.', () => this.#bytes)
+  }
+
+  /** Begins a line. The caller writes JSON fields, each after a comma, and calls `end`. */
+  begin(): LineWriter {
+    const nowMs = this.#env.clock.wallMs()
+    if (nowMs !== this.#startMs) {
+      this.#startMs = nowMs
+      this.#start = ascii(`{"time":"${new Date(nowMs).toISOString()}"${this.#member},"seq":`)
+    }
+    this.#linePos = this.#writer.length
+    return this.#writer.bytes(this.#start).integer(++this.#seq)
+  }
+
+  end(): void {
+    // A gap lasts until the output has made room, so that one line tells of it.
+    if (this.#gap > 0 || this.#bytes + this.#writer.length - this.#linePos > this.#bytesMax) this.#drop()
+    else this.#keep()
+    this.#schedule(GATHER_MS)
+  }
+
+  /** Writes the waiting lines, for a short time at most, and reports the rest as dropped. */
+  async close(): Promise<void> {
+    if (this.#state !== 'open') return
+    this.#state = 'closing'
+    this.#writeTimer?.cancel()
+    await new Promise<void>((resolve) => {
+      const timer = this.#env.clock.after(CLOSE_MS, resolve)
+      void this.#drain().then(() => resolve(timer.cancel()))
+    })
+    this.#state = 'closed'
+    this.#seal()
+    for (const block of this.#blocks) {
+      for (let pos = block.indexOf(NEWLINE); pos >= 0; pos = block.indexOf(NEWLINE, pos + 1)) this.#untold++
+    }
+    this.#warnTimer?.cancel()
+    this.#warn()
+    await this.#sink.close()
+  }
+
+  #keep(): void {
+    const { length } = this.#writer.text('}\n')
+    this.#bytes += length - this.#linePos
+    if (length >= BLOCK_BYTES) this.#seal()
+  }
+
+  #seal(): void {
+    if (this.#writer.length > 0) this.#blocks.push(this.#writer.take())
+  }
+
+  #drop(): void {
+    if (this.#gap++ === 0) this.#gapSince = new Date(this.#env.clock.wallMs()).toISOString()
+    this.#writer.length = this.#linePos
+    this.#untold++
+    this.#droppedTotal.inc()
+    if (this.#warnTimer === undefined) this.#warn()
+  }
+
+  readonly #warn = (): void => {
+    this.#warnTimer = undefined
+    if (this.#untold === 0) return
+    this.#env.logger.warn('dropped audit lines', { dropped: this.#untold })
+    this.#untold = 0
+    if (this.#state === 'open') this.#warnTimer = this.#env.clock.after(WARN_MS, this.#warn)
+  }
+
+  #schedule(delayMs: number): void {
+    if (this.#writeTimer !== undefined || this.#writing !== undefined || this.#state !== 'open') return
+    this.#writeTimer = this.#env.clock.after(delayMs, this.#onDue)
+  }
+
+  readonly #onDue = (): void => {
+    this.#writeTimer = undefined
+    this.#writing = this.#write().then((isWritten) => {
+      this.#writing = undefined
+      if (this.#bytes > 0 || this.#gap > 0) this.#schedule(isWritten ? GATHER_MS : RETRY_MS)
+    })
+  }
+
+  async #drain(): Promise<void> {
+    await this.#writing
+    while (this.#state !== 'closed' && (this.#bytes > 0 || this.#gap > 0)) if (!(await this.#write())) return
+  }
+
+  /** Writes until the lines that arrived meanwhile are few. Resolves with false after an error. */
+  async #write(): Promise<boolean> {
+    try {
+      do {
+        if (this.#blocks.length === 0) this.#seal()
+        if (this.#blocks.length > 0) await this.#writeFirst()
+        if (this.#gap > 0 && this.#bytes <= this.#bytesMax / 2) {
+          this.begin().text(field('call', GAP) + field('dropped', this.#gap) + field('since', this.#gapSince))
+          this.#keep()
+          this.#gap = 0
+        }
+      } while (this.#state !== 'closed' && this.#blocks.length > 0)
+      return true
+    } catch (error) {
+      const { clock, logger } = this.#env
+      if (this.#state !== 'closed' && clock.monotonicMs() - this.#failedMs >= WARN_MS) {
+        this.#failedMs = clock.monotonicMs()
+        logger.warn('failed to write the audit log; its lines wait', { 'buffered-bytes': this.#bytes, error })
+      }
+      return false
+    }
+  }
+
+  /** Writes the first block. Bytes stay in the queue until the output has them. */
+  async #writeFirst(): Promise<void> {
+    const blocks = this.#blocks
+    const bytes = blocks[0]!
+    const taken = await this.#sink.write(bytes)
+    this.#bytes -= taken
+    if (taken === bytes.length) blocks.shift()
+    else blocks[0] = bytes.subarray(taken)
+  }
+}

@@ -1,0 +1,76 @@
+// Builds lines as bytes in one reused buffer, without a string for each number and key.
+
+import { type Key, escapeKey } from '../base/index.js'
+
+const START_BYTES = 512 * 1024
+/** Form of each byte in a key. */
+const ESCAPED = Array.from({ length: 256 }, (_, byte) => escapeKey(String.fromCharCode(byte) as Key))
+
+export const ascii = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'latin1'))
+
+export class LineWriter {
+  /** Number of bytes written; lowering it takes them back. */
+  length = 0
+  #buffer = new Uint8Array(START_BYTES)
+
+  bytes(bytes: Uint8Array): this {
+    this.#room(bytes.length).set(bytes, this.length)
+    this.length += bytes.length
+    return this
+  }
+
+  /** `text` is ASCII. */
+  text(text: string): this {
+    const buffer = this.#room(text.length)
+    const start = this.length
+    for (let i = 0; i < text.length; i++) buffer[start + i] = text.charCodeAt(i)
+    this.length += text.length
+    return this
+  }
+
+  integer(value: number): this {
+    if (value < 0 || value >= 1e9) return this.text(String(value))
+    let digits = 1
+    for (let limit = 10; limit <= value; limit *= 10) digits++
+    const buffer = this.#room(digits)
+    const start = this.length
+    for (let rest = value | 0, i = digits - 1; i >= 0; i--) {
+      const tenth = (rest / 10) | 0
+      buffer[start + i] = 0x30 + rest - tenth * 10
+      rest = tenth
+    }
+    this.length += digits
+    return this
+  }
+
+  /** Writes the form of `escapeKey`. */
+  key(key: Uint8Array): this {
+    const buffer = this.#room(3 * key.length)
+    let pos = this.length
+    for (let i = 0; i < key.length; i++) {
+      const byte = key[i]!
+      const form = ESCAPED[byte]!
+      if (form.length === 1) buffer[pos++] = byte
+      else for (let j = 0; j < 3; j++) buffer[pos++] = form.charCodeAt(j)
+    }
+    this.length = pos
+    return this
+  }
+
+  /** Returns the written bytes, owned, and begins anew. */
+  take(): Uint8Array {
+    const bytes = new Uint8Array(this.#buffer.subarray(0, this.length))
+    this.length = 0
+    if (this.#buffer.length > START_BYTES) this.#buffer = new Uint8Array(START_BYTES)
+    return bytes
+  }
+
+  #room(sizeBytes: number): Uint8Array {
+    if (this.length + sizeBytes > this.#buffer.length) {
+      const grown = new Uint8Array(2 * (this.length + sizeBytes))
+      grown.set(this.#buffer)
+      this.#buffer = grown
+    }
+    return this.#buffer
+  }
+}

@@ -1,0 +1,21 @@
+// Runs the examples of docs/audit.md.
+import t from 'tap'
+import { Workbench } from '../support/workbench.js'
+import { example } from './examples.js'
+import { HEALTHY, Machine, missingMachines } from './machine.js'
+
+t.setTimeout(5 * 60_000)
+
+const start = example('docs/audit.md', 'quorate --quorate-audit-output')
+const search = example('docs/audit.md', 'etcdctl put')
+const printed = example('docs/audit.md', '2026-')
+
+const constant = (line: string): string => line.trim().replace(/^\S+|(?<=address=127.0.0.1:|agent=grpc-go)\S+/g, '')
+
+t.test('finds who deleted a key', { skip: missingMachines('etcdctl') }, async (t) => {
+  const machine = await Machine.start(new Workbench(t))
+  await machine.begin(`cd /var/lib\n${start}`)
+  const written = 'until grep -q DeleteRange audit.log; do sleep 0.1; done'
+  const output = await machine.run(`cd /var/lib\n${HEALTHY}\n${search.replace('sleep 1', written)}`)
+  t.equal(constant(output.trim().split('\n').at(-1)!), constant(printed))
+})
