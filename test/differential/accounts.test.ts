@@ -1,13 +1,15 @@
 // Compares random histories of several users, whose permissions change meanwhile, with real etcd: every response must
-// be equal.
+// be equal, and each call must have exactly its line in the audit log.
 //
 //   OPERATIONS=20000 FIRST_SEED=1   number of operations, and first seed
 import t from 'tap'
+import { AuditFile } from '../support/audit-log.js'
 import type { CallOptions, GrpcClient, Outcome } from '../support/grpc-client.js'
 import { CallFailure, GrpcClient as Client } from '../support/grpc-client.js'
 import { SeededRandom } from '../support/random.js'
 import { subjectKind } from '../support/server.js'
 import { Workbench } from '../support/workbench.js'
+import { AuditModel, factsOf } from './audit-model.js'
 import { Generator, newWorld, type World } from './generator.js'
 import { runHistory, type Side } from './history.js'
 import { as37 } from './known-deltas.js'
@@ -115,7 +117,13 @@ function isTurnedAround(request: unknown): boolean {
 
 t.test(`${operationCount} calls of several users, seed ${seed}`, async (t) => {
   const workbench = new Workbench(t)
-  const servers = await workbench.startBoth({ flags: FLAGS })
+  const audit = new AuditFile(workbench.folder())
+  const model = new AuditModel()
+  const isAudited = subjectKind === 'quorate'
+  const servers = await Promise.all([
+    workbench.start('reference', { flags: FLAGS }),
+    workbench.start(subjectKind, { flags: isAudited ? [...FLAGS, audit.flag, '--quorate-audit-kinds=all'] : FLAGS }),
+  ])
   const sideOf = async (endpoint: string): Promise<UserSide> => {
     const client = workbench.own(new Client(endpoint))
     await prepare(client)
@@ -123,13 +131,15 @@ t.test(`${operationCount} calls of several users, seed ${seed}`, async (t) => {
     await side.login()
     return side
   }
-  const reference = await sideOf(servers.reference.endpoint)
-  const subject = await sideOf(servers.subject.endpoint)
+  const reference = await sideOf(servers[0].endpoint)
+  const subject = await sideOf(servers[1].endpoint)
   const counts = { ok: 0, refused: 0 }
   const counted: Side = {
     answer: async (operation) => {
       const outcome = await subject.answer(operation)
       counts[outcome.ok ? 'ok' : 'refused']++
+      const user = callers.get(operation)
+      model.note(operation, user === 'nobody' ? undefined : user, outcome)
       return outcome
     },
   }
@@ -143,4 +153,18 @@ t.test(`${operationCount} calls of several users, seed ${seed}`, async (t) => {
     last === undefined ? 'equal' : `${callers.get(last)}: ${showOperation(last)}`,
   )
   t.ok(counts.ok > operationCount / 5 && counts.refused > operationCount / 5, JSON.stringify(counts))
+  if (!isAudited) return
+
+  // The last login and one more call enclose the history. Concurrent reads may end in any order.
+  await audit.until(({ call, account }) => call === 'Authenticate' && account === 'bob')
+  await subject.answer(write('Auth/AuthStatus', {}))
+  const lines = (await audit.until(({ call }) => call === 'AuthStatus')).slice(0, -1)
+  const [found, expected] = [lines.map(factsOf).sort(), model.expected.sort()]
+  const wrong = expected.findIndex((facts, i) => facts !== found[i])
+  t.equal(found.length, expected.length, `${expected.length} audit lines`)
+  t.equal(found[wrong], expected[wrong], 'each has the user, outcome, revisions, keys and deletions of its call')
+  t.ok(
+    lines.some(({ call, deleted }) => call === 'Txn' && deleted !== undefined),
+    'transactions deleted keys',
+  )
 })
