@@ -30,6 +30,7 @@ export type Callers = 'clients' | 'services'
 interface Trail extends Asked {
   /** Empty until the service has the call. */
   head: Uint8Array
+  request: unknown
 }
 
 const HEALTH = healthpb.HealthService.name
@@ -46,10 +47,13 @@ export class AuditedInvoker extends Invoker {
   }
 
   override invoke(endpoint: UnaryEndpoint, request: unknown, sizeBytes: number, call: InvokedUnary): void {
-    const { info } = endpoint
-    const isPlainPut = request instanceof etcdserverpb.PutRequest && request.lease === NO_LEASE
-    const kind = isPlainPut ? 'write' : kindOf(info, request)
-    if (info.service !== HEALTH) call.trail = { kind, head: EMPTY_BYTES, request, isPlainPut } satisfies Trail
+    const { info, watch } = endpoint
+    if (request instanceof etcdserverpb.PutRequest && request.lease === NO_LEASE && watch !== undefined) {
+      // Pending requests would make collections longer. A watched call can decode its request again if it fails.
+      call.trail = { kind: 'write', head: EMPTY_BYTES, request: undefined, isPlainPut: true } satisfies Trail
+    } else if (info.service !== HEALTH) {
+      call.trail = { kind: kindOf(info, request), head: EMPTY_BYTES, request, isPlainPut: false } satisfies Trail
+    }
     super.invoke(endpoint, request, sizeBytes, call)
   }
 
@@ -64,7 +68,7 @@ export class AuditedInvoker extends Invoker {
     const trail = trailOf(call)
     if (trail === undefined || trail.head === EMPTY_BYTES) {
       call.trail = undefined
-      this.refused(endpoint, call, status, trail?.request)
+      this.refused(endpoint, call, status, trail?.isPlainPut === true ? call.decodeRequest() : trail?.request)
     } else if (trail.kind === 'read' || trail.kind === 'status') this.#finish(call, undefined, status)
   }
 
@@ -84,6 +88,7 @@ export class AuditedInvoker extends Invoker {
     const trail = trailOf(call)
     if (trail === undefined) return
     call.trail = undefined
+    if (status !== undefined && trail.isPlainPut === true) trail.request = call.decodeRequest()
     this.#lines.record(trail, outcomeOf(status), response)
   }
 }

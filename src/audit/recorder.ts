@@ -77,10 +77,7 @@ export class Recorder {
     }
   }
 
-  /**
-   * Like `record` for a put without a lease that made `change`. It spares a look at the request, which has left the
-   * processor's cache by now.
-   */
+  /** Like `record` for a successful put without a lease, whose change tells all that its line needs. */
   recordPut(head: Uint8Array, { key, main }: Change): void {
     const { prefixes } = this.#selection
     if (!this.#wantsWrites || (prefixes.length > 0 && !prefixes.some((prefix) => key.startsWith(prefix)))) return
