@@ -30,7 +30,10 @@ t.test('with failed and partial writes, each line arrives whole and in order or 
     return taken
   })
   for (let n = 0; n < 3000; n++) {
-    add(queue, `,"n":${n},"pad":"${'x'.repeat(n % 1000 === 0 ? 60_000 : random.below(1000))}"`)
+    add(
+      queue,
+      `,"n":${n},"at":"${new Date(clock.wallMs()).toISOString()}","pad":"${'x'.repeat(n % 1000 === 0 ? 60_000 : random.below(1000))}"`,
+    )
     if (n % 20 === 0) await clock.advance(random.below(100))
   }
   failsPercent = 0
@@ -39,6 +42,7 @@ t.test('with failed and partial writes, each line arrives whole and in order or 
   for (const line of text.trimEnd().split('\n')) {
     const { n = next, seq, dropped = 0 } = JSON.parse(line) as { n?: number; seq: number; dropped?: number }
     if (n !== next || seq !== lastSeq + dropped + 1) t.fail(line)
+    if (dropped === 0 && !/^\{"time":("[^"]+").*"at":\1/.test(line)) t.fail(line)
     next += dropped || 1
     gaps += dropped
     lastSeq = seq

@@ -23,11 +23,12 @@ export interface QueueEnvironment {
 }
 
 /** Longest wait of a line for others. A write for each turn would compete with the syncs of the raft log. */
-const GATHER_MS = 50
+const GATHER_MS = 100
 const BLOCK_BYTES = 256 * 1024
 const RETRY_MS = 250
 const WARN_MS = 10_000
 const CLOSE_MS = 2000
+const MS_POS = '{"time":"2026-01-31T18:00:00.'.length
 const NEWLINE = 0x0a
 
 export class LineQueue {
@@ -68,11 +69,8 @@ export class LineQueue {
 
   /** Begins a line. The caller writes JSON fields, each after a comma, and calls `end`. */
   begin(): LineWriter {
-    const nowMs = this.#env.clock.wallMs()
-    if (nowMs !== this.#startMs) {
-      this.#startMs = nowMs
-      this.#start = ascii(`{"time":"${new Date(nowMs).toISOString()}"${this.#member},"seq":`)
-    }
+    const nowMs = Math.floor(this.#env.clock.wallMs())
+    if (nowMs !== this.#startMs) this.#setTime(nowMs)
     this.#linePos = this.#writer.length
     return this.#writer.bytes(this.#start).integer(++this.#seq)
   }
@@ -101,6 +99,15 @@ export class LineQueue {
     this.#warnTimer?.cancel()
     this.#warn()
     await this.#sink.close()
+  }
+
+  /** Within a second only three digits change. */
+  #setTime(nowMs: number): void {
+    if (Math.floor(nowMs / 1000) !== Math.floor(this.#startMs / 1000)) {
+      this.#start = ascii(`{"time":"${new Date(nowMs).toISOString()}"${this.#member},"seq":`)
+    }
+    this.#startMs = nowMs
+    for (let i = 2, ms = nowMs % 1000; i >= 0; i--, ms = Math.floor(ms / 10)) this.#start[MS_POS + i] = 0x30 + (ms % 10)
   }
 
   #keep(): void {
