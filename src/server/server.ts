@@ -2,25 +2,16 @@
 // only folder that knows all others.
 
 import type { ServerEnvironment } from './environment.js'
-import { type ListenUrl, type ServerConfig, parsePeerUrls, urlTexts } from '../config/index.js'
+import { type ListenUrl, type ServerConfig, urlTexts } from '../config/index.js'
 import type { Audit } from '../audit/index.js'
 import { type MemberId, hexId } from '../base/index.js'
 import { Invoker, LocalChannel } from '../calls/index.js'
-import {
-  type Call,
-  type CallObserver,
-  type Caller,
-  type Counter,
-  type Service,
-  exponentialBuckets,
-} from '../env/index.js'
+import { type Counter, exponentialBuckets } from '../env/index.js'
 import {
   FIGURES_EVERY_MS,
-  GrpcMetrics,
   type HealthSource,
   type MonitoringDeps,
   RecentFigures,
-  STANDARD_METHODS,
   createClientHandler,
   createMetricsHandler,
   createPeerHandler,
@@ -39,7 +30,7 @@ import {
 import { ReceivedDatabase } from '../migration/index.js'
 import { errors } from '../proto/index.js'
 import { EntriesLost } from '../raft/index.js'
-import { HealthState, RequestGate, coordinationServices, createServices, peerQueryService } from '../rpc/index.js'
+import { HealthState, peerQueryService } from '../rpc/index.js'
 import { encodeV2Store, planSnapshotFile } from '../storage/index.js'
 import {
   ServicePort,
@@ -80,7 +71,7 @@ import { FirstState } from './place/first-state.js'
 import { Place, placesFromDns } from './place/place.js'
 import type { Rebuild } from './rebuild/rebuild.js'
 import { accessTo, clientPages, memberHealth, peerPages, startingHealth } from './pages.js'
-import { RequestLog } from './request-log.js'
+import { createInvoker } from './invoker-wiring.js'
 import { StartReport } from './start-report.js'
 import { hasLog, snapshotLoader, storeFolders } from './storage-wiring.js'
 import { openClientTls, openPeerTls } from './tls-wiring.js'
@@ -463,61 +454,22 @@ export class Server {
     return new LateGateway({ invoker, clock, logger, receiveBytesMax, namesCount })
   }
 
-  /** Creates the invoker for all calls of clients. */
   #createInvoker(member: Member): Invoker {
-    const config = this.#config
-    const { clock, metrics, logger } = this.#env
-    const requests = rememberingLast(
-      metrics.counters('etcd_server_client_requests_total', '', ['type', 'client_api_version']),
-    )
-    const openGate = (onClientRequest?: (kind: string, version: string) => void): RequestGate => {
-      const gate = new RequestGate({ member, clock, electionTimeoutMs: config.electionMs, onClientRequest })
-      gate.open()
-      this.#closers.push(async () => gate.close())
-      return gate
-    }
-    const traced = (services: readonly Service[]): readonly Service[] => this.#tracing?.services(services) ?? services
-    const basic = traced(
-      createServices({
-        member,
-        health: this.#grpcHealth,
-        clock,
-        txnOpsMax: config.maxTxnOps,
-        requestBytesMax: config.maxRequestBytes,
-        parsePeerUrls,
-      }),
-    )
-    const observer: CallObserver = new GrpcMetrics(metrics, STANDARD_METHODS, config.extensiveMetrics)
     this.#traces = new TraceLines({
       ...this.#env,
       applyBeganMs: () => this.#applies?.beganMs ?? 0,
       readBeganMs: () => member.readBeganMs,
     })
-    const log = new RequestLog({
-      clock,
-      logger,
-      metrics,
-      warningUnaryMs: config.warningUnaryMs,
-      warningApplyMs: config.warningApplyMs,
-      onSlowRead: () => this.#slowApplies().inc(),
+    const invoker = createInvoker(this.#config, this.#env, {
+      member,
+      health: this.#grpcHealth,
       traces: this.#traces,
+      tracing: this.#tracing,
+      audit: this.#audit,
+      closers: this.#closers,
+      onSlowRead: () => this.#slowApplies().inc(),
     })
-    const identify = (call: Call): Caller | undefined => member.accounts.callerNow(call)
-    const identifyLater = (call: Call, gaveUp: AbortSignal): Promise<Caller> =>
-      member.accounts.callerLater(call, gaveUp)
-    // Services that build on others call them like a client, but do not count as clients in the metrics.
-    const innerOptions = { gate: openGate(), requests: log, identify, identifyLater, services: basic, clock }
-    const inner = this.#audit?.invoker(innerOptions, 'services') ?? new Invoker(innerOptions)
-    const channel = new LocalChannel(inner, clock)
-    const services = [...basic, ...traced(coordinationServices({ member, clock, channel }))]
-    const clients = openGate((kind, version) => requests(kind, version).inc())
-    const gate = this.#env.outerGate?.(clients) ?? clients
-    const options = {
-      ...{ gate: this.#tracing?.gate(gate) ?? gate, observer, requests: log, identify, identifyLater },
-      ...{ services, clock },
-    }
-    const invoker = this.#audit?.invoker(options, 'clients') ?? new Invoker(options)
-    this.#channel = new LocalChannel(invoker, clock)
+    this.#channel = new LocalChannel(invoker, this.#env.clock)
     return invoker
   }
 
@@ -549,17 +501,5 @@ export class Server {
       await close().catch((error: unknown) => logger.error('failed to close a part of the server', { error }))
     }
     logger.info('closed etcd server', fields)
-  }
-}
-
-/** Remembers the last instrument, since consecutive clients often have the same version. */
-function rememberingLast(counters: (...labels: string[]) => Counter): (type: string, version: string) => Counter {
-  const last = new Map<string, { readonly version: string; readonly counter: Counter }>()
-  return (type, version) => {
-    const known = last.get(type)
-    if (known?.version === version) return known.counter
-    const counter = counters(type, version)
-    last.set(type, { version, counter })
-    return counter
   }
 }

@@ -1,0 +1,86 @@
+// Puts the services of a member behind the gate, the metrics, the logs and the traces of calls.
+
+import type { Audit } from '../audit/index.js'
+import { Invoker, LocalChannel } from '../calls/index.js'
+import { type ServerConfig, parsePeerUrls } from '../config/index.js'
+import type { Call, CallObserver, Caller, Counter, Service } from '../env/index.js'
+import { GrpcMetrics, STANDARD_METHODS } from '../http/index.js'
+import type { Member } from '../member/index.js'
+import { type HealthState, RequestGate, coordinationServices, createServices } from '../rpc/index.js'
+import type { Tracing } from '../tracing/index.js'
+import type { ServerEnvironment } from './environment.js'
+import { RequestLog } from './request-log.js'
+import type { TraceLines } from './trace-lines.js'
+
+export interface InvokerParts {
+  readonly member: Member
+  readonly health: HealthState
+  readonly traces: TraceLines
+  readonly tracing: Tracing | undefined
+  readonly audit: Audit | undefined
+  /** Closers of the server; the gates add themselves. */
+  readonly closers: (() => Promise<void>)[]
+  readonly onSlowRead: () => void
+}
+
+/** Creates the invoker for all calls of clients. */
+export function createInvoker(config: ServerConfig, env: ServerEnvironment, parts: InvokerParts): Invoker {
+  const { clock, metrics, logger } = env
+  const { member, health, traces, tracing, audit, closers } = parts
+  const requests = rememberingLast(
+    metrics.counters('etcd_server_client_requests_total', '', ['type', 'client_api_version']),
+  )
+  const openGate = (onClientRequest?: (kind: string, version: string) => void): RequestGate => {
+    const gate = new RequestGate({ member, clock, electionTimeoutMs: config.electionMs, onClientRequest })
+    gate.open()
+    closers.push(async () => gate.close())
+    return gate
+  }
+  const traced = (services: readonly Service[]): readonly Service[] => tracing?.services(services) ?? services
+  const basic = traced(
+    createServices({
+      member,
+      health,
+      clock,
+      txnOpsMax: config.maxTxnOps,
+      requestBytesMax: config.maxRequestBytes,
+      parsePeerUrls,
+    }),
+  )
+  const observer: CallObserver = new GrpcMetrics(metrics, STANDARD_METHODS, config.extensiveMetrics)
+  const log = new RequestLog({
+    clock,
+    logger,
+    metrics,
+    warningUnaryMs: config.warningUnaryMs,
+    warningApplyMs: config.warningApplyMs,
+    onSlowRead: parts.onSlowRead,
+    traces,
+  })
+  const identify = (call: Call): Caller | undefined => member.accounts.callerNow(call)
+  const identifyLater = (call: Call, gaveUp: AbortSignal): Promise<Caller> => member.accounts.callerLater(call, gaveUp)
+  // Services that build on others call them like a client, but do not count as clients in the metrics.
+  const innerOptions = { gate: openGate(), requests: log, identify, identifyLater, services: basic, clock }
+  const inner = audit?.invoker(innerOptions, 'services') ?? new Invoker(innerOptions)
+  const channel = new LocalChannel(inner, clock)
+  const services = [...basic, ...traced(coordinationServices({ member, clock, channel }))]
+  const clients = openGate((kind, version) => requests(kind, version).inc())
+  const gate = env.outerGate?.(clients) ?? clients
+  const options = {
+    ...{ gate: tracing?.gate(gate) ?? gate, observer, requests: log, identify, identifyLater },
+    ...{ services, clock },
+  }
+  return audit?.invoker(options, 'clients') ?? new Invoker(options)
+}
+
+/** Remembers the last instrument, since consecutive clients often have the same version. */
+function rememberingLast(counters: (...labels: string[]) => Counter): (type: string, version: string) => Counter {
+  const last = new Map<string, { readonly version: string; readonly counter: Counter }>()
+  return (type, version) => {
+    const known = last.get(type)
+    if (known?.version === version) return known.counter
+    const counter = counters(type, version)
+    last.set(type, { version, counter })
+    return counter
+  }
+}
