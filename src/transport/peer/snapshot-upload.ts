@@ -117,7 +117,7 @@ export class SnapshotUpload implements CallListener<quoratepeer.SnapshotReply> {
     const hash = createHash('sha256')
     const chunk = Buffer.allocUnsafeSlow(chunkBytes)
     // Reuse one buffer for all frames: the call no longer needs it when it is writable again. New buffers would be
-    // another copy of all rows in V8's external memory, beside LevelDB's, and every 64 MiB of it cause a
+    // another copy of all rows in V8's external memory, beside the store's, and every 64 MiB of it cause a
     // full collection.
     const frames = new Writer(chunkBytes + FRAME_HEAD_BYTES)
     for (;;) {
