@@ -74,8 +74,8 @@ function outlineOfChunk(view: ChunkView): Uint8Array {
 
 /** Yields the outlines of all rows in order: the stored ones, or else those of the rows. */
 export async function* outlinesOf(source: RowSource): AsyncGenerator<readonly Uint8Array[]> {
-  if (source.outlines !== undefined) return yield* source.outlines()
-  for await (const slice of source.scan('key', EMPTY_BYTES, undefined)) yield slice.map(outlineOf)
+  if (source.outlines !== undefined) yield* source.outlines()
+  else for await (const slice of source.scan('key', EMPTY_BYTES, undefined)) yield slice.map(outlineOf)
 }
 
 /** Cursor over the revisions of one chunk's outline. The fields of a revision are valid after `next`. */
