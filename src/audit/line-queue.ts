@@ -6,7 +6,7 @@
 
 import { EMPTY_BYTES } from '../base/index.js'
 import type { Clock, Counter, Logger, Metrics, Timer } from '../env/index.js'
-import { LineWriter, ascii } from './line-writer.js'
+import { BLOCK_BYTES, LineWriter, ascii } from './line-writer.js'
 import { GAP, field } from './line.js'
 
 export interface Sink {
@@ -24,7 +24,6 @@ export interface QueueEnvironment {
 
 /** Longest wait of a line for others. A write for each turn would compete with the syncs of the raft log. */
 const GATHER_MS = 100
-const BLOCK_BYTES = 256 * 1024
 const RETRY_MS = 250
 const WARN_MS = 10_000
 const CLOSE_MS = 2000
@@ -183,7 +182,7 @@ export class LineQueue {
     const bytes = blocks[0]!
     const taken = await this.#sink.write(bytes)
     this.#bytes -= taken
-    if (taken === bytes.length) blocks.shift()
+    if (taken === bytes.length) this.#writer.giveBack(blocks.shift()!)
     else blocks[0] = bytes.subarray(taken)
   }
 }

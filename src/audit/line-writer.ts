@@ -1,8 +1,11 @@
-// Builds lines as bytes in one reused buffer, without a string for each number and key.
+// Builds lines as bytes in reused buffers, without a string for each number and key.
 
 import { type Key, escapeKey } from '../base/index.js'
 
-const START_BYTES = 512 * 1024
+/** Size from which the written bytes should be taken. */
+export const BLOCK_BYTES = 256 * 1024
+const START_BYTES = BLOCK_BYTES + 8 * 1024
+const SPARE_MAX = 16
 /** Form of each byte in a key. */
 const ESCAPED = Array.from({ length: 256 }, (_, byte) => escapeKey(String.fromCharCode(byte) as Key))
 
@@ -11,7 +14,8 @@ export const ascii = (text: string): Uint8Array => new Uint8Array(Buffer.from(te
 export class LineWriter {
   /** Number of bytes written; lowering it takes them back. */
   length = 0
-  #buffer = new Uint8Array(START_BYTES)
+  #buffer: Uint8Array = new Uint8Array(START_BYTES)
+  readonly #spare: Uint8Array[] = []
 
   bytes(bytes: Uint8Array): this {
     this.#room(bytes.length).set(bytes, this.length)
@@ -59,10 +63,16 @@ export class LineWriter {
 
   /** Returns the written bytes, owned, and begins anew. */
   take(): Uint8Array {
-    const bytes = new Uint8Array(this.#buffer.subarray(0, this.length))
+    const bytes = this.#buffer.subarray(0, this.length)
     this.length = 0
-    if (this.#buffer.length > START_BYTES) this.#buffer = new Uint8Array(START_BYTES)
-    return bytes
+    this.#buffer = this.#spare.pop() ?? new Uint8Array(START_BYTES)
+    // A grown buffer may be mostly empty.
+    return bytes.buffer.byteLength === START_BYTES ? bytes : new Uint8Array(bytes)
+  }
+
+  /** Reuses the memory of a result of `take`: new buffers would cause more full collections. */
+  giveBack({ buffer }: Uint8Array): void {
+    if (buffer.byteLength === START_BYTES && this.#spare.length < SPARE_MAX) this.#spare.push(new Uint8Array(buffer))
   }
 
   #room(sizeBytes: number): Uint8Array {
