@@ -200,6 +200,28 @@ t.test('frees dead records by itself, but not under an open view', async (t) => 
   t.equal(machine.fs.openHandles, 0)
 })
 
+t.test('a slow read fetches its neighbours once, and does not fail with them', async (t) => {
+  const machine = await new Machine(6).filled()
+  const { fs, clock, model } = machine
+  const open = fs.open.bind(fs)
+  const fetched: string[] = []
+  fs.open = async (path, how) => {
+    const file = await open(path, how)
+    const readNow = (position: number, length: number): Uint8Array => {
+      if (length < FILE_BYTES) return file.readNow(position, length)
+      fetched.push(path)
+      throw Object.assign(new Error('input/output error'), { code: 'EIO' })
+    }
+    return { ...file, readNow }
+  }
+  const store = await machine.open()
+  const all = (from: Backend): string =>
+    Array.from({ length: 60 }, (_, key) => hex(from.get('key', Buffer.of(0, key)) ?? EMPTY_BYTES)).join()
+  t.same([all(store), fetched], [all(model), []])
+  clock.lookMs = 1
+  t.same([all(store), fetched.sort()], [all(model), await machine.paths('.val')])
+})
+
 t.test('rebuilds a missing or damaged index, and says so once', async (t) => {
   const machine = await new Machine(3).filled()
   const { fs, random, warnings } = machine

@@ -3,7 +3,7 @@
 
 import { crc32c } from '@node-rs/crc32'
 import { EMPTY_BYTES, type Key, keyOfRange } from '../../base/index.js'
-import { type FileHandle, type FileSystem, type Logger, StoreDamaged } from '../../env/index.js'
+import { type Clock, type FileHandle, type FileSystem, type Logger, StoreDamaged } from '../../env/index.js'
 import { shorten } from '../wal/segment-removal.js'
 import {
   bufferOf,
@@ -27,9 +27,15 @@ import {
 export const PIECE_BYTES = 1024 * 1024
 /** Dead bytes between two records up to which one read covers both. */
 const GAP_BYTES_MAX = 128 * 1024
+/** A blocking read that takes longer than this, and 1 ms for each MiB, was not answered from the page cache. */
+const CACHED_READ_MS = 0.04
+/** Aligned part of the file that is fetched around such a read; at most once in this time, since reads are slow for other reasons too. */
+const AROUND_BYTES = 512 * 1024
+const AROUND_AGAIN_MS = 60_000
 
 export interface ValueFileParts {
   readonly fs: FileSystem
+  readonly clock: Clock
   readonly logger: Logger
   readonly folder: string
   readonly outlineOf: OutlineOf
@@ -64,6 +70,8 @@ export class ValueFile {
   #deadBytes = 0
   /** Offset of each record, and the end of the last one. */
   readonly #offsets = [0]
+  /** Time at which each part of `AROUND_BYTES` was last fetched. */
+  readonly #fetchedMs = new Map<number, number>()
   #writer: Writer | undefined
 
   private constructor(parts: ValueFileParts, number: number, handle: FileHandle, extent: Extent, dead: number[]) {
@@ -159,7 +167,11 @@ export class ValueFile {
     const start = this.#offsets[record]!
     let bytes: Uint8Array
     try {
+      const { clock } = this.#parts
+      const startedMs = clock.monotonicMs()
       bytes = this.#handle.readNow(start, this.bytesOf(record))
+      const nowMs = clock.monotonicMs()
+      if (nowMs - startedMs > CACHED_READ_MS + bytes.length / PIECE_BYTES) this.#readAround(start, nowMs)
     } catch (error) {
       throw this.#readError(error)
     }
@@ -259,6 +271,21 @@ export class ValueFile {
     await shorten(fs, this.#path('val'), PIECE_BYTES)
     await fs.remove(this.#path('val'))
     await fs.remove(this.#path('idx'))
+  }
+
+  /**
+   * Brings the neighbours of a record into the page cache, as the kernel does for mapped files only. A list in key order
+   * would otherwise wait for the disk once for each value.
+   */
+  #readAround(offset: number, nowMs: number): void {
+    const start = offset - (offset % AROUND_BYTES)
+    if (nowMs - (this.#fetchedMs.get(start) ?? -Infinity) < AROUND_AGAIN_MS) return
+    this.#fetchedMs.set(start, nowMs)
+    try {
+      this.#handle.readNow(start, AROUND_BYTES)
+    } catch {
+      // A failure is reported by the read that needs these bytes.
+    }
   }
 
   /** Cuts off the remains of a batch that a crash interrupted. */
