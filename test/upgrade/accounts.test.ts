@@ -1,5 +1,7 @@
 // A cluster gets its first account, and a downgrade, when the last member of a release without support for them is
 // gone, and works normally until then.
+import { renameSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
 import t from 'tap'
 import type { ClusterMember } from '../support/cluster.js'
 import { waitFor } from '../support/wait.js'
@@ -54,7 +56,10 @@ for (const { commit } of RELEASES.filter(({ hasAccounts }) => !hasAccounts)) {
     await away.terminate()
     t.equal(await addUser(today, 'bob'), 'ok', 'later accounts need a quorum alone')
 
-    // The release would skip accounts, and allow all clients everything.
+    // The release would skip accounts, and allow all clients everything. It cannot open today's store, but would make
+    // its own from the log.
+    const [store, kept] = [join(away.dataDir, 'member/store'), join(workbench.folder(), 'store')]
+    renameSync(store, kept)
     away.launch({ mainPath: released })
     await waitFor('the refusal', () => away.log.includes('server version incompatibility'), { timeoutMs: 30_000 })
     for (let i = 0; i < 10; i++) await today.client.call('KV/Put', put)
@@ -62,6 +67,8 @@ for (const { commit } of RELEASES.filter(({ hasAccounts }) => !hasAccounts)) {
     t.notOk((await away.client.attempt('KV/Range', read, { timeoutMs: 500 })).ok, 'nobody is let in')
     t.notOk(away.isReady)
     await away.kill()
+    rmSync(store, { recursive: true })
+    renameSync(kept, store)
     await away.start({ mainPath: undefined })
   })
 }

@@ -113,13 +113,13 @@ const goBack = async (t: Test, released: string): Promise<void> => {
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 1, flags: SHORT_LOG })
   const member = cluster.member('m1')
   await write(member, 150)
-  const hashes = await cluster.hashes()
+  const { hash } = (await cluster.hashes())[0]!
   await member.terminate()
   await t.rejects(member.start({ mainPath: released }), /malformed row of the bucket meta/)
   t.match(await quorateCommand(workbench, ['snapshot', 'save', '--data-dir', member.dataDir]), { code: 0 })
   renameSync(join(member.dataDir, 'member/store'), join(workbench.folder(), 'store'))
   await member.start({ mainPath: released })
-  t.same(await cluster.hashes(), hashes)
+  t.equal((await cluster.hashes())[0]!.hash, hash)
 }
 
 for (const { commit } of RELEASES) {

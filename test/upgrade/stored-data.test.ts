@@ -134,3 +134,13 @@ for (const { commit, dataVersion, stored } of RELEASES) {
     }
   })
 }
+
+t.test('restores the archive of aa2450f', { skip: missing('tar') }, async (t) => {
+  const workbench = new Workbench(t)
+  const from = ['--from', join(unpack('aa2450f', workbench.folder()), '../archive')]
+  const output = join(workbench.folder(), 'restored.db')
+  t.match(await quorateCommand(workbench, ['backup', 'verify', ...from]), { code: 0 })
+  t.match(await quorateCommand(workbench, ['backup', 'restore', ...from, '--output', output]), { code: 0 })
+  const { stdout } = await quorateCommand(workbench, ['snapshot', 'status', output, '-w', 'json'])
+  t.match(JSON.parse(stdout), { revision: 217 })
+})
