@@ -1,5 +1,6 @@
 export { type Brand } from './brand.js'
 export * from './assert.js'
+export { BLOCK_BYTES, BlockPool, type LentBytes } from './block-pool.js'
 export * from './bytes.js'
 export { formatDuration, formatMs } from './duration.js'
 export * from './ids.js'

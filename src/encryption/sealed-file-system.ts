@@ -69,7 +69,7 @@ class SealedHandle implements FileHandle {
     return (await this.#complete()).read(position, length)
   }
 
-  readNow(): Uint8Array {
+  readNow(): number {
     throw new Error(`${this.#path}: a sealed file has no blocking reads`)
   }
 

@@ -52,8 +52,12 @@ export interface BackendView extends RowSource {
 }
 
 export interface Backend extends RowSource {
-  /** Reads one row as of the last completed write, and blocks meanwhile. The result is owned. @throws StoreDamaged */
-  get(bucket: Bucket, key: Uint8Array): Uint8Array | undefined
+  /**
+   * Reads one row as of the last completed write, and blocks meanwhile. The result is owned, unless `scratch` is given:
+   * then it may lie in there.
+   * @throws StoreDamaged
+   */
+  get(bucket: Bucket, key: Uint8Array, scratch?: Uint8Array): Uint8Array | undefined
   /** Opens a view of all rows, while no write is under way. Created in this turn; the caller closes it. */
   view(): BackendView
   /**

@@ -41,8 +41,8 @@ export interface FileHandle {
   writeDurably(bytes: Uint8Array, position: number): Promise<void>
   /** Reads up to `length` bytes; shorter only at the end of the file. */
   read(position: number, length: number): Promise<Uint8Array>
-  /** Like `read`, but blocks. */
-  readNow(position: number, length: number): Uint8Array
+  /** Fills `target` and blocks meanwhile. Returns the number of bytes, which is smaller only at the end of the file. */
+  readNow(target: Uint8Array, position: number): number
   /** fdatasync: the data and the size are on stable storage when it resolves. */
   syncData(): Promise<void>
   /** Cuts the file or extends it with zeros. */

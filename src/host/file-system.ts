@@ -89,14 +89,14 @@ class NodeFile implements FileHandle {
     return count === bytes.length ? bytes : bytes.subarray(0, count)
   }
 
-  readNow(position: number, length: number): Uint8Array {
-    const bytes = Buffer.allocUnsafeSlow(length)
-    for (let end = 0; end < length;) {
-      const count = fs.readSync(this.#fd, bytes, end, length - end, position + end)
-      if (count === 0) return bytes.subarray(0, end)
+  readNow(target: Uint8Array, position: number): number {
+    let end = 0
+    while (end < target.length) {
+      const count = fs.readSync(this.#fd, target, end, target.length - end, position + end)
+      if (count === 0) break
       end += count
     }
-    return bytes
+    return end
   }
 
   syncData(): Promise<void> {

@@ -20,7 +20,7 @@ const counting = (files: FileSystem) => {
           return file.writeDurably(bytes, position)
         },
         read: (position, length) => file.read(position, length),
-        readNow: (position, length) => file.readNow(position, length),
+        readNow: (target, position) => file.readNow(target, position),
         syncData: () => {
           syncs.push('syncData')
           return file.syncData()

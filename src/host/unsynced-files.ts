@@ -17,7 +17,7 @@ const unsyncedFile = (file: FileHandle): FileHandle => ({
   write: (bytes, position) => file.write(bytes, position),
   writeDurably: (bytes, position) => file.write(bytes, position),
   read: (position, length) => file.read(position, length),
-  readNow: (position, length) => file.readNow(position, length),
+  readNow: (target, position) => file.readNow(target, position),
   syncData: async () => undefined,
   truncate: (sizeBytes) => file.truncate(sizeBytes),
   preallocate: (sizeBytes) => file.preallocate(sizeBytes),

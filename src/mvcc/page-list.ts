@@ -12,7 +12,7 @@ import { nextKey } from './key-index.js'
 /** Maximum of values fetched for later pages, in bytes. */
 export const AHEAD_BYTES_MAX = 16 * 1024 * 1024
 /** Larger pairs have a row each, so that no later page needs it again. */
-const SHARING_PAIR_BYTES_MAX = CHUNK_BYTES / 2
+export const SHARING_PAIR_BYTES_MAX = CHUNK_BYTES / 2
 /** Read-ahead is dropped after this many deleted keys in a row, ... */
 const SKIPPED_MAX = 16
 /** ... and after this many keys written since their values were fetched. */

@@ -248,6 +248,24 @@ t.test('large values are encoded from their rows, in key order', async (t) => {
   }
 })
 
+t.test('a long list copies values that have a row each, and reads shared rows once', async (t) => {
+  const backend = new MemoryBackend()
+  const store = await openStore(backend, { cacheBytes: 100_000 })
+  const [large, small] = [1000, 5000]
+  for (let i = 0; i < large + small; i++) {
+    put(store, manyKey(i), `${'y'.repeat(i < large ? 9000 + 10 * i : 10)}${i}`)
+    if (i % 100 === 0) await commit(store, backend)
+  }
+  await commit(store, backend)
+  const asked = query('key/', 'key0')
+  const expected = store.rangeSync(asked)
+  backend.reads = 0
+  const encoded = await new Promise((done) => store.rangeEncoded(asked, (outcome) => done(plainOutcome(outcome))))
+  t.ok(sameOutcome(encoded, expected))
+  t.ok(backend.scratchReads > large / 2, `${backend.scratchReads} reads without a buffer`)
+  t.ok(backend.reads < large + small / 20, `${backend.reads} reads`)
+})
+
 /** Reads all pages of a list and returns their outcomes; `between` runs after each page. */
 const pages = async (store: Store, limit: number, revision: number, between: () => Promise<void>) => {
   const outcomes: unknown[] = []

@@ -5,7 +5,7 @@ import { encodeKeyValue, PairBlocks, valueOf, withoutValue } from '../proto/inde
 import { FoundValue } from './found-value.js'
 import { type KeyIndex, OPEN_END } from './key-index.js'
 import { type KeyRecord, KeyState } from './key-record.js'
-import { AHEAD_BYTES_MAX, PageList } from './page-list.js'
+import { AHEAD_BYTES_MAX, PageList, SHARING_PAIR_BYTES_MAX } from './page-list.js'
 import type { RevisionLog } from './revision-log.js'
 import { finish, sortSteps, type Steps } from './slices.js'
 
@@ -172,7 +172,7 @@ export function* encodedRangeSteps(
   if (list !== undefined && ahead > 0) {
     list.fill(matches.mains, matches.subs, yield* fetchSteps(log, matches, undefined, 0, matches.length, length))
   }
-  const pairs = new PairBlocks(query.countOnly ? 0 : length, more)
+  const pairs = new PairBlocks(query.countOnly ? 0 : length, more, log.answerBlocks)
   if (!query.countOnly) {
     let done = 0
     if (!query.keysOnly && values === undefined) done = yield* encodeSteps(log, matches, order, length, pairs, list)
@@ -313,19 +313,25 @@ function* encodeSteps(
   let cached = fits && length <= CACHED_FETCH_MAX
   const found = Array.from({ length: Math.min(length, FETCH_STEP) }, () => new FoundValue())
   const { mains, subs } = matches
+  let hasRowEach = false
   for (let from = 0; from < length; from += FETCH_STEP) {
     const to = Math.min(from + FETCH_STEP, length)
-    let missing: number[] | undefined
-    for (let n = from; n < to; n++) {
-      const i = order?.[n] ?? n
-      if (ready?.find(mains[i]!, subs[i]!, found[n - from]!) === true) continue
-      if (!log.isResident(mains[i]!, subs[i]!, found[n - from]!)) (missing ??= []).push(n)
+    const bytesBefore = pairs.sizeBytes
+    if (hasRowEach && !cached && ready === undefined) copyEach(log, matches, order, from, to, pairs)
+    else {
+      let missing: number[] | undefined
+      for (let n = from; n < to; n++) {
+        const i = order?.[n] ?? n
+        if (ready?.find(mains[i]!, subs[i]!, found[n - from]!) === true) continue
+        if (!log.isResident(mains[i]!, subs[i]!, found[n - from]!)) (missing ??= []).push(n)
+      }
+      if (missing !== undefined) readMissing(log, matches, order, missing, found, from, cached)
+      for (let n = from; n < to; n++) {
+        const value = found[n - from]!
+        if (pairs.add(value.bytes, value.start, value.end)) value.hold()
+      }
     }
-    if (missing !== undefined) readMissing(log, matches, order, missing, found, from, cached)
-    for (let n = from; n < to; n++) {
-      const value = found[n - from]!
-      if (pairs.add(value.bytes, value.start, value.end)) value.hold()
-    }
+    hasRowEach = pairs.sizeBytes - bytesBefore > FETCH_STEP * SHARING_PAIR_BYTES_MAX
     if (from === 0 && !cached && ready === undefined) {
       if (pairs.sizeBytes < to * DIRECT_PAIR_BYTES) return to
       // A list that fits is likely to be requested again: clients list everything when they start.
@@ -334,6 +340,23 @@ function* encodeSteps(
     yield
   }
   return length
+}
+
+/** Encodes the matches [from, to) one by one. A row is read for each value, but no buffer is allocated for it. */
+function copyEach(
+  log: RevisionLog,
+  { mains, subs }: Matches,
+  order: Uint32Array | undefined,
+  from: number,
+  to: number,
+  pairs: PairBlocks,
+): void {
+  const found = new FoundValue()
+  for (let n = from; n < to; n++) {
+    const i = order?.[n] ?? n
+    const isBorrowed = log.peek(mains[i]!, subs[i]!, found)
+    if (pairs.add(found.bytes, found.start, found.end, isBorrowed)) found.hold()
+  }
 }
 
 /** Reads the values that are not in memory, in log order. `found[n - from]` belongs to match n of the answer. */

@@ -1,7 +1,7 @@
 // All revisions in revision order: packed in chunks (chunk.ts) of which the backend has the rows, the newest ones still
 // in the tail. What a batch being written holds stays in memory until the backend has it, so reads never see a gap.
 
-import { keyOf } from '../base/index.js'
+import { BlockPool, keyOf } from '../base/index.js'
 import type { Backend, BackendRow, Bucket, RowSink } from '../env/index.js'
 import { CHUNK_BYTES, CHUNK_ENTRY_BYTES, ChunkBuilder, ChunkView, deadRowKey, SMALL_CHUNK_BYTES } from './chunk.js'
 import { Chunk, ChunkCache, ChunkDirectory } from './chunk-directory.js'
@@ -41,8 +41,12 @@ export class RevisionLog {
   readonly #cache: ChunkCache
   readonly #builder = new ChunkBuilder()
   readonly #value = new FoundValue()
+  /** Holds the row of the last `peek`, with room for the backend's framing. */
+  readonly #scratch = Buffer.allocUnsafeSlow(2 * CHUNK_BYTES)
   /** Page-by-page lists in progress, with values of this log. */
   readonly pageLists = new PageLists()
+  /** Memory for the responses of long lists. */
+  readonly answerBlocks = new BlockPool()
   /** Counts rows that were read from the backend one by one. */
   rowsRead = 0
   /** Allocates an owned row of the given size for `setRow`. */
@@ -288,9 +292,25 @@ export class RevisionLog {
    */
   find(main: number, sub: number, cached: boolean, found: FoundValue): void {
     if (this.isResident(main, sub, found)) return
+    this.#place(this.view(this.#chunkOf(main, sub), cached), main, sub, found)
+  }
+
+  /**
+   * Like `find` without caching, for a caller that copies the value at once. True when the value was read into memory
+   * that the next call overwrites.
+   */
+  peek(main: number, sub: number, found: FoundValue): boolean {
+    if (this.isResident(main, sub, found)) return false
+    const chunk = this.#chunkOf(main, sub)
+    const scratch = chunk.rowBytes <= CHUNK_BYTES ? this.#scratch : undefined
+    this.#place(new ChunkView(this.#readRow(chunk, scratch)), main, sub, found)
+    return scratch !== undefined
+  }
+
+  #chunkOf(main: number, sub: number): Chunk {
     const chunk = this.#directory.at(this.#directory.locate(main, sub))
     if (chunk === undefined) throw missing(main, sub)
-    this.#place(this.view(chunk, cached), main, sub, found)
+    return chunk
   }
 
   /**
@@ -341,9 +361,7 @@ export class RevisionLog {
     if (chunk === this.#recent && this.#recentView !== undefined) {
       return cached ? this.#keep(chunk, this.#recentView.bytes) : this.#recentView
     }
-    this.rowsRead++
-    const row = this.#backend.get('key', revisionKey(chunk.main, chunk.sub))
-    if (row?.length !== chunk.rowBytes) throw new CorruptStore(`row of chunk ${chunk.main}.${chunk.sub} is missing`)
+    const row = this.#readRow(chunk, undefined)
     if (cached) return this.#keep(chunk, row)
     this.#recent = chunk
     this.#recentView = new ChunkView(row)
@@ -368,6 +386,13 @@ export class RevisionLog {
 
   chunkAt(pos: number): Chunk | undefined {
     return this.#directory.at(pos)
+  }
+
+  #readRow(chunk: Chunk, scratch: Uint8Array | undefined): Uint8Array {
+    this.rowsRead++
+    const row = this.#backend.get('key', revisionKey(chunk.main, chunk.sub), scratch)
+    if (row?.length !== chunk.rowBytes) throw new CorruptStore(`row of chunk ${chunk.main}.${chunk.sub} is missing`)
+    return row
   }
 
   #keep(chunk: Chunk, row: Uint8Array): ChunkView {

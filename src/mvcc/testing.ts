@@ -27,6 +27,8 @@ export class MemoryBackend implements Backend {
   readonly #rows = new Map<string, Uint8Array>()
   /** Counts rows read one by one. */
   reads = 0
+  /** Counts those of them that went into the caller's memory. */
+  scratchReads = 0
 
   /** Returns the backend after a crash that kept the first `count` batches. */
   crashed(count: number): MemoryBackend {
@@ -46,10 +48,14 @@ export class MemoryBackend implements Backend {
     return bytes
   }
 
-  get(bucket: Bucket, key: Uint8Array): Uint8Array | undefined {
+  get(bucket: Bucket, key: Uint8Array, scratch?: Uint8Array): Uint8Array | undefined {
     this.reads++
     const value = this.#rows.get(prefix(bucket) + keyOf(key))
-    return value === undefined ? undefined : Uint8Array.from(value)
+    if (value === undefined || scratch === undefined || value.length > scratch.length)
+      return value && Uint8Array.from(value)
+    this.scratchReads++
+    scratch.set(value)
+    return scratch.subarray(0, value.length)
   }
 
   async *scan(bucket: Bucket, lo: Uint8Array, hi: Uint8Array | undefined): AsyncGenerator<BackendSlice> {

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { NO_LEASE, keyOf } from '../base/index.js'
+import { BlockPool, type LentBytes, NO_LEASE, keyOf } from '../base/index.js'
 import * as etcdserverpb from './generated/etcdserverpb.js'
 import { encodeKeyValue } from './key-value.js'
 import { PairBlocks, RangeAnswer, RangeAnswerCodec, RangeStreamAnswerCodec, pairCount } from './range-answer.js'
@@ -78,6 +78,38 @@ t.test('this also holds inside the messages of RangeStream', async (t) => {
     t.ok(Buffer.from(RangeStreamAnswerCodec.encode(plain)).equals(expected))
     t.equal(RangeStreamAnswerCodec.decode(expected).rangeResponse?.kvs.length, pairs.length)
   }
+})
+
+t.test('a block is used again only after all of its pieces were sent', async (t) => {
+  const pool = new BlockPool()
+  const piecesOf = (fill: number): readonly LentBytes[] => {
+    const blocks = new PairBlocks(1000, false, pool)
+    for (let i = 0; i < 1000; i++) {
+      // Pairs with memory of their own are not copied, and cut a block into many pieces.
+      const bytes = new Uint8Array(pair(fill, 10_000))
+      blocks.add(bytes, 0, bytes.length, i % 7 > 0)
+    }
+    blocks.take()
+    return blocks.take()
+  }
+  const first = piecesOf(1)
+  const expected = Buffer.concat(first)
+  const memory = new Set(first.map(({ buffer }) => buffer))
+  const sent: Buffer[] = []
+  let reused = 0
+  for (const [i, piece] of first.entries()) {
+    sent.push(Buffer.from(piece))
+    piece.release?.()
+    piece.release?.()
+    if (i % 20 === 0)
+      reused += new Set(
+        piecesOf(2)
+          .map(({ buffer }) => buffer)
+          .filter((one) => memory.has(one)),
+      ).size
+  }
+  t.ok(Buffer.concat(sent).equals(expected))
+  t.ok(reused >= 6 && reused <= 9, `${reused} blocks were used again, each once`)
 })
 
 t.test('returns the key of the last pair', async (t) => {

@@ -2,7 +2,7 @@
 // are sent as they are; large ones are sent from their original memory. A list of 75 MB thus never exists in one piece,
 // and sent blocks can be freed.
 
-import { EMPTY_BYTES, invariant } from '../base/index.js'
+import { BLOCK_BYTES, type BlockPool, EMPTY_BYTES, invariant } from '../base/index.js'
 import * as etcdserverpb from './generated/etcdserverpb.js'
 import { keyBytesOf } from './key-value.js'
 import type { WireCodec } from './wire.js'
@@ -13,7 +13,6 @@ const PAIR_TAG = 0x12
 const ANSWER_TAG = 0x0a
 const FIRST_BLOCK_BYTES = 4 * 1024
 const BLOCK_BYTES_MIN = 16 * 1024
-const BLOCK_BYTES_MAX = 1024 * 1024
 /** Maximum size of a pair's tag and length. */
 const PAIR_HEAD_BYTES = 6
 /** Responses up to this size are sent in one piece. */
@@ -36,9 +35,14 @@ export class PairBlocks {
   #count = 0
   readonly #notesLastKey: boolean
   #lastKey: Uint8Array = EMPTY_BYTES
+  readonly #pool: BlockPool | undefined
 
-  /** `expected` is the number of pairs, which determines the size of the blocks. `notesLastKey` enables `lastKey`. */
-  constructor(expected: number, notesLastKey = false) {
+  /**
+   * `expected` is the number of pairs, which determines the size of the blocks. `notesLastKey` enables `lastKey`. The
+   * largest blocks come from `pool`, and sending them returns them: such a response is sent once, and not read afterwards.
+   */
+  constructor(expected: number, notesLastKey = false, pool?: BlockPool) {
+    this.#pool = pool
     this.#expected = expected
     this.#notesLastKey = notesLastKey
   }
@@ -52,8 +56,11 @@ export class PairBlocks {
     return this.#fullBytes + this.#pos - this.#start
   }
 
-  /** Adds the KeyValue at `source[start, end)`. True when a part of `source` was kept, which is frozen from now on. */
-  add(source: Uint8Array, start: number, end: number): boolean {
+  /**
+   * Adds the KeyValue at `source[start, end)`. True when a part of `source` was kept, which is frozen from now on; never
+   * when it `isBorrowed`.
+   */
+  add(source: Uint8Array, start: number, end: number, isBorrowed = false): boolean {
     const length = end - start
     if (this.#block.length - this.#pos < PAIR_HEAD_BYTES) this.#nextBlock(length)
     this.#count++
@@ -66,7 +73,7 @@ export class PairBlocks {
     for (; rest > 127; rest >>>= 7) block[pos++] = (rest & 127) | 128
     block[pos++] = rest
     this.#pos = pos
-    if (length >= SHARED_PAIR_BYTES && source.buffer.byteLength <= length * SHARED_WASTE_MAX) {
+    if (!isBorrowed && length >= SHARED_PAIR_BYTES && source.buffer.byteLength <= length * SHARED_WASTE_MAX) {
       this.#seal()
       this.#blocks.push(source.subarray(start, end))
       this.#fullBytes += length
@@ -84,7 +91,7 @@ export class PairBlocks {
 
   /** Returns all blocks; nothing may be added afterwards. Frozen. */
   take(): readonly Uint8Array[] {
-    this.#seal()
+    this.#endBlock()
     return this.#blocks
   }
 
@@ -153,14 +160,23 @@ export class PairBlocks {
 
   /** Allocates the next block, with an estimate of the remaining size based on the average pair. */
   #nextBlock(neededBytes: number): void {
-    this.#seal()
+    this.#endBlock()
     const left = this.#expected - this.#count
     const average = this.#count === 0 ? 0 : this.#fullBytes / this.#count
     const guess = neededBytes + PAIR_HEAD_BYTES + Math.ceil(left * average * GUESS_MARGIN)
     const least = this.#count === 0 ? FIRST_BLOCK_BYTES : BLOCK_BYTES_MIN
-    this.#block = new Uint8Array(Buffer.allocUnsafeSlow(Math.min(BLOCK_BYTES_MAX, Math.max(least, guess))).buffer)
+    const sizeBytes = Math.min(BLOCK_BYTES, Math.max(least, guess))
+    const spare = sizeBytes === BLOCK_BYTES ? this.#pool?.take() : undefined
+    this.#block = spare ?? new Uint8Array(Buffer.allocUnsafeSlow(sizeBytes).buffer)
     this.#start = 0
     this.#pos = 0
+  }
+
+  /** Pieces are sent in order, so the last one of a block releases all of it. */
+  #endBlock(): void {
+    const hasPiece = this.#pos > this.#start
+    this.#seal()
+    if (hasPiece && this.#block.length === BLOCK_BYTES) this.#pool?.lend(this.#block, this.#blocks.at(-1)!)
   }
 
   #seal(): void {

@@ -205,11 +205,13 @@ t.test('a slow read fetches its neighbours once, and does not fail with them', a
   const { fs, clock, model } = machine
   const open = fs.open.bind(fs)
   const fetched: string[] = []
+  const targets = new Set<Uint8Array>()
   fs.open = async (path, how) => {
     const file = await open(path, how)
-    const readNow = (position: number, length: number): Uint8Array => {
-      if (length < FILE_BYTES) return file.readNow(position, length)
+    const readNow = (target: Uint8Array, position: number): number => {
+      if (target.length < FILE_BYTES) return file.readNow(target, position)
       fetched.push(path)
+      targets.add(target)
       throw Object.assign(new Error('input/output error'), { code: 'EIO' })
     }
     return { ...file, readNow }
@@ -220,6 +222,20 @@ t.test('a slow read fetches its neighbours once, and does not fail with them', a
   t.same([all(store), fetched], [all(model), []])
   clock.lookMs = 1
   t.same([all(store), fetched.sort()], [all(model), await machine.paths('.val')])
+  t.same([fetched.length > 1, targets.size], [true, 1], 'all fetches share one buffer')
+})
+
+t.test('a read into used memory does not take its content for a record that was cut off', async (t) => {
+  const machine = await new Machine(7).filled()
+  const { fs, model } = machine
+  const store = await machine.open()
+  const key = Array.from({ length: 60 }, (_, i) => Buffer.of(0, i)).find((one) => model.get('key', one)?.length)!
+  const scratch = Buffer.alloc(FILE_BYTES)
+  const value = store.get('key', key, scratch)!
+  t.same([hex(value), value.buffer === scratch.buffer], [hex(model.get('key', key)!), true])
+  t.equal(hex(store.get('key', key, Buffer.alloc(1))!), hex(value))
+  for (const path of await machine.paths('.val')) await (await fs.open(path, 'edit')).truncate(0)
+  t.throws(() => store.get('key', key, scratch), /damaged record/)
 })
 
 t.test('rebuilds a missing or damaged index, and says so once', async (t) => {

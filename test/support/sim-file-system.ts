@@ -344,9 +344,11 @@ export class SimFileSystem implements FileSystem {
         await this.#turn()
         return file.bytes.slice(position, position + length)
       },
-      readNow: (position, length) => {
+      readNow: (target, position) => {
         use()
-        return file.bytes.slice(position, position + length)
+        const bytes = file.bytes.subarray(position, position + target.length)
+        target.set(bytes)
+        return bytes.length
       },
       syncData: async () => {
         use()

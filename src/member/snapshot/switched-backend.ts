@@ -55,8 +55,8 @@ export class SwitchedBackend implements Backend {
     return { backend: usage.backend, idle: () => usage.idle() }
   }
 
-  get(bucket: Bucket, key: Uint8Array): Uint8Array | undefined {
-    return this.current.get(bucket, key)
+  get(bucket: Bucket, key: Uint8Array, scratch?: Uint8Array): Uint8Array | undefined {
+    return this.current.get(bucket, key, scratch)
   }
 
   scan(bucket: Bucket, lo: Uint8Array, hi: Uint8Array | undefined, sliceBytes?: number): AsyncIterable<BackendSlice> {

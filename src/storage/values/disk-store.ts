@@ -18,7 +18,7 @@ import type { OutlineOf } from './file-format.js'
 import { hasOldRows, readFormat1, removeOldRows, upgrade } from './format-1.js'
 import { ValueView } from './places.js'
 import { Upkeep } from './upkeep.js'
-import type { ValueFile } from './value-file.js'
+import { AROUND_BYTES, type ValueFile } from './value-file.js'
 import { FORMAT_VERSION, ValueLog, VERSION_KEY } from './value-log.js'
 
 const FILE_BYTES = 64 * 1024 * 1024
@@ -56,7 +56,8 @@ export class DiskStore implements Backend {
     const onDamage = (file: ValueFile, error: StoreDamaged): void => this.#noteDamage(file, error)
     this.#catalogue = catalogue
     this.#options = options
-    this.#log = new ValueLog(catalogue, { ...options, folder, onDamage }, fileBytes)
+    const discarded = Buffer.allocUnsafeSlow(AROUND_BYTES)
+    this.#log = new ValueLog(catalogue, { ...options, folder, discarded, onDamage }, fileBytes)
     this.#upkeep = new Upkeep(this.#log, { ...options, deadBytesMin: fileBytes / 16 })
   }
 
@@ -86,11 +87,11 @@ export class DiskStore implements Backend {
     return store
   }
 
-  get(bucket: Bucket, key: Uint8Array): Uint8Array | undefined {
+  get(bucket: Bucket, key: Uint8Array, scratch?: Uint8Array): Uint8Array | undefined {
     if (bucket !== 'key') return this.#catalogue.get(bucket, key)
     this.#mustBeOpen()
     const place = this.#log.places.get(keyOf(key))
-    return place?.file.readNow(place.record).value
+    return place?.file.readNow(place.record, scratch).value
   }
 
   scan(

@@ -30,7 +30,7 @@ const GAP_BYTES_MAX = 128 * 1024
 /** A blocking read that takes longer than this, and 1 ms for each MiB, was not answered from the page cache. */
 const CACHED_READ_MS = 0.04
 /** Aligned part of the file that is fetched around such a read; at most once in this time, since reads are slow for other reasons too. */
-const AROUND_BYTES = 512 * 1024
+export const AROUND_BYTES = 512 * 1024
 const AROUND_AGAIN_MS = 60_000
 
 export interface ValueFileParts {
@@ -39,6 +39,8 @@ export interface ValueFileParts {
   readonly logger: Logger
   readonly folder: string
   readonly outlineOf: OutlineOf
+  /** Target of `AROUND_BYTES` for reads that only fill the page cache. A new one each time would cause full collections. */
+  readonly discarded: Uint8Array
   /** Called before a read throws `error`. */
   readonly onDamage: (file: ValueFile, error: StoreDamaged) => void
 }
@@ -162,20 +164,24 @@ export class ValueFile {
     this.#parts.fs.touchNow(this.#path('suspect'))
   }
 
-  /** Reads one record, and blocks meanwhile. @throws StoreDamaged */
-  readNow(record: number): Row {
+  /** Reads one record, into `scratch` if it fits, and blocks meanwhile. @throws StoreDamaged */
+  readNow(record: number, scratch: Uint8Array = EMPTY_BYTES): Row {
     const start = this.#offsets[record]!
-    let bytes: Uint8Array
+    const sizeBytes = this.bytesOf(record)
+    // Allocated before the time is taken: a step of V8's collector would look like a read from the disk.
+    const bytes =
+      sizeBytes <= scratch.length ? bufferOf(scratch).subarray(0, sizeBytes) : Buffer.allocUnsafeSlow(sizeBytes)
+    let count: number
     try {
       const { clock } = this.#parts
       const startedMs = clock.monotonicMs()
-      bytes = this.#handle.readNow(start, this.bytesOf(record))
+      count = this.#handle.readNow(bytes, start)
       const nowMs = clock.monotonicMs()
-      if (nowMs - startedMs > CACHED_READ_MS + bytes.length / PIECE_BYTES) this.#readAround(start, nowMs)
+      if (nowMs - startedMs > CACHED_READ_MS + sizeBytes / PIECE_BYTES) this.#readAround(start, nowMs)
     } catch (error) {
       throw this.#readError(error)
     }
-    return this.#recordIn(bufferOf(bytes), start, start, this.#offsets[record + 1]!)
+    return this.#recordIn(count < sizeBytes ? bytes.subarray(0, count) : bytes, start, start, start + sizeBytes)
   }
 
   /** Tells whether one `read` should cover `next` together with `records`, which are at least one. */
@@ -282,7 +288,7 @@ export class ValueFile {
     if (nowMs - (this.#fetchedMs.get(start) ?? -Infinity) < AROUND_AGAIN_MS) return
     this.#fetchedMs.set(start, nowMs)
     try {
-      this.#handle.readNow(start, AROUND_BYTES)
+      this.#handle.readNow(this.#parts.discarded, start)
     } catch {
       // A failure is reported by the read that needs these bytes.
     }

@@ -278,5 +278,6 @@ function takeFromQueue(stream: Http2Stream, sizeBytes: number, out: Uint8Array, 
     if (stream.queueOffset < piece.length) continue
     queue.shift()
     stream.queueOffset = 0
+    piece.release?.()
   }
 }

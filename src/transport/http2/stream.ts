@@ -1,6 +1,6 @@
 // One request and its response on a connection.
 
-import type { RingQueue } from '../../base/index.js'
+import type { LentBytes, RingQueue } from '../../base/index.js'
 import type { PreparedField } from '../hpack/index.js'
 import { HTTP2_LIMITS } from './limits.js'
 import type { ErrorCode } from './protocol.js'
@@ -48,7 +48,7 @@ export class Http2Stream {
   isHeld = false
   /** Bytes still missing according to the content-length field; -1 without one. */
   promisedBytes: number
-  queue: RingQueue<Uint8Array> | undefined = undefined
+  queue: RingQueue<LentBytes> | undefined = undefined
   /** Bytes of the first queued piece that are already sent. */
   queueOffset = 0
   queuedBytes = 0
@@ -81,8 +81,8 @@ export class Http2Stream {
     if (!this.isClosed && !this.isEnding) this.owner.writeHeaders(this, fields, end)
   }
 
-  /** Sends body bytes, in order: `prefix` (borrowed, may be empty), then `bytes` (frozen). */
-  write(prefix: Uint8Array, bytes: Uint8Array): void {
+  /** Sends body bytes, in order: `prefix` (borrowed, may be empty), then `bytes` (frozen until they are released). */
+  write(prefix: Uint8Array, bytes: LentBytes): void {
     if (!this.isClosed && !this.isEnding) this.owner.writeBody(this, prefix, bytes)
   }
 
