@@ -6,7 +6,7 @@ import { delay, waitFor } from '../support/wait.js'
 import { Calls } from './calls.js'
 import { Truth } from './truth.js'
 import { Following, type Viewer, Watching } from './viewers.js'
-import { type Work, count, lead, observe, stay, takeLock, write } from './workers.js'
+import { TTL_S, type Work, count, lead, observe, stay, takeLock, write } from './workers.js'
 
 const PROBLEMS_MAX = 20
 
@@ -21,6 +21,8 @@ export interface ProgramsOptions {
   readonly timeoutMs: number
   /** Limit for everybody to see the newest change. */
   readonly settleMs: number
+  /** The server may end a lease within the TTL that it has just confirmed. Only a later renewal can tell the client. */
+  readonly endsLeasesEarly?: boolean
   readonly say: (line: string) => void
 }
 
@@ -71,7 +73,7 @@ export class Programs {
   /** Compares everything up to now, and returns its revision. `isCompacted`: history may be gone that nobody has seen. */
   async check(isCompacted: boolean): Promise<number> {
     const { truth, calls, report } = this
-    const { settleMs } = this.#options
+    const { settleMs, endsLeasesEarly = false } = this.#options
     const mark = await waitFor('history', () => truth.advance(), { timeoutMs: settleMs })
     const behind = (): Program[] => this.#programs.filter(({ viewer }) => viewer.revision < mark)
     await waitFor('everybody', () => behind().length === 0, { timeoutMs: settleMs }).catch(() =>
@@ -82,8 +84,11 @@ export class Programs {
     truth.endRound(this.#shared.updates)
     for (const { name, here } of this.#programs) {
       const [lease, revision] = here() ?? []
-      if (lease?.signal.aborted === false && revision! <= mark && !truth.has(`here/${name}`))
-        report(`the lease of ${name} is lost, and its client does not know`)
+      if (lease?.signal.aborted !== false || revision! > mark || truth.has(`here/${name}`)) continue
+      const isTold =
+        endsLeasesEarly &&
+        (await waitFor('the loss', () => lease.signal.aborted, { timeoutMs: 2 * TTL_S * 1000 }).catch(() => false))
+      if (!isTold) report(`the lease of ${name} is lost, and its client does not know`)
     }
     calls.checkOpen()
     return mark

@@ -6,7 +6,7 @@ import { type Calls, TIMEOUT_MS } from './calls.js'
 
 const KEYS = 10
 const PAUSE_MS_MAX = 400
-const TTL_S = 3
+export const TTL_S = 3
 const WRITES_UNDER_LOCK = 2
 /** The program ends the client while its calls are under way. */
 const CLOSED = ['CANCELLED'] as const
