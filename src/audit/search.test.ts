@@ -1,10 +1,10 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gzipSync } from 'node:zlib'
 import t from 'tap'
 import { type Key, escapeKey, keyOf, unescapeKey } from '../base/index.js'
 import { seededRandom } from '../base/testing.js'
+import { temporaryFolder } from '../host/testing.js'
 import { type AuditLine, parseLine } from './line.js'
 import { readLogs } from './read-files.js'
 import { type Query, lineText, matches } from './search.js'
@@ -60,8 +60,7 @@ t.test('a changed line is skipped or shown as printable text', async (t) => {
 })
 
 t.test('merges logs with their rotated files, each line once, however they were saved', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'audit-'))
-  t.teardown(() => rmSync(folder, { recursive: true }))
+  const folder = temporaryFolder(t)
   const text = (...times: number[]): string => times.map((ms) => `${JSON.stringify(lineAt(ms))} \r\n`).join('')
   const files = {
     'a-2026-01-01T00-00-00.000.log.gz': gzipSync(text(0)).subarray(0, 12),

@@ -1,11 +1,10 @@
 import { once } from 'node:events'
 import { type RequestListener, createServer } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
-import { mkdtempSync, rmSync } from 'node:fs'
 import type { AddressInfo, Server } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
+import { temporaryFolder } from '../host/testing.js'
 import { CertificateLab, missingOpenssl } from '../transport/tls/testing-certificates.js'
 import { type HealthOptions, health, ownUrl } from './health.js'
 
@@ -67,12 +66,9 @@ t.test('the exit code tells whether the member is healthy', async (t) => {
 })
 
 t.test('checks a member behind a socket file', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'health-'))
+  const folder = temporaryFolder(t)
   const server = createServer(member)
-  t.teardown(() => {
-    server.close()
-    rmSync(folder, { recursive: true })
-  })
+  t.teardown(() => void server.close())
   server.listen(join(folder, 'a b.sock'))
   await once(server, 'listening')
   t.match(await run([`unix://${folder}/a%20b.sock`]), { code: 0, stdout: '/readyz\n' })

@@ -1,10 +1,8 @@
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { chmodSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { nodeFolders, permissionText } from './folders.js'
-
-const folder = (): string => mkdtempSync(join(tmpdir(), 'folders-'))
+import { temporaryFolder } from './testing.js'
 
 t.test('formats modes like ls', async (t) => {
   for (const [mode, text] of [
@@ -19,7 +17,7 @@ t.test('formats modes like ls', async (t) => {
 })
 
 t.test('distinguishes a folder, a missing one and a file', async (t) => {
-  const path = folder()
+  const path = temporaryFolder(t)
   chmodSync(path, 0o750)
   for (const name of ['b', 'a']) mkdirSync(join(path, name))
   t.same(await nodeFolders.inspect(path), { kind: 'folder', names: ['a', 'b'], permission: 'drwxr-x---' })
@@ -30,7 +28,7 @@ t.test('distinguishes a folder, a missing one and a file', async (t) => {
 })
 
 t.test('probing leaves no file', async (t) => {
-  const path = folder()
+  const path = temporaryFolder(t)
   await nodeFolders.probe(path)
   t.notOk(existsSync(join(path, '.touch')))
   mkdirSync(join(path, '.touch'))

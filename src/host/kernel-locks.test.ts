@@ -1,11 +1,11 @@
 import { execFile, spawn } from 'node:child_process'
-import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t from 'tap'
 import { lockFile } from './file-lock.js'
 import { deviceOf, hasWriteLock } from './kernel-locks.js'
+import { temporaryFolder } from './testing.js'
 
 const TABLE = `1: POSIX  ADVISORY  WRITE 4089 fe:00:10970805 0 EOF
 2: OFDLCK ADVISORY  WRITE -1 fe:00:77 0 EOF
@@ -45,7 +45,7 @@ const missingFlock = await promisify(execFile)('flock', ['--version']).then(
 )
 
 t.test('detects a file locked by another program', { skip: missingFlock }, async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-locks-'))
+  const folder = temporaryFolder(t)
   const path = join(folder, 'db')
   writeFileSync(path, '')
   t.ok(statSync(path).ino > 0)
@@ -56,5 +56,4 @@ t.test('detects a file locked by another program', { skip: missingFlock }, async
   await new Promise((resolve) => holder.once('exit', resolve))
   const lock = await lockFile(path)
   await lock.release()
-  rmSync(folder, { recursive: true })
 })

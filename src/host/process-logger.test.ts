@@ -1,12 +1,12 @@
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, statSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { LogOutputFailed } from './log-outputs.js'
 import { LogSampler } from './log-sampler.js'
 import { FineWallClock, formatLogTime } from './log-time.js'
 import { type LogLevel, loggerOver, openLogger } from './process-logger.js'
+import { temporaryFolder } from './testing.js'
 
 class Memory {
   text = ''
@@ -142,7 +142,7 @@ t.test('unusual fields cannot break a line', async (t) => {
 })
 
 t.test("appends to files, which others may read; a missing folder gives etcd's error text", async (t) => {
-  const path = join(mkdtempSync(join(tmpdir(), 'log-')), 'a.log')
+  const path = join(temporaryFolder(t), 'a.log')
   for (const text of ['one', 'two']) {
     const logger = openLogger({ level: 'info', format: 'json', outputs: [path], rotation: undefined })
     logger.info(text)

@@ -1,9 +1,9 @@
-import { existsSync, mkdtempSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import t from 'tap'
 import { RotatingFile, type RotationOptions } from './rotating-file.js'
+import { temporaryFolder } from './testing.js'
 
 const options = (changes: Partial<RotationOptions> = {}): RotationOptions => ({
   maxSizeBytes: 10,
@@ -17,7 +17,7 @@ const options = (changes: Partial<RotationOptions> = {}): RotationOptions => ({
 const START = Date.UTC(2026, 0, 2, 3, 4, 5, 6)
 
 const open = (changes: Partial<RotationOptions> = {}, before?: string) => {
-  const folder = mkdtempSync(join(tmpdir(), 'rotate-'))
+  const folder = temporaryFolder(t)
   const path = join(folder, 'etcd.log')
   if (before !== undefined) writeFileSync(path, before)
   let nowMs = START

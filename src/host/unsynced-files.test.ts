@@ -1,9 +1,9 @@
-import { mkdtempSync, readFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { FileHandle, FileSystem } from '../env/index.js'
 import { nodeFileSystem } from './file-system.js'
+import { temporaryFolder } from './testing.js'
 import { unsyncedFileSystem } from './unsynced-files.js'
 
 /** Records all sync operations. */
@@ -41,7 +41,7 @@ const counting = (files: FileSystem) => {
 }
 
 const exercise = async (fs: FileSystem): Promise<string> => {
-  const folder = mkdtempSync(join(tmpdir(), 'unsynced-'))
+  const folder = temporaryFolder(t)
   const path = join(folder, 'file')
   const file = await fs.open(path, 'create')
   await file.preallocate(16)

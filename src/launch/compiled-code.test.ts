@@ -1,28 +1,13 @@
-import {
-  chmodSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  rmSync,
-  statSync,
-  symlinkSync,
-  utimesSync,
-  writeFileSync,
-} from 'node:fs'
-import { tmpdir } from 'node:os'
+import { chmodSync, mkdirSync, readdirSync, rmSync, statSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import t, { type Test } from 'tap'
+import t from 'tap'
+import { temporaryFolder } from '../host/testing.js'
 import { cacheFolder, removeOld } from './compiled-code.js'
 
-const home = (t: Test): string => {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-launch-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
-  return folder
-}
 const us = process.getuid?.() ?? 0
 
 t.test('creates the folder in the user’s cache directory, accessible only to the user', async (t) => {
-  const HOME = home(t)
+  const HOME = temporaryFolder(t)
   const folder = join(HOME, '.cache/quorate')
   t.equal(cacheFolder({ HOME }), folder)
   t.equal(statSync(folder).mode & 0o777, 0o700)
@@ -34,7 +19,7 @@ t.test('creates the folder in the user’s cache directory, accessible only to t
 })
 
 t.test('writes nothing without a home directory owned by the user', async (t) => {
-  const HOME = home(t)
+  const HOME = temporaryFolder(t)
   t.equal(cacheFolder({}), undefined)
   t.equal(cacheFolder({ HOME: '' }), undefined)
   t.equal(cacheFolder({ HOME: 'relative' }), undefined)
@@ -44,7 +29,7 @@ t.test('writes nothing without a home directory owned by the user', async (t) =>
 })
 
 t.test('does not run code that another user could have written', async (t) => {
-  const HOME = home(t)
+  const HOME = temporaryFolder(t)
   const folder = join(HOME, '.cache/quorate')
   mkdirSync(folder, { recursive: true })
   chmodSync(folder, 0o770)
@@ -58,14 +43,14 @@ t.test('does not run code that another user could have written', async (t) => {
 })
 
 t.test('a place without a writable folder is no error', async (t) => {
-  const HOME = home(t)
+  const HOME = temporaryFolder(t)
   writeFileSync(join(HOME, '.cache'), 'a file')
   t.equal(cacheFolder({ HOME }), undefined)
   t.equal(cacheFolder({ XDG_CACHE_HOME: '/proc' }), undefined)
 })
 
 t.test('removes files of more than 30 days', async (t) => {
-  const folder = home(t)
+  const folder = temporaryFolder(t)
   mkdirSync(join(folder, 'v24'))
   const nowMs = Date.now()
   for (const days of [1, 29, 31, 400]) {

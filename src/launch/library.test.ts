@@ -1,9 +1,9 @@
-import { mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
+import { temporaryFolder } from '../host/testing.js'
 import { loadLibrary } from './library.js'
 
 const SOURCE = `const { join } = require('node:path')
@@ -15,8 +15,7 @@ const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
 t.test(
   'keeps compiled code after a start, uses it in the next process, and replaces it when it is damaged',
   async (t) => {
-    const folder = mkdtempSync(join(tmpdir(), 'quorate-library-'))
-    t.teardown(() => rmSync(folder, { recursive: true, force: true }))
+    const folder = temporaryFolder(t)
     writeFileSync(join(folder, 'library.cjs'), SOURCE)
     symlinkSync(fileURLToPath(new URL('../../node_modules', import.meta.url)), join(folder, 'node_modules'))
     const env = { XDG_CACHE_HOME: folder }

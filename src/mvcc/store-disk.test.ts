@@ -1,11 +1,10 @@
 // Compares a store on disk with one in memory over the same history, through restarts.
-import { mkdtempSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { leaseId, NO_LEASE } from '../base/index.js'
 import { type Backend, silentLogger } from '../env/index.js'
 import { nodeFileSystem, systemClock } from '../host/index.js'
+import { temporaryFolder } from '../host/testing.js'
 import { openDiskStore } from '../storage/index.js'
 import { hashBackend } from './backend-hash.js'
 import { OPEN_END } from './key-index.js'
@@ -40,7 +39,7 @@ const play = async (store: Store, backend: Backend, round: number): Promise<void
 }
 
 t.test('a store on disk is the same after every restart', async (t) => {
-  const path = join(mkdtempSync(join(tmpdir(), 'store-level-')), 'store')
+  const path = join(temporaryFolder(t), 'store')
   const memory = new MemoryBackend()
   let expected = await openStore(memory)
   for (let round = 0; round < ROUNDS; round++) {

@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto'
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { nodeFileSystem } from '../host/index.js'
+import { temporaryFolder } from '../host/testing.js'
 import { saveSnapshot, type SnapshotPart } from './save.js'
 
 const database = Buffer.alloc(1024, 'data')
@@ -18,8 +18,7 @@ async function* sent(bytes: Uint8Array, blobBytes: number, error?: Error): Async
 }
 
 t.test('the file gets its name only when it is complete and valid', async (t) => {
-  const dir = mkdtempSync(join(tmpdir(), 'quorate-save-'))
-  t.teardown(() => rmSync(dir, { recursive: true }))
+  const dir = temporaryFolder(t)
   const path = join(dir, 'x.db')
   const fs = nodeFileSystem()
   writeFileSync(path, 'old')

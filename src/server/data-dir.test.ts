@@ -1,9 +1,9 @@
-import { chmodSync, mkdirSync, mkdtempSync, statSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { chmodSync, mkdirSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
 import { type ServerConfig, loadConfig } from '../config/index.js'
 import { nodeFileSystem, nodeFolders } from '../host/index.js'
+import { temporaryFolder } from '../host/testing.js'
 import { identifyDataDir, prepareDataDir } from './data-dir.js'
 import { recordingLogger } from './testing.js'
 
@@ -15,7 +15,7 @@ const configOf = (dataDir: string, ...flags: string[]): ServerConfig => {
 
 /** Creates a data directory with these entries; names that end in `/` are folders. */
 const world = (entries: readonly string[], flags: readonly string[] = []) => {
-  const dataDir = mkdtempSync(join(tmpdir(), 'data-dir-'))
+  const dataDir = temporaryFolder(t)
   for (const entry of entries) {
     const path = join(dataDir, entry)
     mkdirSync(entry.endsWith('/') ? path : dirname(path), { recursive: true, mode: 0o700 })

@@ -1,16 +1,15 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { index } from '../base/index.js'
 import { StoreDamaged } from '../env/index.js'
 import { nodeFileSystem } from '../host/index.js'
+import { temporaryFolder } from '../host/testing.js'
 import { SnapshotLost } from '../member/index.js'
 import { withWayOut } from './storage-wiring.js'
 
 t.test('reports a lost state with the data that was kept and the way out', async (t) => {
-  const memberDir = mkdtempSync(join(tmpdir(), 'storage-wiring-'))
-  t.teardown(() => rmSync(memberDir, { recursive: true }))
+  const memberDir = temporaryFolder(t)
   const parts = { fs: nodeFileSystem() }
   const wayOut = 'put back a copy of the data directory, or remove the member from its cluster'
   const damaged = await withWayOut(new StoreDamaged('/store/000005.ldb', 'damaged'), { memberDir }, parts)

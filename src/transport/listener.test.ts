@@ -1,11 +1,11 @@
-import { existsSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, renameSync, writeFileSync } from 'node:fs'
 import http from 'node:http'
 import { type Socket, connect, createServer } from 'node:net'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Client, credentials } from '@grpc/grpc-js'
 import t from 'tap'
 import { type Clock, silentLogger } from '../env/index.js'
+import { temporaryFolder } from '../host/testing.js'
 import { listenSpecs } from './address.js'
 import { ServicePort } from './service-port.js'
 import { ListenFailed } from './listener.js'
@@ -39,12 +39,6 @@ const closed = (socket: Socket): Promise<void> =>
     if (socket.destroyed || socket.readableEnded) done()
     else socket.once('end', done).once('close', done)
   })
-
-const folder = (t: { teardown(fn: () => void): void }): string => {
-  const path = mkdtempSync(join(tmpdir(), 'listener-'))
-  t.teardown(() => rmSync(path, { recursive: true }))
-  return path
-}
 
 const bare = (
   urls: string[],
@@ -250,7 +244,7 @@ const hasIpv6 = (): Promise<boolean> =>
   })
 
 t.test('unix sockets: replaces a stale file, and removes it at close', async (t) => {
-  const path = join(folder(t), 'e.sock')
+  const path = join(temporaryFolder(t), 'e.sock')
   // The server's own close finds no file to remove, as if it had crashed before.
   const stale = createServer()
   await new Promise<void>((resolve) => stale.listen(`${path}.old`, resolve))
@@ -271,7 +265,7 @@ t.test('unix sockets: replaces a stale file, and removes it at close', async (t)
 })
 
 t.test('unix sockets: refuses a path that the system would cut', async (t) => {
-  const place = folder(t)
+  const place = temporaryFolder(t)
   const max = process.platform === 'linux' ? 107 : 103
   const longest = join(place, 'ä').padEnd(max - 1, 's')
   t.equal(Buffer.byteLength(longest), max)

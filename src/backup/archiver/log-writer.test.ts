@@ -1,10 +1,8 @@
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { keyOf, NO_LEASE } from '../../base/index.js'
 import { type Clock, type FileSystem, noMetrics, silentLogger } from '../../env/index.js'
 import { nodeFileSystem, systemClock } from '../../host/index.js'
+import { temporaryFolder } from '../../host/testing.js'
 import { encodeKeyValue, etcdserverpb, mvccpb } from '../../proto/index.js'
 import { Archive } from '../archive.js'
 import { FolderStore } from '../folder-store.js'
@@ -55,8 +53,7 @@ const eventsOf = (revision: number, valueBytes: number): Uint8Array => {
 }
 
 const setUp = (t: Test, logBytesMax: number) => {
-  const path = mkdtempSync(join(tmpdir(), 'quorate-log-'))
-  t.teardown(() => rmSync(path, { recursive: true, force: true }))
+  const path = temporaryFolder(t)
   const disk = fillable()
   const store = new FolderStore({ fs: disk.fs, path, logBytesMax })
   const durable = { revision: 0 }

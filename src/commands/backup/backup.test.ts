@@ -1,7 +1,7 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { temporaryFolder } from '../../host/testing.js'
 import { runSubcommand, type Subcommand } from '../cli/run.js'
 import { list } from './list.js'
 import { restore } from './restore.js'
@@ -16,8 +16,7 @@ const failureOf = async (command: Subcommand, ...words: string[]): Promise<strin
 }
 
 t.test('refuses contradictory arguments before anything is written', async (t) => {
-  const dir = mkdtempSync(join(tmpdir(), 'quorate-backup-'))
-  t.teardown(() => rmSync(dir, { recursive: true }))
+  const dir = temporaryFolder(t)
   const note = join(dir, 'note.txt')
   writeFileSync(note, 'not of an archive')
   const from = `--from=${dir}`

@@ -1,16 +1,13 @@
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { silentLogger } from '../../env/index.js'
 import { nodeFileSystem } from '../../host/index.js'
+import { temporaryFolder } from '../../host/testing.js'
 import { setOldDataAside } from './old-data.js'
 
 const setUp = (t: Test, freeBytes: number, mounted?: 'wal') => {
-  const root = mkdtempSync(join(tmpdir(), 'quorate-old-data-'))
-  t.teardown(() => {
-    rmSync(root, { recursive: true })
-  })
+  const root = temporaryFolder(t)
   const memberDir = join(root, 'member')
   const place = (name: string): string => join(memberDir, name)
   for (const name of ['store', 'snap', 'wal']) {

@@ -1,8 +1,8 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { nodeFileSystem } from '../../host/index.js'
+import { temporaryFolder } from '../../host/testing.js'
 import { type ByteSource, fileSource, memorySource, READ_AHEAD_BYTES } from './byte-source.js'
 import { decodeMeta, encodeMeta, encodePageHeader, type Meta, PageFlag } from './format.js'
 import type { Row } from './page.js'
@@ -180,10 +180,7 @@ t.test('allocates no memory for pages that a damaged page claims', async (t) => 
 })
 
 t.test('reads a file in large pieces, each about once', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-bbolt-'))
-  t.teardown(() => {
-    rmSync(folder, { recursive: true })
-  })
+  const folder = temporaryFolder(t)
   const path = join(folder, 'db')
   const content: Content = [
     ['key', rowsOf(20_000, 300)],

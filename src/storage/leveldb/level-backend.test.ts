@@ -1,10 +1,10 @@
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, statSync, symlinkSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import t from 'tap'
 import { type BackendRow, type Bucket, BUCKETS } from '../../env/index.js'
+import { temporaryFolder } from '../../host/testing.js'
 import { BackendLocked, BackendNotOpened, LevelBackend } from './level-backend.js'
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1')
@@ -15,7 +15,7 @@ const put = (bucket: Bucket, key: string, value: string): BackendRow => ({
   key: bytes(key),
   value: bytes(value),
 })
-const folder = (): string => join(mkdtempSync(join(tmpdir(), 'level-backend-')), 'member', 'store')
+const folder = (): string => join(temporaryFolder(t), 'member', 'store')
 
 const scanned = async (
   backend: LevelBackend,

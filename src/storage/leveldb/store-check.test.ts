@@ -4,7 +4,6 @@ import {
   appendFileSync,
   cpSync,
   existsSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
   rmSync,
@@ -16,6 +15,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { type BackendRow, type Bucket, BUCKETS, StoreDamaged } from '../../env/index.js'
+import { temporaryFolder } from '../../host/testing.js'
 import { SeededRandom } from '../../proto/testing.js'
 import { BackendNotOpened, LevelBackend } from './level-backend.js'
 import { readRecordLog } from './record-log.js'
@@ -27,12 +27,6 @@ t.setTimeout(0)
 
 /** Each start syncs several files, which takes no time in memory, where there is such a folder. */
 const TEMPORARY = existsSync('/dev/shm') ? '/dev/shm' : tmpdir()
-
-const newFolder = (t: { teardown(end: () => void): void }): string => {
-  const folder = mkdtempSync(join(TEMPORARY, 'store-check-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
-  return folder
-}
 
 const revisionKeyAt = (main: number): Uint8Array => {
   const key = Buffer.alloc(17)
@@ -136,10 +130,10 @@ const flipIn = (path: string, at: number, bit = 0): void => {
 }
 
 t.test(`survives ${FLIPS} flipped bits in all files of a store (seed ${SEED})`, async (t) => {
-  const whole = join(newFolder(t), 'store')
+  const whole = join(temporaryFolder(t, TEMPORARY), 'store')
   const { states } = await makeStore(whole)
   const last = states.length - 1
-  const path = join(newFolder(t), 'store')
+  const path = join(temporaryFolder(t, TEMPORARY), 'store')
   const restore = (): void => {
     rmSync(path, { recursive: true, force: true })
     cpSync(whole, path, { recursive: true })
@@ -181,7 +175,7 @@ t.test(`survives ${FLIPS} flipped bits in all files of a store (seed ${SEED})`, 
 })
 
 t.test('batches in several logs are valid up to the first damaged or missing one', async (t) => {
-  const whole = join(newFolder(t), 'store')
+  const whole = join(temporaryFolder(t, TEMPORARY), 'store')
   const model = new Model()
   const backend = await LevelBackend.open(whole)
   for (let n = 1; n <= 30; n++) {
@@ -211,7 +205,7 @@ t.test('batches in several logs are valid up to the first damaged or missing one
     ['zeros behind the last', 30, (folder) => appendFileSync(pathOf(folder, 2), Buffer.alloc(5000))],
   ]
   for (const [what, expected, damage] of cases) {
-    const folder = join(newFolder(t), 'store')
+    const folder = join(temporaryFolder(t, TEMPORARY), 'store')
     cpSync(whole, folder, { recursive: true })
     for (const [i, part] of parts.entries()) writeFileSync(pathOf(folder, i), part)
     damage(folder)
@@ -221,11 +215,11 @@ t.test('batches in several logs are valid up to the first damaged or missing one
 })
 
 t.test('does not take a store with missing files for a new one', async (t) => {
-  const whole = join(newFolder(t), 'store')
+  const whole = join(temporaryFolder(t, TEMPORARY), 'store')
   const { states } = await makeStore(whole)
   const names = readdirSync(whole).filter((name) => /^(CURRENT|MANIFEST-.*|.*\.(ldb|log))$/.test(name))
   for (const name of names) {
-    const folder = join(newFolder(t), 'store')
+    const folder = join(temporaryFolder(t, TEMPORARY), 'store')
     cpSync(whole, folder, { recursive: true })
     rmSync(join(folder, name))
     const found = await openedAt(folder, states)

@@ -1,9 +1,9 @@
-import { mkdtempSync, readFileSync, rmSync, statSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import type { FileHandle, FileSystem } from '../../env/index.js'
 import { nodeFileSystem } from '../../host/index.js'
+import { temporaryFolder } from '../../host/testing.js'
 import { NextSegment } from './next-segment.js'
 
 const KIB = 1024
@@ -11,10 +11,7 @@ const SEGMENT = 4 * 1024 * KIB
 
 /** A file system on real files that reports the lengths of durable writes. */
 const setUp = (t: Test) => {
-  const root = mkdtempSync(join(tmpdir(), 'quorate-next-segment-'))
-  t.teardown(() => {
-    rmSync(root, { recursive: true })
-  })
+  const root = temporaryFolder(t)
   const pieces: number[] = []
   const disk = { isFull: false }
   const told = (file: FileHandle): FileHandle =>

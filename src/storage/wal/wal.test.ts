@@ -1,11 +1,11 @@
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { index, term, type ClusterId, type MemberId } from '../../base/index.js'
 import { FileLocked, silentLogger, WalFailed, type LogEntry, type LogHardState } from '../../env/index.js'
 import { lockByPidFile } from '../../host/file-lock.js'
 import { nodeFileSystem } from '../../host/index.js'
+import { temporaryFolder } from '../../host/testing.js'
 import { WalCorrupt } from './errors.js'
 import { createWal, hasWal, openWal, readWal } from './open.js'
 import { SEGMENT_BYTES, type WalOptions } from './wal.js'
@@ -20,10 +20,7 @@ interface Sync {
 }
 
 const setUp = (t: Test, segmentBytes?: number) => {
-  const root = mkdtempSync(join(tmpdir(), 'quorate-wal-'))
-  t.teardown(() => {
-    rmSync(root, { recursive: true })
-  })
+  const root = temporaryFolder(t)
   const syncs: Sync[] = []
   let nowMs = 0
   const options: WalOptions = {

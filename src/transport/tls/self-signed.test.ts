@@ -1,10 +1,10 @@
 import { X509Certificate } from 'node:crypto'
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { LogFields } from '../../env/index.js'
 import { silentLogger } from '../../env/index.js'
+import { temporaryFolder } from '../../host/testing.js'
 import { selfSignedPair } from './self-signed.js'
 import { realClock } from '../testing.js'
 import { CertificateLab, missingOpenssl } from './testing-certificates.js'
@@ -13,8 +13,7 @@ import { readPair } from './tls-files.js'
 const NOON_MS = Date.UTC(2030, 0, 2, 12)
 
 const setUp = (wallMs = NOON_MS) => {
-  const folder = join(mkdtempSync(join(tmpdir(), 'self-signed-')), 'fixtures/peer')
-  t.teardown(() => rmSync(join(folder, '../..'), { recursive: true }))
+  const folder = join(temporaryFolder(t), 'fixtures/peer')
   const lines: string[] = []
   const write = (message: string, fields?: LogFields): void => void lines.push(`${message} ${JSON.stringify(fields)}`)
   const parts = { clock: { ...realClock, wallMs: () => wallMs }, logger: { ...silentLogger, info: write, warn: write } }
