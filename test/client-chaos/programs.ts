@@ -49,7 +49,8 @@ export class Programs {
     this.#options = options
     this.calls = new Calls(this.report, options.timeoutMs)
     this.truth = new Truth(options.members, this.report)
-    this.#shared = { calls: this.calls, holders: new Map<string, Lock>(), updates: new Set<string>() }
+    const holders = options.endsLeasesEarly === true ? undefined : new Map<string, Lock>()
+    this.#shared = { calls: this.calls, holders, updates: new Set<string>() }
     process.on('unhandledRejection', this.#onRejection)
   }
 

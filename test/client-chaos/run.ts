@@ -57,7 +57,7 @@ export const runClients = async (bench: Workbench, options: RunOptions): Promise
   const programs = await Programs.start({
     ...{ size: CLIENTS, members: cluster.members, random: random.fork(), say },
     ...{ timeoutMs: TIMEOUT_MS, settleMs: SETTLE_MS },
-    // A leader of etcd that is cut off renews leases without a quorum, while the next leader lets them expire.
+    // A leader of etcd that resumes after a pause may revoke leases that the next leader has renewed (etcd #15247).
     endsLeasesEarly: subject.kind === 'reference',
     connect: (number) => {
       const at = number % relays.length

@@ -19,8 +19,8 @@ export interface Work {
   readonly random: SeededRandom
   readonly calls: Calls
   readonly isOver: () => boolean
-  /** Holders of each lock, as their programs see it. */
-  readonly holders: Map<string, Lock>
+  /** Holders of each lock, as their programs see it. Undefined if they cannot know: only their writes are checked. */
+  readonly holders: Map<string, Lock> | undefined
   /** Updates of counters that were acknowledged: the key and its value. */
   readonly updates: Set<string>
 }
@@ -66,12 +66,12 @@ export const takeLock = async (work: Work): Promise<void> => {
     const take = random.chance(30) ? 'tryLock' : 'lock'
     const lock = await calls.try<Lock | undefined>(take, () => client[take](`turn/${name}`, { ttl: TTL_S }), LOST)
     if (lock !== undefined) {
-      const other = holders.get(name)
+      const other = holders?.get(name)
       // A lease that is over aborts its signal by a timer, which may be due in this very turn.
       if (other?.signal.aborted === false) await delay(1)
       if (other?.signal.aborted === false && !lock.signal.aborted)
         calls.report(`two programs hold ${name}: by ${other.key} and ${lock.key}`)
-      holders.set(name, lock)
+      holders?.set(name, lock)
       await writeUnderLock(work, name, lock)
       await calls.try('release', () => lock.release(), CLOSED)
     }
