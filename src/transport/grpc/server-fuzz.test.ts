@@ -150,7 +150,8 @@ t.test('survives any input, keeps serving other clients, and leaks nothing', asy
     for (let turn = random(6); turn >= 0; turn--) await realClock.yieldTurn()
     for (const client of clients) {
       if (random(2) === 0) client.socket.end()
-      else if (random(2) === 0) client.socket.resetAndDestroy()
+      // Node.js cannot reset a socket that is ending.
+      else if (random(2) === 0 && !client.socket.writableEnded) client.socket.resetAndDestroy()
       else client.close()
     }
     for (const client of clients) await client.untilClosed()

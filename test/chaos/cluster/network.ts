@@ -178,8 +178,8 @@ class Connection {
   }
 }
 
-/** Sends RST instead of FIN, where Node.js can. */
+/** Sends RST instead of FIN, where Node.js can. A reset during `end()` fails, and the process then spins at its exit. */
 const resetSocket = (socket: Socket): void => {
-  if (socket.connecting) socket.destroy()
+  if (socket.connecting || (socket.writableEnded && !socket.writableFinished)) socket.destroy()
   else socket.resetAndDestroy()
 }
