@@ -1,27 +1,19 @@
-// eslint and prettier, for everything or for some files with a cache.
+// eslint and prettier, for everything or for some files. For some files eslint has a cache; prettier is quick without one.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { root } from './suites.mjs'
 
-const CACHES = join(root, 'node_modules/.cache')
+const CACHE = join(root, 'node_modules/.cache/eslint')
 
 /** Resolves with the number of checks that failed; they print why. `files` undefined: all of them. */
 export async function lint(files) {
-  const cache = (name) => (files === undefined ? [] : ['--cache', '--cache-location', join(CACHES, name)])
+  const cache = files === undefined ? [] : ['--cache', '--cache-location', CACHE]
   const sources = files?.filter((name) => /\.(?:ts|js|mjs)$/.test(name))
   const checks = [
     // Rules that need types make one program of all sources, so one process is faster than several.
-    ['eslint/bin/eslint.js', '--no-warn-ignored', ...cache('eslint'), ...(sources ?? ['.'])],
-    [
-      'prettier/bin/prettier.cjs',
-      '--check',
-      '--ignore-unknown',
-      '--log-level',
-      'warn',
-      ...cache('prettier'),
-      ...(files ?? ['.']),
-    ],
+    ['eslint/bin/eslint.js', '--no-warn-ignored', ...cache, ...(sources ?? ['.'])],
+    ['prettier/bin/prettier.cjs', '--check', '--ignore-unknown', '--log-level', 'warn', ...(files ?? ['.'])],
   ]
   if (sources?.length === 0) checks.shift()
   let failed = 0
