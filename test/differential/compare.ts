@@ -19,7 +19,7 @@ export const difference = (
   for (const outcome of [reference, subject]) {
     if (outcome.ok) for (const [request, response] of rangesOf(operation, outcome.value)) orderTies(request, response)
   }
-  const [expected, found] = [essence(operation, reference), essence(operation, subject)]
+  const [expected, found] = [reference, subject].map((outcome) => essence(operation, outcome, reference))
   const apart = firstDifference(expected, found)
   if (apart === undefined) return undefined
   if (!reference.ok && !subject.ok && differOnlyInOrderOfChecks(operation, reference.failure, subject.failure)) {
@@ -28,18 +28,20 @@ export const difference = (
   return `at ${apart.path || 'the whole'}\nreference: ${show(apart.expected)}\nsubject:   ${show(apart.found)}`
 }
 
-/** Removes values that may differ: member, term, order of unordered lists, remaining time. */
-const essence = (operation: Operation, outcome: Outcome<object>): object => {
+/** Removes values that may differ: member, term, order of unordered lists, a TTL close to that of `reference`. */
+const essence = (operation: Operation, outcome: Outcome<object>, reference: Outcome<object>): object => {
   if (!outcome.ok) return failureEssence(outcome.failure)
   const { header, ...fields } = outcome.value as { header?: Header }
   const rest = { revision: header?.revision, ...fields }
   if (operation.method === 'Lease/LeaseLeases') {
     return { ...rest, leases: (outcome.value as LeaseLeasesResponse).leases.map(({ ID }) => ID).sort() }
   }
-  if (operation.method === 'Lease/LeaseTimeToLive') {
+  if (operation.method === 'Lease/LeaseTimeToLive' && reference.ok) {
     const { TTL, grantedTTL, keys } = outcome.value as LeaseTimeToLiveResponse
-    const spent = Number(grantedTTL) - Number(TTL)
-    const TTLEssence = Number(grantedTTL) > 0 && spent >= 0 && spent <= TTL_SLACK_SECONDS ? 'nearly all' : TTL
+    const expected = (reference.value as LeaseTimeToLiveResponse).TTL
+    const isRunning = Number(grantedTTL) > 0 && Number(TTL) <= Number(grantedTTL)
+    const isClose = isRunning && Math.abs(Number(TTL) - Number(expected)) <= TTL_SLACK_SECONDS
+    const TTLEssence = isClose ? `about ${expected}` : TTL
     return { ...rest, TTL: TTLEssence, keys: keys.toSorted((a, b) => Buffer.compare(a, b)) }
   }
   return rest

@@ -11,6 +11,7 @@ import { SeededRandom } from '../support/random.js'
 import { show } from '../support/show.js'
 import { subjectKind } from '../support/server.js'
 import { Workbench } from '../support/workbench.js'
+import { difference } from './compare.js'
 import { eventHistory } from './event-history.js'
 import { Generator, newWorld, type World } from './generator.js'
 import { GrpcSide, runHistory, type Divergence, type Side, type Translate } from './history.js'
@@ -125,6 +126,17 @@ t.test('detects a single false response, and shrinks its history', async (t) => 
     Date.now() + 8_000,
   )
   t.ok(short.length <= 40, `${short.length} calls are left`)
+})
+
+t.test('remaining TTLs may differ by a few seconds, however old the lease is', async (t) => {
+  const operation = write('Lease/LeaseTimeToLive', { ID: '1' })
+  const left = (TTL: number): Outcome<object> => ({
+    ok: true,
+    value: { TTL: String(TTL), grantedTTL: '100', keys: [] },
+  })
+  for (let TTL = 100; TTL > 80; TTL--) t.equal(difference(operation, left(TTL), left(TTL - 1)), undefined)
+  t.match(difference(operation, left(90), left(84)), /TTL/)
+  t.match(difference(operation, left(100), left(101)), /TTL/, 'more than was granted')
 })
 
 t.comment(`note: ${seeds} seeds from ${firstSeed}, ${operationCount} calls each, subject ${subjectKind}`)
