@@ -1,6 +1,7 @@
 // The contract between a gRPC transport and the services: the existing methods and their handlers. A transport decodes
 // with `request`, encodes with `response`, and knows nothing else of a service.
 
+import type { LentBytes } from '../base/index.js'
 import type { Caller } from './caller.js'
 
 /** Encoding of one message type; the codecs of proto/ satisfy it. */
@@ -11,6 +12,39 @@ export interface Codec<T> {
   encode(message: T): Uint8Array
   /** Returns the output of `encode` in pieces, for large messages, or undefined. Frozen. */
   pieces?(message: T): readonly Uint8Array[] | undefined
+  /**
+   * Returns the encoding of a large message as a source, which the caller owns; undefined when `encode` is to be used.
+   * A transport calls it once for every message passed to `respond` or `send`, also after the end of the call, and does
+   * not call `encode` for a message that has a source.
+   */
+  source?(message: T): MessageSource | undefined
+}
+
+/** Encoded message whose size is known before its bytes, which are produced as fast as the client reads them. */
+export interface MessageSource {
+  /** Total size of all pieces. */
+  readonly sizeBytes: number
+  /**
+   * Asks for the next bytes, about 64 to 256 KiB. The source calls one method of `sink` once, before `pull` returns or
+   * in a later turn. Not called while a pull is unanswered, nor after the last byte, a failure or `close`.
+   */
+  pull(sink: MessageSink): void
+  /**
+   * Releases what the source holds. Called exactly once: after the last byte, after a failure, or when the message is
+   * abandoned. That may happen from within the sink, or during a pull, whose answer is then ignored.
+   */
+  close(): void
+}
+
+/** Receives the answer to one pull. */
+export interface MessageSink {
+  /**
+   * Takes the next bytes, cut anywhere. The list is borrowed; the pieces are frozen, and stay valid after `close`. An
+   * empty list means that the work of one slice gave no bytes: the next pull comes in a later turn.
+   */
+  onPieces(pieces: readonly LentBytes[]): void
+  /** Abandons the message: the call fails, and no client takes the bytes so far for a response. */
+  onFailure(status: Status): void
 }
 
 /** gRPC status codes by their names. */
@@ -149,3 +183,30 @@ export interface Service {
 export const unaryMethod = <Req, Res>(method: Omit<UnaryMethod<Req, Res>, 'kind'>): Method =>
   ({ kind: 'unary', ...method }) as unknown as Method
 export const streamMethod = <Req, Res>(method: StreamMethod<Req, Res>): Method => method
+
+/** Bytes that a `PieceSource` delivers for one pull, unless a single piece is larger. */
+const PULL_BYTES = 128 * 1024
+
+/** Source of a message whose pieces are in memory already. */
+export class PieceSource implements MessageSource {
+  readonly sizeBytes: number
+  /** The pieces that were not delivered yet, last one first. */
+  readonly #rest: LentBytes[]
+
+  /** The list is borrowed, the pieces are frozen. */
+  constructor(pieces: readonly LentBytes[]) {
+    this.#rest = [...pieces].reverse()
+    this.sizeBytes = pieces.reduce((size, { length }) => size + length, 0)
+  }
+
+  pull(sink: MessageSink): void {
+    const pieces: LentBytes[] = []
+    for (let bytes = 0; bytes < PULL_BYTES && this.#rest.length > 0; bytes += pieces.at(-1)!.length)
+      pieces.push(this.#rest.pop()!)
+    sink.onPieces(pieces)
+  }
+
+  close(): void {
+    this.#rest.length = 0
+  }
+}
