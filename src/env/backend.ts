@@ -58,6 +58,12 @@ export interface Backend extends RowSource {
    * @throws StoreDamaged
    */
   get(bucket: Bucket, key: Uint8Array, scratch?: Uint8Array): Uint8Array | undefined
+  /**
+   * Reads one row of the bucket `key` as of the last write completed before the call, without blocking. The result is
+   * owned. Absent where `get` never waits for a disk.
+   * @throws StoreDamaged
+   */
+  fetch?(key: Uint8Array): Promise<Uint8Array | undefined>
   /** Opens a view of all rows, while no write is under way. Created in this turn; the caller closes it. */
   view(): BackendView
   /**
@@ -72,6 +78,10 @@ export interface Backend extends RowSource {
   reclaim(): Promise<void>
   close(): Promise<void>
 }
+
+/** Calls `fetch` where the backend has it. */
+export const fetchRow = async (backend: Backend, key: Uint8Array): Promise<Uint8Array | undefined> =>
+  backend.fetch === undefined ? backend.get('key', key) : backend.fetch(key)
 
 /** Thrown when files of a store are damaged, and their content is needed. Nothing was changed. */
 export class StoreDamaged extends Error {

@@ -19,6 +19,16 @@ export class FoundValue {
     return this.bytes.length > CHUNK_BYTES
   }
 
+  /** Returns the KeyValue, frozen and valid without limit. */
+  keep(): Uint8Array {
+    const { bytes, start, end } = this
+    if (this.view === undefined) return bytes
+    if (this.isLarge) return bytes.subarray(start, end)
+    const kv = Buffer.allocUnsafe(end - start)
+    kv.set(bytes.subarray(start, end))
+    return kv
+  }
+
   /** Allows the caller to keep `bytes` for longer than the turn. */
   hold(): void {
     if (this.view !== undefined) this.view.isHeld = true

@@ -8,6 +8,7 @@ export { FIRST_KEY, nextKey, OPEN_END, rangeEnd } from './key-index.js'
 export type { KeyState } from './key-record.js'
 export { type EncodedRangeOutcome, RangeQuery, type RangeOutcome, SortOrder, SortTarget } from './range.js'
 export { outlineOf, outlinesOf } from './outline.js'
+export { awaitSteps, finish, type Steps } from './slices.js'
 export { Restore } from './restore.js'
 export { measureRevisions, type RevisionRow, RevisionRows, scanRevisions } from './revision-rows.js'
 export {

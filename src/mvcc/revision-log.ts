@@ -2,7 +2,8 @@
 // in the tail. What a batch being written holds stays in memory until the backend has it, so reads never see a gap.
 
 import { BlockPool, keyOf } from '../base/index.js'
-import type { Backend, BackendRow, Bucket, RowSink } from '../env/index.js'
+import { type Backend, type BackendRow, type Bucket, type RowSink, fetchRow } from '../env/index.js'
+import type { BlockingReads } from './blocking-reads.js'
 import { CHUNK_BYTES, CHUNK_ENTRY_BYTES, ChunkBuilder, ChunkView, deadRowKey, SMALL_CHUNK_BYTES } from './chunk.js'
 import { Chunk, ChunkCache, ChunkDirectory } from './chunk-directory.js'
 import { CorruptStore } from './corrupt-store.js'
@@ -10,6 +11,7 @@ import { FoundValue } from './found-value.js'
 import { PageLists } from './page-list.js'
 import { compareRevisions, REVISION_KEY_BYTES, revisionKey, TOMBSTONE_KEY_BYTES } from './revision-key.js'
 import { RowMemory } from './row-memory.js'
+import { awaitSteps, type Steps } from './slices.js'
 import { Tail, TailRevision } from './tail.js'
 
 /** A position in the log: revision `i` of `view`, the row of `chunk`. Valid within the turn. */
@@ -47,6 +49,8 @@ export class RevisionLog {
   readonly pageLists = new PageLists()
   /** Memory for the responses of long lists. */
   readonly answerBlocks = new BlockPool()
+  /** Limits blocking reads; undefined when reads never wait for a disk. Set when the store opens. */
+  blocking: BlockingReads | undefined
   /** Counts rows that were read from the backend one by one. */
   rowsRead = 0
   /** Allocates an owned row of the given size for `setRow`. */
@@ -277,12 +281,39 @@ export class RevisionLog {
   read(main: number, sub: number, cached: boolean): Uint8Array {
     const found = this.#value
     this.find(main, sub, cached, found)
-    const { bytes, start, end } = found
-    if (found.view === undefined) return bytes
-    if (found.isLarge) return bytes.subarray(start, end)
-    const kv = Buffer.allocUnsafe(end - start)
-    kv.set(bytes.subarray(start, end))
-    return kv
+    return found.keep()
+  }
+
+  /** Like `read`, with caching; undefined when the row must be fetched. */
+  tryRead(main: number, sub: number): Uint8Array | undefined {
+    const found = this.#value
+    if (this.isResident(main, sub, found)) return found.keep()
+    const view = this.tryView(this.#chunkOf(main, sub), true)
+    if (view === undefined) return undefined
+    this.#place(view, main, sub, found)
+    return found.keep()
+  }
+
+  /**
+   * Like `read` for the revisions `(mains[i], subs[i])`. Fetches their cold rows in parallel, so callers ask for a few
+   * dozen at a time.
+   */
+  *readSteps(mains: readonly number[], subs: readonly number[]): Steps<Uint8Array[]> {
+    const kvs = mains.map((main, i) => this.tryRead(main, subs[i]!))
+    const fetches = new Map<Chunk, Promise<ChunkView>>()
+    const reads: Promise<void>[] = []
+    for (const [i, kv] of kvs.entries()) {
+      if (kv !== undefined) continue
+      const chunk = this.#chunkOf(mains[i]!, subs[i]!)
+      if (!fetches.has(chunk)) fetches.set(chunk, this.fetch(chunk))
+      const keep = (view: ChunkView): void => {
+        this.#place(view, mains[i]!, subs[i]!, this.#value)
+        kvs[i] = this.#value.keep()
+      }
+      reads.push(fetches.get(chunk)!.then(keep))
+    }
+    if (reads.length > 0) yield* awaitSteps(Promise.all(reads))
+    return kvs as Uint8Array[]
   }
 
   /**
@@ -368,6 +399,29 @@ export class RevisionLog {
     return this.#recentView
   }
 
+  /** Like `view`; undefined when the row must be fetched, because a blocking read is not allowed now. */
+  tryView(chunk: Chunk, cached: boolean): ChunkView | undefined {
+    const { blocking } = this
+    if (blocking === undefined || chunk.view !== undefined || chunk === this.#recent) return this.view(chunk, cached)
+    const startedMs = blocking.begin()
+    if (startedMs === undefined) return undefined
+    const view = this.view(chunk, cached)
+    blocking.end(startedMs, chunk.rowBytes)
+    return view
+  }
+
+  /**
+   * Fetches the row of a chunk that is in the directory and not in memory. The result is owned, and is the row as of
+   * the call: the chunk may have been replaced meanwhile.
+   */
+  async fetch(chunk: Chunk): Promise<ChunkView> {
+    const { rowBytes } = chunk
+    this.rowsRead++
+    const row = await fetchRow(this.#backend, revisionKey(chunk.main, chunk.sub))
+    if (row?.length !== rowBytes) throw missingRow(chunk)
+    return new ChunkView(row)
+  }
+
   /** Returns the first packed revision at or after (main, sub), undefined after the last. */
   seek(main: number, sub: number): RowPosition | undefined {
     let pos = Math.max(0, this.#directory.locate(main, sub))
@@ -391,7 +445,7 @@ export class RevisionLog {
   #readRow(chunk: Chunk, scratch: Uint8Array | undefined): Uint8Array {
     this.rowsRead++
     const row = this.#backend.get('key', revisionKey(chunk.main, chunk.sub), scratch)
-    if (row?.length !== chunk.rowBytes) throw new CorruptStore(`row of chunk ${chunk.main}.${chunk.sub} is missing`)
+    if (row?.length !== chunk.rowBytes) throw missingRow(chunk)
     return row
   }
 
@@ -410,5 +464,7 @@ export class RevisionLog {
 }
 
 const rowBytes = (row: BackendRow): number => row.key.length + (row.value?.length ?? 0)
+
+const missingRow = ({ main, sub }: Chunk): CorruptStore => new CorruptStore(`row of chunk ${main}.${sub} is missing`)
 
 const missing = (main: number, sub: number): CorruptStore => new CorruptStore(`revision ${main}.${sub} is missing`)

@@ -1,16 +1,26 @@
 // Long work in slices. A step function is a generator that yields wherever it may be interrupted; its runner decides
 // how long a slice lasts. It must read a fixed state (a revision), since writes happen between its slices.
 
+import { invariant } from '../base/index.js'
 import type { Clock } from '../env/index.js'
 
-export type Steps<T> = Generator<undefined, T, undefined>
+/** Yields undefined where it may be paused, or a promise to wait for; a rejection is thrown at the `yield`. */
+export type Steps<T> = Generator<Promise<unknown> | undefined, T, undefined>
 
-/** Runs `steps` to the end without a pause. */
+/** Runs `steps` that never wait to the end, without a pause. */
 export const finish = <T>(steps: Steps<T>): T => {
   for (;;) {
     const { done, value } = steps.next()
     if (done === true) return value
+    invariant(value === undefined, 'steps that run without a pause wait for nothing')
   }
+}
+
+/** Waits for `promise` within steps. */
+export function* awaitSteps<T>(promise: Promise<T>): Steps<T> {
+  let result: T | undefined
+  yield promise.then((value) => (result = value))
+  return result as T
 }
 
 /** Duration of a slice. Steps yield about every 100 us, so a slice ends close to its budget. */
@@ -18,10 +28,12 @@ const SLICE_MS = 5
 /** Duration of a task's first slice while other tasks wait. */
 const CROWDED_SLICE_MS = 0.5
 
-interface Task {
-  /** Runs one slice; true when the work is done. */
-  readonly run: (budgetMs: number) => boolean
-  readonly fail: (error: unknown) => void
+interface Task<T = unknown> {
+  readonly steps: Steps<T>
+  done(result: T): void
+  fail(error: unknown): void
+  /** Rejection of the promise that the steps waited for. */
+  failure: { readonly error: unknown } | undefined
 }
 
 /**
@@ -33,6 +45,8 @@ export class SliceRunner {
   readonly #onFailure: (error: unknown) => void
   #tasks: Task[] = []
   #running: Promise<void> | undefined
+  /** Waits of the tasks that are out of the rotation. They never reject. */
+  readonly #waits = new Set<Promise<void>>()
 
   /** `onFailure` receives errors of later slices, where no caller is left to catch them; the task is dropped. */
   constructor(clock: Clock, onFailure: (error: unknown) => void) {
@@ -41,28 +55,50 @@ export class SliceRunner {
   }
 
   get waiting(): number {
-    return this.#tasks.length
+    return this.#tasks.length + this.#waits.size
   }
 
   /** Calls `done` before it returns when one slice is enough; errors of the first slice reach the caller. */
   run<T>(steps: Steps<T>, done: (result: T) => void): void {
-    this.#start({ run: (budgetMs) => advance(steps, this.#clock, budgetMs, done), fail: this.#onFailure })
+    this.#start({ steps, done, fail: this.#onFailure, failure: undefined })
   }
 
   /** Like `run`; errors of any slice reject the promise. */
   runAsync<T>(steps: Steps<T>): Promise<T> {
-    return new Promise((resolve, fail) => {
-      this.#start({ run: (budgetMs) => advance(steps, this.#clock, budgetMs, resolve), fail })
-    })
+    return new Promise((done, fail) => this.#start({ steps, done, fail, failure: undefined }))
   }
 
   /** Resolves when no work is left. */
   async idle(): Promise<void> {
-    while (this.#running !== undefined) await this.#running
+    while (this.#running !== undefined || this.#waits.size > 0) await Promise.all([this.#running, ...this.#waits])
   }
 
-  #start(task: Task): void {
-    if (task.run(this.#tasks.length === 0 ? SLICE_MS : CROWDED_SLICE_MS)) return
+  #start<T>(task: Task<T>): void {
+    this.#advance(task, this.#tasks.length === 0 ? SLICE_MS : CROWDED_SLICE_MS)
+  }
+
+  #advance(task: Task, budgetMs: number): void {
+    const { steps, failure } = task
+    const endMs = this.#clock.monotonicMs() + budgetMs
+    task.failure = undefined
+    for (let step = failure === undefined ? steps.next() : steps.throw(failure.error); ; step = steps.next()) {
+      if (step.done === true) return task.done(step.value)
+      if (step.value !== undefined) return this.#wait(task, step.value)
+      if (this.#clock.monotonicMs() >= endMs) return this.#enqueue(task)
+    }
+  }
+
+  #wait(task: Task, promise: Promise<unknown>): void {
+    const wait = promise
+      .catch((error: unknown) => (task.failure = { error }))
+      .then(() => {
+        this.#waits.delete(wait)
+        this.#enqueue(task)
+      })
+    this.#waits.add(wait)
+  }
+
+  #enqueue(task: Task): void {
     this.#tasks.push(task)
     this.#running ??= this.#drain()
   }
@@ -70,27 +106,14 @@ export class SliceRunner {
   async #drain(): Promise<void> {
     while (this.#tasks.length > 0) {
       await this.#clock.yieldTurn()
-      const task = this.#tasks.shift()
-      if (task === undefined) break
+      const task = this.#tasks.shift()!
       try {
-        if (!task.run(SLICE_MS)) this.#tasks.push(task)
+        this.#advance(task, SLICE_MS)
       } catch (error) {
         task.fail(error)
       }
     }
     this.#running = undefined
-  }
-}
-
-const advance = <T>(steps: Steps<T>, clock: Clock, budgetMs: number, done: (result: T) => void): boolean => {
-  const end = clock.monotonicMs() + budgetMs
-  for (;;) {
-    const step = steps.next()
-    if (step.done === true) {
-      done(step.value)
-      return true
-    }
-    if (clock.monotonicMs() >= end) return false
   }
 }
 

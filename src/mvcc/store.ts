@@ -3,6 +3,7 @@
 
 import { invariant, type Key } from '../base/index.js'
 import type { Backend, Bucket, Clock, RowSink } from '../env/index.js'
+import { BlockingReads } from './blocking-reads.js'
 import type { Change } from './change.js'
 import { type CompactionObserver, Compactor, FINISHED_COMPACT_KEY, SCHEDULED_COMPACT_KEY } from './compaction.js'
 import { CorruptStore } from './corrupt-store.js'
@@ -153,6 +154,7 @@ export class Store implements WatchSource {
     const restore = restored ?? new Restore(backend, options)
     if (restored === undefined) await restore.scan()
     const { index, log } = restore
+    if (backend.fetch !== undefined) log.blocking = new BlockingReads(options.clock)
     const runner = new SliceRunner(options.clock, options.onFailure)
     const finished = compactionRow(backend, FINISHED_COMPACT_KEY)
     const scheduled = compactionRow(backend, SCHEDULED_COMPACT_KEY)

@@ -1,6 +1,13 @@
 // A backend that can be exchanged while the parts of a member use it.
 
-import type { Backend, BackendRow, BackendSlice, BackendView, Bucket } from '../../env/index.js'
+import {
+  type Backend,
+  type BackendRow,
+  type BackendSlice,
+  type BackendView,
+  type Bucket,
+  fetchRow,
+} from '../../env/index.js'
 import { outlinesOf } from '../../mvcc/index.js'
 
 /** A backend and the number of its running reads and writes. */
@@ -57,6 +64,10 @@ export class SwitchedBackend implements Backend {
 
   get(bucket: Bucket, key: Uint8Array, scratch?: Uint8Array): Uint8Array | undefined {
     return this.current.get(bucket, key, scratch)
+  }
+
+  fetch(key: Uint8Array): Promise<Uint8Array | undefined> {
+    return this.#during((backend) => fetchRow(backend, key))
   }
 
   scan(bucket: Bucket, lo: Uint8Array, hi: Uint8Array | undefined, sliceBytes?: number): AsyncIterable<BackendSlice> {

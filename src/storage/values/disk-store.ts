@@ -94,6 +94,19 @@ export class DiskStore implements Backend {
     return place?.file.readNow(place.record, scratch).value
   }
 
+  async fetch(key: Uint8Array): Promise<Uint8Array | undefined> {
+    this.#mustBeOpen()
+    const place = this.#log.places.get(keyOf(key))
+    if (place === undefined) return undefined
+    const { file, record } = place
+    file.readers++
+    try {
+      return (await file.read([record]))[0]!.value
+    } finally {
+      if (--file.readers === 0) this.#upkeep.noteReleased()
+    }
+  }
+
   scan(
     bucket: Bucket,
     lo: Uint8Array,

@@ -20,6 +20,7 @@ import {
   type RowSource,
   type Sealer,
   StoreDamaged,
+  fetchRow,
 } from '../../env/index.js'
 import { SEALED_STORE_KEY } from '../encrypted-directory.js'
 import { type OutlineOf, type Row, bufferOf } from './file-format.js'
@@ -60,6 +61,11 @@ export class SealedRows implements Backend {
     const key = this.#storedKey(bucket, name)
     const value = this.#store.get(bucket, key)
     return value && this.#openRow(bucket, { key, value }).value
+  }
+
+  async fetch(key: Uint8Array): Promise<Uint8Array | undefined> {
+    const value = await fetchRow(this.#store, key)
+    return value && this.#openRow('key', { key, value }).value
   }
 
   scan(bucket: Bucket, lo: Uint8Array, hi: Uint8Array | undefined, sliceBytes?: number): AsyncIterable<BackendSlice> {
