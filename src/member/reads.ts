@@ -4,6 +4,8 @@ import { invariant } from '../base/index.js'
 import type { Permissions } from '../auth/index.js'
 import type { Caller, Clock, LabelledMetrics, Status } from '../env/index.js'
 import {
+  type AppliedResponse,
+  type ResponseRead,
   type TxnPath,
   checkRevision,
   choosePath,
@@ -108,6 +110,29 @@ export class Reads {
         found.header = headerAt(at)
         response.responses[i]!.responseRange = found
         if (--left === 0) answer()
+      })
+    }
+  }
+
+  /**
+   * Completes the response of a write with `reads`, and passes it to `waiter`: before it returns when they are small
+   * and in memory. Must be called before the next entry is applied. Never refuses, since the write has happened.
+   */
+  complete<Response extends AppliedResponse>(
+    response: Response,
+    reads: readonly ResponseRead[],
+    waiter: ResultWaiter<Response>,
+  ): void {
+    let left = reads.length
+    if (left === 0) return waiter.onResult(response)
+    for (const { query, into } of reads) {
+      this.#store.range(query, (outcome) => {
+        invariant(outcome.kind === 'ok', 'the revision of a range was checked when its entry was applied')
+        const kvs = outcome.kvs as Uint8Array[]
+        if (into instanceof etcdserverpb.PutResponse) into.prevKv = kvs[0]
+        else if (into instanceof etcdserverpb.DeleteRangeResponse) into.prevKvs = kvs
+        else Object.assign(into, { kvs, count: outcome.count, more: outcome.more })
+        if (--left === 0) waiter.onResult(response)
       })
     }
   }

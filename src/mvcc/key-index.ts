@@ -90,8 +90,8 @@ export class KeyIndex {
   }
 
   /** Tells whether `key` exists at revision `at`, and fills `found` if it does. */
-  lookup(key: Key, at: number, found: KeyState): boolean {
-    return this.get(key)?.lookup(at, found) ?? false
+  lookup(key: Key, at: number, found: KeyState, subLimit = Infinity): boolean {
+    return this.get(key)?.lookup(at, found, subLimit) ?? false
   }
 
   /**

@@ -14,7 +14,7 @@
 
 import type { Key } from '../base/index.js'
 import type { KeyNames } from './key-leaves.js'
-import { NO_CHAIN, RevisionChains } from './revision-chains.js'
+import { isBefore, NO_CHAIN, RevisionChains } from './revision-chains.js'
 
 /** Revisions as pairs main, sub, ascending. */
 type RevisionPairs = number[]
@@ -281,22 +281,25 @@ export class KeyRecord {
     this.set(0, 0, 0, 0)
   }
 
-  /** Tells whether the key exists at revision `at`, and fills `found` if it does. */
-  lookup(at: number, found: KeyState): boolean {
+  /**
+   * Tells whether the key exists at revision `at`, and fills `found` if it does. Of the changes of `at` itself, only
+   * those with a sub revision below `subLimit` count.
+   */
+  lookup(at: number, found: KeyState, subLimit = Infinity): boolean {
     const { main } = this
-    if (main !== 0 && main <= at) {
+    if (main !== 0 && isBefore(main, this.sub, at, subLimit)) {
       found.create = this.create
       found.mod = main
       found.sub = this.sub
       found.version = this.version
       return true
     }
-    return this.#lookupOlder(at, found)
+    return this.#lookupOlder(at, found, subLimit)
   }
 
-  #lookupOlder(at: number, found: KeyState): boolean {
+  #lookupOlder(at: number, found: KeyState, subLimit: number): boolean {
     const { chains } = this.#records
-    if (chains.newestAt(this.#older, at)) {
+    if (chains.newestAt(this.#older, at, subLimit)) {
       found.create = this.create
       found.mod = chains.main
       found.sub = chains.sub
@@ -306,9 +309,10 @@ export class KeyRecord {
     const ended = this.#ended
     for (let i = ended.length - 1; i >= 0; i--) {
       const generation = ended[i]!
-      if (generation.tombstoneMain <= at) return false
-      if (generation.revisions[0]! > at) continue
-      fill(found, generation, newestAt(generation.revisions, at))
+      const pos = newestAt(generation.revisions, at, subLimit)
+      if (pos < 0) continue
+      if (pos === generation.revisions.length - 2) return false
+      fill(found, generation, pos)
       return true
     }
     return false
@@ -392,13 +396,13 @@ const fill = (found: KeyState, { create, version, revisions }: EndedGeneration, 
   found.version = version - (revisions.length - 2 - pos) / 2
 }
 
-/** Returns the position of the newest pair with main <= `at`, -2 when there is none. */
-const newestAt = (pairs: RevisionPairs, at: number): number => {
+/** Returns the position of the newest pair before (`at`, `subLimit`), -2 when there is none. */
+const newestAt = (pairs: RevisionPairs, at: number, subLimit = Infinity): number => {
   let lo = 0
   let hi = pairs.length / 2
   while (lo < hi) {
     const mid = (lo + hi) >>> 1
-    if (pairs[2 * mid]! <= at) lo = mid + 1
+    if (isBefore(pairs[2 * mid]!, pairs[2 * mid + 1]!, at, subLimit)) lo = mid + 1
     else hi = mid
   }
   return 2 * (lo - 1)

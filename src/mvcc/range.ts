@@ -24,6 +24,8 @@ export class RangeQuery {
   readonly end: Key | undefined
   /** Zero or negative: the newest. */
   revision = 0
+  /** Of the changes of `revision` itself, the read sees only those with a sub revision below this. */
+  subLimit = Infinity
   /** Zero or negative: none. */
   limit = 0
   countOnly = false
@@ -136,7 +138,7 @@ export function rangeInOneGo(
 ): RangeOutcome {
   if (query.end !== undefined || query.keysOnly) return finish(rangeSteps(index, log, query, at, revision))
   const state = new KeyState()
-  const exists = index.lookup(query.key, at, state)
+  const exists = index.lookup(query.key, at, state, query.subLimit)
   const isShown = exists && !query.countOnly && (!query.filters || passes(query, state))
   const kvs = isShown ? [log.read(state.mod, state.sub, true)] : []
   return { kind: 'ok', revision, count: exists ? 1 : 0, more: false, kvs }
@@ -230,7 +232,7 @@ function* collectSteps(index: KeyIndex, query: RangeQuery, at: number, matches: 
   const matchesMax = countOnly ? 0 : query.limit > 0 && inOrder && !filters ? query.limit + 1 + ahead : Infinity
   let count = 0
   const visit = (record: KeyRecord): void => {
-    if (!record.lookup(at, state)) return
+    if (!record.lookup(at, state, query.subLimit)) return
     count++
     if (matches.length >= matchesMax || (filters && !passes(query, state))) return
     matches.mains.push(state.mod)
@@ -247,7 +249,8 @@ function* collectSteps(index: KeyIndex, query: RangeQuery, at: number, matches: 
   }
   let from: Key | undefined = query.key
   while (from !== undefined && (query.end === OPEN_END || from < query.end)) {
-    const wanted = matchesMax - matches.length
+    // The counts of the index's leaves know whole revisions only.
+    const wanted = query.subLimit === Infinity ? matchesMax - matches.length : WALK_STEP
     if (wanted <= 0) return query.needsCount ? count + (yield* index.countSteps(from, query.end, at)) : count
     from = index.walk(from, query.end, Math.min(WALK_STEP, wanted), visit)
     if (from !== undefined) yield

@@ -31,6 +31,10 @@ const PAGES_MAX = 2 ** (32 - PAGE_BITS)
 /** The empty chain; no block has this id. */
 export const NO_CHAIN = 0
 
+/** Tells whether a read at `at` that sees the sub revisions below `subLimit` sees the revision (main, sub). */
+export const isBefore = (main: number, sub: number, at: number, subLimit: number): boolean =>
+  main < at || (main === at && sub < subLimit)
+
 class Page {
   readonly numbers: Float64Array
   /** Capacity of its blocks: `1 << size` revisions. */
@@ -87,12 +91,12 @@ export class RevisionChains {
     return block
   }
 
-  /** Finds the newest revision with a main revision of at most `at`; false when there is none. */
-  newestAt(chain: number, at: number): boolean {
+  /** Finds the newest revision before (`at`, `subLimit`); false when there is none. */
+  newestAt(chain: number, at: number, subLimit = Infinity): boolean {
     this.newer = 0
     for (let block = chain; block !== NO_CHAIN; block = this.#older(block)) {
       const { numbers } = this.#page(block)
-      const i = newestIn(numbers, place(block), at)
+      const i = newestIn(numbers, place(block), at, subLimit)
       const count = numbers[place(block) + COUNT]!
       this.newer += count - 1 - i
       if (i < 0) continue
@@ -199,15 +203,14 @@ export class RevisionChains {
 /** Offset of a block in its page. */
 const place = (block: number): number => block & (PAGE_NUMBERS - 1)
 
-/**
- * Returns the position of the newest revision with a main revision of at most `at` in the block at `head`; -1 if none.
- */
-const newestIn = (numbers: Float64Array, head: number, at: number): number => {
+/** Returns the position of the newest revision before (`at`, `subLimit`) in the block at `head`; -1 if none. */
+const newestIn = (numbers: Float64Array, head: number, at: number, subLimit = Infinity): number => {
   let lo = 0
   let hi = numbers[head + COUNT]!
   while (lo < hi) {
     const mid = (lo + hi) >>> 1
-    if (numbers[head + HEAD_NUMBERS + 2 * mid]! <= at) lo = mid + 1
+    const pos = head + HEAD_NUMBERS + 2 * mid
+    if (isBefore(numbers[pos]!, numbers[pos + 1]!, at, subLimit)) lo = mid + 1
     else hi = mid
   }
   return lo - 1

@@ -284,16 +284,18 @@ export class Store implements WatchSource {
     }
     const at = query.revision <= 0 ? this.#revision : query.revision
     const pins = this.#pins
-    pins.pin(at)
+    // A part of a revision builds on the revision before.
+    const pinned = query.subLimit === Infinity ? at : at - 1
+    pins.pin(pinned)
     let ended = false
     try {
       this.#runner.run(stepsOf(this.#index, this.#log, query, at, this.#revision), (outcome) => {
         ended = true
-        pins.unpin(at)
+        pins.unpin(pinned)
         done(outcome)
       })
     } catch (error) {
-      if (!ended) pins.unpin(at)
+      if (!ended) pins.unpin(pinned)
       throw error
     }
   }
