@@ -1,12 +1,11 @@
-import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import t from 'tap'
 import { NO_LEASE } from '../base/index.js'
 import { OPEN_END } from './key-index.js'
 import { type RangeOutcome, RangeQuery } from './range.js'
 import { key, MemoryBackend, openStore, seededRandom, value } from './testing.js'
 import { Model } from './testing-model.js'
 
-test('a read with a sub limit sees the state in the middle of a past transaction', async () => {
+t.test('a read with a sub limit sees the state in the middle of a past transaction', async (t) => {
   const random = seededRandom(1)
   const store = await openStore(new MemoryBackend())
   const model = new Model()
@@ -33,6 +32,6 @@ test('a read with a sub limit sees the state in the middle of a past transaction
   const plain = (outcome: RangeOutcome) =>
     outcome.kind === 'ok' && { ...outcome, kvs: outcome.kvs.map((kv) => Buffer.from(kv).toString('hex')) }
   for (const [query, expected] of cases)
-    assert.deepEqual(plain(await new Promise((done) => store.range(query, done))), plain(expected))
+    t.strictSame(plain(await new Promise((done) => store.range(query, done))), plain(expected))
   await store.close()
 })
