@@ -84,7 +84,13 @@ const NO_PAGE = new Page(0)
 /** The records of an index, by ids from 0 on. Ids and memory of removed records are reused. */
 export class KeyRecords implements KeyNames {
   readonly chains = new RevisionChains()
+  /** Length of all keys. */
+  keyBytes = 0
+  /** Number of ended generations, and of their revisions. Only `KeyRecord` changes them. */
+  endedGenerations = 0
+  endedRevisions = 0
   readonly #pages: Page[] = []
+  #size = 0
   #count = 0
   #liveCount = 0
   /** First removed record; each stores the next one in place of its create revision. */
@@ -95,6 +101,8 @@ export class KeyRecords implements KeyNames {
   /** Adds a record whose first known revision is a put. */
   add(key: Key, create: number, version: number, main: number, sub: number): number {
     const id = this.#take()
+    this.#size++
+    this.keyBytes += key.length
     this.page(id).keys[id % PAGE_RECORDS] = key
     this.#cursor.moveTo(id).set(create, version, main, sub)
     return id
@@ -105,6 +113,11 @@ export class KeyRecords implements KeyNames {
     const id = this.add(key, 0, 0, 0, 0)
     this.#cursor.moveTo(id).beginWithTombstone(main, sub)
     return id
+  }
+
+  /** Number of records. */
+  get size(): number {
+    return this.#size
   }
 
   /** Number of live keys. */
@@ -118,6 +131,8 @@ export class KeyRecords implements KeyNames {
   }
 
   remove(id: number): void {
+    this.#size--
+    this.keyBytes -= this.keyOf(id).length
     this.#cursor.moveTo(id).clear(this.#firstFree)
     this.#firstFree = id
   }
@@ -227,6 +242,12 @@ export class KeyRecord {
     const before = ended[this.#slot]
     if (before === undefined) ended[this.#slot] = [generation]
     else before.push(generation)
+    this.#countEnded(generation, 1)
+  }
+
+  #countEnded({ revisions }: EndedGeneration, change: 1 | -1): void {
+    this.#records.endedGenerations += change
+    this.#records.endedRevisions += (change * revisions.length) / 2
   }
 
   #dropOlder(): void {
@@ -237,6 +258,7 @@ export class KeyRecord {
   }
 
   #dropEnded(): void {
+    for (const generation of this.#ended) this.#countEnded(generation, -1)
     if (this.#page.ended !== undefined) this.#page.ended[this.#slot] = undefined
   }
 
@@ -378,10 +400,12 @@ export class KeyRecord {
     const ended = this.#page.ended?.[this.#slot]
     if (ended === undefined) return
     let drop = 0
-    while (drop < ended.length && ended[drop]!.tombstoneMain < at) drop++
+    while (drop < ended.length && ended[drop]!.tombstoneMain < at) this.#countEnded(ended[drop++]!, -1)
     ended.splice(0, drop)
     for (const generation of ended) {
+      this.#countEnded(generation, -1)
       generation.revisions = from(generation.revisions, newestAt(generation.revisions, at))
+      this.#countEnded(generation, 1)
       if (generation.tombstoneMain > at) break
     }
     if (ended.length === 0) this.#dropEnded()

@@ -7,7 +7,7 @@ import { CorruptStore } from './corrupt-store.js'
 import { KeyIndex } from './key-index.js'
 import { KeyRecord } from './key-record.js'
 import { sortKeySteps } from './key-sort.js'
-import { type ChunkOutline, outlineOf, OutlineReader } from './outline.js'
+import { type ChunkOutline, outlineOf, OutlineReader, outlinesOf } from './outline.js'
 import { compareRevisions } from './revision-key.js'
 import { RevisionLog } from './revision-log.js'
 import type { RowMemory } from './row-memory.js'
@@ -66,9 +66,18 @@ export class Restore {
     return this.#lastMain
   }
 
-  /** Reads all outlines of the backend. @throws CorruptStore */
-  scan(): Promise<void> {
-    return this.#reader.readAll(this.#backend)
+  /** Number of live keys with a lease so far. */
+  get leasedKeys(): number {
+    return this.#leases.size
+  }
+
+  /** Reads all outlines of the backend. `onAdded` may end that by throwing. @throws CorruptStore */
+  async scan(onAdded?: (outlines: readonly Uint8Array[]) => void): Promise<void> {
+    for await (const outlines of outlinesOf(this.#backend)) {
+      this.#reader.add(outlines)
+      onAdded?.(outlines)
+    }
+    this.#reader.end()
   }
 
   /**

@@ -62,6 +62,7 @@ export class RevisionChains {
   readonly #pages: Page[] = [new Page(0, 0)]
   /** Supplies by block size. */
   readonly #supplies = Array.from({ length: LARGEST + 1 }, () => new Supply())
+  #usedNumbers = 0
   // Result of `newestAt`.
   main = 0
   sub = 0
@@ -71,6 +72,11 @@ export class RevisionChains {
   /** Allocated memory in bytes. */
   get bytes(): number {
     return (this.#pages.length - 1) * PAGE_NUMBERS * Float64Array.BYTES_PER_ELEMENT
+  }
+
+  /** Memory of the blocks in use. */
+  get usedBytes(): number {
+    return this.#usedNumbers * Float64Array.BYTES_PER_ELEMENT
   }
 
   /** Adds a revision at the end of `chain`, and returns the new id of the chain. */
@@ -159,6 +165,7 @@ export class RevisionChains {
       const supply = this.#supplies[size]!
       numbers[place(block) + OLDER] = supply.free
       supply.free = block
+      this.#usedNumbers -= HEAD_NUMBERS + (2 << size)
       block = older
     }
   }
@@ -166,6 +173,7 @@ export class RevisionChains {
   /** Allocates an empty block that continues with `older`. */
   #take(size: number, older: number): number {
     const block = this.#unused(size)
+    this.#usedNumbers += HEAD_NUMBERS + (2 << size)
     const { numbers } = this.#page(block)
     numbers[place(block) + OLDER] = older
     numbers[place(block) + COUNT] = 0

@@ -115,6 +115,11 @@ export class RevisionLog {
     return this.#cache.bytes
   }
 
+  /** Memory that waits for the next rows. */
+  get spareBytes(): number {
+    return this.#memory.spareBytes
+  }
+
   get chunkCount(): number {
     return this.#directory.length
   }

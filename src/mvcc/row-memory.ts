@@ -10,8 +10,8 @@ import { CHUNK_BYTES, type ChunkView } from './chunk.js'
 const SLOT_BYTES = CHUNK_BYTES
 /** Smaller rows have memory of their own: they are few, and would waste more than half of a slot. */
 const SHARE_BYTES_MIN = SLOT_BYTES / 2
-/** Maximum of unused slots: about as many as one commit frees. */
-const SLOTS_FREE_MAX = 2048
+/** Default limit of unused slots: about as many as one commit frees. */
+const SPARE_BYTES_MAX = 2048 * SLOT_BYTES
 /** Byte written over reclaimed rows in tests, to reveal late readers. */
 const SPOILED = 0xdb
 
@@ -21,14 +21,21 @@ const SPOILED = 0xdb
  */
 export class RowMemory {
   readonly #spoils: boolean
+  readonly #spareBytesMax: number
   readonly #free: Uint8Array[] = []
   #left: ChunkView[] = []
   /** Counts slots that were reused. */
   reused = 0
 
   /** `spoils`: overwrites reclaimed memory at once, so that tests reveal late readers. */
-  constructor(spoils = false) {
+  constructor(spoils = false, spareBytesMax = SPARE_BYTES_MAX) {
     this.#spoils = spoils
+    this.#spareBytesMax = spareBytesMax
+  }
+
+  /** Size of the unused slots. */
+  get spareBytes(): number {
+    return (this.#free.length + this.#left.length) * SLOT_BYTES
   }
 
   /** Returns an owned row with arbitrary content. */
@@ -51,7 +58,7 @@ export class RowMemory {
   letGo(view: ChunkView): void {
     const { bytes } = view
     if (bytes.length < SHARE_BYTES_MIN || bytes.buffer.byteLength !== SLOT_BYTES) return
-    if (this.#free.length + this.#left.length < SLOTS_FREE_MAX) this.#left.push(view)
+    if (this.spareBytes < this.#spareBytesMax) this.#left.push(view)
   }
 
   /**
