@@ -81,7 +81,7 @@ t.test('revoke deletes all attached keys in one revision, ascending', async (t) 
   machine.apply(request.put({ key: 'freed' }))
   machine.apply(request.delete({ key: 'gone' }))
   const seen: string[] = []
-  machine.store.onCommit({ onTxn: (revision, changes) => seen.push(`${revision}:${changes.map(({ key }) => key)}`) })
+  machine.store.onCommit({ onTxn: (revision, changes) => seen.push(`${revision}:${changes?.map(({ key }) => key)}`) })
   t.same(plain(machine.apply(request.revoke(7n))), { revision: 11 })
   t.same(seen, ['11:a,b,c'])
   t.equal(machine.apply(request.revoke(7n)).status, errors.leaseNotFound)

@@ -59,8 +59,8 @@ export class Effects implements ApplyObserver {
     this.#parts.applyObserver?.onBatch(entries)
   }
 
-  onTxn(_revision: number, changes: readonly Change[]): void {
-    this.#applying = changes
+  onTxn(revision: number, changes: readonly Change[] | undefined): void {
+    this.#applying = changes ?? this.#parts.store.history(revision, revision).all()
   }
 
   onResult(index: Index, outcome: ApplyOutcome): void {

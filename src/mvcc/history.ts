@@ -54,6 +54,12 @@ export class LogReader implements HistoryReader {
     return this.#done && changes.length === 0 ? undefined : changes
   }
 
+  all(): Change[] {
+    const changes: Change[] = []
+    for (let slice = this.next(1024); slice !== undefined; slice = this.next(1024)) changes.push(...slice)
+    return changes
+  }
+
   #change(bytes: Uint8Array, start: number, end: number, tombstone: boolean, main: number, sub: number): Change {
     const kv = this.#kv.load(bytes, start, end)
     const key = kv.key()

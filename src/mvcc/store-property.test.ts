@@ -71,7 +71,7 @@ class Run {
       onFailure: (error: unknown) => (this.failure ??= error),
     }
     this.store = await openStore(this.backend, options, this.chance(50) ? await this.restore() : undefined)
-    this.store.onCommit({ onTxn: (_revision, changes) => this.published.push(...changes) })
+    this.store.onCommit({ onTxn: (_revision, changes) => this.published.push(...changes!) })
     this.clock.turns = 'hand'
     this.clock.lookMs = 10
     this.checkRestored()

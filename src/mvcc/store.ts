@@ -59,9 +59,10 @@ export interface StoreCounts {
 
 export interface StoreListener {
   /**
-   * Called for the transaction that made `revision`, before `WriteTxn.end` returns. `changes` is frozen and not empty.
+   * Called for the transaction that made `revision`, before `WriteTxn.end` returns. `changes` is frozen and not empty,
+   * or undefined when they were too many to keep: read the revision from history.
    */
-  onTxn(revision: number, changes: readonly Change[]): void
+  onTxn(revision: number, changes: readonly Change[] | undefined): void
 }
 
 export type CompactOutcome = {

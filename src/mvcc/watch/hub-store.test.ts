@@ -57,7 +57,7 @@ t.test('watchers from any revision receive the changes of the transactions', asy
     const store = await openStore(backend)
     const hub = hubOver(store)
     const log: Change[] = []
-    store.onCommit({ onTxn: (_, changes) => void log.push(...changes) })
+    store.onCommit({ onTxn: (_, changes) => void log.push(...changes!) })
     /** Revision of a key's live value at a given revision, computed from the log alone. */
     const liveAt = (name: Key, revision: number): number | undefined => {
       const last = log.findLast((change) => change.key === name && change.main <= revision)

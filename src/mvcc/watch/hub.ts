@@ -100,13 +100,14 @@ export class WatchHub {
    * order, when the source already shows it. Each watcher gets one response; on a full stream it gets none now and
    * reads history later.
    */
-  publish(revision: number, changes: readonly Change[]): void {
+  publish(revision: number, changes: readonly Change[] | undefined): void {
     const registry = this.#registry
     invariant(revision === registry.revision + 1, 'revisions are published one by one')
     invariant(revision <= this.#source.revision, 'a published revision can be read')
     registry.revision = revision
     if (registry.synced.size === 0) return
-    if (changes.length === 1) this.#publishOne(revision, changes[0]!)
+    if (changes === undefined) for (const watcher of registry.synced.all()) registry.fallBehind(watcher, revision)
+    else if (changes.length === 1) this.#publishOne(revision, changes[0]!)
     else this.#publishMany(revision, changes)
   }
 
