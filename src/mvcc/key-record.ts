@@ -7,7 +7,7 @@
 //   compact 5                                 {5t} {}
 //   compact 6                                 the key is gone
 //
-// Most keys are in their first generation. Its newest revision, create revision and version are four numbers in pages
+// Most keys are in their first generation. Its newest revision with its size, create revision and version lie in pages
 // (32 bytes a key): the collector does not look into those, as it would into a million objects. Its earlier revisions
 // form a chain (revision-chains.ts). Ended generations are objects. Keys lie in pages of their own in the order of
 // their creation, so that new ones are written side by side.
@@ -16,8 +16,9 @@ import type { Key } from '../base/index.js'
 import type { KeyNames } from './key-leaves.js'
 import { isBefore, NO_CHAIN, RevisionChains } from './revision-chains.js'
 
-/** Revisions as pairs main, sub, ascending. */
-type RevisionPairs = number[]
+/** Revisions as triples main, sub, size of the KeyValue; ascending. */
+type Revisions = number[]
+const TRIPLE = 3
 
 class EndedGeneration {
   /** Main revision of the first put; 0 when compaction left only the tombstone before a restart. */
@@ -25,16 +26,16 @@ class EndedGeneration {
   /** Number of puts since the creation, plus one for the tombstone. */
   readonly version: number
   /** Never empty; the last one is the tombstone. */
-  revisions: RevisionPairs
+  revisions: Revisions
 
-  constructor(create: number, version: number, revisions: RevisionPairs) {
+  constructor(create: number, version: number, revisions: Revisions) {
     this.create = create
     this.version = version
     this.revisions = revisions
   }
 
   get tombstoneMain(): number {
-    return this.revisions[this.revisions.length - 2]!
+    return this.revisions[this.revisions.length - TRIPLE]!
   }
 }
 
@@ -45,14 +46,18 @@ export class KeyState {
   mod = 0
   sub = 0
   version = 0
+  /** Size of the stored KeyValue. */
+  sizeBytes = 0
 }
 
 /** Offsets of a record's numbers from its start in the page. */
 const CREATE = 0
 const VERSION = 1
 const MAIN = 2
-const SUB = 3
 const NUMBERS = 4
+/** The last number is two words of 32 bits. */
+const SUB_WORD = 6
+const SIZE_WORD = 7
 
 const PAGE_BITS = 14
 const PAGE_RECORDS = 1 << PAGE_BITS
@@ -61,6 +66,8 @@ const NONE: readonly EndedGeneration[] = []
 
 class Page {
   readonly numbers: Float64Array
+  /** The same memory: number i is the words 2i and 2i + 1. */
+  readonly words: Uint32Array
   /** Keys by slot, with holes for unused records. */
   readonly keys: Key[]
   /**
@@ -73,6 +80,7 @@ class Page {
 
   constructor(records: number) {
     this.numbers = new Float64Array(records * NUMBERS)
+    this.words = new Uint32Array(this.numbers.buffer)
     this.keys = new Array<Key>(records)
     this.chains = undefined
     this.ended = undefined
@@ -171,6 +179,7 @@ export class KeyRecords implements KeyNames {
 /** Cursor that reads and changes one record at a time, chosen by `moveTo`. */
 export class KeyRecord {
   readonly #records: KeyRecords
+  #id = NO_RECORD
   #page = NO_PAGE
   /** Slot of the record in its page, and offset of its numbers. */
   #slot = 0
@@ -181,10 +190,16 @@ export class KeyRecord {
   }
 
   moveTo(id: number): this {
+    this.#id = id
     this.#page = this.#records.page(id)
     this.#slot = id % PAGE_RECORDS
     this.#at = this.#slot * NUMBERS
     return this
+  }
+
+  /** Id of the record. It stays the same while any revision of the key is readable. */
+  get id(): number {
+    return this.#id
   }
 
   get key(): Key {
@@ -206,19 +221,28 @@ export class KeyRecord {
   }
 
   get sub(): number {
-    return this.#page.numbers[this.#at + SUB]!
+    return this.#page.words[2 * this.#at + SUB_WORD]!
   }
 
-  /** Sets all four numbers. */
+  /** Size of the newest revision's KeyValue. The writer sets it after each put, once it has encoded the KeyValue. */
+  get sizeBytes(): number {
+    return this.#page.words[2 * this.#at + SIZE_WORD]!
+  }
+
+  set sizeBytes(sizeBytes: number) {
+    this.#page.words[2 * this.#at + SIZE_WORD] = sizeBytes
+  }
+
+  /** Sets all numbers but the size. */
   set(create: number, version: number, main: number, sub: number): void {
-    const { numbers } = this.#page
+    const { numbers, words } = this.#page
     const at = this.#at
     const wasLive = numbers[at + MAIN] !== 0
     if (wasLive !== (main !== 0)) this.#records.noteLive(wasLive ? -1 : 1)
     numbers[at + CREATE] = create
     numbers[at + VERSION] = version
     numbers[at + MAIN] = main
-    numbers[at + SUB] = sub
+    words[2 * at + SUB_WORD] = sub
   }
 
   /** Chain of revisions of the current generation before the newest one. */
@@ -247,7 +271,7 @@ export class KeyRecord {
 
   #countEnded({ revisions }: EndedGeneration, change: 1 | -1): void {
     this.#records.endedGenerations += change
-    this.#records.endedRevisions += (change * revisions.length) / 2
+    this.#records.endedRevisions += (change * revisions.length) / TRIPLE
   }
 
   #dropOlder(): void {
@@ -264,7 +288,7 @@ export class KeyRecord {
 
   /** Only for `KeyRecords`, as the next one. */
   beginWithTombstone(main: number, sub: number): void {
-    this.#addEnded(new EndedGeneration(0, 1, [main, sub]))
+    this.#addEnded(new EndedGeneration(0, 1, [main, sub, 0]))
   }
 
   clear(next: number): void {
@@ -290,14 +314,14 @@ export class KeyRecord {
 
   put(main: number, sub: number): void {
     const isLive = this.live
-    if (isLive) this.#setOlder(this.#records.chains.push(this.#older, this.main, this.sub))
+    if (isLive) this.#setOlder(this.#records.chains.push(this.#older, this.main, this.sub, this.sizeBytes))
     this.set(isLive ? this.create : main, this.version + 1, main, sub)
   }
 
   /** Deletes the key, which must be live. */
   tombstone(main: number, sub: number): void {
-    const revisions = this.#records.chains.pairs(this.#older)
-    revisions.push(this.main, this.sub, main, sub)
+    const revisions = this.#records.chains.triples(this.#older)
+    revisions.push(this.main, this.sub, this.sizeBytes, main, sub, 0)
     this.#addEnded(new EndedGeneration(this.create, this.version + 1, revisions))
     this.#dropOlder()
     this.set(0, 0, 0, 0)
@@ -313,6 +337,7 @@ export class KeyRecord {
       found.create = this.create
       found.mod = main
       found.sub = this.sub
+      found.sizeBytes = this.sizeBytes
       found.version = this.version
       return true
     }
@@ -325,6 +350,7 @@ export class KeyRecord {
       found.create = this.create
       found.mod = chains.main
       found.sub = chains.sub
+      found.sizeBytes = chains.sizeBytes
       found.version = this.version - 1 - chains.newer
       return true
     }
@@ -333,7 +359,7 @@ export class KeyRecord {
       const generation = ended[i]!
       const pos = newestAt(generation.revisions, at, subLimit)
       if (pos < 0) continue
-      if (pos === generation.revisions.length - 2) return false
+      if (pos === generation.revisions.length - TRIPLE) return false
       fill(found, generation, pos)
       return true
     }
@@ -366,7 +392,7 @@ export class KeyRecord {
       if (tombstoneMain < at) continue
       const pos = newestAt(revisions, at)
       if (pos >= 0 && revisions[pos] === main && revisions[pos + 1] === sub)
-        return tombstones || pos < revisions.length - 2
+        return tombstones || pos < revisions.length - TRIPLE
       // The next generation can start at `at` only if this one ends exactly there.
       if (tombstoneMain > at) return false
     }
@@ -382,7 +408,7 @@ export class KeyRecord {
     for (const { revisions, tombstoneMain } of this.#ended) {
       if (tombstoneMain < at) continue
       const pos = newestAt(revisions, at)
-      if (pos >= 0 && (tombstones || pos < revisions.length - 2)) return true
+      if (pos >= 0 && (tombstones || pos < revisions.length - TRIPLE)) return true
       if (tombstoneMain > at) return false
     }
     return (this.live && this.main <= at) || this.#records.chains.newestAt(this.#older, at)
@@ -412,30 +438,31 @@ export class KeyRecord {
   }
 }
 
-/** Fills `found` from the pair at `pos`. */
+/** Fills `found` from the revision at `pos`. */
 const fill = (found: KeyState, { create, version, revisions }: EndedGeneration, pos: number): void => {
   found.create = create
   found.mod = revisions[pos]!
   found.sub = revisions[pos + 1]!
-  found.version = version - (revisions.length - 2 - pos) / 2
+  found.sizeBytes = revisions[pos + 2]!
+  found.version = version - (revisions.length - TRIPLE - pos) / TRIPLE
 }
 
-/** Returns the position of the newest pair before (`at`, `subLimit`), -2 when there is none. */
-const newestAt = (pairs: RevisionPairs, at: number, subLimit = Infinity): number => {
+/** Returns the position of the newest revision before (`at`, `subLimit`); negative when there is none. */
+const newestAt = (revisions: Revisions, at: number, subLimit = Infinity): number => {
   let lo = 0
-  let hi = pairs.length / 2
+  let hi = revisions.length / TRIPLE
   while (lo < hi) {
     const mid = (lo + hi) >>> 1
-    if (isBefore(pairs[2 * mid]!, pairs[2 * mid + 1]!, at, subLimit)) lo = mid + 1
+    if (isBefore(revisions[TRIPLE * mid]!, revisions[TRIPLE * mid + 1]!, at, subLimit)) lo = mid + 1
     else hi = mid
   }
-  return 2 * (lo - 1)
+  return TRIPLE * (lo - 1)
 }
 
-const holds = (pairs: RevisionPairs, main: number, sub: number): boolean => {
-  for (let pos = newestAt(pairs, main); pos >= 0 && pairs[pos] === main; pos -= 2)
-    if (pairs[pos + 1] === sub) return true
+const holds = (revisions: Revisions, main: number, sub: number): boolean => {
+  for (let pos = newestAt(revisions, main); pos >= 0 && revisions[pos] === main; pos -= TRIPLE)
+    if (revisions[pos + 1] === sub) return true
   return false
 }
 
-const from = (pairs: RevisionPairs, pos: number): RevisionPairs => (pos <= 0 ? pairs : pairs.slice(pos))
+const from = (revisions: Revisions, pos: number): Revisions => (pos <= 0 ? revisions : revisions.slice(pos))

@@ -109,10 +109,14 @@ export class Restore {
     this.log.adopt(main, sub, chunk.rowBytes, deadCount, dead === undefined ? 0 : DEAD_ROW_KEY_BYTES + dead.length)
   }
 
-  #put(key: Key, { main, sub, createRevision, version, lease }: ChunkOutline): void {
-    const id = this.#idOf(key)
-    if (id === undefined) this.#enter(key, this.index.records.add(key, createRevision, version, main, sub))
+  #put(key: Key, { main, sub, createRevision, version, lease, valueBytes }: ChunkOutline): void {
+    let id = this.#idOf(key)
+    if (id === undefined) this.#enter(key, (id = this.index.records.add(key, createRevision, version, main, sub)))
     else this.index.putAgain(this.#record.moveTo(id), main, sub)
+    const record = this.#record.moveTo(id)
+    // A compaction may have removed puts between a tombstone and this one.
+    if (record.version !== version) record.set(createRevision, version, main, sub)
+    record.sizeBytes = valueBytes
     if (lease !== NO_LEASE) this.#leases.set(key, lease)
     else if (this.#leases.size > 0) this.#leases.delete(key)
   }

@@ -56,7 +56,7 @@ for (const seed of [1, 2, 3, 4, Date.now() % 1_000_000])
         for (let count = random.below(what === 2 ? 1500 : 4); count > 0; count--) {
           const pair = following(random, one.pairs.at(-1))
           one.pairs.push(pair)
-          one.chain = chains.push(one.chain, ...pair)
+          one.chain = chains.push(one.chain, ...pair, pair[0] % 1000)
         }
       }
       if (search(chains, one, at)?.join() !== expectedAt(one, at)?.join())
@@ -68,7 +68,9 @@ for (const seed of [1, 2, 3, 4, Date.now() % 1_000_000])
       ] as const)
         if (chains.has(other.chain, main, sub) !== holds(other, main, sub))
           t.fail(`step ${step}: has ${main}.${sub}, expected ${holds(other, main, sub)}`)
-      if (step % 50 === 0) for (const { chain, pairs } of all) t.equal(chains.pairs(chain).join(), pairs.join())
+      if (step % 50 === 0)
+        for (const { chain, pairs } of all)
+          t.equal(chains.triples(chain).join(), pairs.map((pair) => [...pair, pair[0] % 1000]).join())
     }
   })
 
@@ -76,7 +78,7 @@ t.test('keeps main revisions beyond 32 bits', async (t) => {
   const chains = new RevisionChains()
   const first = 2 ** 52
   let chain = NO_CHAIN
-  for (let i = 0; i < 100; i++) chain = chains.push(chain, first + i, 0)
+  for (let i = 0; i < 100; i++) chain = chains.push(chain, first + i, 0, 0)
   t.ok(chains.newestAt(chain, first + 41))
   t.equal(chains.main, first + 41)
   t.notOk(chains.newestAt(chain, first - 1))
@@ -87,7 +89,7 @@ t.test('reuses freed blocks', async (t) => {
   const fill = (): number[] =>
     Array.from({ length: 500 }, (_, n) => {
       let chain = NO_CHAIN
-      for (let i = 0; i <= n; i++) chain = chains.push(chain, i + 1, 0)
+      for (let i = 0; i <= n; i++) chain = chains.push(chain, i + 1, 0, 0)
       return chain
     })
   let held = fill()
@@ -104,6 +106,6 @@ t.test('reuses freed blocks', async (t) => {
 
 t.test('a key overwritten once costs 48 bytes', async (t) => {
   const chains = new RevisionChains()
-  for (let i = 0; i < 100_000; i++) chains.push(NO_CHAIN, i + 1, 0)
+  for (let i = 0; i < 100_000; i++) chains.push(NO_CHAIN, i + 1, 0, 0)
   t.ok(chains.bytes < 50 * 100_000, `${chains.bytes} bytes`)
 })

@@ -9,7 +9,7 @@
 //   0         the next older block; NO_CHAIN in the oldest
 //   1         n, revisions in it, at least 1
 //   2 + 2i    main revision of the i-th of them, ascending
-//   3 + 2i    its sub revision
+//   3 + 2i    two words of 32 bits: its sub revision, and the size of its KeyValue
 //
 // A page holds blocks of one size. Freed blocks are reused; pages stay allocated.
 
@@ -21,6 +21,9 @@ const PAGE_NUMBERS = 1 << PAGE_BITS
 const OLDER = 0
 const COUNT = 1
 const HEAD_NUMBERS = 2
+/** Words of a revision, from the start of its main revision. */
+const SUB_WORD = 2
+const SIZE_WORD = 3
 /** Capacities of the smallest and the largest blocks in revisions, as powers of two. */
 const SMALLEST = 1
 const LARGEST = 9
@@ -37,11 +40,14 @@ export const isBefore = (main: number, sub: number, at: number, subLimit: number
 
 class Page {
   readonly numbers: Float64Array
+  /** The same memory: number i is the words 2i and 2i + 1. */
+  readonly words: Uint32Array
   /** Capacity of its blocks: `1 << size` revisions. */
   readonly size: number
 
   constructor(numbers: number, size: number) {
     this.numbers = new Float64Array(numbers)
+    this.words = new Uint32Array(this.numbers.buffer)
     this.size = size
   }
 }
@@ -66,6 +72,7 @@ export class RevisionChains {
   // Result of `newestAt`.
   main = 0
   sub = 0
+  sizeBytes = 0
   /** Number of revisions after the one found. */
   newer = 0
 
@@ -80,19 +87,20 @@ export class RevisionChains {
   }
 
   /** Adds a revision at the end of `chain`, and returns the new id of the chain. */
-  push(chain: number, main: number, sub: number): number {
+  push(chain: number, main: number, sub: number, sizeBytes: number): number {
     let block = chain
     if (chain === NO_CHAIN) block = this.#take(SMALLEST, NO_CHAIN)
     else {
       const { numbers, size } = this.#page(chain)
       if (numbers[place(chain) + COUNT] === 1 << size) block = this.#take(Math.min(size + 1, LARGEST), chain)
     }
-    const { numbers } = this.#page(block)
+    const { numbers, words } = this.#page(block)
     const at = place(block)
     const count = numbers[at + COUNT]!
     const end = at + HEAD_NUMBERS + 2 * count
     numbers[end] = main
-    numbers[end + 1] = sub
+    words[2 * end + SUB_WORD] = sub
+    words[2 * end + SIZE_WORD] = sizeBytes
     numbers[at + COUNT] = count + 1
     return block
   }
@@ -101,14 +109,16 @@ export class RevisionChains {
   newestAt(chain: number, at: number, subLimit = Infinity): boolean {
     this.newer = 0
     for (let block = chain; block !== NO_CHAIN; block = this.#older(block)) {
-      const { numbers } = this.#page(block)
-      const i = newestIn(numbers, place(block), at, subLimit)
+      const page = this.#page(block)
+      const { numbers, words } = page
+      const i = newestIn(page, place(block), at, subLimit)
       const count = numbers[place(block) + COUNT]!
       this.newer += count - 1 - i
       if (i < 0) continue
       const found = place(block) + HEAD_NUMBERS + 2 * i
       this.main = numbers[found]!
-      this.sub = numbers[found + 1]!
+      this.sub = words[2 * found + SUB_WORD]!
+      this.sizeBytes = words[2 * found + SIZE_WORD]!
       return true
     }
     return false
@@ -116,10 +126,11 @@ export class RevisionChains {
 
   has(chain: number, main: number, sub: number): boolean {
     for (let block = chain; block !== NO_CHAIN; block = this.#older(block)) {
-      const { numbers } = this.#page(block)
+      const page = this.#page(block)
+      const { numbers, words } = page
       const first = place(block) + HEAD_NUMBERS
-      let found = first + 2 * newestIn(numbers, place(block), main)
-      for (; found >= first && numbers[found] === main; found -= 2) if (numbers[found + 1] === sub) return true
+      let found = first + 2 * newestIn(page, place(block), main)
+      for (; found >= first && numbers[found] === main; found -= 2) if (words[2 * found + SUB_WORD] === sub) return true
       // Revisions with the same main revision may continue in the next older block.
       if (found >= first) return false
     }
@@ -129,9 +140,10 @@ export class RevisionChains {
   /** Drops the revisions before the newest one with a main revision of at most `at`. */
   dropBefore(chain: number, at: number): void {
     for (let block = chain; block !== NO_CHAIN; block = this.#older(block)) {
-      const { numbers } = this.#page(block)
+      const page = this.#page(block)
+      const { numbers } = page
       const head = place(block)
-      const i = newestIn(numbers, head, at)
+      const i = newestIn(page, head, at)
       if (i < 0) continue
       const first = head + HEAD_NUMBERS
       const count = numbers[head + COUNT]!
@@ -143,18 +155,19 @@ export class RevisionChains {
     }
   }
 
-  /** Returns all revisions as pairs main, sub, ascending. Owned. */
-  pairs(chain: number): number[] {
+  /** Returns all revisions as triples main, sub, size, ascending. Owned. */
+  triples(chain: number): number[] {
     const blocks: number[] = []
     for (let block = chain; block !== NO_CHAIN; block = this.#older(block)) blocks.unshift(block)
-    const pairs: number[] = []
+    const triples: number[] = []
     for (const block of blocks) {
-      const { numbers } = this.#page(block)
+      const { numbers, words } = this.#page(block)
       const first = place(block) + HEAD_NUMBERS
       const end = first + 2 * numbers[place(block) + COUNT]!
-      for (let i = first; i < end; i++) pairs.push(numbers[i]!)
+      for (let i = first; i < end; i += 2)
+        triples.push(numbers[i]!, words[2 * i + SUB_WORD]!, words[2 * i + SIZE_WORD]!)
     }
-    return pairs
+    return triples
   }
 
   /** Frees all blocks of `chain`, which must not be used any more. */
@@ -212,13 +225,13 @@ export class RevisionChains {
 const place = (block: number): number => block & (PAGE_NUMBERS - 1)
 
 /** Returns the position of the newest revision before (`at`, `subLimit`) in the block at `head`; -1 if none. */
-const newestIn = (numbers: Float64Array, head: number, at: number, subLimit = Infinity): number => {
+const newestIn = ({ numbers, words }: Page, head: number, at: number, subLimit = Infinity): number => {
   let lo = 0
   let hi = numbers[head + COUNT]!
   while (lo < hi) {
     const mid = (lo + hi) >>> 1
     const pos = head + HEAD_NUMBERS + 2 * mid
-    if (isBefore(numbers[pos]!, numbers[pos + 1]!, at, subLimit)) lo = mid + 1
+    if (isBefore(numbers[pos]!, words[2 * pos + SUB_WORD]!, at, subLimit)) lo = mid + 1
     else hi = mid
   }
   return lo - 1
