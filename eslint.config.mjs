@@ -16,6 +16,28 @@ const everywhere = [
     message: 'A template is put together in every call: a text with %, and the values behind it.',
   },
 ]
+/** Sources of randomness that a run's seed does not replay, and the usual forms of private generators. */
+const generators = [
+  "MemberExpression[object.name='Math'][property.name=/^(random|imul)$/]",
+  "ImportDeclaration[source.value='node:crypto'] > ImportSpecifier[imported.name=/^random(Int|Bytes|Fill)/]",
+  "AssignmentExpression[operator='^='] > BinaryExpression[operator='<<'][left.type='Identifier']",
+  "AssignmentExpression > BinaryExpression[operator=/^(%|>>>|&)$/] BinaryExpression[operator='*'] > Literal[value>=16807]",
+  "BinaryExpression[operator='%'] > CallExpression.left[callee.property.name='now']",
+  ":matches(VariableDeclarator[id.name=/seed$/i], Property[key.name='seed'], CallExpression[callee.name='seededRandom']) CallExpression[callee.property.name='now']",
+  "MemberExpression[object.property.name='env']:matches([property.name=/SEED/], [property.value=/SEED/])",
+].map((selector) => ({ selector, message: 'Use seededRandom, runSeed or seedsToRun of src/base/testing.ts.' }))
+const shellFiles = [
+  'src/audit/{file-sink,socket-sink,read-files}.ts',
+  'src/host/**',
+  'src/storage/**',
+  'src/transport/**',
+  'src/http/**',
+  'src/gateway/**',
+  'src/commands/**',
+  'src/launch/**',
+  'src/ui/**',
+  'src/main.ts',
+]
 const shellModules = [
   'node:fs',
   'node:fs/promises',
@@ -53,19 +75,7 @@ export default tseslint.config(
   },
   {
     files: ['src/**/*.ts'],
-    ignores: [
-      'src/audit/{file-sink,socket-sink,read-files}.ts',
-      'src/host/**',
-      'src/storage/**',
-      'src/transport/**',
-      'src/http/**',
-      'src/gateway/**',
-      'src/commands/**',
-      'src/launch/**',
-      'src/ui/**',
-      'src/main.ts',
-      'src/**/*.test.ts',
-    ],
+    ignores: [...shellFiles, 'src/**/*.test.ts'],
     rules: {
       'no-restricted-syntax': ['error', ...everywhere, ...seams],
       'no-restricted-imports': [
@@ -81,5 +91,15 @@ export default tseslint.config(
       '@typescript-eslint/no-floating-promises': 'off',
       '@typescript-eslint/no-misused-promises': 'off',
     },
+  },
+  {
+    files: ['src/**/*.test.ts', 'src/**/testing*.ts', 'test/**/*.ts'],
+    ignores: ['src/base/testing.ts'],
+    rules: { 'no-restricted-syntax': ['error', ...everywhere, ...generators] },
+  },
+  {
+    files: ['src/**/testing*.ts'],
+    ignores: [...shellFiles, 'src/**/*.test.ts', 'src/base/testing.ts'],
+    rules: { 'no-restricted-syntax': ['error', ...everywhere, ...seams, ...generators] },
   },
 )

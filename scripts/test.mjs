@@ -10,9 +10,11 @@
 // for each reason tells how many they are, and how to get the program that is missing. A file that needs one as a whole counts as one test.
 // The last line is "N passed, N failed", followed by ", N skipped" when there are some.
 //
-// Tests with real processes have limits of time, which a machine that does much else can pass. A file that failed runs once more at the end
-// in a process of its own with nothing beside it, and the second result counts; it is named at the end. When more than a few files fail,
-// the machine is not the reason: all of them have failed.
+// A run has one seed: SEED, or a new one. It is printed with the command that replays the run, and again with each failure.
+//
+// A failure counts. The one exception is a file with real processes in which nothing but timeouts failed (test/second-run.mjs): it runs
+// once more at the end with nothing beside it, and a line before the last names it. Unit, property, simulation, crash and chaos tests
+// are never repeated.
 import { spawnSync } from 'node:child_process'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
@@ -21,11 +23,12 @@ import { changedFiles, concernedTests } from './test/changes.mjs'
 import { lint } from './test/lint.mjs'
 import { Report } from './test/report.mjs'
 import { Runner } from './test/run-files.mjs'
+import { deservesSecondRun, SECOND_RUNS_MAX } from './test/second-run.mjs'
+import { replayCommand } from './test/seed.mjs'
 import { isAlone, isLong, isQuick, isShared, missingFor, root, testFiles } from './test/suites.mjs'
 
 /** One process more than there are processors, because tests spend much time waiting. */
 const MORE_WORKERS = 1
-const SECOND_RUNS_MAX = 3
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -44,11 +47,12 @@ for (const file of wantedFiles()) {
   if (reason === undefined) runnable.push(file)
   else missing.push(reason)
 }
-const report = new Report(runnable)
+const report = new Report(runnable, replayCommand(process.argv.slice(2)))
+report.start()
 for (const reason of missing) report.skip(reason)
 
-/** Results of files that failed. */
-const failedOnce = []
+/** Results of files that wait for their second run. */
+const timedOut = []
 const alone = runnable.filter(isAlone)
 const others = runnable.filter((file) => !isAlone(file))
 const together = [...others.filter(isLong), ...others.filter((file) => !isLong(file))]
@@ -57,8 +61,10 @@ if (isEverything && changed?.length !== 0) report.fail(await lint(changed))
 await Promise.all(workers)
 await drain(alone)
 const second = new Runner()
-for (const result of failedOnce)
-  report.add(failedOnce.length <= SECOND_RUNS_MAX ? await second.run(result.file) : result, true)
+for (const result of timedOut) {
+  if (timedOut.length > SECOND_RUNS_MAX) report.count(result)
+  else report.addSecondRun(await second.run(result.file))
+}
 
 report.summary()
 process.exit(report.failed === 0 && (report.passed > 0 || changed !== undefined) ? 0 : 1)
@@ -84,11 +90,10 @@ async function drain(queue) {
   const runner = new Runner()
   for (let file = queue.shift(); file !== undefined; file = queue.shift()) {
     const result = await runner.run(file, { isShared: isShared(file) })
-    if (result.counts.failed === 0) report.add(result)
-    else {
-      failedOnce.push(result)
-      report.failedOnce(result)
-    }
+    if (deservesSecondRun(result)) {
+      timedOut.push(result)
+      report.timedOut(result)
+    } else report.add(result)
   }
   await runner.close()
 }

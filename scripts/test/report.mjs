@@ -1,4 +1,5 @@
 // Prints results while they come in, and the summary.
+import { replayCommand } from './seed.mjs'
 
 const SLOWEST = 5
 /** Maximum number of lines shown of a failed file's output. */
@@ -11,14 +12,18 @@ export class Report {
   /** Number of skipped tests by reason. */
   #skipped = new Map()
   #results = []
+  /** Names of the files that ran twice. */
+  #repeated = []
+  #replay
   #startedMs = performance.now()
   #weight
   #weightDone = 0
   #count
   #done = 0
 
-  /** `files` are those that will run. */
-  constructor(files) {
+  /** `files` are those that will run; `replay` is the command that repeats the run. */
+  constructor(files, replay) {
+    this.#replay = replay
     this.#count = files.length
     this.#weight = files.reduce((sum, file) => sum + weightOf(file), 0)
   }
@@ -31,6 +36,10 @@ export class Report {
     return this.#totals.passed
   }
 
+  start() {
+    console.log(`replay this run: ${this.#replay}`)
+  }
+
   skip(reason) {
     this.#totals.skipped++
     this.#skipped.set(reason, (this.#skipped.get(reason) ?? 0) + 1)
@@ -41,34 +50,47 @@ export class Report {
     this.#totals.failed += count
   }
 
-  /** Shows a failure of a first run; the second run counts. */
-  failedOnce({ file, counts, output, seconds }) {
-    this.#ended(file)
-    console.log(`${this.#progress()} failed ${file.name} (${countsText(counts)}, ${seconds.toFixed(1)} s)`)
-    console.log(failureOf(output).replace(/^/gm, '| '))
+  /** Shows the timeout of a first run, without counting it. */
+  timedOut(result) {
+    this.#ended(result.file)
+    this.#show('timed out', result)
   }
 
   /** Counts and prints the results of a file. */
-  add({ file, counts, output, skipped, seconds }, isSecondRun = false) {
-    if (!isSecondRun) this.#ended(file)
-    const word = counts.failed > 0 ? 'FAILED' : isSecondRun ? 'passed on its second run' : 'ok    '
-    console.log(`${this.#progress()} ${word} ${file.name} (${countsText(counts)}, ${seconds.toFixed(1)} s)`)
+  add(result) {
+    this.#ended(result.file)
+    this.#show(result.counts.failed > 0 ? 'FAILED' : 'ok    ', result)
+    this.count(result)
+  }
+
+  addSecondRun(result) {
+    this.#repeated.push(result.file.name)
+    this.#show(result.counts.failed > 0 ? 'FAILED again' : 'passed on its second run', result)
+    this.count(result)
+  }
+
+  /** Counts results that have been shown. */
+  count({ file, counts, skipped, seconds }) {
     for (const name of ['passed', 'failed']) this.#totals[name] += counts[name]
     for (const { name, reason } of skipped) this.skip(reason === '' ? `${file.name}: ${name}` : reason)
-    // Notes of a test (seeds, figures) are TAP comments starting with "# note:".
-    for (const note of output.match(/^\s*# note:.*$/gm) ?? []) console.log(`       ${note.trim()}`)
-    if (counts.failed > 0) console.log(failureOf(output))
-    this.#results.push({ name: file.name, seconds, isSecondRun, isFailed: counts.failed > 0 })
+    this.#results.push({ name: file.name, seconds, isFailed: counts.failed > 0 })
   }
 
   summary() {
     const slowest = this.#results.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST)
     console.log(`slowest: ${slowest.map(({ name, seconds }) => `${name} ${seconds.toFixed(1)} s`).join(', ')}`)
-    for (const { name, isSecondRun, isFailed } of this.#results)
-      if (isFailed) console.log(`failed: ${name}`)
-      else if (isSecondRun) console.log(`passed only on its second run: ${name}`)
     for (const [reason, count] of this.#skipped) console.log(`skipped ${count}: ${reason}`)
+    for (const { name, isFailed } of this.#results) if (isFailed) console.log(`failed: ${replayCommand([name])}`)
+    console.log(`replay this run: ${this.#replay}`)
+    if (this.#repeated.length > 0) console.log(`repeated after a timeout: ${this.#repeated.join(', ')}`)
     console.log(countsText(this.#totals))
+  }
+
+  #show(word, { file, counts, output, seconds }) {
+    console.log(`${this.#progress()} ${word} ${file.name} (${countsText(counts)}, ${seconds.toFixed(1)} s)`)
+    // Notes of a test, such as figures, are TAP comments starting with "# note:".
+    for (const note of output.match(/^\s*# note:.*$/gm) ?? []) console.log(`       ${note.trim()}`)
+    if (counts.failed > 0) console.log(`${failureOf(output)}\nreplay: ${replayCommand([file.name])}`)
   }
 
   #ended(file) {

@@ -3,7 +3,8 @@ import { fork, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { setPriority } from 'node:os'
 import { fileURLToPath } from 'node:url'
-import { readTap } from '../tap-results.mjs'
+import { failuresOf, readTap } from '../tap-results.mjs'
+import { seed } from './seed.mjs'
 import { root } from './suites.mjs'
 
 const FILE_TIMEOUT_MS = 15 * 60_000
@@ -16,7 +17,7 @@ const OUTPUT_GRACE_MS = 1000
 const NICENESS = 5
 
 const MANY_FILES = fileURLToPath(new URL('many-files.mjs', import.meta.url))
-const OPTIONS = { cwd: root, env: { TAP_TIMEOUT: String(TAP_TIMEOUT_S), ...process.env } }
+const OPTIONS = { cwd: root, env: { TAP_TIMEOUT: String(TAP_TIMEOUT_S), ...process.env, SEED: seed } }
 
 /** One file at a time. `close` ends its process. */
 export class Runner {
@@ -27,7 +28,7 @@ export class Runner {
     this.#timeoutMs = timeoutMs
   }
 
-  /** Resolves with `file`, its counts, its TAP output, its skipped tests and its seconds, whatever it does. */
+  /** Resolves with `file`, its counts, its TAP output, its failures, its skipped tests and its seconds, whatever it does. */
   async run(file, { isShared = false } = {}) {
     const started = performance.now()
     const output = await (isShared ? this.#runShared(file.path) : this.#runAlone(file.path))
@@ -36,7 +37,8 @@ export class Runner {
     if (counts.passed + counts.failed + counts.skipped === 0) counts.failed = 1 // a file that tests nothing is a mistake
     // A failure may be caused by state that earlier files left behind.
     if (counts.failed > 0) await this.close()
-    return { file, counts, output, skipped: results.skipped, seconds: (performance.now() - started) / 1000 }
+    const seconds = (performance.now() - started) / 1000
+    return { file, counts, output, failures: failuresOf(output), skipped: results.skipped, seconds }
   }
 
   /** Resolves once its process has ended. */

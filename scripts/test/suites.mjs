@@ -47,6 +47,22 @@ const OWN_PROCESS = {
 /** Files of test/ that `npm test` runs beside the unit tests: they take seconds and need no other program. */
 const SMOKE = ['architecture/', 'chaos/check/', 'deploy/', 'docs/coverage', 'smoke/', 'support/', 'upgrade/stored-data']
 
+/** Property, simulation, crash and chaos tests of test/. They search for rare failures, so a timeout too is a finding. */
+const SEARCHING = [
+  'autopilot/',
+  'backup/model',
+  'cluster/faults',
+  'differential/',
+  'load/watchers',
+  'replay/',
+  'sim/',
+  'smoke/',
+  'snapshot/import',
+  'snapshot/received-database',
+  'ui/figures',
+]
+const SEARCHING_WORDS = /chaos|crash|fuzz|property/
+
 const testFolder = join('dist-test', 'test')
 
 /** Compiled test files: `name` is the path in the repository, `suite` is `unit` or the folder of test/. */
@@ -71,6 +87,8 @@ export const isAlone = isOneOf(ALONE)
 export const isLong = isOneOf(LONG)
 export const isShared = (file) => file.suite === 'unit' && !isOneOf(Object.keys(OWN_PROCESS))(file)
 export const isQuick = (file) => file.suite === 'unit' || isOneOf(SMOKE)(file)
+export const isRepeatable = (file) =>
+  file.suite !== 'unit' && !SEARCHING_WORDS.test(file.name) && !isOneOf(SEARCHING)(file)
 
 /** Returns the reason why no test of a file can run here; undefined when they can. */
 export function missingFor(file) {

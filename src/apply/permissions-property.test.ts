@@ -4,15 +4,16 @@
 //   CASES=200000 SEED=7 node dist/apply/permissions-property.test.js
 import t from 'tap'
 import type { LeaseId } from '../base/index.js'
+import { runSeed, seededRandom } from '../base/testing.js'
 import { type Caller, type Random, type Status, UNKNOWN } from '../env/index.js'
-import { MemoryBackend, seededRandom } from '../mvcc/testing.js'
+import { MemoryBackend } from '../mvcc/testing.js'
 import { quickClock } from '../env/testing.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import type { ApplyOutcome } from './outcome.js'
 import { RequestGenerator } from './testing-generator.js'
 import { TestMachine, account, make, plain, stateOf } from './testing.js'
 
-const SEED = Number(process.env['SEED'] ?? 1)
+const SEED = runSeed()
 const CASES = Number(process.env['CASES'] ?? 6000)
 /** Each run has accounts and keys of its own. */
 const CASES_PER_WORLD = 300

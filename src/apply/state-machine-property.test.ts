@@ -1,16 +1,16 @@
 // Compares the state machine with a list of all changes over random requests. The same entries must also give the same
 // state wherever commits, crashes and restarts fall between them.
 import t from 'tap'
+import { seededRandom, seedsToRun } from '../base/testing.js'
 import type { Random } from '../env/index.js'
-import { MemoryBackend, seededRandom, sweep } from '../mvcc/testing.js'
+import { MemoryBackend, sweep } from '../mvcc/testing.js'
 import { quickClock } from '../env/testing.js'
 import { etcdserverpb, membershippb } from '../proto/index.js'
 import { Model } from './testing-model.js'
 import { RequestGenerator } from './testing-generator.js'
 import { TestMachine, account, dump, entry, plain, stateOf } from './testing.js'
 
-const FIRST_SEED = Number(process.env['SEED'] ?? 1)
-const SEEDS = process.env['SEED'] === undefined ? 120 : 1
+const SEEDS = 96
 const STEPS = 120
 
 /** Compares by text: an assertion per step would take longer than the steps. */
@@ -19,7 +19,7 @@ const textOf = (value: unknown): string =>
 
 t.test('every response and the state agree with a list of all changes', async (t) => {
   let answered = 0
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+  for (const seed of seedsToRun(SEEDS)) {
     const random = seededRandom(seed)
     const generator = new RequestGenerator(random)
     const backend = new MemoryBackend()
@@ -72,7 +72,7 @@ function deepRequest({ header, txn }: etcdserverpb.InternalRaftRequest, levels: 
 
 t.test('a transaction does the same however deep it lies in others', async (t) => {
   let refused = 0
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + Math.ceil(SEEDS / 30); seed++) {
+  for (const seed of seedsToRun(Math.ceil(SEEDS / 30))) {
     const random = seededRandom(seed + 2_000_000)
     const generator = new RequestGenerator(random)
     const [flat, deep] = [0, 1].map(() => TestMachine.open(new MemoryBackend(), quickClock()))
@@ -156,7 +156,7 @@ function downgradeChange(random: Random): etcdserverpb.InternalRaftRequest {
 
 t.test('the same entries give the same rows and hashes, whatever happens between them', async (t) => {
   let crashes = 0
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + Math.ceil(SEEDS / 3); seed++) {
+  for (const seed of seedsToRun(Math.ceil(SEEDS / 3))) {
     const random = seededRandom(seed + 1_000_000)
     const generator = new RequestGenerator(random)
     const model = new Model()
@@ -196,5 +196,5 @@ t.test('the same entries give the same rows and hashes, whatever happens between
     if (!t.same(found[0], found[1], `SEED=${seed}`)) return
     t.same((found[0] as { state: unknown }).state, model.state(), `SEED=${seed}`)
   }
-  t.ok(crashes > SEEDS / 3 || SEEDS === 1, `${crashes} crashes`)
+  t.ok(crashes > SEEDS / 3, `${crashes} crashes`)
 })

@@ -20,7 +20,7 @@ function setUp(write: Sink['write']) {
 }
 
 t.test('with failed and partial writes, each line arrives whole and in order or is counted at its place', async (t) => {
-  const random = seededRandom(1)
+  const random = seededRandom()
   let text = ''
   let failsPercent = 30
   const { clock, told, queue } = setUp(async (bytes) => {

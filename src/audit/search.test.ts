@@ -9,7 +9,7 @@ import { type AuditLine, parseLine } from './line.js'
 import { readLogs } from './read-files.js'
 import { type Query, lineText, matches } from './search.js'
 
-const random = seededRandom(1)
+const random = seededRandom()
 const lineAt = (ms: number): AuditLine => ({
   ...{ time: new Date(ms).toISOString(), member: 'm', call: 'Txn', user: 'ann', certificate: 'api' },
   keys: [

@@ -1,7 +1,7 @@
 // Compares ranges of keys and their unions with a search over all ranges.
 import t from 'tap'
 import { type Key, bytesOfKey } from '../base/index.js'
-import { seededRandom } from '../mvcc/testing.js'
+import { seededRandom } from '../base/testing.js'
 import { KeyRangeUnion, isTurnedAround, rangeOf } from './key-ranges.js'
 import type { KeyRange } from './range-tree.js'
 
@@ -39,7 +39,7 @@ t.test('unions merge only ranges that touch or overlap', async (t) => {
 })
 
 t.test('a union covers a range when it contains each point at which a gap could begin', async (t) => {
-  const random = seededRandom(7)
+  const random = seededRandom()
   const keys = ['a', 'a\0', 'ab', 'b', 'b\0', 'ba', 'c', '\xff', '\xff\xff']
   const pick = (): string => keys[random.below(keys.length)]!
   const any = (): KeyRange => {

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { seededRandom } from '../base/testing.js'
 import { errors } from '../proto/index.js'
 import { BcryptHasher, HASHES_RUNNING_MAX, HASHES_WAITING_MAX } from './passwords.js'
 import { PasswordRefused } from './tokens/api.js'
@@ -82,8 +83,7 @@ t.test('damaged hashes match nothing and cause no error', async (t) => {
   const hasher = new BcryptHasher(4)
   const hash = text(await hasher.hash('x'))
   const digits = './ABCabc019$\0\xff'
-  let state = 7
-  const below = (bound: number): number => (state = (state * 48271) % 2147483647) % bound
+  const { below } = seededRandom()
   for (let i = 0; i < 300; i++) {
     const place = below(hash.length)
     const damaged = hash.slice(0, place) + digits[below(digits.length)]! + hash.slice(place + 1 + below(2))

@@ -1,9 +1,9 @@
 import t from 'tap'
+import { seededRandom } from '../base/testing.js'
 import { memorySource } from '../storage/index.js'
 import { encodeRecord, isDamage, type LogItem, readRecords } from './records.js'
 
-let state = 7
-const below = (bound: number): number => (state = Math.imul(state, 48271) >>> 0) % bound
+const { below } = seededRandom()
 
 const payloadOf = (length: number): Buffer => Buffer.from(Array.from({ length }, () => below(256)))
 

@@ -1,23 +1,104 @@
-// For tests of all folders: numbers that look random and are the same in every run.
+// The only source of randomness for tests: one seed for the whole run, and one generator.
+//
+//   SEED=n     replays a run. The test command chooses it; a test file that is started directly draws and prints its own.
+//   SEEDS=n    number of new seeds in tests that try many (`seedsToRun`)
+import { randomInt } from 'node:crypto'
 
-/** mulberry32: gives 32 bits at a time. */
-export const seededNumbers = (seed: number): (() => number) => {
-  let state = seed >>> 0
-  return () => {
-    state = (state + 0x6d2b79f5) >>> 0
-    let mixed = Math.imul(state ^ (state >>> 15), state | 1)
-    mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61)
-    return (mixed ^ (mixed >>> 14)) >>> 0
+/** Repeatable random numbers. Implements `Random` of env/. Its functions may be destructured. */
+export interface SeededRandom {
+  readonly uint32: () => number
+  readonly uint64: () => bigint
+  /** Returns an integer in [0, bound), with bound in 1..2^32. */
+  readonly below: (bound: number) => number
+  /** Returns a number in [0, 1). */
+  readonly fraction: () => number
+  /** Returns true in `percent` of a hundred calls. A fraction is refused: it is probably meant as a probability. */
+  readonly chance: (percent: number) => boolean
+  readonly pick: <T>(items: readonly T[]) => T
+  /** Picks by weight: `[[3, 'often'], [1, 'seldom']]`. */
+  readonly weighted: <T>(choices: readonly (readonly [number, T])[]) => T
+  readonly bytes: (length: number) => Buffer
+  /** Returns a separate generator, so that the draws of one part do not shift another's. */
+  readonly fork: (label?: number) => SeededRandom
+}
+
+/** Returns the seed of this run. Child processes inherit it. */
+export const runSeed = (): number => {
+  if (process.env['SEED'] === undefined) {
+    process.env['SEED'] = String(randomInt(2 ** 31))
+    console.log(`# replay: SEED=${process.env['SEED']} node ${process.argv.slice(1).join(' ')}`)
+  }
+  return wholeNumber('SEED')
+}
+
+/**
+ * Returns the seeds for a test that tries many: new ones, from the run's seed on, and then 1 to `fixed`.
+ * A demand that something happens often enough must be met by the fixed seeds alone, so that no run fails by chance.
+ * Any seed of the list is the first one of a run with that `SEED`.
+ */
+export const seedsToRun = (fixed: number, fresh = Math.ceil(fixed / 4)): number[] => {
+  const from = (first: number, length: number): number[] => Array.from({ length }, (_, i) => first + i)
+  return [...from(runSeed(), process.env['SEEDS'] === undefined ? fresh : wholeNumber('SEEDS')), ...from(1, fixed)]
+}
+
+/**
+ * Returns a generator (sfc32), by default for the run's seed. A fixed seed is for sample data and for regression cases.
+ * The sequences must not change: test/sim/raft/regression-seeds.ts depends on them.
+ */
+export const seededRandom = (seed = runSeed()): SeededRandom => {
+  const state = Int32Array.of(mix32(seed), mix32(seed ^ 0x5bd1e995), mix32(seed ^ 0x1b873593), 1)
+  const uint32 = (): number => {
+    const b = state[1]!
+    const c = state[2]!
+    const sum = (state[0]! + b + state[3]!++) | 0
+    state[0] = b ^ (b >>> 9)
+    state[1] = c + (c << 3)
+    state[2] = ((c << 21) | (c >>> 11)) + sum
+    return sum >>> 0
+  }
+  for (let i = 0; i < 12; i++) uint32()
+  const fraction = (): number => uint32() / 2 ** 32
+  const below = (bound: number): number => Math.floor(fraction() * bound)
+  return {
+    uint32,
+    uint64: () => (BigInt(uint32()) << 32n) | BigInt(uint32()),
+    below,
+    fraction,
+    chance: (percent) => {
+      if (!Number.isInteger(percent)) throw new RangeError(`chance takes a whole percentage, not ${percent}`)
+      return below(100) < percent
+    },
+    pick: (items) => {
+      if (items.length === 0) throw new RangeError('pick from nothing')
+      return items[below(items.length)]!
+    },
+    weighted: (choices) => {
+      let rest = below(choices.reduce((sum, [weight]) => sum + weight, 0))
+      for (const [weight, choice] of choices) {
+        rest -= weight
+        if (rest < 0) return choice
+      }
+      throw new RangeError('weights must be positive integers')
+    },
+    bytes: (length) => {
+      const bytes = Buffer.allocUnsafe(length)
+      for (let i = 0; i < length; i++) bytes[i] = uint32()
+      return bytes
+    },
+    fork: (label = 0) => seededRandom(mix32(uint32() ^ label)),
   }
 }
 
-/** Implements `Random` of env/. */
-export const seededRandom = (
-  seed: number,
-): { readonly below: (bound: number) => number; readonly uint64: () => bigint } => {
-  const next = seededNumbers(seed)
-  return {
-    below: (bound) => Math.floor((next() / 2 ** 32) * bound),
-    uint64: () => (BigInt(next()) << 32n) | BigInt(next()),
-  }
+/** Mixes 32 bits so that neighbouring inputs give unrelated outputs (splitmix32 finaliser). */
+export const mix32 = (value: number): number => {
+  let z = (value + 0x9e3779b9) | 0
+  z = Math.imul(z ^ (z >>> 16), 0x21f0aaad)
+  z = Math.imul(z ^ (z >>> 15), 0x735a2d97)
+  return (z ^ (z >>> 15)) >>> 0
+}
+
+const wholeNumber = (variable: string): number => {
+  const text = process.env[variable] ?? ''
+  if (!/^\d{1,15}$/.test(text)) throw new RangeError(`${variable} must be a whole number, not "${text}"`)
+  return Number(text)
 }

@@ -1,9 +1,9 @@
 import t from 'tap'
+import { seededRandom } from '../base/testing.js'
 import { bytesOf, rangeOf, textOf } from './data.js'
 
 t.test('a prefix covers exactly the keys that start with it', async (t) => {
-  let state = 7
-  const below = (bound: number): number => (state = Math.imul(state, 48271) >>> 0) % bound
+  const { below } = seededRandom()
   const bytes = (): Uint8Array => Uint8Array.from({ length: below(4) }, () => [0, 1, 97, 254, 255][below(5)]!)
   const isEnd = (end: Uint8Array): boolean => end.length === 1 && end[0] === 0
   const wrong: string[] = []

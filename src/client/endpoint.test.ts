@@ -1,4 +1,5 @@
 import t from 'tap'
+import { seededRandom } from '../base/testing.js'
 import { parseEndpoint } from './endpoint.js'
 
 t.test('parses endpoints with and without a scheme', async (t) => {
@@ -21,8 +22,7 @@ t.test('parses endpoints with and without a scheme', async (t) => {
 })
 
 t.test('any text gives a target', async (t) => {
-  let state = 5
-  const below = (bound: number): number => (state = Math.imul(state, 48271) >>> 0) % bound
+  const { below } = seededRandom()
   const parts = ['http', 'https', 'unix', 'unixs', '://', ':', '/', 'a', '[::1]', '2379', '', ' ', 'é', '\n', '%']
   for (let round = 0; round < 5000; round++) {
     const text = Array.from({ length: below(7) }, () => parts[below(parts.length)]!).join('')

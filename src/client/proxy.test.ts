@@ -1,4 +1,5 @@
 import t from 'tap'
+import { seededRandom } from '../base/testing.js'
 import { proxyFor } from './proxy.js'
 
 const PROXY = 'http://proxy.test:3128'
@@ -66,8 +67,7 @@ t.test('the variable follows the scheme, in capitals or not', async (t) => {
 })
 
 t.test('any text is taken', async (t) => {
-  let state = 7
-  const below = (bound: number): number => ((state = Math.imul(state, 48271) >>> 0) >>> 8) % bound
+  const { below } = seededRandom()
   const parts = [
     '*',
     '.',

@@ -1,5 +1,6 @@
 import t from 'tap'
-import { errorOf, generator, load, mustRun } from './testing.js'
+import { seededRandom } from '../base/testing.js'
+import { errorOf, load, mustRun } from './testing.js'
 
 const given = (...flags: string[]) => ({ argv: flags.map((flag) => `--quorate-audit-${flag}`) })
 
@@ -36,7 +37,7 @@ t.test('refuses flags that are wrong or would have no effect', async (t) => {
 })
 
 t.test('random values are accepted, or refused by the name of their flag', async (t) => {
-  const random = generator(1)
+  const random = seededRandom().fraction
   const pick = (from: string[]): string => from[Math.floor(random() * from.length)]!
   const pieces = ['', '', 'tcp://', 'unix:', '[', ']', ':', '1', '%', ',', 'all', 'null', '{}', '"', 'é', '\n']
   for (let i = 0; i < 200; i++) {

@@ -1,8 +1,9 @@
 import t from 'tap'
+import { seededRandom } from '../base/testing.js'
 import { parseAuthToken } from './auth-token.js'
 import type { LogLine } from './outcome.js'
 import type { AuthTokenConfig } from './server-config.js'
-import { generator, load, mustExit, mustRun } from './testing.js'
+import { load, mustExit, mustRun } from './testing.js'
 
 const INVALID = 'auth: invalid auth options'
 const JWT: AuthTokenConfig = { kind: 'jwt', signMethod: '', publicKeyFile: '', privateKeyFile: '', ttlMs: 300_000 }
@@ -69,7 +70,7 @@ t.test('the neighbours: cost and time', async (t) => {
 })
 
 t.test('any text gives a configuration or the one error', async (t) => {
-  const next = generator(5)
+  const next = seededRandom().fraction
   const pieces = [
     'jwt',
     'simple',

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { formatDuration } from '../base/index.js'
+import { runSeed, seededRandom } from '../base/testing.js'
 import { parseDuration } from './duration.js'
-import { generator } from './testing.js'
 
 t.test('parses durations in Go syntax', async (t) => {
   const good: [string, number][] = [
@@ -43,8 +43,8 @@ t.test('parses durations in Go syntax', async (t) => {
 })
 
 t.test('parses the durations that it prints', async (t) => {
-  const seed = 7
-  const random = generator(seed)
+  const seed = runSeed()
+  const random = seededRandom(seed).fraction
   for (let i = 0; i < 500; i++) {
     const value = Math.floor(random() * 10 ** Math.floor(random() * 15))
     t.same(parseDuration(formatDuration(value)), { ok: true, value }, `seed ${seed}`)

@@ -1,6 +1,7 @@
 import t from 'tap'
+import { runSeed, seededRandom } from '../base/testing.js'
 import { FLAG_NAMES, rowOf, variableOf } from './flag-table.js'
-import { errorOf, generator, load, messages, mustExit, mustRun } from './testing.js'
+import { errorOf, load, messages, mustExit, mustRun } from './testing.js'
 
 t.test('a variable has the effect of its flag', async (t) => {
   const { config, earlyLines } = mustRun({ env: { ETCD_NAME: 'x', ETCD_WAL_DIR: '/w', ETCD_PRE_VOTE: 'False' } })
@@ -79,8 +80,8 @@ t.test('secrets are not printed', async (t) => {
 })
 
 t.test('property: flag and variable accept the same values with the same result', async (t) => {
-  const seed = 20260
-  const random = generator(seed)
+  const seed = runSeed()
+  const random = seededRandom(seed).fraction
   const texts = [
     ...['1', '0', 'true', 'F', 'yes', '-1', '0x10', '010', '08', '1_000', '5s', '1h30m', '-5m', '0', '1.5', 'abc'],
     ...[

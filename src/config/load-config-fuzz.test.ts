@@ -1,10 +1,10 @@
 // For any input, loading ends with one of its two outcomes and never throws.
 
 import t from 'tap'
+import { runSeed, seededRandom } from '../base/testing.js'
 import { FLAG_NAMES, fileKeyOf, variableOf } from './flag-table.js'
 import { UNKNOWN_PLATFORM, loadConfig } from './load-config.js'
 import type { ConfigOutcome } from './outcome.js'
-import { generator } from './testing.js'
 
 const VALUES = [
   ...[
@@ -118,8 +118,8 @@ const check = (outcome: ConfigOutcome): boolean => {
 }
 
 t.test('command lines and environments', async (t) => {
-  const seed = 4711
-  const random = generator(seed)
+  const seed = runSeed()
+  const random = seededRandom(seed).fraction
   const pick = <T>(items: readonly T[]): T => items[Math.floor(random() * items.length)]!
   let runs = 0
   for (let i = 0; i < 4_000; i++) {
@@ -139,8 +139,8 @@ t.test('command lines and environments', async (t) => {
 })
 
 t.test('files', async (t) => {
-  const seed = 815
-  const random = generator(seed)
+  const seed = runSeed()
+  const random = seededRandom(seed).fraction
   const pick = <T>(items: readonly T[]): T => items[Math.floor(random() * items.length)]!
   const keys = FLAG_NAMES.map(fileKeyOf).filter((key) => key !== undefined)
   let runs = 0

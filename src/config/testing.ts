@@ -1,6 +1,5 @@
 // Helpers of this folder's tests.
 
-import { seededNumbers } from '../base/testing.js'
 import type { Environment } from './environment.js'
 import { type Platform, UNKNOWN_PLATFORM, loadConfig } from './load-config.js'
 import type { ConfigOutcome, ExitOutcome, LogLine, RunOutcome } from './outcome.js'
@@ -46,9 +45,3 @@ export const errorOf = (given: Given): unknown => {
 
 export const messages = (lines: readonly LogLine[]): string[] =>
   lines.map(({ level, message }) => `${level} ${message}`)
-
-/** Uniform in [0, 1). */
-export const generator = (seed: number): (() => number) => {
-  const next = seededNumbers(seed)
-  return () => next() / 2 ** 32
-}

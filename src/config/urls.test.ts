@@ -1,8 +1,8 @@
 import t from 'tap'
+import { runSeed, seededRandom } from '../base/testing.js'
 import { parseDuration } from './duration.js'
 import { parseInteger } from './go-number.js'
 import { quote } from './go-text.js'
-import { generator } from './testing.js'
 import { canonicalHost, isIp, joinHostPort, parseCluster, parseListenUrl, socketPath, splitHostPort } from './urls.js'
 
 t.test('parses URLs', async (t) => {
@@ -59,8 +59,8 @@ t.test('parses hosts and addresses', async (t) => {
 })
 
 t.test('fuzz: parsers of values never throw', async (t) => {
-  const seed = 99
-  const random = generator(seed)
+  const seed = runSeed()
+  const random = seededRandom(seed).fraction
   const alphabet = [
     '0',
     '1',

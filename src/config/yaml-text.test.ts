@@ -1,5 +1,5 @@
 import t from 'tap'
-import { generator } from './testing.js'
+import { runSeed, seededRandom } from '../base/testing.js'
 import { decodeYaml } from './yaml-text.js'
 
 const TEXT = 'name: näme 𐍈 €\n# c\n'
@@ -47,8 +47,8 @@ t.test('refuses invalid bytes and names their position', async (t) => {
 })
 
 t.test('accepts the same UTF-8 as the decoder of the platform', async (t) => {
-  const seed = 42
-  const random = generator(seed)
+  const seed = runSeed()
+  const random = seededRandom(seed).fraction
   const decoder = new TextDecoder('utf-8', { fatal: true })
   const pool = [0x41, 0x0a, 0x20, 0x7e, 0xc3, 0xa4, 0xe2, 0x82, 0xac, 0xf0, 0x90, 0x8d, 0x88, 0xed, 0xbf, 0xff]
   let texts = 0

@@ -1,5 +1,6 @@
 import t from 'tap'
 import { memberId } from '../base/index.js'
+import { seededRandom } from '../base/testing.js'
 import { recordingLogger } from '../server/testing.js'
 import { HandClock } from '../env/testing.js'
 import { type JoinRequest, joinCluster, registerAndList } from './join-cluster.js'
@@ -163,8 +164,7 @@ t.test('sees registrations from the time of a lost connection', async (t) => {
 t.test('validates keys and sizes', async (t) => {
   t.equal(sizeKey('a/../b/'), '/_etcd/registry/b/_config/size')
   t.equal(membersPrefix('x'), '/_etcd/registry/x/members')
-  let state = 3
-  const below = (bound: number): number => ((state = Math.imul(state, 48271) >>> 0) >>> 8) % bound
+  const { below } = seededRandom()
   const parts = ['0', '1', '9', '00', '+', '-', ' ', '_', '.', 'e', 'x', '9223372036854775807']
   for (let round = 0; round < 3000; round++) {
     const text = Array.from({ length: below(4) }, () => parts[below(parts.length)]!).join('')

@@ -1,10 +1,10 @@
 import t from 'tap'
+import { seededRandom } from '../base/testing.js'
 import type { EtcdClient } from '../client/index.js'
 import { dump, load } from './fixtures.js'
 
 t.test('restores all keys and values from their text forms, through JSON too', async (t) => {
-  let state = 3
-  const below = (bound: number): number => (state = Math.imul(state, 48271) >>> 0) % bound
+  const { below } = seededRandom()
   const parts = ['base64:', 'é', 'a', '__proto__', '\0', '=', '1'].map((text) => Buffer.from(text))
   const bytes = (): Uint8Array => {
     const pieces = Array.from({ length: below(4) }, () =>

@@ -36,7 +36,7 @@ t.test('refuses others with the cause', async (t) => {
 })
 
 t.test('mutated files give whole keys, or a refusal that shows no key', async (t) => {
-  const { below } = seededRandom(1)
+  const { below } = seededRandom()
   const outcomes = new Set<string>()
   for (let round = 0; round < 2000; round++) {
     const bytes = [...Buffer.from(TEXT)]

@@ -6,7 +6,7 @@ import { BLOCK_BYTES, FileSealer, openSealedFile } from './sealed-file.js'
 import { testKey } from './testing.js'
 
 const cipher = new Cipher([testKey('a')])
-const { below } = seededRandom(1)
+const { below } = seededRandom()
 const PLAIN = Buffer.from(new Uint8Array(3 * BLOCK_BYTES + 7).map(() => below(256)))
 
 const seal = (plain: Buffer): Buffer => {

@@ -1,9 +1,9 @@
 import t from 'tap'
+import { runSeed, seededRandom } from '../base/testing.js'
 import { Code } from '../env/index.js'
 import { systemClock } from '../host/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import { HttpServer } from '../transport/index.js'
-import { SeededRandom } from '../proto/testing.js'
 import { REQUEST_BYTES_MAX, type Shell, Site, headOf } from './testing.js'
 
 const shell: Shell = {
@@ -11,7 +11,7 @@ const shell: Shell = {
   serve: (listener) => new HttpServer({ listener, clock: systemClock, headerTimeoutMs: 10_000 }),
 }
 
-const SEED = Number(process.env['SEED'] ?? 1)
+const SEED = runSeed()
 const PUT = '/v3/kv/put'
 const WATCH = '/v3/watch'
 
@@ -208,7 +208,7 @@ t.test('routes paths and methods', async (t) => {
 
 t.test('accepts requests in pieces of any size, and answers any input', async (t) => {
   const site = await Site.open(t, shell)
-  const random = new SeededRandom(SEED)
+  const random = seededRandom(SEED)
   const chunk = (text: string): string => `${Buffer.byteLength(text).toString(16)}\r\n${text}\r\n`
   for (let round = 0; round < 20; round++) {
     const keys = Array.from({ length: random.below(20) }, (_, i) => `k${i}`)

@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
+import { seededRandom } from '../base/testing.js'
 import { candidatesOf, lookupServices, searchSettings } from './service-lookup.js'
 import { TestNameServer, type Zone } from './testing-dns.js'
 
@@ -70,8 +71,7 @@ t.test('parses the search settings', async (t) => {
 })
 
 t.test('with any settings the candidates include the name itself', async (t) => {
-  let state = 11
-  const below = (bound: number): number => ((state = Math.imul(state, 48271) >>> 0) >>> 8) % bound
+  const { below } = seededRandom()
   const parts = [
     'search',
     'domain',

@@ -1,9 +1,9 @@
 import t from 'tap'
+import { runSeed, seededRandom } from '../base/testing.js'
 import { Alarm, DeadlineHeap } from './deadline-heap.js'
-import { seededRandom } from './testing.js'
 
 t.test('returns alarms by time, then by order, after any mix of sets and deletes', async (t) => {
-  const seed = Number(process.env['SEED'] ?? 3)
+  const seed = runSeed()
   const random = seededRandom(seed)
   for (let round = 0; round < 30; round++) {
     const heap = new DeadlineHeap<number>()

@@ -2,12 +2,12 @@
 // checkpoints, leadership changes and restarts.
 import t from 'tap'
 import { type Key, type LeaseId, leaseId, NO_LEASE } from '../base/index.js'
+import { seededRandom, seedsToRun } from '../base/testing.js'
 import { noMetrics, type Random } from '../env/index.js'
 import { Lessor } from './lessor.js'
-import { MemoryRows, seededRandom } from './testing.js'
+import { MemoryRows } from './testing.js'
 
-const FIRST_SEED = Number(process.env['SEED'] ?? 1)
-const SEEDS = process.env['SEED'] === undefined ? 200 : 1
+const SEEDS = 160
 const STEPS = 300
 const MIN_TTL = 3
 const INTERVAL_MS = 20_000
@@ -246,11 +246,11 @@ class Run {
 
 t.test('agrees with the model', async (t) => {
   const totals = new Map<string, number>()
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+  for (const seed of seedsToRun(SEEDS)) {
     const run = new Run(seed)
     for (let i = 0; i < STEPS; i++) run.step()
     for (const [name, count] of Object.entries(run.counts)) totals.set(name, (totals.get(name) ?? 0) + count)
   }
-  t.comment(`note: ${SEEDS} seeds from ${FIRST_SEED}: ${JSON.stringify(Object.fromEntries(totals))}`)
-  if (SEEDS > 1) for (const [name, count] of totals) t.ok(count > SEEDS / 2, `${name} happened`)
+  t.comment(`note: ${JSON.stringify(Object.fromEntries(totals))}`)
+  for (const [name, count] of totals) t.ok(count > SEEDS / 2, `${name} happened`)
 })

@@ -2,8 +2,6 @@
 
 import type { Bucket, Metrics, RowSink } from '../env/index.js'
 
-export { seededRandom } from '../base/testing.js'
-
 export class MemoryRows implements RowSink {
   /** Rows by key in hex, which sorts like the bytes. */
   readonly rows = new Map<string, { key: Uint8Array; value: Uint8Array }>()

@@ -1,9 +1,10 @@
 // A cluster in one process: membership changes and queries between members.
+import { seededRandom } from '../base/testing.js'
 import { ANONYMOUS, MEMBER } from '../env/index.js'
 import t from 'tap'
 import type { LeaseId, MemberId } from '../base/index.js'
 import { errors, etcdserverpb, raftpb } from '../proto/index.js'
-import { MemoryBackend, seededRandom } from '../mvcc/testing.js'
+import { MemoryBackend } from '../mvcc/testing.js'
 import { peerQueryService } from '../rpc/index.js'
 import type { MembersOutcome } from './api.js'
 import { type ClusterNode, SimCluster, type SimWorld } from './testing-cluster.js'

@@ -1,8 +1,9 @@
 // Downgrades in a cluster within one process.
 import t from 'tap'
 import type { MemberId } from '../base/index.js'
+import { seededRandom } from '../base/testing.js'
 import { silentLogger } from '../env/index.js'
-import { MemoryBackend, seededRandom } from '../mvcc/testing.js'
+import { MemoryBackend } from '../mvcc/testing.js'
 import { errors } from '../proto/index.js'
 import { peerQueryService } from '../rpc/index.js'
 import type { DowngradeApi, DowngradeOutcome } from './api.js'

@@ -1,11 +1,11 @@
 // Writes through every member while the leadership moves: no write is lost with the old leader, and none is applied
 // twice.
+import { seededRandom } from '../base/testing.js'
 import { MEMBER } from '../env/index.js'
 import t from 'tap'
 import { NO_INDEX, NO_TERM, keyOf } from '../base/index.js'
-import { MemoryBackend, seededRandom } from '../mvcc/testing.js'
+import { MemoryBackend } from '../mvcc/testing.js'
 import { errors, etcdserverpb, raftpb } from '../proto/index.js'
-import { SeededRandom } from '../proto/testing.js'
 import { peerQueryService } from '../rpc/index.js'
 import { type ClusterNode, SimCluster, type SimWorld } from './testing-cluster.js'
 
@@ -166,9 +166,7 @@ const forgetBinding = (message: raftpb.Message): void => {
 
 for (const release of ['this release', 'an earlier release'])
   t.test(`late messages, lost links and new leaders, those of ${release}: no write happens twice`, async (t) => {
-    const seed = Number(process.env.SEED ?? Date.now() % 1_000_000)
-    t.comment(`seed ${seed}`)
-    const random = new SeededRandom(seed)
+    const random = seededRandom()
     let acknowledged = 0
     let again = 0
     for (let run = 0; run < 2; run++) {

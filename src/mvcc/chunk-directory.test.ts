@@ -3,7 +3,7 @@ import { seededRandom } from '../base/testing.js'
 import { Chunk, ChunkDirectory } from './chunk-directory.js'
 
 t.test('the directory is like a plain list through any replacements', async (t) => {
-  const random = seededRandom(1)
+  const random = seededRandom()
   const directory = new ChunkDirectory()
   const list: Chunk[] = []
   for (let step = 1; step <= 2000; step++) {

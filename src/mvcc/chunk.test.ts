@@ -1,8 +1,8 @@
 import t from 'tap'
+import { seededRandom } from '../base/testing.js'
 import { ChunkBuilder, ChunkView, deadRowKey, isDead, isDeadRowKey, markDead } from './chunk.js'
 import { CorruptStore } from './corrupt-store.js'
 import { isTombstoneKey, mainOf, revisionKey, subOf, writeRevisionKey } from './revision-key.js'
-import { seededRandom } from './testing.js'
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
 
@@ -53,7 +53,7 @@ t.test('a chunk row has the documented layout', async (t) => {
 })
 
 t.test('keeps revisions of any size, copied from a chunk or new', async (t) => {
-  const random = seededRandom(7)
+  const random = seededRandom()
   const builder = new ChunkBuilder()
   const values: Uint8Array[] = []
   for (let i = 0; i < 50; i++) values.push(Buffer.alloc(random.below(i === 20 ? 100_000 : 500), i))
@@ -84,7 +84,7 @@ t.test('refuses malformed chunk rows without reading past their end', async (t) 
   const builder = new ChunkBuilder()
   for (let i = 0; i < 5; i++) builder.addRevision(2 + i, 0, i === 3, Buffer.from('abc'))
   const good = builder.build()
-  const random = seededRandom(1)
+  const random = seededRandom()
   let refused = 0
   for (let n = 0; n < 20_000; n++) {
     let bytes: Uint8Array = Uint8Array.from(good)

@@ -5,7 +5,7 @@ import { sortKeySteps } from './key-sort.js'
 import { finish } from './slices.js'
 
 t.test('sorts like a comparison of bytes, with shared prefixes, zeros and keys that begin others', async (t) => {
-  const random = seededRandom(1)
+  const random = seededRandom()
   const parts = ['\0', '\0\0\0', '\x01', '\xff', '\xff\xff\xff', 'a', '/registry/pods/']
   const randomKey = (): Key =>
     Array.from({ length: random.below(7) }, () => parts[random.below(parts.length)]).join('') as Key

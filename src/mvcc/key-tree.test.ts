@@ -1,10 +1,10 @@
 // Compares the tree with a sorted list, with small nodes (deep trees, many splits and merges) and with large ones.
 import t from 'tap'
 import type { Key } from '../base/index.js'
+import { seededRandom, seedsToRun } from '../base/testing.js'
 import type { Random } from '../env/index.js'
 import { KeyTree, NOTHING } from './key-tree.js'
 import { finish } from './slices.js'
-import { seededRandom } from './testing.js'
 
 const OPEN_END = '\u0100' as Key
 const pick = <T>(random: Random, list: readonly T[]): T => list[random.below(list.length)]!
@@ -154,7 +154,7 @@ const run = (seed: number, keysMax: number, steps: number): string | undefined =
 }
 
 t.test('agrees with a sorted list over random histories, in nodes of 2 to 64 keys', async (t) => {
-  for (let seed = 1; seed <= 40; seed++) {
+  for (const seed of seedsToRun(32)) {
     const keysMax = [2, 3, 4, 5, 8, 64][seed % 6]!
     const wrong = run(seed, keysMax, 1500)
     t.equal(wrong, undefined, `seed ${seed}, nodes of ${keysMax}`)

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { keyOf, leaseId } from '../base/index.js'
+import { seededRandom, type SeededRandom } from '../base/testing.js'
 import { encodeKeyValue, encodeTombstone } from '../proto/index.js'
-import { SeededRandom } from '../proto/testing.js'
 import { ChunkBuilder, deadRowKey } from './chunk.js'
 import { CorruptStore } from './corrupt-store.js'
 import { outlineOf, OutlineReader } from './outline.js'
@@ -41,7 +41,7 @@ const read = (...outlines: Uint8Array[]): unknown[] => {
 }
 
 t.test('an outline has all of a chunk but its values', async (t) => {
-  const random = new SeededRandom(1)
+  const random = seededRandom()
   for (let i = 0; i < 300; i++) {
     const { revisions, row } = randomChunk(random)
     if (read(outlineOf(row)).join() !== revisions.join()) t.fail(`chunk ${i}`)
@@ -55,7 +55,7 @@ t.test('an outline has all of a chunk but its values', async (t) => {
 })
 
 t.test('a changed chunk is refused, or has an outline that can be read', async (t) => {
-  const random = new SeededRandom(2)
+  const random = seededRandom()
   let refused = 0
   for (let i = 0; i < 3000; i++) {
     const { row } = randomChunk(random)

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { SeededRandom } from '../proto/testing.js'
+import { seededRandom } from '../base/testing.js'
 import { ReadPins } from './read-pins.js'
 
 t.test('a waiter resolves when the last read below its revision ends', async (t) => {
@@ -29,9 +29,7 @@ t.test('a waiter resolves when the last read below its revision ends', async (t)
 })
 
 t.test('a revision stays pinned until as many reads end as began', async (t) => {
-  const seed = Math.floor(Math.random() * 2 ** 31)
-  t.comment(`seed ${seed}`)
-  const random = new SeededRandom(seed)
+  const random = seededRandom()
   const pins = new ReadPins()
   const reads: number[] = []
   for (let step = 0; step < 2000; step++) {

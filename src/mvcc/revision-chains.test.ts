@@ -1,8 +1,8 @@
 // Compares chains with lists of pairs.
 import t from 'tap'
+import { seededRandom, seedsToRun } from '../base/testing.js'
 import type { Random } from '../env/index.js'
 import { NO_CHAIN, RevisionChains } from './revision-chains.js'
-import { seededRandom } from './testing.js'
 
 type Pair = readonly [main: number, sub: number]
 
@@ -30,7 +30,7 @@ const following = (random: Random, last: Pair | undefined): Pair => {
     : [last[0] + 1 + random.below(3), random.below(3)]
 }
 
-for (const seed of [1, 2, 3, 4, Date.now() % 1_000_000])
+for (const seed of seedsToRun(4))
   t.test(`random chains, seed ${seed}`, async (t) => {
     const random = seededRandom(seed)
     const chains = new RevisionChains()

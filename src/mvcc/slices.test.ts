@@ -1,6 +1,6 @@
 import t from 'tap'
+import { seededRandom } from '../base/testing.js'
 import { finish, SliceRunner, sortSteps, type Steps } from './slices.js'
-import { seededRandom } from './testing.js'
 import { HandClock, quickClock } from '../env/testing.js'
 
 function* count(to: number, log: string[] = [], name = ''): Steps<number> {
@@ -70,7 +70,7 @@ t.test(
 )
 
 t.test('sorts any length in steps', async (t) => {
-  const random = seededRandom(3)
+  const random = seededRandom()
   for (const length of [0, 1, 5, 4096, 4097, 20_000, 33_333]) {
     const weights = Array.from({ length }, () => random.below(1000))
     const compare = (a: number, b: number): number => weights[a]! - weights[b]! || a - b

@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import t from 'tap'
 import { leaseId, NO_LEASE } from '../base/index.js'
+import { seededRandom } from '../base/testing.js'
 import { type Backend, silentLogger } from '../env/index.js'
 import { nodeFileSystem, systemClock } from '../host/index.js'
 import { temporaryFolder } from '../host/testing.js'
@@ -11,7 +12,7 @@ import { OPEN_END } from './key-index.js'
 import { outlineOf } from './outline.js'
 import { RangeQuery } from './range.js'
 import type { Store } from './store.js'
-import { commit, key, MemoryBackend, openStore, seededRandom, sweep } from './testing.js'
+import { commit, key, MemoryBackend, openStore, sweep } from './testing.js'
 
 const ROUNDS = 6
 

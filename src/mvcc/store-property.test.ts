@@ -1,7 +1,8 @@
 // Compares the store with a simple model (testing-model.ts) over random transactions, reads at any revision,
-// compactions in any state of progress, hashes, commits, crashes and restarts. SEED=n runs one seed, SEEDS=n that many.
+// compactions in any state of progress, hashes, commits, crashes and restarts.
 import t from 'tap'
 import { EMPTY_BYTES, type Key, type LeaseId, leaseId, NO_LEASE } from '../base/index.js'
+import { seededRandom, seedsToRun } from '../base/testing.js'
 import { type BackendRow, type BackendSlice, type Random, silentLogger } from '../env/index.js'
 import type { Change } from './change.js'
 import { FIRST_KEY, OPEN_END } from './key-index.js'
@@ -9,12 +10,11 @@ import { type RangeOutcome, RangeQuery, SortOrder, SortTarget } from './range.js
 import { Restore } from './restore.js'
 import { RowMemory } from './row-memory.js'
 import type { Store } from './store.js'
-import { key, MemoryBackend, openStore, plainOutcome, RowList, seededRandom } from './testing.js'
+import { key, MemoryBackend, openStore, plainOutcome, RowList } from './testing.js'
 import { quickClock } from '../env/testing.js'
 import { Model, storedValue } from './testing-model.js'
 
-const FIRST_SEED = Number(process.env['SEED'] ?? 1)
-const SEEDS = Number(process.env['SEEDS'] ?? (process.env['SEED'] === undefined ? 60 : 1))
+const SEEDS = 48
 const STEPS = 300
 const KEPT_MAX = 400
 
@@ -420,15 +420,18 @@ class Run {
 
 t.test('the store agrees with a list of all changes, through compactions and crashes', async (t) => {
   const totals = { txns: 0, ranges: 0, hashes: 0, compactions: 0, crashes: 0, histories: 0, lost: 0 }
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+  for (const seed of seedsToRun(SEEDS)) {
     const run = new Run(seed)
     await run.open()
     for (let i = 0; i < STEPS; i++) await run.step()
     await run.settle()
     for (const name of Object.keys(totals) as (keyof typeof totals)[]) totals[name] += run.counts[name]
   }
-  t.comment(`note: ${SEEDS} seeds from ${FIRST_SEED}: ${JSON.stringify(totals)}`)
+  t.comment(`note: ${JSON.stringify(totals)}`)
   const { lost, ...steps } = totals
-  t.ok(SEEDS === 1 || Object.values(steps).every((count) => count > SEEDS), 'every kind of step was taken')
-  t.ok(SEEDS === 1 || lost > 0, 'some puts were lost')
+  t.ok(
+    Object.values(steps).every((count) => count > SEEDS),
+    'every kind of step was taken',
+  )
+  t.ok(lost > 0, 'some puts were lost')
 })

@@ -1,8 +1,9 @@
 import t from 'tap'
+import { seededRandom } from '../base/testing.js'
 import { NO_LEASE } from '../base/index.js'
 import { OPEN_END } from './key-index.js'
 import { type RangeOutcome, RangeQuery } from './range.js'
-import { key, MemoryBackend, openStore, seededRandom, value } from './testing.js'
+import { key, MemoryBackend, openStore, value } from './testing.js'
 import { Model } from './testing-model.js'
 
 t.test('a read with a sub limit sees the state in the middle of a past transaction', async (t) => {

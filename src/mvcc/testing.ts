@@ -19,8 +19,6 @@ import type { Restore } from './restore.js'
 import { RowMemory } from './row-memory.js'
 import { Store, type StoreOptions } from './store.js'
 
-export { seededRandom } from '../base/testing.js'
-
 /** Rows by bucket and latin1 key. Keeps every written batch, so that a crash can return to any of them. */
 export class MemoryBackend implements Backend {
   readonly batches: (readonly BackendRow[])[] = []

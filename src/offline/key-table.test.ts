@@ -1,20 +1,10 @@
 import t from 'tap'
+import { runSeed, seededRandom } from '../base/testing.js'
 import { KeyTable } from './key-table.js'
 
-/** xorshift32. */
-const randomOf = (seed: number) => {
-  let state = seed || 1
-  return (below: number): number => {
-    state ^= state << 13
-    state ^= state >>> 17
-    state ^= state << 5
-    return (state >>> 0) % below
-  }
-}
-
 t.test('behaves like a map of strings', async (t) => {
-  const seed = Number(process.env.QUORATE_SEED ?? Date.now() % 1e6)
-  const random = randomOf(seed)
+  const seed = runSeed()
+  const random = seededRandom(seed).below
   for (const [steps, keys, deletions] of [
     [20_000, 50, 50],
     [60_000, 30_000, 10],

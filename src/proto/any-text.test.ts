@@ -10,7 +10,7 @@ t.test('text of UTF-8 is that text, and other bytes survive', async (t) => {
   }
   t.equal(textOf(Buffer.from('a\xffé', 'latin1')), 'a\udcff\udce9')
   t.same(bytesOfText('\ud800!'), Buffer.from('\ufffd!'))
-  const random = seededRandom(1)
+  const random = seededRandom()
   // Parts of characters of each size, and bytes that are in none.
   const bytes = [0x41, 0x80, 0xbf, 0xc3, 0xa9, 0xe2, 0x82, 0xed, 0xa0, 0xf0, 0x9f, 0x98, 0xff]
   const texts = new Map<string, string>()

@@ -1,5 +1,6 @@
 // Compares every generated codec with protobufjs, which reads the same .proto files with its own code.
 import t from 'tap'
+import { runSeed, seededRandom, type SeededRandom } from '../base/testing.js'
 import { MalformedMessage } from './index.js'
 import { DEPTH_MAX, Reader } from './reader.js'
 import {
@@ -10,7 +11,6 @@ import {
   plain,
   plainOfTheirs,
   RandomMessages,
-  SeededRandom,
   toTheirs,
 } from './testing.js'
 
@@ -18,13 +18,12 @@ const RECORDS_PER_TYPE = 60
 const INPUTS_PER_TYPE = 500
 
 const suite = await loadSuite()
-/** SEED replays a run. */
-const seed = Number(process.env['SEED'] ?? Date.now() % 2 ** 32)
+const seed = runSeed()
 t.comment(`note: ${suite.messages.size} message types, SEED=${seed}`)
 
 const forEachType = (check: (type: MessageUnderTest, random: SeededRandom, messages: RandomMessages) => void): void => {
   for (const type of suite.messages.values()) {
-    const random = new SeededRandom(seed ^ Buffer.from(type.model.full).reduce((sum, byte) => sum * 31 + byte, 7))
+    const random = seededRandom(seed ^ Buffer.from(type.model.full).reduce((sum, byte) => sum * 31 + byte, 7))
     check(type, random, new RandomMessages(suite, random))
   }
 }

@@ -1,5 +1,6 @@
 import t from 'tap'
 import { type Key, keyOf, leaseId, NO_LEASE } from '../base/index.js'
+import { runSeed, seededRandom, type SeededRandom } from '../base/testing.js'
 import {
   createRevisionOf,
   encodeDeletion,
@@ -14,11 +15,9 @@ import {
   valueOf,
   withoutValue,
 } from './index.js'
-import { fromHex, hex, SeededRandom } from './testing.js'
+import { fromHex, hex } from './testing.js'
 
-/** SEED replays a run. */
-const seed = Number(process.env['SEED'] ?? Date.now() % 2 ** 32)
-t.comment(`note: SEED=${seed}`)
+const seed = runSeed()
 
 const COUNTERS = [0, 1, 127, 128, 16384, 2 ** 28, 2 ** 32 - 1, 2 ** 32, 2 ** 35 - 1, 2 ** 35, 2 ** 42, 2 ** 53 - 1]
 const LEASES = [0n, 1n, 2n ** 31n, 2n ** 35n, 2n ** 42n, 2n ** 63n - 1n, -1n, -(2n ** 63n)].map(leaseId)
@@ -38,7 +37,7 @@ const encode = (pair: mvccpb.KeyValue): Uint8Array =>
   encodeKeyValue(keyOf(pair.key), pair.createRevision, pair.modRevision, pair.version, pair.value, pair.lease)
 
 t.test("encodeKeyValue writes the same bytes as the message's codec", async (t) => {
-  const random = new SeededRandom(seed)
+  const random = seededRandom(seed)
   for (let i = 0; i < 1000; i++) {
     const pair = randomPair(random)
     if (hex(encode(pair)) !== hex(mvccpb.KeyValueCodec.encode(pair))) {
@@ -50,7 +49,7 @@ t.test("encodeKeyValue writes the same bytes as the message's codec", async (t) 
 })
 
 t.test('every reader agrees with the codec, at any offset and for any order of fields', async (t) => {
-  const random = new SeededRandom(seed + 1)
+  const random = seededRandom(seed + 1)
   const view = new KeyValueView()
   for (let i = 0; i < 1000; i++) {
     const first = mvccpb.KeyValueCodec.encode(randomPair(random))
@@ -81,7 +80,7 @@ t.test('every reader agrees with the codec, at any offset and for any order of f
 })
 
 t.test('a keys-only copy lacks the value, and optionally the lease', async (t) => {
-  const random = new SeededRandom(seed + 2)
+  const random = seededRandom(seed + 2)
   for (let i = 0; i < 300; i++) {
     const pair = randomPair(random)
     const chunk = Buffer.concat([random.bytes(2), encode(pair), random.bytes(3)])
@@ -119,7 +118,7 @@ t.test('a view that is loaded again keeps nothing of the previous pair', async (
 })
 
 t.test('readers of random bytes return a result or throw MalformedMessage', async (t) => {
-  const random = new SeededRandom(seed + 3)
+  const random = seededRandom(seed + 3)
   const view = new KeyValueView()
   const readers: ((bytes: Uint8Array) => unknown)[] = [
     (bytes) => view.load(bytes),

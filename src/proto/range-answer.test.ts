@@ -1,5 +1,6 @@
 import t from 'tap'
 import { BlockPool, type LentBytes, NO_LEASE, keyOf } from '../base/index.js'
+import { seededRandom } from '../base/testing.js'
 import * as etcdserverpb from './generated/etcdserverpb.js'
 import { encodeKeyValue } from './key-value.js'
 import { PairBlocks, RangeAnswer, RangeAnswerCodec, RangeStreamAnswerCodec, pairCount } from './range-answer.js'
@@ -120,8 +121,7 @@ t.test('returns the key of the last pair', async (t) => {
 })
 
 t.test('splitting a response keeps its pairs, in messages of about the given size', async (t) => {
-  const random = (seed: number) => () => (seed = (seed * 48_271) % 2_147_483_647) / 2_147_483_647
-  const next = random(7)
+  const next = seededRandom().fraction
   const mixed = Array.from({ length: 500 }, () => Math.floor(next() ** 6 * 40_000))
   for (const [name, sizes] of [...LISTS, ['mixed', mixed] as const]) {
     const pairs = sizes.map((valueBytes, i) => pair(i, valueBytes))

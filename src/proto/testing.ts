@@ -1,10 +1,10 @@
 // Test support: random messages of any type, created twice from the generator's description: as our records, and as
 // protobufjs encodes them.
 
-import { seededNumbers } from '../base/testing.js'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import protobuf from 'protobufjs'
+import type { SeededRandom } from '../base/testing.js'
 import * as proto from './index.js'
 import type { WireCodec } from './wire.js'
 
@@ -110,32 +110,6 @@ const loadProtobufjs = (folder: string): protobuf.Root => {
     { keepCase: true },
   )
   return root
-}
-
-/** Spreads test inputs, and is replayable by its seed. */
-export class SeededRandom {
-  readonly #next: () => number
-
-  constructor(seed: number) {
-    this.#next = seededNumbers(seed)
-  }
-
-  /** Returns an integer in [0, bound). */
-  below(bound: number): number {
-    return Math.floor((this.#next() / 2 ** 32) * bound)
-  }
-
-  chance(percent: number): boolean {
-    return this.below(100) < percent
-  }
-
-  pick<T>(list: readonly T[]): T {
-    return list[this.below(list.length)]!
-  }
-
-  bytes(length: number): Uint8Array {
-    return Uint8Array.from({ length }, () => this.below(256))
-  }
 }
 
 const UNSIGNED = [0n, 1n, 127n, 128n, 16384n, 2n ** 28n, 2n ** 32n - 1n, 2n ** 32n, 2n ** 35n, 2n ** 53n - 1n]

@@ -8,7 +8,7 @@ t.test('a value is a whole registration or none', async (t) => {
   t.match(memberOf(Buffer.from(VALUE)), { name: 'n', clientUrls: ['a:1'] })
   for (const text of ['', 'null', '[]', '{"Addr":"a","Metadata":null}', VALUE.replace('"a:1"', '1')])
     t.equal(memberOf(Buffer.from(text)), undefined)
-  const { below } = seededRandom(1)
+  const { below } = seededRandom()
   const members = Array.from({ length: 1000 }, () =>
     memberOf(Buffer.from(VALUE).map((byte) => (below(50) === 0 ? below(256) : byte))),
   )

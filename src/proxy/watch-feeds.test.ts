@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import t from 'tap'
 import { type Key, type MemberId, NO_CLUSTER, keyOf } from '../base/index.js'
-import { seededRandom } from '../base/testing.js'
+import { seededRandom, seedsToRun } from '../base/testing.js'
 import { type StreamCall, noMetrics } from '../env/index.js'
 import { HandClock } from '../env/testing.js'
 import { encodeDeletion, errors, etcdserverpb, keyOfKeyValue, modRevisionOf, mvccpb } from '../proto/index.js'
@@ -12,7 +12,6 @@ import { WatchCall } from './watch-call.js'
 import { WatchFeeds } from './watch-feeds.js'
 
 const { WatchCreateRequest, WatchRequest, WatchResponse } = etcdserverpb
-const SEEDS = Number(process.env.QUORATE_PROXY_SEEDS ?? 10)
 const RESPONSE_BYTES = PROXY_LIMITS.unreadBytes / 2
 
 /** Each revision has two events of one key. Streams take a step when the test says so. */
@@ -181,7 +180,7 @@ async function run(seed: number): Promise<void> {
 }
 
 t.test('every watcher gets exactly its events, and progress never passes one', async (t) => {
-  for (let seed = 1; seed <= SEEDS; seed++) await t.resolves(run(seed), `seed ${seed}`)
+  for (const seed of seedsToRun(8)) await t.resolves(run(seed), `seed ${seed}`)
 })
 
 t.test('progress is not reported behind an event that another feed has brought', async (t) => {

@@ -1,6 +1,7 @@
 import t from 'tap'
 import { memberId } from '../base/index.js'
 import type { MemberId } from '../base/index.js'
+import { runSeed, seededRandom } from '../base/testing.js'
 import { asksToEnter, asksToLeave, asV2, changeConfiguration } from './config-change.js'
 import { decodeConfChange, encodeConfChange } from './conf-change-entry.js'
 import {
@@ -193,12 +194,8 @@ const quorums = (m: Configuration): ReadonlySet<MemberId>[] =>
   majorities(m.voters).flatMap((a) => (isJoint(m) ? majorities(m.outgoing) : [[]]).map((b) => new Set([...a, ...b])))
 
 t.test('after any change each old quorum overlaps each new one', async (t) => {
-  const seed = 20240917
-  let state = seed
-  const next = (bound: number): number => {
-    state = (Math.imul(state, 1664525) + 1013904223) >>> 0
-    return (state >>> 10) % bound
-  }
+  const seed = runSeed()
+  const next = seededRandom(seed).below
   let now: Configuration = { ...EMPTY_CONFIGURATION, voters: ids('1 2 3') }
   let changed = 0
   let joint = 0

@@ -1,5 +1,6 @@
 import t from 'tap'
 import { index } from '../base/index.js'
+import { seededRandom } from '../base/testing.js'
 import { Inflights } from './inflights.js'
 
 t.test('is full at the message limit', async (t) => {
@@ -84,11 +85,7 @@ t.test('refuses indexes that do not rise', async (t) => {
 t.test('agrees with a plain list while it wraps and grows', async (t) => {
   const window = new Inflights(50, 0)
   let model: { last: number; bytes: number }[] = []
-  let state = 12345
-  const next = (bound: number): number => {
-    state = (Math.imul(state, 1103515245) + 12345) >>> 0
-    return (state >>> 8) % bound
-  }
+  const next = seededRandom().below
   let last = 0
   for (let n = 0; n < 20_000; n++) {
     if (next(3) > 0 && !window.full) {

@@ -2,7 +2,7 @@
 
 import t from 'tap'
 import { index, term } from '../base/index.js'
-import { SeededRandom } from '../proto/testing.js'
+import { runSeed, seededRandom, type SeededRandom } from '../base/testing.js'
 import { entryBytes } from './entry-bytes.js'
 import { RaftLog } from './log.js'
 import type { LogPosition } from './log.js'
@@ -207,9 +207,8 @@ const equal = (got: unknown, expected: unknown, what: string): void => {
 }
 
 t.test('agrees with a plain array', async (t) => {
-  const seed = Number(process.env['SEED'] ?? Math.floor(Math.random() * 2 ** 31))
-  t.comment(`SEED=${seed}`)
-  const pair = new Pair(new SeededRandom(seed))
+  const seed = runSeed()
+  const pair = new Pair(seededRandom(seed))
   for (let step = 0; step < STEPS; step++) {
     try {
       pair.step()

@@ -1,6 +1,7 @@
 import t from 'tap'
 import { index, InvariantViolation, memberId, term } from '../base/index.js'
 import type { Index, MemberId } from '../base/index.js'
+import { runSeed, seededRandom } from '../base/testing.js'
 import type { AppendJob, Ready } from './node.js'
 import { RawNode } from './node.js'
 import { ConfState, Entry, EntryType, HardState, Message, MessageType, Snapshot, SnapshotMetadata } from './pb.js'
@@ -288,12 +289,8 @@ t.test('ignores malformed and foreign messages', async (t) => {
 })
 
 t.test('random messages never make a node break its promises', async (t) => {
-  const seed = 4711
-  let s = seed
-  const next = (bound: number): number => {
-    s = (Math.imul(s, 1664525) + 1013904223) >>> 0
-    return (s >>> 9) % bound
-  }
+  const seed = runSeed()
+  const next = seededRandom(seed).below
   let violations = 0
   for (let run = 0; run < 300; run++) {
     const { node } = run % 2 === 0 ? leader() : start([1, 2, 3])

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { index, InvariantViolation, term } from '../base/index.js'
-import { SeededRandom } from '../proto/testing.js'
+import { runSeed, seededRandom } from '../base/testing.js'
 import { ENTRY_OVERHEAD_BYTES, entryBytes } from './entry-bytes.js'
 import { PackedEntries, SEGMENT_BYTES, SPARES_MAX } from './packed-entries.js'
 import { Entry, EntryType } from './pb.js'
@@ -131,9 +131,8 @@ t.test('copies the bytes it is given', async (t) => {
 })
 
 t.test('agrees with a plain array', async (t) => {
-  const seed = Number(process.env['SEED'] ?? Math.floor(Math.random() * 2 ** 31))
-  t.comment(`SEED=${seed}`)
-  const random = new SeededRandom(seed)
+  const seed = runSeed()
+  const random = seededRandom(seed)
   const types = Object.values(EntryType)
   const randomSize = (): number => {
     const dice = random.below(100)

@@ -1,12 +1,11 @@
 // Lock and Election on members that share one process and a clock that the tests advance.
-//
-//   SEED=3 node dist/rpc/coordination.test.js    one seed of the random tests
 import t from 'tap'
 import type { LeaseId } from '../base/index.js'
+import { seededRandom, seedsToRun } from '../base/testing.js'
 import { CallFailed, Invoker, LocalChannel } from '../calls/index.js'
 import type { Call } from '../env/index.js'
 import { type ClusterNode, SimCluster } from '../member/testing-cluster.js'
-import { MemoryBackend, seededRandom } from '../mvcc/testing.js'
+import { MemoryBackend } from '../mvcc/testing.js'
 import { createRevisionOf, etcdserverpb, keyOfKeyValue, v3electionpb, v3lockpb } from '../proto/index.js'
 import { errors } from './error-catalogue.js'
 import { HealthState } from './health.js'
@@ -265,8 +264,7 @@ t.test('a late removal spares a lock that the client acquired through another me
 })
 
 t.test('random clients: one holder at a time, in the order of their keys, and no key is left', async (t) => {
-  const seeds = process.env.SEED === undefined ? [1, 2, 3, 4, 5, 6] : [Number(process.env.SEED)]
-  for (const seed of seeds) {
+  for (const seed of seedsToRun(5, 1)) {
     const random = seededRandom(seed)
     const { cluster, clock, sites, leases } = await setUp('a', 'b', 'c')
     const ids = await leases(8)
@@ -310,9 +308,8 @@ t.test('random clients: one holder at a time, in the order of their keys, and no
 })
 
 t.test('random clients while members are cut off: still one holder at a time, and no key is left', async (t) => {
-  const seeds = process.env.SEED === undefined ? [1, 2, 3, 4, 5, 6] : [Number(process.env.SEED)]
   const seen = { locked: 0, canceled: 0, failed: 0 }
-  for (const seed of seeds) {
+  for (const seed of seedsToRun(5, 1)) {
     const random = seededRandom(seed)
     const { cluster, clock, sites, leases } = await setUp('a', 'b', 'c')
     const ids = await leases(5)
@@ -360,8 +357,7 @@ t.test('random clients while members are cut off: still one holder at a time, an
     t.same(problems, [], `seed ${seed}`)
     t.same(await cluster.drive(sites[0]!.keys()), [], `seed ${seed}: no key is left`)
   }
-  if (process.env.SEED === undefined)
-    t.ok(seen.locked > 20 && seen.canceled > 5 && seen.failed > 5, JSON.stringify(seen))
+  t.ok(seen.locked > 20 && seen.canceled > 5 && seen.failed > 5, JSON.stringify(seen))
 })
 
 /** Returns undefined on success. */

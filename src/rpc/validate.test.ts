@@ -1,5 +1,6 @@
 import t from 'tap'
 import type { Key, LeaseId } from '../base/index.js'
+import { seededRandom } from '../base/testing.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import { bytes, make } from './testing.js'
 import { KeyRanges, opsConflict } from './txn-conflicts.js'
@@ -194,18 +195,8 @@ function slowOpenConflict(ops: readonly etcdserverpb.RequestOp[]): boolean {
   )
 }
 
-const seedOf = (t: { comment(text: string): void }): ((bound: number) => number) => {
-  const seed = Number(process.env.SEED ?? Math.floor(Math.random() * 2 ** 31))
-  t.comment(`note: SEED=${seed} node dist/rpc/validate.test.js`)
-  let state = seed
-  return (bound) => {
-    state = (Math.imul(state, 1664525) + 1013904223) >>> 0
-    return Math.floor((state / 2 ** 32) * bound)
-  }
-}
-
 t.test('conflicts agree with a slow model', async (t) => {
-  const next = seedOf(t)
+  const next = seededRandom().below
   const key = (): string => 'abcdefgh'[next(8)]! + (next(3) === 0 ? '\0' : '')
   const op = (depth: number): etcdserverpb.RequestOp => {
     switch (next(depth > 0 ? 8 : 5)) {
@@ -238,7 +229,7 @@ t.test('conflicts agree with a slow model', async (t) => {
 })
 
 t.test('a union of ranges agrees with a list of ranges', async (t) => {
-  const next = seedOf(t)
+  const next = seededRandom().below
   const key = (): Key => String.fromCharCode(97 + next(26)) as Key
   for (let round = 0; round < 500; round++) {
     const sets = [new KeyRanges(), new KeyRanges()] as const

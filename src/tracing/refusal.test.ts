@@ -1,4 +1,5 @@
 import t from 'tap'
+import { seededRandom } from '../base/testing.js'
 import { retryDelayMs } from './refusal.js'
 
 const STATUS = Buffer.concat([
@@ -10,8 +11,7 @@ const STATUS = Buffer.concat([
 t.test('any bytes of a collector give a time or none', async (t) => {
   t.equal(retryDelayMs(STATUS), 3000)
   t.equal(retryDelayMs('text'), undefined)
-  let state = 3
-  const below = (bound: number): number => ((state = Math.imul(state, 48271) >>> 0) >>> 8) % bound
+  const { below } = seededRandom()
   for (let round = 0; round < 20_000; round++) {
     const bytes = Buffer.from(STATUS.subarray(0, below(STATUS.length + 1)))
     for (let i = below(4); i > 0 && bytes.length > 0; i--) bytes[below(bytes.length)] = below(256)

@@ -1,5 +1,6 @@
 import t from 'tap'
 import type { Index } from '../base/index.js'
+import { seededRandom } from '../base/testing.js'
 import type { Clock } from '../env/index.js'
 import { etcdserverpb, raftpb } from '../proto/index.js'
 import { RequestTraces, requestIdOf } from './request-traces.js'
@@ -87,8 +88,7 @@ t.test('forgets requests that never arrive', async (t) => {
 })
 
 t.test('finds the id of an entry without decoding it, and none in invalid entries', async (t) => {
-  let state = 3
-  const below = (bound: number): number => (state = Math.imul(state, 48271) >>> 0) % bound
+  const { below } = seededRandom()
   for (let round = 0; round < 5000; round++) {
     const id = BigInt(below(2 ** 32)) * BigInt(below(2 ** 32))
     const { data } = entryOf(1, id)

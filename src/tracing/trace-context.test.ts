@@ -1,4 +1,5 @@
 import t from 'tap'
+import { seededRandom } from '../base/testing.js'
 import { parseTraceparent, traceparentOf } from './trace-context.js'
 
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736'
@@ -41,8 +42,7 @@ t.test('rejects all other values', async (t) => {
 })
 
 t.test('any text gives a complete context or none', async (t) => {
-  let state = 11
-  const below = (bound: number): number => (state = Math.imul(state, 48271) >>> 0) % bound
+  const { below } = seededRandom()
   const valid = `00-${TRACE}-${SPAN}-01`
   let taken = 0
   for (let round = 0; round < 20_000; round++) {

@@ -1,6 +1,7 @@
 import { METHODS } from 'node:http'
 import { type Socket, connect, createServer } from 'node:net'
 import t, { type Test } from 'tap'
+import { seededRandom } from '../base/testing.js'
 import type { RequestListener } from './grpc-server.js'
 import { HttpServer } from './http1.js'
 import { realClock } from './testing.js'
@@ -99,15 +100,7 @@ t.test('refuses invalid requests', async (t) => {
 })
 
 t.test('survives random input and serves other clients', async (t) => {
-  const seed = Number(process.env.SEED ?? Math.floor(Math.random() * 2 ** 31))
-  t.comment(`note: SEED=${seed}`)
-  let state = seed | 1
-  const random = (below: number): number => {
-    state ^= state << 13
-    state ^= state >>> 17
-    state ^= state << 5
-    return (state >>> 0) % below
-  }
+  const random = seededRandom().below
   const pick = (values: readonly string[]): string => values[random(values.length)] ?? ''
   const any = (): string => {
     const method = pick(['GET', 'GET', 'POST', 'FOO', 'PRI', 'CONNECT', 'Z', '('])

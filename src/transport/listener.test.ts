@@ -4,6 +4,7 @@ import { type Socket, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { Client, credentials } from '@grpc/grpc-js'
 import t from 'tap'
+import { seededRandom } from '../base/testing.js'
 import { type Clock, silentLogger } from '../env/index.js'
 import { temporaryFolder } from '../host/testing.js'
 import { listenSpecs } from './address.js'
@@ -102,13 +103,7 @@ t.test('closes connections with garbage without a response', async (t) => {
 t.test('survives random bytes', async (t) => {
   const served = await serve()
   t.teardown(() => served.close())
-  const seed = Number(process.env.SEED ?? Math.floor(Math.random() * 2 ** 31))
-  t.comment(`seed ${seed}`)
-  let state = seed
-  const next = (bound: number): number => {
-    state = (Math.imul(state, 1664525) + 1013904223) >>> 0
-    return state % bound
-  }
+  const next = seededRandom().below
   const starts = ['', 'GET ', 'POST /', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n', 'PRI * ']
   await Promise.all(
     Array.from({ length: 60 }, async () => {

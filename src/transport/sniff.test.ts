@@ -1,4 +1,5 @@
 import t from 'tap'
+import { seededRandom } from '../base/testing.js'
 import { HTTP2_PREFACE, REQUEST_LINE_BYTES_MAX, protocolOf } from './sniff.js'
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1')
@@ -46,15 +47,7 @@ t.test('further bytes never change a decision', async (t) => {
     'PATCH / HTTP/1.1\r\n',
     'zzz\r\n',
   ]
-  const seed = Number(process.env.SEED ?? Math.floor(Math.random() * 2 ** 31))
-  t.comment(`note: SEED=${seed}`)
-  let state = seed | 1
-  const random = (below: number): number => {
-    state ^= state << 13
-    state ^= state >>> 17
-    state ^= state << 5
-    return (state >>> 0) % below
-  }
+  const random = seededRandom().below
   const pieces = [
     'GET',
     'PATCH',

@@ -1,16 +1,16 @@
 // Members with one and the same command line stay one cluster, whatever happens to them, and nobody types a `member`
 // command. SEED repeats a run's choices; STEPS=100 is the long run, for each start.
 import t from 'tap'
+import { runSeed, seededRandom } from '#src/base/testing.js'
 import { connect } from '#src/index.js'
 import { CertificateLab, missingOpenssl } from '#src/transport/tls/testing-certificates.js'
 import { Programs } from '../client-chaos/programs.js'
-import { SeededRandom } from '../support/random.js'
 import { delay } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 import { APP, Places } from './places.js'
 import { STEPS, launchAll } from './steps.js'
 
-const SEED = Number(process.env.SEED ?? Date.now() % 1_000_000)
+const SEED = runSeed()
 const STEPS_MAX = Number(process.env.STEPS ?? 2)
 const PROGRAMS = 5
 /** Long enough for connections over TLS on a machine that does much else. */
@@ -22,8 +22,7 @@ t.setTimeout(0)
 
 for (const expect of [1, 3]) {
   t.test(`a cluster that begins with --quorate-expect=${expect}`, { skip: missingOpenssl }, async (t) => {
-    t.comment(`note: SEED=${SEED}`)
-    const random = new SeededRandom(SEED + expect)
+    const random = seededRandom(SEED + expect)
     const bench = new Workbench(t)
     const lab = bench.own(new CertificateLab())
     const places = await Places.make(bench, { expect, lab })

@@ -1,9 +1,9 @@
 // Runs up to two `quorate backup run` processes on one archive, started and killed on demand.
 
 import { join } from 'node:path'
+import type { SeededRandom } from '#src/base/testing.js'
 import type { Child } from '../support/child.js'
 import { repositoryRoot } from '../support/repository.js'
-import type { SeededRandom } from '../support/random.js'
 import { waitFor } from '../support/wait.js'
 import type { Workbench } from '../support/workbench.js'
 

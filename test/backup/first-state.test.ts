@@ -2,11 +2,11 @@
 import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
+import { seededRandom } from '#src/base/testing.js'
 import type { ClusterMember } from '../support/cluster.js'
 import type { GrpcClient } from '../support/grpc-client.js'
 import type { RangeResponse } from '../support/messages.js'
 import { BUCKET, ObjectStorage, missingObjectStorage } from '../support/object-storage.js'
-import { SeededRandom } from '../support/random.js'
 import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 import { Archivers } from './archivers.js'
@@ -28,7 +28,7 @@ const get = async (client: GrpcClient, key: string): Promise<string | undefined>
 
 /** Resolves once there is a full snapshot: only logs follow. */
 const startArchiver = async (workbench: Workbench, { endpoint }: ClusterMember, place: string): Promise<Archivers> => {
-  const archivers = new Archivers(workbench, endpoint, new SeededRandom(1), ['--full-every=1h'], { place })
+  const archivers = new Archivers(workbench, endpoint, seededRandom(1), ['--full-every=1h'], { place })
   archivers.start()
   await waitFor('a full snapshot', () => archivers.log.includes('saved a full snapshot'), {
     timeoutMs: 60_000,

@@ -2,8 +2,8 @@
 
 import t from 'tap'
 import { Archive, FolderStore, listSpans, type SpanRange } from '#src/backup/index.js'
+import { seededRandom } from '#src/base/testing.js'
 import { nodeFileSystem } from '#src/host/index.js'
-import { SeededRandom } from '../support/random.js'
 import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 import { Archivers } from './archivers.js'
@@ -14,7 +14,7 @@ t.test('learns the current members from the previous ones', async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ size: 1 })
   const [first] = cluster.members
-  const archivers = new Archivers(workbench, first!.endpoint, new SeededRandom(1))
+  const archivers = new Archivers(workbench, first!.endpoint, seededRandom(1))
   await archivers.following(archivers.start())
   const second = await cluster.join(first!, [first!])
   // The archiver learns the members within this time.

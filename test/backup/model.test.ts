@@ -1,7 +1,7 @@
 // Archives random writes while archivers are killed and started, restores random revisions and times, and compares them
 // with a model. Runs on real etcd and on quorate.
 //
-// QUORATE_BACKUP_SECONDS=60 runs longer, on three members that are killed too; QUORATE_SEED repeats its decisions.
+// QUORATE_BACKUP_SECONDS=60 runs longer, on three members that are killed too; SEED repeats its decisions.
 
 import { execFile } from 'node:child_process'
 import { cpSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
@@ -9,10 +9,10 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
 import { Archive, FolderStore, listSpans, openMoment, type Target, verifyArchive } from '#src/backup/index.js'
+import { runSeed, seededRandom, type SeededRandom } from '#src/base/testing.js'
 import { nodeFileSystem } from '#src/host/index.js'
 import { GrpcClient } from '../support/grpc-client.js'
 import { freePort } from '../support/ports.js'
-import { SeededRandom } from '../support/random.js'
 import { missingReference, ReferenceEtcd } from '../support/reference-etcd.js'
 import { missing, mustFindTool } from '../support/repository.js'
 import type { ServerKind } from '../support/server.js'
@@ -25,7 +25,7 @@ import { askState, readState, stateText } from './state.js'
 import { Traffic } from './traffic.js'
 
 const SECONDS = Number(process.env.QUORATE_BACKUP_SECONDS ?? 0)
-const SEED = Number(process.env.QUORATE_SEED ?? Date.now() % 1e6)
+const SEED = runSeed()
 const REVISIONS = 100
 const TIMES = 20
 const FLIPS = 25
@@ -51,7 +51,7 @@ interface Scene {
 
 const setUp = async (t: Test, kind: ServerKind): Promise<Scene> => {
   const workbench = new Workbench(t)
-  const random = new SeededRandom(SEED)
+  const random = seededRandom(SEED)
   const model = new Model()
   if (SECONDS === 0) {
     const server = await workbench.start(kind)

@@ -8,19 +8,18 @@ import { join } from 'node:path'
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
 import { S3Bucket, connectS3 } from '#src/backup/s3/index.js'
+import { seededRandom } from '#src/base/testing.js'
 import { storeAgents } from '#src/commands/backup/agents.js'
 import { memorySource } from '#src/storage/index.js'
 import { CertificateLab, missingOpenssl } from '#src/transport/tls/testing-certificates.js'
 import { GrpcClient } from '../support/grpc-client.js'
 import { BUCKET, missingObjectStorage, ObjectStorage } from '../support/object-storage.js'
 import { HttpProxy } from '../support/proxy.js'
-import { SeededRandom } from '../support/random.js'
 import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 import { Archivers, PROGRAM } from './archivers.js'
 
 const REGION = 'own-region-1'
-const SEED = Number(process.env.QUORATE_SEED ?? Date.now() % 1e6)
 const VALUE_BYTES = 500_000
 const KEYS = 8
 
@@ -100,7 +99,7 @@ t.test('a bucket behind a proxy', { skip: missingObjectStorage() || missingOpens
   t.test('a large archive arrives, and what is restored is equal', async (t) => {
     const server = await workbench.start('quorate')
     const client = workbench.own(new GrpcClient(server.endpoint))
-    const random = new SeededRandom(SEED)
+    const random = seededRandom()
     const value = (): Buffer => Buffer.from(Uint32Array.from({ length: VALUE_BYTES / 4 }, () => random.uint32()).buffer)
     for (let i = 0; i < KEYS; i++) await client.call('KV/Put', { key: Buffer.from(`k${i}`), value: value() })
     // The credentials come over the same way.

@@ -11,13 +11,13 @@ import t, { type Test } from 'tap'
 import { Archive, listSpans, verifyArchive } from '#src/backup/index.js'
 import { connectS3, S3Bucket, S3Store } from '#src/backup/s3/index.js'
 import { TestingArchive } from '#src/backup/testing-archive.js'
+import { runSeed, seededRandom } from '#src/base/testing.js'
 import { storeAgents } from '#src/commands/backup/agents.js'
 import { nodeFileSystem } from '#src/host/index.js'
 import { CertificateLab, missingOpenssl } from '#src/transport/tls/testing-certificates.js'
 import { example } from '../docs/examples.js'
 import { GrpcClient } from '../support/grpc-client.js'
 import { BUCKET, missingObjectStorage, ObjectStorage } from '../support/object-storage.js'
-import { SeededRandom } from '../support/random.js'
 import { delay, waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 import { Archivers, PROGRAM } from './archivers.js'
@@ -25,7 +25,7 @@ import { checkMoment } from './check.js'
 import { Model } from './model.js'
 import { Traffic } from './traffic.js'
 
-const SEED = Number(process.env.QUORATE_SEED ?? Date.now() % 1e6)
+const SEED = runSeed()
 const PART_BYTES = 5 * 1024 * 1024
 const REVISIONS = 10
 const SLOW_DOWN = { status: 503, code: 'SlowDown' }
@@ -132,7 +132,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
   t.test('uploads a snapshot in parts, and leaves none after a failure', async (t) => {
     process.env.AWS_MAX_ATTEMPTS = '1'
     const store = await open('full', { isWriter: true })
-    const random = new SeededRandom(SEED)
+    const random = seededRandom(SEED)
     const content = Buffer.from(Uint32Array.from({ length: 2.8e6 }, () => random.uint32()).buffer)
     const chunks = async function* () {
       for (let at = 0; at < content.length; at += 1e6) yield content.subarray(at, at + 1e6)
@@ -340,7 +340,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
 
   t.test('a store that hangs does not delay the stop, and the next archiver continues', async (t) => {
     const server = await workbench.start('quorate')
-    const random = new SeededRandom(SEED)
+    const random = seededRandom(SEED)
     const model = new Model()
     const traffic = new Traffic(model, random, [workbench.own(new GrpcClient(server.endpoint))])
     const place = `s3://${BUCKET}/hang`
@@ -408,7 +408,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
 
   t.test('two archivers, one of which is killed, archive every revision like the model', async (t: Test) => {
     const server = await workbench.start('quorate')
-    const random = new SeededRandom(SEED)
+    const random = seededRandom(SEED)
     const model = new Model()
     const traffic = new Traffic(model, random, [workbench.own(new GrpcClient(server.endpoint))])
     await run('sh', ['-euc', `systemctl() { :; }\n${settings.replaceAll('/etc/default', folder)}`])

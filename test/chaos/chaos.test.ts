@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
+import { runSeed } from '#src/base/testing.js'
 import { missingReference } from '../support/reference-etcd.js'
 import { subjectKind } from '../support/server.js'
 import { inTurn } from './faults/index.js'
@@ -14,7 +15,7 @@ import type { Subject } from './cluster/member.js'
 import { lineOf, HEADER } from './main.js'
 import { runFault } from './run.js'
 
-const SEED = Number(process.env.SEED ?? Date.now() % 1_000_000)
+const SEED = runSeed()
 const subject: Subject = subjectKind === 'reference' ? 'etcd' : 'quorate'
 /** etcd drops acknowledged writes when a majority is lost. */
 const LAST = subject === 'etcd' ? [] : [loseMajority]
@@ -23,7 +24,6 @@ const FAULTS = [killLeader, pauseLeader, partitionLeader, killAll, terminateLead
 t.setTimeout(0)
 
 t.test('three members survive each fault once', async (t) => {
-  t.comment(`note: seed ${SEED}`)
   const folder = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
   const report = await runFault({
     subject,

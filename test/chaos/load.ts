@@ -1,6 +1,6 @@
 // Clients of a chaos run: each sends one call at a time, on a few shared keys, with unique values.
+import type { SeededRandom } from '#src/base/testing.js'
 import { GrpcClient } from '../support/grpc-client.js'
-import type { SeededRandom } from '../support/random.js'
 import { delay } from '../support/wait.js'
 import type { Member } from './cluster/member.js'
 import type { Request } from './history.js'

@@ -1,5 +1,6 @@
 // Flags of `npm run chaos`, which scripts/chaos.mjs lists.
 import { parseArgs } from 'node:util'
+import { runSeed } from '#src/base/testing.js'
 import type { ReferenceVersion } from '../support/reference-etcd.js'
 import { type ChaosOptions, chooseFaults, PLANTS } from './main.js'
 
@@ -16,7 +17,7 @@ export const readOptions = (args: readonly string[]): ChaosOptions | 'list' => {
       rounds: { type: 'string', default: '10' },
       members: { type: 'string', default: '3' },
       replicas: { type: 'string', default: '0' },
-      seed: { type: 'string', default: String(Date.now() % 1_000_000) },
+      seed: { type: 'string' },
       keep: { type: 'boolean', default: false },
       verbose: { type: 'boolean', default: false },
       plant: { type: 'string' },
@@ -25,7 +26,11 @@ export const readOptions = (args: readonly string[]): ChaosOptions | 'list' => {
   })
   const { server: subject, keep, verbose } = values
   if (subject !== 'etcd' && subject !== 'quorate') throw new RangeError('--server takes etcd or quorate')
-  const [rounds, members, seed] = [values.rounds, values.members, values.seed].map(Number) as [number, number, number]
+  const [rounds, members, seed] = [values.rounds, values.members, values.seed ?? String(runSeed())].map(Number) as [
+    number,
+    number,
+    number,
+  ]
   if (![rounds, seed].every((value) => Number.isSafeInteger(value) && value >= 0)) {
     throw new RangeError('--rounds and --seed take numbers')
   }

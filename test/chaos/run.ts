@@ -1,8 +1,8 @@
 // Runs one fault in several rounds: disturbs and heals a cluster under load, then checks the history.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { seededRandom, type SeededRandom } from '#src/base/testing.js'
 import type { ReferenceVersion } from '../support/reference-etcd.js'
-import { SeededRandom } from '../support/random.js'
 import { delay, waitFor } from '../support/wait.js'
 import { judge, type Finish, type Verdict } from './check/index.js'
 import type { RoundTimes } from './check/timing.js'
@@ -79,7 +79,7 @@ class Run {
   constructor(options: RunOptions) {
     this.#options = options
     this.#recorder = new Recorder(options.plant)
-    this.#random = new SeededRandom(options.seed)
+    this.#random = seededRandom(options.seed)
   }
 
   async run(): Promise<RunReport> {

@@ -1,8 +1,8 @@
 // Watchers of a chaos run: each keeps a watch open, records every message, and resumes after the newest revision it
 // knows when the stream ends.
+import type { SeededRandom } from '#src/base/testing.js'
 import { GrpcClient, type Stream } from '../support/grpc-client.js'
 import type { Event, WatchResponse } from '../support/messages.js'
-import type { SeededRandom } from '../support/random.js'
 import { delay } from '../support/wait.js'
 import type { Member } from './cluster/member.js'
 import { nowMs, type WatchEvent, type WatchFilter, type WatchSegment } from './history.js'

@@ -1,9 +1,9 @@
 // Three members whose connections to each other and to clients go through proxies, and the ways to hurt them.
+import type { SeededRandom } from '#src/base/testing.js'
 import { Network } from '../chaos/cluster/network.js'
 import { type Relay, relayTo } from '../embed/relay.js'
 import { Cluster, type ClusterMember } from '../support/cluster.js'
 import { freePort } from '../support/ports.js'
-import type { SeededRandom } from '../support/random.js'
 import type { ServerKind } from '../support/server.js'
 import { delay, waitFor } from '../support/wait.js'
 import type { Workbench } from '../support/workbench.js'

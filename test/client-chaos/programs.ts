@@ -1,7 +1,7 @@
 // Programs that use the client, each with several tasks, and the comparison of what they saw with the store's history.
+import type { SeededRandom } from '#src/base/testing.js'
 import type { EtcdClient, Lease, Lock } from '#src/index.js'
 import type { ClusterMember } from '../support/cluster.js'
-import type { SeededRandom } from '../support/random.js'
 import { delay, waitFor } from '../support/wait.js'
 import { Calls } from './calls.js'
 import { Truth } from './truth.js'

@@ -2,8 +2,8 @@
 // with the store's history.
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
+import { seededRandom } from '#src/base/testing.js'
 import { connect } from '#src/index.js'
-import { SeededRandom } from '../support/random.js'
 import { delay } from '../support/wait.js'
 import type { Workbench } from '../support/workbench.js'
 import { TIMEOUT_MS } from './calls.js'
@@ -51,7 +51,7 @@ export interface RunReport {
 
 export const runClients = async (bench: Workbench, options: RunOptions): Promise<RunReport> => {
   const { subject, seed, seconds, say } = options
-  const random = new SeededRandom(seed)
+  const random = seededRandom(seed)
   const cluster = await startHurtCluster(bench, subject, random.fork())
   const relays = cluster.relays.map(({ endpoint }) => endpoint)
   const programs = await Programs.start({

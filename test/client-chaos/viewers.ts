@@ -1,6 +1,6 @@
 // Watches, followed maps and observers, each compared with the store's history.
+import type { SeededRandom } from '#src/base/testing.js'
 import { type EtcdClient, EtcdError, type LiveMap, type Watch, type WatchEvent } from '#src/index.js'
-import type { SeededRandom } from '../support/random.js'
 import { delay } from '../support/wait.js'
 import type { Calls } from './calls.js'
 import { MARK, type Truth, textOf } from './truth.js'

@@ -2,8 +2,8 @@
 // while its watchers waited.
 //
 //   QUORATE_SUBJECT=reference    tests the suite itself with real etcd
-import { randomBytes } from 'node:crypto'
 import t, { type Test } from 'tap'
+import { seededRandom } from '#src/base/testing.js'
 import type { Cluster, ClusterMember } from '../support/cluster.js'
 import type { Stream } from '../support/grpc-client.js'
 import type { PutResponse, WatchResponse } from '../support/messages.js'
@@ -13,7 +13,7 @@ import { QUICK } from './scenario.js'
 
 /** Flag names that both etcd 3.5 and quorate know. */
 const SHORT_LOG = ['--snapshot-count=100', '--experimental-snapshot-catchup-entries=20']
-const VALUE = randomBytes(2048)
+const VALUE = seededRandom().bytes(2048)
 /** More than may be in flight to a paused member, and more than the log keeps for it. */
 const WRITES = 2500
 const AT_ONCE = 2

@@ -2,23 +2,21 @@
 // lost, and the next start on a working disk continues. ROUNDS sets the number of failures, SEED repeats a run's random
 // choices (not its timing).
 import t from 'tap'
-import { SeededRandom } from '../support/random.js'
+import { seededRandom } from '#src/base/testing.js'
 import { Workbench } from '../support/workbench.js'
 import { FailingDisk, missingCompiler } from './failing-disk.js'
 import { KillRun } from './kill-run.js'
 
 const ROUNDS = Number(process.env.ROUNDS ?? 6)
-const SEED = Number(process.env.SEED ?? Date.now() % 1_000_000)
 
 t.setTimeout(0)
 
 t.test(`survives ${ROUNDS} disk failures under load`, { skip: missingCompiler() }, async (t) => {
-  t.comment(`note: seed ${SEED}`)
   const workbench = new Workbench(t)
   const disk = new FailingDisk(workbench.folder())
   const flags = ['--snapshot-count=700', '--snapshot-catchup-entries=100', '--max-wals=2', '--max-snapshots=2']
   const server = await workbench.start('quorate', { flags, env: disk.env })
-  const run = new KillRun(server, new SeededRandom(SEED), { disk })
+  const run = new KillRun(server, seededRandom(), { disk })
   for (let round = 0; round < ROUNDS; round++) await run.round(round)
   const { ledger, endedAlone, killedStarts } = run
   t.comment(`note: ${ledger.acknowledged} acknowledged writes, ${endedAlone} ends by the disk, ${killedStarts} starts`)

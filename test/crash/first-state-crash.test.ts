@@ -2,6 +2,7 @@
 // start finds either no log, and then no row of the backup either; or the log and the whole state.
 import t from 'tap'
 import { EMPTY_BYTES, NO_LEASE, keyOf } from '#src/base/index.js'
+import { seededRandom, seedsToRun } from '#src/base/testing.js'
 import { BUCKETS, type Backend, silentLogger } from '#src/env/index.js'
 import { quickClock } from '#src/env/testing.js'
 import { type FirstStart, startLog } from '#src/member/index.js'
@@ -18,7 +19,7 @@ import {
   planSnapshotFile,
   readWal,
 } from '#src/storage/index.js'
-import { SimCrashed, SimFileSystem, seededRandom } from '../support/sim-file-system.js'
+import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 import { SimFolders } from '../support/sim-folders.js'
 
 t.setTimeout(0)
@@ -130,7 +131,7 @@ for (const walDir of [undefined, '/log/m1']) {
     t.ok(expected.rows.length > REVISIONS)
     const problems: string[] = []
     const found = { nothing: 0, whole: 0 }
-    for (let seed = 1; seed <= 3; seed++) {
+    for (const seed of seedsToRun(2)) {
       for (let crashAt = 1, over = false; !over; crashAt++) {
         const machine = new Machine(seed * 1000 + crashAt, walDir)
         await machine.prepare(bytes)

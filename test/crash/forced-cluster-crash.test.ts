@@ -3,12 +3,13 @@
 import t from 'tap'
 import { Membership, RowBuffer, replayMembership } from '#src/apply/index.js'
 import { type ClusterId, type MemberId, index, term } from '#src/base/index.js'
+import { seededRandom, seedsToRun } from '#src/base/testing.js'
 import { type LogEntry, type RecoveredLog, silentLogger } from '#src/env/index.js'
 import { forceNewCluster, withoutUnfinished } from '#src/member/index.js'
 import { encodeMemberJson, etcdserverpb, raftpb } from '#src/proto/index.js'
 import { committedByChange } from '#src/raft/log.js'
 import { createWal, openWal } from '#src/storage/index.js'
-import { SimCrashed, SimFileSystem, seededRandom } from '../support/sim-file-system.js'
+import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
 const WAL = '/data/member/wal'
 const SNAP = '/data/member/snap'
@@ -68,7 +69,7 @@ const read = async (fs: SimFileSystem): Promise<RecoveredLog> => {
 t.test('survives a crash at any step', async (t) => {
   const sizes = new Set<number>()
   let moments = 0
-  for (let seed = 1; seed <= 10; seed++) {
+  for (const seed of seedsToRun(8)) {
     for (let crashAt = 1, over = false; !over; crashAt++) {
       const fs = new SimFileSystem({ random: seededRandom(seed) })
       await prepare(fs)

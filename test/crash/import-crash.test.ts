@@ -3,6 +3,7 @@
 // it.
 import t from 'tap'
 import { EMPTY_BYTES, NO_LEASE, index, keyOf, term } from '#src/base/index.js'
+import { seededRandom, seedsToRun } from '#src/base/testing.js'
 import { type Backend, BUCKETS, type BackendFolders, silentLogger } from '#src/env/index.js'
 import { appliedIndexOf, openNewest } from '#src/member/snapshot/stores.js'
 import { appliedRows } from '#src/member/snapshot/testing.js'
@@ -12,7 +13,7 @@ import { quickClock } from '#src/env/testing.js'
 import { encodeKeyValue } from '#src/proto/index.js'
 import { type Row, encodeMemberRow, encodeRevisionKey, openWal } from '#src/storage/index.js'
 import { SimFolders } from '../support/sim-folders.js'
-import { SimCrashed, SimFileSystem, seededRandom } from '../support/sim-file-system.js'
+import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
 t.setTimeout(0)
 
@@ -134,7 +135,7 @@ t.test(
     t.match(expected, /^authUsers .*\nkey /s)
     const problems: string[] = []
     let moments = 0
-    for (let seed = 1; seed <= 4; seed++) {
+    for (const seed of seedsToRun(3)) {
       for (let crashAt = 1, over = false; !over; crashAt++) {
         const again = seed % 2 === 0 ? 1 + ((crashAt * 7 + seed) % 40) : undefined
         const machine = new Machine(seed * 1000 + crashAt)

@@ -1,6 +1,6 @@
 // The kill test with authentication on: users of the clients, account changes under load, and their check after a kill.
+import type { SeededRandom } from '#src/base/testing.js'
 import { GrpcClient } from '../support/grpc-client.js'
-import type { SeededRandom } from '../support/random.js'
 import { delay } from '../support/wait.js'
 import {
   type AccountChange,

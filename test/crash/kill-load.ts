@@ -1,5 +1,6 @@
 // The writers of the kill test: each sends one write after the other, with unique values, and records every response.
 import { status } from '@grpc/grpc-js'
+import type { SeededRandom } from '#src/base/testing.js'
 import { CallFailure } from '../support/grpc-client.js'
 import type {
   DeleteRangeResponse,
@@ -9,7 +10,6 @@ import type {
   TxnResponse,
   Header,
 } from '../support/messages.js'
-import type { SeededRandom } from '../support/random.js'
 import type { Lease, Ledger, Write, WriteKind } from './kill-ledger.js'
 import { valueBytes, type Change } from './kill-model.js'
 import type { Caller } from './kill-session.js'

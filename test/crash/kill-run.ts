@@ -2,9 +2,9 @@
 // all acknowledged writes.
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
+import type { SeededRandom } from '#src/base/testing.js'
 import { GrpcClient } from '../support/grpc-client.js'
 import type { HashKVResponse, LeaseLeasesResponse, LeaseTimeToLiveResponse } from '../support/messages.js'
-import type { SeededRandom } from '../support/random.js'
 import type { Server } from '../support/server.js'
 import { delay } from '../support/wait.js'
 import type { FailingDisk } from './failing-disk.js'

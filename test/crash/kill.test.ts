@@ -2,8 +2,8 @@
 // does not change permissions. ROUNDS sets the number of kills, SEED repeats a run's random choices (not its timing).
 // With ENCRYPTED=1 the member is encrypted.
 import t, { type Test } from 'tap'
+import { seededRandom } from '#src/base/testing.js'
 import { keysFlag } from '../encryption/secrets.js'
-import { SeededRandom } from '../support/random.js'
 import { Workbench } from '../support/workbench.js'
 import { Authentication } from './kill-authentication.js'
 import { KillRun } from './kill-run.js'
@@ -11,7 +11,6 @@ import { KillRun } from './kill-run.js'
 const ROUNDS = Number(process.env.ROUNDS ?? 14)
 /** Rounds with authentication on. */
 const USER_ROUNDS = Math.ceil(ROUNDS * 0.3)
-const SEED = Number(process.env.SEED ?? Date.now() % 1_000_000)
 const SNAPSHOT_COUNT = 700
 
 t.setTimeout(0)
@@ -28,7 +27,6 @@ t.test(`survives ${USER_ROUNDS} kills under load with authentication on`, async 
 })
 
 async function killUnderLoad(t: Test, rounds: number, authentication?: Authentication): Promise<void> {
-  t.comment(`note: seed ${SEED}`)
   const workbench = new Workbench(t)
   const flags = [
     ...(process.env.ENCRYPTED === '1' ? [keysFlag(workbench.folder(), 'a')] : []),
@@ -39,7 +37,7 @@ async function killUnderLoad(t: Test, rounds: number, authentication?: Authentic
     '--bcrypt-cost=4',
   ]
   const server = await workbench.start('quorate', { flags })
-  const run = new KillRun(server, new SeededRandom(SEED), { authentication })
+  const run = new KillRun(server, seededRandom(), { authentication })
   await authentication?.enable(server.endpoint)
   for (let round = 0; round < rounds; round++) {
     await run.round(round)

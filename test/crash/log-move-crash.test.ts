@@ -2,6 +2,7 @@
 // same directory, with another one, and without any.
 import t from 'tap'
 import { index, term } from '#src/base/index.js'
+import { seededRandom, seedsToRun } from '#src/base/testing.js'
 import { silentLogger } from '#src/env/index.js'
 import { appliedIndexOf, openNewest } from '#src/member/snapshot/stores.js'
 import { importEtcd } from '#src/migration/index.js'
@@ -9,7 +10,7 @@ import { IDS, WAL_OPTIONS, databaseOf, metaRows, placesIn, writeDirectory } from
 import { quickClock } from '#src/env/testing.js'
 import { createWal, encodeMemberRow, hasWal, readWal } from '#src/storage/index.js'
 import { SimFolders } from '../support/sim-folders.js'
-import { SimCrashed, SimFileSystem, seededRandom } from '../support/sim-file-system.js'
+import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
 t.setTimeout(0)
 
@@ -85,7 +86,7 @@ for (const next of [CHOSEN, '/disk3/log', USUAL.walDir]) {
   t.test(`after a crash at any step a start with ${next} has the whole log`, async (t) => {
     const problems: string[] = []
     let moments = 0
-    for (let seed = 1; seed <= 2; seed++) {
+    for (const seed of seedsToRun(2)) {
       for (let crashAt = 1, isOver = false; !isOver; crashAt++) {
         const machine = new Machine(seed)
         await machine.prepare()

@@ -2,10 +2,11 @@
 // starts as on an empty directory; or a log and the whole database that it needs; or a log without it, which it
 // refuses.
 import t from 'tap'
+import { seededRandom, seedsToRun } from '#src/base/testing.js'
 import { silentLogger } from '#src/env/index.js'
 import { restoreSnapshot } from '#src/offline/index.js'
 import { EtcdDatabase, fileSource, hasWal, planSnapshotFile, readWal } from '#src/storage/index.js'
-import { seededRandom, SimFileSystem } from '../support/sim-file-system.js'
+import { SimFileSystem } from '../support/sim-file-system.js'
 import { databaseBuckets } from '#src/member/snapshot/index.js'
 import { MemoryBackend, commit, key, openStore, value } from '#src/mvcc/testing.js'
 import { quickClock } from '#src/env/testing.js'
@@ -94,7 +95,7 @@ for (const walDir of [undefined, '/log/m1', VOLUME]) {
     t.equal(await found(whole, walDir ?? `${DATA}/member/wal`), 'complete', 'durable when it is over')
 
     for (let crashAt = 1; crashAt <= operations; crashAt++) {
-      for (let seed = 1; seed <= 8; seed++) {
+      for (const seed of seedsToRun(6)) {
         const fs = await prepare(seed, { crashAt })
         // The log wraps errors of the disk.
         await restore(fs, walDir).catch(() => undefined)

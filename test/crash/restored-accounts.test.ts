@@ -8,18 +8,17 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import t, { type Test } from 'tap'
+import { seededRandom } from '#src/base/testing.js'
 import { silentLogger } from '#src/env/index.js'
 import { nodeFileSystem, systemClock } from '#src/host/index.js'
 import { startCluster } from '#src/index.js'
 import { restoreSnapshot } from '#src/offline/index.js'
 import type { RangeResponse } from '../support/messages.js'
-import { SeededRandom } from '../support/random.js'
 import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 import { RestoredClient } from './restored-clients.js'
 
 const ROUNDS = Number(process.env.ROUNDS ?? 4)
-const SEED = Number(process.env.SEED ?? Date.now() % 1_000_000)
 const CLIENTS = 6
 /** From the moment at which all members are ready. */
 const BACK_MS = 10_000
@@ -42,8 +41,7 @@ t.test(`${Math.floor(ROUNDS / 2)} restores under clients with signed tokens`, (t
 )
 
 async function restoreUnderClients(t: Test, rounds: number, tokens: (folder: string) => string): Promise<void> {
-  t.comment(`note: seed ${SEED}`)
-  const random = new SeededRandom(SEED)
+  const random = seededRandom()
   const workbench = new Workbench(t)
   const folder = workbench.folder()
   const snapshot = join(folder, 'snapshot.db')

@@ -2,6 +2,7 @@
 // crash at any moment, and a second one during recovery, the member has the state before or after, with a matching log.
 import t from 'tap'
 import { type ClusterId, type Index, type MemberId, index, term } from '#src/base/index.js'
+import { seededRandom, seedsToRun } from '#src/base/testing.js'
 import { type Backend, type BackendFolders, type BackendRow, BUCKETS, silentLogger } from '#src/env/index.js'
 import { appliedIndexOf, catchUpStore, discard, openNewest, otherFolder } from '#src/member/snapshot/stores.js'
 import { SnapshotReceiver } from '#src/member/snapshot/receiver.js'
@@ -11,7 +12,7 @@ import { quickClock } from '#src/env/testing.js'
 import { createWal, openWal } from '#src/storage/index.js'
 import { Installation } from '#src/member/snapshot/installation.js'
 import { SimFolders } from '../support/sim-folders.js'
-import { seededRandom, SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
+import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
 t.setTimeout(0)
 
@@ -175,7 +176,7 @@ const isStop = (error: unknown): boolean =>
 t.test('a crash at any step, and another one in the recovery, leave the state before or after', async (t) => {
   const problems: string[] = []
   let steps = 0
-  for (let seed = 1; seed <= 6; seed++) {
+  for (const seed of seedsToRun(5)) {
     let over = false
     for (let crashAt = 1; !over; crashAt++) {
       const again = seed % 2 === 0 ? 1 + ((crashAt * 7 + seed) % 40) : undefined

@@ -3,12 +3,12 @@
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { runSeed, seededRandom, type SeededRandom } from '#src/base/testing.js'
 import { GrpcClient } from '../support/grpc-client.js'
 import type { HashKVResponse, LeaseLeasesResponse, PutResponse, RangeResponse } from '../support/messages.js'
-import { SeededRandom } from '../support/random.js'
 import { Workbench } from '../support/workbench.js'
 
-const SEED = Number(process.env.SEED ?? 1)
+const SEED = runSeed()
 
 t.setTimeout(0)
 
@@ -78,7 +78,7 @@ t.test(`revisions lost in a damaged store are restored from the log (seed ${SEED
   const workbench = new Workbench(t)
   const flags = ['--backend-batch-limit=50', '--snapshot-count=150', '--max-snapshots=2']
   const server = await workbench.start('quorate', { flags })
-  const random = new SeededRandom(SEED)
+  const random = seededRandom(SEED)
   await fill(server, random)
   const expected = await stateOf(server)
   await server.kill()
@@ -113,7 +113,7 @@ t.test('a member of a cluster catches up on the lost part of its store', async (
   const flags = ['--backend-batch-limit=50', '--snapshot-count=150']
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags })
   const [first, second] = [cluster.member('m1'), cluster.member('m2')]
-  await fill(first, new SeededRandom(SEED))
+  await fill(first, seededRandom(SEED))
   await stateOf(second)
   await second.kill()
   flip(storeFile(second, '.log'), 2000)
@@ -128,7 +128,7 @@ t.test(
     const workbench = new Workbench(t)
     const server = await workbench.start('quorate', { flags: ['--snapshot-count=10'] })
     const client = new GrpcClient(server.endpoint)
-    const random = new SeededRandom(SEED)
+    const random = seededRandom(SEED)
     // More than the 64 MB of a log segment.
     const noise = Buffer.from(random.bytes(1_400_000))
     for (let i = 0; i < 80; i++) await put(client, `k${i}`, i < 50 ? noise : Buffer.from('small'))

@@ -5,6 +5,7 @@
 // A state is a single role, named after the last entry applied. etcd is played by a few lines with its rules for a start.
 import t from 'tap'
 import { EMPTY_BYTES, type Index, index, term } from '#src/base/index.js'
+import { seededRandom, type SeededRandom, seedsToRun } from '#src/base/testing.js'
 import { type Backend, type LogSnapshot, silentLogger } from '#src/env/index.js'
 import { quickClock } from '#src/env/testing.js'
 import { leaveDatabase } from '#src/member/index.js'
@@ -22,14 +23,12 @@ import {
   planSnapshotFile,
   readWal,
 } from '#src/storage/index.js'
-import { SeededRandom } from '../support/random.js'
 import { SimFolders } from '../support/sim-folders.js'
-import { SimCrashed, SimFileSystem, seededRandom } from '../support/sim-file-system.js'
+import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
 t.setTimeout(0)
 
-const SEEDS = Number(process.env.SEEDS ?? 60)
-const FIRST = Number(process.env.SEED ?? 1)
+const SEEDS = 48
 const PLACES = placesIn('/data/member')
 const DATABASE = `${PLACES.snapDir}/db`
 const MEMBER = { id: IDS.memberId, peerUrls: ['http://a'], isLearner: false, name: 'a', clientUrls: [] }
@@ -62,7 +61,7 @@ class Directory {
 
   constructor(seed: number) {
     this.#seed = seed * 10_000
-    this.#random = new SeededRandom(seed)
+    this.#random = seededRandom(seed)
     const random = seededRandom(seed)
     this.fs = new SimFileSystem({ random })
     this.#folders = new SimFolders(this.fs, { clock: quickClock(), random })
@@ -191,9 +190,9 @@ const lastEntry = async ({ fs }: Directory): Promise<Index> => {
 t.test('no order of programs and kills loses an entry, or mixes two states', async (t) => {
   const problems: string[] = []
   const counts = { lives: 0, kills: 0, refusals: 0 }
-  for (let seed = FIRST; seed < FIRST + SEEDS; seed++) {
+  for (const seed of seedsToRun(SEEDS)) {
     const directory = new Directory(seed)
-    const random = new SeededRandom(seed + 1_000_000)
+    const random = seededRandom(seed + 1_000_000)
     try {
       await directory.prepare()
       let isLeft = false

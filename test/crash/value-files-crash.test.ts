@@ -1,16 +1,16 @@
 // The store on a disk that loses unsynced data: crashes and disk errors at any step of writing, cleaning and upgrading,
-// and damage to each kind of its files. SEEDS sets the number of random histories.
+// and damage to each kind of its files. SEEDS sets the number of new histories.
 import t from 'tap'
 import { EMPTY_BYTES } from '#src/base/index.js'
+import { seededRandom, type SeededRandom, seedsToRun } from '#src/base/testing.js'
 import { type Backend, type BackendRow, type RowSource, silentLogger, StoreDamaged } from '#src/env/index.js'
 import { HandClock } from '#src/env/testing.js'
 import { MemoryBackend } from '#src/mvcc/testing.js'
 import { DiskStore, type DiskStoreOptions } from '#src/storage/values/disk-store.js'
 import { VERSION_KEY } from '#src/storage/values/value-log.js'
-import { SeededRandom } from '../support/random.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
-const SEEDS = Number(process.env.SEEDS ?? 30)
+const SEEDS = 24
 const FOLDER = '/store'
 const FILE_BYTES = 6000
 
@@ -60,7 +60,7 @@ class Machine {
   readonly damages: string[] = []
 
   constructor(seed: number) {
-    this.random = new SeededRandom(seed)
+    this.random = seededRandom(seed)
     this.fs = new SimFileSystem({ random: this.random })
     this.catalogue.step = () => this.fs.remove('/nothing')
   }
@@ -130,7 +130,7 @@ const mustBeDisk = (error: unknown): void => {
 
 t.test('keeps every completed batch, and the interrupted one whole or not at all', async (t) => {
   const outcomes = { kept: 0, lost: 0 }
-  for (let seed = 1; seed <= SEEDS; seed++) {
+  for (const seed of seedsToRun(SEEDS)) {
     const machine = new Machine(seed)
     const { fs, random, model } = machine
     let interrupted: BackendRow[] | undefined

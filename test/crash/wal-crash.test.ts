@@ -2,6 +2,7 @@
 // that was not appended.
 import t from 'tap'
 import { index, term, type ClusterId, type MemberId, type Term } from '#src/base/index.js'
+import { seededRandom, seedsToRun } from '#src/base/testing.js'
 import {
   silentLogger,
   WalFailed,
@@ -11,7 +12,7 @@ import {
   type LogSnapshot,
 } from '#src/env/index.js'
 import { createWal, hasWal, openWal, type Wal, type WalOptions } from '#src/storage/index.js'
-import { seededRandom, SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
+import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
 t.setTimeout(0)
 
@@ -298,10 +299,10 @@ const live = async (
 }
 
 t.test('after a crash at any operation the log has every acknowledged entry and no others', async (t) => {
-  const seeds = Number(process.env.QUORATE_CRASH_SEEDS ?? 400)
+  const fixed = 320
   const problems: string[] = []
   let installs = 0
-  for (let seed = 1; seed <= seeds; seed++) {
+  for (const seed of seedsToRun(fixed)) {
     let problem: string | undefined
     const expected = new Expectation()
     try {
@@ -312,8 +313,8 @@ t.test('after a crash at any operation the log has every acknowledged entry and 
     if (problem !== undefined) problems.push(`seed ${seed}: ${problem}`)
     installs += expected.installs
   }
-  t.same(problems.slice(0, 5), [], `${seeds} seeds, ${problems.length} problems`)
-  t.ok(installs > seeds / 2, `${installs} snapshots of a leader`)
+  t.same(problems.slice(0, 5), [], `${problems.length} problems`)
+  t.ok(installs > fixed / 2, `${installs} snapshots of a leader`)
 })
 
 const hidden = (path: string): string => path.replace(/\.wal\.tmp$/, '.wal')

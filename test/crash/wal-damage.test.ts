@@ -1,10 +1,11 @@
 // Damaged logs: a cut loses only the torn tail, a flipped bit has no effect or is refused with file and offset.
 import t from 'tap'
 import { index, term, type ClusterId, type MemberId } from '#src/base/index.js'
+import { runSeed, seededRandom } from '#src/base/testing.js'
 import { silentLogger, type LogEntry } from '#src/env/index.js'
 import { createWal, openWal, readWal, WalCorrupt, type WalOptions } from '#src/storage/index.js'
 import { paddingOf, readLengthWord, RecordView } from '#src/storage/wal/frame.js'
-import { seededRandom, SimFileSystem } from '../support/sim-file-system.js'
+import { SimFileSystem } from '../support/sim-file-system.js'
 
 t.setTimeout(0)
 
@@ -131,7 +132,7 @@ t.test('an unwritten sector of the last write is a torn tail', async (t) => {
 
 t.test('a flipped bit has no effect or is refused with file and offset', async (t) => {
   const bits = Number(process.env.QUORATE_FLIPS ?? 1000)
-  const seed = Number(process.env.QUORATE_SEED ?? 7)
+  const seed = runSeed()
   const random = seededRandom(seed)
   const counts = { same: 0, refused: 0 }
   const problems: string[] = []

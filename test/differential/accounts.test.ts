@@ -1,12 +1,12 @@
 // Compares random histories of several users, whose permissions change meanwhile, with real etcd: every response must
 // be equal, and each call must have exactly its line in the audit log.
 //
-//   OPERATIONS=20000 FIRST_SEED=1   number of operations, and first seed
+//   OPERATIONS=20000 SEED=1   number of operations, and first seed
 import t from 'tap'
+import { runSeed, seededRandom } from '#src/base/testing.js'
 import { AuditFile } from '../support/audit-log.js'
 import type { CallOptions, GrpcClient, Outcome } from '../support/grpc-client.js'
 import { CallFailure, GrpcClient as Client } from '../support/grpc-client.js'
-import { SeededRandom } from '../support/random.js'
 import { subjectKind } from '../support/server.js'
 import { Workbench } from '../support/workbench.js'
 import { AuditModel, factsOf } from './audit-model.js'
@@ -16,7 +16,7 @@ import { as37 } from './known-deltas.js'
 import { showOperation, write, type Operation } from './operation.js'
 
 const operationCount = Number(process.env.OPERATIONS ?? 3000)
-const seed = Number(process.env.FIRST_SEED ?? 1)
+const seed = runSeed()
 const FLAGS = ['--unsafe-no-fsync', '--heartbeat-interval=20', '--election-timeout=200', '--bcrypt-cost=4']
 const USERS = ['root', 'ann', 'bob', 'nobody'] as const
 const ROLES = ['r1', 'r2', 'r3'] as const
@@ -78,7 +78,7 @@ const prepare = async (client: GrpcClient): Promise<void> => {
 }
 
 function* drawn(world: World): globalThis.Generator<Operation, undefined> {
-  const random = new SeededRandom(seed)
+  const random = seededRandom(seed)
   const generator = new Generator(random, world)
   const change = (): Operation => {
     const [key, range_end] = random.pick(RANGES).map((text) => Buffer.from(text)) as [Buffer, Buffer]

@@ -1,13 +1,13 @@
 // Compares random histories with real etcd, in the same order: every response must be equal.
 //
-//   SEEDS=8 OPERATIONS=2000 FIRST_SEED=1   number of histories and operations, and first seed
+//   SEEDS=2 OPERATIONS=2000   number of new histories, and of operations in each
 //   SHRINK_SECONDS=60                       time limit for shrinking a history with a difference
 //   QUORATE_SUBJECT=reference               real etcd on both sides: tests the suite itself
 import { isDeepStrictEqual } from 'node:util'
 import t from 'tap'
+import { seededRandom, seedsToRun } from '#src/base/testing.js'
 import { GrpcClient, type Outcome } from '../support/grpc-client.js'
 import type { RangeResponse } from '../support/messages.js'
-import { SeededRandom } from '../support/random.js'
 import { show } from '../support/show.js'
 import { subjectKind } from '../support/server.js'
 import { Workbench } from '../support/workbench.js'
@@ -19,9 +19,8 @@ import { as37 } from './known-deltas.js'
 import { showOperation, write, type Operation } from './operation.js'
 import { shrink } from './shrink.js'
 
-const seeds = Number(process.env.SEEDS ?? 8)
 const operationCount = Number(process.env.OPERATIONS ?? 2000)
-const firstSeed = Number(process.env.FIRST_SEED ?? 1)
+const seeds = seedsToRun(6)
 const shrinkMs = Number(process.env.SHRINK_SECONDS ?? 60) * 1000
 const HASH_POINTS = 20
 /** Maximum number of printed calls of a shrunk history. */
@@ -43,7 +42,7 @@ const openPair = async (workbench: Workbench) => {
 }
 
 function* drawn(seed: number, world: World): Generator_ {
-  const generator = new Generator(new SeededRandom(seed), world)
+  const generator = new Generator(seededRandom(seed), world)
   for (let i = 1; i <= operationCount; i++) {
     yield generator.next()
     if (i % Math.ceil(operationCount / HASH_POINTS) === 0) yield generator.hashKv('0')
@@ -81,7 +80,7 @@ const report = async ({ operations, difference }: Divergence): Promise<string[]>
   ]
 }
 
-for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+for (const seed of seeds) {
   t.test(`seed ${seed}: equal responses, hashes and events`, async (t) => {
     const workbench = new Workbench(t)
     const { reference, subject } = await openPair(workbench)
@@ -90,7 +89,7 @@ for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
     const found = await runHistory(new GrpcSide(reference), new GrpcSide(subject), operations, translate, world)
     if (found !== undefined) {
       await workbench.close()
-      t.fail(`call ${found.operations.length} was answered differently (again: FIRST_SEED=${seed} SEEDS=1)`)
+      t.fail(`call ${found.operations.length} was answered differently (again: SEED=${seed})`)
       for (const line of await report(found)) t.comment(line)
       return
     }
@@ -115,7 +114,7 @@ t.test('detects a single false response, and shrinks its history', async (t) => 
       return outcome
     },
   })
-  const generator = new Generator(new SeededRandom(4711), newWorld())
+  const generator = new Generator(seededRandom(4711), newWorld())
   const list = Array.from({ length: 150 }, () => generator.next())
   const found = await replay(list, lying)
   t.match(found?.difference, /more/)
@@ -139,4 +138,4 @@ t.test('remaining TTLs may differ by a few seconds, however old the lease is', a
   t.match(difference(operation, left(100), left(101)), /TTL/, 'more than was granted')
 })
 
-t.comment(`note: ${seeds} seeds from ${firstSeed}, ${operationCount} calls each, subject ${subjectKind}`)
+t.comment(`note: seeds ${seeds.join(' ')}, ${operationCount} calls each, subject ${subjectKind}`)

@@ -2,11 +2,11 @@
 import { cpSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { seededRandom } from '#src/base/testing.js'
 import { Archivers } from '../backup/archivers.js'
 import { QUICK } from '../cluster/scenario.js'
 import type { CommandResult } from '../support/etcdctl.js'
 import { quorateCommand } from '../support/quorate-command.js'
-import { SeededRandom } from '../support/random.js'
 import { missing, mustFindTool } from '../support/repository.js'
 import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
@@ -19,7 +19,7 @@ const run = (...args: string[]): Promise<CommandResult> => quorateCommand(workbe
 const [secrets, folder] = [new Secrets(), workbench.folder()]
 const flag = keysFlag(folder, 'old')
 const member = (await workbench.startCluster({ size: 1, flags: [...QUICK, flag] })).members[0]!
-const archivers = new Archivers(workbench, member.endpoint, new SeededRandom(1), [flag, '--full-every=1h'])
+const archivers = new Archivers(workbench, member.endpoint, seededRandom(1), [flag, '--full-every=1h'])
 const from = `--from=${archivers.folder}`
 const snapshot = join(folder, 'snapshot.db')
 

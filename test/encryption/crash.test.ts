@@ -2,6 +2,7 @@
 // step. SEEDS sets the number of passes.
 import t from 'tap'
 import { EMPTY_BYTES, index, term } from '#src/base/index.js'
+import { seededRandom, seedsToRun } from '#src/base/testing.js'
 import { Keyring, MemberEncryption, sealedFileSystem } from '#src/encryption/index.js'
 import { keyFileText, testKey } from '#src/encryption/testing.js'
 import { type Backend, BUCKETS, type LogStorage, noMetrics, silentLogger } from '#src/env/index.js'
@@ -12,12 +13,11 @@ import { MemoryBackend } from '#src/mvcc/testing.js'
 import { createWal, openWal, writeWhole } from '#src/storage/index.js'
 import { DiskStore, type DiskStoreOptions } from '#src/storage/values/disk-store.js'
 import { openSealedStore } from '#src/storage/values/sealed-store.js'
-import { SimFileSystem, type SimFileSystemOptions, seededRandom } from '../support/sim-file-system.js'
+import { SimFileSystem, type SimFileSystemOptions } from '../support/sim-file-system.js'
 import { SECRET } from './secrets.js'
 
 t.setTimeout(0)
 
-const SEEDS = Number(process.env.SEEDS ?? 1)
 const PLACES = placesIn('/data/member')
 const { memberDir, walDir, snapDir } = PLACES
 const STORE = `${memberDir}/store`
@@ -111,7 +111,7 @@ for (const fault of ['crashAt', 'failAt'] satisfies (keyof SimFileSystemOptions)
   t.test(`${fault} any step: the next start has all data, and leaves nothing plain`, async (t) => {
     const problems: string[] = []
     let steps = 0
-    for (let seed = 1; seed <= SEEDS; seed++) {
+    for (const seed of seedsToRun(0, 1)) {
       for (let step = 1, isOver = false; !isOver; step++, steps++) {
         const machine = await Machine.plain()
         const { fs } = machine
@@ -131,7 +131,7 @@ for (const fault of ['crashAt', 'failAt'] satisfies (keyof SimFileSystemOptions)
       }
     }
     t.same(problems.slice(0, 10), [])
-    t.ok(steps > 100 * SEEDS, `${steps} steps`)
+    t.ok(steps > 100, `${steps} steps`)
   })
 }
 

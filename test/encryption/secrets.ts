@@ -1,11 +1,14 @@
 // Writes recognisable data, and searches files for it.
-import { createHash, randomBytes } from 'node:crypto'
+import { createHash } from 'node:crypto'
 import { readFileSync, readdirSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { seededRandom } from '#src/base/testing.js'
 import { keyFileText, testKey } from '#src/encryption/testing.js'
 import type { ClusterMember } from '../support/cluster.js'
 import type { RangeResponse } from '../support/messages.js'
 import { waitFor } from '../support/wait.js'
+
+const random = seededRandom()
 
 /** Part of every key, value, user name and role name. Compression leaves its first use in a block readable. */
 export const SECRET = 'Zq7xW3jK'
@@ -44,7 +47,7 @@ export class Secrets {
   async put({ client }: ClusterMember, count: number): Promise<void> {
     const lane = async (): Promise<void> => {
       while (count-- > 0) {
-        const key = `${SECRET}/${randomBytes(6).toString('hex')}`
+        const key = `${SECRET}/${random.bytes(6).toString('hex')}`
         await client.call('KV/Put', { key: Buffer.from(key), value: Buffer.from(valueOf(key)) })
         this.keys.push(key)
       }

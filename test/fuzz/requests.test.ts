@@ -2,12 +2,12 @@
 // requests must not change the store. REQUESTS=100000 for a long run, SEED to replay one.
 import { status } from '@grpc/grpc-js'
 import t from 'tap'
+import { runSeed, seededRandom, type SeededRandom } from '#src/base/testing.js'
 import { GrpcClient, encodeRequest } from '../support/grpc-client.js'
-import { SeededRandom } from '../support/random.js'
 import { Workbench } from '../support/workbench.js'
 
 const requests = Number(process.env.REQUESTS ?? 10_000)
-const seed = Number(process.env.SEED ?? Date.now() % 1_000_000)
+const seed = runSeed()
 const IN_FLIGHT = 32
 /** Raises the shortest lease to more than a minute: none may expire, and so change the store, during a round. */
 const FLAGS = ['--heartbeat-interval=10000', '--election-timeout=50000']
@@ -66,7 +66,7 @@ t.setTimeout(10 * 60_000)
 
 t.test('mutated requests never harm the server', async (t) => {
   t.comment(`note: ${requests} requests, SEED=${seed}`)
-  const random = new SeededRandom(seed)
+  const random = seededRandom(seed)
   const workbench = new Workbench(t)
   const server = await workbench.start('quorate', { flags: FLAGS })
   const client = workbench.own(new GrpcClient(server.endpoint))
@@ -109,7 +109,7 @@ t.test('mutated requests never harm the server', async (t) => {
 })
 
 t.test('refused requests change nothing', async (t) => {
-  const random = new SeededRandom(seed + 1)
+  const random = seededRandom(seed + 1)
   const workbench = new Workbench(t)
   const server = await workbench.start('quorate', { flags: FLAGS })
   const client = workbench.own(new GrpcClient(server.endpoint))

@@ -2,16 +2,15 @@
 // spite of slow readers and a compaction, and the server's memory must stay limited. FULL=1 makes ten times as many
 // writes; SEED repeats the random choices.
 import t from 'tap'
+import { seededRandom, type SeededRandom } from '#src/base/testing.js'
 import { GrpcClient } from '../support/grpc-client.js'
 import type { DeleteRangeResponse, PutResponse, RangeResponse, TxnResponse } from '../support/messages.js'
-import { SeededRandom } from '../support/random.js'
 import { delay } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 import { ClientStream, type WatchSpec } from './watch-client.js'
 import { valueBytes, type WrittenKey, WriteLog } from './write-log.js'
 
 const WRITES = process.env.FULL === '1' ? 100_000 : 10_000
-const SEED = Number(process.env.SEED ?? Date.now() % 1_000_000)
 const HISTORY_WRITES = 1000
 const HISTORY_BIG_WRITES = 6
 const STREAMS = 100
@@ -32,10 +31,9 @@ const RESIDENT_MIB_MAX = 600
 t.setTimeout(0)
 
 t.test(`serves 1,000 watchers on 100 streams during ${WRITES} writes`, async (t) => {
-  t.comment(`note: seed ${SEED}`)
   const workbench = new Workbench(t)
   const server = await workbench.start('quorate', { flags: ['--watch-progress-notify-interval=1s'] })
-  const random = new SeededRandom(SEED)
+  const random = seededRandom()
   const log = new WriteLog()
   const connect = (): GrpcClient => workbench.own(new GrpcClient(server.endpoint, { timeoutMs: 120_000 }))
   const writers = Array.from({ length: 4 }, connect)

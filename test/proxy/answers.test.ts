@@ -1,8 +1,8 @@
 // Compares the proxy's answers with those of a member, and with those of etcd's proxy.
 import t from 'tap'
+import { seededRandom } from '#src/base/testing.js'
 import type { LeaseLeasesResponse, MemberListResponse } from '../support/messages.js'
 import { freePort } from '../support/ports.js'
-import { SeededRandom } from '../support/random.js'
 import { missingReference } from '../support/reference-etcd.js'
 import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
@@ -20,7 +20,7 @@ async function outcome(client: Caller, method: string, request: object): Promise
 
 /** Returns the answers to a seeded history of calls for keys and leases. */
 async function history(client: Caller): Promise<unknown[]> {
-  const random = new SeededRandom(7)
+  const random = seededRandom(7)
   const key = () => b(random.pick(['a', 'a', 'ab', 'b', 'c', '\0', '']))
   const range = () => ({ key: key(), range_end: random.chance(50) ? b('') : key() })
   const put = () => ({ key: key(), value: random.bytes(2), prev_kv: true, lease: random.pick([0, 0, 5]) })

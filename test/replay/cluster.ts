@@ -1,9 +1,9 @@
 // Random changes of the membership and the cluster version, and alarms.
 import { request } from '#src/apply/testing.js'
 import { type MemberId, hexId, memberId } from '#src/base/index.js'
+import type { SeededRandom } from '#src/base/testing.js'
 import type { LoadedState } from '#src/member/index.js'
 import { encodeMemberJson, etcdserverpb, membershippb, raftpb } from '#src/proto/index.js'
-import type { SeededRandom } from '../support/random.js'
 import { SELF, type Entry } from './log.js'
 
 const { InternalRaftRequest, AlarmAction, AlarmType } = etcdserverpb

@@ -1,7 +1,7 @@
 // Random logs. What comes next depends on the state so far, so that most requests have an effect.
 import { account } from '#src/apply/testing.js'
+import type { SeededRandom } from '#src/base/testing.js'
 import { etcdserverpb } from '#src/proto/index.js'
-import type { SeededRandom } from '../support/random.js'
 import type { ReferenceVersion } from '../support/reference-etcd.js'
 import { AccountRequests } from './accounts.js'
 import { ClusterRequests } from './cluster.js'

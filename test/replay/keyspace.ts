@@ -2,10 +2,10 @@
 // that are empty, open or turned around, revisions beside the compacted and the newest one.
 import { op, request } from '#src/apply/testing.js'
 import { type LeaseId, NO_LEASE } from '#src/base/index.js'
+import type { SeededRandom } from '#src/base/testing.js'
 import type { LoadedState } from '#src/member/index.js'
 import type { etcdserverpb } from '#src/proto/index.js'
 import { opsConflict } from '#src/rpc/txn-conflicts.js'
-import type { SeededRandom } from '../support/random.js'
 
 type Request = etcdserverpb.InternalRaftRequest
 

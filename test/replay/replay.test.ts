@@ -1,12 +1,12 @@
 // Replays random logs on real etcd 3.5, 3.6 and 3.7 and on quorate: the same log must lead to the same state.
 //
-//   REQUESTS=20000 FIRST_SEED=1     number of requests over all logs, and the first log's seed
+//   REQUESTS=20000 SEED=1           number of requests over all logs, and the first log's seed
 //   LENGTH=1000                     requests of one log
 //   VERSIONS=3.5,3.6,3.7            releases of etcd
 //   SHRINK_SECONDS=60               time limit for shrinking a log with a difference
 import t from 'tap'
+import { runSeed, seededRandom } from '#src/base/testing.js'
 import { freePort } from '../support/ports.js'
-import { SeededRandom } from '../support/random.js'
 import { missingReference, type ReferenceVersion } from '../support/reference-etcd.js'
 import { firstFailing, shrink } from '../support/shrink.js'
 import { replayOnEtcd, urlOf } from './etcd.js'
@@ -17,7 +17,7 @@ import { differenceOf, ENDED, type State } from './state.js'
 import { Subject } from './subject.js'
 
 const requests = Number(process.env.REQUESTS ?? 20_000)
-const firstSeed = Number(process.env.FIRST_SEED ?? 1)
+const firstSeed = runSeed()
 const length = Number(process.env.LENGTH ?? 1000)
 const versions = (process.env.VERSIONS ?? '3.5,3.6,3.7').split(',') as ReferenceVersion[]
 const shrinkMs = Number(process.env.SHRINK_SECONDS ?? 60) * 1000
@@ -86,10 +86,10 @@ for (const version of versions) {
   t.test(`${count} logs of ${length} requests lead to the state of etcd ${version}`, { skip }, async (t) => {
     for (let seed = firstSeed; seed < firstSeed + count; seed++) {
       const subject = await Subject.open(peerUrls[0]!)
-      const entries = await generate(new SeededRandom(seed), subject, { version, count: length, peerUrls })
+      const entries = await generate(seededRandom(seed), subject, { version, count: length, peerUrls })
       const found = await compare(subject, version)
       if (found === undefined) continue
-      t.fail(`another state (again: VERSIONS=${version} FIRST_SEED=${seed} REQUESTS=${length} LENGTH=${length})`)
+      t.fail(`another state (again: VERSIONS=${version} SEED=${seed} REQUESTS=${length} LENGTH=${length})`)
       for (const line of found.lines) t.comment(line)
       const differs = async (list: readonly Entry[]): Promise<boolean> =>
         (await replay(list, version))?.isEnd === found.isEnd

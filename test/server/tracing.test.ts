@@ -1,9 +1,9 @@
 // Distributed tracing, as a collector receives it.
-import { randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { Metadata, status } from '@grpc/grpc-js'
 import t, { type Test } from 'tap'
+import { seededRandom } from '#src/base/testing.js'
 import { recordingLogger } from '#src/server/testing.js'
 import { HandClock } from '#src/env/testing.js'
 import { EXPORT_LIMITS, SpanExporter } from '#src/tracing/exporter.js'
@@ -16,6 +16,8 @@ import { type CollectedSpan, TraceCollector } from '../support/trace-collector.j
 import { delay, waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 
+const random = seededRandom()
+
 /** Clocks of processes on one machine agree to about a millisecond. */
 const SKEW_MS = 3
 
@@ -26,7 +28,7 @@ const flagsFor = (address: string, samplesPerMillion: number): string[] => [
 ]
 
 const clientTrace = (flags = '01') => {
-  const [traceId, spanId] = [randomBytes(16).toString('hex'), randomBytes(8).toString('hex')]
+  const [traceId, spanId] = [random.bytes(16).toString('hex'), random.bytes(8).toString('hex')]
   return { traceId, spanId, metadata: { traceparent: `00-${traceId}-${spanId}-${flags}` } }
 }
 

@@ -1,32 +1,26 @@
 // Runs a single member through crashes, restarts and recoveries that crash too (test/sim/member/world.ts).
-// QUORATE_SEED=n replays one run; QUORATE_SIM_SEEDS sets the number of fixed seeds.
 import t from 'tap'
+import { runSeed, seedsToRun } from '#src/base/testing.js'
 import { BUGS } from './member/bugs.js'
 import { type Counts, World } from './member/world.js'
 
 t.setTimeout(0)
 
-const ONE_SEED = process.env['QUORATE_SEED']
-const FIXED = Number(process.env['QUORATE_SIM_SEEDS'] ?? 150)
+const FIXED = 150
 const FRESH = 20
 /** Number of seeds within which each planted bug must be found. */
 const BUG_SEEDS = 60
 
 const replayWith = (seed: number): string =>
-  `replay with QUORATE_SEED=${seed} node dist-test/test/sim/member-crash.test.js`
+  `replay with its trace: SEED=${seed} node dist-test/test/sim/member-crash.test.js`
 
 t.test('every acknowledged write survives, every read agrees with the log, nothing is half applied', async (t) => {
-  const first = ONE_SEED === undefined ? 1 : Number(ONE_SEED)
-  const fresh = 1_000_000 + Math.floor(Math.random() * 1_000_000_000)
-  const seeds =
-    ONE_SEED !== undefined
-      ? [first]
-      : [...Array.from({ length: FIXED }, (_, i) => first + i), ...Array.from({ length: FRESH }, (_, i) => fresh + i)]
+  const seeds = seedsToRun(FIXED, FRESH)
   const totals: Partial<Counts> = {}
   const problems: string[] = []
   for (const seed of seeds) {
     const { problem, trace, counts } = await new World(seed).run()
-    if (ONE_SEED !== undefined) t.comment(trace)
+    if (problem !== undefined && seed === runSeed()) t.comment(trace)
     if (problem !== undefined) problems.push(`seed ${seed}: ${problem}\n${replayWith(seed)}`)
     for (const [name, count] of Object.entries(counts) as [keyof Counts, number][]) {
       totals[name] = (totals[name] ?? 0) + count
@@ -35,7 +29,6 @@ t.test('every acknowledged write survives, every read agrees with the log, nothi
   }
   t.same(problems, [])
   t.comment(`note: ${seeds.length} seeds, ${JSON.stringify(totals)}`)
-  if (ONE_SEED !== undefined) return
   for (const [name, count] of Object.entries(totals)) t.ok(count > FIXED / 30, `${name}: ${count}`)
 })
 
@@ -48,7 +41,6 @@ t.test('a run depends only on its seed', async (t) => {
 })
 
 t.test('finds planted bugs', async (t) => {
-  if (ONE_SEED !== undefined) return
   for (const [name, plants] of Object.entries(BUGS)) {
     let found: string | undefined
     let seed = 0

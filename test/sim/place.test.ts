@@ -1,10 +1,8 @@
 // Members that find their place never make two clusters, whatever fails in between (docs/design/0020).
-//
-//   SEED=n    runs one seed and prints its events
 import t from 'tap'
+import { seedsToRun } from '#src/base/testing.js'
 import { PLANTED_MISTAKES } from './place/mistakes.js'
 import { World } from './place/world.js'
-import { freshSeeds } from './raft/sweep.js'
 
 const SEEDS = 1000
 const FRESH_SEEDS = 500
@@ -12,11 +10,7 @@ const STEPS = 400
 
 t.setTimeout(5 * 60_000)
 
-const only = process.env['SEED']
-const seeds =
-  only === undefined
-    ? [...Array.from({ length: SEEDS }, (_, i) => i + 1), ...freshSeeds(FRESH_SEEDS, PLANTED_MISTAKES.length)]
-    : [Number(only)]
+const seeds = seedsToRun(SEEDS, FRESH_SEEDS)
 
 t.test('never two clusters, and one in the end', async (t) => {
   const counts = new Map<string, number>()
@@ -30,7 +24,6 @@ t.test('never two clusters, and one in the end', async (t) => {
       return
     }
     for (const [name, count] of world.counts) counts.set(name, (counts.get(name) ?? 0) + count)
-    if (only !== undefined) t.comment(world.trace.join('\n'))
   }
   t.comment(JSON.stringify(Object.fromEntries(counts)))
   const healed = counts.get('healed') ?? 0

@@ -1,9 +1,10 @@
 // Three voters and some learners on the simulated network, for tests and bench/replicas.mjs. A message takes 0.25 ms on
 // its way, and the leader handles one at a time, which takes 0.02 ms. Disks take no time.
+import { seededRandom } from '#src/base/testing.js'
 import { MEMBER } from '#src/env/index.js'
 import type { MemberOptions } from '#src/member/index.js'
 import { type ClusterNode, SimCluster } from '#src/member/testing-cluster.js'
-import { MemoryBackend, seededRandom } from '#src/mvcc/testing.js'
+import { MemoryBackend } from '#src/mvcc/testing.js'
 import { etcdserverpb } from '#src/proto/index.js'
 import { peerQueryService } from '#src/rpc/index.js'
 

@@ -1,7 +1,7 @@
 // Read replicas on the simulated network: their cost for the leader, and their lag under faults.
 import t from 'tap'
 import { NO_MEMBER } from '#src/base/index.js'
-import { seededRandom } from '#src/mvcc/testing.js'
+import { runSeed, seededRandom } from '#src/base/testing.js'
 import { raftpb } from '#src/proto/index.js'
 import { LAG_MAX_MS, measure, put, read, startWorld } from './replica-world.js'
 
@@ -72,7 +72,7 @@ t.test('a replica that is cut off from an idle cluster lags and has no leader; a
 })
 
 t.test('the lag is never less than the age of a missing write', async (t) => {
-  const seed = Number(process.env['SEED'] ?? 1)
+  const seed = runSeed()
   const random = seededRandom(seed)
   const { cluster, leader, followers, replicas } = await startWorld(1)
   const { clock } = cluster

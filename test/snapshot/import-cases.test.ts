@@ -1,6 +1,7 @@
 // Hand-made directories of etcd: those that cannot be imported, with the reason and the remedy; and rare ones that can.
 import t from 'tap'
 import { EMPTY_BYTES, type Index, type MemberId, index, term } from '#src/base/index.js'
+import { seededRandom } from '#src/base/testing.js'
 import { type Bucket, type LogEntry, silentLogger } from '#src/env/index.js'
 import { appliedRows } from '#src/member/snapshot/testing.js'
 import { appliedIndexOf, openNewest } from '#src/member/snapshot/stores.js'
@@ -9,7 +10,7 @@ import { IDS, type Rows, WAL_OPTIONS, databaseOf, metaRows, placesIn, writeDirec
 import { quickClock } from '#src/env/testing.js'
 import { mvccpb } from '#src/proto/index.js'
 import { encodeMemberRow, encodeRevisionKey, encodeV2Store, openWal } from '#src/storage/index.js'
-import { SimFileSystem, seededRandom } from '../support/sim-file-system.js'
+import { SimFileSystem } from '../support/sim-file-system.js'
 import { SimFolders } from '../support/sim-folders.js'
 
 const PLACES = placesIn('/data/member')

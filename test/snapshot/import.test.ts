@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { verifySync } from '@node-rs/bcrypt'
 import t from 'tap'
 import { EMPTY_BYTES } from '#src/base/index.js'
+import { seededRandom, type SeededRandom } from '#src/base/testing.js'
 import { nodeFileSystem } from '#src/host/index.js'
 import { authpb } from '#src/proto/index.js'
 import { BboltReader, type Row, fileSource } from '#src/storage/index.js'
@@ -16,7 +17,6 @@ import { type Operation, write } from '../differential/operation.js'
 import { openStoreIn } from '../support/disk-store.js'
 import { etcdctl } from '../support/etcdctl.js'
 import { GrpcClient, type Outcome } from '../support/grpc-client.js'
-import { SeededRandom } from '../support/random.js'
 import { missingReference } from '../support/reference-etcd.js'
 import { mustFindTool } from '../support/repository.js'
 import type { Server } from '../support/server.js'
@@ -24,7 +24,6 @@ import { Workbench } from '../support/workbench.js'
 import { type Facts, factsOf } from './facts.js'
 
 const operationCount = Number(process.env.OPERATIONS ?? 1500)
-const seed = Number(process.env.SEED ?? 1)
 /** Low, so that the log is compacted within the history, as in a member that runs for long. */
 const SNAPSHOT_COUNT = 400
 /** The last operations keep the revisions that will be compared. */
@@ -79,7 +78,7 @@ const alone = (client: GrpcClient): { side: Side; echo: Side } => {
 }
 
 const playHistory = async (client: GrpcClient): Promise<void> => {
-  const random = new SeededRandom(seed)
+  const random = seededRandom()
   const world = newWorld()
   const generator = new Generator(random, world)
   function* drawn(): globalThis.Generator<Operation, undefined> {

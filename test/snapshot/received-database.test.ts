@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import t from 'tap'
 import { type ClusterId, EMPTY_BYTES, type MemberId, index, term } from '#src/base/index.js'
+import { seededRandom } from '#src/base/testing.js'
 import { BUCKETS, type FileSystem, silentLogger } from '#src/env/index.js'
 import { databaseBuckets } from '#src/member/snapshot/database-snapshots.js'
 import { Installation } from '#src/member/snapshot/installation.js'
@@ -13,9 +14,8 @@ import { ReceivedDatabase } from '#src/migration/index.js'
 import { MemoryBackend } from '#src/mvcc/testing.js'
 import { raftpb } from '#src/proto/index.js'
 import { EtcdDatabase, encodeV2Store, memorySource } from '#src/storage/index.js'
-import { SeededRandom } from '../support/random.js'
 import { repositoryRoot } from '../support/repository.js'
-import { SimFileSystem, seededRandom } from '../support/sim-file-system.js'
+import { SimFileSystem } from '../support/sim-file-system.js'
 
 const CLUSTER = 5n as ClusterId
 const SNAP = '/data/member/snap'
@@ -64,7 +64,7 @@ const world = (files?: (fs: FileSystem) => FileSystem) => {
     },
     machine: { applied: { index: index(0), term: term(0) } },
   })
-  const receive = async (message: raftpb.Message, bytes: Uint8Array, random = new SeededRandom(1)): Promise<void> => {
+  const receive = async (message: raftpb.Message, bytes: Uint8Array, random = seededRandom(1)): Promise<void> => {
     const receipt = (await receiver.begin(message))!
     try {
       for (let at = 0; at < bytes.length;) {
@@ -106,7 +106,7 @@ for (const version of ['3.5', '3.7']) {
     for (let seed = 1; seed <= 5; seed++) {
       const { disk, receiver, receive } = world()
       const message = await messageFor(bytes)
-      await receive(message, bytes, new SeededRandom(seed))
+      await receive(message, bytes, seededRandom(seed))
       t.same(await disk.list(SNAP), [], 'the file is gone')
       const { backend } = await receiver.take(message.snapshot!.metadata!)
       const buckets = databaseBuckets(backend)
@@ -161,7 +161,7 @@ t.test('a cut or damaged database is refused or read, and never stops the member
   const message = await messageFor(bytes)
   const outcomes = { taken: 0, refused: 0 }
   for (let seed = 1; seed <= 150; seed++) {
-    const random = new SeededRandom(seed)
+    const random = seededRandom(seed)
     const damaged = Buffer.from(bytes)
     for (let i = 0; i <= random.below(3); i++) damaged[random.below(damaged.length)]! ^= 1 << random.below(8)
     const { disk, folders, receive } = world()

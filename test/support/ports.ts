@@ -1,4 +1,6 @@
 // Ports for servers under test.
+// eslint-disable-next-line no-restricted-syntax -- files of one run must not choose the same ports
+import { randomInt } from 'node:crypto'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -22,7 +24,7 @@ process.on('exit', () => {
 export const freePort = async (): Promise<number> => {
   mkdirSync(CLAIMS, { recursive: true })
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
-    const port = FIRST_PORT + Math.floor(Math.random() * (LAST_PORT - FIRST_PORT + 1))
+    const port = randomInt(FIRST_PORT, LAST_PORT + 1)
     if (claim(port) && (await isFree(port))) return port
   }
   throw new Error('no free port on 127.0.0.1')

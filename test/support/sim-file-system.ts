@@ -11,8 +11,6 @@
 
 import { FileLocked, type FileHandle, type FileLock, type FileSystem, type Random } from '#src/env/index.js'
 
-export { seededRandom } from '#src/base/testing.js'
-
 export class SimCrashed extends Error {
   override readonly name = 'SimCrashed'
 }

@@ -2,30 +2,9 @@ import t from 'tap'
 import { GrpcClient } from './grpc-client.js'
 import type { RangeResponse } from './messages.js'
 import { freePort } from './ports.js'
-import { SeededRandom } from './random.js'
 import { missing } from './repository.js'
 import { Workbench } from './workbench.js'
 import { etcdctl, EtcdctlSession } from './etcdctl.js'
-
-t.test('one seed gives one sequence, spread over its range', async (t) => {
-  const draw = (seed: number) => {
-    const random = new SeededRandom(seed)
-    return Array.from({ length: 1000 }, () => random.below(10))
-  }
-  t.same(draw(7), draw(7))
-  t.notSame(draw(7), draw(8))
-  t.equal(new Set(draw(7)).size, 10)
-  const random = new SeededRandom(1)
-  const shares = new Map<string, number>()
-  for (let i = 0; i < 4000; i++) {
-    const name = random.weighted([
-      [3, 'often'],
-      [1, 'seldom'],
-    ])
-    shares.set(name, (shares.get(name) ?? 0) + 1)
-  }
-  t.ok(shares.get('often')! > 2800 && shares.get('often')! < 3200, 'weights hold')
-})
 
 t.test('free ports are below those of outgoing connections, and each is given once', async (t) => {
   const ports = await Promise.all(Array.from({ length: 400 }, () => freePort()))

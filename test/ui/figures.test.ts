@@ -1,11 +1,11 @@
 // Figures that the page computes from /metrics.
 import t from 'tap'
+import { seededRandom } from '#src/base/testing.js'
 import { MetricsRegistry, RecentFigures } from '#src/http/index.js'
 import { figuresBetween } from '#src/ui/figures.js'
 import { momentsOf } from '#src/ui/history.js'
 import { latencyBetween } from '#src/ui/latency.js'
 import { MetricsText } from '#src/ui/metrics-text.js'
-import { SeededRandom } from '../support/random.js'
 
 const BOUNDS = [0.001, 0.01, 0.1, 1]
 /** Characters that the text format must escape, or that a simple parser could take for the end of a label or a line. */
@@ -23,7 +23,7 @@ t.test('labels and values survive the text format', async (t) => {
 })
 
 t.test('quantiles are in the bucket of their observation', async (t) => {
-  const random = new SeededRandom(20261219)
+  const random = seededRandom()
   for (let round = 0; round < 40; round++) {
     const registry = new MetricsRegistry()
     const histogram = registry.histogram('h', 'H.', BOUNDS)
@@ -79,7 +79,7 @@ t.test('rates are differences per time', async (t) => {
 t.test('the recorded hour has the same figures as the page would compute', async (t) => {
   const registry = new MetricsRegistry()
   const recent = new RecentFigures(registry)
-  const random = new SeededRandom(20261224)
+  const random = seededRandom()
   const answered = registry.histograms('etcd_server_request_duration_seconds', '', BOUNDS, ['type', 'success'])
   const seen: { readonly atMs: number; readonly metrics: MetricsText }[] = []
   const moments = () => momentsOf(JSON.parse(JSON.stringify(recent)) as Parameters<typeof momentsOf>[0])

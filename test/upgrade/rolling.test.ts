@@ -1,9 +1,9 @@
 // Clusters of a release and the current build: members are replaced one by one while clients continue, and each build
 // sends the other snapshots when the log is not enough.
-import { randomBytes } from 'node:crypto'
 import { renameSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
+import { seededRandom } from '#src/base/testing.js'
 import type { Cluster, ClusterMember } from '../support/cluster.js'
 import type { LeaseGrantResponse, LeaseKeepAliveResponse, LeaseTimeToLiveResponse } from '../support/messages.js'
 import { freePort } from '../support/ports.js'
@@ -32,7 +32,7 @@ const sameHashes = async (t: Test, cluster: Cluster): Promise<void> => {
 }
 
 const write = async ({ client }: ClusterMember, count: number): Promise<void> => {
-  const value = randomBytes(1024)
+  const value = seededRandom().bytes(1024)
   for (let i = 0; i < count; i++) await client.call('KV/Put', { key: Buffer.from(`key/${i % 100}`), value })
 }
 

@@ -1,11 +1,11 @@
 import { type KeyObject, createHmac, generateKeyPairSync } from 'node:crypto'
 import t from 'tap'
+import { seededRandom } from '../../base/testing.js'
 import type { LogFields } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { Grant, TokenKeeper } from './api.js'
 import { KEY_CHECK_MS, type JwtOptions, openJwtTokens } from './jwt-tokens.js'
 import { REMEMBERED_TOKENS_MAX, RememberedTokens } from './remembered-tokens.js'
-import { seededRandom } from '../../base/testing.js'
 import { HandClock } from '../../env/testing.js'
 
 const GRANT: Grant = { user: 'ann', authRevision: 7, prefix: '', index: 3 }
@@ -243,7 +243,7 @@ t.test('refuses unusable options', async (t) => {
 
 t.test('refuses damaged keys and tokens without a crash', async (t) => {
   const { files, open } = setUp(t)
-  const random = seededRandom(11)
+  const random = seededRandom()
   const damaged = (text: string): string => {
     const place = random.below(text.length)
     const piece = String.fromCharCode(random.below(256))

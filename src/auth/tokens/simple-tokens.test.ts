@@ -1,7 +1,7 @@
 import t from 'tap'
+import { seededRandom, seedsToRun } from '../../base/testing.js'
 import type { Checked } from './api.js'
 import { SimpleTokens, type SimpleTokensOptions } from './simple-tokens.js'
-import { seededRandom } from '../../base/testing.js'
 import { HandClock } from '../../env/testing.js'
 
 const setUp = (options: Partial<SimpleTokensOptions> = {}) => {
@@ -155,7 +155,7 @@ t.test('limits the memory, and keeps tokens in use', async (t) => {
 })
 
 t.test('agrees with a plain list over random histories', async (t) => {
-  for (let seed = 1; seed <= 30; seed++) {
+  for (const seed of seedsToRun(24)) {
     const random = seededRandom(seed)
     const { accounts, clock, tokens, authenticate } = setUp({ ttlSeconds: 10 })
     let model: { token: string; user: string; usedMs: number }[] = []

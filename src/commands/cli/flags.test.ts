@@ -1,4 +1,5 @@
 import t from 'tap'
+import { seededRandom } from '../../base/testing.js'
 import { type Flag, flagHelp, type ParsedFlags, parseFlags } from './flags.js'
 
 const KNOWN: Flag[] = [
@@ -67,9 +68,7 @@ t.test('variables replace flags that are not given', async (t) => {
 })
 
 t.test('reads back all flags as written, and answers any other words', async (t) => {
-  let state = 11
-  const below = (bound: number): number => (state = Math.imul(state, 48271) >>> 0) % bound
-  const pick = <T>(items: readonly T[]): T => items[below(items.length)]!
+  const { below, pick } = seededRandom()
   const texts = ['', 'a', '-', '--', '-w', '--skip', 'a b', '=', 'é\n"', '0']
   for (let round = 0; round < 5000; round++) {
     const words: string[] = []

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { NO_TERM, term } from '../../base/index.js'
+import { seededRandom } from '../../base/testing.js'
 import { errors } from '../../proto/index.js'
-import { SeededRandom } from '../../proto/testing.js'
 import { PendingProposals } from './pending-proposals.js'
 import { Told } from '../testing.js'
 
@@ -178,9 +178,7 @@ t.test('a waiter may propose again while all proposals fail', async (t) => {
 
 t.test('proposals complete once in any order, and leave nothing behind', async (t) => {
   const pending = open(10_000)
-  const seed = Math.floor(Math.random() * 2 ** 31)
-  t.comment(`seed ${seed}`)
-  const random = new SeededRandom(seed)
+  const random = seededRandom()
   const waiting = new Map<bigint, Told>()
   let id = 0n
   for (let step = 0; step < 5000; step++) {

@@ -3,15 +3,15 @@ import t from 'tap'
 import { type ApplyOutcome, NEWEST_RELEASE } from '../../apply/index.js'
 import { RequestGenerator } from '../../apply/testing-generator.js'
 import { TestMachine, account, make, op, plain, request, stateOf } from '../../apply/testing.js'
+import { seededRandom, seedsToRun } from '../../base/testing.js'
 import { ANONYMOUS, type Caller, type Status } from '../../env/index.js'
 import { quickClock } from '../../env/testing.js'
-import { MemoryBackend, seededRandom } from '../../mvcc/testing.js'
+import { MemoryBackend } from '../../mvcc/testing.js'
 import { errors, etcdserverpb, membershippb } from '../../proto/index.js'
 import type { ReadWaiter } from '../api.js'
 import { TxnRanges } from './txn-ranges.js'
 
-const FIRST_SEED = Number(process.env['SEED'] ?? 1)
-const SEEDS = process.env['SEED'] === undefined ? 40 : 1
+const SEEDS = 32
 const STEPS = 120
 
 const setUp = async (ver: string) => {
@@ -48,7 +48,7 @@ const textOf = (value: unknown): string =>
 
 t.test('clients see no difference between releases', async (t) => {
   let [answered, refused, shortened] = [0, 0, 0]
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+  for (const seed of seedsToRun(SEEDS)) {
     const generator = new RequestGenerator(seededRandom(seed))
     const whole = (await setUp('3.7.0')).machine
     const { machine, logged, propose } = await setUp('3.6.0')

@@ -1,7 +1,8 @@
 import t from 'tap'
 import { type ClusterId, type Index, type Term } from '../../base/index.js'
+import { seededRandom, seedsToRun } from '../../base/testing.js'
 import { type BackendView, type Bucket, BUCKETS, type Random } from '../../env/index.js'
-import { MemoryBackend, seededRandom } from '../../mvcc/testing.js'
+import { MemoryBackend } from '../../mvcc/testing.js'
 import { CHUNK_BYTES, MalformedRows, RowStreamReader, encodeRows } from './row-stream.js'
 
 const HEADER = { clusterId: 0xfeed_0000_0000_0001n as ClusterId, index: 12345678901 as Index, term: 7 as Term }
@@ -94,7 +95,7 @@ const randomRows = (random: Random): Row[] => {
 }
 
 t.test('decodes random rows from random pieces', async (t) => {
-  for (let seed = 1; seed <= 300; seed++) {
+  for (const seed of seedsToRun(240)) {
     const random = seededRandom(seed)
     const rows = randomRows(random)
     const bytes = Buffer.concat(await chunksOf(rows))
@@ -119,7 +120,7 @@ t.test('detects every truncation and every flipped byte', async (t) => {
 })
 
 t.test('random bytes are refused without using more memory than their size', (t) => {
-  for (let seed = 1; seed <= 20_000; seed++) {
+  for (const seed of seedsToRun(16_000)) {
     const random = seededRandom(seed)
     const header = Buffer.from('QRow\x01').subarray(0, random.below(8) === 0 ? random.below(6) : 5)
     const body = Buffer.from(Array.from({ length: 24 + random.below(60) }, () => random.below(256)))

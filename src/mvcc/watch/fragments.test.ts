@@ -1,8 +1,8 @@
 import t from 'tap'
+import { runSeed, seededRandom } from '../../base/testing.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { clusterId, memberId } from '../../base/index.js'
 import { frameSize, splitEvents } from './fragments.js'
-import { seededRandom } from './testing.js'
 
 const encodedSize = (
   header: etcdserverpb.ResponseHeader,
@@ -35,7 +35,7 @@ t.test('computes the frame size that the codec produces', async (t) => {
 })
 
 t.test('fragments keep the order, stay below the threshold and are as few as possible', async (t) => {
-  const seed = Number(process.env['SEED'] ?? 11)
+  const seed = runSeed()
   const random = seededRandom(seed)
   const header = headerOf(2n ** 63n, 5n, 1000, 7)
   let split = 0

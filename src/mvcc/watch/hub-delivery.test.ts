@@ -1,9 +1,10 @@
 // Delivery of events: compaction, catching up, slow streams, fragments, publishing.
 import t from 'tap'
+import { seededRandom } from '../../base/testing.js'
 import { WatchAnswerCodec, etcdserverpb } from '../../proto/index.js'
 import { DEFAULT_WATCH_LIMITS } from './hub.js'
 import { Bench, FRAGMENT_BYTES, text } from './testing-bench.js'
-import { bytes, put, seededRandom, type Operation } from './testing.js'
+import { bytes, put, type Operation } from './testing.js'
 
 // Compaction
 
@@ -183,7 +184,7 @@ t.test('watchers of a full stream stay synced while no event concerns them', asy
 
 t.test('1000 watchers on 100 streams, half of them slow, receive everything with small buffers', async (t) => {
   const bench = new Bench()
-  const random = seededRandom(5)
+  const random = seededRandom()
   const clients = Array.from({ length: 100 }, (_, i) => ({
     client: bench.open(i % 2 === 0 ? 200 : undefined),
     got: 0,

@@ -2,6 +2,7 @@
 // compactions and snapshots. Every watcher must receive exactly its events, once, in order, in whole revisions;
 // progress notices must never be early; and the buffer of a slow reader must stay bounded.
 import t from 'tap'
+import { seededRandom, seedsToRun } from '../../base/testing.js'
 import type { Random } from '../../env/index.js'
 import { WatchHub } from './hub.js'
 import type { etcdserverpb } from '../../proto/index.js'
@@ -15,13 +16,11 @@ import {
   type Operation,
   readEvent,
   type ReadEvent,
-  seededRandom,
   sizeOf,
   TestSink,
 } from './testing.js'
 
-const FIRST_SEED = Number(process.env['SEED'] ?? 1)
-const SEEDS = process.env['SEED'] === undefined ? 150 : 1
+const SEEDS = 120
 const STEPS = 500
 const MARK_BYTES = 150
 const FRAGMENT_BYTES = 120
@@ -333,7 +332,7 @@ class ModelClient {
 
 t.test('every watcher receives exactly its events through random operations', async (t) => {
   const totals = { events: 0, progress: 0, compactions: 0, live: 0 }
-  for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed++) {
+  for (const seed of seedsToRun(SEEDS)) {
     const run = new Run(seed)
     try {
       for (let i = 0; i < STEPS; i++) run.step()
@@ -347,9 +346,8 @@ t.test('every watcher receives exactly its events through random operations', as
     totals.compactions += run.compactions
     totals.live += run.live
   }
-  t.comment(`note: ${SEEDS} seeds from ${FIRST_SEED}: ${JSON.stringify(totals)}`)
+  t.comment(`note: ${JSON.stringify(totals)}`)
   t.ok(totals.events > 100 * SEEDS, 'events were delivered')
-  if (SEEDS === 1) return
   t.ok(totals.progress > SEEDS && totals.live > SEEDS, 'progress and live events happened')
   t.ok(totals.compactions > SEEDS / 5, 'compaction overtook watchers')
 })

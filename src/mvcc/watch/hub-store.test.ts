@@ -1,11 +1,12 @@
 // Tests the hub on the real store: unwritten rows, history read back from chunks, compactions.
 import t from 'tap'
 import { type Key, NO_LEASE } from '../../base/index.js'
+import { seededRandom, seedsToRun } from '../../base/testing.js'
 import { MemoryBackend, commit, openStore, sweep } from '../testing.js'
 import type { Store } from '../store.js'
 import { WatchHub } from './hub.js'
 import type { Change } from './source.js'
-import { bytes, createRequest, eventText, headerFor, key, seededRandom, TestSink } from './testing.js'
+import { bytes, createRequest, eventText, headerFor, key, TestSink } from './testing.js'
 
 const hubOver = (store: Store): WatchHub => {
   const hub = new WatchHub(store, {
@@ -51,7 +52,7 @@ t.test('delivers a tombstone at the compact revision', async (t) => {
 })
 
 t.test('watchers from any revision receive the changes of the transactions', async (t) => {
-  for (let seed = 1; seed <= 15; seed++) {
+  for (const seed of seedsToRun(12)) {
     const random = seededRandom(seed)
     const backend = new MemoryBackend()
     const store = await openStore(backend)

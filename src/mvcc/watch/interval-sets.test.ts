@@ -1,6 +1,7 @@
 import t from 'tap'
+import { runSeed, seededRandom } from '../../base/testing.js'
 import { IntervalSets, type RangeEnd } from './interval-sets.js'
-import { key, seededRandom } from './testing.js'
+import { key } from './testing.js'
 
 const found = (sets: IntervalSets<string>, at: string): string[] => {
   const into: Set<string>[] = []
@@ -49,8 +50,7 @@ t.test('members of equal ranges share one entry and leave one by one', async (t)
 })
 
 t.test('finds the same as a scan over all ranges, and stays balanced', async (t) => {
-  const seed = Number(process.env['SEED'] ?? 7)
-  t.comment(`SEED=${seed}`)
+  const seed = runSeed()
   const random = seededRandom(seed)
   const name = (): string => {
     let text = ''

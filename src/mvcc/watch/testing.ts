@@ -12,8 +12,6 @@ import {
 import type { Change, HistoryReader, WatchSource } from './source.js'
 import type { WatchSink } from './stream.js'
 
-export { seededRandom } from '../../base/testing.js'
-
 export const key = (text: string): Key => text as Key
 export const bytes = (text: string): Uint8Array => bytesOfKey(key(text))
 

@@ -1,6 +1,7 @@
 // Converts random messages to JSON and back, and parses JSON with random errors.
 import t from 'tap'
-import { type AnyRecord, RandomMessages, SeededRandom, hex, plain } from '../testing.js'
+import { seededRandom } from '../../base/testing.js'
+import { type AnyRecord, RandomMessages, hex, plain } from '../testing.js'
 import { JsonReader, JsonRefused, type JsonValue } from './index.js'
 import { loadJsonSuite, mutateJson, parseJson } from './testing.js'
 
@@ -8,10 +9,7 @@ const MESSAGES_PER_TYPE = 15
 const INPUTS_PER_TYPE = 50
 
 const suite = await loadJsonSuite()
-/** SEED replays a run. */
-const seed = Number(process.env['SEED'] ?? Date.now() % 2 ** 32)
-t.comment(`note: SEED=${seed}`)
-const random = new SeededRandom(seed)
+const random = seededRandom()
 const messages = new RandomMessages(suite, random)
 
 t.test('every message survives a round trip through JSON', async (t) => {

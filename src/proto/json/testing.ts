@@ -1,6 +1,7 @@
 // Test support: the JSON codecs of the gateway's methods by the names of their message types.
 
-import { type SeededRandom, type Suite, loadSuite } from '../testing.js'
+import type { SeededRandom } from '../../base/testing.js'
+import { type Suite, loadSuite } from '../testing.js'
 import { type JsonCodec, JsonReader, type JsonValue, gatewayRoutes } from './index.js'
 
 export interface JsonSuite extends Suite {

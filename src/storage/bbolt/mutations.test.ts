@@ -4,8 +4,8 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
+import { seededRandom, type SeededRandom } from '../../base/testing.js'
 import { BUCKETS } from '../../env/index.js'
-import { SeededRandom } from '../../proto/testing.js'
 import { type ByteSource, memorySource } from './byte-source.js'
 import { BboltCorrupt } from './errors.js'
 import { EtcdDatabase } from './etcd-database.js'
@@ -165,7 +165,7 @@ const originals = async (): Promise<Original[]> => {
 
 /** Reads one damaged file. `wrong` describes a wrong answer; otherwise `refused` tells whether the file was refused. */
 const judge = async (seed: number, original: Original): Promise<{ refused: boolean; wrong?: string }> => {
-  const { bytes, done } = mutate(new SeededRandom(seed), original)
+  const { bytes, done } = mutate(seededRandom(seed), original)
   const source = countingSource(bytes)
   const wrong = (what: string): { refused: boolean; wrong: string } => ({
     refused: false,

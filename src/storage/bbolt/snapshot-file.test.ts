@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import t from 'tap'
+import { seededRandom } from '../../base/testing.js'
 import { memorySource } from './byte-source.js'
 import { BboltReader } from './reader.js'
 import { SNAPSHOT_BLOB_BYTES, inBlobs, planSnapshotFile } from './snapshot-file.js'
@@ -13,8 +14,7 @@ const collect = async (chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array[]>
 }
 
 t.test('blobs have equal sizes, independent of the chunks', async (t) => {
-  let state = 7
-  const below = (bound: number): number => (state = Math.imul(state, 48271) >>> 0) % bound
+  const { below } = seededRandom()
   for (let round = 0; round < 300; round++) {
     const chunks = Array.from({ length: below(12) }, () => Buffer.alloc(below(40), below(256)))
     const size = 1 + below(30)

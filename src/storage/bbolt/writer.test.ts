@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import t from 'tap'
+import { seededRandom, type SeededRandom } from '../../base/testing.js'
 import { BUCKETS } from '../../env/index.js'
-import { SeededRandom } from '../../proto/testing.js'
 import { memorySource } from './byte-source.js'
 import type { Row } from './page.js'
 import { DatabaseSizer, planDatabase } from './plan.js'
@@ -34,7 +34,7 @@ t.test('a written database is read back unchanged', async (t) => {
     { seed: 64, rowsMax: 100_000, valueMax: 60 },
   ]
   for (const { seed, rowsMax, valueMax } of cases) {
-    const random = new SeededRandom(seed)
+    const random = seededRandom(seed)
     const pageBytes = random.pick([512, 1024, 4096, 4096, 16_384, 65_536])
     const content: Content = BUCKETS.map((name) => {
       const count = name === 'key' ? rowsMax - random.below(2) : random.pick([0, 0, 1, 5, random.below(rowsMax / 10)])

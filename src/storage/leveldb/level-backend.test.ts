@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import t from 'tap'
+import { seededRandom } from '../../base/testing.js'
 import { type BackendRow, type Bucket, BUCKETS } from '../../env/index.js'
 import { temporaryFolder } from '../../host/testing.js'
 import { BackendLocked, BackendNotOpened, LevelBackend } from './level-backend.js'
@@ -111,8 +112,7 @@ t.test('reclaiming returns the space of deleted rows to the file system', async 
   const backend = await LevelBackend.open(path, { syncWrites: false })
   const fileBytes = (): number => readdirSync(path).reduce((sum, name) => sum + statSync(join(path, name)).size, 0)
   // Incompressible rows, so that file sizes reflect them.
-  let state = 1
-  const noise = Buffer.from(Array.from({ length: 50_000 }, () => (state = Math.imul(state, 48271) >>> 0) >>> 24))
+  const noise = seededRandom(1).bytes(50_000)
   const key = (i: number): Uint8Array => bytes(String(i).padStart(4, '0'))
   for (let i = 0; i < 400; i++)
     await backend.write([{ bucket: 'key', key: key(i), value: noise.subarray(i * 50, i * 50 + 30_000) }])

@@ -14,13 +14,13 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
+import { runSeed, seededRandom, type SeededRandom } from '../../base/testing.js'
 import { type BackendRow, type Bucket, BUCKETS, StoreDamaged } from '../../env/index.js'
 import { temporaryFolder } from '../../host/testing.js'
-import { SeededRandom } from '../../proto/testing.js'
 import { BackendNotOpened, LevelBackend } from './level-backend.js'
 import { readRecordLog } from './record-log.js'
 
-const SEED = Number(process.env['SEED'] ?? 1)
+const SEED = runSeed()
 const FLIPS = Number(process.env['FLIPS'] ?? 250)
 
 t.setTimeout(0)
@@ -92,7 +92,7 @@ class Model {
 
 /** Creates a store with tables of several ages and further batches in its log. */
 const makeStore = async (path: string): Promise<Model> => {
-  const random = new SeededRandom(SEED)
+  const random = seededRandom(SEED)
   const model = new Model()
   let backend = await LevelBackend.open(path, { syncWrites: false })
   for (let n = 1; n <= 120; n++) {
@@ -143,7 +143,7 @@ t.test(`survives ${FLIPS} flipped bits in all files of a store (seed ${SEED})`, 
 
   const names = readdirSync(whole).filter((name) => readFileSync(join(whole, name)).length > 0)
   const kinds = new Map<string, { exact: number; earlier: number; refused: number }>()
-  const random = new SeededRandom(SEED + 1)
+  const random = seededRandom(SEED + 1)
   for (let flip = 0; flip < FLIPS; flip++) {
     restore()
     const name = names[flip % names.length]!

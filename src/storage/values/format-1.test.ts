@@ -4,7 +4,7 @@ import { MalformedFile } from '../leveldb/byte-reader.js'
 import { decodeMetaRows } from './format-1.js'
 
 t.test('any bytes decode to rows that account for all of them, or are refused', async (t) => {
-  const random = seededRandom(1)
+  const random = seededRandom()
   let decoded = 0
   for (let i = 0; i < 3000; i++) {
     const bytes = Uint8Array.from({ length: random.below(24) }, () => (random.below(6) === 0 ? random.below(4) : 0))

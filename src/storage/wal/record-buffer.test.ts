@@ -1,5 +1,6 @@
 import t from 'tap'
 import { index, term, type ClusterId, type Index, type MemberId, type Term } from '../../base/index.js'
+import { seededRandom } from '../../base/testing.js'
 import { MalformedRecord } from './errors.js'
 import {
   claimedSize,
@@ -98,11 +99,7 @@ t.test('length words round-trip, and invalid ones are refused', async (t) => {
 })
 
 t.test('the record parser throws only MalformedRecord on random bytes', async (t) => {
-  let state = 12345
-  const random = (bound: number): number => {
-    state = (Math.imul(state, 1664525) + 1013904223) >>> 0
-    return Math.floor((state / 2 ** 32) * bound)
-  }
+  const random = seededRandom().below
   const view = new RecordView()
   let accepted = 0
   for (let i = 0; i < 20_000; i++) {

@@ -3,14 +3,15 @@
 
 import t from 'tap'
 import { hexId, index, memberId } from '../../base/index.js'
+import { runSeed, seededRandom } from '../../base/testing.js'
 import { raftpb } from '../../proto/index.js'
-import { connected, entries, message, seeded, snapshotMessage, until } from '../peer/testing.js'
+import { connected, entries, message, snapshotMessage, until } from '../peer/testing.js'
 import { writeLong } from './stream-codecs.js'
 import { FakeEtcd, startSwitched } from './testing.js'
 
 const { MessageType } = raftpb
 const ROUNDS = Number(process.env['FUZZ_ROUNDS'] ?? 200)
-const SEED = Number(process.env['FUZZ_SEED'] ?? 20_261)
+const SEED = runSeed()
 const PATHS = ['/raft', '/raft/snapshot', '/raft/stream/message/2', '/raft/stream/msgapp/2', '/raft/probing', '/raft/x']
 const NAMES = [
   'X-Server-From',
@@ -22,8 +23,8 @@ const NAMES = [
 ]
 const VALUES = ['', '0', 'ffffffffffffffff', 'fffffffffffffffff', '3.7.1', '9.9.9', 'c1', ',', 'unix://nowhere:1', 'ü']
 
-t.test(`survives mutated requests and streams, FUZZ_SEED=${SEED}`, async (t) => {
-  const random = seeded(SEED)
+t.test(`survives mutated requests and streams, SEED=${SEED}`, async (t) => {
+  const random = seededRandom(SEED)
   const [member, friend, etcd] = [await startSwitched(1), await startSwitched(3), await FakeEtcd.start(2)]
   t.teardown(() => Promise.all([member.close(), friend.close(), etcd.close()]))
   member.network.setPeers(

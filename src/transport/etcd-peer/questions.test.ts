@@ -2,6 +2,7 @@ import { Agent, type IncomingMessage, type ServerResponse, createServer } from '
 import type { AddressInfo, Socket } from 'node:net'
 import t, { type Test } from 'tap'
 import { clusterId, leaseId, memberId } from '../../base/index.js'
+import { seededRandom } from '../../base/testing.js'
 import { PeerUnavailable, type QueryMethod } from '../../env/index.js'
 import { errors, quoratepeer } from '../../proto/index.js'
 import { askEtcd } from './questions.js'
@@ -180,8 +181,7 @@ t.test('repeats a request that met a closed connection', async (t) => {
 t.test('any answer reads as an outcome or as no answer', async (t) => {
   let canned: Canned = {}
   const { url } = await serve(t, () => canned)
-  let seed = 7
-  const random = (below: number): number => (seed = (seed * 48271) % 0x7fffffff) % below
+  const random = seededRandom().below
   const texts = [
     '{',
     '[]',

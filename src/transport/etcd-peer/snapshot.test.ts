@@ -1,7 +1,8 @@
 // Snapshots between members of quorate and of etcd.
 
-import { createHash, randomBytes } from 'node:crypto'
+import { createHash } from 'node:crypto'
 import t, { type Test } from 'tap'
+import { seededRandom } from '../../base/testing.js'
 import { raftpb } from '../../proto/index.js'
 import { Source, type TestMember, TestReceipt, snapshotMessage, until } from '../peer/testing.js'
 import { writeLong } from './stream-codecs.js'
@@ -29,7 +30,7 @@ const databaseHead = (): Buffer => {
 
 t.test('sends the message and the file in one request', async (t) => {
   const [member, etcd] = await start(t)
-  const rest = randomBytes(3 * MIB)
+  const rest = seededRandom().bytes(3 * MIB)
   const chunks = async function* (): AsyncGenerator<Uint8Array> {
     yield databaseHead()
     for (let at = 0; at < rest.length; at += 99_999) yield rest.subarray(at, at + 99_999)
@@ -73,7 +74,7 @@ t.test('ends a transfer when it is aborted, or the network is closed', async (t)
 t.test('receives the message and the file', async (t) => {
   const [member, etcd] = await start(t)
   const receipt = new TestReceipt(member)
-  const database = Buffer.concat([databaseHead(), randomBytes(2 * MIB)])
+  const database = Buffer.concat([databaseHead(), seededRandom().bytes(2 * MIB)])
   const parts: Uint8Array[] = []
   writeLong(snapshotMessage(etcd.id, member), parts)
   const body = Buffer.concat([...parts, database])

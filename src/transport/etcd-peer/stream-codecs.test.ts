@@ -1,12 +1,13 @@
 import t from 'tap'
 import { hexId, index, memberId, term } from '../../base/index.js'
+import { runSeed, seededRandom } from '../../base/testing.js'
 import { MalformedMessage, raftpb } from '../../proto/index.js'
-import { entries, message, seeded } from '../peer/testing.js'
+import { entries, message } from '../peer/testing.js'
 import { RecordReader } from './records.js'
 import { type StreamKind, encoderOf, parserOf } from './stream-codecs.js'
 
 const ROUNDS = Number(process.env['FUZZ_ROUNDS'] ?? 2000)
-const SEED = Number(process.env['FUZZ_SEED'] ?? 20_261)
+const SEED = runSeed()
 const { MessageType } = raftpb
 const FROM = memberId(0x9a82fd8f1de25217n)
 const TO = memberId(0xdb467a8c1bc99f90n)
@@ -78,8 +79,8 @@ t.test('writes appends as etcd does: whole messages only where the log does not 
   t.equal(kinds({ index: index(8), logTerm: now, term: term(8) }), 2, 'a later term')
 })
 
-t.test(`random messages survive both streams, in pieces of any size, FUZZ_SEED=${SEED}`, async (t) => {
-  const random = seeded(SEED)
+t.test(`random messages survive both streams, in pieces of any size, SEED=${SEED}`, async (t) => {
+  const random = seededRandom(SEED)
   for (const kind of ['message', 'msgapp'] as const) {
     const encoder = encoderOf(kind)
     const { messages, reader } = open(kind)
@@ -107,8 +108,8 @@ t.test(`random messages survive both streams, in pieces of any size, FUZZ_SEED=$
   }
 })
 
-t.test(`garbage ends a stream with MalformedMessage alone, FUZZ_SEED=${SEED}`, async (t) => {
-  const random = seeded(SEED)
+t.test(`garbage ends a stream with MalformedMessage alone, SEED=${SEED}`, async (t) => {
+  const random = seededRandom(SEED)
   let refused = 0
   for (let i = 0; i < ROUNDS; i++) {
     const kind = i % 2 === 0 ? 'message' : 'msgapp'

@@ -1,15 +1,10 @@
 import t from 'tap'
+import { seededRandom } from '../../base/testing.js'
 import { HandClock } from '../../env/testing.js'
 import { Deadline, Deadlines } from './deadlines.js'
 
 t.test('deadlines fire soon after their time, never early, and independently of each other', async (t) => {
-  const seed = Math.floor(Math.random() * 2 ** 31)
-  t.comment(`seed ${seed}`)
-  let state = seed | 1
-  const random = (below: number): number => {
-    state = (Math.imul(state, 1_103_515_245) + 12_345) & 0x7fff_ffff
-    return state % below
-  }
+  const random = seededRandom().below
   const clock = new HandClock()
   clock.skip(123_456.7)
   const wheel = new Deadlines(clock)

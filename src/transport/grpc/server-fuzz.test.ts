@@ -1,8 +1,9 @@
-// Sends invalid input to a server. FUZZ_CONNECTIONS and FUZZ_BYTES set the minimum of each run; FUZZ_SEED repeats a
+// Sends invalid input to a server. FUZZ_CONNECTIONS and FUZZ_BYTES set the minimum of each run; SEED repeats a
 // run.
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import t from 'tap'
+import { seededRandom } from '../../base/testing.js'
 import { HTTP2_LIMITS } from '../http2/limits.js'
 import { RawClient, frame, hex, literal, setting, uint32 } from '../http2/testing.js'
 import { framed, path, realClock, say, serve, until } from '../testing.js'
@@ -14,16 +15,6 @@ const TOGETHER = 20
 const SETTLED = Math.ceil(CONNECTIONS / 2 / TOGETHER) * TOGETHER
 /** Maximum growth of the heap in the second half, for compiled code and the test's own data. */
 const HEAP_GROWTH_BYTES = 2 * 1024 * 1024
-
-function randomOf(seed: number): (below: number) => number {
-  let state = seed | 1
-  return (below) => {
-    state ^= state << 13
-    state ^= state >>> 17
-    state ^= state << 5
-    return (state >>> 0) % below
-  }
-}
 
 type Random = (below: number) => number
 
@@ -120,9 +111,7 @@ function mutate(frames: Buffer[], random: Random): Buffer {
 }
 
 t.test('survives any input, keeps serving other clients, and leaks nothing', async (t) => {
-  const seed = Number(process.env.FUZZ_SEED ?? Math.floor(Math.random() * 2 ** 31))
-  t.comment(`FUZZ_SEED=${seed}`)
-  const random = randomOf(seed)
+  const random = seededRandom().below
   const served = await serve()
   t.teardown(() => served.close())
   t.equal(await say(served.client, 'Say', 'before'), 'before')

@@ -1,6 +1,7 @@
 import http2 from 'node:http2'
 import { createServer } from 'node:net'
 import t from 'tap'
+import { runSeed, seededRandom } from '../../base/testing.js'
 import {
   CompressionError,
   FieldKind,
@@ -165,7 +166,7 @@ t.test('Huffman coding round-trips every symbol', async (t) => {
   t.equal(coded.length, huffmanLength(all))
   t.equal(huffmanDecode(coded, 0, coded.length), all)
   t.same(Buffer.from(huffmanEncode('www.example.com')).toString('hex'), 'f1e3c2e5f23a6ba0ab90f4ff')
-  const random = randomOf(7)
+  const random = seededRandom().below
   for (let round = 0; round < 500; round++) {
     const text = Array.from({ length: random(60) }, () => String.fromCharCode(random(256))).join('')
     const bytes = huffmanEncode(text)
@@ -183,7 +184,7 @@ t.test("a decoder reads back the encoder's output", async (t) => {
   ]
   const encoder = new HpackEncoder()
   const decoder = new HpackDecoder(4096, LIST_MAX)
-  const random = randomOf(3)
+  const random = seededRandom().below
   const write = (chosen: PreparedField[]): Buffer => {
     const out = Buffer.alloc(encoder.bound(chosen))
     return out.subarray(0, encoder.encode(chosen, out, 0))
@@ -210,9 +211,8 @@ t.test("a decoder reads back the encoder's output", async (t) => {
 })
 
 t.test('random bytes give fields or a CompressionError', async (t) => {
-  const seed = Math.floor(Math.random() * 2 ** 31)
-  t.comment(`seed ${seed}`)
-  const random = randomOf(seed)
+  const seed = runSeed()
+  const random = seededRandom(seed).below
   let failed = 0
   for (let round = 0; round < 20_000; round++) {
     const decoder = new HpackDecoder(4096, 1000)
@@ -257,7 +257,7 @@ t.test("decodes the output of Node's encoder", async (t) => {
   t.teardown(() => server.close())
   const { port } = server.address() as { port: number }
   const session = http2.connect(`http://127.0.0.1:${port}`)
-  const random = randomOf(11)
+  const random = seededRandom().below
   const sent: string[][] = []
   const letters = 'abcdefghijklmnopqrstuvwxyz0123456789-_'
   const word = (most: number) =>
@@ -341,8 +341,8 @@ t.test('values of binary fields are base64 with or without padding', async (t) =
   })) {
     t.equal(corruptBase64At(value), at, JSON.stringify(value))
   }
-  const seed = Math.floor(Math.random() * 2 ** 31)
-  const random = randomOf(seed)
+  const seed = runSeed()
+  const random = seededRandom(seed).below
   for (let i = 0; i < 2000; i++) {
     const bytes = Buffer.from(Array.from({ length: random(20) }, () => random(256)))
     const padded = bytes.toString('base64')
@@ -355,13 +355,3 @@ t.test('values of binary fields are base64 with or without padding', async (t) =
   }
   t.pass()
 })
-
-function randomOf(seed: number): (below: number) => number {
-  let state = seed | 1
-  return (below) => {
-    state ^= state << 13
-    state ^= state >>> 17
-    state ^= state << 5
-    return (state >>> 0) % below
-  }
-}

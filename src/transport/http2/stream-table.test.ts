@@ -1,5 +1,5 @@
 import t from 'tap'
-import { SeededRandom } from '../../proto/testing.js'
+import { seededRandom } from '../../base/testing.js'
 import { StreamTable } from './stream-table.js'
 import { Http2Stream, type StreamOwner } from './stream.js'
 
@@ -9,9 +9,7 @@ const streamOf = (id: number): Http2Stream => new Http2Stream(id, owner, 0, -1, 
 const idsOf = (table: StreamTable): number[] => [...table].map(({ id }) => id).sort((a, b) => a - b)
 
 t.test('finds the same streams as a Map while they come and go', async (t) => {
-  const seed = Math.floor(Math.random() * 2 ** 31)
-  t.comment(`seed ${seed}`)
-  const random = new SeededRandom(seed)
+  const random = seededRandom()
   const table = new StreamTable()
   const map = new Map<number, Http2Stream>()
   let nextId = 1

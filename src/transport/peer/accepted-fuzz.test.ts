@@ -4,22 +4,23 @@
 import t from 'tap'
 import { Client, type ClientDuplexStream, credentials } from '@grpc/grpc-js'
 import { index } from '../../base/index.js'
+import { runSeed, seededRandom } from '../../base/testing.js'
 import { quoratepeer, raftpb } from '../../proto/index.js'
 import { BatchWriter, helloFrame, pingFrame, tracesFrame } from './frames.js'
 import { helloOf } from './handshake.js'
 import type { PeerNetworkOptions } from './options.js'
-import { CLUSTER, connected, entries, join, message, seeded, startMember, until } from './testing.js'
+import { CLUSTER, connected, entries, join, message, startMember, until } from './testing.js'
 
 const { MessageType } = raftpb
 const { RaftService } = quoratepeer
 const METHODS = Object.values(RaftService.methods).map(({ name }) => `/${RaftService.name}/${name}`)
 const ROUNDS = Number(process.env['FUZZ_ROUNDS'] ?? 300)
-const SEED = Number(process.env['FUZZ_SEED'] ?? 20_261)
+const SEED = runSeed()
 
 const asIs = (bytes: Buffer): Buffer => bytes
 
-t.test(`survives mutated streams, FUZZ_SEED=${SEED}`, async (t) => {
-  const random = seeded(SEED)
+t.test(`survives mutated streams, SEED=${SEED}`, async (t) => {
+  const random = seededRandom(SEED)
   const members = [await startMember(1), await startMember(2)] as const
   const [a, b] = members
   t.teardown(() => Promise.all(members.map((member) => member.close())))

@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto'
 import t from 'tap'
 import { crc32c } from '@node-rs/crc32'
 import { index } from '../../base/index.js'
+import { seededRandom } from '../../base/testing.js'
 import {
   MEMBER,
   type Method,
@@ -18,7 +19,7 @@ import { helloOf } from './handshake.js'
 import { PEER_LIMITS, peerFrameBytes } from './limits.js'
 import { createPeerNetwork } from './network.js'
 import type { PeerNetworkOptions } from './options.js'
-import { CLUSTER, TestLog, TestMetrics, TestReceiver, entries, message, seeded } from './testing.js'
+import { CLUSTER, TestLog, TestMetrics, TestReceiver, entries, message } from './testing.js'
 import { HandClock } from '../../env/testing.js'
 
 const { MessageType } = raftpb
@@ -59,7 +60,7 @@ function setup() {
     dialTimeoutMs: 2000,
     maxRequestBytes: 1_572_864,
     clock,
-    random: seeded(1),
+    random: seededRandom(1),
     logger: new TestLog(),
     metrics,
   }

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { type ServerHttp2Stream, type Settings, createServer as createHttp2Server } from 'node:http2'
 import { type AddressInfo, type Server, type Socket, createServer } from 'node:net'
 import t, { type Test } from 'tap'
-import { seededNumbers } from '../../base/testing.js'
+import { runSeed, seededRandom } from '../../base/testing.js'
 import { HandClock } from '../../env/testing.js'
 import { Turns } from '../http2/index.js'
 import { SETTINGS, frame, hex, literal, setting, uint32 } from '../http2/testing.js'
@@ -14,7 +14,7 @@ import { DialedCall } from './dialed-call.js'
 import { DialedChannel } from './dialed-channel.js'
 
 const ROUNDS = Number(process.env['FUZZ_ROUNDS'] ?? 200)
-const SEED = Number(process.env['FUZZ_SEED'] ?? 36)
+const SEED = runSeed()
 const MIB = 1024 * 1024
 const OK = '0 ended by the remote member'
 const turns = new Turns(realClock)
@@ -139,8 +139,8 @@ t.test('each end of a call has its code and text', async (t) => {
   }
 })
 
-t.test(`a call ends whatever the server sends, FUZZ_SEED=${SEED}`, async (t) => {
-  const next = seededNumbers(SEED)
+t.test(`a call ends whatever the server sends, SEED=${SEED}`, async (t) => {
+  const next = seededRandom(SEED).uint32
   const below = (limit: number): number => next() % limit
   const frames = ANSWERS.flatMap(([, ...some]) => some)
   const port = await serveBytes(t, () => {

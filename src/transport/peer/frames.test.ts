@@ -1,14 +1,15 @@
 import t from 'tap'
 import { index } from '../../base/index.js'
+import { seededRandom, seedsToRun } from '../../base/testing.js'
 import { MalformedMessage, quoratepeer, raftpb } from '../../proto/index.js'
 import { BatchWriter, ReceivedBatch, helloFrame, messageBytes, pingFrame, receivedFrameCodec } from './frames.js'
-import { entries, message, seeded } from './testing.js'
+import { entries, message } from './testing.js'
 
 const { MessageType } = raftpb
 
 /** Messages of all shapes, which sometimes share entries. */
 function messages(seed: number): raftpb.Message[] {
-  const random = seeded(seed)
+  const random = seededRandom(seed)
   let shared = entries(1, 3, 10)
   return Array.from({ length: random.below(20) }, (_, i) => {
     if (random.below(3) === 0) shared = entries(i, random.below(5), random.below(2000))
@@ -35,7 +36,7 @@ const same = (x: readonly Uint8Array[], y: readonly Uint8Array[]): boolean =>
 
 t.test('batches are compatible with the generated codec', (t) => {
   const writer = new BatchWriter()
-  for (let seed = 1; seed <= 300; seed++) {
+  for (const seed of seedsToRun(240)) {
     const sent = messages(seed)
     const bytes = writer.write(sent, seed)
     if (seed % 7 === 0) writer.endTurn()
@@ -95,7 +96,7 @@ t.test('refuses anything but a single frame', (t) => {
 
 t.test('mutated batches decode or throw MalformedMessage', (t) => {
   const writer = new BatchWriter()
-  const random = seeded(99)
+  const random = seededRandom()
   let malformed = 0
   for (let i = 0; i < 4000; i++) {
     const bytes = Buffer.from(writer.write(messages(i % 50), i))

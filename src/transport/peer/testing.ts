@@ -2,12 +2,12 @@
 
 import { createHash } from 'node:crypto'
 import { clusterId, index, memberId, term, type MemberId } from '../../base/index.js'
+import { seededRandom } from '../../base/testing.js'
 import {
   type LabelledMetrics,
   type LogFields,
   type Logger,
   type PeerReceiver,
-  type Random,
   type Service,
   type SnapshotReceipt,
 } from '../../env/index.js'
@@ -19,22 +19,6 @@ import { grpcOptions, realClock } from '../testing.js'
 import { peerFrameBytes } from './limits.js'
 import { createPeerNetwork } from './network.js'
 import type { PeerNetworkOptions, RaftNetwork } from './options.js'
-
-/** Reproducible pseudo-random numbers. */
-export function seeded(seed: number): Random {
-  let state = seed >>> 0 || 1
-  const next = (): number => {
-    state ^= state << 13
-    state ^= state >>> 17
-    state ^= state << 5
-    state >>>= 0
-    return state
-  }
-  return {
-    below: (bound) => Math.floor((next() / 2 ** 32) * bound),
-    uint64: () => (BigInt(next()) << 32n) | BigInt(next()),
-  }
-}
 
 /** Metrics by `name{values}`; histograms count their observations. */
 export class TestMetrics implements LabelledMetrics {
@@ -156,7 +140,7 @@ export async function startMember(
     dialTimeoutMs: 2000,
     maxRequestBytes,
     clock,
-    random: seeded(id),
+    random: seededRandom(id),
     logger: log,
     metrics,
     ...overrides,

@@ -1,6 +1,6 @@
 // Compares the fast checker with a search through all orders, over many small histories, valid and damaged.
 import t from 'tap'
-import { SeededRandom } from '../../support/random.js'
+import { seededRandom, type SeededRandom } from '#src/base/testing.js'
 import type { Operation } from '../history.js'
 import { HandMade, type Interval } from './hand-made.js'
 import { checkRealTime } from './order.js'
@@ -72,7 +72,7 @@ const damage = (history: HandMade, random: SeededRandom): void => {
 t.test('the fast checker agrees with the search', async (t) => {
   const counts = { legal: 0, illegal: 0 }
   for (let seed = 1; seed <= HISTORIES; seed++) {
-    const random = new SeededRandom(seed)
+    const random = seededRandom(seed)
     const history = legalHistory(random)
     const damaged = random.chance(70)
     if (damaged) damage(history, random)

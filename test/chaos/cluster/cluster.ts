@@ -1,11 +1,12 @@
 // A cluster of real processes whose connections go through proxies.
+// eslint-disable-next-line no-restricted-syntax -- the token must differ between clusters of one seed
 import { randomBytes } from 'node:crypto'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
+import type { SeededRandom } from '#src/base/testing.js'
 import type { Exit } from '../../support/child.js'
 import type { RangeResponse } from '../../support/messages.js'
 import { freePort } from '../../support/ports.js'
-import type { SeededRandom } from '../../support/random.js'
 import { waitFor } from '../../support/wait.js'
 import type { ReferenceVersion } from '../../support/reference-etcd.js'
 import { Member, type Subject } from './member.js'

@@ -1,7 +1,7 @@
 // The proxied network: identifies dialers, and applies a link's condition in each direction.
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net'
 import t from 'tap'
-import { SeededRandom } from '../../support/random.js'
+import { seededRandom } from '#src/base/testing.js'
 import { waitFor } from '../../support/wait.js'
 import { Network } from './network.js'
 import { inodeOf } from './socket-owner.js'
@@ -31,7 +31,7 @@ const bench = async (t: Test) => {
   const accepted: End[] = []
   const server = createServer({ allowHalfOpen: true }, (socket) => accepted.push(listen(socket)))
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
-  const network = new Network(new SeededRandom(1), () => new Map([['a', process.pid]]))
+  const network = new Network(seededRandom(1), () => new Map([['a', process.pid]]))
   const proxyPort = await network.add('b', (server.address() as AddressInfo).port)
   const dialed: End[] = []
   t.teardown(() => {
@@ -85,7 +85,7 @@ t.test('open links transfer bytes and ends', async (t) => {
 })
 
 t.test('refuses a process that is no member', async (t) => {
-  const network = new Network(new SeededRandom(1), () => new Map([['a', process.ppid]]))
+  const network = new Network(seededRandom(1), () => new Map([['a', process.ppid]]))
   t.teardown(() => network.close())
   const near = listen(connect(await network.add('b', 9), '127.0.0.1'))
   await waitFor('refusal', () => near.over)
@@ -180,7 +180,7 @@ t.test('closed links reset existing connections and refuse new ones', async (t) 
 })
 
 t.test('a member that does not listen refuses connections', async (t) => {
-  const network = new Network(new SeededRandom(1), () => new Map([['a', process.pid]]))
+  const network = new Network(seededRandom(1), () => new Map([['a', process.pid]]))
   t.teardown(() => network.close())
   // No process listens on the discard port here.
   const near = listen(connect(await network.add('b', 9), '127.0.0.1'))

@@ -1,5 +1,5 @@
 // Options of a simulated run of a member, drawn from its seed.
-import type { SeededRandom } from '../random.js'
+import type { SeededRandom } from '#src/base/testing.js'
 
 export interface LifeOptions {
   /** Virtual time in milliseconds until the machine stops by itself. */
@@ -39,19 +39,19 @@ export const runOptions = (random: SeededRandom): RunOptions => ({
   commitMs: random.pick([1, 20, 100]),
   commitOperations: random.pick([1, 20, 10_000]),
   unflushedBytesMax: random.pick([500, 4000, 1_000_000]),
-  checkpoints: random.chance(0.5),
+  checkpoints: random.chance(50),
 })
 
 export const lifeOptions = (random: SeededRandom): LifeOptions => {
-  const isSlow = random.chance(0.15)
+  const isSlow = random.chance(15)
   return {
     lastsMs: isSlow ? 20_000 + random.below(60_000) : 50 + random.below(2500),
-    closes: random.chance(0.2),
-    crashAt: random.chance(0.6) ? 1 + random.below(random.pick([20, 100, 600])) : undefined,
+    closes: random.chance(20),
+    crashAt: random.chance(60) ? 1 + random.below(random.pick([20, 100, 600])) : undefined,
     fileMsMax: random.pick([0, 2, 10]),
     backendMsMax: random.pick([0, 30, 300]),
     clients: 1 + random.below(6),
     thinkMsMax: isSlow ? 1500 : random.pick([0, 5, 60]),
-    stalls: random.chance(0.2),
+    stalls: random.chance(20),
   }
 }

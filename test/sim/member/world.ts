@@ -5,6 +5,7 @@ import { RequestGenerator } from '#src/apply/testing-generator.js'
 import { Model } from '#src/apply/testing-model.js'
 import { MIN_TTL_SECONDS, type Plain, TestMachine, plain, plainResponse, stateOf } from '#src/apply/testing.js'
 import type { LeaseId } from '#src/base/index.js'
+import { seededRandom, type SeededRandom } from '#src/base/testing.js'
 import {
   ANONYMOUS,
   type Backend,
@@ -25,7 +26,6 @@ import { createWal, encodeV2Store, hasWal, openWal, planSnapshotFile } from '#sr
 import { SimBackend } from '../../support/sim-backend.js'
 import { SimCrashed, SimFileSystem } from '../../support/sim-file-system.js'
 import { slowFileSystem } from '../../support/slow-file-system.js'
-import { SeededRandom } from '../random.js'
 import { type Call, type Renewal, Verdict, judgeLeases, requestOf } from './calls.js'
 import { Journal, RecordingLog, entryOf } from './journal.js'
 import { type LifeOptions, type RunOptions, lifeOptions, runOptions } from './options.js'
@@ -99,7 +99,7 @@ export class World {
   #problem: string | undefined
 
   constructor(seed: number, plants: Plants = {}) {
-    this.#random = new SeededRandom(seed)
+    this.#random = seededRandom(seed)
     this.#options = runOptions(this.#random)
     this.#plants = plants
     this.#fs = new SimFileSystem({ random: this.#random })
@@ -120,7 +120,7 @@ export class World {
     const endMs = life.clock.monotonicMs() + options.lastsMs
     const stepMs = Math.max(1, Math.floor(options.lastsMs / 200))
     while (!life.isOver && life.clock.monotonicMs() < endMs) {
-      if (options.stalls && this.#random.chance(0.02)) life.clock.skip(100 + this.#random.below(4000))
+      if (options.stalls && this.#random.chance(2)) life.clock.skip(100 + this.#random.below(4000))
       await life.clock.advance(stepMs)
       this.#checkWaits(life, options)
     }
@@ -132,7 +132,7 @@ export class World {
   async #finish(): Promise<void> {
     const options = { ...lifeOptions(this.#random), crashAt: undefined, clients: 0, stalls: false, lastsMs: 0 }
     const life = this.#start(options)
-    const checksLeases = this.#random.chance(0.3)
+    const checksLeases = this.#random.chance(30)
     for (let i = 0; i < 1000 && !life.isOpen && !life.isOver; i++) await life.clock.advance(20)
     if (life.isOpen && checksLeases) await life.clock.advance(90_000)
     const { member } = life
@@ -316,8 +316,8 @@ export class World {
     range.key = Buffer.from(random.pick(['a', 'b', '\0']))
     range.rangeEnd = Buffer.from(random.pick(['', 'c', '\0']))
     range.limit = random.below(3)
-    range.serializable = random.chance(0.2)
-    if (random.chance(0.2)) range.revision = Math.max(1, this.#seenRevision + 1 - random.below(10))
+    range.serializable = random.chance(20)
+    if (random.chance(20)) range.revision = Math.max(1, this.#seenRevision + 1 - random.below(10))
     const call = this.#begin(life, undefined, range)
     const done = (resolve: () => void) => ({
       onResult: (response: etcdserverpb.RangeResponse) => {

@@ -2,6 +2,7 @@
 // Members decide with the real rules. Consensus is reduced to what matters here: a cluster has a leader when a majority of
 // its members run and reach each other, and each member that took part then has data.
 
+import { seededRandom, type SeededRandom } from '#src/base/testing.js'
 import {
   type Answer,
   type Beginning,
@@ -14,7 +15,6 @@ import {
   clusterIdOf,
   decide,
 } from '#src/server/place/beginning.js'
-import { SeededRandom } from '../random.js'
 
 /** Deviations from the rules, which the simulation has to find. */
 export interface Mistakes {
@@ -101,7 +101,7 @@ export class World {
   #isHealed = false
 
   constructor(seed: number, mistakes: Mistakes = {}) {
-    const random = new SeededRandom(seed)
+    const random = seededRandom(seed)
     this.#random = random
     this.#mistakes = mistakes
     this.#source = random.pick(['list', 'records', 'registry', 'few'] as const)
@@ -109,7 +109,7 @@ export class World {
     const more = this.#source === 'records' ? 0 : this.#source === 'few' ? founders + 1 : random.below(founders + 1)
     const names = Array.from({ length: founders + more }, (_, i) => `http://m${i}:2380`)
     this.#founders = founders
-    this.#archive = random.chance(0.3) ? 'a state' : ''
+    this.#archive = random.chance(30) ? 'a state' : ''
     this.#places = names.map((urls) => ({
       urls,
       disk: {},
@@ -133,16 +133,16 @@ export class World {
   #step(): void {
     const random = this.#random
     const place = random.pick(this.#places)
-    if (!this.#isHealed && random.chance(0.12)) this.#fail(place)
-    if (!this.#isHealed && this.#archive !== '' && random.chance(0.02)) this.#archive = `state ${++this.#ids}`
+    if (!this.#isHealed && random.chance(12)) this.#fail(place)
+    if (!this.#isHealed && this.#archive !== '' && random.chance(2)) this.#archive = `state ${++this.#ids}`
     const { process } = place
     if (process === undefined) {
-      if (this.#isHealed || random.chance(0.3)) this.#start(place)
+      if (this.#isHealed || random.chance(30)) this.#start(place)
       return
     }
     const next = process.todo.shift()
     if (next !== undefined) return next()
-    if (process.isMember && random.chance(0.3)) this.#elect(place)
+    if (process.isMember && random.chance(30)) this.#elect(place)
     if (process.stage.kind === 'led') return
     const [other] = [...process.unasked].sort(() => random.fraction() - 0.5)
     if (other === undefined) this.#decide(place, process)
@@ -177,7 +177,7 @@ export class World {
       else this.#cut.add(link)
     } else if (this.#source !== 'few') {
       const share = random.pick([0.5, 1])
-      place.known = new Set(this.#places.filter(() => random.chance(share)).map(({ urls }) => urls))
+      place.known = new Set(this.#places.filter(() => random.fraction() < share).map(({ urls }) => urls))
     }
   }
 
@@ -208,7 +208,7 @@ export class World {
 
   #start(place: Place): void {
     const { record, log } = place.disk
-    const isOther = this.#source === 'list' && !this.#isHealed && this.#random.chance(0.1)
+    const isOther = this.#source === 'list' && !this.#isHealed && this.#random.chance(10)
     place.expected = Math.min(this.#founders + (isOther ? 1 : 0), this.#places.length)
     place.from = this.#archive === '' ? '' : UNREAD
     place.registered = []
@@ -246,12 +246,12 @@ export class World {
 
   #newRound(place: Place, process: Process): void {
     const { stage } = process
-    if (this.#source === 'registry' && stage.kind !== 'led' && (this.#isHealed || this.#random.chance(0.3))) {
+    if (this.#source === 'registry' && stage.kind !== 'led' && (this.#isHealed || this.#random.chance(30))) {
       if (!this.#registry.includes(place.urls)) this.#registry.push(place.urls)
       place.registered = [...this.#registry]
     }
     if (stage.kind === 'empty') {
-      if (place.from !== this.#archive && this.#random.chance(0.3)) place.from = UNREAD
+      if (place.from !== this.#archive && this.#random.chance(30)) place.from = UNREAD
       const plan = this.#planOf(place)
       if (plan.founders.join() !== stage.plan.founders.join() || plan.from !== stage.plan.from)
         process.stage = { kind: 'empty', plan, nonce: this.#nonce(place) }
@@ -272,7 +272,7 @@ export class World {
     if (this.#cut.has(linkOf(asking, asked))) return { silent: 'i/o timeout' }
     const { process } = asked
     if (process === undefined)
-      return this.#source === 'few' || this.#random.chance(0.5) ? { silent: 'i/o timeout' } : { absent: 'refused' }
+      return this.#source === 'few' || this.#random.chance(50) ? { silent: 'i/o timeout' } : { absent: 'refused' }
     return this.#answerOf(asked, process)
   }
 

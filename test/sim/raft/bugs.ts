@@ -1,5 +1,6 @@
 // Typical bugs in raft implementations, planted from outside: the simulator must find each of them within its budget.
 
+import { mix32 } from '#src/base/testing.js'
 import { decodeConfChange, RawNode } from '#src/raft/index.js'
 import type { RaftConfig, RaftState, Ready } from '#src/raft/index.js'
 import { changeConfiguration } from '#src/raft/config-change.js'
@@ -11,7 +12,6 @@ import type { Raft } from '#src/raft/raft.js'
 import type { ReadAnswer, ReadQueue } from '#src/raft/read-index.js'
 import { index as toIndex, NO_MEMBER, NO_TERM } from '#src/base/index.js'
 import type { Index } from '#src/base/index.js'
-import { mix32 } from '../random.js'
 import type { WorldHooks } from './world.js'
 
 class OpenNode extends RawNode {

@@ -2,10 +2,10 @@
 
 import { index as toIndex, memberId } from '#src/base/index.js'
 import type { MemberId, Term } from '#src/base/index.js'
+import type { SeededRandom } from '#src/base/testing.js'
 import { encodeConfChange } from '#src/raft/index.js'
 import { ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, Entry } from '#src/raft/pb.js'
 import type { ConfState } from '#src/raft/pb.js'
-import type { SeededRandom } from '../random.js'
 
 /** The first entries of a cluster, which add its members, committed in term 1 before any member runs. */
 export const bootstrapEntries = (voters: readonly MemberId[], learners: readonly MemberId[]): Entry[] =>
@@ -30,8 +30,8 @@ export const drawChange = (
   addMember: () => MemberId | undefined,
 ): ConfChangeV2 => {
   const change = new ConfChangeV2()
-  if (confState.votersOutgoing.length > 0 && random.chance(0.7)) return change // leaves the joint configuration
-  const replaced = random.chance(0.1) && confState.voters.length > 1 ? addMember() : undefined
+  if (confState.votersOutgoing.length > 0 && random.chance(70)) return change // leaves the joint configuration
+  const replaced = random.chance(10) && confState.voters.length > 1 ? addMember() : undefined
   if (replaced !== undefined) {
     // Replaces a member that lost its disk by one with a new id, in one step.
     change.changes = [
@@ -59,7 +59,7 @@ const drawOperation = (
   const kind = random.below(4)
   const added = kind === 0 ? addMember() : undefined
   if (added !== undefined) {
-    const asVoter = random.chance(0.5)
+    const asVoter = random.chance(50)
     return operation(asVoter ? ConfChangeType.ConfChangeAddNode : ConfChangeType.ConfChangeAddLearnerNode, added)
   }
   if (kind === 1 && learners.length > 0) return operation(ConfChangeType.ConfChangeAddNode, random.pick(learners))

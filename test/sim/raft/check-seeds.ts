@@ -1,14 +1,14 @@
 // Runs many seeds, in parts that run in parallel.
 
 import t from 'tap'
+import { seedsToRun } from '#src/base/testing.js'
 import { REGRESSION_SEEDS } from './regression-seeds.js'
 import { replayCommand, simulate } from './simulate.js'
-import { freshSeeds, sweep } from './sweep.js'
+import { sweep } from './sweep.js'
 
 const PARTS = 2
-/** Number of fixed seeds in all parts; `SIM_SEEDS` and `SIM_FIRST_SEED` choose others. */
-const SEEDS = Number(process.env['SIM_SEEDS'] ?? 2000)
-const FIRST_SEED = Number(process.env['SIM_FIRST_SEED'] ?? 1)
+/** Number of fixed seeds in all parts. */
+const SEEDS = 2000
 const FRESH_SEEDS = 20
 const STEPS = Number(process.env['SIM_STEPS'] ?? 5000)
 /** 5 % of the seeds run twice. */
@@ -66,13 +66,13 @@ const MUST_HAPPEN: Readonly<Record<string, number>> = {
 
 export const checkSeeds = (part: number): void => {
   t.setTimeout(600_000)
-  const fixed = Array.from({ length: SEEDS }, (_, n) => FIRST_SEED + n).filter((seed) => seed % PARTS === part % PARTS)
-  const fresh = freshSeeds(FRESH_SEEDS / PARTS, part)
+  const isOwn = (seed: number): boolean => seed % PARTS === part % PARTS
+  const seeds = seedsToRun(SEEDS, FRESH_SEEDS)
+  const [fresh, fixed] = [seeds.slice(0, -SEEDS).filter(isOwn), seeds.slice(-SEEDS).filter(isOwn)]
 
   t.test(`${fixed.length} fixed and ${fresh.length} fresh seeds keep all invariants`, async (t) => {
     const { failures, counts, stepsPerSecond, unequal, repeated } = sweep([...fixed, ...fresh], STEPS, REPEAT_EVERY)
     t.comment(`note: ${fixed.length + fresh.length} seeds of ${STEPS} steps, ${stepsPerSecond} steps/s`)
-    t.comment(`note: fresh seeds ${fresh.join(' ')}`)
     for (const failure of failures) t.fail(failure)
     t.same(unequal, [], `${repeated} seeds do the same twice`)
     t.ok(repeated * REPEAT_EVERY >= fixed.length)

@@ -74,7 +74,7 @@ class Faults {
   tick(): void {
     const { random, options } = this.#world
     this.withSome((member) => {
-      if (options.missedTicks > 0 && random.chance(options.missedTicks)) this.#world.count('missed tick')
+      if (options.missedTicks > 0 && random.fraction() < options.missedTicks) this.#world.count('missed tick')
       else this.#world.tick(member)
     })
   }
@@ -91,7 +91,7 @@ class Faults {
     const { random, options } = this.#world
     this.withSome(
       (member) => this.#world.apply(member),
-      ({ id, applyQueue }) => applyQueue.length > 0 && !(id <= options.lazyMembers && random.chance(0.97)),
+      ({ id, applyQueue }) => applyQueue.length > 0 && !(id <= options.lazyMembers && random.chance(97)),
     )
   }
 
@@ -120,7 +120,7 @@ class Faults {
     for (let n = 0; n < 3; n++) {
       if (member.up) this.#world.crash(member)
       this.#world.restart(member)
-      if (member.up && this.#world.random.chance(0.5)) this.#world.act(member, () => member.node.campaign())
+      if (member.up && this.#world.random.chance(50)) this.#world.act(member, () => member.node.campaign())
     }
   }
 
@@ -159,7 +159,7 @@ class Faults {
     const { random, network } = this.#world
     if (network.cuts.size > 0) {
       // Ends all cuts at once, or one direction after the other.
-      const rest = random.chance(0.5) ? [] : [...network.cuts].filter(() => random.chance(0.7))
+      const rest = random.chance(50) ? [] : [...network.cuts].filter(() => random.chance(70))
       network.cuts = new Set(rest)
       this.#world.note(0xc07, rest.length, () => `${rest.length} directions stay cut`)
       return
@@ -195,7 +195,7 @@ class Faults {
     this.withSome((member) => {
       const id = random.pick([...members.keys()])
       this.#world.act(member, () => {
-        if (random.chance(0.5)) member.node.reportUnreachable(id)
+        if (random.chance(50)) member.node.reportUnreachable(id)
         else this.#world.report(member, id)
       })
     })

@@ -2,14 +2,13 @@
 
 import { equalBytes, index as toIndex } from '#src/base/index.js'
 import type { Index, MemberId } from '#src/base/index.js'
+import { mix32, type SeededRandom } from '#src/base/testing.js'
 import { decodeConfChange } from '#src/raft/index.js'
 import type { AppendJob, RaftConfig, RaftEvent, RaftState } from '#src/raft/index.js'
 import { RawNode } from '#src/raft/index.js'
 import { ConfState, EntryType, HardState, Snapshot, SnapshotMetadata } from '#src/raft/pb.js'
 import type { Entry, Message } from '#src/raft/pb.js'
 import { Disk } from '#src/raft/testing/disk.js'
-import type { SeededRandom } from '../random.js'
-import { mix32 } from '../random.js'
 
 /** The saved state machine: everything up to `applied`, as one hash over all entries. */
 export interface Image {
@@ -26,6 +25,7 @@ export type ApplyItem =
 
 export const hashEntry = (hash: number, entry: Entry): number => {
   let h = mix32(hash ^ entry.index) ^ entry.term ^ (entry.type << 20)
+  // eslint-disable-next-line no-restricted-syntax -- a hash
   for (const byte of entry.data) h = Math.imul(h ^ byte, 0x01000193)
   return h >>> 0
 }
@@ -140,13 +140,13 @@ export class SimMember {
   /** Loses memory and unsynced data; some of the writes in progress may have reached the disk. */
   crash(): CrashDamage {
     this.up = false
-    const reached = this.#random.chance(0.5) ? this.#random.below(this.jobs.length + 1) : 0
+    const reached = this.#random.chance(50) ? this.#random.below(this.jobs.length + 1) : 0
     for (const job of this.jobs.slice(0, reached)) this.#write(job)
     const torn = this.jobs[reached]
-    const isTorn = torn !== undefined && this.#random.chance(0.3)
+    const isTorn = torn !== undefined && this.#random.chance(30)
     if (isTorn) this.#tear(torn)
     const wasLost = this.jobs.length > reached
-    if (this.#random.chance(0.5)) this.disk.hardState = this.syncedHardState
+    if (this.#random.chance(50)) this.disk.hardState = this.syncedHardState
     this.jobs = []
     this.applyQueue = []
     return isTorn ? 'torn' : wasLost ? 'lost' : 'none'
@@ -159,7 +159,7 @@ export class SimMember {
         this.disk.hardState = this.syncedHardState = job.hardState ?? this.disk.hardState
         return
       }
-      if (this.#random.chance(0.5)) return
+      if (this.#random.chance(50)) return
       this.saved = decodeImage(job.snapshot)
     }
     this.disk.write(job, this.#random.below(job.entries.length + 1), false)
@@ -214,7 +214,7 @@ export class SimMember {
       this.#applyEntry(entry)
       fresh.push({ entry, before, after: this.image.confState })
     }
-    if (this.#random.chance(0.2) && this.image.applied > this.saved.applied) this.saved = this.image
+    if (this.#random.chance(20) && this.image.applied > this.saved.applied) this.saved = this.image
     this.node.onApplied(item.entries.at(-1)!.index)
     return fresh
   }
@@ -251,7 +251,7 @@ export class SimMember {
 
   #snapshot(): Snapshot | undefined {
     const term = this.node.termAt(this.image.applied)
-    if (term === undefined || this.image.applied > this.node.applied || this.#random.chance(0.2)) return undefined
+    if (term === undefined || this.image.applied > this.node.applied || this.#random.chance(20)) return undefined
     const snapshot = new Snapshot()
     snapshot.data = encodeImage(this.image)
     snapshot.metadata = new SnapshotMetadata()

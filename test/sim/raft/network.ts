@@ -1,9 +1,9 @@
 // The network between simulated members: one lane per direction and kind of message, as in the transport.
 
 import type { MemberId } from '#src/base/index.js'
+import type { SeededRandom } from '#src/base/testing.js'
 import { MessageType } from '#src/raft/pb.js'
 import type { Message } from '#src/raft/pb.js'
-import type { SeededRandom } from '../random.js'
 
 /** Maximum of messages in a lane; beyond it the newest are lost. */
 const LANE_LIMIT = 120
@@ -66,7 +66,7 @@ export class Network {
       const lane = this.#busy[pos]!
       const cut = this.isCut(lane)
       if ((cut && this.#holds) || !reachable(lane.to)) continue
-      if (lane.speed < 1 && n < TRIES - 1 && !this.#random.chance(lane.speed)) continue
+      if (lane.speed < 1 && n < TRIES - 1 && this.#random.fraction() >= lane.speed) continue
       const at = this.#reorderWindow === 1 ? 0 : this.#random.below(Math.min(this.#reorderWindow, lane.queue.length))
       const [message] = at === 0 ? [lane.queue.shift()] : lane.queue.splice(at, 1)
       if (lane.queue.length === 0) this.#forget(pos)

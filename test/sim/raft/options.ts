@@ -3,8 +3,7 @@
 // Time is only the order of events. Each step draws one event by weight, instead of taking the earliest one by a clock.
 // So every order is possible that any latencies, clock rates and sync times could cause, and the weights set its
 // probability.
-
-import type { SeededRandom } from '../random.js'
+import type { SeededRandom } from '#src/base/testing.js'
 
 export interface SimOptions {
   readonly voters: number
@@ -66,15 +65,15 @@ export interface SimOptions {
 
 /** Each kind of fault is enabled in about half of the seeds. */
 export const drawOptions = (random: SeededRandom): SimOptions => {
-  const maybe = (value: number): number => (random.chance(0.5) ? value : 0)
+  const maybe = (value: number): number => (random.chance(50) ? value : 0)
   return {
     voters: random.pick([1, 2, 3, 3, 3, 3, 4, 5, 5, 7]),
     learners: random.pick([0, 0, 0, 1, 2]),
-    bootstrapped: random.chance(0.5),
-    preVote: random.chance(0.6),
-    checkQuorum: random.chance(0.6),
+    bootstrapped: random.chance(50),
+    preVote: random.chance(60),
+    checkQuorum: random.chance(60),
     electionTicks: random.pick([9, 10, 5, 20, 5 + random.below(16)]),
-    stepDownOnRemoval: random.chance(0.5),
+    stepDownOnRemoval: random.chance(50),
     maxSizePerMessageBytes: random.pick([0, 60, 200, 1 << 20]),
     maxCommittedBytesPerReady: random.pick([1, 100, 1 << 20]),
     maxInflightMessages: random.pick([1, 2, 8, 512]),
@@ -99,13 +98,13 @@ export const drawOptions = (random: SeededRandom): SimOptions => {
     transfers: maybe(2 + random.below(8)),
     compactions: maybe(5 + random.below(30)),
     reports: maybe(5 + random.below(20)),
-    partitionsHold: random.chance(0.5),
+    partitionsHold: random.chance(50),
     lazyMembers: random.pick([0, 1, 2]),
     batching: random.pick([0, 0.5, 0.9]),
     diskSpeed: random.pick([0.05, 0.15, 0.3]),
     diskStalls: maybe(1 + random.below(4)),
     repeatedMarks: maybe(0.3),
-    healQuorumOnly: random.chance(0.5),
+    healQuorumOnly: random.chance(50),
   }
 }
 

@@ -1,7 +1,7 @@
 // Kinds of network partitions.
 
 import type { MemberId } from '#src/base/index.js'
-import type { SeededRandom } from '../random.js'
+import type { SeededRandom } from '#src/base/testing.js'
 import { direction } from './network.js'
 import type { Direction } from './network.js'
 
@@ -28,7 +28,7 @@ export const drawPartition = (
 ): Set<Direction> => {
   switch (kind) {
     case 'halves':
-      return apart(ids, new Set(ids.filter(() => random.chance(0.5))))
+      return apart(ids, new Set(ids.filter(() => random.chance(50))))
     case 'minority': {
       const size = random.below(Math.ceil(ids.length / 2)) + (ids.length > 2 ? 0 : 1)
       return apart(ids, new Set(shuffled(random, ids).slice(0, size)))
@@ -36,13 +36,13 @@ export const drawPartition = (
     case 'leaderAlone':
       return apart(ids, new Set([leader ?? random.pick(ids)]))
     case 'oneWay': {
-      const side = new Set(ids.filter(() => random.chance(0.5)))
+      const side = new Set(ids.filter(() => random.chance(50)))
       return cutsWhere(ids, (from, to) => side.has(from) && !side.has(to))
     }
     case 'deaf': {
       // One member that receives nothing, or whose messages are lost: often the leader.
-      const lonely = leader !== undefined && random.chance(0.6) ? leader : random.pick(ids)
-      const hears = random.chance(0.5)
+      const lonely = leader !== undefined && random.chance(60) ? leader : random.pick(ids)
+      const hears = random.chance(50)
       return cutsWhere(ids, (from, to) => (hears ? from : to) === lonely)
     }
     case 'ring': {
@@ -54,11 +54,11 @@ export const drawPartition = (
     }
     case 'bridge': {
       const bridge = random.pick(ids)
-      const side = new Set(ids.filter(() => random.chance(0.5)))
+      const side = new Set(ids.filter(() => random.chance(50)))
       return cutsWhere(ids, (from, to) => from !== bridge && to !== bridge && side.has(from) !== side.has(to))
     }
     case 'swizzle':
-      return cutsWhere(ids, () => random.chance(0.3))
+      return cutsWhere(ids, () => random.chance(30))
   }
 }
 

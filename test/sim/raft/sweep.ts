@@ -1,7 +1,5 @@
 // Runs many seeds, and counts the events in them.
 
-import { execFileSync } from 'node:child_process'
-import { mix32 } from '../random.js'
 import { failureReport, simulate } from './simulate.js'
 
 export interface Sweep {
@@ -38,18 +36,4 @@ export const sweep = (seeds: Iterable<number>, steps: number, repeatEvery: numbe
   }
   const seconds = Number(process.hrtime.bigint() - started) / 1e9
   return { failures, counts, stepsPerSecond: Math.round(done / seconds), unequal, repeated }
-}
-
-/** Returns seeds that change with each commit, beyond the fixed list. `SIM_FRESH` replaces the commit. */
-export const freshSeeds = (count: number, part: number): number[] => {
-  const base = mix32(Number.parseInt(process.env['SIM_FRESH'] ?? commitId(), 16) ^ part)
-  return Array.from({ length: count }, (_, n) => 1_000_000 + (mix32(base ^ n) >>> 1))
-}
-
-const commitId = (): string => {
-  try {
-    return execFileSync('git', ['rev-parse', '--short=7', 'HEAD'], { encoding: 'utf8', stdio: 'pipe' }).trim()
-  } catch {
-    return '0' // without a repository the fixed list is enough
-  }
 }

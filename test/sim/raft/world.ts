@@ -2,12 +2,12 @@
 
 import { index as toIndex, memberId, NO_TERM } from '#src/base/index.js'
 import type { Index, MemberId, Term } from '#src/base/index.js'
+import { mix32, seededRandom, type SeededRandom } from '#src/base/testing.js'
 import type { AppendJob, RaftEvent } from '#src/raft/index.js'
 import { ConfState, HardState, MessageType } from '#src/raft/pb.js'
 import type { Message } from '#src/raft/pb.js'
 import { describeEvent, describeMessage } from '#src/raft/testing/describe.js'
 import { Disk } from '#src/raft/testing/disk.js'
-import { mix32, SeededRandom } from '../random.js'
 import { BoundProposals } from './bound-proposals.js'
 import { bootstrapEntries } from './changes.js'
 import { faultsOf } from './faults.js'
@@ -55,7 +55,7 @@ export class World {
   steps = 0
 
   constructor(seed: number, hooks: WorldHooks = {}, print?: (line: string) => void) {
-    const random = new SeededRandom(seed)
+    const random = seededRandom(seed)
     this.options = { ...drawOptions(random.fork(1)), ...hooks.options }
     this.random = random.fork(2)
     const { reorderWindow, latencySpread, partitionsHold } = this.options
@@ -171,14 +171,14 @@ export class World {
   act(member: SimMember, event: () => void): void {
     this.#hooks.beforeEvent?.(member)
     event()
-    if (!this.healed && this.random.chance(this.options.batching)) this.oracle.check(member, this.members)
+    if (!this.healed && this.random.fraction() < this.options.batching) this.oracle.check(member, this.members)
     else this.#drive(member)
   }
 
   /** Advances a member by one tick, unless its clock is slow. */
   tick(member: SimMember): void {
     const rate = this.#rates.get(member.id)!
-    if (rate < 1 && !this.random.chance(rate)) return
+    if (rate < 1 && this.random.fraction() >= rate) return
     this.act(member, () => member.node.tick())
   }
 
@@ -188,7 +188,7 @@ export class World {
       const ready = node.ready()
       for (const message of ready.messages) this.#send(member, message)
       for (const read of ready.readStates) this.#answer(read.index, read.context)
-      if (!this.healed && this.options.crashes > 0 && this.random.chance(0.0005)) {
+      if (!this.healed && this.options.crashes > 0 && this.random.fraction() < 0.0005) {
         this.count('crash before a write is handed out')
         this.oracle.check(member, this.members)
         this.crash(member)
@@ -256,7 +256,7 @@ export class World {
 
   read(member: SimMember): void {
     // Only a leader returns its own reads in order, which is needed to distinguish equal contexts.
-    const again = member.node.role === 'leader' && this.random.chance(this.options.repeatedMarks)
+    const again = member.node.role === 'leader' && this.random.fraction() < this.options.repeatedMarks
     const mark = again ? `again-${member.id}-${member.incarnation}-${member.node.term}` : `${this.#readMark++}`
     const floors = this.#reads.get(mark)
     if (floors === undefined) this.#reads.set(mark, [this.oracle.maxApplied])
@@ -300,17 +300,17 @@ export class World {
       this.network.send(member.id, message)
       return
     }
-    if (message.type === MessageType.MsgSnap && random.chance(0.3)) {
+    if (message.type === MessageType.MsgSnap && random.chance(30)) {
       this.report(member, message.to)
-      if (random.chance(0.5)) return
+      if (random.chance(50)) return
     }
-    if (options.dropRate > 0 && random.chance(options.dropRate)) return
+    if (options.dropRate > 0 && random.fraction() < options.dropRate) return
     if (!this.network.send(member.id, message)) member.node.reportUnreachable(message.to)
-    if (options.duplicateRate > 0 && random.chance(options.duplicateRate)) this.network.send(member.id, message)
+    if (options.duplicateRate > 0 && random.fraction() < options.duplicateRate) this.network.send(member.id, message)
   }
 
   report(member: SimMember, to: MemberId): void {
-    member.node.reportSnapshot(to, this.random.chance(0.5))
+    member.node.reportSnapshot(to, this.random.chance(50))
   }
 
   deliver(original: Message): void {
@@ -325,6 +325,7 @@ export class World {
   // --- Trace ---
 
   note(a: number, b: number, line: () => string): void {
+    // eslint-disable-next-line no-restricted-syntax -- a hash
     this.traceHash = mix32(this.traceHash ^ Math.imul(a, 0x9e3779b1) ^ b)
     this.#print?.(`${this.steps} ${line()}`)
   }
