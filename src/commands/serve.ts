@@ -24,6 +24,7 @@ import {
   openFileLimit,
   openLogger,
   optimiseEarly,
+  processMemory,
   processorCounts,
   setProcessTitle,
   systemClock,
@@ -32,7 +33,7 @@ import {
   unsyncedFileSystem,
 } from '../host/index.js'
 import { MetricsRegistry, addProcessMetrics } from '../http/index.js'
-import { Server, startFailure } from '../server/index.js'
+import { MemoryBudget, Server, startFailure } from '../server/index.js'
 
 /** Used if the system does not report how many files a process may open. */
 const OPEN_FILES_DEFAULT = 20_000
@@ -79,6 +80,7 @@ async function run({ config, lines }: RunOutcome): Promise<void> {
     lookup: lookupHost,
     resolver: systemResolver,
     machine: { nodeVersion: process.version, os: goOs(), arch: goArch(), processors: processorCounts() },
+    memory: new MemoryBudget(config, processMemory()),
     logger,
     metrics,
     archives: async () => (await import('./backup/newest.js')).newestStates,

@@ -6,6 +6,7 @@ import { auditConfig } from './audit-config.js'
 import { discoveryConfig } from './discovery-config.js'
 import { HOUR_NS, MILLISECOND_NS, MINUTE_NS, SECOND_NS } from './duration.js'
 import { formatGates, resolveGates } from './feature-gates.js'
+import { memoryLimitBytes } from './memory-limit.js'
 import { type LogLine, line } from './outcome.js'
 import type { Retention } from './retention.js'
 import type { AuthTokenConfig, LoggingConfig, ServerConfig, TlsConfig, TlsFiles } from './server-config.js'
@@ -106,6 +107,7 @@ export const buildConfig = (parts: ConfigParts, lines: LogLine[]): ServerConfig 
     quotaConfiguredBytes,
     quotaBytes: quotaBytesOf(quotaConfiguredBytes),
     autoDisarm: settings.get('quorate-auto-disarm'),
+    memoryLimitBytes: memoryLimitBytes(settings),
     maxTxnOps: settings.get('max-txn-ops'),
     maxRequestBytes,
     maxConcurrentStreams: settings.get('max-concurrent-streams'),

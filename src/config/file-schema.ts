@@ -70,7 +70,7 @@ const STRUCTURES: Readonly<Record<string, { readonly name: string; readonly type
 const goType = (flag: FlagName): string => {
   if (LISTS.has(flag)) return '[]string'
   const kind: Kind = rowOf(flag).kind
-  if (kind === 'bool' || kind in INTEGER_RANGES) return kind
+  if (kind === 'bool' || kind === 'size' || kind in INTEGER_RANGES) return kind
   return kind === 'duration' ? 'time.Duration' : 'string'
 }
 
@@ -196,6 +196,7 @@ const readValue = (value: unknown, type: string): Read => {
     if (wrong !== undefined) return { bad: jsonKind(wrong), type: 'string' }
     return { value: items.map((item) => (typeof item === 'string' ? item : '')) }
   }
+  if (type === 'size' && ['string', 'number'].includes(jsonKind(value))) return { value: String(value) }
   if (type === 'string') return typeof value === 'string' ? { value } : { bad: jsonKind(value), type }
   if (type === 'bool') return typeof value === 'boolean' ? { value } : { bad: jsonKind(value), type }
   if (typeof value !== 'number' && typeof value !== 'bigint') return { bad: jsonKind(value), type }

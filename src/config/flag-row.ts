@@ -13,6 +13,8 @@ export type Effect =
 export interface KindValues {
   readonly bool: boolean
   readonly string: string
+  /** Bytes, as a number or with a unit; checked with the other rules. */
+  readonly size: string
   readonly int: number
   readonly int64: number
   readonly uint: number

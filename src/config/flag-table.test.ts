@@ -40,6 +40,7 @@ const OWN = [
   'quorate-root-password-file',
   'quorate-self-healing',
   'quorate-auto-disarm',
+  'quorate-memory-limit',
   'quorate-restore-from',
 ]
 

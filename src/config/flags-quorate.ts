@@ -87,6 +87,12 @@ export const quorateFlags = {
     WORKS,
     'End the alarm NOSPACE once the live data takes less than four fifths of the quota again.',
   ),
+  'quorate-memory-limit': row(
+    'size',
+    '',
+    WORKS,
+    "Memory of this member, such as 512MiB, which sizes its caches and buffers. Default: the cgroup's limit, else the machine's memory.",
+  ),
   'quorate-root-password-file': row(
     'string',
     '',

@@ -14,6 +14,7 @@ export {
   newClusterProblem,
   urlInequality,
 } from './new-cluster.js'
+export { MEMORY_BYTES_MIN } from './memory-limit.js'
 export { SERVER_VERSION } from './help.js'
 export { type Platform, UNKNOWN_PLATFORM, loadConfig } from './load-config.js'
 export type { ConfigOutcome, ExitOutcome, LogLine, RunOutcome } from './outcome.js'

@@ -41,6 +41,7 @@ const typeOf = ({ kind, choices }: Row): string => {
     case 'uint64':
       return 'number'
     case 'duration':
+    case 'size':
       return 'number | string'
     case 'urls':
     case 'origins':

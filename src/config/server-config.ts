@@ -196,6 +196,8 @@ export interface ServerConfig {
   readonly quotaBytes: number | undefined
   /** Ends the NOSPACE alarm once there is room again. */
   readonly autoDisarm: boolean
+  /** Undefined: the limit of the process. */
+  readonly memoryLimitBytes: number | undefined
   readonly maxTxnOps: number
   /** Limit of an encoded raft request; the gRPC receive limit is 512 KiB higher. */
   readonly maxRequestBytes: number

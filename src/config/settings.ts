@@ -83,6 +83,7 @@ const parseValue = (row: Row, text: string, current: unknown): Parsed<unknown> =
       return value === undefined ? failed('parse error') : parsed(value)
     }
     case 'string':
+    case 'size':
       return parsed(text)
     case 'int':
     case 'int64':

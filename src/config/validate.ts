@@ -5,6 +5,7 @@ import { DEFAULT_CLUSTER } from './default-cluster.js'
 import { auditRule } from './audit-config.js'
 import { resolveGates } from './feature-gates.js'
 import { quote } from './go-text.js'
+import { memoryRule } from './memory-limit.js'
 import { type LogLine, line } from './outcome.js'
 import type { Settings } from './settings.js'
 import { type ListenUrl, isIp, isUnix, parseCluster, splitHostPort, urlTexts } from './urls.js'
@@ -33,6 +34,7 @@ export const validate = (settings: Settings, advertiseMissing: boolean, lines: L
   replicaRules(settings) ??
   tracingRule(settings) ??
   auditRule(settings) ??
+  memoryRule(settings) ??
   featureRules(settings, lines) ??
   tlsRules(settings)
 

@@ -31,7 +31,7 @@ export async function startCluster(size: number, options: ClusterOptions = {}): 
     const own = { name, initialCluster, initialAdvertisePeerUrls: peerUrl(name) }
     const config = configOf({ ...options, ...own, dataDir: dataDir === MEMORY ? MEMORY : `${dataDir}/${name}` })
     const storage = disk && { stores: new MemoryStores(disk), log: new MemoryLogs(disk) }
-    return new EmbeddedMember(config, { clock, logger: options.logger, storage, peers: hub })
+    return new EmbeddedMember(config, { clock, logger: options.logger, storage, peers: hub, members: size })
   })
   const stop = async (): Promise<void> => {
     // Isolated members transfer no leadership to others that are about to stop as well.

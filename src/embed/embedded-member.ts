@@ -11,6 +11,7 @@ import {
   nodeFileSystem,
   nodeFolders,
   openFileLimit,
+  processMemory,
   processorCounts,
   stayAwake,
   systemRandom,
@@ -18,11 +19,13 @@ import {
   unsyncedFileSystem,
 } from '../host/index.js'
 import { MetricsRegistry } from '../http/index.js'
-import { Server, type ProcessPeers, type StateStorage } from '../server/index.js'
+import { MemoryBudget, Server, type ProcessPeers, type StateStorage } from '../server/index.js'
 import type { EtcdOptions } from './api.js'
 import { WatchStreams } from './watch-streams.js'
 
 const OPEN_FILES_DEFAULT = 1024
+/** Part of the process's memory for its members by default. The rest belongs to the embedding program. */
+const SERVERS_SHARE = 0.5
 /** The event loop belongs to the embedding program, so the server must not busy-poll it. */
 const NO_BUSY_POLL: BusyPoll = { begin: () => undefined, end: () => undefined }
 
@@ -32,6 +35,8 @@ export interface EmbeddedParts {
   /** Undefined stores files in the data directory. */
   readonly storage: StateStorage | undefined
   readonly peers: ProcessPeers | undefined
+  /** Number of members that are started together and share the memory. */
+  readonly members: number
 }
 
 export class EmbeddedMember {
@@ -99,6 +104,7 @@ export class EmbeddedMember {
       lookup: lookupHost,
       resolver: systemResolver,
       machine: { nodeVersion: process.version, os: goOs(), arch: goArch(), processors: processorCounts() },
+      memory: new MemoryBudget(this.#config, processMemory(SERVERS_SHARE / this.#parts.members)),
       logger,
       metrics: new MetricsRegistry(),
       openFilesMax: openFileLimit() ?? OPEN_FILES_DEFAULT,

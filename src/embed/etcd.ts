@@ -24,6 +24,7 @@ export async function startEtcd(options: EtcdOptions = {}): Promise<Etcd> {
     logger: options.logger,
     storage: disk && { stores: new MemoryStores(disk), log: new MemoryLogs(disk) },
     peers: undefined,
+    members: 1,
   })
   const tools = toolsOf({ members: [member], clock, disk, stop: () => member.stop() })
   const close = await startUnlessAborted(options.signal, () => member.start(options.signal), tools.close)

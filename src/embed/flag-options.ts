@@ -238,6 +238,8 @@ export interface FlagOptions {
   readonly quorateEncryptionKeys?: string | undefined
   /** End the alarm NOSPACE once the live data takes less than four fifths of the quota again. Default: `false`. */
   readonly quorateAutoDisarm?: boolean | undefined
+  /** Memory of this member, such as 512MiB, which sizes its caches and buffers. Default: the cgroup's limit, else the machine's memory. */
+  readonly quorateMemoryLimit?: number | string | undefined
   /** Create the user root with the password in this file and switch authentication on, if the cluster never had a user. */
   readonly quorateRootPasswordFile?: string | undefined
   /** Make a cluster of this member alone out of its old data. Default: `false`. */

@@ -4,6 +4,7 @@ export { type FolderState, type Folders, giveToOwner, nodeFolders } from './fold
 
 export { defaultHost, goArch, goOs, openFileCount, openFileLimit, processorCounts } from './machine.js'
 export { lookupHost, systemResolver } from './lookup.js'
+export { processMemory } from './memory.js'
 export { loopDelay } from './loop-delay.js'
 export { LogOutputFailed } from './log-outputs.js'
 export { formatLogTime } from './log-time.js'

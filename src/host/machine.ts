@@ -73,7 +73,8 @@ export const openFileCount = (): number | undefined => {
 
 const isLinkLocal = (address: string): boolean => /^fe[89ab]/i.test(address)
 
-const readText = (path: string): string => {
+/** Returns an empty text for a file that cannot be read. */
+export const readText = (path: string): string => {
   try {
     return readFileSync(path, 'utf8')
   } catch {

@@ -120,6 +120,11 @@ export class Lessor {
     return this.#leases.size
   }
 
+  /** Number of keys that have a lease. */
+  get attachedKeys(): number {
+    return this.#holders.size
+  }
+
   has(id: LeaseId): boolean {
     return this.#leases.has(id)
   }

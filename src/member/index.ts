@@ -57,6 +57,7 @@ export {
   SnapshotLost,
   SnapshotUnusable,
   SwitchedBackend,
+  type IndexBuilder,
   appliedIndexOf,
   catchUpStore,
   logStartMax,

@@ -14,11 +14,13 @@ import type {
   PeerNetwork,
   PlanDatabaseFile,
   Random,
+  Status,
 } from '../env/index.js'
 import type { Lessor } from '../lease/index.js'
 import type { Store } from '../mvcc/index.js'
-import type { raftpb } from '../proto/index.js'
+import type { etcdserverpb, raftpb } from '../proto/index.js'
 import type { ApplyObserver } from './api.js'
+import type { LogMemory } from './consensus/start-node.js'
 import type { CommitPacing } from './state/backend-committer.js'
 import type { Started } from './state/bootstrap.js'
 import type { CorruptionOptions } from './cluster/corruption-checks.js'
@@ -44,6 +46,8 @@ export interface MemberOptions {
   readonly quotaConfiguredBytes: number
   readonly commit: CommitPacing
   readonly snapshot: SnapshotPolicy
+  /** Undefined: no limits in bytes. */
+  readonly memory?: LogMemory
   readonly segmentsMax: number
   readonly snapshotsMax: number
   /** Ends NOSPACE alarms once there is room again. */
@@ -108,6 +112,8 @@ export interface MemberParts {
   readonly versionMark?: VersionMark | undefined
   /** Wraps a defragmentation; must call `run` once. */
   readonly aroundDefragment?: (run: () => Promise<void>) => Promise<void>
+  /** Returns the status that refuses a client's write for lack of memory; undefined admits it. */
+  readonly admit?: ((request: etcdserverpb.InternalRaftRequest) => Status | undefined) | undefined
   readonly applyObserver?: ApplyObserver
   /** Called after linearizable readers waited long. */
   readonly onLongBarrier?: ((barrier: LongBarrier) => void) | undefined

@@ -179,6 +179,11 @@ export class Member implements MemberApi {
     return this.#proposer.pending
   }
 
+  /** Size of the log entries in memory. */
+  get logBytes(): number {
+    return this.#driver.node.logBytes
+  }
+
   /** Start time of the read whose result is being returned; monotonic. */
   get readBeganMs(): number {
     return this.#reads.lastBeganMs
@@ -189,6 +194,9 @@ export class Member implements MemberApi {
   propose(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
     const refusal = this.parts.accounts.enabled ? this.#refusalOf(request, caller) : undefined
     if (refusal !== undefined) return waiter.onFailed(refusal)
+    const noMemory = this.parts.admit?.(request)
+    // That refusal reveals whether a key exists, so a missing permission goes first.
+    if (noMemory !== undefined) return waiter.onFailed(this.check(bodyOf(request)!, caller) ?? noMemory)
     if (this.committedIndex - this.#machine.appliedIndex > BACKLOG_MAX) return waiter.onFailed(errors.tooManyRequests)
     if (request.txn !== undefined && this.#needsCheck(request.txn))
       return this.#txnRanges.propose(request, caller, waiter)

@@ -168,7 +168,7 @@ export class Replica implements StateMachineListener, RaftObserver {
       policy: options.snapshot,
       lastIndex: started.recovered.snapshot?.index ?? NO_INDEX,
     })
-    this.#retention = startRetention(parts, options.snapshot.catchUpEntries)
+    this.#retention = startRetention(parts, options.snapshot.catchUpEntries, options.memory)
     this.#dropEntries()
     this.databaseSnapshots = new DatabaseSnapshots({
       clock,

@@ -3,6 +3,7 @@ export { Change } from './change.js'
 export type { CompactionObserver } from './compaction.js'
 export { CorruptStore } from './corrupt-store.js'
 export type { HashKvResult } from './hash.js'
+export { type IndexSize, indexSize, type LeaseCounts } from './index-size.js'
 export { LOST_PUTS_KEY } from './lost-puts.js'
 export { FIRST_KEY, nextKey, OPEN_END, rangeEnd } from './key-index.js'
 export type { KeyState } from './key-record.js'
@@ -10,6 +11,7 @@ export { type EncodedRangeOutcome, RangeQuery, type RangeOutcome, SortOrder, Sor
 export { outlineOf, outlinesOf } from './outline.js'
 export { awaitSteps, finish, type Steps } from './slices.js'
 export { Restore } from './restore.js'
+export { RowMemory } from './row-memory.js'
 export { measureRevisions, type RevisionRow, RevisionRows, scanRevisions } from './revision-rows.js'
 export {
   type CompactOutcome,

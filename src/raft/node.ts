@@ -337,6 +337,11 @@ export class RawNode {
     return this.raft.leader
   }
 
+  /** Size of the entries in memory. */
+  get logBytes(): number {
+    return this.raft.log.bytes
+  }
+
   get committed(): Index {
     return this.raft.log.committed
   }

@@ -38,6 +38,7 @@ import {
   storeFolders,
   withWayOut,
 } from './storage-wiring.js'
+import type { StoreMemory } from './store-memory.js'
 
 export interface BootstrapParts {
   readonly report: StartReport
@@ -49,6 +50,7 @@ export interface BootstrapParts {
    */
   readonly closers: (() => Promise<void>)[]
   readonly onRows: () => void
+  readonly indexes: StoreMemory
   readonly fetch: FetchPage
   /** Undefined unless the member finds its place by itself. */
   readonly place: Place | undefined
@@ -154,7 +156,7 @@ async function restoreFirst(
 async function openData(
   config: ServerConfig,
   env: ServerEnvironment,
-  { report, closers, onRows, fetch, place }: BootstrapParts,
+  { report, closers, onRows, indexes, fetch, place }: BootstrapParts,
   rebuild: Rebuild | undefined,
 ): Promise<OpenData> {
   const folders = storeFolders(config, env, () => report.progress())
@@ -183,7 +185,7 @@ async function openData(
   report.step('bootstrapping raft')
   const store = await catchUpStore({ ...env, folders }, opened, started.recovered.snapshot)
   backend.switchTo(store.backend)
-  const state = await openState(config, env, store.backend, onRows)
+  const state = await openState(config, env, store.backend, indexes, onRows)
   closers.push(() => state.store.close())
   checkRecovered(started, state)
   const whole = withoutUnfinished(started, state.applied.index)

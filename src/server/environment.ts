@@ -18,6 +18,7 @@ import type {
 import type { Folders } from '../host/index.js'
 import type { MetricsRegistry } from '../http/index.js'
 import type { PeerNetworkOptions, RaftNetwork } from '../transport/index.js'
+import type { MemoryBudget } from './memory-budget.js'
 import type { MachineFacts } from './start-report.js'
 
 /** Storage of a member's state. */
@@ -70,6 +71,7 @@ export interface ServerEnvironment {
   readonly lookup: LookupHost
   readonly resolver: Resolver
   readonly machine: MachineFacts
+  readonly memory: MemoryBudget
   readonly logger: Logger
   readonly metrics: MetricsRegistry
   /** For `--quorate-restore-from`; undefined: the flag is refused. */

@@ -1,4 +1,5 @@
 export type { Archives, ProcessPeers, ServerEnvironment, StateStorage } from './environment.js'
 export type { JournalPage } from './journal.js'
+export { MemoryBudget } from './memory-budget.js'
 export { Server } from './server.js'
 export { StartFailed, startFailure } from './start-failed.js'

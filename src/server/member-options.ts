@@ -1,17 +1,18 @@
 import { type GateName, SERVER_VERSION, type ServerConfig } from '../config/index.js'
 import type { MemberOptions } from '../member/index.js'
+import type { Shares } from './memory-budget.js'
 
-/** Proposals are refused while more than this many bytes of applied changes wait for the backend. */
-const UNFLUSHED_BYTES_MAX = 64 * 1024 * 1024
 /** Size at which a batch is written early, which bounds the memory of waiting changes. */
-const BATCH_BYTES = UNFLUSHED_BYTES_MAX / 8
+const BATCH_BYTES = 8 * 1024 * 1024
 /** Approximate limit of the log bytes that a restart has to read. */
 const SNAPSHOT_BYTES = 128 * 1024 * 1024
+/** Most log bytes in memory while another member receives a snapshot. */
+const HELD_BYTES = 512 * 1024 * 1024
 
 /** Added by etcd to max-request-bytes for the gRPC receive limit and for splitting watch responses. */
 export const GRPC_OVERHEAD_BYTES = 512 * 1024
 
-export function memberOptions(config: ServerConfig): MemberOptions {
+export function memberOptions(config: ServerConfig, shares: Shares): MemberOptions {
   return {
     name: config.name,
     clientUrls: config.advertiseClientUrls.map((url) => url.text),
@@ -26,13 +27,19 @@ export function memberOptions(config: ServerConfig): MemberOptions {
     commit: {
       intervalMs: config.backendBatchIntervalMs,
       operationsMax: config.backendBatchLimit,
-      bytesMax: BATCH_BYTES,
-      unflushedBytesMax: UNFLUSHED_BYTES_MAX,
+      bytesMax: Math.min(BATCH_BYTES, shares.unflushed / 4),
+      unflushedBytesMax: shares.unflushed,
     },
     snapshot: {
       everyEntries: config.snapshotCount,
-      everyBytes: SNAPSHOT_BYTES,
+      // A start holds these entries in the share of snapshots, together with a segment before them.
+      everyBytes: Math.min(SNAPSHOT_BYTES, shares.snapshots / 2),
       catchUpEntries: config.snapshotCatchUpEntries,
+    },
+    memory: {
+      proposalBytes: shares.proposals,
+      logBytes: shares.raft_log,
+      heldLogBytes: Math.min(HELD_BYTES, shares.raft_log + shares.snapshots),
     },
     segmentsMax: config.maxWals,
     snapshotsMax: config.maxSnapshots,

@@ -65,6 +65,8 @@ export function networkOptions(
     writeTimeoutMs: config.peerWriteTimeoutMs,
     localAddress: config.peerLocalAddress,
     maxRequestBytes: config.maxRequestBytes,
+    // Queued proposals share their bytes with the pending ones, and none of them should be dropped.
+    queueBytes: env.memory.shares.peer_queues + env.memory.shares.proposals,
     tls,
     requestOptions: () => peerRequestOptions(tls),
   }

@@ -65,6 +65,7 @@ import { LateGateway } from './gateway-wiring.js'
 import { addServerGauges } from './gauges.js'
 import { openLogin } from './login-wiring.js'
 import { GRPC_OVERHEAD_BYTES, memberOptions } from './member-options.js'
+import { limitIndex, meterMember, reportBudget } from './memory-wiring.js'
 import { LoggedJournal } from './journal.js'
 import { PLACE_PAGE } from './place/ask.js'
 import { FirstState } from './place/first-state.js'
@@ -74,6 +75,7 @@ import { accessTo, clientPages, memberHealth, peerPages, startingHealth } from '
 import { createInvoker } from './invoker-wiring.js'
 import { StartReport } from './start-report.js'
 import { hasLog, snapshotLoader, storeFolders } from './storage-wiring.js'
+import { StoreMemory } from './store-memory.js'
 import { openClientTls, openPeerTls } from './tls-wiring.js'
 import { openVersionMark } from './version-mark.js'
 import { TraceLines } from './trace-lines.js'
@@ -91,6 +93,7 @@ export class Server {
   #env: ServerEnvironment
   readonly #report: StartReport
   readonly #journal: LoggedJournal
+  readonly #indexes: StoreMemory
   /** Closers of the open parts, oldest first. */
   readonly #closers: (() => Promise<void>)[] = []
   #member: Member | undefined
@@ -114,6 +117,8 @@ export class Server {
     this.#env = env
     this.#report = new StartReport(config, env.logger, env.clock)
     this.#journal = new LoggedJournal(env)
+    this.#indexes = new StoreMemory(env.memory, env.logger)
+    env.memory.addMetrics(env.metrics)
     this.#health = startingHealth(env.clock, () => this.#report.movedMs)
     env.metrics.gaugeFrom('etcd_disk_defrag_inflight', '', () => (this.#defragmenting > 0 ? 1 : 0))
   }
@@ -192,6 +197,7 @@ export class Server {
     this.#config = config
     const dial: PeerDialTls = { ...peerTls.dial, ...peerNames }
     report.starting(config, this.#env.machine, isRestart)
+    reportBudget(this.#env)
 
     const tracing = await openTracing(config, this.#env)
     this.#tracing = tracing
@@ -214,7 +220,17 @@ export class Server {
       const http = route(placePages, notFound)
       peerPort.serve({ grpc: createWaitingGrpc(config, this.#env, http), http })
     }
-    const parts = { report, dial, journal, closers: this.#closers, onRows, fetch, firstState, place }
+    const parts = {
+      report,
+      dial,
+      journal,
+      closers: this.#closers,
+      onRows,
+      indexes: this.#indexes,
+      fetch,
+      firstState,
+      place,
+    }
     const data = await bootstrap(config, this.#env, parts)
     const { state, started } = data
     this.#rebuild = data.rebuild
@@ -224,6 +240,9 @@ export class Server {
     const member = this.#createMember(data, network, login, versionMark)
     this.#member = member
     report.bootstrapped(started, member)
+    meterMember(this.#env.memory, member, network)
+    // Consensus has its own list, and drops entries as they are applied. This one would keep them all.
+    Object.assign(started.recovered, { entries: [] })
     const wayBack = new WayBack(config, this.#env, { ...data, network, member })
     this.#closers.push(() => wayBack.leave())
     const peerPagesHandler = peerListener(network, createPeerHandler(peerPages(member, logger, placePages)))
@@ -405,7 +424,8 @@ export class Server {
         folders: storeFolders(config, this.#env),
         store,
         switched: backend,
-        load: snapshotLoader(config, this.#env, () => this.#member?.noteRows()),
+        indexes: this.#indexes,
+        load: snapshotLoader(config, this.#env, this.#indexes, () => this.#member?.noteRows()),
         // Members without a disk have no members of etcd beside them.
         ...(this.#env.storage === undefined && {
           receiveDatabase: () => ReceivedDatabase.begin(this.#env.fs, config.snapDir, config.maxLearners),
@@ -414,6 +434,7 @@ export class Server {
       started,
       journal: this.#journal,
       applyObserver,
+      admit: limitIndex(this.#env, this.#indexes, state.store, this.#closers),
       onFatal: (error: Error) => this.#end(error),
       onRemoved: () => this.#endAsRemoved(),
       onLongBarrier: (barrier: LongBarrier) => this.#traces?.writeBarrier(barrier),
@@ -431,7 +452,7 @@ export class Server {
       planDatabaseFile: planSnapshotFile,
     }
     const followed = this.#tracing?.follow(parts, (request) => network.sendTraced(request)) ?? parts
-    return new Member(this.#audit?.follow(followed) ?? followed, memberOptions(this.#config))
+    return new Member(this.#audit?.follow(followed) ?? followed, memberOptions(this.#config, this.#env.memory.shares))
   }
 
   #slowApplies(): Counter {

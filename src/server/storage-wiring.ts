@@ -38,6 +38,7 @@ import {
   openWal,
   readWal,
 } from '../storage/index.js'
+import type { StoreMemory } from './store-memory.js'
 
 const LOCK_RETRY_MS = 100
 const LOCK_REPORT_MS = 10_000
@@ -67,6 +68,8 @@ async function openBackend(
         outlineOf,
         onProgress,
         onDamage: env.onFatal,
+        memoryBytes: env.memory.shares.leveldb,
+        meter: (heldBytes) => env.memory.meter('leveldb', heldBytes),
         syncWrites: !config.unsafeNoFsync,
         onRepair: ({ path, reason }) => logger.warn('repaired backend db', { path, reason }),
       })
@@ -87,20 +90,27 @@ async function openBackend(
   }
 }
 
-export function openState(
+export async function openState(
   config: ServerConfig,
   env: ServerEnvironment,
   backend: Backend,
+  indexes: StoreMemory,
   onRows: () => void,
 ): Promise<LoadedState> {
-  return loadState(backend, { ...loadOptions(config, env, onRows), metrics: env.metrics })
+  const restored = await indexes.load(backend)
+  const state = await loadState(backend, { ...loadOptions(config, env, onRows), metrics: env.metrics }, restored)
+  indexes.use(restored, state.lessor)
+  return state
 }
 
 /** Loads the state of a received snapshot, with the same row counter as the state that it replaces. */
 export const snapshotLoader =
-  (config: ServerConfig, env: ServerEnvironment, onRows: () => void) =>
-  ({ backend, restored }: ReceivedStore): Promise<LoadedState> =>
-    loadState(backend, loadOptions(config, env, onRows), restored)
+  (config: ServerConfig, env: ServerEnvironment, indexes: StoreMemory, onRows: () => void) =>
+  async ({ backend, restored }: ReceivedStore): Promise<LoadedState> => {
+    const state = await loadState(backend, loadOptions(config, env, onRows), restored)
+    indexes.use(restored)
+    return state
+  }
 
 function loadOptions(config: ServerConfig, env: ServerEnvironment, onRows: () => void): LoadOptions {
   return {

@@ -19,6 +19,7 @@ const OTHER: Readonly<Record<Exclude<Kind, 'bool' | 'ignored'>, string>> = {
   uint64: '7',
   uint32: '7',
   duration: '7s',
+  size: '768MiB',
   urls: 'http://127.0.0.1:7',
   origins: 'http://127.0.0.1:7',
   set: 'other',

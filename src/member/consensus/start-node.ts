@@ -9,10 +9,20 @@ import { LogRetention } from './log-retention.js'
 
 /** Bytes of entries per apply turn: about 200 small writes, a few milliseconds. */
 const APPLY_TURN_BYTES = 64 * 1024
-/** Bytes of applied entries kept in memory for members that lag a little. */
-const CATCH_UP_BYTES_MAX = 128 * 1024 * 1024
-/** The same bound while a member receives a snapshot and will need the entries after it. */
-const HELD_BYTES_MAX = 4 * CATCH_UP_BYTES_MAX
+/** Members whose proposals a leader holds uncommitted before it drops any. */
+const PROPOSERS = 3
+
+/** Memory for the log. */
+export interface LogMemory {
+  /** Bytes of this member's proposals without a result. */
+  readonly proposalBytes: number
+  /** Bytes of applied entries kept for members that lag a little. */
+  readonly logBytes: number
+  /** The same bound while a member receives a snapshot and will need the entries after it. */
+  readonly heldLogBytes: number
+}
+
+const UNLIMITED: LogMemory = { proposalBytes: Infinity, logBytes: Infinity, heldLogBytes: Infinity }
 
 interface Recovered {
   readonly started: Started
@@ -22,7 +32,12 @@ interface Recovered {
 /** The applied index is that of the backend; the configuration belongs to the same index. */
 export function startNode(
   { started, applied, membership, random }: Recovered & { readonly membership: Membership; readonly random: Random },
-  options: { readonly electionTicks: number; readonly preVote: boolean; readonly readReplica?: object | undefined },
+  options: {
+    readonly electionTicks: number
+    readonly preVote: boolean
+    readonly readReplica?: object | undefined
+    readonly memory?: LogMemory
+  },
   snapshotSource: RaftConfig['snapshotSource'],
 ): RawNode {
   const { recovered } = started
@@ -34,6 +49,10 @@ export function startNode(
       preVote: options.preVote,
       checkQuorum: true,
       ...DEFAULT_LIMITS,
+      maxUncommittedBytes: Math.min(
+        DEFAULT_LIMITS.maxUncommittedBytes,
+        PROPOSERS * (options.memory ?? UNLIMITED).proposalBytes,
+      ),
       maxCommittedBytesPerReady: APPLY_TURN_BYTES,
       stepDownOnRemoval: false,
       isReadReplica: options.readReplica !== undefined,
@@ -50,12 +69,16 @@ export function startNode(
   )
 }
 
-export function startRetention({ started, applied }: Recovered, catchUpEntries: number): LogRetention {
+export function startRetention(
+  { started, applied }: Recovered,
+  catchUpEntries: number,
+  memory = UNLIMITED,
+): LogRetention {
   const { recovered } = started
   const retention = new LogRetention({
     entriesMax: catchUpEntries,
-    bytesMax: CATCH_UP_BYTES_MAX,
-    heldBytesMax: HELD_BYTES_MAX,
+    bytesMax: memory.logBytes,
+    heldBytesMax: memory.heldLogBytes,
     after: recovered.snapshot?.index ?? NO_INDEX,
   })
   retention.note(recovered.entries.filter(({ index }) => index <= applied.index))

@@ -2,7 +2,7 @@
 
 import type { BackendFolders, BackendView, Logger, StoreFolder } from '../../env/index.js'
 import { type RowStreamHeader, encodeRows } from './row-stream.js'
-import { StoreBuild } from './store-build.js'
+import { StoreBuild, unlimitedIndexes } from './store-build.js'
 import type { OpenStore } from './stores.js'
 
 /**
@@ -15,7 +15,7 @@ export async function buildStore(
   view: Pick<BackendView, 'scan'>,
   header: RowStreamHeader,
 ): Promise<OpenStore> {
-  const build = await StoreBuild.begin(folders, folder, logger)
+  const build = await StoreBuild.begin(folders, folder, unlimitedIndexes(logger))
   try {
     for await (const chunk of encodeRows(view, header)) await build.add(chunk)
     const { backend } = await build.finish(header.clusterId, header)

@@ -5,7 +5,7 @@ export { SnapshotInstaller, type MemberState } from './installer.js'
 export { SnapshotReceiver } from './receiver.js'
 export { MalformedRows } from './row-stream.js'
 export { SnapshotSender } from './sender.js'
-export type { ReceivedStore } from './store-build.js'
+export type { IndexBuilder, ReceivedStore } from './store-build.js'
 export {
   type LogReaches,
   type OpenStore,

@@ -8,12 +8,14 @@ import type { raftpb } from '../../proto/index.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import { ArrivingRows, type ReceiveDatabase } from './arriving-rows.js'
 import type { Installation } from './installation.js'
-import { type ReceivedStore, StoreBuild } from './store-build.js'
+import { type IndexBuilder, type ReceivedStore, StoreBuild, unlimitedIndexes } from './store-build.js'
 import { SnapshotLost, completeStore, discard, isSamePoint } from './stores.js'
 
 export interface ReceiverOptions {
   readonly folders: BackendFolders
   readonly logger: Logger
+  /** Default: no memory limit. */
+  readonly indexes?: IndexBuilder | undefined
   readonly clusterId: ClusterId
   readonly installation: Installation
   /** Returns the unused place, once the store that was there has no readers and is removed. */
@@ -104,9 +106,9 @@ export class SnapshotReceiver {
   }
 
   async #begin(): Promise<ArrivingRows> {
-    const { folders, logger, place, receiveDatabase } = this.#options
+    const { folders, logger, place, receiveDatabase, indexes = unlimitedIndexes(logger) } = this.#options
     await this.#dropReceived()
-    const build = await StoreBuild.begin(folders, await place(), logger)
+    const build = await StoreBuild.begin(folders, await place(), indexes)
     this.#arriving = new ArrivingRows(build, receiveDatabase)
     return this.#arriving
   }

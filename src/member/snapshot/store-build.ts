@@ -7,7 +7,7 @@
 
 import { type AppliedPoint, CONSISTENT_INDEX } from '../../apply/index.js'
 import type { ClusterId } from '../../base/index.js'
-import type { BackendFolders, BackendRow, BackendSlice, Bucket, Logger, StoreFolder } from '../../env/index.js'
+import type { Backend, BackendFolders, BackendRow, BackendSlice, Bucket, Logger, StoreFolder } from '../../env/index.js'
 import { Restore } from '../../mvcc/index.js'
 import { MalformedRows, RowStreamReader } from './row-stream.js'
 import { type OpenStore, RECEIVED_INDEX, discard, isSamePoint, receivedPointOf } from './stores.js'
@@ -22,6 +22,19 @@ export interface ReceivedStore extends OpenStore {
   readonly restored: Restore
 }
 
+/** Makes the key index of an arriving store, within the member's memory. */
+export interface IndexBuilder {
+  begin(backend: Backend): Restore
+  /** Called after each chunk. @throws Error when the index does not fit */
+  check(restore: Restore): void
+}
+
+/** Builds indexes of any size. */
+export const unlimitedIndexes = (logger: Logger): IndexBuilder => ({
+  begin: (backend) => new Restore(backend, { logger, indexesAtOnce: true }),
+  check: () => undefined,
+})
+
 export class StoreBuild {
   readonly #folders: BackendFolders
   readonly #store: OpenStore
@@ -33,20 +46,22 @@ export class StoreBuild {
   readonly #arena = Buffer.allocUnsafe(BATCH_BYTES + BATCH_BYTES / 2)
   #arenaBytes = 0
   #batch: BackendRow[] = []
+  readonly #indexes: IndexBuilder
   readonly #restore: Restore
   /** Rows of the current chunk for `#restore`. */
   #revisions: BackendSlice[number][] = []
 
-  private constructor(folders: BackendFolders, store: OpenStore, logger: Logger) {
+  private constructor(folders: BackendFolders, store: OpenStore, indexes: IndexBuilder) {
     this.#folders = folders
     this.#store = store
-    this.#restore = new Restore(store.backend, { logger, indexesAtOnce: true })
+    this.#indexes = indexes
+    this.#restore = indexes.begin(store.backend)
   }
 
   /** Builds in `folder`, which is emptied first. */
-  static async begin(folders: BackendFolders, folder: StoreFolder, logger: Logger): Promise<StoreBuild> {
+  static async begin(folders: BackendFolders, folder: StoreFolder, indexes: IndexBuilder): Promise<StoreBuild> {
     await folders.remove(folder)
-    return new StoreBuild(folders, { folder, backend: await folders.open(folder) }, logger)
+    return new StoreBuild(folders, { folder, backend: await folders.open(folder) }, indexes)
   }
 
   /** Adds a chunk, borrowed until the promise settles. @throws MalformedRows, CorruptStore */
@@ -54,6 +69,7 @@ export class StoreBuild {
     this.#reader.push(chunk)
     this.#restore.add(this.#revisions)
     this.#revisions = []
+    this.#indexes.check(this.#restore)
     if (this.#arenaBytes >= BATCH_BYTES || this.#batch.length >= BATCH_ROWS) await this.#write()
   }
 

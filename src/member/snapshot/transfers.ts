@@ -20,7 +20,7 @@ import type { BackendCommitter } from '../state/backend-committer.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { LoadedState } from '../state/load-state.js'
 import type { ReceiveDatabase } from './arriving-rows.js'
-import type { ReceivedStore } from './store-build.js'
+import type { IndexBuilder, ReceivedStore } from './store-build.js'
 import type { OpenStore } from './stores.js'
 import type { SwitchedBackend } from './switched-backend.js'
 
@@ -30,6 +30,8 @@ export interface SnapshotParts {
   /** Store in use, and the backend through which all parts read it. */
   readonly store: OpenStore
   readonly switched: SwitchedBackend
+  /** Default: no memory limit. */
+  readonly indexes?: IndexBuilder | undefined
   /** Loads a whole state from a received store, in slices and without metrics. */
   readonly load: (received: ReceivedStore) => Promise<LoadedState>
   /** Undefined refuses snapshots of members that run etcd. */
@@ -88,6 +90,7 @@ export class SnapshotTransfers {
       logger,
       installation,
       clusterId,
+      indexes: snapshots.indexes,
       place: () => installer.place(),
       receiveDatabase: snapshots.receiveDatabase,
       driver,

@@ -43,6 +43,10 @@ export interface LevelBackendOptions {
    * its log through the page cache and skips damaged parts of it), which a state machine cannot repair. Default true.
    */
   readonly syncWrites?: boolean
+  /** Bytes for LevelDB's block cache and its two write buffers. Default 16 MiB. */
+  readonly memoryBytes?: number
+  /** Receives a function that returns the memory which LevelDB uses now. */
+  readonly meter?: (heldBytes: () => number) => void
   /** Called when damaged batches at the end were dropped; the store then has the state before them. */
   readonly onRepair?: (repair: Pick<StoreRepair, 'path' | 'reason'>) => void
 }
@@ -103,7 +107,10 @@ export class LevelBackend implements Backend {
         options.onRepair?.(repair)
         await repair.apply()
       }
-      const level = await openLevel(folder)
+      const level = await openLevel(folder, options.memoryBytes)
+      options.meter?.(() =>
+        level.status === 'open' ? Number(level.getProperty('leveldb.approximate-memory-usage')) : 0,
+      )
       return new LevelBackend(folder, level, options.syncWrites ?? true)
     } catch (error) {
       OPEN_HERE.delete(folder)
@@ -233,10 +240,12 @@ const mustBeFree = async (path: string): Promise<void> => {
   if (names.includes('LOG')) await rename(join(path, 'LOG.old'), join(path, 'LOG'))
 }
 
-const openLevel = async (path: string): Promise<Level> => {
+const openLevel = async (path: string, memoryBytes = 16 * 1024 * 1024): Promise<Level> => {
   const level: Level = new ClassicLevel<Uint8Array, Uint8Array>(path, {
     keyEncoding: 'view',
     valueEncoding: 'view',
+    cacheSize: Math.floor(memoryBytes / 2),
+    writeBufferSize: Math.floor(memoryBytes / 4),
   })
   await level.open()
   return level

@@ -35,7 +35,7 @@ export class StreamWriter {
     this.#context = context
     this.#to = to
     this.#kind = kind
-    this.#bytesMax = kind === 'msgapp' ? PEER_LIMITS.appendQueueBytes : PEER_LIMITS.controlQueueBytes
+    this.#bytesMax = kind === 'msgapp' ? context.queueBytesMax : PEER_LIMITS.controlQueueBytes
     this.#onLost = onLost
   }
 

@@ -15,18 +15,24 @@ export const createPeerNetwork = (options: PeerNetworkOptions): RaftNetwork =>
   new SwitchedNetwork(new PeerContext(options))
 
 class SwitchedNetwork implements RaftNetwork, LinksOwner {
+  readonly #context: PeerContext
   readonly #own: GrpcPeerNetwork
   readonly #etcd: EtcdLinks
   /** Members that speak etcd's protocol. */
   readonly #etcdMembers = new Set<MemberId>()
 
   constructor(context: PeerContext) {
+    this.#context = context
     this.#own = new GrpcPeerNetwork(context)
     this.#etcd = new EtcdLinks(context, this)
   }
 
   get services(): readonly Service[] {
     return this.#own.services
+  }
+
+  get queuedBytes(): number {
+    return this.#context.queued.bytes
   }
 
   open(receiver: PeerReceiver<raftpb.Message>): void {

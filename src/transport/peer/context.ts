@@ -18,6 +18,9 @@ export class PeerContext {
   readonly frameBytesMax: number
   readonly readTimeoutMs: number
   readonly writeTimeoutMs: number
+  /** Limit of one lane's queue, and the bytes in all of them. */
+  readonly queueBytesMax: number
+  readonly queued = { bytes: 0 }
   #turns: Turns | undefined
 
   constructor(options: PeerNetworkOptions) {
@@ -25,6 +28,7 @@ export class PeerContext {
     this.metrics = new PeerMetrics(options.metrics, options.memberId)
     this.incarnationId = options.random.uint64()
     this.frameBytesMax = peerFrameBytes(options.maxRequestBytes)
+    this.queueBytesMax = Math.min(options.queueBytes ?? Infinity, PEER_LIMITS.appendQueueBytes)
     this.readTimeoutMs = options.readTimeoutMs ?? PEER_LIMITS.silenceMs
     this.writeTimeoutMs = options.writeTimeoutMs ?? PEER_LIMITS.silenceMs
   }

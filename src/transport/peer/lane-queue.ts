@@ -9,9 +9,12 @@ export class LaneQueue {
   readonly #bytesMax: number
   readonly #messages = new RingQueue<raftpb.Message>(64)
   readonly #sizes = new RingQueue<number>(64)
+  readonly #all: { bytes: number }
   #bytes = 0
 
-  constructor(bytesMax: number) {
+  /** `all` sums the bytes of several queues. */
+  constructor(bytesMax: number, all = { bytes: 0 }) {
+    this.#all = all
     this.#bytesMax = bytesMax
   }
 
@@ -27,6 +30,7 @@ export class LaneQueue {
     this.#messages.push(message)
     this.#sizes.push(size)
     this.#bytes += size
+    this.#all.bytes += size
     return true
   }
 
@@ -41,6 +45,7 @@ export class LaneQueue {
       total += size
     }
     this.#bytes -= total
+    this.#all.bytes -= total
   }
 
   /** Drops all messages and returns their number. */
@@ -48,6 +53,7 @@ export class LaneQueue {
     const { length } = this.#messages
     this.#messages.clear()
     this.#sizes.clear()
+    this.#all.bytes -= this.#bytes
     this.#bytes = 0
     return length
   }

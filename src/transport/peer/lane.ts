@@ -113,8 +113,9 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     this.#owner = owner
     this.#kind = kind
     this.#instruments = context.metrics.of(owner.id)
-    this.#queue = new LaneQueue(kind.queueBytesMax)
-    this.#urgent = new LaneQueue(kind.queueBytesMax)
+    const bytesMax = Math.min(kind.queueBytesMax, context.queueBytesMax)
+    this.#queue = new LaneQueue(bytesMax, context.queued)
+    this.#urgent = new LaneQueue(bytesMax, context.queued)
   }
 
   get isOpen(): boolean {

@@ -29,6 +29,8 @@ export interface PeerNetworkOptions {
   readonly localAddress?: string | undefined
   /** Limits the size of frames, see `peerFrameBytes`; must be the same on all members. */
   readonly maxRequestBytes: number
+  /** Lowers `PEER_LIMITS.appendQueueBytes`. */
+  readonly queueBytes?: number
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
@@ -63,6 +65,8 @@ export interface RaftNetwork extends PeerNetwork<raftpb.Message> {
    * etcd.
    */
   readonly respond?: (request: IncomingMessage, response: ServerResponse) => boolean
+  /** Bytes of messages that wait for their lanes. */
+  readonly queuedBytes?: number
   /** Starts delivering messages to `receiver`, and dialling. Called once. */
   open(receiver: PeerReceiver<raftpb.Message>): void
 }

@@ -1,0 +1,12 @@
+// The memory of the process that runs a server.
+
+export interface ProcessMemory {
+  /** Bytes beyond which the system kills the process. */
+  readonly availableBytes: number
+  readonly source: 'cgroup' | 'machine'
+  /** Bytes of long-lived objects beyond which V8 ends the process. Fixed when it starts. */
+  readonly heapLimitBytes: number
+  /** Part of both that one server takes by default: less than 1 beside other servers or a host program. */
+  readonly share: number
+  residentBytes(): number
+}

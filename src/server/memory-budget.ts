@@ -1,0 +1,102 @@
+// Divides a member's memory limit into shares, and reports who holds what.
+//
+// Node.js takes a fixed part. Each holder gets a percentage of the rest, up to the size beyond which it gains nothing.
+// The key index takes what the others leave. It exists twice while a member receives a snapshot, so the share of
+// snapshots is as large; a leader uses that share for the log that the receiver will need.
+//
+// Rejected: one pool that all holders draw from. A burst of one kind would starve the others, and no operator could
+// calculate how many keys fit.
+
+import { MEMORY_BYTES_MIN, type ServerConfig } from '../config/index.js'
+import type { ProcessMemory } from '../env/index.js'
+import type { MetricsRegistry } from '../http/index.js'
+
+const MIB = 1024 * 1024
+/** Node.js, compiled code, V8's young generation, and garbage between two collections. */
+const RUNTIME_BYTES = 128 * MIB
+/** Part of V8's heap limit for one key index: a second one and garbage need the rest. */
+const INDEX_HEAP_PART = 0.4
+
+/** For each buffer its percentage of the memory that Node.js leaves, and its largest size in MiB. */
+const BUFFERS = {
+  row_cache: [8, 96],
+  row_slots: [2, 32],
+  page_lists: [1, 16],
+  leveldb: [1, 16],
+  unflushed: [4, 64],
+  proposals: [5, 256],
+  raft_log: [5, 128],
+  peer_queues: [1, 256],
+  large_reads: [7, 256],
+  watch_backlogs: [2, 256],
+  send_queues: [2, 256],
+  partial_requests: [2, 256],
+} as const
+
+/** These hold two requests of the largest size under any limit. */
+const OF_REQUESTS: readonly Holder[] = ['unflushed', 'proposals', 'partial_requests']
+
+export type Holder = keyof typeof BUFFERS | 'audit' | 'key_index' | 'snapshots' | 'runtime'
+export type Shares = Readonly<Record<Holder, number>>
+
+export type BudgetConfig = Pick<ServerConfig, 'memoryLimitBytes' | 'maxRequestBytes'> & {
+  readonly audit: { readonly bufferBytes: number } | undefined
+}
+
+export class MemoryBudget {
+  readonly limitBytes: number
+  readonly source: 'flag' | ProcessMemory['source']
+  readonly shares: Shares
+  /** Limit for the part of one key index that is in V8's heap. */
+  readonly indexHeapBytes: number
+  readonly process: ProcessMemory
+  readonly #meters: (readonly [Holder, () => number])[] = []
+
+  constructor(config: BudgetConfig, process: ProcessMemory) {
+    this.limitBytes = config.memoryLimitBytes ?? Math.floor(process.availableBytes * process.share)
+    this.source = config.memoryLimitBytes === undefined ? process.source : 'flag'
+    // A cgroup below the minimum does not stop a start: small stores fit.
+    this.shares = divide(Math.max(this.limitBytes, MEMORY_BYTES_MIN), config)
+    // Servers that share a process also share its garbage, so the heap is divided only between several of them.
+    this.indexHeapBytes = Math.floor(process.heapLimitBytes * Math.min(1, 2 * process.share) * INDEX_HEAP_PART)
+    this.process = process
+  }
+
+  /** Counts the result of `heldBytes` for `holder`, in addition to its other meters. */
+  meter(holder: Exclude<Holder, 'runtime'>, heldBytes: () => number): void {
+    this.#meters.push([holder, heldBytes])
+  }
+
+  /** Returns the bytes of each holder that has a meter. `runtime` is the rest of the resident memory. */
+  held(): ReadonlyMap<Holder, number> {
+    const held = new Map<Holder, number>()
+    for (const [holder, read] of this.#meters) held.set(holder, (held.get(holder) ?? 0) + read())
+    return held.set('runtime', Math.max(0, this.process.residentBytes() - sum(held.values())))
+  }
+
+  addMetrics(metrics: MetricsRegistry): void {
+    metrics.gauge('quorate_memory_limit_bytes', 'Memory limit of this member.').set(this.limitBytes)
+    const shares = metrics.gauges('quorate_memory_share_bytes', 'Part of the memory limit for a holder.', ['holder'])
+    for (const [holder, bytes] of Object.entries(this.shares)) shares(holder).set(bytes)
+    const used = metrics.gauges('quorate_memory_used_bytes', 'Memory that a holder uses now.', ['holder'])
+    metrics.beforeRender(() => this.held().forEach((bytes, holder) => used(holder).set(bytes)))
+  }
+}
+
+function divide(limitBytes: number, { maxRequestBytes, audit }: BudgetConfig): Shares {
+  const auditBytes = audit?.bufferBytes ?? 0
+  // Flags that size a buffer win. The sum may then exceed a small limit.
+  const usable = Math.max(limitBytes - RUNTIME_BYTES - auditBytes, MEMORY_BYTES_MIN - RUNTIME_BYTES)
+  const buffers = Object.entries(BUFFERS).map(([holder, [percent, mibMax]]) => {
+    const least = OF_REQUESTS.includes(holder as Holder) ? 2 * maxRequestBytes : 0
+    return [holder, Math.floor(Math.min(Math.max((usable * percent) / 100, least), mibMax * MIB))] as const
+  })
+  const half = Math.floor(Math.max(usable - sum(buffers.map(([, bytes]) => bytes)), usable / 2) / 2)
+  const sizes = Object.fromEntries(buffers) as Record<keyof typeof BUFFERS, number>
+  return { ...sizes, audit: auditBytes, key_index: half, snapshots: half, runtime: RUNTIME_BYTES }
+}
+
+const sum = (numbers: Iterable<number>): number => [...numbers].reduce((total, each) => total + each, 0)
+
+/** Formats a size for messages, as `--quorate-memory-limit` accepts it. */
+export const mib = (bytes: number): string => `${Math.ceil(bytes / MIB)}MiB`

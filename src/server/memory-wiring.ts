@@ -1,0 +1,47 @@
+// Connects the memory budget with the parts of a running member.
+
+import { MEMORY_BYTES_MIN } from '../config/index.js'
+import type { Member, MemberParts } from '../member/index.js'
+import type { Store } from '../mvcc/index.js'
+import type { RaftNetwork } from '../transport/index.js'
+import type { ServerEnvironment } from './environment.js'
+import { INDEX_CHECK_MS, IndexLimit } from './index-limit.js'
+import { type MemoryBudget, mib } from './memory-budget.js'
+import type { StoreMemory } from './store-memory.js'
+
+export function reportBudget({ memory, logger }: ServerEnvironment): void {
+  const { limitBytes, source, shares, process } = memory
+  const fields = { limit: mib(limitBytes), source, 'key-index-limit': mib(shares.key_index) }
+  logger.info('memory budget', fields)
+  if (limitBytes < MEMORY_BYTES_MIN)
+    logger.warn('the member has less memory than it needs under load', { ...fields, needed: mib(MEMORY_BYTES_MIN) })
+  if (limitBytes > process.availableBytes) {
+    const available = mib(process.availableBytes)
+    logger.warn(`--quorate-memory-limit exceeds the memory of the ${process.source}`, { ...fields, available })
+  }
+}
+
+/** Returns the check of clients' writes against the size of the key index. */
+export function limitIndex(
+  { memory, clock, logger, metrics }: ServerEnvironment,
+  indexes: StoreMemory,
+  store: Store,
+  closers: (() => Promise<void>)[],
+): MemberParts['admit'] {
+  const limit = new IndexLimit({ budget: memory, size: () => indexes.size(), store, logger, metrics })
+  const help = 'Writes that were refused because the key index is at its memory limit.'
+  metrics.counterFrom('quorate_memory_refused_writes_total', help, () => limit.refused)
+  limit.check()
+  const timer = clock.every(INDEX_CHECK_MS, () => limit.check())
+  closers.push(async () => timer.cancel())
+  return limit.refusalOf
+}
+
+export function meterMember(budget: MemoryBudget, member: Member, network: RaftNetwork): void {
+  const { store } = member.parts
+  const logMax = budget.shares.raft_log
+  budget.meter('unflushed', () => store.pendingBytes + store.writingBytes)
+  budget.meter('raft_log', () => Math.min(member.logBytes, logMax))
+  budget.meter('snapshots', () => Math.max(0, member.logBytes - logMax))
+  budget.meter('peer_queues', () => network.queuedBytes ?? 0)
+}

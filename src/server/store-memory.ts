@@ -1,0 +1,140 @@
+// Builds key indexes within the memory budget, at a start and from a received snapshot. One that cannot fit ends with an
+// error that names the memory it needs, before the system or V8 ends the process.
+
+import type { Backend, Logger } from '../env/index.js'
+import type { IndexBuilder } from '../member/index.js'
+import { type IndexSize, type LeaseCounts, Restore, RowMemory, indexSize, outlinesOf } from '../mvcc/index.js'
+import { type MemoryBudget, mib } from './memory-budget.js'
+import { StartFailed } from './start-failed.js'
+
+/** Memory of a process whose buffers are empty, and the part of it in V8's heap. */
+const IDLE: IndexSize = { bytes: 96 * 1024 * 1024, heapBytes: 16 * 1024 * 1024 }
+/** Part of its heap limit that V8 can fill without collecting all the time. */
+const HEAP_USABLE = 0.8
+/** Temporary heap for each key of an index that is sorted at the end. */
+const SORTING_BYTES = 100
+
+export class StoreMemory implements IndexBuilder {
+  readonly #budget: MemoryBudget
+  readonly #logger: Logger
+  #current: Restore | undefined
+  /** Weak, because the index of an aborted transfer holds its memory until it is collected, and no longer. */
+  #arriving: WeakRef<Restore> | undefined
+  #leases: LeaseCounts = { size: 0, attachedKeys: 0 }
+
+  constructor(budget: MemoryBudget, logger: Logger) {
+    this.#budget = budget
+    this.#logger = logger
+    budget.meter('key_index', () => this.size().bytes)
+    budget.meter('snapshots', () => sizeOf(this.#arriving?.deref()).bytes)
+    budget.meter('row_cache', () => this.#current?.log.cachedBytes ?? 0)
+    budget.meter('row_slots', () => this.#current?.log.spareBytes ?? 0)
+  }
+
+  /** Size of the index in use. */
+  size(): IndexSize {
+    return sizeOf(this.#current, this.#leases)
+  }
+
+  /** Makes `restored` the index in use. */
+  use(restored: Restore, leases = this.#leases): void {
+    this.#current = restored
+    this.#leases = leases
+    this.#arriving = undefined
+  }
+
+  /**
+   * Reads the index of the member's own store. Only physical limits count, so that an operator can delete keys from a
+   * store that is beyond its share.
+   * @throws StartFailed, CorruptStore
+   */
+  async load(backend: Backend): Promise<Restore> {
+    try {
+      return await this.#scan(backend, false)
+    } catch (error) {
+      if (!(error instanceof DoesNotFit)) throw error
+    }
+    try {
+      // Slower, but without temporary memory.
+      return await this.#scan(backend, true)
+    } catch (error) {
+      if (!(error instanceof DoesNotFit)) throw error
+      let outlineBytes = 0
+      for await (const outlines of outlinesOf(backend)) outlineBytes += lengthOf(outlines)
+      const whole = outlineBytes / error.outlineBytes
+      const size = { bytes: error.size.bytes * whole, heapBytes: error.size.heapBytes * whole }
+      throw new StartFailed(`not enough memory for the key index of this store: ${this.#shortage(size)}`)
+    }
+  }
+
+  begin(backend: Backend): Restore {
+    const restore = this.#restore(backend, true)
+    this.#arriving = new WeakRef(restore)
+    return restore
+  }
+
+  check(arriving: Restore): void {
+    const shortage = this.#shortage(add(this.size(), sizeOf(arriving)))
+    if (shortage !== undefined)
+      throw new Error(`not enough memory for the key index of the snapshot beside the member's own: so far ${shortage}`)
+  }
+
+  async #scan(backend: Backend, indexesAtOnce: boolean): Promise<Restore> {
+    const restore = this.#restore(backend, indexesAtOnce)
+    let outlineBytes = 0
+    await restore.scan((outlines) => {
+      outlineBytes += lengthOf(outlines)
+      const sorting = indexesAtOnce ? 0 : restore.index.records.size * SORTING_BYTES
+      const size = add(sizeOf(restore), { bytes: sorting, heapBytes: sorting })
+      if (this.#shortage(size) !== undefined) throw new DoesNotFit(size, outlineBytes)
+    })
+    return restore
+  }
+
+  #restore(backend: Backend, indexesAtOnce: boolean): Restore {
+    const { shares } = this.#budget
+    const rowMemory = new RowMemory(false, shares.row_slots)
+    return new Restore(backend, { logger: this.#logger, cacheBytes: shares.row_cache, rowMemory, indexesAtOnce })
+  }
+
+  /** Describes what the process lacks for indexes of this size; undefined when they fit. */
+  #shortage(size: IndexSize): string | undefined {
+    const { availableBytes, heapLimitBytes, source } = this.#budget.process
+    const { bytes, heapBytes } = add(size, IDLE)
+    const lacks: string[] = []
+    if (bytes > availableBytes && size.bytes > IDLE.heapBytes)
+      lacks.push(`the process needs about ${mib(bytes)}, but its ${source} has ${mib(availableBytes)}`)
+    if (heapBytes > heapLimitBytes * HEAP_USABLE && size.heapBytes > IDLE.heapBytes) {
+      const needed = mib(heapBytes / HEAP_USABLE)
+      lacks.push(
+        `V8's heap needs about ${needed}, but has ${mib(heapLimitBytes)} (--max-old-space-size in NODE_OPTIONS)`,
+      )
+    }
+    return lacks.length === 0 ? undefined : lacks.join('; ')
+  }
+}
+
+/** Ends a scan after `outlineBytes`, with an index of `size`. */
+class DoesNotFit extends Error {
+  override readonly name = 'DoesNotFit'
+  readonly size: IndexSize
+  readonly outlineBytes: number
+
+  constructor(size: IndexSize, outlineBytes: number) {
+    super('the key index does not fit into memory')
+    this.size = size
+    this.outlineBytes = outlineBytes
+  }
+}
+
+const sizeOf = (restore: Restore | undefined, leases?: LeaseCounts): IndexSize =>
+  restore === undefined
+    ? { bytes: 0, heapBytes: 0 }
+    : indexSize(restore.index, restore.log, leases ?? { size: 0, attachedKeys: restore.leasedKeys })
+
+const add = (a: IndexSize, b: IndexSize): IndexSize => ({
+  bytes: a.bytes + b.bytes,
+  heapBytes: a.heapBytes + b.heapBytes,
+})
+
+const lengthOf = (outlines: readonly Uint8Array[]): number => outlines.reduce((bytes, { length }) => bytes + length, 0)
