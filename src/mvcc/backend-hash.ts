@@ -2,30 +2,31 @@
 
 import { crc32c } from '@node-rs/crc32'
 import { EMPTY_BYTES } from '../base/index.js'
-import { type Backend, BUCKETS } from '../env/index.js'
+import { BUCKETS, type Clock, type RowSource } from '../env/index.js'
 import { LOST_PUTS_KEY } from './lost-puts.js'
-import type { Store } from './store.js'
+import { scanRevisions } from './revision-rows.js'
 
 /** Rows of `meta` whose values may differ between members, or that etcd does not have. */
 const IGNORED = new Set(['consistent_index', 'term', 'storageVersion', LOST_PUTS_KEY.toString()])
+/** Bytes hashed in one turn: a few milliseconds with the smallest rows. */
+const SLICE_BYTES = 64 * 1024
 
 /**
- * Hashes each bucket's name, then its keys and values in order. The caller has committed everything and writes nothing
- * until the promise settles. Chunk rows count as the revisions in them.
+ * Hashes each bucket's name, then its keys and values in order. `source` does not change meanwhile. Chunk rows count as
+ * the revisions in them.
  */
-export const hashBackend = async (backend: Backend, store: Store): Promise<number> => {
+export const hashBackend = async (source: RowSource, clock: Pick<Clock, 'yieldTurn'>): Promise<number> => {
   let crc = 0
   for (const bucket of BUCKETS) {
     crc = crc32c(bucket, crc)
-    if (bucket === 'key') {
-      crc = await store.hashRows(crc)
-      continue
-    }
-    for await (const slice of backend.scan(bucket, EMPTY_BYTES, undefined)) {
+    const slices =
+      bucket === 'key' ? scanRevisions(source, SLICE_BYTES) : source.scan(bucket, EMPTY_BYTES, undefined, SLICE_BYTES)
+    for await (const slice of slices) {
       for (const { key, value } of slice) {
         if (bucket === 'meta' && IGNORED.has(Buffer.from(key).toString('latin1'))) continue
         crc = crc32c(value, crc32c(key, crc))
       }
+      await clock.yieldTurn()
     }
   }
   return crc

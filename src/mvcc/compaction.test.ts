@@ -279,7 +279,11 @@ t.test('an export of single revisions is imported as an equal store', async (t) 
   ])
   const whole = await openStore(other)
   t.equal(whole.compactRevision, 200)
-  t.equal(await hashBackend(other, whole), await hashBackend(backend, store), 'the hash is of revisions, not of chunks')
+  t.equal(
+    await hashBackend(other, quickClock()),
+    await hashBackend(backend, quickClock()),
+    'the hash is of revisions, not of chunks',
+  )
   t.same(await whole.hashKv(0), await store.hashKv(0))
   await store.close()
 })

@@ -1,23 +1,33 @@
 // Runs compactions in the order of their requests, in slices between reads and writes. Stages: wait for reads below the
 // revision, pass over the chunks (sweep.ts), prune the index, record the end.
+//
+// Three rules keep it ahead of the writers:
+// - It pauses after each batch of revisions, as etcd does, but not while it is *behind*: until it has visited twice
+//   the bytes written since it began. Then it also takes half of the event loop's time (background.ts).
+// - It waits for the backend only because of its own rows, which may fill half of each commit.
+// - Compactions that were requested while another one ran share one pass. As in etcd they store no hash.
 
 import type { Key } from '../base/index.js'
-import type { Clock, Logger } from '../env/index.js'
-import { type CompactionHashes, survivorSteps } from './hash.js'
+import type { Backend, Clock, Logger } from '../env/index.js'
+import { BackgroundRunner } from './background.js'
+import type { CompactionHashes } from './hash.js'
 import { FIRST_KEY, type KeyIndex, OPEN_END } from './key-index.js'
 import { LOST_PUTS_KEY } from './lost-puts.js'
+import { ReadAhead } from './read-ahead.js'
 import type { ReadPins } from './read-pins.js'
 import { revisionKey } from './revision-key.js'
 import type { RevisionLog } from './revision-log.js'
-import type { SliceRunner, Steps } from './slices.js'
+import type { Steps } from './slices.js'
+import { survivorSteps, WALK_STEP } from './survivors.js'
 import { Sweep } from './sweep.js'
 
 export const SCHEDULED_COMPACT_KEY = 'scheduledCompactRev'
 export const FINISHED_COMPACT_KEY = 'finishedCompactRev'
 
-/** The pass pauses while more bytes than this wait to be written. */
+/** The pass pauses while more of its own bytes wait to be written than this, and than bytes of the writers. */
 const UNWRITTEN_BYTES_MAX = 8 * 1024 * 1024
-const WALK_STEP = 512
+/** Bytes that a pass visits for each byte written meanwhile. The store then grows by half at most during a pass. */
+const LEAD = 2
 
 /** Receives figures about compactions, for the metrics. */
 export interface CompactionObserver {
@@ -32,12 +42,12 @@ export interface CompactorParts {
   readonly log: RevisionLog
   readonly pins: ReadPins
   readonly hashes: CompactionHashes
-  readonly runner: SliceRunner
+  readonly backend: Backend
   readonly clock: Clock
   readonly logger: Logger
-  /** Revisions per slice of the pass. */
+  /** Revisions between two pauses of a pass that is not behind. */
   readonly batchLimit: number
-  /** Pause between two slices. */
+  /** Length of such a pause. */
   readonly sleepMs: number
   /** Called when rows wait to be committed. */
   readonly onRows: () => void
@@ -53,6 +63,7 @@ interface Waiter {
 
 export class Compactor {
   readonly #parts: CompactorParts
+  readonly #runner: BackgroundRunner
   /** Resolves when all passes requested so far are over, written or not. */
   #passes: Promise<void> = Promise.resolve()
   #written: Promise<void> = Promise.resolve()
@@ -63,6 +74,14 @@ export class Compactor {
   #finished: number
   /** The batch with the row that records the end of the newest finished compaction. */
   #finishedBatch = 0
+  /** The newest compaction that waits for no read. */
+  #unblocked = -1
+  /** Cost of the passes' row changes that the backend does not have yet, by batch, oldest first. */
+  readonly #unwritten = new Map<number, number>()
+  /** Size that the log would have now without the writes since the current compaction began. */
+  #baseBytes = 0
+  #visitedBytes = 0
+  #isHurried = false
   #stopped = false
   #wake: (() => void) | undefined
   /** Counts revisions removed so far. */
@@ -74,8 +93,30 @@ export class Compactor {
    */
   constructor(parts: CompactorParts, scheduled: number, finished: number) {
     this.#parts = parts
+    this.#runner = new BackgroundRunner(parts.clock, () => this.#isBehind)
     this.#scheduled = scheduled
     this.#finished = finished
+    this.#beginCounting()
+  }
+
+  /** True while a compaction runs or waits. */
+  get isBusy(): boolean {
+    return this.#scheduled > this.#finished && !this.#stopped
+  }
+
+  /** Bytes written to the log since the current compaction began. */
+  get addedBytes(): number {
+    return this.#parts.log.rowBytes - this.#baseBytes
+  }
+
+  get #isBehind(): boolean {
+    return this.#isHurried || this.#visitedBytes < LEAD * this.addedBytes
+  }
+
+  /** Has the current compaction count as behind until its end. */
+  hurry(): void {
+    this.#isHurried = this.isBusy
+    this.#wake?.()
   }
 
   /**
@@ -86,11 +127,19 @@ export class Compactor {
   schedule(at: number, previous: number): Promise<void> {
     const storesHash = this.#scheduled === this.#finished
     this.#scheduled = at
-    const { index, log } = this.#parts
+    const { index, log, pins } = this.#parts
+    if (storesHash) this.#beginCounting()
+    // No new read starts below the compact revision.
+    const unblocked = pins.releasedBelow(at).then(() => (this.#unblocked = Math.max(this.#unblocked, at)))
     log.queueRow('meta', Buffer.from(SCHEDULED_COMPACT_KEY), revisionKey(at, 0))
     if (index.lost.compact(at)) log.queueRow('meta', LOST_PUTS_KEY, index.lost.encode())
     // A failed pass leaves everything readable and is resumed at the next start.
-    const pass = this.#passes.then(() => this.#run(at, previous, storesHash)).catch(this.#parts.onFailure)
+    const pass = Promise.all([this.#passes, unblocked])
+      .then(async () => {
+        if (this.#stopped || this.#finished >= at) return
+        await this.#runner.run(storesHash ? this.#steps(at, previous) : this.#steps(this.#unblocked, undefined))
+      })
+      .catch(this.#parts.onFailure)
     // The next pass does not wait until this one is written: batches keep their order, and a write may be 100 ms away.
     this.#passes = pass
     this.#written = pass.then(() => this.#writtenUpTo(this.#finishedBatch))
@@ -113,6 +162,7 @@ export class Compactor {
   /** Reports that the backend has all batches up to `batch`. */
   flushed(batch: number): void {
     this.#writtenBatch = batch
+    for (const number of this.#unwritten.keys()) if (number <= batch) this.#unwritten.delete(number)
     this.#flushWaiters = release(this.#flushWaiters, batch)
   }
 
@@ -125,44 +175,87 @@ export class Compactor {
     await this.#written
   }
 
-  async #run(at: number, previous: number, storesHash: boolean): Promise<void> {
-    const { index, log, pins, hashes, runner, batchLimit, logger, clock, observer } = this.#parts
-    await pins.releasedBelow(at)
-    if (this.#stopped) return
+  #beginCounting(): void {
+    this.#baseBytes = this.#parts.log.rowBytes
+    this.#visitedBytes = 0
+    this.#isHurried = false
+  }
+
+  /** Compacts at `at`. Stores the hash if `previous`, the compact revision before, is given. */
+  *#steps(at: number, previous: number | undefined): Steps<void> {
+    const { index, log, backend, hashes, logger, clock, observer } = this.#parts
     const begun = clock.monotonicMs()
-    const filtered = await runner.runAsync(survivorSteps(index, at, true))
-    const sweep = new Sweep(index, log, at, previous, filtered)
-    let batchEnd = batchLimit
-    for (let done = false; !done;) {
-      if (this.#stopped) return
-      const sliceMs = clock.monotonicMs()
-      const before = sweep.removed
-      done = sweep.step(batchEnd - sweep.visited)
-      this.removed += sweep.removed - before
-      observer?.onSlice(clock.monotonicMs() - sliceMs)
-      if (log.queuedRows > 0) this.#parts.onRows()
-      if (log.pendingBytes + log.writingBytes > UNWRITTEN_BYTES_MAX) await this.#writtenUpTo(log.nextBatch)
-      // A batch of large values takes several turns.
-      const isBatchOver = sweep.visited >= batchEnd
-      if (isBatchOver) batchEnd = sweep.visited + batchLimit
-      if (!done) await (isBatchOver ? this.#pause() : clock.yieldTurn())
+    const rule = previous === undefined ? undefined : { previous, filtered: yield* survivorSteps(index, at, true) }
+    const rows = new ReadAhead(log, backend, at)
+    const sweep = new Sweep(index, log, rows, at, rule)
+    try {
+      yield* this.#sweepSteps(sweep)
+    } finally {
+      yield* rows.closeSteps()
     }
-    await runner.runAsync(pruneSteps(index, at))
-    if (this.#stopped) return
+    for (let from: Key | undefined = FIRST_KEY; from !== undefined;) {
+      if (this.#stopped) return
+      from = prune(index, from, at)
+      if (from !== undefined) yield
+    }
+    this.#beginCounting()
     this.#finished = at
     this.#finishWaiters = release(this.#finishWaiters, at)
     log.queueRow('meta', Buffer.from(FINISHED_COMPACT_KEY), revisionKey(at, 0))
-    if (index.lost.forget(at, sweep.keepsLost)) log.queueRow('meta', LOST_PUTS_KEY, index.lost.encode())
+    if (index.lost.forget(at, sweep.keptLost)) log.queueRow('meta', LOST_PUTS_KEY, index.lost.encode())
     // Read before the owner hears of the row, since it may begin that batch at once.
     this.#finishedBatch = log.nextBatch
     this.#parts.onRows()
-    if (storesHash) hashes.store(sweep.hash())
+    const hash = sweep.hash()
+    if (hash !== undefined) hashes.store(hash)
     observer?.onFinished(clock.monotonicMs() - begun)
     logger.info('finished scheduled compaction', {
       'compact-revision': at,
       removed: sweep.removed,
       'took-ms': Math.round(clock.monotonicMs() - begun),
     })
+  }
+
+  *#sweepSteps(sweep: Sweep): Steps<void> {
+    const { batchLimit, sleepMs } = this.#parts
+    for (let batchEnd = batchLimit; !this.#stopped;) {
+      const wait = sweep.prepare() ?? this.#roomInBatch()
+      if (wait !== undefined) {
+        yield wait
+        continue
+      }
+      if (this.#step(sweep, batchEnd - sweep.visited)) return
+      // A batch of large values takes several steps.
+      const isBatchOver = sweep.visited >= batchEnd
+      if (isBatchOver) batchEnd = sweep.visited + batchLimit
+      yield isBatchOver && sleepMs > 0 && !this.#isBehind ? this.#pause() : undefined
+    }
+  }
+
+  /** Returns true when the pass is over. */
+  #step(sweep: Sweep, revisionsMax: number): boolean {
+    const { log, clock, observer, onRows } = this.#parts
+    const startedMs = clock.monotonicMs()
+    const { removed, changedBytes } = sweep
+    const { rowBytes, nextBatch } = log
+    const isOver = sweep.step(revisionsMax)
+    this.removed += sweep.removed - removed
+    this.#baseBytes += log.rowBytes - rowBytes
+    this.#visitedBytes = sweep.visitedBytes
+    if (sweep.changedBytes > changedBytes)
+      this.#unwritten.set(nextBatch, (this.#unwritten.get(nextBatch) ?? 0) + sweep.changedBytes - changedBytes)
+    observer?.onSlice(clock.monotonicMs() - startedMs)
+    if (log.queuedRows > 0) onRows()
+    return isOver
+  }
+
+  /** Returns a promise for the next commit while too many of the passes' own rows are unwritten. */
+  #roomInBatch(): Promise<void> | undefined {
+    const { log } = this.#parts
+    let ownBytes = 0
+    for (const bytes of this.#unwritten.values()) ownBytes += bytes
+    if (ownBytes <= Math.max(UNWRITTEN_BYTES_MAX, (log.pendingBytes + log.writingBytes) / 2)) return undefined
+    return this.#writtenUpTo(this.#writtenBatch + 1)
   }
 
   #writtenUpTo(batch: number): Promise<void> {
@@ -173,7 +266,6 @@ export class Compactor {
   }
 
   #pause(): Promise<void> {
-    if (this.#parts.sleepMs === 0) return this.#parts.clock.yieldTurn()
     return new Promise((resolve) => {
       const timer = this.#parts.clock.after(this.#parts.sleepMs, () => {
         this.#wake = undefined
@@ -193,15 +285,15 @@ const release = (waiters: readonly Waiter[], at: number): Waiter[] => {
   return waiters.filter((waiter) => waiter.at > at)
 }
 
-/** Removes the revisions from the index that a compaction at `at` drops. */
-function* pruneSteps(index: KeyIndex, at: number): Steps<void> {
-  let from: Key | undefined = FIRST_KEY
-  while (from !== undefined) {
-    const gone: Key[] = []
-    from = index.walk(from, OPEN_END, WALK_STEP, (record) => {
-      if (!record.compact(at)) gone.push(record.key)
-    })
-    for (const key of gone) index.remove(key)
-    yield
-  }
+/**
+ * Removes the revisions that a compaction at `at` drops from some keys of the index. Returns the key to continue from,
+ * undefined at the end.
+ */
+function prune(index: KeyIndex, from: Key, at: number): Key | undefined {
+  const gone: Key[] = []
+  const next = index.walk(from, OPEN_END, WALK_STEP, (record) => {
+    if (!record.compact(at)) gone.push(record.key)
+  })
+  for (const key of gone) index.remove(key)
+  return next
 }

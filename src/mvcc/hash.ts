@@ -1,19 +1,21 @@
 // Hashes over revisions, equal to etcd's for the same history.
 
 import { crc32c } from '@node-rs/crc32'
-import type { Key } from '../base/index.js'
+import type { Backend } from '../env/index.js'
 import { KeyValueView } from '../proto/index.js'
 import type { ChunkView } from './chunk.js'
-import { FIRST_KEY, type KeyIndex, OPEN_END } from './key-index.js'
+import type { KeyIndex } from './key-index.js'
+import { ReadAhead } from './read-ahead.js'
 import type { RevisionLog } from './revision-log.js'
 import type { Steps } from './slices.js'
+import { Survivors, survivorSteps } from './survivors.js'
 
 /** Seed of HashKV: CRC-32C of the bucket's name. */
 const KEY_BUCKET = new Uint8Array([0x6b, 0x65, 0x79])
 
-/** Revisions hashed between two chances to pause. */
-const HASH_STEP = 128
-const WALK_STEP = 512
+/** A step of a pass over the chunks ends after this many revisions or row bytes: about a millisecond. */
+export const STEP_REVISIONS = 1000
+export const STEP_BYTES = 1024 * 1024
 
 export interface HashKvResult {
   /** CRC-32C, u32. */
@@ -33,15 +35,10 @@ export interface HashKvResult {
  * `settle` ends.
  */
 export class RevisionHasher {
-  #crc: number
+  #crc = crc32c(KEY_BUCKET)
   #bytes: Uint8Array | undefined
   #start = 0
   #end = 0
-
-  /** Continues from `crc`. */
-  constructor(crc = crc32c(KEY_BUCKET)) {
-    this.#crc = crc
-  }
 
   /** Adds revision key and KeyValue of revision `i` of `view`. */
   add(view: ChunkView, i: number): void {
@@ -67,22 +64,6 @@ export class RevisionHasher {
   }
 }
 
-/**
- * Tells whether a compaction at `at` keeps any revision (with `tombstones`) or any put (without) of any key. Sliced;
- * usually done at once.
- */
-export function* survivorSteps(index: KeyIndex, at: number, tombstones: boolean): Steps<boolean> {
-  let any = false
-  let from: Key | undefined = FIRST_KEY
-  while (from !== undefined && !any) {
-    from = index.walk(from, OPEN_END, WALK_STEP, (record) => {
-      any ||= record.survivesAny(at, tombstones)
-    })
-    if (from !== undefined) yield
-  }
-  return any
-}
-
 /** `whole` also counts lost puts; undefined without any. */
 export function digestsOf(hasher: RevisionHasher, whole?: RevisionHasher): Pick<HashKvResult, 'hash' | 'wholeHash'> {
   const hash = hasher.digest()
@@ -90,72 +71,93 @@ export function digestsOf(hasher: RevisionHasher, whole?: RevisionHasher): Pick<
   return { hash, wholeHash: wholeHash === hash ? undefined : wholeHash }
 }
 
-/**
- * HashKV at `at`, with `compactRevision` in force. `filtered` tells whether any key is alive at `at`: when none is,
- * etcd filters nothing, and every row left by the last compaction counts.
- */
-export function* hashKvSteps(
-  index: KeyIndex,
-  log: RevisionLog,
-  at: number,
-  compactRevision: number,
-  filtered: boolean,
-): Steps<HashKvResult> {
-  const hasher = new RevisionHasher()
-  const whole = index.lost.size === 0 ? undefined : new RevisionHasher()
-  const result = (): HashKvResult => ({ ...digestsOf(hasher, whole), compactRevision, hashRevision: at })
-  const kv = new KeyValueView()
-  let looked = 0
-  let main = 0
-  let sub = 0
-  log.pack()
-  for (let place = log.seek(0, 0); place !== undefined; place = log.seek(main, sub)) {
-    const { view } = place
-    for (let i = place.i; i < view.count; i++) {
-      main = view.main(i)
-      sub = view.sub(i) + 1
-      if (main > at) return result()
-      if (main > compactRevision) {
-        hasher.add(view, i)
-        whole?.add(view, i)
-      } else if (!(main === compactRevision && view.tombstone(i))) {
-        const record = index.get(kv.load(view.bytes, view.valueStart(i), view.end(i)).key())
-        const counts = filtered ? record?.isKept(at, main, sub - 1) : record?.contains(main, sub - 1)
-        if (counts === true && !index.lost.has(main, sub - 1)) hasher.add(view, i)
-        if (counts === true) whole?.add(view, i)
-      }
-      if (++looked % HASH_STEP === 0) break
-    }
-    hasher.settle()
-    whole?.settle()
-    yield
-  }
-  return result()
+export interface HashedState {
+  readonly index: KeyIndex
+  readonly log: RevisionLog
+  readonly backend: Backend
+  readonly compactor: { finished(at: number): Promise<void> }
 }
 
-/** Continues from `crc` over every existing revision: the rows of etcd's bucket `key`. */
-export function* rowHashSteps(index: KeyIndex, log: RevisionLog, compactRevision: number, crc: number): Steps<number> {
-  const hasher = new RevisionHasher(crc)
-  const kv = new KeyValueView()
-  let main = 0
-  let sub = 0
+/** HashKV at `at`, with `compactRevision` in force. The caller keeps later compactions from starting. */
+export function* hashKvSteps(state: HashedState, at: number, compactRevision: number): Steps<HashKvResult> {
+  const { index, log, backend, compactor } = state
+  // When no key is alive at `at`, etcd filters nothing and every row left by the last compaction counts: let it end.
+  const filtered = yield* survivorSteps(index, at, false)
+  if (!filtered && compactRevision >= 0) yield compactor.finished(compactRevision)
+  const hash = new KvHash(index, at, compactRevision, filtered)
+  const rows = new ReadAhead(log, backend, at)
   log.pack()
-  for (let place = log.seek(0, 0); place !== undefined; place = log.seek(main, sub)) {
-    const { view } = place
-    const end = Math.min(view.count, place.i + HASH_STEP)
-    for (let i = place.i; i < end; i++) {
-      main = view.main(i)
-      sub = view.sub(i) + 1
-      const exists =
-        main > compactRevision ||
-        (!index.lost.has(main, sub - 1) &&
-          index.get(kv.load(view.bytes, view.valueStart(i), view.end(i)).key())?.contains(main, sub - 1) === true)
-      if (exists) hasher.add(view, i)
+  try {
+    for (;;) {
+      const fetching = rows.prepare(hash.positionIn(log))
+      if (fetching === undefined && hash.step(log, rows)) return hash.result()
+      yield fetching
     }
-    hasher.settle()
-    yield
+  } finally {
+    yield* rows.closeSteps()
   }
-  return hasher.digest()
+}
+
+class KvHash {
+  readonly #index: KeyIndex
+  readonly #at: number
+  readonly #compactRevision: number
+  /** Undefined when the hash is not filtered. */
+  readonly #survivors: Survivors | undefined
+  readonly #hasher = new RevisionHasher()
+  readonly #whole: RevisionHasher | undefined
+  readonly #kv = new KeyValueView()
+  /** The revision to continue from. A compaction may move the chunks between two steps. */
+  #main = 0
+  #sub = 0
+
+  constructor(index: KeyIndex, at: number, compactRevision: number, filtered: boolean) {
+    this.#index = index
+    this.#at = at
+    this.#compactRevision = compactRevision
+    this.#survivors = filtered ? new Survivors(at) : undefined
+    this.#whole = index.lost.isEmpty ? undefined : new RevisionHasher()
+  }
+
+  result(): HashKvResult {
+    return { ...digestsOf(this.#hasher, this.#whole), compactRevision: this.#compactRevision, hashRevision: this.#at }
+  }
+
+  positionIn(log: RevisionLog): number {
+    return Math.max(0, log.placeOf(this.#main, this.#sub) - 1)
+  }
+
+  /** Hashes further chunks, as far as `rows` has them; true after the last one. */
+  step(log: RevisionLog, rows: ReadAhead): boolean {
+    let pos = this.positionIn(log)
+    let chunk = log.chunkAt(pos)
+    for (let revisions = 0, bytes = 0; revisions < STEP_REVISIONS && bytes < STEP_BYTES;) {
+      const view = chunk !== undefined && chunk.main <= this.#at ? rows.view(chunk) : undefined
+      if (view === undefined) break
+      for (let i = view.seek(this.#main, this.#sub); i < view.count && view.main(i) <= this.#at; i++) this.#add(view, i)
+      revisions += view.count
+      bytes += view.bytes.length
+      chunk = log.chunkAt(++pos)
+      if (chunk !== undefined) [this.#main, this.#sub] = [chunk.main, chunk.sub]
+    }
+    this.#hasher.settle()
+    this.#whole?.settle()
+    return chunk === undefined || chunk.main > this.#at
+  }
+
+  #add(view: ChunkView, i: number): void {
+    const main = view.main(i)
+    const sub = view.sub(i)
+    const isCompacted = main <= this.#compactRevision
+    if (isCompacted) {
+      if (main === this.#compactRevision && view.tombstone(i)) return
+      const record = this.#index.get(this.#kv.load(view.bytes, view.valueStart(i), view.end(i)).key())
+      if (record === undefined) return
+      if (!(this.#survivors?.has(record, main, sub, false) ?? record.contains(main, sub))) return
+    }
+    if (!isCompacted || !this.#index.lost.has(main, sub)) this.#hasher.add(view, i)
+    this.#whole?.add(view, i)
+  }
 }
 
 /** Hashes of finished compactions, the newest ones. */

@@ -13,54 +13,66 @@ import { REVISION_KEY_BYTES, mainOf, revisionKey, subOf } from './revision-key.j
 /** Key in the bucket `meta` of the lost puts, as revision keys one after the other. */
 export const LOST_PUTS_KEY = Buffer.from('lostPuts')
 
-interface Revision {
-  readonly main: number
-  readonly sub: number
+export class RevisionSet {
+  /** Sub revisions by main revision; never empty. */
+  readonly byMain = new Map<number, Set<number>>()
+
+  has(main: number, sub: number): boolean {
+    return this.byMain.size > 0 && this.byMain.get(main)?.has(sub) === true
+  }
+
+  add(main: number, sub: number): void {
+    this.byMain.set(main, (this.byMain.get(main) ?? new Set<number>()).add(sub))
+  }
 }
 
 export class LostPuts {
   /** Puts behind a tombstone of the same transaction, which no compaction has reached. */
-  #exposed: Revision[] = []
-  #lost: Revision[] = []
+  readonly #exposed = new RevisionSet()
+  readonly #lost = new RevisionSet()
 
-  /** Number of lost puts. */
-  get size(): number {
-    return this.#lost.length
+  get isEmpty(): boolean {
+    return this.#lost.byMain.size === 0
   }
 
   has(main: number, sub: number): boolean {
-    return this.#lost.length > 0 && this.#lost.some((one) => one.main === main && one.sub === sub)
+    return this.#lost.has(main, sub)
   }
 
   /** Notes a put of a key that its own transaction has deleted before. */
   expose(main: number, sub: number): void {
-    this.#exposed.push({ main, sub })
+    this.#exposed.add(main, sub)
   }
 
   /** A compaction at `at` begins. Returns true when it loses a put. */
   compact(at: number): boolean {
-    if (this.#exposed.length === 0) return false
-    const lost = this.#exposed.filter(({ main, sub }) => main === at && !this.has(main, sub))
-    this.#exposed = this.#exposed.filter(({ main }) => main > at)
-    this.#lost.push(...lost)
-    return lost.length > 0
+    const exposed = this.#exposed.byMain
+    const subs = [...(exposed.get(at) ?? [])].filter((sub) => !this.has(at, sub))
+    for (const sub of subs) this.#lost.add(at, sub)
+    for (const main of exposed.keys()) if (main <= at) exposed.delete(main)
+    return subs.length > 0
   }
 
-  /** Forgets those at or below `at` that `isStored` denies. Returns true when there were any. */
-  forget(at: number, isStored: (main: number, sub: number) => boolean): boolean {
-    const before = this.#lost.length
-    if (before > 0) this.#lost = this.#lost.filter(({ main, sub }) => main > at || isStored(main, sub))
-    return this.#lost.length < before
+  /** Forgets those at or below `at` that are not in `stored`. Returns true when there were any. */
+  forget(at: number, stored: RevisionSet): boolean {
+    let hasForgotten = false
+    for (const [main, subs] of this.#lost.byMain) {
+      if (main > at) continue
+      for (const sub of subs) if (!stored.has(main, sub)) hasForgotten = subs.delete(sub)
+      if (subs.size === 0) this.#lost.byMain.delete(main)
+    }
+    return hasForgotten
   }
 
   /** Returns the value of the row; undefined when it must not exist. */
   encode(): Uint8Array | undefined {
-    return this.#lost.length === 0 ? undefined : concatBytes(this.#lost.map(({ main, sub }) => revisionKey(main, sub)))
+    const keys = [...this.#lost.byMain].flatMap(([main, subs]) => [...subs].map((sub) => revisionKey(main, sub)))
+    return keys.length === 0 ? undefined : concatBytes(keys)
   }
 
   load(value: Uint8Array | undefined): void {
     for (let at = 0; value !== undefined && at + REVISION_KEY_BYTES <= value.length; at += REVISION_KEY_BYTES)
-      this.#lost.push({ main: mainOf(value, at), sub: subOf(value, at) })
+      this.#lost.add(mainOf(value, at), subOf(value, at))
   }
 }
 

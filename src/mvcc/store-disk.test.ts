@@ -7,6 +7,7 @@ import { type Backend, silentLogger } from '../env/index.js'
 import { nodeFileSystem, systemClock } from '../host/index.js'
 import { temporaryFolder } from '../host/testing.js'
 import { openDiskStore } from '../storage/index.js'
+import { quickClock } from '../env/testing.js'
 import { hashBackend } from './backend-hash.js'
 import { OPEN_END } from './key-index.js'
 import { outlineOf } from './outline.js'
@@ -60,7 +61,7 @@ t.test('a store on disk is the same after every restart', async (t) => {
     t.same(store.rangeSync(all), expected.rangeSync(all), `round ${round}: all keys`)
     t.same([store.revision, store.compactRevision], [expected.revision, expected.compactRevision])
     t.same(await store.hashKv(0), await expected.hashKv(0))
-    t.equal(await hashBackend(backend, store), await hashBackend(memory, expected))
+    t.equal(await hashBackend(backend, quickClock()), await hashBackend(memory, quickClock()))
     t.ok(store.cachedBytes <= 200_000)
     await store.close()
     await backend.close()

@@ -3,11 +3,12 @@
 
 import { invariant, type Key } from '../base/index.js'
 import type { Backend, Bucket, Clock, RowSink } from '../env/index.js'
+import { BackgroundRunner } from './background.js'
 import { BlockingReads } from './blocking-reads.js'
 import type { Change } from './change.js'
 import { type CompactionObserver, Compactor, FINISHED_COMPACT_KEY, SCHEDULED_COMPACT_KEY } from './compaction.js'
 import { CorruptStore } from './corrupt-store.js'
-import { CompactionHashes, type HashKvResult, hashKvSteps, rowHashSteps, survivorSteps } from './hash.js'
+import { CompactionHashes, type HashKvResult, hashKvSteps } from './hash.js'
 import { LogReader } from './history.js'
 import { KeyIndex } from './key-index.js'
 import { KeyState } from './key-record.js'
@@ -30,9 +31,9 @@ import { WriteTxn } from './write-txn.js'
 
 export interface StoreOptions extends RestoreOptions {
   readonly clock: Clock
-  /** Revisions per slice of a compaction. Default 1000. */
+  /** Revisions between two pauses of a compaction that keeps up with the writers. Default 1000. */
   readonly compactionBatchLimit?: number
-  /** Pause between two slices. Default 10. */
+  /** Length of such a pause. Default 10. */
   readonly compactionSleepMs?: number
   /** Called for each live key with a lease during `open`. */
   readonly onLeasedKey?: OnLeasedKey
@@ -91,6 +92,7 @@ const EMPTY_ALLOCATED_BYTES = 20 * 1024
 const PAGE_BYTES = 4096
 
 interface OpenedParts {
+  readonly backend: Backend
   readonly index: KeyIndex
   readonly log: RevisionLog
   readonly runner: SliceRunner
@@ -101,12 +103,15 @@ interface OpenedParts {
 
 export class Store implements WatchSource {
   // The state that `adopt` replaces; work in progress keeps the state it began with.
+  #backend: Backend
   #index: KeyIndex
   #log: RevisionLog
   #runner: SliceRunner
   #compactor: Compactor
   #pins = new ReadPins()
   #hashes = new CompactionHashes()
+  /** Runs HashKV, which holds back later compactions. */
+  readonly #hashing: BackgroundRunner
   readonly #found = new KeyState()
   readonly #listeners: StoreListener[] = []
   readonly #counts = { puts: 0, deletes: 0, ranges: 0, txns: 0, putBytes: 0 }
@@ -120,6 +125,8 @@ export class Store implements WatchSource {
   #removedBefore = 0
 
   private constructor(parts: OpenedParts, options: StoreOptions) {
+    this.#hashing = new BackgroundRunner(options.clock, () => this.isCompacting)
+    this.#backend = parts.backend
     this.#index = parts.index
     this.#log = parts.log
     this.#runner = parts.runner
@@ -132,7 +139,7 @@ export class Store implements WatchSource {
         log: parts.log,
         pins: this.#pins,
         hashes: this.#hashes,
-        runner: parts.runner,
+        backend: parts.backend,
         clock: options.clock,
         logger: options.logger,
         batchLimit: options.compactionBatchLimit ?? COMPACTION_BATCH_LIMIT,
@@ -164,7 +171,7 @@ export class Store implements WatchSource {
     if (index.lost.compact(finished)) log.queueRow('meta', LOST_PUTS_KEY, index.lost.encode())
     await runner.runAsync(restore.fillSteps(options.onLeasedKey ?? (() => undefined)))
     const revision = Math.max(1, restore.lastMain, finished, scheduled)
-    const store = new Store({ index, log, runner, revision, scheduled, finished }, options)
+    const store = new Store({ backend, index, log, runner, revision, scheduled, finished }, options)
     if (scheduled > finished) void store.#beginCompaction(scheduled)
     return store
   }
@@ -331,6 +338,26 @@ export class Store implements WatchSource {
     return this.#compactor.schedule(revision, previous)
   }
 
+  /** True while a compaction runs or waits. */
+  get isCompacting(): boolean {
+    return this.#compactor.isBusy
+  }
+
+  /** Bytes written since the current compaction began. */
+  get bytesAddedWhileCompacting(): number {
+    return this.#compactor.addedBytes
+  }
+
+  /** Has the current compaction run without pauses, because space is short. */
+  hurryCompaction(): void {
+    this.#compactor.hurry()
+  }
+
+  /** Resolves when the compactions requested so far have ended in memory, or when the store closes. */
+  compacted(): Promise<void> {
+    return this.#compactor.finished(this.#compactRevision)
+  }
+
   /** Returns etcd's HashKV at a revision, 0 for the newest. Sliced. */
   async hashKv(revision: number): Promise<HashKvOutcome> {
     const state = this.#state()
@@ -344,12 +371,8 @@ export class Store implements WatchSource {
     // Make later compactions wait: with this compact revision, every row above it counts.
     state.pins.pin(compactRevision)
     try {
-      const filtered = await state.runner.runAsync(survivorSteps(state.index, at, false))
-      // Without a filter the hash depends on which rows are already removed: let the pass end. It never waits for this
-      // read.
-      if (!filtered) await state.compactor.finished(compactRevision)
-      const steps = hashKvSteps(state.index, state.log, at, compactRevision, filtered)
-      return { kind: 'ok', currentRevision, ...(await state.runner.runAsync(steps)) }
+      const steps = hashKvSteps({ ...state, backend: this.#backend }, at, compactRevision)
+      return { kind: 'ok', currentRevision, ...(await this.#hashing.run(steps)) }
     } finally {
       state.pins.unpin(compactRevision)
     }
@@ -358,22 +381,6 @@ export class Store implements WatchSource {
   /** Returns the hashes of finished compactions, highest revision first. */
   compactionHashes(): readonly HashKvResult[] {
     return this.#hashes.list()
-  }
-
-  /**
-   * Continues from the CRC-32C `crc` over all revisions, for the hash of the whole backend. No writes are allowed
-   * meanwhile.
-   */
-  async hashRows(crc: number): Promise<number> {
-    const compactRevision = this.#compactRevision
-    const state = this.#state()
-    state.pins.pin(compactRevision)
-    try {
-      await state.compactor.finished(compactRevision)
-      return await state.runner.runAsync(rowHashSteps(state.index, state.log, compactRevision, crc))
-    } finally {
-      state.pins.unpin(compactRevision)
-    }
   }
 
   // Commits
@@ -446,6 +453,7 @@ export class Store implements WatchSource {
     invariant(next.#revision >= this.#revision, 'a snapshot never goes back')
     const before = this.#state()
     this.#removedBefore += before.compactor.removed
+    this.#backend = next.#backend
     this.#index = next.#index
     this.#log = next.#log
     this.#runner = next.#runner
@@ -465,6 +473,7 @@ export class Store implements WatchSource {
   async close(): Promise<void> {
     this.#closed = true
     await this.#compactor.stop()
+    await this.#hashing.idle()
     await this.#runner.idle()
   }
 

@@ -11,12 +11,24 @@ import {
   markDead,
   SMALL_CHUNK_BYTES,
 } from './chunk.js'
-import { type HashKvResult, RevisionHasher, digestsOf } from './hash.js'
+import { digestsOf, type HashKvResult, RevisionHasher, STEP_BYTES, STEP_REVISIONS } from './hash.js'
 import type { KeyIndex } from './key-index.js'
+import type { KeyRecord } from './key-record.js'
+import { RevisionSet } from './lost-puts.js'
+import type { ReadAhead } from './read-ahead.js'
 import type { RevisionLog } from './revision-log.js'
+import { Survivors } from './survivors.js'
 
-/** Row bytes after which a step ends, however few revisions they hold: about a millisecond. */
-const STEP_BYTES = 1024 * 1024
+/** Cost of a changed chunk for the batch that commits it, besides its bytes. */
+const CHANGE_BYTES = 2048
+
+/** Inputs of a compaction's hash. */
+export interface HashRule {
+  /** The compact revision before this compaction. */
+  readonly previous: number
+  /** Whether some revision at or below the new compact revision stays. */
+  readonly filtered: boolean
+}
 
 /** Result of the pass for one chunk. */
 interface Verdict {
@@ -33,28 +45,33 @@ export class Sweep {
   readonly #index: KeyIndex
   readonly #log: RevisionLog
   readonly #at: number
-  readonly #previous: number
-  /** Whether the hash is filtered: some revision at or below `at` stays. */
-  readonly #filtered: boolean
+  readonly #rows: ReadAhead
+  readonly #survivors: Survivors
+  /** Undefined when the pass makes no hash. */
+  readonly #rule: HashRule | undefined
   readonly #hasher = new RevisionHasher()
   /** Also counts lost puts; undefined without any. */
   readonly #whole: RevisionHasher | undefined
-  /** Sub revisions of lost puts that stay, by main revision. */
-  readonly #lost = new Map<number, number[]>()
+  /** Lost puts that stay. */
+  readonly keptLost = new RevisionSet()
   readonly #kv = new KeyValueView()
   /** Position of the next chunk. Only passes move chunks, and passes run one after the other. */
   #pos = 0
   #removed = 0
-  /** Number of revisions that the pass has looked at. */
+  /** Number of revisions that the pass has looked at, and the size of their rows. */
   visited = 0
+  visitedBytes = 0
+  /** Cost of the row changes so far for the backend. */
+  changedBytes = 0
 
-  constructor(index: KeyIndex, log: RevisionLog, at: number, previous: number, filtered: boolean) {
+  constructor(index: KeyIndex, log: RevisionLog, rows: ReadAhead, at: number, rule: HashRule | undefined) {
     this.#index = index
     this.#log = log
+    this.#rows = rows
     this.#at = at
-    this.#previous = previous
-    this.#filtered = filtered
-    if (index.lost.size > 0) this.#whole = new RevisionHasher()
+    this.#survivors = new Survivors(at)
+    this.#rule = rule
+    if (!index.lost.isEmpty) this.#whole = new RevisionHasher()
   }
 
   /** Number of revisions removed by the pass so far. */
@@ -62,23 +79,27 @@ export class Sweep {
     return this.#removed
   }
 
-  /** Returns etcd's hash of this compaction; valid when the pass is over. */
-  hash(): HashKvResult {
-    return { ...digestsOf(this.#hasher, this.#whole), compactRevision: this.#previous, hashRevision: this.#at }
+  /** Returns etcd's hash of this compaction, if it makes one; valid when the pass is over. */
+  hash(): HashKvResult | undefined {
+    if (this.#rule === undefined) return undefined
+    return { ...digestsOf(this.#hasher, this.#whole), compactRevision: this.#rule.previous, hashRevision: this.#at }
   }
 
-  /** Tells whether the pass has kept a lost put. */
-  readonly keepsLost = (main: number, sub: number): boolean => this.#lost.get(main)?.includes(sub) === true
+  /** Returns a promise while the next row is being fetched. Call it again afterwards. */
+  prepare(): Promise<void> | undefined {
+    return this.#rows.prepare(this.#pos)
+  }
 
-  /** Processes up to about `revisionsMax` further revisions; true when the pass is over. */
+  /** Processes up to about `revisionsMax` further revisions, as far as their rows are there; true when the pass is over. */
   step(revisionsMax: number): boolean {
     this.#log.pack()
     const rewrite = new Rewrite(this.#log)
-    const visitedMax = this.visited + revisionsMax
-    let bytes = 0
+    const visitedMax = this.visited + Math.min(revisionsMax, STEP_REVISIONS)
+    const bytesMax = this.visitedBytes + STEP_BYTES
     let chunk = this.#log.chunkAt(this.#pos)
-    while (chunk !== undefined && chunk.main <= this.#at && this.visited < visitedMax && bytes < STEP_BYTES) {
-      const view = this.#log.view(chunk, false)
+    while (chunk !== undefined && chunk.main <= this.#at && this.visited < visitedMax && this.visitedBytes < bytesMax) {
+      const view = this.#rows.view(chunk)
+      if (view === undefined) break
       const verdict = this.#judge(view)
       this.#removed += verdict.deadCount - chunk.deadCount
       if (this.#isWorthRewriting(chunk, view, verdict)) {
@@ -86,15 +107,19 @@ export class Sweep {
         this.#pos++
       } else {
         this.#pos = rewrite.finish(this.#pos) + 1
-        if (verdict.deadCount > chunk.deadCount) this.#log.setDead(chunk, verdict.deadCount, verdict.dead)
+        if (verdict.deadCount > chunk.deadCount) {
+          this.#log.setDead(chunk, verdict.deadCount, verdict.dead)
+          this.changedBytes += CHANGE_BYTES
+        }
       }
       this.visited += view.count
-      bytes += view.bytes.length
+      this.visitedBytes += view.bytes.length
       chunk = this.#log.chunkAt(this.#pos)
     }
     // Finish the rewrite before each pause: the newest chunk may be extended meanwhile, and rows are borrowed only for
     // the turn.
     this.#pos = rewrite.finish(this.#pos)
+    this.changedBytes += rewrite.changedBytes
     this.#hasher.settle()
     this.#whole?.settle()
     const isOver = chunk === undefined || chunk.main > this.#at
@@ -111,21 +136,31 @@ export class Sweep {
       if (main > this.#at) break
       const sub = view.sub(i)
       const record = this.#index.get(this.#kv.load(view.bytes, view.valueStart(i), view.end(i)).key())
-      const available = record?.isAvailable(this.#at, main, sub) ?? false
-      const existed = main > this.#previous || (this.#filtered ? available : (record?.contains(main, sub) ?? false))
-      const isLost = this.#index.lost.has(main, sub)
-      if (existed && !(main === this.#previous && view.tombstone(i))) {
-        // The compaction that loses a put still hashes it.
-        if (!isLost || main > this.#previous) this.#hasher.add(view, i)
-        this.#whole?.add(view, i)
-      }
-      if (isLost && available) this.#lost.set(main, [...(this.#lost.get(main) ?? []), sub])
+      const available = record !== undefined && this.#survivors.has(record, main, sub, true)
+      if (this.#rule !== undefined) this.#hash(this.#rule, view, i, record, available)
+      if (available && this.#index.lost.has(main, sub)) this.keptLost.add(main, sub)
       if (available) continue
       markDead(dead, i)
       deadCount++
       deadBytes += view.end(i) - view.start(i)
     }
     return { dead, deadCount, deadBytes }
+  }
+
+  #hash(
+    { previous, filtered }: HashRule,
+    view: ChunkView,
+    i: number,
+    record: KeyRecord | undefined,
+    available: boolean,
+  ): void {
+    const main = view.main(i)
+    const sub = view.sub(i)
+    const existed = main > previous || (filtered ? available : (record?.contains(main, sub) ?? false))
+    if (!existed || (main === previous && view.tombstone(i))) return
+    // The compaction that loses a put still hashes it.
+    if (main > previous || !this.#index.lost.has(main, sub)) this.#hasher.add(view, i)
+    this.#whole?.add(view, i)
   }
 
   #isWorthRewriting(chunk: Chunk, view: ChunkView, { deadBytes }: Verdict): boolean {
@@ -143,6 +178,7 @@ class Rewrite {
   #results: Chunk[] = []
   #open: Chunk | undefined
   #gone = 0
+  changedBytes = 0
 
   constructor(log: RevisionLog) {
     this.#log = log
@@ -170,6 +206,7 @@ class Rewrite {
       if (this.#open !== undefined) this.#close(this.#open)
       this.#log.replace(pos - sources.length, sources.length, this.#results)
       pos += this.#results.length - sources.length
+      this.changedBytes += CHANGE_BYTES * sources.length
     }
     this.#builder.clear()
     this.#open = undefined
@@ -182,6 +219,7 @@ class Rewrite {
   #close(chunk: Chunk): void {
     this.#log.setRow(chunk, this.#builder.build(this.#log.takeRow))
     this.#results.push(chunk)
+    this.changedBytes += chunk.rowBytes
     this.#open = undefined
   }
 }

@@ -1,6 +1,6 @@
 // Checksums for operators and for tests of clusters.
 
-import type { Backend, Clock, Histogram, Metrics } from '../../env/index.js'
+import type { Clock, Histogram, Metrics } from '../../env/index.js'
 import { exponentialBuckets } from '../../env/index.js'
 import { type Store, hashBackend } from '../../mvcc/index.js'
 import { errors } from '../../proto/index.js'
@@ -10,21 +10,13 @@ import type { BackendCommitter } from './backend-committer.js'
 export class Hashes {
   readonly #clock: Clock
   readonly #store: Store
-  readonly #backend: Backend
-  readonly #committer: Pick<BackendCommitter, 'commit'>
+  readonly #committer: Pick<BackendCommitter, 'capture'>
   readonly #hashSeconds: Histogram
   readonly #hashKvSeconds: Histogram
 
-  constructor(options: {
-    clock: Clock
-    store: Store
-    backend: Backend
-    committer: Pick<BackendCommitter, 'commit'>
-    metrics: Metrics
-  }) {
+  constructor(options: { clock: Clock; store: Store; committer: Pick<BackendCommitter, 'capture'>; metrics: Metrics }) {
     this.#clock = options.clock
     this.#store = options.store
-    this.#backend = options.backend
     this.#committer = options.committer
     const histogram = (name: string, help: string): Histogram =>
       options.metrics.histogram(name, help, exponentialBuckets(0.01, 2, 15))
@@ -32,13 +24,12 @@ export class Hashes {
     this.#hashKvSeconds = histogram('etcd_mvcc_hash_rev_duration_seconds', 'Time to hash the store at a revision.')
   }
 
-  /**
-   * Differs: writes may continue while the rows are read, so on a busy member the hash belongs to no single revision.
-   */
+  /** Hashes the state at one applied entry, after the compactions requested so far. Writes go on meanwhile. */
   async ofBackend(): Promise<number> {
     const startedMs = this.#clock.monotonicMs()
-    await this.#committer.commit()
-    const hash = await hashBackend(this.#backend, this.#store)
+    await this.#store.compacted()
+    const { view } = await this.#committer.capture()
+    const hash = await hashBackend(view, this.#clock).finally(() => view.close())
     this.#hashSeconds.observe((this.#clock.monotonicMs() - startedMs) / 1000)
     return hash
   }
