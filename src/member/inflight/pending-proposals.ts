@@ -22,6 +22,8 @@ class Pending {
   taken = false
   /** Term in which consensus accepted it. NO_TERM: it must not be proposed again. */
   boundTo: Term = NO_TERM
+  /** True while it waits for `release`. */
+  isHeld = false
 
   constructor(
     id: bigint,
@@ -56,6 +58,7 @@ export class PendingProposals {
   /** In order of arrival. Completed proposals stay until they reach the head; the head itself is never completed. */
   readonly #byAge = new RingQueue<Pending>()
   readonly #unsent = new RingQueue<Pending>()
+  readonly #held = new RingQueue<Pending>()
   readonly #timeoutMs: number
   readonly #countMax: number
   readonly #bytesMax: number
@@ -63,6 +66,9 @@ export class PendingProposals {
   /** Number of proposals that are not completed. */
   #count = 0
   #bytes = 0
+  /** The part of them that is held. */
+  #heldCount = 0
+  #heldBytes = 0
 
   /** `nowMs` returns the current time for measuring durations. */
   constructor(options: { timeoutMs: number; countMax: number; bytesMax: number; nowMs: () => number }) {
@@ -84,6 +90,20 @@ export class PendingProposals {
     return this.#count >= this.#countMax || this.#bytes >= this.#bytesMax
   }
 
+  /** Like `full`, without the held proposals. */
+  get fullWithoutHeld(): boolean {
+    return this.#count - this.#heldCount >= this.#countMax || this.releasedBytes >= this.#bytesMax
+  }
+
+  get hasHeld(): boolean {
+    return this.#heldCount > 0
+  }
+
+  /** Bytes of the proposals that are not held. */
+  get releasedBytes(): number {
+    return this.#bytes - this.#heldBytes
+  }
+
   /** True when proposals wait for consensus. */
   get hasUnsent(): boolean {
     return this.#unsent.length > 0
@@ -92,7 +112,7 @@ export class PendingProposals {
   /**
    * `id` is higher than all earlier ones. `leaderOnly`: drop the proposal instead of forwarding it when this member no
    * longer leads. `data` becomes frozen. `durations` records the time until the result, and whether consensus accepted
-   * the proposal.
+   * the proposal. `isHeld`: it waits for `release`, and later proposals pass it.
    */
   add(
     id: bigint,
@@ -101,12 +121,33 @@ export class PendingProposals {
     nowMs: number,
     leaderOnly = false,
     durations?: KindDurations,
+    isHeld = false,
   ): void {
     const pending = new Pending(id, data, waiter, nowMs, leaderOnly, durations)
     this.#byAge.push(pending)
     this.#count++
-    this.#unsent.push(pending)
     this.#bytes += pending.sizeBytes
+    if (!isHeld) return this.#unsent.push(pending)
+    this.#held.push(pending)
+    this.#setHeld(pending, true)
+  }
+
+  /** Releases held proposals in order of arrival, while `admits` accepts the `releasedBytes` that would result. */
+  release(admits: (bytes: number) => boolean): void {
+    for (let head = this.#held.peek(); head !== undefined; head = this.#held.peek()) {
+      if (head.isHeld) {
+        if (!admits(this.releasedBytes + head.sizeBytes)) return
+        this.#setHeld(head, false)
+        this.#unsent.push(head)
+      }
+      this.#held.shift()
+    }
+  }
+
+  #setHeld(pending: Pending, isHeld: boolean): void {
+    pending.isHeld = isHeld
+    this.#heldCount += isHeld ? 1 : -1
+    this.#heldBytes += isHeld ? pending.sizeBytes : -pending.sizeBytes
   }
 
   /**
@@ -188,6 +229,7 @@ export class PendingProposals {
 
   failAll(status: Status): void {
     this.#unsent.clear()
+    this.#held.clear()
     for (const pending of this.#byAge.drain()) this.#tell(pending, false)?.onFailed(status)
   }
 
@@ -225,6 +267,7 @@ export class PendingProposals {
     const { waiter, durations, taken, startedMs } = pending
     if (waiter === undefined) return undefined
     durations?.observe(isApplied || taken, (this.#nowMs() - startedMs) / 1000)
+    if (pending.isHeld) this.#setHeld(pending, false)
     this.#count--
     this.#bytes -= pending.sizeBytes
     pending.waiter = undefined

@@ -5,12 +5,13 @@ import type { ApplyOutcome } from '../../apply/index.js'
 import { type Accounts, ROOT } from '../../auth/index.js'
 import { NO_MEMBER, type Term } from '../../base/index.js'
 import { type Caller, type Clock, MEMBER, type Status } from '../../env/index.js'
-import { errors, etcdserverpb } from '../../proto/index.js'
+import { costOf, errors, etcdserverpb } from '../../proto/index.js'
 import type { ProposalWaiter } from '../api.js'
 import type { Leadership } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
 import { PendingProposals } from './pending-proposals.js'
+import type { QuotaThrottle } from './quota-throttle.js'
 import type { RequestDurations } from './request-durations.js'
 import type { RequestIds } from './request-ids.js'
 import type { TimeoutCauses } from './timeout-cause.js'
@@ -25,6 +26,9 @@ export interface ProposerOptions {
   readonly timeoutMs: number
   /** Maximum size of an encoded request, bytes. */
   readonly requestBytesMax: number
+  /** Maximum size of all pending proposals. Default 256 MiB. */
+  readonly bytesMax?: number | undefined
+  readonly throttle?: QuotaThrottle
   readonly driver: Pick<RaftDriver, 'isLeader' | 'propose'>
   readonly leadership: Pick<Leadership, 'leader'>
   readonly committer: Pick<BackendCommitter, 'overloaded'>
@@ -46,7 +50,7 @@ export class Proposer {
     this.#pending = new PendingProposals({
       timeoutMs: options.timeoutMs,
       countMax: PROPOSALS_MAX,
-      bytesMax: PROPOSAL_BYTES_MAX,
+      bytesMax: options.bytesMax ?? PROPOSAL_BYTES_MAX,
       nowMs: () => options.clock.monotonicMs(),
     })
   }
@@ -54,6 +58,11 @@ export class Proposer {
   /** Number of proposals without a result. */
   get pending(): number {
     return this.#pending.count
+  }
+
+  /** Encoded size of the proposals without a result. */
+  get pendingBytes(): number {
+    return this.#pending.bytes
   }
 
   /**
@@ -65,7 +74,9 @@ export class Proposer {
     const { accounts, clock, ids, requestBytesMax } = this.#options
     const durations = this.#options.durations.of(request)
     if (this.#closed) return waiter.onFailed(errors.stopped)
-    if (this.#pending.full) return waiter.onFailed(errors.tooManyRequests)
+    // Held proposals never crowd out the requests that free space.
+    if (this.#pending.full && (this.#pending.fullWithoutHeld || costOf(request) > 0))
+      return waiter.onFailed(errors.tooManyRequests)
     const id = ids.next()
     request.header = new etcdserverpb.RequestHeader()
     request.header.id = id
@@ -83,10 +94,27 @@ export class Proposer {
       durations.observe(true, 0)
       return waiter.onFailed(errors.requestTooLarge)
     }
-    this.#pending.add(id, data, waiter, clock.monotonicMs(), leaderOnly, durations)
+    this.#pending.add(
+      id,
+      data,
+      waiter,
+      clock.monotonicMs(),
+      leaderOnly,
+      durations,
+      this.#mustHold(request, data.length),
+    )
     this.#options.onProposed?.(id)
     this.#scheduleFlush()
   }
+
+  /** Tells whether a request adds data and has to wait for a compaction, or behind others that do. */
+  #mustHold(request: etcdserverpb.InternalRaftRequest, sizeBytes: number): boolean {
+    const pending = this.#pending
+    if (!pending.hasHeld && this.#options.throttle?.isActive !== true) return false
+    return costOf(request) > 0 && (pending.hasHeld || !this.#admits(pending.releasedBytes + sizeBytes))
+  }
+
+  readonly #admits = (bytes: number): boolean => this.#options.throttle?.admits(bytes) ?? true
 
   /** Like `submit`, for requests of the member itself. Never rejects. */
   submitAsync(request: etcdserverpb.InternalRaftRequest): Promise<ApplyOutcome> {
@@ -98,9 +126,10 @@ export class Proposer {
 
   /**
    * Proposes the waiting requests. As in etcd they keep waiting without a leader, until there is one or they time out.
-   * They also wait while the backend is far behind.
+   * They also wait while the backend is far behind, and those that add data while the throttle holds them.
    */
   flush(): void {
+    this.#pending.release(this.#admits)
     if (!this.#pending.hasUnsent || this.#closed) return
     const { committer, driver, leadership } = this.#options
     if (leadership.leader === NO_MEMBER || committer.overloaded(this.#resume)) return
@@ -112,7 +141,7 @@ export class Proposer {
 
   /** Entries were applied: consensus may now accept requests that it refused because too much was uncommitted. */
   onApplied(): void {
-    if (this.#pending.hasUnsent) this.#scheduleFlush()
+    if (this.#pending.hasUnsent || this.#pending.hasHeld) this.#scheduleFlush()
   }
 
   /**
@@ -140,7 +169,8 @@ export class Proposer {
 
   /** Fails requests that have timed out and proposes the waiting ones again. Returns the number of failed ones. */
   tick(nowMs: number): number {
-    const { causes } = this.#options
+    const { causes, throttle } = this.#options
+    throttle?.tick()
     const expired = this.#pending.expire(nowMs, (startedMs, taken) => causes.of(startedMs, taken))
     this.flush()
     return expired

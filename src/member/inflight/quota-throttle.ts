@@ -1,0 +1,57 @@
+// Slows writers while a compaction is about to free the space that they need. The quota counts the most bytes that the
+// store has ever held, so a write that comes a moment too early raises NOSPACE until an operator defragments.
+//
+// A proposal that adds data waits only while a compaction is under way, and only near the quota. Even there writers may
+// use a part of the room that is left: a store that is nearly full of live data does not stop them for each compaction.
+
+import type { AlarmSet, Membership } from '../../apply/index.js'
+import type { Store } from '../../mvcc/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+
+/** Shares of the quota from which compactions hurry, and from which writers may have to wait. */
+const HURRY_FROM = 0.7
+const WAIT_FROM = 0.8
+/** Bytes that writers may add during one compaction near the quota, relative to the room that is left. */
+const ALLOWANCE = 1 / 4
+
+export interface QuotaThrottleOptions {
+  readonly store: Pick<Store, 'isCompacting' | 'bytesAddedWhileCompacting' | 'inUseBytes' | 'hurryCompaction'>
+  readonly alarms: Pick<AlarmSet, 'has'>
+  readonly membership: Pick<Membership, 'size'>
+  /** Infinity: no quota. */
+  readonly quotaBytes: number
+}
+
+export class QuotaThrottle {
+  readonly #options: QuotaThrottleOptions
+
+  constructor(options: QuotaThrottleOptions) {
+    this.#options = options
+  }
+
+  /** False while no proposal has to wait. */
+  get isActive(): boolean {
+    return this.#options.store.isCompacting
+  }
+
+  /** Tells whether this member may have `bytes` of proposals on their way into the store. */
+  admits(bytes: number): boolean {
+    const { store, alarms, membership, quotaBytes } = this.#options
+    if (!store.isCompacting) return true
+    // Each member decides alone, and the others may have as much on their way.
+    const comingBytes = bytes * Math.max(1, membership.size)
+    const { inUseBytes } = store
+    if (inUseBytes + comingBytes < WAIT_FROM * quotaBytes) return true
+    if (store.bytesAddedWhileCompacting + comingBytes < ALLOWANCE * (quotaBytes - inUseBytes)) return true
+    // With the alarm active the write is refused anyway.
+    if (alarms.has(etcdserverpb.AlarmType.NOSPACE)) return true
+    store.hurryCompaction()
+    return false
+  }
+
+  /** Called periodically, also on members that have no writers to slow. */
+  tick(): void {
+    const { store, quotaBytes } = this.#options
+    if (store.isCompacting && store.inUseBytes >= HURRY_FROM * quotaBytes) store.hurryCompaction()
+  }
+}
