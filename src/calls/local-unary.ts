@@ -3,23 +3,35 @@
 import type { AnswerWatcher, CancelCause, Clock, Status } from '../env/index.js'
 import type { UnaryEndpoint } from './endpoint.js'
 import type { InvokedUnary, Invoker } from './invoker.js'
+import {
+  type LargeOwner,
+  type LargeReceiver,
+  LargeResponse,
+  WholeReceiver,
+  encodingOf,
+  sizeOf,
+} from './large-response.js'
 import { CallFailed, LocalCall, type LocalCallOptions, OK } from './local-call.js'
+import { sourceOf } from './source-reader.js'
 
 /** Receives the result once, possibly before `start` returns. */
 export interface Outcome {
   /** The receiver owns `response`. */
   resolve(response: unknown): void
-  /** Called in place of `resolve` for responses that are too long to copy; `response` is frozen. */
-  resolveLong?(response: unknown): void
+  /** Returns the receiver of a large response, in place of `resolve`. `reject` may still follow. */
+  receiveLarge?(): LargeReceiver
   reject(failure: CallFailed): void
 }
 
-export class LocalUnary extends LocalCall implements InvokedUnary {
+export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
   /** Set by the invoker. */
   watcher: AnswerWatcher | undefined = undefined
+  isPaused = false
   readonly #invoker: Invoker
   readonly #endpoint: UnaryEndpoint
   readonly #outcome: Outcome
+  /** The call ends only after its large response has arrived. */
+  #large: LargeResponse | undefined = undefined
   #request: unknown = undefined
   #cancelListener: ((cause: CancelCause) => void) | undefined = undefined
 
@@ -44,22 +56,29 @@ export class LocalUnary extends LocalCall implements InvokedUnary {
   }
 
   respond(message: unknown): void {
-    if (this.settle()) {
-      const { response } = this.#endpoint.method
-      const pieces = this.#outcome.resolveLong === undefined ? undefined : response.pieces?.(message)
-      // Services answer with views of reused memory and in forms made for encoding. The copy has neither.
-      const bytes = pieces === undefined ? response.encode(message) : undefined
-      this.#invoker.sent(this.#endpoint, bytes?.length ?? sizeOf(pieces))
-      this.#invoker.ended(this.#endpoint, this, OK)
-      if (bytes === undefined) this.#outcome.resolveLong?.(message)
-      else this.#outcome.resolve(response.decode(bytes, 0, bytes.length))
-    }
+    if (this.isEnded || this.#large !== undefined) sourceOf(this.#endpoint.method.response, message)?.close()
+    else this.#deliver(message)
     this.#invoker.answered(this, message, undefined)
   }
 
   fail(status: Status): void {
-    this.#finish(status)
+    if (this.#large === undefined) this.#finish(status)
     this.#invoker.answered(this, undefined, status)
+  }
+
+  /** Stops the delivery of a large response until `resume`. */
+  pause(): void {
+    this.isPaused = true
+  }
+
+  resume(): void {
+    this.isPaused = false
+    this.#large?.resume()
+  }
+
+  onLargeEnd(receiver: LargeReceiver, failure: Status | undefined): void {
+    if (failure !== undefined) this.#finish(failure)
+    else if (this.#succeed()) receiver.onComplete()
   }
 
   onCancel(listener: (cause: CancelCause) => void): void {
@@ -67,19 +86,39 @@ export class LocalUnary extends LocalCall implements InvokedUnary {
   }
 
   override cut(cause: CancelCause, status: Status): void {
-    if (this.#finish(status)) this.#cancelListener?.(cause)
+    if (this.#finish(status) && this.#large === undefined) this.#cancelListener?.(cause)
   }
 
   decodeRequest(): unknown {
     return this.#request
   }
 
+  #deliver(message: unknown): void {
+    const { response } = this.#endpoint.method
+    const outcome = this.#outcome
+    const encoding = encodingOf(response, message, outcome.receiveLarge !== undefined)
+    this.#invoker.sent(this.#endpoint, sizeOf(encoding))
+    if (encoding instanceof Uint8Array) {
+      this.#succeed()
+      outcome.resolve(response.decode(encoding, 0, encoding.length))
+      return
+    }
+    const receiver = outcome.receiveLarge?.() ?? new WholeReceiver(response, (whole) => outcome.resolve(whole))
+    this.#large = new LargeResponse(encoding, response, receiver, this.#invoker.slices, this)
+    this.#large.resume()
+  }
+
+  #succeed(): boolean {
+    if (!this.settle()) return false
+    this.#invoker.ended(this.#endpoint, this, OK)
+    return true
+  }
+
   #finish(status: Status): boolean {
     if (!this.settle()) return false
+    this.#large?.close()
     this.#invoker.ended(this.#endpoint, this, status)
     this.#outcome.reject(new CallFailed(status))
     return true
   }
 }
-
-const sizeOf = (pieces: readonly Uint8Array[] = []): number => pieces.reduce((size, { length }) => size + length, 0)

@@ -24,9 +24,11 @@ export interface Codec<T> {
 export interface MessageSource {
   /** Total size of all pieces. */
   readonly sizeBytes: number
+  /** True when all bytes are in memory until they are sent; they then count against the limit of their connection. */
+  readonly isInMemory?: boolean
   /**
    * Asks for the next bytes, about 64 to 256 KiB. The source calls one method of `sink` once, before `pull` returns or
-   * in a later turn. Not called while a pull is unanswered, nor after the last byte, a failure or `close`.
+   * in a later turn. Not called while a pull is unanswered, nor after the last byte, a failure or `close`. The answer must not wait for the progress of another message.
    */
   pull(sink: MessageSink): void
   /**
@@ -184,12 +186,13 @@ export const unaryMethod = <Req, Res>(method: Omit<UnaryMethod<Req, Res>, 'kind'
   ({ kind: 'unary', ...method }) as unknown as Method
 export const streamMethod = <Req, Res>(method: StreamMethod<Req, Res>): Method => method
 
-/** Bytes that a `PieceSource` delivers for one pull, unless a single piece is larger. */
+/** Bytes that a `PieceSource` delivers for one pull. */
 const PULL_BYTES = 128 * 1024
 
 /** Source of a message whose pieces are in memory already. */
 export class PieceSource implements MessageSource {
   readonly sizeBytes: number
+  readonly isInMemory = true
   /** The pieces that were not delivered yet, last one first. */
   readonly #rest: LentBytes[]
 
@@ -201,8 +204,12 @@ export class PieceSource implements MessageSource {
 
   pull(sink: MessageSink): void {
     const pieces: LentBytes[] = []
-    for (let bytes = 0; bytes < PULL_BYTES && this.#rest.length > 0; bytes += pieces.at(-1)!.length)
-      pieces.push(this.#rest.pop()!)
+    for (let roomBytes = PULL_BYTES; roomBytes > 0 && this.#rest.length > 0; roomBytes -= pieces.at(-1)!.length) {
+      const piece = this.#rest.pop()!
+      pieces.push(piece.length > roomBytes ? piece.subarray(0, roomBytes) : piece)
+      if (piece.length > roomBytes)
+        this.#rest.push(Object.assign(piece.subarray(roomBytes), { release: piece.release }))
+    }
     sink.onPieces(pieces)
   }
 

@@ -18,6 +18,8 @@ export interface GatewayOptions {
   readonly clock: Clock
   /** Maximum size of a request in gRPC's encoding. */
   readonly receiveBytesMax: number
+  /** Replaces `GATEWAY_LIMITS.partialRequestBytes`. */
+  readonly partialRequestBytes?: number | undefined
   /** Status of endless calls when the server stops. */
   readonly stoppedStatus: Status
   /** Returns address and port of a client, for logs. */
@@ -38,7 +40,7 @@ interface Target {
 export class Gateway {
   readonly #options: GatewayOptions
   readonly #routes: ReadonlyMap<string, GatewayRoute>
-  readonly #held: Held = { partialBytes: 0 }
+  readonly #held: Held
   readonly #inOrder = new InOrder(GATEWAY_LIMITS.pipelinedRequests)
   readonly #websockets: Websockets
   /** Calls in progress. */
@@ -47,8 +49,21 @@ export class Gateway {
 
   constructor(options: GatewayOptions) {
     this.#options = options
+    this.#held = { partialBytes: 0, partialBytesMax: options.partialRequestBytes ?? GATEWAY_LIMITS.partialRequestBytes }
     this.#routes = new Map(gatewayRoutes.map((route) => [route.path, route]))
     this.#websockets = new Websockets(options.clock, options.receiveBytesMax * GATEWAY_LIMITS.jsonFactor)
+  }
+
+  /** Bytes of incomplete requests. */
+  get partialBytes(): number {
+    return this.#held.partialBytes
+  }
+
+  /** Bytes of responses that wait for their clients' sockets. Visits every call. */
+  get queuedBytes(): number {
+    let sizeBytes = 0
+    for (const { queuedBytes } of this.#calls) sizeBytes += queuedBytes
+    return sizeBytes
   }
 
   /** Handles a request; `path` is its decoded path. */

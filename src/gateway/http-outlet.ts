@@ -16,43 +16,50 @@ export class HttpOutlet implements Outlet {
   readonly #clock: Clock
   readonly #onDrain: () => void
   /** Pieces not passed to the response yet. */
-  #pieces: Iterator<string | Uint8Array> | undefined
+  #pieces: Iterator<Uint8Array> | undefined
   #isEnding = false
+  /** True between the parts of one text. */
+  #isWithinText = false
 
-  /** `onDrain` is called when another message may follow, after `message` returned false. */
+  /** `onDrain` is called when another message may follow, after `part` or `message` returned false. */
   constructor(response: ServerResponse, clock: Clock, onDrain: () => void) {
     this.#response = response
     this.#clock = clock
     this.#onDrain = onDrain
   }
 
-  answer(parts: Iterable<string>): void {
-    const response = this.#response
-    if (response.destroyed) return
-    const iterator = parts[Symbol.iterator]()
-    const [first, second] = [iterator.next(), iterator.next()]
-    if (second.done === true) {
-      this.#answer(200, MESSAGE_FIELDS, first.done === true ? '' : first.value)
-      return
-    }
-    response.writeHead(200, MESSAGE_FIELDS)
+  get queuedBytes(): number {
+    return this.#response.writableLength
+  }
+
+  part(json: string): boolean {
+    this.#isWithinText = true
+    return this.#send(json)
+  }
+
+  answer(json: string): void {
+    if (this.#response.destroyed) return
+    if (!this.#isWithinText) return this.#answer(200, MESSAGE_FIELDS, json)
+    this.#isWithinText = false
     this.#isEnding = true
-    this.#write(chained([first.value as string, second.value], iterator))
+    this.#send(json)
   }
 
   message(json: string): boolean {
-    const response = this.#response
-    if (response.destroyed) return true
-    if (!response.headersSent) response.writeHead(200, MESSAGE_FIELDS)
-    return this.#write(piecesOf(Buffer.from(`${json}\n`)))
+    this.#isWithinText = false
+    return this.#send(`${json}\n`)
   }
 
   fail(status: Status, json: string): void {
     const response = this.#response
     if (response.destroyed || response.writableEnded) return
+    if (this.#isWithinText) {
+      response.destroy()
+      return
+    }
     if (response.headersSent) {
       this.#isEnding = true
-      this.#write([`${json}\n`].values())
+      this.#send(`${json}\n`)
       return
     }
     const asks = status.code === Code.unauthenticated && { 'WWW-Authenticate': fieldText(status.message) }
@@ -66,6 +73,13 @@ export class HttpOutlet implements Outlet {
     response.end()
   }
 
+  #send(text: string): boolean {
+    const response = this.#response
+    if (response.destroyed) return true
+    if (!response.headersSent) response.writeHead(200, MESSAGE_FIELDS)
+    return this.#write(piecesOf(Buffer.from(text)))
+  }
+
   #answer(httpStatus: number, fields: Readonly<Record<string, string>>, json: string): void {
     const body = Buffer.from(json)
     this.#response.writeHead(httpStatus, { ...fields, 'Content-Length': body.length })
@@ -74,7 +88,7 @@ export class HttpOutlet implements Outlet {
   }
 
   /** Writes pieces; false when the client has to read some first. */
-  #write(pieces: Iterator<string | Uint8Array>): boolean {
+  #write(pieces: Iterator<Uint8Array>): boolean {
     this.#pieces = pieces
     return this.#writeOn()
   }
@@ -104,11 +118,6 @@ export class HttpOutlet implements Outlet {
     })
     return false
   }
-}
-
-function* chained<T>(first: readonly T[], rest: Iterator<T>): Generator<T, void, void> {
-  yield* first
-  for (let next = rest.next(); next.done !== true; next = rest.next()) yield next.value
 }
 
 function* piecesOf(bytes: Uint8Array): Generator<Uint8Array, void, void> {

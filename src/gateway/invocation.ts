@@ -1,11 +1,17 @@
 // Invokes the service of a JSON call through `calls/`, and converts its responses to text.
 
-import { type Endpoint, type Invoker, type LocalCallOptions, LocalStream, LocalUnary, isUnary } from '../calls/index.js'
+import {
+  type Endpoint,
+  type Invoker,
+  type LargeReceiver,
+  type LocalCallOptions,
+  LocalStream,
+  LocalUnary,
+  isUnary,
+} from '../calls/index.js'
 import { type Clock, Code, type Status } from '../env/index.js'
-import { RangeAnswer } from '../proto/index.js'
 import { type GatewayRoute, escapeHtml } from '../proto/json/index.js'
 import { type ErrorForm, failureJson, streamFailureJson } from './failures.js'
-import { longRangeParts } from './long-range.js'
 import type { Outlet } from './outlet.js'
 
 export interface InvocationSetup {
@@ -38,26 +44,33 @@ const CANCELED: Status = { code: Code.canceled, message: 'context canceled' }
 export function invocationOf(setup: InvocationSetup): Invocation {
   const { invoker, endpoint, clock, options, route, outlet, errorForm, onBlocked } = setup
   if (isUnary(endpoint)) {
-    const call = new LocalUnary(invoker, endpoint, clock, options, {
-      resolve: (response) => outlet.answer(route.response.toJsonParts(response)),
-      // Run after the current listeners of the response: writing uses up its pairs.
-      resolveLong: (response) => clock.afterCallback(() => outlet.answer(longParts(route, response))),
+    const sendPart = (json: string): void => {
+      if (outlet.part(json)) return
+      call.pause()
+      onBlocked()
+    }
+    const call: LocalUnary = new LocalUnary(invoker, endpoint, clock, options, {
+      resolve: (response) => outlet.answer(route.response.toJson(response)),
+      receiveLarge: () => jsonReceiver(route, (json, isLast) => (isLast ? outlet.answer(json) : sendPart(json))),
       reject: ({ status }) => outlet.fail(status, failureJson(status, errorForm)),
     })
     return {
       request: (message, sizeBytes) => call.start(message, sizeBytes),
       halfClose: nothing,
-      resume: nothing,
+      resume: () => call.resume(),
       cancel: () => call.cut('canceled', CANCELED),
       cut: (cause, status) => call.cut(cause, status),
     }
   }
-  const stream = new LocalStream(invoker, endpoint, clock, options, {
-    onMessage: (message) => {
-      if (outlet.message(`{"result":${escapeHtml(route.response.toJson(message))}}`)) return
-      stream.pause()
-      onBlocked()
-    },
+  const sendResult = (json: string, isLast: boolean, isFirst: boolean): void => {
+    const text = (isFirst ? '{"result":' : '') + escapeHtml(json)
+    if (isLast ? outlet.message(`${text}}`) : outlet.part(text)) return
+    stream.pause()
+    onBlocked()
+  }
+  const stream: LocalStream = new LocalStream(invoker, endpoint, clock, options, {
+    onMessage: (message) => sendResult(route.response.toJson(message), true, true),
+    receiveLarge: () => jsonReceiver(route, sendResult),
     onEnd: (status) => {
       if (status.code === Code.ok) outlet.end()
       else outlet.fail(status, streamFailureJson(status, errorForm))
@@ -67,7 +80,28 @@ export function invocationOf(setup: InvocationSetup): Invocation {
   return stream
 }
 
-const longParts = ({ response: codec }: GatewayRoute, response: unknown): Iterable<string> =>
-  response instanceof RangeAnswer ? longRangeParts(codec, response) : codec.toJsonParts(response)
+/** Converts a large response to text, and passes it to `send` after each slice. */
+function jsonReceiver(
+  route: GatewayRoute,
+  send: (json: string, isLast: boolean, isFirst: boolean) => void,
+): LargeReceiver {
+  const writer = route.response.partWriter()
+  let isFirst = true
+  return {
+    onFields: (fields) => writer.onFields(fields),
+    onEnter: (name) => writer.onEnter(name),
+    onLeave: () => writer.onLeave(),
+    onSliceEnd: () => {
+      const json = writer.take()
+      if (json === '') return
+      send(json, false, isFirst)
+      isFirst = false
+    },
+    onComplete: () => {
+      writer.onLeave()
+      send(writer.take(), true, isFirst)
+    },
+  }
+}
 
 const nothing = (): void => undefined

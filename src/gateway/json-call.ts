@@ -12,6 +12,7 @@ import { GATEWAY_LIMITS } from './limits.js'
 export interface Held {
   /** Bytes of incomplete requests. */
   partialBytes: number
+  readonly partialBytesMax: number
 }
 
 export interface CallSetup extends Omit<InvocationSetup, 'onBlocked'> {
@@ -49,6 +50,10 @@ export class JsonCall {
   /** A stopping server does not wait for such a call. */
   get isEndless(): boolean {
     return this.#setup.endpoint.method.endless === true
+  }
+
+  get queuedBytes(): number {
+    return this.#setup.outlet.queuedBytes
   }
 
   /** True when no more requests are accepted: further input can be dropped. */
@@ -156,7 +161,7 @@ export class JsonCall {
     const addedBytes = sizeBytes - this.#partialBytes
     this.#partialBytes = sizeBytes
     held.partialBytes += addedBytes
-    if (addedBytes > 0 && held.partialBytes > GATEWAY_LIMITS.partialRequestBytes) throw new CallFailed(TOO_MANY_PARTIAL)
+    if (addedBytes > 0 && held.partialBytes > held.partialBytesMax) throw new CallFailed(TOO_MANY_PARTIAL)
   }
 }
 

@@ -20,7 +20,7 @@ export const asksForWebsocket = (request: IncomingMessage): boolean =>
 interface SocketListener {
   /** Called for each message, followed by a line break; borrowed. */
   onText(text: Uint8Array): void
-  /** Called when another message may follow, after `message` returned false. */
+  /** Called when another message may follow, after `part` or `message` returned false. */
   onDrain(): void
   /** Called once, in every case. */
   onClose(): void
@@ -76,6 +76,8 @@ export class JsonSocket implements Outlet {
   readonly #socket: WebSocket
   readonly #clock: Clock
   #listener: SocketListener | undefined
+  /** True between the fragments of one message. */
+  #isWithinText = false
 
   constructor(socket: WebSocket, headers: IncomingHttpHeaders, clock: Clock) {
     this.#socket = socket
@@ -106,29 +108,36 @@ export class JsonSocket implements Outlet {
     this.#socket.resume()
   }
 
-  /** Sends one message, in fragments. */
-  answer(parts: Iterable<string>): void {
-    const iterator = parts[Symbol.iterator]()
-    const send = (part: string): void => {
-      const next = iterator.next()
-      const isLast = next.done === true
-      this.#send(part, isLast, () => {
-        if (isLast) this.end()
-        else {
-          this.#clock.soon(() => {
-            if (this.#socket.readyState === this.#socket.OPEN) send(next.value)
-          })
-        }
-      })
-    }
-    const first = iterator.next()
-    send(first.done === true ? '' : first.value)
+  get queuedBytes(): number {
+    return this.#socket.bufferedAmount
+  }
+
+  part(json: string): boolean {
+    return this.#sendPaced(json, false)
+  }
+
+  answer(json: string): void {
+    this.#send(json, true, () => this.end())
   }
 
   message(json: string): boolean {
+    return this.#sendPaced(json, true)
+  }
+
+  fail(_status: unknown, json: string): void {
+    if (this.#isWithinText) this.#socket.terminate()
+    else this.answer(json)
+  }
+
+  end(): void {
+    this.#socket.close(NORMAL_CLOSURE)
+  }
+
+  /** False when the client has to read first. */
+  #sendPaced(text: string, isLast: boolean): boolean {
     const socket = this.#socket
     if (socket.readyState !== socket.OPEN) return true
-    this.#send(json, true, () => {
+    this.#send(text, isLast, () => {
       if (!isBlocked) return
       isBlocked = false
       this.#listener?.onDrain()
@@ -137,16 +146,9 @@ export class JsonSocket implements Outlet {
     return !isBlocked
   }
 
-  fail(_status: unknown, json: string): void {
-    this.answer([json])
-  }
-
-  end(): void {
-    this.#socket.close(NORMAL_CLOSURE)
-  }
-
   /** `done` is called in a later turn, in every case. */
   #send(text: string, isLast: boolean, done: () => void): void {
+    this.#isWithinText = !isLast
     const timer = this.#clock.after(GATEWAY_LIMITS.stalledWriteMs, () => this.#socket.terminate())
     this.#socket.send(text, { fin: isLast }, () => {
       timer.cancel()

@@ -23,7 +23,7 @@ export const loggedService = ({ name, methods }: Service, logger: Logger): Servi
       message: unknown,
       size: number,
     ): void => {
-      const content = size > CONTENT_BYTES_MAX ? undefined : json?.toJson(decoded(message))
+      const content = size > CONTENT_BYTES_MAX ? undefined : json?.toJson(decoded(method.name, message))
       logger.info(`${verb} payload logged as ${field} field`, {
         'grpc.service': name,
         'grpc.method': method.name,
@@ -43,10 +43,18 @@ export const loggedService = ({ name, methods }: Service, logger: Logger): Servi
         return bytes
       },
     }
-    return { ...method, request: codec, response: codec }
+    const source: Codec<unknown>['source'] = (response) => {
+      const found = method.response.source?.(response)
+      if (found !== undefined) log('returned response', 'grpc.response.content', undefined, response, found.sizeBytes)
+      return found
+    }
+    return { ...method, request: codec, response: method.response.source === undefined ? codec : { ...codec, source } }
   }),
 })
 
-/** Ranges are answered with encoded responses. */
-const decoded = (message: unknown): unknown =>
-  message instanceof Uint8Array ? etcdserverpb.RangeResponseCodec.decode(message, 0, message.length) : message
+/** Unary calls of the KV service are answered with encoded responses. */
+function decoded(methodName: string, message: unknown): unknown {
+  if (!(message instanceof Uint8Array)) return message
+  const method = Object.values(etcdserverpb.KVService.methods).find(({ name }) => name === methodName)
+  return method?.response.decode(message, 0, message.length)
+}

@@ -1,7 +1,16 @@
 // Reads and writes of keys: the cache, the order of revisions, and leased keys.
 
 import { type MethodOf, errorOf } from '../client/index.js'
-import { Code, type Method, type Metrics, type UnaryCall, streamMethod, unaryMethod } from '../env/index.js'
+import {
+  Code,
+  type Codec,
+  type Method,
+  type Metrics,
+  PieceSource,
+  type UnaryCall,
+  streamMethod,
+  unaryMethod,
+} from '../env/index.js'
 import { etcdserverpb, requestKindOf } from '../proto/index.js'
 import type { Leasing } from './leasing.js'
 import type { KeyRange, RangeCache } from './range-cache.js'
@@ -12,6 +21,17 @@ const { KVService, RangeRequest, RangeResponseCodec, RequestOp } = etcdserverpb
 const { methods } = KVService
 const NO_GREATER_REVISION =
   'etcdclient: no cluster members have a revision higher than the previously received revision'
+
+const SOURCE_BYTES_MIN = 64 * 1024
+/**
+ * Codec of responses that are encoded already, as cached ones are. Calls with a source wait for a client that is behind,
+ * instead of making its other calls be refused.
+ */
+const ENCODED: Codec<Uint8Array> = {
+  encode: (bytes) => bytes,
+  decode: (bytes) => bytes,
+  source: (bytes) => (bytes.length > SOURCE_BYTES_MIN ? new PieceSource([bytes]) : undefined),
+}
 
 export interface KvParts {
   readonly upstream: Upstream
@@ -53,8 +73,7 @@ export class KvProxy {
     return [
       unaryMethod({
         ...methods.range,
-        // A cached response is encoded once.
-        response: { encode: (bytes: Uint8Array) => bytes, decode: (bytes) => bytes },
+        response: ENCODED,
         handle: (request, call) => this.#range(request, call),
       }),
       streamMethod({
@@ -139,7 +158,11 @@ export class KvProxy {
         else for (const range of touched) cache.invalidate(range)
       }
     }
-    return unaryMethod({ ...method, handle: (request, call) => relayUnary(call, (origin) => write(request, origin)) })
+    const handle = (request: Req, call: UnaryCall<Uint8Array>): void =>
+      relayUnary(call, async (origin) => method.response.encode(await write(request, origin)))
+    // A put never waits for earlier responses.
+    const response = field === 'requestPut' ? { encode: ENCODED.encode, decode: ENCODED.decode } : ENCODED
+    return unaryMethod({ ...method, response, handle })
   }
 
   #note(response: Answer): void {

@@ -11,6 +11,10 @@ export interface GrpcServerOptions {
   readonly clock: Clock
   /** Largest request message in bytes, after decompression. */
   readonly receiveBytesMax: number
+  /** Bytes of incomplete requests on all connections together. Beyond: as for the limit of one connection. */
+  readonly partialRequestBytes?: number | undefined
+  /** Pulled bytes of large responses on all connections together. Beyond: only connections that hold none may pull. */
+  readonly sendQueueBytes?: number | undefined
   /** Maximum of open calls per connection, 1..2^32-1. */
   readonly concurrentStreamsMax: number
   /** Time without any frame after which the server pings a connection; 0 disables it. */
@@ -36,6 +40,10 @@ export interface GrpcServer {
   accept(socket: Socket): void
   readonly connectionCount: number
   readonly openCallCount: number
+  /** Bytes of responses in memory that wait for their clients. Visits every connection. */
+  readonly queuedBytes: number
+  /** Bytes of requests that are incomplete, or wait to start. */
+  readonly partialBytes: number
   /**
    * Sends GOAWAY to all clients, ends endless streams at once, lets other calls finish for at most `graceMs`, then
    * closes the connections. Resolves when every connection is closed. Idempotent: the first call's limit applies.

@@ -85,18 +85,6 @@ t.test('a range with pairs in blocks has the same JSON as any other', async (t) 
   t.equal(response.toJson(answer), response.toJson(plain))
 })
 
-t.test('writes long responses in parts', async (t) => {
-  const answer = new etcdserverpb.RangeResponse()
-  const pair = new mvccpb.KeyValue()
-  pair.value = Buffer.alloc(1000)
-  answer.kvs = Array.from({ length: 500 }, () => mvccpb.KeyValueCodec.encode(pair))
-  const { response } = codecsOf('/v3/kv/range')
-  const parts = [...response.toJsonParts(answer)]
-  t.ok(parts.length > 8 && parts.every(({ length }) => length < 70_000))
-  t.equal(parts.join(''), response.toJson(answer))
-  t.same([...response.toJsonParts(new etcdserverpb.RangeResponse())], ['{}'])
-})
-
 t.test('counters saturate, identifiers keep 64 bits', async (t) => {
   const body = parseJson('{"revision":"9223372036854775807","key":""}')!
   t.match(codecsOf('/v3/kv/range').request.fromJson(body), { revision: Number.MAX_SAFE_INTEGER })

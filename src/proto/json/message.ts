@@ -5,9 +5,10 @@ import { invariant } from '../../base/index.js'
 import type { WireCodec } from '../wire.js'
 import { JsonCursor } from './cursor.js'
 import { type AnyRecord, type FieldSpec, JsonField, type MessageType } from './field.js'
+import { JsonPartWriter } from './part-writer.js'
 import { readMessage } from './read-message.js'
 import type { JsonCodec, JsonValue } from './types.js'
-import { messageParts, writeMessage } from './write-message.js'
+import { writeMessage } from './write-message.js'
 
 const FIELDS_MAX = 31
 
@@ -40,8 +41,8 @@ export class JsonMessage<T extends object> implements JsonCodec<T>, MessageType 
     return writeMessage(this, this.#plainRecord(message))
   }
 
-  toJsonParts(message: T): Iterable<string> {
-    return messageParts(this, this.#plainRecord(message))
+  partWriter(): JsonPartWriter {
+    return new JsonPartWriter(this)
   }
 
   fromJson(text: JsonValue): T {

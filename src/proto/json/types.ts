@@ -1,5 +1,7 @@
 // Types for users of the JSON form.
 
+import type { JsonPartWriter } from './part-writer.js'
+
 /** Thrown for refused JSON; `message` is the text for the client. */
 export class JsonRefused extends Error {
   override readonly name = 'JsonRefused'
@@ -32,10 +34,8 @@ export const EMPTY_OBJECT = new JsonValue(Buffer.from('{}'))
 export interface JsonCodec<T> {
   /** Returns JSON without white space and line ends. Accepts messages in every form that services return. */
   toJson(message: T): string
-  /**
-   * Yields the same text in parts of about 64 KiB, created on demand: ranges may exceed the maximum length of a string.
-   */
-  toJsonParts(message: T): Iterable<string>
+  /** Returns a writer of the same text for a message that is decoded in parts. */
+  partWriter(): JsonPartWriter
   /** @throws JsonRefused with the error text for the client. */
   fromJson(text: JsonValue): T
 }

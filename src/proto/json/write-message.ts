@@ -2,26 +2,12 @@
 
 import type { AnyRecord, JsonField, MessageType } from './field.js'
 
-/** Approximate length of a part; a single value is never split. */
-const PART_CHARS = 64 * 1024
-
 export function writeMessage(type: MessageType, message: AnyRecord): string {
-  let text = ''
-  for (const part of messageParts(type, message)) text += part
-  return text
-}
-
-/**
- * Yields the same text in parts: lists of the message itself may exceed the length of a string or the time of a turn.
- */
-export function* messageParts(type: MessageType, message: AnyRecord): Generator<string, void, void> {
   let out = ''
-  let isEmpty = true
   for (const field of type.fields) {
     const value = message[field.name]
     if (!isWritten(field, value)) continue
-    out += isEmpty ? field.firstLabel : field.label
-    isEmpty = false
+    out += out === '' ? field.firstLabel : field.label
     if (!field.isList) {
       out += valueText(field, value)
       continue
@@ -30,23 +16,20 @@ export function* messageParts(type: MessageType, message: AnyRecord): Generator<
     for (const item of value as readonly unknown[]) {
       out += mark + valueText(field, item)
       mark = ','
-      if (out.length < PART_CHARS) continue
-      yield out
-      out = ''
     }
     out += ']'
   }
-  yield isEmpty ? '{}' : out + '}'
+  return out === '' ? '{}' : out + '}'
 }
 
-function isWritten({ isList, hasPresence }: JsonField, value: unknown): boolean {
+export function isWritten({ isList, hasPresence }: JsonField, value: unknown): boolean {
   if (isList) return (value as readonly unknown[]).length > 0
   if (hasPresence) return value !== undefined
   if (value instanceof Uint8Array) return value.length > 0
   return value !== 0 && value !== 0n && value !== false && value !== ''
 }
 
-function valueText(field: JsonField, value: unknown): string {
+export function valueText(field: JsonField, value: unknown): string {
   switch (field.kind) {
     case 'message':
       return writeMessage(field.type, value as AnyRecord)

@@ -1,6 +1,8 @@
 // Base of unary and stream calls: end, deadline and decoding.
+//
+// A call ends for its service first. It stays open for deadline, shutdown and metrics until its sources are sent.
 
-import { type Endpoint, type Invoker, NOT_STARTED } from '../../calls/index.js'
+import { type Endpoint, type Invoker, NOT_STARTED, type SliceQueue, type Sliced, sourceOf } from '../../calls/index.js'
 import {
   type Call,
   type CallMetadata,
@@ -12,7 +14,7 @@ import {
   type Status,
 } from '../../env/index.js'
 import { grpcText } from './grpc-text.js'
-import type { Http2Stream, Request, StreamReader } from '../http2/index.js'
+import { ErrorCode, type Http2Stream, type Request, type StreamReader } from '../http2/index.js'
 import { ANSWER_FIELDS, failureFields, trailersOf } from './answers.js'
 import { Deadline, type DeadlineOwner, type Deadlines } from './deadlines.js'
 import { MESSAGE_HEAD_BYTES, isStatus, unpack } from './framing.js'
@@ -24,6 +26,10 @@ export interface ServerContext {
   readonly invoker: Invoker
   readonly receiveBytesMax: number
   readonly deadlines: Deadlines
+  readonly slices: SliceQueue
+  readonly partialBytesMax: number
+  /** Sum of the connections' `partialBytes`. */
+  partialBytes: number
   openCalls: number
 }
 
@@ -32,6 +38,10 @@ export interface ConnectionContext {
   readonly server: ServerContext
   /** Bytes of incomplete requests held in memory. */
   partialBytes: number
+  /** Calls that wait until the client has read more of the earlier responses, oldest first. */
+  readonly waiting: Set<Sliced>
+  /** True while a new call that may have a large response has to join `waiting`. */
+  readonly isFull: boolean
   /** Returns the metadata of a request; requests with equal header blocks share it. */
   metadataOf(request: Request): CallMetadata
 }
@@ -59,6 +69,8 @@ export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
   #deadline: Deadline | undefined = undefined
   #hasAnswered = false
   #isEnded = false
+  /** Status that follows the sources of an ended call. */
+  #lastStatus: Status | undefined = undefined
   #heldBytes = 0
 
   /** True for streams without a natural end: a stopping server does not wait for them. */
@@ -105,16 +117,24 @@ export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
 
   abstract onData(bytes: Buffer, start: number, end: number): void
   abstract onEnd(): void
-  abstract onTaken(sizeBytes: number): void
   /** Tells the service that the call ended for another reason than its response. */
   protected abstract notify(cause: CancelCause): void
   /** Reports the end of the call to the invoker. */
   protected abstract reportEnd(status: Status): void
 
+  onTaken(): void {
+    if (this.#lastStatus !== undefined && !this.#stream.hasSources) this.#close(this.#lastStatus)
+  }
+
   onReset(lost: boolean): void {
-    if (this.#isEnded) return
+    const wasEnded = this.#isEnded
+    if (wasEnded && this.#lastStatus === undefined) return
     this.#settle(RESET)
-    this.notify(lost ? 'transport' : 'canceled')
+    if (!wasEnded) this.notify(lost ? 'transport' : 'canceled')
+  }
+
+  onSourceFailed(status: Status): void {
+    this.cut('canceled', status)
   }
 
   onDeadline(): void {
@@ -129,18 +149,28 @@ export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
     return this.#stream
   }
 
+  protected get connection(): ConnectionContext {
+    return this.#context
+  }
+
   protected get server(): ServerContext {
     return this.#context.server
   }
 
   /**
-   * Updates the number of bytes that the call holds of incomplete messages. False when the connection exceeded its
+   * Updates the number of bytes that the call holds of incomplete messages. False when that exceeds a
    * limit, which ends the call.
    */
   protected countHeld(sizeBytes: number): boolean {
-    this.#context.partialBytes += sizeBytes - this.#heldBytes
+    const context = this.#context
+    const { server } = context
+    const addedBytes = sizeBytes - this.#heldBytes
     this.#heldBytes = sizeBytes
-    if (this.#context.partialBytes <= GRPC_LIMITS.partialRequestBytes) return true
+    context.partialBytes += addedBytes
+    server.partialBytes += addedBytes
+    if (addedBytes <= 0) return true
+    if (context.partialBytes <= GRPC_LIMITS.partialRequestBytes && server.partialBytes <= server.partialBytesMax)
+      return true
     this.cut('canceled', grpcText.tooManyPartial)
     return false
   }
@@ -170,20 +200,21 @@ export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
     return undefined
   }
 
-  /** Sends one message, preceded by the headers if they were not sent yet. */
+  /** Sends one message, preceded by the headers if they were not sent yet. After the end it only releases the message. */
   protected sendMessage(message: unknown, codec: Codec<unknown>): void {
-    const pieces = codec.pieces?.(message)
-    if (pieces === undefined) {
+    const source = sourceOf(codec, message)
+    if (this.#isEnded) source?.close()
+    else if (source === undefined) {
       const bytes = codec.encode(message)
       this.#writeHead(bytes.length)
       this.#stream.write(HEAD, bytes)
-      return
+    } else if (source.sizeBytes > GRPC_LIMITS.sendBytes) {
+      source.close()
+      this.cut('canceled', grpcText.tooLargeToSend(source.sizeBytes, GRPC_LIMITS.sendBytes))
+    } else {
+      this.#writeHead(source.sizeBytes)
+      this.#stream.writeSource(HEAD, source)
     }
-    let sizeBytes = 0
-    for (const { length } of pieces) sizeBytes += length
-    this.#writeHead(sizeBytes)
-    this.#stream.write(HEAD, NOTHING)
-    for (const piece of pieces) this.#stream.write(NOTHING, piece)
   }
 
   #writeHead(sizeBytes: number): void {
@@ -205,6 +236,23 @@ export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
   /** Ends the call with the service's status. False when it was already over. */
   protected finish(status: Status): boolean {
     if (this.#isEnded) return false
+    this.#isEnded = true
+    if (this.#stream.hasSources) this.#lastStatus = status
+    else this.#close(status)
+    return true
+  }
+
+  /** Ends the call for any other reason. A message that was sent in part is never followed by a status. */
+  protected cut(cause: CancelCause, status: Status): void {
+    const wasEnded = this.#isEnded
+    if (wasEnded && this.#lastStatus === undefined) return
+    if (!this.#stream.dropSources())
+      this.#stream.reset(cause === 'deadline' ? ErrorCode.cancel : ErrorCode.internalError)
+    this.#close(status)
+    if (!wasEnded) this.notify(cause)
+  }
+
+  #close(status: Status): void {
     this.#settle(status)
     if (this.#hasAnswered) this.#stream.end(trailersOf(status))
     else if (status.code !== Code.ok) this.#refuse(failureFields(status))
@@ -212,12 +260,6 @@ export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
       this.#stream.respond(ANSWER_FIELDS, false)
       this.#stream.end(trailersOf(status))
     }
-    return true
-  }
-
-  /** Ends the call for any other reason. */
-  protected cut(cause: CancelCause, status: Status): void {
-    if (this.finish(status)) this.notify(cause)
   }
 
   #refuse(fields: ReturnType<typeof failureFields>): void {
@@ -227,20 +269,17 @@ export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
 
   #settle(status: Status): void {
     this.#isEnded = true
+    this.#lastStatus = undefined
     const { server } = this.#context
     server.openCalls--
     if (this.#deadline !== undefined) server.deadlines.remove(this.#deadline)
-    if (this.#heldBytes > 0) {
-      this.#context.partialBytes -= this.#heldBytes
-      this.#heldBytes = 0
-    }
+    if (this.#heldBytes > 0) this.countHeld(0)
     this.reportEnd(status)
   }
 }
 
 /** Reused, since streams copy it. The flag stays 0: responses are not compressed. */
 const HEAD = new Uint8Array(MESSAGE_HEAD_BYTES)
-const NOTHING = new Uint8Array(0)
 
 function decodeOr(method: Method, bytes: Uint8Array, start: number, end: number): unknown {
   try {

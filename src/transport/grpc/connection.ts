@@ -2,7 +2,7 @@
 
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import { isUnary } from '../../calls/index.js'
+import { type Sliced, isUnary } from '../../calls/index.js'
 import type { CallMetadata, Status, Timer } from '../../env/index.js'
 import type { GrpcServerOptions } from '../grpc-server.js'
 import { admit } from './admission.js'
@@ -29,14 +29,16 @@ export interface ConnectionSetup {
 
 const NO_METADATA = new FieldMetadata([])
 
-export class GrpcConnection implements ConnectionOwner, ConnectionContext {
+export class GrpcConnection implements ConnectionOwner, ConnectionContext, Sliced {
   readonly server: ServerContext
   partialBytes = 0
+  readonly waiting = new Set<Sliced>()
   readonly #setup: ConnectionSetup
   readonly #http2: Http2Connection
   /** Undefined on TLS, where etcd serves gRPC without this policy. */
   readonly #pings: PingPolicy | undefined
   readonly #http: HttpBridge | undefined
+  #sliceDue = false
   #keepalive: Timer | undefined
   /** Metadata of the last request that needed it: most calls repeat its header block. */
   #metadata = NO_METADATA
@@ -55,6 +57,32 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext {
       owner: this,
       concurrentStreamsMax: options.concurrentStreamsMax,
     })
+  }
+
+  /** See `Http2Connection.queuedBytes`. */
+  get queuedBytes(): number {
+    return this.#http2.queuedBytes
+  }
+
+  get isFull(): boolean {
+    return this.#http2.isFull
+  }
+
+  onWritten(): void {
+    if (this.waiting.size === 0 || this.#sliceDue || this.isFull) return
+    this.#sliceDue = true
+    this.server.slices.add(this)
+  }
+
+  /** Starts the oldest waiting call; one in each turn, so that its response can count before the next one starts. */
+  runSlice(): number {
+    this.#sliceDue = false
+    const [call] = this.waiting
+    if (call === undefined || this.isFull) return 0
+    this.waiting.delete(call)
+    call.runSlice()
+    this.onWritten()
+    return Number.POSITIVE_INFINITY
   }
 
   metadataOf(request: Request): CallMetadata {

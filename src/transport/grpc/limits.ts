@@ -7,6 +7,8 @@ export const GRPC_LIMITS = {
   lowWaterBytes: 256 * 1024,
   /** Bytes of incomplete requests on one connection. Beyond: the call that brings more ends with RESOURCE_EXHAUSTED. */
   partialRequestBytes: 256 * 1024 * 1024,
+  /** Size of one response, as in etcd. Beyond: the call ends with RESOURCE_EXHAUSTED. */
+  sendBytes: 2 ** 31 - 1,
   /** Longest text of a status; the rest is cut. Clients accept header lists of at least 16 KiB. */
   statusTextBytes: 8192,
   /** Precision of deadlines. */

@@ -25,13 +25,16 @@ class OwnGrpcServer implements GrpcServer {
 
   constructor(options: GrpcServerOptions) {
     this.#options = options
-    this.#turns = new Turns(options.clock)
+    this.#turns = new Turns(options.clock, options.sendQueueBytes)
     this.#http = options.http === undefined ? undefined : new HttpBridge(options.http)
     this.#context = {
       clock: options.clock,
       invoker: options.invoker,
       receiveBytesMax: options.receiveBytesMax,
       deadlines: new Deadlines(options.clock),
+      slices: this.#turns.slices,
+      partialBytesMax: options.partialRequestBytes ?? Number.POSITIVE_INFINITY,
+      partialBytes: 0,
       openCalls: 0,
     }
   }
@@ -42,6 +45,16 @@ class OwnGrpcServer implements GrpcServer {
 
   get openCallCount(): number {
     return this.#context.openCalls
+  }
+
+  get partialBytes(): number {
+    return this.#context.partialBytes
+  }
+
+  get queuedBytes(): number {
+    let sizeBytes = 0
+    for (const { queuedBytes } of this.#connections) sizeBytes += queuedBytes
+    return sizeBytes
   }
 
   accept(socket: Socket): void {

@@ -1,6 +1,6 @@
 // A call with a stream of responses, and often of requests.
 
-import type { InvokedStream, StreamEndpoint } from '../../calls/index.js'
+import type { InvokedStream, Sliced, StreamEndpoint } from '../../calls/index.js'
 import type { CancelCause, Status, StreamHandler, StreamMethod } from '../../env/index.js'
 import { grpcText } from './grpc-text.js'
 import type { Http2Stream, Request } from '../http2/index.js'
@@ -10,7 +10,7 @@ import { GRPC_LIMITS } from './limits.js'
 
 const UNREAD_PIECES_MAX = 1024
 
-export class StreamRpc extends BaseCall implements InvokedStream {
+export class StreamRpc extends BaseCall implements InvokedStream, Sliced {
   readonly #endpoint: StreamEndpoint
   readonly #method: StreamMethod<unknown, unknown>
   readonly #reader: MessageReader
@@ -23,6 +23,8 @@ export class StreamRpc extends BaseCall implements InvokedStream {
   #isReceived = false
   #isEndedByClient = false
   #isReading = false
+  /** True while the reader's current message, which is compressed, waits for its slice. */
+  #isInflating = false
   #isHalfClosed = false
 
   constructor(
@@ -57,9 +59,8 @@ export class StreamRpc extends BaseCall implements InvokedStream {
   }
 
   send(message: unknown): boolean {
-    if (this.isEnded) return true
     this.sendMessage(message, this.#method.response)
-    if (this.stream.queuedBytes <= GRPC_LIMITS.highWaterBytes) return true
+    if (this.isEnded || this.stream.queuedBytes <= GRPC_LIMITS.highWaterBytes) return true
     this.#isBlocked = true
     return false
   }
@@ -82,16 +83,27 @@ export class StreamRpc extends BaseCall implements InvokedStream {
 
   onEnd(): void {
     this.#isEndedByClient = true
-    if (this.#unread.length > 0) return
+    if (this.#unread.length > 0 || this.#isInflating) return
     // Some clients end their side just before they cancel: wait a turn, so that only the reset counts.
     this.server.clock.soon(() => this.#endRequests())
   }
 
-  onTaken(): void {
+  override onTaken(): void {
+    super.onTaken()
     if (!this.#isBlocked || this.isEnded || this.stream.queuedBytes > GRPC_LIMITS.lowWaterBytes) return
     this.#isBlocked = false
     this.#handler?.onDrain()
     this.#readOn()
+  }
+
+  /** Inflates one request: a chunk can hold dozens of the largest size. */
+  runSlice(): number {
+    if (this.isEnded) return 0
+    this.#isReading = true
+    const sizeBytes = this.#onMessage()
+    this.#isReading = this.#isInflating = false
+    this.#readOn()
+    return sizeBytes
   }
 
   protected override reportEnd(status: Status): void {
@@ -104,9 +116,9 @@ export class StreamRpc extends BaseCall implements InvokedStream {
     handler?.onCancel(cause)
   }
 
-  /** True while the client sends requests without reading their responses: it is not read either. */
+  /** True while the client sends requests without reading their responses: it is not read either. Also while a request waits for its slice. */
   get #isPaused(): boolean {
-    return this.#isBlocked && this.#method.kind === 'bidi_stream'
+    return this.#isInflating || (this.#isBlocked && this.#method.kind === 'bidi_stream')
   }
 
   #read(bytes: Buffer, start: number, end: number): void {
@@ -119,7 +131,9 @@ export class StreamRpc extends BaseCall implements InvokedStream {
       }
       if (!reader.next(bytes, start, end)) break
       start = reader.pos
-      this.#onMessage(reader.flag, reader.bytes, reader.start, reader.end)
+      this.#isInflating = reader.flag !== 0
+      if (this.#isInflating) this.server.slices.add(this)
+      else this.#onMessage()
     }
     this.#isReading = false
     if (this.isEnded) return
@@ -157,13 +171,16 @@ export class StreamRpc extends BaseCall implements InvokedStream {
     this.stream.hold()
   }
 
-  #onMessage(flag: number, bytes: Uint8Array, start: number, end: number): void {
-    if (this.#isReceived && this.#method.kind === 'server_stream') return
+  /** Handles the reader's current message. Returns its size without compression, or an upper bound. */
+  #onMessage(): number {
+    if (this.#isReceived && this.#method.kind === 'server_stream') return 0
+    const { flag, bytes, start, end } = this.#reader
     const decoded = this.decode(this.#method, flag, bytes, start, end, grpcText.malformedMessage)
-    if (decoded === undefined) return
+    if (decoded === undefined) return this.server.receiveBytesMax
     this.#isReceived = true
     this.server.invoker.received(this.#endpoint, decoded.end - decoded.start)
     this.#handler?.onMessage(decoded.message)
+    return decoded.end - decoded.start
   }
 
   #endRequests(): void {

@@ -1,6 +1,6 @@
 // A call with one request and one response.
 
-import type { InvokedUnary, UnaryEndpoint } from '../../calls/index.js'
+import type { InvokedUnary, Sliced, UnaryEndpoint } from '../../calls/index.js'
 import type { AnswerWatcher, CancelCause, Status } from '../../env/index.js'
 import { grpcText } from './grpc-text.js'
 import type { Http2Stream, Request } from '../http2/index.js'
@@ -10,17 +10,19 @@ import { MESSAGE_HEAD_BYTES, MessageReader } from './framing.js'
 
 const NO_BYTES = new Uint8Array(0)
 
-export class UnaryRpc extends BaseCall implements InvokedUnary {
+export class UnaryRpc extends BaseCall implements InvokedUnary, Sliced {
   /** Set by the invoker. It may read the request until it has been told of the response. */
   watcher: AnswerWatcher | undefined = undefined
   readonly #endpoint: UnaryEndpoint
   /** Only used for a request that arrives in pieces. */
   #reader: MessageReader | undefined = undefined
   #isReceived = false
-  /** The request is kept in `#bytes[#start, #end)` while there is a watcher. */
+  /** The request is kept in `#bytes[#start, #end)` while there is a watcher, or while the call waits to start. */
   #bytes: Uint8Array = NO_BYTES
   #start = 0
   #end = 0
+  /** Flag of a request that waits. */
+  #flag = 0
   #cancelListener: ((cause: CancelCause) => void) | undefined = undefined
 
   constructor(
@@ -32,6 +34,7 @@ export class UnaryRpc extends BaseCall implements InvokedUnary {
   ) {
     super(stream, request, endpoint, context, deadlineMs)
     this.#endpoint = endpoint
+    stream.isAdmitted = endpoint.method.response.source !== undefined
   }
 
   get isEndless(): boolean {
@@ -43,10 +46,8 @@ export class UnaryRpc extends BaseCall implements InvokedUnary {
   }
 
   respond(message: unknown): void {
-    if (!this.isEnded) {
-      this.sendMessage(message, this.#endpoint.method.response)
-      this.finishOk()
-    }
+    this.sendMessage(message, this.#endpoint.method.response)
+    this.finishOk()
     this.#tellAnswered(message, undefined)
   }
 
@@ -87,11 +88,17 @@ export class UnaryRpc extends BaseCall implements InvokedUnary {
     this.finish(this.#reader === undefined ? grpcText.missingRequest : grpcText.cutMessage)
   }
 
-  onTaken(): void {
-    // A single response needs no flow control.
+  /** Starts a call that had to wait. */
+  runSlice(): number {
+    if (this.isEnded) return 0
+    const bytes = this.#bytes
+    this.#bytes = NO_BYTES
+    this.countHeld(0)
+    return this.#invoke(this.#flag, bytes, 0, bytes.length)
   }
 
   protected override reportEnd(status: Status): void {
+    if (this.connection.waiting.size > 0) this.connection.waiting.delete(this)
     this.server.invoker.ended(this.#endpoint, this, status)
   }
 
@@ -101,13 +108,30 @@ export class UnaryRpc extends BaseCall implements InvokedUnary {
 
   #onMessage(flag: number, bytes: Uint8Array, start: number, end: number): void {
     this.#isReceived = true
+    const mustWait = this.stream.isAdmitted && this.connection.isFull
+    if (flag === 0 && !mustWait) {
+      this.#invoke(flag, bytes, start, end)
+      return
+    }
+    if (!this.countHeld(end - start)) return
+    this.#flag = flag
+    // A copy, since a view would keep its whole chunk.
+    this.#bytes = new Uint8Array(bytes.subarray(start, end))
+    // One chunk can hold dozens of compressed requests of the largest size, so they are inflated in slices.
+    if (mustWait) this.connection.waiting.add(this)
+    else this.server.slices.add(this)
+  }
+
+  /** Returns the size of the request without compression, or an upper bound. */
+  #invoke(flag: number, bytes: Uint8Array, start: number, end: number): number {
     const received = this.decode(this.#endpoint.method, flag, bytes, start, end, grpcText.malformedRequest)
-    if (received === undefined) return
+    if (received === undefined) return this.server.receiveBytesMax
     this.#bytes = received.bytes
     this.#start = received.start
     this.#end = received.end
     this.server.invoker.invoke(this.#endpoint, received.message, received.end - received.start, this)
     if (this.watcher === undefined) this.#bytes = NO_BYTES
+    return received.end - received.start
   }
 
   #tellAnswered(response: unknown, status: Status | undefined): void {

@@ -292,7 +292,7 @@ t.test('acknowledges settings and pings', async (t) => {
 })
 
 t.test("respects the client's windows and frame size", async (t) => {
-  await withServer(t, async (_server, connect) => {
+  await withServer(t, async (server, connect) => {
     const client = connect()
     client.start(frame(SETTINGS_TYPE, 0, 0, setting(4, 10)), ask(1, '/large'))
     await client.until(({ texts }) => texts.length === 2)
@@ -301,6 +301,9 @@ t.test("respects the client's windows and frame size", async (t) => {
     await client.settled()
     t.same(client.texts.slice(2), ['PING ack', 'DATA 1 2'], 'the smaller setting took six bytes that were out already')
     client.send(frame(SETTINGS_TYPE, 0, 0, setting(4, 2 ** 31 - 1)))
+    await client.until(({ frames }) => bodyBytes(frames, 1) === 65_535 - HTTP2_LIMITS.reservedWindowBytes)
+    // A client that returns no credit gets the reserved part too.
+    for (const connection of [...server.connections, ...server.connections]) connection.check(realClock.monotonicMs())
     await client.until(({ frames }) => bodyBytes(frames, 1) === 65_535)
     await client.settled()
     t.equal(bodyBytes(client.frames, 1), 65_535, 'the window of the connection')

@@ -1,7 +1,8 @@
 // One HTTP/2 connection, the server's side (RFC 9113): owns the socket and the streams, and writes output once per
-// turn. receiver.ts parses frames, sender.ts creates them, and requests go to the owner.
+// turn: small messages at its end, large ones in slices that all connections share. receiver.ts parses frames, sender.ts creates them, and requests go to the owner.
 
 import type { Socket } from 'node:net'
+import type { Sliced } from '../../calls/index.js'
 import type { Clock } from '../../env/index.js'
 import type { PreparedField } from '../hpack/index.js'
 import { addressOf } from '../remote.js'
@@ -18,7 +19,7 @@ import type { Request } from './request.js'
 import { Sender, type SenderOwner } from './sender.js'
 import { settingsFrame } from './settings.js'
 import { StreamTable } from './stream-table.js'
-import { Http2Stream, type StreamOwner } from './stream.js'
+import { Http2Stream, type SourceWriter, type StreamOwner } from './stream.js'
 
 export interface ConnectionOwner {
   /** Called for a new request; the owner sets the stream's reader unless it ends the stream at once. */
@@ -28,6 +29,8 @@ export interface ConnectionOwner {
    * (ENHANCE_YOUR_CALM).
    */
   onPing(connection: Http2Connection): string | undefined
+  /** Called after output was written or dropped, so that `isFull` may have become false. */
+  onWritten?(): void
   /** Called once, when the socket is closed and every stream has been told. */
   onClosed(connection: Http2Connection): void
 }
@@ -46,7 +49,7 @@ export interface ConnectionOptions {
 const PingMark = { none: 0, keepalive: 1, goAway: 2 } as const
 type PingMark = (typeof PingMark)[keyof typeof PingMark]
 
-export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, ChunkReader {
+export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, ChunkReader, Sliced {
   /** Address and port of the client. */
   readonly peer: string
   readonly streams = new StreamTable()
@@ -69,6 +72,9 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
   #unreadBytes = 0
   #prefaceBytes = 0
   #turnDue = false
+  #sliceDue = false
+  /** Streams of a failed or lost connection whose readers have not been told yet. */
+  #lost: Http2Stream[] = []
   #isPaused = false
   /** Streams with a complete response whose client has not ended its side. */
   #unended: Http2Stream[] = []
@@ -90,7 +96,8 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.lastReceivedMs = clock.monotonicMs()
     this.#output = new Output(socket, options.turns, clock, () => this.onQueued())
     this.control = new ControlFrames(this.#output, () => this.onQueued())
-    this.sender = new Sender(this.#output, this)
+    this.sender = new Sender(this.#output, this, options.turns.pulled)
+    this.sender.reservedBytes = HTTP2_LIMITS.reservedWindowBytes
     this.#receiver = new Receiver(this, clock, options.concurrentStreamsMax)
     this.control.raw(settingsFrame(options.concurrentStreamsMax))
     this.control.windowUpdate(0, HTTP2_LIMITS.connectionWindowBytes - INITIAL_WINDOW_BYTES)
@@ -116,10 +123,48 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     return this.#isLeaving || this.#isEnding
   }
 
-  /** Closes a connection that has been silent or stalled for too long. Called periodically. */
+  get sources(): SourceWriter {
+    return this.sender
+  }
+
+  /** Bytes of responses in memory that the socket has not taken. */
+  get queuedBytes(): number {
+    return this.sender.queuedBytes + this.#output.heldBytes
+  }
+
+  /** True while calls that may have large responses have to wait. */
+  get isFull(): boolean {
+    return this.sender.isFull(this.streams)
+  }
+
+  /** Closes a connection that has been silent or stalled for too long. Called every `checkPeriodMs`. */
   check(nowMs: number): void {
     const stalled = this.#output.stalledMs(nowMs) > HTTP2_LIMITS.stalledWriteMs
     if (stalled || this.#receiver.isOverdue(nowMs)) this.destroy()
+    else this.#checkWindows()
+  }
+
+  /** Ends the waiting for windows that a client does not open. */
+  #checkWindows(): void {
+    const { sender } = this
+    const checks = ++sender.checksWithoutCredit
+    // A client may return credit only once its whole window is used; such a client gets no reserve.
+    if (checks > 1 && sender.isHeldByReserve) {
+      sender.reservedBytes = 0
+      this.onQueued()
+    }
+    if (!sender.hasSources) return
+    // Other connections may have released their pulled bytes.
+    if (sender.canPull) this.onQueued()
+    // A source holds a revision of the store and a place among the reads.
+    const checksMax = HTTP2_LIMITS.stalledWriteMs / HTTP2_LIMITS.checkPeriodMs
+    for (const stream of [...this.streams]) {
+      if (!stream.hasSources || ++stream.queue!.idleChecks <= checksMax) continue
+      if (stream.sendWindow > 0 && (sender.window > 0 || checks <= checksMax)) continue
+      const { reader } = stream
+      stream.reset(ErrorCode.internalError)
+      reader?.onReset(true)
+    }
   }
 
   /** Sends a PING; `onPong` is called with its acknowledgement. */
@@ -214,7 +259,10 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
   closeStream(stream: Http2Stream, end: StreamEnd): void {
     stream.isClosed = true
     stream.reader = undefined
-    if (stream.queuedBytes > 0) this.sender.drop(stream)
+    if (stream.queuedBytes > 0) {
+      this.sender.drop(stream)
+      this.onQueued()
+    }
     this.streams.delete(stream)
     this.#receiver.remember(stream.id, end)
     if (this.#isLeaving) this.onQueued()
@@ -243,11 +291,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.#isEnding = true
     this.control.goAway(this.#receiver.lastStreamId, code, text)
     // The client no longer reads responses.
-    for (const stream of [...this.streams]) {
-      const { reader } = stream
-      this.closeStream(stream, StreamEnd.resetByUs)
-      reader?.onReset(true)
-    }
+    this.#loseStreams()
     this.#clock.after(HTTP2_LIMITS.lingerMs, () => this.#socket.destroy())
   }
 
@@ -258,8 +302,30 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     if (this.#isClosed) return
     this.#resetUnended()
     this.sender.endTurn()
-    this.#flush()
-    if (this.#unended.length > 0 || (this.sender.canPump && !this.#output.isBlocked)) this.onQueued()
+    this.#flush(false, HTTP2_LIMITS.turnBytes)
+    this.#afterWriting()
+  }
+
+  /** Pulls one source and writes a slice of the large messages. */
+  runSlice(): number {
+    this.#sliceDue = false
+    if (this.#isClosed) return 0
+    const pulledBytes = this.sender.pull()
+    // Behind a blocked socket the buffer stays free for small messages.
+    const writtenBytes = this.#output.isBlocked ? 0 : this.#flush(true, HTTP2_LIMITS.sliceBytes)
+    this.#afterWriting()
+    return Math.max(pulledBytes, writtenBytes)
+  }
+
+  #afterWriting(): void {
+    const { sender } = this
+    const { isBlocked } = this.#output
+    if (this.#unended.length > 0 || (sender.canPumpSmall && !isBlocked)) this.onQueued()
+    if (!this.#sliceDue && (sender.canPull || (sender.canPumpLarge && !isBlocked))) {
+      this.#sliceDue = true
+      this.#turns.slices.add(this)
+    }
+    this.#owner.onWritten?.()
     this.#balanceReading()
     const isLeft = this.#isLeaving && this.streams.size === 0 && this.#receiver.streamIdLimit !== STREAM_ID_MAX
     if (this.#isEnding || isLeft) this.#endSocket()
@@ -275,18 +341,20 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     for (const stream of streams) stream.reset(ErrorCode.noError)
   }
 
-  #flush(): void {
+  /** Returns the number of bytes written. */
+  #flush(withLarge: boolean, maxBytes: number): number {
+    const { sender } = this
     let writtenBytes = 0
     do {
-      if (this.sender.pump()) {
+      if (sender.pump(withLarge)) {
         this.hasSent = true
         this.#receiver.onSent()
       }
-      if (this.#output.isBlocked) return
       const sizeBytes = this.#output.flush()
-      if (sizeBytes === 0) return
       writtenBytes += sizeBytes
-    } while (this.sender.canPump && writtenBytes < HTTP2_LIMITS.turnBytes)
+      if (sizeBytes === 0 || this.#output.isBlocked) break
+    } while ((withLarge ? sender.canPump : sender.canPumpSmall) && writtenBytes < maxBytes)
+    return writtenBytes
   }
 
   /** Pauses the socket while too much input waits to be read, or too much output to be sent. */
@@ -342,16 +410,26 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.#receiver.stop()
     this.#output.close()
     this.#onPong = undefined
-    const streams = [...this.streams]
-    this.streams.clear()
-    for (const stream of streams) {
+    this.#loseStreams()
+  }
+
+  /** Closes all streams. Their readers are told in slices; after the last one, the owner is told of a closed socket. */
+  #loseStreams(): void {
+    if (this.#lost.length > 0) return
+    this.#lost = this.streams.clear()
+    for (const stream of this.#lost) stream.isClosed = true
+    this.#tellLost()
+  }
+
+  #tellLost(): void {
+    for (const stream of this.#lost.splice(-HTTP2_LIMITS.lostStreamsPerSlice)) {
       const { reader } = stream
-      stream.isClosed = true
       stream.reader = undefined
       this.sender.drop(stream)
       reader?.onReset(true)
     }
-    this.#owner.onClosed(this)
+    if (this.#lost.length > 0) this.#turns.slices.add({ runSlice: () => (this.#tellLost(), Number.POSITIVE_INFINITY) })
+    else if (this.#isClosed) this.#owner.onClosed(this)
   }
 
   #sendPing(mark: PingMark, onPong: () => void): void {

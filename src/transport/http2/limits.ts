@@ -37,10 +37,20 @@ export const HTTP2_LIMITS = {
   /** Cost of a reset caused by the client's own error, in resets. */
   errorResetCost: 10,
   /**
-   * Bytes of responses, without the largest one, that wait for a client to open its windows. Beyond: new streams get
-   * REFUSED_STREAM until it does.
+   * Bytes of responses in memory, without the largest one, that wait for a client to open its windows. Beyond: calls that
+   * may have large responses wait. Beyond it without the responses of such calls: new streams get REFUSED_STREAM.
    */
   queuedBytes: 128 * 1024 * 1024,
+  /** Streams with at most this many queued bytes go first; larger ones get one frame after each such amount. */
+  smallBytes: 64 * 1024,
+  /** Part of the client's connection window that only small responses use, unless the client waits for its use. */
+  reservedWindowBytes: 4096,
+  /** Bytes of large responses that one connection writes before the next one has its turn. */
+  sliceBytes: 256 * 1024,
+  /** Unanswered pulls of a connection's sources. Beyond: the others wait. */
+  pulls: 8,
+  /** Pulled bytes of a connection that wait for windows. Beyond: no source is pulled. */
+  pulledBytes: 32 * 1024 * 1024,
   /** Time budget per turn for reading received chunks; the rest is read in the next turns, in order of arrival. */
   readTurnMs: 1,
   /** Time budget per turn for writing output. */
@@ -61,7 +71,7 @@ export const HTTP2_LIMITS = {
   sharedBytes: 16 * 1024,
   /** Bytes written to one socket per turn; the rest follows in the next turn, after the other connections. */
   turnBytes: 1024 * 1024,
-  /** Time after which a socket that takes none of the waiting bytes is closed. */
+  /** Time after which a socket that takes none of the waiting bytes is closed, and a stream with a source is reset whose window stays closed. */
   stalledWriteMs: 120_000,
   /**
    * Time after which a connection is closed that has sent its preface but no SETTINGS, or an unfinished header block.
@@ -79,6 +89,8 @@ export const HTTP2_LIMITS = {
   lingerMs: 1000,
   /** Interval at which the two time-outs above are checked. */
   checkPeriodMs: 5000,
+  /** Calls of a lost connection that are canceled in one turn. */
+  lostStreamsPerSlice: 1024,
   /** Number of closed streams whose end is remembered, to distinguish late frames of the peer from invalid ones. */
   closedStreams: 256,
 } as const

@@ -3,6 +3,7 @@
 
 import type { Socket } from 'node:net'
 import { RingQueue } from '../../base/index.js'
+import { SliceQueue } from '../../calls/index.js'
 import type { Clock } from '../../env/index.js'
 import { Arrivals } from './arrivals.js'
 import { HTTP2_LIMITS } from './limits.js'
@@ -18,6 +19,12 @@ const FEW_CONNECTIONS = 4
 /** Placeholder for a buffer that returned to the pool before its write was reported. */
 const RETURNED = Buffer.alloc(0)
 
+/** Bytes that were pulled from sources and wait for their clients, on all connections. */
+export interface PulledTotal {
+  sizeBytes: number
+  readonly maxBytes: number
+}
+
 interface TurnMember {
   onTurnEnd(): void
 }
@@ -28,6 +35,9 @@ interface TurnMember {
  */
 export class Turns {
   readonly reading: ReadTurns
+  /** Work on large messages, which follows the output of small ones. */
+  readonly slices: SliceQueue
+  readonly pulled: PulledTotal
   readonly arrivals = new Arrivals()
   readonly #clock: Clock
   readonly #pool: Buffer[] = []
@@ -38,9 +48,11 @@ export class Turns {
   #lastCount = 0
   readonly #run = (): void => this.#endTurn()
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, pulledBytesMax = Number.POSITIVE_INFINITY) {
+    this.pulled = { sizeBytes: 0, maxBytes: pulledBytesMax }
     this.#clock = clock
     this.reading = new ReadTurns(clock)
+    this.slices = new SliceQueue(clock)
   }
 
   /**

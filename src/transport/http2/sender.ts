@@ -1,9 +1,10 @@
-// The sending half of a connection: flow control, and turns for the streams with output.
+// The sending half of a connection: flow control, frames, and the count of the bytes that wait.
 
-import { RingQueue } from '../../base/index.js'
+import { SourceReader } from '../../calls/index.js'
+import type { MessageSource } from '../../env/index.js'
 import { HpackEncoder, type PreparedField } from '../hpack/index.js'
 import { HTTP2_LIMITS } from './limits.js'
-import { CHUNK_BYTES, DIRECT_OUTPUT_BYTES, type Output } from './output.js'
+import { CHUNK_BYTES, DIRECT_OUTPUT_BYTES, type Output, type PulledTotal } from './output.js'
 import {
   FRAME_BYTES_MIN,
   FRAME_HEAD_BYTES,
@@ -13,7 +14,9 @@ import {
   WINDOW_BYTES_MAX,
   writeFrameHead,
 } from './protocol.js'
-import type { Http2Stream } from './stream.js'
+import { SendOrder } from './send-order.js'
+import { SendQueue } from './send-queue.js'
+import type { Http2Stream, SourceWriter } from './stream.js'
 
 /**
  * Maximum size of frames sent, whatever the peer accepts: a frame has to fit into a buffer, and others wait behind it.
@@ -29,24 +32,36 @@ export interface SenderOwner {
   onStreamEnded(stream: Http2Stream): void
 }
 
-export class Sender {
+export class Sender implements SourceWriter {
+  /** Part of the connection's window that large messages leave to small ones. */
+  reservedBytes = 0
+  /** Number of the connection's checks since its last credit. */
+  checksWithoutCredit = 0
   readonly #output: Output
   readonly #owner: SenderOwner
+  readonly #total: PulledTotal
   readonly #encoder = new HpackEncoder()
-  readonly #ready = new RingQueue<Http2Stream>()
+  readonly #order = new SendOrder()
   #window = INITIAL_WINDOW_BYTES
   #streamWindow = INITIAL_WINDOW_BYTES
   #frameBytes = FRAME_BYTES_MIN
-  #queuedBytes = 0
+  /** Totals of the streams' queues, see `SendQueue`; `#admittedBytes` is the part of `#heldBytes` at admitted streams. */
+  #heldBytes = 0
+  #admittedBytes = 0
+  #pulledBytes = 0
+  #sourceCount = 0
+  /** Unanswered pulls. */
+  #pulls = 0
   /**
    * Body bytes written directly to the output in this turn: a socket that takes everything at once must not get
    * everything at once.
    */
   #directBytes = 0
-  /** The stream with the most queued bytes, as of the last search. */
+  /** The stream that holds the most bytes, as of the last search. */
   #largest: Http2Stream | undefined
 
-  constructor(output: Output, owner: SenderOwner) {
+  constructor(output: Output, owner: SenderOwner, total: PulledTotal = { sizeBytes: 0, maxBytes: Infinity }) {
+    this.#total = total
     this.#output = output
     this.#owner = owner
   }
@@ -56,21 +71,38 @@ export class Sender {
     return this.#streamWindow
   }
 
-  /** Bytes queued at all streams. */
+  get hasSources(): boolean {
+    return this.#sourceCount > 0
+  }
+
+  /** The connection's window. */
+  get window(): number {
+    return this.#window
+  }
+
+  /** True when only `reservedBytes` keeps a large message from being sent. */
+  get isHeldByReserve(): boolean {
+    return this.#order.hasLarge && this.#window > 0 && this.#window <= this.reservedBytes
+  }
+
+  /** Bytes in memory that are queued at all streams. */
   get queuedBytes(): number {
-    return this.#queuedBytes
+    return this.#heldBytes + this.#pulledBytes
   }
 
   /**
    * True when too many response bytes wait for the client. The largest response does not count: one long list must not
    * block other calls on the connection. Searches `streams` only when the largest one has ended.
    */
+  isFull(streams: Iterable<Http2Stream>): boolean {
+    if (this.#heldBytes <= HTTP2_LIMITS.queuedBytes) return false
+    if (heldAt(this.#largest) === 0) for (const stream of streams) this.#noteHeld(stream)
+    return this.#heldBytes - heldAt(this.#largest) > HTTP2_LIMITS.queuedBytes
+  }
+
+  /** Like `isFull`, without the bytes of admitted streams. */
   holdsTooMuch(streams: Iterable<Http2Stream>): boolean {
-    if (this.#queuedBytes <= HTTP2_LIMITS.queuedBytes) return false
-    if (this.#largest === undefined || this.#largest.queuedBytes === 0) {
-      for (const stream of streams) this.#noteQueued(stream)
-    }
-    return this.#queuedBytes - (this.#largest?.queuedBytes ?? 0) > HTTP2_LIMITS.queuedBytes
+    return this.#heldBytes - this.#admittedBytes > HTTP2_LIMITS.queuedBytes && this.isFull(streams)
   }
 
   onHeaderTableSize(maxBytes: number): void {
@@ -99,7 +131,8 @@ export class Sender {
   /** Applies a WINDOW_UPDATE for the connection. False when the window became too large. */
   onConnectionCredit(bytes: number): boolean {
     this.#window += bytes
-    if (this.#ready.length > 0) this.#owner.onQueued()
+    this.checksWithoutCredit = 0
+    if (this.#order.hasSmall || this.#order.hasLarge) this.#owner.onQueued()
     return this.#window <= WINDOW_BYTES_MAX
   }
 
@@ -131,7 +164,7 @@ export class Sender {
     const sizeBytes = prefix.length + bytes.length
     if (
       stream.queuedBytes === 0 &&
-      this.#ready.length === 0 &&
+      !this.#order.hasSmall &&
       sizeBytes <= this.#frameBytes &&
       sizeBytes <= stream.sendWindow &&
       sizeBytes <= this.#window &&
@@ -150,13 +183,45 @@ export class Sender {
       this.#directBytes += sizeBytes
       return
     }
-    stream.queue ??= new RingQueue<Uint8Array>(4)
-    if (prefix.length > 0) stream.queue.push(Uint8Array.from(prefix))
-    if (bytes.length > 0) stream.queue.push(bytes)
-    stream.queuedBytes += sizeBytes
-    this.#queuedBytes += sizeBytes
-    this.#noteQueued(stream)
+    const queue = (stream.queue ??= new SendQueue())
+    if (prefix.length > 0) queue.push(Uint8Array.from(prefix))
+    if (bytes.length > 0) queue.push(bytes)
+    this.#count(stream, queue)
     this.#makeReady(stream)
+  }
+
+  writeSource(stream: Http2Stream, prefix: Uint8Array, source: MessageSource): void {
+    const queue = (stream.queue ??= new SendQueue())
+    const onPulled = (): void => {
+      this.#pulls--
+      this.#count(stream, queue)
+      this.#order.add(stream)
+      this.#owner.onQueued()
+    }
+    const reader = new SourceReader(
+      source,
+      {
+        onPulled,
+        onPullFailed: (status) => {
+          this.#pulls--
+          this.#owner.onQueued()
+          stream.reader?.onSourceFailed?.(status)
+        },
+      },
+      Uint8Array.from(prefix),
+    )
+    queue.push(reader)
+    this.#count(stream, queue)
+    this.#makeReady(stream)
+  }
+
+  dropSources(stream: Http2Stream): void {
+    const { queue } = stream
+    if (queue === undefined || queue.sourceCount === 0) return
+    if (queue.source?.isPulling === true) this.#pulls--
+    queue.dropSources()
+    this.#count(stream, queue)
+    this.#owner.onQueued()
   }
 
   endStream(stream: Http2Stream, trailers: readonly PreparedField[] | undefined): void {
@@ -165,62 +230,93 @@ export class Sender {
     if (stream.queuedBytes === 0) this.#writeEnd(stream)
   }
 
-  /** Drops the queued bytes of a stream. */
+  /** Drops the queued bytes of a stream, and closes its sources. */
   drop(stream: Http2Stream): void {
-    this.#queuedBytes -= stream.queuedBytes
-    stream.queuedBytes = 0
+    const { queue } = stream
+    if (queue === undefined) return
+    this.dropSources(stream)
     stream.queue = undefined
+    queue.heldBytes = 0
+    this.#count(stream, queue)
   }
 
   endTurn(): void {
+    this.#order.onSmallSent(this.#directBytes)
     this.#directBytes = 0
   }
 
   /**
-   * Moves queued bytes into the output, one frame per stream and round, until the current buffer is full. True when
-   * there were some.
+   * Moves queued bytes into the output, one frame per stream and round, until the current buffer is full. Large messages
+   * follow the small ones if `withLarge`, otherwise they get only their guaranteed share. True when bytes were moved.
    */
-  pump(): boolean {
-    const output = this.#output
+  pump(withLarge = true): boolean {
+    const order = this.#order
     let moved = false
-    while (this.#window > 0 && output.roomBytes >= ROOM_BYTES_MIN) {
-      const stream = this.#ready.shift()
-      if (stream === undefined) return moved
-      stream.isReady = false
-      const sizeBytes = Math.min(
-        stream.queuedBytes,
-        stream.sendWindow,
-        this.#window,
-        this.#frameBytes,
-        output.roomBytes - FRAME_HEAD_BYTES,
-      )
-      if (sizeBytes <= 0) continue
-      this.#sendQueued(stream, sizeBytes)
-      moved = true
+    while (this.#window > 0 && this.#output.roomBytes >= ROOM_BYTES_MIN) {
+      const isLarge = this.canPumpLarge && (order.isLargeOverdue || (withLarge && !order.hasSmall))
+      const stream = isLarge ? order.nextLarge() : order.nextSmall()
+      if (stream === undefined) break
+      const sizeBytes = this.#sendQueued(stream, isLarge ? this.#window - this.reservedBytes : this.#window)
+      if (!isLarge) order.onSmallSent(sizeBytes)
+      moved ||= sizeBytes > 0
     }
     return moved
   }
 
-  /** True when `pump` could move bytes. */
-  get canPump(): boolean {
-    return this.#ready.length > 0 && this.#window > 0
+  /** True when `pump` could move bytes of small messages. */
+  get canPumpSmall(): boolean {
+    return this.#order.hasSmall && this.#window > 0
   }
 
-  #sendQueued(stream: Http2Stream, sizeBytes: number): void {
-    stream.queuedBytes -= sizeBytes
+  get canPumpLarge(): boolean {
+    return this.#order.hasLarge && this.#window > this.reservedBytes
+  }
+
+  /** True when `pump` could move bytes. */
+  get canPump(): boolean {
+    return this.canPumpSmall || this.canPumpLarge
+  }
+
+  get canPull(): boolean {
+    if (!this.#order.wantsPull || this.#pulls >= HTTP2_LIMITS.pulls) return false
+    // Clients that do not read must not stop the others.
+    if (this.#total.sizeBytes >= this.#total.maxBytes) return this.#pulledBytes === 0 && this.#pulls === 0
+    return this.#pulledBytes < HTTP2_LIMITS.pulledBytes
+  }
+
+  /** Pulls the next source, if one may be pulled. Returns the cost, as `SourceReader.pull` does. */
+  pull(): number {
+    const stream = this.canPull ? this.#order.nextStarved() : undefined
+    const source = stream?.queue?.source
+    if (source === undefined || stream!.isClosed || stream!.sendWindow <= 0) return 0
+    this.#pulls++
+    return source.pull()
+  }
+
+  /** Writes one frame of at most `windowBytes`, and returns the size of its data. */
+  #sendQueued(stream: Http2Stream, windowBytes: number): number {
+    const { queue } = stream
+    if (queue === undefined || stream.isClosed || stream.sendWindow <= 0) return 0
+    const roomBytes = this.#output.roomBytes - FRAME_HEAD_BYTES
+    const sizeBytes = queue.readyBytes(Math.min(stream.sendWindow, windowBytes, this.#frameBytes, roomBytes))
+    if (sizeBytes === 0) {
+      this.#makeReady(stream)
+      return 0
+    }
     stream.sendWindow -= sizeBytes
     this.#window -= sizeBytes
-    this.#queuedBytes -= sizeBytes
-    const isLast = stream.isEnding && stream.queuedBytes === 0
+    const isLast = stream.isEnding && queue.sizeBytes === sizeBytes
     const endsHere = isLast && stream.trailers === undefined
     const pos = this.#output.reserve(FRAME_HEAD_BYTES + sizeBytes)
     const { chunk } = this.#output
     writeFrameHead(chunk, pos, sizeBytes, FrameType.data, endsHere ? Flag.endStream : 0, stream.id)
-    takeFromQueue(stream, sizeBytes, chunk, pos + FRAME_HEAD_BYTES)
+    queue.take(sizeBytes, chunk, pos + FRAME_HEAD_BYTES)
+    this.#count(stream, queue)
     if (endsHere) this.#finish(stream)
     else if (isLast) this.#writeEnd(stream)
     else this.#makeReady(stream)
     stream.reader?.onTaken(sizeBytes)
+    return sizeBytes
   }
 
   #writeEnd(stream: Http2Stream): void {
@@ -239,15 +335,26 @@ export class Sender {
     this.#owner.onStreamEnded(stream)
   }
 
-  #noteQueued(stream: Http2Stream): void {
-    if (stream.queuedBytes > (this.#largest?.queuedBytes ?? 0)) this.#largest = stream
+  /** Brings the totals up to date after a change of `queue`. */
+  #count(stream: Http2Stream, queue: SendQueue): void {
+    const { heldBytes, pulledBytes, sourceCount } = queue
+    this.#heldBytes += heldBytes - queue.countedHeldBytes
+    if (stream.isAdmitted) this.#admittedBytes += heldBytes - queue.countedHeldBytes
+    this.#pulledBytes += pulledBytes - queue.countedPulledBytes
+    this.#sourceCount += sourceCount - queue.countedSources
+    queue.countedSources = sourceCount
+    this.#total.sizeBytes += pulledBytes - queue.countedPulledBytes
+    queue.countedHeldBytes = heldBytes
+    queue.countedPulledBytes = pulledBytes
+    this.#noteHeld(stream)
+  }
+
+  #noteHeld(stream: Http2Stream): void {
+    if (heldAt(stream) > heldAt(this.#largest)) this.#largest = stream
   }
 
   #makeReady(stream: Http2Stream): void {
-    if (stream.isReady || stream.queuedBytes === 0 || stream.sendWindow <= 0) return
-    stream.isReady = true
-    this.#ready.push(stream)
-    this.#owner.onQueued()
+    if (this.#order.add(stream)) this.#owner.onQueued()
   }
 
   #writeLongHeaders(id: number, fields: readonly PreparedField[], bound: number, end: boolean): void {
@@ -265,19 +372,4 @@ export class Sender {
   }
 }
 
-function takeFromQueue(stream: Http2Stream, sizeBytes: number, out: Uint8Array, pos: number): void {
-  const queue = stream.queue!
-  let left = sizeBytes
-  while (left > 0) {
-    const piece = queue.peek()!
-    const taken = Math.min(left, piece.length - stream.queueOffset)
-    out.set(piece.subarray(stream.queueOffset, stream.queueOffset + taken), pos)
-    pos += taken
-    left -= taken
-    stream.queueOffset += taken
-    if (stream.queueOffset < piece.length) continue
-    queue.shift()
-    stream.queueOffset = 0
-    piece.release?.()
-  }
-}
+const heldAt = (stream: Http2Stream | undefined): number => stream?.queue?.heldBytes ?? 0

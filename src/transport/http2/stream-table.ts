@@ -55,8 +55,14 @@ export class StreamTable implements Iterable<Http2Stream> {
     if (this.#size === 0 && this.#slots.length > SLOTS_KEPT_MAX) this.#resize(SLOTS_MIN)
   }
 
-  clear(): void {
-    for (const stream of [...this]) this.delete(stream)
+  /** Removes and returns all streams. */
+  clear(): Http2Stream[] {
+    const streams = [...this]
+    for (const stream of streams) stream.nextInSlot = undefined
+    this.#slots = emptySlots(SLOTS_MIN)
+    this.#shift = 32 - Math.log2(SLOTS_MIN)
+    this.#size = 0
+    return streams
   }
 
   /** Iterates in no particular order. The table must not change meanwhile. */

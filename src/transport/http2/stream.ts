@@ -1,9 +1,11 @@
 // One request and its response on a connection.
 
-import type { LentBytes, RingQueue } from '../../base/index.js'
+import type { LentBytes } from '../../base/index.js'
+import type { MessageSource, Status } from '../../env/index.js'
 import type { PreparedField } from '../hpack/index.js'
 import { HTTP2_LIMITS } from './limits.js'
 import type { ErrorCode } from './protocol.js'
+import type { SendQueue } from './send-queue.js'
 
 /** Receives the client's side of a stream, until the server ends or resets the stream. */
 export interface StreamReader {
@@ -18,6 +20,8 @@ export interface StreamReader {
   onReset(lost: boolean): void
   /** Called when queued bytes of `write` were sent. */
   onTaken(sizeBytes: number): void
+  /** Called when a source has failed: the reader has to drop the stream's sources or to reset it. */
+  onSourceFailed?(status: Status): void
 }
 
 /** The connection, as seen by its streams. */
@@ -28,15 +32,24 @@ export interface StreamOwner {
   readonly commonName: string | undefined
   writeHeaders(stream: Http2Stream, fields: readonly PreparedField[], end: boolean): void
   writeBody(stream: Http2Stream, prefix: Uint8Array, bytes: Uint8Array): void
+  /** Undefined where no sources are sent. */
+  readonly sources?: SourceWriter
   endStream(stream: Http2Stream, trailers: readonly PreparedField[] | undefined): void
   resetStream(stream: Http2Stream, code: ErrorCode): void
   giveCredit(stream: Http2Stream): void
+}
+
+export interface SourceWriter {
+  writeSource(stream: Http2Stream, prefix: Uint8Array, source: MessageSource): void
+  dropSources(stream: Http2Stream): void
 }
 
 export class Http2Stream {
   readonly id: number
   readonly owner: StreamOwner
   reader: StreamReader | undefined = undefined
+  /** True when the call waited for room on the connection, or would have: its bytes make no other stream be refused. */
+  isAdmitted = false
 
   // The fields below are used by the connection.
   /** May be negative (RFC 9113, 6.9.2). */
@@ -48,10 +61,7 @@ export class Http2Stream {
   isHeld = false
   /** Bytes still missing according to the content-length field; -1 without one. */
   promisedBytes: number
-  queue: RingQueue<LentBytes> | undefined = undefined
-  /** Bytes of the first queued piece that are already sent. */
-  queueOffset = 0
-  queuedBytes = 0
+  queue: SendQueue | undefined = undefined
   /** True while the stream is in the queue of those that may send. */
   isReady = false
   /** Trailers to send after the queue; undefined for none. */
@@ -73,6 +83,16 @@ export class Http2Stream {
     this.isEndedByPeer = isEndedByPeer
   }
 
+  /** Bytes that wait to be sent, those that sources have yet to produce included. */
+  get queuedBytes(): number {
+    return this.queue === undefined ? 0 : this.queue.sizeBytes
+  }
+
+  /** True until the last byte of every source was sent. */
+  get hasSources(): boolean {
+    return this.queue !== undefined && this.queue.sourceCount > 0
+  }
+
   /**
    * Sends the response's header fields; with `end` they are the whole response. Called once, before anything else is
    * sent.
@@ -84,6 +104,19 @@ export class Http2Stream {
   /** Sends body bytes, in order: `prefix` (borrowed, may be empty), then `bytes` (frozen until they are released). */
   write(prefix: Uint8Array, bytes: LentBytes): void {
     if (!this.isClosed && !this.isEnding) this.owner.writeBody(this, prefix, bytes)
+  }
+
+  /** Like `write`, with bytes that are pulled as the client reads them. Owns `source`. */
+  writeSource(prefix: Uint8Array, source: MessageSource): void {
+    if (this.isClosed || this.isEnding) source.close()
+    else this.owner.sources!.writeSource(this, prefix, source)
+  }
+
+  /** Drops the first source and everything behind it. False when a part of it was sent: only a reset may follow. */
+  dropSources(): boolean {
+    const isClean = this.queue?.isWithinSource !== true
+    this.owner.sources?.dropSources(this)
+    return isClean
   }
 
   /** Ends the body. Idempotent. */

@@ -1,0 +1,81 @@
+// Decides which stream of a connection sends the next frame, and which source is pulled next.
+//
+// A stream with queued bytes and an open window waits in one of four queues, each served in turn:
+//
+//   small    at most `smallBytes` are queued   goes first
+//   large    more than that, in memory         shares the rest with `pulled`
+//   pulled   its source has delivered bytes
+//   starved  its source has to be pulled       is pulled once `pulled` is empty
+//
+// Invariant: while windows are open, the results of at most `pulls` pulls are in memory, however many streams there are.
+// Pulling each stream at its place in one common queue would keep one result for every stream.
+
+import { RingQueue } from '../../base/index.js'
+import { HTTP2_LIMITS } from './limits.js'
+import type { Http2Stream } from './stream.js'
+
+export class SendOrder {
+  readonly #small = new RingQueue<Http2Stream>()
+  readonly #large = new RingQueue<Http2Stream>(4)
+  readonly #pulled = new RingQueue<Http2Stream>(4)
+  readonly #starved = new RingQueue<Http2Stream>(4)
+  /** Bytes that small messages have sent while large ones waited. */
+  #overtakenBytes = 0
+  #prefersPulled = false
+
+  get hasSmall(): boolean {
+    return this.#small.length > 0
+  }
+
+  get hasLarge(): boolean {
+    return this.#large.length > 0 || this.#pulled.length > 0
+  }
+
+  get wantsPull(): boolean {
+    return this.#starved.length > 0 && this.#pulled.length === 0
+  }
+
+  /** True when large messages have waited long enough to get one frame ahead of small ones. */
+  get isLargeOverdue(): boolean {
+    return this.#overtakenBytes >= HTTP2_LIMITS.smallBytes
+  }
+
+  /** Adds a stream, unless it waits already or has nothing to send. True when it was added. */
+  add(stream: Http2Stream): boolean {
+    const { queue } = stream
+    if (stream.isReady || queue === undefined || queue.sizeBytes === 0 || stream.sendWindow <= 0) return false
+    const { source } = queue
+    if (source?.isPulling === true) return false
+    stream.isReady = true
+    if (source !== undefined) (source.readyBytes > 0 ? this.#pulled : this.#starved).push(stream)
+    else (queue.sizeBytes <= HTTP2_LIMITS.smallBytes ? this.#small : this.#large).push(stream)
+    return true
+  }
+
+  /** Counts bytes of small messages that were sent. */
+  onSmallSent(sizeBytes: number): void {
+    if (this.hasLarge) this.#overtakenBytes += sizeBytes
+  }
+
+  nextSmall(): Http2Stream | undefined {
+    return leave(this.#small)
+  }
+
+  nextLarge(): Http2Stream | undefined {
+    this.#overtakenBytes = 0
+    this.#prefersPulled = !this.#prefersPulled
+    return this.#prefersPulled
+      ? (leave(this.#pulled) ?? leave(this.#large))
+      : (leave(this.#large) ?? leave(this.#pulled))
+  }
+
+  nextStarved(): Http2Stream | undefined {
+    return leave(this.#starved)
+  }
+}
+
+function leave(queue: RingQueue<Http2Stream>): Http2Stream | undefined {
+  const stream = queue.shift()
+  if (stream !== undefined) stream.isReady = false
+  return stream
+}
