@@ -43,8 +43,6 @@ export async function serve(args: readonly string[]): Promise<void> {
   setProcessTitle()
   keepYoungObjectsYoung()
   optimiseEarly()
-  boundYoungGeneration()
-  boundFullCollections()
   const outcome = loadConfig(args, process.env, (path) => readFileSync(path), {
     nodeVersion: process.version,
     os: goOs(),
@@ -63,6 +61,9 @@ export async function serve(args: readonly string[]): Promise<void> {
 }
 
 async function run({ config, lines }: RunOutcome): Promise<void> {
+  const memory = new MemoryBudget(config, processMemory())
+  boundYoungGeneration(memory.garbageBytes / 2)
+  boundFullCollections(memory.garbageBytes)
   const logger = mustOpenLogger(config.logging)
   write(logger, lines)
   const onFatal = (error: Error): void => logger.fatal('the server cannot go on', { error })
@@ -80,7 +81,7 @@ async function run({ config, lines }: RunOutcome): Promise<void> {
     lookup: lookupHost,
     resolver: systemResolver,
     machine: { nodeVersion: process.version, os: goOs(), arch: goArch(), processors: processorCounts() },
-    memory: new MemoryBudget(config, processMemory()),
+    memory,
     logger,
     metrics,
     archives: async () => (await import('./backup/newest.js')).newestStates,

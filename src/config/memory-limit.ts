@@ -3,7 +3,7 @@
 import { quote } from './go-text.js'
 import type { Settings } from './settings.js'
 
-/** Smallest limit under which a member works: Node.js itself takes two thirds of it. */
+/** Smallest limit under which a member works: Node.js itself takes half of it. */
 export const MEMORY_BYTES_MIN = 192 * 1024 * 1024
 
 const SIZE = /^(\d+(?:\.\d+)?) ?(?:([kKMGT])(i?))?B?$/

@@ -5,17 +5,18 @@ import { getHeapStatistics } from 'node:v8'
 import type { ProcessMemory } from '../env/index.js'
 import { readText } from './machine.js'
 
-/** Part of V8's `heap_size_limit` that belongs to the young generation, at most. */
-const YOUNG_BYTES = 48 * 1024 * 1024
+/** Part of V8's default `heap_size_limit` that belongs to the old generation, at least. */
+const OLD_PART = 0.95
 
 /** `share` is the part of the process that one server may take. */
 export function processMemory(share = 1): ProcessMemory {
   const machineBytes = totalmem()
   const groupBytes = cgroupLimit(readText)
-  const heapBytes = getHeapStatistics().heap_size_limit
+  const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ')
+  const oldMib = Number([...flags.matchAll(/max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0)
   return {
     availableBytes: Math.min(machineBytes, groupBytes),
-    heapLimitBytes: Math.max(heapBytes - YOUNG_BYTES, heapBytes / 2),
+    heapLimitBytes: Math.min(getHeapStatistics().heap_size_limit * OLD_PART, oldMib * 2 ** 20 || Infinity),
     source: groupBytes < machineBytes ? 'cgroup' : 'machine',
     share,
     residentBytes: () => process.memoryUsage.rss(),

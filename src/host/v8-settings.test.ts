@@ -34,6 +34,7 @@ t.test('growth stops at the limit', async (t) => {
   t.equal(growthFactor(8 * MIB), 2)
   t.equal(growthFactor(16 * MIB), 1)
   t.equal(growthFactor(32 * MIB), 1)
+  t.same([growthFactor(4 * MIB, 12 * MIB), growthFactor(8 * MIB, 12 * MIB)], [2, 1], 'earlier with little memory')
 })
 
 t.test('the young generation stops growing at the limit, unless a flag sets its size', async (t) => {
@@ -76,6 +77,7 @@ t.test('the limit makes full collections rarer', async (t) => {
   t.equal(growthPercent(0), 300)
   t.equal(growthPercent(64 * MIB), 200)
   t.equal(growthPercent(1024 * MIB), 50)
+  t.same([growthPercent(128 * MIB, 32 * MIB), growthPercent(1024 * MIB, 32 * MIB)], [25, 10], 'with little memory')
   const before = fullCollections(false)
   const bounded = fullCollections(true)
   t.ok(bounded < before, `${bounded} instead of ${before}`)

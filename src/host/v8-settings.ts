@@ -44,19 +44,19 @@ const LOOK_MS = 10
 const LOOK_MS_MAX = 200
 
 /**
- * Stops the growth of the young generation at `SEMI_SPACE_BYTES` per half. Its maximum size is fixed when a process
+ * Stops the growth of the young generation at `SEMI_SPACE_BYTES` per half, or at `bytesMax` for both. Its maximum size is fixed when a process
  * starts, but V8 reads the growth factor each time, after collections that many objects survived. V8 may shrink it
  * later, so the checks continue; a step between two checks is one too many, which only makes the pauses longer. A size
  * set by a flag is kept.
  */
-export const boundYoungGeneration = (): void => {
+export const boundYoungGeneration = (bytesMax = Infinity): void => {
   if (isGiven(/semi[-_]space/)) return
   let seenBytes = 0
   let waitMs = LOOK_MS
   const look = (): void => {
     const bytes = newSpaceBytes()
     waitMs = bytes === seenBytes ? Math.min(2 * waitMs, LOOK_MS_MAX) : LOOK_MS
-    if (bytes !== seenBytes) setFlagsFromString(`--semi-space-growth-factor=${growthFactor(bytes)}`)
+    if (bytes !== seenBytes) setFlagsFromString(`--semi-space-growth-factor=${growthFactor(bytes, bytesMax)}`)
     seenBytes = bytes
     setTimeout(look, waitMs).unref()
   }
@@ -67,7 +67,8 @@ export const boundYoungGeneration = (): void => {
  * Returns the growth factor for a young generation of this size, both halves: V8's default below the limit, no growth
  * from there on.
  */
-export const growthFactor = (bytes: number): number => (bytes < 2 * SEMI_SPACE_BYTES ? 2 : 1)
+export const growthFactor = (bytes: number, bytesMax = Infinity): number =>
+  bytes < 2 * SEMI_SPACE_BYTES && 2 * bytes <= bytesMax ? 2 : 1
 
 const newSpaceBytes = (): number =>
   getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')?.space_size ?? 2 * SEMI_SPACE_BYTES
@@ -77,6 +78,8 @@ const STRIDE_BYTES = 128 * 1024 * 1024
 /** Minimum and maximum growth. V8's own maximum is 300. */
 const GROWTH_PERCENT_MIN = 50
 const GROWTH_PERCENT_MAX = 300
+/** Minimum growth when memory is short. Below it V8 would collect all the time. */
+const GROWTH_PERCENT_SHORT = 10
 const STRIDE_LOOK_MS = 1000
 
 /**
@@ -84,12 +87,13 @@ const STRIDE_LOOK_MS = 1000
  * the old generation grow by a tenth to a half, and counts external buffers as growth: with 50 MiB of objects, the
  * buffers of one snapshot in progress caused a full collection every tenth of a second, each taking half a core for 40
  * ms. V8 reads the factor at the end of every full collection. A factor set by a flag is kept.
+ * `garbageBytes` limits the growth between two collections.
  */
-export const boundFullCollections = (): void => {
+export const boundFullCollections = (garbageBytes = Infinity): void => {
   if (isGiven(/heap[-_]growing/)) return
   let percent = 0
   const look = (): void => {
-    const wanted = growthPercent(getHeapStatistics().used_heap_size)
+    const wanted = growthPercent(getHeapStatistics().used_heap_size, garbageBytes)
     // Small changes are not worth a flag.
     if (Math.abs(wanted - percent) < percent / 10) return
     percent = wanted
@@ -100,9 +104,10 @@ export const boundFullCollections = (): void => {
 }
 
 /** Returns the growth for this size of live objects. */
-export const growthPercent = (bytes: number): number => {
-  const percent = Math.round((100 * STRIDE_BYTES) / Math.max(bytes, 1))
-  return Math.min(Math.max(percent, GROWTH_PERCENT_MIN), GROWTH_PERCENT_MAX)
+export const growthPercent = (bytes: number, garbageBytes = Infinity): number => {
+  const percentOf = (growth: number): number => Math.round((100 * growth) / Math.max(bytes, 1))
+  const wanted = Math.min(Math.max(percentOf(STRIDE_BYTES), GROWTH_PERCENT_MIN), GROWTH_PERCENT_MAX)
+  return Math.min(wanted, Math.max(percentOf(garbageBytes), GROWTH_PERCENT_SHORT))
 }
 
 /** Tells whether the user has set a flag of this name. */

@@ -26,6 +26,7 @@ import {
   type StoreFolder,
 } from '../env/index.js'
 import {
+  type IndexBuilder,
   type OpenStore,
   buildStore,
   completeStore,
@@ -49,6 +50,8 @@ export interface ImportParts {
   readonly folders: BackendFolders
   readonly logger: Logger
   readonly clock: Pick<Clock, 'monotonicMs'>
+  /** Default: no memory limit. */
+  readonly indexes?: IndexBuilder
   readonly learnersMax: number
   /** `major.minor.patch` of this server. */
   readonly serverVersion: string

@@ -25,7 +25,7 @@ const KEY_PAGE_BYTES = 58
 const GENERATION_BYTES = 300
 const GENERATION_REVISION_BYTES = 20
 /** A chunk in the directory, and its row's locator in the backend. */
-const CHUNK_HEAP_BYTES = 220
+const CHUNK_HEAP_BYTES = 190
 const LEASE_BYTES = 480
 const LEASED_KEY_BYTES = 120
 

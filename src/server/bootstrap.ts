@@ -165,6 +165,7 @@ async function openData(
     await importEtcd(config, {
       ...env,
       folders,
+      indexes,
       learnersMax: config.maxLearners,
       serverVersion: SERVER_VERSION,
       onProgress: () => report.progress(),

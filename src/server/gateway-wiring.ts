@@ -6,7 +6,10 @@ import { type RespondAt, sendError } from '../http/index.js'
 import { errors } from '../proto/index.js'
 import { addressOf, commonNameOf } from '../transport/index.js'
 
-export interface GatewayWiring extends Pick<GatewayOptions, 'invoker' | 'clock' | 'receiveBytesMax'> {
+export interface GatewayWiring extends Pick<
+  GatewayOptions,
+  'invoker' | 'clock' | 'receiveBytesMax' | 'partialRequestBytes'
+> {
   readonly logger: Logger
   /** Whether gRPC authenticates users by certificates. The gateway does not, and tells clients that rely on it. */
   readonly namesCount: () => boolean
@@ -22,6 +25,11 @@ export class LateGateway {
 
   constructor(wiring: GatewayWiring) {
     this.#wiring = wiring
+  }
+
+  /** Bytes of incomplete requests. */
+  get partialBytes(): number {
+    return this.#gateway?.partialBytes ?? 0
   }
 
   readonly respond: RespondAt = (request, response, path) => {
@@ -50,9 +58,9 @@ export class LateGateway {
 
   async #load(): Promise<Gateway> {
     const { Gateway } = await import('../gateway/index.js')
-    const { clock, invoker, receiveBytesMax } = this.#wiring
+    const { clock, invoker, receiveBytesMax, partialRequestBytes } = this.#wiring
     const options = { clock, invoker, receiveBytesMax, stoppedStatus: errors.stopped, peerOf: addressOf, commonNameOf }
-    this.#gateway = new Gateway(options)
+    this.#gateway = new Gateway({ ...options, partialRequestBytes })
     if (this.#isClosed) this.#gateway.close()
     return this.#gateway
   }

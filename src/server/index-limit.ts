@@ -1,11 +1,11 @@
 // Keeps the key index within its share of the memory: warns, then refuses new keys, and at last everything that makes
 // history longer. Like the quota this is decided before the proposal. A member applies whatever others have accepted.
 
-import { keyOf } from '../base/index.js'
+import { type Key, keyOf } from '../base/index.js'
 import { Code, type LabelledMetrics, type Logger, type Status } from '../env/index.js'
-import type { IndexSize, Store } from '../mvcc/index.js'
+import type { IndexSize } from '../mvcc/index.js'
 import type { etcdserverpb } from '../proto/index.js'
-import { type MemoryBudget, mib } from './memory-budget.js'
+import { mib } from './memory-budget.js'
 
 export const INDEX_CHECK_MS = 200
 
@@ -27,9 +27,9 @@ const LOG_LINES = [
 ]
 
 export interface IndexLimitOptions {
-  readonly budget: Pick<MemoryBudget, 'shares' | 'indexHeapBytes'>
+  readonly bytesMax: IndexSize
   readonly size: () => IndexSize
-  readonly store: Pick<Store, 'lookup'>
+  readonly exists: (key: Key) => boolean
   readonly logger: Logger
   readonly metrics: LabelledMetrics
 }
@@ -55,10 +55,10 @@ export class IndexLimit {
 
   /** Measures the index. Called every `INDEX_CHECK_MS`; the share of snapshots takes what arrives in between. */
   check(): void {
-    const { budget, logger } = this.#options
+    const { bytesMax, logger } = this.#options
     const { bytes, heapBytes } = this.#options.size()
-    const isHeap = heapBytes / budget.indexHeapBytes > bytes / budget.shares.key_index
-    const [used, limit] = isHeap ? [heapBytes, budget.indexHeapBytes] : [bytes, budget.shares.key_index]
+    const isHeap = heapBytes / bytesMax.heapBytes > bytes / bytesMax.bytes
+    const [used, limit] = isHeap ? [heapBytes, bytesMax.heapBytes] : [bytes, bytesMax.bytes]
     this.#fullness = used / limit
     const before = this.#stage
     this.#stage = STAGE_STARTS.findLastIndex((start, i) => this.#fullness >= (i > before ? start : start * HYSTERESIS))
@@ -88,7 +88,7 @@ export class IndexLimit {
 
   /** Both branches of a transaction count: which one runs is known only when it is applied. */
   #grows(put: etcdserverpb.PutRequest | undefined, txn: etcdserverpb.TxnRequest | undefined): boolean {
-    if (put !== undefined) return this.#stage === NO_PUTS || this.#options.store.lookup(keyOf(put.key)) === undefined
+    if (put !== undefined) return this.#stage === NO_PUTS || !this.#options.exists(keyOf(put.key))
     if (txn === undefined) return false
     return [...txn.success, ...txn.failure].some((op) => this.#grows(op.requestPut, op.requestTxn))
   }

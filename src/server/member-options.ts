@@ -32,7 +32,7 @@ export function memberOptions(config: ServerConfig, shares: Shares): MemberOptio
     },
     snapshot: {
       everyEntries: config.snapshotCount,
-      // A start holds these entries in the share of snapshots, together with a segment before them.
+      // A start holds these entries in the share of snapshots.
       everyBytes: Math.min(SNAPSHOT_BYTES, shares.snapshots / 2),
       catchUpEntries: config.snapshotCatchUpEntries,
     },

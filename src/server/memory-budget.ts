@@ -1,6 +1,6 @@
 // Divides a member's memory limit into shares, and reports who holds what.
 //
-// Node.js takes a fixed part. Each holder gets a percentage of the rest, up to the size beyond which it gains nothing.
+// Node.js and its garbage come first. Each holder gets a percentage of the rest, up to the size beyond which it gains nothing.
 // The key index takes what the others leave. It exists twice while a member receives a snapshot, so the share of
 // snapshots is as large; a leader uses that share for the log that the receiver will need.
 //
@@ -12,25 +12,27 @@ import type { ProcessMemory } from '../env/index.js'
 import type { MetricsRegistry } from '../http/index.js'
 
 const MIB = 1024 * 1024
-/** Node.js, compiled code, V8's young generation, and garbage between two collections. */
-const RUNTIME_BYTES = 128 * MIB
+/** Node.js, compiled code, V8's young generation, and dead buffers between two collections. */
+export const NODE_BYTES = 96 * MIB
+/** Part of the limit for garbage in V8's old generation. */
+const GARBAGE_PART = 1 / 16
 /** Part of V8's heap limit for one key index: a second one and garbage need the rest. */
 const INDEX_HEAP_PART = 0.4
 
 /** For each buffer its percentage of the memory that Node.js leaves, and its largest size in MiB. */
 const BUFFERS = {
-  row_cache: [8, 96],
-  row_slots: [2, 32],
+  row_cache: [6, 96],
+  row_slots: [1, 32],
   page_lists: [1, 16],
   leveldb: [1, 16],
-  unflushed: [4, 64],
-  proposals: [5, 256],
-  raft_log: [5, 128],
+  unflushed: [3, 64],
+  proposals: [6, 256],
+  raft_log: [3, 128],
   peer_queues: [1, 256],
-  large_reads: [7, 256],
+  large_reads: [6, 256],
   watch_backlogs: [2, 256],
   send_queues: [2, 256],
-  partial_requests: [2, 256],
+  partial_requests: [3, 256],
 } as const
 
 /** These hold two requests of the largest size under any limit. */
@@ -49,6 +51,8 @@ export class MemoryBudget {
   readonly shares: Shares
   /** Limit for the part of one key index that is in V8's heap. */
   readonly indexHeapBytes: number
+  /** Growth of V8's heap between two full collections, at most. */
+  readonly garbageBytes: number
   readonly process: ProcessMemory
   readonly #meters: (readonly [Holder, () => number])[] = []
 
@@ -56,10 +60,20 @@ export class MemoryBudget {
     this.limitBytes = config.memoryLimitBytes ?? Math.floor(process.availableBytes * process.share)
     this.source = config.memoryLimitBytes === undefined ? process.source : 'flag'
     // A cgroup below the minimum does not stop a start: small stores fit.
-    this.shares = divide(Math.max(this.limitBytes, MEMORY_BYTES_MIN), config)
+    const limitBytes = Math.max(this.limitBytes, MEMORY_BYTES_MIN)
+    this.garbageBytes = Math.floor(limitBytes * GARBAGE_PART)
+    this.shares = divide(limitBytes, NODE_BYTES + this.garbageBytes, config)
     // Servers that share a process also share its garbage, so the heap is divided only between several of them.
     this.indexHeapBytes = Math.floor(process.heapLimitBytes * Math.min(1, 2 * process.share) * INDEX_HEAP_PART)
     this.process = process
+  }
+
+  /**
+   * Limit of incomplete requests. They are refused at it, not delayed, and last for moments: so that a burst of large
+   * writes passes, they may borrow from the share of snapshots.
+   */
+  get partialRequestBytes(): number {
+    return this.shares.partial_requests + Math.floor(this.shares.snapshots / 2)
   }
 
   /** Counts the result of `heldBytes` for `holder`, in addition to its other meters. */
@@ -83,17 +97,17 @@ export class MemoryBudget {
   }
 }
 
-function divide(limitBytes: number, { maxRequestBytes, audit }: BudgetConfig): Shares {
+function divide(limitBytes: number, runtime: number, { maxRequestBytes, audit }: BudgetConfig): Shares {
   const auditBytes = audit?.bufferBytes ?? 0
   // Flags that size a buffer win. The sum may then exceed a small limit.
-  const usable = Math.max(limitBytes - RUNTIME_BYTES - auditBytes, MEMORY_BYTES_MIN - RUNTIME_BYTES)
+  const usable = Math.max(limitBytes - runtime - auditBytes, (limitBytes - runtime) / 2)
   const buffers = Object.entries(BUFFERS).map(([holder, [percent, mibMax]]) => {
     const least = OF_REQUESTS.includes(holder as Holder) ? 2 * maxRequestBytes : 0
     return [holder, Math.floor(Math.min(Math.max((usable * percent) / 100, least), mibMax * MIB))] as const
   })
   const half = Math.floor(Math.max(usable - sum(buffers.map(([, bytes]) => bytes)), usable / 2) / 2)
   const sizes = Object.fromEntries(buffers) as Record<keyof typeof BUFFERS, number>
-  return { ...sizes, audit: auditBytes, key_index: half, snapshots: half, runtime: RUNTIME_BYTES }
+  return { ...sizes, audit: auditBytes, key_index: half, snapshots: half, runtime }
 }
 
 const sum = (numbers: Iterable<number>): number => [...numbers].reduce((total, each) => total + each, 0)

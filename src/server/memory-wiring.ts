@@ -3,8 +3,9 @@
 import { MEMORY_BYTES_MIN } from '../config/index.js'
 import type { Member, MemberParts } from '../member/index.js'
 import type { Store } from '../mvcc/index.js'
-import type { RaftNetwork } from '../transport/index.js'
+import type { GrpcServer, RaftNetwork } from '../transport/index.js'
 import type { ServerEnvironment } from './environment.js'
+import type { LateGateway } from './gateway-wiring.js'
 import { INDEX_CHECK_MS, IndexLimit } from './index-limit.js'
 import { type MemoryBudget, mib } from './memory-budget.js'
 import type { StoreMemory } from './store-memory.js'
@@ -28,7 +29,13 @@ export function limitIndex(
   store: Store,
   closers: (() => Promise<void>)[],
 ): MemberParts['admit'] {
-  const limit = new IndexLimit({ budget: memory, size: () => indexes.size(), store, logger, metrics })
+  const limit = new IndexLimit({
+    bytesMax: { bytes: memory.shares.key_index, heapBytes: memory.indexHeapBytes },
+    size: () => indexes.size(),
+    exists: (key) => store.lookup(key) !== undefined,
+    logger,
+    metrics,
+  })
   const help = 'Writes that were refused because the key index is at its memory limit.'
   metrics.counterFrom('quorate_memory_refused_writes_total', help, () => limit.refused)
   limit.check()
@@ -44,4 +51,9 @@ export function meterMember(budget: MemoryBudget, member: Member, network: RaftN
   budget.meter('raft_log', () => Math.min(member.logBytes, logMax))
   budget.meter('snapshots', () => Math.max(0, member.logBytes - logMax))
   budget.meter('peer_queues', () => network.queuedBytes ?? 0)
+}
+
+export function meterClients(budget: MemoryBudget, grpc: GrpcServer, gateway: LateGateway | undefined): void {
+  budget.meter('send_queues', () => grpc.queuedBytes)
+  budget.meter('partial_requests', () => grpc.partialBytes + (gateway?.partialBytes ?? 0))
 }

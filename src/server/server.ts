@@ -65,7 +65,7 @@ import { LateGateway } from './gateway-wiring.js'
 import { addServerGauges } from './gauges.js'
 import { openLogin } from './login-wiring.js'
 import { GRPC_OVERHEAD_BYTES, memberOptions } from './member-options.js'
-import { limitIndex, meterMember, reportBudget } from './memory-wiring.js'
+import { limitIndex, meterClients, meterMember, reportBudget } from './memory-wiring.js'
 import { LoggedJournal } from './journal.js'
 import { PLACE_PAGE } from './place/ask.js'
 import { FirstState } from './place/first-state.js'
@@ -281,7 +281,9 @@ export class Server {
     // The leadership goes before them: what the others' clients wait for must not wait for these.
     this.#closers.push(() => member.handOver())
     const http = separate ? undefined : pages
-    clientPort.serve({ grpc: createGrpcServer({ ...this.#grpcOptions(invoker), http }), http })
+    const grpc = createGrpcServer({ ...this.#grpcOptions(invoker), http })
+    meterClients(this.#env.memory, grpc, gateway)
+    clientPort.serve({ grpc, http })
     this.#serveHttp(httpPort, pages)
     report.ready(clientPort, httpPort)
   }
@@ -472,7 +474,8 @@ export class Server {
     if (!enableGrpcGateway) return undefined
     const namesCount = (): boolean => tls.client.clientCertAuth && accounts.enabled
     const receiveBytesMax = maxRequestBytes + GRPC_OVERHEAD_BYTES
-    return new LateGateway({ invoker, clock, logger, receiveBytesMax, namesCount })
+    const partialRequestBytes = this.#env.memory.partialRequestBytes
+    return new LateGateway({ invoker, clock, logger, receiveBytesMax, partialRequestBytes, namesCount })
   }
 
   #createInvoker(member: Member): Invoker {
@@ -496,11 +499,13 @@ export class Server {
 
   #grpcOptions(invoker: Invoker): GrpcServerOptions {
     const config = this.#config
-    const { clock } = this.#env
+    const { clock, memory } = this.#env
     return {
       invoker,
       clock,
       receiveBytesMax: config.maxRequestBytes + GRPC_OVERHEAD_BYTES,
+      partialRequestBytes: memory.partialRequestBytes,
+      sendQueueBytes: memory.shares.send_queues,
       concurrentStreamsMax: config.maxConcurrentStreams,
       keepaliveTimeMs: config.grpcKeepaliveIntervalMs,
       keepaliveTimeoutMs: config.grpcKeepaliveTimeoutMs,

@@ -4,11 +4,11 @@
 import type { Backend, Logger } from '../env/index.js'
 import type { IndexBuilder } from '../member/index.js'
 import { type IndexSize, type LeaseCounts, Restore, RowMemory, indexSize, outlinesOf } from '../mvcc/index.js'
-import { type MemoryBudget, mib } from './memory-budget.js'
+import { type MemoryBudget, NODE_BYTES, mib } from './memory-budget.js'
 import { StartFailed } from './start-failed.js'
 
 /** Memory of a process whose buffers are empty, and the part of it in V8's heap. */
-const IDLE: IndexSize = { bytes: 96 * 1024 * 1024, heapBytes: 16 * 1024 * 1024 }
+const IDLE: IndexSize = { bytes: NODE_BYTES, heapBytes: 16 * 1024 * 1024 }
 /** Part of its heap limit that V8 can fill without collecting all the time. */
 const HEAP_USABLE = 0.8
 /** Temporary heap for each key of an index that is sorted at the end. */
@@ -75,8 +75,9 @@ export class StoreMemory implements IndexBuilder {
 
   check(arriving: Restore): void {
     const shortage = this.#shortage(add(this.size(), sizeOf(arriving)))
-    if (shortage !== undefined)
-      throw new Error(`not enough memory for the key index of the snapshot beside the member's own: so far ${shortage}`)
+    if (shortage === undefined) return
+    const beside = this.#current === undefined ? '' : " beside the member's own"
+    throw new Error(`not enough memory for the key index of the new store${beside}: so far ${shortage}`)
   }
 
   async #scan(backend: Backend, indexesAtOnce: boolean): Promise<Restore> {

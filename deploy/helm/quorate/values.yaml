@@ -50,6 +50,7 @@ persistence:
   accessModes: [ReadWriteOnce]
   size: 8Gi
 
+# A member sizes its caches from limits.memory, else from the node's memory. A limit of 512Mi holds 600,000 keys of 4 KiB.
 resources:
   requests: { cpu: 250m, memory: 512Mi }
 

@@ -2,7 +2,7 @@
 
 import type { BackendFolders, BackendView, Logger, StoreFolder } from '../../env/index.js'
 import { type RowStreamHeader, encodeRows } from './row-stream.js'
-import { StoreBuild, unlimitedIndexes } from './store-build.js'
+import { type IndexBuilder, StoreBuild, unlimitedIndexes } from './store-build.js'
 import type { OpenStore } from './stores.js'
 
 /**
@@ -10,12 +10,16 @@ import type { OpenStore } from './stores.js'
  * resolves; not valid until `completeStore`. Removes everything when it fails.
  */
 export async function buildStore(
-  { folders, logger }: { readonly folders: BackendFolders; readonly logger: Logger },
+  {
+    folders,
+    logger,
+    indexes = unlimitedIndexes(logger),
+  }: { readonly folders: BackendFolders; readonly logger: Logger; readonly indexes?: IndexBuilder },
   folder: StoreFolder,
   view: Pick<BackendView, 'scan'>,
   header: RowStreamHeader,
 ): Promise<OpenStore> {
-  const build = await StoreBuild.begin(folders, folder, unlimitedIndexes(logger))
+  const build = await StoreBuild.begin(folders, folder, indexes)
   try {
     for await (const chunk of encodeRows(view, header)) await build.add(chunk)
     const { backend } = await build.finish(header.clusterId, header)

@@ -8,6 +8,7 @@ import { SnapshotUnusable } from './arriving-rows.js'
 import { Installation } from './installation.js'
 import { SnapshotReceiver } from './receiver.js'
 import { MalformedRows } from './row-stream.js'
+import { type IndexBuilder, unlimitedIndexes } from './store-build.js'
 import { SnapshotLost, appliedIndexOf, receivedPointOf } from './stores.js'
 import { MemoryFolders, appliedRows, chunksOf, snapshotMessageAt } from './testing.js'
 
@@ -47,7 +48,7 @@ const chunksAt = (at: number, clusterId = CLUSTER): Promise<Uint8Array[]> => {
   return chunksOf(rows, clusterId, at, 1)
 }
 
-const setup = () => {
+const setup = (indexes?: IndexBuilder) => {
   const folders = new MemoryFolders(() => new MemoryBackend())
   const stepped: raftpb.Message[] = []
   const installation = new Installation()
@@ -57,6 +58,7 @@ const setup = () => {
     logger: silentLogger,
     clusterId: CLUSTER,
     installation,
+    indexes,
     place: () => state.place,
     driver: {
       node: {
@@ -241,4 +243,15 @@ t.test('close ends a transfer and keeps the rows for the next start', async (t) 
   await other.receiver.close()
   t.equal(other.folders.steps.at(-1), 'close store.next')
   t.same(receivedPointOf(other.folders.places.get('store.next')!), pointAt(20))
+})
+
+t.test('a snapshot whose key index does not fit is given up while it arrives', async (t) => {
+  const { receive, stepped } = setup({
+    ...unlimitedIndexes(silentLogger),
+    check: ({ index }) => {
+      if (index.size > KEYS / 2) throw new Error('not enough memory')
+    },
+  })
+  await t.rejects(receive(42), /not enough memory/)
+  t.same(stepped, [])
 })

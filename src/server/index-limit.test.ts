@@ -1,0 +1,62 @@
+import t from 'tap'
+import { Code } from '../env/index.js'
+import { MetricsRegistry } from '../http/index.js'
+import { etcdserverpb as pb } from '../proto/index.js'
+import { IndexLimit } from './index-limit.js'
+import { bytes, make, recordingLogger } from './testing.js'
+
+const MIB = 2 ** 20
+const putOf = (key: string): pb.PutRequest => make(pb.PutRequest, { key: bytes(key) })
+const elseOf = (op: Partial<pb.RequestOp>): pb.TxnRequest => make(pb.TxnRequest, { failure: [make(pb.RequestOp, op)] })
+const REQUESTS: Record<string, Partial<pb.InternalRaftRequest>> = {
+  create: { put: putOf('new') },
+  nestedCreate: { txn: elseOf({ requestTxn: elseOf({ requestPut: putOf('new') }) }) },
+  update: { put: putOf('old') },
+  txnUpdate: { txn: elseOf({ requestPut: putOf('old') }) },
+  grant: { leaseGrant: new pb.LeaseGrantRequest() },
+  delete: { deleteRange: new pb.DeleteRangeRequest() },
+  txnDelete: { txn: elseOf({ requestDeleteRange: new pb.DeleteRangeRequest() }) },
+  revoke: { leaseRevoke: new pb.LeaseRevokeRequest() },
+  compact: { compaction: new pb.CompactionRequest() },
+}
+
+const open = () => {
+  const size = { bytes: 0, heapBytes: 0 }
+  const { logger, lines } = recordingLogger()
+  const limit = new IndexLimit({
+    bytesMax: { bytes: 100 * MIB, heapBytes: 70 * MIB },
+    size: () => size,
+    exists: (key) => key === 'old',
+    logger,
+    metrics: new MetricsRegistry(new Map()),
+  })
+  const refusalOf = (name: string) => limit.refusalOf(make(pb.InternalRaftRequest, REQUESTS[name]))
+  const refusedAt = (mib: number, heapMib = 0): string[] => {
+    Object.assign(size, { bytes: mib * MIB, heapBytes: heapMib * MIB })
+    limit.check()
+    return Object.keys(REQUESTS).filter((name) => refusalOf(name) !== undefined)
+  }
+  return { lines, refusalOf, refusedAt }
+}
+
+void t.test('warns, refuses new keys, then all growth, and admits them again', async (t) => {
+  const { lines, refusalOf, refusedAt } = open()
+  t.same([refusedAt(79), lines], [[], []])
+  t.same([refusedAt(80), refusedAt(99)], [[], []])
+  t.same(refusedAt(100), ['create', 'nestedCreate'])
+  t.equal(refusalOf('create')?.code, Code.resourceExhausted)
+  t.match(refusalOf('create')?.message, /key index takes 100MiB of 100MiB; compact .* --quorate-memory-limit$/)
+  t.same(refusedAt(99), ['create', 'nestedCreate'], 'does not flap')
+  t.same(refusedAt(150), ['create', 'nestedCreate', 'update', 'txnUpdate', 'grant'])
+  t.same(refusedAt(10), [])
+  t.same(
+    lines.map(({ level }) => level),
+    ['warn', 'error', 'error', 'info'],
+  )
+})
+
+void t.test("names V8's heap when that is the limit", async (t) => {
+  const { refusalOf, refusedAt } = open()
+  t.same(refusedAt(75, 71), ['create', 'nestedCreate'])
+  t.match(refusalOf('create')?.message, /takes 71MiB of 70MiB; .*--max-old-space-size/)
+})
