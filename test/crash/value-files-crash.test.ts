@@ -7,6 +7,7 @@ import { type Backend, type BackendRow, type RowSource, silentLogger, StoreDamag
 import { HandClock } from '#src/env/testing.js'
 import { MemoryBackend } from '#src/mvcc/testing.js'
 import { DiskStore, type DiskStoreOptions } from '#src/storage/values/disk-store.js'
+import { PIECE_BYTES } from '#src/storage/values/value-file.js'
 import { VERSION_KEY } from '#src/storage/values/value-log.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
@@ -187,7 +188,7 @@ t.test('frees dead records by itself, but not under an open view', async (t) => 
   const store = await machine.open()
   const [view, before, pinned] = [store.view(), await stateOf(store), await machine.paths('.val')]
   await machine.fill(store, 300)
-  const writtenBytes = await machine.valueBytes()
+  const writtenBytes = machine.model.batches.flat().reduce((sum, { value }) => sum + (value?.length ?? 0), 0)
   await machine.pass(20)
   t.ok((await machine.valueBytes()) < writtenBytes / 4)
   t.equal(await stateOf(view), before)
@@ -198,6 +199,67 @@ t.test('frees dead records by itself, but not under an open view', async (t) => 
   t.equal(await stateOf(store), await stateOf(machine.model))
   await store.close()
   t.equal(machine.fs.openHandles, 0)
+})
+
+t.test('frees dead files as fast as writers without a pause leave them', async (t) => {
+  const machine = new Machine(3)
+  const store = await machine.open()
+  const value = machine.random.bytes(FILE_BYTES)
+  let filesMax = 0
+  for (let i = 0; i < 100; i++) {
+    await store.write([{ bucket: 'key', key: Buffer.of(0, 0), value }])
+    machine.clock.tick(200)
+    filesMax = Math.max(filesMax, (await machine.paths('.val')).length)
+  }
+  t.ok(filesMax <= 5, `${filesMax} files`)
+  await store.close()
+  t.equal(machine.fs.openHandles, 0)
+})
+
+t.test('moves live records in batches that grow with those of the writers', async (t) => {
+  const machine = new Machine(4)
+  const store = await machine.open({ fileBytes: 8 * PIECE_BYTES })
+  const row = (name: number, value: Uint8Array | undefined): BackendRow => ({
+    bucket: 'key',
+    key: Buffer.of(0, name),
+    value,
+  })
+  const names = Array.from({ length: 96 }, (_, name) => name)
+  await store.write(names.map((name) => row(name, Buffer.alloc(100_000, name))))
+  const [file] = await machine.paths('.val')
+  await store.write(names.filter((name) => name % 2 === 0).map((name) => row(name, undefined)))
+  const batches = machine.catalogue.batches.length
+  await machine.pass(6)
+  t.notOk(await machine.fs.exists(file!))
+  t.equal(machine.catalogue.batches.length - batches, 2, 'one moves the records, one drops the file')
+  t.same(store.get('key', Buffer.of(0, 95)), Buffer.alloc(100_000, 95))
+  await store.close()
+})
+
+t.test('writes the index of a large batch in pieces', async (t) => {
+  const machine = new Machine(5)
+  const { fs } = machine
+  const open = fs.open.bind(fs)
+  let writeBytesMax = 0
+  fs.open = async (...args) => {
+    const file = await open(...args)
+    const write = file.write.bind(file)
+    file.write = (bytes, position) => {
+      writeBytesMax = Math.max(writeBytesMax, bytes.length)
+      return write(bytes, position)
+    }
+    return file
+  }
+  const options = { outlineOf: ({ value }: { value: Uint8Array }) => value }
+  const store = await machine.open(options)
+  const rows = Array.from({ length: 30 }, (_, i) => ({ key: Buffer.of(0, i), value: Buffer.alloc(100_000, i) }))
+  await store.write(rows.map((row) => ({ bucket: 'key', ...row })))
+  await store.close()
+  t.ok(writeBytesMax <= 2 * PIECE_BYTES, `${writeBytesMax} bytes at once`)
+  const again = await machine.open(options)
+  t.ok(rows.every(({ key, value }) => value.equals(again.get('key', key)!)))
+  t.same(machine.warnings, [], 'the index is whole')
+  await again.close()
 })
 
 t.test('a slow read fetches its neighbours once, and does not fail with them', async (t) => {

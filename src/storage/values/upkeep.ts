@@ -1,11 +1,18 @@
 // Background work on value files: returns the space of dead records, and checks all values once after a start.
+//
+// Writers append a piece per turn of the event loop, and each batch of theirs delays the next step here. To keep up,
+// dead files are freed at once, all with one batch, and beside the moves that empty half-dead ones; moves grow with the
+// writers' batches; and both work on two pieces at a time.
 
 import type { Clock, Logger, Timer } from '../../env/index.js'
 import { PIECE_BYTES, type ValueFile } from './value-file.js'
 import type { Moved, ValueLog } from './value-log.js'
 
-/** Live bytes that move in one batch. */
-const MOVE_BYTES = 2 * PIECE_BYTES
+/** Bytes of a file whose live records move in one batch: twice what was written since the last one, within these bounds. */
+const MOVE_BYTES_MIN = 2 * PIECE_BYTES
+const MOVE_BYTES_MAX = 32 * PIECE_BYTES
+/** Pieces that are read, or files that are removed, at the same time. */
+const PARALLEL = 2
 /**
  * Cleaning waits until this long after the write that called for it. A compaction frees a file from front to back, and
  * would otherwise have the second half moved just before it deletes that too.
@@ -30,6 +37,12 @@ export class Upkeep {
   readonly #dropped = new Set<ValueFile>()
   /** The last job; jobs run one at a time. Never rejects. */
   #jobs: Promise<void> = Promise.resolve()
+  /** The last run of `#free`; they run one at a time, beside the jobs. Never rejects. */
+  #frees: Promise<void> = Promise.resolve()
+  /** The run of `#free` that has not begun. */
+  #nextFree: Promise<void> | undefined
+  /** `writtenBytes` of the log at the last move. */
+  #writtenBytes = 0
   #cleanTimer: Timer | undefined
   #checkTimer: Timer | undefined
   #isClosed = false
@@ -46,17 +59,19 @@ export class Upkeep {
     const step = async (): Promise<void> => {
       const { done, value } = pieces.next()
       if (done === true) return this.#parts.logger.info('checked all values of the store')
-      if (files.has(value.file.number)) await value.file.read(value.records)
+      if (files.has(value.file.number)) await this.#reading(value.file, () => value.file.read(value.records))
       later(CHECK_PAUSE_MS)
     }
     const later = (delayMs: number): void => {
-      if (!this.#isClosed) this.#checkTimer = this.#parts.clock.after(delayMs, () => void this.#try('check', step))
+      if (!this.#isClosed)
+        this.#checkTimer = this.#parts.clock.after(delayMs, () => void this.#try('check', this.#run(step)))
     }
     if (files.size > 0) later(CHECK_DELAY_MS)
   }
 
-  /** Schedules the cleaning of files that are at least half dead. */
+  /** Frees dead files, and schedules the cleaning of those that are at least half dead. */
   cleanSoon(delayMs = CLEAN_DELAY_MS): void {
+    if (this.#log.deadFiles.length > 0) this.#freeSoon()
     if (this.#cleanTimer !== undefined || this.#isClosed) return
     const { clock, deadBytesMin } = this.#parts
     const files = this.#filesWith(
@@ -64,7 +79,10 @@ export class Upkeep {
     )
     if (files.length === 0) return
     this.#cleanTimer = clock.after(delayMs, () => {
-      void this.#try('clean', () => this.#clean(files)).then((isDone) => {
+      void this.#try(
+        'clean',
+        this.#run(() => this.#clean(files)),
+      ).then((isDone) => {
         this.#cleanTimer = undefined
         this.cleanSoon(isDone ? CLEAN_DELAY_MS : RETRY_MS)
       })
@@ -78,7 +96,7 @@ export class Upkeep {
 
   /** Called when a view was closed. */
   noteReleased(): void {
-    if (this.#dropped.size > 0 && !this.#isClosed) void this.#try('clean', () => this.#removeUnread())
+    if ([...this.#dropped].some(isUnread)) this.#freeSoon()
   }
 
   /** Interrupts all work. Dropped files that are left go with the first write after the next start. */
@@ -87,6 +105,7 @@ export class Upkeep {
     this.#cleanTimer?.cancel()
     this.#checkTimer?.cancel()
     await this.#jobs
+    await this.#frees
     for (const file of this.#dropped) await file.close()
   }
 
@@ -100,10 +119,10 @@ export class Upkeep {
     return done
   }
 
-  /** Runs a job whose failure is only logged; false then. */
-  async #try(work: string, job: () => Promise<void>): Promise<boolean> {
+  /** Waits for work whose failure is only logged; false then. */
+  async #try(work: string, done: Promise<void>): Promise<boolean> {
     try {
-      await this.#run(job)
+      await done
       return true
     } catch (error) {
       if (!this.#isClosed) this.#parts.logger.warn(`failed to ${work} the value files`, { error })
@@ -115,38 +134,87 @@ export class Upkeep {
   async #clean(wanted: readonly ValueFile[]): Promise<void> {
     const files = this.#filesWith((file) => wanted.includes(file))
     for (const file of files) await this.#log.retire(file)
+    let freed = Promise.resolve()
     for (const file of files.sort((a, b) => a.liveBytes - b.liveBytes)) {
-      await this.#empty(file)
-      await this.#log.drop(file)
-      this.#dropped.add(file)
-      await this.#removeUnread()
+      if (file.liveBytes > 0) await this.#reading(file, () => this.#empty(file))
+      await freed
+      freed = this.#free()
     }
+    await freed
   }
 
   async #empty(file: ValueFile): Promise<void> {
     const pieces = file.livePieces()
-    for (let isEmpty = false; !isEmpty;) {
-      if (this.#isClosed) throw new Error('the store is closed')
+    for (let next = take(pieces); next.length > 0;) {
+      const { writtenBytes } = this.#log
+      const bytesMax = Math.min(MOVE_BYTES_MAX, Math.max(MOVE_BYTES_MIN, 2 * (writtenBytes - this.#writtenBytes)))
+      this.#writtenBytes = writtenBytes
       const moved: Moved[] = []
-      for (let bytes = 0; bytes < MOVE_BYTES;) {
-        const { done, value: records } = pieces.next()
-        isEmpty = done === true
-        if (done === true) break
-        // The rows keep the whole piece in memory.
-        bytes += file.spanBytes(records)
-        for (const [i, row] of (await file.read(records)).entries()) moved.push({ row, record: records[i]! })
+      for (let bytes = 0; bytes < bytesMax && next.length > 0; next = take(pieces)) {
+        if (this.#isClosed) throw new Error('the store is closed')
+        const read = async (records: number[]): Promise<void> => {
+          // The rows keep the whole piece in memory.
+          bytes += file.spanBytes(records)
+          for (const [i, row] of (await file.read(records)).entries()) moved.push({ row, record: records[i]! })
+        }
+        await allSettle(next.map(read))
       }
-      if (moved.length > 0) await this.#log.move(file, moved)
+      await this.#log.move(
+        file,
+        moved.sort((a, b) => a.record - b.record),
+      )
     }
   }
 
-  async #removeUnread(): Promise<void> {
-    for (const file of this.#dropped) {
-      if (file.readers > 0) continue
-      this.#dropped.delete(file)
-      await file.remove()
+  /** Keeps `file` from being removed during `work`. */
+  async #reading(file: ValueFile, work: () => Promise<unknown>): Promise<void> {
+    file.readers++
+    try {
+      await work()
+    } finally {
+      file.readers--
+      this.noteReleased()
     }
   }
+
+  #freeSoon(): void {
+    if (this.#nextFree === undefined && !this.#isClosed) void this.#try('clean', this.#free())
+  }
+
+  /** Drops the files that are dead by now, and removes those that nobody reads. */
+  #free(): Promise<void> {
+    this.#nextFree ??= this.#frees.then(async () => {
+      this.#nextFree = undefined
+      if (this.#isClosed) return
+      for (const file of await this.#log.dropDead()) this.#dropped.add(file)
+      await this.#removeUnread()
+    })
+    this.#frees = this.#nextFree.catch(() => undefined)
+    return this.#nextFree
+  }
+
+  async #removeUnread(): Promise<void> {
+    const removeSome = async (): Promise<void> => {
+      for (const file of this.#dropped) {
+        if (this.#isClosed || !isUnread(file)) continue
+        this.#dropped.delete(file)
+        await file.remove()
+      }
+    }
+    await allSettle(Array.from({ length: PARALLEL }, removeSome))
+  }
+}
+
+const isUnread = (file: ValueFile): boolean => file.readers === 0
+
+/** Returns the next pieces to read at the same time. */
+const take = (pieces: Iterator<number[], void>): number[][] =>
+  Array.from({ length: PARALLEL }, () => pieces.next()).flatMap((piece) => (piece.done === true ? [] : [piece.value]))
+
+/** Like `Promise.all`, but fails only when nothing is under way any more. */
+const allSettle = async (work: readonly Promise<void>[]): Promise<void> => {
+  await Promise.allSettled(work)
+  await Promise.all(work)
 }
 
 function* piecesOf(files: readonly ValueFile[]): Generator<{ file: ValueFile; records: number[] }, void> {

@@ -233,8 +233,10 @@ export class ValueFile {
    */
   async append(rows: readonly Row[]): Promise<Key[]> {
     const { values, index, piece } = (this.#writer ??= await this.#openWriter())
-    const { indexBytes, indexCrc } = this.#extent
-    const entries: Buffer[] = []
+    let { indexBytes, indexCrc } = this.#extent
+    const added: Buffer[] = []
+    let entries: Buffer[] = []
+    let entryBytes = 0
     let offset = this.sizeBytes
     for (let i = 0; i < rows.length;) {
       const firstBytes = recordBytesOf(rows[i]!)
@@ -243,15 +245,22 @@ export class ValueFile {
       for (; i < rows.length && end + recordBytesOf(rows[i]!) <= target.length; i++) {
         end = putRecord(target, end, rows[i]!, seedOf(this.number, offset + end))
         entries.push(encodeEntry(rows[i]!, this.#parts.outlineOf(rows[i]!)))
+        entryBytes += entries.at(-1)!.length
       }
       await values.write(target.subarray(0, end), offset)
       offset += end
+      if (entryBytes < PIECE_BYTES && i < rows.length) continue
+      const joined = Buffer.concat(entries)
+      await index.write(joined, indexBytes)
+      added.push(joined)
+      indexBytes += entryBytes
+      indexCrc = crc32c(joined, indexCrc)
+      entries = []
+      entryBytes = 0
     }
-    const added = Buffer.concat(entries)
-    await index.write(added, indexBytes)
     await values.syncData()
-    this.#extent = { valueBytes: offset, indexBytes: indexBytes + added.length, indexCrc: crc32c(added, indexCrc) }
-    return this.#enter(added)
+    this.#extent = { valueBytes: offset, indexBytes, indexCrc }
+    return added.flatMap((joined) => this.#enter(joined))
   }
 
   /** Ends appending for now, and syncs the index. */

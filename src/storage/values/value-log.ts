@@ -12,7 +12,7 @@
 //   26 times 0xff      the format's version, one byte. Releases of format 1 take it for a malformed row and refuse to
 //                      start; without it they would see a store without an applied index, and remove it.
 
-import { invariant, type Key, keyOf } from '../../base/index.js'
+import { type Key, keyOf } from '../../base/index.js'
 import type { Backend, BackendRow } from '../../env/index.js'
 import { bufferOf, type Row } from './file-format.js'
 import { Places } from './places.js'
@@ -42,6 +42,8 @@ interface Staged {
 
 export class ValueLog {
   readonly places = new Places()
+  /** Counts the bytes of the rows that `write` has appended. */
+  writtenBytes = 0
   readonly #catalogue: Backend
   readonly #parts: ValueFileParts
   readonly #fileBytes: number
@@ -94,8 +96,10 @@ export class ValueLog {
   }
 
   /** Has no further record appended to `file`. */
-  retire(file: ValueFile): Promise<void> {
-    return this.#inOrder(async () => {
+  async retire(file: ValueFile): Promise<void> {
+    // An older file never becomes the newest again, so it need not wait for the writes under way.
+    if (file !== this.#newest) return
+    await this.#inOrder(async () => {
       if (file !== this.#newest) return
       this.#newest = undefined
       await file.finish()
@@ -110,15 +114,23 @@ export class ValueLog {
     })
   }
 
-  /** Takes a retired file without live records out of the store for good. The caller removes it. */
-  drop(file: ValueFile): Promise<void> {
-    return this.#inOrder(async () => {
-      invariant(file.liveBytes === 0, 'a dropped value file has no live record')
-      await this.#orFail(this.#catalogue.write([fileRow(file, undefined)]))
-      // A repair of the catalogue must not return to a state that needs the file.
+  /** Files without live records that take no further ones. */
+  get deadFiles(): ValueFile[] {
+    return [...this.places.files.values()].filter((file) => file.liveBytes === 0 && file !== this.#newest)
+  }
+
+  /** Takes all dead files out of the store for good, with one batch. The caller removes them. */
+  async dropDead(): Promise<ValueFile[]> {
+    let files: ValueFile[] = []
+    await this.#inOrder(async () => {
+      files = this.deadFiles
+      if (files.length === 0) return
+      await this.#orFail(this.#catalogue.write(files.map((file) => fileRow(file, undefined))))
+      // A repair of the catalogue must not return to a state that needs the files.
       await this.#catalogue.sync()
-      this.places.files.delete(file.number)
+      for (const file of files) this.places.files.delete(file.number)
     })
+    return files
   }
 
   /** Fails all later writes. */
@@ -165,6 +177,7 @@ export class ValueLog {
     for (const [name, { key, value }] of last) {
       if (value === undefined) deleted.push(name)
       else puts.push({ key, value })
+      this.writtenBytes += value?.length ?? 0
     }
     if (!this.#hasVersion) others.push({ bucket: 'key', key: VERSION_KEY, value: Uint8Array.of(FORMAT_VERSION) })
     this.#hasVersion = true
