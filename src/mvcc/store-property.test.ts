@@ -3,7 +3,7 @@
 import t from 'tap'
 import { EMPTY_BYTES, type Key, type LeaseId, leaseId, NO_LEASE } from '../base/index.js'
 import { seededRandom, seedsToRun } from '../base/testing.js'
-import { type BackendRow, type BackendSlice, type Random, silentLogger } from '../env/index.js'
+import { type Backend, type BackendRow, type BackendSlice, type Random, silentLogger } from '../env/index.js'
 import type { Change } from './change.js'
 import { FIRST_KEY, OPEN_END } from './key-index.js'
 import { type RangeOutcome, RangeQuery, SortOrder, SortTarget } from './range.js'
@@ -11,6 +11,7 @@ import { Restore } from './restore.js'
 import { RowMemory } from './row-memory.js'
 import type { Store } from './store.js'
 import { key, MemoryBackend, openStore, plainOutcome, RowList } from './testing.js'
+import { coldBackend } from './testing-cold.js'
 import { quickClock } from '../env/testing.js'
 import { Model, storedValue } from './testing-model.js'
 
@@ -70,17 +71,27 @@ class Run {
       onLeasedKey: (name: Key, lease: LeaseId) => this.leases.set(name, lease),
       onFailure: (error: unknown) => (this.failure ??= error),
     }
-    this.store = await openStore(this.backend, options, this.chance(50) ? await this.restore() : undefined)
+    const backend = this.chance(50) ? this.backend : this.onSlowDisk()
+    this.store = await openStore(backend, options, this.chance(50) ? await this.restore(backend) : undefined)
     this.store.onCommit({ onTxn: (_revision, changes) => this.published.push(...changes!) })
     this.clock.turns = 'hand'
     this.clock.lookMs = 10
     this.checkRestored()
   }
 
+  /** Returns the backend with reads that take up to three turns. */
+  onSlowDisk(): Backend {
+    const { clock } = this
+    const random = seededRandom(this.random.below(2 ** 31))
+    return coldBackend(this.backend, async () => {
+      for (let turns = random.below(4); turns > 0; turns--) await clock.yieldTurn()
+    })
+  }
+
   /** Restores rows like a received store: in reused memory, in slices of any length. */
-  async restore(): Promise<Restore> {
+  async restore(backend: Backend): Promise<Restore> {
     const rowMemory = new RowMemory(true)
-    const restore = new Restore(this.backend, {
+    const restore = new Restore(backend, {
       logger: silentLogger,
       cacheBytes: this.random.below(3) * 30_000,
       rowMemory,
