@@ -7,6 +7,8 @@ import {
   type CancelCause,
   type Clock,
   Code,
+  type Codec,
+  type MessageSource,
   type StreamCall,
   type StreamHandler,
   type UnaryCall,
@@ -23,7 +25,7 @@ export interface PutAsked {
 }
 
 export interface WatchAsked {
-  readonly call: StreamCall<etcdserverpb.WatchResponse>
+  readonly call: StreamCall<etcdserverpb.WatchResponse | MessageSource>
   /** Keys of requested watches, and further events of the stream. */
   readonly heard: string[]
 }
@@ -47,6 +49,7 @@ export class Site {
   readonly gateway: Gateway
   readonly puts: PutAsked[] = []
   readonly watches: WatchAsked[] = []
+  readonly txns: UnaryCall<etcdserverpb.TxnResponse | MessageSource>[] = []
   readonly locks: UnaryCall<v3lockpb.LockResponse>[] = []
   readonly port: number
   /** Called for each request to a service. */
@@ -86,6 +89,13 @@ export class Site {
   }
 }
 
+/** Lets the test answer with a source in place of a message. */
+const withSources = <T extends object>(codec: Codec<T>): Codec<T | MessageSource> => ({
+  decode: (bytes, start, end) => codec.decode(bytes, start, end),
+  encode: (message) => codec.encode(message as T),
+  source: (message) => ('pull' in message ? message : undefined),
+})
+
 function gatewayOf(site: Site, clock: Clock): Gateway {
   const put = unaryMethod<etcdserverpb.PutRequest, etcdserverpb.PutResponse>({
     ...etcdserverpb.KVService.methods.put,
@@ -99,6 +109,14 @@ function gatewayOf(site: Site, clock: Clock): Gateway {
       site.onAsked()
     },
   })
+  const txn = unaryMethod({
+    ...etcdserverpb.KVService.methods.txn,
+    response: withSources(etcdserverpb.TxnResponseCodec),
+    handle: (_request, call) => {
+      site.txns.push(call)
+      site.onAsked()
+    },
+  })
   const lock = unaryMethod<v3lockpb.LockRequest, v3lockpb.LockResponse>({
     ...v3lockpb.LockService.methods.lock,
     endless: true,
@@ -107,8 +125,9 @@ function gatewayOf(site: Site, clock: Clock): Gateway {
       site.onAsked()
     },
   })
-  const watch = streamMethod<etcdserverpb.WatchRequest, etcdserverpb.WatchResponse>({
+  const watch = streamMethod<etcdserverpb.WatchRequest, etcdserverpb.WatchResponse | MessageSource>({
     ...etcdserverpb.WatchService.methods.watch,
+    response: withSources(etcdserverpb.WatchResponseCodec),
     endless: true,
     open: (call) => {
       const heard: string[] = []
@@ -127,7 +146,7 @@ function gatewayOf(site: Site, clock: Clock): Gateway {
     },
   })
   const services = [
-    { name: 'etcdserverpb.KV', methods: [put] },
+    { name: 'etcdserverpb.KV', methods: [put, txn] },
     { name: 'etcdserverpb.Watch', methods: [watch] },
     { name: 'v3lockpb.Lock', methods: [lock] },
   ]

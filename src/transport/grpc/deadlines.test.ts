@@ -2,6 +2,7 @@ import t from 'tap'
 import { seededRandom } from '../../base/testing.js'
 import { HandClock } from '../../env/testing.js'
 import { Deadline, Deadlines } from './deadlines.js'
+import { GRPC_LIMITS } from './limits.js'
 
 t.test('deadlines fire soon after their time, never early, and independently of each other', async (t) => {
   const random = seededRandom().below
@@ -51,4 +52,15 @@ t.test('deadlines fire soon after their time, never early, and independently of 
   clock.tick(10)
   t.equal(open.size, 0)
   t.equal(clock.timers, 0, 'without deadlines no timer runs')
+})
+
+t.test('many equal deadlines fire over several turns', async (t) => {
+  const clock = new HandClock()
+  const wheel = new Deadlines(clock)
+  let ran = 0
+  for (let i = 0; i < 3000; i++) wheel.add(new Deadline(50, { onDeadline: () => ran++ }))
+  clock.tick(100)
+  t.equal(ran, GRPC_LIMITS.deadlinesPerTurn)
+  await clock.settle()
+  t.same([ran, clock.timers], [3000, 0])
 })

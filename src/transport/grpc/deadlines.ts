@@ -86,11 +86,19 @@ export class Deadlines {
         if (entry.atMs <= nowMs) due.push(entry)
       }
     }
-    for (const entry of due) {
-      if (entry.slot === -1) continue // removed by an earlier one of this slot
+    this.#fire(due, 0)
+  }
+
+  /** Fires `due` from `start` on. Very many calls can share one deadline, so the rest follows in the next turn. */
+  #fire(due: readonly Deadline[], start: number): void {
+    const end = Math.min(due.length, start + GRPC_LIMITS.deadlinesPerTurn)
+    for (let i = start; i < end; i++) {
+      const entry = due[i]!
+      if (entry.slot === -1) continue // removed meanwhile
       this.remove(entry)
       entry.owner.onDeadline()
     }
+    if (end < due.length) this.#clock.soon(() => this.#fire(due, end))
     if (this.#count === 0) this.close()
   }
 }

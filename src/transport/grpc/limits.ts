@@ -13,4 +13,6 @@ export const GRPC_LIMITS = {
   statusTextBytes: 8192,
   /** Precision of deadlines. */
   deadlineTickMs: 10,
+  /** Deadlines of one tick that fire in one turn. */
+  deadlinesPerTurn: 1024,
 } as const
