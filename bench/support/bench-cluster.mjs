@@ -11,10 +11,14 @@ export class BenchCluster {
   #kind
   #servers
 
-  constructor(kind, { members = 1, flags = [], nodeFlags = [], ca, proxy } = {}) {
+  constructor(kind, { members = 1, flags = [], nodeFlags = [], ca, proxy, etcd } = {}) {
     this.#kind = kind
     const names = members === 1 ? ['default'] : Array.from({ length: members }, (_, i) => `m${i + 1}`)
-    this.#servers = names.map((name) => new BenchServer(kind, { name, flags, nodeFlags, ca, proxy }))
+    this.#servers = names.map((name) => new BenchServer(kind, { name, flags, nodeFlags, ca, proxy, etcd }))
+  }
+
+  get servers() {
+    return this.#servers
   }
 
   async start() {

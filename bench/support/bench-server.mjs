@@ -56,6 +56,10 @@ export class BenchServer {
     return this.#child.pid
   }
 
+  get log() {
+    return this.#child.stderr
+  }
+
   get dataDir() {
     return join(this.#folder, 'data')
   }

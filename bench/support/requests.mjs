@@ -32,6 +32,11 @@ const writeBytesField = (out, pos, tag, value) => {
 /** A transaction without conditions that makes these puts. */
 export const txnOfPuts = (puts) => Buffer.concat(puts.map((put) => bytesField(2, bytesField(2, put))))
 
+/** A transaction without conditions that reads these ranges. Concatenated transactions are one, with all operations. */
+export const txnOfRanges = (ranges) => Buffer.concat(ranges.map((range) => bytesField(2, bytesField(1, range))))
+
+export const leasedPutRequest = (key, value, lease) => Buffer.concat([putRequest(key, value), intField(3, lease)])
+
 export const rangeRequest = (key, end, limit = 0) =>
   Buffer.concat([bytesField(1, key), bytesField(2, end), ...(limit > 0 ? [intField(3, limit)] : [])])
 

@@ -50,8 +50,18 @@ export class SteadyWriter {
     return taken
   }
 
-  close() {
+  /** Number of writes without a response yet. */
+  get waiting() {
+    return this.#waiting
+  }
+
+  /** Sends no more writes. */
+  stop() {
     clearInterval(this.#timer)
+  }
+
+  close() {
+    this.stop()
     for (const client of this.#clients) client.close()
   }
 
