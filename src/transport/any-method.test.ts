@@ -39,12 +39,14 @@ const exchange = (port: number, ...pieces: string[]): Promise<string> =>
   new Promise((resolve) => {
     let text = ''
     const socket = connect(port, '127.0.0.1')
-    const silence = setTimeout(() => socket.destroy(), 1000)
+    // The server is in this process. Counting ticks leaves out the time in which neither of the two runs.
+    let ticks = 0
+    const silence = setInterval(() => ++ticks === 100 && socket.destroy(), 10)
     socket.setNoDelay(true)
     socket.on('data', (chunk: Buffer) => (text += chunk.toString('latin1')))
     socket.on('error', () => undefined)
     socket.on('close', () => {
-      clearTimeout(silence)
+      clearInterval(silence)
       resolve(text)
     })
     const send = (): void => {

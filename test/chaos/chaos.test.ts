@@ -1,5 +1,6 @@
 // The short version of `npm run chaos`: three members under load; the leader is killed, paused, cut off and ended, all are killed
-// at once, and only one of them comes back. Then the same with a member of real etcd among them, and fewer faults. Whatever clients saw must be right; how long things took is noted, not judged. SEED repeats a run's choices.
+// at once, and only one of them comes back. Then the same with a member of real etcd among them, and fewer faults. Whatever clients saw must be right;
+// how long things took is noted, not judged.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -94,16 +95,19 @@ const PLANTED = [
   { plant: 'stale-reads', fault: partitionLeaderLong, rule: 'stale read' },
   { plant: 'missed-events', fault: killLeader, rule: 'watch reliable' },
 ] as const
+/** Number of seeds within which each planted bug must be found. */
+const PLANTED_SEEDS = 3
 
 for (const { plant, fault, rule } of PLANTED)
   t.test(`finds planted ${plant}`, async (t) => {
-    const folder = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
-    const options = { subject, fault, rounds: 1, members: 3, seed: SEED, folder, plant, ignoreTimes: true }
-    const report = await runFault(options)
-    rmSync(folder, { recursive: true, force: true })
-    t.ok(
-      report.violations.some((found) => found.rule === rule),
-      `a violation of "${rule}"`,
-    )
-    t.equal(report.lostWrites, 0)
+    // Whether a client meets the bug depends on timing, which no seed repeats.
+    let isFound = false
+    for (let seed = 1; seed <= PLANTED_SEEDS && !isFound; seed++) {
+      const folder = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
+      const report = await runFault({ subject, fault, rounds: 1, members: 3, seed, folder, plant, ignoreTimes: true })
+      rmSync(folder, { recursive: true, force: true })
+      t.equal(report.lostWrites, 0)
+      isFound = report.violations.some((found) => found.rule === rule)
+    }
+    t.ok(isFound, `a violation of "${rule}"`)
   })

@@ -131,7 +131,7 @@ for (const walDir of [undefined, '/log/m1']) {
     t.ok(expected.rows.length > REVISIONS)
     const problems: string[] = []
     const found = { nothing: 0, whole: 0 }
-    for (const seed of seedsToRun(2)) {
+    for (const seed of seedsToRun(3)) {
       for (let crashAt = 1, over = false; !over; crashAt++) {
         const machine = new Machine(seed * 1000 + crashAt, walDir)
         await machine.prepare(bytes)
@@ -145,7 +145,7 @@ for (const walDir of [undefined, '/log/m1']) {
         )
         machine.crash(seed + 1)
         // The member either finds another cluster, or begins the same anew.
-        if (seed === 3 && !(await hasWal(machine.fs, walDir ?? '/data/member/wal'))) await machine.restore()
+        if (seed % 3 === 0 && !(await hasWal(machine.fs, walDir ?? '/data/member/wal'))) await machine.restore()
         const { hadLog, applied, rows } = await machine.start()
         found[hadLog ? 'whole' : 'nothing']++
         const isRight = hadLog ? applied === FOUNDERS && rows === expected.rows : applied === 0 && rows === ''

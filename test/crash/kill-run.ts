@@ -6,7 +6,7 @@ import type { SeededRandom } from '#src/base/testing.js'
 import { GrpcClient } from '../support/grpc-client.js'
 import type { HashKVResponse, LeaseLeasesResponse, LeaseTimeToLiveResponse } from '../support/messages.js'
 import type { Server } from '../support/server.js'
-import { delay } from '../support/wait.js'
+import { delay, within } from '../support/wait.js'
 import type { FailingDisk } from './failing-disk.js'
 import type { Authentication, ClientName } from './kill-authentication.js'
 import { Ledger } from './kill-ledger.js'
@@ -23,6 +23,8 @@ const LONG_ROUND_EVERY = 60
 const LONG_ROUND_MS = 33_000
 /** Some errors only stop background work; then the server is killed after this time. */
 const FAILING_MS = 1000
+/** The same for the first failure, which is one of the log and must end the server. */
+const FIRST_FAILING_MS = 30_000
 
 /** Optional complications of the rounds. */
 export interface Hardships {
@@ -127,7 +129,8 @@ export class KillRun {
   async #failDisk(): Promise<void> {
     if (this.#disk === undefined) return
     this.#disk.fail(this.#random)
-    await Promise.race([this.#server.exited, delay(FAILING_MS)])
+    if (this.endedAlone === 0) await within('the end after a failure of the log', FIRST_FAILING_MS, this.#server.exited)
+    else await Promise.race([this.#server.exited, delay(FAILING_MS)])
     if (!this.#server.running) this.endedAlone++
   }
 

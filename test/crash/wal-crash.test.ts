@@ -397,6 +397,7 @@ t.test('finds planted bugs around a snapshot', async (t) => {
       }
     }
     t.ok(found, `${name}: seed ${seed}, ${found?.split('\n')[0]?.slice(0, 120)}`)
+    t.notMatch(found, /TypeError|ReferenceError/, 'the planted bug still fits the code')
   }
 })
 

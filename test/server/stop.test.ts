@@ -1,9 +1,11 @@
 // Ends of the process: by signals at every stage, and by failures of the disk.
 import { spawnSync } from 'node:child_process'
+import { rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { status } from '@grpc/grpc-js'
 import t from 'tap'
+import { cleanEnvironment } from '../support/child.js'
 import { GrpcClient, type Outcome } from '../support/grpc-client.js'
 import { freePort } from '../support/ports.js'
 import { repositoryRoot } from '../support/repository.js'
@@ -15,10 +17,25 @@ const KEY = Buffer.from('k')
 const PROMPT_MS = 10_000
 /** They raise the request time-out to 25 s. */
 const SLOW_ELECTIONS = ['--heartbeat-interval=1000', '--election-timeout=10000']
+const PUTS = 200
+
+/** Returns the environment of a server whose writes to files wait while the file `flag` exists. */
+const withHeldDisk = (flag: string): Record<string, string> => {
+  writeFileSync(
+    `${flag}.cjs`,
+    `const fs = require('node:fs')
+    const { write } = fs
+    fs.write = (fd, ...rest) =>
+      fd > 2 && fs.existsSync(${JSON.stringify(flag)}) ? setTimeout(fs.write, 5, fd, ...rest) : write(fd, ...rest)
+    require('node:module').syncBuiltinESMExports()`,
+  )
+  return { ...cleanEnvironment(), NODE_OPTIONS: `--require ${JSON.stringify(`${flag}.cjs`)}` }
+}
 
 t.test('open watches and keep-alive streams do not delay a stop, and pending puts complete', async (t) => {
   const workbench = new Workbench(t)
-  const server = await workbench.start('quorate', { flags: SLOW_ELECTIONS })
+  const held = join(workbench.folder(), 'held')
+  const server = await workbench.start('quorate', { flags: SLOW_ELECTIONS, env: withHeldDisk(held) })
   const client = workbench.own(new GrpcClient(server.endpoint))
   const watches = Array.from({ length: 100 }, () => client.stream<{ created: boolean }>('Watch/Watch'))
   for (const watch of watches) watch.send({ create_request: { key: KEY } })
@@ -26,17 +43,30 @@ t.test('open watches and keep-alive streams do not delay a stop, and pending put
   const lease = client.stream('Lease/LeaseKeepAlive')
   lease.send({ ID: '5' })
   await lease.next()
-  const puts = Array.from({ length: 200 }, () => client.attempt('KV/Put', { key: KEY, value: KEY }))
+  writeFileSync(held, '')
+  const put = { key: Buffer.from('not watched'), value: KEY }
+  const puts = Array.from({ length: PUTS }, () => client.attempt('KV/Put', put, { timeoutMs: 6 * PROMPT_MS }))
+  const metrics = async (): Promise<string> => (await fetch(`${server.url}/metrics`)).text()
+  await waitFor('pending puts', async () => (await metrics()).includes(`\netcd_server_proposals_pending ${PUTS}\n`))
   const startedMs = Date.now()
-  const exit = await server.terminate(PROMPT_MS * 2)
+  const exiting = server.terminate(PROMPT_MS * 2)
+  await waitFor('begin of the stop', () => server.log.includes('"closing etcd server"'))
+  rmSync(held)
+  const exit = await exiting
   const tookMs = Date.now() - startedMs
   t.same(exit, { code: null, signal: 'SIGTERM' }, 'the signal is raised again')
   t.ok(tookMs < PROMPT_MS, `took ${tookMs} ms`)
   for (const watch of watches) await t.rejects(watch.next(), { code: status.UNAVAILABLE })
-  const lost = (await Promise.all(puts)).filter((put) => !put.ok && put.failure.code !== status.UNAVAILABLE)
-  t.same(lost, [], 'unavailable at worst')
+  t.same(
+    (await Promise.all(puts)).filter(({ ok }) => !ok),
+    [],
+    'every pending put succeeds',
+  )
   t.match(server.log, /"received signal; shutting down"[^]*"closing etcd server"[^]*"closed etcd server"/)
   t.notMatch(server.log, /"level":"(error|fatal)"/)
+  await server.restart()
+  const again = workbench.own(new GrpcClient(server.endpoint))
+  t.match(await again.call('KV/Range', { key: put.key }), { kvs: [{ version: String(PUTS) }] }, 'and is durable')
 })
 
 t.test('before the member is ready a signal ends the process at once', async (t) => {

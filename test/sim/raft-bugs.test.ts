@@ -7,13 +7,13 @@ t.setTimeout(600_000)
 
 const STEPS = 5000
 
-for (const { name, seeds, hooks } of PLANTED_BUGS) {
+for (const { name, finds, seeds, hooks } of PLANTED_BUGS) {
   t.test(`finds that ${name}`, async (t) => {
     for (let seed = 1; seed <= seeds; seed++) {
       const { world, error } = simulate(seed, STEPS, hooks)
       if (error === undefined) continue
       t.comment(`note: ${name}: seed ${seed}, step ${world.steps}: ${error.name}: ${error.message}`)
-      t.pass('found')
+      t.match(error.message, finds)
       return
     }
     t.fail(`not found in ${seeds} seeds`)

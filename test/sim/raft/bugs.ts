@@ -41,6 +41,8 @@ const insideOf = (node: RawNode): Raft => (node as OpenNode).inside
 
 export interface PlantedBug {
   readonly name: string
+  /** Matches the message of the violation that the bug must cause. */
+  readonly finds: RegExp
   readonly seeds: number
   readonly hooks: WorldHooks
 }
@@ -57,29 +59,39 @@ const DEPOSED_LEADERS: WorldHooks['options'] = {
 }
 
 export const PLANTED_BUGS: readonly PlantedBug[] = [
-  { name: 'own append counts before it is durable', seeds: 500, hooks: { acknowledgeEarly: true } },
+  {
+    name: 'own append counts before it is durable',
+    finds: /I11 progress/,
+    seeds: 500,
+    hooks: { acknowledgeEarly: true },
+  },
   {
     name: 'vote requests leave before the own vote is durable',
+    finds: /I7 persist before send/,
     seeds: 500,
     hooks: { releaseEarly: ({ type }) => type === MessageType.MsgVote },
   },
   {
     name: 'granted votes leave before they are durable',
+    finds: /I7 persist before send/,
     seeds: 500,
     hooks: { releaseEarly: ({ type }) => type === MessageType.MsgVoteResp },
   },
   {
     name: 'acknowledgements leave before the entries are durable',
+    finds: /I7 persist before send/,
     seeds: 500,
     hooks: { releaseEarly: ({ type }) => type === MessageType.MsgAppResp },
   },
   {
     name: 'a single voter applies and acknowledges entries before they are durable',
+    finds: /I8 commit rule/,
     seeds: 500,
     hooks: { acknowledgeEarly: true, options: { voters: 1, learners: 0, confChanges: 0, crashes: 10 } },
   },
   {
     name: 'a change of term or vote is not synced',
+    finds: /I7 persist before send/,
     seeds: 200,
     hooks: {
       makeNode: (config, state) =>
@@ -94,6 +106,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: "a snapshot's record is written after the hard state",
+    finds: /I5 state machine safety/,
     seeds: 2000,
     hooks: {
       snapshotLast: true,
@@ -102,6 +115,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'entries of older terms are committed by counting',
+    finds: /I8 commit rule/,
     seeds: 500,
     hooks: {
       makeNode: tampered((raft) => {
@@ -117,6 +131,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a new leader skips its empty entry',
+    finds: /liveness: no leader commits/,
     seeds: 500,
     hooks: {
       makeNode: tampered((raft) => {
@@ -126,6 +141,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'heartbeats carry the plain commit index',
+    finds: /entries were lost/,
     seeds: 500,
     hooks: {
       incoming: (message) =>
@@ -139,6 +155,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'leaders take proposals of earlier terms',
+    finds: /bound proposals/,
     seeds: 200,
     hooks: {
       incoming: (message) =>
@@ -147,6 +164,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a repeated append shortens the log',
+    finds: /I11 progress/,
     seeds: 200,
     hooks: {
       makeNode: tampered(({ log }) => {
@@ -156,6 +174,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'votes ignore whose log is newer',
+    finds: /I4 leader completeness/,
     seeds: 200,
     hooks: {
       makeNode: tampered(({ log }) => {
@@ -165,11 +184,13 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'the vote is forgotten at restart',
+    finds: /I6 durable vote/,
     seeds: 200,
     hooks: { recovered: (state) => ({ ...state, hardState: { ...state.hardState, vote: NO_MEMBER } }) },
   },
   {
     name: 'acknowledgements confirm any read',
+    finds: /I9 linearizable reads/,
     seeds: 2000,
     hooks: {
       options: DEPOSED_LEADERS,
@@ -183,6 +204,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: "asking for one's own read confirms the reads of others",
+    finds: /I9 linearizable reads/,
     seeds: 2000,
     hooks: {
       options: DEPOSED_LEADERS,
@@ -200,6 +222,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: "acknowledgements are matched by the caller's mark, and a mark is used again",
+    finds: /I9 linearizable reads/,
     seeds: 2000,
     hooks: {
       options: { ...DEPOSED_LEADERS, confChanges: 0, repeatedMarks: 0.9 },
@@ -208,6 +231,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'reads are answered before the first commit of the term',
+    finds: /I9 linearizable reads/,
     seeds: 2000,
     hooks: {
       makeNode: tampered((raft) => {
@@ -217,6 +241,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'reads are answered without asking a quorum',
+    finds: /I9 linearizable reads/,
     seeds: 2000,
     hooks: {
       makeNode: tampered((raft) => {
@@ -227,6 +252,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'configuration changes take effect when they are appended',
+    finds: /liveness: no progress/,
     seeds: 2000,
     hooks: {
       makeNode: tampered(() => undefined),
@@ -243,6 +269,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'two configuration changes are in flight',
+    finds: /I10 membership/,
     seeds: 2000,
     hooks: {
       makeNode: tampered((raft) => {
@@ -252,6 +279,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a member campaigns over a configuration that is replaced already',
+    finds: /I4 leader completeness/,
     seeds: 2000,
     hooks: {
       makeNode: tampered(({ log }) => {
@@ -259,9 +287,15 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       }),
     },
   },
-  { name: 'a refused change is applied on replay', seeds: 2000, hooks: { forgetsRefusals: true } },
+  {
+    name: 'a refused change is applied on replay',
+    finds: /I10 membership/,
+    seeds: 2000,
+    hooks: { forgetsRefusals: true },
+  },
   {
     name: 'changes from before a snapshot are applied to its membership',
+    finds: /cannot be applied to a joint configuration/,
     seeds: 2000,
     hooks: {
       options: { compactions: 40, catchUpEntries: 0, confChanges: 40, lazyMembers: 2, dropRate: 0.2, reports: 20 },
@@ -275,6 +309,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'the end of an overwritten write counts',
+    finds: /is not the one in the log/,
     seeds: 2000,
     hooks: {
       options: { voters: 3, diskSpeed: 0.05, batching: 0, campaigns: 15, ticks: 300 },
@@ -289,6 +324,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'a joint configuration asks only its new half',
+    finds: /liveness: the network never falls silent/,
     seeds: 2000,
     hooks: {
       makeNode: tampered((raft) => {
