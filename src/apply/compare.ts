@@ -1,9 +1,9 @@
 // Evaluates the compares of a transaction. All of them, nested ones included, use the state before the transaction.
 
-import { EMPTY_BYTES, NO_LEASE, compareBytes } from '../base/index.js'
-import type { KeyState } from '../mvcc/index.js'
+import { EMPTY_BYTES, NO_LEASE, compareBytes, keyOf } from '../base/index.js'
+import { type KeyState, type RevisionView, type Steps, type Store, finish, nextKey } from '../mvcc/index.js'
 import { etcdserverpb, leaseOf, valueOf } from '../proto/index.js'
-import { type ReadView, selectAll, spanOf } from './read-view.js'
+import { spanOf } from './read-view.js'
 
 const { CompareResult: Result, CompareTarget: Target } = etcdserverpb
 
@@ -13,37 +13,60 @@ export interface TxnPath {
   readonly nested: readonly TxnPath[]
 }
 
-export function choosePath(view: ReadView, txn: etcdserverpb.TxnRequest): TxnPath {
-  const succeeded = txn.compare.every((compare) => holds(view, compare))
+export const choosePath = (store: Store, txn: etcdserverpb.TxnRequest): TxnPath =>
+  finish(choosePathSteps(store.view(), txn))
+
+/**
+ * Chooses the branches at the revision of `view`. Compares of one key's revisions or version, the usual ones, never
+ * pause.
+ */
+export function* choosePathSteps(view: RevisionView, txn: etcdserverpb.TxnRequest): Steps<TxnPath> {
+  let succeeded = true
+  for (const compare of txn.compare) {
+    succeeded = holdsNow(view, compare) ?? (yield* holdsSteps(view, compare))
+    if (!succeeded) break
+  }
   const nested: TxnPath[] = []
   for (const op of succeeded ? txn.success : txn.failure) {
-    if (op.requestTxn !== undefined) nested.push(choosePath(view, op.requestTxn))
+    if (op.requestTxn === undefined) continue
+    nested.push(yield* choosePathSteps(view, op.requestTxn))
+    yield
   }
   return { succeeded, nested }
 }
 
 /** Evaluates one compare. A range must satisfy it for every key; without any key it counts as one missing key. */
-export function holds(view: ReadView, compare: etcdserverpb.Compare): boolean {
-  const span = spanOf(compare.key, compare.rangeEnd)
-  const given = numberOf(compare)
-  let isFound = false
-  let isTrue = true
-  const judgeKey = (difference: number): void => {
-    isFound = true
-    isTrue &&= judge(compare, difference)
-  }
-  // Avoids reading rows: only values and leases are not in the index.
-  if (compare.target === Target.VALUE) {
-    for (const kv of selectAll(view, span)) judgeKey(compareBytes(valueOf(kv), compare.value ?? EMPTY_BYTES))
-  } else if (compare.target === Target.LEASE) {
-    for (const kv of selectAll(view, span)) judgeKey(sign(leaseOf(kv), given))
-  } else {
-    view.visitLive(span.key, span.end, (state) => judgeKey(sign(numberIn(state, compare.target) ?? given, given)))
-  }
-  if (isFound) return isTrue
-  // The value of a missing key satisfies no operator, not even "not equal".
-  return compare.target !== Target.VALUE && judge(compare, sign(0, given))
+export function* holdsSteps(view: RevisionView, compare: etcdserverpb.Compare): Steps<boolean> {
+  const { key, end = nextKey(key) } = spanOf(compare.key, compare.rangeEnd)
+  const verdict = needsValue(compare)
+    ? yield* view.everyValueSteps(key, end, (kv) => holdsForValue(compare, kv))
+    : yield* view.everyStateSteps(key, end, (state) => holdsForState(compare, state))
+  return verdict ?? holdsWithoutKey(compare)
 }
+
+/** Returns undefined for a compare that needs `holdsSteps`. */
+function holdsNow(view: RevisionView, compare: etcdserverpb.Compare): boolean | undefined {
+  if (compare.rangeEnd.length > 0 || needsValue(compare)) return undefined
+  const state = view.lookup(keyOf(compare.key))
+  return state === undefined ? holdsWithoutKey(compare) : holdsForState(compare, state)
+}
+
+/** Only values and leases are not in the index. */
+const needsValue = ({ target }: etcdserverpb.Compare): boolean => target === Target.VALUE || target === Target.LEASE
+
+function holdsForState(compare: etcdserverpb.Compare, state: KeyState): boolean {
+  const given = numberOf(compare)
+  return judge(compare, sign(numberIn(state, compare.target) ?? given, given))
+}
+
+function holdsForValue(compare: etcdserverpb.Compare, kv: Uint8Array): boolean {
+  if (compare.target === Target.LEASE) return judge(compare, sign(leaseOf(kv), numberOf(compare)))
+  return judge(compare, compareBytes(valueOf(kv), compare.value ?? EMPTY_BYTES))
+}
+
+/** The value of a missing key satisfies no operator, not even "not equal". */
+const holdsWithoutKey = (compare: etcdserverpb.Compare): boolean =>
+  compare.target !== Target.VALUE && judge(compare, sign(0, numberOf(compare)))
 
 /** Returns undefined for an unknown target, which compares as equal. */
 const numberIn = (state: KeyState, target: number): number | undefined => {

@@ -80,7 +80,7 @@ function touchedBy(request: object, machine: TestMachine): { keys: Touched[]; le
     } else if (one instanceof etcdserverpb.LeaseRevokeRequest || one instanceof etcdserverpb.LeaseKeepAliveRequest) {
       lease(one.id, 'write')
     } else if (one instanceof etcdserverpb.LeaseTimeToLiveRequest && one.keys) lease(one.id, 'read')
-    else if (one instanceof etcdserverpb.LeaseLeasesRequest) for (const id of machine.lessor.list()) lease(id, 'read')
+    else if (one instanceof etcdserverpb.LeaseLeasesRequest) for (const id of machine.lessor.ids()) lease(id, 'read')
   }
   visit(request)
   return { keys, leased }

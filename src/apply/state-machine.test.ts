@@ -302,7 +302,7 @@ t.test('stores and resets lease checkpoints, and ignores them for unknown leases
     await machine.commit()
     const { lessor } = await open({ checkpointIntervalMs: 300_000 }, backend)
     lessor.promote(0, 0)
-    const left = lessor.timeToLive(1n as never, 0, false)
+    const left = lessor.timeToLive(1n as never, 0)
     return left.kind === 'ok' ? [left.ttlSeconds, left.grantedTtlSeconds] : undefined
   }
   t.equal(machine.apply(checkpoint(1n, 400)).status, undefined)

@@ -1,15 +1,22 @@
 // The replicated state machine: applies committed entries in order and exactly once, and produces responses and backend
 // rows. Deterministic: the same entries give the same state on every member, whatever its clock, load or size.
+//
+// An entry whose work grows with the data, or needs a value from the disk, is applied in steps. Between its steps:
+//
+// - `applied` and the store's revision are those before the entry, so reads and watches see nothing of it;
+// - no other entry is applied, so its checks and compares stay true;
+// - `isMidEntry` is true, and the backend must commit nothing: after a crash the whole entry is replayed.
 
-import { type Accounts, type HashNow, Permissions, callerOf } from '../auth/index.js'
+import { type Accounts, type HashNow, type KeyVerdict, Permissions, callerOf, isPending } from '../auth/index.js'
 import { type Index, type Term, invariant } from '../base/index.js'
 import type { Logger, Status } from '../env/index.js'
 import type { Lessor } from '../lease/index.js'
-import type { Store } from '../mvcc/index.js'
+import { type Steps, type Store, finish } from '../mvcc/index.js'
 import {
   MalformedMessage,
   type RequestKind,
   bodyOf,
+  decodeLogged,
   errors,
   etcdserverpb,
   isLegacyRequest,
@@ -20,7 +27,7 @@ import {
 import { AccountRequests, type TokenListener } from './account-requests.js'
 import type { AlarmSet } from './alarms.js'
 import { type AppliedPoint, CONF_STATE, type RowBuffer } from './applied-point.js'
-import { holds } from './compare.js'
+import { holdsSteps } from './compare.js'
 import { ConfigChanges, type ConfigDecision } from './config-changes.js'
 import { applyLegacyRequest } from './legacy.js'
 import type { Membership } from './membership.js'
@@ -69,6 +76,7 @@ export class StateMachine {
   readonly permissions: Permissions
   #appliedIndex: Index
   #appliedTerm: Term
+  #isMidEntry = false
 
   constructor(parts: StateMachineParts, start: AppliedPoint, listener: StateMachineListener) {
     this.#parts = parts
@@ -94,34 +102,67 @@ export class StateMachine {
     return this.#appliedTerm
   }
 
+  /** True while an entry is partly applied. */
+  get isMidEntry(): boolean {
+    return this.#isMidEntry
+  }
+
   /** Continues after `point`, when the parts have taken over the state of a snapshot. */
   adopt(point: AppliedPoint): void {
+    invariant(!this.#isMidEntry, 'no snapshot is installed within an entry')
     invariant(point.index >= this.#appliedIndex, 'a snapshot never goes back')
     this.#appliedIndex = point.index
     this.#appliedTerm = point.term
     this.#parts.tokens.applied(point.index)
   }
 
-  /** Applies entries. Those at or below the applied index change nothing; a gap is a broken invariant. */
-  applyAll(entries: readonly raftpb.Entry[]): void {
-    for (const entry of entries) {
-      if (entry.index <= this.#appliedIndex) continue
-      if (entry.index !== this.#appliedIndex + 1) {
-        throw new Error(`entry ${entry.index} does not follow applied index ${this.#appliedIndex}`)
-      }
-      // Set before applying: rows written by an entry belong to a state that includes it.
-      this.#appliedIndex = entry.index
-      this.#appliedTerm = entry.term
-      this.#apply(entry)
+  /**
+   * Applies an entry, or begins to and returns the remaining steps, which must end before the next call. An entry at or
+   * below the applied index changes nothing; a gap is a broken invariant.
+   */
+  apply(entry: raftpb.Entry): Steps<void> | undefined {
+    invariant(!this.#isMidEntry, 'one entry at a time')
+    if (entry.index <= this.#appliedIndex) return undefined
+    if (entry.index !== this.#appliedIndex + 1) {
+      throw new Error(`entry ${entry.index} does not follow applied index ${this.#appliedIndex}`)
     }
-    this.#parts.tokens.applied(this.#appliedIndex)
+    this.#isMidEntry = true
+    const work = this.#begin(entry)
+    const first = work?.next()
+    return work === undefined || first?.done !== false ? undefined : rest(work, first.value)
   }
 
-  #apply(entry: raftpb.Entry): void {
+  /** Applies entries without a pause, on a store whose reads never wait for a disk. */
+  applyAll(entries: readonly raftpb.Entry[]): void {
+    for (const entry of entries) {
+      const steps = this.apply(entry)
+      if (steps !== undefined) finish(steps)
+    }
+  }
+
+  /** Called in the turn of the entry's last change, before any listener hears of its result. */
+  #enter({ index, term }: raftpb.Entry): void {
+    this.#isMidEntry = false
+    this.#appliedIndex = index
+    this.#appliedTerm = term
+  }
+
+  #begin(entry: raftpb.Entry): Steps<void> | undefined {
+    const { type, data } = entry
+    if (type === raftpb.EntryType.EntryNormal && data.length > 0 && !isLegacyRequest(data)) {
+      return this.#applyRequest(entry)
+    }
+    this.#enter(entry)
+    this.#applyOther(entry)
+    this.#parts.tokens.applied(entry.index)
+    return undefined
+  }
+
+  #applyOther(entry: raftpb.Entry): void {
     switch (entry.type) {
       case raftpb.EntryType.EntryNormal:
         if (entry.data.length === 0) this.#listener.onTermStart(entry.term)
-        else this.#applyRequest(entry.data)
+        else applyLegacyRequest(entry.data, this.#parts.membership)
         return
       case raftpb.EntryType.EntryConfChange: {
         const change = raftpb.ConfChangeCodec.decode(entry.data, 0, entry.data.length)
@@ -135,22 +176,30 @@ export class StateMachine {
     }
   }
 
-  #applyRequest(data: Uint8Array): void {
-    if (isLegacyRequest(data)) return applyLegacyRequest(data, this.#parts.membership)
+  #applyRequest(entry: raftpb.Entry): Steps<void> | undefined {
     let request: etcdserverpb.InternalRaftRequest
     try {
-      request = etcdserverpb.InternalRaftRequestCodec.decode(data, 0, data.length)
+      request = etcdserverpb.InternalRaftRequestCodec.decode(entry.data, 0, entry.data.length)
     } catch (error) {
       if (!(error instanceof MalformedMessage)) throw error
-      const deep = readDeepRequest(data, (compare) => holds(this.#parts.store, compare))
-      return this.#report(deep.request, this.#dispatch(deep.request, deep.chosen))
+      return this.#deepSteps(entry)
     }
-    this.#report(request, this.#dispatch(request, request.txn))
+    const { put } = request
+    if (put === undefined || put.prevKv || put.ignoreValue) return this.#requestSteps(entry, request, request.txn)
+    // The most frequent request, without the cost of steps.
+    const refusal = this.#checkAlarms(request, put, PUT) ?? this.#checkCaller(request.header, put, PUT)
+    if (isPending(refusal)) return this.#requestSteps(entry, request, undefined)
+    const hasRoom = this.#hasRoom(put, PUT)
+    this.#report(entry, request, refusal === undefined ? this.#executor.put(put) : refused(refusal), hasRoom)
+    return undefined
   }
 
-  #report(request: etcdserverpb.InternalRaftRequest, outcome: ApplyOutcome): void {
-    const id = request.id !== 0n ? request.id : (request.header?.id ?? 0n)
-    if (id !== 0n) this.#listener.onResult(id, outcome)
+  *#deepSteps(entry: raftpb.Entry): Steps<void> {
+    const view = this.#parts.store.view()
+    const verdicts: boolean[] = []
+    for (const compare of decodeLogged(entry.data).txn!.compare) verdicts.push(yield* holdsSteps(view, compare))
+    const { request, chosen } = readDeepRequest(entry.data, (position) => verdicts[position]!)
+    yield* this.#requestSteps(entry, request, chosen)
   }
 
   /**
@@ -158,28 +207,52 @@ export class StateMachine {
    * server/etcdserver/apply/uber_applier.go). A request that does not write to the store only needs the permission.
    * `txn` is what runs of `request.txn`.
    */
-  #dispatch(request: etcdserverpb.InternalRaftRequest, txn: etcdserverpb.TxnRequest | undefined): ApplyOutcome {
-    const { alarms, store, quotaBytes } = this.#parts
+  *#requestSteps(
+    entry: raftpb.Entry,
+    request: etcdserverpb.InternalRaftRequest,
+    txn: etcdserverpb.TxnRequest | undefined,
+  ): Steps<void> {
     const body = bodyOf(request)
-    if (body === undefined) return succeeded(undefined)
+    if (body === undefined) return this.#report(entry, request, succeeded(undefined), true)
     const kind = requestKindOf(body)
-    if (kind.isWrite === true) {
-      if (alarms.has(etcdserverpb.AlarmType.CORRUPT)) return refused(errors.corrupt)
-      const cost = kind.costBytes?.(body) ?? 0
-      if (cost > 0 && alarms.has(etcdserverpb.AlarmType.NOSPACE) && !this.#fitsFullStore(request.txn))
-        return refused(errors.noSpace)
-      const hasRoom = cost === 0 || store.allocatedBytes + cost < quotaBytes
-      const outcome = txn === undefined ? this.#run(request, body, kind) : this.#runTxn(request, txn)
-      // Sizes differ between members, so the write is kept. Only the response reports the error, and the alarm stops
-      // the next write.
-      return hasRoom || outcome.status !== undefined ? outcome : refused(errors.noSpace)
-    }
-    return this.#run(request, body, kind)
+    const alarm = this.#checkAlarms(request, body, kind)
+    if (alarm !== undefined) return this.#report(entry, request, refused(alarm), true)
+    const hasRoom = this.#hasRoom(body, kind)
+    if (txn !== undefined) return this.#report(entry, request, yield* this.#txnSteps(request, txn), hasRoom)
+    const check = this.#checkCaller(request.header, body, kind)
+    const refusal = isPending(check) ? yield* check : check
+    const outcome = refusal === undefined ? yield* this.#performSteps(request, entry.index) : refused(refusal)
+    this.#report(entry, request, outcome, hasRoom)
   }
 
-  #run(request: etcdserverpb.InternalRaftRequest, body: object, kind: RequestKind): ApplyOutcome {
-    const refusal = this.#checkCaller(request.header, body, kind)
-    return refusal === undefined ? this.#perform(request) : refused(refusal)
+  /**
+   * Sizes differ between members, so a write without room is kept. Only the response reports the error, and the alarm
+   * stops the next write.
+   */
+  #report(
+    entry: raftpb.Entry,
+    request: etcdserverpb.InternalRaftRequest,
+    outcome: ApplyOutcome,
+    hasRoom: boolean,
+  ): void {
+    this.#enter(entry)
+    const id = request.id !== 0n ? request.id : (request.header?.id ?? 0n)
+    if (id !== 0n)
+      this.#listener.onResult(id, hasRoom || outcome.status !== undefined ? outcome : refused(errors.noSpace))
+    this.#parts.tokens.applied(entry.index)
+  }
+
+  #checkAlarms(request: etcdserverpb.InternalRaftRequest, body: object, kind: RequestKind): Status | undefined {
+    const { alarms } = this.#parts
+    if (kind.isWrite !== true) return undefined
+    if (alarms.has(etcdserverpb.AlarmType.CORRUPT)) return errors.corrupt
+    const isFull = alarms.has(etcdserverpb.AlarmType.NOSPACE) && (kind.costBytes?.(body) ?? 0) > 0
+    return isFull && !this.#fitsFullStore(request.txn) ? errors.noSpace : undefined
+  }
+
+  #hasRoom(body: object, kind: RequestKind): boolean {
+    const cost = kind.isWrite === true ? (kind.costBytes?.(body) ?? 0) : 0
+    return cost === 0 || this.#parts.store.allocatedBytes + cost < this.#parts.quotaBytes
   }
 
   /**
@@ -187,24 +260,25 @@ export class StateMachine {
    * out on every member but the one whose client waits (server/etcdserver/server.go, `removeNeedlessRangeReqs`). Here
    * that member looks at them before it proposes (member/inflight/txn-ranges.ts).
    */
-  #runTxn(request: etcdserverpb.InternalRaftRequest, txn: etcdserverpb.TxnRequest): ApplyOutcome {
+  *#txnSteps(request: etcdserverpb.InternalRaftRequest, txn: etcdserverpb.TxnRequest): Steps<ApplyOutcome> {
     const all = request.txn!
-    const outcome = this.#tryTxn(request.header, all, txn)
+    const outcome = yield* this.#tryTxnSteps(request.header, all, txn)
     if (outcome.status === undefined || this.#parts.membership.release >= 7) return outcome
     const { revision } = this.#parts.store
-    this.#tryTxn(request.header, withoutRanges(all), withoutRanges(txn))
+    yield* this.#tryTxnSteps(request.header, withoutRanges(all), withoutRanges(txn))
     // A client must not take this for a refusal when something was written.
     return this.#parts.store.revision === revision ? outcome : refused(errors.timeout)
   }
 
   /** `all` has every branch, for rights; `txn` runs. */
-  #tryTxn(
+  *#tryTxnSteps(
     header: etcdserverpb.RequestHeader | undefined,
     all: etcdserverpb.TxnRequest,
     txn: etcdserverpb.TxnRequest,
-  ): ApplyOutcome {
-    const refusal = this.#checkCaller(header, all, TXN)
-    return refusal === undefined ? outcomeOf(this.#executor.txn(txn)) : refused(refusal)
+  ): Steps<ApplyOutcome> {
+    const check = this.#checkCaller(header, all, TXN)
+    const refusal = isPending(check) ? yield* check : check
+    return refusal === undefined ? yield* this.#executor.txnSteps(txn) : refused(refusal)
   }
 
   /** Before 3.6 etcd overlooks the puts of nested transactions (server/etcdserver/quota.go, `costTxn`). */
@@ -215,24 +289,24 @@ export class StateMachine {
   }
 
   /** Costs only a branch while authentication is off. */
-  #checkCaller(header: etcdserverpb.RequestHeader | undefined, body: object, kind: RequestKind): Status | undefined {
+  #checkCaller(header: etcdserverpb.RequestHeader | undefined, body: object, kind: RequestKind): KeyVerdict {
     if (!this.#parts.accounts.enabled) return undefined
     const caller = callerOf(header)
     if (kind.judge === 'appliers') return this.permissions.checkNeed(caller, body)
-    return kind.isWrite === true ? this.permissions.checkKeys(caller, body) : undefined
+    return kind.isWrite === true ? this.permissions.beginKeyCheck(caller, body) : undefined
   }
 
-  #perform(request: etcdserverpb.InternalRaftRequest): ApplyOutcome {
-    if (request.put !== undefined) return outcomeOf(this.#executor.put(request.put))
-    if (request.deleteRange !== undefined) return succeeded(this.#executor.deleteRange(request.deleteRange))
+  *#performSteps(request: etcdserverpb.InternalRaftRequest, index: Index): Steps<ApplyOutcome> {
+    if (request.put !== undefined) return yield* this.#executor.putSteps(request.put)
+    if (request.deleteRange !== undefined) return yield* this.#executor.deleteSteps(request.deleteRange)
     if (request.compaction !== undefined) return this.#compact(request.compaction)
     if (request.leaseGrant !== undefined) return this.#grant(request.leaseGrant)
-    if (request.leaseRevoke !== undefined) return this.#revoke(request.leaseRevoke)
+    if (request.leaseRevoke !== undefined) return yield* this.#revokeSteps(request.leaseRevoke)
     if (request.leaseCheckpoint !== undefined) return this.#checkpoint(request.leaseCheckpoint)
     if (request.alarm !== undefined) return this.#alarm(request.alarm)
     if (applyClusterRequest(request, this.#parts.membership)) return succeeded(undefined)
     // The rest are reads, which old versions of etcd logged.
-    return this.#accounts.apply(request, this.#appliedIndex) ?? succeeded(undefined)
+    return this.#accounts.apply(request, index) ?? succeeded(undefined)
   }
 
   #compact(request: etcdserverpb.CompactionRequest): ApplyOutcome {
@@ -270,11 +344,14 @@ export class StateMachine {
     }
   }
 
-  #revoke(request: etcdserverpb.LeaseRevokeRequest): ApplyOutcome {
-    const revoked = this.#parts.lessor.revoke(request.id, this.#parts.rows)
-    if (revoked.kind === 'not-found') return refused(errors.leaseNotFound)
+  /** The lease exists, and can be renewed, until its keys are gone for everybody. */
+  *#revokeSteps({ id }: etcdserverpb.LeaseRevokeRequest): Steps<ApplyOutcome> {
+    const { lessor, rows, store } = this.#parts
+    if (!lessor.has(id)) return refused(errors.leaseNotFound)
+    yield* this.#executor.deleteLeasedSteps(id)
+    lessor.revoke(id, rows)
     const response = new etcdserverpb.LeaseRevokeResponse()
-    response.header = headerAt(this.#executor.deleteKeys(revoked.keys))
+    response.header = headerAt(store.revision)
     return succeeded(response)
   }
 
@@ -300,7 +377,11 @@ export class StateMachine {
   }
 }
 
+const PUT = requestKindOf(new etcdserverpb.PutRequest())
 const TXN = requestKindOf(new etcdserverpb.TxnRequest())
 
-const outcomeOf = (result: etcdserverpb.PutResponse | etcdserverpb.TxnResponse | Status): ApplyOutcome =>
-  'code' in result ? refused(result) : succeeded(result)
+/** Continues steps whose first one has run and yielded `first`. */
+function* rest(steps: Steps<void>, first: Promise<unknown> | undefined): Steps<void> {
+  yield first
+  yield* steps
+}

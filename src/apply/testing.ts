@@ -82,7 +82,7 @@ export class TestMachine {
       },
       start,
       {
-        onResult: (id, outcome) => void this.results.set(id, outcome),
+        onResult: (id, outcome) => void this.results.set(id, completed(store, outcome)),
         onConfigChange: (_change, decision) => {
           this.decisions.push(decision)
           return `{"voters":[${this.membership.members().map(({ id }) => id)}]}`
@@ -351,6 +351,20 @@ export function plainResponse(response: object): Plain {
   return { revision }
 }
 
+/** Fills in the parts of a response that a member reads where a client waits. */
+function completed(store: Store, outcome: ApplyOutcome): ApplyOutcome {
+  for (const { query, into } of outcome.reads ?? []) {
+    const found = store.rangeSync(query)
+    if (found.kind !== 'ok') throw new Error(`a read of a response is ${found.kind}`)
+    const { count, more } = found
+    const kvs = [...found.kvs]
+    if (into instanceof etcdserverpb.PutResponse) into.prevKv = kvs[0]
+    else if (into instanceof etcdserverpb.DeleteRangeResponse) into.prevKvs = kvs
+    else Object.assign(into, { kvs, count, more })
+  }
+  return outcome
+}
+
 const alarmText = ({ memberId, alarm }: etcdserverpb.AlarmMember): string => `${memberId}/${alarm}`
 
 const plainOp = (answer: etcdserverpb.ResponseOp): Plain => {
@@ -362,7 +376,7 @@ const plainOp = (answer: etcdserverpb.ResponseOp): Plain => {
 /** Returns the visible state as plain data: revisions, live keys, leases with their keys, alarms. */
 export function stateOf({ store, lessor, alarms }: Pick<TestMachine, 'store' | 'lessor' | 'alarms'>): unknown {
   const all = store.rangeSync(new RangeQuery('' as Key, OPEN_END))
-  const leases = lessor.list().map((id) => `${id}: ${[...lessor.keysOf(id)].sort()}`)
+  const leases = [...lessor.ids()].map((id) => `${id}: ${[...lessor.keysOf(id)].sort()}`)
   return {
     revision: store.revision,
     compactRevision: store.compactRevision,

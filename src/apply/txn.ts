@@ -1,15 +1,55 @@
 // Puts, deletes and transactions on the store. All checks run first, against the state before; if one fails nothing is
 // written (etcd's server/etcdserver/txn/txn.go).
+//
+// Nothing here reads a range or a previous value for a response. The response gets a `ResponseRead` in its place, which
+// only the member where a client waits carries out.
 
 import { type Key, type LeaseId, NO_LEASE, invariant, keyOf } from '../base/index.js'
 import type { Status } from '../env/index.js'
 import type { Lessor } from '../lease/index.js'
-import { RangeQuery, type Store, type WriteTxn } from '../mvcc/index.js'
+import { RangeQuery, type Steps, type Store, type WriteTxn, sortSteps } from '../mvcc/index.js'
 import { errors, etcdserverpb, valueOf } from '../proto/index.js'
-import { type TxnPath, choosePath } from './compare.js'
-import { type ReadView, type Span, covers, rangeQuery, rangeResponse, spanOf } from './read-view.js'
+import { type TxnPath, choosePathSteps } from './compare.js'
+import { type AppliedResponse, type ApplyOutcome, type ResponseRead, refused, succeeded } from './outcome.js'
+import { type Span, covers, rangeQuery, spanOf } from './read-view.js'
 
-const { DeleteRangeResponse, PutResponse, ResponseHeader, ResponseOp, TxnResponse } = etcdserverpb
+const { DeleteRangeResponse, PutResponse, RangeResponse, ResponseHeader, ResponseOp, TxnResponse } = etcdserverpb
+
+/** Operations of a transaction per step. */
+const OPS_STEP = 32
+const POSITIONS_STEP = 65_536
+/** A step ends after a key of this size. */
+const LONG_KEY_BYTES = 4096
+
+/** A write transaction with the reads that its response needs. */
+class Write {
+  readonly txn: WriteTxn
+  readonly #reads: ResponseRead[] = []
+  /** Number of the transaction's changes before each read of its current state; Infinity for reads of history. */
+  readonly #changesBefore: number[] = []
+
+  constructor(txn: WriteTxn) {
+    this.txn = txn
+  }
+
+  /** Notes a read of the state as it is now, unless `query` names a revision. */
+  read(query: RangeQuery, into: ResponseRead['into']): void {
+    const { txn } = this
+    txn.reads++
+    this.#reads.push({ query, into })
+    this.#changesBefore.push(query.revision > 0 || txn.changeCount === 0 ? Infinity : txn.changeCount)
+    if (query.revision <= 0) query.revision = txn.revision
+  }
+
+  end(response: AppliedResponse): ApplyOutcome {
+    const reads = this.#reads
+    for (const [i, count] of this.#changesBefore.entries()) {
+      if (count < this.txn.changeCount) reads[i]!.query.subLimit = count
+    }
+    response.header = headerAt(this.txn.end())
+    return reads.length === 0 ? succeeded(response) : { ...succeeded(response), reads }
+  }
+}
 
 export class TxnExecutor {
   readonly #store: Store
@@ -20,132 +60,140 @@ export class TxnExecutor {
     this.#lessor = lessor
   }
 
-  put(request: etcdserverpb.PutRequest): etcdserverpb.PutResponse | Status {
-    const refusal = this.#checkPut(this.#store, request, [])
-    if (refusal !== undefined) return refusal
+  /** Applies a put that needs nothing of the previous value. */
+  put(request: etcdserverpb.PutRequest): ApplyOutcome {
+    const refusal = this.#checkPut(request, NO_WRITES)
+    if (refusal !== undefined) return refused(refusal)
     const txn = this.#store.beginWrite()
-    const response = this.#put(txn, request)
-    txn.end()
-    return response
+    this.#put(txn, keyOf(request.key), request.value, request)
+    const response = new PutResponse()
+    response.header = headerAt(txn.end())
+    return succeeded(response)
   }
 
-  deleteRange(request: etcdserverpb.DeleteRangeRequest): etcdserverpb.DeleteRangeResponse {
-    const txn = this.#store.beginWrite()
-    const response = this.#deleteRange(txn, request)
-    txn.end()
-    return response
+  *putSteps(request: etcdserverpb.PutRequest): Steps<ApplyOutcome> {
+    const refusal = this.#checkPut(request, NO_WRITES)
+    if (refusal !== undefined) return refused(refusal)
+    const write = new Write(this.#store.beginWrite())
+    return write.end(yield* this.#putSteps(write, request))
   }
 
-  /** Deletes all keys of a lease in one revision, in ascending order. Returns the store's revision afterwards. */
-  deleteKeys(keys: readonly Key[]): number {
-    const txn = this.#store.beginWrite()
-    for (const key of keys) this.#deleteKey(txn, key)
-    txn.end()
-    return this.#store.revision
+  *deleteSteps(request: etcdserverpb.DeleteRangeRequest): Steps<ApplyOutcome> {
+    const write = new Write(this.#store.beginWrite())
+    return write.end(yield* this.#deleteSteps(write, request))
   }
 
-  txn(request: etcdserverpb.TxnRequest): etcdserverpb.TxnResponse | Status {
-    const path = choosePath(this.#store, request)
-    const refusal = this.#checkTxn(request, path, [])
-    if (refusal !== undefined) return refusal
+  /** Deletes all keys of a lease in one revision, in ascending order. */
+  *deleteLeasedSteps(id: LeaseId): Steps<void> {
+    const keys = yield* this.#lessor.keySteps(id)
+    const positions = new Uint32Array(keys.length)
+    for (let i = 0; i < keys.length; i++) if ((positions[i] = i) % POSITIONS_STEP === POSITIONS_STEP - 1) yield
+    const order = yield* sortSteps(positions, (a, b) => (keys[a]! < keys[b]! ? -1 : 1))
     const txn = this.#store.beginWrite()
-    const response = this.#execute(txn, request, path)
-    const { revision } = txn.end()
-    response.header = headerAt(revision)
-    return response
+    for (let n = 0; n < order.length; n++) {
+      const key = keys[order[n]!]!
+      txn.deleteKey(key)
+      this.#lessor.detach(key)
+      if (n % OPS_STEP === OPS_STEP - 1 || key.length > LONG_KEY_BYTES) yield
+    }
+    txn.end()
+  }
+
+  *txnSteps(request: etcdserverpb.TxnRequest): Steps<ApplyOutcome> {
+    const path = yield* choosePathSteps(this.#store.view(), request)
+    const refusal = yield* this.#checkSteps(request, path, [])
+    if (refusal !== undefined) return refused(refusal)
+    const write = new Write(this.#store.beginWrite())
+    return write.end(yield* this.#executeSteps(write, request, path))
   }
 
   // --- checks, in the order of the operations; the first one that fails decides
 
-  #checkTxn(request: etcdserverpb.TxnRequest, path: TxnPath, before: EarlierWrite[]): Status | undefined {
+  *#checkSteps(request: etcdserverpb.TxnRequest, path: TxnPath, before: EarlierWrite[]): Steps<Status | undefined> {
     let nested = 0
     for (const op of branchOf(request, path)) {
       let refusal: Status | undefined
       if (op.requestRange !== undefined) {
         refusal = checkRevision(this.#store, op.requestRange.revision)
       } else if (op.requestPut !== undefined) {
-        refusal = this.#checkPut(this.#store, op.requestPut, before)
+        refusal = this.#checkPut(op.requestPut, before)
         before.push({ put: keyOf(op.requestPut.key) })
+        if (before.length > OPS_STEP) yield
       } else if (op.requestDeleteRange !== undefined) {
         before.push({ deleted: spanOf(op.requestDeleteRange.key, op.requestDeleteRange.rangeEnd) })
       } else if (op.requestTxn !== undefined) {
-        refusal = this.#checkTxn(op.requestTxn, path.nested[nested++]!, before)
+        refusal = yield* this.#checkSteps(op.requestTxn, path.nested[nested++]!, before)
+        yield
       }
       if (refusal !== undefined) return refusal
     }
     return undefined
   }
 
-  #checkPut(view: ReadView, put: etcdserverpb.PutRequest, before: readonly EarlierWrite[]): Status | undefined {
+  #checkPut(put: etcdserverpb.PutRequest, before: readonly EarlierWrite[]): Status | undefined {
     if (put.lease !== NO_LEASE && !this.#lessor.has(put.lease)) return errors.leaseNotFound
     if (!put.ignoreValue && !put.ignoreLease) return undefined
-    return existsStill(view, keyOf(put.key), before) ? undefined : errors.keyNotFound
+    return existsStill(this.#store, keyOf(put.key), before) ? undefined : errors.keyNotFound
   }
 
   // --- changes
 
-  #execute(txn: WriteTxn, request: etcdserverpb.TxnRequest, path: TxnPath): etcdserverpb.TxnResponse {
+  *#executeSteps(write: Write, request: etcdserverpb.TxnRequest, path: TxnPath): Steps<etcdserverpb.TxnResponse> {
     const response = new TxnResponse()
     response.succeeded = path.succeeded
     let nested = 0
     for (const op of branchOf(request, path)) {
       const answer = new ResponseOp()
       if (op.requestRange !== undefined) {
-        const outcome = txn.rangeSync(rangeQuery(op.requestRange))
-        invariant(outcome.kind === 'ok', 'the revision of a range was checked before the transaction')
-        answer.responseRange = rangeResponse(outcome)
-        answer.responseRange.header = headerAt(txn.revision)
+        answer.responseRange = new RangeResponse()
+        answer.responseRange.header = headerAt(write.txn.revision)
+        write.read(rangeQuery(op.requestRange), answer.responseRange)
       } else if (op.requestPut !== undefined) {
-        answer.responsePut = this.#put(txn, op.requestPut)
+        answer.responsePut = yield* this.#putSteps(write, op.requestPut)
       } else if (op.requestDeleteRange !== undefined) {
-        answer.responseDeleteRange = this.#deleteRange(txn, op.requestDeleteRange)
+        answer.responseDeleteRange = yield* this.#deleteSteps(write, op.requestDeleteRange)
       } else if (op.requestTxn !== undefined) {
-        answer.responseTxn = this.#execute(txn, op.requestTxn, path.nested[nested++]!)
+        answer.responseTxn = yield* this.#executeSteps(write, op.requestTxn, path.nested[nested++]!)
         answer.responseTxn.header = new ResponseHeader()
       }
-      response.responses.push(answer)
+      if (response.responses.push(answer) % OPS_STEP === 0 || op.requestTxn !== undefined) yield
     }
     return response
   }
 
-  #put(txn: WriteTxn, request: etcdserverpb.PutRequest): etcdserverpb.PutResponse {
+  *#putSteps(write: Write, request: etcdserverpb.PutRequest): Steps<etcdserverpb.PutResponse> {
+    const { txn } = write
     const response = new PutResponse()
     const key = keyOf(request.key)
-    const needsPrevious = request.prevKv || request.ignoreValue
-    const previous = needsPrevious ? txn.kv(key) : undefined
-    const value = request.ignoreValue && previous !== undefined ? valueOf(previous) : request.value
+    if (request.prevKv) write.read(new RangeQuery(key, undefined), response)
+    const previous = request.ignoreValue ? yield* txn.kvSteps(key) : undefined
+    this.#put(txn, key, previous === undefined ? request.value : valueOf(previous), request)
+    // The size of the request does not bound the size of kept values.
+    if (previous !== undefined) yield
+    response.header = headerAt(txn.revision)
+    return response
+  }
+
+  #put(txn: WriteTxn, key: Key, value: Uint8Array, request: etcdserverpb.PutRequest): void {
     const lease = request.ignoreLease ? this.#lessor.leaseOf(key) : request.lease
     txn.put(key, value, lease)
-    this.#attach(key, lease)
-    if (request.prevKv && previous !== undefined) response.prevKv = previous
-    response.header = headerAt(txn.revision)
-    return response
-  }
-
-  #deleteRange(txn: WriteTxn, request: etcdserverpb.DeleteRangeRequest): etcdserverpb.DeleteRangeResponse {
-    const response = new DeleteRangeResponse()
-    const span = spanOf(request.key, request.rangeEnd)
-    if (request.prevKv) {
-      const found = txn.rangeSync(new RangeQuery(span.key, span.end))
-      if (found.kind === 'ok') response.prevKvs = found.kvs as Uint8Array[]
-    }
-    const deleted = txn.deleteRange(span.key, span.end)
-    for (const key of deleted) this.#lessor.detach(key)
-    response.deleted = deleted.length
-    response.header = headerAt(txn.revision)
-    return response
-  }
-
-  #deleteKey(txn: WriteTxn, key: Key): void {
-    txn.deleteRange(key, undefined)
-    this.#lessor.detach(key)
-  }
-
-  #attach(key: Key, lease: LeaseId): void {
     if (lease === NO_LEASE) this.#lessor.detach(key)
     else invariant(this.#lessor.attach(lease, key), 'the lease of a put was looked up before')
   }
+
+  *#deleteSteps(write: Write, request: etcdserverpb.DeleteRangeRequest): Steps<etcdserverpb.DeleteRangeResponse> {
+    const response = new DeleteRangeResponse()
+    const { key, end } = spanOf(request.key, request.rangeEnd)
+    if (request.prevKv) write.read(new RangeQuery(key, end), response)
+    response.deleted = yield* write.txn.deleteSteps(key, end, this.#detach)
+    response.header = headerAt(write.txn.revision)
+    return response
+  }
+
+  readonly #detach = (key: Key): void => this.#lessor.detach(key)
 }
+
+const NO_WRITES: readonly EarlierWrite[] = []
 
 /** A change by an earlier operation of the same transaction. */
 type EarlierWrite = { readonly put: Key } | { readonly deleted: Span }
@@ -155,8 +203,8 @@ type EarlierWrite = { readonly put: Key } | { readonly deleted: Span }
  * operation deletes it. Differs: etcd only checks the state before, and crashes when an open-ended delete has removed
  * the key.
  */
-function existsStill(view: ReadView, key: Key, before: readonly EarlierWrite[]): boolean {
-  if (view.lookup(key) === undefined) return false
+function existsStill(store: Store, key: Key, before: readonly EarlierWrite[]): boolean {
+  if (store.lookup(key) === undefined) return false
   for (let i = before.length - 1; i >= 0; i--) {
     const write = before[i]!
     if ('put' in write) {
@@ -181,7 +229,7 @@ export function withoutRanges({ compare, success, failure }: etcdserverpb.TxnReq
 const isNoRange = (op: etcdserverpb.RequestOp): boolean => op.requestRange === undefined
 
 /** In a transaction a negative revision does not mean the newest: it is below any compaction. */
-export function checkRevision(view: ReadView, revision: number): Status | undefined {
+export function checkRevision(view: Pick<Store, 'revision' | 'compactRevision'>, revision: number): Status | undefined {
   if (revision === 0) return undefined
   if (revision > view.revision) return errors.futureRevision
   return revision < view.compactRevision ? errors.compacted : undefined

@@ -27,7 +27,7 @@ class World {
   readonly #permissions: Permissions
 
   constructor(release: number) {
-    this.#permissions = new Permissions(this.accounts, { keysOf: () => [], list: () => [] }, () => release)
+    this.#permissions = new Permissions(this.accounts, { keysOf: () => [], ids: () => [] }, () => release)
     const options = make(authpb.UserAddOptions, { noPassword: true })
     for (const name of ['root', 'u']) {
       addUser(this.accounts, make(etcdserverpb.AuthUserAddRequest, { name, options }), () => Buffer.alloc(0))

@@ -13,11 +13,21 @@ const { PermissionType } = authpb
 /** The minor version of etcd 3 since which permissions with the same key are ordered by their ends (see `RangeTree`). */
 const FIRST_ORDERING_ENDS = 7
 
+/** Keys of leases that are checked per step. */
+const LEASE_KEYS_STEP = 256
+
 export interface LeaseKeys {
   /** Returns no keys for an unknown lease. */
   keysOf(id: LeaseId): Iterable<Key>
-  list(): readonly LeaseId[]
+  ids(): Iterable<LeaseId>
 }
+
+type PendingVerdict = Generator<undefined, Status | undefined, undefined>
+
+/** A refusal, undefined for none, or steps that return one of the two after they have gone through large leases. */
+export type KeyVerdict = Status | undefined | PendingVerdict
+
+export const isPending = (verdict: KeyVerdict): verdict is PendingVerdict => verdict !== undefined && 'next' in verdict
 
 export class Permissions {
   readonly #accounts: Accounts
@@ -36,12 +46,17 @@ export class Permissions {
   }
 
   /**
-   * Returns undefined when the caller may make the request and access all of its keys. `leases` are the applied ones by
-   * default.
+   * Returns undefined when the caller may make the request and access all of its keys. Never pauses, so requests that
+   * name a lease need `beginCheck`.
    */
-  check(caller: Caller, request: object, leases = this.#leases): Status | undefined {
+  check(caller: Caller, request: object): Status | undefined {
     if (!this.#accounts.enabled) return undefined
-    return this.checkNeed(caller, request) ?? this.checkKeys(caller, request, leases)
+    return this.checkNeed(caller, request) ?? this.checkKeys(caller, request)
+  }
+
+  /** Like `check`, in steps where leases have many keys. */
+  beginCheck(caller: Caller, request: object): KeyVerdict {
+    return this.checkNeed(caller, request) ?? this.beginKeyCheck(caller, request)
   }
 
   /** Like `check`, without the keys. */
@@ -56,11 +71,21 @@ export class Permissions {
   }
 
   /** Like `check`, only for the keys. */
-  checkKeys(caller: Caller, request: object, leases = this.#leases): Status | undefined {
+  checkKeys(caller: Caller, request: object): Status | undefined {
+    const verdict = this.beginKeyCheck(caller, request)
+    if (!isPending(verdict)) return verdict
+    for (;;) {
+      const step = verdict.next()
+      if (step.done === true) return step.value
+    }
+  }
+
+  /** Like `beginCheck`, only for the keys. `leases` are the applied ones by default. */
+  beginKeyCheck(caller: Caller, request: object, leases = this.#leases): KeyVerdict {
     if (!this.#accounts.enabled || caller.kind === 'member') return undefined
     const check = new KeyCheck(this.#accounts, leases, caller, (name) => this.#rightsOf(name))
     requestKindOf(request).visitKeys?.(request, check)
-    return check.refusal
+    return check.refusal ?? (check.isComplete ? undefined : check.restSteps())
   }
 
   /**
@@ -134,6 +159,9 @@ class KeyCheck implements AccessVisitor {
   readonly #rightsOf: (name: string) => Rights
   /** Rights of the caller, looked up for the first key. */
   #rights: Rights | 'all' | undefined
+  /** Leases that are left to `restSteps`. The order does not matter: all failures of one check have the same status. */
+  #rest: { readonly right: Right; readonly ids: Iterable<LeaseId> }[] | undefined
+  #visited = 0
   refusal: Status | undefined
 
   constructor(accounts: Accounts, leases: LeaseKeys, caller: Caller, rightsOf: (name: string) => Rights) {
@@ -149,12 +177,37 @@ class KeyCheck implements AccessVisitor {
 
   lease(right: Right, id: LeaseId): boolean {
     if (!this.#looksAtLeases()) return true
-    for (const key of this.#leases.keysOf(id)) if (!this.#covers(right, singleKey(key))) return false
+    for (const key of this.#leases.keysOf(id)) {
+      if (++this.#visited > LEASE_KEYS_STEP) return this.#postpone(right, [id])
+      if (!this.#covers(right, singleKey(key))) return false
+    }
     return true
   }
 
   leases(right: Right): boolean {
-    return !this.#looksAtLeases() || this.#leases.list().every((id) => this.lease(right, id))
+    return !this.#looksAtLeases() || this.#postpone(right, this.#leases.ids())
+  }
+
+  get isComplete(): boolean {
+    return this.#rest === undefined
+  }
+
+  *restSteps(): PendingVerdict {
+    for (const { right, ids } of this.#rest ?? []) {
+      for (const id of ids) {
+        for (const key of this.#leases.keysOf(id)) {
+          if (!this.#covers(right, singleKey(key))) return this.refusal
+          if (++this.#visited % LEASE_KEYS_STEP === 0) yield
+        }
+        if (++this.#visited % LEASE_KEYS_STEP === 0) yield
+      }
+    }
+    return undefined
+  }
+
+  #postpone(right: Right, ids: Iterable<LeaseId>): true {
+    ;(this.#rest ??= []).push({ right, ids })
+    return true
   }
 
   #covers(right: Right, range: KeyRange): boolean {

@@ -23,7 +23,7 @@ const LIST =
 class FakeMember {
   readonly clusterId = clusterId(0xcdf818194e3a8c32n)
   ttl: number | Status = 300
-  found: LeaseTimeToLive | Status = { ttl: 299, grantedTtl: 300, keys: [Buffer.from('leased')] }
+  found: LeaseTimeToLive | Status = { ttl: 299, grantedTtl: 300, keys: ['leased' as never] }
   promoted: Status | undefined
   /** Ids of leases and members that were asked for. */
   readonly asked: bigint[] = []

@@ -2,7 +2,7 @@
 // server/etcdserver/api/etcdhttp/peer.go, server/lease/leasehttp/http.go, server/etcdserver/corrupt.go).
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { type LeaseId, type MemberId, hexId, memberId } from '../base/index.js'
+import { type LeaseId, type MemberId, bytesOfKey, hexId, memberId } from '../base/index.js'
 import type { Logger, Status } from '../env/index.js'
 import type { HashKvAnswer, MemberApi, MembersOutcome } from '../member/index.js'
 import { type MemberRecord, encodeMemberJson, errors, etcdserverpb, leasepb } from '../proto/index.js'
@@ -108,7 +108,7 @@ const timeToLive = ({ member }: PeerHttpDeps): Respond => {
       onResult: ({ ttl, grantedTtl, keys }) => {
         if (grantedTtl === 0) return sendError(response, 404, 'lease not found')
         const header = new etcdserverpb.ResponseHeader()
-        const found = { header, id, ttl, grantedTtl, keys: [...keys] }
+        const found = { header, id, ttl, grantedTtl, keys: keys.map(bytesOfKey) }
         const answer = new leasepb.LeaseInternalResponse()
         answer.leaseTimeToLiveResponse = Object.assign(new etcdserverpb.LeaseTimeToLiveResponse(), found)
         send(response, 200, PROTOBUF, leasepb.LeaseInternalResponseCodec.encode(answer))

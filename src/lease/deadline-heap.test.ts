@@ -9,18 +9,22 @@ t.test('returns alarms by time, then by order, after any mix of sets and deletes
     const heap = new DeadlineHeap<number>()
     const alarms = Array.from({ length: 60 }, (_, i) => new Alarm(i, i))
     if (round % 3 === 0) {
-      alarms.forEach((alarm, i) => (alarm.timeMs = i >> 1))
-      heap.fill([...alarms])
+      // Cleared alarms keep their slots, and must not be taken for the ones that are there now.
+      alarms.forEach((alarm, i) => heap.set(alarm, i >> 1))
+      heap.clear()
     }
+    const held = new Set<Alarm<number>>()
     for (let i = 0; i < 400; i++) {
       const alarm = alarms[random.below(alarms.length)]!
-      if (random.below(4) === 0) heap.delete(alarm)
-      else heap.set(alarm, random.below(40))
+      if (random.below(4) === 0) {
+        heap.delete(alarm)
+        held.delete(alarm)
+      } else {
+        heap.set(alarm, random.below(40))
+        held.add(alarm)
+      }
     }
-    const want = alarms
-      .filter(({ slot }) => slot >= 0)
-      .sort((a, b) => a.timeMs - b.timeMs || a.order - b.order)
-      .map(({ owner }) => owner)
+    const want = [...held].sort((a, b) => a.timeMs - b.timeMs || a.order - b.order).map(({ owner }) => owner)
     const got: number[] = []
     for (let alarm = heap.peek(); alarm !== undefined; alarm = heap.peek()) {
       got.push(alarm.owner)
@@ -28,7 +32,6 @@ t.test('returns alarms by time, then by order, after any mix of sets and deletes
     }
     t.same(got, want, `seed ${seed}, round ${round}`)
     t.equal(heap.size, 0)
-    t.ok(alarms.every(({ slot }) => slot === -1))
   }
 })
 

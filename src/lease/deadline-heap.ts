@@ -5,7 +5,7 @@ export class Alarm<T> {
   readonly owner: T
   readonly order: number
   timeMs = Infinity
-  /** Position in the heap; -1 outside. Written only by the heap. */
+  /** Position in the heap; meaningless while the alarm is not in it. Written only by the heap. */
   slot = -1
 
   constructor(owner: T, order: number) {
@@ -25,10 +25,17 @@ export class DeadlineHeap<T> {
     return this.#alarms[0]
   }
 
+  /** Removes and returns the earliest alarm. */
+  shift(): Alarm<T> | undefined {
+    const first = this.#alarms[0]
+    if (first !== undefined) this.delete(first)
+    return first
+  }
+
   /** Sets the time of an alarm, and adds the alarm if it is missing. */
   set(alarm: Alarm<T>, timeMs: number): void {
     alarm.timeMs = timeMs
-    if (alarm.slot < 0) {
+    if (!this.#has(alarm)) {
       alarm.slot = this.#alarms.length
       this.#alarms.push(alarm)
     }
@@ -39,7 +46,7 @@ export class DeadlineHeap<T> {
   /** Removes an alarm; does nothing if it is missing. */
   delete(alarm: Alarm<T>): void {
     const { slot } = alarm
-    if (slot < 0) return
+    if (!this.#has(alarm)) return
     const last = this.#alarms.pop()!
     alarm.slot = -1
     if (last === alarm) return
@@ -49,15 +56,11 @@ export class DeadlineHeap<T> {
   }
 
   clear(): void {
-    for (const alarm of this.#alarms) alarm.slot = -1
     this.#alarms = []
   }
 
-  /** Replaces the content with alarms in ascending order, which already form a heap. The array is owned from now on. */
-  fill(ascending: Alarm<T>[]): void {
-    this.clear()
-    this.#alarms = ascending
-    for (let slot = 0; slot < ascending.length; slot++) ascending[slot]!.slot = slot
+  #has(alarm: Alarm<T>): boolean {
+    return alarm.slot >= 0 && this.#alarms[alarm.slot] === alarm
   }
 
   #rise(alarm: Alarm<T>): void {

@@ -5,7 +5,7 @@ import { type Key, type LeaseId, leaseId, NO_LEASE } from '../base/index.js'
 import { seededRandom, seedsToRun } from '../base/testing.js'
 import { noMetrics, type Random } from '../env/index.js'
 import { Lessor } from './lessor.js'
-import { MemoryRows } from './testing.js'
+import { MemoryRows, resultOf, revoke } from './testing.js'
 
 const SEEDS = 160
 const STEPS = 300
@@ -108,13 +108,13 @@ class Run {
   }
 
   revoke(id: LeaseId): void {
-    const outcome = this.lessor.revoke(id, this.rows)
+    const revoked = revoke(this.lessor, id, this.rows)
     const keys = [...this.holders].filter(([, holder]) => holder === id).map(([key]) => key)
     if (this.find(id) === undefined) {
-      this.check(outcome.kind === 'not-found', 'an unknown lease')
+      this.check(revoked === undefined, 'an unknown lease')
       return
     }
-    this.check(outcome.kind === 'ok' && outcome.keys.join('|') === keys.sort().join('|'), 'keys of a revoked lease')
+    this.check(revoked?.join('|') === keys.sort().join('|'), 'keys of a revoked lease')
     for (const key of keys) this.holders.delete(key)
     this.leases = this.leases.filter((lease) => lease.id !== id)
     this.counts.revokedKeys += keys.length
@@ -190,9 +190,9 @@ class Run {
     const ids = this.primary
       ? [...this.leases].sort((a, b) => a.deadline - b.deadline || a.order - b.order).map(({ id }) => id)
       : undefined
-    if (ids !== undefined) this.check(this.lessor.list().join() === ids.join(), 'list')
+    if (ids !== undefined) this.check(resultOf(this.lessor.listSteps()).join() === ids.join(), 'list')
     for (const lease of this.leases) {
-      const outcome = this.lessor.timeToLive(lease.id, this.nowMs, true)
+      const outcome = this.lessor.timeToLive(lease.id, this.nowMs)
       if (!this.primary) {
         this.check(outcome.kind === 'not-primary', 'a secondary knows no times')
         continue
@@ -203,7 +203,7 @@ class Run {
         outcome.kind === 'ok' &&
           outcome.ttlSeconds === left &&
           outcome.grantedTtlSeconds === lease.ttl &&
-          outcome.keys.sort().join('|') === keys.sort().join('|'),
+          resultOf(this.lessor.keySteps(lease.id)).sort().join('|') === keys.sort().join('|'),
         'time to live',
       )
     }

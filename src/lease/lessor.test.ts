@@ -5,7 +5,7 @@ import { noMetrics } from '../env/index.js'
 import { EXPIRED_PER_SCAN, Lessor, type LessorOptions, MAX_TTL_SECONDS } from './lessor.js'
 import { leaseRowKey } from './lease-row.js'
 import { SPREAD_PER_SECOND } from './spread.js'
-import { countedMetrics, MemoryRows } from './testing.js'
+import { countedMetrics, MemoryRows, resultOf, revoke } from './testing.js'
 
 const id = (value: bigint | number): LeaseId => leaseId(BigInt(value))
 const key = (text: string): Key => text as Key
@@ -34,7 +34,7 @@ const restarted = (rows: MemoryRows, change: Partial<LessorOptions> = {}): Lesso
 }
 
 const ttl = (lessor: Lessor, of: number, nowMs: number): number | string => {
-  const outcome = lessor.timeToLive(id(of), nowMs, false)
+  const outcome = lessor.timeToLive(id(of), nowMs)
   return outcome.kind === 'ok' ? outcome.ttlSeconds : outcome.kind
 }
 
@@ -66,7 +66,7 @@ t.test('rows have a big-endian key and a leasepb.Lease without zeros', async (t)
   const hex = rows.sorted().map((row) => Buffer.concat([row.key, row.value]).toString('hex'))
   t.same(hex, [`${'00'.repeat(7)}01${'0801103c181e'}`, `${'ff'.repeat(8)}08${'ff'.repeat(9)}01${'1005'}`])
   t.same(leaseRowKey(id(-2)), Buffer.from('fffffffffffffffe', 'hex'))
-  lessor.revoke(id(1), rows)
+  revoke(lessor, id(1), rows)
   t.equal(rows.rows.size, 1)
 })
 
@@ -74,12 +74,12 @@ t.test('revoke returns the keys ascending by byte, once; the id may be granted a
   const { lessor, rows } = primary()
   lessor.grant(id(7), 60, 0, rows)
   for (const name of ['b', '\xff', 'a', 'aa', '\x80', '']) lessor.attach(id(7), key(name))
-  t.same(lessor.revoke(id(7), rows), { kind: 'ok', keys: ['', 'a', 'aa', 'b', '\x80', '\xff'] })
-  t.same(lessor.revoke(id(7), rows), { kind: 'not-found' })
-  t.same(lessor.revoke(id(0), rows), { kind: 'not-found' })
+  t.same(revoke(lessor, id(7), rows), ['', 'a', 'aa', 'b', '\x80', '\xff'])
+  t.same(revoke(lessor, id(7), rows), undefined)
+  t.same(revoke(lessor, id(0), rows), undefined)
   t.equal(lessor.leaseOf(key('a')), 0n)
   t.same(lessor.grant(id(7), 60, 0, rows), { kind: 'ok', ttlSeconds: 60 })
-  t.same(lessor.revoke(id(7), rows), { kind: 'ok', keys: [] })
+  t.same(revoke(lessor, id(7), rows), [])
 })
 
 t.test('a key has one lease; a moved or detached key survives the revocation', async (t) => {
@@ -96,13 +96,8 @@ t.test('a key has one lease; a moved or detached key survives the revocation', a
   t.equal(lessor.leaseOf(key('moved')), 2n)
   t.same([...lessor.keysOf(id(1))], ['kept'])
   t.same([...lessor.keysOf(id(9))], [])
-  t.same(lessor.revoke(id(1), rows), { kind: 'ok', keys: ['kept'] })
-  t.same(lessor.timeToLive(id(2), 0, true), {
-    kind: 'ok',
-    ttlSeconds: 60,
-    grantedTtlSeconds: 60,
-    keys: ['moved'],
-  })
+  t.same(revoke(lessor, id(1), rows), ['kept'])
+  t.same(resultOf(lessor.keySteps(id(2))), ['moved'])
 })
 
 t.test(
@@ -123,8 +118,8 @@ t.test(
       const got = ttl(lessor, 1, nowMs)
       t.ok(Object.is(got, want), `at ${nowMs} ms: ${got}`)
     }
-    t.same(lessor.timeToLive(id(1), 0, false), { kind: 'ok', ttlSeconds: 10, grantedTtlSeconds: 10, keys: [] })
-    t.same(lessor.timeToLive(id(2), 0, true), { kind: 'not-found' })
+    t.same(lessor.timeToLive(id(1), 0), { kind: 'ok', ttlSeconds: 10, grantedTtlSeconds: 10 })
+    t.same(lessor.timeToLive(id(2), 0), { kind: 'not-found' })
   },
 )
 
@@ -149,7 +144,7 @@ t.test('a lease past its deadline cannot be renewed; callers can wait for the re
   lessor.onSettled(id(1), (cause) => seen.push(`third ${cause} ${lessor.has(id(1))}`))
   stop?.()
   t.same(lessor.renew(id(1), 10_001), { kind: 'expired-pending' }, 'waiting revives nothing')
-  lessor.revoke(id(1), rows)
+  revoke(lessor, id(1), rows)
   stop?.()
   t.same(seen, ['first revoked', 'third revoked false'])
   t.same(lessor.renew(id(1), 10_001), { kind: 'not-found' })
@@ -184,7 +179,7 @@ t.test('expired leases come by deadline, limited, each once and again after the 
   t.same(lessor.expired(20_000, 2), [2n, 4n], 'equal deadlines in the order of their grants')
   t.same(lessor.expired(20_000, 2), [3n])
   t.same(lessor.expired(26_999), [])
-  lessor.revoke(id(4), rows)
+  revoke(lessor, id(4), rows)
   t.same(lessor.expired(27_000), [2n, 3n])
   t.same(lessor.expired(30_000), [1n])
 })
@@ -202,11 +197,11 @@ t.test('a secondary expires no lease', async (t) => {
   lessor.grant(id(1), 1000, 0, rows)
   lessor.attach(id(1), key('a'))
   t.same(lessor.renew(id(1), 0), { kind: 'not-primary' })
-  t.same(lessor.timeToLive(id(1), 0, true), { kind: 'not-primary' })
+  t.same(lessor.timeToLive(id(1), 0), { kind: 'not-primary' })
   t.same(lessor.expired(1e15), [])
   t.same(lessor.dueCheckpoints(1e15), [])
-  t.same(lessor.list(), [1n], 'but it knows the leases')
-  t.same(lessor.revoke(id(1), rows), { kind: 'ok', keys: ['a'] })
+  t.same(resultOf(lessor.listSteps()), [1n], 'but it knows the leases')
+  t.same(revoke(lessor, id(1), rows), ['a'])
 })
 
 t.test('a promotion sets deadline = now + extension + full TTL', async (t) => {
@@ -235,11 +230,11 @@ t.test('the list is sorted by deadline on the primary, equal ones by grant', asy
   ] as const) {
     lessor.grant(id(lease), seconds, 0, rows)
   }
-  t.same(lessor.list(), [2n, 4n, 1n, 3n, 5n])
+  t.same(resultOf(lessor.listSteps()), [2n, 4n, 1n, 3n, 5n])
   lessor.renew(id(2), 9000)
-  t.same(lessor.list(), [4n, 2n, 1n, 3n, 5n])
+  t.same(resultOf(lessor.listSteps()), [4n, 2n, 1n, 3n, 5n])
   lessor.expired(20_000)
-  t.same(lessor.list(), [4n, 2n, 1n, 3n, 5n], 'expired ones are listed until they are revoked')
+  t.same(resultOf(lessor.listSteps()), [4n, 2n, 1n, 3n, 5n], 'expired ones are listed until they are revoked')
 })
 
 t.test('with 1000 leases a promotion spreads deadlines, later only, to 750 in any second', async (t) => {
@@ -247,6 +242,7 @@ t.test('with 1000 leases a promotion spreads deadlines, later only, to 750 in an
   const count = 5000
   for (let i = 1; i <= count; i++) lessor.grant(id(i), i <= 1000 ? 10 : 12, 0, rows)
   lessor.promote(0, 1000)
+  while (lessor.continuePromotion());
   const ends: number[] = []
   for (let nowMs = 0; ends.length < count; nowMs += 100) {
     for (const _ of lessor.expired(nowMs, count)) ends.push(nowMs)
@@ -335,12 +331,12 @@ t.test('a restart keeps ids, TTLs and remaining TTLs, but no attachments', async
   lessor.attach(id(5), key('a'))
   lessor.applyCheckpoint(id(1), 400, 0, rows)
   const after = restarted(rows)
-  t.same(new Set(after.list()), new Set([...ids, 5n]))
+  t.same(new Set(resultOf(after.listSteps())), new Set([...ids, 5n]))
   t.equal(after.leaseOf(key('a')), 0n)
   t.ok(after.attach(id(5), key('a')), 'the store attaches again')
   after.promote(0, 1000)
   t.same([ttl(after, 1, 0), ttl(after, -1, 0), ttl(after, 5, 0)], [401, 1001, 11])
-  t.same(after.revoke(id(5), rows), { kind: 'ok', keys: ['a'] })
+  t.same(revoke(after, id(5), rows), ['a'])
 })
 
 t.test('a restart with a larger minimum raises stored TTLs', async (t) => {
@@ -348,7 +344,7 @@ t.test('a restart with a larger minimum raises stored TTLs', async (t) => {
   lessor.grant(id(1), 3, 0, rows)
   const after = restarted(rows, { minTtlSeconds: 60 })
   after.promote(0, 0)
-  t.same(after.timeToLive(id(1), 0, false), { kind: 'ok', ttlSeconds: 60, grantedTtlSeconds: 60, keys: [] })
+  t.same(after.timeToLive(id(1), 0), { kind: 'ok', ttlSeconds: 60, grantedTtlSeconds: 60 })
 })
 
 t.test('remaining TTLs are only stored when checkpoints persist', async (t) => {
@@ -374,7 +370,7 @@ t.test('reset removes everything and ends all waits', async (t) => {
   t.same(seen, ['demoted'])
   t.same([lessor.size, lessor.primary, lessor.leaseOf(key('a'))], [0, false, 0n])
   lessor.load(rows.sorted())
-  t.same(lessor.list(), [1n])
+  t.same(resultOf(lessor.listSteps()), [1n])
 })
 
 t.test('refuses malformed rows', async (t) => {
@@ -408,19 +404,19 @@ t.test('counts grants, renewals, revocations and expiries', async (t) => {
   lessor.renew(id(1), 0)
   lessor.renew(id(3), 0)
   t.same(lessor.expired(2000), [2n])
-  lessor.revoke(id(2), rows)
-  lessor.revoke(id(1), rows)
-  lessor.revoke(id(1), rows)
+  revoke(lessor, id(2), rows)
+  revoke(lessor, id(1), rows)
+  revoke(lessor, id(1), rows)
   t.same(Object.fromEntries(metrics.counts), { granted: 2, renewed: 1, expired: 1, revoked: 2 })
   lessor.grant(id(3), 2, 0, rows)
   t.same(lessor.expired(2000), [3n])
   lessor.promote(3000, 0)
-  lessor.revoke(id(3), rows)
+  revoke(lessor, id(3), rows)
   t.equal(metrics.counts.get('expired'), 1, 'one that lives again was not found expired')
   lessor.grant(id(4), 2, 3000, rows)
   t.same(lessor.expired(5000), [4n])
   lessor.demote()
-  lessor.revoke(id(4), rows)
+  revoke(lessor, id(4), rows)
   t.equal(metrics.counts.get('expired'), 1, 'another leader counts its own')
   t.same(metrics.observed, [10, 2, 2, 2])
 })

@@ -7,7 +7,10 @@
 //   primary --demote--> secondary     deadlines are dropped
 //   deadline passed                   `expired` reports the lease; it cannot be renewed any more, and the log revokes it
 //
-// Invariant: the expiry heap of a primary holds exactly all leases; that of a secondary is empty.
+// Neither change touches every lease at once. A deadline counts only under the promotion that set it, and a promotion
+// sets the others in steps (`continuePromotion`); a lease cannot expire before it has one.
+//
+// Invariant: the expiry heap holds exactly the leases with a deadline.
 
 import { type Key, type LeaseId, NO_LEASE, invariant } from '../base/index.js'
 import { type Counter, exponentialBuckets, type Histogram, type Metrics, type RowSink } from '../env/index.js'
@@ -16,13 +19,13 @@ import type {
   GrantOutcome,
   LeaseCheckpoint,
   RenewOutcome,
-  RevokeOutcome,
   SettledCause,
   SettledListener,
   TimeToLiveOutcome,
 } from './outcomes.js'
 import { deleteLeaseRow, putLeaseRow, readLeaseRow } from './lease-row.js'
-import { SPREAD_MIN_LEASES, spreadDeadlines } from './spread.js'
+import { Listings } from './listings.js'
+import { SPREAD_MIN_LEASES, deadlineSpreader } from './spread.js'
 
 /** Longest TTL that a client may request, in seconds. */
 export const MAX_TTL_SECONDS = 9_000_000_000
@@ -32,6 +35,9 @@ export const EXPIRED_SCAN_MS = 500
 /** Maximum of checkpoints per log entry. */
 export const CHECKPOINTS_PER_ENTRY = 1000
 export const CHECKPOINT_INTERVAL_MS = 5 * 60_000
+
+/** Leases per step of a promotion or a list. */
+const LEASES_STEP = 1024
 
 export interface LessorOptions {
   /** Shorter TTLs are raised to this minimum, which is long enough to survive an election. */
@@ -50,14 +56,15 @@ class Lease {
   readonly ttlSeconds: number
   /** Remaining TTL of the newest checkpoint; 0: none. */
   remainingSeconds: number
-  /** Infinity on a secondary. */
+  /** Number of the promotion that `deadlineMs` and `reported` belong to. */
+  promotion = 0
   deadlineMs = Infinity
   /** True once `expired` reported it. */
   reported = false
-  readonly keys = new Set<Key>()
+  /** Keys with the number of their attachment. */
+  readonly keys = new Map<Key, number>()
   readonly expiry: Alarm<Lease>
   readonly checkpoint: Alarm<Lease>
-  listeners: Set<SettledListener> | undefined = undefined
 
   /** `order` rises with every lease, so that equal deadlines keep the order of their grants. */
   constructor(id: LeaseId, ttlSeconds: number, remainingSeconds: number, order: number) {
@@ -72,12 +79,6 @@ class Lease {
   get turnSeconds(): number {
     return this.remainingSeconds > 0 ? this.remainingSeconds : this.ttlSeconds
   }
-
-  settle(cause: SettledCause): void {
-    const listeners = this.listeners
-    this.listeners = undefined
-    if (listeners !== undefined) for (const listener of listeners) listener(cause)
-  }
 }
 
 export class Lessor {
@@ -91,7 +92,14 @@ export class Lessor {
   readonly #revoked: Counter
   readonly #expired: Counter
   readonly #ttls: Histogram
+  readonly #listings = new Listings()
+  readonly #listeners = new Map<LeaseId, Set<SettledListener>>()
   #primary = false
+  /** Counts promotions and demotions. */
+  #promotion = 1
+  /** Start of the TTL of leases that the promotion has not reached. */
+  #restartMs = 0
+  #promoting: Generator<undefined, void, undefined> | undefined
   #nextOrder = 0
 
   constructor(options: LessorOptions) {
@@ -138,26 +146,27 @@ export class Lessor {
     if (this.#leases.has(id)) return { kind: 'exists' }
     const lease = this.#add(id, ttlSeconds, 0)
     putLeaseRow(rows, id, lease.ttlSeconds, 0)
-    if (this.#primary) this.#start(lease, nowMs, 0)
+    if (this.#primary) this.#start(lease, nowMs + lease.turnSeconds * 1000, nowMs)
     this.#granted.inc()
     this.#ttls.observe(lease.ttlSeconds)
     return { kind: 'ok', ttlSeconds: lease.ttlSeconds }
   }
 
-  /** Revokes a lease. Calls the listeners of `onSettled` before it returns; they see the state without the lease. */
-  revoke(id: LeaseId, rows: RowSink): RevokeOutcome {
+  /**
+   * Removes a lease, whose keys are all detached. Calls the listeners of `onSettled` before it returns; they see the
+   * state without the lease.
+   */
+  revoke(id: LeaseId, rows: RowSink): void {
     const lease = this.#leases.get(id)
-    if (lease === undefined) return { kind: 'not-found' }
+    invariant(lease?.keys.size === 0, 'a lease is revoked after its keys')
     this.#leases.delete(id)
+    this.#listings.onDeleted(this.#leases, id, lease.expiry.order)
     this.#expiries.delete(lease.expiry)
     this.#checkpoints.delete(lease.checkpoint)
-    const keys = [...lease.keys].sort()
-    for (const key of keys) this.#holders.delete(key)
     deleteLeaseRow(rows, id)
     this.#revoked.inc()
-    if (lease.reported) this.#expired.inc()
-    lease.settle('revoked')
-    return { kind: 'ok', keys }
+    if (this.#hasDeadline(lease) && lease.reported) this.#expired.inc()
+    this.#settle(id, 'revoked')
   }
 
   /** Stores the remaining TTL of a lease as logged by the leader; 0 resets it. Unknown leases are ignored. */
@@ -166,7 +175,7 @@ export class Lessor {
     if (lease === undefined) return
     lease.remainingSeconds = remainingTtlSeconds
     if (this.#options.persistCheckpoints()) putLeaseRow(rows, id, lease.ttlSeconds, remainingTtlSeconds)
-    if (this.#primary) this.#scheduleCheckpoint(lease, nowMs)
+    if (this.#hasDeadline(lease)) this.#scheduleCheckpoint(lease, nowMs)
   }
 
   // Keys
@@ -177,8 +186,8 @@ export class Lessor {
     if (lease === undefined) return false
     const holder = this.#holders.get(key)
     if (holder === lease) return true
-    holder?.keys.delete(key)
-    lease.keys.add(key)
+    if (holder !== undefined) this.#release(holder, key)
+    lease.keys.set(key, this.#nextOrder++)
     this.#holders.set(key, lease)
     return true
   }
@@ -187,7 +196,7 @@ export class Lessor {
   detach(key: Key): void {
     const lease = this.#holders.get(key)
     if (lease === undefined) return
-    lease.keys.delete(key)
+    this.#release(lease, key)
     this.#holders.delete(key)
   }
 
@@ -196,11 +205,36 @@ export class Lessor {
     return this.#holders.get(key)?.id ?? NO_LEASE
   }
 
-  /**
-   * Returns the keys of a lease in order of attachment; none when it is unknown. Borrowed: valid until the next change.
-   */
-  keysOf(id: LeaseId): ReadonlySet<Key> {
-    return this.#leases.get(id)?.keys ?? NO_KEYS
+  /** Iterates over the keys of a lease in order of attachment, and follows changes; none when it is unknown. */
+  keysOf(id: LeaseId): Iterable<Key> {
+    return (this.#leases.get(id)?.keys ?? NO_KEYS).keys()
+  }
+
+  /** Returns the keys that a lease has at the first step, in no particular order. Owned. */
+  keySteps(id: LeaseId): Generator<undefined, Key[], undefined> {
+    return this.#listings.copySteps(this.#leases.get(id)?.keys ?? NO_KEYS, (order) => order, this.#nextOrder)
+  }
+
+  /** Iterates over all leases, and follows changes. */
+  ids(): Iterable<LeaseId> {
+    return this.#leases.keys()
+  }
+
+  /** Returns the leases that exist at the first step, on the primary by deadline, elsewhere in no particular order. */
+  *listSteps(): Generator<undefined, LeaseId[], undefined> {
+    const ids = yield* this.#listings.copySteps(this.#leases, ({ expiry }) => expiry.order, this.#nextOrder)
+    if (!this.#primary) return ids
+    const sorter = new DeadlineHeap<LeaseId>()
+    for (const [i, id] of ids.entries()) {
+      const lease = this.#leases.get(id)
+      sorter.set(new Alarm(id, i), lease === undefined ? 0 : this.#deadlineOf(lease))
+      if (i % LEASES_STEP === LEASES_STEP - 1) yield
+    }
+    for (let i = 0; i < ids.length; i++) {
+      ids[i] = sorter.shift()!.owner
+      if (i % LEASES_STEP === LEASES_STEP - 1) yield
+    }
+    return ids
   }
 
   // Time, on the primary
@@ -210,6 +244,7 @@ export class Lessor {
     if (!this.#primary) return { kind: 'not-primary' }
     const lease = this.#leases.get(id)
     if (lease === undefined) return { kind: 'not-found' }
+    if (!this.#hasDeadline(lease)) this.#start(lease, Math.max(this.#deadlineOf(lease), nowMs + 1), nowMs)
     if (nowMs >= lease.deadlineMs) return { kind: 'expired-pending' }
     if (lease.remainingSeconds > 0) return { kind: 'checkpoint-first' }
     this.#setDeadline(lease, nowMs + lease.ttlSeconds * 1000)
@@ -225,27 +260,21 @@ export class Lessor {
   onSettled(id: LeaseId, listener: SettledListener): (() => void) | undefined {
     const lease = this.#leases.get(id)
     if (lease === undefined || !this.#primary) return undefined
-    const listeners = (lease.listeners ??= new Set())
-    listeners.add(listener)
+    const listeners = this.#listeners.get(id) ?? new Set()
+    this.#listeners.set(id, listeners.add(listener))
     return () => {
       listeners.delete(listener)
-      if (listeners.size === 0 && lease.listeners === listeners) lease.listeners = undefined
+      if (listeners.size === 0 && this.#listeners.get(id) === listeners) this.#listeners.delete(id)
     }
   }
 
-  timeToLive(id: LeaseId, nowMs: number, withKeys: boolean): TimeToLiveOutcome {
+  timeToLive(id: LeaseId, nowMs: number): TimeToLiveOutcome {
     if (!this.#primary) return { kind: 'not-primary' }
     const lease = this.#leases.get(id)
     if (lease === undefined) return { kind: 'not-found' }
     // Adding 0 turns -0 into 0.
-    const ttlSeconds = Math.trunc((lease.deadlineMs - nowMs) / 1000) + 0
-    return { kind: 'ok', ttlSeconds, grantedTtlSeconds: lease.ttlSeconds, keys: withKeys ? [...lease.keys] : [] }
-  }
-
-  /** Returns all leases, on the primary by deadline, elsewhere in no particular order. Owned. */
-  list(): LeaseId[] {
-    if (!this.#primary) return [...this.#leases.keys()]
-    return this.#byDeadline().map(({ id }) => id)
+    const ttlSeconds = Math.trunc((this.#deadlineOf(lease) - nowMs) / 1000) + 0
+    return { kind: 'ok', ttlSeconds, grantedTtlSeconds: lease.ttlSeconds }
   }
 
   /**
@@ -290,35 +319,44 @@ export class Lessor {
 
   /**
    * Starts deadlines. Call it when this member is leader and has applied all entries of older terms. `extendMs` is the
-   * election timeout, during which clients could not reach a leader.
+   * election timeout, during which clients could not reach a leader. Many leases need `continuePromotion`.
    */
   promote(nowMs: number, extendMs: number): void {
+    this.#dropDeadlines()
     this.#primary = true
+    this.#restartMs = nowMs + extendMs
+    this.#promoting = this.#promotionSteps(nowMs)
+    this.continuePromotion()
+  }
+
+  /** Starts the deadlines of some more leases. False when none is left. */
+  continuePromotion(): boolean {
+    if (this.#promoting?.next().done === true) this.#promoting = undefined
+    return this.#promoting !== undefined
+  }
+
+  *#promotionSteps(nowMs: number): Generator<undefined, void, undefined> {
+    const ascending = new DeadlineHeap<Lease>()
+    let visited = 0
     for (const lease of this.#leases.values()) {
-      lease.reported = false
-      lease.deadlineMs = nowMs + extendMs + lease.turnSeconds * 1000
+      if (!this.#hasDeadline(lease)) ascending.set(new Alarm(lease, lease.expiry.order), this.#deadlineOf(lease))
+      if (++visited % LEASES_STEP === 0) yield
     }
-    const leases = this.#byDeadline()
-    if (leases.length >= SPREAD_MIN_LEASES) {
-      const deadlines = Float64Array.from(leases, ({ deadlineMs }) => deadlineMs)
-      spreadDeadlines(deadlines)
-      for (let i = 0; i < leases.length; i++) leases[i]!.deadlineMs = deadlines[i]!
+    const spread = ascending.size >= SPREAD_MIN_LEASES ? deadlineSpreader() : undefined
+    visited = 0
+    for (let next = ascending.shift(); next !== undefined; next = ascending.shift()) {
+      const { owner: lease, timeMs } = next
+      const isDue = this.#leases.get(lease.id) === lease && !this.#hasDeadline(lease)
+      if (isDue) this.#start(lease, spread?.(timeMs) ?? timeMs, nowMs)
+      if (++visited % LEASES_STEP === 0) yield
     }
-    for (const { expiry, deadlineMs } of leases) expiry.timeMs = deadlineMs
-    this.#expiries.fill(leases.map(({ expiry }) => expiry))
-    for (const lease of leases) this.#scheduleCheckpoint(lease, nowMs)
   }
 
   /** Drops all deadlines. Listeners that wait for a revocation are told to ask the new primary. Idempotent. */
   demote(): void {
     this.#primary = false
-    this.#expiries.clear()
-    this.#checkpoints.clear()
-    for (const lease of this.#leases.values()) {
-      lease.deadlineMs = Infinity
-      lease.reported = false
-      lease.settle('demoted')
-    }
+    this.#dropDeadlines()
+    for (const id of [...this.#listeners.keys()]) this.#settle(id, 'demoted')
   }
 
   // Restart
@@ -357,8 +395,37 @@ export class Lessor {
     return lease
   }
 
-  #start(lease: Lease, nowMs: number, extendMs: number): void {
-    this.#setDeadline(lease, nowMs + extendMs + lease.turnSeconds * 1000)
+  #release(lease: Lease, key: Key): void {
+    this.#listings.onDeleted(lease.keys, key, lease.keys.get(key)!)
+    lease.keys.delete(key)
+  }
+
+  #settle(id: LeaseId, cause: SettledCause): void {
+    const listeners = this.#listeners.get(id)
+    this.#listeners.delete(id)
+    if (listeners !== undefined) for (const listener of listeners) listener(cause)
+  }
+
+  #dropDeadlines(): void {
+    this.#promotion++
+    this.#promoting = undefined
+    this.#expiries.clear()
+    this.#checkpoints.clear()
+  }
+
+  #hasDeadline(lease: Lease): boolean {
+    return lease.promotion === this.#promotion
+  }
+
+  /** Returns the deadline on a primary; the earliest possible one for a lease that the promotion has not reached. */
+  #deadlineOf(lease: Lease): number {
+    return this.#hasDeadline(lease) ? lease.deadlineMs : this.#restartMs + lease.turnSeconds * 1000
+  }
+
+  #start(lease: Lease, deadlineMs: number, nowMs: number): void {
+    lease.promotion = this.#promotion
+    lease.reported = false
+    this.#setDeadline(lease, deadlineMs)
     this.#scheduleCheckpoint(lease, nowMs)
   }
 
@@ -375,10 +442,6 @@ export class Lessor {
       this.#checkpoints.set(lease.checkpoint, nowMs + checkpointIntervalMs)
     else this.#checkpoints.delete(lease.checkpoint)
   }
-
-  #byDeadline(): Lease[] {
-    return [...this.#leases.values()].sort((a, b) => a.deadlineMs - b.deadlineMs || a.expiry.order - b.expiry.order)
-  }
 }
 
-const NO_KEYS: ReadonlySet<Key> = new Set()
+const NO_KEYS: ReadonlyMap<Key, number> = new Map()

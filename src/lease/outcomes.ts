@@ -1,6 +1,6 @@
 // Outcomes of the lessor's operations.
 
-import type { Key, LeaseId } from '../base/index.js'
+import type { LeaseId } from '../base/index.js'
 
 export type GrantOutcome =
   | { readonly kind: 'ok'; readonly ttlSeconds: number }
@@ -8,14 +8,6 @@ export type GrantOutcome =
   | { readonly kind: 'exists' }
   /** Id 0 means "no lease": the proposer must choose an id before it proposes. */
   | { readonly kind: 'no-id' }
-
-export type RevokeOutcome =
-  | {
-      readonly kind: 'ok'
-      /** Keys to delete in one revision, ascending; owned. They are already detached. */
-      readonly keys: Key[]
-    }
-  | { readonly kind: 'not-found' }
 
 export type RenewOutcome =
   | { readonly kind: 'ok'; readonly ttlSeconds: number }
@@ -36,8 +28,6 @@ export type TimeToLiveOutcome =
       /** Whole seconds left, rounded toward zero; negative when the revocation is late. */
       readonly ttlSeconds: number
       readonly grantedTtlSeconds: number
-      /** In order of attachment; empty unless requested. Owned. */
-      readonly keys: Key[]
     }
   | { readonly kind: 'not-found' }
   /** Only the primary has deadlines. */

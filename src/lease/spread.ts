@@ -7,11 +7,14 @@ export const SPREAD_MIN_LEASES = 1000
 export const SPREAD_PER_SECOND = 750
 
 /**
- * Moves deadlines so that any 1000 ms hold at most `perSecond` of them: each is at least a second after the one
- * `perSecond` positions before it. In place; `ascendingMs` stays ascending, no deadline gets earlier.
+ * Returns a function that takes deadlines in ascending order and moves them so that any 1000 ms hold at most `perSecond`:
+ * each is at least a second after the one `perSecond` positions before it. They stay ascending, and none gets earlier.
  */
-export const spreadDeadlines = (ascendingMs: Float64Array, perSecond = SPREAD_PER_SECOND): void => {
-  for (let i = perSecond; i < ascendingMs.length; i++) {
-    ascendingMs[i] = Math.max(ascendingMs[i]!, ascendingMs[i - perSecond]! + 1000)
+export function deadlineSpreader(perSecond = SPREAD_PER_SECOND): (deadlineMs: number) => number {
+  const recent = new Float64Array(perSecond).fill(-Infinity)
+  let count = 0
+  return (deadlineMs) => {
+    const pos = count++ % perSecond
+    return (recent[pos] = Math.max(deadlineMs, recent[pos]! + 1000))
   }
 }

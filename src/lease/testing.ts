@@ -1,6 +1,25 @@
 // Rows in memory, counted metrics and reproducible random numbers, for the tests of this folder.
 
+import type { Key, LeaseId } from '../base/index.js'
 import type { Bucket, Metrics, RowSink } from '../env/index.js'
+import type { Lessor } from './lessor.js'
+
+/** Runs steps without a pause. */
+export function resultOf<T>(steps: Generator<undefined, T, undefined>): T {
+  for (;;) {
+    const step = steps.next()
+    if (step.done === true) return step.value
+  }
+}
+
+/** Revokes a lease as the state machine does, and returns its keys in ascending order; undefined for an unknown one. */
+export function revoke(lessor: Lessor, id: LeaseId, rows: RowSink): Key[] | undefined {
+  if (!lessor.has(id)) return undefined
+  const keys = resultOf(lessor.keySteps(id)).sort()
+  for (const key of keys) lessor.detach(key)
+  lessor.revoke(id, rows)
+  return keys
+}
 
 export class MemoryRows implements RowSink {
   /** Rows by key in hex, which sorts like the bytes. */

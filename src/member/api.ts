@@ -3,7 +3,7 @@
 // Hot calls take waiter objects instead of returning promises, which would cost an allocation per request. A waiter is
 // called exactly once, possibly before the call that took it returns, and also after its client has gone.
 
-import type { Index, LeaseId, MemberId, Term } from '../base/index.js'
+import type { Index, Key, LeaseId, MemberId, Term } from '../base/index.js'
 import type { ApplyOutcome } from '../apply/index.js'
 import type { Call, Caller, Status } from '../env/index.js'
 import type { WatchSink } from '../mvcc/index.js'
@@ -24,6 +24,8 @@ export interface ProposalWaiter {
 }
 
 export interface ReadWaiter {
+  /** True when the waiter reads no data: it need not wait for the end of a large entry that is being applied. */
+  readonly isProbe?: boolean
   onReady(): void
   onFailed(status: Status): void
 }
@@ -168,7 +170,7 @@ export interface LeaseApi {
    * Returns the ids of this member's leases, on the leader by deadline. Callers need permission to read all of their
    * keys.
    */
-  ids(): readonly LeaseId[]
+  list(caller: Caller, waiter: ResultWaiter<readonly LeaseId[]>): void
 }
 
 /** Changes membership and leadership. Each change goes through the log and fails like a proposal. */
@@ -257,7 +259,7 @@ export interface LeaseTimeToLive {
   readonly ttl: number
   /** Seconds; 0 for an unknown lease. */
   readonly grantedTtl: number
-  readonly keys: readonly Uint8Array[]
+  readonly keys: readonly Key[]
 }
 
 /** Client side of one stream of watchers. */

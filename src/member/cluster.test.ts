@@ -342,7 +342,7 @@ t.test('the leader keeps the deadlines of leases, and every member answers for i
   })
   await clock.settle()
   t.same(left, [9])
-  t.same(followers[1]!.member.leases.ids(), [7n])
+  t.same([...followers[1]!.member.parts.lessor.ids()], [7n])
 
   // The new leader restarts every lease with its full TTL.
   await cluster.stop(leader)

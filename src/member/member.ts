@@ -30,6 +30,7 @@ import type { Proposer } from './inflight/proposer.js'
 import type { ReadBarrier } from './inflight/read-barrier.js'
 import { PROBE_MS } from './inflight/replica-lag.js'
 import { TxnRanges, isAnyTurnedAround } from './inflight/txn-ranges.js'
+import { ResponseCompletion, mayRead } from './inflight/response-completion.js'
 import { LeaseKeeper } from './leases/lease-keeper.js'
 import { LeaseRequests } from './leases/lease-requests.js'
 import type { MemberOptions, MemberParts } from './member-parts.js'
@@ -83,7 +84,8 @@ export class Member implements MemberApi {
       onInstalled: () => this.watches.restored(),
       onRemoved: () => this.#removed(),
     }))
-    const { machine, driver, leadership, proposer, barrier, cluster, ids, appliedWaits, committer } = replica
+    const { machine, driver, leadership, proposer, barrier, cluster, ids, appliedWaits, committer, leaseClock } =
+      replica
     this.#machine = machine
     this.#driver = driver
     this.#leadership = leadership
@@ -100,6 +102,7 @@ export class Member implements MemberApi {
     })
     this.leases = new LeaseRequests({
       ...{ ...parts, member: this, permissions, leadership, leaderCalls, ids, appliedWaits, barrier },
+      leaseClock,
       requestTimeoutMs,
     })
     this.#reads = new Reads({ ...parts, permissions })
@@ -110,7 +113,7 @@ export class Member implements MemberApi {
     this.#hashes = new Hashes({ ...parts, committer })
     this.watches = new WatchPump({ ...parts, ...options, header: (revision) => this.header(revision) })
     this.#ticks = new TickSource(clock, options.heartbeatMs, () => this.#tick())
-    this.#leaseKeeper = new LeaseKeeper({ ...parts, leadership, proposer })
+    this.#leaseKeeper = new LeaseKeeper({ ...parts, leadership, proposer, leaseClock })
   }
 
   get id(): MemberId {
@@ -198,6 +201,7 @@ export class Member implements MemberApi {
     // That refusal reveals whether a key exists, so a missing permission goes first.
     if (noMemory !== undefined) return waiter.onFailed(this.check(bodyOf(request)!, caller) ?? noMemory)
     if (this.committedIndex - this.#machine.appliedIndex > BACKLOG_MAX) return waiter.onFailed(errors.tooManyRequests)
+    if (mayRead(request)) waiter = new ResponseCompletion(this.#reads, waiter)
     if (request.txn !== undefined && this.#needsCheck(request.txn))
       return this.#txnRanges.propose(request, caller, waiter)
     // Root's right to these is judged above. Earlier releases judge a named user again when they apply them, and would
@@ -456,6 +460,7 @@ export class Member implements MemberApi {
     this.#replica.appliedWaits.close()
     // Stop the driver first, so that an aborted installation is not reported as a failure.
     const stopped = this.#driver.stop()
+    await this.#replica.applier.close()
     await this.#replica.snapshots.close()
     await this.#replica.databaseSnapshots.close()
     await stopped
@@ -492,6 +497,8 @@ export class Member implements MemberApi {
   }
 
   #tick(): void {
+    const { isMidEntry, appliedIndex } = this.#machine
+    this.#replica.leaseClock.onTick(isMidEntry ? appliedIndex + 1 : undefined)
     this.#leadership.onTick(this.parts.clock.monotonicMs())
     this.#driver.tick()
   }

@@ -1,15 +1,13 @@
 // The replicated state: passes the events of consensus to the parts of the member. Committed entries, a new leader, a
 // confirmed read and a received snapshot each concern several parts, and the order of the calls matters.
 //
-// Committed entries (`onCommitted`):
-// 1. The state machine: all other parts use its state.
-// 2. Consensus, then pending configuration changes: the next one may be proposed only after consensus knows that the
-// last one is applied.
-// 3. Readers that wait for this index.
-// 4. The committer, the log's snapshots and the log in memory: a snapshot needs what was counted for the backend, and
-// entries go only
-//    when neither a snapshot nor a lagging member needs them.
-// 5. Proposals that were refused for lack of room, last, because the steps above make room.
+// Applied entries (`onApplied`), when the state machine has them:
+// 1. Consensus, then pending configuration changes: the next one may be proposed only after consensus knows that the
+//    last one is applied.
+// 2. Readers that wait for this index.
+// 3. The committer, the log's snapshots and the log in memory: a snapshot needs what was counted for the backend, and
+//    entries go only when neither a snapshot nor a lagging member needs them.
+// 4. Proposals that were refused for lack of room, after the steps above have made room.
 //
 // A received snapshot (`#installed`), in the turn in which the state was exchanged:
 // 1. Watchers, before the next write: they continue from the history of the new state.
@@ -32,6 +30,7 @@ import type { raftpb } from '../proto/index.js'
 import type { RaftStatus } from '../raft/index.js'
 import { Cluster } from './cluster/cluster.js'
 import { reachPeers } from './cluster/peers.js'
+import { Applier, type ApplierListener } from './consensus/applier.js'
 import { HeartbeatGaps } from './consensus/heartbeat-gaps.js'
 import { Leadership } from './consensus/leadership.js'
 import type { EntryReaders, LogRetention } from './consensus/log-retention.js'
@@ -39,11 +38,13 @@ import { RaftDriver, type RaftObserver } from './consensus/raft-driver.js'
 import { startNode, startRetention } from './consensus/start-node.js'
 import { AppliedWaits } from './inflight/applied-waits.js'
 import { Proposer } from './inflight/proposer.js'
+import { QuotaThrottle } from './inflight/quota-throttle.js'
 import { ReadBarrier } from './inflight/read-barrier.js'
 import { ReplicaLag } from './inflight/replica-lag.js'
 import { RequestDurations } from './inflight/request-durations.js'
 import { RequestIds } from './inflight/request-ids.js'
 import { TimeoutCauses } from './inflight/timeout-cause.js'
+import { LeaseClock } from './leases/lease-clock.js'
 import { type MemberMetrics, memberMetrics } from './member-metrics.js'
 import type { MemberOptions, MemberParts } from './member-parts.js'
 import { NoSpaceAlarm } from './no-space.js'
@@ -63,10 +64,12 @@ export interface ReplicaHost {
 }
 
 /** Neither opens nor closes its parts: the member does, in its own order. */
-export class Replica implements StateMachineListener, RaftObserver {
+export class Replica implements StateMachineListener, RaftObserver, ApplierListener {
   readonly ids: RequestIds
   readonly metrics: MemberMetrics
   readonly machine: StateMachine
+  readonly applier: Applier
+  readonly leaseClock: LeaseClock
   readonly driver: RaftDriver
   readonly barrier: ReadBarrier
   /** Undefined unless the member serves reads as a learner. */
@@ -101,17 +104,19 @@ export class Replica implements StateMachineListener, RaftObserver {
     })
     const ids = (this.ids = new RequestIds(self, clock.wallMs()))
     const metrics = (this.metrics = memberMetrics(parts.metrics))
+    const leaseClock = (this.leaseClock = new LeaseClock(clock, options.heartbeatMs))
     const machine = (this.machine = new StateMachine(
       {
         ...parts,
         tokens: parts.login?.tokens ?? NO_TOKENS,
         hashNow: parts.login?.hashNow ?? (() => EMPTY_BYTES),
         quotaBytes: options.quotaBytes,
-        now: () => clock.monotonicMs(),
+        now: () => leaseClock.nowMs(),
       },
       parts.applied,
       this,
     ))
+    this.applier = new Applier(machine, clock, this)
     const driver = (this.driver = new RaftDriver({
       node: startNode(parts, options, () => this.snapshots.source()),
       log: started.log,
@@ -131,6 +136,7 @@ export class Replica implements StateMachineListener, RaftObserver {
       slow: metrics.slowReadIndexes,
       onLong: parts.onLongBarrier,
       busyPoll: parts.busyPoll,
+      isMidEntry: () => machine.isMidEntry,
     }))
     this.lag = options.readReplica && new ReplicaLag({ clock, ids, driver, machine })
     const leadership = (this.leadership = new Leadership({ self, clock, barrier, tickMs: options.heartbeatMs }))
@@ -149,6 +155,7 @@ export class Replica implements StateMachineListener, RaftObserver {
       requestBytesMax: options.maxRequestBytes,
       durations: new RequestDurations(parts.metrics),
       accounts: parts.accounts,
+      throttle: new QuotaThrottle({ ...parts, quotaBytes: options.quotaBytes }),
       onProposed: parts.onProposed,
     }))
     this.noSpace = new NoSpaceAlarm({ ...parts, self, proposer, quotaBytes: options.quotaBytes })
@@ -197,21 +204,7 @@ export class Replica implements StateMachineListener, RaftObserver {
   // --- events of consensus
 
   onCommitted(entries: readonly raftpb.Entry[]): void {
-    this.#parts.applyObserver?.onBatch(entries)
-    this.machine.applyAll(entries)
-    const index = this.machine.appliedIndex
-    const { node } = this.driver
-    node.onApplied(index)
-    this.cluster.onAdvanced()
-    this.barrier.onApplied(index)
-    this.appliedWaits.onApplied(index)
-    this.committer.noteApplied(entries.length)
-    let bytes = 0
-    for (const entry of entries) bytes += entry.data.length
-    this.logSnapshots.noteApplied(index, bytes)
-    this.#retention.note(entries)
-    this.#dropEntries()
-    this.proposer.onApplied()
+    this.applier.enqueue(entries)
   }
 
   onReadIndex(context: Uint8Array, index: Index): void {
@@ -241,8 +234,10 @@ export class Replica implements StateMachineListener, RaftObserver {
     this.snapshots.send(message)
   }
 
-  installSnapshot(snapshot: raftpb.Snapshot): Promise<void> {
-    return this.snapshots.install(snapshot)
+  /** Consensus hands out no entry while it has a snapshot, so the applier stays idle. */
+  async installSnapshot(snapshot: raftpb.Snapshot): Promise<void> {
+    await this.applier.idle()
+    await this.snapshots.install(snapshot)
   }
 
   /** Stops at once: state in memory must not reach the disk any more. */
@@ -250,6 +245,7 @@ export class Replica implements StateMachineListener, RaftObserver {
     if (this.#failed) return
     this.#failed = true
     this.committer.halt()
+    void this.applier.close()
     this.#parts.onFatal(error)
   }
 
@@ -276,6 +272,38 @@ export class Replica implements StateMachineListener, RaftObserver {
     this.proposer.onInstalled()
   }
 
+  // --- events of the applier
+
+  onBatch(entries: readonly raftpb.Entry[]): void {
+    this.#parts.applyObserver?.onBatch(entries)
+  }
+
+  onEntryApplied(): void {
+    this.committer.onEntryApplied()
+    this.appliedWaits.onApplied(this.machine.appliedIndex)
+  }
+
+  onApplied(entries: readonly raftpb.Entry[]): void {
+    const index = this.machine.appliedIndex
+    const { node } = this.driver
+    node.onApplied(index)
+    this.cluster.onAdvanced()
+    this.barrier.onApplied(index)
+    this.committer.noteApplied(entries.length)
+    let bytes = 0
+    for (const entry of entries) bytes += entry.data.length
+    this.logSnapshots.noteApplied(index, bytes)
+    this.#retention.note(entries)
+    // Consensus ignores the report when it has accepted a snapshot meanwhile.
+    if (node.applied === index) this.#dropEntries()
+    this.proposer.onApplied()
+    this.driver.pump()
+  }
+
+  onFailure(error: unknown): void {
+    this.driver.fail(error)
+  }
+
   // --- events of the state machine
 
   onResult(id: bigint, outcome: ApplyOutcome): void {
@@ -298,13 +326,18 @@ export class Replica implements StateMachineListener, RaftObserver {
   onTermStart(term: Term): void {
     if (this.leadership.isLeader && term === this.driver.node.term) {
       const extendMs = this.#options.electionTicks * this.#options.heartbeatMs
-      this.#parts.lessor.promote(this.#parts.clock.monotonicMs(), extendMs)
+      this.#parts.lessor.promote(this.leaseClock.nowMs(), extendMs)
+      this.#continuePromotion()
       this.cluster.onLeading()
     }
     // The leader can answer reads from now on. Earlier read requests and proposals may have been lost: repeat them.
     this.barrier.retry()
     this.proposer.onTermStart(term)
     this.cluster.onTermStart(term)
+  }
+
+  readonly #continuePromotion = (): void => {
+    if (this.#parts.lessor.continuePromotion()) this.#parts.clock.soon(this.#continuePromotion)
   }
 }
 

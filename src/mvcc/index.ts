@@ -9,7 +9,8 @@ export { FIRST_KEY, nextKey, OPEN_END, rangeEnd } from './key-index.js'
 export type { KeyState } from './key-record.js'
 export { type EncodedRangeOutcome, RangeQuery, type RangeOutcome, SortOrder, SortTarget } from './range.js'
 export { outlineOf, outlinesOf } from './outline.js'
-export { awaitSteps, finish, type Steps } from './slices.js'
+export type { RevisionView } from './revision-view.js'
+export { awaitSteps, finish, SliceRunner, sortSteps, type Steps } from './slices.js'
 export { Restore } from './restore.js'
 export { RowMemory } from './row-memory.js'
 export { measureRevisions, type RevisionRow, RevisionRows, scanRevisions } from './revision-rows.js'
@@ -21,7 +22,7 @@ export {
   type StoreListener,
   type StoreOptions,
 } from './store.js'
-export type { TxnResult, WriteTxn } from './write-txn.js'
+export type { WriteTxn } from './write-txn.js'
 
 // The watch hub.
 export {

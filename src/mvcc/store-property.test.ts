@@ -9,6 +9,7 @@ import { FIRST_KEY, OPEN_END } from './key-index.js'
 import { type RangeOutcome, RangeQuery, SortOrder, SortTarget } from './range.js'
 import { Restore } from './restore.js'
 import { RowMemory } from './row-memory.js'
+import { finish } from './slices.js'
 import type { Store } from './store.js'
 import { key, MemoryBackend, openStore, plainOutcome, RowList } from './testing.js'
 import { coldBackend } from './testing-cold.js'
@@ -155,12 +156,8 @@ class Run {
         const name = this.name()
         const bytes = this.value()
         const lease = this.lease()
-        const before = model.inRange(main, name, undefined)[0]
-        const previous = txn.lookup(name)
-        this.check(previous?.mod === before?.main, `lookup of ${name}`)
-        this.check(previous?.version === before?.version && previous?.create === before?.create, 'previous state')
         txn.put(name, bytes, lease)
-        this.check(txn.revision === main && txn.lookup(name)?.mod === main, `put of ${name}`)
+        this.check(txn.revision === main, `put of ${name}`)
         model.put(main, sub++, name, bytes, lease)
       } else {
         const name = this.name()
@@ -172,21 +169,20 @@ class Run {
       }
       if (this.chance(40)) {
         const query = this.query()
-        const got = txn.rangeSync(query)
-        this.same(got, model.range(query, main, sub > 0 ? main : model.revision), 'range inside the transaction')
+        this.same(this.store.rangeSync(query), model.range(query, model.revision, model.revision), 'open transaction')
       }
       const name = this.name()
       const live = model.inRange(main, name, undefined)[0]
-      this.check(txn.lookup(name)?.mod === live?.main, 'lookup inside the transaction')
-      const kv = txn.kv(name)
+      const kv = finish(txn.kvSteps(name))
       if (live === undefined) this.check(kv === undefined, 'no value inside the transaction')
       else this.sameBytes(kv, storedValue(live), 'value inside the transaction')
     }
     this.published = []
-    const { revision, changes } = txn.end()
+    const revision = txn.end()
+    const changes = this.published
     if (sub > 0) model.revision = main
     this.check(revision === model.revision && this.store.revision === revision, 'revision after the transaction')
-    this.check(changes.length === sub && this.published.length === sub, 'all changes are published')
+    this.check(changes.length === sub, 'all changes are published')
     const made = model.changes.slice(model.changes.length - sub)
     for (const [i, change] of changes.entries()) this.checkChange(change, made[i]!)
     this.counts.txns++

@@ -25,6 +25,7 @@ import { ReadPins } from './read-pins.js'
 import { type OnLeasedKey, Restore, type RestoreOptions } from './restore.js'
 import { mainOf, REVISION_KEY_BYTES } from './revision-key.js'
 import { RevisionLog } from './revision-log.js'
+import { RevisionView } from './revision-view.js'
 import { SliceRunner, type Steps } from './slices.js'
 import type { WatchSource } from './watch/index.js'
 import { WriteTxn } from './write-txn.js'
@@ -207,19 +208,19 @@ export class Store implements WatchSource {
 
   // Transactions
 
-  /** Opens the only write transaction; everything until its `end` happens in one turn. */
+  /** Opens the only write transaction; it may stay open across turns, while reads go on. */
   beginWrite(): WriteTxn {
     invariant(this.#txn === undefined, 'one write transaction at a time')
     invariant(!this.#closed, 'the store is open')
-    this.#txn = new WriteTxn(this.#index, this.#log, this.#revision, this.#compactRevision, this.#finishTxn)
+    this.#txn = new WriteTxn(this.#index, this.#log, this.#revision, this.#finishTxn)
     return this.#txn
   }
 
-  /** Ends the open transaction; `changes` is not empty exactly when `revision` is new. */
-  readonly #finishTxn = (revision: number, changes: readonly Change[]): void => {
+  /** Ends the open transaction; `revision` is new when it changed something. */
+  readonly #finishTxn = (revision: number, changes: readonly Change[] | undefined): void => {
     this.#count(this.#txn)
     this.#txn = undefined
-    if (changes.length === 0) return
+    if (revision === this.#revision) return
     this.#revision = revision
     this.#noteSize()
     for (const listener of this.#listeners) listener.onTxn(revision, changes)
@@ -244,6 +245,11 @@ export class Store implements WatchSource {
   /** `get` under the name that the watch hub uses. */
   kvAt(key: Key, revision: number): Uint8Array | undefined {
     return this.get(key, revision)
+  }
+
+  /** Returns a view of the newest revision. */
+  view(): RevisionView {
+    return new RevisionView(this.#index, this.#log, this.#revision, this.#counts)
   }
 
   /** Returns the state of a live key. Owned. */
@@ -488,8 +494,7 @@ export class Store implements WatchSource {
     counts.puts += txn.puts
     counts.putBytes += txn.putBytes
     counts.deletes += txn.deletes
-    counts.ranges += txn.ranges
-    if (txn.puts + txn.deletes + txn.ranges > 1) counts.txns++
+    if (txn.puts + txn.deletes + txn.reads > 1) counts.txns++
   }
 
   #refusal(revision: number): 'compacted' | 'future' | undefined {

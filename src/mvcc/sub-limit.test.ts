@@ -20,8 +20,7 @@ t.test('a read with a sub limit sees the state in the middle of a past transacti
       Object.assign(query, { revision: main, limit: random.below(3), countOnly: random.below(4) === 0, subLimit: sub })
       cases.push([query, model.range(query, main, 59)])
       const name = anyKey()
-      if (random.below(2) === 0 && txn.lookup(name) !== undefined) {
-        txn.deleteRange(name, undefined)
+      if (random.below(2) === 0 && txn.deleteKey(name)) {
         model.delete(main, sub, name)
       } else {
         txn.put(name, value(`${main}.${sub}`), NO_LEASE)

@@ -113,7 +113,7 @@ t.test('answers the queries of other members', async (t) => {
   member.leases.renewals[0]!.waiter.onFailed(errors.notPrimaryLessor)
   t.match(renewal.answer, { status: { code: QueryCode.NOT_LEADER, grpcCode: 2, error: 'not a primary lessor' } })
 
-  member.leases.left = { ttl: 3, grantedTtl: 10, keys: [Buffer.from('k')] }
+  member.leases.left = { ttl: 3, grantedTtl: 10, keys: ['k' as never] }
   t.match((await ask('LeaseTimeToLive', make(LeaseTimeToLiveRequest, { keys: true }))).answer, {
     status: ok,
     ttl: 3,

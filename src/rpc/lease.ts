@@ -1,9 +1,10 @@
 // etcdserverpb.Lease.
 
-import { type LeaseId, NO_LEASE, RingQueue } from '../base/index.js'
+import { type Key, type LeaseId, NO_LEASE, RingQueue, bytesOfKey } from '../base/index.js'
 import {
   type Caller,
   type CancelCause,
+  type Clock,
   type Service,
   type Status,
   type StreamCall,
@@ -14,13 +15,30 @@ import {
 } from '../env/index.js'
 import type { MemberApi, ResultWaiter } from '../member/index.js'
 import { etcdserverpb } from '../proto/index.js'
-import { ProposalAnswer, checked, failForSpace } from './answers.js'
+import { ProposalAnswer, failForSpace } from './answers.js'
 import { errors } from './error-catalogue.js'
+import { type ListField, LongLists } from './long-lists.js'
 
 const { InternalRaftRequest, LeaseKeepAliveResponse, LeaseService, LeaseStatus } = etcdserverpb
 const { methods } = LeaseService
 
-export function leaseService(member: MemberApi): Service {
+const KEYS: ListField<etcdserverpb.LeaseTimeToLiveResponse, Key> = {
+  codec: methods.leaseTimeToLive.response,
+  create: () => new etcdserverpb.LeaseTimeToLiveResponse(),
+  set: (response, keys) => (response.keys = keys.map(bytesOfKey)),
+  bytesOf: ({ length }) => length,
+}
+
+const LEASES: ListField<etcdserverpb.LeaseLeasesResponse, LeaseId> = {
+  codec: methods.leaseLeases.response,
+  create: () => new etcdserverpb.LeaseLeasesResponse(),
+  set: (response, ids) => (response.leases = ids.map((id) => Object.assign(new LeaseStatus(), { id }))),
+  bytesOf: () => 8,
+}
+
+export function leaseService(member: MemberApi, clock: Clock): Service {
+  const keyLists = new LongLists(KEYS, clock)
+  const leaseLists = new LongLists(LEASES, clock)
   return {
     name: LeaseService.name,
     methods: [
@@ -33,9 +51,14 @@ export function leaseService(member: MemberApi): Service {
       }),
       unaryMethod({
         ...methods.leaseTimeToLive,
-        handle: (request, call, caller) => timeToLive(member, request, call, caller),
+        response: keyLists.codec,
+        handle: (request, call, caller) => timeToLive(member, keyLists, request, call, caller),
       }),
-      unaryMethod({ ...methods.leaseLeases, handle: checked(member, (_, call) => leases(member, call)) }),
+      unaryMethod({
+        ...methods.leaseLeases,
+        response: leaseLists.codec,
+        handle: (_request, call, caller) => leases(member, leaseLists, call, caller),
+      }),
     ],
   }
 }
@@ -66,6 +89,7 @@ function revoke(
 
 function timeToLive(
   member: MemberApi,
+  lists: LongLists<etcdserverpb.LeaseTimeToLiveResponse, Key>,
   request: etcdserverpb.LeaseTimeToLiveRequest,
   call: UnaryCall<etcdserverpb.LeaseTimeToLiveResponse>,
   caller: Caller,
@@ -77,22 +101,24 @@ function timeToLive(
       response.id = request.id
       response.ttl = ttl
       response.grantedTtl = grantedTtl
-      response.keys = [...keys]
-      call.respond(response)
+      lists.respond(call, response, keys)
     },
     onFailed: (status) => call.fail(status),
   })
 }
 
-function leases(member: MemberApi, call: UnaryCall<etcdserverpb.LeaseLeasesResponse>): void {
+function leases(
+  member: MemberApi,
+  lists: LongLists<etcdserverpb.LeaseLeasesResponse, LeaseId>,
+  call: UnaryCall<etcdserverpb.LeaseLeasesResponse>,
+  caller: Caller,
+): void {
   const response = new etcdserverpb.LeaseLeasesResponse()
   response.header = member.header()
-  response.leases = member.leases.ids().map((id) => {
-    const lease = new LeaseStatus()
-    lease.id = id
-    return lease
+  member.leases.list(caller, {
+    onResult: (ids) => lists.respond(call, response, ids),
+    onFailed: (status) => call.fail(status),
   })
-  call.respond(response)
 }
 
 /** Maximum of renewals that wait on one stream; beyond it the stream ends. */

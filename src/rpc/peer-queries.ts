@@ -1,5 +1,6 @@
 // quoratepeer.Query: queries from other members of the cluster. Never served to clients, since it has no access checks.
 
+import { bytesOfKey } from '../base/index.js'
 import { type Service, type Status, type UnaryCall, unaryMethod } from '../env/index.js'
 import { type JoinRequest, type MemberApi, queryStatus } from '../member/index.js'
 import { errors, quoratepeer } from '../proto/index.js'
@@ -74,7 +75,7 @@ function timeToLive(
       response.status = queryStatus(undefined)
       response.ttl = ttl
       response.grantedTtl = grantedTtl
-      response.keys = [...keys]
+      response.keys = keys.map(bytesOfKey)
       call.respond(response)
     },
     onFailed: (status) => {

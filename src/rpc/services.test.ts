@@ -364,7 +364,7 @@ t.test('Lease.LeaseKeepAlive processes a long queue without recursion, and limit
 t.test('Lease.LeaseTimeToLive and LeaseLeases return TTLs, keys and ids', async (t) => {
   const { member, unary } = setUp()
   const path = 'etcdserverpb.Lease/LeaseTimeToLive'
-  member.leases.left = { ttl: 3, grantedTtl: 10, keys: [key] }
+  member.leases.left = { ttl: 3, grantedTtl: 10, keys: [Buffer.from(key).toString('latin1') as never] }
   const ask = (fields: Partial<etcdserverpb.LeaseTimeToLiveRequest>) =>
     unary<etcdserverpb.LeaseTimeToLiveResponse>(path, make(etcdserverpb.LeaseTimeToLiveRequest, fields))
   t.match(ask({ id: 4n as LeaseId, keys: true }).answer, {

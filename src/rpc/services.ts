@@ -22,7 +22,7 @@ export interface ServicesOptions extends KvOptions, ClusterServiceOptions {
 export const createServices = (options: ServicesOptions): readonly Service[] => [
   kvService(options),
   watchService(options.member),
-  leaseService(options.member),
+  leaseService(options.member, options.clock),
   clusterService(options),
   maintenanceService(options.member),
   authService(options.member),

@@ -366,8 +366,8 @@ export class FakeLeases {
     else waiter.onResult(withKeys ? this.left : { ...this.left, keys: [] })
   }
 
-  ids(): readonly LeaseId[] {
-    return [9n as LeaseId, -1n as LeaseId]
+  list(_caller: Caller, waiter: ResultWaiter<readonly LeaseId[]>): void {
+    waiter.onResult([9n as LeaseId, -1n as LeaseId])
   }
 }
 

@@ -55,7 +55,7 @@ export function memberHealth(member: Member): HealthSource {
     linearizableRead: async () => {
       const { lagRefusal } = member
       if (lagRefusal !== undefined) throw asError(lagRefusal)
-      await barrierOf(member)
+      await barrierOf(member, true)
       await read()
     },
   }
@@ -119,9 +119,9 @@ export function peerPages(member: Member, logger: Logger, pages: PeerHttpDeps['p
   }
 }
 
-const barrierOf = (member: Pick<Member, 'readBarrier'>): Promise<void> =>
+const barrierOf = (member: Pick<Member, 'readBarrier'>, isProbe = false): Promise<void> =>
   new Promise((resolve, reject) => {
-    member.readBarrier({ onReady: resolve, onFailed: (status) => reject(asError(status)) })
+    member.readBarrier({ isProbe, onReady: resolve, onFailed: (status) => reject(asError(status)) })
   })
 
 const asError = (status: Status): Error => new Error(status.message)

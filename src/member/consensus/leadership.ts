@@ -94,6 +94,7 @@ export class Leadership {
     if (this.isSure(askedMs)) return waiter.onReady()
     if (!this.isLeader) return waiter.onFailed(errors.notPrimaryLessor)
     this.#barrier.wait({
+      isProbe: true,
       onReady: () => {
         if (!this.isLeader) return waiter.onFailed(errors.notPrimaryLessor)
         this.onConfirmed(askedMs)

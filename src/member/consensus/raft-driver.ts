@@ -9,7 +9,7 @@ import { CommitTimes } from './commit-times.js'
 import type { HeartbeatGaps } from './heartbeat-gaps.js'
 
 export interface RaftObserver {
-  /** Applies entries in order; synchronous. */
+  /** Applies entries in order, now or in later turns, and tells `node.onApplied`. */
   onCommitted(entries: readonly raftpb.Entry[]): void
   onReadIndex(context: Uint8Array, index: Index): void
   onLeadership(leader: MemberId, term: Term): void
@@ -101,7 +101,7 @@ export class RaftDriver {
     try {
       for (const message of messages) this.#node.step(message)
     } catch (error) {
-      this.#fail(error)
+      this.fail(error)
       return
     }
     this.pump()
@@ -181,7 +181,7 @@ export class RaftDriver {
       }
       if (this.#node.hasUnfedReplicas) this.#feedTimer ??= this.#clock.after(FEED_MS, this.#feed)
     } catch (error) {
-      this.#fail(error)
+      this.fail(error)
     } finally {
       this.#pumping = false
     }
@@ -248,7 +248,7 @@ export class RaftDriver {
       },
       (error: unknown) => {
         this.#appendDone()
-        this.#fail(error)
+        this.fail(error)
       },
     )
   }
@@ -296,7 +296,8 @@ export class RaftDriver {
     else this.#clock.soon(goOn)
   }
 
-  #fail(error: unknown): void {
+  /** Stops for good, and reports `error` as fatal. */
+  fail(error: unknown): void {
     if (this.#stopped) return
     this.#stopped = true
     this.#logger.error('consensus stopped', { error })

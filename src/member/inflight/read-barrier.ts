@@ -53,6 +53,7 @@ export class ReadBarrier {
   readonly #slow: Counter
   readonly #onLong: ((barrier: LongBarrier) => void) | undefined
   readonly #busyPoll: BusyPoll | undefined
+  readonly #isMidEntry: () => boolean
   /** Readers of the next batch. */
   #gathering: ReadWaiter[] = []
   /** The batch that waits for its read index; at most one. */
@@ -60,7 +61,9 @@ export class ReadBarrier {
   /** Confirmed batches that wait for the state machine, in order of their index. */
   #confirmed: {
     readonly index: Index
-    readonly waiters: ReadWaiter[]
+    waiters: ReadWaiter[]
+    /** True once the probes among the waiters are released. */
+    isProbed: boolean
     readonly startedMs: number
     readonly confirmedMs: number
     readonly appliedIndex: Index
@@ -94,6 +97,8 @@ export class ReadBarrier {
     onLong?: ((barrier: LongBarrier) => void) | undefined
     /** Undefined disables busy polling. */
     busyPoll?: BusyPoll | undefined
+    /** Tells whether the state machine is at work on a large entry. */
+    isMidEntry?: () => boolean
   }) {
     this.#clock = options.clock
     this.#timeoutMs = options.timeoutMs
@@ -104,6 +109,7 @@ export class ReadBarrier {
     this.#slow = options.slow
     this.#onLong = options.onLong
     this.#busyPoll = options.busyPoll
+    this.#isMidEntry = options.isMidEntry ?? (() => false)
   }
 
   /** Number of readers that are waiting. */
@@ -142,7 +148,10 @@ export class ReadBarrier {
         this.#onLong?.({ startedMs, confirmedMs, endedMs: confirmedMs, index, appliedIndex })
       }
       this.#release(waiters)
-    } else this.#confirmed.push({ index, waiters, startedMs, confirmedMs, appliedIndex })
+    } else {
+      this.#confirmed.push({ index, waiters, isProbed: false, startedMs, confirmedMs, appliedIndex })
+      this.#releaseProbes()
+    }
     if (this.#gathering.length > 0) this.#schedule()
   }
 
@@ -169,6 +178,7 @@ export class ReadBarrier {
    * consensus did not respond in time.
    */
   tick(nowMs: number): boolean {
+    this.#releaseProbes()
     while (this.#confirmed.length > 0 && nowMs - this.#confirmed[0]!.startedMs >= this.#timeoutMs) {
       this.#fail(this.#confirmed.shift()!.waiters, errors.timeout)
     }
@@ -247,6 +257,19 @@ export class ReadBarrier {
     batch.askedMs = this.#clock.monotonicMs()
     batch.contexts.add(id)
     this.#driver.readIndex(encodeContext(id))
+  }
+
+  /** A probe asks whether the member is in touch with a quorum and applies; a large entry need not end for that. */
+  #releaseProbes(): void {
+    if (!this.#isMidEntry()) return
+    const probes: ReadWaiter[] = []
+    for (let i = this.#confirmed.length - 1; this.#confirmed[i]?.isProbed === false; i--) {
+      const batch = this.#confirmed[i]!
+      batch.isProbed = true
+      for (const waiter of batch.waiters) if (waiter.isProbe === true) probes.push(waiter)
+      batch.waiters = batch.waiters.filter(({ isProbe }) => isProbe !== true)
+    }
+    this.#release(probes)
   }
 
   #release(waiters: readonly ReadWaiter[]): void {

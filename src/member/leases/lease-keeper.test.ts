@@ -27,6 +27,7 @@ const setup = (options: { checkpoints?: boolean; grants?: number; ttl?: number }
   const keeper = new LeaseKeeper({
     lessor,
     clock,
+    leaseClock: { nowMs: () => clock.monotonicMs() },
     leadership: { confirm: ({ onReady }) => void (state.sure ? onReady() : leading.push(onReady)) },
     proposer: {
       submit: ({ leaseCheckpoint, leaseRevoke }, _caller, { onFailed }) => {

@@ -8,6 +8,7 @@ import type { ProposalWaiter } from '../api.js'
 import type { Leadership } from '../consensus/leadership.js'
 import type { Proposer } from '../inflight/proposer.js'
 import { leaseCheckpointRequest, leaseRevokeRequest } from '../requests.js'
+import type { LeaseClock } from './lease-clock.js'
 
 const REVOKES_IN_PARALLEL = 16
 /** Entries per scan: 10,000 leases, each of which is due once in five minutes. */
@@ -18,6 +19,7 @@ export class LeaseKeeper {
   readonly #leadership: Pick<Leadership, 'confirm'>
   readonly #proposer: Pick<Proposer, 'submit'>
   readonly #clock: Clock
+  readonly #leaseClock: Pick<LeaseClock, 'nowMs'>
   /** Expired leases that wait for their revocation. Bound: the number of leases. */
   readonly #waiting = new Set<LeaseId>()
   readonly #underWay = new Set<LeaseId>()
@@ -34,11 +36,13 @@ export class LeaseKeeper {
     leadership: Pick<Leadership, 'confirm'>
     proposer: Pick<Proposer, 'submit'>
     clock: Clock
+    leaseClock: Pick<LeaseClock, 'nowMs'>
   }) {
     this.#lessor = options.lessor
     this.#leadership = options.leadership
     this.#proposer = options.proposer
     this.#clock = options.clock
+    this.#leaseClock = options.leaseClock
   }
 
   open(): void {
@@ -61,7 +65,7 @@ export class LeaseKeeper {
 
   #scan(): void {
     if (this.#closed || !this.#lessor.primary) return
-    const nowMs = this.#clock.monotonicMs()
+    const nowMs = this.#leaseClock.nowMs()
     for (const id of this.#lessor.expired(nowMs)) if (!this.#underWay.has(id)) this.#waiting.add(id)
     this.#revokeNext()
     for (let entries = 0; entries < CHECKPOINT_ENTRIES_PER_SCAN; entries++) {

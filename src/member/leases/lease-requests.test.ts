@@ -32,7 +32,9 @@ const setup = (checkpoints = false) => {
   const leaderCalls = new LeaderCalls({ self: SELF, leadership, network, clock, timeoutMs: 7000 })
   const ids = [1n, 1n | (1n << 63n), 77n]
   const host = {
-    permissions: { check: (): Status | undefined => undefined },
+    permissions: { beginCheck: () => undefined, beginKeyCheck: () => undefined },
+    leaseClock: { nowMs: () => clock.monotonicMs() },
+    onFatal: (error: Error) => t.error(error),
     lessor,
     clock,
     requestTimeoutMs: 7000,
@@ -214,7 +216,7 @@ t.test('returns the remaining TTL and the keys', async (t) => {
   const { clock, lessor, host, timeToLive } = setup()
   lessor.attach(id(1n), 'k' as never)
   clock.skip(2500)
-  t.same(timeToLive(1n), [{ ttl: 7, grantedTtl: 10, keys: [Buffer.from('k')] }])
+  t.same(timeToLive(1n), [{ ttl: 7, grantedTtl: 10, keys: ['k'] }])
   t.same(timeToLive(9n), [{ ttl: -1, grantedTtl: 0, keys: [] }])
   host.isCurrent = false
   const behind = timeToLive(1n)
@@ -246,7 +248,7 @@ const following = () => {
 }
 
 t.test('other members forward calls to the leader', async (t) => {
-  const { clock, network, renew, timeToLive } = following()
+  const { clock, lessor, network, renew, timeToLive } = following()
   const requests: Uint8Array[] = []
   network.answer = async (_to, request) => {
     requests.push(request)
@@ -263,11 +265,12 @@ t.test('other members forward calls to the leader', async (t) => {
   t.same(gone.answers, ['ok 0'])
 
   const response = new LeaseTimeToLiveResponse()
-  Object.assign(response, { ttl: 7, grantedTtl: 10, keys: [Buffer.from('k')] })
+  Object.assign(response, { ttl: 7, grantedTtl: 10 })
+  lessor.attach(id(1n), 'k' as never)
   network.answer = async () => LeaseTimeToLiveResponseCodec.encode(response)
   const left = timeToLive(1n)
   await clock.settle()
-  t.match(left, [{ ttl: 7, grantedTtl: 10, keys: [{ length: 1 }] }])
+  t.same(left, [{ ttl: 7, grantedTtl: 10, keys: ['k'] }], 'the time from the leader, the keys from here')
   t.equal(network.asked.at(-1), '2 LeaseTimeToLive')
 })
 

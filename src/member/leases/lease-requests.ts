@@ -1,10 +1,11 @@
 // Lease calls that do not go through the log: renewals, remaining TTLs and lists. Only the leader has deadlines; other
 // members forward the calls to it.
 
-import { type LeaseId, bytesOfKey, keyOf, leaseId } from '../../base/index.js'
-import type { Permissions } from '../../auth/index.js'
+import { type LeaseId, leaseId } from '../../base/index.js'
+import { type KeyVerdict, type Permissions, isPending } from '../../auth/index.js'
 import { type Caller, type Clock, MEMBER, type Status } from '../../env/index.js'
 import type { Lessor } from '../../lease/index.js'
+import { SliceRunner, type Steps } from '../../mvcc/index.js'
 import { errors, etcdserverpb, quoratepeer } from '../../proto/index.js'
 import type { LeaseApi, LeaseTimeToLive, MemberApi, ReadWaiter, ResultWaiter } from '../api.js'
 import { type LeaderAnswer, type LeaderCalls, answered, refusedWith } from '../cluster/leader-calls.js'
@@ -14,11 +15,14 @@ import type { AppliedWaits } from '../inflight/applied-waits.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
 import type { RequestIds } from '../inflight/request-ids.js'
 import { leaseCheckpointRequest } from '../requests.js'
+import type { LeaseClock } from './lease-clock.js'
 
 export interface LeaseHost {
-  readonly permissions: Pick<Permissions, 'check'>
+  readonly permissions: Pick<Permissions, 'beginCheck' | 'beginKeyCheck'>
   readonly lessor: Lessor
   readonly clock: Clock
+  readonly leaseClock: Pick<LeaseClock, 'nowMs'>
+  readonly onFatal: (error: Error) => void
   readonly requestTimeoutMs: number
   readonly member: Pick<MemberApi, 'propose'> & { readonly isClosing: boolean }
   readonly leadership: Pick<Leadership, 'isLeader' | 'confirm'>
@@ -31,14 +35,20 @@ export interface LeaseHost {
 /** Maximum of renewals that wait for the revocation of an expired lease; more are refused. */
 const WAITING_MAX = 100_000
 
+/** Maximum of lists of leases or their keys that are being made; more are refused. */
+const LISTS_MAX = 64
+
 const NO_SUCH_LEASE: LeaseTimeToLive = { ttl: -1, grantedTtl: 0, keys: [] }
 
 export class LeaseRequests implements LeaseApi {
   readonly #host: LeaseHost
+  readonly #runner: SliceRunner
   #waiting = 0
+  #lists = 0
 
   constructor(host: LeaseHost) {
     this.#host = host
+    this.#runner = new SliceRunner(host.clock, (cause) => host.onFatal(new Error('a lease call failed', { cause })))
   }
 
   /** Returns a positive 63-bit id, made like a request id. */
@@ -52,9 +62,9 @@ export class LeaseRequests implements LeaseApi {
   renew(id: LeaseId, caller: Caller, waiter: ResultWaiter<number>): void {
     const request = new etcdserverpb.LeaseKeepAliveRequest()
     request.id = id
-    const refusal = this.#host.permissions.check(caller, request)
-    if (refusal === undefined) this.#renewAnywhere(id, waiter)
-    else waiter.onFailed(refusal)
+    const verdict = this.#host.permissions.beginCheck(caller, request)
+    if (verdict === undefined) this.#renewAnywhere(id, waiter)
+    else this.#whenAllowed(verdict, waiter, () => this.#renewAnywhere(id, waiter))
   }
 
   #renewAnywhere(id: LeaseId, waiter: ResultWaiter<number>): void {
@@ -78,8 +88,8 @@ export class LeaseRequests implements LeaseApi {
 
   /** `isCurrent`: everything committed when the renewal arrived has been applied. */
   #renew(id: LeaseId, waiter: ResultWaiter<number>, mayForward: boolean, isCurrent: boolean): void {
-    const { lessor, clock } = this.#host
-    const outcome = lessor.renew(id, clock.monotonicMs())
+    const { lessor, leaseClock } = this.#host
+    const outcome = lessor.renew(id, leaseClock.nowMs())
     switch (outcome.kind) {
       case 'ok':
         return waiter.onResult(outcome.ttlSeconds)
@@ -154,32 +164,34 @@ export class LeaseRequests implements LeaseApi {
     request.id = id
     request.keys = withKeys
     const { permissions } = this.#host
-    const refusal = permissions.check(caller, request)
-    if (refusal !== undefined) return waiter.onFailed(refusal)
-    this.#timeToLiveAnywhere(id, withKeys, {
-      onResult: (result) => {
-        // The leader may know keys that were attached a moment ago and are unknown here.
-        const hidden = permissions.check(caller, request, { keysOf: () => result.keys.map(keyOf), list: () => [id] })
-        if (hidden === undefined) waiter.onResult(result)
-        else waiter.onFailed(hidden)
-      },
-      onFailed: (status) => waiter.onFailed(status),
-    })
+    const onResult = (result: LeaseTimeToLive): void => {
+      // Keys may have been attached since the first check.
+      const verdict = permissions.beginKeyCheck(caller, request, { keysOf: () => result.keys, ids: () => [id] })
+      this.#whenAllowed(verdict, waiter, () => waiter.onResult(result))
+    }
+    this.#whenAllowed(permissions.beginCheck(caller, request), waiter, () =>
+      this.#timeToLiveAnywhere(id, withKeys, { onResult, onFailed: (status) => waiter.onFailed(status) }),
+    )
   }
 
+  /** Asks the leader only for the time: every member knows the keys, and they may be too many for one message. */
   #timeToLiveAnywhere(id: LeaseId, withKeys: boolean, waiter: ResultWaiter<LeaseTimeToLive>): void {
-    if (this.#host.member.isClosing) return waiter.onFailed(errors.stopped)
-    if (this.#host.leadership.isLeader) return this.timeToLiveHere(id, withKeys, waiter)
+    const { member, leadership, leaderCalls, barrier } = this.#host
+    if (member.isClosing) return waiter.onFailed(errors.stopped)
+    if (leadership.isLeader) return this.timeToLiveHere(id, withKeys, waiter)
     const request = new quoratepeer.LeaseTimeToLiveRequest()
     request.id = id
-    request.keys = withKeys
-    const asked = this.#host.leaderCalls.ask({
+    const asked = leaderCalls.ask({
       method: quoratepeer.QueryService.methods.leaseTimeToLive,
       request,
-      local: () => answerOf((here: ResultWaiter<LeaseTimeToLive>) => this.timeToLiveHere(id, withKeys, here)),
-      read: ({ status, ttl, grantedTtl, keys }) => readAnswer(status, () => ({ ttl, grantedTtl, keys })),
+      local: () => answerOf((here: ResultWaiter<LeaseTimeToLive>) => this.timeToLiveHere(id, false, here)),
+      read: ({ status, ttl, grantedTtl }) => readAnswer(status, () => ({ ttl, grantedTtl, keys: [] })),
     })
-    void asked.then((answer) => tell(answer, waiter))
+    void asked.then((answer) => {
+      if (!withKeys || answer.kind !== 'ok' || answer.value.grantedTtl === 0) return tell(answer, waiter)
+      const onReady = (): void => this.#addKeys(id, answer.value, waiter)
+      barrier.wait({ onReady, onFailed: (status) => waiter.onFailed(status) })
+    })
   }
 
   timeToLiveHere(id: LeaseId, withKeys: boolean, waiter: ResultWaiter<LeaseTimeToLive>): void {
@@ -190,14 +202,12 @@ export class LeaseRequests implements LeaseApi {
   }
 
   #timeToLive(id: LeaseId, withKeys: boolean, waiter: ResultWaiter<LeaseTimeToLive>, isCurrent: boolean): void {
-    const outcome = this.#host.lessor.timeToLive(id, this.#host.clock.monotonicMs(), withKeys)
+    const outcome = this.#host.lessor.timeToLive(id, this.#host.leaseClock.nowMs())
     switch (outcome.kind) {
-      case 'ok':
-        return waiter.onResult({
-          ttl: outcome.ttlSeconds,
-          grantedTtl: outcome.grantedTtlSeconds,
-          keys: outcome.keys.map(bytesOfKey),
-        })
+      case 'ok': {
+        const result = { ttl: outcome.ttlSeconds, grantedTtl: outcome.grantedTtlSeconds, keys: [] }
+        return withKeys ? this.#addKeys(id, result, waiter) : waiter.onResult(result)
+      }
       case 'not-found':
         if (isCurrent) return waiter.onResult(NO_SUCH_LEASE)
         return this.#whenCertain({
@@ -209,10 +219,42 @@ export class LeaseRequests implements LeaseApi {
     }
   }
 
-  ids(): readonly LeaseId[] {
-    return this.#host.lessor.list()
+  /** Takes the keys between two entries: a partly applied one has detached only some. */
+  #addKeys(id: LeaseId, result: LeaseTimeToLive, waiter: ResultWaiter<LeaseTimeToLive>): void {
+    const { appliedWaits, lessor } = this.#host
+    appliedWaits.wait({
+      onReady: () => {
+        if (!lessor.has(id)) return waiter.onResult(NO_SUCH_LEASE)
+        this.#list(lessor.keySteps(id), waiter, (keys) => waiter.onResult({ ...result, keys }))
+      },
+      onFailed: (status) => waiter.onFailed(status),
+    })
+  }
+
+  list(caller: Caller, waiter: ResultWaiter<readonly LeaseId[]>): void {
+    const { permissions, lessor } = this.#host
+    this.#whenAllowed(permissions.beginCheck(caller, new etcdserverpb.LeaseLeasesRequest()), waiter, () =>
+      this.#list(lessor.listSteps(), waiter, (ids) => waiter.onResult(ids)),
+    )
+  }
+
+  #list<T>(steps: Steps<T>, waiter: Failable, done: (list: T) => void): void {
+    if (this.#lists >= LISTS_MAX) return waiter.onFailed(errors.tooManyRequests)
+    this.#lists++
+    this.#runner.run(steps, (list) => {
+      this.#lists--
+      done(list)
+    })
+  }
+
+  #whenAllowed(verdict: KeyVerdict, waiter: Failable, proceed: () => void): void {
+    if (isPending(verdict)) this.#runner.run(verdict, (refusal) => this.#whenAllowed(refusal, waiter, proceed))
+    else if (verdict === undefined) proceed()
+    else waiter.onFailed(verdict)
   }
 }
+
+type Failable = Pick<ReadWaiter, 'onFailed'>
 
 /** Errors after which the call is forwarded again, because this member does not lead, or not yet. */
 const NOT_NOW: ReadonlySet<Status> = new Set([errors.notPrimaryLessor, errors.leaderChanged])

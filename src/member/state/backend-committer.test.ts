@@ -38,7 +38,7 @@ const setup = async (pacing = PACING, below = (_bound: number): number => 0) => 
   const backend = new SlowBackend()
   const store = await openStore(backend)
   const rows = new RowBuffer()
-  const machine = { applied: { index: 0 as Index, term: 1 as Term } }
+  const machine = { applied: { index: 0 as Index, term: 1 as Term }, isMidEntry: false }
   const durations: number[] = []
   const fatal: Error[] = []
   const committer = new BackendCommitter({

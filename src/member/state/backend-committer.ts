@@ -1,7 +1,7 @@
 // Writes applied changes to the backend, one atomic batch at a time, when enough changes or enough time have
 // accumulated. Writes are durable through the log and wait for none of this; the backend only shortens recovery.
 
-import { type AppliedPoint, type RowBuffer, collectBatch } from '../../apply/index.js'
+import { type AppliedPoint, type RowBuffer, type StateMachine, collectBatch } from '../../apply/index.js'
 import type { Backend, BackendView, Clock, Histogram, LogSnapshot, Random, Timer } from '../../env/index.js'
 import type { Store } from '../../mvcc/index.js'
 
@@ -36,13 +36,24 @@ interface CaptureWaiter {
   readonly reject: (error: Error) => void
 }
 
+interface Wait {
+  readonly over: Promise<void>
+  readonly end: () => void
+}
+
+function newWait(): Wait {
+  let end = (): void => undefined
+  const over = new Promise<void>((resolve) => (end = resolve))
+  return { over, end }
+}
+
 /** The backend lacks applied changes: a write failed, or the member stopped first. */
 export class CommitFailed extends Error {
   override readonly name = 'CommitFailed'
 }
 
 export class BackendCommitter {
-  readonly #machine: { readonly applied: AppliedPoint }
+  readonly #machine: Pick<StateMachine, 'applied' | 'isMidEntry'>
   readonly #store: Store
   readonly #rows: RowBuffer
   readonly #backend: Backend
@@ -67,7 +78,9 @@ export class BackendCommitter {
   #onRelief: (() => void) | undefined
   #failure: CommitFailed | undefined
   /** Set while no batch may begin. */
-  #paused: { readonly over: Promise<void>; readonly end: () => void } | undefined
+  #paused: Wait | undefined
+  /** Set while a batch is due and waits for the end of a partly applied entry. */
+  #postponed: Wait | undefined
   #closed = false
 
   /**
@@ -75,7 +88,7 @@ export class BackendCommitter {
    * starts a batch.
    */
   constructor(options: {
-    machine: { readonly applied: AppliedPoint }
+    machine: Pick<StateMachine, 'applied' | 'isMidEntry'>
     store: Store
     rows: RowBuffer
     backend: Backend
@@ -118,6 +131,13 @@ export class BackendCommitter {
     this.#onRelief = listener
     void this.#start()
     return true
+  }
+
+  /** Called between two entries. Begins a postponed batch at once, or a run of large entries would starve it. */
+  onEntryApplied(): void {
+    if (this.#postponed === undefined) return
+    this.#endPostponement()
+    void this.#start()
   }
 
   /** Called after applying `operations` entries. */
@@ -172,9 +192,7 @@ export class BackendCommitter {
 
   /** Stops new batches until `resume`. Resolves when none is running. */
   async pause(): Promise<void> {
-    let end = (): void => undefined
-    const over = new Promise<void>((resolve) => (end = resolve))
-    this.#paused = { over, end }
+    this.#paused = newWait()
     this.#timer?.cancel()
     this.#timer = undefined
     await this.#running
@@ -199,6 +217,7 @@ export class BackendCommitter {
     this.#failure ??= new CommitFailed('the member has stopped')
     this.#dropCaptures(this.#failure)
     this.#endPause()
+    this.#endPostponement()
   }
 
   /** Stops automatic batches, and resolves when the running one is done. */
@@ -230,9 +249,17 @@ export class BackendCommitter {
     this.#paused = undefined
   }
 
-  /** Returns the running batch or starts one; during a pause, returns its end. Never rejects. */
+  #endPostponement(): void {
+    this.#postponed?.end()
+    this.#postponed = undefined
+  }
+
+  /** Returns the running batch or starts one; during a pause or an entry, returns its end. Never rejects. */
   #start(): Promise<void> {
     if (this.#running === undefined && this.#paused !== undefined) return this.#paused.over
+    if (this.#running === undefined && this.#machine.isMidEntry && this.#failure === undefined) {
+      return (this.#postponed ??= newWait()).over
+    }
     this.#running ??= this.#write().finally(() => (this.#running = undefined))
     return this.#running
   }

@@ -34,8 +34,11 @@ export function decodeLogged(data: Uint8Array): etcdserverpb.InternalRaftRequest
   }
 }
 
-/** `holds` judges one compare. @throws MalformedMessage also for a request without a transaction */
-export function readDeepRequest(data: Uint8Array, holds: (compare: etcdserverpb.Compare) => boolean): DeepRequest {
+/**
+ * `holds` tells the result of a compare by its position in `DeepRequest.request`.
+ * @throws MalformedMessage also for a request without a transaction
+ */
+export function readDeepRequest(data: Uint8Array, holds: (position: number) => boolean): DeepRequest {
   const r = new Reader(data, 0, data.length, DEPTH_MAX)
   while (r.pos < data.length) {
     const before = r.pos
@@ -63,7 +66,7 @@ interface Level {
   holds: boolean
 }
 
-function readTxn(r: Reader, end: number, holds: (compare: etcdserverpb.Compare) => boolean) {
+function readTxn(r: Reader, end: number, holds: (position: number) => boolean) {
   const all = new TwoLevels()
   const chosen = new TwoLevels()
   const levels: Level[] = [{ end, isChosen: true, holds: true }]
@@ -75,9 +78,8 @@ function readTxn(r: Reader, end: number, holds: (compare: etcdserverpb.Compare) 
     const tag = r.tag(level.end)
     const stop = r.stop(level.end)
     if (tag === TXN_COMPARE) {
-      const compare = CompareCodec.decode(r.bytes, r.pos, stop)
-      all.txn.compare.push(compare)
-      if (level.isChosen) level.holds &&= holds(compare)
+      if (level.isChosen) level.holds &&= holds(all.txn.compare.length)
+      all.txn.compare.push(CompareCodec.decode(r.bytes, r.pos, stop))
     } else if (tag === TXN_SUCCESS || tag === TXN_FAILURE) {
       const isChosen = level.isChosen && level.holds === (tag === TXN_SUCCESS)
       if (r.pos < stop && r.bytes[r.pos] === OP_TXN) {

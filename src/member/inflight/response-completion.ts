@@ -1,0 +1,36 @@
+// Reads the ranges and previous values of a write's response. Only the member where a client waits has such a waiter, so
+// other members and replays of the log read nothing.
+
+import { type AppliedResponse, type ApplyOutcome, succeeded } from '../../apply/index.js'
+import type { Status } from '../../env/index.js'
+import type { etcdserverpb } from '../../proto/index.js'
+import type { ProposalWaiter, ResultWaiter } from '../api.js'
+import type { Reads } from '../reads.js'
+
+/** Tells whether the outcome of `request` may have `reads`. */
+export const mayRead = ({ txn, put, deleteRange }: etcdserverpb.InternalRaftRequest): boolean =>
+  txn !== undefined || put?.prevKv === true || deleteRange?.prevKv === true
+
+export class ResponseCompletion implements ProposalWaiter, ResultWaiter<AppliedResponse> {
+  readonly #reads: Pick<Reads, 'complete'>
+  readonly #waiter: ProposalWaiter
+
+  constructor(reads: Pick<Reads, 'complete'>, waiter: ProposalWaiter) {
+    this.#reads = reads
+    this.#waiter = waiter
+  }
+
+  onApplied(outcome: ApplyOutcome): void {
+    const { response, reads } = outcome
+    if (response === undefined || reads === undefined) this.#waiter.onApplied(outcome)
+    else this.#reads.complete(response, reads, this)
+  }
+
+  onResult(response: AppliedResponse): void {
+    this.#waiter.onApplied(succeeded(response))
+  }
+
+  onFailed(status: Status): void {
+    this.#waiter.onFailed(status)
+  }
+}
