@@ -22,8 +22,10 @@ const KEY_HEAP_BYTES = 34
 /** The key's record, and its place in a leaf that is partly full. */
 const KEY_PAGE_BYTES = 58
 /** The objects of a deleted key until a compaction, and of each revision in them. */
-const GENERATION_BYTES = 300
-const GENERATION_REVISION_BYTES = 20
+const GENERATION_BYTES = 162
+const GENERATION_REVISION_BYTES = 24
+/** Growth of the index by the deletion of a key without history. */
+export const DELETED_KEY_BYTES = GENERATION_BYTES + 2 * GENERATION_REVISION_BYTES
 /** A chunk in the directory, and its row's locator in the backend. */
 const CHUNK_HEAP_BYTES = 190
 const LEASE_BYTES = 480

@@ -320,8 +320,9 @@ export class KeyRecord {
 
   /** Deletes the key, which must be live. */
   tombstone(main: number, sub: number): void {
-    const revisions = this.#records.chains.triples(this.#older)
-    revisions.push(this.main, this.sub, this.sizeBytes, main, sub, 0)
+    // No `push`: it would leave room for 19 more numbers in each deleted key.
+    const last = [this.main, this.sub, this.sizeBytes, main, sub, 0]
+    const revisions = this.#older === NO_CHAIN ? last : this.#records.chains.triples(this.#older).concat(last)
     this.#addEnded(new EndedGeneration(this.create, this.version + 1, revisions))
     this.#dropOlder()
     this.set(0, 0, 0, 0)

@@ -6,14 +6,14 @@ import { MemoryBudget } from './memory-budget.js'
 import { StoreMemory } from './store-memory.js'
 
 const MIB = 2 ** 20
-const KEYS = 40
+const KEYS = 400
 
 /** Its index takes 39 MiB. */
 const backend = new MemoryBackend()
 const store = await openStore(backend)
 for (let i = 0; i < KEYS; i++) {
   const txn = store.beginWrite()
-  txn.put(key(`${i}/`.padEnd(1_000_000, 'x')), new Uint8Array(0), NO_LEASE)
+  txn.put(key(`${i}/`.padEnd(100_000, 'x')), new Uint8Array(0), NO_LEASE)
   txn.end()
 }
 await commit(store, backend)
