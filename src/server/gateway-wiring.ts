@@ -57,8 +57,12 @@ export class LateGateway {
   }
 
   async #load(): Promise<Gateway> {
-    const { Gateway } = await import('../gateway/index.js')
-    const { clock, invoker, receiveBytesMax, partialRequestBytes } = this.#wiring
+    const { GATEWAY_LIMITS, Gateway } = await import('../gateway/index.js')
+    const { clock, invoker, receiveBytesMax } = this.#wiring
+    const partialRequestBytes = Math.min(
+      this.#wiring.partialRequestBytes ?? Infinity,
+      GATEWAY_LIMITS.partialRequestBytes,
+    )
     const options = { clock, invoker, receiveBytesMax, stoppedStatus: errors.stopped, peerOf: addressOf, commonNameOf }
     this.#gateway = new Gateway({ ...options, partialRequestBytes })
     if (this.#isClosed) this.#gateway.close()
