@@ -44,45 +44,35 @@ t.test('the young generation stops growing at the limit, unless a flag sets its 
   t.ok(largestYoungGeneration(true, '--max_semi_space_size=16') > 16, 'in the other spelling')
 })
 
-/**
- * Counts full collections in a process that replaces 40 MiB of objects fifteen times, and whose V8 prefers slow growth.
- */
-function fullCollections(isBounded: boolean, nodeFlags: readonly string[] = []): number {
+/** Returns the flags that V8 is given while the heap has each of these sizes in turn, and what V8 prints about them. */
+function growthFlags(heapMibs: readonly number[], nodeFlags: readonly string[] = []): [flags: string, stderr: string] {
   const url = new URL('./v8-settings.js', import.meta.url).href
   const script = `
-    import { PerformanceObserver, constants } from 'node:perf_hooks'
-    import { setFlagsFromString } from 'node:v8'
+    import { syncBuiltinESMExports } from 'node:module'
+    import v8 from 'node:v8'
     import { boundFullCollections } from ${JSON.stringify(url)}
-    // As V8 decides by itself after a quiet time; the text of this script is among the arguments that are looked at.
-    if (${nodeFlags.length} === 0) setFlagsFromString('--heap-' + 'growing-percent=12')
-    if (${isBounded}) boundFullCollections()
-    const kept = Array.from({ length: 400_000 }, (_, i) => ({ i, key: [i] }))
-    let count = 0
-    new PerformanceObserver((list) => {
-      for (const { detail } of list.getEntries()) if (detail.kind === constants.NODE_PERFORMANCE_GC_MAJOR) count++
-    }).observe({ entryTypes: ['gc'] })
-    let made = 0
-    const turn = () => {
-      for (let i = 0; i < 4000; i++, made++) kept[made % kept.length] = { i, key: [i] }
-      if (made < 15 * kept.length) setImmediate(turn)
-      else setTimeout(() => process.stdout.write(String(count)), 100)
-    }
-    // The first look was at an empty heap.
-    setTimeout(turn, 1500)`
+    const sizes = ${JSON.stringify(heapMibs)}
+    const { setFlagsFromString } = v8
+    v8.setFlagsFromString = (flag) => (console.log(flag), setFlagsFromString(flag))
+    v8.getHeapStatistics = () => ({ used_heap_size: sizes.shift() * ${MIB} })
+    syncBuiltinESMExports()
+    let look
+    globalThis.setInterval = (callback) => ((look = callback), { unref() {} })
+    boundFullCollections()
+    while (look !== undefined && sizes.length > 0) look()`
   const args = [...nodeFlags, '--input-type=module', '-e', script]
-  return Number(execFileSync(process.execPath, args, { encoding: 'utf8' }))
+  const { stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
+  return [stdout, stderr]
 }
 
-t.test('the limit makes full collections rarer', async (t) => {
+t.test('the growth between full collections follows the size of the heap, unless a flag sets it', async (t) => {
   t.equal(growthPercent(0), 300)
   t.equal(growthPercent(64 * MIB), 200)
   t.equal(growthPercent(1024 * MIB), 50)
   t.same([growthPercent(128 * MIB, 32 * MIB), growthPercent(1024 * MIB, 32 * MIB)], [25, 10], 'with little memory')
-  const before = fullCollections(false)
-  const bounded = fullCollections(true)
-  t.ok(bounded < before, `${bounded} instead of ${before}`)
-  const told = fullCollections(true, ['--heap-growing-percent=10'])
-  t.ok(told > bounded, `${told} when Node.js was told`)
+  const flags = [300, 200, 50].map((percent) => `--heap-growing-percent=${percent}\n`).join('')
+  t.same(growthFlags([8, 64, 66, 1024]), [flags, ''], 'V8 accepts them; a small change sets none')
+  t.same(growthFlags([8, 64], ['--heap-growing-percent=10']), ['', ''])
 })
 
 t.test('V8 accepts the flags of keepYoungObjectsYoung', async (t) => {
