@@ -3,6 +3,7 @@ import t from 'tap'
 import { NO_LEASE } from '../base/index.js'
 import { seededRandom } from '../base/testing.js'
 import { HandClock } from '../env/testing.js'
+import { RangeQuery } from './range.js'
 import { revisionKey } from './revision-key.js'
 import { scanRevisions } from './revision-rows.js'
 import type { Store, StoreOptions } from './store.js'
@@ -19,15 +20,12 @@ class Rig {
   readonly disk
   readonly failures: unknown[] = []
   store!: Store
-  /** Reads from the disk wait for it too. */
-  gate = Promise.resolve()
   steps = 0
   passes = 0
 
   constructor(rows = new MemoryBackend()) {
     this.rows = rows
     this.disk = coldBackend(rows, async () => {
-      await this.gate
       for (let turns = this.random.below(3); turns > 0; turns--) await this.clock.yieldTurn()
     })
   }
@@ -75,11 +73,17 @@ class Rig {
     return ended
   }
 
-  /** Stops reads from the disk until the returned function is called. */
-  stall(): () => void {
-    let open = (): void => undefined
-    this.gate = new Promise((resolve) => (open = resolve))
-    return open
+  /** The scan after `skipped` further ones delivers nothing until the returned function is called. */
+  stallScan(skipped = 0): () => void {
+    const { disk } = this
+    const scan = disk.scan.bind(disk)
+    let resume = (): void => undefined
+    const resumed = new Promise<void>((resolve) => (resume = resolve))
+    disk.scan = async function* (...range) {
+      const isStalled = skipped-- === 0
+      for await (const slice of scan(...range)) yield isStalled ? resumed.then(() => slice) : slice
+    }
+    return resume
   }
 }
 
@@ -174,12 +178,14 @@ t.test('compactions that queue up share one pass, as far as reads allow', async 
   const { store } = rig
   await history(rig)
   for (const at of [100, 200, 300, 400]) store.compact(at)
-  const resume = rig.stall()
+  const resume = rig.stallScan()
   const hash = store.hashKv(0)
   const swept = [500, 600, 700].map((at) => store.compact(at).swept)
+  await rig.clock.advance(1000)
+  t.same([rig.passes, store.isCompacting], [2, true], 'the last three wait for the hash')
   resume()
   await rig.finish(Promise.all(swept))
-  t.ok(rig.passes <= 3, `${rig.passes} passes`)
+  t.equal(rig.passes, 3)
   t.match(store.compactionHashes(), { length: 1, 0: { hashRevision: 100 } })
   const single = await new Rig().open()
   await history(single)
@@ -223,12 +229,12 @@ t.test('drops a fetched row whose chunk was extended meanwhile', async (t) => {
   await commit(rig.store, rig.rows)
   const cold = await new Rig(rig.rows).open({ cacheBytes: 2000 })
   const { store } = cold
-  const resume = cold.stall()
+  const resume = cold.stallScan()
   const { swept } = store.compact(store.revision)
   await cold.turn()
   t.equal(cold.disk.reading, 1)
   // The read brings the row into memory, where it grows until the cache has no room for it.
-  store.get(key('k0'), store.revision)
+  store.rangeSync(new RangeQuery(key('k0'), undefined))
   cold.put(1, 3000, 2)
   await commit(store, cold.rows)
   t.equal(store.cachedBytes, 0)
@@ -248,14 +254,23 @@ t.test('a missing cold row fails the pass and the hash', async (t) => {
   t.match(rig.failures, [{ name: 'CorruptStore' }])
 })
 
-t.test('closing waits for the rows that are being fetched', async (t) => {
-  const rig = await new Rig().open({ cacheBytes: 0 })
-  await history(rig)
-  rig.store.compact(500)
-  void rig.store.hashKv(0)
-  await rig.turn()
-  await rig.finish(rig.store.close(), false)
-  t.equal(rig.disk.reading, 0)
+t.test('closing waits for the rows that a pass or a hash fetches ahead', async (t) => {
+  for (const isHash of [false, true]) {
+    const rig = await new Rig().open({ cacheBytes: 0, compactionBatchLimit: 1 })
+    rig.put(8, MIB)
+    await commit(rig.store, rig.rows)
+    const resume = rig.stallScan(1)
+    const { scans } = rig.disk
+    void (isHash ? rig.store.hashKv(0) : rig.store.compact(rig.store.revision))
+    while (rig.disk.scans < scans + 2) await rig.turn(1)
+    let isClosed = false
+    const closed = rig.store.close().then(() => (isClosed = true))
+    await rig.clock.settle()
+    t.notOk(isClosed)
+    resume()
+    await rig.finish(closed, false)
+    t.equal(rig.disk.reading, 0)
+  }
 })
 
 t.test('a crash at any point of a shared pass over cold rows leaves the same store', async (t) => {

@@ -1,0 +1,46 @@
+// Writers and a compaction near the quota, in a cluster.
+import t from 'tap'
+import { seededRandom } from '../base/testing.js'
+import { MEMBER } from '../env/index.js'
+import { MemoryBackend } from '../mvcc/testing.js'
+import { errors, etcdserverpb } from '../proto/index.js'
+import { peerQueryService } from '../rpc/index.js'
+import { compactionRequest } from './requests.js'
+import { type ClusterNode, SimCluster } from './testing-cluster.js'
+import { Told } from './testing.js'
+
+const put = ({ member }: ClusterNode, name: string, valueBytes: number): Told => {
+  const request = new etcdserverpb.InternalRaftRequest()
+  request.put = new etcdserverpb.PutRequest()
+  request.put.key = Buffer.from(name)
+  request.put.value = new Uint8Array(valueBytes)
+  const told = new Told()
+  member.propose(request, MEMBER, told)
+  return told
+}
+
+/** Fills three quarters of the quota with live keys, then dead revisions; then each member is asked for a sixth more. */
+const burst = async (compacts: boolean) => {
+  const world = { serve: peerQueryService, newBackend: () => new MemoryBackend(), newRandom: seededRandom }
+  const cluster = new SimCluster(world, { quotaBytes: 3_000_000 })
+  const nodes = await cluster.boot('a', 'b', 'c')
+  const { clock } = cluster
+  const leader = cluster.leader!
+  for (let i = 0; i < 1100; i++) put(leader, `k${i}`, 1)
+  for (let i = 0; i < 44; i++) put(leader, 'large', 50_000)
+  await clock.advance(500)
+  if (compacts) void leader.member.proposeAsync(compactionRequest(leader.member.revision))
+  await clock.settle()
+  const told = nodes.flatMap((node) => Array.from({ length: 10 }, () => put(node, 'large', 50_000)))
+  await clock.advance(1000)
+  return { results: new Set(told.map(({ last }) => last)), alarms: leader.state.alarms.list().length }
+}
+
+t.test('writers wait for a compaction that makes room for them', async (t) => {
+  t.same(await burst(true), { results: new Set(['ok']), alarms: 0 })
+})
+
+t.test('without a compaction the same writers raise NOSPACE', async (t) => {
+  const { results, alarms } = await burst(false)
+  t.ok(results.has(errors.noSpace.message) && alarms > 0)
+})
