@@ -134,6 +134,16 @@ t.test('small responses get new credit first, and the reserved part of the windo
   t.equal(get.end, 'status 0')
 })
 
+t.test('a small source waits for no pull of large ones', async (t) => {
+  const bench = new Bench()
+  const client = bench.connect()
+  for (let i = 0; i < 20; i++) list(bench, client, MIB).source.isSlow = true
+  await bench.clock.settle()
+  const gets = Array.from({ length: 20 }, () => list(bench, client, 1000))
+  await bench.clock.settle()
+  t.ok(gets.every(({ exchange, source }) => exchange.end === 'status 0' && source.closeCount === 1))
+})
+
 t.test('small responses do not starve a large one', async (t) => {
   const bench = new Bench()
   const client = bench.connect(OPEN_WINDOW, 0)

@@ -302,6 +302,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     if (this.#isClosed) return
     this.#resetUnended()
     this.sender.endTurn()
+    this.sender.pullSmall()
     this.#flush(false, HTTP2_LIMITS.turnBytes)
     this.#afterWriting()
   }

@@ -47,7 +47,7 @@ export const HTTP2_LIMITS = {
   reservedWindowBytes: 4096,
   /** Bytes of large responses that one connection writes before the next one has its turn. */
   sliceBytes: 256 * 1024,
-  /** Unanswered pulls of a connection's sources. Beyond: the others wait. */
+  /** Unanswered pulls of a connection's large sources, and pulls of its small ones per turn. Beyond: the others wait. */
   pulls: 8,
   /** Pulled bytes of a connection that wait for windows. Beyond: no source is pulled. */
   pulledBytes: 32 * 1024 * 1024,

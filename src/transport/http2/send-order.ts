@@ -1,21 +1,24 @@
 // Decides which stream of a connection sends the next frame, and which source is pulled next.
 //
-// A stream with queued bytes and an open window waits in one of four queues, each served in turn:
+// A stream with queued bytes and an open window waits in one of five queues, each served in turn:
 //
 //   small    at most `smallBytes` are queued   goes first
-//   large    more than that, in memory         shares the rest with `pulled`
+//   urgent   its source is that small          is pulled at once, then joins `small`
+//   large    more are queued, in memory        shares the rest with `pulled`
 //   pulled   its source has delivered bytes
 //   starved  its source has to be pulled       is pulled once `pulled` is empty
 //
-// Invariant: while windows are open, the results of at most `pulls` pulls are in memory, however many streams there are.
+// Invariant: while windows are open, the results of at most `pulls` large pulls are in memory, however many streams there are.
 // Pulling each stream at its place in one common queue would keep one result for every stream.
 
 import { RingQueue } from '../../base/index.js'
 import { HTTP2_LIMITS } from './limits.js'
+import { isSmall } from './send-queue.js'
 import type { Http2Stream } from './stream.js'
 
 export class SendOrder {
   readonly #small = new RingQueue<Http2Stream>()
+  readonly #urgent = new RingQueue<Http2Stream>(4)
   readonly #large = new RingQueue<Http2Stream>(4)
   readonly #pulled = new RingQueue<Http2Stream>(4)
   readonly #starved = new RingQueue<Http2Stream>(4)
@@ -25,6 +28,10 @@ export class SendOrder {
 
   get hasSmall(): boolean {
     return this.#small.length > 0
+  }
+
+  get hasUrgent(): boolean {
+    return this.#urgent.length > 0
   }
 
   get hasLarge(): boolean {
@@ -47,8 +54,9 @@ export class SendOrder {
     const { source } = queue
     if (source?.isPulling === true) return false
     stream.isReady = true
-    if (source !== undefined) (source.readyBytes > 0 ? this.#pulled : this.#starved).push(stream)
-    else (queue.sizeBytes <= HTTP2_LIMITS.smallBytes ? this.#small : this.#large).push(stream)
+    if (source === undefined) (queue.sizeBytes <= HTTP2_LIMITS.smallBytes ? this.#small : this.#large).push(stream)
+    else if (isSmall(source)) (source.readyBytes > 0 ? this.#small : this.#urgent).push(stream)
+    else (source.readyBytes > 0 ? this.#pulled : this.#starved).push(stream)
     return true
   }
 
@@ -59,6 +67,10 @@ export class SendOrder {
 
   nextSmall(): Http2Stream | undefined {
     return leave(this.#small)
+  }
+
+  nextUrgent(): Http2Stream | undefined {
+    return leave(this.#urgent)
   }
 
   nextLarge(): Http2Stream | undefined {

@@ -2,11 +2,16 @@
 
 import { type LentBytes, RingQueue } from '../../base/index.js'
 import { SourceReader } from '../../calls/index.js'
+import { HTTP2_LIMITS } from './limits.js'
+
+/** A small source is pulled whatever others hold, so it counts like bytes in memory from the start. */
+export const isSmall = (source: SourceReader): boolean => source.sizeBytes <= HTTP2_LIMITS.smallBytes
+const isHeld = (source: SourceReader): boolean => source.isInMemory || isSmall(source)
 
 export class SendQueue {
   /** All bytes, those that sources have yet to produce included. */
   sizeBytes = 0
-  /** Bytes of pieces, and of sources that are in memory as a whole. */
+  /** Bytes of pieces, and of sources that are small or in memory as a whole. */
   heldBytes = 0
   sourceCount = 0
   /** The sender's last readings of `sourceCount`, `heldBytes` and `pulledBytes`, which its totals contain. */
@@ -28,7 +33,7 @@ export class SendQueue {
   /** Bytes that were produced by a pull and are not sent yet. */
   get pulledBytes(): number {
     const { source } = this
-    return source === undefined || source.isInMemory ? 0 : source.readyBytes
+    return source === undefined || isHeld(source) ? 0 : source.readyBytes
   }
 
   /** True when a part of a source's message was taken, but not all of it. */
@@ -42,7 +47,7 @@ export class SendQueue {
     const isSource = item instanceof SourceReader
     const sizeBytes = isSource ? item.sizeBytes : item.length
     this.sizeBytes += sizeBytes
-    if (!isSource || item.isInMemory) this.heldBytes += sizeBytes
+    if (!isSource || isHeld(item)) this.heldBytes += sizeBytes
     if (isSource) this.sourceCount++
   }
 
@@ -66,7 +71,7 @@ export class SendQueue {
       const item = this.#items.peek()!
       if (item instanceof SourceReader) {
         item.take(end - pos, out, pos)
-        if (item.isInMemory) this.heldBytes -= end - pos
+        if (isHeld(item)) this.heldBytes -= end - pos
         if (item.leftBytes > 0) return
         this.#items.shift()
         this.sourceCount--

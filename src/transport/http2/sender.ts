@@ -15,7 +15,7 @@ import {
   writeFrameHead,
 } from './protocol.js'
 import { SendOrder } from './send-order.js'
-import { SendQueue } from './send-queue.js'
+import { SendQueue, isSmall } from './send-queue.js'
 import type { Http2Stream, SourceWriter } from './stream.js'
 
 /**
@@ -50,7 +50,7 @@ export class Sender implements SourceWriter {
   #admittedBytes = 0
   #pulledBytes = 0
   #sourceCount = 0
-  /** Unanswered pulls. */
+  /** Unanswered pulls of large sources. */
   #pulls = 0
   /**
    * Body bytes written directly to the output in this turn: a socket that takes everything at once must not get
@@ -193,17 +193,17 @@ export class Sender implements SourceWriter {
   writeSource(stream: Http2Stream, prefix: Uint8Array, source: MessageSource): void {
     const queue = (stream.queue ??= new SendQueue())
     const onPulled = (): void => {
-      this.#pulls--
+      if (!isSmall(reader)) this.#pulls--
       this.#count(stream, queue)
       this.#order.add(stream)
       this.#owner.onQueued()
     }
-    const reader = new SourceReader(
+    const reader: SourceReader = new SourceReader(
       source,
       {
         onPulled,
         onPullFailed: (status) => {
-          this.#pulls--
+          if (!isSmall(reader)) this.#pulls--
           this.#owner.onQueued()
           stream.reader?.onSourceFailed?.(status)
         },
@@ -218,7 +218,7 @@ export class Sender implements SourceWriter {
   dropSources(stream: Http2Stream): void {
     const { queue } = stream
     if (queue === undefined || queue.sourceCount === 0) return
-    if (queue.source?.isPulling === true) this.#pulls--
+    if (queue.source?.isPulling === true && !isSmall(queue.source)) this.#pulls--
     queue.dropSources()
     this.#count(stream, queue)
     this.#owner.onQueued()
@@ -284,12 +284,21 @@ export class Sender implements SourceWriter {
     return this.#pulledBytes < HTTP2_LIMITS.pulledBytes
   }
 
-  /** Pulls the next source, if one may be pulled. Returns the cost, as `SourceReader.pull` does. */
+  /** Pulls the next large source, if one may be pulled. Returns the cost, as `SourceReader.pull` does. */
   pull(): number {
-    const stream = this.canPull ? this.#order.nextStarved() : undefined
-    const source = stream?.queue?.source
-    if (source === undefined || stream!.isClosed || stream!.sendWindow <= 0) return 0
-    this.#pulls++
+    return this.canPull ? this.#pull(this.#order.nextStarved()!) : 0
+  }
+
+  /** Pulls a bounded number of small sources. */
+  pullSmall(): void {
+    for (let i = 0; i < HTTP2_LIMITS.pulls && this.#order.hasUrgent; i++) this.#pull(this.#order.nextUrgent()!)
+    if (this.#order.hasUrgent) this.#owner.onQueued()
+  }
+
+  #pull(stream: Http2Stream): number {
+    const source = stream.queue?.source
+    if (source === undefined || stream.isClosed || stream.sendWindow <= 0) return 0
+    if (!isSmall(source)) this.#pulls++
     return source.pull()
   }
 
