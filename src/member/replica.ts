@@ -153,6 +153,7 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
       ...{ clock, ids, driver, leadership, committer, causes },
       timeoutMs: options.requestTimeoutMs,
       requestBytesMax: options.maxRequestBytes,
+      bytesMax: options.memory?.proposalBytes,
       durations: new RequestDurations(parts.metrics),
       accounts: parts.accounts,
       throttle: new QuotaThrottle({ ...parts, quotaBytes: options.quotaBytes }),
@@ -169,13 +170,14 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
       installing: metrics.installing,
       onInstalled: (point) => this.#installed(point),
     }))
+    this.#retention = startRetention(parts, options.snapshot.catchUpEntries, options.memory)
     this.logSnapshots = new LogSnapshots({
       ...{ clock, logger, committer, snapshots, describe, onFatal },
       log: started.log,
       policy: options.snapshot,
       lastIndex: started.recovered.snapshot?.index ?? NO_INDEX,
+      bytesSinceLast: this.#retention.bytes,
     })
-    this.#retention = startRetention(parts, options.snapshot.catchUpEntries, options.memory)
     this.#dropEntries()
     this.databaseSnapshots = new DatabaseSnapshots({
       clock,

@@ -26,7 +26,7 @@ export class LogSnapshots {
   readonly #snapshots: { readonly isInFlight: boolean }
   readonly #onFatal: (error: Error) => void
   #lastIndex: Index
-  #bytesSinceLast = 0
+  #bytesSinceLast: number
   #running: Promise<void> | undefined
   #closed = false
 
@@ -42,6 +42,8 @@ export class LogSnapshots {
     policy: Pick<SnapshotPolicy, 'everyEntries' | 'everyBytes'>
     logger: Logger
     lastIndex: Index
+    /** Size of the entries after `lastIndex` that earlier runs applied. Without it each restart would lengthen the log. */
+    bytesSinceLast?: number
     snapshots: { readonly isInFlight: boolean }
     onFatal: (error: Error) => void
   }) {
@@ -51,6 +53,7 @@ export class LogSnapshots {
     this.#policy = options.policy
     this.#logger = options.logger
     this.#lastIndex = options.lastIndex
+    this.#bytesSinceLast = options.bytesSinceLast ?? 0
     this.#snapshots = options.snapshots
     this.#onFatal = options.onFatal
   }
