@@ -3,12 +3,13 @@
 import { crc32c } from '@node-rs/crc32'
 import { EMPTY_BYTES } from '../base/index.js'
 import { BUCKETS, type Clock, type RowSource } from '../env/index.js'
+import { STEP_BYTES, STEP_REVISIONS } from './hash.js'
 import { LOST_PUTS_KEY } from './lost-puts.js'
 import { scanRevisions } from './revision-rows.js'
 
 /** Rows of `meta` whose values may differ between members, or that etcd does not have. */
 const IGNORED = new Set(['consistent_index', 'term', 'storageVersion', LOST_PUTS_KEY.toString()])
-/** Bytes hashed in one turn: a few milliseconds with the smallest rows. */
+/** Small, since a slice of chunks becomes an object for each revision. */
 const SLICE_BYTES = 64 * 1024
 
 /**
@@ -17,6 +18,8 @@ const SLICE_BYTES = 64 * 1024
  */
 export const hashBackend = async (source: RowSource, clock: Pick<Clock, 'yieldTurn'>): Promise<number> => {
   let crc = 0
+  let turnRows = 0
+  let turnBytes = 0
   for (const bucket of BUCKETS) {
     crc = crc32c(bucket, crc)
     const slices =
@@ -25,8 +28,11 @@ export const hashBackend = async (source: RowSource, clock: Pick<Clock, 'yieldTu
       for (const { key, value } of slice) {
         if (bucket === 'meta' && IGNORED.has(Buffer.from(key).toString('latin1'))) continue
         crc = crc32c(value, crc32c(key, crc))
+        turnBytes += key.length + value.length
+        if (++turnRows < STEP_REVISIONS && turnBytes < STEP_BYTES) continue
+        turnRows = turnBytes = 0
+        await clock.yieldTurn()
       }
-      await clock.yieldTurn()
     }
   }
   return crc

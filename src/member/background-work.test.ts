@@ -1,4 +1,4 @@
-// Writers and a compaction near the quota, in a cluster.
+// Writers beside background work, in a cluster: a compaction near the quota, and the hash of the whole store.
 import t from 'tap'
 import { seededRandom } from '../base/testing.js'
 import { MEMBER } from '../env/index.js'
@@ -8,6 +8,8 @@ import { peerQueryService } from '../rpc/index.js'
 import { compactionRequest } from './requests.js'
 import { type ClusterNode, SimCluster } from './testing-cluster.js'
 import { Told } from './testing.js'
+
+const WORLD = { serve: peerQueryService, newBackend: () => new MemoryBackend(), newRandom: seededRandom }
 
 const put = ({ member }: ClusterNode, name: string, valueBytes: number): Told => {
   const request = new etcdserverpb.InternalRaftRequest()
@@ -19,10 +21,9 @@ const put = ({ member }: ClusterNode, name: string, valueBytes: number): Told =>
   return told
 }
 
-/** Fills three quarters of the quota with live keys, then dead revisions; then each member is asked for a sixth more. */
+/** Fills three quarters of the quota, mostly with dead revisions; then each member is asked for a sixth more. */
 const burst = async (compacts: boolean) => {
-  const world = { serve: peerQueryService, newBackend: () => new MemoryBackend(), newRandom: seededRandom }
-  const cluster = new SimCluster(world, { quotaBytes: 3_000_000 })
+  const cluster = new SimCluster(WORLD, { quotaBytes: 3_000_000 })
   const nodes = await cluster.boot('a', 'b', 'c')
   const { clock } = cluster
   const leader = cluster.leader!
@@ -44,3 +45,24 @@ t.test('without a compaction the same writers raise NOSPACE', async (t) => {
   const { results, alarms } = await burst(false)
   t.ok(results.has(errors.noSpace.message) && alarms > 0)
 })
+
+t.test(
+  'Maintenance.Hash takes several turns, and covers the state at its start whatever is written meanwhile',
+  async (t) => {
+    const cluster = new SimCluster(WORLD)
+    const [node] = await cluster.boot('a')
+    const { clock } = cluster
+    for (let i = 0; i < 50; i++) put(node!, `k${i}`, 90_000)
+    await clock.advance(500)
+    const quiet = await cluster.drive(node!.member.hash())
+    const progress = { isOver: false, turns: 0 }
+    const busy = node!.member.hash().finally(() => (progress.isOver = true))
+    for (await clock.turn(); !progress.isOver; progress.turns++) {
+      put(node!, 'later', 1)
+      await clock.turn()
+    }
+    t.ok(progress.turns >= 3, `${progress.turns} turns`)
+    t.equal(await busy, quiet)
+    t.not(await cluster.drive(node!.member.hash()), quiet)
+  },
+)
