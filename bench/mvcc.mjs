@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { OPEN_END, RangeQuery, Store } from '../dist/mvcc/index.js'
+import { startRange } from '../dist/mvcc/testing.js'
 import { openStoreIn } from '../dist-test/test/support/disk-store.js'
 import { folderBytes } from './support/bench-server.mjs'
 
@@ -160,7 +161,7 @@ say('  processor', Math.round(cpuMs() - startedCpu), 'ms')
 say('  longest stall', Math.round(openStall), 'ms')
 memory('restored')
 
-const range = (query) => new Promise((resolve) => store.range(query, resolve))
+const range = (query) => new Promise((resolve) => startRange(store, query, resolve))
 const query = (end, set) => Object.assign(new RangeQuery('\0', end), set)
 for (const [name, set] of [
   ['count all', { countOnly: true }],

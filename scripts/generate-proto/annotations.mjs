@@ -222,8 +222,6 @@ export const TYPE_NAMES = { 'authpb.Permission.Type': 'PermissionType', 'snappb.
  * and file.
  */
 export const JSON_OPTIONS = {
-  // Services also return a form that is already encoded.
-  'etcdserverpb.RangeResponse': { plain: ['plainRangeResponse', 'range-answer'] },
   // A response may contain thousands of them.
   'mvccpb.KeyValue': { encodedText: ['keyValueText', 'json/key-value-text'] },
 }

@@ -1,7 +1,7 @@
 // Evaluates the compares of a transaction. All of them, nested ones included, use the state before the transaction.
 
 import { EMPTY_BYTES, NO_LEASE, compareBytes, keyOf } from '../base/index.js'
-import { type KeyState, type RevisionView, type Steps, type Store, finish, nextKey } from '../mvcc/index.js'
+import { type KeyState, type RevisionView, type Steps, nextKey } from '../mvcc/index.js'
 import { etcdserverpb, leaseOf, valueOf } from '../proto/index.js'
 import { spanOf } from './read-view.js'
 
@@ -12,9 +12,6 @@ export interface TxnPath {
   readonly succeeded: boolean
   readonly nested: readonly TxnPath[]
 }
-
-export const choosePath = (store: Store, txn: etcdserverpb.TxnRequest): TxnPath =>
-  finish(choosePathSteps(store.view(), txn))
 
 /**
  * Chooses the branches at the revision of `view`. Compares of one key's revisions or version, the usual ones, never

@@ -14,6 +14,6 @@ export {
 } from './applied-point.js'
 export * from './outcome.js'
 export * from './state-machine.js'
-export { type TxnPath, choosePath, choosePathSteps } from './compare.js'
-export { rangeAnswer, rangeQuery, rangeResponse } from './read-view.js'
+export { type TxnPath, choosePathSteps } from './compare.js'
+export { rangeQuery } from './read-view.js'
 export { checkRevision, headerAt } from './txn.js'

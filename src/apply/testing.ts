@@ -23,8 +23,8 @@ import {
   silentLogger,
 } from '../env/index.js'
 import { Lessor } from '../lease/index.js'
-import { OPEN_END, RangeQuery, Store, scanRevisions } from '../mvcc/index.js'
-import { RangeAnswer, RangeAnswerCodec, authpb, etcdserverpb, mvccpb, raftpb } from '../proto/index.js'
+import { OPEN_END, RangeQuery, Store, finish, scanRevisions } from '../mvcc/index.js'
+import { authpb, etcdserverpb, mvccpb, raftpb } from '../proto/index.js'
 import { NO_TOKENS } from './account-requests.js'
 import { AlarmSet } from './alarms.js'
 import { RowBuffer, collectBatch, readAppliedPoint } from './applied-point.js'
@@ -324,11 +324,6 @@ export function plain({ response, status }: ApplyOutcome): Plain {
   return response === undefined ? {} : plainResponse(response)
 }
 
-const decoded = (answer: RangeAnswer): etcdserverpb.RangeResponse => {
-  const bytes = RangeAnswerCodec.encode(answer)
-  return RangeAnswerCodec.decode(bytes, 0, bytes.length)
-}
-
 export function plainResponse(response: object): Plain {
   const revision = 'header' in response ? (response.header as { revision: number } | undefined)?.revision : undefined
   if (response instanceof etcdserverpb.PutResponse) {
@@ -338,7 +333,7 @@ export function plainResponse(response: object): Plain {
     return { revision, deleted: response.deleted, prevKvs: response.prevKvs.map(kvText) }
   }
   if (response instanceof etcdserverpb.RangeResponse) {
-    const { kvs } = response instanceof RangeAnswer ? decoded(response) : response
+    const { kvs } = response
     return { revision, count: response.count, more: response.more, kvs: kvs.map(kvText) }
   }
   if (response instanceof etcdserverpb.TxnResponse) {
@@ -351,13 +346,21 @@ export function plainResponse(response: object): Plain {
   return { revision }
 }
 
+/** Reads a range without a pause. @throws when its revision is compacted. */
+function rangeOf(store: Store, query: RangeQuery): { kvs: Uint8Array[]; count: number; more: boolean } {
+  const oldest = (query.revision || store.revision) - (query.subLimit === Infinity ? 0 : 1)
+  const view = store.pin(oldest, { canceled: false, onRevoked: () => undefined })
+  const read = view.range(query)
+  finish(read.countSteps())
+  const kvs = finish(read.pairSteps())
+  view.release()
+  return { kvs, count: read.count, more: read.more }
+}
+
 /** Fills in the parts of a response that a member reads where a client waits. */
 function completed(store: Store, outcome: ApplyOutcome): ApplyOutcome {
   for (const { query, into } of outcome.reads ?? []) {
-    const found = store.rangeSync(query)
-    if (found.kind !== 'ok') throw new Error(`a read of a response is ${found.kind}`)
-    const { count, more } = found
-    const kvs = [...found.kvs]
+    const { kvs, count, more } = rangeOf(store, query)
     if (into instanceof etcdserverpb.PutResponse) into.prevKv = kvs[0]
     else if (into instanceof etcdserverpb.DeleteRangeResponse) into.prevKvs = kvs
     else Object.assign(into, { kvs, count, more })
@@ -375,12 +378,12 @@ const plainOp = (answer: etcdserverpb.ResponseOp): Plain => {
 
 /** Returns the visible state as plain data: revisions, live keys, leases with their keys, alarms. */
 export function stateOf({ store, lessor, alarms }: Pick<TestMachine, 'store' | 'lessor' | 'alarms'>): unknown {
-  const all = store.rangeSync(new RangeQuery('' as Key, OPEN_END))
+  const all = rangeOf(store, new RangeQuery('' as Key, OPEN_END))
   const leases = [...lessor.ids()].map((id) => `${id}: ${[...lessor.keysOf(id)].sort()}`)
   return {
     revision: store.revision,
     compactRevision: store.compactRevision,
-    kvs: all.kind === 'ok' ? all.kvs.map(kvText) : all.kind,
+    kvs: all.kvs.map(kvText),
     leases: leases.sort(),
     alarms: alarms.list().map(alarmText).sort(),
   }

@@ -1,7 +1,7 @@
 // Reusable memory for long responses. V8 runs a full collection for each 64 MiB of buffers that live long enough to be
 // sent, and each one visits the whole key index: a third of the processor time of a list in a large store.
 
-export const BLOCK_BYTES = 1024 * 1024
+export const BLOCK_BYTES = 128 * 1024
 const SPARE_BLOCKS_MAX = 128
 
 /** Bytes whose memory may go back to a pool. */
@@ -14,18 +14,16 @@ export class BlockPool {
   /** Weak, so that the next full collection frees the spare blocks. */
   #spare: WeakRef<Uint8Array[]> | undefined
 
-  /** Returns an owned block of `BLOCK_BYTES` with arbitrary content; undefined when there is none to spare. */
-  take(): Uint8Array | undefined {
-    return this.#spare?.deref()?.pop()
-  }
-
-  /** Makes `block` spare as soon as `last` is released, the part of it that is read last. */
-  lend(block: Uint8Array, last: LentBytes): void {
-    last.release = (): void => {
-      last.release = undefined
+  /** Returns up to `BLOCK_BYTES` with arbitrary content; owned. */
+  lend(sizeBytes: number): LentBytes {
+    const block = this.#spare?.deref()?.pop() ?? Buffer.allocUnsafeSlow(BLOCK_BYTES)
+    const bytes: LentBytes = block.subarray(0, sizeBytes)
+    bytes.release = (): void => {
+      bytes.release = undefined
       let spare = this.#spare?.deref()
       if (spare === undefined) this.#spare = new WeakRef((spare = []))
       if (spare.length < SPARE_BLOCKS_MAX) spare.push(block)
     }
+    return bytes
   }
 }

@@ -39,8 +39,8 @@ export interface FileHandle {
    * to the disk instead of two.
    */
   writeDurably(bytes: Uint8Array, position: number): Promise<void>
-  /** Reads up to `length` bytes; shorter only at the end of the file. */
-  read(position: number, length: number): Promise<Uint8Array>
+  /** Reads up to `length` bytes; shorter only at the end of the file. The result may lie in `scratch`, which has that length. */
+  read(position: number, length: number, scratch?: Uint8Array): Promise<Uint8Array>
   /** Fills `target` and blocks meanwhile. Returns the number of bytes, which is smaller only at the end of the file. */
   readNow(target: Uint8Array, position: number): number
   /** fdatasync: the data and the size are on stable storage when it resolves. */

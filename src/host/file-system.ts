@@ -82,9 +82,9 @@ class NodeFile implements FileHandle {
     return writeAll(this.#fd, bytes, position).then(() => this.syncData())
   }
 
-  async read(position: number, length: number): Promise<Uint8Array> {
+  async read(position: number, length: number, scratch?: Uint8Array): Promise<Uint8Array> {
     const size = length > UNCHECKED_BYTES_MAX ? await this.sizeBytes() : Infinity
-    const bytes = Buffer.allocUnsafeSlow(Math.max(0, Math.min(length, size - position)))
+    const bytes = scratch ?? Buffer.allocUnsafeSlow(Math.max(0, Math.min(length, size - position)))
     const count = await readAll(this.#fd, bytes, position)
     return count === bytes.length ? bytes : bytes.subarray(0, count)
   }

@@ -7,7 +7,7 @@ import type { Index, Key, LeaseId, MemberId, Term } from '../base/index.js'
 import type { ApplyOutcome } from '../apply/index.js'
 import type { Call, Caller, Status } from '../env/index.js'
 import type { WatchSink } from '../mvcc/index.js'
-import type { RangeAnswer, etcdserverpb, raftpb } from '../proto/index.js'
+import type { etcdserverpb, raftpb } from '../proto/index.js'
 
 /** Observes applied entries. Runs for every write, so both calls must be cheap. */
 export interface ApplyObserver {
@@ -31,6 +31,8 @@ export interface ReadWaiter {
 }
 
 export interface ResultWaiter<T> {
+  /** The call that waits. Large reads queue by its client, and end when it is canceled. */
+  readonly call?: { readonly peer: string; readonly canceled: boolean }
   onResult(result: T): void
   onFailed(status: Status): void
 }
@@ -86,17 +88,14 @@ export interface MemberApi {
 
   /**
    * Reads the current local state, without a barrier. The request must be validated. The response's header holds the
-   * store's revision at the time of the read; the service fills in the rest.
+   * store's revision at the time of the read; the service fills in the rest. A large response has lazy pairs: send it, or
+   * call `closeResponse`. With `needsCount` false (default true) the response's `count` is not needed, and the read may
+   * stop one key past the limit.
    */
-  range(request: etcdserverpb.RangeRequest, caller: Caller, waiter: ResultWaiter<etcdserverpb.RangeResponse>): void
-  /**
-   * Like `range`, but returns the pairs encoded as they are sent. With `needsCount` false (default true) the response's
-   * `count` is not needed, and the read may stop one key past the limit.
-   */
-  rangeEncoded(
+  range(
     request: etcdserverpb.RangeRequest,
     caller: Caller,
-    waiter: ResultWaiter<RangeAnswer>,
+    waiter: ResultWaiter<etcdserverpb.RangeResponse>,
     needsCount?: boolean,
   ): void
   /** Like `range`, for a transaction with only ranges in both branches. */

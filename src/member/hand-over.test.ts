@@ -89,11 +89,8 @@ const wrongIn = ({ state }: ClusterNode, writes: readonly Write[]): string[] => 
   return wrong
 }
 
-const versionOf = (state: ClusterNode['state'], name: string): number => {
-  let version = 0
-  state.store.visitLive(keyOf(Buffer.from(name)), undefined, (found) => (version = found.version))
-  return version
-}
+const versionOf = (state: ClusterNode['state'], name: string): number =>
+  state.store.lookup(keyOf(Buffer.from(name)))?.version ?? 0
 
 t.test('a leadership transfer delays the writes of all members by less than 300 ms', async (t) => {
   const { cluster, clock, leader, followers } = await booted()

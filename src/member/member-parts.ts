@@ -61,6 +61,8 @@ export interface MemberOptions {
   readonly removeAfterMs: number
   /** Serve reads as a learner, up to a lag that may be Infinity. Undefined: a learner serves as little as etcd's. */
   readonly readReplica?: { readonly lagMaxMs: number } | undefined
+  /** Memory of all large reads together. Default 256 MiB. */
+  readonly largeReadBytes?: number | undefined
   readonly corruption: CorruptionOptions
   /** Interval of the leader's check whether a downgrade is complete; 0 disables it. */
   readonly downgradeCheckMs: number

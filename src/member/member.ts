@@ -4,8 +4,8 @@
 import { type AppliedPoint, type ApplyOutcome, NEWEST_RELEASE, type StateMachine } from '../apply/index.js'
 import { type ClusterId, type Index, type MemberId, NO_MEMBER, type Term } from '../base/index.js'
 import { type Caller, Code, MEMBER, type SnapshotReceipt, type Status, type Timer, noJournal } from '../env/index.js'
-import { type RangeAnswer, bodyOf, costOf, errors, etcdserverpb, type raftpb, requestKindOf } from '../proto/index.js'
-import type { WatchSink } from '../mvcc/index.js'
+import { bodyOf, costOf, errors, etcdserverpb, type raftpb, requestKindOf } from '../proto/index.js'
+import { SliceRunner, type WatchSink } from '../mvcc/index.js'
 import type { PeerStatus } from '../raft/index.js'
 import { AccountCalls } from './accounts.js'
 import type {
@@ -105,9 +105,10 @@ export class Member implements MemberApi {
       leaseClock,
       requestTimeoutMs,
     })
-    this.#reads = new Reads({ ...parts, permissions })
+    this.#reads = new Reads({ ...parts, permissions, largeReadBytes: options.largeReadBytes })
     this.#txnRanges = new TxnRanges({
-      ...{ ...parts, permissions, barrier },
+      ...{ ...parts, permissions, barrier, reads: this.#reads },
+      runner: new SliceRunner(clock, (cause) => parts.onFatal(new Error('a check of permissions failed', { cause }))),
       submit: (request, caller, waiter) => proposer.submit(request, caller, waiter),
     })
     this.#hashes = new Hashes({ ...parts, committer })
@@ -187,6 +188,11 @@ export class Member implements MemberApi {
     return this.#driver.node.logBytes
   }
 
+  /** Memory that large reads hold, and the number of those that wait for it. */
+  get largeReads(): { readonly heldBytes: number; readonly waiting: number } {
+    return this.#reads.budget
+  }
+
   /** Start time of the read whose result is being returned; monotonic. */
   get readBeganMs(): number {
     return this.#reads.lastBeganMs
@@ -236,17 +242,13 @@ export class Member implements MemberApi {
     this.#barrier.wait(waiter)
   }
 
-  range(request: etcdserverpb.RangeRequest, caller: Caller, waiter: ResultWaiter<etcdserverpb.RangeResponse>): void {
-    this.#reads.range(request, caller, waiter)
-  }
-
-  rangeEncoded(
+  range(
     request: etcdserverpb.RangeRequest,
     caller: Caller,
-    waiter: ResultWaiter<RangeAnswer>,
+    waiter: ResultWaiter<etcdserverpb.RangeResponse>,
     needsCount = true,
   ): void {
-    this.#reads.rangeEncoded(request, caller, waiter, needsCount)
+    this.#reads.range(request, caller, waiter, needsCount)
   }
 
   executeReadTxn(

@@ -3,7 +3,7 @@ import { NO_LEASE } from '../base/index.js'
 import { ANONYMOUS, type LabelledMetrics, noMetrics } from '../env/index.js'
 import type { Store } from '../mvcc/index.js'
 import { MemoryBackend, key, openStore, value } from '../mvcc/testing.js'
-import { HandClock, quickClock } from '../env/testing.js'
+import { HandClock } from '../env/testing.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import { Reads } from './reads.js'
 
@@ -22,7 +22,7 @@ const txnOf = (...ranges: etcdserverpb.RangeRequest[]): etcdserverpb.TxnRequest 
 }
 
 const withKeys = async (count: number) => {
-  const clock = quickClock()
+  const clock = new HandClock({ turns: 'process' })
   const store = await openStore(new MemoryBackend(), { clock })
   const put = (name: string): void => {
     const txn = store.beginWrite()

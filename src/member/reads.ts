@@ -1,39 +1,46 @@
-// Reads of the local store: ranges and read-only transactions.
+// Reads of the local store: ranges, read-only transactions, and what the responses of writes contain of it. A large
+// response has lazy pairs (proto/lazy-response.ts): its waiter must send it, or call `closeResponse`.
 
-import { invariant } from '../base/index.js'
-import type { Permissions } from '../auth/index.js'
-import type { Caller, Clock, LabelledMetrics, Status } from '../env/index.js'
 import {
   type AppliedResponse,
   type ResponseRead,
-  type TxnPath,
   checkRevision,
-  choosePath,
+  choosePathSteps,
   headerAt,
-  rangeAnswer,
   rangeQuery,
-  rangeResponse,
 } from '../apply/index.js'
-import type { RangeOutcome, Store } from '../mvcc/index.js'
-import { type RangeAnswer, errors, etcdserverpb } from '../proto/index.js'
+import type { Permissions } from '../auth/index.js'
+import type { Caller, Clock, LabelledMetrics, Status } from '../env/index.js'
+import type { RangeQuery, Steps, Store } from '../mvcc/index.js'
+import { closeResponse, errors, etcdserverpb } from '../proto/index.js'
 import type { ResultWaiter } from './api.js'
 import { RangeDurations } from './inflight/request-durations.js'
+import { ReadBudget } from './read-budget.js'
+import { type ReaderParts, ResponseReader, SMALL_READ_BYTES, setCount, setPairs } from './response-reader.js'
+
+const { RangeResponse, ResponseOp, TxnResponse } = etcdserverpb
 
 export interface ReadsOptions {
   readonly store: Store
   readonly permissions: Pick<Permissions, 'checkRead'>
   readonly metrics: LabelledMetrics
   readonly clock: Clock
+  /** Memory of all large reads together. Default 256 MiB. */
+  readonly largeReadBytes?: number | undefined
 }
 
 /** Permissions are checked in the same turn in which the state to read is fixed. */
 export class Reads {
+  readonly budget: ReadBudget
   readonly #store: Store
+  readonly #parts: ReaderParts
   readonly #permissions: ReadsOptions['permissions']
   readonly #durations: RangeDurations
 
-  constructor({ store, permissions, metrics, clock }: ReadsOptions) {
+  constructor({ store, permissions, metrics, clock, largeReadBytes }: ReadsOptions) {
+    this.budget = new ReadBudget(clock, largeReadBytes)
     this.#store = store
+    this.#parts = { store, clock, budget: this.budget }
     this.#permissions = permissions
     this.#durations = new RangeDurations(metrics, clock)
   }
@@ -43,42 +50,47 @@ export class Reads {
     return this.#durations.lastBeganMs
   }
 
-  range(request: etcdserverpb.RangeRequest, caller: Caller, waiter: ResultWaiter<etcdserverpb.RangeResponse>): void {
-    const refusal = this.#permissions.checkRead(caller, request)
-    if (refusal !== undefined) return waiter.onFailed(refusal)
-    const startedMs = this.#durations.begin()
-    this.#store.range(rangeQuery(request), (outcome) => {
-      this.#durations.end(startedMs, outcome.kind === 'ok')
-      if (outcome.kind !== 'ok') return waiter.onFailed(refusalOf(outcome))
-      const response = rangeResponse(outcome)
-      response.header = headerAt(outcome.revision)
-      waiter.onResult(response)
-    })
-  }
-
-  rangeEncoded(
+  range(
     request: etcdserverpb.RangeRequest,
     caller: Caller,
-    waiter: ResultWaiter<RangeAnswer>,
-    needsCount: boolean,
+    waiter: ResultWaiter<etcdserverpb.RangeResponse>,
+    needsCount = true,
   ): void {
     const refusal = this.#permissions.checkRead(caller, request)
     if (refusal !== undefined) return waiter.onFailed(refusal)
+    const store = this.#store
     const startedMs = this.#durations.begin()
     const query = rangeQuery(request)
     query.needsCount = needsCount
-    this.#store.rangeEncoded(query, (outcome) => {
-      this.#durations.end(startedMs, outcome.kind === 'ok')
-      if (outcome.kind !== 'ok') return waiter.onFailed(refusalOf(outcome))
-      const answer = rangeAnswer(outcome)
-      answer.header = headerAt(outcome.revision)
-      waiter.onResult(answer)
+    store.noteRanges(1)
+    const outOfReach = checkRevision(store, Math.max(0, query.revision))
+    if (outOfReach !== undefined) {
+      this.#durations.end(startedMs, false)
+      return waiter.onFailed(outOfReach)
+    }
+    const response = new RangeResponse()
+    response.header = headerAt(store.revision)
+    if (this.#tryGet(query, response) === undefined) return this.#rangeInSteps(query, response, startedMs, waiter)
+    this.#durations.end(startedMs, true)
+    waiter.onResult(response)
+  }
+
+  #rangeInSteps(
+    query: RangeQuery,
+    into: etcdserverpb.RangeResponse,
+    startedMs: number,
+    waiter: ResultWaiter<etcdserverpb.RangeResponse>,
+  ): void {
+    const reader = new ResponseReader(this.#parts, this.#oldestOf(query), waiter, true)
+    reader.run(reader.fillSteps([{ query, into }]), () => {
+      this.#durations.end(startedMs, true)
+      waiter.onResult(into)
     })
   }
 
   /**
-   * Runs a transaction of ranges at the current revision: first the compares, then all ranges. All ranges start in this
-   * turn, which pins their revision: no write or compaction comes between them, however long they take.
+   * Runs a transaction of ranges at the current revision: first the compares, then all ranges. No write or compaction
+   * comes between them, however long they take.
    */
   txn(request: etcdserverpb.TxnRequest, caller: Caller, waiter: ResultWaiter<etcdserverpb.TxnResponse>): void {
     const refusal = this.#permissions.checkRead(caller, request)
@@ -86,57 +98,102 @@ export class Reads {
     const store = this.#store
     if (request.compare.length + request.success.length + request.failure.length > 1) store.noteReadTxn()
     const startedMs = this.#durations.begin()
-    const path: TxnPath = choosePath(store, request)
-    const ranges = (path.succeeded ? request.success : request.failure).map(({ requestRange }) => requestRange!)
-    const at = store.revision
-    for (const { revision } of ranges) {
-      const outOfReach = checkRevision(store, revision)
-      if (outOfReach !== undefined) return waiter.onFailed(outOfReach)
+    let oldest = store.revision
+    for (const { requestRange } of [...request.success, ...request.failure]) {
+      const { revision } = requestRange!
+      if (revision > 0 && revision >= store.compactRevision) oldest = Math.min(oldest, revision)
     }
-    const response = new etcdserverpb.TxnResponse()
-    response.header = headerAt(at)
-    response.succeeded = path.succeeded
-    response.responses = ranges.map(() => new etcdserverpb.ResponseOp())
-    let left = ranges.length
-    const answer = (): void => {
+    const response = new TxnResponse()
+    const reader = new ResponseReader(this.#parts, oldest, waiter, true)
+    reader.run(this.#txnSteps(request, response, reader), () => {
       this.#durations.noteBegan(startedMs)
       waiter.onResult(response)
+    })
+  }
+
+  *#txnSteps(
+    request: etcdserverpb.TxnRequest,
+    response: etcdserverpb.TxnResponse,
+    reader: ResponseReader,
+  ): Steps<Status | undefined> {
+    const { view } = reader
+    const { succeeded } = yield* choosePathSteps(view.newest(), request)
+    response.header = headerAt(view.revision)
+    response.succeeded = succeeded
+    const reads: ResponseRead[] = []
+    for (const { requestRange } of succeeded ? request.success : request.failure) {
+      const outOfReach = checkRevision(view, requestRange!.revision)
+      if (outOfReach !== undefined) return outOfReach
+      const op = new ResponseOp()
+      op.responseRange = new RangeResponse()
+      op.responseRange.header = headerAt(view.revision)
+      response.responses.push(op)
+      reads.push({ query: rangeQuery(requestRange!), into: op.responseRange })
     }
-    if (left === 0) return answer()
-    for (const [i, range] of ranges.entries()) {
-      store.range(rangeQuery(range), (outcome) => {
-        invariant(outcome.kind === 'ok', 'the revision of a range was checked in the same turn')
-        const found = rangeResponse(outcome)
-        found.header = headerAt(at)
-        response.responses[i]!.responseRange = found
-        if (--left === 0) answer()
-      })
-    }
+    this.#store.noteRanges(reads.length)
+    return yield* reader.fillSteps(reads)
   }
 
   /**
    * Completes the response of a write with `reads`, and passes it to `waiter`: before it returns when they are small
-   * and in memory. Must be called before the next entry is applied. Never refuses, since the write has happened.
+   * and in memory. Must be called before the next entry is applied. It may wait for memory, but is not refused for lack
+   * of it, since the write has happened.
    */
   complete<Response extends AppliedResponse>(
     response: Response,
     reads: readonly ResponseRead[],
     waiter: ResultWaiter<Response>,
   ): void {
-    let left = reads.length
-    if (left === 0) return waiter.onResult(response)
-    for (const { query, into } of reads) {
-      this.#store.range(query, (outcome) => {
-        invariant(outcome.kind === 'ok', 'the revision of a range was checked when its entry was applied')
-        const kvs = outcome.kvs as Uint8Array[]
-        if (into instanceof etcdserverpb.PutResponse) into.prevKv = kvs[0]
-        else if (into instanceof etcdserverpb.DeleteRangeResponse) into.prevKvs = kvs
-        else Object.assign(into, { kvs, count: outcome.count, more: outcome.more })
-        if (--left === 0) waiter.onResult(response)
-      })
+    this.#fill(response, reads, waiter, false)
+  }
+
+  /** Like `complete`, for reads at readable revisions before a write is proposed; they can be refused. */
+  prepare<Result extends object>(result: Result, reads: readonly ResponseRead[], waiter: ResultWaiter<Result>): void {
+    this.#fill(result, reads, waiter, true)
+  }
+
+  #fill<Result extends object>(
+    result: Result,
+    reads: readonly ResponseRead[],
+    waiter: ResultWaiter<Result>,
+    isRefusable: boolean,
+  ): void {
+    if (this.#store.isClosed) return waiter.onFailed(errors.stopped)
+    this.#store.noteRanges(reads.length)
+    if (this.#tryGetAll(reads)) return waiter.onResult(result)
+    const oldest = reads.reduce((least, { query }) => Math.min(least, this.#oldestOf(query)), Infinity)
+    const onFailed = (status: Status): void => {
+      // It may have pairs that were prepared before.
+      closeResponse(result)
+      waiter.onFailed(status)
     }
+    const reader = new ResponseReader(this.#parts, oldest, { onFailed }, isRefusable)
+    reader.run(reader.fillSteps(reads), () => waiter.onResult(result))
+  }
+
+  /** Fills all of `reads` if they are few single keys in memory, and none otherwise. */
+  #tryGetAll(reads: readonly ResponseRead[]): boolean {
+    let sizeBytes = 0
+    for (let i = 0; i < reads.length; i++) {
+      sizeBytes += this.#tryGet(reads[i]!.query, reads[i]!.into) ?? Infinity
+      if (sizeBytes <= SMALL_READ_BYTES || (reads.length === 1 && sizeBytes < Infinity)) continue
+      for (const { into } of reads.slice(0, i + 1)) setPairs(into, [])
+      return false
+    }
+    return true
+  }
+
+  /** Reads a single key that is in memory, and returns the size of its pair; undefined when it has read nothing. */
+  #tryGet(query: RangeQuery, into: ResponseRead['into']): number | undefined {
+    const found = this.#store.tryGet(query)
+    if (found === undefined) return undefined
+    setCount(into, found)
+    setPairs(into, found.kvs)
+    return found.kvs[0]?.length ?? 0
+  }
+
+  /** Returns the revision that must stay readable for `query`. A part of a revision builds on the revision before. */
+  #oldestOf({ revision, subLimit }: RangeQuery): number {
+    return (revision > 0 ? revision : this.#store.revision) - (subLimit === Infinity ? 0 : 1)
   }
 }
-
-const refusalOf = (outcome: Exclude<RangeOutcome, { kind: 'ok' }>): Status =>
-  outcome.kind === 'compacted' ? errors.compacted : errors.futureRevision

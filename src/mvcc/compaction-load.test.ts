@@ -7,7 +7,7 @@ import { RangeQuery } from './range.js'
 import { revisionKey } from './revision-key.js'
 import { scanRevisions } from './revision-rows.js'
 import type { Store, StoreOptions } from './store.js'
-import { commit, key, MemoryBackend, openStore, RowList } from './testing.js'
+import { commit, key, MemoryBackend, openStore, RowList, rangeOf } from './testing.js'
 import { coldBackend } from './testing-cold.js'
 
 const MIB = 1024 * 1024
@@ -234,7 +234,7 @@ t.test('drops a fetched row whose chunk was extended meanwhile', async (t) => {
   await cold.turn()
   t.equal(cold.disk.reading, 1)
   // The read brings the row into memory, where it grows until the cache has no room for it.
-  store.rangeSync(new RangeQuery(key('k0'), undefined))
+  rangeOf(store, new RangeQuery(key('k0'), undefined))
   cold.put(1, 3000, 2)
   await commit(store, cold.rows)
   t.equal(store.cachedBytes, 0)

@@ -6,7 +6,7 @@ import { OPEN_END } from './key-index.js'
 import { RangeQuery } from './range.js'
 import { type RevisionRow, RevisionRows, measureRevisions, scanRevisions } from './revision-rows.js'
 import type { Store } from './store.js'
-import { commit, key, MemoryBackend, openStore, RowList, sweep, value } from './testing.js'
+import { commit, key, MemoryBackend, openStore, RowList, sweep, value, rangeOf, startRange } from './testing.js'
 import { quickClock } from '../env/testing.js'
 
 const put = (store: Store, name: string, text = name): void => {
@@ -20,7 +20,7 @@ const del = (store: Store, name: string): void => {
   txn.end()
 }
 const names = (store: Store): string => {
-  const outcome = store.rangeSync(Object.assign(new RangeQuery(key('\0'), OPEN_END), { keysOnly: true }))
+  const outcome = rangeOf(store, Object.assign(new RangeQuery(key('\0'), OPEN_END), { keysOnly: true }))
   return outcome.kind === 'ok' ? String(outcome.kvs.length) : outcome.kind
 }
 const revisions = async (backend: MemoryBackend): Promise<RevisionRow[]> => {
@@ -201,7 +201,7 @@ t.test('the pass waits for reads below its revision, and while too many bytes ar
   clock.turns = 'hand'
   clock.lookMs = 10
   let answered = 0
-  for (let i = 0; i < 3; i++) store.range(new RangeQuery(key('\0'), OPEN_END), () => answered++)
+  for (let i = 0; i < 3; i++) startRange(store, new RangeQuery(key('\0'), OPEN_END), () => answered++)
   put(store, 'a')
   const swept = store.compact(store.revision).swept
   let rowsWhileReading = 0

@@ -10,6 +10,8 @@ export class FoundValue {
   end = 0
   /** The row that holds the value; undefined while it is in no row. */
   view: ChunkView | undefined = undefined
+  /** `placeOf` the revision, after a lookup that did not find it in memory. */
+  place = 0
 
   /**
    * True when the value fills a row of its own. The memory of such a row is never reused, so the value can be kept
@@ -27,10 +29,5 @@ export class FoundValue {
     const kv = Buffer.allocUnsafe(end - start)
     kv.set(bytes.subarray(start, end))
     return kv
-  }
-
-  /** Allows the caller to keep `bytes` for longer than the turn. */
-  hold(): void {
-    if (this.view !== undefined) this.view.isHeld = true
   }
 }

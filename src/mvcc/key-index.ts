@@ -1,7 +1,7 @@
 // The key index: every key with its revisions, in key order, in memory.
 
 import { type Key, keyOf } from '../base/index.js'
-import { KeyRecord, KeyRecords, type KeyState } from './key-record.js'
+import { KeyRecord, KeyRecords, KeyState } from './key-record.js'
 import { KeyTree, NOTHING } from './key-tree.js'
 import { LostPuts } from './lost-puts.js'
 import type { Steps } from './slices.js'
@@ -19,8 +19,6 @@ export const FIRST_KEY = '' as Key
 /** Returns the key right after `key` in byte order. */
 export const nextKey = (key: Key): Key => (key + '\u0000') as Key
 
-/** Records visited per step of a walk that cannot be interrupted. */
-const WALK_STEP = 4096
 /** Leaves or keys counted between two chances to pause. */
 const COUNT_STEP = 2048
 
@@ -103,27 +101,24 @@ export class KeyIndex {
     return last === undefined ? undefined : nextKey(last)
   }
 
-  /** Counts the keys of [lo, hi) that exist at revision `at`; `hi` may be OPEN_END. */
-  *countSteps(lo: Key, hi: Key, at: number): Steps<number> {
+  /** Counts the keys of [lo, hi) that exist at revision `at`, as `lookup` sees them; `hi` may be OPEN_END. */
+  *countSteps(lo: Key, hi: Key, at: number, subLimit = Infinity): Steps<number> {
     const counted = { keys: 0 }
     let from: Key | undefined = lo
+    const state = new KeyState()
+    const visit = (id: number): void => {
+      if (this.#visited.moveTo(id).lookup(at, state, subLimit)) counted.keys++
+    }
     for (;;) {
-      const last: Key | undefined = this.#tree.count(from, hi, at, COUNT_STEP, counted)
+      // The counts of the leaves know whole revisions only.
+      const last: Key | undefined =
+        subLimit === Infinity
+          ? this.#tree.count(from, hi, at, COUNT_STEP, counted)
+          : this.#tree.walk(from, hi, COUNT_STEP, visit)
       if (last === undefined) return counted.keys
       from = nextKey(last)
       if (hi !== OPEN_END && from >= hi) return counted.keys
       yield
     }
-  }
-
-  /** Walks all of [lo, hi), or only `lo` where `hi` is undefined, without a pause: an applied entry is one step. */
-  walkAll(lo: Key, hi: Key | undefined, visit: (record: KeyRecord) => void): void {
-    if (hi === undefined) {
-      const record = this.get(lo)
-      if (record !== undefined) visit(record)
-      return
-    }
-    let from: Key | undefined = lo
-    while (from !== undefined && (hi === OPEN_END || from < hi)) from = this.walk(from, hi, WALK_STEP, visit)
   }
 }

@@ -4,19 +4,25 @@
 //
 // Only values by revision are kept, which never change. The index alone decides which of them a page shows.
 
-import type { Key } from '../base/index.js'
+import { EMPTY_BYTES, type Key } from '../base/index.js'
 import { CHUNK_BYTES } from './chunk.js'
 import type { FoundValue } from './found-value.js'
 import { nextKey } from './key-index.js'
 
-/** Maximum of values fetched for later pages, in bytes. */
-export const AHEAD_BYTES_MAX = 16 * 1024 * 1024
+/** Default limit of the values fetched for later pages. */
+const AHEAD_BYTES_MAX = 16 * 1024 * 1024
 /** Larger pairs have a row each, so that no later page needs it again. */
-export const SHARING_PAIR_BYTES_MAX = CHUNK_BYTES / 2
+const SHARING_PAIR_BYTES_MAX = CHUNK_BYTES / 2
 /** Read-ahead is dropped after this many deleted keys in a row, ... */
 const SKIPPED_MAX = 16
 /** ... and after this many keys written since their values were fetched. */
 const MISSED_MAX = 64
+
+/** As in `PairBatch`. */
+type Pairs = Readonly<Record<'mains' | 'subs' | 'offsets', readonly number[]>>
+
+const NO_BATCH: Pairs = { mains: [], subs: [], offsets: [] }
+const NO_STARTS: Uint32Array = new Uint32Array(0)
 
 /** One list, with fetched values after its last page, in key order. */
 export class PageList {
@@ -29,51 +35,59 @@ export class PageList {
   #pairBytes = 1
   /** Number of keys fetched last beyond the requested page. */
   #aheadKeys = 0
-  #mains: readonly number[] = []
-  #subs: readonly number[] = []
-  #kvs: (Uint8Array | undefined)[] = []
+  /** The pairs that were read ahead. Pair i is `values[starts[i], batch.offsets[i + 1])`. */
+  #batch = NO_BATCH
+  #starts = NO_STARTS
+  #values: Uint8Array = EMPTY_BYTES
   #pos = 0
   #missed = 0
 
   /** Number of unused values. */
   get left(): number {
-    return this.#kvs.length - this.#pos
+    return this.#starts.length - this.#pos
+  }
+
+  get heldBytes(): number {
+    return this.#values.length
   }
 
   /** Returns how many keys after the page's `limit` to fetch as well. Called before each page is read. */
-  aheadOf(limit: number): number {
+  aheadOf(limit: number, bytesMax: number): number {
     if (this.left >= limit || this.#pairBytes > SHARING_PAIR_BYTES_MAX) return 0
-    const most = Math.floor(AHEAD_BYTES_MAX / this.#pairBytes)
+    const most = Math.max(0, Math.floor(bytesMax / this.#pairBytes) - limit)
     this.#aheadKeys = Math.min(Math.max(limit, 2 * this.#aheadKeys), most)
     return this.#aheadKeys - (this.#aheadKeys % limit)
   }
 
-  /** Sets the revisions in key order, frozen, and their KeyValues as far as they were fetched, owned. */
-  fill(mains: readonly number[], subs: readonly number[], kvs: (Uint8Array | undefined)[]): void {
-    this.#mains = mains
-    this.#subs = subs
-    this.#kvs = kvs
+  /** Sets the pairs, in key order. The arguments are frozen. */
+  fill(batch: Pairs, starts: Uint32Array, values: Uint8Array): void {
+    this.#batch = batch
+    this.#starts = starts
+    this.#values = values
     this.#pos = 0
     this.#missed = 0
   }
 
+  clear(): void {
+    this.fill(NO_BATCH, NO_STARTS, EMPTY_BYTES)
+  }
+
   /** Finds the KeyValue of a revision and fills `found`; false when it is not here. Called in key order. */
   find(main: number, sub: number, found: FoundValue): boolean {
-    const end = Math.min(this.#pos + SKIPPED_MAX, this.#kvs.length)
+    const { mains, subs, offsets } = this.#batch
+    const end = Math.min(this.#pos + SKIPPED_MAX, mains.length)
     for (let i = this.#pos; i < end; i++) {
-      if (this.#mains[i] !== main || this.#subs[i] !== sub) continue
-      const kv = this.#kvs[i]
-      this.#kvs.fill(undefined, this.#pos, i + 1)
+      if (mains[i] !== main || subs[i] !== sub) continue
       this.#pos = i + 1
       this.#missed = 0
-      if (kv === undefined) return false
       found.view = undefined
-      found.bytes = kv
-      found.start = 0
-      found.end = kv.length
+      found.bytes = this.#values
+      found.start = this.#starts[i]!
+      found.end = offsets[i + 1]!
+      if (this.left === 0) this.clear()
       return true
     }
-    if (++this.#missed > MISSED_MAX) this.fill([], [], [])
+    if (++this.#missed > MISSED_MAX) this.clear()
     return false
   }
 
@@ -87,7 +101,23 @@ export class PageList {
 
 /** Remembers one list, so that memory is bounded for any number of clients: the others read page by page. */
 export class PageLists {
+  /** Limit of `heldBytes`. */
+  readonly bytesMax: number
   #list: PageList | undefined
+
+  constructor(bytesMax = AHEAD_BYTES_MAX) {
+    this.bytesMax = bytesMax
+  }
+
+  /** Size of the values that were read ahead. */
+  get heldBytes(): number {
+    return this.#list?.heldBytes ?? 0
+  }
+
+  /** False once another list has replaced `list`, which must not hold values then. */
+  has(list: PageList): boolean {
+    return list === this.#list
+  }
 
   /** Returns the list that continues at `key`; the caller owns it until it calls `keep` or `end`. */
   take(key: Key): PageList | undefined {
@@ -104,7 +134,10 @@ export class PageLists {
   keep(list: PageList): void {
     if (list === this.#list) return
     if (this.#list?.used === true) this.#list.used = false
-    else this.#list = list
+    else {
+      this.#list?.clear()
+      this.#list = list
+    }
   }
 
   /** Drops a list after its last page. */

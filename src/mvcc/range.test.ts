@@ -5,7 +5,7 @@ import { KeyValueView } from '../proto/index.js'
 import { nextKey, OPEN_END, rangeEnd } from './key-index.js'
 import { RangeQuery, SortOrder, SortTarget } from './range.js'
 import type { Store } from './store.js'
-import { commit, key, MemoryBackend, openStore, plainOutcome, sweep, value } from './testing.js'
+import { commit, key, MemoryBackend, openStore, sweep, value, rangeOf, startRange } from './testing.js'
 import { quickClock } from '../env/testing.js'
 
 const put = (store: Store, name: string, text: string, lease = NO_LEASE): void => {
@@ -19,7 +19,7 @@ const query = (from: string, end: string | undefined, set: Partial<RangeQuery> =
 
 /** Keys of the answer, joined; or its kind. */
 const keys = (store: Store, asked: RangeQuery): string => {
-  const outcome = store.rangeSync(asked)
+  const outcome = rangeOf(store, asked)
   if (outcome.kind !== 'ok') return outcome.kind
   const names = outcome.kvs.map((kv) => new KeyValueView().load(kv).key()).join('')
   return `${names} of ${outcome.count}${outcome.more ? ', more' : ''}`
@@ -93,7 +93,7 @@ t.test('a read without a count stops one key after its limit', async (t) => {
   const store = await openStore(new MemoryBackend())
   for (let i = 0; i < 3000; i++) put(store, String(i).padStart(4, '0'), '')
   const asked = query('0', ':', { limit: 2, needsCount: false })
-  const outcome = store.rangeSync(asked)
+  const outcome = rangeOf(store, asked)
   if (outcome.kind !== 'ok') throw new Error(outcome.kind)
   t.same([outcome.kvs.length, outcome.more], [2, true])
   t.ok(outcome.count < 3000, 'the rest was not walked')
@@ -104,7 +104,7 @@ t.test('keys-only reads drop the lease, unless they sort by value', async (t) =>
   const store = await openStore(new MemoryBackend())
   put(store, 'k', 'text', leaseId(-5n))
   const load = (set: Partial<RangeQuery>): KeyValueView => {
-    const outcome = store.rangeSync(query('k', undefined, { keysOnly: true, ...set }))
+    const outcome = rangeOf(store, query('k', undefined, { keysOnly: true, ...set }))
     if (outcome.kind !== 'ok') throw new Error(outcome.kind)
     return new KeyValueView().load(outcome.kvs[0]!)
   }
@@ -116,6 +116,7 @@ t.test('keys-only reads drop the lease, unless they sort by value', async (t) =>
 })
 
 const MANY = 20_000
+const WINDOW_BYTES = 128 * 1024
 
 /** Writes keys in an order unlike that of their revisions, with values that fill hundreds of chunks. */
 const fillMany = async (store: Store, backend: MemoryBackend): Promise<void> => {
@@ -141,13 +142,13 @@ t.test('a long read takes many turns and sees one revision, through writes, comm
     query('key/', 'key0', { order: descend, target: SortTarget.value, limit: 5000 }),
     query('key/', 'key0', { keysOnly: true, order: ascend, target: SortTarget.mod }),
   ]
-  const expected = asked.map((one) => store.rangeSync(one))
+  const expected = asked.map((one) => rangeOf(store, one))
   const got = new Map<RangeQuery, unknown>()
   let compactions = 0
   const gotEncoded = new Map<RangeQuery, unknown>()
   for (const one of asked) {
-    store.range(one, (outcome) => got.set(one, outcome))
-    store.rangeEncoded(one, (outcome) => gotEncoded.set(one, plainOutcome(outcome)))
+    startRange(store, one, (outcome) => got.set(one, outcome))
+    startRange(store, one, (outcome) => gotEncoded.set(one, outcome), WINDOW_BYTES)
   }
   t.equal(got.size + gotEncoded.size, 0, 'none was done in its first slice')
   let turns = 0
@@ -177,12 +178,12 @@ t.test('a long read does not use rows that the cache evicts between its slices',
   for (let i = 0; i < 1000; i++) put(store, manyKey(i), `${'x'.repeat(200)}${i}`)
   await commit(store, backend)
   const asked = [query('key/', 'key0'), query('key/', 'key0', { order: descend, target: SortTarget.value })]
-  const expected = asked.map((one) => store.rangeSync(one))
+  const expected = asked.map((one) => rangeOf(store, one))
   clock.turns = 'hand'
   clock.lookMs = 10
   for (const [i, one] of asked.entries()) {
     let got: unknown
-    store.range(one, (outcome) => (got = outcome))
+    startRange(store, one, (outcome) => (got = outcome))
     for (let turns = 0; got === undefined && turns < 1000; turns++) {
       await clock.turn()
       for (let n = 0; n < 100; n++) put(store, 'other', 'z'.repeat(10_000))
@@ -214,16 +215,15 @@ t.test('a list reads each chunk about once, and holds no chunk of which it shows
   await fillMany(store, backend)
   const chunks = backend.keyRowBytes / 16_384
   backend.reads = 0
-  const outcome = store.rangeSync(query('key/', 'key0'))
+  const outcome = rangeOf(store, query('key/', 'key0'))
   t.equal(outcome.kind === 'ok' && outcome.kvs.length, MANY)
   t.ok(backend.reads < chunks * 1.5, `${backend.reads} reads for ${Math.round(chunks)} chunks`)
   backend.reads = 0
-  let count = 0
-  store.rangeEncoded(query('key/', 'key0'), (encoded) => (count = encoded.kind === 'ok' ? encoded.pairs.count : 0))
-  t.equal(count, MANY)
+  const encoded = await new Promise((done) => startRange(store, query('key/', 'key0'), done, 16 * 1024 * 1024))
+  t.ok(sameOutcome(encoded, outcome))
   t.ok(backend.reads < chunks * 1.5 + 64, `${backend.reads} reads when encoded`)
   // One key in a hundred, spread over all chunks.
-  const few = store.rangeSync(query('key/', 'key0', { limit: 200 }))
+  const few = rangeOf(store, query('key/', 'key0', { limit: 200 }))
   if (few.kind !== 'ok') throw new Error(few.kind)
   const held = new Set(few.kvs.map((kv) => kv.buffer))
   const heldBytes = [...held].reduce((sum, buffer) => sum + buffer.byteLength, 0)
@@ -242,9 +242,9 @@ t.test('large values are encoded from their rows, in key order', async (t) => {
   for (const set of [{}, { order: descend }, { limit: 10 }, { keysOnly: true }, { countOnly: true }]) {
     const asked = query('key/', 'key0', set)
     const encoded = await new Promise<unknown>((resolve) => {
-      store.rangeEncoded(asked, (outcome) => resolve(plainOutcome(outcome)))
+      startRange(store, asked, (outcome) => resolve(outcome), WINDOW_BYTES)
     })
-    t.ok(sameOutcome(encoded, store.rangeSync(asked)), JSON.stringify(set))
+    t.ok(sameOutcome(encoded, rangeOf(store, asked)), JSON.stringify(set))
   }
 })
 
@@ -258,9 +258,9 @@ t.test('a long list copies values that have a row each, and reads shared rows on
   }
   await commit(store, backend)
   const asked = query('key/', 'key0')
-  const expected = store.rangeSync(asked)
+  const expected = rangeOf(store, asked)
   backend.reads = 0
-  const encoded = await new Promise((done) => store.rangeEncoded(asked, (outcome) => done(plainOutcome(outcome))))
+  const encoded = await new Promise((done) => startRange(store, asked, done, WINDOW_BYTES))
   t.ok(sameOutcome(encoded, expected))
   t.ok(backend.scratchReads > large / 2, `${backend.scratchReads} reads without a buffer`)
   t.ok(backend.reads < large + small / 20, `${backend.reads} reads`)
@@ -272,8 +272,8 @@ const pages = async (store: Store, limit: number, revision: number, between: () 
   let from = key('key/')
   for (;;) {
     const asked = Object.assign(new RangeQuery(from, key('key0')), { limit, revision })
-    const expected = store.rangeSync(asked)
-    const got = await new Promise((done) => store.rangeEncoded(asked, (outcome) => done(plainOutcome(outcome))))
+    const expected = rangeOf(store, Object.assign(query(from, 'key0'), { limit, revision, minMod: 1 }))
+    const got = await new Promise((done) => startRange(store, asked, done, WINDOW_BYTES))
     outcomes.push([got, expected])
     if (expected.kind !== 'ok') throw new Error(expected.kind)
     if (!expected.more) return outcomes as [unknown, unknown][]
@@ -292,11 +292,11 @@ t.test('a list read page by page fetches rows for several pages at once', async 
     return backend.reads - before
   }
   const whole = await readsOf(
-    () => new Promise((done) => store.rangeEncoded(query('key/', 'key0'), (outcome) => done(outcome))),
+    () => new Promise((done) => startRange(store, query('key/', 'key0'), done, 16 * 1024 * 1024)),
   )
-  // `pages` also reads each page plainly, to compare it: count those reads, to subtract them.
+  // `pages` also reads each page with a filter, which reads nothing ahead, to compare it: count those reads, to subtract them.
   const alone = await readsOf(async () => {
-    for (let i = 0; i < MANY; i += 500) store.rangeSync(query(manyKey(i), 'key0', { limit: 500 }))
+    for (let i = 0; i < MANY; i += 500) rangeOf(store, query(manyKey(i), 'key0', { limit: 500, minMod: 1 }))
   })
   let outcomes: [unknown, unknown][] = []
   const both = await readsOf(async () => (outcomes = await pages(store, 500, 0, async () => undefined)))

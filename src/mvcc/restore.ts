@@ -22,6 +22,8 @@ export interface RestoreOptions {
   readonly logger: Logger
   /** Maximum of bytes of rows cached after a read or write. Default 96 MiB. */
   readonly cacheBytes?: number
+  /** Maximum of bytes read ahead for a list that is read page by page. Default 16 MiB. */
+  readonly aheadBytes?: number
   /** Memory for rows; used by this store alone. */
   readonly rowMemory?: RowMemory
   /**
@@ -53,10 +55,10 @@ export class Restore {
 
   constructor(
     backend: Backend,
-    { logger, cacheBytes = CACHE_BYTES, rowMemory, indexesAtOnce = false }: RestoreOptions,
+    { logger, cacheBytes = CACHE_BYTES, aheadBytes, rowMemory, indexesAtOnce = false }: RestoreOptions,
   ) {
     this.#backend = backend
-    this.log = new RevisionLog(backend, cacheBytes, rowMemory)
+    this.log = new RevisionLog(backend, cacheBytes, rowMemory, aheadBytes)
     this.#logger = logger
     this.#indexesAtOnce = indexesAtOnce
   }

@@ -7,6 +7,7 @@ import type { BlockingReads } from './blocking-reads.js'
 import { CHUNK_BYTES, CHUNK_ENTRY_BYTES, ChunkBuilder, ChunkView, deadRowKey, SMALL_CHUNK_BYTES } from './chunk.js'
 import { Chunk, ChunkCache, ChunkDirectory } from './chunk-directory.js'
 import { CorruptStore } from './corrupt-store.js'
+import { FetchTurns } from './fetch-turns.js'
 import { FoundValue } from './found-value.js'
 import { PageLists } from './page-list.js'
 import { compareRevisions, REVISION_KEY_BYTES, revisionKey, TOMBSTONE_KEY_BYTES } from './revision-key.js'
@@ -43,10 +44,12 @@ export class RevisionLog {
   readonly #cache: ChunkCache
   readonly #builder = new ChunkBuilder()
   readonly #value = new FoundValue()
-  /** Holds the row of the last `peek`, with room for the backend's framing. */
+  /** Holds the row of the last `tryPeek`, with room for the backend's framing. */
   readonly #scratch = Buffer.allocUnsafeSlow(2 * CHUNK_BYTES)
   /** Page-by-page lists in progress, with values of this log. */
-  readonly pageLists = new PageLists()
+  readonly pageLists: PageLists
+  /** Long reads fetch their rows in turns. */
+  readonly longFetches = new FetchTurns()
   /** Memory for the responses of long lists. */
   readonly answerBlocks = new BlockPool()
   /** Limits blocking reads; undefined when reads never wait for a disk. Set when the store opens. */
@@ -65,12 +68,15 @@ export class RevisionLog {
   #writingBytes = 0
   #batch = 0
   #rowBytes = 0
+  /** Fetches in progress, which readers of the same row share. */
+  readonly #fetches = new Map<Chunk, Promise<ChunkView>>()
   /** The last row that was read without being cached: its neighbours are often read next. */
   #recent: Chunk | undefined
   #recentView: ChunkView | undefined
 
   /** `cacheBytes` limits the rows kept in memory only because they were read or written. */
-  constructor(backend: Backend, cacheBytes: number, memory = new RowMemory()) {
+  constructor(backend: Backend, cacheBytes: number, memory = new RowMemory(), aheadBytes?: number) {
+    this.pageLists = new PageLists(aheadBytes)
     this.#backend = backend
     this.#memory = memory
     this.#cache = new ChunkCache(cacheBytes, memory)
@@ -177,6 +183,7 @@ export class RevisionLog {
   /** Sets the row of a chunk in the directory and queues it for writing. `row` becomes frozen. */
   setRow(chunk: Chunk, row: Uint8Array): void {
     this.#forgetRecent()
+    this.#fetches.delete(chunk)
     this.#cache.remove(chunk)
     this.#rowBytes += row.length - chunk.rowBytes + (chunk.rowBytes === 0 ? REVISION_KEY_BYTES : 0)
     chunk.rowBytes = row.length
@@ -293,7 +300,7 @@ export class RevisionLog {
   tryRead(main: number, sub: number): Uint8Array | undefined {
     const found = this.#value
     if (this.isResident(main, sub, found)) return found.keep()
-    const view = this.tryView(this.#chunkOf(main, sub), true)
+    const view = this.tryView(this.chunkOf(main, sub), true)
     if (view === undefined) return undefined
     this.#place(view, main, sub, found)
     return found.keep()
@@ -309,8 +316,8 @@ export class RevisionLog {
     const reads: Promise<void>[] = []
     for (const [i, kv] of kvs.entries()) {
       if (kv !== undefined) continue
-      const chunk = this.#chunkOf(mains[i]!, subs[i]!)
-      if (!fetches.has(chunk)) fetches.set(chunk, this.fetch(chunk))
+      const chunk = this.chunkOf(mains[i]!, subs[i]!)
+      if (!fetches.has(chunk)) fetches.set(chunk, this.fetch(chunk, true))
       const keep = (view: ChunkView): void => {
         this.#place(view, mains[i]!, subs[i]!, this.#value)
         kvs[i] = this.#value.keep()
@@ -328,22 +335,28 @@ export class RevisionLog {
    */
   find(main: number, sub: number, cached: boolean, found: FoundValue): void {
     if (this.isResident(main, sub, found)) return
-    this.#place(this.view(this.#chunkOf(main, sub), cached), main, sub, found)
+    this.#place(this.view(this.chunkOf(main, sub), cached), main, sub, found)
   }
 
   /**
-   * Like `find` without caching, for a caller that copies the value at once. True when the value was read into memory
-   * that the next call overwrites.
+   * Returns the row that has an existing revision, which is not in the tail; undefined when it must be fetched. The row
+   * is valid until the next call. `cached`: keep it if it had to be read.
+   * @throws CorruptStore when the revision is missing.
    */
-  peek(main: number, sub: number, found: FoundValue): boolean {
-    if (this.isResident(main, sub, found)) return false
-    const chunk = this.#chunkOf(main, sub)
-    const scratch = chunk.rowBytes <= CHUNK_BYTES ? this.#scratch : undefined
-    this.#place(new ChunkView(this.#readRow(chunk, scratch)), main, sub, found)
-    return scratch !== undefined
+  tryPeek(main: number, sub: number, cached: boolean): ChunkView | undefined {
+    const chunk = this.chunkOf(main, sub)
+    const view = this.tryView(chunk, cached, cached || chunk.rowBytes > CHUNK_BYTES ? undefined : this.#scratch)
+    return view && this.checked(view, main, sub)
   }
 
-  #chunkOf(main: number, sub: number): Chunk {
+  /** Returns `view`. @throws CorruptStore when it does not have the revision. */
+  checked(view: ChunkView, main: number, sub: number): ChunkView {
+    if (view.find(main, sub) < 0) throw missing(main, sub)
+    return view
+  }
+
+  /** Returns the chunk of an existing revision that is not in the tail. */
+  chunkOf(main: number, sub: number): Chunk {
     const chunk = this.#directory.at(this.#directory.locate(main, sub))
     if (chunk === undefined) throw missing(main, sub)
     return chunk
@@ -365,7 +378,8 @@ export class RevisionLog {
       found.end = revision.kv.length
       return true
     }
-    const chunk = this.#directory.at(this.#directory.locate(main, sub))
+    found.place = this.placeOf(main, sub)
+    const chunk = this.#directory.at(found.place - 1)
     const view = chunk?.view
     if (chunk === undefined || view === undefined) return false
     chunk.used = true
@@ -389,37 +403,54 @@ export class RevisionLog {
 
   /**
    * Returns the row of a chunk in the directory, from memory or the backend, valid within this turn. `cached`: keep it
-   * if it had to be read.
+   * if it had to be read. Otherwise it may be read into `scratch`.
    */
-  view(chunk: Chunk, cached: boolean): ChunkView {
+  view(chunk: Chunk, cached: boolean, scratch?: Uint8Array): ChunkView {
     chunk.used = true
     if (chunk.view !== undefined) return chunk.view
     if (chunk === this.#recent && this.#recentView !== undefined) {
       return cached ? this.#keep(chunk, this.#recentView.bytes) : this.#recentView
     }
-    const row = this.#readRow(chunk, undefined)
+    const row = this.#readRow(chunk, scratch)
     if (cached) return this.#keep(chunk, row)
+    if (scratch !== undefined) return new ChunkView(row)
     this.#recent = chunk
     this.#recentView = new ChunkView(row)
     return this.#recentView
   }
 
   /** Like `view`; undefined when the row must be fetched, because a blocking read is not allowed now. */
-  tryView(chunk: Chunk, cached: boolean): ChunkView | undefined {
+  tryView(chunk: Chunk, cached: boolean, scratch?: Uint8Array): ChunkView | undefined {
     const { blocking } = this
-    if (blocking === undefined || chunk.view !== undefined || chunk === this.#recent) return this.view(chunk, cached)
+    if (blocking === undefined || chunk.view !== undefined || chunk === this.#recent)
+      return this.view(chunk, cached, scratch)
     const startedMs = blocking.begin()
     if (startedMs === undefined) return undefined
-    const view = this.view(chunk, cached)
+    const view = this.view(chunk, cached, scratch)
     blocking.end(startedMs, chunk.rowBytes)
     return view
   }
 
   /**
-   * Fetches the row of a chunk that is in the directory and not in memory. The result is owned, and is the row as of
-   * the call: the chunk may have been replaced meanwhile.
+   * Fetches the row of a chunk that is in the directory and not in memory. The result is frozen, and is the row as of
+   * the call: the chunk may have been replaced meanwhile. `cached`: keep the row.
    */
-  async fetch(chunk: Chunk): Promise<ChunkView> {
+  async fetch(chunk: Chunk, cached = false): Promise<ChunkView> {
+    const fetching = this.#fetches.get(chunk) ?? this.#fetchRow(chunk)
+    this.#fetches.set(chunk, fetching)
+    const { rowBytes } = chunk
+    try {
+      const view = await fetching
+      // A row only changes by growing.
+      if (cached && chunk.rowBytes === rowBytes && chunk.view === undefined && !chunk.dropped)
+        this.#keep(chunk, view.bytes)
+      return view
+    } finally {
+      if (this.#fetches.get(chunk) === fetching) this.#fetches.delete(chunk)
+    }
+  }
+
+  async #fetchRow(chunk: Chunk): Promise<ChunkView> {
     const { rowBytes } = chunk
     this.rowsRead++
     const row = await fetchRow(this.#backend, revisionKey(chunk.main, chunk.sub))

@@ -31,24 +31,51 @@ t.test('finishes short work before `run` returns', async (t) => {
   t.equal(finish(count(7)), 7)
 })
 
+/** Takes `stepMs` for each letter of `name` that it logs. */
+function* timed(clock: HandClock, steps: number, stepMs: number, log: string[], name: string): Steps<void> {
+  for (let i = 0; i < steps; i++) {
+    if (i > 0) yield
+    clock.skip(stepMs)
+    log.push(name)
+  }
+}
+
+const turnsOf = async (clock: HandClock, runner: SliceRunner, log: string[]): Promise<string> => {
+  while (runner.waiting > 0) {
+    log.push('|')
+    await clock.turn()
+  }
+  return log.join('')
+}
+
 t.test('long work takes turns in rotation, one slice per turn', async (t) => {
-  const clock = manualClock(3)
+  const clock = manualClock(0)
   const runner = new SliceRunner(clock, () => t.fail())
   const log: string[] = []
-  const done: string[] = []
-  runner.run(count(6, log, 'a'), () => done.push('a'))
-  runner.run(count(6, log, 'b'), () => done.push('b'))
-  t.equal(log.join(''), 'aab', 'the second one starts with a small slice')
-  let perTurn = 0
-  while (runner.waiting > 0) {
-    const before = log.length
-    await clock.turn()
-    perTurn = Math.max(perTurn, log.length - before)
+  for (const name of 'ab') runner.run(timed(clock, 6, 3, log, name), () => log.push('.'))
+  t.equal(await turnsOf(clock, runner, log), 'aab|aa|bb|aa.|bb|b.')
+})
+
+t.test('tasks that start in one turn share one slice', async (t) => {
+  const clock = manualClock(0)
+  const runner = new SliceRunner(clock, () => t.fail())
+  const log: string[] = []
+  for (const name of 'abc') runner.run(timed(clock, 4, 1, log, name), () => undefined)
+  runner.runLong(timed(clock, 1, 1, log, 'd'), () => undefined)
+  t.equal(log.join(''), 'aaaabc')
+})
+
+t.test('a short task that has waited goes before all long ones', async (t) => {
+  const clock = manualClock(0)
+  const runner = new SliceRunner(clock, () => t.fail())
+  const log: string[] = []
+  for (const name of 'abc') runner.runLong(timed(clock, 2, 5, log, name), () => undefined)
+  function* fetching(): Steps<void> {
+    yield Promise.resolve()
+    log.push('s')
   }
-  await runner.idle()
-  t.equal(log.join(''), 'aabaabbaabbb')
-  t.equal(perTurn, 2, 'a slice is 5 ms of 3 ms steps')
-  t.same(done, ['a', 'b'])
+  runner.run(fetching(), () => undefined)
+  t.equal(await turnsOf(clock, runner, log), 'a|sa|b|c|b|c')
 })
 
 t.test(

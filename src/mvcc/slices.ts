@@ -25,8 +25,10 @@ export function* awaitSteps<T>(promise: Promise<T>): Steps<T> {
 
 /** Duration of a slice. Steps yield about every 100 us, so a slice ends close to its budget. */
 const SLICE_MS = 5
-/** Duration of a task's first slice while other tasks wait. */
+/** Duration of a short task's slice while other tasks wait. */
 const CROWDED_SLICE_MS = 0.5
+/** A task that has run for this long is a long one. */
+const SHORT_TASK_MS = 1
 
 interface Task<T = unknown> {
   readonly steps: Steps<T>
@@ -34,19 +36,23 @@ interface Task<T = unknown> {
   fail(error: unknown): void
   /** Rejection of the promise that the steps waited for. */
   failure: { readonly error: unknown } | undefined
+  spentMs: number
 }
 
 /**
- * Runs sliced work in rotation, one slice per turn of the event loop. Callers bound the number of tasks, since each
- * holds a request.
+ * Runs sliced work in rotation, one slice per turn of the event loop. Short tasks go first, for up to half of the slice,
+ * so that they never wait behind long ones. Callers bound the number of tasks, since each holds a request.
  */
 export class SliceRunner {
   readonly #clock: Clock
   readonly #onFailure: (error: unknown) => void
-  #tasks: Task[] = []
+  readonly #short: Task[] = []
+  readonly #long: Task[] = []
   #running: Promise<void> | undefined
   /** Waits of the tasks that are out of the rotation. They never reject. */
   readonly #waits = new Set<Promise<void>>()
+  /** Time that first slices have taken in this turn. They share one slice; further tasks get one step each. */
+  #startsMs = 0
 
   /** `onFailure` receives errors of later slices, where no caller is left to catch them; the task is dropped. */
   constructor(clock: Clock, onFailure: (error: unknown) => void) {
@@ -55,17 +61,28 @@ export class SliceRunner {
   }
 
   get waiting(): number {
-    return this.#tasks.length + this.#waits.size
+    return this.#queued + this.#waits.size
+  }
+
+  get #queued(): number {
+    return this.#short.length + this.#long.length
   }
 
   /** Calls `done` before it returns when one slice is enough; errors of the first slice reach the caller. */
   run<T>(steps: Steps<T>, done: (result: T) => void): void {
-    this.#start({ steps, done, fail: this.#onFailure, failure: undefined })
+    this.#start({ steps, done, fail: this.#onFailure, failure: undefined, spentMs: 0 })
   }
 
   /** Like `run`; errors of any slice reject the promise. */
   runAsync<T>(steps: Steps<T>): Promise<T> {
-    return new Promise((done, fail) => this.#start({ steps, done, fail, failure: undefined }))
+    return new Promise((done, fail) => this.#start({ steps, done, fail, failure: undefined, spentMs: 0 }))
+  }
+
+  /** Like `run`, for one part of long work: it begins at once only if no other task waits. */
+  runLong<T>(steps: Steps<T>, done: (result: T) => void): void {
+    const task = { steps, done, fail: this.#onFailure, failure: undefined, spentMs: SHORT_TASK_MS }
+    if (this.#queued > 0 || this.#startsMs >= SLICE_MS) this.#enqueue(task)
+    else this.#start(task)
   }
 
   /** Resolves when no work is left. */
@@ -74,17 +91,32 @@ export class SliceRunner {
   }
 
   #start<T>(task: Task<T>): void {
-    this.#advance(task, this.#tasks.length === 0 ? SLICE_MS : CROWDED_SLICE_MS)
+    const tookMs = this.#advance(
+      task,
+      Math.min(SLICE_MS - this.#startsMs, this.#queued > 0 ? CROWDED_SLICE_MS : SLICE_MS),
+    )
+    if (this.#startsMs === 0 && tookMs > 0) this.#clock.soon(this.#endTurn)
+    this.#startsMs += tookMs
   }
 
-  #advance(task: Task, budgetMs: number): void {
+  readonly #endTurn = (): void => {
+    this.#startsMs = 0
+  }
+
+  /** Runs at least one step, and returns the time taken. */
+  #advance(task: Task, budgetMs: number): number {
     const { steps, failure } = task
-    const endMs = this.#clock.monotonicMs() + budgetMs
+    const startedMs = this.#clock.monotonicMs()
     task.failure = undefined
     for (let step = failure === undefined ? steps.next() : steps.throw(failure.error); ; step = steps.next()) {
-      if (step.done === true) return task.done(step.value)
-      if (step.value !== undefined) return this.#wait(task, step.value)
-      if (this.#clock.monotonicMs() >= endMs) return this.#enqueue(task)
+      if (step.done === true) task.done(step.value)
+      const tookMs = this.#clock.monotonicMs() - startedMs
+      if (step.done === true) return tookMs
+      if (step.value === undefined && tookMs < budgetMs) continue
+      task.spentMs += tookMs
+      if (step.value === undefined) this.#enqueue(task)
+      else this.#wait(task, step.value)
+      return tookMs
     }
   }
 
@@ -99,21 +131,33 @@ export class SliceRunner {
   }
 
   #enqueue(task: Task): void {
-    this.#tasks.push(task)
+    const queue = task.spentMs < SHORT_TASK_MS ? this.#short : this.#long
+    queue.push(task)
     this.#running ??= this.#drain()
   }
 
   async #drain(): Promise<void> {
-    while (this.#tasks.length > 0) {
+    while (this.#queued > 0) {
       await this.#clock.yieldTurn()
-      const task = this.#tasks.shift()!
-      try {
-        this.#advance(task, SLICE_MS)
-      } catch (error) {
-        task.fail(error)
+      let spentMs = 0
+      for (let left = this.#short.length; left > 0 && spentMs < SLICE_MS / 2; left--)
+        spentMs += this.#resume(this.#short.shift()!, CROWDED_SLICE_MS)
+      // One long task runs in any case.
+      for (let left = this.#long.length; left > 0; left--) {
+        spentMs += this.#resume(this.#long.shift()!, SLICE_MS - spentMs)
+        if (spentMs >= SLICE_MS) break
       }
     }
     this.#running = undefined
+  }
+
+  #resume(task: Task, budgetMs: number): number {
+    try {
+      return this.#advance(task, budgetMs)
+    } catch (error) {
+      task.fail(error)
+      return 0
+    }
   }
 }
 

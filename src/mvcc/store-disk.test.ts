@@ -13,7 +13,7 @@ import { OPEN_END } from './key-index.js'
 import { outlineOf } from './outline.js'
 import { RangeQuery } from './range.js'
 import type { Store } from './store.js'
-import { commit, key, MemoryBackend, openStore, sweep } from './testing.js'
+import { commit, key, MemoryBackend, openStore, sweep, rangeOf } from './testing.js'
 
 const ROUNDS = 6
 
@@ -58,7 +58,7 @@ t.test('a store on disk is the same after every restart', async (t) => {
     if (round % 3 === 1) await backend.reclaim()
     await play(expected, memory, round)
     const all = new RangeQuery(key('\0'), OPEN_END)
-    t.same(store.rangeSync(all), expected.rangeSync(all), `round ${round}: all keys`)
+    t.same(rangeOf(store, all), rangeOf(expected, all), `round ${round}: all keys`)
     t.same([store.revision, store.compactRevision], [expected.revision, expected.compactRevision])
     t.same(await store.hashKv(0), await expected.hashKv(0))
     t.equal(await hashBackend(backend, quickClock()), await hashBackend(memory, quickClock()))

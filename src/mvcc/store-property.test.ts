@@ -5,13 +5,13 @@ import { EMPTY_BYTES, type Key, type LeaseId, leaseId, NO_LEASE } from '../base/
 import { seededRandom, seedsToRun } from '../base/testing.js'
 import { type Backend, type BackendRow, type BackendSlice, type Random, silentLogger } from '../env/index.js'
 import type { Change } from './change.js'
-import { FIRST_KEY, OPEN_END } from './key-index.js'
-import { type RangeOutcome, RangeQuery, SortOrder, SortTarget } from './range.js'
+import { OPEN_END } from './key-index.js'
+import { RangeQuery, SortOrder, SortTarget } from './range.js'
 import { Restore } from './restore.js'
 import { RowMemory } from './row-memory.js'
 import { finish } from './slices.js'
 import type { Store } from './store.js'
-import { key, MemoryBackend, openStore, plainOutcome, RowList } from './testing.js'
+import { key, MemoryBackend, openStore, RowList, rangeOf, startRange, type RangeOutcome } from './testing.js'
 import { coldBackend } from './testing-cold.js'
 import { quickClock } from '../env/testing.js'
 import { Model, storedValue } from './testing-model.js'
@@ -169,7 +169,7 @@ class Run {
       }
       if (this.chance(40)) {
         const query = this.query()
-        this.same(this.store.rangeSync(query), model.range(query, model.revision, model.revision), 'open transaction')
+        this.same(rangeOf(this.store, query), model.range(query, model.revision, model.revision), 'open transaction')
       }
       const name = this.name()
       const live = model.inRange(main, name, undefined)[0]
@@ -234,9 +234,9 @@ class Run {
       })
       this.await(finished)
     }
-    check((done) => this.store.range(query, done), 'range')
-    check((done) => this.store.rangeEncoded(query, (outcome) => done(plainOutcome(outcome))), 'encoded range')
-    this.same(this.store.rangeSync(query), expected, 'range in one go')
+    check((done) => startRange(this.store, query, done), 'range')
+    check((done) => startRange(this.store, query, done, 1 + this.random.below(20_000)), 'encoded range')
+    this.same(rangeOf(this.store, query), expected, 'range in one go')
     this.counts.ranges++
   }
 
@@ -379,8 +379,7 @@ class Run {
     const rows = this.model.rows()
     const keys = new Set(rows.map((row) => row.key))
     this.check(this.store.indexedKeys === keys.size, `${this.store.indexedKeys} keys indexed, not ${keys.size}`)
-    let live = 0
-    this.store.visitLive(FIRST_KEY, OPEN_END, () => live++)
+    const live = this.model.live(this.model.revision).length
     this.check(this.store.liveKeys === live, `${this.store.liveKeys} live keys, not ${live}`)
     const sizeBytes = this.store.inUseBytes - 16_384
     this.check(sizeBytes === Math.ceil(this.backend.keyRowBytes / 4096) * 4096, `size ${sizeBytes} is counted right`)

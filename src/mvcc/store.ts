@@ -13,20 +13,14 @@ import { LogReader } from './history.js'
 import { KeyIndex } from './key-index.js'
 import { KeyState } from './key-record.js'
 import { LOST_PUTS_KEY } from './lost-puts.js'
-import {
-  type EncodedRangeOutcome,
-  encodedRangeSteps,
-  type RangeOutcome,
-  type RangeQuery,
-  rangeInOneGo,
-  rangeSteps,
-} from './range.js'
+import { COMPACTION_GRACE_MS, PinnedView, SNAPSHOT_GRACE_MS, type ViewHolder } from './pinned-view.js'
+import { type RangeQuery, type RangeResult, tryGet } from './range.js'
 import { ReadPins } from './read-pins.js'
 import { type OnLeasedKey, Restore, type RestoreOptions } from './restore.js'
 import { mainOf, REVISION_KEY_BYTES } from './revision-key.js'
 import { RevisionLog } from './revision-log.js'
 import { RevisionView } from './revision-view.js'
-import { SliceRunner, type Steps } from './slices.js'
+import { SliceRunner } from './slices.js'
 import type { WatchSource } from './watch/index.js'
 import { WriteTxn } from './write-txn.js'
 
@@ -113,6 +107,9 @@ export class Store implements WatchSource {
   #hashes = new CompactionHashes()
   /** Runs HashKV, which holds back later compactions. */
   readonly #hashing: BackgroundRunner
+  readonly #clock: Clock
+  /** Views that are not released, of replaced states too. */
+  readonly #views = new Set<PinnedView>()
   readonly #found = new KeyState()
   readonly #listeners: StoreListener[] = []
   readonly #counts = { puts: 0, deletes: 0, ranges: 0, txns: 0, putBytes: 0 }
@@ -128,6 +125,7 @@ export class Store implements WatchSource {
   private constructor(parts: OpenedParts, options: StoreOptions) {
     this.#hashing = new BackgroundRunner(options.clock, () => this.isCompacting)
     this.#backend = parts.backend
+    this.#clock = options.clock
     this.#index = parts.index
     this.#log = parts.log
     this.#runner = parts.runner
@@ -187,8 +185,17 @@ export class Store implements WatchSource {
     return this.#compactRevision
   }
 
+  get isClosed(): boolean {
+    return this.#closed
+  }
+
   get counts(): StoreCounts {
     return { ...this.#counts, compactedRevisions: this.#removedBefore + this.#compactor.removed }
+  }
+
+  /** Counts reads for responses. */
+  noteRanges(count: number): void {
+    this.#counts.ranges += count
   }
 
   /** Counts a read-only transaction of more than one operation. */
@@ -259,68 +266,17 @@ export class Store implements WatchSource {
     return this.#index.lookup(key, this.#revision, state) ? state : undefined
   }
 
-  /**
-   * Calls `visit` with the state, borrowed, of every live key of [key, end), or of `key` alone. Reads no rows and does
-   * not pause.
-   */
-  visitLive(key: Key, end: Key | undefined, visit: (state: KeyState) => void): void {
-    const state = new KeyState()
-    this.#counts.ranges++
-    this.#index.walkAll(key, end, (record) => {
-      if (record.lookup(this.#revision, state)) visit(state)
-    })
+  /** Reads a single key at a readable revision. Undefined for other queries, and when the value is cold: use `pin`. */
+  tryGet(query: RangeQuery): RangeResult | undefined {
+    invariant(!this.#closed, 'the store is open')
+    return tryGet(this.#index, this.#log, query, query.revision > 0 ? query.revision : this.#revision)
   }
 
-  /**
-   * Calls `done` before it returns when one slice is enough, else in a later turn; always with the state at one
-   * revision. The whole answer is held in memory: callers bound how many reads they start.
-   */
-  range(query: RangeQuery, done: (outcome: RangeOutcome) => void): void {
-    if (query.end !== undefined) return this.#read(query, rangeSteps, done)
-    done(this.rangeSync(query))
-  }
-
-  /** Like `range`, with the pairs encoded for a response. */
-  rangeEncoded(query: RangeQuery, done: (outcome: EncodedRangeOutcome) => void): void {
-    this.#read(query, encodedRangeSteps, done)
-  }
-
-  #read<Outcome>(
-    query: RangeQuery,
-    stepsOf: (index: KeyIndex, log: RevisionLog, query: RangeQuery, at: number, revision: number) => Steps<Outcome>,
-    done: (outcome: Outcome | { readonly kind: 'compacted' | 'future' }) => void,
-  ): void {
-    const refused = this.#refusal(query.revision)
-    this.#counts.ranges++
-    if (refused !== undefined) {
-      done({ kind: refused })
-      return
-    }
-    const at = query.revision <= 0 ? this.#revision : query.revision
-    const pins = this.#pins
-    // A part of a revision builds on the revision before.
-    const pinned = query.subLimit === Infinity ? at : at - 1
-    pins.pin(pinned)
-    let ended = false
-    try {
-      this.#runner.run(stepsOf(this.#index, this.#log, query, at, this.#revision), (outcome) => {
-        ended = true
-        pins.unpin(pinned)
-        done(outcome)
-      })
-    } catch (error) {
-      if (!ended) pins.unpin(pinned)
-      throw error
-    }
-  }
-
-  /** Like `range`, without a pause: for reads that must not be interrupted. */
-  rangeSync(query: RangeQuery): RangeOutcome {
-    const refused = this.#refusal(query.revision)
-    this.#counts.ranges++
-    if (refused !== undefined) return { kind: refused }
-    const at = query.revision <= 0 ? this.#revision : query.revision
-    return rangeInOneGo(this.#index, this.#log, query, at, this.#revision)
+  /** Returns a view of the revisions from `oldest`, which is readable, to the newest. The holder releases it. */
+  pin(oldest: number, holder: ViewHolder): PinnedView {
+    invariant(!this.#closed && oldest >= this.#compactRevision, 'a pinned revision is readable')
+    const parts = { ...this.#state(), clock: this.#clock, counts: this.#counts, views: this.#views }
+    return new PinnedView(parts, this.#revision, this.#compactRevision, oldest, holder)
   }
 
   /** Returns a reader of the changes with from <= main <= to, in order; `from` is at least the compact revision. */
@@ -341,6 +297,7 @@ export class Store implements WatchSource {
   #beginCompaction(revision: number): Promise<void> {
     const previous = this.#compactRevision
     this.#compactRevision = revision
+    for (const view of this.#views) if (view.oldest < revision) view.revokeAfter(COMPACTION_GRACE_MS, 'compaction')
     return this.#compactor.schedule(revision, previous)
   }
 
@@ -432,6 +389,11 @@ export class Store implements WatchSource {
     return this.#log.cachedBytes
   }
 
+  /** Bytes of values read ahead for a list that is read page by page. */
+  get aheadBytes(): number {
+    return this.#log.pageLists.heldBytes
+  }
+
   // Sizes
 
   /** Size of live rows in whole pages, as etcd counts them. */
@@ -452,7 +414,7 @@ export class Store implements WatchSource {
   /**
    * Takes over the state of `next`, a later state of the same history, from a snapshot; `next` must not be used
    * afterwards. Happens within this turn; rows not collected yet are dropped. Reads in progress finish on the old
-   * state; the promise resolves when they have, and when the old backend is no longer used.
+   * state, or are revoked; the promise resolves when they have ended, and when the old backend is no longer used.
    */
   async adopt(next: Store): Promise<void> {
     invariant(this.#txn === undefined && next.#txn === undefined, 'no exchange within a transaction')
@@ -470,14 +432,16 @@ export class Store implements WatchSource {
     this.#compactRevision = next.#compactRevision
     this.#rowBytesMax = next.#rowBytesMax
     next.#closed = true
+    for (const view of this.#views) view.revokeAfter(SNAPSHOT_GRACE_MS, 'snapshot')
     await before.compactor.stop()
     await before.pins.releasedBelow(Infinity)
     await before.runner.idle()
   }
 
-  /** Ends background work at its next pause and waits for reads in progress. The backend stays open. */
+  /** Ends background work at its next pause and revokes all views. The backend stays open. */
   async close(): Promise<void> {
     this.#closed = true
+    for (const view of this.#views) view.revoke('close')
     await this.#compactor.stop()
     await this.#hashing.idle()
     await this.#runner.idle()
@@ -495,13 +459,6 @@ export class Store implements WatchSource {
     counts.putBytes += txn.putBytes
     counts.deletes += txn.deletes
     if (txn.puts + txn.deletes + txn.reads > 1) counts.txns++
-  }
-
-  #refusal(revision: number): 'compacted' | 'future' | undefined {
-    invariant(!this.#closed, 'the store is open')
-    if (revision > this.#revision) return 'future'
-    if (revision > 0 && revision < this.#compactRevision) return 'compacted'
-    return undefined
   }
 
   #noteSize(): void {

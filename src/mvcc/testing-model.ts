@@ -3,8 +3,9 @@
 import { crc32c } from '@node-rs/crc32'
 import { compareBytes, type Key, type LeaseId } from '../base/index.js'
 import { encodeKeyValue, encodeTombstone, valueOf } from '../proto/index.js'
-import { type RangeOutcome, type RangeQuery, SortOrder, SortTarget } from './range.js'
+import { type RangeQuery, SortOrder, SortTarget } from './range.js'
 import { writeRevisionKey } from './revision-key.js'
+import type { RangeOutcome } from './testing.js'
 
 export interface ModelChange {
   readonly key: Key

@@ -2,7 +2,7 @@
 // Test doubles: a backend in memory that can stop at any batch, random numbers from a seed.
 
 import { quickClock } from '../env/testing.js'
-import { copyBytes, type Key, keyOf } from '../base/index.js'
+import { copyBytes, invariant, type Key, keyOf } from '../base/index.js'
 import {
   type Backend,
   type BackendRow,
@@ -13,10 +13,13 @@ import {
   type RowSink,
   silentLogger,
 } from '../env/index.js'
-import { RangeAnswer, RangeAnswerCodec } from '../proto/index.js'
-import type { EncodedRangeOutcome, RangeOutcome } from './range.js'
+import { etcdserverpb, pairTagOf } from '../proto/index.js'
+import { fieldBytes } from './pair-batch.js'
+import type { PinnedView } from './pinned-view.js'
+import type { RangeQuery, RangeResult } from './range.js'
 import type { Restore } from './restore.js'
 import { RowMemory } from './row-memory.js'
+import { finish, type Steps } from './slices.js'
 import { Store, type StoreOptions } from './store.js'
 
 /** Rows by bucket and latin1 key. Keeps every written batch, so that a crash can return to any of them. */
@@ -144,11 +147,58 @@ export const sweep = async (store: Store, backend: Backend, swept: Promise<void>
   await over
 }
 
-/** Converts an encoded outcome to a plain one. */
-export const plainOutcome = (outcome: EncodedRangeOutcome): RangeOutcome => {
-  if (outcome.kind !== 'ok') return outcome
-  const bytes = RangeAnswerCodec.encode(new RangeAnswer(outcome.pairs))
-  const { kvs } = RangeAnswerCodec.decode(bytes)
-  const { revision, count, more } = outcome
-  return { kind: 'ok', revision, count, more, kvs }
+export type RangeOutcome =
+  | ({ readonly kind: 'ok'; readonly revision: number } & RangeResult)
+  | { readonly kind: 'compacted' }
+  | { readonly kind: 'future' }
+
+/** Reads a range in the stages of a member. Encodes it in windows of `windowBytes`, or else takes all pairs at once. */
+function* rangeSteps(view: PinnedView, query: RangeQuery, windowBytes: number | undefined): Steps<RangeOutcome> {
+  const read = view.range(query)
+  yield* read.countSteps()
+  yield* read.selectSteps(windowBytes === undefined)
+  const { count, more, sizeBytes } = read
+  const kvs = windowBytes === undefined ? yield* read.pairSteps() : []
+  const encoder = view.encoder(read, pairTagOf(new etcdserverpb.RangeResponse()))
+  const blocks: Uint8Array[] = []
+  for (let left = windowBytes === undefined ? 0 : sizeBytes; left > 0;) {
+    yield* encoder.fillSteps(windowBytes!)
+    for (let block = encoder.take(); block !== undefined; block = encoder.take()) {
+      blocks.push(copyBytes(block))
+      left -= block.length
+      block.release?.()
+    }
+  }
+  const all = kvs.concat(etcdserverpb.RangeResponseCodec.decode(Buffer.concat(blocks)).kvs)
+  invariant(all.reduce((sum, { length }) => sum + fieldBytes(length), 0) === sizeBytes, 'the size was announced')
+  view.release()
+  return { kind: 'ok', revision: view.revision, count, more, kvs: all }
+}
+
+function pinFor(store: Store, { revision, subLimit }: RangeQuery): PinnedView | RangeOutcome {
+  if (revision > store.revision) return { kind: 'future' }
+  if (revision > 0 && revision < store.compactRevision) return { kind: 'compacted' }
+  const oldest = (revision > 0 ? revision : store.revision) - (subLimit === Infinity ? 0 : 1)
+  const view = store.pin(oldest, { canceled: false, onRevoked: (cause) => invariant(false, `revoked: ${cause}`) })
+  // The timers of a quick clock would end it at once.
+  view.revokeAfter = () => undefined
+  return view
+}
+
+/** Reads a range without a pause, from a backend that has no `fetch` or a clock that stands still. */
+export function rangeOf(store: Store, query: RangeQuery): RangeOutcome {
+  const view = pinFor(store, query)
+  return 'kind' in view ? view : finish(rangeSteps(view, query, undefined))
+}
+
+/** Reads a range in slices. */
+export function startRange(
+  store: Store,
+  query: RangeQuery,
+  done: (outcome: RangeOutcome) => void,
+  windowBytes?: number,
+): void {
+  const view = pinFor(store, query)
+  if ('kind' in view) done(view)
+  else view.run(rangeSteps(view, query, windowBytes), done)
 }

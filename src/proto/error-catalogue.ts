@@ -110,6 +110,11 @@ export const errors = {
   tooManyRequests: clientError(2, 'etcdserver: too many requests'),
   proposalDropped: clientError(2, 'raft proposal dropped'),
 
+  // Differs: etcd builds each response in memory, and never gives one up. A write has taken effect nevertheless.
+  responseStalled: clientError(14, 'etcdserver: request timed out, the client stopped reading while others waited'),
+  responseOutlivedCompaction: clientError(14, 'etcdserver: request timed out, its response held back a compaction'),
+  responseOutlivedSnapshot: clientError(14, 'etcdserver: request timed out, its response held back a snapshot'),
+
   // Calls that ended early.
   requestCanceled: clientError(1, 'etcdserver: request canceled'),
   watchCanceled: clientError(1, 'etcdserver: watch canceled'),

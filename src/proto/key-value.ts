@@ -171,10 +171,7 @@ export const encodeKeyValue = (
   value: Uint8Array,
   lease: LeaseId,
 ): Uint8Array => {
-  let size = lengthSize(key.length) + counterSize(createRevision) + counterSize(modRevision) + counterSize(version)
-  size += lengthSize(value.length)
-  if (lease !== NO_LEASE) size += 1 + wideSize(lease)
-  const target = Buffer.allocUnsafe(size)
+  const target = Buffer.allocUnsafe(keyValueBytes(key, createRevision, modRevision, version, value.length, lease))
   let pos = putKey(target, 0, key)
   pos = putCounter(target, pos, CREATE_REVISION, createRevision)
   pos = putCounter(target, pos, MOD_REVISION, modRevision)
@@ -190,6 +187,19 @@ export const encodeKeyValue = (
     putWide(target, pos, lease)
   }
   return target
+}
+
+/** Returns the size of what `encodeKeyValue` returns. */
+export const keyValueBytes = (
+  key: Key,
+  createRevision: number,
+  modRevision: number,
+  version: number,
+  valueBytes: number,
+  lease: LeaseId,
+): number => {
+  const counters = counterSize(createRevision) + counterSize(modRevision) + counterSize(version)
+  return lengthSize(key.length) + counters + lengthSize(valueBytes) + (lease === NO_LEASE ? 0 : 1 + wideSize(lease))
 }
 
 /** Encodes the stored form of a deletion: only the key. */

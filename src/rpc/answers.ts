@@ -19,21 +19,21 @@ export function completeResponse<Res extends Headed>(member: MemberApi, response
 /** Responds to a call with the result of its proposal. */
 export class ProposalAnswer<Res extends Headed> implements ProposalWaiter {
   readonly #member: MemberApi
-  readonly #call: UnaryCall<Res>
+  readonly call: UnaryCall<Res>
 
   constructor(member: MemberApi, call: UnaryCall<Res>) {
     this.#member = member
-    this.#call = call
+    this.call = call
   }
 
   onApplied(outcome: ApplyOutcome): void {
-    if (outcome.status !== undefined) this.#call.fail(outcome.status)
+    if (outcome.status !== undefined) this.call.fail(outcome.status)
     // The member's response has the type that belongs to the request.
-    else this.#call.respond(completeResponse(this.#member, outcome.response as unknown as Res))
+    else this.call.respond(completeResponse(this.#member, outcome.response as unknown as Res))
   }
 
   onFailed(status: Status): void {
-    this.#call.fail(status)
+    this.call.fail(status)
   }
 }
 
@@ -56,13 +56,13 @@ export abstract class ReadCall<Req, Res extends Headed> implements ReadWaiter, R
   protected readonly member: MemberApi
   protected readonly request: Req
   protected readonly caller: Caller
-  readonly #call: UnaryCall<Res>
+  readonly call: UnaryCall<Res>
 
   constructor(member: MemberApi, request: Req, call: UnaryCall<Res>, caller: Caller) {
     this.member = member
     this.request = request
     this.caller = caller
-    this.#call = call
+    this.call = call
   }
 
   /** Reads local state and passes the result to `this`. */
@@ -74,14 +74,14 @@ export abstract class ReadCall<Req, Res extends Headed> implements ReadWaiter, R
   }
 
   onReady(): void {
-    if (!this.#call.canceled) this.read()
+    if (!this.call.canceled) this.read()
   }
 
   onResult(response: Res): void {
-    this.#call.respond(completeResponse(this.member, response))
+    this.call.respond(completeResponse(this.member, response))
   }
 
   onFailed(status: Status): void {
-    this.#call.fail(status)
+    this.call.fail(status)
   }
 }

@@ -10,8 +10,9 @@ import {
   unaryMethod,
 } from '../env/index.js'
 import type { MemberApi, ApplyOutcome, ProposalWaiter } from '../member/index.js'
-import { RangeAnswerCodec, RangeStreamAnswerCodec, etcdserverpb } from '../proto/index.js'
+import { etcdserverpb } from '../proto/index.js'
 import { ProposalAnswer, ReadCall, failForSpace } from './answers.js'
+import { lazyCodec } from './lazy-codecs.js'
 import { RangeStream } from './range-stream.js'
 import { checkDeleteRange, checkPut, checkRange, checkTxn, isReadOnly, isSerializable } from './validate.js'
 
@@ -34,20 +35,25 @@ export function kvService(options: KvOptions): Service {
     methods: [
       unaryMethod({
         ...methods.range,
-        response: RangeAnswerCodec,
+        response: lazyCodec(methods.range.response),
         handle: (request, call, caller) => range(member, request, call, caller),
       }),
       streamMethod({
         ...methods.rangeStream,
-        response: RangeStreamAnswerCodec,
+        response: lazyCodec(methods.rangeStream.response),
         open: (call, caller) => new RangeStream(options, call, caller),
       }),
       unaryMethod({ ...methods.put, handle: (request, call, caller) => put(member, request, call, caller) }),
       unaryMethod({
         ...methods.deleteRange,
+        response: lazyCodec(methods.deleteRange.response),
         handle: (request, call, caller) => deleteRange(member, request, call, caller),
       }),
-      unaryMethod({ ...methods.txn, handle: (request, call, caller) => txn(options, request, call, caller) }),
+      unaryMethod({
+        ...methods.txn,
+        response: lazyCodec(methods.txn.response),
+        handle: (request, call, caller) => txn(options, request, call, caller),
+      }),
       unaryMethod({ ...methods.compact, handle: (request, call, caller) => compact(member, request, call, caller) }),
     ],
   }
@@ -66,9 +72,7 @@ function range(
 
 class RangeCall extends ReadCall<etcdserverpb.RangeRequest, etcdserverpb.RangeResponse> {
   protected override read(): void {
-    // A single pair is sent as it is stored; lists are encoded while they are read.
-    if (this.request.rangeEnd.length === 0) this.member.range(this.request, this.caller, this)
-    else this.member.rangeEncoded(this.request, this.caller, this)
+    this.member.range(this.request, this.caller, this)
   }
 }
 

@@ -1,6 +1,6 @@
 import { ANONYMOUS } from '../env/index.js'
 import t from 'tap'
-import { RangeStreamAnswerCodec, errors, etcdserverpb, mvccpb } from '../proto/index.js'
+import { errors, etcdserverpb, mvccpb } from '../proto/index.js'
 import { RangeChunks, RangeStream, nextChunkKeys } from './range-stream.js'
 import { FakeMember, StreamProbe, bytes, make } from './testing.js'
 import { HandClock } from '../env/testing.js'
@@ -39,8 +39,8 @@ const keysOf = (kvs: readonly Uint8Array[]): string[] =>
 /** Messages as the client decodes them. */
 const received = ({ sent }: StreamProbe<etcdserverpb.RangeStreamResponse>): etcdserverpb.RangeResponse[] =>
   sent.map((message) => {
-    const encoded = RangeStreamAnswerCodec.encode(message)
-    return RangeStreamAnswerCodec.decode(encoded, 0, encoded.length).rangeResponse!
+    const encoded = etcdserverpb.RangeStreamResponseCodec.encode(message)
+    return etcdserverpb.RangeStreamResponseCodec.decode(encoded, 0, encoded.length).rangeResponse!
   })
 
 /** Merges messages like protobuf: repeated fields are concatenated, the last scalar wins. */
@@ -232,7 +232,7 @@ t.test('never exceeds the limit', async (t) => {
   while (!chunks.done) {
     const request = chunks.nextRequest()
     limits.push(request.limit)
-    member.rangeEncoded(request, ANONYMOUS, { onResult: (r) => void chunks.take(r), onFailed: () => undefined })
+    member.range(request, ANONYMOUS, { onResult: (r) => void chunks.take(r), onFailed: () => undefined })
   }
   t.same(limits, [10, 15])
 })

@@ -1,11 +1,11 @@
 // Streams a range in chunks, all of one revision. The messages together equal the response of Range: pairs in key
 // order, and header, count and more only in the last message.
 //
-// Each chunk is read and sent before the next one is read: at most one is in memory besides the transport's buffer, and
-// other work runs in between. Every read checks the revision again, so a compaction beyond it ends the stream.
+// Each chunk is a range of its own, which is requested when the transport has room for it. Every read
+// checks the revision again, so a compaction beyond it ends the stream.
 //
-// Only key order can be continued from chunk to chunk. With another order the range is read at once, like Range does,
-// and sent in chunks. Differs: etcd sorts each chunk separately, which repeats some keys and omits others.
+// Only key order can be continued from chunk to chunk. With another order the range is one read, like that of Range,
+// whose pairs are cut into chunks. Differs: etcd sorts each chunk separately, which repeats some keys and omits others.
 
 import {
   type Caller,
@@ -17,8 +17,9 @@ import {
   type StreamHandler,
 } from '../env/index.js'
 import type { MemberApi, ResultWaiter } from '../member/index.js'
-import { RangeAnswer, etcdserverpb } from '../proto/index.js'
+import { closeResponse, encodedSize, etcdserverpb, keyBytesOf, lazyPairsOf, pairCount } from '../proto/index.js'
 import { completeResponse } from './answers.js'
+import { RangeParts } from './range-parts.js'
 import { checkRangeStream } from './validate.js'
 
 export interface RangeStreamOptions {
@@ -35,8 +36,8 @@ export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
   readonly #call: StreamCall<etcdserverpb.RangeStreamResponse>
   #caller: Caller
   #chunks: RangeChunks | undefined
-  /** Remaining parts of a range that was read at once. */
-  #parts: Iterator<RangePart, void, void> | undefined
+  /** Remaining parts of a range in another order than by key. */
+  #parts: RangeParts | undefined
   #waitsForDrain = false
   #over = false
 
@@ -44,6 +45,14 @@ export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
     this.#options = options
     this.#call = call
     this.#caller = caller
+  }
+
+  get peer(): string {
+    return this.#call.peer
+  }
+
+  get canceled(): boolean {
+    return this.#over
   }
 
   onMessage(request: etcdserverpb.RangeRequest, caller = this.#caller): void {
@@ -66,6 +75,7 @@ export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
 
   onCancel(_cause: CancelCause): void {
     this.#over = true
+    this.#parts?.close()
   }
 
   onDrain(): void {
@@ -76,33 +86,38 @@ export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
 
   #readAll(request: etcdserverpb.RangeRequest): void {
     if (this.#over) return
-    this.#options.member.rangeEncoded(request, this.#caller, {
-      onResult: (response) => {
-        this.#parts = partsOf(response, this.#options.requestBytesMax)
-        this.#next()
-      },
-      onFailed: (status) => this.#fail(status),
+    const waiter = this.#waiter((response) => {
+      this.#parts = new RangeParts(response, this.#options.requestBytesMax, {
+        onPart: (part, isLast) => this.#send(part, isLast),
+        onPause: () => this.#options.clock.soon(() => this.#next()),
+        onFailed: (status) => this.#fail(status),
+      })
+      this.#next()
     })
+    this.#options.member.range(request, this.#caller, waiter)
   }
 
   #next(): void {
     if (this.#over) return
-    const part = this.#parts?.next().value
-    if (part !== undefined) return this.#send(part.response, part.isLast)
-    if (this.#chunks === undefined) return
-    const waiter: ResultWaiter<RangeAnswer> = {
-      onResult: (response) => this.#sendChunk(response),
-      onFailed: (status) => this.#fail(status),
-    }
-    this.#options.member.rangeEncoded(this.#chunks.nextRequest(), this.#caller, waiter, !this.#chunks.counted)
+    const chunks = this.#chunks
+    if (chunks === undefined) return this.#parts?.next()
+    const waiter = this.#waiter((response) => this.#sendChunk(chunks, response))
+    this.#options.member.range(chunks.nextRequest(), this.#caller, waiter, !chunks.counted)
   }
 
-  #sendChunk(read: RangeAnswer): void {
-    if (this.#over || this.#chunks === undefined) return
+  #waiter(onResult: (response: etcdserverpb.RangeResponse) => void): ResultWaiter<etcdserverpb.RangeResponse> {
+    return {
+      call: this,
+      onResult: (response) => (this.#over ? closeResponse(response) : onResult(response)),
+      onFailed: (status) => this.#fail(status),
+    }
+  }
+
+  #sendChunk(chunks: RangeChunks, read: etcdserverpb.RangeResponse): void {
     // The permission was checked for the whole range with the first chunk; later changes of the accounts do not affect
     // the rest.
     this.#caller = MEMBER
-    this.#send(this.#chunks.take(read), this.#chunks.done)
+    this.#send(chunks.take(read), chunks.done)
   }
 
   #send(response: etcdserverpb.RangeResponse, isLast: boolean): void {
@@ -122,26 +137,6 @@ export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
     this.#over = true
     this.#call.fail(status)
   }
-}
-
-interface RangePart {
-  readonly response: etcdserverpb.RangeResponse
-  readonly isLast: boolean
-}
-
-/** Splits `read`, which is given away, into messages of about `targetBytes`. Only the last one has more than pairs. */
-function* partsOf(read: RangeAnswer, targetBytes: number): Generator<RangePart, void, void> {
-  let last: RangeAnswer | undefined
-  for (const pairs of read.pairs.split(targetBytes)) {
-    if (last !== undefined) yield { response: last, isLast: false }
-    last = new RangeAnswer(pairs)
-  }
-  // There is at least one part.
-  const response = last!
-  response.header = read.header
-  response.more = read.more
-  response.count = read.count
-  yield { response, isLast: true }
 }
 
 /** Splits a range in key order into chunks of adaptive size. Call `nextRequest` and `take` alternately until `done`. */
@@ -182,26 +177,27 @@ export class RangeChunks {
   }
 
   /** Converts a chunk, which is given away, to the message to send. */
-  take(read: RangeAnswer): etcdserverpb.RangeResponse {
+  take(read: etcdserverpb.RangeResponse): etcdserverpb.RangeResponse {
     if (!this.#started) {
       this.#started = true
       this.#storeRevision = read.header?.revision ?? 0
       this.#count = read.count
       if (this.#request.revision <= 0) this.#request.revision = this.#storeRevision
     }
-    this.#left -= read.pairs.count
+    this.#left -= pairCount(read)
     this.#done = !read.more || this.#left <= 0 || this.#request.countOnly
-    const response = new RangeAnswer(read.pairs)
     if (this.#done) {
-      response.header = new etcdserverpb.ResponseHeader()
-      response.header.revision = this.#storeRevision
-      response.more = read.more
-      response.count = this.#count
+      read.header = new etcdserverpb.ResponseHeader()
+      read.header.revision = this.#storeRevision
+      read.count = this.#count
     } else {
-      this.#request.key = keyAfter(read.pairs.lastKey())
-      this.#chunkKeys = Math.min(nextChunkKeys(this.#chunkKeys, read.pairs.sizeBytes, this.#targetBytes), this.#left)
+      read.header = undefined
+      read.more = false
+      read.count = 0
+      this.#request.key = keyAfter(lazyPairsOf(read)?.lastKey ?? keyBytesOf(read.kvs.at(-1)!))
+      this.#chunkKeys = Math.min(nextChunkKeys(this.#chunkKeys, encodedSize(read), this.#targetBytes), this.#left)
     }
-    return response
+    return read
   }
 }
 

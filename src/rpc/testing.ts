@@ -24,7 +24,7 @@ import type {
   WatchRequests,
   WatchSink,
 } from '../member/index.js'
-import { PairBlocks, RangeAnswer, errors, etcdserverpb, mvccpb } from '../proto/index.js'
+import { errors, etcdserverpb, mvccpb } from '../proto/index.js'
 
 export const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1')
 
@@ -206,17 +206,6 @@ export class FakeMember implements MemberApi {
 
   remove(key: string): void {
     this.#add(keyOf(bytes(key)), { revision: ++this.revision, kv: undefined })
-  }
-
-  rangeEncoded(request: etcdserverpb.RangeRequest, caller: Caller, waiter: ResultWaiter<RangeAnswer>): void {
-    this.range(request, caller, {
-      onResult: ({ header, kvs, more, count }) => {
-        const pairs = new PairBlocks(kvs.length, true)
-        for (const kv of kvs) pairs.add(kv, 0, kv.length)
-        waiter.onResult(Object.assign(new RangeAnswer(pairs), { header, more, count }))
-      },
-      onFailed: (status) => waiter.onFailed(status),
-    })
   }
 
   range(request: etcdserverpb.RangeRequest, _caller: Caller, waiter: ResultWaiter<etcdserverpb.RangeResponse>): void {

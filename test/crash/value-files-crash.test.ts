@@ -262,29 +262,85 @@ t.test('writes the index of a large batch in pieces', async (t) => {
   await again.close()
 })
 
-t.test('a slow read fetches its neighbours once, and does not fail with them', async (t) => {
-  const machine = await new Machine(6).filled()
-  const { fs, clock, model } = machine
+/** Lets `read` replace the asynchronous reads of value files. */
+function interceptReads(
+  fs: SimFileSystem,
+  read: (path: string, pass: () => Promise<Uint8Array>, scratch?: Uint8Array) => Promise<Uint8Array>,
+): void {
   const open = fs.open.bind(fs)
-  const fetched: string[] = []
-  const targets = new Set<Uint8Array>()
   fs.open = async (path, how) => {
     const file = await open(path, how)
-    const readNow = (target: Uint8Array, position: number): number => {
-      if (target.length < FILE_BYTES) return file.readNow(target, position)
-      fetched.push(path)
-      targets.add(target)
-      throw Object.assign(new Error('input/output error'), { code: 'EIO' })
-    }
-    return { ...file, readNow }
+    if (!path.endsWith('.val')) return file
+    return { ...file, read: (position, length, scratch) => read(path, () => file.read(position, length), scratch) }
   }
+}
+
+const ALL_KEYS = Array.from({ length: 60 }, (_, key) => Buffer.of(0, key))
+
+t.test('a slow read fetches its neighbours once, in the background, and does not fail with them', async (t) => {
+  const machine = await new Machine(6).filled()
+  const { fs, clock, model } = machine
+  const fetched: string[] = []
+  const targets = new Set<Uint8Array>()
+  interceptReads(fs, async (path, pass, scratch) => {
+    if (scratch === undefined) return pass()
+    fetched.push(path)
+    targets.add(scratch)
+    throw Object.assign(new Error('input/output error'), { code: 'EIO' })
+  })
   const store = await machine.open()
-  const all = (from: Backend): string =>
-    Array.from({ length: 60 }, (_, key) => hex(from.get('key', Buffer.of(0, key)) ?? EMPTY_BYTES)).join()
-  t.same([all(store), fetched], [all(model), []])
+  const all = async (from: Backend): Promise<string> => {
+    const values: string[] = []
+    for (const key of ALL_KEYS) {
+      values.push(hex(from.get('key', key) ?? EMPTY_BYTES))
+      await clock.yieldTurn()
+    }
+    return values.join()
+  }
+  t.same([await all(store), fetched], [await all(model), []])
   clock.lookMs = 1
-  t.same([all(store), fetched.sort()], [all(model), await machine.paths('.val')])
+  t.same([await all(store), fetched.sort(), machine.damages], [await all(model), await machine.paths('.val'), []])
   t.same([fetched.length > 1, targets.size], [true, 1], 'all fetches share one buffer')
+})
+
+t.test(
+  'fetches take two threads at most, share reads with their neighbours, and end before the store closes',
+  async (t) => {
+    const machine = new Machine(8)
+    const { fs, clock, random } = machine
+    const reads = { total: 0, now: 0, most: 0 }
+    interceptReads(fs, async (_, pass) => {
+      reads.total++
+      reads.most = Math.max(reads.most, ++reads.now)
+      for (let turns = random.below(4); turns >= 0; turns--) await clock.yieldTurn()
+      return pass().finally(() => reads.now--)
+    })
+    const store = await machine.open()
+    const rows = ALL_KEYS.map((key): BackendRow => ({ bucket: 'key', key, value: random.bytes(50) }))
+    await store.write(rows)
+    const fetchAll = async (some: BackendRow[]): Promise<void> => {
+      const values = await Promise.all(some.map(({ key }) => store.fetch!(key)))
+      t.same(
+        values.map((value) => hex(value!)),
+        some.map(({ value }) => hex(value!)),
+      )
+    }
+    reads.total = 0
+    await fetchAll(rows)
+    t.equal(reads.total, 1)
+    const backwards = fetchAll(rows.toReversed())
+    await store.close()
+    t.same([reads.total, reads.now, reads.most], [61, 0, 2])
+    await backwards
+  },
+)
+
+t.test('a fetch reports a damaged value as a blocking read does', async (t) => {
+  const machine = await new Machine(7).filled()
+  const store = await machine.open()
+  for (const path of await machine.paths('.val')) await (await machine.fs.open(path, 'edit')).truncate(0)
+  await t.rejects(store.fetch!(ALL_KEYS.find((key) => machine.model.get('key', key)?.length)!), StoreDamaged)
+  t.same([machine.damages.length, (await machine.paths('.suspect')).length], [1, 1])
 })
 
 t.test('a read into used memory does not take its content for a record that was cut off', async (t) => {

@@ -4,11 +4,13 @@ import { type ApplyOutcome, NEWEST_RELEASE } from '../../apply/index.js'
 import { RequestGenerator } from '../../apply/testing-generator.js'
 import { TestMachine, account, make, op, plain, request, stateOf } from '../../apply/testing.js'
 import { seededRandom, seedsToRun } from '../../base/testing.js'
-import { ANONYMOUS, type Caller, type Status } from '../../env/index.js'
-import { quickClock } from '../../env/testing.js'
+import { ANONYMOUS, type Caller, noMetrics, type Status } from '../../env/index.js'
+import { HandClock, quickClock } from '../../env/testing.js'
+import { finish } from '../../mvcc/index.js'
 import { MemoryBackend } from '../../mvcc/testing.js'
 import { errors, etcdserverpb, membershippb } from '../../proto/index.js'
 import type { ReadWaiter } from '../api.js'
+import { Reads } from '../reads.js'
 import { TxnRanges } from './txn-ranges.js'
 
 const SEEDS = 32
@@ -25,6 +27,13 @@ const setUp = async (ver: string) => {
   const ranges = new TxnRanges({
     ...{ store: machine.store, alarms: machine.alarms, accounts: machine.accounts },
     permissions: machine.machine.permissions,
+    reads: new Reads({
+      store: machine.store,
+      permissions: machine.machine.permissions,
+      metrics: noMetrics,
+      clock: new HandClock(),
+    }),
+    runner: { run: (steps, done) => done(finish(steps)) },
     barrier: { wait: (waiter) => void held.push(waiter) },
     submit: (one, caller, waiter) => {
       logged.push(one)

@@ -5,7 +5,7 @@
 // all of them write alike:
 //
 //   range of the newest state       stays; nothing but rights can refuse it, and those are checked here
-//   range of a readable revision    is read now, left out, and put back into the response
+//   range of a readable revision    is pinned now, left out, and put back into the response
 //   range of any other revision     its branch is logged empty; when that one is chosen, the client is refused
 //
 // Members also disagree about a limited user's rights to a range that is turned around, with its end before its key:
@@ -14,20 +14,20 @@
 import {
   type AlarmSet,
   type ApplyOutcome,
+  type ResponseRead,
   checkRevision,
   headerAt,
   rangeQuery,
-  rangeResponse,
   refused,
 } from '../../apply/index.js'
-import { type Accounts, type Permissions, isTurnedAround, rangeOf } from '../../auth/index.js'
-import { invariant } from '../../base/index.js'
+import { type Accounts, type Permissions, isPending, isTurnedAround, rangeOf } from '../../auth/index.js'
 import type { Caller, Status } from '../../env/index.js'
-import type { Store } from '../../mvcc/index.js'
-import { type AccessVisitor, costOf, errors, etcdserverpb, requestKindOf } from '../../proto/index.js'
+import type { SliceRunner, Store } from '../../mvcc/index.js'
+import { type AccessVisitor, closeResponse, costOf, errors, etcdserverpb, requestKindOf } from '../../proto/index.js'
 import type { ProposalWaiter, ReadWaiter } from '../api.js'
+import type { Reads } from '../reads.js'
 
-const { ResponseOp, TxnRequest, TxnResponse } = etcdserverpb
+const { RangeResponse, ResponseOp, TxnRequest, TxnResponse } = etcdserverpb
 
 const TURNED_AROUND: AccessVisitor = {
   range: (_, key, end) => end.length === 0 || !isTurnedAround(rangeOf(key, end)),
@@ -40,10 +40,12 @@ export const isAnyTurnedAround = (txn: etcdserverpb.TxnRequest): boolean =>
   requestKindOf(txn).visitKeys?.(txn, TURNED_AROUND) === false
 
 export interface TxnRangesOptions {
-  readonly store: Pick<Store, 'revision' | 'compactRevision' | 'rangeSync' | 'lookup' | 'visitLive'>
+  readonly store: Pick<Store, 'revision' | 'compactRevision'>
+  readonly reads: Pick<Reads, 'prepare'>
   readonly alarms: Pick<AlarmSet, 'has'>
   readonly accounts: Pick<Accounts, 'revision'>
-  readonly permissions: Pick<Permissions, 'checkKeys'>
+  readonly permissions: Pick<Permissions, 'beginKeyCheck'>
+  readonly runner: Pick<SliceRunner, 'run'>
   readonly barrier: { wait(waiter: ReadWaiter): void }
   readonly submit: (request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter) => void
 }
@@ -62,7 +64,7 @@ export class TxnRanges {
     if (alarms.has(etcdserverpb.AlarmType.NOSPACE) && costOf(request) > 0) return waiter.onFailed(errors.noSpace)
     const { success, failure } = request.txn!
     const ranges = [...success, ...failure].flatMap(({ requestRange }) => requestRange ?? [])
-    const proceed = (): void => this.#propose(request, caller, waiter)
+    const proceed = (): void => this.#check(request, caller, waiter)
     // This member may not have applied yet what its client knows.
     const isBehind =
       (caller.kind === 'user' && caller.authRevision > accounts.revision) ||
@@ -71,11 +73,18 @@ export class TxnRanges {
     barrier.wait({ onReady: proceed, onFailed: (status) => waiter.onFailed(status) })
   }
 
+  #check(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
+    const { permissions, runner } = this.#options
+    const proceed = (refusal: Status | undefined): void =>
+      refusal === undefined ? this.#propose(request, caller, waiter) : waiter.onFailed(refusal)
+    const verdict = permissions.beginKeyCheck(caller, request.txn!)
+    if (isPending(verdict)) runner.run(verdict, proceed)
+    else proceed(verdict)
+  }
+
   #propose(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
-    const { permissions, submit } = this.#options
+    const { reads, submit } = this.#options
     const { compare, success, failure } = request.txn!
-    const refusal = permissions.checkKeys(caller, request.txn!)
-    if (refusal !== undefined) return waiter.onFailed(refusal)
     const branches = [this.#branch(success), this.#branch(failure)] as const
     if (branches.every(({ read, refusal }) => read.size === 0 && refusal === undefined))
       return submit(request, caller, waiter)
@@ -83,29 +92,35 @@ export class TxnRanges {
     request.txn.compare = compare
     request.txn.success = branches[0].logged
     request.txn.failure = branches[1].logged
-    submit(request, caller, new Rejoined(branches, waiter))
+    const taken = branches.flatMap(({ read }) => [...read.values()])
+    reads.prepare(new Rejoined(branches, waiter), taken, {
+      onResult: (rejoined) => submit(request, caller, rejoined),
+      onFailed: (status) => waiter.onFailed(status),
+    })
   }
 
   #branch(ops: readonly etcdserverpb.RequestOp[]): Branch {
     const { store } = this.#options
-    const read = new Map<number, etcdserverpb.RangeResponse>()
+    const read = new Map<number, TakenRange>()
     for (const [i, { requestRange }] of ops.entries()) {
       if (requestRange === undefined || requestRange.revision === 0) continue
       const refusal = checkRevision(store, requestRange.revision)
-      if (refusal !== undefined) return { logged: [], read, refusal }
-      const outcome = store.rangeSync(rangeQuery(requestRange))
-      invariant(outcome.kind === 'ok', 'the revision was checked in the same turn')
-      read.set(i, rangeResponse(outcome))
+      if (refusal !== undefined) return { logged: [], read: new Map(), refusal }
+      read.set(i, { query: rangeQuery(requestRange), into: new RangeResponse() })
     }
     return { logged: ops.filter((_, i) => !read.has(i)), read, refusal: undefined }
   }
 }
 
+interface TakenRange extends ResponseRead {
+  readonly into: etcdserverpb.RangeResponse
+}
+
 interface Branch {
   /** The operations that the log gets. */
   readonly logged: etcdserverpb.RequestOp[]
-  /** Responses of the others, by their positions. */
-  readonly read: ReadonlyMap<number, etcdserverpb.RangeResponse>
+  /** The others, by their positions. */
+  readonly read: ReadonlyMap<number, TakenRange>
   /** Why nothing of this branch may run. */
   readonly refusal: Status | undefined
 }
@@ -122,8 +137,10 @@ class Rejoined implements ProposalWaiter {
 
   onApplied(outcome: ApplyOutcome): void {
     const { response } = outcome
+    const chosen = response instanceof TxnResponse ? this.#branches[response.succeeded ? 0 : 1] : undefined
+    this.#closeAllBut(chosen)
     if (!(response instanceof TxnResponse)) return this.#waiter.onApplied(outcome)
-    const { read, refusal } = this.#branches[response.succeeded ? 0 : 1]
+    const { read, refusal } = chosen!
     if (refusal !== undefined) return this.#waiter.onApplied(refused(refusal))
     const logged = response.responses
     const { revision } = response.header!
@@ -131,7 +148,7 @@ class Rejoined implements ProposalWaiter {
     const before = logged.some(hasWritten) ? revision - 1 : revision
     response.responses = []
     for (let next = 0; next < logged.length || read.has(response.responses.length);) {
-      const range = read.get(response.responses.length)
+      const range = read.get(response.responses.length)?.into
       if (range === undefined) {
         writes ||= hasWritten(logged[next]!)
         response.responses.push(logged[next++]!)
@@ -146,7 +163,12 @@ class Rejoined implements ProposalWaiter {
   }
 
   onFailed(status: Status): void {
+    this.#closeAllBut(undefined)
     this.#waiter.onFailed(status)
+  }
+
+  #closeAllBut(chosen: Branch | undefined): void {
+    for (const branch of this.#branches) if (branch !== chosen) branch.read.forEach(({ into }) => closeResponse(into))
   }
 }
 

@@ -2,7 +2,6 @@
 
 import { JsonMessage } from '../json/message.js'
 import type { GatewayRoute } from '../json/types.js'
-import { plainRangeResponse } from '../range-answer.js'
 import { keyValueText } from '../json/key-value-text.js'
 import * as authpb from './authpb.js'
 import * as etcdserverpb from './etcdserverpb.js'
@@ -63,7 +62,7 @@ const etcdserverpbRangeResponse: JsonMessage<etcdserverpb.RangeResponse> = new J
   { name: 'kvs', protoName: 'kvs', kind: 'raw', isList: true, message: () => mvccpbKeyValue },
   { name: 'more', protoName: 'more', kind: 'bool' },
   { name: 'count', protoName: 'count', kind: 'int64' },
-], { plain: plainRangeResponse })
+])
 
 const etcdserverpbPutRequest: JsonMessage<etcdserverpb.PutRequest> = new JsonMessage(etcdserverpb.PutRequest, etcdserverpb.PutRequestCodec, [
   { name: 'key', protoName: 'key', kind: 'bytes' },

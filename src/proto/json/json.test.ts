@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { PairBlocks, RangeAnswer, etcdserverpb, mvccpb } from '../index.js'
+import { etcdserverpb } from '../index.js'
 import { DEPTH_MAX } from '../reader.js'
 import { type AnyRecord, fromHex, hex, repositoryRoot } from '../testing.js'
 import { EMPTY_OBJECT, type JsonCodec, JsonReader, JsonRefused, escapeHtml, gatewayRoutes } from './index.js'
@@ -64,25 +64,6 @@ t.test("has etcd's routes", async (t) => {
     const model = suite.services.find(({ model }) => model.full === service)!.model
     t.equal(model.methods.find(({ name }) => name === method)?.kind, kind, `${service}/${method}`)
   }
-})
-
-t.test('a range with pairs in blocks has the same JSON as any other', async (t) => {
-  const pair = new mvccpb.KeyValue()
-  pair.key = Buffer.from('foo')
-  pair.modRevision = 5
-  const encoded = mvccpb.KeyValueCodec.encode(pair)
-  const blocks = new PairBlocks(2)
-  const plain = new etcdserverpb.RangeResponse()
-  for (let i = 0; i < 2; i++) {
-    blocks.add(encoded, 0, encoded.length)
-    plain.kvs.push(encoded)
-  }
-  const answer = new RangeAnswer(blocks)
-  answer.count = plain.count = 2
-  const { response } = codecsOf('/v3/kv/range')
-  const kv = '{"key":"Zm9v","mod_revision":"5"}'
-  t.equal(response.toJson(plain), `{"kvs":[${kv},${kv}],"count":"2"}`)
-  t.equal(response.toJson(answer), response.toJson(plain))
 })
 
 t.test('counters saturate, identifiers keep 64 bits', async (t) => {

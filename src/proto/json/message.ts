@@ -12,9 +12,7 @@ import { writeMessage } from './write-message.js'
 
 const FIELDS_MAX = 31
 
-interface JsonOptions<T> {
-  /** Converts messages that exist in other forms too. */
-  readonly plain?: (message: T) => T
+interface JsonOptions {
   /** A faster conversion from encoded messages to text. */
   readonly encodedText?: (bytes: Uint8Array) => string
 }
@@ -24,9 +22,9 @@ export class JsonMessage<T extends object> implements JsonCodec<T>, MessageType 
   readonly fieldNamed: ReadonlyMap<string, JsonField>
   readonly #Record: new () => T
   readonly #codec: WireCodec<T>
-  readonly #options: JsonOptions<T>
+  readonly #options: JsonOptions
 
-  constructor(Record: new () => T, codec: WireCodec<T>, specs: readonly FieldSpec[], options: JsonOptions<T> = {}) {
+  constructor(Record: new () => T, codec: WireCodec<T>, specs: readonly FieldSpec[], options: JsonOptions = {}) {
     invariant(specs.length <= FIELDS_MAX, 'sets of fields are bits of a number')
     this.fields = specs.map((_, position) => new JsonField(specs, position))
     this.fieldNamed = new Map(
@@ -38,7 +36,7 @@ export class JsonMessage<T extends object> implements JsonCodec<T>, MessageType 
   }
 
   toJson(message: T): string {
-    return writeMessage(this, this.#plainRecord(message))
+    return writeMessage(this, untyped(message))
   }
 
   partWriter(): JsonPartWriter {
@@ -59,10 +57,6 @@ export class JsonMessage<T extends object> implements JsonCodec<T>, MessageType 
 
   encode(message: AnyRecord): Uint8Array {
     return this.#codec.encode(this.#typed(message))
-  }
-
-  #plainRecord(message: T): AnyRecord {
-    return untyped(this.#options.plain?.(message) ?? message)
   }
 
   /** Safe because the table has the properties of `T` with their types, and `create` made the record. */

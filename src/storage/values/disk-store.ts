@@ -14,11 +14,12 @@ import type {
   StoreDamaged,
 } from '../../env/index.js'
 import type { LevelBackendOptions } from '../leveldb/index.js'
+import { FetchQueue } from './fetch-queue.js'
 import type { OutlineOf } from './file-format.js'
 import { hasOldRows, readFormat1, removeOldRows, upgrade } from './format-1.js'
 import { ValueView } from './places.js'
 import { Upkeep } from './upkeep.js'
-import { AROUND_BYTES, type ValueFile } from './value-file.js'
+import type { ValueFile } from './value-file.js'
 import { FORMAT_VERSION, ValueLog, VERSION_KEY } from './value-log.js'
 
 const FILE_BYTES = 64 * 1024 * 1024
@@ -47,6 +48,7 @@ export class DiskStore implements Backend {
   readonly #options: DiskStoreOptions
   readonly #log: ValueLog
   readonly #upkeep: Upkeep
+  readonly #fetches: FetchQueue
   readonly #views = new Set<ValueView>()
   #stage: 'opening' | 'open' | 'damaged' | 'closed' = 'opening'
   #closing: Promise<void> | undefined
@@ -56,8 +58,9 @@ export class DiskStore implements Backend {
     const onDamage = (file: ValueFile, error: StoreDamaged): void => this.#noteDamage(file, error)
     this.#catalogue = catalogue
     this.#options = options
-    const discarded = Buffer.allocUnsafeSlow(AROUND_BYTES)
-    this.#log = new ValueLog(catalogue, { ...options, folder, discarded, onDamage }, fileBytes)
+    this.#fetches = new FetchQueue(options.clock, () => this.#upkeep.noteReleased())
+    const readAround = (file: ValueFile, start: number): boolean => this.#fetches.readAround(file, start)
+    this.#log = new ValueLog(catalogue, { ...options, folder, readAround, onDamage }, fileBytes)
     this.#upkeep = new Upkeep(this.#log, { ...options, deadBytesMin: fileBytes / 16 })
   }
 
@@ -97,14 +100,7 @@ export class DiskStore implements Backend {
   async fetch(key: Uint8Array): Promise<Uint8Array | undefined> {
     this.#mustBeOpen()
     const place = this.#log.places.get(keyOf(key))
-    if (place === undefined) return undefined
-    const { file, record } = place
-    file.readers++
-    try {
-      return (await file.read([record]))[0]!.value
-    } finally {
-      if (--file.readers === 0) this.#upkeep.noteReleased()
-    }
+    return place && this.#fetches.fetch(place.file, place.record)
   }
 
   scan(
@@ -156,6 +152,7 @@ export class DiskStore implements Backend {
   async #close(): Promise<void> {
     this.#stage = 'closed'
     for (const view of this.#views) await view.close()
+    await this.#fetches.idle()
     await this.#upkeep.close()
     await this.#log.close()
     await this.#catalogue.close()

@@ -39,8 +39,8 @@ export interface ValueFileParts {
   readonly logger: Logger
   readonly folder: string
   readonly outlineOf: OutlineOf
-  /** Target of `AROUND_BYTES` for reads that only fill the page cache. A new one each time would cause full collections. */
-  readonly discarded: Uint8Array
+  /** Begins to read `AROUND_BYTES` from `start` on in the background; false when that has to wait. */
+  readonly readAround: (file: ValueFile, start: number) => boolean
   /** Called before a read throws `error`. */
   readonly onDamage: (file: ValueFile, error: StoreDamaged) => void
 }
@@ -63,7 +63,7 @@ interface Writer {
 
 export class ValueFile {
   readonly number: number
-  /** Number of views that may read the file; it is not removed before they are closed. */
+  /** Number of views and fetches that may read the file; it is not removed before they have ended. */
   readers = 0
   readonly #parts: ValueFileParts
   readonly #handle: FileHandle
@@ -204,6 +204,12 @@ export class ValueFile {
     return records.map((record) => this.#recordIn(bytes, start, offsets[record]!, offsets[record + 1]!))
   }
 
+  /** Fills the page cache with as many bytes from `start` on as `scratch` has. Never fails. */
+  async warm(start: number, scratch: Uint8Array): Promise<void> {
+    // A failure is reported by the read that needs these bytes.
+    await Promise.allSettled([this.#handle.read(start, scratch.length, scratch)])
+  }
+
   /** Yields the live records, in groups for `read`. */
   *livePieces(): Generator<number[], void> {
     const { count } = this
@@ -295,12 +301,7 @@ export class ValueFile {
   #readAround(offset: number, nowMs: number): void {
     const start = offset - (offset % AROUND_BYTES)
     if (nowMs - (this.#fetchedMs.get(start) ?? -Infinity) < AROUND_AGAIN_MS) return
-    this.#fetchedMs.set(start, nowMs)
-    try {
-      this.#handle.readNow(this.#parts.discarded, start)
-    } catch {
-      // A failure is reported by the read that needs these bytes.
-    }
+    if (this.#parts.readAround(this, start)) this.#fetchedMs.set(start, nowMs)
   }
 
   /** Cuts off the remains of a batch that a crash interrupted. */

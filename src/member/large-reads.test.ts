@@ -1,0 +1,474 @@
+// Large responses from the request to their bytes, on a backend whose fetches settle late and out of order.
+import t from 'tap'
+import { rangeQuery, type ResponseRead } from '../apply/index.js'
+import { BLOCK_BYTES, type Key, type LentBytes, leaseId, NO_LEASE } from '../base/index.js'
+import { type SeededRandom, seededRandom, seedsToRun } from '../base/testing.js'
+import { ANONYMOUS, type Codec, type MessageSource, noMetrics, silentLogger, type Status } from '../env/index.js'
+import { HandClock } from '../env/testing.js'
+import { finish, RangeQuery, Restore, type Store } from '../mvcc/index.js'
+import { COMPACTION_GRACE_MS, SNAPSHOT_GRACE_MS } from '../mvcc/pinned-view.js'
+import { commit, key, MemoryBackend, openStore } from '../mvcc/testing.js'
+import { Model } from '../mvcc/testing-model.js'
+import { encodedSize, errors, etcdserverpb as pb, type KvResponse } from '../proto/index.js'
+import { lazyCodec } from '../rpc/lazy-codecs.js'
+import { RangeParts } from '../rpc/range-parts.js'
+import { bytes, make } from '../rpc/testing.js'
+import { READ_QUEUE } from './read-budget.js'
+import { Reads } from './reads.js'
+
+class LateBackend extends MemoryBackend {
+  readonly held: (() => void)[] = []
+  fetches = 0
+
+  fetch(name: Uint8Array): Promise<Uint8Array | undefined> {
+    const row = this.get('key', name)
+    this.reads--
+    this.fetches++
+    return new Promise((resolve) => this.held.push(() => resolve(row)))
+  }
+}
+
+/** A call whose client reads one pull at a time. */
+class Client {
+  readonly call = { peer: 'one', canceled: false }
+  readonly pieces: Uint8Array[] = []
+  response: KvResponse | undefined
+  source: MessageSource | undefined
+  status: Status | undefined
+  isOver = false
+  #leftBytes = 0
+  #isPulling = false
+
+  onResult(response: KvResponse): void {
+    const codec = lazyCodec(codecOf(response))
+    this.response = response
+    this.source = codec.source!(response)
+    this.#leftBytes = this.source?.sizeBytes ?? 0
+    if (this.source === undefined) this.pieces.push(codec.encode(response))
+    if (this.source === undefined || this.call.canceled) this.#end()
+  }
+
+  onFailed(status: Status): void {
+    this.status = status
+    this.#end()
+  }
+
+  pull(): void {
+    if (this.isOver || this.#isPulling || this.source === undefined) return
+    this.#isPulling = true
+    this.source.pull({ onPieces: (pieces) => this.#take(pieces), onFailure: (status) => this.onFailed(status) })
+  }
+
+  cancel(): void {
+    this.call.canceled = true
+    if (this.source !== undefined && !this.isOver) this.#end()
+  }
+
+  #take(pieces: readonly LentBytes[]): void {
+    this.#isPulling = false
+    for (const piece of pieces) {
+      this.pieces.push(Buffer.from(piece))
+      this.#leftBytes -= piece.length
+      piece.release?.()
+    }
+    if (this.#leftBytes <= 0) this.#end()
+  }
+
+  #end(): void {
+    this.isOver = true
+    this.source?.close()
+  }
+}
+
+const codecOf = (response: KvResponse): Codec<KvResponse> =>
+  response instanceof pb.TxnResponse ? pb.TxnResponseCodec : pb.RangeResponseCodec
+const headerAt = (revision: number): pb.ResponseHeader => make(pb.ResponseHeader, { revision })
+const all = (fields: Partial<pb.RangeRequest> = {}): pb.RangeRequest =>
+  make(pb.RangeRequest, { key: bytes('\0'), rangeEnd: bytes('\0'), ...fields })
+
+class World {
+  readonly clock = new HandClock()
+  readonly backend = new LateBackend()
+  readonly clients = new Set<Client>()
+  readonly random: SeededRandom
+  store!: Store
+  reads!: Reads
+
+  constructor(seed: number) {
+    this.random = seededRandom(seed)
+  }
+
+  /** `isSent`: builds the index from rows as they arrive, as from a snapshot. */
+  async openStore(isSent = false): Promise<Store> {
+    const { backend, clock } = this
+    const options = { clock, logger: silentLogger, cacheBytes: 60_000, compactionSleepMs: 0 }
+    const restore = isSent ? new Restore(backend, { ...options, indexesAtOnce: true }) : undefined
+    if (restore !== undefined) for await (const slice of backend.scan('key', bytes(''), undefined)) restore.add(slice)
+    restore?.end()
+    clock.turns = 'process'
+    return openStore(backend, options, restore).finally(() => (clock.turns = 'hand'))
+  }
+
+  async open(largeReadBytes: number, isSent = false): Promise<this> {
+    const store = (this.store = await this.openStore(isSent))
+    const permissions = { checkRead: () => undefined }
+    this.reads = new Reads({ store, permissions, metrics: noMetrics, clock: this.clock, largeReadBytes })
+    return this
+  }
+
+  /** Writes `count` keys in another order than by key, and makes them cold. */
+  async fill(count: number, valueBytes: number): Promise<this> {
+    for (let i = 0; i < count; i++) this.put(`k${(i * 7919) % count}`, Buffer.alloc(valueBytes, i))
+    await commit(this.store, this.backend)
+    this.clock.lookMs = 0.3
+    return this
+  }
+
+  put(name: string, value: Uint8Array): void {
+    const txn = this.store.beginWrite()
+    txn.put(key(name), value, NO_LEASE)
+    txn.end()
+  }
+
+  client(): Client {
+    const client = new Client()
+    this.clients.add(client)
+    return client
+  }
+
+  range(request: pb.RangeRequest): Client {
+    const client = this.client()
+    this.reads.range(request, ANONYMOUS, client)
+    return client
+  }
+
+  /** One turn, in which `percent` of the fetches settle and of the clients read. */
+  async turn(percent = 100): Promise<void> {
+    const { backend, random } = this
+    for (const settle of backend.held.splice(0).sort(() => random.below(3) - 1)) {
+      if (random.chance(percent)) settle()
+      else backend.held.push(settle)
+    }
+    for (const client of this.clients) if (random.chance(percent)) client.pull()
+    await this.clock.turn()
+  }
+
+  async until(isDone: () => boolean): Promise<void> {
+    for (let turns = 0; !isDone(); turns++) {
+      if (turns > 100_000) throw new Error('never done')
+      await this.turn()
+    }
+  }
+
+  /** Returns a client that has its response, and reads no further. */
+  async stalled(): Promise<Client> {
+    const client = this.range(all())
+    await this.until(() => client.pieces.length > 0)
+    this.clients.delete(client)
+    return client
+  }
+}
+
+/** Random requests beside the model. */
+class History extends World {
+  readonly model = new Model()
+  readonly expected = new Map<Client, Uint8Array>()
+
+  name(): Key {
+    return key(`k${this.random.below(40)}`)
+  }
+
+  /** Values with common prefixes, some of them equal, a few larger than a block. */
+  value(): Uint8Array {
+    const { random } = this
+    const length = random.weighted([
+      [4, 0],
+      [4, 3],
+      [20, 3000],
+      [10, 12_000],
+      [1, BLOCK_BYTES + 10],
+    ] as const)
+    const value = Buffer.alloc(length + random.below(2), 'v')
+    if (value.length > 0 && random.chance(70)) value[random.below(value.length)] = random.pick([0, 1, 255])
+    return value
+  }
+
+  request(): pb.RangeRequest {
+    const { random, model } = this
+    const request = all({ sortOrder: random.below(3), keysOnly: random.chance(15), countOnly: random.chance(5) })
+    const recent = (): number => Math.max(1, model.compactRevision, model.revision - random.below(30))
+    if (random.chance(30)) request.key = bytes(this.name())
+    if (random.chance(20)) request.rangeEnd = bytes(random.chance(60) ? '' : this.name())
+    if (random.chance(50)) request.sortTarget = random.below(5)
+    if (random.chance(40)) request.limit = 1 + random.below(30)
+    if (random.chance(20)) request.revision = recent()
+    if (random.chance(20))
+      request[random.pick(['minModRevision', 'maxModRevision', 'maxCreateRevision'] as const)] = recent()
+    return request
+  }
+
+  /** The model's answer, at `at` unless the query names a revision. */
+  answer(query: RangeQuery, at = this.model.revision): pb.RangeResponse {
+    const outcome = this.model.range(query, at)
+    if (outcome.kind !== 'ok') throw new Error(outcome.kind)
+    const { kvs, count, more } = outcome
+    return make(pb.RangeResponse, { header: headerAt(at), kvs, count, more })
+  }
+
+  read(): void {
+    const requests = Array.from({ length: 1 + this.random.below(3) }, () => this.request())
+    const answers = requests.map((request) => this.answer(rangeQuery(request)))
+    if (requests.length === 1)
+      return void this.expected.set(this.range(requests[0]!), pb.RangeResponseCodec.encode(answers[0]!))
+    const client = this.client()
+    const responses = answers.map((responseRange) => make(pb.ResponseOp, { responseRange }))
+    const header = headerAt(this.model.revision)
+    this.expected.set(client, pb.TxnResponseCodec.encode(make(pb.TxnResponse, { header, succeeded: true, responses })))
+    const success = requests.map((requestRange) => make(pb.RequestOp, { requestRange }))
+    this.reads.txn(make(pb.TxnRequest, { success }), ANONYMOUS, client)
+  }
+
+  /** A transaction with previous values and ranges between its changes, and a read while it is open. */
+  write(): void {
+    const { random, model } = this
+    const txn = this.store.beginWrite()
+    const main = model.revision + 1
+    const reads: ResponseRead[] = []
+    const [got, wanted] = [new pb.TxnResponse(), new pb.TxnResponse()]
+    const read = (query: RangeQuery, as: 'responseRange' | 'responsePut' | 'responseDeleteRange'): void => {
+      const answer = this.answer(query, main)
+      if (query.revision === 0) Object.assign(query, { revision: main, subLimit: txn.changeCount })
+      const [into, whole] = {
+        responseRange: [make(pb.RangeResponse, { header: answer.header }), answer] as const,
+        responsePut: [new pb.PutResponse(), make(pb.PutResponse, { prevKv: answer.kvs[0] })] as const,
+        responseDeleteRange: [
+          new pb.DeleteRangeResponse(),
+          make(pb.DeleteRangeResponse, { prevKvs: answer.kvs }),
+        ] as const,
+      }[as]
+      const isNested = random.chance(30)
+      for (const [response, part] of [
+        [got, into],
+        [wanted, whole],
+      ] as const) {
+        const responses = [Object.assign(new pb.ResponseOp(), { [as]: part })]
+        response.responses.push(
+          isNested ? make(pb.ResponseOp, { responseTxn: make(pb.TxnResponse, { responses }) }) : responses[0]!,
+        )
+      }
+      reads.push({ query, into })
+    }
+    for (let ops = 1 + random.below(6); ops > 0; ops--) {
+      const name = this.name()
+      if (random.chance(8)) read(rangeQuery(this.request()), 'responseRange')
+      if (ops > 1 && random.chance(15)) {
+        const end = key(`${name}5`)
+        if (random.chance(50)) read(new RangeQuery(name, end), 'responseDeleteRange')
+        finish(txn.deleteSteps(name, end, (deleted) => model.delete(main, txn.changeCount - 1, deleted)))
+        continue
+      }
+      if (random.chance(15)) read(new RangeQuery(name, undefined), 'responsePut')
+      const [value, lease] = [this.value(), random.chance(30) ? leaseId(random.uint64()) : NO_LEASE]
+      model.put(main, txn.changeCount, name, value, lease)
+      txn.put(name, value, lease)
+    }
+    if (random.chance(10)) this.read()
+    model.revision = txn.end()
+    if (reads.length === 0) return
+    const client = this.client()
+    this.expected.set(client, pb.TxnResponseCodec.encode(wanted))
+    this.reads.complete<pb.TxnResponse>(got, reads, client)
+  }
+
+  compact(): void {
+    const revision = this.model.revision - this.random.below(10)
+    if (revision > 0 && this.store.compact(revision).kind === 'ok') this.model.compactRevision = revision
+  }
+
+  async step(): Promise<void> {
+    const { random } = this
+    const action = random.weighted([
+      [8, 'write'],
+      [4, 'read'],
+      [1, 'compact'],
+      [3, 'commit'],
+      [1, 'cancel'],
+    ] as const)
+    if (action === 'commit') await commit(this.store, this.backend)
+    else if (action === 'cancel') [...this.clients].findLast(({ isOver }) => !isOver)?.cancel()
+    else this[action]()
+    await this.turn(50)
+  }
+}
+
+t.test('responses have the bytes of the model, through writes, compactions, restarts and snapshots', async (t) => {
+  const seen = { lazy: 0, queued: 0, fetches: 0 }
+  for (const seed of seedsToRun(2)) {
+    const history = new History(seed)
+    const { random, clock, backend, clients, expected } = history
+    for (let round = 0; round < 3; round++) {
+      const { reads, store } = await history.open(random.pick([1, 1_000_000, 50_000_000]), round === 1)
+      clock.lookMs = random.pick([0, 0.3, 0.3, 3])
+      for (let i = 0; i < 70; i++) {
+        await history.step()
+        seen.queued += reads.budget.waiting
+      }
+      await history.until(() => [...clients].every(({ isOver }) => isOver))
+      for (const [client, wanted] of expected) {
+        if (client.call.canceled) continue
+        if (client.source !== undefined) seen.lazy++
+        const got = Buffer.concat(client.pieces)
+        if (got.equals(wanted) && encodedSize(client.response!) === got.length) continue
+        return void t.fail(`SEED=${seed}, round ${round}: ${client.status?.message ?? 'other bytes'}`)
+      }
+      t.same([reads.budget.heldBytes, reads.budget.waiting], [0, 0])
+      clients.clear()
+      expected.clear()
+      // No pin is left: compactions end, although no timer runs that would revoke one.
+      while (store.isCompacting) {
+        store.hurryCompaction()
+        clock.tick(1)
+        await commit(store, backend)
+        await history.turn()
+      }
+      await commit(store, backend)
+      await store.close()
+    }
+    seen.fetches += backend.fetches
+  }
+  t.ok(seen.lazy > 30 && seen.queued > 30 && seen.fetches > 300, JSON.stringify(seen))
+})
+
+t.test('sorts thousands of keys as the model does, and keeps only the best for a limit', async (t) => {
+  const history = await new History(1).open(10_000_000)
+  const { random, model, store, reads } = history
+  for (let main = 2; main < 40; main++) {
+    const txn = store.beginWrite()
+    for (let sub = 0; sub < 100; sub++) {
+      const [name, value] = [
+        key(`k${random.below(9000)}`),
+        bytes(`${'same'.repeat(random.below(3))}${random.below(2000)}`),
+      ]
+      // Faster than `model.put`, which replays the history.
+      const before = model.changes.findLast((change) => change.key === name)
+      const [create, version] = [before?.create ?? main, (before?.version ?? 0) + 1]
+      model.changes.push({ key: name, main, sub, create, version, lease: NO_LEASE, value, isReborn: false })
+      txn.put(name, value, NO_LEASE)
+    }
+    model.revision = txn.end()
+  }
+  for (let sortTarget = 0; sortTarget < 5; sortTarget++) {
+    for (const limit of [0, 3, 700]) {
+      const request = all({ sortTarget, sortOrder: limit === 3 ? 1 : 2, limit })
+      const client = history.range(request)
+      if (limit === 3) t.equal(reads.budget.heldBytes, 0)
+      await history.until(() => client.isOver)
+      const wanted = pb.RangeResponseCodec.encode(history.answer(rangeQuery(request)))
+      t.ok(Buffer.concat(client.pieces).equals(wanted), `target ${sortTarget}, limit ${limit}`)
+    }
+  }
+})
+
+t.test('a list is read as its client reads, and not at all once it has gone', async (t) => {
+  const world = await (await new World(1).open(500_000)).fill(300, 10_000)
+  const { backend, reads } = world
+  const rowsRead = (): number => backend.reads + backend.fetches
+  const before = rowsRead()
+  const client = world.range(all())
+  await world.clock.settle()
+  t.ok(client.source!.sizeBytes > 3_000_000 && rowsRead() === before, 'the size comes from the index')
+  await world.until(() => client.pieces.length > 3)
+  t.ok(rowsRead() - before < 50 && reads.budget.heldBytes < 500_000, `${rowsRead() - before} rows`)
+  t.ok(backend.fetches > 10 && backend.reads - before < 10, 'a slow disk is not waited for')
+  client.pull()
+  client.cancel()
+  const atCancel = rowsRead()
+  for (let i = 0; i < 5; i++) await world.turn()
+  t.same([rowsRead(), reads.budget.heldBytes], [atCancel, 0])
+})
+
+t.test('a canceled call stops before its response has a size', async (t) => {
+  const world = await (await new World(1).open(500_000)).fill(1000, 100)
+  const client = world.range(all({ sortTarget: pb.SortTarget.VALUE, limit: 1, sortOrder: 1 }))
+  client.cancel()
+  await world.until(() => client.isOver)
+  t.equal(client.status, errors.contextCanceled)
+})
+
+t.test('while the budget is used up, small reads pass, lists are refused in the end, writes wait', async (t) => {
+  const world = await (await new World(1).open(1)).fill(100, 10_000)
+  const { clock, reads } = world
+  const slow = await world.stalled()
+  const [list, small, write] = [world.range(all()), world.range(all({ limit: 3 })), world.client()]
+  const into = new pb.RangeResponse()
+  reads.complete<pb.RangeResponse>(into, [{ query: rangeQuery(all()), into }], write)
+  await world.until(() => small.isOver)
+  // The client takes nothing, but it is the server that keeps it waiting.
+  slow.pull()
+  clock.tick(READ_QUEUE.waitMs + 1000)
+  t.same(
+    [small.status, list.status, write.status, write.response],
+    [undefined, errors.tooManyRequests, undefined, undefined],
+  )
+  await world.until(() => world.backend.held.length === 0 && slow.pieces.length > 2)
+  clock.tick(READ_QUEUE.stallMs + 1000)
+  await world.until(() => write.isOver)
+  slow.pull()
+  t.same([slow.status, write.status], [errors.responseStalled, undefined])
+})
+
+t.test('a stalled client holds back a compaction, a snapshot and the end for a limited time', async (t) => {
+  const world = await (await new World(1).open(10_000_000)).fill(100, 10_000)
+  const { clock, store, backend, reads } = world
+  const fails = async (client: Client, work: Promise<unknown>, graceMs: number, status: Status): Promise<void> => {
+    let isDone = false
+    void work.then(() => (isDone = true))
+    const pass = async (ms: number): Promise<void> => {
+      clock.tick(ms)
+      for (let i = 0; i < 50 && !isDone; i++) {
+        clock.tick(10)
+        await commit(store, backend)
+        await world.turn()
+      }
+    }
+    if (graceMs > 0) await pass(graceMs - 2000)
+    t.notOk(isDone)
+    await pass(graceMs > 0 ? 2000 : 0)
+    client.pull()
+    t.same([isDone, client.status, reads.budget.heldBytes], [true, status, 0])
+  }
+  const first = await world.stalled()
+  world.put('k1', bytes('new'))
+  await fails(first, store.compact(store.revision).swept, COMPACTION_GRACE_MS, errors.responseOutlivedCompaction)
+  const next = await world.openStore(true)
+  await fails(await world.stalled(), store.adopt(next), SNAPSHOT_GRACE_MS, errors.responseOutlivedSnapshot)
+  await fails(await world.stalled(), store.close(), 0, errors.stopped)
+})
+
+t.test('lazy pairs are cut into messages between pairs', async (t) => {
+  const world = await new World(1).open(10_000_000)
+  for (let i = 0; i < 60; i++) world.put(`k${i}`, Buffer.alloc(world.random.pick([0, 100, 20_000, 300_000]), i))
+  const whole = world.range(all({ sortTarget: pb.SortTarget.MOD }))
+  await world.until(() => whole.isOver)
+  const messages: Uint8Array[] = []
+  let isOver = false
+  world.reads.range(all({ sortTarget: pb.SortTarget.MOD }), ANONYMOUS, {
+    onResult: (response) => {
+      const parts = new RangeParts(response, 200_000, {
+        onPart: (part, isLast) => {
+          messages.push(pb.RangeResponseCodec.encode(part))
+          if (!(isOver = isLast)) parts.next()
+        },
+        onPause: () => world.clock.soon(() => parts.next()),
+        onFailed: () => t.fail(),
+      })
+      parts.next()
+    },
+    onFailed: () => t.fail(),
+  })
+  await world.until(() => isOver)
+  const merged = pb.RangeResponseCodec.encode(pb.RangeResponseCodec.decode(Buffer.concat(messages)))
+  t.ok(Buffer.concat(whole.pieces).equals(merged))
+  t.ok(messages.length > 5 && messages.every(({ length }) => length < 510_000))
+  t.equal(world.reads.budget.heldBytes, 0)
+})

@@ -1,0 +1,82 @@
+import t from 'tap'
+import { HandClock } from '../env/testing.js'
+import { type LargeRead, READ_QUEUE, ReadBudget } from './read-budget.js'
+
+function setUp(bytesMax = 100) {
+  const clock = new HandClock()
+  const budget = new ReadBudget(clock, bytesMax)
+  const events: string[] = []
+  /** The first letter of `name` is the client. */
+  const ask = (name: string, sizeBytes: number, isRefusable = true) => {
+    const read = {
+      client: name[0]!,
+      isRefusable,
+      canceled: false,
+      idleSinceMs: undefined as number | undefined,
+      onAdmitted: () => void events.push(name),
+      onDropped: (cause) => void events.push(`${name} ${cause}`),
+    } satisfies LargeRead
+    budget.request(read, sizeBytes)
+    return read
+  }
+  return { clock, budget, ask, events: () => events.splice(0) }
+}
+
+t.test('the client that holds the least goes next, and none takes everything', async (t) => {
+  const { clock, budget, ask, events } = setUp()
+  const [a1, a2] = ['a1', 'a2', 'a3', 'a4', 'a5'].map((name) => ask(name, 25))
+  t.same(events(), ['a1', 'a2', 'a3'])
+  const [b1] = ['b1', 'b2', 'c1'].map((name) => ask(name, 25))
+  t.same([events(), budget.heldBytes, budget.waiting], [['b1'], 100, 4])
+  for (const read of [a1, b1, a2]) budget.release(read!)
+  t.same(events(), ['c1', 'b2', 'a4'])
+  t.equal(clock.timers, 1)
+})
+
+t.test('a read that is larger than the limit runs alone, and is not overtaken', async (t) => {
+  const { clock, budget, ask, events } = setUp()
+  const [a, b] = [ask('a', 10), ask('b', 500), ask('c', 10)]
+  t.same(events(), ['a'])
+  budget.release(a)
+  t.same(events(), ['b'])
+  budget.release(b)
+  t.same([events(), budget.heldBytes, clock.timers], [['c'], 10, 0])
+})
+
+t.test('reads are refused after their time, responses of writes never', async (t) => {
+  const { clock, ask, events } = setUp()
+  const [, , , gone] = [ask('a', 100), ask('b', 1), ask('w', 1, false), ask('c', 1)]
+  Object.assign(gone, { canceled: true })
+  clock.tick(READ_QUEUE.waitMs - 1)
+  t.same(events(), ['a', 'c canceled'])
+  clock.tick(10 * READ_QUEUE.waitMs)
+  t.same(events(), ['b refused'])
+})
+
+t.test('a full queue refuses the newest read of the client with the most', async (t) => {
+  const { budget, ask, events } = setUp()
+  ask('h', 100)
+  for (let i = 0; i < READ_QUEUE.lengthMax; i++) ask(`a${i}`, 1)
+  ask('b', 1)
+  t.same([events(), budget.waiting], [['h', `a${READ_QUEUE.lengthMax - 1} refused`], READ_QUEUE.lengthMax])
+})
+
+t.test('stalled reads lose their memory, but only as far as others wait for it', async (t) => {
+  const { clock, ask, events } = setUp()
+  const [, ...stalled] = [ask('a', 40), ask('b', 30), ask('c', 30)]
+  for (const read of stalled) read.idleSinceMs = clock.monotonicMs()
+  clock.tick(10 * READ_QUEUE.stallMs)
+  ask('d', 30)
+  t.same(events(), ['a', 'b', 'c'])
+  clock.tick(1000)
+  t.same(events(), ['d', 'b stalled'])
+})
+
+t.test('a read grows only into spare memory', async (t) => {
+  const { budget, ask, events } = setUp()
+  const read = ask('a', 10)
+  t.same([budget.resize(read, 51), budget.resize(read, 40)], [false, true])
+  ask('b', 80)
+  t.same([budget.resize(read, 41), events()], [false, ['a']])
+  t.same([budget.resize(read, 10), events(), budget.heldBytes], [true, ['b'], 90])
+})

@@ -1,0 +1,246 @@
+// Reads the pairs of one response from a pinned view. A small response gets them at once. A large one only learns their
+// size, reserves memory (read-budget.ts), and gets lazy pairs, which are read as fast as its client takes them.
+//
+//   preparing   counts, ranks, waits in the queue; a failure goes to the waiter
+//   answered    the waiter has the response; a failure goes to whoever pulls its pairs
+//   ended       view and memory are released: all pairs are in the response or closed, or it has failed
+
+import type { ResponseRead } from '../apply/index.js'
+import { BLOCK_BYTES, bytesOfKey, EMPTY_BYTES } from '../base/index.js'
+import type { Clock, MessageSink, Status } from '../env/index.js'
+import {
+  encodingBytes,
+  type PairEncoder,
+  type PinnedView,
+  type RangeRead,
+  type RevokeCause,
+  type Steps,
+  type Store,
+  type ViewHolder,
+} from '../mvcc/index.js'
+import { attachPairs, errors, etcdserverpb, type LazyPairs, pairTagOf } from '../proto/index.js'
+import type { ResultWaiter } from './api.js'
+import type { LargeRead, ReadBudget } from './read-budget.js'
+
+/** Responses with up to this many bytes of pairs, or with one pair, never wait for memory. Nor do rankings of this size. */
+export const SMALL_READ_BYTES = 64 * 1024
+/** Several ranges keep their rankings from sizing to encoding only if each is this small. */
+const KEPT_RANKING_BYTES = 4 * 1024
+
+const FAILURES: Record<RevokeCause | 'refused' | 'stalled', Status> = {
+  refused: errors.tooManyRequests,
+  stalled: errors.responseStalled,
+  compaction: errors.responseOutlivedCompaction,
+  snapshot: errors.responseOutlivedSnapshot,
+  close: errors.stopped,
+  canceled: errors.contextCanceled,
+}
+
+export interface ReaderParts {
+  readonly store: Store
+  readonly budget: ReadBudget
+  readonly clock: Clock
+}
+
+/** Puts KeyValues into the field that `into` has for them. */
+export function setPairs(into: ResponseRead['into'], kvs: Uint8Array[]): void {
+  if (into instanceof etcdserverpb.RangeResponse) into.kvs = kvs
+  else if (into instanceof etcdserverpb.DeleteRangeResponse) into.prevKvs = kvs
+  else into.prevKv = kvs[0]
+}
+
+export function setCount(into: ResponseRead['into'], { count, more }: { count: number; more: boolean }): void {
+  if (!(into instanceof etcdserverpb.RangeResponse)) return
+  into.count = count
+  into.more = more
+}
+
+export class ResponseReader implements ViewHolder, LargeRead {
+  readonly view: PinnedView
+  readonly isRefusable: boolean
+  idleSinceMs: number | undefined = undefined
+  readonly #parts: ReaderParts
+  readonly #waiter: Pick<ResultWaiter<never>, 'call' | 'onFailed'>
+  #stage: 'preparing' | 'answered' | 'ended' = 'preparing'
+  #failure: Status | undefined
+  /** Memory for rankings, and all that was asked of the budget. */
+  #rankingBytes = 0
+  #reservedBytes = 0
+  /** Ends the wait in the queue. */
+  #wake: (() => void) | undefined
+  /** The lazy pairs that are not closed. */
+  #open: Map<LazyPairs, { readonly read: RangeRead; readonly encoder: PairEncoder }> | undefined
+  /** Receiver of the pull in progress. */
+  #sink: MessageSink | undefined
+
+  /** Pins the revisions from `oldest` on. Only failures go to `waiter`. */
+  constructor(
+    parts: ReaderParts,
+    oldest: number,
+    waiter: Pick<ResultWaiter<never>, 'call' | 'onFailed'>,
+    isRefusable: boolean,
+  ) {
+    this.#parts = parts
+    this.#waiter = waiter
+    this.isRefusable = isRefusable
+    this.view = parts.store.pin(oldest, this)
+  }
+
+  get client(): string {
+    return this.#waiter.call?.peer ?? ''
+  }
+
+  /** Afterwards the transport closes the pairs that it does not need. */
+  get canceled(): boolean {
+    return this.#stage === 'preparing' && this.#waiter.call?.canceled === true
+  }
+
+  /** Runs `steps`, which use `view` and `fillSteps`; then calls `done`, unless they return a refusal. */
+  run(steps: Steps<Status | undefined>, done: () => void): void {
+    this.view.run(steps, (refusal) => {
+      if (refusal !== undefined) return this.#fail(refusal)
+      if (this.#open === undefined) this.#end()
+      else {
+        this.#stage = 'answered'
+        this.idleSinceMs = this.#parts.clock.monotonicMs()
+      }
+      done()
+    })
+  }
+
+  /** Gives each of `parts` its pairs. */
+  *fillSteps(parts: readonly ResponseRead[]): Steps<undefined> {
+    const reads = parts.map(({ query }) => this.view.range(query))
+    for (const [i, read] of reads.entries()) {
+      if (i > 0) yield
+      yield* read.countSteps()
+      setCount(parts[i]!.into, read)
+      this.#rankingBytes = Math.max(this.#rankingBytes, read.rankingBytes)
+    }
+    if (this.#rankingBytes > SMALL_READ_BYTES) yield this.#reserve(reads)
+    for (const read of reads) {
+      if (read.rankingBytes === 0) continue
+      yield* read.selectSteps(reads.length === 1 || read.rankingBytes <= KEPT_RANKING_BYTES)
+      if (reads.length > 1) yield
+    }
+    if (isSmall(reads)) {
+      for (const { into } of parts) {
+        // Taken from the list, so that its ranking is freed.
+        setPairs(into, yield* reads.shift()!.pairSteps())
+        if (reads.length > 0) yield
+      }
+      return
+    }
+    if (this.#reservedBytes === 0) yield this.#reserve(reads)
+    for (const [i, read] of reads.entries()) if (read.length > 0) this.#attach(parts[i]!.into, read)
+  }
+
+  onAdmitted(): void {
+    this.#wake?.()
+    this.#wake = undefined
+  }
+
+  onDropped(cause: 'refused' | 'stalled' | 'canceled'): void {
+    this.#fail(FAILURES[cause])
+  }
+
+  onRevoked(cause: RevokeCause): void {
+    this.#fail(FAILURES[cause])
+  }
+
+  /** Returns what the steps yield: after a refusal they do not go on. */
+  #reserve(reads: readonly RangeRead[]): Promise<void> | undefined {
+    this.#reservedBytes = this.#rankingBytes + reads.reduce((most, read) => Math.max(most, encodingBytes(read)), 0)
+    const admitted = new Promise<void>((resolve) => (this.#wake = resolve))
+    this.#parts.budget.request(this, this.#reservedBytes)
+    return this.#wake === undefined ? undefined : admitted
+  }
+
+  #attach(into: ResponseRead['into'], read: RangeRead): void {
+    const pairs = new PulledPairs(this, read)
+    this.#open ??= new Map()
+    this.#open.set(pairs, { read, encoder: this.view.encoder(read, pairTagOf(into)) })
+    attachPairs(into, pairs)
+  }
+
+  /** Only for `PulledPairs`, as the next one. The pairs of a response are pulled one after the other. */
+  pull(pairs: LazyPairs, sink: MessageSink): void {
+    if (this.#failure !== undefined) return sink.onFailure(this.#failure)
+    const { read, encoder } = this.#open!.get(pairs)!
+    const deliver = (block: Uint8Array): void => {
+      this.#sink = undefined
+      this.idleSinceMs = this.#parts.clock.monotonicMs()
+      sink.onPieces([block])
+    }
+    const block = encoder.take()
+    if (block !== undefined) return deliver(block)
+    this.#sink = sink
+    this.idleSinceMs = undefined
+    this.view.runLong(encoder.fillSteps(this.#windowBytes(read, encoder.wantedBytes)), () => deliver(encoder.take()!))
+  }
+
+  close(pairs: LazyPairs): void {
+    if (this.#open?.delete(pairs) === true && this.#open.size === 0) this.#end()
+  }
+
+  /** Returns the largest window up to `wantedBytes` for which the budget has memory to spare, and reserves it. */
+  #windowBytes(read: RangeRead, wantedBytes: number): number {
+    const { budget } = this.#parts
+    // Give back the last window first: others may wait for it.
+    budget.resize(this, this.#reservedBytes)
+    for (let bytes = wantedBytes; bytes > BLOCK_BYTES; bytes /= 2) {
+      if (budget.resize(this, this.#reservedBytes + encodingBytes(read, bytes) - encodingBytes(read))) return bytes
+    }
+    return BLOCK_BYTES
+  }
+
+  #fail(status: Status): void {
+    const stage = this.#stage
+    if (stage === 'ended') return
+    this.#failure = status
+    this.#end()
+    if (stage === 'preparing') this.#waiter.onFailed(status)
+    else this.#sink?.onFailure(status)
+  }
+
+  #end(): void {
+    this.#stage = 'ended'
+    this.#open = undefined
+    this.view.release()
+    if (this.#reservedBytes > 0) this.#parts.budget.release(this)
+    this.#wake?.()
+  }
+}
+
+function isSmall(reads: readonly RangeRead[]): boolean {
+  let pairs = 0
+  let bytes = 0
+  for (const { length, sizeBytes } of reads) {
+    pairs += length
+    bytes += sizeBytes
+  }
+  return pairs <= 1 || bytes <= SMALL_READ_BYTES
+}
+
+/** Holds nothing of its read, so that a response whose client has stalled frees all memory when it fails. */
+class PulledPairs implements LazyPairs {
+  readonly count: number
+  readonly sizeBytes: number
+  readonly lastKey: Uint8Array
+  readonly #reader: ResponseReader
+
+  constructor(reader: ResponseReader, { length, sizeBytes, lastKey }: RangeRead) {
+    this.count = length
+    this.sizeBytes = sizeBytes
+    this.lastKey = lastKey === undefined ? EMPTY_BYTES : bytesOfKey(lastKey)
+    this.#reader = reader
+  }
+
+  pull(sink: MessageSink): void {
+    this.#reader.pull(this, sink)
+  }
+
+  close(): void {
+    this.#reader.close(this)
+  }
+}

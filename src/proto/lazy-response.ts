@@ -1,0 +1,107 @@
+// Responses of the KV service whose pairs are not in memory. Lazy pairs are attached to the message in place of `kvs`,
+// `prevKvs` or `prevKv`, at any depth of a transaction. Their number and size are known; their bytes are pulled as the
+// client reads (rpc/lazy-codecs.ts). The generated codecs do not see them.
+
+import { type LentBytes, putVarint, varintSize } from '../base/index.js'
+import type { ClientError } from './error-catalogue.js'
+import * as pb from './generated/etcdserverpb.js'
+
+/** All pairs of one field, each with its tag and length. Pulled like a `MessageSource` of env/; `close` is idempotent. */
+export interface LazyPairs {
+  readonly count: number
+  readonly sizeBytes: number
+  /** Key of the last pair, for a range in key order that has more. */
+  readonly lastKey: Uint8Array
+  pull(sink: { onPieces(pieces: readonly LentBytes[]): void; onFailure(status: ClientError): void }): void
+  close(): void
+}
+
+export type PairResponse = pb.RangeResponse | pb.DeleteRangeResponse | pb.PutResponse
+export type KvResponse = PairResponse | pb.TxnResponse | pb.RangeStreamResponse
+
+/** The encoding of a response, in order. */
+export type ResponseParts = (Uint8Array | LazyPairs)[]
+
+const PAIRS = Symbol('lazy pairs')
+interface Holder {
+  [PAIRS]?: LazyPairs
+}
+
+/** Tags of fields with a length. */
+const FIELD_1 = 0x0a
+const FIELD_2 = 0x12
+const FIELD_3 = 0x1a
+const FIELD_4 = 0x22
+
+/** Returns the tag of the field that has the pairs. */
+export const pairTagOf = (response: PairResponse): number =>
+  response instanceof pb.DeleteRangeResponse ? FIELD_3 : FIELD_2
+
+/** From now on `response` must be sent, or closed by `closeResponse`. */
+export function attachPairs(response: PairResponse, pairs: LazyPairs): void {
+  ;(response as Holder)[PAIRS] = pairs
+}
+
+export const lazyPairsOf = (response: PairResponse): LazyPairs | undefined => (response as Holder)[PAIRS]
+
+export const pairCount = (response: pb.RangeResponse): number => lazyPairsOf(response)?.count ?? response.kvs.length
+
+/** Releases the lazy pairs of a response that is not sent. Takes any response. */
+export function closeResponse(response: object | undefined): void {
+  if (response instanceof pb.TxnResponse) for (const op of response.responses) closeResponse(responseOf(op))
+  else (response as Holder | undefined)?.[PAIRS]?.close()
+}
+
+/** Tells whether `response` has lazy pairs. */
+export function isLazy(response: KvResponse | undefined): boolean {
+  if (response instanceof pb.TxnResponse) return response.responses.some(isLazyOp)
+  if (response instanceof pb.RangeStreamResponse) return isLazy(response.rangeResponse)
+  return response !== undefined && lazyPairsOf(response) !== undefined
+}
+
+const isLazyOp = (op: pb.ResponseOp): boolean => isLazy(responseOf(op))
+
+const responseOf = (op: pb.ResponseOp): PairResponse | pb.TxnResponse | undefined =>
+  op.responseRange ?? op.responsePut ?? op.responseDeleteRange ?? op.responseTxn
+
+/** Returns the size of the encoded response, without touching its lazy pairs. */
+export const encodedSize = (response: KvResponse): number => sizeOf(partsOf(response))
+
+export function sizeOf(parts: ResponseParts): number {
+  let sizeBytes = 0
+  for (const part of parts) sizeBytes += part instanceof Uint8Array ? part.length : part.sizeBytes
+  return sizeBytes
+}
+
+/** Encodes all of a response but its lazy pairs. */
+export function partsOf(response: KvResponse): ResponseParts {
+  if (response instanceof pb.RangeStreamResponse)
+    return response.rangeResponse === undefined ? [] : field(FIELD_1, partsOf(response.rangeResponse))
+  if (response instanceof pb.TxnResponse) {
+    const { header, succeeded, responses } = response
+    const head = pb.TxnResponseCodec.encode(Object.assign(new pb.TxnResponse(), { header, succeeded }))
+    return [head, ...responses.flatMap((op) => field(FIELD_3, opParts(op)))]
+  }
+  const pairs = lazyPairsOf(response) ?? []
+  if (response instanceof pb.PutResponse) return [pb.PutResponseCodec.encode(response), pairs].flat()
+  if (response instanceof pb.DeleteRangeResponse) return [pb.DeleteRangeResponseCodec.encode(response), pairs].flat()
+  const { header, kvs, more, count } = response
+  const encode = (fields: Partial<pb.RangeResponse>): Uint8Array =>
+    pb.RangeResponseCodec.encode(Object.assign(new pb.RangeResponse(), fields))
+  return [encode({ header, kvs }), pairs, encode({ more, count })].flat()
+}
+
+function opParts(op: pb.ResponseOp): ResponseParts {
+  if (op.responseRange !== undefined) return field(FIELD_1, partsOf(op.responseRange))
+  if (op.responsePut !== undefined) return field(FIELD_2, partsOf(op.responsePut))
+  if (op.responseDeleteRange !== undefined) return field(FIELD_3, partsOf(op.responseDeleteRange))
+  return op.responseTxn === undefined ? [] : field(FIELD_4, partsOf(op.responseTxn))
+}
+
+function field(tag: number, parts: ResponseParts): ResponseParts {
+  const sizeBytes = sizeOf(parts)
+  const head = Buffer.allocUnsafe(1 + varintSize(sizeBytes))
+  head[0] = tag
+  putVarint(head, 1, sizeBytes)
+  return [head, ...parts]
+}

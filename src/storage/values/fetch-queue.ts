@@ -1,0 +1,88 @@
+// Asynchronous reads of single records. They run in libuv's four threads, which also write and sync the log: a queue
+// keeps half of those free however slow the disk is. Records that are asked for in the order of their file, and lie close
+// to each other, are read by one call.
+
+import { copyBytes } from '../../base/index.js'
+import type { Clock } from '../../env/index.js'
+import { AROUND_BYTES, type ValueFile } from './value-file.js'
+
+const READS_MAX = 2
+
+interface Fetch {
+  readonly file: ValueFile
+  readonly record: number
+  readonly resolve: (value: Uint8Array) => void
+  readonly reject: (error: unknown) => void
+}
+
+export class FetchQueue {
+  readonly #clock: Clock
+  readonly #onReleased: () => void
+  /** Oldest first. Each reader of the store has a few dozen here at most. */
+  readonly #waiting: Fetch[] = []
+  /** They never reject. */
+  readonly #reads = new Set<Promise<void>>()
+  /** Target of reads that only fill the page cache. A new one each time would cause full collections. */
+  readonly #discarded = Buffer.allocUnsafeSlow(AROUND_BYTES)
+
+  /** `onReleased` is called when a file has lost its last reader. */
+  constructor(clock: Clock, onReleased: () => void) {
+    this.#clock = clock
+    this.#onReleased = onReleased
+  }
+
+  /** Returns the value of a record; owned. The file is not removed meanwhile. @throws StoreDamaged */
+  fetch(file: ValueFile, record: number): Promise<Uint8Array> {
+    file.readers++
+    // Wait for the caller's other records.
+    if (this.#waiting.length === 0) this.#clock.afterCallback(this.#dispatch)
+    return new Promise((resolve, reject) => this.#waiting.push({ file, record, resolve, reject }))
+  }
+
+  /** Brings `AROUND_BYTES` from `start` on into the page cache. Returns false, and does nothing, while the disk is in use. */
+  readAround(file: ValueFile, start: number): boolean {
+    if (this.#reads.size > 0 || this.#waiting.length > 0) return false
+    file.readers++
+    this.#track(file, 1, file.warm(start, this.#discarded))
+    return true
+  }
+
+  /** Resolves when no read is left. */
+  async idle(): Promise<void> {
+    this.#dispatch()
+    while (this.#reads.size > 0) await Promise.all(this.#reads)
+  }
+
+  readonly #dispatch = (): void => {
+    const waiting = this.#waiting
+    while (waiting.length > 0 && this.#reads.size < READS_MAX) {
+      const { file, record } = waiting[0]!
+      const records = [record]
+      for (let next = waiting[1]; next?.file === file && file.continues(records, next.record);) {
+        records.push(next.record)
+        next = waiting[records.length]
+      }
+      this.#track(file, records.length, read(file, records, waiting.splice(0, records.length)))
+    }
+  }
+
+  #track(file: ValueFile, readers: number, reading: Promise<void>): void {
+    const tracked = reading.then(() => {
+      this.#reads.delete(tracked)
+      file.readers -= readers
+      if (file.readers === 0) this.#onReleased()
+      this.#dispatch()
+    })
+    this.#reads.add(tracked)
+  }
+}
+
+async function read(file: ValueFile, records: readonly number[], fetches: readonly Fetch[]): Promise<void> {
+  try {
+    const rows = await file.read(records)
+    // A cached row must not keep its neighbours in memory.
+    for (const [i, { value }] of rows.entries()) fetches[i]!.resolve(rows.length === 1 ? value : copyBytes(value))
+  } catch (error) {
+    for (const { reject } of fetches) reject(error)
+  }
+}
