@@ -85,8 +85,8 @@ t.test('a response in parts has the text and the content of the whole one', asyn
       Object.assign(new ProbeSource(bytes), { nextBytes: () => random.pick([0, 1, 70_000, 250_000]) })
     const [response] = await Promise.all([post(site, '/v3/kv/txn'), answer(site, sourceOf())])
     t.ok((await textOf(response)) === jsonOf('/v3/kv/txn', txn), `HTTP, seed ${seed}`)
-    const [[data]] = await Promise.all([once(socketTo(site, '/v3/kv/txn'), 'message'), answer(site, sourceOf())])
-    t.ok(String(data) === jsonOf('/v3/kv/txn', txn), 'websocket')
+    const [heard] = await Promise.all([once(socketTo(site, '/v3/kv/txn'), 'message'), answer(site, sourceOf())])
+    t.ok(String(heard[0]) === jsonOf('/v3/kv/txn', txn), 'websocket')
   }
 })
 
@@ -141,6 +141,6 @@ t.test('a failed source gives an error before the first part, and a broken conne
   t.same([refused.statusCode, await textOf(refused)], [400, '{"code":11,"message":"compacted"}'])
   await Promise.all([t.rejects(post(site, '/v3/kv/txn').then(textOf)), failAfter(1)])
   const socket = socketTo(site, '/v3/kv/txn').on('message', () => t.fail('a part is no message'))
-  const [[code]] = await Promise.all([once(socket, 'close'), failAfter(1)])
-  t.equal(code, 1006)
+  const [closed] = await Promise.all([once(socket, 'close'), failAfter(1)])
+  t.equal(closed[0], 1006)
 })
