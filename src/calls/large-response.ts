@@ -3,7 +3,7 @@
 import { Code, type Codec, type MessageSource, PieceSource, type Status } from '../env/index.js'
 import { PART_BYTES, PartDecoder, PartJoiner, type PartReceiver } from './part-decoder.js'
 import type { SliceQueue, Sliced } from './slice-queue.js'
-import { type PullListener, SourceReader, sourceOf } from './source-reader.js'
+import { type PullListener, SourceReader } from './source-reader.js'
 
 /** Takes a large response part by part, in place of the whole message. */
 export interface LargeReceiver extends PartReceiver {
@@ -27,7 +27,7 @@ const MALFORMED: Status = { code: Code.internal, message: 'response is malformed
  * Services answer with views of reused memory and in forms made for encoding; the decoded copy has neither.
  */
 export function encodingOf(codec: Codec<unknown>, message: unknown, prefersParts: boolean): Uint8Array | MessageSource {
-  const source = sourceOf(codec, message)
+  const source = codec.source?.(message)
   if (source !== undefined) return source
   const bytes = codec.encode(message)
   return prefersParts && bytes.length > PART_BYTES ? new PieceSource([bytes]) : bytes

@@ -18,7 +18,6 @@ import {
   sizeOf,
 } from './large-response.js'
 import { CANCELED, LocalCall, type LocalCallOptions, OK } from './local-call.js'
-import { sourceOf } from './source-reader.js'
 
 /** The same as for a connection. */
 const HIGH_WATER_BYTES = 1024 * 1024
@@ -108,7 +107,7 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
   send(message: unknown): boolean {
     const { response } = this.#endpoint.method
     if (this.#isOver) {
-      sourceOf(response, message)?.close()
+      response.source?.(message)?.close()
       return true
     }
     const encoding = encodingOf(response, message, this.#receiver?.receiveLarge !== undefined)

@@ -12,7 +12,6 @@ import {
   sizeOf,
 } from './large-response.js'
 import { CallFailed, LocalCall, type LocalCallOptions, OK } from './local-call.js'
-import { sourceOf } from './source-reader.js'
 
 /** Receives the result once, possibly before `start` returns. */
 export interface Outcome {
@@ -56,7 +55,7 @@ export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
   }
 
   respond(message: unknown): void {
-    if (this.isEnded || this.#large !== undefined) sourceOf(this.#endpoint.method.response, message)?.close()
+    if (this.isEnded || this.#large !== undefined) this.#endpoint.method.response.source?.(message)?.close()
     else this.#deliver(message)
     this.#invoker.answered(this, message, undefined)
   }

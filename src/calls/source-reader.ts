@@ -1,7 +1,7 @@
 // The consumer's side of a `MessageSource`: keeps the pulled bytes until they are taken, and closes the source once.
 
 import { EMPTY_BYTES, type LentBytes, RingQueue } from '../base/index.js'
-import { Code, type Codec, type MessageSink, type MessageSource, PieceSource, type Status } from '../env/index.js'
+import { Code, type MessageSink, type MessageSource, type Status } from '../env/index.js'
 
 /** Receives the answer to each pull, possibly before `pull` returns; nothing after `close`. */
 export interface PullListener {
@@ -11,13 +11,6 @@ export interface PullListener {
 }
 
 const TOO_LONG: Status = { code: Code.internal, message: 'response is longer than announced' }
-
-/** Returns the source of a response, which the caller owns; undefined when it is to be encoded at once. */
-export function sourceOf(codec: Codec<unknown>, message: unknown): MessageSource | undefined {
-  if (codec.pieces === undefined) return codec.source?.(message)
-  const pieces = codec.pieces(message)
-  return pieces === undefined ? codec.source?.(message) : new PieceSource(pieces)
-}
 
 export class SourceReader implements MessageSink {
   /** Size of the message with its prefix. */

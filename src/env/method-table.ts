@@ -10,8 +10,6 @@ export interface Codec<T> {
   decode(bytes: Uint8Array, start: number, end: number): T
   /** Owned result. */
   encode(message: T): Uint8Array
-  /** Returns the output of `encode` in pieces, for large messages, or undefined. Frozen. */
-  pieces?(message: T): readonly Uint8Array[] | undefined
   /**
    * Returns the encoding of a large message as a source, which the caller owns; undefined when `encode` is to be used.
    * A transport calls it once for every message passed to `respond` or `send`, also after the end of the call, and does

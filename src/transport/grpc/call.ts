@@ -2,7 +2,7 @@
 //
 // A call ends for its service first. It stays open for deadline, shutdown and metrics until its sources are sent.
 
-import { type Endpoint, type Invoker, NOT_STARTED, type SliceQueue, type Sliced, sourceOf } from '../../calls/index.js'
+import { type Endpoint, type Invoker, NOT_STARTED, type SliceQueue, type Sliced } from '../../calls/index.js'
 import {
   type Call,
   type CallMetadata,
@@ -202,7 +202,7 @@ export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
 
   /** Sends one message, preceded by the headers if they were not sent yet. After the end it only releases the message. */
   protected sendMessage(message: unknown, codec: Codec<unknown>): void {
-    const source = sourceOf(codec, message)
+    const source = codec.source?.(message)
     if (this.#isEnded) source?.close()
     else if (source === undefined) {
       const bytes = codec.encode(message)

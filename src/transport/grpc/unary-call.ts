@@ -34,7 +34,7 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, Sliced {
   ) {
     super(stream, request, endpoint, context, deadlineMs)
     this.#endpoint = endpoint
-    stream.isAdmitted = endpoint.method.response.source !== undefined || endpoint.method.response.pieces !== undefined
+    stream.isAdmitted = endpoint.method.response.source !== undefined
   }
 
   get isEndless(): boolean {
