@@ -176,16 +176,17 @@ for (const [name, set] of [
 }
 memory('after lists')
 
+const read = (key) => store.tryGet(new RangeQuery(key, undefined))
 let reads = 0
 started = performance.now()
 while (performance.now() - started < 2000) {
-  for (let n = 0; n < 100; n++, reads++) store.get(keyAt((reads * 7919) % KEYS), store.revision)
+  for (let n = 0; n < 100; n++, reads++) read(keyAt((reads * 7919) % KEYS))
 }
 say('random reads', Math.round(reads / ((performance.now() - started) / 1000)), '/s')
 reads = 0
 started = performance.now()
 while (performance.now() - started < 1000) {
-  for (let n = 0; n < 100; n++, reads++) store.get(keyAt((reads * 7919) % 1000), store.revision)
+  for (let n = 0; n < 100; n++, reads++) read(keyAt((reads * 7919) % 1000))
 }
 say('reads of 1000 warm keys', Math.round(reads / ((performance.now() - started) / 1000)), '/s')
 memory('after reads')

@@ -30,6 +30,7 @@ const countingSink = (encode) => ({
     if (encode) encodedBytes += etcdserverpb.WatchResponseCodec.encode(response).length
     return true
   },
+  bufferedBytes: 0,
   onOverflow: () => undefined,
 })
 
@@ -56,7 +57,10 @@ const publishCost = ({ watchers, others = 0, ranges = false, prevKv = false, enc
   const made = []
   for (let i = 0; i < count; i++) made.push(source.commit([put('/registry/pods/a')], VALUE))
   const start = performance.now()
-  for (let i = 0; i < count; i++) hub.publish(i + 2, made[i])
+  for (let i = 0; i < count; i++) {
+    hub.publish(i + 2, made[i])
+    while (hub.catchUp(2000));
+  }
   return ((performance.now() - start) * 1000) / count
 }
 

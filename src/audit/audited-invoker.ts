@@ -17,17 +17,18 @@ import {
 import { type Call, type Caller, Code, type Method, type MethodInfo, type Service, type Status } from '../env/index.js'
 import { etcdserverpb, healthpb } from '../proto/index.js'
 import { AuditedStream } from './audited-stream.js'
-import type { Effects } from './effects.js'
+import type { Effects, Proposing } from './effects.js'
 import { Heads } from './heads.js'
-import { type Outcome, outcomeOf } from './outcome.js'
+import { LargeChanges } from './large-changes.js'
+import { OK, type Outcome, outcomeOf } from './outcome.js'
 import type { Asked, Recorder } from './recorder.js'
-import { kindOf } from './subject.js'
+import { type Kind, kindOf } from './subject.js'
 
 /** `services`: Lock and Election, whose inner calls get a line only if they change a key. */
 export type Callers = 'clients' | 'services'
 
 /** A unary call whose line is not written yet. */
-interface Trail extends Asked {
+interface Trail extends Asked, Proposing {
   /** Empty until the service has the call. */
   head: Uint8Array
   request: unknown
@@ -50,9 +51,9 @@ export class AuditedInvoker extends Invoker {
     const { info, watch } = endpoint
     if (request instanceof etcdserverpb.PutRequest && request.lease === NO_LEASE && watch !== undefined) {
       // Pending requests would make collections longer. A watched call can decode its request again if it fails.
-      call.trail = { kind: 'write', head: EMPTY_BYTES, request: undefined, isPlainPut: true } satisfies Trail
+      call.trail = newTrail('write', undefined, true)
     } else if (info.service !== HEALTH) {
-      call.trail = { kind: kindOf(info, request), head: EMPTY_BYTES, request, isPlainPut: false } satisfies Trail
+      call.trail = newTrail(kindOf(info, request), request, false)
     }
     super.invoke(endpoint, request, sizeBytes, call)
   }
@@ -93,6 +94,15 @@ export class AuditedInvoker extends Invoker {
   }
 }
 
+const newTrail = (kind: Kind, request: unknown, isPlainPut: boolean): Trail => ({
+  kind,
+  head: EMPTY_BYTES,
+  request,
+  isPlainPut,
+  id: undefined,
+  changes: undefined,
+})
+
 const trailOf = (call: InvokedUnary): Trail | undefined => call.trail as Trail | undefined
 
 /** Notes the callers that services get, and passes finished calls to the recorder. */
@@ -118,12 +128,14 @@ class CallLines {
     return { kind, head: this.#heads.of(info.method, kind, call, caller), request }
   }
 
-  readonly record = (asked: Asked, outcome: Outcome, response: unknown): void => {
-    const changes = this.#effects.claim(response)
-    if (asked.isPlainPut === true && changes.length > 0) return this.#recorder.recordPut(asked.head, changes[0]!)
-    if (this.#callers === 'services' && changes.length === 0) return
-    const revision = changes.length > 0 ? changes[0]!.main : revisionOf(response) || this.#effects.revision
-    this.#recorder.record(asked, outcome, response, revision, changes)
+  readonly record = (asked: Asked & Partial<Proposing>, outcome: Outcome, response: unknown): void => {
+    const changes = this.#effects.claim(response, asked)
+    if (!(changes instanceof LargeChanges)) {
+      if (changes.length === 0 && this.#callers === 'services') return
+      if (changes.length > 0 && asked.isPlainPut === true && outcome === OK)
+        return this.#recorder.recordPut(asked.head, changes[0]!)
+    }
+    this.#recorder.record(asked, outcome, response, revisionOf(response) || this.#effects.revision, changes)
   }
 
   // The casts are safe because an invoker passes its adapter's objects to the services.
@@ -134,9 +146,10 @@ class CallLines {
         handle: (request, call, caller) => {
           const trail = trailOf(call as InvokedUnary)!
           trail.head = this.#heads.of(method.name, trail.kind, call, caller)
-          this.#effects.isInCall = true
+          const outer = this.#effects.call
+          this.#effects.call = trail
           method.handle(request, call, caller)
-          this.#effects.isInCall = false
+          this.#effects.call = outer
         },
       }
     }

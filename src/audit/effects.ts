@@ -1,7 +1,8 @@
 // Connects the changes of the store with the calls that made them.
 //
-// An entry is applied in one go: the store reports its changes (`onTxn`), the state machine its response (`onResult`),
-// and a call that waits on this member is answered with that same response object, by which it claims the changes.
+// An entry ends in one turn: the store reports its changes (`onTxn`), the state machine its response (`onResult`), and a
+// call that waits on this member is answered with that same response object, by which it claims the changes. A call
+// whose response is still being read is found by the id of its proposal, and keeps the changes until it is answered.
 // Deletions that no call claims get a line from their log entry: the lease expired, the call came through another
 // member or timed out, or the entry is replayed after a crash.
 //
@@ -11,29 +12,42 @@ import type { Index } from '../base/index.js'
 import type { ApplyObserver, ApplyOutcome, MemberParts } from '../member/index.js'
 import type { Change } from '../mvcc/index.js'
 import { bodyOf, decodeLogged, type etcdserverpb, type raftpb } from '../proto/index.js'
+import { LargeChanges } from './large-changes.js'
 import { ascii } from './line-writer.js'
 import { field } from './line.js'
 import { OK } from './outcome.js'
-import { type Recorder, isDeletion } from './recorder.js'
+import { type Changes, type Recorder, isDeletion } from './recorder.js'
 
 const NO_CHANGES: readonly Change[] = []
 /** Number of the member's own proposals that are remembered; far more than it has pending. */
 const OWN_IDS_MAX = 4096
+/** Size of the keys of several changes from which they are listed in slices. */
+const KEY_BYTES_MAX = 256 * 1024
+
+/** A call that may propose a request. */
+export interface Proposing {
+  id: bigint | undefined
+  /** Set when its entry was applied before the call is answered. */
+  changes: Changes | undefined
+}
 
 export class Effects implements ApplyObserver {
-  /** True while a service handles a call. A revocation that is proposed at another time is an expiry. */
-  isInCall = false
+  /** Set while a service handles a call. A revocation that is proposed at another time is an expiry. */
+  call: Proposing | undefined
   readonly #parts: MemberParts
   readonly #recorder: Recorder
   /** Last index of the log at the start. */
   readonly #recoveredIndex: number
   readonly #ownIds = new Set<bigint>()
+  /** Calls that are not answered yet, by the id of their proposal. */
+  readonly #calls = new Map<bigint, Proposing>()
   #entries: readonly raftpb.Entry[] = []
   /** Changes of the entry that is being applied. */
-  #applying = NO_CHANGES
+  #applying: Changes = NO_CHANGES
   /** Unclaimed changes of the last entry, with its index and response. */
-  #changes = NO_CHANGES
+  #changes: Changes = NO_CHANGES
   #index = 0
+  #isSettling = false
   #response: unknown = undefined
 
   constructor(parts: MemberParts, recorder: Recorder) {
@@ -48,19 +62,19 @@ export class Effects implements ApplyObserver {
 
   onProposed(id: bigint): void {
     this.#parts.onProposed?.(id)
-    if (this.isInCall) return
-    if (this.#ownIds.add(id).size > OWN_IDS_MAX) this.#ownIds.delete(this.#ownIds.values().next().value!)
+    if (this.call !== undefined) this.#calls.set((this.call.id ??= id), this.call)
+    else if (this.#ownIds.add(id).size > OWN_IDS_MAX) this.#ownIds.delete(this.#ownIds.values().next().value!)
   }
 
   onBatch(entries: readonly raftpb.Entry[]): void {
     this.#settle()
     this.#entries = entries
-    this.#parts.clock.afterCallback(this.#settle)
     this.#parts.applyObserver?.onBatch(entries)
   }
 
   onTxn(revision: number, changes: readonly Change[] | undefined): void {
-    this.#applying = changes ?? this.#parts.store.history(revision, revision).all()
+    const isLarge = changes === undefined || (changes.length > 1 && keyBytesOf(changes) > KEY_BYTES_MAX)
+    this.#applying = isLarge ? new LargeChanges(this.#parts.store, revision) : changes
   }
 
   onResult(index: Index, outcome: ApplyOutcome): void {
@@ -70,25 +84,47 @@ export class Effects implements ApplyObserver {
     this.#applying = NO_CHANGES
     this.#index = index
     this.#response = outcome.response
+    if (this.#isSettling) return
+    this.#isSettling = true
+    this.#parts.clock.afterCallback(this.#onTurnEnd)
   }
 
-  /** Returns the changes of the entry that made `response`; none for any other response. */
-  claim(response: unknown): readonly Change[] {
+  /** Returns the changes of the entry that `call` proposed or that made `response`; none for any other. */
+  claim(response: unknown, call: Partial<Proposing>): Changes {
+    if (call.id !== undefined) this.#calls.delete(call.id)
+    if (call.changes !== undefined) return call.changes
     if (response === undefined || response !== this.#response) return NO_CHANGES
     const changes = this.#changes
     this.#changes = NO_CHANGES
     return changes
   }
 
-  readonly #settle = (): void => {
+  readonly #onTurnEnd = (): void => {
+    this.#isSettling = false
+    this.#settle()
+  }
+
+  #settle(): void {
     const changes = this.#changes
     const response = this.#response
     this.#changes = NO_CHANGES
     this.#response = undefined
-    if (!changes.some(isDeletion)) return
+    if (changes === NO_CHANGES) return
+    const mayDelete = changes instanceof LargeChanges || changes.some(isDeletion)
+    if (!mayDelete && this.#calls.size === 0) return
     const request = decodeLogged(this.#entries[this.#index - this.#entries[0]!.index]!.data)
-    const asked = { kind: 'write', head: ascii(this.#headOf(request)), request: bodyOf(request) } as const
-    this.#recorder.record(asked, OK, response, changes[0]!.main, changes)
+    const call = this.#calls.get(request.header?.id ?? request.id)
+    if (call !== undefined) call.changes = changes
+    else if (mayDelete) {
+      const head = ascii(this.#headOf(request))
+      this.#recorder.record(
+        { kind: 'write', head, request: bodyOf(request), isFromLog: true },
+        OK,
+        response,
+        0,
+        changes,
+      )
+    }
   }
 
   #headOf(request: etcdserverpb.InternalRaftRequest): string {
@@ -109,3 +145,5 @@ export class Effects implements ApplyObserver {
     )
   }
 }
+
+const keyBytesOf = (changes: readonly Change[]): number => changes.reduce((sum, { key }) => sum + key.length, 0)

@@ -6,6 +6,7 @@
 
 import { EMPTY_BYTES } from '../base/index.js'
 import type { Clock, Counter, Logger, Metrics, Timer } from '../env/index.js'
+import type { Steps } from '../mvcc/index.js'
 import { BLOCK_BYTES, LineWriter, ascii } from './line-writer.js'
 import { GAP, field } from './line.js'
 
@@ -27,10 +28,15 @@ const GATHER_MS = 100
 const RETRY_MS = 250
 const WARN_MS = 10_000
 const CLOSE_MS = 2000
+/** Lines that can wait do so above this size of the buffer, while the output takes some within `STALL_MS`. */
+const PACED_BYTES = 4 * 1024 * 1024
+const STALL_MS = 2000
 const MS_POS = '{"time":"2026-01-31T18:00:00.'.length
 const NEWLINE = 0x0a
 
 export class LineQueue {
+  /** Memory of the lines that are still being made; it keeps the metric above zero until the last one is written. */
+  unformattedBytes = 0
   readonly #sink: Sink
   readonly #member: string
   readonly #bytesMax: number
@@ -55,6 +61,10 @@ export class LineQueue {
   #failedMs = -Infinity
   #writeTimer: Timer | undefined
   #writing: Promise<void> | undefined
+  /** Time of the last write, or of the first line after it. */
+  #movedMs = 0
+  /** Wakes the callers of `roomSteps`. */
+  #wakers: (() => void)[] = []
   #state: 'open' | 'closing' | 'closed' = 'open'
 
   constructor(sink: Sink, member: string, bytesMax: number, env: QueueEnvironment) {
@@ -63,7 +73,11 @@ export class LineQueue {
     this.#bytesMax = bytesMax
     this.#env = env
     this.#droppedTotal = env.metrics.counter('quorate_audit_dropped_lines_total', 'Audit lines that found no room.')
-    env.metrics.gaugeFrom('quorate_audit_buffered_bytes', 'Audit lines that wait for their output.', () => this.#bytes)
+    env.metrics.gaugeFrom(
+      'quorate_audit_buffered_bytes',
+      'Audit lines that wait for their output.',
+      () => this.#bytes + this.unformattedBytes,
+    )
   }
 
   /** Begins a line. The caller writes JSON fields, each after a comma, and calls `end`. */
@@ -78,6 +92,32 @@ export class LineQueue {
     // A gap lasts until the output has made room, so that one line tells of it.
     if (this.#gap > 0 || this.#bytes + this.#writer.length - this.#linePos > this.#bytesMax) this.#drop()
     else this.#keep()
+    this.#schedule(GATHER_MS)
+  }
+
+  get nowMs(): number {
+    return this.#env.clock.monotonicMs()
+  }
+
+  /** Waits until most of the buffer is free, but not beyond `untilMs` and not for an output that has stopped. */
+  *roomSteps(untilMs: number): Steps<void> {
+    while (this.#state === 'open' && this.#bytes > Math.min(PACED_BYTES, this.#bytesMax / 4)) {
+      const waitMs = Math.min(untilMs, this.#movedMs + STALL_MS) - this.nowMs
+      if (waitMs <= 0) return
+      this.#writeTimer?.cancel()
+      if (this.#writing === undefined) this.#onDue()
+      yield new Promise<void>((resolve) => {
+        const timer = this.#env.clock.after(waitMs, resolve)
+        this.#wakers.push(() => resolve(timer.cancel()))
+      })
+    }
+  }
+
+  /** Reports that lines could not be made. */
+  lose(error: unknown): void {
+    this.#env.logger.warn('failed to read changes for the audit log', { error })
+    this.begin()
+    this.#drop()
     this.#schedule(GATHER_MS)
   }
 
@@ -111,6 +151,7 @@ export class LineQueue {
 
   #keep(): void {
     const { length } = this.#writer.text('}\n')
+    if (this.#bytes === 0) this.#movedMs = this.nowMs
     this.#bytes += length - this.#linePos
     if (length >= BLOCK_BYTES) this.#seal()
   }
@@ -182,6 +223,8 @@ export class LineQueue {
     const bytes = blocks[0]!
     const taken = await this.#sink.write(bytes)
     this.#bytes -= taken
+    this.#movedMs = this.nowMs
+    for (const wake of this.#wakers.splice(0)) wake()
     if (taken === bytes.length) this.#writer.giveBack(blocks.shift()!)
     else blocks[0] = bytes.subarray(taken)
   }

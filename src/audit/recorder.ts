@@ -1,8 +1,9 @@
 // Selects the events that the flags ask for, and formats their lines.
 
-import { type Key, escapeKey, keyOf } from '../base/index.js'
+import { type Key, copyBytes, escapeKey, keyOf } from '../base/index.js'
 import type { Random } from '../env/index.js'
-import type { Change } from '../mvcc/index.js'
+import type { Change, Steps } from '../mvcc/index.js'
+import { LargeChanges } from './large-changes.js'
 import type { LineQueue } from './line-queue.js'
 import { type LineWriter, ascii } from './line-writer.js'
 import { touchesPrefix } from './line.js'
@@ -25,10 +26,25 @@ export interface Asked {
   readonly request: unknown
   /** True for a put without a lease. */
   readonly isPlainPut?: boolean
+  /** True for a log entry without a call, which gets a line only for its deletions. */
+  readonly isFromLog?: boolean
+}
+
+export type Changes = readonly Change[] | LargeChanges
+
+/** The fields that all lines of one event have. */
+interface Event {
+  readonly head: Uint8Array
+  readonly outcome: Outcome
+  readonly subject: Subject
+  readonly before: number
+  readonly revision: number
 }
 
 /** Size of the deleted keys of one line; more continue in further lines. */
 const PART_BYTES = 64 * 1024
+/** Longest time for which the lines of one revision wait for their output; compactions wait meanwhile. */
+const WAIT_MS_MAX = 30_000
 const BEFORE = ascii(',"revisionBefore":')
 const REVISION = ascii(',"revision":')
 const FIRST_OP = ascii(',"keys":[{"op":"')
@@ -54,27 +70,72 @@ export class Recorder {
     this.#lines = lines
   }
 
-  /** `revision` is that after the request; `changes` are those that made it. All arguments are borrowed. */
-  record(
-    { kind, head, request }: Asked,
-    outcome: Outcome,
-    response: unknown,
-    revision: number,
-    changes: readonly Change[],
-  ): void {
-    if (!this.#wants(kind, outcome)) return
+  /** `changes` are those of the request; without any, the line has the revision `current`. All else is borrowed. */
+  record(asked: Asked, outcome: Outcome, response: unknown, current: number, changes: Changes): void {
+    const { kind, head, request } = asked
+    const isLarge = changes instanceof LargeChanges
+    if (!this.#wants(kind, outcome)) return isLarge ? changes.release() : undefined
     const subject = subjectOf(request, response)
-    if (this.#selection.prefixes.length > 0 && kind !== 'auth' && !this.#isInPrefixes(subject, changes)) return
-    const before = changes.length > 0 ? revision - 1 : revision
+    const made = isLarge ? changes.revision : changes[0]?.main
+    const event = { head, outcome, subject, before: made === undefined ? current : made - 1, revision: made ?? current }
+    if (isLarge) {
+      subject.keys = subject.keys.map(({ op, key, end }) => ({ op, key: copyBytes(key), end: copyBytes(end) }))
+      this.#lines.unformattedBytes += PART_BYTES
+      return void changes
+        .run(this.#largeSteps(event, changes, asked.isFromLog === true))
+        .catch((error: unknown) => this.#lines.lose(error))
+        .finally(() => (this.#lines.unformattedBytes -= PART_BYTES))
+    }
+    if (kind !== 'auth' && !this.#isInPrefixes(subject, changes)) return
     const deleted = changes.some(isDeletion) ? changes.filter(isDeletion) : undefined
     for (let part = 1, listed = 0; part === 1 || listed < (deleted?.length ?? 0); part++) {
-      const line = this.#lines.begin().bytes(head).bytes(outcome.fields)
-      line.bytes(BEFORE).integer(before).bytes(REVISION).integer(revision).text(subject.fields)
-      if (part === 1) writeKeys(line, subject)
-      else line.text(',"part":').integer(part)
-      if (deleted !== undefined) listed = writeDeleted(line, deleted, listed)
+      const line = this.#begin(event, part)
+      if (deleted !== undefined) listed = writeDeleted(line, deleted.length, deleted, listed)
       this.#lines.end()
     }
+  }
+
+  /** Reads the changes twice, since every line has the number of all deletions. */
+  *#largeSteps(event: Event, changes: LargeChanges, isFromLog: boolean): Steps<void> {
+    const lines = this.#lines
+    let count = 0
+    let isSelected = false as boolean
+    yield* changes.read((slice) => {
+      count += slice.filter(isDeletion).length
+      isSelected ||= this.#isInPrefixes(event.subject, slice)
+      return undefined
+    })
+    if (!isSelected || (isFromLog && count === 0)) return
+    const untilMs = lines.nowMs + WAIT_MS_MAX
+    const begin = (part: number): LineWriter => this.#begin(event, part)
+    let part = 1
+    let deleted: Change[] = []
+    /** Writes lines until the keys that are left are smaller than `restBytes`. */
+    function* writeSteps(restBytes: number): Steps<void> {
+      while (
+        deleted.reduce((sum, { key }) => sum + key.length, deleted.length) > restBytes ||
+        (count === 0 && part === 1)
+      ) {
+        yield* lines.roomSteps(untilMs)
+        const line = begin(part++)
+        if (count > 0) deleted = deleted.slice(writeDeleted(line, count, deleted, 0))
+        lines.end()
+        yield
+      }
+    }
+    yield* changes.read((slice) => {
+      deleted.push(...slice.filter(isDeletion))
+      return writeSteps(PART_BYTES)
+    })
+    yield* writeSteps(0)
+  }
+
+  #begin({ head, outcome, subject, before, revision }: Event, part: number): LineWriter {
+    const line = this.#lines.begin().bytes(head).bytes(outcome.fields)
+    line.bytes(BEFORE).integer(before).bytes(REVISION).integer(revision).text(subject.fields)
+    if (part === 1) writeKeys(line, subject)
+    else line.text(',"part":').integer(part)
+    return line
   }
 
   /** Like `record` for a successful put without a lease, whose change tells all that its line needs. */
@@ -96,7 +157,7 @@ export class Recorder {
 
   /** True also for a call without keys. */
   #isInPrefixes({ keys }: Subject, changes: readonly Change[]): boolean {
-    if (keys.length === 0 && changes.length === 0) return true
+    if (this.#selection.prefixes.length === 0 || (keys.length === 0 && changes.length === 0)) return true
     return this.#selection.prefixes.some(
       (prefix) =>
         keys.some(({ key, end }) => touchesPrefix(keyOf(key), keyOf(end), prefix)) ||
@@ -116,8 +177,8 @@ function writeKeys(line: LineWriter, { keys }: Subject): void {
 }
 
 /** Lists one part of the keys, and returns the position of the next. */
-function writeDeleted(line: LineWriter, deleted: readonly Change[], first: number): number {
-  const limit = line.text(',"deletedCount":').integer(deleted.length).length + PART_BYTES
+function writeDeleted(line: LineWriter, count: number, deleted: readonly Change[], first: number): number {
+  const limit = line.text(',"deletedCount":').integer(count).length + PART_BYTES
   let i = first
   for (; i < deleted.length && line.length < limit; i++) {
     line.text(i === first ? ',"deleted":["' : '","').text(escapeKey(deleted[i]!.key))

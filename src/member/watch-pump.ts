@@ -1,13 +1,12 @@
 // Drives the watch hub: live changes from the store, catch-up of unsynced watchers, and progress notifications.
 
-import type { Key } from '../base/index.js'
 import type { Permissions } from '../auth/index.js'
 import type { Caller, Clock, Random, Status, Timer } from '../env/index.js'
-import { type Store, WatchHub, type WatchPermission, type WatchSink, type WatchSource } from '../mvcc/index.js'
+import { type Store, WatchHub, type WatchPermission, type WatchSink } from '../mvcc/index.js'
 import { errors, type etcdserverpb } from '../proto/index.js'
 import type { WatchRequests } from './api.js'
 
-/** Units of work per turn, which take two to four milliseconds (WatchHub.catchUp). */
+/** Units of each kind of work per turn, which take two to four milliseconds (WatchHub.catchUp). */
 const CATCH_UP_BUDGET = 2000
 const PROGRESS_CHECK_MS = 100
 
@@ -16,6 +15,8 @@ export interface WatchOptions {
   readonly fragmentBytes: number
   /** Idle time after which watchers that request progress notifications get one. */
   readonly progressIntervalMs: number
+  /** Limit of the bytes that wait for all watch clients together. Default 256 MiB. */
+  readonly backlogBytes?: number
 }
 
 export class WatchPump {
@@ -34,10 +35,12 @@ export class WatchPump {
   }) {
     this.#clock = options.clock
     this.#store = options.store
-    this.hub = new WatchHub(sourceOf(options.store), {
+    const { backlogBytes } = options.watch
+    this.hub = new WatchHub(options.store, {
       random: options.random,
       header: options.header,
       ...options.watch,
+      limits: backlogBytes === undefined ? {} : { backlogBytes },
       onWork: () => this.#schedule(),
     })
     options.store.onCommit({ onTxn: (revision, changes) => this.hub.publish(revision, changes) })
@@ -54,7 +57,7 @@ export class WatchPump {
 
   /** The store was replaced by a snapshot: every watcher continues from its history. */
   restored(): void {
-    this.hub.restored(sourceOf(this.#store))
+    this.hub.restored(this.#store)
   }
 
   openStream(responses: WatchSink, permission?: WatchPermission): WatchRequests {
@@ -68,19 +71,6 @@ export class WatchPump {
       this.#scheduled = false
       if (this.hub.catchUp(CATCH_UP_BUDGET)) this.#schedule()
     })
-  }
-}
-
-function sourceOf(store: Store): WatchSource {
-  return {
-    get revision() {
-      return store.revision
-    },
-    get compactRevision() {
-      return store.compactRevision
-    },
-    kvAt: (key: Key, revision: number) => store.get(key, revision),
-    history: (from: number, to: number) => store.history(from, to),
   }
 }
 

@@ -96,7 +96,7 @@ t.test('a put that etcd loses in a compaction stays readable, but is in no hash 
   t.match(await store.hashKv(0), expected, 'after a restart')
   await sweep(store, backend, store.compact(5).swept)
   t.same(await exported(), ['2.0', '5.0'], 'after the next compaction')
-  t.ok(store.get(key('k'), 5))
+  t.ok(store.tryPrevious({ key: key('k'), main: 6 }))
   put(store, 'k', '3')
   t.ok(backend.get('meta', LOST_PUTS_KEY))
   await sweep(store, backend, store.compact(6).swept)

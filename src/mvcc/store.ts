@@ -9,7 +9,7 @@ import type { Change } from './change.js'
 import { type CompactionObserver, Compactor, FINISHED_COMPACT_KEY, SCHEDULED_COMPACT_KEY } from './compaction.js'
 import { CorruptStore } from './corrupt-store.js'
 import { CompactionHashes, type HashKvResult, hashKvSteps } from './hash.js'
-import { LogReader } from './history.js'
+import { LogReader, previousSteps } from './history.js'
 import { KeyIndex } from './key-index.js'
 import { KeyState } from './key-record.js'
 import { LOST_PUTS_KEY } from './lost-puts.js'
@@ -20,8 +20,8 @@ import { type OnLeasedKey, Restore, type RestoreOptions } from './restore.js'
 import { mainOf, REVISION_KEY_BYTES } from './revision-key.js'
 import { RevisionLog } from './revision-log.js'
 import { RevisionView } from './revision-view.js'
-import { SliceRunner } from './slices.js'
-import type { WatchSource } from './watch/index.js'
+import { SliceRunner, type Steps } from './slices.js'
+import { type ChangedKey, COLD, type WatchSource } from './watch/index.js'
 import { WriteTxn } from './write-txn.js'
 
 export interface StoreOptions extends RestoreOptions {
@@ -240,18 +240,24 @@ export class Store implements WatchSource {
 
   // Reads
 
-  /**
-   * Returns the KeyValue at a revision up to the newest, frozen. Undefined when the key did not exist then, or when
-   * that state is compacted.
-   */
-  get(key: Key, atRevision: number): Uint8Array | undefined {
-    if (atRevision < this.#compactRevision || !this.#index.lookup(key, atRevision, this.#found)) return undefined
-    return this.#log.read(this.#found.mod, this.#found.sub, true)
+  tryPrevious({ key, main }: ChangedKey): Uint8Array | undefined | typeof COLD {
+    if (!this.#index.lookup(key, main - 1, this.#found)) return undefined
+    return this.#log.tryRead(this.#found.mod, this.#found.sub) ?? COLD
   }
 
-  /** `get` under the name that the watch hub uses. */
-  kvAt(key: Key, revision: number): Uint8Array | undefined {
-    return this.get(key, revision)
+  fetchPrevious(changes: readonly ChangedKey[]): Promise<(Uint8Array | undefined)[]> {
+    return this.#runner.runAsync(previousSteps(this.#index, this.#log, changes))
+  }
+
+  pinHistory(revision: number): () => void {
+    const pins = this.#pins
+    pins.pin(revision)
+    return () => pins.unpin(revision)
+  }
+
+  /** Runs `steps` in rotation with the store's reads; `close` waits for them. */
+  runSliced<T>(steps: Steps<T>): Promise<T> {
+    return this.#runner.runAsync(steps)
   }
 
   /** Returns a view of the newest revision. */
@@ -279,9 +285,8 @@ export class Store implements WatchSource {
     return new PinnedView(parts, this.#revision, this.#compactRevision, oldest, holder)
   }
 
-  /** Returns a reader of the changes with from <= main <= to, in order; `from` is at least the compact revision. */
-  history(from: number, to: number): LogReader {
-    return new LogReader(this.#log, from, to)
+  history(from: number, to: number, sub = 0): LogReader {
+    return new LogReader(this.#log, this.#runner, from, sub, to)
   }
 
   // Compaction and hashes

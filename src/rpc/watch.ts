@@ -3,6 +3,7 @@
 import {
   type Caller,
   type CancelCause,
+  type MessageSource,
   type Service,
   type StreamCall,
   type StreamHandler,
@@ -14,13 +15,17 @@ import { errors } from './error-catalogue.js'
 
 const { WatchService } = etcdserverpb
 
+/** The responses of large revisions have their events in a source (mvcc/watch/large-response.ts). */
+const sourceOf = (response: etcdserverpb.WatchResponse & { source?: MessageSource }): MessageSource | undefined =>
+  response.source
+
 export function watchService(member: MemberApi): Service {
   return {
     name: WatchService.name,
     methods: [
       streamMethod({
         ...WatchService.methods.watch,
-        response: WatchAnswerCodec,
+        response: { ...WatchAnswerCodec, source: sourceOf },
         endless: true,
         open: (call, caller) => new WatchCall(member, call, caller),
       }),
@@ -55,6 +60,10 @@ class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, WatchSink {
 
   send(response: etcdserverpb.WatchResponse): boolean {
     return this.#call.send(response)
+  }
+
+  get bufferedBytes(): number {
+    return this.#call.bufferedBytes
   }
 
   onOverflow(): void {

@@ -57,6 +57,7 @@ const watchAll = (node: ClusterNode) => {
       }
       return true
     },
+    bufferedBytes: 0,
     onOverflow: () => undefined,
   })
   const create = new etcdserverpb.WatchCreateRequest()

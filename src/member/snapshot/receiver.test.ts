@@ -129,7 +129,11 @@ t.test('builds the key index while the rows arrive', async (t) => {
   for (const i of [0, 1, 500, KEYS - 1]) {
     const { create, mod, version } = store.lookup(keyOf(Buffer.from(`key${i}`)))!
     t.same([create, mod, version], [i + 2, i + 2, 1])
-    t.ok(Buffer.from(store.get(keyOf(Buffer.from(`key${i}`)), KEYS + 1)!).includes(Buffer.alloc(1000, i)))
+    t.ok(
+      Buffer.from((await store.fetchPrevious([{ key: keyOf(Buffer.from(`key${i}`)), main: KEYS + 2 }]))[0]!).includes(
+        Buffer.alloc(1000, i),
+      ),
+    )
   }
 })
 

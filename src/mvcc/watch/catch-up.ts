@@ -10,11 +10,15 @@
 //   stream full      its watchers leave the pass and keep only their next revision
 //   compaction       beyond the pass's position: complete revisions are delivered, then watchers
 //                    that still need more are cancelled
+//   cold rows        the pass waits for them
+//   large revision   the watcher leaves before it, and receives it from large-revisions.ts
 //   cancel, close    the watcher leaves
 
-import { type EventBatch, EventBatch as Batch, type Watcher, WatcherGroup, WatcherState } from './watcher.js'
-import type { Change, HistoryReader, WatchSource } from './source.js'
-import { SharedEvent } from './event.js'
+import { EventBatch, type Watcher, WatcherGroup, WatcherState } from './watcher.js'
+import { UNITS_PER_BYTE, UNITS_PER_EVENT } from './chores.js'
+import { EventReader } from './event-reader.js'
+import type { SharedEvent } from './event.js'
+import type { Host } from './host.js'
 
 export interface CatchUpLimits {
   /** Maximum of watchers in one pass. */
@@ -30,6 +34,9 @@ export interface CatchUpLimits {
   /** Maximum of bytes in all batches of one pass; each gets an equal share, but at least `batchBytesMin`. */
   readonly passBytes: number
   readonly batchBytesMin: number
+  /** A revision with more events for a watcher, or with several events of a larger size, is a large one. */
+  readonly revisionEvents: number
+  readonly revisionBytes: number
 }
 
 export const DEFAULT_CATCH_UP_LIMITS: CatchUpLimits = {
@@ -39,26 +46,23 @@ export const DEFAULT_CATCH_UP_LIMITS: CatchUpLimits = {
   batchBytes: 16 << 20,
   passBytes: 64 << 20,
   batchBytesMin: 256 << 10,
+  revisionEvents: 2048,
+  revisionBytes: 2 << 20,
 }
 
-export interface CatchUpHost {
-  /** Newest published revision. */
-  readonly revision: number
-  deliver(watcher: Watcher, events: Uint8Array[]): void
-  /** Takes back a watcher that has received everything up to `revision`. */
-  becomeSynced(watcher: Watcher): void
+export interface CatchUpHost extends Host {
+  readonly limits: CatchUpLimits
+  /** Takes watchers whose next revision is a large one. */
+  readonly large: { add(watcher: Watcher): void }
+  cancelCompacted(watcher: Watcher): void
 }
 
-/** Changes read from the history at once. They are offered one by one as the budget allows. */
-const SLICE_CHANGES = 256
 /** A pass starts up to this many revisions before its first watcher, to include others. */
 const PASS_SLACK_REVISIONS = 1000
-// Measured: one unit, which is reading and offering one change, takes about 1.5 us; collecting it for one watcher costs
-// a tenth of that.
-const UNITS_PER_EVENT = 0.1
-const UNITS_PER_BYTE = 1 / 8192
-
-const NO_CHANGES: readonly Change[] = []
+/** Queued watchers that are looked at for one pass. */
+const PASS_CANDIDATES = 2048
+/** A response is cut at the first revision boundary at or past this number of events. */
+const BATCH_EVENTS = 16_384
 
 class Pass {
   readonly members = new Set<Watcher>()
@@ -69,17 +73,15 @@ class Pass {
   readonly end: number
   /** Last revision that `reader` yields. */
   to: number
-  reader: HistoryReader
-  /** Changes read and, from `sliceAt` on, not offered yet. */
-  slice: readonly Change[] = NO_CHANGES
-  sliceAt = 0
+  reader: EventReader | undefined = undefined
+  /** True while the reader fetches rows. */
+  isWaiting = false
   batchBytes = 0
 
-  constructor(position: number, end: number, to: number, reader: HistoryReader) {
+  constructor(position: number, end: number, to: number) {
     this.position = position
     this.end = end
     this.to = to
-    this.reader = reader
   }
 
   delete(watcher: Watcher): void {
@@ -88,7 +90,6 @@ class Pass {
 }
 
 export class CatchUp {
-  #source: WatchSource
   readonly #host: CatchUpHost
   readonly #limits: CatchUpLimits
   /** Waiting watchers, oldest first. */
@@ -101,15 +102,18 @@ export class CatchUp {
   readonly #scratch: Set<Watcher>[] = []
   #pass: Pass | undefined = undefined
 
-  constructor(source: WatchSource, host: CatchUpHost, limits: CatchUpLimits) {
-    this.#source = source
+  constructor(host: CatchUpHost) {
     this.#host = host
-    this.#limits = limits
+    this.#limits = host.limits
   }
 
   /** Number of watchers queued or passing. */
   get size(): number {
     return this.#queue.size + this.#outbox.size + (this.#pass?.members.size ?? 0)
+  }
+
+  get hasWork(): boolean {
+    return this.#outbox.size > 0 || (this.#pass === undefined ? this.#queue.size > 0 : !this.#pass.isWaiting)
   }
 
   /** Queues a watcher that needs `nextRevision` and later; parks it when its stream is full. */
@@ -128,67 +132,54 @@ export class CatchUp {
     this.#queue.delete(watcher)
     this.#outbox.delete(watcher)
     this.#pass?.delete(watcher)
-    watcher.batch = undefined
+    this.#takeBatch(watcher)
   }
 
-  /**
-   * Ends the running pass after the store was replaced, queues its watchers again, and reads from `source` from now on.
-   */
-  restart(source: WatchSource): void {
-    this.#source = source
-    const pass = this.#pass
-    this.#pass = undefined
-    if (pass !== undefined) for (const watcher of [...pass.members]) this.#leave(pass, watcher)
-  }
-
-  /**
-   * Works for about `budget` units: one per change read or response made, a tenth per event collected, one more per 8
-   * KiB of events. Any positive budget makes progress. True while more work is waiting.
-   */
-  step(budget: number): boolean {
+  /** Works for about `budget` units (chores.ts). Any positive budget makes progress. */
+  step(budget: number): void {
     let left = budget
-    while (left > 0) {
+    while (left > 0 && this.hasWork) {
       for (const watcher of this.#outbox) {
         left -= this.#deliver(watcher)
-        if (left <= 0) return this.size > 0
+        if (left <= 0) return
       }
-      const pass = (this.#pass ??= this.#begin())
-      if (pass === undefined) return false
-      if (this.#source.compactRevision > pass.position) left -= this.#endByCompaction(pass)
-      else if (pass.sliceAt < pass.slice.length) left -= this.#offer(pass, pass.slice[pass.sliceAt++]!)
-      else {
-        pass.slice = pass.reader.next(Math.min(SLICE_CHANGES, Math.ceil(left))) ?? NO_CHANGES
-        pass.sliceAt = 0
-        left -= pass.slice === NO_CHANGES ? this.#readOn(pass) : 1
-      }
-      if (pass.members.size === 0) this.#pass = undefined
+      const pass = this.#pass
+      if (pass === undefined) left -= this.#begin()
+      else if (pass.members.size === 0) this.#pass = undefined
+      else if (!pass.isWaiting) left -= this.#read(pass)
     }
-    return this.size > 0
   }
 
   /**
    * Starts a pass with the next watcher in the queue and others near it. Watchers overtaken by a compaction are
-   * cancelled on the way.
+   * cancelled on the way. Returns the cost.
    */
-  #begin(): Pass | undefined {
-    const { compactRevision } = this.#source
+  #begin(): number {
+    const { history } = this.#host
     const { passWatchers, passRevisions, batchBytes, batchBytesMin, passBytes } = this.#limits
-    let first: Watcher | undefined
+    const candidates: Watcher[] = []
+    let seen = 0
     for (const watcher of this.#queue) {
+      const isHeld = watcher.hold !== undefined && watcher.hold.count > 0
       if (watcher.stream.full) {
         this.#queue.delete(watcher)
         this.add(watcher)
-      } else if (watcher.nextRevision < compactRevision) {
+      } else if (watcher.nextRevision < (isHeld ? history.floor : history.source.compactRevision)) {
         this.#queue.delete(watcher)
-        this.#cancel(watcher)
-      } else first ??= watcher
+        this.#host.cancelCompacted(watcher)
+      } else candidates.push(watcher)
+      if (++seen === PASS_CANDIDATES) break
     }
-    if (first === undefined) return undefined
+    const cost = seen - candidates.length * (1 - UNITS_PER_EVENT)
+    // Sending a cancellation may have closed watchers.
+    const queued = candidates.filter(({ state }) => state === WatcherState.queued)
+    const first = queued[0]
+    if (first === undefined) return cost
 
     const lowest = first.nextRevision - PASS_SLACK_REVISIONS
     const chosen: Watcher[] = []
     let from = first.nextRevision
-    for (const watcher of this.#queue) {
+    for (const watcher of queued) {
       if (watcher.nextRevision < lowest || watcher.nextRevision >= first.nextRevision + passRevisions) continue
       chosen.push(watcher)
       from = Math.min(from, watcher.nextRevision)
@@ -196,7 +187,7 @@ export class CatchUp {
     }
     const end = first.nextRevision + passRevisions - 1
     const to = Math.min(end, this.#host.revision)
-    const pass = new Pass(from, end, to, this.#source.history(from, to))
+    const pass = (this.#pass = new Pass(from, end, to))
     for (const watcher of chosen) {
       this.#queue.delete(watcher)
       watcher.state = WatcherState.passing
@@ -204,27 +195,49 @@ export class CatchUp {
       pass.group.add(watcher)
     }
     pass.batchBytes = Math.min(batchBytes, Math.max(batchBytesMin, Math.floor(passBytes / chosen.length)))
-    return pass
+    return cost + chosen.length * UNITS_PER_EVENT
+  }
+
+  /** Continues a pass by one change; returns the cost. */
+  #read(pass: Pass): number {
+    const { history, chores } = this.#host
+    if (history.floor > pass.position) return this.#endByCompaction(pass)
+    pass.reader ??= new EventReader(history, pass.position, 0, pass.to, (change) => pass.group.needsPrevious(change))
+    const event = pass.reader.next()
+    if (event === undefined) return this.#readOn(pass)
+    if (!(event instanceof Promise)) return this.#offer(pass, event)
+    pass.isWaiting = true
+    chores.after(event, () => (pass.isWaiting = false))
+    return 1
   }
 
   /** Offers one change to the watchers of the pass; returns the cost. */
-  #offer(pass: Pass, change: Change): number {
+  #offer(pass: Pass, event: SharedEvent): number {
+    const { change } = event
     if (change.main > pass.position) pass.position = change.main
     const found = this.#scratch
     found.length = 0
     pass.group.matching(change.key, found)
-    if (found.length === 0) return 1
-    const event = new SharedEvent(change, this.#source)
-    let cost = 1
+    const { backlog } = this.#host
+    const { revisionEvents, revisionBytes } = this.#limits
+    let cost = 1 + change.kv.length * UNITS_PER_BYTE
     for (const watchers of found) {
       for (const watcher of watchers) {
+        cost += UNITS_PER_EVENT
         if (change.main < watcher.nextRevision || !watcher.wants(change.kind)) continue
         const batch = this.#batchFor(pass, watcher, change.main)
         if (batch === undefined) continue
         const encoded = event.bytes(watcher.prevKv)
         batch.events.push(encoded)
         batch.sizeBytes += encoded.length
-        cost += UNITS_PER_EVENT + encoded.length * UNITS_PER_BYTE
+        backlog.bytes += encoded.length
+        cost += encoded.length * UNITS_PER_BYTE
+        const count = batch.events.length - batch.lastRevisionAt
+        if (
+          count > revisionEvents ||
+          (count > 1 && batch.sizeBytes - batch.earlierBytes > backlog.allow(revisionBytes))
+        )
+          this.#leaveBeforeLarge(pass, watcher)
       }
     }
     return cost
@@ -237,16 +250,27 @@ export class CatchUp {
       return undefined
     }
     const batch = watcher.batch
-    if (batch === undefined) return (watcher.batch = new Batch(revision))
+    if (batch === undefined) return (watcher.batch = new EventBatch(revision))
     if (batch.lastRevision === revision) return batch
-    if (batch.revisions < this.#limits.batchRevisions && batch.sizeBytes < pass.batchBytes) {
+    const hasRoom = batch.events.length < BATCH_EVENTS && batch.sizeBytes < this.#host.backlog.allow(pass.batchBytes)
+    if (hasRoom && batch.revisions < this.#limits.batchRevisions) {
       batch.revisions++
       batch.lastRevision = revision
       batch.lastRevisionAt = batch.events.length
+      batch.earlierBytes = batch.sizeBytes
       return batch
     }
     this.#complete(pass, watcher, revision)
     return undefined
+  }
+
+  /** Earlier revisions are delivered first; the watcher's next pass then begins with the large one. */
+  #leaveBeforeLarge(pass: Pass, watcher: Watcher): void {
+    this.#dropLastRevision(watcher)
+    if (watcher.batch !== undefined) return this.#complete(pass, watcher, pass.position)
+    pass.delete(watcher)
+    watcher.nextRevision = pass.position
+    this.#host.large.add(watcher)
   }
 
   /** Continues with changes published meanwhile at the end of the reader, or finishes the pass. Returns the cost. */
@@ -255,7 +279,7 @@ export class CatchUp {
     const to = Math.min(pass.end, this.#host.revision)
     if (to > pass.to) {
       pass.to = to
-      pass.reader = this.#source.history(pass.position, to)
+      pass.reader = undefined
       return 1
     }
     this.#pass = undefined
@@ -277,27 +301,23 @@ export class CatchUp {
   /** Removes a watcher from the pass. It will read undelivered events from history later, unless it misses none. */
   #leave(pass: Pass, watcher: Watcher): void {
     pass.delete(watcher)
-    watcher.nextRevision = watcher.batch?.firstRevision ?? Math.max(watcher.nextRevision, pass.position)
-    watcher.batch = undefined
+    watcher.nextRevision = this.#takeBatch(watcher)?.firstRevision ?? Math.max(watcher.nextRevision, pass.position)
     this.#place(watcher)
   }
 
   /** Sends a batch to its stream, or drops it if the stream is full. Returns the cost. */
   #deliver(watcher: Watcher): number {
-    const batch = watcher.batch!
+    const batch = this.#takeBatch(watcher)!
     this.#outbox.delete(watcher)
-    watcher.batch = undefined
     if (watcher.stream.full) watcher.nextRevision = batch.firstRevision
-    else this.#host.deliver(watcher, batch.events)
+    else watcher.stream.sendEvents(watcher, this.#host.headerAt(this.#host.revision), batch.events)
     this.#place(watcher)
-    return 1 + batch.sizeBytes * UNITS_PER_BYTE
+    return 1 + batch.events.length * UNITS_PER_EVENT + batch.sizeBytes * UNITS_PER_BYTE
   }
 
   #place(watcher: Watcher): void {
     // Sending an event may have closed the watcher.
-    if (watcher.state !== WatcherState.passing) return
-    if (watcher.nextRevision > this.#host.revision) this.#host.becomeSynced(watcher)
-    else this.add(watcher)
+    if (watcher.state === WatcherState.passing) this.#host.place(watcher)
   }
 
   /** Ends the pass when a compaction removed history that it has not read yet. Returns the cost. */
@@ -305,17 +325,26 @@ export class CatchUp {
     this.#pass = undefined
     const members = [...pass.members]
     for (const watcher of members) {
-      const batch = watcher.batch
       // The last revision may be incomplete, and its rest is compacted: drop its events.
-      if (batch?.lastRevision === pass.position) batch.events.length = batch.lastRevisionAt
-      if (batch?.events.length === 0) watcher.batch = undefined
+      if (watcher.batch?.lastRevision === pass.position) this.#dropLastRevision(watcher)
       this.#complete(pass, watcher, Math.max(watcher.nextRevision, pass.position))
     }
     return members.length * UNITS_PER_EVENT
   }
 
-  #cancel(watcher: Watcher): void {
-    watcher.state = WatcherState.compacted
-    watcher.stream.sendCompacted(watcher, this.#source.compactRevision)
+  #dropLastRevision(watcher: Watcher): void {
+    const batch = this.#takeBatch(watcher)!
+    if (batch.lastRevisionAt === 0) return
+    batch.events.length = batch.lastRevisionAt
+    batch.sizeBytes = batch.earlierBytes
+    watcher.batch = batch
+    this.#host.backlog.bytes += batch.sizeBytes
+  }
+
+  #takeBatch(watcher: Watcher): EventBatch | undefined {
+    const { batch } = watcher
+    watcher.batch = undefined
+    this.#host.backlog.bytes -= batch?.sizeBytes ?? 0
+    return batch
   }
 }

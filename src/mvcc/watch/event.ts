@@ -4,9 +4,10 @@
 //                   12 len KeyValue  kv
 //                   1a len KeyValue  prev_kv; absent when there is none
 
-import { putVarint, varintSize } from '../../base/index.js'
+import { invariant, putVarint, varintSize } from '../../base/index.js'
 import { createRevisionOf } from '../../proto/index.js'
-import type { Change, WatchSource } from './source.js'
+import type { RetainedHistory } from './retained-history.js'
+import { type Change, COLD } from './source.js'
 
 const TAG_TYPE = 0x08
 const TYPE_DELETE = 1
@@ -37,20 +38,39 @@ export const encodeEvent = (kind: 'put' | 'delete', kv: Uint8Array, prevKv: Uint
 /** One change with its encoded forms, which are created on demand. */
 export class SharedEvent {
   readonly change: Change
-  readonly #source: WatchSource
   #plain: Uint8Array | undefined = undefined
   #withPrev: Uint8Array | undefined = undefined
   #plainList: Uint8Array[] | undefined = undefined
   #withPrevList: Uint8Array[] | undefined = undefined
 
-  constructor(change: Change, source: WatchSource) {
+  constructor(change: Change) {
     this.change = change
-    this.#source = source
   }
 
-  /** Returns the encoded event; frozen. */
+  get lacksPrevious(): boolean {
+    return this.#withPrev === undefined
+  }
+
+  /** Looks up the previous value; false when it is cold. A compacted one is left out, as in etcd. */
+  loadPrevious(history: RetainedHistory): boolean {
+    if (this.#withPrev !== undefined) return true
+    const { change } = this
+    const previous = this.#isCreation || change.main <= history.floor ? undefined : history.source.tryPrevious(change)
+    if (previous === COLD) return false
+    this.setPrevious(previous)
+    return true
+  }
+
+  setPrevious(previous: Uint8Array | undefined): void {
+    const { kind, kv } = this.change
+    this.#withPrev = previous === undefined || this.#isCreation ? this.#encodePlain() : encodeEvent(kind, kv, previous)
+  }
+
+  /** Returns the encoded event; frozen. With `prevKv`, the previous value must be loaded or set. */
   bytes(prevKv: boolean): Uint8Array {
-    return prevKv ? (this.#withPrev ??= this.#encodeWithPrev()) : this.#encodePlain()
+    if (!prevKv) return this.#encodePlain()
+    invariant(this.#withPrev !== undefined, 'the previous value is loaded')
+    return this.#withPrev
   }
 
   /** Returns a list with only this event, frozen, so that watchers of one change share the list as well. */
@@ -64,10 +84,8 @@ export class SharedEvent {
   }
 
   /** A key created in this revision has no previous state, even if an earlier generation ended in the same revision. */
-  #encodeWithPrev(): Uint8Array {
-    const { key, kind, main, kv } = this.change
-    const created = kind === 'put' && createRevisionOf(kv) === main
-    const prevKv = created ? undefined : this.#source.kvAt(key, main - 1)
-    return prevKv === undefined ? this.#encodePlain() : encodeEvent(kind, kv, prevKv)
+  get #isCreation(): boolean {
+    const { kind, main, kv } = this.change
+    return kind === 'put' && createRevisionOf(kv) === main
   }
 }

@@ -251,7 +251,6 @@ t.test('restoring a snapshot keeps streams open, and watchers continue from hist
   client.read()
   for (let i = 0; i < 3; i++) bench.source.commit([put('a')])
   bench.restored()
-  t.ok(bench.work > 0)
   t.equal(bench.hub.revision, 5)
   bench.catchUp()
   bench.commit(put('b'))

@@ -1,11 +1,13 @@
 // Compares the hub with a simple model, the whole history filtered, over random writes, watchers, slow readers,
-// compactions and snapshots. Every watcher must receive exactly its events, once, in order, in whole revisions;
-// progress notices must never be early; and the buffer of a slow reader must stay bounded.
+// huge revisions, cold rows whose fetches end in any order, compactions and snapshots. Every watcher must receive exactly
+// its events, once, in order, in whole revisions; progress notices must never be early; the buffer of a slow reader must
+// stay bounded; and no byte or pin may be left at the end.
 import t from 'tap'
 import { seededRandom, seedsToRun } from '../../base/testing.js'
 import type { Random } from '../../env/index.js'
 import { WatchHub } from './hub.js'
 import type { etcdserverpb } from '../../proto/index.js'
+import { LargeWatchResponse } from './large-response.js'
 import type { Change } from './source.js'
 import type { HubStream } from './stream.js'
 import {
@@ -38,7 +40,7 @@ interface Expected {
   next: number
   compacted: boolean
   /**
-   * True once no compaction can cancel it: it started at the newest revision or later, and its stream is never full.
+   * True when no compaction may cancel it or take its previous values: holds never end, it started at the newest revision or later, and its stream is never full.
    */
   immune: boolean
   pieces: Uint8Array[]
@@ -55,11 +57,19 @@ class Run {
   progress = 0
   compactions = 0
   live = 0
+  large = 0
+  fetches = 0
+  overtaken = 0
+  readonly holdsEnd: boolean
 
   constructor(seed: number) {
     this.seed = seed
     this.random = seededRandom(seed)
     this.source.sliceMax = 1 + this.random.below(20)
+    const coldPercent = [0, 10, 60][this.random.below(3)]!
+    this.source.isCold = () => this.chance(coldPercent)
+    this.holdsEnd = this.chance(30)
+    const isTight = this.chance(70)
     this.hub = new WatchHub(this.source, {
       random: this.random,
       header: headerFor,
@@ -72,6 +82,14 @@ class Run {
         batchRevisions: 1 + this.random.below(10),
         batchBytes: 50 + this.random.below(500),
         batchBytesMin: 50,
+        holdMs: this.holdsEnd ? 500 : Infinity,
+        ...(isTight && {
+          revisionEvents: 1 + this.random.below(8),
+          revisionBytes: 50 + this.random.below(300),
+          backlogBytes: 1 + this.random.below(4000),
+          liveUnits: 1 + this.random.below(60),
+          choreUnits: 1 + this.random.below(30),
+        }),
       },
     })
   }
@@ -90,7 +108,8 @@ class Run {
 
   commit(): Change[] {
     const operations: Operation[] = []
-    for (let i = 1 + (this.chance(40) ? this.random.below(5) : 0); i > 0; i--) {
+    const more = this.chance(5) ? 40 : this.chance(40) ? 5 : 1
+    for (let i = 1 + this.random.below(more); i > 0; i--) {
       operations.push({ kind: this.chance(70) ? 'put' : 'delete', key: key(this.name()) })
     }
     return this.source.commit(operations)
@@ -98,10 +117,10 @@ class Run {
 
   step(): void {
     const dice = this.random.below(100)
-    if (dice < 40) {
+    if (dice < 33) {
       const changes = this.commit()
-      if (changes.length > 0) this.hub.publish(this.source.revision, changes)
-    } else if (dice < 55) this.hub.catchUp(1 + this.random.below(40))
+      if (changes.length > 0) this.hub.publish(this.source.revision, changes.length > 4 ? undefined : changes)
+    } else if (dice < 55) this.hub.catchUp(1 + this.random.below(60))
     else if (dice < 60 && this.clients.length < 6) this.clients.push(new ModelClient(this))
     else if (dice < 70) this.anyClient()?.create()
     else if (dice < 74) this.anyClient()?.cancel()
@@ -119,7 +138,16 @@ class Run {
 
   compact(): void {
     const { compactRevision, revision } = this.source
-    this.source.compactRevision = compactRevision + this.random.below(1 + ((revision - compactRevision) >> 1))
+    const some = compactRevision + this.random.below(1 + ((revision - compactRevision) >> 1))
+    this.source.compactRevision = this.chance(30) ? revision : some
+  }
+
+  /** Completes one of the fetches under way. */
+  async completeFetch(): Promise<void> {
+    const { fetches } = this.source
+    fetches.splice(this.random.below(fetches.length), 1)[0]!()
+    this.fetches++
+    for (let i = 0; i < 8; i++) await Promise.resolve()
   }
 
   anyClient(): ModelClient | undefined {
@@ -127,13 +155,15 @@ class Run {
   }
 
   /** Lets all clients read everything; afterwards no event may be missing. */
-  settle(): void {
+  async settle(): Promise<void> {
     for (let i = 0; i < 10_000; i++) {
+      while (this.source.fetches.length > 0) await this.completeFetch()
       const more = this.hub.catchUp(1000)
       let read = 0
-      for (const client of this.clients) read += client.read(1000)
-      if (!more && read === 0) break
+      for (const client of [...this.clients]) read += client.read(1000) + client.sink.responses.length
+      if (!more && read === 0 && this.source.fetches.length === 0) break
     }
+    this.check(this.source.pins.length === 0, 'a pin is left')
     this.check(this.hub.behindCount === 0, 'somebody is still behind')
     for (const client of this.clients) {
       for (const watcher of client.watchers.values()) {
@@ -147,11 +177,15 @@ class Run {
         (w) => !w.compacted && w.startRevision <= this.source.revision,
       )
       client.stream.requestProgress()
+      while (this.hub.catchUp(1000));
       this.check(
         client.read(10) === (covered && client.watchers.size > 0 ? 1 : 0),
         'progress after everything was read',
       )
     }
+    for (const client of [...this.clients]) client.close()
+    while (this.hub.catchUp(1000));
+    this.check(this.hub.backlogBytes === 0 && this.hub.watcherCount === 0, 'bytes or watchers are left')
   }
 }
 
@@ -168,7 +202,10 @@ class ModelSink extends TestSink {
     const previous = this.responses.at(-1)
     const goesOn = previous?.fragment === true && previous.watchId === response.watchId
     const control = response.created || (response.canceled && response.compactRevision === 0)
-    this.#run.check(control || goesOn || !this.full, 'a full stream was sent something that can wait')
+    const isLarge = response instanceof LargeWatchResponse
+    const followsLarge = isLarge && this.responses.some((other) => other instanceof LargeWatchResponse)
+    if (isLarge) this.#run.large++
+    this.#run.check(control || goesOn || followsLarge || !this.full, 'a full stream was sent something that can wait')
     return super.send(response)
   }
 }
@@ -182,6 +219,7 @@ class ModelClient {
   /** Requests in order, each to be answered by a created response. */
   readonly #asked: Omit<Expected, 'id' | 'next'>[] = []
   #canceling: bigint[] = []
+  #isRestored = false
 
   constructor(run: Run) {
     this.run = run
@@ -205,7 +243,8 @@ class ModelClient {
       filters: [[], [], [], [0], [1]][run.random.below(5)]!,
     }
     const notify = run.chance(30)
-    const immune = !this.slow && (startRevision === 0 || startRevision > revision) && compactRevision >= 0
+    const immune =
+      !this.slow && !run.holdsEnd && (startRevision === 0 || startRevision > revision) && compactRevision >= 0
     this.#asked.push({ lo, hi, ...flags, notify, startRevision, compacted: false, immune, pieces: [] })
     this.stream.create(createRequest({ on: lo, end: hi, startRevision, progressNotify: notify, ...flags }))
   }
@@ -220,18 +259,24 @@ class ModelClient {
 
   /** A snapshot makes every watcher read history again, where a compaction may overtake it. */
   onRestored(): void {
+    this.#isRestored = true
     for (const watcher of [...this.watchers.values(), ...this.#asked]) watcher.immune = false
   }
 
   close(): void {
     this.stream.close()
+    this.sink.abandon()
     this.run.clients.splice(this.run.clients.indexOf(this), 1)
   }
 
   read(count: number): number {
     const responses = this.sink.read(count)
     for (const response of responses) this.#receive(response)
-    if (!this.sink.full) this.stream.drained()
+    if (this.sink.failure !== undefined) {
+      this.run.check(this.run.holdsEnd || this.#isRestored, 'a large response failed')
+      this.run.overtaken++
+      this.close()
+    } else if (!this.sink.full) this.stream.drained()
     return responses.length
   }
 
@@ -283,7 +328,8 @@ class ModelClient {
   #progress(watcher: Expected, revision: number): void {
     this.run.check(!watcher.compacted && watcher.startRevision <= revision, 'progress before the start')
     this.run.check(this.missing(watcher, revision).length === 0, 'progress came before events')
-    watcher.next = Math.max(watcher.next, revision + 1)
+    this.run.check(revision >= watcher.next - 1, 'progress goes back')
+    watcher.next = revision + 1
     this.run.progress++
   }
 
@@ -320,7 +366,7 @@ class ModelClient {
     if (event.prevKv !== undefined) {
       const before = run.source.stateAt(change.key, change.main - 1)
       run.check(watcher.prevKv && before !== undefined && Buffer.compare(event.prevKv, before) === 0, 'wrong prev_kv')
-    } else if (watcher.prevKv && change.main - 1 >= run.source.compactRevision) {
+    } else if (watcher.prevKv && (watcher.immune || change.main - 1 >= run.source.compactRevision)) {
       const created = run.source.log.some(
         ({ main, sub, key: name, kind }) =>
           main === change.main && name === change.key && kind === 'delete' && sub < change.sub,
@@ -331,23 +377,24 @@ class ModelClient {
 }
 
 t.test('every watcher receives exactly its events through random operations', async (t) => {
-  const totals = { events: 0, progress: 0, compactions: 0, live: 0 }
+  const totals = { events: 0, progress: 0, compactions: 0, live: 0, large: 0, fetches: 0, overtaken: 0 }
   for (const seed of seedsToRun(SEEDS)) {
     const run = new Run(seed)
     try {
-      for (let i = 0; i < STEPS; i++) run.step()
-      run.settle()
+      for (let i = 0; i < STEPS; i++) {
+        run.step()
+        if (run.source.fetches.length > 0 && run.chance(40)) await run.completeFetch()
+      }
+      await run.settle()
     } catch (error) {
       t.comment(`replay: SEED=${seed} node ${process.argv[1] ?? ''}`)
       throw error
     }
-    totals.events += run.events
-    totals.progress += run.progress
-    totals.compactions += run.compactions
-    totals.live += run.live
+    for (const name of Object.keys(totals) as (keyof typeof totals)[]) totals[name] += run[name]
   }
   t.comment(`note: ${JSON.stringify(totals)}`)
   t.ok(totals.events > 100 * SEEDS, 'events were delivered')
   t.ok(totals.progress > SEEDS && totals.live > SEEDS, 'progress and live events happened')
   t.ok(totals.compactions > SEEDS / 5, 'compaction overtook watchers')
+  t.ok(totals.large > SEEDS && totals.fetches > SEEDS, 'large responses and fetches happened')
 })

@@ -2,7 +2,10 @@
 import t from 'tap'
 import { type Key, NO_LEASE } from '../../base/index.js'
 import { seededRandom, seedsToRun } from '../../base/testing.js'
+import { HandClock } from '../../env/testing.js'
 import { MemoryBackend, commit, openStore, sweep } from '../testing.js'
+import { coldBackend } from '../testing-cold.js'
+import { finish } from '../slices.js'
 import type { Store } from '../store.js'
 import { WatchHub } from './hub.js'
 import type { Change } from './source.js'
@@ -117,4 +120,51 @@ t.test('watchers from any revision receive the changes of the transactions', asy
     t.ok(watchers.length > 5)
     await store.close()
   }
+})
+
+t.test('reads cold rows asynchronously, shows no open transaction, and outlasts a compaction', async (t) => {
+  const rows = new MemoryBackend()
+  const names = Array.from({ length: 3000 }, (_, i) => `k${1000 + i}`)
+  const filled = await openStore(rows)
+  const filling = filled.beginWrite()
+  for (const name of names) filling.put(key(name), bytes('v'.repeat(100)), NO_LEASE)
+  filling.end()
+  await commit(filled, rows)
+  await filled.close()
+
+  const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
+  const clock = new HandClock({ turns: 'process', isQuick: true })
+  const disk = coldBackend(rows, turn)
+  let blockingReads = 0
+  const get: typeof disk.get = (...args) => {
+    if (args[0] === 'key') blockingReads++
+    clock.skip(1000)
+    return rows.get(...args)
+  }
+  const store = await openStore({ ...disk, get }, { clock, cacheBytes: 0 })
+  const hub = hubOver(store)
+  const [live, behind] = [new TestSink(), new TestSink()]
+  const eventsUntil = async (sink: TestSink): Promise<string> => {
+    for (let events = eventsOf(sink); ; events = eventsOf(sink)) {
+      if (events.length > 0) return events.join()
+      hub.catchUp(500)
+      await turn()
+    }
+  }
+  hub.openStream(live, 0).create(createRequest({ on: 'k', end: 'l', prevKv: true }))
+  const deleting = store.beginWrite()
+  finish(deleting.deleteSteps(key('k'), key('l'), () => undefined))
+  hub.openStream(behind, 0).create(createRequest({ on: 'k', end: 'l', startRevision: 2 }))
+  t.ok((await eventsUntil(behind)) === names.map((name) => `put ${name}@2`).join())
+  t.same([hub.behindCount, eventsOf(live), eventsOf(behind)], [0, [], []])
+
+  deleting.end()
+  const putting = store.beginWrite()
+  putting.put(key('other'), bytes('v'), NO_LEASE)
+  const swept = sweep(store, disk, store.compact(putting.end()).swept)
+  t.ok((await eventsUntil(live)) === names.map((name) => `delete ${name}@3<2`).join())
+  t.ok(blockingReads <= 1, `${blockingReads} blocking reads`)
+  while (hub.catchUp(500) || hub.behindCount > 0) await turn()
+  await swept
+  await store.close()
 })

@@ -290,6 +290,7 @@ t.test('a sink may close its stream while it receives a response', async (t) => 
             if (sent.length === at) stream.close()
             return true
           },
+          bufferedBytes: 0,
           onOverflow: () => undefined,
         },
         0,

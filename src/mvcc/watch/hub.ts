@@ -1,21 +1,19 @@
 // The watch hub: takes every committed transaction from apply and sends each watcher its events, live or from history.
 //
-// It is synchronous and owns no timer. Its owner calls `publish` for each new revision, `tick` for the progress
+// It never blocks and owns no timer. Its owner calls `publish` for each new revision, `tick` for the progress
 // notices, and after `onWork` calls `catchUp` in a loop that yields between its calls.
-//
-// Invariant: a watcher in the synced group has received all its events up to `revision`.
+// No call does work that grows with the number of watchers or the size of a revision (chores.ts).
 
 import { invariant } from '../../base/index.js'
 import type { Random } from '../../env/index.js'
 import { DEFAULT_CATCH_UP_LIMITS } from './catch-up.js'
 import type { WatchPermission } from './create.js'
-import { SharedEvent } from './event.js'
+import { type Chore, UNITS_PER_EVENT } from './chores.js'
+import { FanOut } from './fan-out.js'
 import type { etcdserverpb } from '../../proto/index.js'
 import { type RegistryLimits, WatcherRegistry } from './registry.js'
 import type { Change, WatchSource } from './source.js'
-import { SharedResponses } from './shared-responses.js'
 import { HubStream, type WatchSink } from './stream.js'
-import type { Watcher } from './watcher.js'
 
 export type WatchHubLimits = RegistryLimits
 
@@ -23,6 +21,10 @@ export const DEFAULT_WATCH_LIMITS: WatchHubLimits = {
   ...DEFAULT_CATCH_UP_LIMITS,
   watchersMax: 1_000_000,
   controlWhileFullMax: 65_536,
+  backlogBytes: 256 << 20,
+  holdMs: 10_000,
+  liveUnits: 4096,
+  choreUnits: 2048,
 }
 
 export interface WatchHubOptions {
@@ -46,18 +48,17 @@ const MIN_PROGRESS_INTERVAL_MS = 100
 const JITTER_STEPS = 1 << 20
 
 export class WatchHub {
-  #source: WatchSource
   readonly #registry: WatcherRegistry
   readonly #random: Random
   readonly #progressIntervalMs: number
-  readonly #found: Set<Watcher>[] = []
-  readonly #touched: Watcher[] = []
+  readonly #fanOut: FanOut
+  #isTicking = false
 
   constructor(source: WatchSource, options: WatchHubOptions) {
-    this.#source = source
     this.#random = options.random
     this.#progressIntervalMs = Math.max(MIN_PROGRESS_INTERVAL_MS, options.progressIntervalMs)
     this.#registry = new WatcherRegistry(source, { ...options, limits: { ...DEFAULT_WATCH_LIMITS, ...options.limits } })
+    this.#fanOut = new FanOut(this.#registry, options.onWork)
   }
 
   /** Newest published revision, which created, cancel and progress responses carry. */
@@ -76,7 +77,7 @@ export class WatchHub {
 
   /** Number of watchers that still read history (`etcd_debugging_mvcc_slow_watcher_total`). */
   get behindCount(): number {
-    let count = this.#registry.catchUp.size
+    let count = this.#registry.catchUp.size + this.#registry.large.size
     for (const stream of this.#registry.streams) count += stream.parked.size
     return count
   }
@@ -84,6 +85,11 @@ export class WatchHub {
   /** Number of events passed to streams since the start, once per watcher (`etcd_debugging_mvcc_events_total`). */
   get eventsSent(): number {
     return this.#registry.eventsSent
+  }
+
+  /** Bytes that wait for clients, in all streams and in the hub. */
+  get backlogBytes(): number {
+    return this.#registry.backlog.bytes
   }
 
   /** Opens a stream for one Watch call. `nowMs` is monotonic and starts the timer of its progress notices. */
@@ -95,34 +101,42 @@ export class WatchHub {
   }
 
   /**
-   * Sends the changes of one committed transaction to their watchers: all of revision `revision`, ordered by sub
-   * revision, at least one. They become frozen. Call it in the turn that applied the transaction, for every revision in
-   * order, when the source already shows it. Each watcher gets one response; on a full stream it gets none now and
-   * reads history later.
+   * Sends the changes of one committed transaction to their watchers, now or in later turns: all of revision `revision`,
+   * ordered by sub revision, at least one. They become frozen; undefined has them read from history. Call it in the turn
+   * that ended the transaction, for every revision in order, when the source already shows it.
    */
   publish(revision: number, changes: readonly Change[] | undefined): void {
     const registry = this.#registry
     invariant(revision === registry.revision + 1, 'revisions are published one by one')
-    invariant(revision <= this.#source.revision, 'a published revision can be read')
+    invariant(revision <= registry.history.source.revision, 'a published revision can be read')
     registry.revision = revision
-    if (registry.synced.size === 0) return
-    if (changes === undefined) for (const watcher of registry.synced.all()) registry.fallBehind(watcher, revision)
-    else if (changes.length === 1) this.#publishOne(revision, changes[0]!)
-    else this.#publishMany(revision, changes)
+    this.#fanOut.advance(changes)
   }
 
   /**
-   * Lets watchers catch up that are behind, for about `budget` units: one per change read or response made, a tenth per
-   * event collected; 1000 units take one to two milliseconds. True while more work is waiting: call it again after a
-   * yield.
+   * Continues the fan-out, the catch-up and the other chores for about `budget` units each; 1000 units take one to two
+   * milliseconds. True while more work is ready: call it again after a yield.
+   * @throws the error of a failed fetch.
    */
   catchUp(budget: number): boolean {
-    return this.#registry.catchUp.step(budget)
+    const { chores, catchUp, throttled } = this.#registry
+    this.#fanOut.chores.run(budget)
+    catchUp.step(budget)
+    chores.run(budget)
+    for (const [stream, turns] of throttled) {
+      if (turns > 1) throttled.set(stream, turns - 1)
+      else throttled.delete(stream)
+      stream.refresh()
+    }
+    return this.#fanOut.chores.hasWork || catchUp.hasWork || chores.hasWork || throttled.size > 0
   }
 
-  /** Sends the progress notices that are due. Call it every 100 ms; costs one comparison per stream. */
+  /** Sends the progress notices that are due, recounts the backlog and ends old holds. Call it every 100 ms. */
   tick(nowMs: number): void {
-    for (const stream of this.#registry.streams) stream.tick(nowMs)
+    this.#registry.history.tick(nowMs)
+    if (this.#isTicking) return
+    this.#isTicking = true
+    this.#registry.chores.start(this.#tickStreams(nowMs))
   }
 
   /**
@@ -132,76 +146,24 @@ export class WatchHub {
    */
   restored(source: WatchSource): void {
     const registry = this.#registry
-    const published = registry.revision
-    invariant(source.revision >= published, 'a snapshot never goes back')
-    this.#source = source
+    invariant(source.revision >= registry.revision, 'a snapshot never goes back')
     registry.revision = source.revision
-    registry.catchUp.restart(source)
-    for (const watcher of registry.synced.all()) registry.fallBehind(watcher, published + 1)
+    registry.history.replace(source)
+    this.#fanOut.restored()
   }
 
   /** Frees everything; the owner ends the calls. */
   close(): void {
+    this.#registry.history.close()
     for (const stream of this.#registry.streams) stream.close()
   }
 
-  #publishOne(revision: number, change: Change): void {
-    const found = this.#find(change)
-    if (found.length === 0) return
-    const event = new SharedEvent(change, this.#source)
-    const header = this.#registry.headerAt(revision)
-    const responses = new SharedResponses(header)
-    for (const watchers of found) {
-      for (const watcher of watchers) {
-        if (revision < watcher.nextRevision || !watcher.wants(change.kind)) continue
-        if (watcher.stream.full) {
-          this.#registry.fallBehind(watcher, revision)
-          continue
-        }
-        const events = event.list(watcher.prevKv)
-        if (watcher.fragment) watcher.stream.sendEvents(watcher, header, events)
-        else watcher.stream.sendShared(watcher, responses.get(watcher, events))
-      }
+  *#tickStreams(nowMs: number): Chore {
+    for (const stream of this.#registry.streams) {
+      stream.refresh()
+      if (stream.takeDue(nowMs)) yield* stream.sendNotices()
+      yield UNITS_PER_EVENT
     }
-  }
-
-  #publishMany(revision: number, changes: readonly Change[]): void {
-    const touched = this.#touched
-    for (const change of changes) {
-      const found = this.#find(change)
-      if (found.length === 0) continue
-      const event = new SharedEvent(change, this.#source)
-      for (const watchers of found) {
-        for (const watcher of watchers) {
-          if (revision < watcher.nextRevision || !watcher.wants(change.kind)) continue
-          if (watcher.stream.full) {
-            this.#registry.fallBehind(watcher, revision)
-            continue
-          }
-          if (watcher.live === undefined) {
-            watcher.live = []
-            touched.push(watcher)
-          }
-          watcher.live.push(event.bytes(watcher.prevKv))
-        }
-      }
-    }
-    if (touched.length === 0) return
-    const header = this.#registry.headerAt(revision)
-    for (const watcher of touched) {
-      const events = watcher.live
-      // Sending an earlier response may have closed the watcher.
-      if (events === undefined) continue
-      watcher.live = undefined
-      if (watcher.stream.full) this.#registry.fallBehind(watcher, revision)
-      else watcher.stream.sendEvents(watcher, header, events)
-    }
-    touched.length = 0
-  }
-
-  #find(change: Change): Set<Watcher>[] {
-    this.#found.length = 0
-    this.#registry.synced.matching(change.key, this.#found)
-    return this.#found
+    this.#isTicking = false
   }
 }

@@ -84,9 +84,6 @@ t.test('finds the same as a scan over all ranges, and stays balanced', async (t)
       if (!sets.checkInvariants()) t.fail(`seed ${seed}, round ${round}, step ${i}: tree out of shape`)
       checks++
     }
-    const all: number[] = []
-    sets.collect(all)
-    t.equal(all.length, model.length)
     for (const { lo, hi, member } of model) sets.delete(key(lo), hi, member)
     t.equal(sets.ranges, 0, 'empty again')
   }

@@ -69,11 +69,6 @@ export class IntervalSets<T> {
     stab(this.#root, key, into)
   }
 
-  /** Appends every member of every range to `into`. */
-  collect(into: T[]): void {
-    collect(this.#root, into)
-  }
-
   /** Checks order, balance and the greatest ends of subtrees; for tests. */
   checkInvariants(): boolean {
     return check(this.#root)
@@ -115,13 +110,6 @@ const stab = <T>(node: Node<T> | undefined, key: Key, into: Set<T>[]): void => {
   if (node.lo > key) return
   if (endsAfter(node.hi, key)) into.push(node.members)
   stab(node.right, key, into)
-}
-
-const collect = <T>(node: Node<T> | undefined, into: T[]): void => {
-  if (node === undefined) return
-  collect(node.left, into)
-  for (const member of node.members) into.push(member)
-  collect(node.right, into)
 }
 
 const refresh = <T>(node: Node<T>): void => {

@@ -1,15 +1,21 @@
 // All watchers of a hub. Each is in the collection that its state names; the transitions are:
 //
-//            register                  publish to a full stream, restore
+//            register                  full stream, cold previous value
 //   closed ------------> synced  ------------------------------------------> queued or parked
 //      |                   ^ end of pass, nothing missing                       |
 //      | register          |                      turn comes                    |
 //      +----> queued <-> passing <----------------------------------------------+
 //                |         |         stream full: parked; stream drained: queued
 //                +---------+-------> compacted, when history was removed before it was read
+//
+// A synced or passing watcher whose next revision is a large one waits in state `large`, and is then placed again.
 
 import { invariant } from '../../base/index.js'
+import { Backlog } from './backlog.js'
 import { CatchUp, type CatchUpHost, type CatchUpLimits } from './catch-up.js'
+import { type Chore, Chores, UNITS_PER_EVENT } from './chores.js'
+import { LargeRevisions } from './large-revisions.js'
+import { RetainedHistory } from './retained-history.js'
 import type { etcdserverpb } from '../../proto/index.js'
 import type { WatchSource } from './source.js'
 import type { HubStream, StreamHost } from './stream.js'
@@ -27,42 +33,51 @@ export interface RegistryLimits extends CatchUpLimits {
   readonly watchersMax: number
   /** Maximum of queued answers to requests on a stream whose client reads nothing; beyond it the stream is ended. */
   readonly controlWhileFullMax: number
+  /** Limit of the backlog (backlog.ts). */
+  readonly backlogBytes: number
+  /** Longest time for which delayed watchers keep a compaction from removing their events. */
+  readonly holdMs: number
+  /** Work (chores.ts) that `publish` may do in one turn. */
+  readonly liveUnits: number
+  /** Work that requests, closing streams and ticks may do in one turn before it is left to `catchUp`. */
+  readonly choreUnits: number
 }
 
 export class WatcherRegistry implements StreamHost, CatchUpHost {
   readonly synced = new WatcherGroup()
   readonly streams = new Set<HubStream>()
+  readonly awaitingProgress = new Set<HubStream>()
+  readonly throttled = new Map<HubStream, number>()
+  readonly limits: RegistryLimits
+  readonly fragmentBytes: number
+  readonly headerAt: (revision: number) => etcdserverpb.ResponseHeader
+  readonly onWork: () => void
+  readonly history: RetainedHistory
+  readonly backlog: Backlog
+  readonly chores: Chores
   readonly catchUp: CatchUp
-  readonly #options: RegistryOptions
+  readonly large: LargeRevisions
   revision: number
+  sentRevision: number
   watcherCount = 0
   eventsSent = 0
 
-  constructor(source: WatchSource, options: RegistryOptions) {
-    this.#options = options
-    this.revision = source.revision
-    this.catchUp = new CatchUp(source, this, options.limits)
-  }
-
-  get fragmentBytes(): number {
-    return this.#options.fragmentBytes
-  }
-
-  get controlWhileFullMax(): number {
-    return this.#options.limits.controlWhileFullMax
-  }
-
-  get mayRegister(): boolean {
-    return this.watcherCount < this.#options.limits.watchersMax
-  }
-
-  headerAt(revision: number): etcdserverpb.ResponseHeader {
-    return this.#options.header(revision)
+  constructor(source: WatchSource, { limits, fragmentBytes, header, onWork }: RegistryOptions) {
+    this.limits = limits
+    this.fragmentBytes = fragmentBytes
+    this.headerAt = header
+    this.onWork = onWork
+    this.revision = this.sentRevision = source.revision
+    this.history = new RetainedHistory(source, limits.holdMs)
+    this.backlog = new Backlog(limits.backlogBytes)
+    this.chores = new Chores(limits.choreUnits, onWork)
+    this.catchUp = new CatchUp(this)
+    this.large = new LargeRevisions(this)
   }
 
   register(watcher: Watcher): void {
     this.watcherCount++
-    this.#place(watcher)
+    this.place(watcher)
   }
 
   /** A watcher that was never registered is left alone. */
@@ -71,7 +86,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
     this.watcherCount--
     switch (watcher.state) {
       case WatcherState.synced:
-        this.synced.delete(watcher)
+        this.#leaveSynced(watcher, 0)
         break
       case WatcherState.queued:
       case WatcherState.passing:
@@ -80,52 +95,80 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
       case WatcherState.parked:
         watcher.stream.parked.delete(watcher)
         break
+      case WatcherState.large:
+        this.large.delete(watcher)
+        break
       case WatcherState.compacted:
         break
     }
-    watcher.close()
+    this.#setHold(watcher, false)
+    watcher.state = WatcherState.closed
   }
 
   /** Makes a synced watcher that may have missed a transaction continue from history at `revision`. */
   fallBehind(watcher: Watcher, revision: number): void {
-    invariant(watcher.state === WatcherState.synced, 'only a synced watcher falls behind')
-    this.synced.delete(watcher)
-    watcher.nextRevision = Math.max(watcher.nextRevision, revision)
-    this.#place(watcher)
+    this.#leaveSynced(watcher, revision)
+    this.place(watcher)
   }
 
-  deliver(watcher: Watcher, events: Uint8Array[]): void {
-    watcher.stream.sendEvents(watcher, this.headerAt(this.revision), events)
+  /** Like `fallBehind`, when the hub may be the cause: the watcher's history is held. */
+  delay(watcher: Watcher, revision: number): void {
+    this.fallBehind(watcher, revision)
+    this.#setHold(watcher, true)
   }
 
-  becomeSynced(watcher: Watcher): void {
-    invariant(watcher.nextRevision > this.revision, 'a synced watcher misses nothing')
-    watcher.state = WatcherState.synced
-    this.synced.add(watcher)
+  /** Makes a synced watcher wait for the large revision `revision`. */
+  sendLarge(watcher: Watcher, revision: number): void {
+    this.#leaveSynced(watcher, revision)
+    this.#setHold(watcher, true)
+    this.large.add(watcher)
   }
 
-  onDrained(stream: HubStream): void {
-    if (stream.parked.size === 0) return
-    for (const watcher of stream.parked) this.catchUp.add(watcher)
-    stream.parked.clear()
-    this.#options.onWork()
-  }
-
-  onClosed(stream: HubStream): void {
-    this.streams.delete(stream)
-  }
-
-  onEventsSent(count: number): void {
-    this.eventsSent += count
-  }
-
-  /** Moves a watcher into the collection that fits its next revision. */
-  #place(watcher: Watcher): void {
-    if (watcher.nextRevision > this.revision) {
-      this.becomeSynced(watcher)
+  place(watcher: Watcher): void {
+    const isSynced = watcher.nextRevision > this.revision
+    if (watcher.hold !== undefined) this.#setHold(watcher, !isSynced && watcher.hold.count > 0)
+    if (isSynced) {
+      watcher.state = WatcherState.synced
+      watcher.stream.syncedCount++
+      this.synced.add(watcher)
       return
     }
     this.catchUp.add(watcher)
-    if (watcher.state === WatcherState.queued) this.#options.onWork()
+    if (watcher.state === WatcherState.queued) this.onWork()
+  }
+
+  /** Cancels a watcher that is in no collection. */
+  cancelCompacted(watcher: Watcher): void {
+    watcher.state = WatcherState.compacted
+    this.#setHold(watcher, false)
+    watcher.stream.sendCompacted(watcher, this.history.source.compactRevision)
+  }
+
+  /** Lets the parked watchers of a stream catch up again. */
+  onDrained(stream: HubStream): void {
+    if (stream.parked.size > 0) this.chores.start(this.#unpark(stream))
+  }
+
+  *#unpark(stream: HubStream): Chore {
+    for (const watcher of stream.parked) {
+      if (stream.full) return
+      stream.parked.delete(watcher)
+      this.place(watcher)
+      yield 2 * UNITS_PER_EVENT
+    }
+  }
+
+  #leaveSynced(watcher: Watcher, nextRevision: number): void {
+    invariant(watcher.state === WatcherState.synced, 'only a synced watcher falls behind')
+    this.synced.delete(watcher)
+    watcher.stream.syncedCount--
+    watcher.nextRevision = Math.max(watcher.nextRevision, nextRevision)
+  }
+
+  /** Holds what the watcher needs from now on, or nothing. */
+  #setHold(watcher: Watcher, isHeld: boolean): void {
+    const before = watcher.hold
+    watcher.hold = isHeld ? this.history.hold(watcher.nextRevision - 1) : undefined
+    this.history.release(before)
   }
 }

@@ -1,9 +1,12 @@
 // One Watch call: its watchers, their ids, and its responses.
 
 import { invariant } from '../../base/index.js'
+import { SMALL_BYTES } from './backlog.js'
+import { type Chore, UNITS_PER_EVENT } from './chores.js'
 import { CANCEL_REASON, checkCreate, type WatchPermission } from './create.js'
 import { frameSize, splitEvents } from './fragments.js'
 import { type SharedWatchResponse, etcdserverpb } from '../../proto/index.js'
+import type { Host } from './host.js'
 import { type EventStream, Watcher, WatcherState } from './watcher.js'
 
 /** Receiver of a stream's responses. */
@@ -14,6 +17,8 @@ export interface WatchSink {
    * caught up.
    */
   send(response: etcdserverpb.WatchResponse): boolean
+  /** Size of the responses that the client has not taken yet. */
+  readonly bufferedBytes: number
   /**
    * Called when the client sends requests but reads no responses. The owner fails the stream with `resourceExhausted`
    * and closes it.
@@ -22,34 +27,45 @@ export interface WatchSink {
 }
 
 /** The hub, as a stream sees it. */
-export interface StreamHost {
-  /** Newest published revision. */
-  readonly revision: number
-  readonly fragmentBytes: number
-  readonly controlWhileFullMax: number
-  /** Returns the header with this revision; frozen. */
-  headerAt(revision: number): etcdserverpb.ResponseHeader
-  /** False when the hub has reached its limit of watchers. */
-  readonly mayRegister: boolean
+export interface StreamHost extends Host {
+  readonly limits: { readonly watchersMax: number; readonly controlWhileFullMax: number }
+  readonly watcherCount: number
+  eventsSent: number
+  readonly streams: Set<HubStream>
+  /** Streams with a progress request that waits for the fan-out. */
+  readonly awaitingProgress: Set<HubStream>
+  /** Streams that the backlog has just throttled, with the number of turns in which they are looked at again. */
+  readonly throttled: Map<HubStream, number>
   register(watcher: Watcher): void
   unregister(watcher: Watcher): void
-  /** Lets the parked watchers of the stream catch up again. */
   onDrained(stream: HubStream): void
-  onClosed(stream: HubStream): void
-  onEventsSent(count: number): void
+  onWork(): void
 }
 
 const NO_WATCH = -1n
+/** Turns after which a client that keeps up has taken its responses. A sink reports that only if it was full. */
+const THROTTLED_TURNS = 3
 
 export class HubStream implements EventStream {
   readonly parked = new Set<Watcher>()
+  syncedCount = 0
+  unpulledBytes = 0
   readonly #host: StreamHost
   readonly #sink: WatchSink
   readonly #permission: WatchPermission | undefined
   readonly #progressPeriodMs: number
   readonly #watchers = new Map<bigint, Watcher>()
+  /** Watchers whose start was in the future when it was last checked. */
+  #early: Set<Watcher> | undefined
   #nextId = 0n
   #nextProgressMs: number
+  /** Number of progress requests that are neither answered nor dropped yet. */
+  #progressRequests = 0
+  /** Highest revision of a header that was sent. Clients resume from a progress notice, so none may be lower. */
+  #headerRevision = 0
+  /** Share of the backlog. */
+  #heldBytes = 0
+  #isThrottled = false
   #full = false
   #closed = false
   /** Number of control responses queued since the stream became full. */
@@ -71,7 +87,11 @@ export class HubStream implements EventStream {
   }
 
   get full(): boolean {
-    return this.#full
+    return this.#full || this.#isThrottled || this.#closed
+  }
+
+  get watchers(): Iterable<Watcher> {
+    return this.#watchers.values()
   }
 
   get closed(): boolean {
@@ -105,7 +125,7 @@ export class HubStream implements EventStream {
       this.#refuse(CANCEL_REASON.duplicateId)
       return
     }
-    if (!this.#host.mayRegister) {
+    if (this.#host.watcherCount >= this.#host.limits.watchersMax) {
       this.#refuse(CANCEL_REASON.tooManyWatchers)
       return
     }
@@ -121,6 +141,7 @@ export class HubStream implements EventStream {
       noDelete: filters.includes(etcdserverpb.FilterType.NODELETE),
     })
     this.#watchers.set(id, watcher)
+    if (startRevision > revision) (this.#early ??= new Set()).add(watcher)
     const response = this.#response(id, revision)
     response.created = true
     this.#sendControl(response)
@@ -131,8 +152,9 @@ export class HubStream implements EventStream {
   /** Answers only if the id is known; afterwards no response carries the id until it is used again. */
   cancel(watchId: bigint): void {
     const watcher = this.#watchers.get(watchId)
-    if (watcher === undefined) return
+    if (watcher === undefined || this.#closed) return
     this.#watchers.delete(watchId)
+    this.#early?.delete(watcher)
     this.#host.unregister(watcher)
     const response = this.#response(watchId, this.#host.revision)
     response.canceled = true
@@ -144,10 +166,34 @@ export class HubStream implements EventStream {
    * answer at all.
    */
   requestProgress(): void {
-    const { revision } = this.#host
-    if (this.#watchers.size === 0 || this.#full) return
-    for (const watcher of this.#watchers.values()) if (!watcher.coveredUpTo(revision)) return
-    this.#send(this.#response(NO_WATCH, revision))
+    // The answer must cover every write that the client may know of.
+    this.#headerRevision = this.#host.revision
+    if (this.#progressRequests++ === 0) this.#host.chores.start(this.answerProgress())
+  }
+
+  /** Answers the progress requests, or makes them wait for the fan-out, which calls this again. */
+  *answerProgress(): Chore {
+    const host = this.#host
+    for (const watcher of this.#early ?? []) {
+      if (watcher.startRevision > host.revision) break
+      this.#early!.delete(watcher)
+      this.#headerRevision = Math.max(this.#headerRevision, watcher.startRevision)
+      yield UNITS_PER_EVENT
+    }
+    while (this.#progressRequests > 0) {
+      const { size } = this.#watchers
+      if (this.#closed || this.#full || size === 0 || this.syncedCount < size || (this.#early?.size ?? 0) > 0) break
+      if (!this.#mayTellProgress) {
+        host.awaitingProgress.add(this)
+        return yield UNITS_PER_EVENT
+      }
+      this.#progressRequests--
+      this.#send(this.#response(NO_WATCH, host.sentRevision))
+      if (this.#progressRequests > 0) yield 1
+    }
+    this.#progressRequests = 0
+    host.awaitingProgress.delete(this)
+    yield 1
   }
 
   /** Called when the sink has room again after `send` returned false. */
@@ -155,30 +201,41 @@ export class HubStream implements EventStream {
     if (!this.#full || this.#closed) return
     this.#full = false
     this.#controlWhileFull = 0
+    this.#isThrottled = this.#countHeld()
     this.#host.onDrained(this)
   }
 
-  /** Frees all watchers; idempotent. Nothing is sent afterwards. */
+  /** Looks at the sink's buffer again, and ends the throttling if there is room. */
+  refresh(): void {
+    if (this.#heldBytes === 0 || this.#countHeld() || !this.#isThrottled) return
+    this.#isThrottled = false
+    this.#host.onDrained(this)
+  }
+
+  /** Frees all watchers, many of them in later turns; idempotent. Nothing is sent afterwards. */
   close(): void {
     if (this.#closed) return
     this.#closed = true
-    for (const watcher of this.#watchers.values()) this.#host.unregister(watcher)
-    this.#watchers.clear()
-    this.#host.onClosed(this)
+    this.#countHeld()
+    this.#host.chores.start(this.#unregisterAll())
   }
 
-  /** Called by the hub: sends the periodic notices when this stream's timer is due. */
-  tick(nowMs: number): void {
-    if (nowMs < this.#nextProgressMs) return
+  /** Tells whether periodic notices are due, and if so sets the time of the next ones. */
+  takeDue(nowMs: number): boolean {
+    if (nowMs < this.#nextProgressMs) return false
     const missed = Math.floor((nowMs - this.#nextProgressMs) / this.#progressPeriodMs)
     this.#nextProgressMs += (missed + 1) * this.#progressPeriodMs
-    const { revision } = this.#host
+    return true
+  }
+
+  *sendNotices(): Chore {
     for (const watcher of this.#watchers.values()) {
-      if (!watcher.progressNotify) continue
-      if (!watcher.gotEvents && !this.#full && watcher.coveredUpTo(revision)) {
-        this.#send(this.#response(watcher.id, revision))
-      }
+      const revision = this.#host.sentRevision
+      const isCovered = watcher.state === WatcherState.synced && watcher.startRevision <= revision
+      const isDue = watcher.progressNotify && !watcher.gotEvents && isCovered && this.#mayTellProgress
       watcher.gotEvents = false
+      if (isDue) this.#send(this.#response(watcher.id, revision))
+      yield isDue ? 1 : UNITS_PER_EVENT
     }
   }
 
@@ -186,7 +243,7 @@ export class HubStream implements EventStream {
   sendEvents(watcher: Watcher, header: etcdserverpb.ResponseHeader, events: Uint8Array[]): void {
     invariant(watcher.state !== WatcherState.closed, 'events only go to an open watcher')
     watcher.gotEvents = true
-    this.#host.onEventsSent(events.length)
+    this.#host.eventsSent += events.length
     if (!watcher.fragment) {
       this.#sendPiece(watcher.id, header, events, false)
       return
@@ -201,7 +258,14 @@ export class HubStream implements EventStream {
   sendShared(watcher: Watcher, response: SharedWatchResponse): void {
     invariant(watcher.state !== WatcherState.closed, 'events only go to an open watcher')
     watcher.gotEvents = true
-    this.#host.onEventsSent(response.events.length)
+    this.#host.eventsSent += response.events.length
+    this.#send(response)
+  }
+
+  /** Sends a response with `count` events of a large revision. The stream must be open. */
+  sendLarge(watcher: Watcher, response: etcdserverpb.WatchResponse, count: number): void {
+    watcher.gotEvents = true
+    this.#host.eventsSent += count
     this.#send(response)
   }
 
@@ -245,7 +309,7 @@ export class HubStream implements EventStream {
     this.#send(response)
     if (!this.#full) return
     this.#controlWhileFull++
-    if (this.#controlWhileFull > this.#host.controlWhileFullMax) {
+    if (this.#controlWhileFull > this.#host.limits.controlWhileFullMax) {
       this.close()
       this.#sink.onOverflow()
     }
@@ -253,7 +317,35 @@ export class HubStream implements EventStream {
 
   #send(response: etcdserverpb.WatchResponse): void {
     if (this.#closed) return
+    this.#headerRevision = Math.max(this.#headerRevision, response.header!.revision)
     if (!this.#sink.send(response)) this.#full = true
+    if (!this.#countHeld() || this.#isThrottled) return
+    this.#isThrottled = true
+    this.#host.throttled.set(this, THROTTLED_TURNS)
+    this.#host.onWork()
+  }
+
+  /** Updates the stream's share of the backlog; true when it must not grow. */
+  #countHeld(): boolean {
+    const { backlog } = this.#host
+    const heldBytes = this.#closed ? 0 : Math.max(0, this.#sink.bufferedBytes - this.unpulledBytes)
+    backlog.bytes += heldBytes - this.#heldBytes
+    this.#heldBytes = heldBytes
+    return heldBytes > SMALL_BYTES && backlog.isFull
+  }
+
+  /** True when a progress notice for the synced watchers may be sent now. */
+  get #mayTellProgress(): boolean {
+    return !this.#full && this.#host.sentRevision >= this.#headerRevision
+  }
+
+  *#unregisterAll(): Chore {
+    for (const watcher of this.#watchers.values()) {
+      this.#host.unregister(watcher)
+      yield 1
+    }
+    this.#watchers.clear()
+    this.#host.streams.delete(this)
   }
 
   /** Returns the next unused id of a counter that only grows. */

@@ -1,6 +1,7 @@
 // A store in memory, a sink that can be slow, and decoders of responses; for tests and benchmarks of this folder.
 
 import { bytesOfKey, type Key, NO_LEASE } from '../../base/index.js'
+import type { Status } from '../../env/index.js'
 import {
   encodeDeletion,
   encodeKeyValue,
@@ -9,7 +10,8 @@ import {
   modRevisionOf,
   mvccpb,
 } from '../../proto/index.js'
-import type { Change, HistoryReader, WatchSource } from './source.js'
+import { LargeWatchResponse } from './large-response.js'
+import { type Change, type ChangedKey, COLD, type HistoryReader, type WatchSource } from './source.js'
 import type { WatchSink } from './stream.js'
 
 export const key = (text: string): Key => text as Key
@@ -30,7 +32,7 @@ interface Life {
   readonly version: number
 }
 
-/** Keeps every change, so that tests can compare; `compactRevision` only limits the hub's reads. */
+/** Keeps every change, so that tests can compare; throws when the hub reads what a compaction may have removed. */
 export class MemorySource implements WatchSource {
   revision = 1
   compactRevision = 0
@@ -39,6 +41,13 @@ export class MemorySource implements WatchSource {
   sliceMax = Number.MAX_SAFE_INTEGER
   /** Number of slices read so far. */
   reads = 0
+  /** Number of changes and previous values read so far. */
+  visits = 0
+  /** Decides for each read whether it needs a fetch. */
+  isCold = (): boolean => false
+  /** Fetches under way; calling one completes it. */
+  fetches: (() => void)[] = []
+  readonly pins: number[] = []
   readonly #lives = new Map<Key, Life[]>()
   #replaced = false
 
@@ -63,7 +72,7 @@ export class MemorySource implements WatchSource {
       changes.push({ key: name, kind, main, sub: changes.length, kv })
     }
     if (changes.length > 0) this.revision = main
-    this.log.push(...changes)
+    for (const change of changes) this.log.push(change)
     return changes
   }
 
@@ -71,40 +80,67 @@ export class MemorySource implements WatchSource {
   replaced(): MemorySource {
     const next = new MemorySource()
     Object.assign(next, { revision: this.revision, compactRevision: this.compactRevision, sliceMax: this.sliceMax })
-    next.log.push(...this.log)
+    Object.assign(next, { isCold: this.isCold, fetches: this.fetches })
+    for (const change of this.log) next.log.push(change)
     for (const [name, lives] of this.#lives) next.#lives.set(name, lives)
     this.#replaced = true
     return next
   }
 
-  kvAt(name: Key, revision: number): Uint8Array | undefined {
-    this.#mustBeCurrent()
-    return revision < this.compactRevision ? undefined : this.stateAt(name, revision)
+  tryPrevious(change: ChangedKey): Uint8Array | undefined | typeof COLD {
+    const kv = this.#previous(change)
+    return kv !== undefined && this.isCold() ? COLD : kv
   }
 
-  #mustBeCurrent(): void {
+  async fetchPrevious(changes: readonly ChangedKey[]): Promise<(Uint8Array | undefined)[]> {
+    const kvs = changes.map((change) => this.#previous(change))
+    await this.#fetch()
+    return kvs
+  }
+
+  pinHistory(revision: number): () => void {
+    this.#mustHave(revision)
+    this.pins.push(revision)
+    return () => void this.pins.splice(this.pins.indexOf(revision), 1)
+  }
+
+  #previous({ key: name, main }: ChangedKey): Uint8Array | undefined {
+    this.#mustHave(main - 1)
+    this.visits++
+    return this.stateAt(name, main - 1)
+  }
+
+  #fetch(): Promise<void> {
+    return new Promise((resolve) => this.fetches.push(resolve))
+  }
+
+  #mustHave(revision: number): void {
     if (this.#replaced) throw new Error('a source was read after it was replaced')
+    if (revision < Math.min(this.compactRevision, ...this.pins)) throw new Error(`revision ${revision} is compacted`)
   }
 
-  /** Like `kvAt`, but ignores compaction. */
+  /** Returns the KeyValue at the end of a revision, and ignores compaction. */
   stateAt(name: Key, revision: number): Uint8Array | undefined {
     const lives = this.#lives.get(name) ?? []
     return lives[firstAfter(lives, revision) - 1]?.kv
   }
 
-  history(from: number, to: number): HistoryReader {
-    if (from < this.compactRevision) throw new Error(`history from ${from}, compacted at ${this.compactRevision}`)
+  history(from: number, to: number, sub = 0): HistoryReader {
+    this.#mustHave(from)
     if (to > this.revision) throw new Error(`history to ${to}, newest is ${this.revision}`)
-    let at = firstAfter(this.log, from - 1)
+    let at = firstAfter(this.log, from - 1) + sub
+    let isFetched = false
     const end = firstAfter(this.log, to)
     return {
       next: (limit) => {
-        this.#mustBeCurrent()
         if (at >= end) return undefined
-        if (this.log[at]!.main < this.compactRevision) throw new Error('history was compacted while it was read')
+        this.#mustHave(this.log[at]!.main)
+        if (!isFetched && this.isCold()) return this.#fetch().then(() => void (isFetched = true))
+        isFetched = false
         this.reads++
         const slice = this.log.slice(at, Math.min(end, at + Math.min(limit, this.sliceMax)))
         at += slice.length
+        this.visits += slice.length
         return slice
       },
     }
@@ -129,6 +165,12 @@ export class TestSink implements WatchSink {
   responses: etcdserverpb.WatchResponse[] = []
   bufferedBytes = 0
   overflows = 0
+  /** Set when the source of a large response has failed. */
+  failure: Status | undefined
+  /** Pieces of the first response, if that is a large one. */
+  #pieces: Uint8Array[] = []
+  #pulledBytes = 0
+  #isPulling = false
 
   constructor(markBytes = Number.MAX_SAFE_INTEGER) {
     this.markBytes = markBytes
@@ -148,17 +190,58 @@ export class TestSink implements WatchSink {
     this.overflows++
   }
 
-  /** Takes the oldest responses; the caller tells the stream when the sink is no longer full. */
+  get isPulling(): boolean {
+    return this.#isPulling
+  }
+
+  /**
+   * Takes the oldest responses, up to a large one whose source needs another turn. The caller tells the stream when the
+   * sink is no longer full.
+   */
   read(count = Number.MAX_SAFE_INTEGER): etcdserverpb.WatchResponse[] {
-    const taken = this.responses.splice(0, count)
-    for (const response of taken) this.bufferedBytes -= sizeOf(response)
+    const taken: etcdserverpb.WatchResponse[] = []
+    for (const first of this.responses) {
+      if (taken.length === count) break
+      const response = first instanceof LargeWatchResponse ? this.#pull(first) : first
+      if (response === undefined) break
+      if (response === first) this.bufferedBytes -= sizeOf(response)
+      taken.push(response)
+    }
+    this.responses.splice(0, taken.length)
     return taken
+  }
+
+  /** Drops the unread responses, like a transport whose call has ended. */
+  abandon(): void {
+    for (const response of this.responses.splice(0)) if (response instanceof LargeWatchResponse) response.source.close()
+  }
+
+  #pull({ source }: LargeWatchResponse): etcdserverpb.WatchResponse | undefined {
+    while (!this.#isPulling && this.#pulledBytes < source.sizeBytes) {
+      this.#isPulling = true
+      source.pull({
+        onPieces: (pieces) => {
+          this.#isPulling = false
+          this.#pieces.push(...pieces)
+          for (const { length } of pieces) this.#pulledBytes += length
+          for (const { length } of pieces) this.bufferedBytes -= length
+        },
+        onFailure: (status) => (this.failure = status),
+      })
+    }
+    if (this.#isPulling) return undefined
+    if (this.#pulledBytes !== source.sizeBytes) throw new Error('a source gave more than its size')
+    source.close()
+    this.#pulledBytes = 0
+    return etcdserverpb.WatchResponseCodec.decode(Buffer.concat(this.#pieces.splice(0)))
   }
 }
 
 /** Estimates the encoded size: never too low, and at most 20 bytes too high per response. */
 export const sizeOf = (response: etcdserverpb.WatchResponse): number =>
-  response.events.reduce((sum, event) => sum + event.length + 2, 20)
+  response instanceof LargeWatchResponse
+    ? response.source.sizeBytes
+    : response.events.reduce((sum, event) => sum + event.length + 2, 20)
 
 export const headerFor = (revision: number): etcdserverpb.ResponseHeader => {
   const header = new etcdserverpb.ResponseHeader()

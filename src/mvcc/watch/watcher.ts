@@ -1,13 +1,15 @@
 // One watcher of a stream, and the index that finds the watchers of a key.
 
 import type { Key } from '../../base/index.js'
-import { IntervalSets, type RangeEnd } from './interval-sets.js'
 import type { SharedWatchResponse, etcdserverpb } from '../../proto/index.js'
+import { IntervalSets, type RangeEnd } from './interval-sets.js'
+import type { Hold } from './retained-history.js'
 import { placeOf } from './shared-responses.js'
+import type { Change } from './source.js'
 
 /** Source of a watcher's next event. Each state names the one collection that holds the watcher. */
 export const WatcherState = {
-  /** Receives events from `publish` as they happen. Held by the hub's group of synced watchers. */
+  /** Receives events from the fan-out. Held by the hub's group of synced watchers. */
   synced: 0,
   /** Reads history; waits in the queue of the catch-up. */
   queued: 1,
@@ -18,17 +20,25 @@ export const WatcherState = {
   /** Cancelled: a compaction removed events that it still needed. Only its id remains in use. */
   compacted: 4,
   closed: 5,
+  /** Waits for the response with its next revision. Held by large-revisions.ts. */
+  large: 6,
 } as const
 export type WatcherState = (typeof WatcherState)[keyof typeof WatcherState]
 
 /** The stream, as its watchers see it. */
 export interface EventStream {
-  /** True while the client does not keep up: no events are sent then, so none pile up. */
+  /** True while the client does not keep up, or is gone: no events are sent then, so none pile up. */
   readonly full: boolean
+  readonly closed: boolean
   /** Watchers of this stream in state `parked`. */
   readonly parked: Set<Watcher>
+  /** Number of its watchers in state `synced`. */
+  syncedCount: number
+  /** Part of the sink's buffered bytes that large responses have not produced yet. */
+  unpulledBytes: number
   sendEvents(watcher: Watcher, header: etcdserverpb.ResponseHeader, events: Uint8Array[]): void
   sendShared(watcher: Watcher, response: SharedWatchResponse): void
+  sendLarge(watcher: Watcher, response: etcdserverpb.WatchResponse, count: number): void
   sendCompacted(watcher: Watcher, compactRevision: number): void
 }
 
@@ -38,6 +48,8 @@ export class EventBatch {
   lastRevision: number
   /** Position in `events` of the first event of `lastRevision`. */
   lastRevisionAt = 0
+  /** Size of the events before that position. */
+  earlierBytes = 0
   revisions = 1
   sizeBytes = 0
   readonly events: Uint8Array[] = []
@@ -79,14 +91,14 @@ export class Watcher {
   readonly progressNotify: boolean
   state: WatcherState = WatcherState.closed
   /**
-   * No event below this revision will be sent any more. For a watcher that catches up everything below it was sent. For
-   * a synced one everything published was sent, and it is above that only when the start lies in the future.
+   * No event below this revision will be sent any more. Everything below it was sent; a synced watcher may have
+   * received more (fan-out.ts).
    */
   nextRevision: number
   /** Set by events, cleared by a tick of the progress timer, which then skips one progress notice. */
   gotEvents = false
-  /** Events of the transaction being published; only set inside `publish`. */
-  live: Uint8Array[] | undefined = undefined
+  /** Keeps the history of a watcher that the hub has delayed, until it is synced again. */
+  hold: Hold | undefined = undefined
   /** Events collected by the running pass; only set while `passing`. */
   batch: EventBatch | undefined = undefined
 
@@ -104,20 +116,13 @@ export class Watcher {
     this.nextRevision = nextRevision
   }
 
+  /** A number below 8 that is equal for watchers that receive the same events from the same changes. */
+  get eventOptions(): number {
+    return (this.prevKv ? 1 : 0) + (this.noPut ? 2 : 0) + (this.noDelete ? 4 : 0)
+  }
+
   wants(kind: 'put' | 'delete'): boolean {
     return kind === 'put' ? !this.noPut : !this.noDelete
-  }
-
-  /** Called when no collection holds the watcher any more. */
-  close(): void {
-    this.state = WatcherState.closed
-    this.batch = undefined
-    this.live = undefined
-  }
-
-  /** True when everything up to `revision`, the newest published one, was sent, and the start is not after it. */
-  coveredUpTo(revision: number): boolean {
-    return this.state === WatcherState.synced && this.startRevision <= revision
   }
 }
 
@@ -128,6 +133,7 @@ export class WatcherGroup {
   readonly #keys = new Map<Key, Set<Watcher>>()
   readonly #ranges = new IntervalSets<Watcher>()
   #size = 0
+  #prevKvCount = 0
 
   get size(): number {
     return this.#size
@@ -137,6 +143,7 @@ export class WatcherGroup {
   add(watcher: Watcher): void {
     const { lo, hi, single } = watcher.range
     this.#size++
+    if (watcher.prevKv) this.#prevKvCount++
     if (!single) {
       this.#ranges.add(lo, hi, watcher)
       return
@@ -150,6 +157,7 @@ export class WatcherGroup {
     const { lo, hi, single } = watcher.range
     const deleted = single ? this.#deleteSingle(lo, watcher) : this.#ranges.delete(lo, hi, watcher)
     if (deleted) this.#size--
+    if (deleted && watcher.prevKv) this.#prevKvCount--
     return deleted
   }
 
@@ -163,12 +171,16 @@ export class WatcherGroup {
     if (this.#ranges.ranges > 0) this.#ranges.stab(key, into)
   }
 
-  /** Returns all watchers, in no order; owned. */
-  all(): Watcher[] {
-    const all: Watcher[] = []
-    for (const watchers of this.#keys.values()) for (const watcher of watchers) all.push(watcher)
-    this.#ranges.collect(all)
-    return all
+  /** Tells whether a watcher wants the previous value of `change`. */
+  needsPrevious({ key, kind, main }: Change): boolean {
+    if (this.#prevKvCount === 0) return false
+    const found: Set<Watcher>[] = []
+    this.matching(key, found)
+    for (const watchers of found) {
+      for (const watcher of watchers)
+        if (watcher.prevKv && main >= watcher.nextRevision && watcher.wants(kind)) return true
+    }
+    return false
   }
 
   #deleteSingle(key: Key, watcher: Watcher): boolean {

@@ -1,0 +1,79 @@
+// Reads events from history one by one, and never waits for the disk: cold rows and previous values are fetched.
+
+import { SharedEvent } from './event.js'
+import type { RetainedHistory } from './retained-history.js'
+import type { Change, HistoryReader } from './source.js'
+
+/** Changes read from the history at once. */
+const SLICE_CHANGES = 256
+/** Previous values that are fetched together: about this size, judged by the last ones, and at most this number. */
+const FETCH_BYTES = 1024 * 1024
+const FETCH_VALUES_MAX = 32
+const FETCH_VALUES_MIN = 4
+
+/** Reads on when a snapshot replaces the store. The caller stops once the floor has passed its position. */
+export class EventReader {
+  readonly #history: RetainedHistory
+  readonly #to: number
+  readonly #needsPrevious: (change: Change) => boolean
+  /** Position of the first change that is not in `#slice`. */
+  #main: number
+  #sub: number
+  #reader: HistoryReader | undefined
+  #epoch = -1
+  /** Events that were read and not returned yet, last one first. */
+  #slice: SharedEvent[] = []
+  #fetchValues = FETCH_VALUES_MIN
+
+  /** Reads from change `sub` of revision `from` to the end of revision `to`. */
+  constructor(
+    history: RetainedHistory,
+    from: number,
+    sub: number,
+    to: number,
+    needsPrevious: (change: Change) => boolean,
+  ) {
+    this.#history = history
+    this.#main = from
+    this.#sub = sub
+    this.#to = to
+    this.#needsPrevious = needsPrevious
+  }
+
+  /**
+   * Returns the next event, with its previous value if that is needed; undefined after the last. A promise: call again
+   * when it has resolved.
+   */
+  next(): SharedEvent | Promise<void> | undefined {
+    while (this.#slice.length === 0) {
+      if (this.#epoch !== this.#history.epoch) this.#open()
+      const changes = this.#reader!.next(SLICE_CHANGES)
+      if (changes === undefined || changes instanceof Promise) return changes
+      const last = changes.at(-1)
+      if (last === undefined) continue
+      this.#main = last.main
+      this.#sub = last.sub + 1
+      this.#slice = changes.map((change) => new SharedEvent(change)).reverse()
+    }
+    const event = this.#slice.at(-1)!
+    if (this.#needsPrevious(event.change) && !event.loadPrevious(this.#history)) return this.#fetch()
+    return this.#slice.pop()
+  }
+
+  #open(): void {
+    this.#epoch = this.#history.epoch
+    this.#reader = this.#history.source.history(this.#main, this.#to, this.#sub)
+  }
+
+  async #fetch(): Promise<void> {
+    const events: SharedEvent[] = []
+    for (let i = this.#slice.length - 1; i >= 0 && events.length < this.#fetchValues; i--) {
+      const event = this.#slice[i]!
+      if (event.lacksPrevious && this.#needsPrevious(event.change)) events.push(event)
+    }
+    const kvs = await this.#history.source.fetchPrevious(events.map(({ change }) => change))
+    events.forEach((event, i) => event.setPrevious(kvs[i]))
+    const fitting = Math.floor(FETCH_BYTES / Math.max(1, ...kvs.map((kv) => kv?.length ?? 0)))
+    this.#fetchValues = Math.max(FETCH_VALUES_MIN, Math.min(FETCH_VALUES_MAX, fitting))
+  }
+}
