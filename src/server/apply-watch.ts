@@ -54,6 +54,7 @@ export class ApplyWatch implements ApplyObserver {
   #entries: readonly raftpb.Entry[] = []
   #lastMs = 0
   #beganMs = 0
+  #response: unknown = undefined
 
   constructor(options: ApplyWatchOptions) {
     this.#options = options
@@ -70,6 +71,11 @@ export class ApplyWatch implements ApplyObserver {
     return this.#beganMs
   }
 
+  /** Like `beganMs` for the request that made `response`; 0 when later ones were applied while it was being read. */
+  beganMsOf(response: unknown): number {
+    return response === this.#response ? this.#beganMs : 0
+  }
+
   onBatch(entries: readonly raftpb.Entry[]): void {
     this.#entries = entries
     this.#lastMs = this.#options.clock.monotonicMs()
@@ -81,6 +87,7 @@ export class ApplyWatch implements ApplyObserver {
     const tookMs = nowMs - this.#lastMs
     this.#beganMs = this.#lastMs
     this.#lastMs = nowMs
+    this.#response = outcome.response
     this.#histogramOf(index, outcome).observe(tookMs / 1000)
     if (tookMs > this.#options.warningMs) this.#reportSlow(index, outcome, tookMs)
     if (isFailure(outcome.status)) {

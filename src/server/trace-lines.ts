@@ -14,8 +14,8 @@ export interface TraceLinesOptions {
   readonly clock: Clock
   readonly random: Random
   readonly logger: Logger
-  /** Time at which applying the request began that is being answered, on the monotonic scale. */
-  readonly applyBeganMs: () => number
+  /** Time at which applying the request began that made `response`, on the monotonic scale; 0 if unknown. */
+  readonly applyBeganMs: (response: unknown) => number
   /** Time at which the range that is being answered began, after its barrier. */
   readonly readBeganMs: () => number
 }
@@ -92,7 +92,7 @@ export class TraceLines {
         ['req_size', etcdserverpb.PutRequestCodec.encode(request).length],
         revisionOf(response),
       ]
-      return { operation: 'put', detail, steps: WRITTEN, beganMs: applyBeganMs() }
+      return { operation: 'put', detail, steps: WRITTEN, beganMs: applyBeganMs(response) }
     }
     if (request instanceof etcdserverpb.TxnRequest && response instanceof etcdserverpb.TxnResponse) {
       const isReadOnly = [...request.success, ...request.failure].every(
@@ -103,13 +103,18 @@ export class TraceLines {
       // Transactions with a put list the revision first.
       const hasPut = response.responses.some(({ responsePut }) => responsePut !== undefined)
       const detail: Detail = [['read_only', isReadOnly], ...(hasPut ? [revision, count] : [count, revision])]
-      if (!isReadOnly) return { operation: 'transaction', detail, steps: WRITTEN, beganMs: applyBeganMs() }
+      if (!isReadOnly) return { operation: 'transaction', detail, steps: WRITTEN, beganMs: applyBeganMs(response) }
       return { operation: 'transaction', detail, steps: READ, beganMs: readBeganMs() }
     }
     if (request instanceof etcdserverpb.CompactionRequest && response instanceof etcdserverpb.CompactionResponse) {
       const detail: Detail = [['revision', request.revision], revisionOf(response)]
       // A physical compaction is answered long after it was applied.
-      return { operation: 'compact', detail, steps: request.physical ? undefined : WRITTEN, beganMs: applyBeganMs() }
+      return {
+        operation: 'compact',
+        detail,
+        steps: request.physical ? undefined : WRITTEN,
+        beganMs: applyBeganMs(response),
+      }
     }
     return undefined
   }
