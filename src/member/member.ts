@@ -183,6 +183,11 @@ export class Member implements MemberApi {
     return this.#proposer.pending
   }
 
+  /** Size of the proposals without a result. */
+  get proposalBytes(): number {
+    return this.#proposer.pendingBytes
+  }
+
   /** Size of the log entries in memory. */
   get logBytes(): number {
     return this.#driver.node.logBytes

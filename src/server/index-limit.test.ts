@@ -26,7 +26,8 @@ const open = () => {
   const limit = new IndexLimit({
     bytesMax: { bytes: 100 * MIB, heapBytes: 70 * MIB },
     size: () => size,
-    exists: (key) => key === 'old',
+    liveKeys: () => 600_000,
+    count: (key, end) => (end === undefined ? Number(key === 'old') : Number(key)),
     logger,
     metrics: new MetricsRegistry(new Map()),
   })
@@ -36,7 +37,7 @@ const open = () => {
     limit.check()
     return Object.keys(REQUESTS).filter((name) => refusalOf(name) !== undefined)
   }
-  return { lines, refusalOf, refusedAt }
+  return { limit, lines, refusalOf, refusedAt }
 }
 
 void t.test('warns, refuses new keys, then all growth, and admits them again', async (t) => {
@@ -59,4 +60,19 @@ void t.test("names V8's heap when that is the limit", async (t) => {
   const { refusalOf, refusedAt } = open()
   t.same(refusedAt(75, 71), ['create', 'nestedCreate'])
   t.match(refusalOf('create')?.message, /takes 71MiB of 70MiB; .*--max-old-space-size/)
+})
+
+void t.test('refuses a deletion whose tombstones would not fit, but never a small one', async (t) => {
+  const { limit, refusedAt } = open()
+  const deleteOf = (keys: number) => make(pb.DeleteRangeRequest, { key: bytes(String(keys)), rangeEnd: bytes('z') })
+  const refusalOf = (request: Partial<pb.InternalRaftRequest>) => limit.refusalOf(make(pb.InternalRaftRequest, request))
+  refusedAt(70)
+  t.equal(refusalOf({ deleteRange: deleteOf(600_000) }), undefined)
+  refusedAt(95)
+  t.match(refusalOf({ deleteRange: deleteOf(600_000) })?.message, /600000 keys at once.*at most 524288 keys, compact/)
+  const half = make(pb.RequestOp, { requestDeleteRange: deleteOf(300_000) })
+  t.equal(refusalOf({ txn: make(pb.TxnRequest, { success: [half] }) }), undefined)
+  t.equal(refusalOf({ txn: make(pb.TxnRequest, { success: [half, half] }) })?.code, Code.resourceExhausted)
+  refusedAt(500)
+  t.equal(refusalOf({ deleteRange: deleteOf(20_000) }), undefined)
 })

@@ -1,9 +1,12 @@
 // Keeps the key index within its share of the memory: warns, then refuses new keys, and at last everything that makes
 // history longer. Like the quota this is decided before the proposal. A member applies whatever others have accepted.
+//
+// A deletion makes the index larger until the next compaction. One that would take it beyond the share of snapshots too
+// is refused: it would end every member, and again at each replay.
 
 import { type Key, keyOf } from '../base/index.js'
 import { Code, type LabelledMetrics, type Logger, type Status } from '../env/index.js'
-import type { IndexSize } from '../mvcc/index.js'
+import { DELETED_KEY_BYTES, type IndexSize, rangeEnd } from '../mvcc/index.js'
 import type { etcdserverpb } from '../proto/index.js'
 import { mib } from './memory-budget.js'
 
@@ -19,6 +22,9 @@ const STAGE_STARTS = [0, 0.8, 1, 1.5]
 /** A stage ends this far below its start, so that it does not flap. */
 const HYSTERESIS = 0.98
 
+/** Keys that one request may delete however large the index is, so that an operator can always make room. */
+const DELETABLE_MIN = 20_000
+
 const LOG_LINES = [
   'the key index has enough memory again',
   'the key index nears its memory limit; new keys will be refused there',
@@ -29,7 +35,9 @@ const LOG_LINES = [
 export interface IndexLimitOptions {
   readonly bytesMax: IndexSize
   readonly size: () => IndexSize
-  readonly exists: (key: Key) => boolean
+  readonly liveKeys: () => number
+  /** Counts the live keys of [key, end), or `key` alone. */
+  readonly count: (key: Key, end?: Key) => number
   readonly logger: Logger
   readonly metrics: LabelledMetrics
 }
@@ -39,6 +47,8 @@ export class IndexLimit {
   #stage = ROOMY
   #fullness = 0
   #refusal: Status | undefined
+  /** Keys that one request may delete; Infinity while all of them would fit. */
+  #deletable = Infinity
   #refused = 0
 
   constructor(options: IndexLimitOptions) {
@@ -60,6 +70,9 @@ export class IndexLimit {
     const isHeap = heapBytes / bytesMax.heapBytes > bytes / bytesMax.bytes
     const [used, limit] = isHeap ? [heapBytes, bytesMax.heapBytes] : [bytes, bytesMax.bytes]
     this.#fullness = used / limit
+    const roomBytes = Math.min(2 * bytesMax.bytes - bytes, 2 * bytesMax.heapBytes - heapBytes)
+    const deletable = Math.max(DELETABLE_MIN, Math.floor(roomBytes / DELETED_KEY_BYTES))
+    this.#deletable = deletable < this.#options.liveKeys() ? deletable : Infinity
     const before = this.#stage
     this.#stage = STAGE_STARTS.findLastIndex((start, i) => this.#fullness >= (i > before ? start : start * HYSTERESIS))
     this.#refusal = undefined
@@ -79,17 +92,37 @@ export class IndexLimit {
 
   /** Returns the status that refuses a client's request; undefined admits it. */
   readonly refusalOf = (request: etcdserverpb.InternalRaftRequest): Status | undefined => {
-    if (this.#refusal === undefined) return undefined
-    if (request.leaseGrant === undefined ? !this.#grows(request.put, request.txn) : this.#stage < NO_PUTS)
-      return undefined
-    this.#refused++
-    return this.#refusal
+    if (this.#refusal === undefined && this.#deletable === Infinity) return undefined
+    const refusal = this.#growthRefusal(request) ?? this.#deletionRefusal(request)
+    if (refusal !== undefined) this.#refused++
+    return refusal
   }
 
-  /** Both branches of a transaction count: which one runs is known only when it is applied. */
-  #grows(put: etcdserverpb.PutRequest | undefined, txn: etcdserverpb.TxnRequest | undefined): boolean {
-    if (put !== undefined) return this.#stage === NO_PUTS || !this.#options.exists(keyOf(put.key))
-    if (txn === undefined) return false
-    return [...txn.success, ...txn.failure].some((op) => this.#grows(op.requestPut, op.requestTxn))
+  #growthRefusal({ put, txn, leaseGrant }: etcdserverpb.InternalRaftRequest): Status | undefined {
+    if (this.#refusal === undefined) return undefined
+    if (leaseGrant !== undefined) return this.#stage === NO_PUTS ? this.#refusal : undefined
+    const grows = (each: etcdserverpb.PutRequest | undefined): boolean =>
+      each !== undefined && (this.#stage === NO_PUTS || this.#options.count(keyOf(each.key)) === 0)
+    return grows(put) || operationsOf(txn).some((op) => grows(op.requestPut)) ? this.#refusal : undefined
+  }
+
+  #deletionRefusal({ deleteRange, txn }: etcdserverpb.InternalRaftRequest): Status | undefined {
+    if (this.#deletable === Infinity) return undefined
+    let keys = 0
+    for (const each of [deleteRange, ...operationsOf(txn).map((op) => op.requestDeleteRange)]) {
+      if (each === undefined || each.rangeEnd.length === 0) continue
+      keys += this.#options.count(keyOf(each.key), rangeEnd(each.rangeEnd))
+      if (keys <= this.#deletable) continue
+      const cause = `no memory to delete ${keys} keys at once: deleted keys stay in the key index until a compaction`
+      const message = `etcdserver: ${cause}; delete at most ${this.#deletable} keys, compact, and repeat`
+      return { code: Code.resourceExhausted, message }
+    }
+    return undefined
   }
 }
+
+/** Returns the operations of both branches at any depth: which ones run is known only when they are applied. */
+const operationsOf = (txn: etcdserverpb.TxnRequest | undefined): readonly etcdserverpb.RequestOp[] =>
+  txn === undefined
+    ? []
+    : [...txn.success, ...txn.failure].flatMap((op) => (op.requestTxn === undefined ? op : operationsOf(op.requestTxn)))

@@ -41,6 +41,7 @@ export function memberOptions(config: ServerConfig, shares: Shares): MemberOptio
       logBytes: shares.raft_log,
       heldLogBytes: Math.min(HELD_BYTES, shares.raft_log + shares.snapshots),
     },
+    largeReadBytes: shares.large_reads,
     segmentsMax: config.maxWals,
     snapshotsMax: config.maxSnapshots,
     autoDisarm: config.autoDisarm,

@@ -32,7 +32,8 @@ export function limitIndex(
   const limit = new IndexLimit({
     bytesMax: { bytes: memory.shares.key_index, heapBytes: memory.indexHeapBytes },
     size: () => indexes.size(),
-    exists: (key) => store.lookup(key) !== undefined,
+    liveKeys: () => store.liveKeys,
+    count: (key, end) => indexes.count(key, end, store.revision),
     logger,
     metrics,
   })
@@ -48,6 +49,9 @@ export function meterMember(budget: MemoryBudget, member: Member, network: RaftN
   const { store } = member.parts
   const logMax = budget.shares.raft_log
   budget.meter('unflushed', () => store.pendingBytes + store.writingBytes)
+  budget.meter('page_lists', () => store.aheadBytes)
+  budget.meter('large_reads', () => member.largeReads.heldBytes)
+  budget.meter('proposals', () => member.proposalBytes)
   budget.meter('raft_log', () => Math.min(member.logBytes, logMax))
   budget.meter('snapshots', () => Math.max(0, member.logBytes - logMax))
   budget.meter('peer_queues', () => network.queuedBytes ?? 0)

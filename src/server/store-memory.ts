@@ -1,9 +1,10 @@
 // Builds key indexes within the memory budget, at a start and from a received snapshot. One that cannot fit ends with an
 // error that names the memory it needs, before the system or V8 ends the process.
 
+import type { Key } from '../base/index.js'
 import type { Backend, Logger } from '../env/index.js'
 import type { IndexBuilder } from '../member/index.js'
-import { type IndexSize, type LeaseCounts, Restore, RowMemory, indexSize, outlinesOf } from '../mvcc/index.js'
+import { type IndexSize, type LeaseCounts, Restore, RowMemory, indexSize, nextKey, outlinesOf } from '../mvcc/index.js'
 import { type MemoryBudget, NODE_BYTES, mib } from './memory-budget.js'
 import { StartFailed } from './start-failed.js'
 
@@ -34,6 +35,12 @@ export class StoreMemory implements IndexBuilder {
   /** Size of the index in use. */
   size(): IndexSize {
     return sizeOf(this.#current, this.#leases)
+  }
+
+  /** Counts the keys of [key, end), or `key` alone, at a revision. Visits leaves, and keys only in changed leaves. */
+  count(key: Key, end: Key | undefined, revision: number): number {
+    const steps = this.#current!.index.countSteps(key, end ?? nextKey(key), revision)
+    for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return step.value
   }
 
   /** Makes `restored` the index in use. */
@@ -95,7 +102,13 @@ export class StoreMemory implements IndexBuilder {
   #restore(backend: Backend, indexesAtOnce: boolean): Restore {
     const { shares } = this.#budget
     const rowMemory = new RowMemory(false, shares.row_slots)
-    return new Restore(backend, { logger: this.#logger, cacheBytes: shares.row_cache, rowMemory, indexesAtOnce })
+    return new Restore(backend, {
+      logger: this.#logger,
+      cacheBytes: shares.row_cache,
+      aheadBytes: shares.page_lists,
+      rowMemory,
+      indexesAtOnce,
+    })
   }
 
   /** Describes what the process lacks for indexes of this size; undefined when they fit. */
