@@ -58,8 +58,6 @@ const writeUint32 = (bytes: Uint8Array, at: number, value: number): void => {
 export class ChunkView {
   readonly bytes: Uint8Array
   readonly count: number
-  /** True when a part of the row is kept for longer than a turn: its memory is not reused then (row-memory.ts). */
-  isHeld = false
   readonly #dataStart: number
 
   /** @throws CorruptStore when the row does not have the layout above. */

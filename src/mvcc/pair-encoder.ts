@@ -56,7 +56,8 @@ export class PairEncoder {
     })
     this.#blocks = blocks
     const wastesRows = batch.rowsRead * CHUNK_BYTES > 2 * sizeBytes && sizeBytes < (batch.length * CHUNK_BYTES) / 2
-    if (wastesRows || batch.hasFetched) this.wantedBytes = Math.min(windowBytes * WINDOW_GROWTH, WINDOW_BYTES_MAX)
+    if (wastesRows) this.wantedBytes = WINDOW_BYTES_MAX
+    else if (batch.hasFetched) this.wantedBytes = Math.min(windowBytes * WINDOW_GROWTH, WINDOW_BYTES_MAX)
     else this.wantedBytes = batch.rowsRead > 0 ? windowBytes : BLOCK_BYTES
   }
 
@@ -69,7 +70,10 @@ export class PairEncoder {
     const pos = offset % BLOCK_BYTES
     if (pos + HEAD_BYTES_MAX + end - start <= BLOCK_BYTES) {
       block[pos] = this.#tag
-      block.set(bytes.subarray(start, end), putVarint(block, pos + 1, end - start))
+      block.set(
+        end - start === bytes.length ? bytes : bytes.subarray(start, end),
+        putVarint(block, pos + 1, end - start),
+      )
       return
     }
     this.#head[0] = this.#tag

@@ -137,10 +137,11 @@ export class RangeRead {
     const batch = new PairBatch()
     const needsKeys = this.#query.keysOnly && !this.#stripsValues
     const add = (record: KeyRecord, state: KeyState): boolean => {
-      const sizeBytes = this.#sizes?.[this.#done] ?? this.#sizeOf(record, state)
+      const kv = needsKeys ? keyOnly(record.key, state) : undefined
+      const sizeBytes = kv?.length ?? this.#sizes?.[this.#done] ?? state.sizeBytes
       if (!hasRoom(batch, sizeBytes, bytesMax)) return false
       batch.add(state.mod, state.sub, sizeBytes)
-      if (needsKeys) this.#keys.push(keyOnly(record.key, state))
+      if (kv !== undefined) this.#keys.push(kv)
       this.#done++
       return true
     }

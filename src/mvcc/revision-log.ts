@@ -15,15 +15,6 @@ import { RowMemory } from './row-memory.js'
 import { awaitSteps, type Steps } from './slices.js'
 import { Tail, TailRevision } from './tail.js'
 
-/** A position in the log: revision `i` of `view`, the row of `chunk`. Valid within the turn. */
-export interface RowPosition {
-  /** Position of the chunk in the directory. */
-  readonly pos: number
-  readonly chunk: Chunk
-  readonly view: ChunkView
-  readonly i: number
-}
-
 /**
  * Revisions are packed whenever the tail reaches this size, not all at once for a batch: that spreads the work, and
  * packed revisions no longer live in many small objects.
@@ -54,8 +45,6 @@ export class RevisionLog {
   readonly answerBlocks = new BlockPool()
   /** Limits blocking reads; undefined when reads never wait for a disk. Set when the store opens. */
   blocking: BlockingReads | undefined
-  /** Counts rows that were read from the backend one by one. */
-  rowsRead = 0
   /** Allocates an owned row of the given size for `setRow`. */
   readonly takeRow = (sizeBytes: number): Uint8Array => this.#memory.take(sizeBytes)
 
@@ -286,17 +275,9 @@ export class RevisionLog {
   // Reading
 
   /**
-   * Returns the KeyValue of an existing revision; frozen, and valid without limit. `cached`: keep the row if it had to
-   * be read.
+   * Returns the KeyValue of an existing revision; frozen, and valid without limit. Undefined when its row must be fetched.
    * @throws CorruptStore when the revision is missing.
    */
-  read(main: number, sub: number, cached: boolean): Uint8Array {
-    const found = this.#value
-    this.find(main, sub, cached, found)
-    return found.keep()
-  }
-
-  /** Like `read`, with caching; undefined when the row must be fetched. */
   tryRead(main: number, sub: number): Uint8Array | undefined {
     const found = this.#value
     if (this.isResident(main, sub, found)) return found.keep()
@@ -307,7 +288,7 @@ export class RevisionLog {
   }
 
   /**
-   * Like `read` for the revisions `(mains[i], subs[i])`. Fetches their cold rows in parallel, so callers ask for a few
+   * Like `tryRead` for the revisions `(mains[i], subs[i])`. Fetches their cold rows in parallel, so callers ask for a few
    * dozen at a time.
    */
   *readSteps(mains: readonly number[], subs: readonly number[]): Steps<Uint8Array[]> {
@@ -326,16 +307,6 @@ export class RevisionLog {
     }
     if (reads.length > 0) yield* awaitSteps(Promise.all(reads))
     return kvs as Uint8Array[]
-  }
-
-  /**
-   * Finds the KeyValue of an existing revision: `found.bytes[found.start, found.end)`, frozen, valid within this turn.
-   * `cached`: keep the row if it had to be read.
-   * @throws CorruptStore when the revision is missing.
-   */
-  find(main: number, sub: number, cached: boolean, found: FoundValue): void {
-    if (this.isResident(main, sub, found)) return
-    this.#place(this.view(this.chunkOf(main, sub), cached), main, sub, found)
   }
 
   /**
@@ -452,26 +423,9 @@ export class RevisionLog {
 
   async #fetchRow(chunk: Chunk): Promise<ChunkView> {
     const { rowBytes } = chunk
-    this.rowsRead++
     const row = await fetchRow(this.#backend, revisionKey(chunk.main, chunk.sub))
     if (row?.length !== rowBytes) throw missingRow(chunk)
     return new ChunkView(row)
-  }
-
-  /** Returns the first packed revision at or after (main, sub), undefined after the last. */
-  seek(main: number, sub: number): RowPosition | undefined {
-    let pos = Math.max(0, this.#directory.locate(main, sub))
-    let chunk = this.#directory.at(pos)
-    if (chunk === undefined) return undefined
-    let view = this.view(chunk, false)
-    let i = view.seek(main, sub)
-    if (i === view.count) {
-      chunk = this.#directory.at(++pos)
-      if (chunk === undefined) return undefined
-      view = this.view(chunk, false)
-      i = 0
-    }
-    return { pos, chunk, view, i }
   }
 
   chunkAt(pos: number): Chunk | undefined {
@@ -479,7 +433,6 @@ export class RevisionLog {
   }
 
   #readRow(chunk: Chunk, scratch: Uint8Array | undefined): Uint8Array {
-    this.rowsRead++
     const row = this.#backend.get('key', revisionKey(chunk.main, chunk.sub), scratch)
     if (row?.length !== chunk.rowBytes) throw missingRow(chunk)
     return row

@@ -27,20 +27,6 @@ t.test('reuses the memory of a row after the next reclaim, not before', async (t
   t.equal(memory.reused, 1)
 })
 
-t.test('keeps the memory of a row that is held, whenever it was marked', async (t) => {
-  const memory = new RowMemory(true)
-  const before = rowOf(memory, 12_000)
-  before.isHeld = true
-  memory.letGo(before)
-  const after = rowOf(memory, 12_000)
-  memory.letGo(after)
-  after.isHeld = true
-  memory.reclaim()
-  rowOf(memory, 12_000)
-  t.equal(memory.reused, 0)
-  for (const { bytes } of [before, after]) t.equal(bytes[100], 'v'.charCodeAt(0))
-})
-
 t.test('small rows and those larger than a chunk have memory of their own', async (t) => {
   const memory = new RowMemory()
   for (const bytes of [10, SLOT / 2 - 100, SLOT + 1, 100_000]) {

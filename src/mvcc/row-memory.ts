@@ -17,7 +17,7 @@ const SPOILED = 0xdb
 
 /**
  * Allocates memory for rows. A released row stays intact until the next `reclaim`; afterwards another row may take its
- * place. To keep a part of a row for longer than a turn, copy it or mark the view as held.
+ * place. To keep a part of a row for longer than a turn, copy it.
  */
 export class RowMemory {
   readonly #spoils: boolean
@@ -61,13 +61,9 @@ export class RowMemory {
     if (this.spareBytes < this.#spareBytesMax) this.#left.push(view)
   }
 
-  /**
-   * Makes the memory of rows released in earlier turns reusable, unless they are held. Called in a turn without
-   * readers.
-   */
+  /** Makes the memory of rows released in earlier turns reusable. Called in a turn without readers. */
   reclaim(): void {
-    for (const { bytes, isHeld } of this.#left) {
-      if (isHeld) continue
+    for (const { bytes } of this.#left) {
       const slot = Buffer.from(bytes.buffer)
       if (this.#spoils) slot.fill(SPOILED)
       this.#free.push(slot)

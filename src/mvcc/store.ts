@@ -281,7 +281,8 @@ export class Store implements WatchSource {
   /** Returns a view of the revisions from `oldest`, which is readable, to the newest. The holder releases it. */
   pin(oldest: number, holder: ViewHolder): PinnedView {
     invariant(!this.#closed && oldest >= this.#compactRevision, 'a pinned revision is readable')
-    const parts = { ...this.#state(), clock: this.#clock, counts: this.#counts, views: this.#views }
+    const { index, log, runner, pins } = this.#state()
+    const parts = { index, log, runner, pins, clock: this.#clock, counts: this.#counts, views: this.#views }
     return new PinnedView(parts, this.#revision, this.#compactRevision, oldest, holder)
   }
 
