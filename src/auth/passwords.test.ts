@@ -47,10 +47,12 @@ t.test('a password beyond 72 bytes gets no hash, but matches by its first 72 byt
 t.test('an unknown user takes as much time as a wrong password, at any current cost', async (t) => {
   const old = await new BcryptHasher(10).hash('right')
   const hasher = new BcryptHasher(4)
+  /** Returns processor time, which includes the hashing threads and does not depend on the load of the machine. */
   const timed = async (hash: Uint8Array | undefined): Promise<number> => {
-    const startedMs = performance.now()
+    const before = process.cpuUsage()
     t.equal(await hasher.matches('wrong', hash), false)
-    return performance.now() - startedMs
+    const { user, system } = process.cpuUsage(before)
+    return user + system
   }
   await timed(old)
   const shortest = { known: Number.POSITIVE_INFINITY, unknown: Number.POSITIVE_INFINITY, damaged: Infinity }

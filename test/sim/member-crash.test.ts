@@ -46,5 +46,6 @@ t.test('finds planted bugs', async (t) => {
     let seed = 0
     while (found === undefined && seed < BUG_SEEDS) found = (await new World(++seed, plants).run()).problem
     t.ok(found, `${name}: seed ${seed}, ${found?.split('\n')[0]?.slice(0, 120)}`)
+    t.notMatch(found, /TypeError|ReferenceError/, 'the planted bug still fits the code')
   }
 })

@@ -3,7 +3,7 @@
 
 import t from 'tap'
 import { hexId, index, memberId } from '../../base/index.js'
-import { runSeed, seededRandom } from '../../base/testing.js'
+import { seededRandom } from '../../base/testing.js'
 import { raftpb } from '../../proto/index.js'
 import { connected, entries, message, snapshotMessage, until } from '../peer/testing.js'
 import { writeLong } from './stream-codecs.js'
@@ -11,7 +11,8 @@ import { FakeEtcd, startSwitched } from './testing.js'
 
 const { MessageType } = raftpb
 const ROUNDS = Number(process.env['FUZZ_ROUNDS'] ?? 200)
-const SEED = runSeed()
+/** Some of these are rare, so the test goes on after `ROUNDS` until it has seen each. */
+const STATUSES = [204, 400, 404, 405, 412, 500]
 const PATHS = ['/raft', '/raft/snapshot', '/raft/stream/message/2', '/raft/stream/msgapp/2', '/raft/probing', '/raft/x']
 const NAMES = [
   'X-Server-From',
@@ -23,8 +24,8 @@ const NAMES = [
 ]
 const VALUES = ['', '0', 'ffffffffffffffff', 'fffffffffffffffff', '3.7.1', '9.9.9', 'c1', ',', 'unix://nowhere:1', 'ü']
 
-t.test(`survives mutated requests and streams, SEED=${SEED}`, async (t) => {
-  const random = seededRandom(SEED)
+t.test('survives mutated requests and streams', async (t) => {
+  const random = seededRandom()
   const [member, friend, etcd] = [await startSwitched(1), await startSwitched(3), await FakeEtcd.start(2)]
   t.teardown(() => Promise.all([member.close(), friend.close(), etcd.close()]))
   member.network.setPeers(
@@ -47,7 +48,7 @@ t.test(`survives mutated requests and streams, SEED=${SEED}`, async (t) => {
       abort: async () => void ended++,
     }
   }
-  const pick = <T>(list: readonly T[]): T => list[random.below(list.length)]!
+  const { pick } = random
   const mutated = (bytes: Buffer): Buffer => {
     for (let k = random.below(4); k > 0 && bytes.length > 0; k--) bytes[random.below(bytes.length)] = random.below(256)
     return random.below(4) === 0 ? bytes.subarray(0, random.below(bytes.length + 1)) : bytes
@@ -62,7 +63,9 @@ t.test(`survives mutated requests and streams, SEED=${SEED}`, async (t) => {
   }
 
   const statuses = new Map<number, number>()
-  for (let i = 0; i < ROUNDS; i++) {
+  const hasSeenAll = (): boolean => STATUSES.every((status) => statuses.has(status))
+  let rounds = 0
+  for (; rounds < ROUNDS || (!hasSeenAll() && rounds < 20 * ROUNDS); rounds++) {
     const path = pick(PATHS)
     const headers = random.below(3) === 0 ? { [pick(NAMES)]: pick(VALUES) } : {}
     const asked = etcd.ask(member, pick(['GET', 'POST', 'POST']), path, headers, bodyFor(path))
@@ -74,10 +77,10 @@ t.test(`survives mutated requests and streams, SEED=${SEED}`, async (t) => {
     clearTimeout(hangUp)
     statuses.set(status, (statuses.get(status) ?? 0) + 1)
     etcd.babble(pick(['message', 'msgapp']), mutated(bodyFor('/raft/snapshot')))
-    friend.network.send([message(MessageType.MsgHeartbeat, friend, member, { commit: index(i) })])
+    friend.network.send([message(MessageType.MsgHeartbeat, friend, member, { commit: index(rounds) })])
   }
   const fromFriend = () => member.receiver.messages.filter(({ from }) => from === friend.id)
-  await until(() => fromFriend().length === ROUNDS)
+  await until(() => fromFriend().length === rounds)
   t.equal(friend.network.activeSinceMs(member.id), since, 'the other link is undisturbed')
   t.ok(
     member.receiver.messages.every(({ to, type }) => to === member.id && type !== MessageType.MsgHup && type < 19),
@@ -85,10 +88,7 @@ t.test(`survives mutated requests and streams, SEED=${SEED}`, async (t) => {
   )
   t.notOk(statuses.has(403), 'never sent')
   t.notOk(statuses.has(410), `${hexId(etcd.id)} was not removed`)
-  t.ok(
-    [204, 400, 404, 405, 412, 500].every((status) => statuses.has(status)),
-    JSON.stringify([...statuses]),
-  )
+  t.ok(hasSeenAll(), JSON.stringify([...statuses]))
   await until(() => begun === ended)
   t.ok(begun > 0)
   await until(() => etcd.isHeard('message') && etcd.isHeard('msgapp'))
