@@ -141,16 +141,22 @@ interface Missing {
 
 const DIGIT_BITS = 8
 const DIGITS = 1 << DIGIT_BITS
-const SORT_STEP = 16 * 1024
+const SORT_STEP = 8192
 
 /** Sorts by place with a radix sort, which is several times faster here than comparisons. */
 function* byPlaceSteps(pairs: number[], places: number[]): Steps<Missing> {
   const { length } = pairs
   let bits = 0
-  if (length > 1) for (const place of places) bits |= place ^ places[0]!
+  for (let n = 1; n < length; n++) {
+    bits |= places[n]! ^ places[0]!
+    if (n % SORT_STEP === 0) yield
+  }
   for (let shift = 0; shift < 32 && bits >>> shift > 0; shift += DIGIT_BITS) {
     const starts = new Uint32Array(DIGITS + 1)
-    for (const place of places) starts[((place >>> shift) % DIGITS) + 1]!++
+    for (let n = 0; n < length; n++) {
+      starts[((places[n]! >>> shift) % DIGITS) + 1]!++
+      if (n % SORT_STEP === SORT_STEP - 1) yield
+    }
     for (let digit = 1; digit < DIGITS; digit++) starts[digit]! += starts[digit - 1]!
     const sorted = { pairs: new Array<number>(length), places: new Array<number>(length) }
     for (let n = 0; n < length; n++) {

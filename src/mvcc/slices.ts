@@ -29,6 +29,8 @@ const SLICE_MS = 5
 const CROWDED_SLICE_MS = 0.5
 /** A task that has run for this long is a long one. */
 const SHORT_TASK_MS = 1
+/** First slices of this duration in all are carried into the next turn, which saves small requests a callback. */
+const UNNOTICED_MS = 0.25
 
 interface Task<T = unknown> {
   readonly steps: Steps<T>
@@ -95,7 +97,7 @@ export class SliceRunner {
       task,
       Math.min(SLICE_MS - this.#startsMs, this.#queued > 0 ? CROWDED_SLICE_MS : SLICE_MS),
     )
-    if (this.#startsMs === 0 && tookMs > 0) this.#clock.soon(this.#endTurn)
+    if (this.#startsMs <= UNNOTICED_MS && this.#startsMs + tookMs > UNNOTICED_MS) this.#clock.soon(this.#endTurn)
     this.#startsMs += tookMs
   }
 
