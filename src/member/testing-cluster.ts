@@ -16,6 +16,7 @@ import {
   noMetrics,
 } from '../env/index.js'
 import type { UnaryCall } from '../env/index.js'
+import { Restore } from '../mvcc/index.js'
 import type { raftpb } from '../proto/index.js'
 import { type FirstStart, startLog } from './state/bootstrap.js'
 import { type LoadOptions, type LoadedState, loadState } from './state/load-state.js'
@@ -60,6 +61,8 @@ export interface SimWorld {
   newFolders?(): BackendFolders
   /** Metrics of all members; undefined disables them. */
   readonly metrics?: LabelledMetrics
+  /** Limit of the cache of rows. */
+  readonly cacheBytes?: number
   /** Default: 1. */
   readonly learnersMax?: number
 }
@@ -145,7 +148,11 @@ export class SimCluster {
       onFatal: (error) => fatal.push(error),
     }
     const load = (from: ReceivedStore): Promise<LoadedState> => loadState(from.backend, options, from.restored)
-    const state = await this.drive(loadState(store?.backend ?? backend, options))
+    const first = store?.backend ?? backend
+    const { cacheBytes } = this.#world
+    const restored = cacheBytes === undefined ? undefined : new Restore(first, { logger, cacheBytes })
+    if (restored !== undefined) await this.drive(restored.scan())
+    const state = await this.drive(loadState(first, options, restored))
     const network = new ClusterNetwork(this, started.memberId)
     const random = this.#world.newRandom(this.#seed++)
     const member = new Member(

@@ -16,6 +16,8 @@ export interface LifeOptions {
   readonly thinkMsMax: number
   /** True when the process stalls now and then. */
   readonly stalls: boolean
+  /** Maximum time between two slices of an entry; 0: an entry is applied in one slice. */
+  readonly sliceGapMsMax: number
 }
 
 export interface RunOptions {
@@ -53,5 +55,6 @@ export const lifeOptions = (random: SeededRandom): LifeOptions => {
     clients: 1 + random.below(6),
     thinkMsMax: isSlow ? 1500 : random.pick([0, 5, 60]),
     stalls: random.chance(20),
+    sliceGapMsMax: random.pick([0, 0, 5, 100]),
   }
 }

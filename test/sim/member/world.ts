@@ -19,6 +19,7 @@ import {
 import { CommitFailed, Member, type MemberParts, loadState, startLog } from '#src/member/index.js'
 import { SilentNetwork } from '#src/member/testing.js'
 import { HandClock, quickClock } from '#src/env/testing.js'
+import type { Store } from '#src/mvcc/index.js'
 import { MemoryBackend, sweep } from '#src/mvcc/testing.js'
 import { etcdserverpb } from '#src/proto/index.js'
 import { checkRecovered } from '#src/server/storage-wiring.js'
@@ -65,6 +66,8 @@ export interface Counts {
   lostEntries: number
   /** Number of restarts with a backend ahead of the commit index in the log. */
   raisedCommits: number
+  /** Number of crashes while an entry was partly applied. */
+  partialEntries: number
   /** Number of leases that expired. */
   expired: number
 }
@@ -91,6 +94,7 @@ export class World {
     snapshots: 0,
     lostEntries: 0,
     raisedCommits: 0,
+    partialEntries: 0,
     expired: 0,
   }
   #nowMs = 0
@@ -130,7 +134,14 @@ export class World {
 
   /** Ends with a run without crashes: all work must finish, and the whole history must be consistent. */
   async #finish(): Promise<void> {
-    const options = { ...lifeOptions(this.#random), crashAt: undefined, clients: 0, stalls: false, lastsMs: 0 }
+    const options = {
+      ...lifeOptions(this.#random),
+      crashAt: undefined,
+      clients: 0,
+      stalls: false,
+      lastsMs: 0,
+      sliceGapMsMax: 0,
+    }
     const life = this.#start(options)
     const checksLeases = this.#random.chance(30)
     for (let i = 0; i < 1000 && !life.isOpen && !life.isOver; i++) await life.clock.advance(20)
@@ -180,6 +191,7 @@ export class World {
       onRows: () => life.member?.noteRows(),
       onFatal,
     })
+    if (options.sliceGapMsMax > 0) slowDown(state.store, life, () => 1 + random.below(options.sliceGapMsMax))
     const fs = slowFileSystem(this.#fs, clock, random, options.fileMsMax)
     const started = await startLog(this.#provider(life, fs), {
       kind: 'new',
@@ -428,6 +440,7 @@ export class World {
   #stop(life: Life): void {
     life.isOver = true
     this.counts.crashes++
+    if (life.isInEntry) this.counts.partialEntries++
     this.#nowMs = life.clock.monotonicMs() + this.#random.below(1000)
     this.#note(life.clock, `stops, ${life.open.size} calls open`)
     const { failure } = life
@@ -515,7 +528,25 @@ export class World {
 }
 
 /** One run of the process, from start to stop. */
+/** Makes each deletion of a range end its slice, and wait for some time. */
+function slowDown(store: Store, life: Life, gapMs: () => number): void {
+  const beginWrite = store.beginWrite.bind(store)
+  store.beginWrite = () => {
+    const txn = beginWrite()
+    const deleteSteps = txn.deleteSteps.bind(txn)
+    txn.deleteSteps = function* (...args) {
+      const deleted = yield* deleteSteps(...args)
+      life.isInEntry = txn.changeCount > 0
+      yield new Promise<void>((resolve) => life.clock.after(gapMs(), resolve))
+      life.isInEntry = false
+      return deleted
+    }
+    return txn
+  }
+}
+
 class Life {
+  isInEntry = false
   readonly clock: HandClock
   readonly open = new Set<Call>()
   member: Member | undefined

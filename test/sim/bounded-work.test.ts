@@ -1,0 +1,56 @@
+// The invariant of bounded work: whatever clients ask of a large store on a slow disk, no turn of the event loop does more
+// than a fixed amount of work (bounded/meter.ts), and leases can be renewed meanwhile.
+import t from 'tap'
+import { seededRandom, seedsToRun } from '#src/base/testing.js'
+import type { Work } from './bounded/meter.js'
+import { UNSLICED } from './bounded/unsliced.js'
+import { type Kind, World } from './bounded/world.js'
+
+t.setTimeout(0)
+
+/** Below one pass over the store (`SIZES` in bounded/world.ts): 60,000 keys of several items each, 8 MiB of large values. */
+const TURN_MAX: Work = { items: 40_000, bytes: 3 * 1024 * 1024, reads: 1 }
+/** Simulated time, on a machine that needs 5 µs for an item. */
+const RENEWAL_MS_MAX = 250
+
+const excessOf = ({ meter }: World): string[] =>
+  (['items', 'bytes', 'reads'] as const)
+    .filter((kind) => meter.worst[kind] > TURN_MAX[kind])
+    .map((kind) => `${meter.worst[kind]} ${kind} in one turn`)
+
+t.test('each kind of huge request', async (t) => {
+  const world = await World.open(seedsToRun(0, 1)[0]!)
+  for (const kind of Object.keys(world.requests) as Kind[]) {
+    Object.assign(world.meter.worst, { items: 0, bytes: 0, reads: 0 })
+    const renewalMs = await world.run(kind)
+    t.same(excessOf(world), [], `${kind}: ${JSON.stringify(world.meter.worst)}`)
+    t.ok(renewalMs < RENEWAL_MS_MAX, `longest renewal: ${Math.round(renewalMs)} ms`)
+  }
+  t.same(world.fatal, [])
+})
+
+t.test('random huge requests at the same time', async (t) => {
+  for (const seed of seedsToRun(0, 1)) {
+    const world = await World.open(seed)
+    const random = seededRandom(seed)
+    const kinds = Object.keys(world.requests) as Kind[]
+    // A watcher waits for the events of the keys, which a deletion or a compaction beside it would take away.
+    const isDestructive = (kind: Kind): boolean => /delete|revoke|compaction|history/.test(kind)
+    const [destructive, others] = [kinds.filter(isDestructive), kinds.filter((kind) => !isDestructive(kind))]
+    for (let round = 0; round < 3; round++) {
+      const chosen = [random.pick(others), random.pick(others), random.pick(destructive)]
+      await world.run(...new Set(chosen))
+      t.same(excessOf(world), [], `seed ${seed}: ${chosen.join(', ')}`)
+    }
+    t.same(world.fatal, [])
+  }
+})
+
+t.test('finds each slicing that is taken out', async (t) => {
+  for (const [name, [kind, plant]] of Object.entries(UNSLICED)) {
+    const world = await World.open(1)
+    const undo = plant()
+    await world.run(kind).finally(undo)
+    t.ok(excessOf(world).length > 0, `${name}: ${excessOf(world).join(', ')}`)
+  }
+})

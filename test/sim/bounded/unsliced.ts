@@ -1,0 +1,53 @@
+// Planted bugs that the test of bounded work must find: each takes one slicing out of the product.
+import { TxnExecutor } from '#src/apply/txn.js'
+import { Lessor } from '#src/lease/index.js'
+import { BackgroundRunner } from '#src/mvcc/background.js'
+import { BlockingReads } from '#src/mvcc/blocking-reads.js'
+import { type Steps, WatchHub } from '#src/mvcc/index.js'
+import { RangeRead } from '#src/mvcc/range-read.js'
+import { RevisionView } from '#src/mvcc/revision-view.js'
+import { WriteTxn } from '#src/mvcc/write-txn.js'
+import { replace } from './meter.js'
+import type { Kind } from './world.js'
+
+/** Waits where `steps` wait, and pauses nowhere else. */
+function* withoutPauses<T>(steps: Steps<T>): Steps<T> {
+  for (let step = steps.next(); ; step = steps.next()) {
+    if (step.done === true) return step.value
+    if (step.value !== undefined) yield step.value
+  }
+}
+
+const unsliced = (owner: object, name: string) => (): (() => void) =>
+  replace(
+    owner,
+    name,
+    (original) =>
+      function (...args) {
+        return withoutPauses(Reflect.apply(original, this, args) as Steps<unknown>)
+      },
+  )
+
+const withArgument = (owner: object, name: string, change: (first: never) => unknown) => (): (() => void) =>
+  replace(
+    owner,
+    name,
+    (original) =>
+      function (first) {
+        return Reflect.apply(original, this, [change(first)])
+      },
+  )
+
+/** The request that shows each bug, and a function that plants it and returns its removal. */
+export const UNSLICED: Readonly<Record<string, readonly [Kind, () => () => void]>> = {
+  'deletes a range at once': ['delete', unsliced(WriteTxn.prototype, 'deleteSteps')],
+  'deletes the keys of a lease at once': ['revoke', unsliced(TxnExecutor.prototype, 'deleteLeasedSteps')],
+  'compares a range at once': ['compare of versions', unsliced(RevisionView.prototype, 'everyStateSteps')],
+  'copies the keys of a lease at once': ['keys of a lease', unsliced(Lessor.prototype, 'keySteps')],
+  'lists the leases at once': ['list of leases', unsliced(Lessor.prototype, 'listSteps')],
+  'measures a range at once': ['read-only transaction', unsliced(RangeRead.prototype, 'countSteps')],
+  'ranks a range at once': ['best of a list', unsliced(RangeRead.prototype, 'selectSteps')],
+  'compacts at once': ['compaction', withArgument(BackgroundRunner.prototype, 'run', withoutPauses)],
+  'sends a huge revision at once': ['watched delete', withArgument(WatchHub.prototype, 'catchUp', () => Infinity)],
+  'reads cold rows with blocking calls': ['list', () => replace(BlockingReads.prototype, 'begin', () => () => 0)],
+}
