@@ -66,12 +66,10 @@ export class ApplyWatch implements ApplyObserver {
     )
   }
 
-  /** Time at which applying the newest request began, on the monotonic scale. */
-  get beganMs(): number {
-    return this.#beganMs
-  }
-
-  /** Like `beganMs` for the request that made `response`; 0 when later ones were applied while it was being read. */
+  /**
+   * Returns the monotonic time at which applying the request that made `response` began; 0 when later ones were applied
+   * while it was being read.
+   */
   beganMsOf(response: unknown): number {
     return response === this.#response ? this.#beganMs : 0
   }

@@ -59,6 +59,7 @@ export function memberOptions(config: ServerConfig, shares: Shares): MemberOptio
     downgradeCheckMs: config.downgradeCheckMs,
     watch: {
       fragmentBytes: config.maxRequestBytes + GRPC_OVERHEAD_BYTES,
+      backlogBytes: shares.watch_backlogs,
       progressIntervalMs: config.watchProgressNotifyMs,
     },
   }

@@ -51,6 +51,7 @@ export function meterMember(budget: MemoryBudget, member: Member, network: RaftN
   budget.meter('unflushed', () => store.pendingBytes + store.writingBytes)
   budget.meter('page_lists', () => store.aheadBytes)
   budget.meter('large_reads', () => member.largeReads.heldBytes)
+  budget.meter('watch_backlogs', () => member.watches.hub.backlogBytes)
   budget.meter('proposals', () => member.proposalBytes)
   budget.meter('raft_log', () => Math.min(member.logBytes, logMax))
   budget.meter('snapshots', () => Math.max(0, member.logBytes - logMax))

@@ -481,7 +481,7 @@ export class Server {
   #createInvoker(member: Member): Invoker {
     this.#traces = new TraceLines({
       ...this.#env,
-      applyBeganMs: () => this.#applies?.beganMs ?? 0,
+      applyBeganMs: (response) => this.#applies?.beganMsOf(response) ?? 0,
       readBeganMs: () => member.readBeganMs,
     })
     const invoker = createInvoker(this.#config, this.#env, {

@@ -16,7 +16,7 @@ const VALUE = Buffer.alloc(IS_FULL ? 4096 : 32_768, 'value')
 const KEYS = Math.ceil(STORE_BYTES / VALUE.length)
 const PUTS_PER_TXN = (256 * 1024) / VALUE.length
 const LOADERS = 8
-/** Bytes a second during the replacement. */
+/** Bytes a second when the replacement begins. */
 const WRITE_RATE = 1e6
 const WAIT_MS = IS_FULL ? 600_000 : 120_000
 
@@ -88,11 +88,13 @@ await t.test('members with little memory hold a large store and replace one of t
 
   const writer = { stops: false }
   const writing = (async () => {
-    while (!writer.stops)
-      await Promise.all([
-        write(leader, (next += PUTS_PER_TXN)),
-        delay((1000 * PUTS_PER_TXN * VALUE.length) / WRITE_RATE),
-      ])
+    const txnBytes = PUTS_PER_TXN * VALUE.length
+    for (let bytes = 0; !writer.stops; bytes += txnBytes) {
+      // The leader keeps a quarter of its limit for these writes. On a busy machine the transfer takes minutes, so the
+      // writer slows down on the way there.
+      const slowness = 16 ** ((8 * bytes) / LIMIT_BYTES)
+      await Promise.all([write(leader, (next += PUTS_PER_TXN)), delay((slowness * 1000 * txnBytes) / WRITE_RATE)])
+    }
   })()
   const [old, kept] = cluster.members.filter((member) => member !== leader) as [ClusterMember, ClusterMember]
   const replace = async (): Promise<ClusterMember> => {
