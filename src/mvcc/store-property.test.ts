@@ -9,7 +9,7 @@ import { OPEN_END } from './key-index.js'
 import { RangeQuery, SortOrder, SortTarget } from './range.js'
 import { Restore } from './restore.js'
 import { RowMemory } from './row-memory.js'
-import { finish } from './slices.js'
+import { awaitSteps, type Steps } from './slices.js'
 import type { Store } from './store.js'
 import { key, MemoryBackend, openStore, RowList, rangeOf, startRange, type RangeOutcome } from './testing.js'
 import { coldBackend } from './testing-cold.js'
@@ -33,6 +33,8 @@ class Run {
   backend = new MemoryBackend()
   clock = quickClock()
   store!: Store
+  /** True while reads may have to wait for the disk. */
+  isSlow = false
   leases = new Map<Key, LeaseId>()
   /** Batches collected and not yet in the backend, oldest first. */
   writing: { rows: readonly BackendRow[]; token: number; mark: Mark }[] = []
@@ -72,7 +74,8 @@ class Run {
       onLeasedKey: (name: Key, lease: LeaseId) => this.leases.set(name, lease),
       onFailure: (error: unknown) => (this.failure ??= error),
     }
-    const backend = this.chance(50) ? this.backend : this.onSlowDisk()
+    this.isSlow = this.chance(50)
+    const backend = this.isSlow ? this.onSlowDisk() : this.backend
     this.store = await openStore(backend, options, this.chance(50) ? await this.restore(backend) : undefined)
     this.store.onCommit({ onTxn: (_revision, changes) => this.published.push(...changes!) })
     this.clock.turns = 'hand'
@@ -145,7 +148,7 @@ class Run {
     return this.chance(70) ? NO_LEASE : leaseId(this.random.uint64())
   }
 
-  txn(): void {
+  async txn(): Promise<void> {
     const { model } = this
     const txn = this.store.beginWrite()
     const main = model.revision + 1
@@ -167,13 +170,11 @@ class Run {
         this.check(deleted.join() === expected.join(), `deleted ${deleted.join()}, not ${expected.join()}`)
         for (const gone of deleted) model.delete(main, sub++, gone)
       }
-      if (this.chance(40)) {
-        const query = this.query()
-        this.same(rangeOf(this.store, query), model.range(query, model.revision, model.revision), 'open transaction')
-      }
+      if (this.chance(40)) this.range()
+      if (this.chance(20)) await this.clock.turn()
       const name = this.name()
       const live = model.inRange(main, name, undefined)[0]
-      const kv = finish(txn.kvSteps(name))
+      const kv = await this.complete(txn.kvSteps(name))
       if (live === undefined) this.check(kv === undefined, 'no value inside the transaction')
       else this.sameBytes(kv, storedValue(live), 'value inside the transaction')
     }
@@ -186,6 +187,17 @@ class Run {
     const made = model.changes.slice(model.changes.length - sub)
     for (const [i, change] of changes.entries()) this.checkChange(change, made[i]!)
     this.counts.txns++
+  }
+
+  /** Runs `steps` to their end; background work goes on while they wait. */
+  async complete<T>(steps: Steps<T>): Promise<T> {
+    for (let step = steps.next(); ; step = steps.next()) {
+      if (step.done === true) return step.value
+      const wait = { isOver: step.value === undefined }
+      const over = step.value?.finally(() => (wait.isOver = true))
+      while (!wait.isOver) await this.clock.turn()
+      await over
+    }
   }
 
   checkChange(change: Change, expected: Model['changes'][number]): void {
@@ -236,7 +248,7 @@ class Run {
     }
     check((done) => startRange(this.store, query, done), 'range')
     check((done) => startRange(this.store, query, done, 1 + this.random.below(20_000)), 'encoded range')
-    this.same(rangeOf(this.store, query), expected, 'range in one go')
+    if (!this.isSlow) this.same(rangeOf(this.store, query), expected, 'range in one go')
     this.counts.ranges++
   }
 
@@ -268,7 +280,7 @@ class Run {
     this.counts.hashes++
   }
 
-  history(): void {
+  async history(): Promise<void> {
     const { model, store } = this
     const from = Math.max(model.compactRevision, 1) + this.random.below(4)
     if (from > model.revision) return
@@ -276,7 +288,8 @@ class Run {
     const reader = store.history(from, to)
     const got: Change[] = []
     for (let slice = reader.next(3); slice !== undefined; slice = reader.next(1 + this.random.below(5)))
-      got.push(...(slice as Change[]))
+      if (slice instanceof Promise) await this.complete(awaitSteps(slice))
+      else got.push(...(slice as Change[]))
     // At the compact revision itself, a change superseded within that revision may or may not remain.
     const isSure = ({ main }: { main: number }): boolean => main > model.compactRevision
     const expected = model.changes.filter(({ main }) => main >= from && main <= to)
@@ -387,10 +400,10 @@ class Run {
 
   async step(): Promise<void> {
     const dice = this.random.below(100)
-    if (dice < 35) this.txn()
+    if (dice < 35) await this.txn()
     else if (dice < 55) this.range()
     else if (dice < 60) this.hash()
-    else if (dice < 63) this.history()
+    else if (dice < 63) await this.history()
     else if (dice < 67) this.compact()
     else if (dice < 73) this.collect()
     else if (dice < 80) await this.write()
