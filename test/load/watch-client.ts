@@ -109,6 +109,8 @@ export class ClientStream {
   #closing = false
   /** Revision of the newest response to a progress request. */
   #progress = 0
+  /** Watchers whose id is freed and not created again yet. A progress notice says nothing about them. */
+  readonly #absent = new Set<ClientWatcher>()
   #inPieces: ClientWatcher | undefined
 
   constructor(client: GrpcClient, specs: readonly WatchSpec[]) {
@@ -202,12 +204,14 @@ export class ClientStream {
 
   #onCreated(watcher: ClientWatcher, revision: number): void {
     this.#created++
+    this.#absent.delete(watcher)
     if (watcher.from < 0) watcher.from = watcher.spec.startRevision === 0 ? revision + 1 : watcher.spec.startRevision
   }
 
   #onProgress(revision: number): void {
-    this.#progress = revision
-    for (const watcher of this.watchers) watcher.progress = Math.max(watcher.progress, revision)
+    if (this.#absent.size === 0) this.#progress = revision
+    for (const watcher of this.watchers)
+      if (!this.#absent.has(watcher)) watcher.progress = Math.max(watcher.progress, revision)
   }
 
   /** Continues like client libraries: frees the id and watches again from the compact revision. */
@@ -217,6 +221,7 @@ export class ClientStream {
     if (watcher === undefined) throw new Error(`watch ${id} cancelled: ${cancel_reason}`)
     // The response to our own cancellation.
     if (compactRevision === 0) {
+      this.#absent.add(watcher)
       this.#create(id, watcher.spec, watcher.gap?.compactRevision ?? 0)
       return
     }
