@@ -1,7 +1,7 @@
 // Connects the changes of the store with the calls that made them.
 //
-// An entry ends in one turn: the store reports its changes (`onTxn`), the state machine its response (`onResult`), and a
-// call that waits on this member is answered with that same response object, by which it claims the changes. A call
+// An entry ends in one turn: the store reports its changes (`onTxn`), the state machine its response (`onResult`), and
+// a call that waits on this member is answered with that same response object, by which it claims the changes. A call
 // whose response is still being read is found by the id of its proposal, and keeps the changes until it is answered.
 // Deletions that no call claims get a line from their log entry: the lease expired, the call came through another
 // member or timed out, or the entry is replayed after a crash.

@@ -63,7 +63,7 @@ export class FanOut {
     this.chores = new Chores(registry.limits.liveUnits, onWork)
   }
 
-  /** Sends everything up to the registry's revision. `changes` are those of that revision, if it is the only new one. */
+  /** Sends everything up to the registry's revision. `changes` are those of the only new revision. */
   advance(changes: readonly Change[] | undefined): void {
     if (this.#isInRounds) return
     const registry = this.#registry

@@ -1,7 +1,7 @@
 // Compares the hub with a simple model, the whole history filtered, over random writes, watchers, slow readers,
-// huge revisions, cold rows whose fetches end in any order, compactions and snapshots. Every watcher must receive exactly
-// its events, once, in order, in whole revisions; progress notices must never be early; the buffer of a slow reader must
-// stay bounded; and no byte or pin may be left at the end.
+// huge revisions, cold rows whose fetches end in any order, compactions and snapshots. Every watcher must receive
+// exactly its events, once, in order, in whole revisions; progress notices must never be early; the buffer of a slow
+// reader must stay bounded; and no byte or pin may be left at the end.
 import t from 'tap'
 import { seededRandom, seedsToRun } from '../../base/testing.js'
 import type { Random } from '../../env/index.js'
@@ -40,7 +40,8 @@ interface Expected {
   next: number
   compacted: boolean
   /**
-   * True when no compaction may cancel it or take its previous values: holds never end, it started at the newest revision or later, and its stream is never full.
+   * True when no compaction may cancel it or take its previous values: holds never end, it started
+   * at the newest revision or later, and its stream is never full.
    */
   immune: boolean
   pieces: Uint8Array[]

@@ -101,9 +101,9 @@ export class WatchHub {
   }
 
   /**
-   * Sends the changes of one committed transaction to their watchers, now or in later turns: all of revision `revision`,
-   * ordered by sub revision, at least one. They become frozen; undefined has them read from history. Call it in the turn
-   * that ended the transaction, for every revision in order, when the source already shows it.
+   * Sends the changes of one committed transaction to their watchers, now or in later turns: all of revision
+   * `revision`, ordered by sub revision, at least one. They become frozen; undefined has them read from history. Call
+   * it in the turn that ended the transaction, for every revision in order, when the source already shows it.
    */
   publish(revision: number, changes: readonly Change[] | undefined): void {
     const registry = this.#registry

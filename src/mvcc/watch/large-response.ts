@@ -160,6 +160,7 @@ class PartSource implements MessageSource {
     this.#events = events
     this.#part = part
     events.retain()
+    watcher.stream.largeCount++
     watcher.stream.unpulledBytes += this.sizeBytes
   }
 
@@ -170,6 +171,7 @@ class PartSource implements MessageSource {
 
   close(): void {
     this.#closed = true
+    this.#watcher.stream.largeCount--
     this.#watcher.stream.unpulledBytes -= this.#leftBytes
     if (this.#reader !== undefined) this.#events.host.backlog.bytes -= READER_BYTES
     this.#reader = undefined

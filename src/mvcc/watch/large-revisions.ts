@@ -13,6 +13,9 @@ import { LargeEvents, largeResponse } from './large-response.js'
 import type { Host } from './host.js'
 import { type Watcher, WatcherGroup, WatcherState } from './watcher.js'
 
+/** Large responses of a full stream beyond which its other watchers wait. */
+const QUEUED_RESPONSES_MAX = 4096
+
 interface Cohort {
   readonly watchers: Watcher[]
   readonly events: LargeEvents
@@ -142,7 +145,8 @@ export class LargeRevisions {
       if (watcher.state !== WatcherState.large) continue
       const { stream } = watcher
       // A large response holds no memory of its own, so it may follow another one. Waiting would mean measuring again.
-      if (header !== undefined && (parts.length === 0 || !stream.full || stream.unpulledBytes > 0)) {
+      const mayFollow = stream.largeCount > 0 && stream.largeCount < QUEUED_RESPONSES_MAX
+      if (header !== undefined && (parts.length === 0 || !stream.full || mayFollow)) {
         watcher.nextRevision++
         for (const part of parts) {
           if (!stream.closed) stream.sendLarge(watcher, largeResponse(header, watcher, events, part), part.count)

@@ -50,6 +50,7 @@ export class HubStream implements EventStream {
   readonly parked = new Set<Watcher>()
   syncedCount = 0
   unpulledBytes = 0
+  largeCount = 0
   readonly #host: StreamHost
   readonly #sink: WatchSink
   readonly #permission: WatchPermission | undefined

@@ -36,6 +36,8 @@ export interface EventStream {
   syncedCount: number
   /** Part of the sink's buffered bytes that large responses have not produced yet. */
   unpulledBytes: number
+  /** Number of its large responses that are not sent completely. */
+  largeCount: number
   sendEvents(watcher: Watcher, header: etcdserverpb.ResponseHeader, events: Uint8Array[]): void
   sendShared(watcher: Watcher, response: SharedWatchResponse): void
   sendLarge(watcher: Watcher, response: etcdserverpb.WatchResponse, count: number): void
