@@ -35,7 +35,7 @@ import { HeartbeatGaps } from './consensus/heartbeat-gaps.js'
 import { Leadership } from './consensus/leadership.js'
 import type { EntryReaders, LogRetention } from './consensus/log-retention.js'
 import { RaftDriver, type RaftObserver } from './consensus/raft-driver.js'
-import { startNode, startRetention } from './consensus/start-node.js'
+import { followerLogBytes, startNode, startRetention } from './consensus/start-node.js'
 import { AppliedWaits } from './inflight/applied-waits.js'
 import { Proposer } from './inflight/proposer.js'
 import { QuotaThrottle } from './inflight/quota-throttle.js'
@@ -124,6 +124,7 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
       clock,
       logger,
       observer: this,
+      logBytesMax: followerLogBytes(options.memory),
       heartbeats: new HeartbeatGaps({ ...options, clock, late: metrics.lateHeartbeats }),
     }))
     const barrier = (this.barrier = new ReadBarrier({

@@ -24,6 +24,8 @@ const BIG_LEASE = 1n as LeaseId
 const SHORT_LEASE = 2n as LeaseId
 const ALL = { key: 'k/', rangeEnd: 'k0' }
 
+const MEMORY = { proposalBytes: 50_000, logBytes: 50_000, heldLogBytes: 1e6 }
+
 const ENTRIES = {
   delete: () => request.delete({ ...ALL, prevKv: true }),
   revoke: () => request.revoke(BIG_LEASE),
@@ -60,7 +62,7 @@ class Scene {
     const newFolders = (): SimFolders => new SimFolders(new SimFileSystem({ random }), { clock: quickClock(), random })
     this.cluster = new SimCluster(
       { serve: peerQueryService, newBackend: () => new MemoryBackend(), newRandom: seededRandom, newFolders },
-      { snapshot: { everyEntries: 10, everyBytes: 1e9, catchUpEntries: 5 } },
+      { snapshot: { everyEntries: 10, everyBytes: 1e9, catchUpEntries: 5 }, memory: MEMORY },
     )
   }
 
@@ -242,6 +244,15 @@ const FAULTS: Record<string, (t: Test, scene: Scene, entry: keyof typeof ENTRIES
     await cluster.clock.until(() => member.isLeader)
     t.notOk(state.lessor.primary, 'it ends no lease before it has applied the earlier terms')
     cluster.heal()
+  },
+
+  async 'a follower takes no more entries than fit its memory'(t, scene, entry) {
+    const { cluster } = scene
+    await scene.hold(cluster.followers[0]!, entry)
+    const value = 'v'.repeat(20_000)
+    for (let i = 0; i < 30; i++) t.equal(await scene.write(cluster.leader!, request.put({ key: 'large', value })), 'ok')
+    const { logBytes } = scene.held.member
+    t.ok(logBytes < MEMORY.logBytes + 3 * MEMORY.proposalBytes + 2 * value.length, `${logBytes} bytes`)
   },
 
   async 'a snapshot of the leader waits for the end of the entry'(t, scene, entry) {

@@ -51,6 +51,7 @@ export class RaftDriver {
   readonly #logger: Logger
   readonly #observer: RaftObserver
   readonly #heartbeats: HeartbeatGaps
+  readonly #logBytesMax: number
   #feedTimer: Timer | undefined
   #pumping = false
   #continueScheduled = false
@@ -69,6 +70,8 @@ export class RaftDriver {
     logger: Logger
     observer: RaftObserver
     heartbeats: HeartbeatGaps
+    /** Size of the entries in memory beyond which a follower takes no more until it has applied some. */
+    logBytesMax?: number
   }) {
     this.#node = options.node
     this.#log = options.log
@@ -77,6 +80,7 @@ export class RaftDriver {
     this.#logger = options.logger
     this.#observer = options.observer
     this.#heartbeats = options.heartbeats
+    this.#logBytesMax = options.logBytesMax ?? Infinity
     this.commitTimes = new CommitTimes(options.clock)
   }
 
@@ -99,12 +103,19 @@ export class RaftDriver {
   step(messages: readonly raftpb.Message[]): void {
     if (this.#stopped) return
     try {
-      for (const message of messages) this.#node.step(message)
+      for (const message of messages) if (!this.#hasNoRoomFor(message)) this.#node.step(message)
     } catch (error) {
       this.fail(error)
       return
     }
     this.pump()
+  }
+
+  /** A follower that applies more slowly than its leader drops entries, which consensus takes for a lost message. */
+  #hasNoRoomFor({ type, entries }: raftpb.Message): boolean {
+    const node = this.#node
+    if (type !== raftpb.MessageType.MsgApp || node.logBytes <= this.#logBytesMax) return false
+    return entries.length > 0 && node.applied < node.committed
   }
 
   /** A message to `id` was lost. */

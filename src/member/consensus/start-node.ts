@@ -24,6 +24,10 @@ export interface LogMemory {
 
 const UNLIMITED: LogMemory = { proposalBytes: Infinity, logBytes: Infinity, heldLogBytes: Infinity }
 
+/** Returns the size of all entries that a follower may hold: the applied ones, and what its leader may have uncommitted. */
+export const followerLogBytes = ({ logBytes, proposalBytes } = UNLIMITED): number =>
+  logBytes + PROPOSERS * proposalBytes
+
 interface Recovered {
   readonly started: Started
   readonly applied: AppliedPoint
