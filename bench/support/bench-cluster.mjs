@@ -21,9 +21,10 @@ export class BenchCluster {
     return this.#servers
   }
 
-  async start() {
+  /** `moreFlags` override those of the constructor, for this start only. */
+  async start(moreFlags = []) {
     const members = await Promise.all(this.#servers.map((server) => server.member()))
-    await Promise.all(this.#servers.map((server) => server.start(members.join())))
+    await Promise.all(this.#servers.map((server) => server.start(members.join(), moreFlags)))
   }
 
   async stop() {

@@ -75,7 +75,7 @@ export class BenchServer {
   }
 
   /** Milliseconds from the start of the process to the first successful linearizable read. */
-  async start(initialCluster) {
+  async start(initialCluster, moreFlags = []) {
     this.port ||= await freePort()
     this.#metricsPort ||= await freePort()
     const cluster = initialCluster ?? (await this.member())
@@ -91,6 +91,7 @@ export class BenchServer {
       ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer, '--initial-cluster', cluster],
       ...['--listen-metrics-urls', `http://127.0.0.1:${this.#metricsPort}`],
       ...this.#flags,
+      ...moreFlags,
     ])
     const tookMs = await this.#ready(startedMs)
     if (!this.#hasProxy) return tookMs

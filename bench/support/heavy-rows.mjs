@@ -77,8 +77,8 @@ function coldRevocation(keys) {
     title: `end of a lease with ${text(keys)} keys, a \`prev_kv\` watcher, cold disk`,
     notForEtcd:
       'The cold disk is not played for etcd: it reads through a memory map, which this benchmark cannot slow down.',
-    // Frequent snapshots keep the values out of the log that a restart applies again.
-    quorateFlags: ['--snapshot-count=20', '--log-level=info'],
+    // Frequent snapshots during the load keep the values out of the log that a restart applies again.
+    quorateFlags: ['--snapshot-count=20'],
     nodeFlags: ['--require', fileURLToPath(new URL('slow-disk.cjs', import.meta.url))],
     load: async (site) => {
       await grant(site)
@@ -89,7 +89,7 @@ function coldRevocation(keys) {
       )
       // A restart empties the members' own caches. They read all values once after it.
       await site.cluster.stop()
-      await site.cluster.start()
+      await site.cluster.start(['--snapshot-count=10000', '--log-level=info'])
       for (const server of site.cluster.servers) await logged(server, /checked all values/)
     },
     prepare: async (site) => {
