@@ -17,7 +17,7 @@ import type {
   Status,
 } from '../env/index.js'
 import type { Lessor } from '../lease/index.js'
-import type { Store } from '../mvcc/index.js'
+import type { Steps, Store } from '../mvcc/index.js'
 import type { etcdserverpb, raftpb } from '../proto/index.js'
 import type { ApplyObserver } from './api.js'
 import type { LogMemory } from './consensus/start-node.js'
@@ -114,8 +114,8 @@ export interface MemberParts {
   readonly versionMark?: VersionMark | undefined
   /** Wraps a defragmentation; must call `run` once. */
   readonly aroundDefragment?: (run: () => Promise<void>) => Promise<void>
-  /** Returns the status that refuses a client's write for lack of memory; undefined admits it. */
-  readonly admit?: ((request: etcdserverpb.InternalRaftRequest) => Status | undefined) | undefined
+  /** Returns a check that may refuse a client's write for lack of memory; undefined admits it at once. */
+  readonly admit?: ((request: etcdserverpb.InternalRaftRequest) => Steps<Status | undefined> | undefined) | undefined
   readonly applyObserver?: ApplyObserver
   /** Called after linearizable readers waited long. */
   readonly onLongBarrier?: ((barrier: LongBarrier) => void) | undefined

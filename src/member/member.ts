@@ -5,7 +5,7 @@ import { type AppliedPoint, type ApplyOutcome, NEWEST_RELEASE, type StateMachine
 import { type ClusterId, type Index, type MemberId, NO_MEMBER, type Term } from '../base/index.js'
 import { type Caller, Code, MEMBER, type SnapshotReceipt, type Status, type Timer, noJournal } from '../env/index.js'
 import { bodyOf, costOf, errors, etcdserverpb, type raftpb, requestKindOf } from '../proto/index.js'
-import { SliceRunner, type WatchSink } from '../mvcc/index.js'
+import { SliceRunner, type Steps, type WatchSink } from '../mvcc/index.js'
 import type { PeerStatus } from '../raft/index.js'
 import { AccountCalls } from './accounts.js'
 import type {
@@ -62,6 +62,8 @@ export class Member implements MemberApi {
   readonly #barrier: ReadBarrier
   readonly #reads: Reads
   readonly #txnRanges: TxnRanges
+  /** Runs the long checks before a proposal. */
+  readonly #checks: SliceRunner
   readonly #hashes: Hashes
   readonly #leaseKeeper: LeaseKeeper
   readonly #ticks: TickSource
@@ -106,9 +108,10 @@ export class Member implements MemberApi {
       requestTimeoutMs,
     })
     this.#reads = new Reads({ ...parts, permissions, largeReadBytes: options.largeReadBytes })
+    this.#checks = new SliceRunner(clock, (cause) => parts.onFatal(new Error('a check of a request failed', { cause })))
     this.#txnRanges = new TxnRanges({
       ...{ ...parts, permissions, barrier, reads: this.#reads },
-      runner: new SliceRunner(clock, (cause) => parts.onFatal(new Error('a check of permissions failed', { cause }))),
+      runner: this.#checks,
       submit: (request, caller, waiter) => proposer.submit(request, caller, waiter),
     })
     this.#hashes = new Hashes({ ...parts, committer })
@@ -208,9 +211,25 @@ export class Member implements MemberApi {
   propose(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
     const refusal = this.parts.accounts.enabled ? this.#refusalOf(request, caller) : undefined
     if (refusal !== undefined) return waiter.onFailed(refusal)
-    const noMemory = this.parts.admit?.(request)
-    // That refusal reveals whether a key exists, so a missing permission goes first.
-    if (noMemory !== undefined) return waiter.onFailed(this.check(bodyOf(request)!, caller) ?? noMemory)
+    const admission = this.parts.admit?.(request)
+    if (admission === undefined) this.#submit(request, caller, waiter)
+    else this.#submitAfter(admission, request, caller, waiter)
+  }
+
+  #submitAfter(
+    admission: Steps<Status | undefined>,
+    request: etcdserverpb.InternalRaftRequest,
+    caller: Caller,
+    waiter: ProposalWaiter,
+  ): void {
+    this.#checks.run(admission, (noMemory) => {
+      if (noMemory === undefined) this.#submit(request, caller, waiter)
+      // The refusal reveals whether a key exists, so a missing permission goes first.
+      else waiter.onFailed(this.check(bodyOf(request)!, caller) ?? noMemory)
+    })
+  }
+
+  #submit(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
     if (this.committedIndex - this.#machine.appliedIndex > BACKLOG_MAX) return waiter.onFailed(errors.tooManyRequests)
     if (mayRead(request)) waiter = new ResponseCompletion(this.#reads, waiter)
     if (request.txn !== undefined && this.#needsCheck(request.txn))

@@ -1,6 +1,7 @@
 import t from 'tap'
-import { Code } from '../env/index.js'
+import { Code, type Status } from '../env/index.js'
 import { MetricsRegistry } from '../http/index.js'
+import { finish } from '../mvcc/index.js'
 import { etcdserverpb as pb } from '../proto/index.js'
 import { IndexLimit } from './index-limit.js'
 import { bytes, make, recordingLogger } from './testing.js'
@@ -20,6 +21,11 @@ const REQUESTS: Record<string, Partial<pb.InternalRaftRequest>> = {
   compact: { compaction: new pb.CompactionRequest() },
 }
 
+const decide = (limit: IndexLimit, request: pb.InternalRaftRequest): Status | undefined => {
+  const steps = limit.admit(request)
+  return steps && finish(steps)
+}
+
 const open = () => {
   const size = { bytes: 0, heapBytes: 0 }
   const { logger, lines } = recordingLogger()
@@ -27,11 +33,15 @@ const open = () => {
     bytesMax: { bytes: 100 * MIB, heapBytes: 70 * MIB },
     size: () => size,
     liveKeys: () => 600_000,
-    count: (key, end) => (end === undefined ? Number(key === 'old') : Number(key)),
+    *countSteps(key, end) {
+      if (end === undefined) return Number(key === 'old')
+      for (let left = Number(key); left > 0; left -= 1000) yield
+      return Number(key)
+    },
     logger,
     metrics: new MetricsRegistry(new Map()),
   })
-  const refusalOf = (name: string) => limit.refusalOf(make(pb.InternalRaftRequest, REQUESTS[name]))
+  const refusalOf = (name: string) => decide(limit, make(pb.InternalRaftRequest, REQUESTS[name]))
   const refusedAt = (mib: number, heapMib = 0): string[] => {
     Object.assign(size, { bytes: mib * MIB, heapBytes: heapMib * MIB })
     limit.check()
@@ -65,7 +75,7 @@ void t.test("names V8's heap when that is the limit", async (t) => {
 void t.test('refuses a deletion whose tombstones would not fit, but never a small one', async (t) => {
   const { limit, refusedAt } = open()
   const deleteOf = (keys: number) => make(pb.DeleteRangeRequest, { key: bytes(String(keys)), rangeEnd: bytes('z') })
-  const refusalOf = (request: Partial<pb.InternalRaftRequest>) => limit.refusalOf(make(pb.InternalRaftRequest, request))
+  const refusalOf = (request: Partial<pb.InternalRaftRequest>) => decide(limit, make(pb.InternalRaftRequest, request))
   refusedAt(70)
   t.equal(refusalOf({ deleteRange: deleteOf(600_000) }), undefined)
   refusedAt(95)
@@ -73,6 +83,8 @@ void t.test('refuses a deletion whose tombstones would not fit, but never a smal
   const half = make(pb.RequestOp, { requestDeleteRange: deleteOf(300_000) })
   t.equal(refusalOf({ txn: make(pb.TxnRequest, { success: [half] }) }), undefined)
   t.equal(refusalOf({ txn: make(pb.TxnRequest, { success: [half, half] }) })?.code, Code.resourceExhausted)
+  const pauses = [...limit.admit(make(pb.InternalRaftRequest, { deleteRange: deleteOf(600_000) }))!]
+  t.ok(pauses.length >= 600, 'the count pauses where the index does')
   refusedAt(500)
   t.equal(refusalOf({ deleteRange: deleteOf(20_000) }), undefined)
 })

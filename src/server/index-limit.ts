@@ -6,7 +6,7 @@
 
 import { type Key, keyOf } from '../base/index.js'
 import { Code, type LabelledMetrics, type Logger, type Status } from '../env/index.js'
-import { DELETED_KEY_BYTES, type IndexSize, rangeEnd } from '../mvcc/index.js'
+import { DELETED_KEY_BYTES, type IndexSize, type Steps, rangeEnd } from '../mvcc/index.js'
 import type { etcdserverpb } from '../proto/index.js'
 import { mib } from './memory-budget.js'
 
@@ -37,7 +37,7 @@ export interface IndexLimitOptions {
   readonly size: () => IndexSize
   readonly liveKeys: () => number
   /** Counts the live keys of [key, end), or `key` alone. */
-  readonly count: (key: Key, end?: Key) => number
+  readonly countSteps: (key: Key, end?: Key) => Steps<number>
   readonly logger: Logger
   readonly metrics: LabelledMetrics
 }
@@ -90,28 +90,34 @@ export class IndexLimit {
     else logger[this.#stage === WARNING ? 'warn' : 'error'](LOG_LINES[this.#stage]!, { ...fields, remedy })
   }
 
-  /** Returns the status that refuses a client's request; undefined admits it. */
-  readonly refusalOf = (request: etcdserverpb.InternalRaftRequest): Status | undefined => {
-    if (this.#refusal === undefined && this.#deletable === Infinity) return undefined
-    const refusal = this.#growthRefusal(request) ?? this.#deletionRefusal(request)
+  /** Returns the check of a client's request, which ends with its refusal or undefined. Undefined: no check is needed. */
+  readonly admit = (request: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> | undefined =>
+    this.#refusal === undefined && this.#deletable === Infinity ? undefined : this.#checkSteps(request);
+
+  *#checkSteps(request: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> {
+    const refusal = (yield* this.#growthSteps(request)) ?? (yield* this.#deletionSteps(request))
     if (refusal !== undefined) this.#refused++
     return refusal
   }
 
-  #growthRefusal({ put, txn, leaseGrant }: etcdserverpb.InternalRaftRequest): Status | undefined {
+  *#growthSteps({ put, txn, leaseGrant }: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> {
     if (this.#refusal === undefined) return undefined
     if (leaseGrant !== undefined) return this.#stage === NO_PUTS ? this.#refusal : undefined
-    const grows = (each: etcdserverpb.PutRequest | undefined): boolean =>
-      each !== undefined && (this.#stage === NO_PUTS || this.#options.count(keyOf(each.key)) === 0)
-    return grows(put) || operationsOf(txn).some((op) => grows(op.requestPut)) ? this.#refusal : undefined
+    for (const each of [put, ...operationsOf(txn).map((op) => op.requestPut)]) {
+      if (each === undefined) continue
+      if (this.#stage === NO_PUTS || (yield* this.#options.countSteps(keyOf(each.key))) === 0) return this.#refusal
+      yield
+    }
+    return undefined
   }
 
-  #deletionRefusal({ deleteRange, txn }: etcdserverpb.InternalRaftRequest): Status | undefined {
+  *#deletionSteps({ deleteRange, txn }: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> {
     if (this.#deletable === Infinity) return undefined
     let keys = 0
     for (const each of [deleteRange, ...operationsOf(txn).map((op) => op.requestDeleteRange)]) {
       if (each === undefined || each.rangeEnd.length === 0) continue
-      keys += this.#options.count(keyOf(each.key), rangeEnd(each.rangeEnd))
+      keys += yield* this.#options.countSteps(keyOf(each.key), rangeEnd(each.rangeEnd))
+      yield
       if (keys <= this.#deletable) continue
       const cause = `no memory to delete ${keys} keys at once: deleted keys stay in the key index until a compaction`
       const message = `etcdserver: ${cause}; delete at most ${this.#deletable} keys, compact, and repeat`

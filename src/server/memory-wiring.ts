@@ -33,7 +33,7 @@ export function limitIndex(
     bytesMax: { bytes: memory.shares.key_index, heapBytes: memory.indexHeapBytes },
     size: () => indexes.size(),
     liveKeys: () => store.liveKeys,
-    count: (key, end) => indexes.count(key, end, store.revision),
+    countSteps: (key, end) => indexes.countSteps(key, end, store.revision),
     logger,
     metrics,
   })
@@ -42,7 +42,7 @@ export function limitIndex(
   limit.check()
   const timer = clock.every(INDEX_CHECK_MS, () => limit.check())
   closers.push(async () => timer.cancel())
-  return limit.refusalOf
+  return limit.admit
 }
 
 export function meterMember(budget: MemoryBudget, member: Member, network: RaftNetwork): void {

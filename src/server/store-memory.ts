@@ -4,7 +4,16 @@
 import type { Key } from '../base/index.js'
 import type { Backend, Logger } from '../env/index.js'
 import type { IndexBuilder } from '../member/index.js'
-import { type IndexSize, type LeaseCounts, Restore, RowMemory, indexSize, nextKey, outlinesOf } from '../mvcc/index.js'
+import {
+  type IndexSize,
+  type LeaseCounts,
+  Restore,
+  RowMemory,
+  type Steps,
+  indexSize,
+  nextKey,
+  outlinesOf,
+} from '../mvcc/index.js'
 import { type MemoryBudget, NODE_BYTES, mib } from './memory-budget.js'
 import { StartFailed } from './start-failed.js'
 
@@ -37,10 +46,9 @@ export class StoreMemory implements IndexBuilder {
     return sizeOf(this.#current, this.#leases)
   }
 
-  /** Counts the keys of [key, end), or `key` alone, at a revision. Visits leaves, and keys only in changed leaves. */
-  count(key: Key, end: Key | undefined, revision: number): number {
-    const steps = this.#current!.index.countSteps(key, end ?? nextKey(key), revision)
-    for (let step = steps.next(); ; step = steps.next()) if (step.done === true) return step.value
+  /** Counts the keys of [key, end), or `key` alone, at a revision. */
+  countSteps(key: Key, end: Key | undefined, revision: number): Steps<number> {
+    return this.#current!.index.countSteps(key, end ?? nextKey(key), revision)
   }
 
   /** Makes `restored` the index in use. */

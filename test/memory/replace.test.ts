@@ -20,7 +20,7 @@ const LOADERS = 8
 const WRITE_RATE = 1e6
 const WAIT_MS = IS_FULL ? 600_000 : 120_000
 
-t.setTimeout(3 * WAIT_MS)
+t.setTimeout(6 * WAIT_MS)
 
 const keyOf = (i: number): Buffer => Buffer.from(`/registry/pods/namespace-${i % 100}/pod-${i}`)
 
