@@ -445,6 +445,28 @@ t.test('a stalled client holds back a compaction, a snapshot and the end for a l
   await fails(await world.stalled(), store.close(), 0, errors.stopped)
 })
 
+t.test('previous values outlast a compaction at the revision that deleted them', async (t) => {
+  const world = await (await new World(1).open(10_000_000)).fill(30, 10_000)
+  const { store, backend, clock, reads } = world
+  const before = world.range(all())
+  await world.until(() => before.isOver)
+  const txn = store.beginWrite()
+  finish(txn.deleteSteps(key('k'), key('l'), () => undefined))
+  const query = Object.assign(rangeQuery(all()), { revision: txn.end(), subLimit: 0 })
+  const [into, client] = [make(pb.RangeResponse, { header: headerAt(store.revision - 1) }), new Client()]
+  reads.complete<pb.RangeResponse>(into, [{ query, into }], client)
+  store.compact(store.revision)
+  for (let i = 0; i < 50; i++) {
+    clock.tick(10)
+    await commit(store, backend)
+    await world.turn()
+  }
+  t.ok(store.isCompacting)
+  world.clients.add(client)
+  await world.until(() => client.isOver)
+  t.ok(Buffer.concat(client.pieces).equals(Buffer.concat(before.pieces)))
+})
+
 t.test('lazy pairs are cut into messages between pairs', async (t) => {
   const world = await new World(1).open(10_000_000)
   for (let i = 0; i < 60; i++) world.put(`k${i}`, Buffer.alloc(world.random.pick([0, 100, 20_000, 300_000]), i))
