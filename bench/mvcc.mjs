@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { OPEN_END, RangeQuery, Store } from '../dist/mvcc/index.js'
-import { startRange } from '../dist/mvcc/testing.js'
+import { deleteRange, startRange } from '../dist/mvcc/testing.js'
 import { openStoreIn } from '../dist-test/test/support/disk-store.js'
 import { folderBytes } from './support/bench-server.mjs'
 
@@ -225,7 +225,7 @@ say('files', Math.round(folderBytes(path) / 1e6), 'MB')
 {
   const txn = store.beginWrite()
   started = performance.now()
-  const { length } = txn.deleteRange(keyAt(0), keyAt(0).slice(0, -8) + '4')
+  const { length } = deleteRange(txn, keyAt(0), keyAt(0).slice(0, -8) + '4')
   txn.end()
   say(`delete ${length} keys in one go`, Math.round(performance.now() - started), 'ms')
   await commit()

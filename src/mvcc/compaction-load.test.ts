@@ -302,7 +302,7 @@ t.test('a pass and a hash are right between the slices of an open transaction', 
     const txn = store.beginWrite()
     for (let i = 0; i < 400; i++) {
       if (i % 3 === 0) txn.put(key(`k${i}`), Buffer.alloc(100), NO_LEASE)
-      else txn.deleteRange(key(`k${i}`), undefined)
+      else txn.deleteKey(key(`k${i}`))
       if (isSliced) await rig.turn()
     }
     t.equal(store.isCompacting, !isSliced)

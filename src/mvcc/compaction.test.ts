@@ -16,7 +16,7 @@ const put = (store: Store, name: string, text = name): void => {
 }
 const del = (store: Store, name: string): void => {
   const txn = store.beginWrite()
-  txn.deleteRange(key(name), undefined)
+  txn.deleteKey(key(name))
   txn.end()
 }
 const names = (store: Store): string => {

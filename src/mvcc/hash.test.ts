@@ -13,7 +13,7 @@ const put = (store: Store, name: string, text: string): void => {
 
 const del = (store: Store, name: string): void => {
   const txn = store.beginWrite()
-  txn.deleteRange(key(name), undefined)
+  txn.deleteKey(key(name))
   txn.end()
 }
 
@@ -82,7 +82,7 @@ t.test('a put that etcd loses in a compaction stays readable, but is in no hash 
   put(store, 'a', '1')
   put(store, 'k', '1')
   const txn = store.beginWrite()
-  txn.deleteRange(key('k'), undefined)
+  txn.deleteKey(key('k'))
   txn.put(key('k'), value('2'), NO_LEASE)
   txn.end()
   await sweep(store, backend, store.compact(4).swept)
@@ -110,7 +110,7 @@ t.test('notes what a compaction of an earlier release has lost', async (t) => {
   const store = await openStore(backend)
   const txn = store.beginWrite()
   txn.put(key('a'), value('1'), NO_LEASE)
-  txn.deleteRange(key('a'), undefined)
+  txn.deleteKey(key('a'))
   txn.put(key('a'), value('2'), NO_LEASE)
   txn.end()
   await sweep(store, backend, store.compact(2).swept)

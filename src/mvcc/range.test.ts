@@ -5,7 +5,7 @@ import { KeyValueView } from '../proto/index.js'
 import { nextKey, OPEN_END, rangeEnd } from './key-index.js'
 import { RangeQuery, SortOrder, SortTarget } from './range.js'
 import type { Store } from './store.js'
-import { commit, key, MemoryBackend, openStore, sweep, value, rangeOf, startRange } from './testing.js'
+import { deleteRange, commit, key, MemoryBackend, openStore, sweep, value, rangeOf, startRange } from './testing.js'
 import { quickClock } from '../env/testing.js'
 
 const put = (store: Store, name: string, text: string, lease = NO_LEASE): void => {
@@ -157,7 +157,7 @@ t.test('a long read takes many turns and sees one revision, through writes, comm
     if (turns % 2 === 0) put(store, manyKey(turns % MANY), 'new')
     if (turns % 50 === 0) {
       const txn = store.beginWrite()
-      txn.deleteRange(key(manyKey((turns * 31) % MANY)), key(manyKey(((turns * 31) % MANY) + 20)))
+      deleteRange(txn, key(manyKey((turns * 31) % MANY)), key(manyKey(((turns * 31) % MANY) + 20)))
       txn.end()
     }
     if (turns % 100 === 0 && store.compact(store.revision).kind === 'ok') compactions++
@@ -318,7 +318,7 @@ t.test('pages show writes between them, or the requested revision', async (t) =>
       for (let i = 0; i < 200; i++) put(store, manyKey((turn * 600 + i) % MANY), 'run')
       put(store, `${manyKey((turn * 330) % MANY)}/more`, 'between')
       const txn = store.beginWrite()
-      txn.deleteRange(key(manyKey((turn * 420) % MANY)), key(manyKey(((turn * 420) % MANY) + 40)))
+      deleteRange(txn, key(manyKey((turn * 420) % MANY)), key(manyKey(((turn * 420) % MANY) + 40)))
       txn.end()
       if (turn % 3 === 0) await commit(store, backend)
     })

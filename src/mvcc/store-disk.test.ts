@@ -13,7 +13,7 @@ import { OPEN_END } from './key-index.js'
 import { outlineOf } from './outline.js'
 import { RangeQuery } from './range.js'
 import type { Store } from './store.js'
-import { commit, key, MemoryBackend, openStore, sweep, rangeOf } from './testing.js'
+import { deleteRange, commit, key, MemoryBackend, openStore, sweep, rangeOf } from './testing.js'
 
 const ROUNDS = 6
 
@@ -31,7 +31,7 @@ const play = async (store: Store, backend: Backend, round: number): Promise<void
           Buffer.alloc(size, random.below(256)),
           random.below(3) === 0 ? leaseId(random.uint64()) : NO_LEASE,
         )
-      } else txn.deleteRange(name, random.below(20) === 0 ? key(`${name}5`) : undefined)
+      } else deleteRange(txn, name, random.below(20) === 0 ? key(`${name}5`) : undefined)
     }
     txn.end()
     if (i % 100 === 0) await commit(store, backend)

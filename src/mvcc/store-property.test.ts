@@ -11,7 +11,7 @@ import { Restore } from './restore.js'
 import { RowMemory } from './row-memory.js'
 import { awaitSteps, type Steps } from './slices.js'
 import type { Store } from './store.js'
-import { key, MemoryBackend, openStore, RowList, rangeOf, startRange, type RangeOutcome } from './testing.js'
+import { deleteRange, key, MemoryBackend, openStore, RowList, rangeOf, startRange, type RangeOutcome } from './testing.js'
 import { coldBackend } from './testing-cold.js'
 import { quickClock } from '../env/testing.js'
 import { Model, storedValue } from './testing-model.js'
@@ -166,7 +166,7 @@ class Run {
         const name = this.name()
         const end = this.end()
         const expected = model.inRange(main, name, end).map((change) => change.key)
-        const deleted = txn.deleteRange(name, end)
+        const deleted = deleteRange(txn, name, end)
         this.check(deleted.join() === expected.join(), `deleted ${deleted.join()}, not ${expected.join()}`)
         for (const gone of deleted) model.delete(main, sub++, gone)
       }

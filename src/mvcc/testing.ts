@@ -21,6 +21,7 @@ import type { Restore } from './restore.js'
 import { RowMemory } from './row-memory.js'
 import { finish, type Steps } from './slices.js'
 import { Store, type StoreOptions } from './store.js'
+import type { WriteTxn } from './write-txn.js'
 
 /** Rows by bucket and latin1 key. Keeps every written batch, so that a crash can return to any of them. */
 export class MemoryBackend implements Backend {
@@ -109,6 +110,13 @@ export class RowList implements RowSink {
 
 export const key = (text: string): Key => text as Key
 export const value = (text: string): Uint8Array => Buffer.from(text, 'latin1')
+
+/** Deletes a range without a pause, and returns the deleted keys. */
+export function deleteRange(txn: WriteTxn, from: Key, end: Key | undefined): Key[] {
+  const keys: Key[] = []
+  finish(txn.deleteSteps(from, end, (deleted) => keys.push(deleted)))
+  return keys
+}
 
 export const openStore = (
   backend: Backend,

@@ -6,7 +6,7 @@ import { Change } from './change.js'
 import { type KeyIndex, OPEN_END } from './key-index.js'
 import { type KeyRecord, KeyState } from './key-record.js'
 import type { RevisionLog } from './revision-log.js'
-import { finish, type Steps } from './slices.js'
+import type { Steps } from './slices.js'
 
 /** Shared, never written to. */
 const NO_CHANGES: Change[] = []
@@ -118,12 +118,6 @@ export class WriteTxn {
     const state = new KeyState()
     if (!this.#index.lookup(key, this.revision, state)) return undefined
     return (yield* this.#log.readSteps([state.mod], [state.sub]))[0]
-  }
-
-  deleteRange(key: Key, end: Key | undefined): Key[] {
-    const keys: Key[] = []
-    finish(this.deleteSteps(key, end, (deleted) => keys.push(deleted)))
-    return keys
   }
 
   /** Ends the transaction and makes its changes visible. Returns the revision of the store. */

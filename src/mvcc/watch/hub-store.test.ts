@@ -44,7 +44,7 @@ t.test('delivers a tombstone at the compact revision', async (t) => {
     txn.end()
   }
   write((txn) => txn.put(key('a'), bytes('1'), NO_LEASE))
-  write((txn) => txn.deleteRange(key('a'), undefined))
+  write((txn) => txn.deleteKey(key('a')))
   write((txn) => txn.put(key('a'), bytes('2'), NO_LEASE))
   await sweep(store, backend, store.compact(3).swept)
   const sink = new TestSink()
@@ -78,7 +78,7 @@ t.test('watchers from any revision receive the changes of the transactions', asy
           const chosen = name()
           if (used.has(chosen)) continue
           used.add(chosen)
-          if (random.below(4) === 0) txn.deleteRange(chosen, undefined)
+          if (random.below(4) === 0) txn.deleteKey(chosen)
           else txn.put(chosen, bytes('v'.repeat(random.below(300))), NO_LEASE)
         }
         txn.end()
