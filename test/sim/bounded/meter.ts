@@ -68,7 +68,8 @@ export class Meter {
     count(Buffer, 'concat', 'bytes', (_, list: Uint8Array[]) => list.reduce((sum, one) => sum + one.length, 0))
     count(typedArrays, 'sort', 'items', length)
     for (const name of ['map', 'filter', 'sort', 'forEach', 'flatMap']) count(Array.prototype, name, 'items', length)
-    for (const kind of [[], new Map(), new Set()]) count(Object.getPrototypeOf(kind.values()), 'next', 'items', () => 1)
+    for (const kind of [[], new Map(), new Set()])
+      count(Object.getPrototypeOf(kind.values()) as object, 'next', 'items', () => 1)
   }
 
   stop(): void {

@@ -34,7 +34,7 @@ const withArgument = (owner: object, name: string, change: (first: never) => unk
     name,
     (original) =>
       function (first) {
-        return Reflect.apply(original, this, [change(first)])
+        return Reflect.apply(original, this, [change(first)]) as unknown
       },
   )
 
