@@ -11,7 +11,16 @@ import { Restore } from './restore.js'
 import { RowMemory } from './row-memory.js'
 import { awaitSteps, type Steps } from './slices.js'
 import type { Store } from './store.js'
-import { deleteRange, key, MemoryBackend, openStore, RowList, rangeOf, startRange, type RangeOutcome } from './testing.js'
+import {
+  deleteRange,
+  key,
+  MemoryBackend,
+  openStore,
+  RowList,
+  rangeOf,
+  startRange,
+  type RangeOutcome,
+} from './testing.js'
 import { coldBackend } from './testing-cold.js'
 import { quickClock } from '../env/testing.js'
 import { Model, storedValue } from './testing-model.js'

@@ -6,7 +6,7 @@ import type { SeededRandom } from '#src/base/testing.js'
 import { GrpcClient } from '../support/grpc-client.js'
 import type { HashKVResponse, LeaseLeasesResponse, LeaseTimeToLiveResponse } from '../support/messages.js'
 import type { Server } from '../support/server.js'
-import { delay, within } from '../support/wait.js'
+import { delay, waitFor, within } from '../support/wait.js'
 import type { FailingDisk } from './failing-disk.js'
 import type { Authentication, ClientName } from './kill-authentication.js'
 import { Ledger } from './kill-ledger.js'
@@ -19,6 +19,7 @@ const WRITERS = 8
 const LANES_PER_WRITER = 4
 const CONNECTIONS = 4
 /** Interval of rounds whose load lasts longer than the pause between two removals of old log files. */
+const WRITES_PER_ROUND = 10
 const LONG_ROUND_EVERY = 60
 const LONG_ROUND_MS = 33_000
 /** Some errors only stop background work; then the server is killed after this time. */
@@ -103,7 +104,7 @@ export class KillRun {
     const changing = this.#authentication?.load(root, this.#random.fork(), fate)
     const writing = Promise.all([...lanes, changing])
     try {
-      await Promise.race([delay(this.#loadMs(round)), writing])
+      await Promise.race([this.#loaded(round), writing])
       mayFail = true
       await this.#failDisk()
     } finally {
@@ -119,6 +120,15 @@ export class KillRun {
   }
 
   #observed: Observer | undefined
+
+  /** Resolves when the round's kill is due. Every other round waits for writes too: a slow machine makes few in that time. */
+  async #loaded(round: number): Promise<void> {
+    await delay(this.#loadMs(round))
+    if (round % 2 === 0)
+      await waitFor('acknowledged writes', () => this.ledger.acknowledged > (round + 2) * WRITES_PER_ROUND, {
+        timeoutMs: 60_000,
+      })
+  }
 
   #loadMs(round: number): number {
     if (round % LONG_ROUND_EVERY === LONG_ROUND_EVERY - 1) return LONG_ROUND_MS

@@ -119,12 +119,16 @@ t.test('detects a single false response, and shrinks its history', async (t) => 
   const found = await replay(list, lying)
   t.match(found?.difference, /more/)
   t.ok(found !== undefined && found.operations.length > 10, 'not found at once')
-  const short = await shrink(
-    found!.operations,
-    async (shorter) => (await replay(shorter, lying))?.operations.length === shorter.length,
-    Date.now() + 8_000,
-  )
-  t.ok(short.length <= 40, `${short.length} calls are left`)
+  // Each attempt starts two servers, so the search ends at the goal. A deadline would measure the machine.
+  const goal = 40
+  let shortest = Infinity
+  const diverges = async (shorter: readonly Operation[]): Promise<boolean> => {
+    if (shortest <= goal || (await replay(shorter, lying))?.operations.length !== shorter.length) return false
+    shortest = shorter.length
+    return true
+  }
+  const short = await shrink(found!.operations, diverges, Infinity)
+  t.ok(short.length <= goal, `${short.length} calls are left`)
 })
 
 t.test('remaining TTLs may differ by a few seconds, however old the lease is', async (t) => {
