@@ -80,6 +80,10 @@ export class MovedClock implements Clock {
     return this.#clock.monotonicMs() + this.#aheadMs
   }
 
+  skippedMs(): number {
+    return this.#aheadMs
+  }
+
   wallMs(): number {
     return this.#clock.wallMs() + this.#aheadMs
   }

@@ -8,6 +8,8 @@ export interface Timer {
 export interface Clock {
   /** Milliseconds since an arbitrary start, never decreasing, with fractions. */
   monotonicMs(): number
+  /** The part of `monotonicMs` that a program has skipped on purpose, which is no stall of its process. */
+  skippedMs?(): number
   /** Milliseconds since 1970-01-01 UTC; may jump. */
   wallMs(): number
   /** `delayMs` in 0..2^31-1; the timer does not keep the process alive. */

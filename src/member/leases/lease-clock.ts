@@ -8,31 +8,39 @@ const COUNTED_TICKS = 3
 const COUNTED_MS_MIN = 300
 
 export class LeaseClock {
-  readonly #clock: Pick<Clock, 'monotonicMs'>
+  readonly #clock: Pick<Clock, 'monotonicMs' | 'skippedMs'>
   readonly #countedMsMax: number
-  /** Monotonic time of the last tick that counted, and the time that has not counted up to then. */
+  /** Time of the last tick that counted, and the time that has not counted up to then. */
   #tickMs: number
   #stalledMs = 0
   /** Entry that was being applied at the last tick. */
   #applying: number | undefined
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>, tickIntervalMs: number) {
+  constructor(clock: Pick<Clock, 'monotonicMs' | 'skippedMs'>, tickIntervalMs: number) {
     this.#clock = clock
     this.#countedMsMax = Math.max(COUNTED_TICKS * tickIntervalMs, COUNTED_MS_MIN)
-    this.#tickMs = clock.monotonicMs()
+    this.#tickMs = this.#livedMs()
   }
 
   /** Never decreases. */
   nowMs(): number {
-    return Math.min(this.#clock.monotonicMs(), this.#tickMs + this.#countedMsMax) - this.#stalledMs
+    return Math.min(this.#livedMs(), this.#tickMs + this.#countedMsMax) - this.#stalledMs + this.#skippedMs()
   }
 
   /** `applying` is the index of the entry that is partly applied, if any. */
   onTick(applying: number | undefined): void {
     if (applying !== undefined && applying === this.#applying) return
     this.#applying = applying
-    const nowMs = this.#clock.monotonicMs()
+    const nowMs = this.#livedMs()
     this.#stalledMs += Math.max(0, nowMs - this.#tickMs - this.#countedMsMax)
     this.#tickMs = nowMs
+  }
+
+  #skippedMs(): number {
+    return this.#clock.skippedMs?.() ?? 0
+  }
+
+  #livedMs(): number {
+    return this.#clock.monotonicMs() - this.#skippedMs()
   }
 }
