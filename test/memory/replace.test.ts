@@ -84,6 +84,11 @@ await t.test('members with little memory hold a large store and replace one of t
     while (next < KEYS) await write(leader, (next += PUTS_PER_TXN) - PUTS_PER_TXN)
   }
   await Promise.all(Array.from({ length: LOADERS }, load))
+  // A follower may still be receiving a snapshot, and the removal below needs it for a quorum.
+  for (const { name, client } of cluster.members) {
+    const reads = async (): Promise<boolean> => (await client.attempt('KV/Range', { key: keyOf(0) })).ok
+    await waitFor(`read at ${name}`, reads, { timeoutMs: WAIT_MS })
+  }
   await check('load', cluster.members)
 
   const writer = { stops: false }
