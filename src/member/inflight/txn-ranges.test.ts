@@ -101,6 +101,13 @@ t.test('a revision that is compacted before the entry applies is answered all th
   t.equal(logged[0]!.txn!.success.length, 2)
 })
 
+t.test('a range at revision -1 sees the writes before it', async (t) => {
+  const { logged, propose } = await setUp('3.6.0')
+  const found = propose(request.txn({ success: [op.put({ key: 'a' }), op.range({ key: 'a', revision: -1 })] }))!
+  t.match(plain(found), { responses: [{ revision: 2 }, { count: 1, kvs: ['a= 2/2/1'] }] })
+  t.equal(logged[0]!.txn!.success[1]!.requestRange!.revision, 0)
+})
+
 t.test('rights to ranges are checked before the proposal, against accounts that the client may know', async (t) => {
   const { machine, logged, propose } = await setUp('3.6.0')
   for (const name of ['root', 'bob']) machine.apply(account.addUser(name, 'hash'))

@@ -106,7 +106,9 @@ export class TxnRanges {
       if (requestRange === undefined || requestRange.revision === 0) continue
       const refusal = checkRevision(store, requestRange.revision)
       if (refusal !== undefined) return { logged: [], read: new Map(), refusal }
-      read.set(i, { query: rangeQuery(requestRange), into: new RangeResponse() })
+      // Until the first compaction, -1 means the newest state too. It is logged as 0, which no compaction can refuse.
+      if (requestRange.revision < 0) requestRange.revision = 0
+      else read.set(i, { query: rangeQuery(requestRange), into: new RangeResponse() })
     }
     return { logged: ops.filter((_, i) => !read.has(i)), read, refusal: undefined }
   }
