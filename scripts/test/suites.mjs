@@ -39,6 +39,8 @@ const LONG = [
   'chaos/chaos',
   'cluster/catch-up',
   'crash/disk-errors',
+  'rpc/coordination',
+  'support/run-files',
 ]
 /** Unit tests that cannot share a process, with the reason. */
 const OWN_PROCESS = {
@@ -86,7 +88,7 @@ const isOneOf = (names) => (file) =>
 export const isAlone = isOneOf(ALONE)
 export const isLong = isOneOf(LONG)
 export const isShared = (file) => file.suite === 'unit' && !isOneOf(Object.keys(OWN_PROCESS))(file)
-export const isQuick = (file) => file.suite === 'unit' || isOneOf(SMOKE)(file)
+export const isQuick = (file) => file.suite === 'unit' || (isOneOf(SMOKE)(file) && !isLong(file))
 export const isRepeatable = (file) =>
   file.suite !== 'unit' && !SEARCHING_WORDS.test(file.name) && !isOneOf(SEARCHING)(file)
 

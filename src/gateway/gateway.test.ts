@@ -102,7 +102,8 @@ t.test('refuses requests that are too large or invalid JSON', async (t) => {
   }
   t.match(await refusal('{}', 'Grpc-Timeout: soon'), /^400 \{"code":3,"message":"invalid grpc-timeout: soon"\}$/)
   t.same(site.puts, [])
-  t.equal(await refusal('{}', 'Grpc-Timeout: 20m'), '504 {"code":4,"message":"context deadline exceeded"}')
+  // Long enough for the call to reach its service on a busy machine.
+  t.equal(await refusal('{}', 'Grpc-Timeout: 1000m'), '504 {"code":4,"message":"context deadline exceeded"}')
   t.same(site.puts[0]!.canceled, ['deadline'])
 })
 
