@@ -1,5 +1,8 @@
 // Run by leaks.test.ts in a separate process: a client opens and closes everything it has, over and over, while its server
 // is killed and its connections are cut. Prints what is left.
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { writeHeapSnapshot } from 'node:v8'
 import { connectWith } from '#src/client/index.js'
 import { nodeFileSystem, stayAwake, systemClock, systemRandom } from '#src/host/index.js'
 import { type EtcdClient, EtcdError, type Lease } from '#src/index.js'
@@ -130,7 +133,7 @@ const isNoMore = (left: Left, before: Left): boolean =>
   left.leases <= before.leases
 
 /** Waits until nothing more is freed: calls that a server has not answered end with their time. */
-const heapBytes = async (): Promise<number> => {
+const settle = async (): Promise<void> => {
   performance.clearResourceTimings()
   for (let last = Infinity; ;) {
     for (let i = 0; i < 4; i++) {
@@ -138,10 +141,26 @@ const heapBytes = async (): Promise<number> => {
       globalThis.gc?.()
     }
     const { heapUsed } = process.memoryUsage()
-    if (last - heapUsed < SETTLED_BYTES) return heapUsed
+    if (last - heapUsed < SETTLED_BYTES) return
     last = heapUsed
     await delay(2000)
   }
+}
+
+interface HeapSnapshot {
+  readonly snapshot: { readonly meta: { readonly node_fields: string[]; readonly node_types: [string[]] } }
+  readonly nodes: readonly number[]
+}
+
+/** Bytes of the objects in a heap snapshot. V8's code is left out: it grows whenever a path is first taken. */
+const objectBytes = (path: string): number => {
+  const { snapshot, nodes } = JSON.parse(readFileSync(path, 'utf8')) as HeapSnapshot
+  const { node_fields: fields, node_types: types } = snapshot.meta
+  const [type, size] = [fields.indexOf('type'), fields.indexOf('self_size')]
+  let bytes = 0
+  for (let at = 0; at < nodes.length; at += fields.length)
+    if (!['code', 'native', 'synthetic'].includes(types[0][nodes[at + type]!]!)) bytes += nodes[at + size]!
+  return bytes
 }
 
 /** A server that is gone may fail a call, but nothing may stay behind. */
@@ -173,7 +192,7 @@ const shared = {
 const chosen = Object.entries(KINDS).filter(([name]) => (process.argv[2] ?? name) === name)
 const atFirst = await count()
 let left = atFirst
-const heaps: number[] = []
+const snapshots: string[] = []
 for (let pass = 1; pass <= PASSES; pass++) {
   for (const [name, kind] of chosen) await run(name, kind)
   // Everything at once, while the server is away.
@@ -187,8 +206,10 @@ for (let pass = 1; pass <= PASSES; pass++) {
   // The log of the last process is in this heap, and may be long.
   await restart()
   await client.leases()
-  heaps.push(await heapBytes())
+  await settle()
+  snapshots.push(writeHeapSnapshot(join(bench.folder(), 'heap.json')))
 }
 await client.close()
+const heaps = snapshots.map(objectBytes)
 await bench.close()
 console.log(JSON.stringify({ growthBytes: heaps[1]! - heaps[0]! }))
