@@ -24,8 +24,8 @@ import {
   peerRequestOptions,
 } from '../transport/index.js'
 import type { Tracing } from '../tracing/index.js'
-import type { FetchPage } from './existing-cluster.js'
-import { MIN_CLUSTER_VERSION } from './new-member.js'
+import type { FetchPage } from './bootstrap/existing-cluster.js'
+import { MIN_CLUSTER_VERSION } from './bootstrap/new-member.js'
 
 /** Generous limit of the streams and queries that one member has open here at once. */
 const PEER_STREAMS_MAX = 1024

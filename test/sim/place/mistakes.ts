@@ -1,6 +1,12 @@
 // Each rule of the beginning, left out once. The simulation has to notice.
 
-import { type Answer, type Decision, type PlaceUrls, type Seen, decide } from '#src/server/place/beginning.js'
+import {
+  type Answer,
+  type Decision,
+  type PlaceUrls,
+  type Seen,
+  decide,
+} from '#src/server/bootstrap/formation/beginning.js'
 import type { Mistakes } from './world.js'
 
 type View = ReadonlyMap<PlaceUrls, Seen>

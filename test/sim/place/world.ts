@@ -14,7 +14,7 @@ import {
   UNREAD,
   clusterIdOf,
   decide,
-} from '#src/server/place/beginning.js'
+} from '#src/server/bootstrap/formation/beginning.js'
 
 /** Deviations from the rules, which the simulation has to find. */
 export interface Mistakes {

@@ -1,11 +1,11 @@
 // Has a member without data added to a running cluster, or takes its old place there (docs/design/0018). record.ts
 // describes the stages.
 
-import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
-import { type ServerConfig, urlTexts } from '../../config/index.js'
-import { Code, type Journal, type PeerEndpoint, PeerUnavailable, type Random } from '../../env/index.js'
-import { readQueryStatus } from '../../member/index.js'
-import { computeMemberId, errors, quoratepeer } from '../../proto/index.js'
+import { type MemberId, NO_MEMBER, hexId } from '../../../base/index.js'
+import { type ServerConfig, urlTexts } from '../../../config/index.js'
+import { Code, type Journal, type PeerEndpoint, PeerUnavailable, type Random } from '../../../env/index.js'
+import { readQueryStatus } from '../../../member/index.js'
+import { computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
 import { type ExistingCluster, clusterFrom } from '../existing-cluster.js'
 import type { RebuildRecord } from './record.js'
 import { type AskPeer, MEMBERS_LIMIT_MS, type ReplaceParts, urlsBeside } from './replace.js'

@@ -13,9 +13,9 @@
 //   begun -> empty      so many founders can never begin that the others are no majority
 
 import { createHash } from 'node:crypto'
-import { hexId } from '../../base/index.js'
-import { type FirstStart, initialMembers, quorumOf } from '../../member/index.js'
-import { computeClusterId } from '../../proto/index.js'
+import { hexId } from '../../../base/index.js'
+import { type FirstStart, initialMembers, quorumOf } from '../../../member/index.js'
+import { computeClusterId } from '../../../proto/index.js'
 
 /** Peer URLs of a place as listed, sorted and joined by commas. They identify the place. */
 export type PlaceUrls = string

@@ -7,10 +7,10 @@ import {
   parseCluster,
   quote,
   urlTexts,
-} from '../../config/index.js'
-import { silentLogger } from '../../env/index.js'
-import type { RegistryView } from '../../discovery/index.js'
-import type { ServerEnvironment } from '../environment.js'
+} from '../../../config/index.js'
+import { silentLogger } from '../../../env/index.js'
+import type { RegistryView } from '../../../discovery/index.js'
+import type { ServerEnvironment } from '../../environment.js'
 import { membersFromDns, openRegistry } from '../found-members.js'
 import { patientLookup } from '../new-member.js'
 import type { PlaceUrls } from './beginning.js'

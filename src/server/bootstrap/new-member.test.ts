@@ -1,12 +1,12 @@
 import t from 'tap'
-import { hexId } from '../base/index.js'
-import { type ServerConfig, loadConfig } from '../config/index.js'
-import { initialMembers } from '../member/index.js'
-import { computeClusterId } from '../proto/index.js'
+import { hexId } from '../../base/index.js'
+import { type ServerConfig, loadConfig } from '../../config/index.js'
+import { initialMembers } from '../../member/index.js'
+import { computeClusterId } from '../../proto/index.js'
 import type { FetchPage } from './existing-cluster.js'
 import { patientLookup, planStart } from './new-member.js'
-import { recordingLogger } from './testing.js'
-import { HandClock } from '../env/testing.js'
+import { recordingLogger } from '../testing.js'
+import { HandClock } from '../../env/testing.js'
 
 const configOf = (...flags: string[]): ServerConfig => {
   const outcome = loadConfig(flags, {}, () => new Uint8Array())

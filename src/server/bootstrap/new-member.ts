@@ -1,6 +1,6 @@
 // Decides whether a member may start, and how: with a new cluster, by joining one, or from its log.
 
-import { type MemberId, hexId } from '../base/index.js'
+import { type MemberId, hexId } from '../../base/index.js'
 import {
   type LookupHost,
   SERVER_VERSION,
@@ -10,10 +10,10 @@ import {
   parseListenUrl,
   urlInequality,
   urlTexts,
-} from '../config/index.js'
-import type { Clock, Logger } from '../env/index.js'
-import { type FirstStart, type InitialMember, initialMembers } from '../member/index.js'
-import { type MemberRecord, computeClusterId } from '../proto/index.js'
+} from '../../config/index.js'
+import type { Clock, Logger } from '../../env/index.js'
+import { type FirstStart, type InitialMember, initialMembers } from '../../member/index.js'
+import { type MemberRecord, computeClusterId } from '../../proto/index.js'
 import { type ExistingCluster, type FetchPage, clusterFrom, downgradeFrom, versionsFrom } from './existing-cluster.js'
 import { registeredMembers } from './found-members.js'
 

@@ -1,15 +1,15 @@
 // The place of this member in a cluster, with --initial-cluster-state=auto: asks the others, carries out what
 // beginning.ts decides, and tells the others about this member.
 
-import { hexId } from '../../base/index.js'
-import type { ServerConfig } from '../../config/index.js'
-import type { Journal } from '../../env/index.js'
-import { type Respond, onlyGet, sendError, sendJson } from '../../http/index.js'
-import type { FirstStart, Member, Started } from '../../member/index.js'
-import type { ServerEnvironment } from '../environment.js'
+import { hexId } from '../../../base/index.js'
+import type { ServerConfig } from '../../../config/index.js'
+import type { Journal } from '../../../env/index.js'
+import { type Respond, onlyGet, sendError, sendJson } from '../../../http/index.js'
+import type { FirstStart, Member, Started } from '../../../member/index.js'
+import type { ServerEnvironment } from '../../environment.js'
 import { type ExistingCluster, type FetchPage, clusterFrom } from '../existing-cluster.js'
 import { type MembersFromDns, membersFromDnsInTime } from '../found-members.js'
-import { writeWhole } from '../../storage/index.js'
+import { writeWhole } from '../../../storage/index.js'
 import { ask } from './ask.js'
 import type { FirstState } from './first-state.js'
 import {

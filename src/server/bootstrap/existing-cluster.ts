@@ -1,10 +1,10 @@
 // Queries the members of a running cluster over their peer ports before this member starts, like etcd's
 // server/etcdserver/cluster_util.go.
 
-import type { ClusterId } from '../base/index.js'
-import { clusterId } from '../base/index.js'
-import type { Logger } from '../env/index.js'
-import { type MemberRecord, decodeMemberListJson } from '../proto/index.js'
+import type { ClusterId } from '../../base/index.js'
+import { clusterId } from '../../base/index.js'
+import type { Logger } from '../../env/index.js'
+import { type MemberRecord, decodeMemberListJson } from '../../proto/index.js'
 
 /** Fetches a page of a peer port. Rejects if the member does not answer in time. */
 export type FetchPage = (

@@ -1,6 +1,6 @@
 // Asks the member at a place what it is.
 
-import { hexId } from '../../base/index.js'
+import { hexId } from '../../../base/index.js'
 import { type FetchPage, clusterFrom } from '../existing-cluster.js'
 import type { PlaceUrls, Seen } from './beginning.js'
 import { decodeAnswer } from './texts.js'

@@ -3,12 +3,12 @@
 // Each founder saves it as a file before it agrees to begin, so that nothing can be missing later, and tells the others
 // what the file contains: they only begin with the same. A member that finds a cluster never reads the archive.
 
-import { SERVER_VERSION, type ServerConfig } from '../../config/index.js'
-import type { Journal } from '../../env/index.js'
-import type { FirstStart } from '../../member/index.js'
-import { restoreMember } from '../../migration/index.js'
-import type { ServerEnvironment } from '../environment.js'
-import { storeFolders } from '../storage-wiring.js'
+import { SERVER_VERSION, type ServerConfig } from '../../../config/index.js'
+import type { Journal } from '../../../env/index.js'
+import type { FirstStart } from '../../../member/index.js'
+import { restoreMember } from '../../../migration/index.js'
+import type { ServerEnvironment } from '../../environment.js'
+import { storeFolders } from '../../storage-wiring.js'
 import { UNREAD } from './beginning.js'
 
 const FILE = 'first-state.db'

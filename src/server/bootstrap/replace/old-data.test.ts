@@ -1,9 +1,9 @@
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { silentLogger } from '../../env/index.js'
-import { nodeFileSystem } from '../../host/index.js'
-import { temporaryFolder } from '../../host/testing.js'
+import { silentLogger } from '../../../env/index.js'
+import { nodeFileSystem } from '../../../host/index.js'
+import { temporaryFolder } from '../../../host/testing.js'
 import { setOldDataAside } from './old-data.js'
 
 const setUp = (t: Test, freeBytes: number, mounted?: 'wal') => {

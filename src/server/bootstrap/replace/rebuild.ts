@@ -1,14 +1,14 @@
 // Rebuilds a member from the others if its data is damaged or differs from theirs (docs/design/0018). record.ts
 // describes the stages.
 
-import { NO_MEMBER, hexId } from '../../base/index.js'
-import type { ServerConfig } from '../../config/index.js'
-import { StoreDamaged } from '../../env/index.js'
-import { type FirstStart, type Member, SnapshotLost } from '../../member/index.js'
-import { CorruptStore } from '../../mvcc/index.js'
-import { errors } from '../../proto/index.js'
-import { WalCorrupt } from '../../storage/index.js'
-import type { ServerEnvironment } from '../environment.js'
+import { NO_MEMBER, hexId } from '../../../base/index.js'
+import type { ServerConfig } from '../../../config/index.js'
+import { StoreDamaged } from '../../../env/index.js'
+import { type FirstStart, type Member, SnapshotLost } from '../../../member/index.js'
+import { CorruptStore } from '../../../mvcc/index.js'
+import { errors } from '../../../proto/index.js'
+import { WalCorrupt } from '../../../storage/index.js'
+import type { ServerEnvironment } from '../../environment.js'
 import type { ExistingCluster } from '../existing-cluster.js'
 import { type JoinParts, joinCluster } from './join.js'
 import { setOldDataAside } from './old-data.js'

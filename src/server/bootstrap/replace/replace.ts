@@ -1,8 +1,8 @@
 // Finds the cluster of a damaged member and asks its leader to replace the member by a new one.
 
-import type { ClusterId, MemberId } from '../../base/index.js'
-import { hexId } from '../../base/index.js'
-import { type ServerConfig, urlTexts } from '../../config/index.js'
+import type { ClusterId, MemberId } from '../../../base/index.js'
+import { hexId } from '../../../base/index.js'
+import { type ServerConfig, urlTexts } from '../../../config/index.js'
 import {
   type Clock,
   Code,
@@ -10,10 +10,10 @@ import {
   type PeerEndpoint,
   PeerUnavailable,
   type QueryMethod,
-} from '../../env/index.js'
-import { quorumOf, readQueryStatus } from '../../member/index.js'
-import { computeMemberId, errors, quoratepeer } from '../../proto/index.js'
-import { surveyLog } from '../../storage/index.js'
+} from '../../../env/index.js'
+import { quorumOf, readQueryStatus } from '../../../member/index.js'
+import { computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
+import { surveyLog } from '../../../storage/index.js'
 import { type FetchPage, clusterFrom } from '../existing-cluster.js'
 import type { RebuildReason, RebuildRecord } from './record.js'
 

@@ -1,8 +1,8 @@
 // Opens the storage of a member at its start: the store, the log, and the state in them.
 
-import type { ServerEnvironment } from './environment.js'
-import { SERVER_VERSION, type ServerConfig } from '../config/index.js'
-import type { Journal } from '../env/index.js'
+import type { ServerEnvironment } from '../environment.js'
+import { SERVER_VERSION, type ServerConfig } from '../../config/index.js'
+import type { Journal } from '../../env/index.js'
 import {
   type LoadedState,
   type OpenStore,
@@ -14,20 +14,20 @@ import {
   withoutUnfinished,
   logStartMax,
   openNewest,
-} from '../member/index.js'
-import { importEtcd } from '../migration/index.js'
-import { type PeerDialTls, askPeer } from '../transport/index.js'
-import { prepareDataDir } from './data-dir.js'
+} from '../../member/index.js'
+import { importEtcd } from '../../migration/index.js'
+import { type PeerDialTls, askPeer } from '../../transport/index.js'
+import { prepareDataDir } from '../data-dir.js'
 import type { FetchPage } from './existing-cluster.js'
 import { planStart } from './new-member.js'
-import { networkOptions } from './peer-wiring.js'
-import { UNREAD } from './place/beginning.js'
-import type { FirstState } from './place/first-state.js'
-import { BeginningLost, type Place } from './place/place.js'
-import { setOldDataAside } from './rebuild/old-data.js'
-import { Rebuild } from './rebuild/rebuild.js'
-import { forgetDoubts } from './rebuild/record.js'
-import type { StartReport } from './start-report.js'
+import { networkOptions } from '../peer-wiring.js'
+import { UNREAD } from './formation/beginning.js'
+import type { FirstState } from './formation/first-state.js'
+import { BeginningLost, type Place } from './formation/place.js'
+import { setOldDataAside } from './replace/old-data.js'
+import { Rebuild } from './replace/rebuild.js'
+import { forgetDoubts } from './replace/record.js'
+import type { StartReport } from '../start-report.js'
 import {
   checkRecovered,
   hasLog,
@@ -37,8 +37,8 @@ import {
   openState,
   storeFolders,
   withWayOut,
-} from './storage-wiring.js'
-import type { StoreMemory } from './store-memory.js'
+} from '../storage-wiring.js'
+import type { StoreMemory } from '../store-memory.js'
 
 export interface BootstrapParts {
   readonly report: StartReport

@@ -1,8 +1,8 @@
 import t from 'tap'
-import type { ClusterId, MemberId } from '../../base/index.js'
-import { type Clock, Code, PeerUnavailable } from '../../env/index.js'
-import { queryStatus } from '../../member/index.js'
-import { encodeMemberJson, errors, quoratepeer } from '../../proto/index.js'
+import type { ClusterId, MemberId } from '../../../base/index.js'
+import { type Clock, Code, PeerUnavailable } from '../../../env/index.js'
+import { queryStatus } from '../../../member/index.js'
+import { encodeMemberJson, errors, quoratepeer } from '../../../proto/index.js'
 import { decodeRecord, encodeRecord } from './record.js'
 import { type AskPeer, NotReplaced, isRemoved, recordOf, replaceMember } from './replace.js'
 
