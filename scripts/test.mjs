@@ -1,7 +1,7 @@
 // The test command: builds, lints, runs test files and adds up the results.
 //
 //   node scripts/test.mjs                    everything (npm run test:all)
-//   node scripts/test.mjs --quick            unit tests and a smoke run, which need Node.js alone (npm test)
+//   node scripts/test.mjs --quick            unit tests and a smoke run, which need Node.js alone, without lint (npm test)
 //   node scripts/test.mjs --changed          what the changes since `main` concern (npm run check)
 //   node scripts/test.mjs --suite unit,sim   only these suites, without lint
 //   node scripts/test.mjs mvcc/key-index     only files whose path holds one of the words, without lint
@@ -57,7 +57,7 @@ const alone = runnable.filter(isAlone)
 const others = runnable.filter((file) => !isAlone(file))
 const together = [...others.filter(isLong), ...others.filter((file) => !isLong(file))]
 const workers = Array.from({ length: Math.min(4, availableParallelism()) + MORE_WORKERS }, () => drain(together))
-if (isEverything && changed?.length !== 0) report.fail(await lint(changed))
+if (isEverything && !values.quick && changed?.length !== 0) report.fail(await lint(changed))
 await Promise.all(workers)
 await drain(alone)
 const second = new Runner()
