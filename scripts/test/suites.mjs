@@ -30,6 +30,7 @@ const LONG = [
   'containers/',
   'sim/',
   'crash/kill',
+  'crash/start-crash',
   'differential/differential',
   'cluster/refusals',
   'cluster/session',

@@ -1,3 +1,4 @@
+export { untilAborted } from './abort.js'
 export { type Brand } from './brand.js'
 export * from './assert.js'
 export { BLOCK_BYTES, BlockPool, type LentBytes } from './block-pool.js'

@@ -1,7 +1,7 @@
 // Commands of the program. Each is loaded only when it is used, so that it does not slow down the start of the others.
 
 import type { Command } from './command.js'
-import { ignoreSignals } from './signals.js'
+import { endEarlyAsProcessOne, ignoreSignals } from './signals.js'
 
 /** Maps the first argument to a command. Any other argument is a flag of the server. */
 export const SUBCOMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
@@ -18,8 +18,12 @@ export const SUBCOMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
 }
 
 const server: Command = async (args) => {
+  const undo = endEarlyAsProcessOne()
   const { serve } = await import('./serve.js')
-  await serve(args)
+  // The server handles the signals from its first turn on.
+  const serving = serve(args)
+  undo()
+  await serving
   return undefined
 }
 

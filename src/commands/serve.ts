@@ -1,7 +1,6 @@
 // Runs a server with the given configuration until a signal ends it.
 
-import { readFileSync } from 'node:fs'
-import { type LogLine, type LoggingConfig, type RunOutcome, loadConfig } from '../config/index.js'
+import type { LogLine, LoggingConfig, RunOutcome } from '../config/index.js'
 import {
   EARLY_LOGGING,
   LogOutputFailed,
@@ -9,8 +8,6 @@ import {
   type ProcessLogger,
   boundFullCollections,
   boundYoungGeneration,
-  defaultHost,
-  endEarlyAsProcessOne,
   goArch,
   goOs,
   keepYoungObjectsYoung,
@@ -34,6 +31,7 @@ import {
 } from '../host/index.js'
 import { MetricsRegistry, addProcessMetrics } from '../http/index.js'
 import { MemoryBudget, Server, startFailure } from '../server/index.js'
+import { loadServerConfig } from './cli/server-config.js'
 
 /** Used if the system does not report how many files a process may open. */
 const OPEN_FILES_DEFAULT = 20_000
@@ -43,12 +41,7 @@ export async function serve(args: readonly string[]): Promise<void> {
   setProcessTitle()
   keepYoungObjectsYoung()
   optimiseEarly()
-  const outcome = loadConfig(args, process.env, (path) => readFileSync(path), {
-    nodeVersion: process.version,
-    os: goOs(),
-    arch: goArch(),
-    defaultHost,
-  })
+  const outcome = loadServerConfig(args)
   if (outcome.earlyLines.length > 0) write(openLogger(EARLY_LOGGING), outcome.earlyLines)
   if (outcome.kind === 'exit') {
     if (outcome.lines.length > 0) write(mustOpenLogger(outcome.logging ?? EARLY_LOGGING), outcome.lines)
@@ -68,7 +61,6 @@ async function run({ config, lines }: RunOutcome): Promise<void> {
   write(logger, lines)
   const onFatal = (error: Error): void => logger.fatal('the server cannot go on', { error })
   process.on('uncaughtException', onFatal)
-  const undo = endEarlyAsProcessOne()
   const metrics = new MetricsRegistry()
   addProcessMetrics(metrics, { openFileCount, openFileLimit }, loopDelay())
   const files = nodeFileSystem()
@@ -90,6 +82,7 @@ async function run({ config, lines }: RunOutcome): Promise<void> {
     // As in etcd, a removed member exits successfully.
     onRemoved: () => void server.close().finally(() => process.exit(0)),
   })
+  onStopSignal(logger, () => server.close())
   try {
     await server.open()
   } catch (error) {
@@ -98,9 +91,7 @@ async function run({ config, lines }: RunOutcome): Promise<void> {
     if (failure.advice !== undefined) logger.log(failure.level, failure.advice)
     process.exit(failure.exitCode)
   }
-  undo()
-  onStopSignal(logger, () => server.close())
-  await notifyReady(logger)
+  if (server.isServing) await notifyReady(logger)
 }
 
 /** Exits when an output cannot be opened, which is an error of the flags, as in etcd. */

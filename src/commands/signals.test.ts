@@ -1,5 +1,6 @@
+import { EventEmitter } from 'node:events'
 import t from 'tap'
-import { ignoreSignals } from './signals.js'
+import { endEarlyAsProcessOne, ignoreSignals } from './signals.js'
 
 const listenedTo = (platform: string, execArgv: readonly string[], options?: string): string[] => {
   const signals: string[] = []
@@ -17,4 +18,18 @@ t.test('signals without effect', async (t) => {
   t.same(listenedTo('linux', ['--cpu-prof']), others)
   t.same(listenedTo('linux', [], '--max-old-space-size=100 --prof'), others)
   t.same(listenedTo('linux', ['--no-profile'], '--cpu-profile'), all)
+})
+
+t.test('a stop signal while the server loads ends process 1 at once', async (t) => {
+  const codes: number[] = []
+  const processOf = (pid: number) =>
+    Object.assign(new EventEmitter(), { pid, exit: (code: number) => codes.push(code) })
+  const [first, other] = [processOf(1), processOf(42)]
+  const undo = endEarlyAsProcessOne(first as never)
+  for (const signal of ['SIGINT', 'SIGTERM']) first.emit(signal)
+  t.same(codes, [2, 2])
+  undo()
+  t.same(first.eventNames(), [])
+  endEarlyAsProcessOne(other as never)
+  t.same(other.eventNames(), [], 'the default effect stays')
 })

@@ -11,7 +11,8 @@ const command: Subcommand = {
   usage: '--data-dir {dir} [--data-dir {dir} ...] [flags]',
   summary:
     'Checks the log, the store and the snapshot files of a data directory that no server uses.\n' +
-    'Of several directories it names the one to keep when a majority of the members is lost',
+    'Of several directories it names the one to keep when a majority of the members is lost.\n' +
+    "With --plan and a member's flags, it prints the steps of that member's next start instead",
   flags: [
     { name: 'data-dir', kind: 'string', value: 'default.etcd', help: 'Path to the data directory; may be repeated' },
     {
@@ -20,6 +21,7 @@ const command: Subcommand = {
       value: '',
       help: 'Path to the WAL directory (use --data-dir if none given); one for each --data-dir, in the same order',
     },
+    { name: 'plan', kind: 'bool', value: 'false', help: "Print the next start's steps; takes all flags of the server" },
     KEYS_FLAG,
     { name: 'write-out', short: 'w', kind: 'string', value: 'simple', help: 'set the output format (json, simple)' },
   ],
@@ -87,4 +89,10 @@ const lineOf = ({ part, facts, problem }: Finding): string => {
     .join(', ')})\n`
 }
 
-export const verify: Command = (words) => runSubcommand('quorate verify', command, words)
+export const verify: Command = async (words) => {
+  const asksForHelp = words.some((word) => word === '--help' || word === '-h')
+  if (asksForHelp || !words.some(isPlanFlag)) return runSubcommand('quorate verify', command, words)
+  return (await import('./verify-plan.js')).verifyPlan(words.filter((word) => !isPlanFlag(word)))
+}
+
+const isPlanFlag = (word: string): boolean => word === '--plan' || word === '--plan=true'

@@ -1,5 +1,6 @@
 export { type DefaultHost } from './default-cluster.js'
 export { argumentsOf, optionName } from './option-types.js'
+export { humanBytes } from './build-config.js'
 export { parseDuration } from './duration.js'
 export { type FeatureGate, type GateName } from './feature-gates.js'
 export { type Parsed, parseBoolean, parseInteger } from './go-number.js'

@@ -3,7 +3,7 @@
 
 import { basename, dirname } from 'node:path'
 import type { FileSystem, Sealer } from '../env/index.js'
-import { type ByteSource, fileSource } from '../storage/index.js'
+import { type ByteSource, withSource } from '../storage/index.js'
 import { isSealedFile, openSealedFile, sealChunks } from './sealed-file.js'
 
 const KEPT = /^etcd(?:\.\w+)?$|\.(?:broken|damaged|moved|snap\.db)$/
@@ -21,26 +21,32 @@ export interface MemberFolders {
 /** Call it with the plain file system, when store and log are open. Can be repeated after a crash. */
 export async function sealKeptFiles(
   fs: FileSystem,
-  { memberDir, snapDir, walDir }: MemberFolders,
+  folders: MemberFolders,
   sealer: Sealer,
   onProgress: () => void,
 ): Promise<void> {
-  const kept = new Set<string>()
-  for (const folder of [memberDir, snapDir, walDir]) {
-    for (const name of await fs.list(folder)) {
-      if (DISPOSABLE.test(name)) await fs.remove(`${folder}/${name}`)
-      if (KEPT.test(name)) kept.add(`${folder}/${name}`)
-    }
+  for (const folder of [folders.memberDir, folders.snapDir, folders.walDir]) {
+    for (const name of await fs.list(folder)) if (DISPOSABLE.test(name)) await fs.remove(`${folder}/${name}`)
     await fs.syncDirectory(folder)
   }
-  if (await fs.exists(`${walDir}.damaged`)) kept.add(`${walDir}.damaged`)
-  for (const root of kept) {
-    for await (const path of filesUnder(fs, root)) {
-      await withSource(fs, path, async (source) => {
-        if (!(await isSealedFile(source))) await putFile(fs, path, sealChunks(chunksOf(source, onProgress), sealer))
-      })
-    }
+  for await (const path of keptFiles(fs, folders)) {
+    await withSource(fs, path, async (source) => {
+      if (!(await isSealedFile(source))) await putFile(fs, path, sealChunks(chunksOf(source, onProgress), sealer))
+    })
   }
+}
+
+/** Yields the paths of all kept files. */
+export async function* keptFiles(
+  fs: FileSystem,
+  { memberDir, snapDir, walDir }: MemberFolders,
+): AsyncGenerator<string> {
+  const kept = new Set<string>()
+  for (const folder of [memberDir, snapDir, walDir]) {
+    for (const name of await fs.list(folder)) if (KEPT.test(name)) kept.add(`${folder}/${name}`)
+  }
+  if (await fs.exists(`${walDir}.damaged`)) kept.add(`${walDir}.damaged`)
+  for (const root of kept) yield* filesUnder(fs, root)
 }
 
 /**
@@ -69,19 +75,6 @@ async function* filesUnder(fs: FileSystem, path: string): AsyncGenerator<string>
   })
   if (names === undefined) yield path
   else for (const name of names) yield* filesUnder(fs, `${path}/${name}`)
-}
-
-export async function withSource(
-  fs: FileSystem,
-  path: string,
-  use: (source: ByteSource) => Promise<void>,
-): Promise<void> {
-  const file = await fs.open(path, 'read')
-  try {
-    await use(await fileSource(path, file))
-  } finally {
-    await file.close()
-  }
 }
 
 async function* chunksOf(source: ByteSource, onChunk?: () => void): AsyncGenerator<Uint8Array> {

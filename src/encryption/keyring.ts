@@ -8,6 +8,7 @@
 // Invariants: a data key is durable before it seals anything, and is never dropped.
 
 import { randomBytes } from 'node:crypto'
+import { invariant } from '../base/index.js'
 import { type FileSystem, KeyRefused, type Sealer } from '../env/index.js'
 import { ENCRYPTION_GUARD, KEYRING_FILES, isEncrypted, writeWhole } from '../storage/index.js'
 import { Cipher, KEY_BYTES, type SecretKey, isSealedBy, keyIdOf, whyUnknown } from './cipher.js'
@@ -49,13 +50,23 @@ export class Keyring implements Sealer {
     return new Keyring(fs, memberDir, keys, await load(fs, memberDir, keys))
   }
 
+  /** Returns a first keyring for a member. It seals nothing before `store`. */
+  static draft(fs: FileSystem, memberDir: string, keys: readonly SecretKey[]): Keyring {
+    return new Keyring(fs, memberDir, keys, { isConverted: false, dataKeys: randomBytes(KEY_BYTES), slots: [] })
+  }
+
   /** Gives a member its first keyring. Durable when it resolves. */
   static async create(fs: FileSystem, memberDir: string, keys: readonly SecretKey[]): Promise<Keyring> {
-    await fs.makeDirectory(memberDir)
-    const stored = await save(fs, memberDir, keys, { isConverted: false, dataKeys: randomBytes(KEY_BYTES) })
-    const keyring = new Keyring(fs, memberDir, keys, stored)
-    await keyring.guard()
+    const keyring = Keyring.draft(fs, memberDir, keys)
+    await keyring.store()
     return keyring
+  }
+
+  /** Writes a draft to the disk. Durable when it resolves. */
+  async store(): Promise<void> {
+    await this.#fs.makeDirectory(this.#folder)
+    this.#take(await save(this.#fs, this.#folder, this.#keys, this.#stored))
+    await this.guard()
   }
 
   /** Ids of the operator's keys, each of which opens the keyring. */
@@ -69,6 +80,7 @@ export class Keyring implements Sealer {
   }
 
   seal(plain: Uint8Array, context: Uint8Array): Uint8Array {
+    invariant(this.#stored.slots.length > 0, 'a data key is durable before it seals anything')
     return this.#cipher.seal(plain, context)
   }
 
@@ -76,7 +88,7 @@ export class Keyring implements Sealer {
     return this.#cipher.open(sealed, context, path)
   }
 
-  /** Keeps programs that know no encryption out of the directory. */
+  /** Keeps programs that know no encryption out of the directory, and makes the keyring that was read durable. */
   async guard(): Promise<void> {
     const fs = this.#fs
     const path = `${this.#folder}/${ENCRYPTION_GUARD}`
@@ -89,11 +101,9 @@ export class Keyring implements Sealer {
     await fs.syncDirectory(this.#folder)
   }
 
-  /** Takes over what another process wrote while it still had the store. @throws KeyRefused */
+  /** Takes over what another process wrote while it still had the store. Writes nothing. @throws KeyRefused */
   async reread(): Promise<void> {
-    const stored = await load(this.#fs, this.#folder, this.#keys)
-    await this.#fs.syncDirectory(this.#folder)
-    this.#take(stored)
+    if (await isEncrypted(this.#fs, this.#folder)) this.#take(await load(this.#fs, this.#folder, this.#keys))
   }
 
   async markConverted(): Promise<void> {

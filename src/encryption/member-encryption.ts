@@ -1,15 +1,16 @@
 // Encryption in the life of a server:
 //
-//   open      the key file opens the keyring, or the start is refused with nothing written; a first start creates it
+//   open      the key file opens the keyring, or the start is refused; nothing is written
+//   begin     a first start creates the keyring, just before it seals anything
 //   convert   a plain store, then a plain log, are replaced by encrypted copies, each in one step
 //   follow    kept files are sealed, the keyring notes that nothing plain is left, and from then on follows the key file
 //
 // Only the process that has the store open changes an existing keyring.
 
 import type { Index } from '../base/index.js'
-import { type FileSystem, type LabelledMetrics, STORE_FOLDERS } from '../env/index.js'
-import { BboltCorrupt, EtcdDatabase, finishSealing, sealLog, surveyLog } from '../storage/index.js'
-import { type MemberFolders, sealKeptFiles, withSource } from './kept-files.js'
+import type { LabelledMetrics } from '../env/index.js'
+import { sealLog, surveyLog, withSource } from '../storage/index.js'
+import { type MemberFolders, keptFiles, sealKeptFiles } from './kept-files.js'
 import { type FollowParts, followKeyFile, readKeyFile } from './key-file.js'
 import { Keyring } from './keyring.js'
 import { type SealedFileSystem, sealedFileSystem } from './sealed-file-system.js'
@@ -36,23 +37,38 @@ export class MemberEncryption {
     this.fs = sealedFileSystem(parts.fs, keyring)
   }
 
-  /** @throws KeyRefused before anything is written */
+  /** Writes nothing. @throws KeyRefused */
   static async open(keyFile: string, folders: MemberFolders, parts: EncryptionParts): Promise<MemberEncryption> {
     const { fs } = parts
-    const { memberDir, snapDir, walDir } = folders
     const keys = await readKeyFile(fs, keyFile)
-    const found = await Keyring.read(fs, memberDir, keys)
-    if (found !== undefined) {
-      await found.guard()
-      if (found.isConverted) await removeEmptyDatabase(fs, `${snapDir}/db`)
-      for (const folder of STORE_FOLDERS) await finishSealing(fs, `${memberDir}/${folder}`)
-    } else {
-      // Refuse a log that is in use, or encrypted: one on its own disk may have outlived its keyring.
-      const last = (await fs.list(walDir)).findLast((name) => name.endsWith('.wal'))
-      if (last !== undefined) await (await fs.lock(`${walDir}/${last}`)).release()
-      await surveyLog(fs, walDir, snapDir)
+    const keyring = (await Keyring.read(fs, folders.memberDir, keys)) ?? Keyring.draft(fs, folders.memberDir, keys)
+    return new MemberEncryption(keyFile, folders, parts, keyring)
+  }
+
+  /** False while plain files may be left. */
+  get isConverted(): boolean {
+    return this.#keyring.isConverted
+  }
+
+  /** Creates the keyring. @throws KeyRefused for an encrypted log: one on its own disk may have outlived its keyring */
+  async begin(): Promise<void> {
+    await surveyLog(this.#parts.fs, this.#folders.walDir, this.#folders.snapDir)
+    await this.#keyring.store()
+  }
+
+  /** Call it before anything is sealed with a keyring that an earlier process has written. */
+  guard(): Promise<void> {
+    return this.#keyring.guard()
+  }
+
+  /** Returns the size of the largest kept file, which `follow` needs once more while it seals it. */
+  async keptBytesMax(): Promise<number> {
+    const { fs } = this.#parts
+    let bytesMax = 0
+    for await (const path of keptFiles(fs, this.#folders)) {
+      bytesMax = Math.max(bytesMax, await withSource(fs, path, async ({ sizeBytes }) => sizeBytes))
     }
-    return new MemberEncryption(keyFile, folders, parts, found ?? (await Keyring.create(fs, memberDir, keys)))
+    return bytesMax
   }
 
   /** Call it while another process has the store open, which may add data keys. */
@@ -63,7 +79,6 @@ export class MemberEncryption {
   /** Call it with the index of the open store, before the log is opened. @throws WalCorrupt */
   async convertLog(applied: Index): Promise<void> {
     const { walDir, snapDir } = this.#folders
-    await this.reread()
     if (!this.#keyring.isConverted) await sealLog(this.fs, walDir, snapDir, this.#parts, applied)
   }
 
@@ -84,16 +99,5 @@ export class MemberEncryption {
       for (const id of before) opens(id).set(0)
       for (const id of keyring.keyIds) opens(id).set(1)
     })
-  }
-}
-
-/** Removes the empty database that etcd creates before it refuses an encrypted directory. */
-async function removeEmptyDatabase(fs: FileSystem, path: string): Promise<void> {
-  if (!(await fs.exists(path))) return
-  try {
-    await withSource(fs, path, async (source) => void (await EtcdDatabase.open(source)))
-  } catch (error) {
-    if (!(error instanceof BboltCorrupt)) throw error
-    if (error.place === 'bucket "key"') await fs.remove(path)
   }
 }

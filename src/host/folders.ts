@@ -1,7 +1,7 @@
 // State of folders and free disk space, for the checks of a data directory.
 
 import { lchown, readdir, rm, stat, statfs, writeFile } from 'node:fs/promises'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 
 export type FolderState =
   | { readonly kind: 'missing' }
@@ -18,7 +18,7 @@ export interface Folders {
   inspect(path: string): Promise<FolderState>
   /** Creates and removes a file there. Rejects with the system's message when that fails. */
   probe(path: string): Promise<void>
-  /** Returns the free space on the disk of the path. */
+  /** Returns the free space on the disk where the path is, or would be created. */
   freeBytes(path: string): Promise<number>
 }
 
@@ -45,8 +45,13 @@ export const nodeFolders: Folders = {
     }
   },
   freeBytes: async (path) => {
-    const { bavail, bsize } = await statfs(path)
-    return bavail * bsize
+    try {
+      const { bavail, bsize } = await statfs(path)
+      return bavail * bsize
+    } catch (error) {
+      if (codeOf(error) !== 'ENOENT' || dirname(path) === path) throw error
+      return nodeFolders.freeBytes(dirname(path))
+    }
   },
 }
 

@@ -18,7 +18,7 @@ export {
 } from './process-logger.js'
 export { RotatedFiles, type RotationOptions, backupsOf } from './rotating-file.js'
 export { notifyReady } from './sd-notify.js'
-export { endEarlyAsProcessOne, onStopSignal, setProcessTitle } from './signals.js'
+export { onStopSignal, setProcessTitle } from './signals.js'
 export { stayAwake } from './stay-awake.js'
 export { systemClock } from './system-clock.js'
 export { systemRandom } from './system-random.js'

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import t from 'tap'
 import { silentLogger } from '../env/index.js'
-import { type ProcessControl, endEarlyAsProcessOne, onStopSignal } from './signals.js'
+import { type ProcessControl, onStopSignal } from './signals.js'
 import { systemClock } from './system-clock.js'
 
 const recording = () => {
@@ -40,19 +40,6 @@ class FakeProcess implements ProcessControl {
     this.ends.push(`exit ${code}`)
   }
 }
-
-t.test('a stop signal before the server is ready ends process 1 at once', async (t) => {
-  const first = new FakeProcess(1)
-  const undo = endEarlyAsProcessOne(first)
-  t.same([...first.listeners.keys()].sort(), ['SIGINT', 'SIGTERM'])
-  first.listeners.get('SIGTERM')?.()
-  t.same(first.ends, ['exit 2'])
-  undo()
-  t.equal(first.listeners.size, 0)
-  const other = new FakeProcess(42)
-  endEarlyAsProcessOne(other)()
-  t.equal(other.listeners.size, 0, 'the default effect stays')
-})
 
 t.test('the first stop signal shuts down once, then the process raises the signal again', async (t) => {
   const control = new FakeProcess(42)

@@ -51,6 +51,7 @@ export type { PeerSender } from './consensus/raft-driver.js'
 export {
   type DatabaseReceipt,
   MalformedRows,
+  type LogReaches,
   type OpenStore,
   type ReceivedStore,
   SnapshotEnded,

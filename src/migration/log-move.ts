@@ -37,7 +37,7 @@ export async function takeLogAlong(
   const names = (await fs.list(source)).filter((name) => /\.wal(?:\.broken)?$/.test(name))
   if (names.length === 0) return
   // Check that no other process uses the log. The locks can be released at once: etcd opens the database first, and the
-  // caller has it locked.
+  // caller holds its lock.
   for (const name of names) await (await fs.lock(`${source}/${name}`)).release()
   await fs.removeTree(copies)
   await fs.makeDirectory(copies)

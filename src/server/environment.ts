@@ -2,7 +2,6 @@
 
 import type { LookupHost } from '../config/index.js'
 import type { MemberId } from '../base/index.js'
-import type { MemberEncryption } from '../encryption/index.js'
 import type {
   BackendFolders,
   BusyPoll,
@@ -60,8 +59,6 @@ export interface ServerEnvironment {
   readonly random: Random
   readonly busyPoll: BusyPoll
   readonly fs: FileSystem
-  /** Set by the server for an encrypted member, together with `fs`. */
-  readonly encryption?: MemberEncryption
   /** Replaces the files in the data directory. */
   readonly storage?: StateStorage
   readonly peers?: ProcessPeers
@@ -78,7 +75,7 @@ export interface ServerEnvironment {
   readonly archives?: () => Promise<Archives>
   /** Limit of the process's open files, which bounds the number of client connections. */
   readonly openFilesMax: number
-  /** Aborts the wait for a folder that another process has open. */
+  /** Aborts a start. */
   readonly signal?: AbortSignal | undefined
   /** Called when the server cannot continue: the process has to exit at once, without further writes to the disk. */
   readonly onFatal: (error: Error) => void

@@ -1,3 +1,4 @@
+export { type Forecast, type ForecastStep, forecastStart } from './bootstrap/forecast.js'
 export type { Archives, ProcessPeers, ServerEnvironment, StateStorage } from './environment.js'
 export type { JournalPage } from './journal.js'
 export { MemoryBudget } from './memory-budget.js'

@@ -10,6 +10,7 @@ import { type HealthState, RequestGate, coordinationServices, createServices } f
 import type { Tracing } from '../tracing/index.js'
 import type { ServerEnvironment } from './environment.js'
 import { RequestLog } from './request-log.js'
+import type { Resources } from './resources.js'
 import type { TraceLines } from './trace-lines.js'
 
 export interface InvokerParts {
@@ -18,23 +19,22 @@ export interface InvokerParts {
   readonly traces: TraceLines
   readonly tracing: Tracing | undefined
   readonly audit: Audit | undefined
-  /** Closers of the server; the gates add themselves. */
-  readonly closers: (() => Promise<void>)[]
+  /** Gets the gates. */
+  readonly resources: Resources
   readonly onSlowRead: () => void
 }
 
 /** Creates the invoker for all calls of clients. */
 export function createInvoker(config: ServerConfig, env: ServerEnvironment, parts: InvokerParts): Invoker {
   const { clock, metrics, logger } = env
-  const { member, health, traces, tracing, audit, closers } = parts
+  const { member, health, traces, tracing, audit, resources } = parts
   const requests = rememberingLast(
     metrics.counters('etcd_server_client_requests_total', '', ['type', 'client_api_version']),
   )
   const openGate = (onClientRequest?: (kind: string, version: string) => void): RequestGate => {
     const gate = new RequestGate({ member, clock, electionTimeoutMs: config.electionMs, onClientRequest })
     gate.open()
-    closers.push(async () => gate.close())
-    return gate
+    return resources.use(gate)
   }
   const traced = (services: readonly Service[]): readonly Service[] => tracing?.services(services) ?? services
   const basic = traced(

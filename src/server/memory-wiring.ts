@@ -8,6 +8,7 @@ import type { ServerEnvironment } from './environment.js'
 import type { LateGateway } from './gateway-wiring.js'
 import { INDEX_CHECK_MS, IndexLimit } from './index-limit.js'
 import { type MemoryBudget, mib } from './memory-budget.js'
+import type { Resources } from './resources.js'
 import type { StoreMemory } from './store-memory.js'
 
 export function reportBudget({ memory, logger }: ServerEnvironment): void {
@@ -27,7 +28,7 @@ export function limitIndex(
   { memory, clock, logger, metrics }: ServerEnvironment,
   indexes: StoreMemory,
   store: Store,
-  closers: (() => Promise<void>)[],
+  resources: Resources,
 ): MemberParts['admit'] {
   const limit = new IndexLimit({
     bytesMax: { bytes: memory.shares.key_index, heapBytes: memory.indexHeapBytes },
@@ -41,7 +42,7 @@ export function limitIndex(
   metrics.counterFrom('quorate_memory_refused_writes_total', help, () => limit.refused)
   limit.check()
   const timer = clock.every(INDEX_CHECK_MS, () => limit.check())
-  closers.push(async () => timer.cancel())
+  resources.defer(() => timer.cancel())
   return limit.admit
 }
 

@@ -1,7 +1,7 @@
 // Marks of an encrypted member's folder. A start without keys looks for them without loading encryption/.
 
 import { dirname } from 'node:path'
-import type { FileSystem } from '../env/index.js'
+import { type FileSystem, STORE_FOLDERS } from '../env/index.js'
 
 export const KEYRING_FILES = ['keyring', 'keyring.copy'] as const
 
@@ -33,4 +33,14 @@ export async function finishSealing(fs: FileSystem, folder: string): Promise<voi
   await fs.syncDirectory(dirname(folder))
   await fs.removeTree(`${folder}.plain`)
   await fs.syncDirectory(dirname(folder))
+}
+
+/** Makes a member plain again whose keyring has sealed nothing that counts. Can be repeated after a crash. */
+export async function removeKeyring(fs: FileSystem, memberDir: string): Promise<void> {
+  const copies = STORE_FOLDERS.map((folder) => `${folder}.sealing`)
+  // The keyring goes last: a guard without one is the mark of lost keys.
+  for (const name of [...copies, ENCRYPTION_GUARD, ...KEYRING_FILES]) {
+    await fs.removeTree(`${memberDir}/${name}`)
+    await fs.syncDirectory(memberDir)
+  }
 }

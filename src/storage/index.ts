@@ -1,7 +1,8 @@
 // The store on disk.
-export { BackendLocked, levelFolders } from './leveldb/index.js'
+export { BackendLocked, levelFolders, openLevelCopy } from './leveldb/index.js'
 export type { DiskStoreOptions } from './values/disk-store.js'
 export { openDiskStore } from './values/open-store.js'
+export { NO_VOLUME, type StoreSurvey, type StoreVolume, storeBytesOf, surveyStore } from './values/survey-store.js'
 
 // etcd's log and snapshot files.
 export { WalCorrupt, MalformedRecord } from './wal/errors.js'
@@ -17,7 +18,7 @@ export { decodeV2Store, encodeV2Store, type SnapshotMember, type SnapshotMembers
 export * from './bbolt/index.js'
 
 // Small files of a member.
-export { ENCRYPTION_GUARD, KEYRING_FILES, finishSealing, isEncrypted } from './encrypted-directory.js'
+export { ENCRYPTION_GUARD, KEYRING_FILES, finishSealing, isEncrypted, removeKeyring } from './encrypted-directory.js'
 export { writeWhole } from './whole-file.js'
 
 // Storage in memory, for members without a disk.

@@ -7,11 +7,11 @@ import { seededRandom, seedsToRun } from '#src/base/testing.js'
 import { type Backend, BUCKETS, type BackendFolders, silentLogger } from '#src/env/index.js'
 import { appliedIndexOf, openNewest } from '#src/member/snapshot/stores.js'
 import { appliedRows } from '#src/member/snapshot/testing.js'
-import { importEtcd } from '#src/migration/index.js'
 import { IDS, WAL_OPTIONS, databaseOf, metaRows, placesIn, writeDirectory } from '#src/migration/testing.js'
 import { quickClock } from '#src/env/testing.js'
 import { encodeKeyValue } from '#src/proto/index.js'
 import { type Row, encodeMemberRow, encodeRevisionKey, openWal } from '#src/storage/index.js'
+import { runDiskSteps } from '../support/disk-steps.js'
 import { SimFolders } from '../support/sim-folders.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
@@ -73,15 +73,7 @@ class Machine {
   }
 
   import(): Promise<void> {
-    return importEtcd(PLACES, {
-      fs: this.fs,
-      folders: this.folders,
-      logger: silentLogger,
-      clock: { monotonicMs: () => 0 },
-      learnersMax: 1,
-      serverVersion: '3.7.1',
-      onProgress: () => undefined,
-    })
+    return runDiskSteps(PLACES, this.fs, this.folders)
   }
 
   /** Checks the state after a crash: etcd can continue, or its data is kept elsewhere and a store has it. */

@@ -5,10 +5,10 @@ import { index, term } from '#src/base/index.js'
 import { seededRandom, seedsToRun } from '#src/base/testing.js'
 import { silentLogger } from '#src/env/index.js'
 import { appliedIndexOf, openNewest } from '#src/member/snapshot/stores.js'
-import { importEtcd } from '#src/migration/index.js'
 import { IDS, WAL_OPTIONS, databaseOf, metaRows, placesIn, writeDirectory } from '#src/migration/testing.js'
 import { quickClock } from '#src/env/testing.js'
 import { createWal, encodeMemberRow, hasWal, readWal } from '#src/storage/index.js'
+import { runDiskSteps } from '../support/disk-steps.js'
 import { SimFolders } from '../support/sim-folders.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
@@ -56,9 +56,7 @@ class Machine {
   }
 
   start(walDir: string): Promise<void> {
-    const clock = { monotonicMs: () => 0 }
-    const parts = { fs: this.fs, folders: this.#folders, logger: silentLogger, clock, learnersMax: 1 }
-    return importEtcd({ ...USUAL, walDir }, { ...parts, serverVersion: '3.7.1', onProgress: () => undefined })
+    return runDiskSteps({ ...USUAL, walDir }, this.fs, this.#folders)
   }
 
   async problem(walDir: string): Promise<string | undefined> {

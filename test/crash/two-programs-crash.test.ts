@@ -11,7 +11,6 @@ import { quickClock } from '#src/env/testing.js'
 import { leaveDatabase } from '#src/member/index.js'
 import { appliedIndexOf, catchUpStore, logStartMax, openNewest } from '#src/member/snapshot/stores.js'
 import { appliedRows } from '#src/member/snapshot/testing.js'
-import { importEtcd } from '#src/migration/index.js'
 import { IDS, WAL_OPTIONS, databaseOf, metaRows, placesIn, writeDirectory } from '#src/migration/testing.js'
 import {
   EtcdDatabase,
@@ -23,6 +22,7 @@ import {
   planSnapshotFile,
   readWal,
 } from '#src/storage/index.js'
+import { runDiskSteps } from '../support/disk-steps.js'
 import { SimFolders } from '../support/sim-folders.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
@@ -93,13 +93,7 @@ class Directory {
 
   async quorate(): Promise<void> {
     const parts = { fs: this.fs, folders: this.#folders, logger: silentLogger }
-    await importEtcd(PLACES, {
-      ...parts,
-      clock: { monotonicMs: () => 0 },
-      learnersMax: 1,
-      serverVersion: '3.7.1',
-      onProgress: () => undefined,
-    })
+    await runDiskSteps(PLACES, this.fs, this.#folders, { keepsDatabase: this.#random.chance(50) })
     const opened = await openNewest(parts)
     const startMax = await logStartMax(this.#folders, opened)
     const { wal, recovered } = await openWal(this.fs, PLACES.walDir, PLACES.snapDir, WAL_OPTIONS, startMax)

@@ -8,7 +8,11 @@ import { repositoryRoot } from '../support/repository.js'
 import { example, examples, examplesOf, pages } from './examples.js'
 
 /** Fenced text that cannot be run. */
-const PICTURES = [example('docs/architecture.md', 'socket -> transport')]
+const PICTURES = [
+  example('docs/architecture.md', 'flags -> keys'),
+  example('docs/architecture.md', 'socket -> transport'),
+  example('docs/design/0023-start-up.md', '            +---'),
+]
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
 

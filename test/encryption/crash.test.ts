@@ -10,7 +10,7 @@ import { HandClock } from '#src/env/testing.js'
 import { ReceivedDatabase } from '#src/migration/index.js'
 import { IDS, WAL_OPTIONS, placesIn } from '#src/migration/testing.js'
 import { MemoryBackend } from '#src/mvcc/testing.js'
-import { createWal, openWal, writeWhole } from '#src/storage/index.js'
+import { createWal, finishSealing, isEncrypted, openWal, writeWhole } from '#src/storage/index.js'
 import { DiskStore, type DiskStoreOptions } from '#src/storage/values/disk-store.js'
 import { openSealedStore } from '#src/storage/values/sealed-store.js'
 import { SimFileSystem, type SimFileSystemOptions } from '../support/sim-file-system.js'
@@ -68,6 +68,8 @@ class Machine {
     const parts = { ...this.#options, metrics: noMetrics, onProgress: () => undefined }
     const encryption = await MemberEncryption.open(`/data/${keyFile}`, PLACES, parts)
     const { fs } = encryption
+    await ((await isEncrypted(this.fs, memberDir)) ? encryption.guard() : encryption.begin())
+    await finishSealing(fs, STORE)
     const store = await openSealedStore(this.catalogue, STORE, { ...this.#options, fs })
     await encryption.convertLog(index(SNAPSHOT_AT))
     const { wal, recovered } = await openWal(fs, walDir, snapDir, WAL_OPTIONS)

@@ -1,16 +1,16 @@
 // Hand-made directories of etcd: those that cannot be imported, with the reason and the remedy; and rare ones that can.
 import t from 'tap'
-import { EMPTY_BYTES, type Index, type MemberId, index, term } from '#src/base/index.js'
+import { EMPTY_BYTES, type MemberId, index, term } from '#src/base/index.js'
 import { seededRandom } from '#src/base/testing.js'
 import { type Bucket, type LogEntry, silentLogger } from '#src/env/index.js'
 import { appliedRows } from '#src/member/snapshot/testing.js'
 import { appliedIndexOf, openNewest } from '#src/member/snapshot/stores.js'
-import { importEtcd } from '#src/migration/index.js'
 import { IDS, type Rows, WAL_OPTIONS, databaseOf, metaRows, placesIn, writeDirectory } from '#src/migration/testing.js'
 import { quickClock } from '#src/env/testing.js'
 import { mvccpb } from '#src/proto/index.js'
 import { encodeMemberRow, encodeRevisionKey, encodeV2Store, openWal } from '#src/storage/index.js'
 import { SimFileSystem } from '../support/sim-file-system.js'
+import { runDiskSteps } from '../support/disk-steps.js'
 import { SimFolders } from '../support/sim-folders.js'
 
 const PLACES = placesIn('/data/member')
@@ -25,16 +25,7 @@ const world = async (rows: Rows, entries: readonly LogEntry[] | undefined) => {
   const folders = new SimFolders(fs, { clock: quickClock(), random })
   await writeDirectory(fs, PLACES, await databaseOf(rows), entries)
   const progress = { count: 0 }
-  const start = (): Promise<void> =>
-    importEtcd(PLACES, {
-      fs,
-      folders,
-      logger: silentLogger,
-      clock: { monotonicMs: () => 0 },
-      learnersMax: 1,
-      serverVersion: '3.7.1',
-      onProgress: () => progress.count++,
-    })
+  const start = (): Promise<void> => runDiskSteps(PLACES, fs, folders, { onProgress: () => progress.count++ })
   return { fs, folders, start, progress }
 }
 
@@ -99,11 +90,7 @@ t.test('an etcd that never started has nothing to import', async (t) => {
   const { fs, folders, start } = await world({}, undefined)
   await start()
   t.same(await folders.list(), [])
-  t.ok(await fs.exists(`${PLACES.snapDir}/db`))
-  const store = await folders.open('store')
-  await store.write(appliedRows(index(9), 1))
-  await start()
-  t.equal(appliedIndexOf(store), 9 as Index, 'nor beside a store')
+  t.same(await fs.list(PLACES.memberDir), ['db.unused', 'snap'])
 })
 
 t.test('replaces a store that was never written to', async (t) => {

@@ -150,6 +150,8 @@ export interface SimFileSystemOptions {
   readonly random: Random
   /** Number of the operation (from 1) that throws an error once. */
   readonly failAt?: number
+  /** Number of the operation from which on all that need space fail with ENOSPC. */
+  readonly fullAt?: number
   /** Number of the operation at which the machine stops. */
   readonly crashAt?: number
 }
@@ -236,7 +238,7 @@ export class SimFileSystem implements FileSystem {
 
   async open(path: string, how: 'create' | 'edit' | 'read'): Promise<FileHandle> {
     if (how === 'create') {
-      await this.#operation()
+      await this.#operation(undefined, true)
       const { directory, name } = this.#parent(path)
       if (directory.names.has(name)) throw failure('EEXIST', path)
       directory.change(new Map([[name, new SimFile()]]))
@@ -285,7 +287,7 @@ export class SimFileSystem implements FileSystem {
   }
 
   async copy(from: string, to: string): Promise<void> {
-    await this.#operation()
+    await this.#operation(undefined, true)
     const copy = new SimFile()
     copy.write(this.#file(from).bytes, 0)
     copy.sync()
@@ -328,12 +330,12 @@ export class SimFileSystem implements FileSystem {
     return {
       write: async (bytes, position) => {
         use()
-        await this.#operation(half(bytes, position))
+        await this.#operation(half(bytes, position), bytes.length > 0)
         file.write(bytes, position)
       },
       writeDurably: async (bytes, position) => {
         use()
-        await this.#operation(half(bytes, position))
+        await this.#operation(half(bytes, position), bytes.length > 0)
         file.write(bytes, position)
         if (bytes.length > 0) file.syncRange(position, position + bytes.length)
       },
@@ -381,15 +383,16 @@ export class SimFileSystem implements FileSystem {
    * Counts one operation, and throws where it should fail or the machine should stop. Completes in a later turn, like a
    * disk.
    */
-  async #operation(half?: () => void): Promise<void> {
+  async #operation(half?: () => void, needsSpace = false): Promise<void> {
     const life = this.#life
     const number = ++this.operations
-    const { failAt, crashAt, random } = this.#options
+    const { failAt, fullAt = Infinity, crashAt, random } = this.#options
     if (!this.#stopped && number === crashAt) {
       this.#stopped = true
       if (random.below(2) === 0) half?.()
     }
     if (this.#stopped) throw new SimCrashed(`operation ${number}`)
+    if (needsSpace && number >= fullAt) throw failure('ENOSPC', `operation ${number}`)
     if (number === failAt) {
       if (random.below(2) === 0) half?.()
       throw failure('EIO', `operation ${number}`)

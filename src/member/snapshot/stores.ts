@@ -49,7 +49,7 @@ export const appliedIndexOf = (backend: Backend): Index =>
   readAppliedPoint((key) => backend.get('meta', key))?.index ?? NO_INDEX
 
 /** Returns the snapshot for which the store was received; undefined when the store is incomplete. */
-export const receivedPointOf = (backend: Backend): AppliedPoint | undefined =>
+export const receivedPointOf = (backend: Pick<Backend, 'get'>): AppliedPoint | undefined =>
   readAppliedPoint((key) => backend.get('meta', CONSISTENT_INDEX.equals(key) ? RECEIVED_INDEX : key))
 
 export const otherFolder = (folder: StoreFolder): StoreFolder => (folder === 'store' ? 'store.next' : 'store')

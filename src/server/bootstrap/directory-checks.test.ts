@@ -1,11 +1,11 @@
 import { chmodSync, mkdirSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
-import { type ServerConfig, loadConfig } from '../config/index.js'
-import { nodeFileSystem, nodeFolders } from '../host/index.js'
-import { temporaryFolder } from '../host/testing.js'
-import { identifyDataDir, prepareDataDir } from './data-dir.js'
-import { recordingLogger } from './testing.js'
+import { type ServerConfig, loadConfig } from '../../config/index.js'
+import { nodeFileSystem, nodeFolders } from '../../host/index.js'
+import { temporaryFolder } from '../../host/testing.js'
+import { identifyDataDir, prepareDataDir } from './directory-checks.js'
+import { recordingLogger } from '../testing.js'
 
 const configOf = (dataDir: string, ...flags: string[]): ServerConfig => {
   const outcome = loadConfig(['--data-dir', dataDir, ...flags], {}, () => new Uint8Array())

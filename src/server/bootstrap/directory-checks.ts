@@ -1,10 +1,10 @@
 // Identifies the data directory and checks that it is writable, before anything in it is opened.
 
-import type { ServerConfig } from '../config/index.js'
-import type { FileSystem, Logger } from '../env/index.js'
-import type { Folders } from '../host/index.js'
-import { hasWal } from '../storage/index.js'
-import { StartFailed } from './start-failed.js'
+import type { ServerConfig } from '../../config/index.js'
+import type { FileSystem, Logger } from '../../env/index.js'
+import type { Folders } from '../../host/index.js'
+import { hasWal, isEncrypted } from '../../storage/index.js'
+import { StartFailed } from '../start-failed.js'
 
 export interface DataDirParts {
   readonly folders: Folders
@@ -45,7 +45,9 @@ export async function identifyDataDir({ dataDir }: ServerConfig, { folders, logg
 export async function prepareDataDir(config: ServerConfig, parts: DataDirParts): Promise<void> {
   await makeFolder(config.dataDir, 'access data directory', parts)
   // The folder of an encrypted member fails this test on purpose (`ENCRYPTION_GUARD`).
-  if (parts.fs.sealer === undefined) await makeFolder(config.memberDir, 'access member directory', parts)
+  if (!(await isEncrypted(parts.fs, config.memberDir))) {
+    await makeFolder(config.memberDir, 'access member directory', parts)
+  }
   await makeFolder(config.snapDir, 'access snap directory', parts)
   if (!(await hasWal(parts.fs, config.walDir))) return
   await failAs('write to WAL directory', () => parts.folders.probe(config.walDir))

@@ -4,7 +4,7 @@ import { type ServerConfig, loadConfig } from '../../config/index.js'
 import { initialMembers } from '../../member/index.js'
 import { computeClusterId } from '../../proto/index.js'
 import type { FetchPage } from './existing-cluster.js'
-import { patientLookup, planStart } from './new-member.js'
+import { patientLookup, planJoin, planNew, planRestart } from './new-member.js'
 import { recordingLogger } from '../testing.js'
 import { HandClock } from '../../env/testing.js'
 
@@ -68,7 +68,9 @@ t.test('flags are checked only for the starts that they concern', async (t) => {
     ],
   ]
   for (const [flags, start, message] of cases) {
-    const outcome = planStart(configOf(...flags), start === 'restart', world().parts)
+    const [config, { parts }] = [configOf(...flags), world()]
+    const first = config.initialClusterState === 'new' ? planNew : planJoin
+    const outcome = start === 'restart' ? Promise.resolve(planRestart(config, parts.logger)) : first(config, parts)
     const name = `${start} ${flags.join(' ')}`
     if (message === undefined) await t.resolves(outcome, name)
     else await t.rejects(outcome, { message }, name)
@@ -77,9 +79,9 @@ t.test('flags are checked only for the starts that they concern', async (t) => {
 
 t.test('a restart with discovery logs that it is ignored', async (t) => {
   const { parts, lines } = world()
-  await planStart(configOf('--discovery-srv=example.com'), true, parts)
+  planRestart(configOf('--discovery-srv=example.com'), parts.logger)
   t.same(lines, [], 'records are not even looked for')
-  await planStart(configOf('--discovery-endpoints=a:1', '--discovery-token=t'), true, parts)
+  planRestart(configOf('--discovery-endpoints=a:1', '--discovery-token=t'), parts.logger)
   t.match(lines, [
     { level: 'warn', message: 'discovery token is ignored since cluster already initialized; valid logs are found' },
   ])
@@ -134,7 +136,7 @@ const joining = (members: string, versions = VERSIONS, downgrade = 'false') =>
   ).parts
 
 t.test('a joining member takes its id and the cluster from the running members', async (t) => {
-  const plan = await planStart(configOf(...JOIN), false, joining(`[${MEMBER_A},${MEMBER_B}]`))
+  const plan = await planJoin(configOf(...JOIN), joining(`[${MEMBER_A},${MEMBER_B}]`))
   t.same(plan, {
     kind: 'join',
     memberId: 18446744073709551615n,
@@ -145,25 +147,25 @@ t.test('a joining member takes its id and the cluster from the running members',
 
 t.test('refuses a list that differs from the running cluster', async (t) => {
   const config = configOf(...JOIN)
-  await t.rejects(planStart(config, false, joining(`[${MEMBER_A}]`)), {
+  await t.rejects(planJoin(config, joining(`[${MEMBER_A}]`)), {
     message:
       'error validating peerURLs {ClusterID:c1 Members:[&{ID:b RaftAttributes:{PeerURLs:[http://127.0.0.1:1] IsLearner:false} ' +
       'Attributes:{Name:a ClientURLs:[http://127.0.0.1:9]}}] RemovedMemberIDs:[]}: member count is unequal',
   })
   const foreign = MEMBER_B.replace(':2"', ':3"')
   await t.rejects(
-    planStart(config, false, joining(`[${MEMBER_A},${foreign}]`)),
+    planJoin(config, joining(`[${MEMBER_A},${foreign}]`)),
     /PeerURLs: no match found for existing member \(ffffffffffffffff, \[http:\/\/127.0.0.1:3\]\), last resolver error/,
   )
-  await t.rejects(planStart(config, false, joining('[]')), {
+  await t.rejects(planJoin(config, joining('[]')), {
     message: 'cannot fetch cluster info from peer urls: failed to get raft cluster member(s) from the given URLs',
   })
-  await t.rejects(planStart(config, false, joining('nonsense')), /could not retrieve cluster information/)
+  await t.rejects(planJoin(config, joining('nonsense')), /could not retrieve cluster information/)
 })
 
 t.test('does not join a cluster whose version this server does not support', async (t) => {
   for (const versions of ['{"etcdserver":"3.9.0","etcdcluster":"3.8.0"}', '{"etcdserver":"3.7.0"}', '{}', 'x'])
-    await t.rejects(planStart(configOf(...JOIN), false, joining(`[${MEMBER_A},${MEMBER_B}]`, versions)), {
+    await t.rejects(planJoin(configOf(...JOIN), joining(`[${MEMBER_A},${MEMBER_B}]`, versions)), {
       message: 'incompatible with current running cluster',
     })
 })
@@ -171,7 +173,7 @@ t.test('does not join a cluster whose version this server does not support', asy
 t.test('a cluster that is downgrading only accepts members of the next lower version', async (t) => {
   const join = (cluster: string, downgrade: string) => {
     const versions = `{"etcdserver":"3.8.0","etcdcluster":"${cluster}","storage":"${cluster}"}`
-    return planStart(configOf(...JOIN), false, joining(`[${MEMBER_A},${MEMBER_B}]`, versions, downgrade))
+    return planJoin(configOf(...JOIN), joining(`[${MEMBER_A},${MEMBER_B}]`, versions, downgrade))
   }
   const refused = { message: 'incompatible with current running cluster' }
   await t.resolves(join('3.8.0', 'true'))
@@ -182,20 +184,20 @@ t.test('a cluster that is downgrading only accepts members of the next lower ver
 
 t.test('a member that has served before does not start as a new one', async (t) => {
   const config = configOf(...TWO.map((flag) => flag.replace('http://b:1', 'http://127.0.0.1:5')))
-  const plan = await planStart(config, false, world().parts)
+  const plan = await planNew(config, world().parts)
   const initial = initialMembers(plan.kind === 'new' ? plan.initial : [], 'etcd-cluster')
   const own = initial.find(({ name }) => name === 'a')!
   const known = (clientUrls: string, id: bigint = own.id, clusterId = 'c1') =>
     pagesOf({
       'http://127.0.0.1:5/members': { body: `[{"id":${id},"peerURLs":["http://a:1"]${clientUrls}}]`, clusterId },
     })
-  await t.resolves(planStart(config, false, world(undefined, known('')).parts), 'it never published itself')
-  await t.rejects(planStart(config, false, world(undefined, known(',"clientURLs":["http://a:9"]')).parts), {
+  await t.resolves(planNew(config, world(undefined, known('')).parts), 'it never published itself')
+  await t.rejects(planNew(config, world(undefined, known(',"clientURLs":["http://a:9"]')).parts), {
     message: `member ${hexId(own.id)} has already been bootstrapped`,
   })
 
   const rebuilt = (clusterId: string) => world(undefined, known(',"clientURLs":["http://a:9"]', 77n, clusterId)).parts
   const same = hexId(computeClusterId(initial.map(({ id }) => id)))
-  await t.rejects(planStart(config, false, rebuilt(same)), { message: 'member 4d has already been bootstrapped' })
-  await t.resolves(planStart(config, false, rebuilt('c1')), 'an older cluster at the same addresses')
+  await t.rejects(planNew(config, rebuilt(same)), { message: 'member 4d has already been bootstrapped' })
+  await t.resolves(planNew(config, rebuilt('c1')), 'an older cluster at the same addresses')
 })

@@ -1,4 +1,4 @@
-// Decides whether a member may start, and how: with a new cluster, by joining one, or from its log.
+// Checks the flags of a member that starts with --initial-cluster-state=new or existing, as etcd does.
 
 import { type MemberId, hexId } from '../../base/index.js'
 import {
@@ -35,17 +35,11 @@ const RESOLVE_RETRY_MS = 1_000
 const KNOWN_LIMIT_MS = 1_000
 const CLUSTER_LIMIT_MS = 10_000
 
-/**
- * Plans the first start of a member without a log. For a member with a log, the plan only serves to complete a log
- * without content.
- * @throws Error with the reason why the member must not start
- */
-export async function planStart(config: ServerConfig, hasLog: boolean, parts: StartCheckParts): Promise<FirstStart> {
-  const { discovery } = config
-  if (!hasLog) return config.initialClusterState === 'new' ? planNew(config, parts) : planJoin(config, parts)
+/** Returns the start of a member with a log. It only serves to complete a log without content. */
+export function planRestart(config: ServerConfig, logger: Logger): FirstStart {
   // A restart ignores the flags that describe a new cluster.
-  if (discovery.endpoints.length > 0) {
-    parts.logger.warn('discovery token is ignored since cluster already initialized; valid logs are found', {
+  if (config.discovery.endpoints.length > 0) {
+    logger.warn('discovery token is ignored since cluster already initialized; valid logs are found', {
       'wal-dir': config.walDir,
     })
   }
@@ -60,7 +54,8 @@ function newClusterOf(config: ServerConfig): FirstStart & { kind: 'new' } {
 const listOf = (cluster: ServerConfig['initialCluster']): InitialMember[] =>
   [...cluster].map(([name, urls]) => ({ name, peerUrls: urlTexts(urls) }))
 
-async function planNew(config: ServerConfig, parts: StartCheckParts): Promise<FirstStart> {
+/** Plans the first start of a member of a new cluster. @throws Error with the reason why it must not start */
+export async function planNew(config: ServerConfig, parts: StartCheckParts): Promise<FirstStart> {
   const problem = await newClusterProblem(config, patientLookup(parts))
   if (problem !== undefined) throw new Error(problem)
   const plan = newClusterOf(config)
@@ -80,7 +75,8 @@ async function planNew(config: ServerConfig, parts: StartCheckParts): Promise<Fi
   return { ...plan, initial: listOf(await registeredMembers(config, own.id, parts)) }
 }
 
-async function planJoin(config: ServerConfig, parts: StartCheckParts): Promise<FirstStart> {
+/** Plans the first start of a member that an operator has added. @throws Error with the reason why it must not start */
+export async function planJoin(config: ServerConfig, parts: StartCheckParts): Promise<FirstStart> {
   const problem = joinProblem(config)
   if (problem !== undefined) throw new Error(problem)
   const { fetch, logger } = parts

@@ -1,12 +1,12 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { index } from '../base/index.js'
-import { StoreDamaged } from '../env/index.js'
-import { nodeFileSystem } from '../host/index.js'
-import { temporaryFolder } from '../host/testing.js'
-import { SnapshotLost } from '../member/index.js'
-import { withWayOut } from './storage-wiring.js'
+import { index } from '../../base/index.js'
+import { StoreDamaged } from '../../env/index.js'
+import { nodeFileSystem } from '../../host/index.js'
+import { temporaryFolder } from '../../host/testing.js'
+import { SnapshotLost } from '../../member/index.js'
+import { withWayOut } from './open-data.js'
 
 t.test('reports a lost state with the data that was kept and the way out', async (t) => {
   const memberDir = temporaryFolder(t)

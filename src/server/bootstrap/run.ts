@@ -1,200 +1,196 @@
-// Opens the storage of a member at its start: the store, the log, and the state in them.
+// Gets a member's data ready and opens it: survey, plan, run, and again until the data is open or the start is refused
+// (docs/design/0023).
 
+import { untilAborted } from '../../base/index.js'
+import { type ServerConfig, humanBytes } from '../../config/index.js'
+import { StoreDamaged } from '../../env/index.js'
+import { type FirstStart, SnapshotLost } from '../../member/index.js'
+import { CorruptStore } from '../../mvcc/index.js'
+import { WalCorrupt } from '../../storage/index.js'
 import type { ServerEnvironment } from '../environment.js'
-import { SERVER_VERSION, type ServerConfig } from '../../config/index.js'
-import type { Journal } from '../../env/index.js'
-import {
-  type LoadedState,
-  type OpenStore,
-  type Started,
-  SwitchedBackend,
-  appliedIndexOf,
-  catchUpStore,
-  forceNewCluster,
-  withoutUnfinished,
-  logStartMax,
-  openNewest,
-} from '../../member/index.js'
-import { importEtcd } from '../../migration/index.js'
-import { type PeerDialTls, askPeer } from '../../transport/index.js'
-import { prepareDataDir } from '../data-dir.js'
+import type { Resources } from '../resources.js'
+import { StartFailed } from '../start-failed.js'
+import type { DataDir } from './data-dir.js'
 import type { FetchPage } from './existing-cluster.js'
-import { planStart } from './new-member.js'
-import { networkOptions } from '../peer-wiring.js'
 import { UNREAD } from './formation/beginning.js'
 import type { FirstState } from './formation/first-state.js'
 import { BeginningLost, type Place } from './formation/place.js'
+import { planJoin, planNew, planRestart } from './new-member.js'
+import { type OpenData, type OpenParts, openData, withWayOut } from './open-data.js'
+import { type Learnt, type Step, intentOf, nextStep, seals } from './plan.js'
 import { setOldDataAside } from './replace/old-data.js'
-import { Rebuild } from './replace/rebuild.js'
-import { forgetDoubts } from './replace/record.js'
-import type { StartReport } from '../start-report.js'
-import {
-  checkRecovered,
-  hasLog,
-  logReaches,
-  mustHaveLog,
-  openLog,
-  openState,
-  storeFolders,
-  withWayOut,
-} from '../storage-wiring.js'
-import type { StoreMemory } from '../store-memory.js'
+import type { Rebuild } from './replace/rebuild.js'
+import type { Survey } from './survey.js'
 
-export interface BootstrapParts {
-  readonly report: StartReport
-  readonly dial: PeerDialTls
-  readonly journal: Journal
-  /**
-   * Closers of the server, oldest first. Opened parts add themselves; the log belongs to the member once the start has
-   * succeeded.
-   */
-  readonly closers: (() => Promise<void>)[]
-  readonly onRows: () => void
-  readonly indexes: StoreMemory
+export interface BootstrapParts extends OpenParts {
   readonly fetch: FetchPage
-  /** Undefined unless the member finds its place by itself. */
+  readonly rebuild: Rebuild
+  /** Undefined unless the member finds its cluster by itself. */
   readonly place: Place | undefined
-  /** Undefined: a new cluster begins empty. */
+  /** Undefined without `--quorate-restore-from`. */
   readonly firstState: FirstState | undefined
 }
 
-export interface OpenData {
-  readonly store: OpenStore
-  readonly backend: SwitchedBackend
-  readonly state: LoadedState
-  readonly started: Started
-}
+type Environment = Pick<
+  ServerEnvironment,
+  'clock' | 'folders' | 'fs' | 'logger' | 'lookup' | 'metrics' | 'onFatal' | 'peers' | 'signal'
+>
 
-export interface Bootstrapped extends OpenData {
-  /** Undefined without data on a disk, or without peer ports. */
-  readonly rebuild: Rebuild | undefined
-}
+/** A step has opened the data, or learnt something. `isUnchanged` saves the next survey. */
+type Outcome = { readonly data: OpenData } | { readonly learnt: Learnt; readonly isUnchanged?: boolean }
 
-/** Attributes every failure to this stage and passes it on. */
+/** `resources` gets the store and the log. A failure leaves nothing open. */
 export async function bootstrap(
   config: ServerConfig,
-  env: ServerEnvironment,
+  env: Environment,
   parts: BootstrapParts,
-): Promise<Bootstrapped> {
-  const { dial, closers, fetch, firstState, journal, place } = parts
-  const canRebuild = env.storage === undefined && env.peers === undefined && !config.forceNewCluster
-  const rebuild = canRebuild
-    ? new Rebuild(config, env, {
-        fetch,
-        journal,
-        ask: (as, to, method, request, timeoutMs) =>
-          askPeer(networkOptions(config, env, as, dial), to, method, request, timeoutMs),
-      })
-    : undefined
+  resources: Resources,
+): Promise<OpenData> {
+  const { dataDir } = parts
+  const intent = intentOf(config, dataDir.isOnDisk && env.peers === undefined, env.clock.wallMs())
+  let learnt: Learnt = {}
+  let survey: Survey | undefined
+  let hasCreatedKeyring = false
+  let remedy: string | undefined
   try {
-    // A forced new cluster continues with the existing data.
-    if (config.forceNewCluster && env.storage === undefined) await forgetDoubts(env.fs, config.memberDir)
-    await rebuild?.resume()
-    if (place !== undefined) await rebuild?.leaveIfRemoved()
+    await dataDir.prepare()
     for (;;) {
-      const before = closers.length
-      try {
-        if (rebuild?.firstStart === undefined) {
-          if (place !== undefined) await findPlace(place, config, env, rebuild)
-          if (firstState !== undefined) await restoreFirst(firstState, config, env, parts)
-        }
-        return { ...(await openData(config, env, parts, rebuild)), rebuild }
-      } catch (error) {
-        for (const close of closers.splice(before).reverse()) await close()
-        if (error instanceof BeginningLost) {
-          env.logger.warn('removing a log without content', { error })
-          await setOldDataAside(config, env)
-          continue
-        }
-        if ((await rebuild?.after(error)) !== true) throw error
+      env.signal?.throwIfAborted()
+      const found: Survey = (survey ??= await dataDir.survey())
+      const step = nextStep(intent, found, learnt)
+      env.logger.debug('next step of the start', { step: step.kind })
+      if (step.kind === 'refuse') {
+        if (step.isRepeat === true) parts.rebuild.reportRepeat(found.record!)
+        remedy = step.remedy
+        throw step.error
       }
+      hasCreatedKeyring ||= step.kind === 'create keyring'
+      const outcome = await withSpace(step, found, dataDir, async () => {
+        if (seals(intent, step)) await dataDir.guard()
+        return run(step, found, config, env, parts, resources)
+      }).catch((error: unknown) => learnFrom(error, step, env))
+      if ('data' in outcome) return outcome.data
+      learnt = { ...learnt, ...outcome.learnt }
+      if (outcome.isUnchanged !== true) survey = undefined
     }
   } catch (cause) {
+    if (hasCreatedKeyring) await removeUnusedKeyring(dataDir, env)
+    if (env.signal?.aborted === true) throw cause
     const error = await withWayOut(cause, config, env)
-    env.logger.error('bootstrap failed', { error })
+    env.logger.error('bootstrap failed', { error, ...(remedy && { remedy }) })
     throw error
   }
 }
 
-/** Resolves when a member without data can begin a cluster, or belongs to one. */
-async function findPlace(
-  place: Place,
+async function run(
+  step: Exclude<Step, { kind: 'refuse' }>,
+  survey: Survey,
   config: ServerConfig,
-  env: ServerEnvironment,
-  rebuild: Rebuild | undefined,
-): Promise<void> {
-  if (await hasLog(config, env)) return place.recall()
-  await prepareDataDir(config, env)
-  // A store that is left without its log belongs to a member that others may count on.
-  const folders = storeFolders(config, env)
-  const opened = await openNewest({ ...env, folders }, async () => false)
-  await mustHaveLog(config, env, opened).finally(() => opened.backend.close())
-  await place.find(async (existing) => {
-    if (rebuild === undefined) throw new Error('--force-new-cluster needs the data of a member')
-    await rebuild.join(existing)
-    return rebuild.firstStart !== undefined
-  })
-}
-
-/** Gives a founder the state of the archive. Does nothing for a member with data, or one that joins others. */
-async function restoreFirst(
-  firstState: FirstState,
-  config: ServerConfig,
-  env: ServerEnvironment,
-  { fetch, place }: BootstrapParts,
-): Promise<void> {
-  if (!(await hasLog(config, env))) {
-    await prepareDataDir(config, env)
-    const start = place === undefined ? await planStart(config, false, { ...env, fetch }) : place.start
-    // Nobody else founds a cluster of one member.
-    if (place === undefined) while ((await firstState.look()) === UNREAD) await firstState.read('begin a cluster')
-    if (start?.kind === 'new') await firstState.restore(start)
+  env: Environment,
+  parts: BootstrapParts,
+  resources: Resources,
+): Promise<Outcome> {
+  const { dataDir, fetch, firstState, place, rebuild } = parts
+  const { clock, logger, lookup, signal } = env
+  switch (step.kind) {
+    case 'check membership':
+      return { learnt: { isMember: true }, isUnchanged: !(await rebuild.checkRemoved()) }
+    case 'begin replacement':
+      return { learnt: { replacement: await rebuild.begin(step.corruption) } }
+    case 'replace':
+      return { learnt: { replacement: await rebuild.resume(step.record) } }
+    case 'set data aside':
+      await (step.record === undefined ? setOldDataAside(config, env) : rebuild.setAside(step.record))
+      await env.fs.makeDirectory(config.snapDir)
+      return { learnt: { corruption: undefined, start: undefined, isBootstrapLost: false, isRestored: false } }
+    case 'bootstrap':
+    case 'join': {
+      const plan = step.kind === 'bootstrap' ? planNew : planJoin
+      const start = await untilAborted(signal, plan(config, { clock, logger, lookup, fetch }))
+      // Nobody else bootstraps a cluster of one member, so it reads the archive by itself.
+      while (start.kind === 'new' && (await firstState?.look()) === UNREAD) {
+        await untilAborted(signal, firstState!.read('begin a cluster'))
+      }
+      return { learnt: { start }, isUnchanged: true }
+    }
+    case 'find cluster':
+      await untilAborted(
+        signal,
+        place!.find((existing) => rebuild.join(existing)),
+      )
+      return { learnt: { start: place!.start, isMember: true } }
+    case 'restore':
+      await firstState!.restore(step.start)
+      return { learnt: { isRestored: true, isEncrypted: true } }
+    case 'open':
+      return { data: await resources.attempt((own) => open(step.start, config, env, parts, own)) }
+    default:
+      await dataDir.change(step, survey)
+      if (step.kind === 'import') return { learnt: { isImported: true, corruption: undefined } }
+      return { learnt: step.kind === 'encrypt' ? { isEncrypted: true } : {} }
   }
-  await firstState.forget()
 }
 
-async function openData(
+async function open(
+  first: FirstStart | undefined,
   config: ServerConfig,
-  env: ServerEnvironment,
-  { report, closers, onRows, indexes, fetch, place }: BootstrapParts,
-  rebuild: Rebuild | undefined,
+  env: Environment,
+  parts: BootstrapParts,
+  resources: Resources,
 ): Promise<OpenData> {
-  const folders = storeFolders(config, env, () => report.progress())
-  if (env.storage === undefined) {
-    await prepareDataDir(config, env)
-    await importEtcd(config, {
-      ...env,
-      folders,
-      indexes,
-      learnersMax: config.maxLearners,
-      serverVersion: SERVER_VERSION,
-      onProgress: () => report.progress(),
-    })
-  }
-  const opened = await openNewest({ ...env, folders }, (from) => logReaches(config, env, from))
-  const backend = new SwitchedBackend(opened.backend)
-  closers.push(() => backend.close())
-  await mustHaveLog(config, env, opened)
-  report.step('bootstrapping cluster')
-  const start =
-    rebuild?.firstStart ?? place?.start ?? (await planStart(config, await hasLog(config, env), { ...env, fetch }))
-  report.step('bootstrapping storage')
-  await env.encryption?.convertLog(appliedIndexOf(backend))
-  const started = await openLog(config, env, start, await logStartMax(folders, opened))
-  // The log needs this closer until it belongs to a member.
-  const log = closers.push(() => started.log.close())
-  report.step('bootstrapping raft')
-  const store = await catchUpStore({ ...env, folders }, opened, started.recovered.snapshot)
-  backend.switchTo(store.backend)
-  const state = await openState(config, env, store.backend, indexes, onRows)
-  closers.push(() => state.store.close())
-  checkRecovered(started, state)
-  const whole = withoutUnfinished(started, state.applied.index)
-  const isForced = config.forceNewCluster && !started.isNew
-  const asked = isForced ? await forceNewCluster(whole, state, env.logger) : whole
-  await place?.settle(asked)
-  if (env.encryption !== undefined) closers.push(await env.encryption.follow())
-  closers.splice(log - 1, 1)
+  const { dataDir, firstState, place, report } = parts
+  await firstState?.forget()
+  if (first === undefined) await place?.recall()
+  const data = await openData(first ?? place?.start ?? planRestart(config, env.logger), config, env, parts, resources)
+  await place?.settle(data.started)
+  await dataDir.followKeys(resources)
   report.step('bootstrap successfully')
-  return { store, backend, state, started: asked }
+  return data
+}
+
+/** Turns the failures from which the plan goes on into knowledge. @throws all others */
+function learnFrom(error: unknown, { kind }: Step, { logger }: Environment): Outcome {
+  if (error instanceof BeginningLost) {
+    logger.warn('removing a log without content', { error })
+    return { learnt: { isBootstrapLost: true } }
+  }
+  // No restart mends these. Other errors, such as a wrong `--wal-dir`, are left to the operator.
+  const isCorrupt = [StoreDamaged, SnapshotLost, WalCorrupt, CorruptStore].some((type) => error instanceof type)
+  const readsData = ['import', 'finish import', 'upgrade', 'encrypt', 'open'].includes(kind)
+  if (!isCorrupt || !readsData) throw error
+  return { learnt: { corruption: error as Error, ...(kind === 'import' && { isImported: true }) } }
+}
+
+/** Runs a step if the disk has space for it. @throws StartFailed with the path and the bytes */
+async function withSpace<T>(step: Step, survey: Survey, dataDir: DataDir, work: () => Promise<T>): Promise<T> {
+  const needs = await dataDir.needs(step, survey)
+  if (needs === undefined) return work()
+  const { path, spaceBytes, freeBytes } = needs
+  const failure = (what: string, cause?: unknown): StartFailed =>
+    new StartFailed('not enough disk space', {
+      error: new Error(`the step "${step.kind}" needs about ${humanBytes(spaceBytes)} in ${path}, ${what}`, { cause }),
+      path,
+      'needed-bytes': spaceBytes,
+      'free-bytes': freeBytes,
+    })
+  if (freeBytes < spaceBytes) throw failure(`which has ${humanBytes(freeBytes)} free`)
+  try {
+    return await work()
+  } catch (error) {
+    throw isDiskFull(error) ? failure('whose disk filled up meanwhile', error) : error
+  }
+}
+
+/** LevelDB reports only the system's words. */
+const isDiskFull = (error: unknown): boolean =>
+  error instanceof Error && (/ENOSPC|EDQUOT|no space left on device/i.test(error.message) || isDiskFull(error.cause))
+
+/** Lets etcd and earlier releases go on after a first start with keys that has failed. */
+async function removeUnusedKeyring(dataDir: DataDir, { logger }: Environment): Promise<void> {
+  try {
+    const survey = await dataDir.survey()
+    if (survey.keyring === 'unused') await dataDir.change({ kind: 'remove keyring' }, survey)
+  } catch (error) {
+    logger.warn('failed to remove the unused keyring; the next start without keys does that', { error })
+  }
 }

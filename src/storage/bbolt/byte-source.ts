@@ -1,6 +1,6 @@
 // Byte access to a file, with read-ahead.
 
-import type { FileHandle } from '../../env/index.js'
+import type { FileHandle, FileSystem } from '../../env/index.js'
 
 export interface ByteSource {
   /** Name of the source in errors. */
@@ -18,6 +18,16 @@ export const fileSource = async (path: string, file: FileHandle): Promise<ByteSo
   sizeBytes: await file.sizeBytes(),
   read: (position, length) => file.read(position, length),
 })
+
+/** Calls `use` with a source on the file at `path`, which is closed afterwards. */
+export async function withSource<T>(fs: FileSystem, path: string, use: (source: ByteSource) => Promise<T>): Promise<T> {
+  const file = await fs.open(path, 'read')
+  try {
+    return await use(await fileSource(path, file))
+  } finally {
+    await file.close()
+  }
+}
 
 /** Opens a source in memory; `bytes` are frozen. */
 export const memorySource = (path: string, bytes: Uint8Array): ByteSource => ({

@@ -1,4 +1,4 @@
-export { type ByteSource, fileSource, memorySource } from './byte-source.js'
+export { type ByteSource, fileSource, memorySource, withSource } from './byte-source.js'
 export { BboltCorrupt } from './errors.js'
 export { type Row } from './page.js'
 export { BboltReader } from './reader.js'

@@ -1,2 +1,3 @@
 export { BackendLocked, BackendNotOpened, LevelBackend, type LevelBackendOptions } from './level-backend.js'
 export { levelFolders } from './level-folders.js'
+export { openLevelCopy } from './level-copy.js'

@@ -16,11 +16,11 @@ import type {
 import type { LevelBackendOptions } from '../leveldb/index.js'
 import { FetchQueue } from './fetch-queue.js'
 import type { OutlineOf } from './file-format.js'
-import { hasOldRows, readFormat1, removeOldRows, upgrade } from './format-1.js'
+import { formatOf, readFormat1, removeOldRows, upgrade } from './format-1.js'
 import { ValueView } from './places.js'
 import { Upkeep } from './upkeep.js'
 import type { ValueFile } from './value-file.js'
-import { FORMAT_VERSION, ValueLog, VERSION_KEY } from './value-log.js'
+import { FORMAT_VERSION, ValueLog } from './value-log.js'
 
 const FILE_BYTES = 64 * 1024 * 1024
 const SLICE_BYTES = 256 * 1024
@@ -39,6 +39,8 @@ export interface DiskStoreOptions extends LevelBackendOptions {
   readonly onProgress?: (() => void) | undefined
   /** Opens a store of an earlier format for reading only, instead of upgrading it. */
   readonly keepsFormat?: boolean
+  /** Replaces LevelDB in the store's folder. */
+  readonly openCatalogue?: ((folder: string) => Promise<Backend>) | undefined
   /** Size from which a value file takes no further batch. Default 64 MiB. */
   readonly fileBytes?: number
 }
@@ -69,12 +71,10 @@ export class DiskStore implements Backend {
     const { clock, logger, onProgress = () => undefined, keepsFormat = false } = options
     const store = new DiskStore(catalogue, folder, options)
     try {
-      const hasOld = await hasOldRows(catalogue)
-      const version = catalogue.get('key', VERSION_KEY)?.[0] ?? (hasOld ? 1 : FORMAT_VERSION)
-      if (version > FORMAT_VERSION) throw new Error(`${folder}: the store has format ${version} of a later release`)
+      const { version, hasOldRows } = await formatOf(catalogue, folder)
       if (version === 1 && keepsFormat) return await readFormat1(catalogue)
       await store.#log.open(onProgress)
-      if (hasOld && !keepsFormat) {
+      if (hasOldRows && !keepsFormat) {
         const startedMs = clock.monotonicMs()
         logger.info('upgrading the store', { path: folder, format: FORMAT_VERSION })
         if (version === 1) await upgrade(catalogue, store.#log, onProgress)

@@ -8,8 +8,8 @@
 import { compareBytes, EMPTY_BYTES, equalBytes } from '../../base/index.js'
 import type { Backend, BackendRow, BackendSlice, Bucket } from '../../env/index.js'
 import { ByteReader } from '../leveldb/byte-reader.js'
-import { bufferOf, type Row } from './file-format.js'
-import { FILE_ROWS, type ValueLog } from './value-log.js'
+import { bufferOf, type OutlineOf, type Row } from './file-format.js'
+import { FILE_ROWS, FORMAT_VERSION, type ValueLog, VERSION_KEY } from './value-log.js'
 
 const SLICE_BYTES = 8 * 1024 * 1024
 
@@ -18,10 +18,41 @@ const isMetaRow = ({ key }: Row): boolean => key.length === 26 && key[17] === 0x
 const oldRows = (catalogue: Backend, sliceBytes = SLICE_BYTES): AsyncIterable<BackendSlice> =>
   catalogue.scan('key', EMPTY_BYTES, FILE_ROWS, sliceBytes)
 
-/** Tells whether LevelDB holds rows of format 1: the store's, or those that an interrupted upgrade has left. */
-export async function hasOldRows(catalogue: Backend): Promise<boolean> {
-  for await (const _ of oldRows(catalogue, 1)) return true
+/**
+ * Returns the format of a store, and whether LevelDB holds rows of format 1: the store's, or those that an interrupted
+ * upgrade has left.
+ * @throws Error for the format of a later release
+ */
+export async function formatOf(catalogue: Backend, folder: string): Promise<{ version: number; hasOldRows: boolean }> {
+  const hasOldRows = await hasAny(oldRows(catalogue, 1))
+  const version = catalogue.get('key', VERSION_KEY)?.[0] ?? (hasOldRows ? 1 : FORMAT_VERSION)
+  if (version > FORMAT_VERSION) throw new Error(`${folder}: the store has format ${version} of a later release`)
+  return { version, hasOldRows }
+}
+
+async function hasAny(slices: AsyncIterable<BackendSlice>): Promise<boolean> {
+  for await (const _ of slices) return true
   return false
+}
+
+/** Reads all rows, and returns the bucket `meta` and the amount of revisions. */
+export async function surveyFormat1(
+  catalogue: Backend,
+  outlineOf: OutlineOf,
+  onProgress: () => void,
+): Promise<{ meta: Row[]; volume: { rows: number; valueBytes: number; outlineBytes: number } }> {
+  const volume = { rows: 0, valueBytes: 0, outlineBytes: 0 }
+  let meta: Row | undefined
+  for await (const slice of oldRows(catalogue)) {
+    meta = slice.findLast(isMetaRow) ?? meta
+    for (const row of slice.filter((row) => !isMetaRow(row))) {
+      volume.rows++
+      volume.valueBytes += row.value.length
+      volume.outlineBytes += outlineOf(row).length
+    }
+    onProgress()
+  }
+  return { meta: decodeMetaRows(meta?.value ?? EMPTY_BYTES), volume }
 }
 
 /** Copies all revisions to value files. One batch at the end makes them count; until then the store is unchanged. */

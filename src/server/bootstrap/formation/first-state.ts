@@ -4,14 +4,13 @@
 // what the file contains: they only begin with the same. A member that finds a cluster never reads the archive.
 
 import { SERVER_VERSION, type ServerConfig } from '../../../config/index.js'
-import type { Journal } from '../../../env/index.js'
+import type { BackendFolders, Journal } from '../../../env/index.js'
 import type { FirstStart } from '../../../member/index.js'
 import { restoreMember } from '../../../migration/index.js'
 import type { ServerEnvironment } from '../../environment.js'
-import { storeFolders } from '../../storage-wiring.js'
 import { UNREAD } from './beginning.js'
 
-const FILE = 'first-state.db'
+export const FIRST_STATE_FILE = 'first-state.db'
 /** Between two looks at an archive that may still grow, and after a failed one. */
 const LOOK_EVERY_MS = 10_000
 const PROGRESS_MS = 5_000
@@ -19,6 +18,7 @@ const DIGEST_BYTES = 32
 
 export interface FirstStateParts {
   readonly journal: Journal
+  readonly stores: BackendFolders
   readonly onProgress: () => void
 }
 
@@ -37,7 +37,7 @@ export class FirstState {
     this.#config = config
     this.#env = env
     this.#parts = parts
-    this.#path = `${config.memberDir}/${FILE}`
+    this.#path = `${config.memberDir}/${FIRST_STATE_FILE}`
   }
 
   /** Describes the state that was read; `UNREAD` also when the archive has changed since. */
@@ -107,7 +107,7 @@ export class FirstState {
     const { journal, onProgress } = this.#parts
     await restoreMember(this.#path, start, this.#config, {
       ...this.#env,
-      folders: storeFolders(this.#config, this.#env),
+      folders: this.#parts.stores,
       learnersMax: this.#config.maxLearners,
       serverVersion: SERVER_VERSION,
       onProgress,

@@ -1,18 +1,16 @@
-// Rebuilds a member from the others if its data is damaged or differs from theirs (docs/design/0018). record.ts
-// describes the stages.
+// Replaces a member whose data is corrupt or differs from that of the others by a new, empty one (docs/design/0018).
+// record.ts describes the stages, and ../plan.ts chooses among the steps of a start.
 
-import { NO_MEMBER, hexId } from '../../../base/index.js'
+import { NO_MEMBER, hexId, untilAborted } from '../../../base/index.js'
 import type { ServerConfig } from '../../../config/index.js'
-import { StoreDamaged } from '../../../env/index.js'
-import { type FirstStart, type Member, SnapshotLost } from '../../../member/index.js'
-import { CorruptStore } from '../../../mvcc/index.js'
+import type { Member } from '../../../member/index.js'
 import { errors } from '../../../proto/index.js'
-import { WalCorrupt } from '../../../storage/index.js'
 import type { ServerEnvironment } from '../../environment.js'
 import type { ExistingCluster } from '../existing-cluster.js'
+import { type Learnt, isRepeat } from '../plan.js'
 import { type JoinParts, joinCluster } from './join.js'
 import { setOldDataAside } from './old-data.js'
-import { type RebuildRecord, type RebuildStage, readRecord, writeRecord } from './record.js'
+import { type RebuildRecord, readRecord, writeRecord } from './record.js'
 import {
   NotReplaced,
   type ReplaceParts,
@@ -25,21 +23,19 @@ import {
   replaceMember,
 } from './replace.js'
 
-/** A disk that damages a member's data twice within a day will do it again, and needs an operator. */
-const AGAIN_MS = 24 * 60 * 60_000
 const PROMOTE_PAUSE_MS = 250
 const VOTE_PAUSE_MS = 1_000
 
 const VOTE = 'become a voter'
+const HELP = 'Times that this member was rebuilt from the others since the process started.'
 
 type Environment = Pick<ServerEnvironment, 'clock' | 'folders' | 'fs' | 'logger' | 'metrics' | 'random' | 'signal'>
 
+/** Holds no state: the record on the disk is the only one. */
 export class Rebuild {
   readonly #config: ServerConfig
   readonly #env: Environment
   readonly #parts: ReplaceParts & Pick<JoinParts, 'journal'>
-  #record: RebuildRecord | undefined
-  #hasGivenUp = false
 
   constructor(
     config: ServerConfig,
@@ -51,78 +47,59 @@ export class Rebuild {
     this.#parts = { fs: env.fs, clock: env.clock, fetch, ask, journal }
   }
 
-  /** Continues an interrupted rebuild. Call it before any data is opened. */
-  async resume(): Promise<void> {
-    const record = await readRecord(this.#env.fs, this.#config.memberDir)
-    this.#record = record
-    // Ignore the flag, since the old member has already been removed.
-    if (record?.stage === 'replaced') return this.#setAside(record)
-    // An empty member looks for its cluster again, then calls `join`.
-    if (record?.stage !== 'replacing' || record.reason === 'empty' || !this.#config.selfHealing) return
-    // An operator may have replaced the damaged data.
-    if (record.reason === 'damaged' && !(await isReplaced(record, this.#parts.fetch))) return
-    if ((await this.#replace(record)) || record.reason !== 'lost') return
-    if (await isOldLog(record, this.#config, this.#env.fs)) {
-      throw new Error('this member misses entries that it had acknowledged, and cannot be rebuilt from the others now')
-    }
-  }
-
-  /** Start of a member that is being rebuilt; undefined for others. */
-  get firstStart(): FirstStart | undefined {
-    if (this.#record?.stage !== 'joining') return undefined
-    const { newId, clusterId, others } = this.#record
-    return { kind: 'join', memberId: newId, clusterId, remotes: others }
+  /** Asks the cluster whether it has removed this member, and records that. Returns true if it has. */
+  async checkRemoved(): Promise<boolean> {
+    const { clock, fs, signal } = this.#env
+    const own = await ownMembership(await this.#read(), this.#config, fs)
+    if (own === undefined || !(await untilAborted(signal, isRemoved(own, this.#config, this.#parts)))) return false
+    await this.#write({
+      stage: 'replaced',
+      reason: 'empty',
+      beganMs: clock.wallMs(),
+      clusterId: own.clusterId,
+      oldId: own.id,
+      newId: NO_MEMBER,
+      peerUrls: [],
+      isVoter: true,
+      others: [],
+    })
+    return true
   }
 
   /**
-   * Sets the data of this member aside if it was removed from its cluster, so that it can `join` anew. Call it after
-   * `resume`, and before it is decided whether there is a log.
+   * Has this member, which has no data, added to a running cluster, or takes its old place there. Returns false if the
+   * cluster no longer answers.
    */
-  async leaveIfRemoved(): Promise<void> {
-    const record = this.#record
-    const own = await ownMembership(record, this.#config, this.#env.fs)
-    if (own === undefined || !(await isRemoved(own, this.#config, this.#parts))) return
-    const { id, clusterId } = own
-    const left: RebuildRecord = {
-      ...{
-        stage: 'replaced',
-        reason: 'empty',
-        beganMs: this.#env.clock.wallMs(),
-        clusterId,
-        oldId: id,
-        newId: NO_MEMBER,
-      },
-      ...{ peerUrls: [], isVoter: true, others: [] },
-    }
-    await this.#write(left)
-    await this.#setAside(left)
-  }
-
-  /**
-   * Has this member, which has no data, added to a running cluster, or takes its old place there. Resolves when
-   * `firstStart` gives its start. Without a start, the cluster does not answer any more: look for one again.
-   */
-  async join(existing: ExistingCluster): Promise<void> {
-    if (this.firstStart !== undefined) return
+  async join(existing: ExistingCluster): Promise<boolean> {
     const write = (record: RebuildRecord): Promise<void> => this.#write(record)
-    await joinCluster(existing, this.#record, this.#config, { ...this.#env, ...this.#parts, write })
+    await joinCluster(existing, await this.#read(), this.#config, { ...this.#env, ...this.#parts, write })
+    return (await this.#read())?.stage === 'joining'
   }
 
-  /** Handles data that could not be opened. Returns true if it was set aside and the member joins its cluster again. */
-  async after(error: unknown): Promise<boolean> {
-    if (!isDamage(error) || !this.#config.selfHealing || this.#hasGivenUp) return false
-    const { logger } = this.#env
-    logger.warn('the data of this member is damaged', { error })
-    if (this.#isAgain()) return false
-    try {
-      const record = this.#asVoter(await planReplacement('damaged', this.#config, this.#parts))
-      await this.#write(record)
-      return await this.#replace(record)
-    } catch (error) {
-      if (!(error instanceof NotReplaced)) throw error
-      this.#giveUp(error)
-      return false
+  /** Has the cluster replace this member, whose data could not be opened. */
+  async begin(corruption: Error): Promise<Learnt['replacement']> {
+    this.#env.logger.warn('the data of this member is damaged', { error: corruption })
+    const record = await this.#plan('damaged')
+    return record !== undefined && (await this.#replace(record)) ? undefined : 'refused'
+  }
+
+  /** Goes on with a replacement that an earlier process has planned. */
+  async resume(record: RebuildRecord): Promise<Learnt['replacement']> {
+    const { fs, signal } = this.#env
+    // An operator may have replaced the corrupt data.
+    if (record.reason === 'damaged' && !(await untilAborted(signal, isReplaced(record, this.#parts.fetch)))) {
+      return 'not begun'
     }
+    if (await this.#replace(record)) return undefined
+    return record.reason === 'lost' && (await isOldLog(record, this.#config, fs)) ? 'forbidden' : 'refused'
+  }
+
+  /** Sets the data of the member aside that the cluster has replaced or removed. */
+  async setAside(record: RebuildRecord): Promise<void> {
+    await setOldDataAside(this.#config, this.#env)
+    await this.#write({ ...record, stage: record.reason === 'empty' ? 'done' : 'joining' })
+    if (record.reason !== 'empty') return this.#env.metrics.counter('quorate_member_rebuilds_total', HELP).inc()
+    this.#parts.journal.did('set the data of a removed member aside', { 'removed-member-id': hexId(record.oldId) })
   }
 
   /**
@@ -131,30 +108,33 @@ export class Rebuild {
    * that voter has all entries, and leads.
    */
   async afterLoss(): Promise<void> {
-    if (!this.#config.selfHealing) return
-    try {
-      // The other members know the membership better than an old log.
-      await this.#write(this.#asVoter(await planReplacement('lost', this.#config, this.#parts)))
-    } catch (error) {
-      if (!(error instanceof NotReplaced)) throw error
-      this.#giveUp(error)
-    }
+    if (this.#config.selfHealing) await this.#plan('lost')
   }
 
-  /**
-   * Handles data of a running member that differs from that of all others. Returns true if the next start rebuilds it.
-   */
+  /** Handles data of a running member that differs from all others'. Returns true if the next start rebuilds it. */
   async afterDifference({ id, clusterId, parts }: Member): Promise<boolean> {
-    if (!this.#config.selfHealing || this.#isAgain()) return false
+    if (!this.#config.selfHealing) return false
+    const nowMs = this.#env.clock.wallMs()
+    const last = await this.#read()
+    if (last !== undefined && isRepeat(last, nowMs)) {
+      this.reportRepeat(last)
+      return false
+    }
     const members = parts.membership.members()
     if (!members.some((member) => member.id === id)) return false
-    await this.#write(this.#asVoter(recordOf('different', id, clusterId, members, this.#env.clock.wallMs())))
+    await this.#writeNext(recordOf('different', id, clusterId, members, nowMs))
     return true
+  }
+
+  reportRepeat({ beganMs }: RebuildRecord): void {
+    this.#env.logger.error('this member was rebuilt not long ago, and is not rebuilt again; its disk may be failing', {
+      'rebuilt-at': new Date(beganMs).toISOString(),
+    })
   }
 
   /** Promotes the rebuilt member when it has caught up, if the old one was a voter. */
   async finish(member: Member): Promise<void> {
-    const record = this.#record
+    const record = await this.#read()
     if (record?.stage !== 'joining') return
     const { clock, logger } = this.#env
     const { journal } = this.#parts
@@ -162,7 +142,7 @@ export class Rebuild {
     while (!member.isClosing) {
       const known = member.parts.membership.get(member.id)
       if (known !== undefined && (!known.isLearner || !record.isVoter)) {
-        await this.#enter('done', record)
+        await this.#write({ ...record, stage: 'done' })
         const fields = { 'local-member-id': hexId(member.id) }
         if (!isJoin) logger.info('rebuilt this member from the others', fields)
         journal.waits(VOTE, undefined)
@@ -178,69 +158,51 @@ export class Rebuild {
     }
   }
 
-  /** A learner that an unfinished rebuild should have promoted still becomes a voter. */
-  #asVoter(next: RebuildRecord): RebuildRecord {
-    const isUnfinished = this.#record?.stage === 'joining' && this.#record.isVoter
-    return { ...next, isVoter: next.isVoter || isUnfinished }
-  }
-
-  #isAgain(): boolean {
-    const record = this.#record
-    if (record === undefined || record.stage === 'replacing' || record.reason === 'empty') return false
-    if (this.#env.clock.wallMs() - record.beganMs >= AGAIN_MS) return false
-    this.#env.logger.error('this member was rebuilt not long ago, and is not rebuilt again; its disk may be failing', {
-      'rebuilt-at': new Date(record.beganMs).toISOString(),
-    })
-    return true
+  /** Records a replacement. The other members know the membership better than a corrupt or old log. */
+  async #plan(reason: 'damaged' | 'lost'): Promise<RebuildRecord | undefined> {
+    try {
+      return await this.#writeNext(await planReplacement(reason, this.#config, this.#parts))
+    } catch (error) {
+      this.#giveUp(error)
+      return undefined
+    }
   }
 
   async #replace(record: RebuildRecord): Promise<boolean> {
-    const { logger } = this.#env
+    const { logger, signal } = this.#env
     logger.warn('rebuilding this member from the others', {
       'removed-member-id': hexId(record.oldId),
       'added-member-id': hexId(record.newId),
     })
     try {
-      await replaceMember(record, this.#parts, this.#config.requestTimeoutMs)
+      await untilAborted(signal, replaceMember(record, this.#parts, this.#config.requestTimeoutMs))
     } catch (error) {
-      if (!(error instanceof NotReplaced)) throw error
       this.#giveUp(error)
       return false
     }
-    await this.#setAside(await this.#enter('replaced', record))
+    await this.#write({ ...record, stage: 'replaced' })
     return true
   }
 
-  async #setAside(record: RebuildRecord): Promise<void> {
-    await setOldDataAside(this.#config, this.#env)
-    if (record.reason === 'empty') {
-      await this.#enter('done', record)
-      this.#parts.journal.did('set the data of a removed member aside', { 'removed-member-id': hexId(record.oldId) })
-      return
-    }
-    await this.#enter('joining', record)
-    this.#env.metrics.counter('quorate_member_rebuilds_total', HELP).inc()
-  }
-
-  #giveUp(error: NotReplaced): void {
-    this.#hasGivenUp = true
+  /** @throws `error` unless it is NotReplaced */
+  #giveUp(error: unknown): void {
+    if (!(error instanceof NotReplaced)) throw error
     this.#env.logger.error('this member cannot be rebuilt from the others now', { error })
   }
 
-  async #enter(stage: RebuildStage, record: RebuildRecord): Promise<RebuildRecord> {
-    const next = { ...record, stage }
-    await this.#write(next)
-    return next
+  /** A learner that an unfinished rebuild should have promoted still becomes a voter. */
+  async #writeNext(next: RebuildRecord): Promise<RebuildRecord> {
+    const last = await this.#read()
+    const record = { ...next, isVoter: next.isVoter || (last?.stage === 'joining' && last.isVoter) }
+    await this.#write(record)
+    return record
   }
 
-  async #write(record: RebuildRecord): Promise<void> {
-    await writeRecord(this.#env.fs, this.#config.memberDir, record)
-    this.#record = record
+  #read(): Promise<RebuildRecord | undefined> {
+    return readRecord(this.#env.fs, this.#config.memberDir)
+  }
+
+  #write(record: RebuildRecord): Promise<void> {
+    return writeRecord(this.#env.fs, this.#config.memberDir, record)
   }
 }
-
-const HELP = 'Times that this member was rebuilt from the others since the process started.'
-
-/** Errors that no restart fixes. Others, such as a wrong `--wal-dir`, are left to the operator. */
-const isDamage = (error: unknown): boolean =>
-  [StoreDamaged, SnapshotLost, WalCorrupt, CorruptStore].some((kind) => error instanceof kind)

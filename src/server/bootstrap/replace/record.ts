@@ -48,12 +48,7 @@ export async function readRecord(fs: FileSystem, folder: string): Promise<Rebuil
 export const writeRecord = (fs: FileSystem, folder: string, record: RebuildRecord): Promise<void> =>
   writeWhole(fs, folder, NAME, encodeRecord(record))
 
-/**
- * Drops a planned replacement when the operator forces a new cluster from the existing data, which is valid from then
- * on. A replacement that has already happened remains.
- */
-export async function forgetDoubts(fs: FileSystem, folder: string): Promise<void> {
-  if ((await readRecord(fs, folder))?.stage !== 'replacing') return
+export async function removeRecord(fs: FileSystem, folder: string): Promise<void> {
   await fs.remove(pathIn(folder))
   await fs.syncDirectory(folder)
 }

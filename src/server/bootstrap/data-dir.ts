@@ -1,0 +1,57 @@
+// The place where a member keeps its state: a directory on a disk (disk-data-dir.ts), or memory.
+
+import { type Index, invariant } from '../../base/index.js'
+import type { BackendFolders, FileSystem, LogProvider } from '../../env/index.js'
+import type { DatabaseReceipt, VersionMark } from '../../member/index.js'
+import type { StateStorage } from '../environment.js'
+import type { Resources } from '../resources.js'
+import type { Needs } from './disk-steps.js'
+import type { DiskStep, Step } from './plan.js'
+import { EMPTY_DIRECTORY, type Survey } from './survey.js'
+
+export interface DataDir {
+  /** False for memory, which no other program reads and no later process finds. */
+  readonly isOnDisk: boolean
+  /** File system for the member's data. It seals the data of an encrypted member. */
+  readonly fs: FileSystem
+  readonly stores: BackendFolders
+  /** Begins to receive a snapshot from a member of etcd. Undefined in memory, which has no such members beside it. */
+  readonly receiveDatabase: (() => Promise<DatabaseReceipt>) | undefined
+
+  /** Creates missing directories, and checks that they are writable. */
+  prepare(): Promise<void>
+  hasLog(): Promise<boolean>
+  survey(): Promise<Survey>
+  /** Returns the space that a step needs, and the free space there. Undefined if it needs none to speak of. */
+  needs(step: Step, survey: Survey): Promise<(Needs & { readonly freeBytes: number }) | undefined>
+  /** Call it before a step that `seals`. */
+  guard(): Promise<void>
+  change(step: DiskStep, survey: Survey): Promise<void>
+
+  /** Tells whether the log is complete from the index to its end. */
+  logReaches(from: Index): Promise<boolean>
+  /** `startMax`: see `openWal`. */
+  log(startMax: Index | undefined): LogProvider
+  /** Call it when store and log are open. Ends the conversion to encryption, and follows the key file from then on. */
+  followKeys(resources: Resources): Promise<void>
+  openVersionMark(): Promise<VersionMark | undefined>
+}
+
+const nothing = async (): Promise<undefined> => undefined
+
+export const memoryDataDir = (fs: FileSystem, { stores, log }: StateStorage): DataDir => ({
+  isOnDisk: false,
+  fs,
+  stores,
+  receiveDatabase: undefined,
+  prepare: nothing,
+  hasLog: () => log.exists(),
+  survey: async () => ({ ...EMPTY_DIRECTORY, log: (await log.exists()) ? 'present' : 'missing' }),
+  needs: nothing,
+  guard: nothing,
+  change: async ({ kind }) => invariant(false, 'memory needs no step %', kind),
+  logReaches: () => log.exists(),
+  log: () => log,
+  followKeys: nothing,
+  openVersionMark: nothing,
+})

@@ -1,0 +1,257 @@
+// A member's data directory on a disk. docs/architecture.md lists its files.
+
+import { type Index, formatMs } from '../../base/index.js'
+import type { ServerConfig } from '../../config/index.js'
+import type { MemberEncryption } from '../../encryption/index.js'
+import {
+  type Backend,
+  type BackendFolders,
+  type FileSystem,
+  type LogProvider,
+  type StoreFolder,
+  exponentialBuckets,
+} from '../../env/index.js'
+import type { DatabaseReceipt, IndexBuilder, VersionMark } from '../../member/index.js'
+import { ReceivedDatabase } from '../../migration/index.js'
+import { outlineOf } from '../../mvcc/index.js'
+import {
+  BackendLocked,
+  type DiskStoreOptions,
+  type StoreSurvey,
+  WalCorrupt,
+  type WalOptions,
+  createWal,
+  hasWal,
+  levelFolders,
+  openDiskStore,
+  openWal,
+  readWal,
+  surveyStore,
+  writeWhole,
+} from '../../storage/index.js'
+import type { ServerEnvironment } from '../environment.js'
+import type { Resources } from '../resources.js'
+import type { DataDir } from './data-dir.js'
+import { prepareDataDir } from './directory-checks.js'
+import { type DiskParts, needsOf, runDiskStep } from './disk-steps.js'
+import type { DiskStep, Step } from './plan.js'
+import { type Survey, surveyDirectory } from './survey.js'
+
+const LOCK_RETRY_MS = 100
+const LOCK_REPORT_MS = 10_000
+/** File with the cluster version that the member holds (member/cluster/held-version.ts). */
+const HELD_VERSION = 'held-version'
+
+export type DiskEnvironment = Pick<
+  ServerEnvironment,
+  'clock' | 'folders' | 'fs' | 'logger' | 'memory' | 'metrics' | 'onFatal' | 'signal'
+>
+
+export interface DiskOptions {
+  /** Called often during long work. It ends the work by throwing. */
+  readonly onProgress: () => void
+  /** Default: no memory limit. */
+  readonly indexes?: IndexBuilder
+  readonly openCatalogue?: DiskStoreOptions['openCatalogue']
+  /** Size of a log segment. Default: etcd's. */
+  readonly segmentBytes?: number
+}
+
+export class DiskDataDir implements DataDir {
+  readonly isOnDisk = true
+  readonly fs: FileSystem
+  readonly stores: BackendFolders
+  readonly #config: ServerConfig
+  readonly #env: DiskEnvironment
+  readonly #options: DiskOptions
+  readonly #encryption: MemberEncryption | undefined
+
+  private constructor(
+    config: ServerConfig,
+    env: DiskEnvironment,
+    options: DiskOptions,
+    encryption: MemberEncryption | undefined,
+  ) {
+    this.#config = config
+    this.#env = env
+    this.#options = options
+    this.#encryption = encryption
+    this.fs = encryption?.fs ?? env.fs
+    this.stores = levelFolders(this.fs, config.memberDir, (path) => this.#openStore(path))
+  }
+
+  /** Reads the keys, if there are any. Writes nothing. @throws KeyRefused */
+  static async open(config: ServerConfig, env: DiskEnvironment, options: DiskOptions): Promise<DiskDataDir> {
+    if (config.encryptionKeys === '') return new DiskDataDir(config, env, options, undefined)
+    const { MemberEncryption } = await import('../../encryption/index.js')
+    const { clock, fs, logger, metrics } = env
+    const parts = { clock, fs, logger, metrics, onProgress: options.onProgress }
+    return new DiskDataDir(config, env, options, await MemberEncryption.open(config.encryptionKeys, config, parts))
+  }
+
+  readonly receiveDatabase = (): Promise<DatabaseReceipt> =>
+    ReceivedDatabase.begin(this.fs, this.#config.snapDir, this.#config.maxLearners)
+
+  prepare(): Promise<void> {
+    return prepareDataDir(this.#config, this.#env)
+  }
+
+  hasLog(): Promise<boolean> {
+    return hasWal(this.fs, this.#config.walDir)
+  }
+
+  survey(): Promise<Survey> {
+    const parts = { fs: this.#env.fs, encryption: this.#encryption }
+    return surveyDirectory(this.#config, { ...parts, surveyStore: (folder) => this.#surveyStore(folder) })
+  }
+
+  async needs(step: Step, survey: Survey): ReturnType<DataDir['needs']> {
+    const needs = await needsOf(step, survey, this.#config, this.#diskParts())
+    return needs && { ...needs, freeBytes: await this.#env.folders.freeBytes(needs.path) }
+  }
+
+  async guard(): Promise<void> {
+    await this.#encryption?.guard()
+  }
+
+  change(step: DiskStep, survey: Survey): Promise<void> {
+    return runDiskStep(step, survey, this.#config, this.#diskParts())
+  }
+
+  async logReaches(from: Index): Promise<boolean> {
+    const { walDir, snapDir } = this.#config
+    try {
+      const { snapshot } = await readWal(this.fs, walDir, snapDir, this.#env, from)
+      return (snapshot?.index ?? 0) <= from
+    } catch (error) {
+      // The start reports the error when it opens the log.
+      if (error instanceof WalCorrupt) return false
+      throw error
+    }
+  }
+
+  log(startMax: Index | undefined): LogProvider {
+    const { walDir, snapDir } = this.#config
+    const { fs } = this
+    const options = this.#walOptions()
+    return {
+      exists: () => this.hasLog(),
+      create: async (ids) => {
+        await fs.makeDirectory(snapDir)
+        return createWal(fs, walDir, snapDir, ids, options)
+      },
+      open: async () => {
+        const { wal, recovered } = await openWal(fs, walDir, snapDir, options, startMax)
+        return { log: wal, recovered }
+      },
+    }
+  }
+
+  async followKeys(resources: Resources): Promise<void> {
+    if (this.#encryption !== undefined) resources.defer(await this.#encryption.follow())
+  }
+
+  async openVersionMark(): Promise<VersionMark> {
+    const { fs } = this
+    const { memberDir } = this.#config
+    const path = `${memberDir}/${HELD_VERSION}`
+    const text = (await fs.exists(path)) ? new TextDecoder().decode(await fs.readFile(path)).trim() : ''
+    return {
+      // Corruption ends the hold here; the other members still hold it.
+      version: /^\d+\.\d+\.\d+$/.test(text) ? text : undefined,
+      save: (version) => writeWhole(fs, memberDir, HELD_VERSION, `${version}\n`),
+    }
+  }
+
+  #diskParts(): DiskParts {
+    const { onProgress, indexes } = this.#options
+    return {
+      fs: this.fs,
+      folders: this.stores,
+      clock: this.#env.clock,
+      logger: this.#env.logger,
+      encryption: this.#encryption,
+      logReaches: (from) => this.logReaches(from),
+      learnersMax: this.#config.maxLearners,
+      keepsDatabase: this.#encryption === undefined,
+      onProgress,
+      ...(indexes && { indexes }),
+    }
+  }
+
+  async #openStore(path: string): Promise<Backend> {
+    const { clock, logger, memory, onFatal } = this.#env
+    const startedMs = clock.monotonicMs()
+    const options: DiskStoreOptions = {
+      ...this.#storeOptions(),
+      onDamage: onFatal,
+      meter: (heldBytes) => memory.meter('leveldb', heldBytes),
+    }
+    const backend = await this.#whenFree(path, () => openDiskStore(path, options))
+    logger.info('opened backend db', { path, took: formatMs(clock.monotonicMs() - startedMs) })
+    return backend
+  }
+
+  async #surveyStore(folder: StoreFolder): Promise<StoreSurvey | undefined> {
+    const { fs } = this
+    const usual = `${this.#config.memberDir}/${folder}`
+    // The encrypted copy is the store once the plain one has left its place (storage/values/sealed-store.ts).
+    const isReplaced = !(await fs.exists(usual)) && (await fs.exists(`${usual}.plain`))
+    const path = isReplaced ? `${usual}.sealing` : usual
+    if ((await fs.list(path)).length === 0) return undefined
+    return this.#whenFree(path, () => surveyStore(path, this.#storeOptions()))
+  }
+
+  #storeOptions(): DiskStoreOptions {
+    const { clock, logger, memory } = this.#env
+    return {
+      fs: this.fs,
+      clock,
+      logger,
+      outlineOf,
+      onProgress: this.#options.onProgress,
+      openCatalogue: this.#options.openCatalogue,
+      memoryBytes: memory.shares.leveldb,
+      syncWrites: !this.#config.unsafeNoFsync,
+      onRepair: ({ path, reason }) => logger.warn('repaired backend db', { path, reason }),
+    }
+  }
+
+  /** Repeats `open` while another process has the store open, as etcd waits for its database file. */
+  async #whenFree<T>(path: string, open: () => Promise<T>): Promise<T> {
+    const { clock, logger, signal } = this.#env
+    const reportMs = clock.monotonicMs() + LOCK_REPORT_MS
+    for (let isReported = false; ;) {
+      const isLong = clock.monotonicMs() >= reportMs
+      try {
+        return await open()
+      } catch (error) {
+        // A store that this process has open would never become free.
+        if (!(error instanceof BackendLocked) || (error.isHere && isLong)) throw error
+      }
+      signal?.throwIfAborted()
+      if (isLong && !isReported) logger.info('db file is flocked by another process, or taking too long', { path })
+      isReported ||= isLong
+      await new Promise<void>((resolve) => clock.after(LOCK_RETRY_MS, resolve))
+      await this.#encryption?.reread()
+    }
+  }
+
+  #walOptions(): WalOptions {
+    const { clock, logger, metrics } = this.#env
+    const { segmentBytes } = this.#options
+    const buckets = exponentialBuckets(0.001, 2, 14)
+    const syncSeconds = metrics.histogram('etcd_disk_wal_fsync_duration_seconds', 'Time to sync the log.', buckets)
+    let writtenBytes = 0
+    metrics.gaugeFrom('etcd_disk_wal_write_bytes_total', 'Bytes written to the log.', () => writtenBytes)
+    return {
+      clock,
+      logger,
+      onSync: (durationMs, bytes) => {
+        syncSeconds.observe(durationMs / 1000)
+        writtenBytes += bytes
+      },
+      ...(segmentBytes && { segmentBytes }),
+    }
+  }
+}

@@ -1,0 +1,162 @@
+// Carries out the steps of a start that work on the data directory alone, and tells what each of them needs. Every step is
+// durable when it resolves, and leaves a directory from which the plan goes on after a crash at any write.
+
+import { SERVER_VERSION } from '../../config/index.js'
+import type { MemberEncryption } from '../../encryption/index.js'
+import { type FileSystem, STORE_FOLDERS } from '../../env/index.js'
+import { type LogReaches, appliedIndexOf, openNewest } from '../../member/index.js'
+import {
+  type EtcdDirectory,
+  type ImportParts,
+  finishImport,
+  importEtcd,
+  measureDatabase,
+  sourceOf,
+  takeLogAlong,
+} from '../../migration/index.js'
+import { finishSealing, hasWal, removeKeyring, storeBytesOf, withSource } from '../../storage/index.js'
+import type { DiskStep, Step } from './plan.js'
+import { FIRST_STATE_FILE } from './formation/first-state.js'
+import { removeRecord } from './replace/record.js'
+import { type Survey, isTemporary } from './survey.js'
+
+export interface DiskParts extends Omit<ImportParts, 'serverVersion'> {
+  /** Undefined without keys; with them, `fs` is its file system. */
+  readonly encryption: MemberEncryption | undefined
+  readonly logReaches: LogReaches
+  /** Whether etcd's database stays in its place after an import. */
+  readonly keepsDatabase: boolean
+}
+
+export async function runDiskStep(
+  { kind }: DiskStep,
+  { store, database }: Survey,
+  directory: EtcdDirectory,
+  parts: DiskParts,
+): Promise<void> {
+  const { fs, logger, encryption, keepsDatabase } = parts
+  const { memberDir, snapDir } = directory
+  const path = `${snapDir}/db`
+  const importParts = { ...parts, serverVersion: SERVER_VERSION }
+  switch (kind) {
+    case 'clean up':
+      for (const name of (await fs.list(snapDir)).filter(isTemporary)) await fs.removeTree(`${snapDir}/${name}`)
+      for (const folder of STORE_FOLDERS) await finishSealing(fs, `${memberDir}/${folder}`)
+      return
+    case 'create keyring':
+      return encryption!.begin()
+    case 'remove keyring':
+      await removeKeyring(fs, memberDir)
+      return logger.warn('removed a keyring that had encrypted nothing; the data of this member stays plain')
+    case 'cancel replacement':
+      return removeRecord(fs, memberDir)
+    case 'set database aside': {
+      const to = `${memberDir}/db.${database.kind === 'corrupt' ? 'broken' : 'unused'}`
+      await whileLocked(fs, path, () => fs.rename(path, to))
+      for (const folder of [memberDir, snapDir]) await fs.syncDirectory(folder)
+      if (database.kind !== 'corrupt') return logger.info('set an unused database of etcd aside', { path: to })
+      return logger.warn('set a corrupt database of etcd aside', { path: to, error: database.error })
+    }
+    case 'move log':
+      return whileLocked(fs, path, () => takeLogAlong(directory, parts))
+    case 'import': {
+      if (store.kind !== 'found' || database.kind !== 'newer') {
+        return importEtcd(directory, { replaces: undefined, keepsDatabase }, importParts)
+      }
+      const facts = { path, 'database-index': database.index, 'store-index': store.index }
+      logger.info('etcd has run on this directory since the last start; its data is newer', facts)
+      return importEtcd(directory, { replaces: store.folder, keepsDatabase }, importParts)
+    }
+    case 'finish import':
+      return finishImport(directory, keepsDatabase, importParts)
+    case 'upgrade':
+    case 'encrypt': {
+      // Opening converts the store, and its lock keeps other processes away from the log.
+      const { backend } = await openNewest(parts, parts.logReaches)
+      try {
+        await encryption?.convertLog(appliedIndexOf(backend))
+      } finally {
+        await backend.close()
+      }
+    }
+  }
+}
+
+/** Keeps a running etcd from losing its database. @throws FileLocked */
+async function whileLocked(fs: FileSystem, path: string, work: () => Promise<void>): Promise<void> {
+  const lock = (await fs.exists(path)) ? await fs.lock(path) : undefined
+  await work().finally(() => lock?.release())
+}
+
+/** Free space that a step needs at its peak, and bytes that it processes. */
+export interface Needs {
+  readonly path: string
+  readonly spaceBytes: number
+  readonly workBytes: number
+}
+
+/** Space for the catalogue of a new store and for errors of the estimate. */
+const withSlack = (bytes: number): number => Math.ceil(bytes * 1.02) + 1024 * 1024
+
+/** Returns undefined for a step that needs no space to speak of. Changes nothing. @throws BboltCorrupt */
+export async function needsOf(
+  { kind }: Step,
+  { store, database, log }: Survey,
+  directory: EtcdDirectory,
+  { fs, encryption, keepsDatabase, onProgress }: Pick<DiskParts, 'fs' | 'encryption' | 'keepsDatabase' | 'onProgress'>,
+): Promise<Needs | undefined> {
+  const { memberDir, snapDir, walDir } = directory
+  // A forecast asks before the log has moved.
+  const logBytes = async (): Promise<number> =>
+    bytesIn(
+      fs,
+      log === 'moving' ? `${memberDir}/wal.moving` : (await hasWal(fs, walDir)) ? walDir : `${memberDir}/wal`,
+      /\.wal$/,
+    )
+  const newStoreBytes = async (source: string): Promise<number> =>
+    storeBytesOf(await measureDatabase(fs, source, onProgress), encryption !== undefined)
+  const needs = (spaceBytes: number, workBytes: number, path = memberDir): Needs => ({
+    path,
+    spaceBytes: withSlack(spaceBytes),
+    workBytes,
+  })
+  switch (kind) {
+    case 'move log':
+      return needs(await logBytes(), 0, walDir)
+    case 'import': {
+      const bytes = await newStoreBytes(await sourceOf(fs, directory))
+      if (store.kind === 'found' && database.kind === 'newer') return needs(bytes, bytes)
+      const keptBytes = (await logBytes()) + (await bytesIn(fs, snapDir, keepsDatabase ? /\.snap$|db$/ : /\.snap$/))
+      return needs(bytes + keptBytes, bytes)
+    }
+    case 'restore': {
+      const path = `${memberDir}/${FIRST_STATE_FILE}`
+      const bytes = (await fs.exists(path)) ? await newStoreBytes(path) : 0
+      return bytes === 0 ? undefined : needs(bytes, bytes)
+    }
+    case 'upgrade': {
+      const bytes = store.kind === 'found' ? storeBytesOf(store.volume, false) : 0
+      return needs(bytes, bytes)
+    }
+    case 'encrypt': {
+      // Store, log and kept files are replaced one after the other, and each copy frees its original.
+      const isPlain = store.kind === 'found' && !store.isSealed
+      const bytes = isPlain ? storeBytesOf(store.volume, true) : 0
+      const freedBytes = isPlain ? await bytesIn(fs, `${memberDir}/${store.folder}`, /./) : 0
+      const restBytes = Math.max(await logBytes(), await encryption!.keptBytesMax())
+      return needs(Math.max(bytes, bytes - freedBytes + restBytes), bytes)
+    }
+    default:
+      return undefined
+  }
+}
+
+/** Adds up the files in a directory whose names match. */
+export async function bytesIn(fs: FileSystem, folder: string, names: RegExp): Promise<number> {
+  let bytes = 0
+  for (const name of (await fs.list(folder)).filter((name) => names.test(name))) {
+    // A running server may have removed it meanwhile.
+    bytes += await withSource(fs, `${folder}/${name}`, async ({ sizeBytes }) => sizeBytes).catch(() => 0)
+  }
+  return bytes
+}

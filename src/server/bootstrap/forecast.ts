@@ -1,0 +1,200 @@
+// Foretells the steps of the next start, for `quorate verify --plan`. It surveys once, and assumes that each step succeeds.
+
+import { NO_INDEX, NO_MEMBER, clusterId } from '../../base/index.js'
+import type { ServerConfig } from '../../config/index.js'
+import type { FirstStart } from '../../member/index.js'
+import { NO_VOLUME, openLevelCopy } from '../../storage/index.js'
+import { DiskDataDir, type DiskEnvironment } from './disk-data-dir.js'
+import { bytesIn } from './disk-steps.js'
+import { type Intent, type Learnt, type Step, intentOf, nextStep } from './plan.js'
+import type { RebuildRecord } from './replace/record.js'
+import { EMPTY_DIRECTORY, type Survey } from './survey.js'
+
+export interface ForecastStep {
+  readonly kind: Step['kind']
+  readonly description: string
+  /** Undefined for a step that needs no space to speak of. */
+  readonly space: { readonly path: string; readonly neededBytes: number; readonly freeBytes: number } | undefined
+  /** Rough duration on two cores and an SSD. Undefined for a step that waits for other members. */
+  readonly seconds: number | undefined
+}
+
+export interface Forecast {
+  /** True if a server runs on the directory. The steps are those after its stop. */
+  readonly isInUse: boolean
+  /** The last step is `open` or `refuse`. */
+  readonly steps: readonly ForecastStep[]
+}
+
+/** Bytes a second at which a store is built, and at which a start reads indexes and log. */
+const BUILD_RATE = 20e6
+const LOAD_RATE = 30e6
+
+/** Changes nothing. @throws KeyRefused for wrong keys, and errors of the disk */
+export async function forecastStart(config: ServerConfig, env: DiskEnvironment): Promise<Forecast> {
+  const dataDir = await DiskDataDir.open(config, env, { onProgress: () => undefined, openCatalogue: openLevelCopy })
+  const found = await dataDir.survey()
+  const steps: ForecastStep[] = []
+  for (const { step, survey } of foresee(intentOf(config, true, env.clock.wallMs()), { ...found, inUse: undefined })) {
+    const needs = await dataDir.needs(step, survey)
+    const { store } = survey
+    const opens = step.kind === 'open' && store.kind === 'found'
+    const loadBytes = opens ? await bytesIn(env.fs, `${config.memberDir}/${store.folder}`, /\.idx$/) : 0
+    const seconds = (needs?.workBytes ?? 0) / BUILD_RATE + loadBytes / LOAD_RATE
+    steps.push({
+      kind: step.kind,
+      description: describe(step, survey, config),
+      space: needs && { path: needs.path, neededBytes: needs.spaceBytes, freeBytes: needs.freeBytes },
+      seconds: ASKS_OTHERS.includes(step.kind) ? undefined : Math.max(1, Math.round(seconds)),
+    })
+  }
+  return { isInUse: found.inUse !== undefined, steps }
+}
+
+const ASKS_OTHERS: readonly Step['kind'][] = [
+  'check membership',
+  'begin replacement',
+  'replace',
+  'bootstrap',
+  'join',
+  'find cluster',
+]
+
+/** Yields each step with the survey that leads to it, up to `open` or `refuse`. */
+export function* foresee(
+  intent: Intent,
+  first: Survey,
+  known: Learnt = {},
+): Generator<{ readonly step: Step; readonly survey: Survey }> {
+  for (let [survey, learnt] = [first, known]; ;) {
+    const step = nextStep(intent, survey, learnt)
+    yield { step, survey }
+    if (step.kind === 'open' || step.kind === 'refuse') return
+    const effect = effectOf(step, survey, intent)
+    survey = { ...survey, ...effect.survey }
+    learnt = { ...learnt, ...effect.learnt }
+  }
+}
+
+// The plan depends only on the kinds of these. Their ids come from other members.
+const NEW_CLUSTER: FirstStart = { kind: 'new', initial: [], ownName: '', token: '' }
+const RUNNING_CLUSTER: FirstStart = { kind: 'join', memberId: NO_MEMBER, clusterId: clusterId(0n), remotes: [] }
+const REPLACED: RebuildRecord = {
+  stage: 'replaced',
+  reason: 'damaged',
+  beganMs: 0,
+  clusterId: clusterId(0n),
+  oldId: NO_MEMBER,
+  newId: NO_MEMBER,
+  peerUrls: [],
+  isVoter: true,
+  others: [],
+}
+
+/** Returns what a successful step changes, as far as the plan depends on it. */
+function effectOf(step: Step, survey: Survey, intent: Intent): { survey?: Partial<Survey>; learnt?: Learnt } {
+  const { store, database, record } = survey
+  const isSealed = intent.hasKeys
+  const converted = store.kind === 'found' ? { ...store, needsUpgrade: false, isSealed } : store
+  const index = 'index' in database ? database.index : NO_INDEX
+  const built = { kind: 'found', folder: 'store', index, needsUpgrade: false, isSealed, volume: NO_VOLUME } as const
+  switch (step.kind) {
+    case 'clean up':
+      return { survey: { hasLeftovers: false } }
+    case 'create keyring':
+      return { survey: { keyring: 'unused' } }
+    case 'remove keyring':
+      return { survey: { keyring: 'missing' } }
+    case 'cancel replacement':
+      return { survey: { record: undefined } }
+    case 'set database aside':
+      return { survey: { database: { kind: 'missing' } } }
+    case 'move log': {
+      // Without its log, the survey could not relate the database to it.
+      const isState = database.kind === 'unrelated'
+      return { survey: { log: 'present', database: isState ? { kind: 'newer', index, isInLog: true } : database } }
+    }
+    case 'import':
+    case 'finish import': {
+      const next = { store: built, database: { kind: 'missing' }, isImportUnfinished: false } as const
+      return { survey: next, learnt: { isImported: true, corruption: undefined } }
+    }
+    case 'upgrade':
+      return { survey: { store: converted } }
+    case 'encrypt':
+      return { survey: { store: converted }, learnt: { isEncrypted: true } }
+    case 'check membership':
+      return { learnt: { isMember: true } }
+    case 'begin replacement':
+    case 'replace':
+      return { survey: { record: REPLACED } }
+    case 'set data aside': {
+      const stage = step.record?.reason === 'empty' ? 'done' : 'joining'
+      const next = step.record === undefined ? record : ({ ...step.record, stage } as const)
+      const learnt = { corruption: undefined, start: undefined, isBootstrapLost: false }
+      return { survey: { ...EMPTY_DIRECTORY, keyring: survey.keyring, record: next }, learnt }
+    }
+    case 'bootstrap':
+    case 'find cluster':
+      return { learnt: { start: NEW_CLUSTER, isMember: true } }
+    case 'join':
+      return { learnt: { start: RUNNING_CLUSTER } }
+    case 'restore':
+      return { learnt: { isRestored: true } }
+    case 'open':
+    case 'refuse':
+      return {}
+  }
+}
+
+function describe(step: Step, { store, database, log }: Survey, config: ServerConfig): string {
+  const { memberDir, snapDir, walDir } = config
+  switch (step.kind) {
+    case 'clean up':
+      return 'remove temporary files that an interrupted process has left'
+    case 'create keyring':
+      return `create ${memberDir}/keyring; once data is encrypted, every start needs the keys`
+    case 'remove keyring':
+      return `remove ${memberDir}/keyring, which has encrypted nothing`
+    case 'cancel replacement':
+      return 'drop the planned replacement of this member, and go on with its data'
+    case 'set database aside':
+      return `move the ${database.kind === 'corrupt' ? 'corrupt' : 'unused'} database ${snapDir}/db to ${memberDir}`
+    case 'move log':
+      return `move the log from ${memberDir}/wal to ${walDir}`
+    case 'import':
+      if (store.kind === 'found') return `replace the store by ${snapDir}/db, on which etcd has run since`
+      return `build the store from ${snapDir}/db, and keep etcd's files in ${memberDir}/etcd`
+    case 'finish import':
+      return 'finish an interrupted import'
+    case 'upgrade':
+      return 'rewrite the store in the current format, which earlier releases cannot open'
+    case 'encrypt':
+      return 'replace store, log and kept files by encrypted copies, which etcd cannot open'
+    case 'check membership':
+      return 'ask the other members whether this one was removed; if so, set its data aside and join anew'
+    case 'begin replacement':
+      return `ask the other members to replace this one, whose data is corrupt (${step.corruption.message})`
+    case 'replace':
+      return 'go on asking the other members to replace this one'
+    case 'set data aside':
+      return 'rename the old data to *.damaged, or remove it if space is short'
+    case 'bootstrap':
+      return 'bootstrap a new cluster with the members of --initial-cluster, or of discovery'
+    case 'join':
+      return 'join the running cluster to which this member was added'
+    case 'find cluster':
+      return 'join the running cluster, or bootstrap one if all its initial members are empty; in doubt, wait'
+    case 'restore':
+      return `if the cluster is new, give it the newest state of ${config.restoreFrom}`
+    case 'open': {
+      if (log !== 'present') return 'create the log, and serve'
+      const from = store.kind === 'found' ? `after entry ${store.index}` : 'from its beginning'
+      const repair = store.kind === 'corrupt' ? `set the corrupt store aside (${store.error.message}), ` : ''
+      const forced = config.forceNewCluster ? ', remove all other members' : ''
+      return `${repair}replay the log ${from}${forced}, and serve`
+    }
+    case 'refuse':
+      return step.remedy === undefined ? step.error.message : `${step.error.message}; ${step.remedy}`
+  }
+}

@@ -1,0 +1,76 @@
+// Pairs of features that meet in a start. test/sim/start-plan.test.ts checks the rules that hold for all of them.
+import t from 'tap'
+import { FileLocked } from '../../env/index.js'
+import { foresee } from './forecast.js'
+import type { Intent, Learnt } from './plan.js'
+import { EMPTY_DIRECTORY, type Survey } from './survey.js'
+import { DATABASES, PLAIN_FLAGS, STORES, recordOf } from './testing.js'
+
+const MEMBER: Partial<Survey> = { log: 'present', store: STORES.plain }
+const ETCD: Partial<Survey> = { log: 'present', database: DATABASES.newer }
+const KEYS = { hasKeys: true }
+const AUTO = { initialClusterState: 'auto' } as const
+const CORRUPT: Learnt = { corruption: STORES.corrupt.error }
+const DAY_MS = 24 * 60 * 60_000
+
+const CASES: readonly [string, Partial<Survey>, Partial<Intent>, string | RegExp, Learnt?][] = [
+  ['a new member', {}, {}, 'bootstrap, open'],
+  ['an added member', {}, { initialClusterState: 'existing' }, 'join, open'],
+  ['a restart', MEMBER, {}, 'open'],
+  ['a restart with auto', MEMBER, AUTO, 'check membership, open'],
+  ['an empty disk with auto and keys', {}, { ...AUTO, ...KEYS }, 'find cluster, create keyring, open'],
+  ['an archive and keys', {}, { ...AUTO, ...KEYS, restores: true }, 'create keyring, find cluster, restore, open'],
+  ['an archive beside data', MEMBER, { restores: true }, 'open'],
+  ['a forced cluster without data', {}, { ...AUTO, forceNewCluster: true }, /needs the data of a member/],
+  ['etcd', ETCD, {}, 'import, open'],
+  ['etcd and keys', ETCD, KEYS, 'create keyring, import, encrypt, open'],
+  ['etcd beside an old store', { ...ETCD, store: STORES.old }, {}, 'import, open'],
+  ['etcd that still runs', { ...ETCD, inUse: new FileLocked('0.wal') }, KEYS, /^refuse: 0.wal: .*locked/],
+  [
+    'a restored snapshot and --wal-dir',
+    { log: 'misplaced', database: DATABASES.unrelated },
+    {},
+    'move log, import, open',
+  ],
+  ['a database without a log', { database: DATABASES.unrelated }, {}, /holds data, but there is no log/],
+  ['an unused database', { ...MEMBER, database: DATABASES.unused }, {}, 'set database aside, open'],
+  ['a corrupt database beside a store', { ...MEMBER, database: DATABASES.spare }, {}, 'set database aside, open'],
+  ['a corrupt database alone', { ...ETCD, database: DATABASES.corrupt }, {}, /^refuse: .*page 0/],
+  ['a database of another life', { ...MEMBER, database: DATABASES.unrelated }, {}, /two states of this member/],
+  ['an old store', { ...MEMBER, store: STORES.old }, {}, 'upgrade, open'],
+  ['an old store and keys', { ...MEMBER, store: STORES.old }, KEYS, 'create keyring, encrypt, open'],
+  ['an old store without its log', { store: STORES.old }, KEYS, /^refuse: .*there is no log in \/wal; a member needs/],
+  ['a log that --wal-dir does not name', { log: 'misplaced' }, {}, /^refuse: .*start without --wal-dir/],
+  ['a failed first start with keys', { ...MEMBER, keyring: 'unused' }, {}, 'remove keyring, open'],
+  ['an encrypted member without keys', { keyring: 'converting' }, {}, /^refuse: .*is encrypted/],
+  ['a corrupt store', MEMBER, {}, 'begin replacement, set data aside, open', CORRUPT],
+  ['a corrupt store beside a database', { ...MEMBER, database: DATABASES.older }, {}, 'import, open', CORRUPT],
+  ['a corrupt store without self-healing', MEMBER, { selfHealing: false }, /^refuse: .*CURRENT/, CORRUPT],
+  ['corruption again', { ...MEMBER, record: recordOf('done', 'damaged') }, {}, /^refuse: .*CURRENT/, CORRUPT],
+  ['corruption after a day', { ...MEMBER, record: recordOf('done', 'damaged', DAY_MS) }, {}, /^begin repl/, CORRUPT],
+  ['a replaced etcd member', { ...ETCD, record: recordOf('replaced', 'lost') }, {}, 'set data aside, open'],
+  [
+    'a removed member',
+    { ...MEMBER, record: recordOf('replaced', 'empty') },
+    AUTO,
+    'set data aside, find cluster, open',
+  ],
+  ['lost entries', { ...MEMBER, record: recordOf('replacing', 'lost') }, {}, 'replace, set data aside, open'],
+  [
+    'lost entries and a forced cluster',
+    { ...MEMBER, record: recordOf('replacing', 'lost') },
+    { forceNewCluster: true },
+    'cancel replacement, open',
+  ],
+]
+
+for (const [name, disk, flags, expected, learnt] of CASES) {
+  t.test(name, async (t) => {
+    const steps = [...foresee({ ...PLAIN_FLAGS, ...flags }, { ...EMPTY_DIRECTORY, ...disk }, learnt)]
+    const text = steps
+      .map(({ step }) => (step.kind === 'refuse' ? `refuse: ${step.error.message}` : step.kind))
+      .join(', ')
+    if (typeof expected === 'string') t.equal(text, expected)
+    else t.match(text, expected)
+  })
+}

@@ -1,0 +1,225 @@
+// Chooses the next step of a start (docs/design/0023). Pure: flags, a survey and what earlier steps learnt go in, one step
+// comes out. The rules are tried in the order of `RULES`, and the first that applies wins.
+
+import type { ServerConfig } from '../../config/index.js'
+import { KeyRefused, StoreDamaged } from '../../env/index.js'
+import type { FirstStart } from '../../member/index.js'
+import { ImportRefused } from '../../migration/index.js'
+import type { RebuildRecord } from './replace/record.js'
+import type { Survey } from './survey.js'
+
+/** The flags that a plan depends on, and the circumstances of the start. */
+export interface Intent extends Pick<
+  ServerConfig,
+  'initialClusterState' | 'forceNewCluster' | 'selfHealing' | 'memberDir' | 'snapDir' | 'walDir'
+> {
+  readonly hasKeys: boolean
+  /** True with `--quorate-restore-from`. */
+  readonly restores: boolean
+  /** True for a member with a data directory and peer ports. */
+  readonly canBeReplaced: boolean
+  /** Time of the start in Unix milliseconds. */
+  readonly nowMs: number
+}
+
+export function intentOf(config: ServerConfig, canBeReplaced: boolean, nowMs: number): Intent {
+  return { ...config, hasKeys: config.encryptionKeys !== '', restores: config.restoreFrom !== '', canBeReplaced, nowMs }
+}
+
+/** Results of the steps of this start that no survey shows. */
+export interface Learnt {
+  /** Corruption that a step has run into. */
+  readonly corruption?: Error | undefined
+  /** `not begun`: the cluster still has the old member. `forbidden`: refused, and the old log must not vote. */
+  readonly replacement?: 'not begun' | 'refused' | 'forbidden' | undefined
+  /** True once the cluster was asked whether it still has this member. */
+  readonly isMember?: boolean
+  /** True if the log belongs to a bootstrap that can never have a leader. */
+  readonly isBootstrapLost?: boolean
+  /** Identity of a member without a log. */
+  readonly start?: FirstStart | undefined
+  readonly isRestored?: boolean
+  readonly isImported?: boolean
+  readonly isEncrypted?: boolean
+}
+
+/** Steps that work on the data directory alone. */
+export type DiskStep = {
+  readonly kind:
+    | 'clean up'
+    | 'create keyring'
+    | 'remove keyring'
+    | 'cancel replacement'
+    | 'set database aside'
+    | 'move log'
+    | 'import'
+    | 'finish import'
+    | 'upgrade'
+    | 'encrypt'
+}
+
+export type Step =
+  | DiskStep
+  /** Steps that ask other members. */
+  | { readonly kind: 'check membership' | 'bootstrap' | 'join' | 'find cluster' }
+  | { readonly kind: 'begin replacement'; readonly corruption: Error }
+  | { readonly kind: 'replace'; readonly record: RebuildRecord }
+  /** `record`: undefined for the log of a lost bootstrap. */
+  | { readonly kind: 'set data aside'; readonly record: RebuildRecord | undefined }
+  | { readonly kind: 'restore'; readonly start: FirstStart & { readonly kind: 'new' } }
+  /** `start`: undefined for a member with a log that is not joining. */
+  | { readonly kind: 'open'; readonly start: FirstStart | undefined }
+  /** `remedy` is left out where the error names it. `isRepeat`: corruption came back soon after a replacement. */
+  | { readonly kind: 'refuse'; readonly error: Error; readonly remedy?: string; readonly isRepeat?: boolean }
+
+type Rule = (intent: Intent, survey: Survey, learnt: Learnt) => Step | undefined
+
+const RULES: readonly Rule[] = [access, replacement, etcdFiles, consistency, conversion, firstStart]
+
+export function nextStep(intent: Intent, survey: Survey, learnt: Learnt = {}): Step {
+  let step: Step | undefined
+  for (const rule of RULES) step ??= rule(intent, survey, learnt)
+  step ??= { kind: 'open', start: joinOf(intent, survey) ?? learnt.start }
+  // The keyring comes as late as possible, so that a start which is refused or waits leaves a plain member plain.
+  return intent.hasKeys && survey.keyring === 'missing' && seals(intent, step) ? { kind: 'create keyring' } : step
+}
+
+/** Tells whether a step of an encrypted member writes data. */
+export const seals = ({ restores }: Pick<Intent, 'restores'>, { kind }: Step): boolean =>
+  ['import', 'finish import', 'encrypt', 'restore', 'open'].includes(kind) ||
+  (restores && (kind === 'find cluster' || kind === 'bootstrap'))
+
+/** Tells whether the member looks for its cluster by itself. */
+export const findsCluster = ({ initialClusterState: state }: Pick<Intent, 'initialClusterState'>): boolean =>
+  state !== 'new' && state !== 'existing'
+
+const refuse = (error: Error, remedy?: string): Step => ({ kind: 'refuse', error, ...(remedy && { remedy }) })
+
+const REPLACE_BY_HAND =
+  'put back a copy of the data directory, restore a snapshot, or remove the member from its cluster and add it again'
+
+/** Rule: the directory must be free, readable with the given keys, and without leftovers. */
+function access({ hasKeys, memberDir }: Intent, { inUse, keyring, hasLeftovers }: Survey): Step | undefined {
+  if (inUse !== undefined) return refuse(inUse, 'stop the other server that uses this directory')
+  if (!hasKeys && keyring === 'unused') return { kind: 'remove keyring' }
+  if (!hasKeys && keyring !== 'missing') {
+    return refuse(new KeyRefused(`${memberDir} is encrypted: start this member with --quorate-encryption-keys`))
+  }
+  return hasLeftovers ? { kind: 'clean up' } : undefined
+}
+
+/** Rule: a replacement that has begun goes on before any data is touched (replace/record.ts has its stages). */
+function replacement(intent: Intent, { record, log }: Survey, learnt: Learnt): Step | undefined {
+  if (learnt.isBootstrapLost === true) return { kind: 'set data aside', record: undefined }
+  // A forced cluster goes on with the data as it is.
+  if (intent.forceNewCluster) return record?.stage === 'replacing' ? { kind: 'cancel replacement' } : undefined
+  if (!intent.canBeReplaced) return undefined
+  // The cluster has removed the old member, so the flags no longer matter.
+  if (record?.stage === 'replaced') return { kind: 'set data aside', record }
+  if (learnt.replacement === 'forbidden') {
+    return refuse(
+      new Error(
+        'this member misses entries that it had acknowledged, and cannot be rebuilt from the others now; start it again ' +
+          'when they have a quorum, or with --quorate-self-healing=false to let it vote all the same',
+      ),
+    )
+  }
+  const isPending = record?.stage === 'replacing' && record.reason !== 'empty'
+  if (isPending && intent.selfHealing && learnt.replacement === undefined) return { kind: 'replace', record }
+  const hasIdentity = log === 'present' || record?.stage === 'joining'
+  return findsCluster(intent) && hasIdentity && learnt.isMember !== true ? { kind: 'check membership' } : undefined
+}
+
+/** Rule: etcd's database becomes the store if it holds the newer state, or the only one. */
+function etcdFiles(intent: Intent, survey: Survey, { corruption, isImported }: Learnt): Step | undefined {
+  const { store, database, log } = survey
+  // An import mends no other corruption than the store's, and a second one would end like the first.
+  if (isImported === true || (corruption !== undefined && !(corruption instanceof StoreDamaged))) return undefined
+  if (survey.isImportUnfinished) return corruption === undefined ? { kind: 'finish import' } : undefined
+  const isRestored = log === 'misplaced' && store.kind === 'empty' && database.kind !== 'missing'
+  if (log === 'moving' || isRestored) return { kind: 'move log' }
+  const isStoreLost = store.kind === 'corrupt' || corruption !== undefined
+  switch (database.kind) {
+    case 'missing':
+    case 'unknown':
+      return undefined
+    case 'unused':
+      return { kind: 'set database aside' }
+    case 'corrupt':
+      return database.isSpare ? { kind: 'set database aside' } : refuse(database.error, REPLACE_BY_HAND)
+    case 'older':
+      return isStoreLost && database.isInLog ? { kind: 'import' } : undefined
+    case 'newer':
+      return !isStoreLost || database.isInLog ? { kind: 'import' } : undefined
+    case 'unrelated':
+      if (store.kind !== 'found') return refuse(new ImportRefused(databaseWithoutLog(intent)))
+      return log === 'present' ? refuse(new ImportRefused(twoStates(intent, store.index, database.index))) : undefined
+  }
+}
+
+/** A disk that corrupts a member's data twice within a day will do it again, and needs an operator. */
+const REPEAT_MS = 24 * 60 * 60_000
+
+export const isRepeat = (record: RebuildRecord | undefined, nowMs: number): boolean =>
+  record !== undefined &&
+  record.stage !== 'replacing' &&
+  record.reason !== 'empty' &&
+  nowMs - record.beganMs < REPEAT_MS
+
+/** Rule: a corrupt member is replaced if it can be, and a member never starts from scratch beside its own data. */
+function consistency(intent: Intent, { store, database, log, record }: Survey, learnt: Learnt): Step | undefined {
+  // Opening makes a corrupt store again from the log, if that reaches back far enough.
+  const withoutLog = store.kind === 'corrupt' && log !== 'present' ? store.error : undefined
+  const corruption = learnt.corruption ?? (database.kind === 'unknown' ? database.error : withoutLog)
+  if (corruption !== undefined) {
+    const heals = intent.selfHealing && intent.canBeReplaced && !intent.forceNewCluster
+    if (!heals || learnt.replacement === 'refused') return refuse(corruption, REPLACE_BY_HAND)
+    if (isRepeat(record, intent.nowMs))
+      return { kind: 'refuse', error: corruption, remedy: REPLACE_BY_HAND, isRepeat: true }
+    return { kind: 'begin replacement', corruption }
+  }
+  if (log === 'present' || (log === 'missing' && store.kind === 'empty')) return undefined
+  const { memberDir, walDir } = intent
+  const has =
+    store.kind === 'found' ? `the store in ${memberDir} holds everything up to index ${store.index}, but ` : ''
+  const advice =
+    log === 'missing'
+      ? SAME_WAL_DIR
+      : `there is one in ${memberDir}/wal: start without --wal-dir, or move its files to ${walDir} first`
+  return refuse(new Error(`${has}there is no log in ${walDir}; ${advice}`))
+}
+
+export const SAME_WAL_DIR = 'a member needs the --wal-dir that it was started with before'
+
+/** Rule: data is converted only when nothing refuses the start. The encrypted copy has the current format. */
+function conversion({ hasKeys }: Intent, { store, log, keyring }: Survey, { isEncrypted }: Learnt): Step | undefined {
+  if (hasKeys && keyring !== 'complete' && log === 'present' && isEncrypted !== true) return { kind: 'encrypt' }
+  return store.kind === 'found' && store.needsUpgrade ? { kind: 'upgrade' } : undefined
+}
+
+/** Rule: a member without a log gets its identity from the flags, or from other members. */
+function firstStart(intent: Intent, survey: Survey, { start, isRestored }: Learnt): Step | undefined {
+  if (survey.log === 'present' || joinOf(intent, survey) !== undefined) return undefined
+  if (start !== undefined) {
+    return start.kind === 'new' && intent.restores && isRestored !== true ? { kind: 'restore', start } : undefined
+  }
+  if (!findsCluster(intent)) return { kind: intent.initialClusterState === 'new' ? 'bootstrap' : 'join' }
+  if (!intent.forceNewCluster) return { kind: 'find cluster' }
+  return refuse(new Error('--force-new-cluster needs the data of a member: start without it, or on that data'))
+}
+
+/** Returns the identity that a cluster has given to this member. */
+function joinOf({ canBeReplaced, forceNewCluster }: Intent, { record }: Survey): FirstStart | undefined {
+  if (record?.stage !== 'joining' || !canBeReplaced || forceNewCluster) return undefined
+  return { kind: 'join', memberId: record.newId, clusterId: record.clusterId, remotes: record.others }
+}
+
+const databaseWithoutLog = ({ memberDir, snapDir, walDir }: Intent): string =>
+  `${snapDir}/db holds data, but there is no log in ${walDir}${walDir === `${memberDir}/wal` ? '' : ` or ${memberDir}/wal`}. ` +
+  `If the member had its log in another directory, start it with that --wal-dir. If the log is lost, restore the database into a new ` +
+  `data directory: quorate snapshot restore --skip-hash-check ${snapDir}/db --data-dir NEW_DIRECTORY`
+
+const twoStates = ({ memberDir, snapDir }: Intent, store: number, database: number): string =>
+  `two states of this member: ${memberDir}/store contains everything up to entry ${store}, ${snapDir}/db, which etcd has made since, ` +
+  `everything up to entry ${database}. Move one of them away: without the store, etcd's data is imported; ` +
+  `without the database, the store goes on with the log`

@@ -1,0 +1,206 @@
+// Describes a data directory for the plan of a start (docs/design/0023). Changes no data, and decides nothing.
+
+import { type AppliedPoint, readAppliedPoint } from '../../apply/index.js'
+import type { Index } from '../../base/index.js'
+import {
+  FileLocked,
+  type FileSystem,
+  KeyRefused,
+  STORE_FOLDERS,
+  StoreDamaged,
+  type StoreFolder,
+} from '../../env/index.js'
+import { receivedPointOf } from '../../member/index.js'
+import { type DatabaseSurvey, type EtcdDirectory, Original, surveyDatabase } from '../../migration/index.js'
+import { CorruptStore } from '../../mvcc/index.js'
+import { type StoreSurvey, type StoreVolume, WalCorrupt, hasWal, isEncrypted, surveyLog } from '../../storage/index.js'
+import { type RebuildRecord, readRecord } from './replace/record.js'
+
+export interface Survey {
+  /** Set while another process holds the log. */
+  readonly inUse: FileLocked | undefined
+  /** True if an interrupted start or transfer has left temporary files. */
+  readonly hasLeftovers: boolean
+  /** `unused`: it has sealed nothing. `converting`: plain files may be left, or the keys that would tell are missing. */
+  readonly keyring: 'missing' | 'unused' | 'converting' | 'complete'
+  /** `misplaced`: it is in `member/wal`, and `--wal-dir` names another directory. `moving`: see log-move.ts. */
+  readonly log: 'missing' | 'present' | 'misplaced' | 'moving'
+  readonly store: StoreState
+  /** `unknown`: the log, which tells how the database relates to the store, is corrupt. */
+  readonly database: DatabaseSurvey | { readonly kind: 'unknown'; readonly error: WalCorrupt }
+  /** True if an import has kept etcd's files and was interrupted before its end. */
+  readonly isImportUnfinished: boolean
+  readonly record: RebuildRecord | undefined
+}
+
+export type StoreState =
+  /** There is no store, or none to which an entry was applied. */
+  | { readonly kind: 'empty' }
+  | { readonly kind: 'corrupt'; readonly error: Error }
+  | {
+      readonly kind: 'found'
+      readonly folder: StoreFolder
+      readonly index: Index
+      readonly needsUpgrade: boolean
+      readonly isSealed: boolean
+      readonly volume: StoreVolume
+    }
+
+export const EMPTY_DIRECTORY: Survey = {
+  inUse: undefined,
+  hasLeftovers: false,
+  keyring: 'missing',
+  log: 'missing',
+  store: { kind: 'empty' },
+  database: { kind: 'missing' },
+  isImportUnfinished: false,
+  record: undefined,
+}
+
+export interface SurveyParts {
+  /** File system without a sealer. */
+  readonly fs: FileSystem
+  /** Undefined without keys. */
+  readonly encryption: { readonly fs: FileSystem; readonly isConverted: boolean; reread(): Promise<void> } | undefined
+  /** Resolves with undefined for a folder without a store. Waits while another process has the store open. */
+  readonly surveyStore: (folder: StoreFolder) => Promise<StoreSurvey | undefined>
+}
+
+/** @throws KeyRefused, BackendNotOpened, and errors of the disk */
+export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyParts): Promise<Survey> {
+  const { encryption } = parts
+  const { memberDir, snapDir, walDir } = directory
+  const plain = readOnly(parts.fs)
+  // Without its keys, nothing more can be learnt about an encrypted member.
+  const isLockedOut = encryption === undefined && (await isEncrypted(plain, memberDir))
+  if (isLockedOut && (await isLogSealed(plain, directory))) return { ...EMPTY_DIRECTORY, keyring: 'converting' }
+
+  const stores = await surveyStores(parts)
+  // The process that had the store open may have changed the keyring.
+  await encryption?.reread()
+  const fs = readOnly(encryption?.fs ?? parts.fs)
+  const database = await surveyDatabase(fs, directory, stores).catch((error: unknown) => {
+    if (error instanceof WalCorrupt) return { kind: 'unknown' as const, error }
+    throw error
+  })
+  const survey: Survey = {
+    inUse: await holderOf(fs, walDir),
+    hasLeftovers: (await fs.list(snapDir)).some(isTemporary) || (await hasPlainStore(fs, memberDir)),
+    keyring: 'missing',
+    log: await placeOfLog(fs, directory),
+    store: stores.state,
+    database,
+    isImportUnfinished: await new Original(fs, directory).isTaken(),
+    record: await readRecord(fs, memberDir),
+  }
+  if (!(await isEncrypted(fs, memberDir))) return survey
+  if (encryption?.isConverted === true) return { ...survey, keyring: 'complete' }
+  const isUsed = stores.maySeal || (await hasSealedFiles(plain, directory, survey))
+  return { ...survey, keyring: isUsed ? 'converting' : 'unused' }
+}
+
+/** Every etcd too removes these files from the snapshot directory when it starts. */
+export const isTemporary = (name: string): boolean => name.startsWith('tmp')
+
+interface Stores {
+  readonly state: StoreState
+  readonly applied: AppliedPoint | undefined
+  /** Snapshot for which a store was built or received that does not count yet. */
+  readonly received: AppliedPoint | undefined
+  /** True if a store is encrypted, or too corrupt to tell. */
+  readonly maySeal: boolean
+}
+
+/** Of the stores with an applied index, the one with the highest is the member's (member/snapshot/stores.ts). */
+export async function surveyStores({ surveyStore }: Pick<SurveyParts, 'surveyStore'>): Promise<Stores> {
+  let state: StoreState = { kind: 'empty' }
+  let applied: AppliedPoint | undefined
+  let received: AppliedPoint | undefined
+  let maySeal = false
+  for (const folder of STORE_FOLDERS) {
+    const store = await surveyStore(folder).catch((error: unknown) => {
+      if (error instanceof StoreDamaged || error instanceof CorruptStore) return error
+      throw error
+    })
+    if (store === undefined) continue
+    maySeal ||= store instanceof Error || store.isSealed
+    if (store instanceof Error) {
+      if (state.kind === 'empty') state = { kind: 'corrupt', error: store }
+      continue
+    }
+    const point = readAppliedPoint(store.meta)
+    if (point === undefined) received ??= receivedPointOf({ get: (_, key) => store.meta(key) })
+    else if (point.index > (applied?.index ?? 0)) {
+      const { needsUpgrade, isSealed, volume } = store
+      state = { kind: 'found', folder, index: point.index, needsUpgrade, isSealed, volume }
+      applied = point
+    }
+  }
+  return { state, applied, received, maySeal }
+}
+
+async function hasPlainStore(fs: FileSystem, memberDir: string): Promise<boolean> {
+  const names = await fs.list(memberDir)
+  return STORE_FOLDERS.some((folder) => names.includes(`${folder}.plain`))
+}
+
+async function placeOfLog(fs: FileSystem, { memberDir, walDir }: EtcdDirectory): Promise<Survey['log']> {
+  if (await hasWal(fs, `${memberDir}/wal.moving`)) return 'moving'
+  if (await hasWal(fs, walDir)) return 'present'
+  return (await hasWal(fs, `${memberDir}/wal`)) ? 'misplaced' : 'missing'
+}
+
+/** Every program that writes the log holds the lock of its last segment. */
+async function holderOf(fs: FileSystem, walDir: string): Promise<FileLocked | undefined> {
+  const last = (await fs.list(walDir)).findLast((name) => name.endsWith('.wal'))
+  try {
+    if (last !== undefined) await (await fs.lock(`${walDir}/${last}`)).release()
+    return undefined
+  } catch (error) {
+    if (error instanceof FileLocked) return error
+    throw error
+  }
+}
+
+/** The conversion seals the store, then the log, then the rest. Without a log, any file may be a sealed one. */
+async function hasSealedFiles(fs: FileSystem, directory: EtcdDirectory, survey: Survey): Promise<boolean> {
+  const { memberDir, snapDir } = directory
+  const { log, database, record } = survey
+  if (database.kind === 'corrupt') return true
+  if (log === 'present') return isLogSealed(fs, directory)
+  const names = [...(await fs.list(memberDir)), ...(await fs.list(snapDir))]
+  return (
+    log !== 'missing' || record !== undefined || names.some((name) => /^(?:etcd|db$)|\.(?:damaged|broken)$/.test(name))
+  )
+}
+
+const isLogSealed = (fs: FileSystem, { walDir, snapDir }: EtcdDirectory): Promise<boolean> =>
+  surveyLog(fs, walDir, snapDir).then(
+    () => false,
+    (error: unknown) => {
+      if (error instanceof KeyRefused) return true
+      throw error
+    },
+  )
+
+/** Returns a file system that refuses changes. It skips renames, by which readers of the log set corrupt files aside. */
+function readOnly(fs: FileSystem): FileSystem {
+  const refuse = (path: string): never => {
+    throw new Error(`a survey must not change ${path}`)
+  }
+  return {
+    ...(fs.sealer && { sealer: fs.sealer }),
+    list: (path) => fs.list(path),
+    exists: (path) => fs.exists(path),
+    readFile: (path) => fs.readFile(path),
+    open: (path, how) => (how === 'read' ? fs.open(path, how) : refuse(path)),
+    lock: (path) => fs.lock(path),
+    rename: async () => undefined,
+    syncDirectory: async () => undefined,
+    makeDirectory: refuse,
+    touchNow: refuse,
+    remove: refuse,
+    removeTree: refuse,
+    copy: refuse,
+  }
+}

@@ -1,0 +1,98 @@
+// Connects the start of a member with the server around it: its data directory, DNS, and the other members.
+
+import type { ServerConfig } from '../../config/index.js'
+import { KeyRefused } from '../../env/index.js'
+import { createWaitingHandler, notFound, route } from '../../http/index.js'
+import { askPeer } from '../../transport/index.js'
+import { untilAborted } from '../../base/index.js'
+import { withBoundPorts } from '../bound-ports.js'
+import type { ServerEnvironment } from '../environment.js'
+import { accessTo } from '../pages.js'
+import { createWaitingGrpc, networkOptions, pageFetcher } from '../peer-wiring.js'
+import { serveHttp } from '../ports.js'
+import type { StartContext } from '../start-context.js'
+import { type DataDir, memoryDataDir } from './data-dir.js'
+import { identifyDataDir } from './directory-checks.js'
+import { DiskDataDir, type DiskOptions } from './disk-data-dir.js'
+import { PLACE_PAGE } from './formation/ask.js'
+import { FirstState } from './formation/first-state.js'
+import { Place, placesFromDns } from './formation/place.js'
+import { membersFromDns } from './found-members.js'
+import type { OpenData } from './open-data.js'
+import { findsCluster } from './plan.js'
+import { Rebuild } from './replace/rebuild.js'
+import { bootstrap } from './run.js'
+
+export interface Bootstrapped extends OpenData {
+  /** Replaces a running member. Undefined for one in memory or without a peer port, and in a forced cluster. */
+  readonly rebuild: Rebuild | undefined
+  /** Undefined unless the member finds its cluster by itself. */
+  readonly place: Place | undefined
+}
+
+/** Writes nothing. @throws StartFailed, KeyRefused, and Error for flags that the environment does not support */
+export async function openDataDir(
+  config: ServerConfig,
+  env: ServerEnvironment,
+  options: DiskOptions,
+): Promise<DataDir> {
+  const { archives, fs, peers, storage } = env
+  if (findsCluster(config) && (storage ?? peers) !== undefined) {
+    throw new Error(`--initial-cluster-state=${config.initialClusterState} needs a data directory and peer ports`)
+  }
+  if (config.restoreFrom !== '' && (archives === undefined || storage !== undefined)) {
+    throw new Error('--quorate-restore-from works in the program etcd, not in a server inside of another program')
+  }
+  if (storage !== undefined) {
+    if (config.encryptionKeys !== '') throw new KeyRefused('--quorate-encryption-keys needs a data directory')
+    return memoryDataDir(fs, storage)
+  }
+  await identifyDataDir(config, env)
+  return DiskDataDir.open(config, env, options)
+}
+
+/** Completes the configuration with the bound ports and with the members that SRV records name. */
+export async function findMembers(
+  given: ServerConfig,
+  { env, dataDir, ports, report, journal, monitoring }: Omit<StartContext, 'config' | 'dial' | 'tracing' | 'audit'>,
+): Promise<Pick<StartContext, 'config' | 'dial'>> {
+  const hasLog = await dataDir.hasLog()
+  const bound = withBoundPorts(given, ports.client)
+  if (findsCluster(given)) {
+    // The wait for others has no limit, and health checks may use any port. Clients of gRPC wait.
+    report.waiting()
+    const http = createWaitingHandler(monitoring, accessTo(given, env.logger))
+    ports.client.serve({ grpc: 'later', http: ports.http.listeners.length > 0 ? undefined : http })
+    serveHttp(ports.http, http, given, env)
+  }
+  const finding = findsCluster(given) ? placesFromDns(bound, hasLog, env, journal) : membersFromDns(bound, hasLog, env)
+  const { config, peerNames } = await untilAborted(env.signal, finding)
+  report.starting(config, env.machine, hasLog)
+  return { config, dial: { ...ports.dial, ...peerNames } }
+}
+
+/** Gets the member's data ready and opens it. `onRows` is called when the state has rows for the store. */
+export async function bootstrapMember(context: StartContext, onRows: () => void): Promise<Bootstrapped> {
+  const { config, env, dataDir, ports, dial, report, journal, indexes } = context
+  const fetch = pageFetcher(config, env, dial)
+  const onProgress = (): void => report.progress()
+  const firstState =
+    config.restoreFrom === '' ? undefined : new FirstState(config, env, { journal, stores: dataDir.stores, onProgress })
+  const onWaiting = (): void => report.waiting()
+  const place = findsCluster(config) ? new Place(config, env, { fetch, journal, firstState, onWaiting }) : undefined
+  if (place !== undefined) {
+    // The other members ask for this one while it looks for its cluster.
+    const http = route(new Map([[PLACE_PAGE, place.page]]), notFound)
+    ports.peer.serve({ grpc: createWaitingGrpc(config, env, http), http })
+  }
+  const rebuild = new Rebuild(config, env, {
+    fetch,
+    journal,
+    ask: (as, to, method, request, timeoutMs) =>
+      askPeer(networkOptions(config, env, as, dial), to, method, request, timeoutMs),
+  })
+  const parts = { dataDir, report, indexes, onRows, fetch, rebuild, place, firstState }
+  const data = await bootstrap(config, env, parts, context.resources)
+  const canRebuild = dataDir.isOnDisk && env.peers === undefined && !config.forceNewCluster
+  return { ...data, place, rebuild: canRebuild ? rebuild : undefined }
+}

@@ -1,0 +1,77 @@
+// The last stage of a start: serves the clients of a running member.
+
+import { untilAborted } from '../base/index.js'
+import { type Invoker, LocalChannel } from '../calls/index.js'
+import { FIGURES_EVERY_MS, RecentFigures, createClientHandler } from '../http/index.js'
+import type { Member } from '../member/index.js'
+import { createGrpcServer } from '../transport/index.js'
+import { openFirstAccounts } from './first-accounts.js'
+import { LateGateway } from './gateway-wiring.js'
+import { addServerGauges } from './gauges.js'
+import { createInvoker } from './invoker-wiring.js'
+import { GRPC_OVERHEAD_BYTES } from './member-options.js'
+import type { MemberWiring } from './member-wiring.js'
+import { meterClients } from './memory-wiring.js'
+import { clientPages } from './pages.js'
+import { grpcOptions, serveHttp } from './ports.js'
+import type { StartContext } from './start-context.js'
+
+/** Returns the way to all services for code in the same process; undefined if the member was removed meanwhile. */
+export async function serveClients(
+  context: StartContext,
+  wiring: MemberWiring,
+  rootPassword: string | undefined,
+): Promise<LocalChannel | undefined> {
+  const { config, env, ports, journal, monitoring, tracing, audit, resources } = context
+  const { member, traces, grpcHealth: health } = wiring
+  const { clock, logger } = env
+  if (member.isClosing) return undefined
+  addServerGauges(env.metrics, config, member)
+  const onSlowRead = (): void => wiring.countSlowApply()
+  const invoker = createInvoker(config, env, { member, health, traces, tracing, audit, resources, onSlowRead })
+  const channel = new LocalChannel(invoker, clock)
+  if (rootPassword !== undefined) {
+    const parts = { member, clock, accounts: member.parts.accounts, channel, journal }
+    await untilAborted(env.signal, openFirstAccounts(parts, rootPassword))
+    if (member.isClosing) return undefined
+  }
+  const gateway = createGateway(context, invoker, member)
+  const figures = recordFigures(context)
+  const pages = createClientHandler(clientPages(config, member, monitoring, logger, gateway?.respond, figures))
+  // Clients close before the member, so that their calls can still complete.
+  resources.defer(async () => {
+    gateway?.close()
+    await Promise.all([ports.client, ports.http].map((port) => port.close(config.requestTimeoutMs)))
+  })
+  // The leadership goes before them: the clients of other members must not wait for these.
+  resources.defer(() => member.handOver())
+  const http = ports.http.listeners.length > 0 ? undefined : pages
+  const grpc = createGrpcServer({ ...grpcOptions(invoker, config, env), http })
+  meterClients(env.memory, grpc, gateway)
+  ports.client.serve({ grpc, http })
+  serveHttp(ports.http, pages, config, env)
+  return channel
+}
+
+function createGateway({ config, env }: StartContext, invoker: Invoker, member: Member): LateGateway | undefined {
+  const { clock, logger, memory } = env
+  if (!config.enableGrpcGateway) return undefined
+  return new LateGateway({
+    invoker,
+    clock,
+    logger,
+    receiveBytesMax: config.maxRequestBytes + GRPC_OVERHEAD_BYTES,
+    partialRequestBytes: memory.partialRequestBytes,
+    namesCount: () => config.tls.client.clientCertAuth && member.parts.accounts.enabled,
+  })
+}
+
+/** Records figures from the start on, for the charts of the status page. */
+function recordFigures({ config, env: { clock, metrics }, resources }: StartContext): RecentFigures {
+  const figures = new RecentFigures(metrics)
+  if (config.enableUi) {
+    const timer = clock.every(FIGURES_EVERY_MS, () => figures.take(clock.wallMs()))
+    resources.defer(() => timer.cancel())
+  }
+  return figures
+}

@@ -1,0 +1,105 @@
+// The ports of a server. They are bound before the data directory changes, so that a taken port costs nothing, and their
+// connections wait until something serves them.
+
+import { Invoker } from '../calls/index.js'
+import type { ListenUrl, ServerConfig } from '../config/index.js'
+import { errors } from '../proto/index.js'
+import {
+  type GrpcServerOptions,
+  type PeerDialTls,
+  type RequestListener,
+  ServicePort,
+  type TlsSettings,
+  createGrpcServer,
+  listenSpecs,
+} from '../transport/index.js'
+import { connectionsMaxOf } from './connections-max.js'
+import type { ServerEnvironment } from './environment.js'
+import { GRPC_OVERHEAD_BYTES } from './member-options.js'
+import type { Resources } from './resources.js'
+import type { StartReport } from './start-report.js'
+import { openClientTls, openPeerTls } from './tls-wiring.js'
+
+export interface Ports {
+  readonly peer: ServicePort
+  readonly client: ServicePort
+  /** Listeners of `--listen-client-http-urls`. Without any, HTTP shares `client` with gRPC. */
+  readonly http: ServicePort
+  readonly metrics: ServicePort
+  /** TLS for connections to other members. */
+  readonly dial: PeerDialTls
+}
+
+export async function openPorts(
+  config: ServerConfig,
+  env: ServerEnvironment,
+  report: StartReport,
+  resources: Resources,
+): Promise<Ports> {
+  const { clock, logger, openFilesMax } = env
+  const bind = async (
+    endpoint: 'client' | 'peer' | 'metrics',
+    urls: readonly ListenUrl[],
+    tls: TlsSettings | undefined,
+  ): Promise<ServicePort> => {
+    const port = new ServicePort({
+      specs: listenSpecs(urls.map((url) => url.text)),
+      tls,
+      clock,
+      logger,
+      endpoint,
+      connectionsMax: connectionsMaxOf(openFilesMax),
+      reusePort: config.socketReusePort,
+    })
+    try {
+      await port.open()
+    } catch (error) {
+      if (endpoint === 'peer') logger.error('creating peer listener failed', { error })
+      throw error
+    }
+    // GOAWAY and endless streams end at once; calls in progress get as long as a request may take.
+    resources.defer(() => port.close(config.requestTimeoutMs))
+    return port
+  }
+  report.configuring('peer')
+  const peerTls = await openPeerTls(config, env)
+  const peer = await bind('peer', config.listenPeerUrls, peerTls.listen)
+  report.configuring('client')
+  const clientTls = await openClientTls(config, env)
+  return {
+    peer,
+    client: await bind('client', config.listenClientUrls, clientTls.listen),
+    http: await bind('client', config.listenClientHttpUrls, clientTls.listen),
+    metrics: await bind('metrics', config.listenMetricsUrls, clientTls.metrics),
+    dial: peerTls.dial,
+  }
+}
+
+/** Over TLS the pages are also available by HTTP/2, which browsers and curl choose by default. */
+export function serveHttp(
+  port: ServicePort,
+  http: RequestListener,
+  config: ServerConfig,
+  env: ServerEnvironment,
+): void {
+  const secure = port.listeners.some(({ spec }) => spec.secure)
+  const nobody = new Invoker({ services: [], clock: env.clock })
+  port.serve({ http, grpc: secure ? createGrpcServer({ ...grpcOptions(nobody, config, env), http }) : undefined })
+}
+
+export const grpcOptions = (
+  invoker: Invoker,
+  config: ServerConfig,
+  { clock, memory }: ServerEnvironment,
+): GrpcServerOptions => ({
+  invoker,
+  clock,
+  receiveBytesMax: config.maxRequestBytes + GRPC_OVERHEAD_BYTES,
+  partialRequestBytes: memory.partialRequestBytes,
+  sendQueueBytes: memory.shares.send_queues,
+  concurrentStreamsMax: config.maxConcurrentStreams,
+  keepaliveTimeMs: config.grpcKeepaliveIntervalMs,
+  keepaliveTimeoutMs: config.grpcKeepaliveTimeoutMs,
+  keepaliveMinTimeMs: config.grpcKeepaliveMinTimeMs,
+  stoppedStatus: errors.stopped,
+})

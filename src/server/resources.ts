@@ -1,0 +1,46 @@
+// A stack of open resources, like the AsyncDisposableStack that Node.js 20 lacks.
+
+import type { Logger } from '../env/index.js'
+
+/** Closes what was added, newest first. A failure is logged, and the others are still closed. */
+export class Resources {
+  readonly #logger: Logger
+  readonly #closers: (() => unknown)[] = []
+
+  constructor(logger: Logger) {
+    this.#logger = logger
+  }
+
+  /** Takes over `resource`, and returns it. */
+  use<T extends { close(): unknown } | undefined>(resource: T): T {
+    if (resource !== undefined) this.defer(() => resource.close())
+    return resource
+  }
+
+  defer(close: () => unknown): void {
+    this.#closers.push(close)
+  }
+
+  /** Runs `open` with a stack of its own. That is closed if `open` fails, and becomes part of this one otherwise. */
+  async attempt<T>(open: (resources: Resources) => Promise<T>): Promise<T> {
+    const inner = new Resources(this.#logger)
+    try {
+      const result = await open(inner)
+      this.use(inner)
+      return result
+    } catch (error) {
+      await inner.close()
+      throw error
+    }
+  }
+
+  async close(): Promise<void> {
+    for (let close = this.#closers.pop(); close !== undefined; close = this.#closers.pop()) {
+      try {
+        await close()
+      } catch (error) {
+        this.#logger.error('failed to close a part of the server', { error })
+      }
+    }
+  }
+}

@@ -1,0 +1,35 @@
+// Parts of a server that exist before its member, and that each later stage of the start builds on.
+
+import type { Audit } from '../audit/index.js'
+import type { ServerConfig } from '../config/index.js'
+import type { MonitoringDeps } from '../http/index.js'
+import type { Tracing } from '../tracing/index.js'
+import type { PeerDialTls } from '../transport/index.js'
+import type { DataDir } from './bootstrap/data-dir.js'
+import type { ServerEnvironment } from './environment.js'
+import type { LoggedJournal } from './journal.js'
+import type { Ports } from './ports.js'
+import type { Resources } from './resources.js'
+import type { StartReport } from './start-report.js'
+import type { StoreMemory } from './store-memory.js'
+
+export interface StartContext {
+  /** Configuration with the ports that the system has chosen, and the members that DNS has named. */
+  readonly config: ServerConfig
+  /** Environment with the file system of the data directory, and a signal that aborts when the server closes. */
+  readonly env: ServerEnvironment
+  readonly dataDir: DataDir
+  readonly ports: Ports
+  /** TLS for connections to other members, with the names that their certificates must contain. */
+  readonly dial: PeerDialTls
+  readonly report: StartReport
+  readonly journal: LoggedJournal
+  readonly indexes: StoreMemory
+  readonly monitoring: MonitoringDeps
+  /** Undefined without tracing. */
+  readonly tracing: Tracing | undefined
+  /** Undefined without an audit log. */
+  readonly audit: Audit | undefined
+  /** Gets all that a stage opens. The order of shutdown is the reverse of this. */
+  readonly resources: Resources
+}

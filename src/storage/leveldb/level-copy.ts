@@ -1,0 +1,40 @@
+// Reads a LevelDB without changing it. LevelDB rewrites its log and its manifest when it opens a directory, so it gets a
+// temporary one with copies of those, and links to the tables, which it never changes.
+
+import { copyFile, mkdtemp, readdir, rm, symlink } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
+import type { Backend } from '../../env/index.js'
+import { LevelBackend } from './level-backend.js'
+
+const TABLE = /^\d+\.(?:ldb|sst)$/
+const REWRITTEN = /^(?:CURRENT|MANIFEST-\d+|\d+\.log)$/
+
+/** Closing the result removes the copy. @throws BackendNotOpened, StoreDamaged */
+export async function openLevelCopy(path: string): Promise<Backend> {
+  const copy = await mkdtemp(join(tmpdir(), 'quorate-'))
+  const remove = (): Promise<void> => rm(copy, { recursive: true, force: true })
+  try {
+    for (const name of await readdir(path)) {
+      const [from, to] = [resolve(path, name), join(copy, name)]
+      // Windows allows links only to privileged users.
+      if (TABLE.test(name)) await symlink(from, to).catch(() => copyFile(from, to))
+      else if (REWRITTEN.test(name)) await copyFile(from, to)
+    }
+    const level = await LevelBackend.open(copy, { syncWrites: false })
+    const refuse = (): Promise<void> => Promise.reject(new Error(`${path} is open for reading only`))
+    return {
+      get: (bucket, key) => level.get(bucket, key),
+      scan: (bucket, lo, hi, sliceBytes) => level.scan(bucket, lo, hi, sliceBytes),
+      view: () => level.view(),
+      write: refuse,
+      sync: refuse,
+      reclaim: refuse,
+      close: () => level.close().finally(remove),
+    }
+  } catch (error) {
+    await remove()
+    if (error instanceof Error) error.message = error.message.replaceAll(copy, path)
+    throw error
+  }
+}

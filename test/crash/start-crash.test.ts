@@ -1,0 +1,288 @@
+// Whole starts on a disk that loses unsynced data or fills up, at each write of each step. The next start, with the same
+// flags or without the keys, has all data. SEEDS sets the number of passes.
+import t from 'tap'
+import { EMPTY_BYTES, NO_LEASE, NO_MEMBER, index, keyOf, term } from '#src/base/index.js'
+import { seededRandom, seedsToRun } from '#src/base/testing.js'
+import { type ServerConfig, loadConfig } from '#src/config/index.js'
+import { keyFileText, testKey } from '#src/encryption/testing.js'
+import { type Backend, type BackendRow, BUCKETS, KeyRefused, silentLogger } from '#src/env/index.js'
+import { HandClock } from '#src/env/testing.js'
+import { processMemory } from '#src/host/index.js'
+import { MetricsRegistry } from '#src/http/index.js'
+import { IDS, WAL_OPTIONS, databaseOf, metaRows, placesIn, writeDirectory } from '#src/migration/testing.js'
+import { outlineOf } from '#src/mvcc/index.js'
+import { MemoryBackend } from '#src/mvcc/testing.js'
+import { encodeKeyValue } from '#src/proto/index.js'
+import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
+import { Rebuild } from '#src/server/bootstrap/replace/rebuild.js'
+import { writeRecord } from '#src/server/bootstrap/replace/record.js'
+import { bootstrap } from '#src/server/bootstrap/run.js'
+import { recordOf } from '#src/server/bootstrap/testing.js'
+import { MemoryBudget } from '#src/server/memory-budget.js'
+import { Resources } from '#src/server/resources.js'
+import { StoreMemory } from '#src/server/store-memory.js'
+import {
+  type Row,
+  encodeMemberRow,
+  encodeRevisionKey,
+  isEncrypted,
+  openDiskStore,
+  writeWhole,
+} from '#src/storage/index.js'
+import { SimFileSystem, type SimFileSystemOptions } from '../support/sim-file-system.js'
+
+t.setTimeout(0)
+
+const PLACES = placesIn('/data/member')
+const { memberDir, snapDir } = PLACES
+const STORE = `${memberDir}/store`
+const KEYS = '--quorate-encryption-keys=/keys/file'
+const ENTRIES = 8
+const MEMORY = processMemory()
+
+/** Returns etcd's database after `applied` entries, each of which has put one key. */
+const databaseAt = (applied: number): Promise<Buffer> =>
+  databaseOf({
+    key: Array.from({ length: applied }, (_, i) => ({
+      key: encodeRevisionKey(i + 2, 0, false),
+      value: encodeKeyValue(keyOf(Buffer.from(`k${i}`)), i + 2, i + 2, 1, Buffer.alloc(6000, i), NO_LEASE),
+    })),
+    members: [
+      encodeMemberRow({ id: IDS.memberId, peerUrls: ['http://a'], isLearner: false, name: 'a', clientUrls: [] }),
+    ],
+    meta: metaRows(applied, '3.7.0'),
+  })
+
+const [OLDER, NEWER] = [await databaseAt(4), await databaseAt(6)]
+
+class Machine {
+  readonly fs = new SimFileSystem({ random: seededRandom(1) })
+  freeBytes = Infinity
+  /** Steps of the last start. */
+  steps: string[] = []
+  readonly #catalogues: MemoryBackend[] = []
+
+  /** Stands for LevelDB. A file in the folder names it, so that it follows renames, and each batch is a durable write. */
+  readonly catalogue = async (folder: string): Promise<Backend> => {
+    const path = `${folder}/CURRENT`
+    const { fs } = this
+    if (!(await fs.exists(path)))
+      await writeWhole(fs, folder, 'CURRENT', `${this.#catalogues.push(new MemoryBackend()) - 1}`)
+    const name = Buffer.from(fs.content(path)).toString()
+    const rows = this.#catalogues[Number(name)]!
+    const nothing = async (): Promise<void> => undefined
+    return {
+      get: (bucket, key) => rows.get(bucket, key),
+      scan: (bucket, lo, hi) => rows.scan(bucket, lo, hi),
+      view: () => rows.view(),
+      write: async (batch) => {
+        const file = await fs.open(path, 'edit')
+        await file.writeDurably(Buffer.from(name), 0).finally(() => file.close())
+        await rows.write(
+          batch.map((row) => ({ ...row, key: row.key.slice(), value: row.value && Buffer.from(row.value) })),
+        )
+      },
+      sync: nothing,
+      reclaim: nothing,
+      close: nothing,
+    }
+  }
+
+  /** Starts as a server does, and returns a text with all of the member's state. */
+  async start(flags: readonly string[]): Promise<string> {
+    const outcome = loadConfig(['--data-dir=/data', ...flags], {}, () => EMPTY_BYTES)
+    const { config } = outcome as { config: ServerConfig }
+    this.steps = []
+    const logger = { ...silentLogger, debug: (_: string, { step = '' } = {}) => void this.steps.push(step) }
+    const memory = new MemoryBudget(config, MEMORY)
+    const plain = {
+      clock: new HandClock({ turns: 'process' }),
+      random: seededRandom(1),
+      fs: this.fs,
+      logger,
+      memory,
+      metrics: new MetricsRegistry(),
+      folders: {
+        inspect: async () => ({ kind: 'missing' as const }),
+        probe: async () => undefined,
+        freeBytes: async () => this.freeBytes,
+      },
+      lookup: async () => '127.0.0.1',
+      onFatal: () => undefined,
+    }
+    const { segmentBytes } = WAL_OPTIONS
+    const options = { onProgress: () => undefined, openCatalogue: this.catalogue, segmentBytes }
+    const dataDir = await DiskDataDir.open(config, plain, options)
+    const env = { ...plain, fs: dataDir.fs }
+    const alone = (): Promise<never> => Promise.reject(new Error('no other member'))
+    const journal = { did: () => undefined, waits: () => undefined }
+    const resources = new Resources(silentLogger)
+    const parts = {
+      dataDir,
+      report: { step: () => undefined },
+      indexes: new StoreMemory(memory, logger),
+      onRows: () => undefined,
+      fetch: alone,
+      rebuild: new Rebuild(config, env, { fetch: alone, ask: alone, journal }),
+      place: undefined,
+      firstState: undefined,
+    }
+    try {
+      const { state, started } = await bootstrap(config, env, parts, resources)
+      const { hash } = (await state.store.hashKv(0)) as { hash: number }
+      const { memberId, recovered } = started
+      return `member ${memberId}, applied ${state.applied.index}, hash ${hash}, ${recovered.entries.length} entries`
+    } finally {
+      await resources.close()
+    }
+  }
+
+  async setDatabase(bytes: Uint8Array): Promise<void> {
+    await writeWhole(this.fs, snapDir, 'db', '')
+    this.fs.replace(`${snapDir}/db`, bytes)
+  }
+}
+
+async function ofEtcd(machine: Machine): Promise<void> {
+  const entry = (_: unknown, i: number) => ({ type: 0, term: term(1), index: index(i + 1), data: EMPTY_BYTES })
+  await writeDirectory(machine.fs, PLACES, OLDER, Array.from({ length: ENTRIES }, entry))
+}
+
+async function ofQuorate(machine: Machine): Promise<void> {
+  await ofEtcd(machine)
+  await machine.start([])
+}
+
+/** Format 1 has the revisions in the catalogue, and the bucket `meta` in one row after them. */
+async function ofFormat1(machine: Machine): Promise<void> {
+  await ofQuorate(machine)
+  const { fs, catalogue } = machine
+  const clock = new HandClock({ turns: 'process' })
+  const store = await openDiskStore(STORE, { fs, clock, logger: silentLogger, outlineOf, openCatalogue: catalogue })
+  const rows: BackendRow[] = []
+  const meta: Row[] = []
+  for (const bucket of BUCKETS) {
+    for await (const slice of store.scan(bucket, EMPTY_BYTES, undefined)) {
+      if (bucket === 'meta') meta.push(...slice)
+      else rows.push(...slice.map((row) => ({ bucket, ...row })))
+    }
+  }
+  await store.close()
+  const sized = (bytes: Uint8Array, width: number): Uint8Array[] => {
+    const size = Buffer.alloc(width)
+    size.writeUIntBE(bytes.length, 0, width)
+    return [size, bytes]
+  }
+  const key = Buffer.concat([encodeRevisionKey(5, 0, false), Buffer.of(0xff), Buffer.alloc(8)])
+  const value = Buffer.concat(meta.flatMap((row) => [...sized(row.key, 2), ...sized(row.value, 4)]))
+  await fs.removeTree(STORE)
+  await fs.makeDirectory(STORE)
+  await (await catalogue(STORE)).write([...rows, { bucket: 'key', key, value }])
+}
+
+interface Scene {
+  readonly set: (machine: Machine) => Promise<unknown>
+  readonly flags: readonly string[]
+  /** Steps of a start without faults, before `open`. */
+  readonly steps: string
+}
+
+const after = (first: Scene['set'], then: Scene['set']) => async (machine: Machine) => {
+  await first(machine)
+  await then(machine)
+}
+const withNewer = after(ofQuorate, (machine) => machine.setDatabase(NEWER))
+const replaced = { ...recordOf('replaced', 'damaged'), newId: 7n as typeof NO_MEMBER }
+
+const SCENES: Readonly<Record<string, Scene>> = {
+  'a new member': { set: async () => undefined, flags: [], steps: 'bootstrap' },
+  'a new member with keys': { set: async () => undefined, flags: [KEYS], steps: 'bootstrap, create keyring' },
+  etcd: { set: ofEtcd, flags: [], steps: 'import' },
+  'etcd with keys': { set: ofEtcd, flags: [KEYS], steps: 'create keyring, import, encrypt' },
+  'etcd with --wal-dir': { set: ofEtcd, flags: ['--wal-dir=/log'], steps: 'move log, import' },
+  'etcd after quorate': { set: withNewer, flags: [], steps: 'import' },
+  'etcd after quorate, with keys': { set: withNewer, flags: [KEYS], steps: 'create keyring, import, encrypt' },
+  'an unused database': {
+    set: after(ofQuorate, (machine) => machine.setDatabase(EMPTY_BYTES)),
+    flags: [],
+    steps: 'set database aside',
+  },
+  'a plain member with keys': { set: ofQuorate, flags: [KEYS], steps: 'create keyring, encrypt' },
+  'format 1': { set: ofFormat1, flags: [], steps: 'upgrade' },
+  'format 1 with keys': { set: ofFormat1, flags: [KEYS], steps: 'create keyring, encrypt' },
+  'a replaced member with keys': {
+    set: after(ofQuorate, ({ fs }) => writeRecord(fs, memberDir, replaced)),
+    flags: [KEYS],
+    steps: 'set data aside, create keyring',
+  },
+}
+
+async function machineOf({ set }: Scene, options: SimFileSystemOptions): Promise<Machine> {
+  const machine = new Machine()
+  await machine.fs.makeDirectory('/keys')
+  await writeWhole(machine.fs, '/keys', 'file', keyFileText(testKey('a')))
+  await set(machine)
+  machine.fs.crash(options)
+  return machine
+}
+
+const isFault = (error: unknown): boolean =>
+  /operation \d|machine has stopped|earlier life|not enough disk space/.test(String(error))
+
+for (const [name, scene] of Object.entries(SCENES)) {
+  t.test(name, async (t) => {
+    const { flags } = scene
+    const plainFlags = flags.filter((flag) => flag !== KEYS)
+    const healthy = await machineOf(scene, { random: seededRandom(1) })
+    const expected = await healthy.start(flags)
+    t.equal(healthy.steps.join(', '), `${scene.steps}, open`)
+    const problems: string[] = []
+    const counts = { moments: 0, plainAgain: 0 }
+    for (const seed of seedsToRun(0, 1)) {
+      for (const fault of ['crashAt', 'fullAt'] as const) {
+        for (let at = 1; at <= healthy.fs.operations; at++, counts.moments++) {
+          const random = seededRandom(seed * 1000 + at)
+          const note = (problem: unknown): unknown => problems.push(`seed ${seed}, ${fault} ${at}: ${String(problem)}`)
+          const machine = await machineOf(scene, { random, [fault]: at })
+          const check = (state: string): unknown => state === expected || note(`${state} instead of ${expected}`)
+          await machine.start(flags).then(check, (error: unknown) => isFault(error) || note(error))
+          machine.fs.crash({ random })
+          if (scene.set === ofEtcd && flags.length === 0 && !OLDER.equals(machine.fs.content(`${snapDir}/db`))) {
+            note('etcd has lost its database')
+          }
+          if (flags.includes(KEYS) && random.chance(50)) {
+            const hadKeyring = await isEncrypted(machine.fs, memberDir)
+            await machine.start(plainFlags).then(check, (error: unknown) => error instanceof KeyRefused || note(error))
+            if (hadKeyring && !(await isEncrypted(machine.fs, memberDir))) counts.plainAgain++
+            machine.fs.crash({ random })
+          }
+          await machine.start(flags).then(check, note)
+        }
+      }
+    }
+    t.same(problems.slice(0, 5), [], JSON.stringify(counts))
+    if (flags.includes(KEYS) && scene.steps.startsWith('create'))
+      t.ok(counts.plainAgain > 0, 'some starts go on in plain')
+  })
+}
+
+/** Returns the names and contents of all files. */
+async function filesOf(fs: SimFileSystem, path = '/data'): Promise<string[]> {
+  const names = await fs.list(path).catch(() => undefined)
+  if (names === undefined) return [`${path} ${Buffer.from(fs.content(path)).toString('base64')}`]
+  return (await Promise.all(names.map((name) => filesOf(fs, `${path}/${name}`)))).flat()
+}
+
+t.test('a step without enough space names the path and the bytes, and changes nothing', async (t) => {
+  for (const [name, scene] of Object.entries(SCENES)) {
+    if (!/import|upgrade|encrypt/.test(scene.steps)) continue
+    const machine = await machineOf(scene, { random: seededRandom(1) })
+    const before = await filesOf(machine.fs)
+    machine.freeBytes = 1000
+    const error = {
+      message: /^the step "[a-z ]+" needs about 1\.\d MB in \/(data\/member|log), which has 1\.0 kB free$/,
+    }
+    await t.rejects(machine.start(scene.flags), { message: 'not enough disk space', fields: { error } }, name)
+    t.same(await filesOf(machine.fs), before)
+  }
+})

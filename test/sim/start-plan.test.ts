@@ -1,0 +1,120 @@
+// The plan of a start over the whole product of disk states, flags, and failures that a step can run into.
+import t from 'tap'
+import { FileLocked } from '#src/env/index.js'
+import { foresee } from '#src/server/bootstrap/forecast.js'
+import { type Intent, type Learnt, type Step, seals } from '#src/server/bootstrap/plan.js'
+import type { Survey } from '#src/server/bootstrap/survey.js'
+import { DATABASES, PLAIN_FLAGS, STORES, recordOf } from '#src/server/bootstrap/testing.js'
+
+t.setTimeout(0)
+// Most of the time would go into the stacks of refusals.
+Error.stackTraceLimit = 0
+
+const STEPS_MAX = 12
+const BOTH = [false, true]
+
+/** Returns every combination of the fields' values. */
+function product<T>(fields: { [K in keyof T]: readonly T[K][] }): T[] {
+  let all: object[] = [{}]
+  for (const [name, values] of Object.entries<readonly unknown[]>(fields)) {
+    all = all.flatMap((each) => values.map((value) => ({ ...each, [name]: value })))
+  }
+  return all as T[]
+}
+
+const INTENTS = product<Omit<Intent, 'memberDir' | 'snapDir' | 'walDir' | 'nowMs'>>({
+  initialClusterState: ['new', 'existing', 'auto'],
+  forceNewCluster: BOTH,
+  selfHealing: BOTH,
+  hasKeys: BOTH,
+  restores: BOTH,
+  canBeReplaced: BOTH,
+}).map((flags): Intent => ({ ...PLAIN_FLAGS, ...flags }))
+
+/** Leaves out what no survey reports. */
+function isPossible({ log, store, database, keyring, isImportUnfinished }: Survey): boolean {
+  const needsLog = ['older', 'newer', 'unknown'].includes(database.kind) || database === DATABASES.spare
+  if ((needsLog || isImportUnfinished) && log !== 'present') return false
+  if (database.kind === 'unrelated' && log === 'present' && store.kind !== 'found') return false
+  if (database.kind === 'older' && store.kind === 'empty') return false
+  if (store === STORES.sealed) return keyring === 'converting' || keyring === 'complete'
+  return keyring !== 'complete' || store.kind !== 'found'
+}
+
+const SURVEYS = product<Survey>({
+  inUse: [undefined, new FileLocked('/wal/0.wal')],
+  hasLeftovers: BOTH,
+  keyring: ['missing', 'unused', 'converting', 'complete'],
+  log: ['missing', 'present', 'misplaced', 'moving'],
+  store: Object.values(STORES),
+  database: Object.values(DATABASES),
+  isImportUnfinished: BOTH,
+  record: [
+    undefined,
+    ...(['replacing', 'replaced', 'joining', 'done'] as const).flatMap((stage) =>
+      (['lost', 'empty'] as const).map((reason) => recordOf(stage, reason)),
+    ),
+  ],
+}).filter(isPossible)
+
+const FAILURES: readonly Learnt[] = [
+  {},
+  { corruption: STORES.corrupt.error },
+  { corruption: DATABASES.unknown.error, replacement: 'refused' },
+  { replacement: 'forbidden' },
+]
+
+const REMEDY = /: start |; start |needs the --wal-dir|start it with that --wal-dir|Move one of them away/
+const CONVERSIONS: readonly Step['kind'][] = ['create keyring', 'import', 'upgrade', 'encrypt']
+
+/** Returns the first rule that the plan breaks. */
+function problemOf(intent: Intent, first: Survey, learnt: Learnt, seen: Set<string>): string | undefined {
+  const kinds: Step['kind'][] = []
+  for (const { step, survey } of foresee(intent, first, learnt)) {
+    const { kind } = step
+    const { store, database, log, keyring, record } = survey
+    seen.add(kind)
+    if (kinds.push(kind) > STEPS_MAX) return `no end: ${kinds.join(', ')}`
+    if (kind === 'refuse') {
+      if (step.remedy === undefined && !REMEDY.test(step.error.message)) return `no remedy: ${step.error.message}`
+      const isForeseen = learnt.corruption === undefined && learnt.replacement === undefined
+      return isForeseen && kinds.some((kind) => CONVERSIONS.includes(kind)) ? 'converts, then refuses' : undefined
+    }
+    if (survey.inUse !== undefined) return 'works beside another process'
+    if (!intent.hasKeys && keyring !== 'missing' && kind !== 'remove keyring') return 'works without the keys'
+    if (kind === 'remove keyring' && keyring !== 'unused') return 'removes a keyring that is in use'
+    if (intent.hasKeys && seals(intent, step) && keyring === 'missing') return 'seals without a keyring'
+    if (kind === 'set data aside' && record?.stage !== 'replaced') return 'drops the data of a member of the cluster'
+    if (kind === 'begin replacement' && (!intent.selfHealing || intent.forceNewCluster))
+      return 'heals against the flags'
+    if (kind === 'set database aside' && database !== DATABASES.unused && database !== DATABASES.spare) {
+      return 'drops a database that is needed'
+    }
+    const hasData = store.kind !== 'empty' || database.kind !== 'missing' || log !== 'missing'
+    const beginsAnew = ['bootstrap', 'join', 'find cluster', 'restore'].includes(kind)
+    if ((beginsAnew || (kind === 'open' && log !== 'present')) && hasData) return 'starts from scratch beside data'
+    if (kind !== 'open') continue
+    if (log !== 'present' && step.start === undefined) return 'opens without an identity'
+    if (survey.hasLeftovers || survey.isImportUnfinished) return 'opens an unfinished directory'
+    if (store.kind !== 'corrupt' && !['missing', 'older'].includes(database.kind)) return 'opens a stale store'
+    if (store.kind === 'found' && (store.needsUpgrade || store.isSealed !== intent.hasKeys)) return 'opens unconverted'
+  }
+  return undefined
+}
+
+t.test('each pair of a disk state and flags has safe steps, or a refusal with its remedy', async (t) => {
+  const examples = new Map<string, unknown>()
+  const seen = new Set<string>()
+  for (const survey of SURVEYS) {
+    // These end the plan, or are gone, before any step can fail.
+    const failures = survey.inUse !== undefined || survey.hasLeftovers ? [{}] : FAILURES
+    for (const intent of INTENTS) {
+      for (const learnt of failures) {
+        const problem = problemOf(intent, survey, learnt, seen)
+        if (problem !== undefined && !examples.has(problem)) examples.set(problem, { survey, intent, learnt })
+      }
+    }
+  }
+  t.same([...examples], [], `${SURVEYS.length} disk states with ${INTENTS.length} sets of flags`)
+  t.equal(seen.size, 20, 'every kind of step occurs')
+})

@@ -1,0 +1,56 @@
+// Runs the first steps of a start, those on the data directory alone, with stores that are not in its file system.
+import { EMPTY_BYTES, equalBytes } from '#src/base/index.js'
+import { type BackendFolders, type FileSystem, type StoreFolder, silentLogger } from '#src/env/index.js'
+import type { EtcdDirectory } from '#src/migration/index.js'
+import { type DiskParts, runDiskStep } from '#src/server/bootstrap/disk-steps.js'
+import { type DiskStep, type Intent, nextStep } from '#src/server/bootstrap/plan.js'
+import { surveyDirectory } from '#src/server/bootstrap/survey.js'
+import { NO_VOLUME, type Row } from '#src/storage/index.js'
+
+/** Resolves when the data could be opened or a cluster bootstrapped. Rejects with a refusal. */
+export async function runDiskSteps(
+  directory: EtcdDirectory,
+  fs: FileSystem,
+  folders: BackendFolders,
+  options: Partial<DiskParts> = {},
+): Promise<void> {
+  const intent: Intent = {
+    ...directory,
+    initialClusterState: 'new',
+    forceNewCluster: false,
+    selfHealing: false,
+    hasKeys: false,
+    restores: false,
+    canBeReplaced: false,
+    nowMs: 0,
+  }
+  const parts: DiskParts = {
+    fs,
+    folders,
+    logger: silentLogger,
+    clock: { monotonicMs: () => 0 },
+    learnersMax: 1,
+    encryption: undefined,
+    keepsDatabase: false,
+    logReaches: async () => false,
+    onProgress: () => undefined,
+    ...options,
+  }
+  const surveyStore = async (folder: StoreFolder) => {
+    if (!(await folders.list()).includes(folder)) return undefined
+    const backend = await folders.open(folder)
+    const rows: Row[] = []
+    for await (const slice of backend.scan('meta', EMPTY_BYTES, undefined)) rows.push(...slice)
+    await backend.close()
+    const meta = (key: Uint8Array) => rows.find((row) => equalBytes(row.key, key))?.value
+    return { needsUpgrade: false, isSealed: false, meta, volume: NO_VOLUME }
+  }
+  for (let isImported = false; ;) {
+    const survey = await surveyDirectory(directory, { fs, encryption: undefined, surveyStore })
+    const step = nextStep(intent, survey, { isImported })
+    if (step.kind === 'refuse') throw step.error
+    if (step.kind === 'open' || step.kind === 'bootstrap') return
+    await runDiskStep(step as DiskStep, survey, directory, parts)
+    isImported ||= step.kind === 'import'
+  }
+}
