@@ -92,6 +92,7 @@ export const IDENTIFIERS = {
     'etcdserverpb.Request.Time',
     'raftpb.ConfChange.id',
     'quoratepeer.Hello.incarnation_id',
+    'quoratepeer.HelloAck.incarnation_id',
     'quoratepeer.Ping.nonce',
     'quoratepeer.Pong.nonce',
     'quoratepeer.SnapshotBegin.transfer_id',

@@ -20,6 +20,8 @@ export const Lane = {
   LANE_CONTROL: 1,
   LANE_APPEND: 2,
   LANE_SNAPSHOT: 3,
+  LANE_CALLBACK: 4,
+  LANE_PROBE: 5,
 } as const
 export type Lane = (typeof Lane)[keyof typeof Lane]
 
@@ -981,6 +983,12 @@ export class Hello {
   peerUrls: string[] = []
   /** The largest frame that the dialer sends. */
   maxFrameBytes: number = 0
+  /** The URL that was dialled; empty inside a callback, and from releases that dial only listed URLs. */
+  dialedUrl: string = ''
+  /** The stream did not come by a URL of the dialer's member list. */
+  isDetour: boolean = false
+  /** The dialer follows `LaneReply.callback` on this stream. */
+  callsBack: boolean = false
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -1028,6 +1036,18 @@ export function readHello(r: Reader, end: number, m: Hello): void {
         m.maxFrameBytes = r.uint32(end)
         break
       }
+      case 90: {
+        m.dialedUrl = r.string(end, 'quoratepeer.Hello.dialed_url')
+        break
+      }
+      case 96: {
+        m.isDetour = r.bool(end)
+        break
+      }
+      case 104: {
+        m.callsBack = r.bool(end)
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -1036,6 +1056,18 @@ export function readHello(r: Reader, end: number, m: Hello): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeHello(w: Writer, m: Hello): void {
+  if (m.callsBack) {
+    w.bool(m.callsBack)
+    w.varint32(104)
+  }
+  if (m.isDetour) {
+    w.bool(m.isDetour)
+    w.varint32(96)
+  }
+  if (m.dialedUrl !== '') {
+    w.string(m.dialedUrl)
+    w.varint32(90)
+  }
   if (m.maxFrameBytes !== 0) {
     w.varint32(m.maxFrameBytes)
     w.varint32(80)
@@ -1104,6 +1136,8 @@ export class HelloAck {
   /** Like in VersionResponse, which releases before these fields return too. */
   hasAccounts: boolean = false
   hasDowngrades: boolean = false
+  /** Like in Hello; 0 from older releases. */
+  incarnationId: bigint = 0n
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -1151,6 +1185,10 @@ export function readHelloAck(r: Reader, end: number, m: HelloAck): void {
         m.hasDowngrades = r.bool(end)
         break
       }
+      case 88: {
+        m.incarnationId = r.uint64(end)
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -1159,6 +1197,10 @@ export function readHelloAck(r: Reader, end: number, m: HelloAck): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeHelloAck(w: Writer, m: HelloAck): void {
+  if (m.incarnationId !== 0n) {
+    w.int64(m.incarnationId)
+    w.varint32(88)
+  }
   if (m.hasDowngrades) {
     w.bool(m.hasDowngrades)
     w.varint32(80)
@@ -1665,6 +1707,8 @@ export class LaneReply {
   credit: Credit | undefined = undefined
   pong: Pong | undefined = undefined
   goAway: GoAway | undefined = undefined
+  /** Asks for one call of `Raft.Callback`. */
+  callback: boolean = false
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -1696,6 +1740,10 @@ export function readLaneReply(r: Reader, end: number, m: LaneReply): void {
         r.leave()
         break
       }
+      case 40: {
+        m.callback = r.bool(end)
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -1704,6 +1752,10 @@ export function readLaneReply(r: Reader, end: number, m: LaneReply): void {
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeLaneReply(w: Writer, m: LaneReply): void {
+  if (m.callback) {
+    w.bool(m.callback)
+    w.varint32(40)
+  }
   if (m.goAway !== undefined) {
     const size = w.size()
     writeGoAway(w, m.goAway)
@@ -1739,6 +1791,74 @@ export const LaneReplyCodec: WireCodec<LaneReply> = {
   encode(message) {
     scratch.clear()
     writeLaneReply(scratch, message)
+    return scratch.take()
+  },
+}
+
+/** Exactly one field. The dialer begins with `hello`, the other member with `ack`; then both send `data`. */
+export class CallbackFrame {
+  hello: Hello | undefined = undefined
+  ack: HelloAck | undefined = undefined
+  /** Bytes of an HTTP/2 connection whose server is the dialer. */
+  data: Uint8Array = EMPTY_BYTES
+}
+
+/** Merges the fields up to `end` into `m`. */
+export function readCallbackFrame(r: Reader, end: number, m: CallbackFrame): void {
+  while (r.pos < end) {
+    const tag = r.tag(end)
+    switch (tag) {
+      case 10: {
+        const stop = r.enter(end)
+        readHello(r, stop, (m.hello ??= new Hello()))
+        r.leave()
+        break
+      }
+      case 18: {
+        const stop = r.enter(end)
+        readHelloAck(r, stop, (m.ack ??= new HelloAck()))
+        r.leave()
+        break
+      }
+      case 26: {
+        m.data = r.view(end)
+        break
+      }
+      default:
+        r.skip(tag, end)
+    }
+  }
+}
+
+/** Writes the fields from the last to the first: the writer runs backwards. */
+export function writeCallbackFrame(w: Writer, m: CallbackFrame): void {
+  if (m.data.length > 0) {
+    w.bytes(m.data)
+    w.varint32(26)
+  }
+  if (m.ack !== undefined) {
+    const size = w.size()
+    writeHelloAck(w, m.ack)
+    w.length(size)
+    w.varint32(18)
+  }
+  if (m.hello !== undefined) {
+    const size = w.size()
+    writeHello(w, m.hello)
+    w.length(size)
+    w.varint32(10)
+  }
+}
+
+export const CallbackFrameCodec: WireCodec<CallbackFrame> = {
+  decode(bytes, start = 0, end = bytes.length) {
+    const message = new CallbackFrame()
+    readCallbackFrame(new Reader(bytes, start, end, DEPTH_MAX), end, message)
+    return message
+  },
+  encode(message) {
+    scratch.clear()
+    writeCallbackFrame(scratch, message)
     return scratch.take()
   },
 }
@@ -2230,7 +2350,7 @@ export const SnapshotReplyCodec: WireCodec<SnapshotReply> = {
 
 /**
  * Streams of raft messages. Each member dials every other and sends only on the streams it dialled; their replies carry
- * only the handshake, credit and pongs.
+ * only the handshake, credit, pongs and requests for a callback.
  */
 export const RaftService = {
   name: 'quoratepeer.Raft',
@@ -2255,6 +2375,13 @@ export const RaftService = {
       kind: 'bidi_stream',
       request: SnapshotFrameCodec,
       response: SnapshotReplyCodec,
+    },
+    /** One connection in the opposite direction, for a member that cannot dial the caller and has asked for it. */
+    callback: {
+      name: 'Callback',
+      kind: 'bidi_stream',
+      request: CallbackFrameCodec,
+      response: CallbackFrameCodec,
     },
   },
 } as const

@@ -5,6 +5,7 @@ import { type MemberId, hexId } from '../../base/index.js'
 import { raftpb } from '../../proto/index.js'
 import { LinkHealth, UNHEALTHY_AGAIN_MS } from '../peer/link-health.js'
 import { messageName } from '../peer/messages.js'
+import type { LinkReport } from '../peer/options.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
 import { Posts } from './posts.js'
 import { probe } from './probe.js'
@@ -73,6 +74,17 @@ export class EtcdPeer implements StreamOwner {
     return this.#health.activeSinceMs
   }
 
+  /** A stream in either direction is enough: its reader posts its own messages. */
+  get report(): LinkReport {
+    const [isDialed, isHeard] = [this.#readers.message.isOpen, this.#writers.message.isOpen]
+    return {
+      ...{ id: this.id, isEtcd: true, works: isDialed || isHeard, detour: '' },
+      dialError: isDialed ? '' : this.#failure,
+      dialedAt: isHeard ? '' : undefined,
+      isDuplicate: this.#parts.context.isCopy,
+    }
+  }
+
   /** The member is in the list from now on, with these URLs. */
   join(urls: readonly string[]): void {
     this.urls.set(urls)
@@ -109,15 +121,19 @@ export class EtcdPeer implements StreamOwner {
   }
 
   /**
-   * Called periodically. Dials a member whose protocol is unknown, unless `isLinked`: it speaks ours. For `pausedMs` of the time since the
+   * Called periodically. Dials a member whose protocol is unknown, unless `isLinked`: it speaks ours. `isHeard`: it has dialled us in ours. For `pausedMs` of the time since the
    * last call this process itself stood still.
    */
-  check(nowMs: number, pausedMs: number, isLinked: boolean): void {
+  check(nowMs: number, pausedMs: number, isLinked: boolean, isHeard: boolean): void {
     for (const kind of ['message', 'msgapp'] as const) {
       this.#readers[kind].check(nowMs, pausedMs)
       this.#writers[kind].check(nowMs, pausedMs)
     }
     if (this.isStranger) return
+    // A member that cannot be dialled shows its protocol only by its own streams.
+    if (this.#writers.message.isOpen) {
+      if (!isLinked) this.onLanguage(true)
+    } else if (isHeard && !this.#readers.message.isOpen) this.onLanguage(false)
     if (!this.#isEtcd) {
       this.#try(nowMs, isLinked)
       return

@@ -206,3 +206,23 @@ t.test('asks only what etcd answers', async (t) => {
     name: PeerUnavailable.prototype.constructor.name,
   })
 })
+
+t.test('a member that cannot be dialled changes from etcd to quorate', async (t) => {
+  const [member, etcd] = [await startSwitched(1), await FakeEtcd.start(2)]
+  t.teardown(() => Promise.all([member.close(), etcd.close()]))
+  const stale = 'http://127.0.0.1:0'
+  member.network.setPeers([{ id: etcd.id, urls: [stale] }], [])
+  await etcd.listen(member, 'message')
+  const link = () => member.network.survey!.links()[0]!
+  await until(() => link().dialError !== '')
+  t.match(link(), { isEtcd: true, works: true })
+  t.equal(await member.network.survey!.occupantOf(etcd.url), 'etcd')
+  t.equal(await member.network.survey!.occupantOf(stale), 'nobody')
+
+  await etcd.close()
+  const next = await startSwitched(2, { peerUrls: [stale] })
+  t.teardown(() => next.close())
+  next.network.setPeers([{ id: member.id, urls: [member.url] }], [])
+  await connected(member, next)
+  t.match(link(), { isEtcd: false, works: true, detour: 'callback' })
+})

@@ -10,11 +10,13 @@ import { Complaints } from '../peer/complaints.js'
 import type { PeerContext } from '../peer/context.js'
 import { PEER_LIMITS } from '../peer/limits.js'
 import { isForLanes, isForwarded, isProposal } from '../peer/messages.js'
+import type { LinkReport } from '../peer/options.js'
 import { SnapshotDesk } from '../peer/snapshot-receiver.js'
 import { Turns, type TurnsOwner } from '../peer/turns.js'
 import { Dialer } from './dialer.js'
 import { EtcdPeer, type PeerEvents } from './etcd-peer.js'
 import { type PageOwner, type StreamTaker, respond } from './pages.js'
+import { isEtcdAt } from './probe.js'
 import { askEtcd } from './questions.js'
 import { postSnapshot } from './snapshot-post.js'
 import type { ReaderParts } from './stream-reader.js'
@@ -22,6 +24,8 @@ import type { ReaderParts } from './stream-reader.js'
 export interface LinksOwner {
   /** Tells whether a link in our own protocol is up. */
   isLinked(id: MemberId): boolean
+  /** Tells whether the member has dialled us in our own protocol. */
+  isHeard(id: MemberId): boolean
   /** A member has turned out to speak etcd's protocol, or no longer to do so. */
   onLanguage(id: MemberId, isEtcd: boolean): void
 }
@@ -57,6 +61,15 @@ export class EtcdLinks implements PeerEvents, PageOwner, TurnsOwner {
 
   activeSinceMs(id: MemberId): number | undefined {
     return this.#peers.get(id)?.activeSinceMs
+  }
+
+  reportOf(id: MemberId): LinkReport | undefined {
+    return this.#peers.get(id)?.report
+  }
+
+  /** Never rejects. */
+  isEtcdAt(url: string): Promise<boolean> {
+    return isEtcdAt(this.#parts, url)
   }
 
   /** Sends one message to a member of etcd. */
@@ -213,6 +226,8 @@ export class EtcdLinks implements PeerEvents, PageOwner, TurnsOwner {
   }
 
   check(nowMs: number, pausedMs: number): void {
-    for (const peer of this.#peers.values()) peer.check(nowMs, pausedMs, this.#owner.isLinked(peer.id))
+    const owner = this.#owner
+    for (const peer of this.#peers.values())
+      peer.check(nowMs, pausedMs, owner.isLinked(peer.id), owner.isHeard(peer.id))
   }
 }

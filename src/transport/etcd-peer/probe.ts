@@ -1,8 +1,9 @@
 // Measures the round trip to a member of etcd, and how far its clock is off.
 
 import type { ClientRequest } from 'node:http'
-import type { MemberId } from '../../base/index.js'
+import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import type { LinkHealth } from '../peer/link-health.js'
+import { isFromQuorate } from './headers.js'
 import { textOf } from './response-text.js'
 import type { ReaderParts } from './stream-reader.js'
 
@@ -31,4 +32,24 @@ export function probe({ context, dialer }: ReaderParts, id: MemberId, url: strin
     })
   })
   request.end()
+}
+
+/** Tells whether an etcd member of any cluster answers at `url`. Never rejects. */
+export function isEtcdAt({ context, dialer }: ReaderParts, url: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    let request: ClientRequest
+    try {
+      context.closed.signal.throwIfAborted()
+      request = dialer.request(url, '/raft/probing', 'GET', NO_MEMBER, false)
+    } catch {
+      return resolve(false)
+    }
+    const timer = context.options.clock.after(context.options.dialTimeoutMs, () => request.destroy())
+    request.on('close', () => timer.cancel())
+    request.on('error', () => resolve(false))
+    request.on('response', (response) => {
+      void textOf(response).then((text) => resolve(NOW.test(text) && !isFromQuorate(response.headers)))
+    })
+    request.end()
+  })
 }

@@ -7,14 +7,22 @@ import type { PeerEndpoint, PeerReceiver, QueryMethod, Service } from '../../env
 import type { quoratepeer, raftpb } from '../../proto/index.js'
 import { PeerContext } from '../peer/context.js'
 import { GrpcPeerNetwork } from '../peer/network.js'
-import type { PeerNetworkOptions, RaftNetwork } from '../peer/options.js'
+import type {
+  LinkReport,
+  LinkSurvey,
+  Occupant,
+  PeerNetworkOptions,
+  RaftNetwork,
+  TunnelServer,
+} from '../peer/options.js'
 import { EtcdLinks, type LinksOwner } from './links.js'
 
 /** Returns links to members of quorate and of etcd. */
 export const createPeerNetwork = (options: PeerNetworkOptions): RaftNetwork =>
   new SwitchedNetwork(new PeerContext(options))
 
-class SwitchedNetwork implements RaftNetwork, LinksOwner {
+class SwitchedNetwork implements RaftNetwork, LinkSurvey, LinksOwner {
+  readonly survey: LinkSurvey = this
   readonly #context: PeerContext
   readonly #own: GrpcPeerNetwork
   readonly #etcd: EtcdLinks
@@ -35,8 +43,8 @@ class SwitchedNetwork implements RaftNetwork, LinksOwner {
     return this.#context.queued.bytes
   }
 
-  open(receiver: PeerReceiver<raftpb.Message>): void {
-    this.#own.open(receiver)
+  open(receiver: PeerReceiver<raftpb.Message>, server?: TunnelServer): void {
+    this.#own.open(receiver, server)
     this.#etcd.open(receiver)
   }
 
@@ -78,6 +86,15 @@ class SwitchedNetwork implements RaftNetwork, LinksOwner {
     return (this.isEtcd(to) ? this.#etcd : this.#own).query(to, method, request, timeoutMs)
   }
 
+  links(): readonly LinkReport[] {
+    return this.#own.links().map((link) => (this.isEtcd(link.id) ? (this.#etcd.reportOf(link.id) ?? link) : link))
+  }
+
+  async occupantOf(url: string): Promise<Occupant> {
+    const occupant = await this.#own.occupantOf(url)
+    return occupant === 'nobody' && (await this.#etcd.isEtcdAt(url)) ? 'etcd' : occupant
+  }
+
   readonly respond = (request: IncomingMessage, response: ServerResponse): boolean =>
     this.#etcd.respond(request, response)
 
@@ -89,6 +106,10 @@ class SwitchedNetwork implements RaftNetwork, LinksOwner {
 
   isLinked(id: MemberId): boolean {
     return this.#own.activeSinceMs(id) !== undefined
+  }
+
+  isHeard(id: MemberId): boolean {
+    return this.#own.controlOf(id) !== undefined
   }
 
   onLanguage(id: MemberId, isEtcd: boolean): void {

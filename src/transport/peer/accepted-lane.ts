@@ -1,5 +1,6 @@
 // The accepting end of a lane: one stream dialled by another member.
 
+import type { Socket } from 'node:net'
 import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
 import { type CancelCause, Code, type StreamCall, type StreamHandler } from '../../env/index.js'
 import { quoratepeer } from '../../proto/index.js'
@@ -10,6 +11,7 @@ import { PeerCode, ackOf, codeText } from './handshake.js'
 import type { BatchSource, Inbox } from './inbox.js'
 import { PEER_LIMITS } from './limits.js'
 import type { PeerInstruments } from './peer-metrics.js'
+import { type AcceptedControl, Tunnels } from './tunnel.js'
 
 const STREAM_BROKEN = { code: Code.invalidArgument, message: 'peer: not the frames of a member' } as const
 const STREAM_OVERFLOW = { code: Code.resourceExhausted, message: 'peer: sent more than its credit' } as const
@@ -31,6 +33,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
   #owedBytes = 0
   from: MemberId = NO_MEMBER
   incarnationId = 0n
+  control: AcceptedControl | undefined
 
   constructor(
     context: PeerContext,
@@ -127,10 +130,24 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
     this.incarnationId = hello.incarnationId
     const code = this.#admission.admit(this, hello)
     if (code === PeerCode.ACCEPTED) this.#instruments = this.#context.metrics.of(hello.fromId)
+    if (code === PeerCode.ACCEPTED && this.#isControl) {
+      const tunnels = new Tunnels()
+      this.control = { hello, tunnels, connect: () => this.#askCallback(tunnels) }
+    }
     const reply = new quoratepeer.LaneReply()
     reply.ack = ackOf(this.#context.options, code, code === PeerCode.ACCEPTED ? this.#creditBytes : 0)
+    reply.ack.incarnationId = this.#context.incarnationId
     this.#call.send(reply)
     if (code !== PeerCode.ACCEPTED) this.#leave(() => this.#call.end())
+  }
+
+  #askCallback(tunnels: Tunnels): Socket {
+    const tunnel = tunnels.add()
+    if (tunnel === undefined) throw new Error('too many callbacks')
+    const reply = new quoratepeer.LaneReply()
+    reply.callback = true
+    this.#call.send(reply)
+    return tunnel.socket
   }
 
   #onBatch(batch: ReceivedBatch, instruments: PeerInstruments): void {
@@ -173,6 +190,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
     if (this.#isOver) return
     this.#isOver = true
     end()
+    this.control?.tunnels.closeAll()
     this.#admission.forget(this)
   }
 }

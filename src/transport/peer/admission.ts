@@ -4,8 +4,9 @@ import type { MemberId } from '../../base/index.js'
 import type { quoratepeer } from '../../proto/index.js'
 import { Complaints } from './complaints.js'
 import type { PeerContext } from './context.js'
-import { type Judge, PeerCode, judge, refusalLog } from './handshake.js'
+import { type Judge, Lane, PeerCode, judge, refusalLog } from './handshake.js'
 import { PEER_LIMITS } from './limits.js'
+import type { AcceptedControl } from './tunnel.js'
 
 /** The list of members, as seen by the handshake. */
 export interface MemberList {
@@ -19,6 +20,8 @@ export interface MemberList {
   dropStranger(id: MemberId): void
   /** Called when a member has reached us, so that its lanes are dialled without delay. */
   onHeard(id: MemberId): void
+  /** Returns the process to which a lane is open at a listed URL of the member; 0 without one, or when it does not tell. */
+  listedIncarnationOf(id: MemberId): bigint
 }
 
 /** Any stream of another member, as seen by `AdmittedStreams`. */
@@ -26,6 +29,8 @@ export interface AcceptedStream {
   readonly lane: number
   readonly from: MemberId
   readonly incarnationId: bigint
+  /** Set on an admitted control lane. */
+  readonly control?: AcceptedControl | undefined
   /** Ends the stream and tells its dialer the reason. Idempotent. */
   goAway(code: PeerCode): void
   /**
@@ -60,7 +65,8 @@ export class AdmittedStreams implements Judge {
   /** Checks the dialer and, if it is accepted, registers `stream`. */
   admit(stream: AcceptedStream, hello: quoratepeer.Hello): PeerCode {
     const { options } = this.#context
-    const code = judge(options, hello, stream.lane, this)
+    const isBarred = hello.isDetour && this.#context.isCopy
+    const code = isBarred ? PeerCode.DUPLICATE_INCARNATION : judge(options, hello, stream.lane, this)
     if (code !== PeerCode.ACCEPTED) {
       this.#complain(code, hello)
       return code
@@ -73,7 +79,9 @@ export class AdmittedStreams implements Judge {
     }
     streams.add(stream)
     // The dialer has given up its previous stream, which may not be closed here yet.
-    for (const old of [...streams]) if (old !== stream && old.lane === stream.lane) old.goAway(PeerCode.CLOSING)
+    if (stream.lane !== Lane.LANE_CALLBACK) {
+      for (const old of [...streams]) if (old !== stream && old.lane === stream.lane) old.goAway(PeerCode.CLOSING)
+    }
     this.#members.onHeard(hello.fromId)
     return code
   }
@@ -90,6 +98,23 @@ export class AdmittedStreams implements Judge {
   /** Tells whether the member has an open stream to us. */
   hears(id: MemberId): boolean {
     return this.#streams.has(id)
+  }
+
+  controlOf(id: MemberId): AcceptedControl | undefined {
+    for (const { control } of this.#streams.get(id) ?? []) if (control !== undefined) return control
+    return undefined
+  }
+
+  /** Ends the streams of other processes that claim to be this member. */
+  keepOnly(id: MemberId, incarnationId: bigint): void {
+    if (this.#hasStreamOfOther(id, incarnationId)) this.goAway(id, PeerCode.DUPLICATE_INCARNATION)
+  }
+
+  /** Ends the streams of members that reach us by a detour. */
+  endDetours(): void {
+    for (const id of [...this.#streams.keys()]) {
+      if (this.controlOf(id)?.hello.isDetour === true) this.goAway(id, PeerCode.CLOSING)
+    }
   }
 
   /** Ends all streams of a member. */
@@ -123,13 +148,18 @@ export class AdmittedStreams implements Judge {
   }
 
   hasOtherIncarnation(id: MemberId, incarnationId: bigint): boolean {
+    const listed = this.#members.listedIncarnationOf(id)
+    return (listed !== 0n && listed !== incarnationId) || this.#hasStreamOfOther(id, incarnationId)
+  }
+
+  #hasStreamOfOther(id: MemberId, incarnationId: bigint): boolean {
     for (const stream of this.#streams.get(id) ?? []) if (stream.incarnationId !== incarnationId) return true
     return false
   }
 
   #complain(code: PeerCode, hello: quoratepeer.Hello): void {
-    // This state passes by itself.
-    if (code === PeerCode.NOT_READY) return
+    // A start passes by itself, and a probe expects its refusal.
+    if (code === PeerCode.NOT_READY || hello.lane === Lane.LANE_PROBE) return
     const [message, fields] = refusalLog(code, this.#context.options, hello)
     this.#complaints.warn(`${code} ${hello.fromId}`, message, fields)
   }

@@ -1,13 +1,27 @@
 // State shared by all links of a server.
 
+import { setMaxListeners } from 'node:events'
+import type { Socket } from 'node:net'
 import type { MemberId } from '../../base/index.js'
+import type { quoratepeer } from '../../proto/index.js'
 import type { PreparedField } from '../hpack/index.js'
 import { Turns } from '../http2/index.js'
 import { DialedChannel } from './dialed-channel.js'
 import { BatchWriter } from './frames.js'
+import { helloOf } from './handshake.js'
 import { PEER_LIMITS, peerFrameBytes } from './limits.js'
-import type { KnownEntries, PeerNetworkOptions } from './options.js'
+import type { KnownEntries, PeerNetworkOptions, TunnelServer } from './options.js'
 import { PeerMetrics } from './peer-metrics.js'
+import type { AcceptedControl } from './tunnel.js'
+
+/** One way to connect to a member. */
+export interface Route {
+  readonly url: string
+  /** True when the member list does not have this route. */
+  readonly isDetour: boolean
+  /** Makes the connection instead of a dial of `url`. @throws Error when it cannot */
+  readonly connect?: () => Socket
+}
 
 export class PeerContext {
   readonly options: PeerNetworkOptions
@@ -21,10 +35,17 @@ export class PeerContext {
   /** Limit of one lane's queue, and the bytes in all of them. */
   readonly queueBytesMax: number
   readonly queued = { bytes: 0 }
+  /** Aborted when the network closes. */
+  readonly closed = new AbortController()
+  /** Answers what arrives through callbacks; set when the network opens. Undefined: this member does not call back. */
+  server: TunnelServer | undefined
+  /** True once another running process is known to be this member. From then on it is reached by no detour. */
+  isCopy = false
   #turns: Turns | undefined
 
   constructor(options: PeerNetworkOptions) {
     this.options = options
+    setMaxListeners(0, this.closed.signal)
     this.metrics = new PeerMetrics(options.metrics, options.memberId)
     this.incarnationId = options.random.uint64()
     this.frameBytesMax = peerFrameBytes(options.maxRequestBytes)
@@ -35,13 +56,26 @@ export class PeerContext {
 
   /** Opens a channel whose calls carry `metadata`. @throws as the constructor of `DialedChannel` */
   dial(
-    url: string,
+    { url, connect }: Route,
     receiveBytesMax: number = PEER_LIMITS.replyBytes,
     metadata?: readonly PreparedField[],
   ): DialedChannel {
     const { clock, tls, localAddress } = this.options
     const turns = (this.#turns ??= new Turns(clock))
-    return new DialedChannel(url, { clock, tls, localAddress, turns }, receiveBytesMax, metadata).open()
+    return new DialedChannel(url, { clock, tls, localAddress, turns, connect }, receiveBytesMax, metadata).open()
+  }
+
+  /** Returns the first frame of a stream on `route`. */
+  hello(lane: number, to: MemberId, route: Route): quoratepeer.Hello {
+    const hello = helloOf(this.options, lane, to, this.incarnationId)
+    hello.isDetour = route.isDetour
+    hello.callsBack = this.callsBackOn(route)
+    if (route.connect === undefined) hello.dialedUrl = route.url
+    return hello
+  }
+
+  callsBackOn(route: Route): boolean {
+    return route.connect === undefined && this.server !== undefined && !this.isCopy
   }
 
   /** Returns `delayMs`, varied by 20 %. */
@@ -67,4 +101,10 @@ export interface NetworkHooks {
   onTooOld(id: MemberId): void
   /** A member of our cluster reports that we were removed. */
   onRemoved(): void
+  /** Returns the control lane that the member has opened to us. */
+  controlOf(id: MemberId): AcceptedControl | undefined
+  /** The process `incarnationId` answers at a listed URL of the member. */
+  onListed(id: MemberId, incarnationId: bigint): void
+  /** Another running process is this member. */
+  onCopy(): void
 }

@@ -14,6 +14,8 @@ import type { PeerNetworkOptions } from './options.js'
 
 export interface DialOptions extends Pick<PeerNetworkOptions, 'clock' | 'tls' | 'localAddress'> {
   readonly turns: Turns
+  /** Makes the connection instead of a dial. @throws Error when it cannot */
+  readonly connect?: (() => Socket) | undefined
   /** Default: the system's resolver. */
   readonly addressesOf?: (host: string) => Promise<readonly LookupAddress[]>
 }
@@ -49,7 +51,14 @@ export class Dial {
     this.#owner = owner
   }
 
+  /** @throws as `options.connect` */
   start(): void {
+    const socket = this.#options.connect?.()
+    if (socket !== undefined) {
+      this.#sockets.add(socket)
+      this.isConnected = true
+      return this.#greet(socket, socket)
+    }
     this.#targets().then(
       (targets) => {
         this.#untried = targets

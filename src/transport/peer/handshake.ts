@@ -68,7 +68,7 @@ export interface Judge {
   isMember(id: quoratepeer.Hello['fromId']): boolean
   /** Adds a member that is not in the list, to respond to it at its URLs. False when there are too many. */
   adopt(hello: quoratepeer.Hello): boolean
-  /** Tells whether another process with that member id has an open stream. */
+  /** Tells whether another process with that member id has an open stream, or answers at its listed URL. */
   hasOtherIncarnation(id: quoratepeer.Hello['fromId'], incarnationId: bigint): boolean
 }
 

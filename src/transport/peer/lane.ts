@@ -13,21 +13,28 @@
 import { type MemberId, hexId } from '../../base/index.js'
 import type { Timer } from '../../env/index.js'
 import { quoratepeer, type raftpb } from '../../proto/index.js'
-import type { PeerContext } from './context.js'
+import { DialedCallback } from './callback.js'
+import type { PeerContext, Route } from './context.js'
 import { type CallListener, DialedCall } from './dialed-call.js'
 import type { DialedChannel } from './dialed-channel.js'
 import { creditOf, helloFrame, pingFrame, tracesFrame } from './frames.js'
-import { PeerCode, codeText, helloOf } from './handshake.js'
+import { PeerCode, codeText } from './handshake.js'
 import { LaneQueue } from './lane-queue.js'
 import { PEER_LIMITS } from './limits.js'
 import { isProposal, isUrgent, messageName } from './messages.js'
 import type { KnownEntries } from './options.js'
 import type { PeerInstruments } from './peer-metrics.js'
+import { Tunnels } from './tunnel.js'
 
 export interface LaneOwner {
   readonly id: MemberId
-  readonly urls: readonly string[]
+  /** Routes to try in turn. */
+  readonly routes: readonly Route[]
   onOpen(lane: Lane): void
+  /** Called when the member itself has answered a dial, with any code. */
+  onAnswered(lane: Lane, route: Route, ack: quoratepeer.HelloAck): void
+  /** Called when a dial has failed. `isAnswered`: the member itself has refused it. */
+  onFailed(lane: Lane, route: Route, reason: string, isAnswered: boolean): void
   /** Called when an open lane broke. */
   onBroken(lane: Lane, reason: string): void
   /** Called when a message was dropped; once per break. */
@@ -88,8 +95,11 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   #channel: DialedChannel | undefined
   #call: DialedCall<quoratepeer.LaneReply> | undefined
   #redial: Timer | undefined
-  #urlPos = 0
-  #url = ''
+  #routePos = 0
+  #route: Route | undefined
+  /** The member's answer to the last dial. */
+  #ack: quoratepeer.HelloAck | undefined
+  readonly #tunnels = new Tunnels()
   /** Time of the last received frame, or of the start of the dial. */
   #heardMs = 0
   /** Time of the last write. */
@@ -122,9 +132,14 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     return this.#state === 'open'
   }
 
-  /** The address in use, or being tried. */
-  get url(): string {
-    return this.#url
+  /** The route in use, or being tried. */
+  get route(): Route | undefined {
+    return this.#route
+  }
+
+  /** The process at the other end of an open lane; 0 when it does not tell. */
+  get incarnationId(): bigint {
+    return this.#ack?.incarnationId ?? 0n
   }
 
   /** Why the lane is not open: the last failed dial, or its end. Empty before. */
@@ -148,6 +163,16 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     if (this.#state !== 'open') this.#channel?.cut()
     this.#hangUp()
     this.#state = 'stopped'
+  }
+
+  /** Dials again because the routes have changed, and keeps the queued messages. A waiting lane keeps waiting. */
+  reroute(): void {
+    if (this.#state !== 'open' && this.#state !== 'dialing') return
+    // Messages on their way may be lost.
+    if (this.#state === 'open') this.#drop(0)
+    else this.#channel?.cut()
+    this.#disconnect()
+    this.#dial()
   }
 
   /** Queues a message for the next `flush`. */
@@ -222,6 +247,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
       this.#creditBytes += credit.addBytes
       this.flush()
     } else if (this.#state === 'open' && pong !== undefined) this.#onPong(pong)
+    else if (this.#state === 'open' && reply.callback) this.#callBack()
   }
 
   onWritable(): void {
@@ -237,40 +263,50 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   #dial(): void {
     this.#redial?.cancel()
     this.#redial = undefined
-    const { urls } = this.#owner
-    const { options } = this.#context
-    if (urls.length === 0) {
+    const { routes } = this.#owner
+    if (routes.length === 0) {
       this.#state = 'waiting'
       return
     }
     this.#state = 'dialing'
     this.#heardMs = this.#context.nowMs()
-    this.#url = urls[this.#urlPos % urls.length]!
+    this.#ack = undefined
+    const route = (this.#route = routes[this.#routePos % routes.length]!)
     try {
-      this.#channel = this.#context.dial(this.#url)
+      this.#channel = this.#context.dial(route)
     } catch (error) {
       this.#fail(error instanceof Error ? error.message : String(error), PEER_LIMITS.refusedRedialMs)
       return
     }
     this.#call = new DialedCall(this.#channel, this.#kind.path, quoratepeer.LaneReplyCodec, this)
-    this.#call.write(helloFrame(helloOf(options, this.#kind.lane, this.#owner.id, this.#context.incarnationId)))
+    this.#call.write(helloFrame(this.#context.hello(this.#kind.lane, this.#owner.id, route)))
+  }
+
+  #callBack(): void {
+    const route = this.#route!
+    const tunnel = this.#context.callsBackOn(route) ? this.#tunnels.add() : undefined
+    if (tunnel !== undefined) new DialedCallback(this.#context, this.#owner.id, tunnel).open(route)
   }
 
   /** Explains a dial that timed out. */
   #silence(): string {
     if (this.#channel?.isConnected === true) return 'i/o timeout: the connection was taken, and nothing was answered'
-    return `dial ${this.#url}: i/o timeout`
+    return `dial ${this.#route?.url}: i/o timeout`
   }
 
   #onAck(ack: quoratepeer.HelloAck): void {
     const { options } = this.#context
+    const isOurs = ack.clusterId === options.clusterId && ack.memberId === this.#owner.id
+    if (isOurs) {
+      this.#ack = ack
+      this.#owner.onAnswered(this, this.#route!, ack)
+    }
     if (ack.code !== PeerCode.ACCEPTED) {
-      const isOurs = ack.clusterId === options.clusterId && ack.memberId === this.#owner.id
       if (ack.code === PeerCode.MEMBER_REMOVED && !isOurs) this.#fail('bad answer', PEER_LIMITS.refusedRedialMs)
       else this.#onRefusal(ack.code, ack.message, ack.retryAfterMs, ack)
       return
     }
-    if (ack.clusterId !== options.clusterId || ack.memberId !== this.#owner.id) {
+    if (!isOurs) {
       this.#fail('answer of another member', PEER_LIMITS.redialMs)
       return
     }
@@ -367,10 +403,10 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     this.#channel?.cut()
     const dropped = this.#hangUp()
     this.#state = 'waiting'
-    if (!wasOpen) this.#urlPos++
+    if (!wasOpen) this.#routePos++
     if (wasOpen || dropped > 0) this.#drop(dropped)
     this.#redial = this.#context.options.clock.after(this.#context.jittered(delayMs), () => this.start())
-    if (!wasOpen) return
+    if (!wasOpen) return this.#owner.onFailed(this, this.#route!, reason, this.#ack !== undefined)
     this.#context.options.logger.warn('lost TCP streaming connection with remote peer', {
       'stream-writer-type': this.#kind.name,
       'local-member-id': hexId(this.#context.options.memberId),
@@ -382,6 +418,12 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
 
   /** Closes the connection without a report, and returns the number of lost messages. */
   #hangUp(): number {
+    this.#disconnect()
+    return this.#queue.clear() + this.#urgent.clear()
+  }
+
+  #disconnect(): void {
+    this.#tunnels.closeAll()
     this.#redial?.cancel()
     this.#redial = undefined
     this.#call?.cancel()
@@ -392,7 +434,6 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     this.#pingNonce = 0n
     this.#creditBytes = 0
     this.#traced = []
-    return this.#queue.clear() + this.#urgent.clear()
   }
 
   // ---- sending

@@ -6,6 +6,8 @@ import { type TestMember, connected, entries, join, message, startMember, until 
 import { HandClock } from '../../env/testing.js'
 
 const { MessageType } = raftpb
+/** A member that offers no detour, like one of an older release with a wrong URL. */
+const NO_DETOUR = { callsBack: false, peerUrls: [] }
 
 const pair = async (t: { teardown(run: () => unknown): void }): Promise<[TestMember, TestMember]> => {
   const members: [TestMember, TestMember] = [await startMember(1), await startMember(2)]
@@ -154,7 +156,7 @@ t.test('a broken link is reported once, drops messages, and reconnects', async (
 })
 
 t.test('tries addresses in turn, and accepts new ones', async (t) => {
-  const members = [await startMember(1), await startMember(2), await startMember(3)] as const
+  const members = [await startMember(1, NO_DETOUR), await startMember(2), await startMember(3)] as const
   const [a, b, c] = members
   t.teardown(() => Promise.all(members.map((member) => member.close())))
   await c.closePort()
@@ -236,7 +238,7 @@ t.test('a closed network sends nothing', async (t) => {
 
 t.test('a member that is dialled but reaches no other logs why', async (t) => {
   const clock = new HandClock({ turns: 'process' })
-  const members = [await startMember(1), await startMember(2, { clock }), await startMember(3)] as const
+  const members = [await startMember(1, NO_DETOUR), await startMember(2, { clock }), await startMember(3)] as const
   const [a, b, gone] = members
   t.teardown(() => Promise.all(members.map((member) => member.close())))
   await gone.closePort()
@@ -256,7 +258,7 @@ t.test('a member that is dialled but reaches no other logs why', async (t) => {
 
 t.test('a member whose peer cannot dial back logs that too', async (t) => {
   const clock = new HandClock({ turns: 'process' })
-  const members = [await startMember(1, { clock }), await startMember(2)] as const
+  const members = [await startMember(1, { clock, ...NO_DETOUR }), await startMember(2)] as const
   const [a, b] = members
   t.teardown(() => Promise.all(members.map((member) => member.close())))
   a.network.setPeers([{ id: b.id, urls: [b.url] }], [])

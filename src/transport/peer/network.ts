@@ -2,6 +2,7 @@
 //
 // Every member dials every other and sends only on the streams that it dialled; their replies carry the handshake,
 // credit and pongs. So two members are connected by streams in both directions, and simultaneous dials do not conflict.
+// A member that cannot dial another one gets its connections by a detour (`routes.ts`).
 
 import { type MemberId, hexId } from '../../base/index.js'
 import {
@@ -12,22 +13,24 @@ import {
   type QueryMethod,
   type Service,
   type StreamCall,
-  type StreamHandler,
   streamMethod,
 } from '../../env/index.js'
 import { quoratepeer, type raftpb } from '../../proto/index.js'
 import { AcceptedLane } from './accepted-lane.js'
-import { AdmittedStreams, type MemberList } from './admission.js'
+import { type AcceptedStream, AdmittedStreams, type MemberList } from './admission.js'
+import { AcceptedCallback } from './callback.js'
 import { type NetworkHooks, PeerContext } from './context.js'
 import { type ReceivedFrame, receivedFrameCodec } from './frames.js'
 import { PeerCode } from './handshake.js'
+import { identify } from './identify.js'
 import { Inbox } from './inbox.js'
 import { PEER_LIMITS } from './limits.js'
 import { isForLanes } from './messages.js'
-import type { PeerNetworkOptions, RaftNetwork } from './options.js'
+import type { LinkReport, LinkSurvey, Occupant, PeerNetworkOptions, RaftNetwork, TunnelServer } from './options.js'
 import { Peer } from './peer.js'
 import { AcceptedSnapshot, SnapshotDesk } from './snapshot-receiver.js'
 import { SnapshotUpload } from './snapshot-upload.js'
+import type { AcceptedControl } from './tunnel.js'
 import { Turns, type TurnsOwner } from './turns.js'
 
 const { RaftService, QueryService } = quoratepeer
@@ -35,8 +38,9 @@ const { RaftService, QueryService } = quoratepeer
 export const createPeerNetwork = (options: PeerNetworkOptions): RaftNetwork =>
   new GrpcPeerNetwork(new PeerContext(options))
 
-export class GrpcPeerNetwork implements RaftNetwork, NetworkHooks, MemberList, TurnsOwner {
+export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, MemberList, TurnsOwner {
   readonly services: readonly Service[]
+  readonly survey: LinkSurvey = this
   readonly #context: PeerContext
   readonly #inbox: Inbox
   readonly #admitted: AdmittedStreams
@@ -59,8 +63,9 @@ export class GrpcPeerNetwork implements RaftNetwork, NetworkHooks, MemberList, T
     this.services = [this.#raftService()]
   }
 
-  open(receiver: PeerReceiver<raftpb.Message>): void {
+  open(receiver: PeerReceiver<raftpb.Message>, server?: TunnelServer): void {
     if (this.#isClosed || this.#receiver !== undefined) return
+    this.#context.server = server
     this.#receiver = receiver
     this.#inbox.open(receiver)
     this.#desk.receiver = receiver
@@ -101,17 +106,17 @@ export class GrpcPeerNetwork implements RaftNetwork, NetworkHooks, MemberList, T
     signal: AbortSignal,
   ): Promise<boolean> {
     const peer = this.#peers.get(message.to)
-    const url = peer?.url
+    const route = peer?.snapshotRoute
     const isFree = !this.#isClosed && this.#senders.size < PEER_LIMITS.snapshots && !this.#senders.has(message.to)
-    if (url === undefined || this.#receiver === undefined || !isFree) {
+    if (route === undefined || this.#receiver === undefined || !isFree) {
       const { logger } = this.#context.options
-      const error = url === undefined ? 'no link to the peer' : 'too many snapshots under way'
+      const error = route === undefined ? 'no link to the peer' : 'too many snapshots under way'
       if (!this.#isClosed) {
         logger.warn('failed to send database snapshot', { 'remote-peer-id': hexId(message.to), error })
       }
       return refuseChunks(chunks)
     }
-    const sender = new SnapshotUpload(this.#context, message.to, url)
+    const sender = new SnapshotUpload(this.#context, message.to, route)
     const { snapshotsSending } = this.#context.metrics.of(message.to)
     const task = sender.run(message, chunks, signal)
     this.#senders.set(message.to, { sender, task })
@@ -126,6 +131,22 @@ export class GrpcPeerNetwork implements RaftNetwork, NetworkHooks, MemberList, T
     const peer = this.#peers.get(to)
     if (peer === undefined || this.#receiver === undefined) throw new PeerUnavailable('no such peer')
     return peer.queries.ask(QueryService.name, method, request, timeoutMs)
+  }
+
+  // ---- survey
+
+  links(): readonly LinkReport[] {
+    return [...this.#peers.values()].filter(({ isStranger }) => !isStranger).map(({ report }) => report)
+  }
+
+  async occupantOf(url: string): Promise<Occupant> {
+    const { options, incarnationId } = this.#context
+    const answer = await identify(this.#context, url)
+    if (typeof answer === 'string' || answer.clusterId !== options.clusterId) return 'nobody'
+    if (answer.memberId !== options.memberId) return 'member'
+    if (answer.incarnationId === incarnationId) return 'self'
+    this.onCopy()
+    return 'twin'
   }
 
   // ---- members
@@ -209,7 +230,29 @@ export class GrpcPeerNetwork implements RaftNetwork, NetworkHooks, MemberList, T
     this.#peers.get(id)?.start()
   }
 
+  listedIncarnationOf(id: MemberId): bigint {
+    return this.#peers.get(id)?.listedIncarnation ?? 0n
+  }
+
   // ---- calls of the links
+
+  controlOf(id: MemberId): AcceptedControl | undefined {
+    return this.#admitted.controlOf(id)
+  }
+
+  onListed(id: MemberId, incarnationId: bigint): void {
+    this.#admitted.keepOnly(id, incarnationId)
+  }
+
+  onCopy(): void {
+    if (this.#context.isCopy) return
+    this.#context.isCopy = true
+    this.#context.options.logger.warn(
+      'another process runs with the ID of this member (cloned data directory?); ' +
+        'until it restarts, this one is reached only at its listed peer URLs',
+    )
+    this.#admitted.endDetours()
+  }
 
   onUnreachable(id: MemberId): void {
     this.#turns.noteUnreachable(id)
@@ -250,6 +293,7 @@ export class GrpcPeerNetwork implements RaftNetwork, NetworkHooks, MemberList, T
 
   async #close(): Promise<void> {
     this.#isClosed = true
+    this.#context.closed.abort()
     this.#turns.close()
     this.#receiver = this.#desk.receiver = undefined
     this.#inbox.close()
@@ -264,7 +308,7 @@ export class GrpcPeerNetwork implements RaftNetwork, NetworkHooks, MemberList, T
   // ---- accepting
 
   #raftService(): Service {
-    const { control, append, installSnapshot } = RaftService.methods
+    const { control, append, installSnapshot, callback } = RaftService.methods
     const lane = (method: { readonly name: string }, id: number) =>
       streamMethod<ReceivedFrame, quoratepeer.LaneReply>({
         name: method.name,
@@ -272,7 +316,7 @@ export class GrpcPeerNetwork implements RaftNetwork, NetworkHooks, MemberList, T
         endless: true,
         request: receivedFrameCodec,
         response: quoratepeer.LaneReplyCodec,
-        open: (call) => this.#accept(id, call),
+        open: (call) => this.#add(call, new AcceptedLane(this.#context, id, call, this.#admitted, this.#inbox)),
       })
     return {
       name: RaftService.name,
@@ -285,20 +329,21 @@ export class GrpcPeerNetwork implements RaftNetwork, NetworkHooks, MemberList, T
           endless: true,
           request: quoratepeer.SnapshotFrameCodec,
           response: quoratepeer.SnapshotReplyCodec,
-          open: (call) => this.#acceptSnapshot(call),
+          open: (call) => this.#add(call, new AcceptedSnapshot(this.#context, call, this.#admitted, this.#desk)),
+        }),
+        streamMethod<quoratepeer.CallbackFrame, quoratepeer.CallbackFrame>({
+          name: callback.name,
+          kind: 'bidi_stream',
+          endless: true,
+          request: quoratepeer.CallbackFrameCodec,
+          response: quoratepeer.CallbackFrameCodec,
+          open: (call) => this.#add(call, new AcceptedCallback(this.#context, call, this.#admitted)),
         }),
       ],
     }
   }
 
-  #accept(lane: number, call: StreamCall<quoratepeer.LaneReply>): StreamHandler<ReceivedFrame> {
-    const stream = new AcceptedLane(this.#context, lane, call, this.#admitted, this.#inbox)
-    if (!this.#admitted.add(stream)) call.fail(TOO_MANY)
-    return stream
-  }
-
-  #acceptSnapshot(call: StreamCall<quoratepeer.SnapshotReply>): StreamHandler<quoratepeer.SnapshotFrame> {
-    const stream = new AcceptedSnapshot(this.#context, call, this.#admitted, this.#desk)
+  #add<Stream extends AcceptedStream>(call: Pick<StreamCall<never>, 'fail'>, stream: Stream): Stream {
     if (!this.#admitted.add(stream)) call.fail(TOO_MANY)
     return stream
   }

@@ -2,6 +2,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { RequestOptions } from 'node:https'
+import type { Socket } from 'node:net'
 import type { ClusterId, MemberId } from '../../base/index.js'
 import type { Clock, LabelledMetrics, Logger, PeerNetwork, PeerReceiver, Random, Service } from '../../env/index.js'
 import type { quoratepeer, raftpb } from '../../proto/index.js'
@@ -9,6 +10,41 @@ import type { PeerDialTls } from '../tls/peer-tls.js'
 
 /** Kinds of log entries that a member applies. Releases skip entries that they do not know. */
 export type KnownEntries = Pick<quoratepeer.HelloAck, 'hasAccounts' | 'hasDowngrades'>
+
+/** The gRPC server of the peer port. */
+export interface TunnelServer {
+  /** Takes ownership of `socket`. */
+  accept(socket: Socket): void
+}
+
+/** State of the link to one other member. */
+export interface LinkReport {
+  readonly id: MemberId
+  readonly isEtcd: boolean
+  /** True when messages travel in both directions. */
+  readonly works: boolean
+  /** Why this member cannot dial the listed URLs of the other one; empty when it can, or has not tried yet. */
+  readonly dialError: string
+  /** Route in use instead of the listed URLs: another URL, or `callback`. Empty without one. */
+  readonly detour: string
+  /** URL at which the other member has dialled this one; empty for a listed one that it does not name. Undefined: none. */
+  readonly dialedAt: string | undefined
+  /** True when the other member refuses this one because another process has its ID, or one is known to have had it. */
+  readonly isDuplicate: boolean
+}
+
+/**
+ * The process at a peer URL: this one, another one with its member ID, another member of the cluster, any etcd, or none
+ * of these.
+ */
+export type Occupant = 'self' | 'twin' | 'member' | 'etcd' | 'nobody'
+
+/** Facts about the links, for operators and for a member that has moved. */
+export interface LinkSurvey {
+  links(): readonly LinkReport[]
+  /** Dials `url`. After finding a twin, this member is reached only at its listed URLs. Never rejects. */
+  occupantOf(url: string): Promise<Occupant>
+}
 
 export interface PeerNetworkOptions {
   readonly memberId: MemberId
@@ -19,6 +55,8 @@ export interface PeerNetworkOptions {
   readonly minClusterVersion: string
   /** URLs at which other members reach this one. */
   readonly peerUrls: readonly string[]
+  /** Returns URLs to try for a member that does not answer at its listed ones. */
+  readonly otherUrlsOf?: ((id: MemberId) => readonly string[]) | undefined
   /** Time in which a member has to take a connection; for its response it has `readTimeoutMs`. */
   readonly dialTimeoutMs: number
   /** Time without a frame of the other member after which a link is broken; default `PEER_LIMITS.silenceMs`. */
@@ -67,6 +105,11 @@ export interface RaftNetwork extends PeerNetwork<raftpb.Message> {
   readonly respond?: (request: IncomingMessage, response: ServerResponse) => boolean
   /** Bytes of messages that wait for their lanes. */
   readonly queuedBytes?: number
-  /** Starts delivering messages to `receiver`, and dialling. Called once. */
-  open(receiver: PeerReceiver<raftpb.Message>): void
+  /** Undefined in networks without peer ports. */
+  readonly survey?: LinkSurvey
+  /**
+   * Starts delivering messages to `receiver`, and dialling. Called once. With `server`, which has `services`, it calls
+   * back members that cannot dial this one.
+   */
+  open(receiver: PeerReceiver<raftpb.Message>, server?: TunnelServer): void
 }

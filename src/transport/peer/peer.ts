@@ -1,20 +1,27 @@
 // One other member, with the lanes to it.
 
+import type { Socket } from 'node:net'
 import { type MemberId, hexId } from '../../base/index.js'
 import { quoratepeer, type raftpb } from '../../proto/index.js'
-import type { NetworkHooks, PeerContext } from './context.js'
+import type { NetworkHooks, PeerContext, Route } from './context.js'
+import { PeerCode, areUrls } from './handshake.js'
+import { identify } from './identify.js'
 import { APPEND_LANE, CONTROL_LANE, Lane, type LaneOwner } from './lane.js'
 import { LinkHealth, UNHEALTHY_AGAIN_MS } from './link-health.js'
 import { isForAppendLane, isProposal } from './messages.js'
-import type { KnownEntries } from './options.js'
+import type { KnownEntries, LinkReport } from './options.js'
 import { QueryLane } from './queries.js'
+import { Routes, type RoutesOwner } from './routes.js'
 
-/** Each member sends on its own connections, so a link that works in one direction only is not healthy. */
+/** Reason for a member that neither dials us nor asks for a callback, such as one of an older release. */
 const UNHEARD = 'the remote member does not reach this one: check --initial-advertise-peer-urls'
 
-export class Peer implements LaneOwner {
+/** Stands in the header fields of calls inside a callback; it is never dialled. */
+const CALLBACK_URL = 'http://callback:0'
+
+export class Peer implements LaneOwner, RoutesOwner {
   readonly id: MemberId
-  urls: readonly string[]
+  #urls: readonly string[]
   /** The member is in no list; it is known only from its own handshake. */
   isStranger: boolean
   readonly queries: QueryLane
@@ -23,6 +30,9 @@ export class Peer implements LaneOwner {
   readonly #control: Lane
   readonly #append: Lane
   readonly #health: LinkHealth
+  readonly #routes: Routes
+  /** Time since which the member has refused us because another process has our ID. */
+  #duplicateSinceMs: number | undefined
   /** The member speaks another protocol. */
   #isResting = false
   #probedMs: number
@@ -31,11 +41,12 @@ export class Peer implements LaneOwner {
     this.#context = context
     this.#hooks = hooks
     this.id = id
-    this.urls = urls
+    this.#urls = urls
+    this.#routes = new Routes(this, urls)
     this.isStranger = isStranger
     this.#control = new Lane(context, this, CONTROL_LANE)
     this.#append = new Lane(context, this, APPEND_LANE)
-    this.queries = new QueryLane(context, id, () => this.urls)
+    this.queries = new QueryLane(context, id, () => this.routes)
     this.#health = new LinkHealth(context, id)
     this.#probedMs = context.nowMs()
   }
@@ -44,13 +55,46 @@ export class Peer implements LaneOwner {
     return this.#health.activeSinceMs
   }
 
+  get urls(): readonly string[] {
+    return this.#urls
+  }
+
+  set urls(urls: readonly string[]) {
+    this.#urls = urls
+    this.#routes.setUrls(urls)
+  }
+
+  get routes(): readonly Route[] {
+    return this.#routes.current
+  }
+
+  /** See `MemberList.listedIncarnationOf`. */
+  get listedIncarnation(): bigint {
+    return this.#control.isOpen && this.#control.route?.isDetour === false ? this.#control.incarnationId : 0n
+  }
+
+  get report(): LinkReport {
+    const hello = this.#hooks.controlOf(this.id)?.hello
+    const { detour, failure } = this.#routes
+    const isActive = this.activeSinceMs !== undefined
+    return {
+      id: this.id,
+      isEtcd: false,
+      works: isActive && hello !== undefined,
+      dialError: failure || (isActive ? '' : this.#control.failure),
+      detour: isActive && detour !== undefined ? nameOf(detour) : '',
+      dialedAt: hello === undefined || (hello.isDetour && hello.dialedUrl === '') ? undefined : hello.dialedUrl,
+      isDuplicate: this.#duplicateSinceMs !== undefined || this.#context.isCopy,
+    }
+  }
+
   /**
-   * Returns the address for a snapshot: one that works, or the first one to try. Undefined when the member may have to
+   * Returns the route for a snapshot: one that works, or the first one to try. Undefined when the member may have to
    * be kept away.
    */
-  get url(): string | undefined {
-    if (this.#control.isOpen) return this.#control.url
-    return this.#context.isEnough({ hasAccounts: false, hasDowngrades: false }) ? this.urls[0] : undefined
+  get snapshotRoute(): Route | undefined {
+    if (this.#control.isOpen) return this.#control.route
+    return this.#context.isEnough({ hasAccounts: false, hasDowngrades: false }) ? this.routes[0] : undefined
   }
 
   /** Dials; lanes that wait for a retry dial at once. */
@@ -75,6 +119,8 @@ export class Peer implements LaneOwner {
   #hangUp(): void {
     this.#control.stop()
     this.#append.stop()
+    this.#routes.reset()
+    this.#duplicateSinceMs = undefined
     this.#health.deactivate(undefined)
   }
 
@@ -98,11 +144,47 @@ export class Peer implements LaneOwner {
   check(nowMs: number, pausedMs: number, isHeard: boolean): void {
     this.#control.check(nowMs, pausedMs)
     this.#append.check(nowMs, pausedMs)
+    this.#routes.check(nowMs)
     if (this.#isResting || nowMs - this.#probedMs < UNHEALTHY_AGAIN_MS) return
     this.#probedMs = nowMs
     const isOld = nowMs - (this.activeSinceMs ?? nowMs) >= UNHEALTHY_AGAIN_MS
+    const { failure } = this.#routes
     if (!this.#control.isOpen) this.#health.reportUnhealthy(this.urls, this.#control.failure)
+    else if (failure !== '') this.#health.reportUnhealthy(this.urls, failure)
     else if (!isHeard && isOld) this.#health.reportUnhealthy(this.urls, UNHEARD)
+  }
+
+  // ---- calls of the routes
+
+  otherUrls(): readonly string[] {
+    const advertised = this.#hooks.controlOf(this.id)?.hello.peerUrls ?? []
+    return [...(areUrls(advertised) ? advertised : []), ...(this.#context.options.otherUrlsOf?.(this.id) ?? [])]
+  }
+
+  callback(): Route | undefined {
+    const offer = () => {
+      const control = this.#hooks.controlOf(this.id)
+      return control?.hello.callsBack === true ? control : undefined
+    }
+    const connect = (): Socket => {
+      const control = offer()
+      if (control === undefined) throw new Error('the member has stopped dialling this one')
+      return control.connect()
+    }
+    return offer() === undefined ? undefined : { url: CALLBACK_URL, isDetour: true, connect }
+  }
+
+  async probe(url: string): Promise<string | undefined> {
+    const answer = await identify(this.#context, url)
+    if (typeof answer === 'string') return answer
+    if (answer.clusterId !== this.#context.options.clusterId) return 'cluster ID mismatch'
+    return answer.memberId === this.id ? undefined : `member ${hexId(answer.memberId)} answers at ${url}`
+  }
+
+  onDetour(): void {
+    this.#control.reroute()
+    this.#append.reroute()
+    this.queries.reroute()
   }
 
   // ---- calls of the lanes
@@ -110,8 +192,33 @@ export class Peer implements LaneOwner {
   onOpen(lane: Lane): void {
     if (lane !== this.#control) return
     this.#health.activate()
+    if (lane.route?.isDetour === true) {
+      this.#context.options.logger.warn('cannot dial the peer URLs of a member; took a detour', {
+        'remote-peer-id': hexId(this.id),
+        'remote-peer-urls': this.urls,
+        detour: nameOf(lane.route),
+        error: this.#routes.failure,
+      })
+    } else if (lane.incarnationId !== 0n) this.#hooks.onListed(this.id, lane.incarnationId)
     // Dial only once at a time to a member that may be down: the other lane follows the first.
     this.#append.start()
+  }
+
+  onAnswered(lane: Lane, route: Route, { code }: quoratepeer.HelloAck): void {
+    if (lane !== this.#control) return
+    this.#routes.onAnswered(route)
+    const nowMs = this.#context.nowMs()
+    this.#duplicateSinceMs = code === PeerCode.DUPLICATE_INCARNATION ? (this.#duplicateSinceMs ?? nowMs) : undefined
+    // The streams of a process that has ended expire after one read timeout.
+    if (nowMs - (this.#duplicateSinceMs ?? nowMs) > 2 * this.#context.readTimeoutMs) this.#hooks.onCopy()
+  }
+
+  onFailed(lane: Lane, route: Route, reason: string, isAnswered: boolean): void {
+    if (lane !== this.#control) return
+    // The link stays active while its lanes change their route.
+    this.#health.deactivate(reason)
+    if (!isAnswered) this.#duplicateSinceMs = undefined
+    if (!isAnswered || route.isDetour) this.#routes.onFailed(route, reason)
   }
 
   onBroken(lane: Lane, reason: string): void {
@@ -141,3 +248,5 @@ export class Peer implements LaneOwner {
     this.#health.onRoundTrip(seconds, driftMs)
   }
 }
+
+const nameOf = ({ url, connect }: Route): string => (connect === undefined ? url : 'callback')

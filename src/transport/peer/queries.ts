@@ -14,7 +14,7 @@ import {
 } from '../../env/index.js'
 import { quoratepeer } from '../../proto/index.js'
 import { PreparedField } from '../hpack/index.js'
-import { PeerContext } from './context.js'
+import { PeerContext, type Route } from './context.js'
 import { DialedCall } from './dialed-call.js'
 import type { DialedChannel } from './dialed-channel.js'
 import { REMOVED_TEXT } from './handshake.js'
@@ -67,16 +67,16 @@ const idOf = (text: string | undefined): bigint | undefined =>
 /** Queries to one member, on a connection of their own. */
 export class QueryLane {
   readonly #context: PeerContext
-  readonly #urls: () => readonly string[]
+  readonly #routes: () => readonly Route[]
   readonly #metadata: readonly PreparedField[]
   #connection: Connection | undefined
-  #urlPos = 0
+  #routePos = 0
   readonly #waiting = new Set<() => void>()
   #isStopped = false
 
-  constructor(context: PeerContext, id: MemberId, urls: () => readonly string[]) {
+  constructor(context: PeerContext, id: MemberId, routes: () => readonly Route[]) {
     this.#context = context
-    this.#urls = urls
+    this.#routes = routes
     this.#metadata = [
       new PreparedField(CLUSTER, hexId(context.options.clusterId), true),
       new PreparedField(FROM, hexId(context.options.memberId), true),
@@ -137,6 +137,11 @@ export class QueryLane {
     })
   }
 
+  /** Makes the next query dial again, because the routes have changed. */
+  reroute(): void {
+    if (this.#connection !== undefined) this.#hangUp(this.#connection)
+  }
+
   /** Fails all pending queries. Idempotent. */
   stop(): void {
     this.#isStopped = true
@@ -148,17 +153,17 @@ export class QueryLane {
   #open(): Connection {
     if (this.#connection?.channel.isSpent === false) return this.#connection
     this.#connection?.retire()
-    const urls = this.#urls()
-    const url = urls[this.#urlPos % Math.max(1, urls.length)]
-    if (url === undefined) throw new Error('no address')
-    this.#connection = new Connection(this.#context.dial(url, this.#context.frameBytesMax, this.#metadata))
+    const routes = this.#routes()
+    const route = routes[this.#routePos % Math.max(1, routes.length)]
+    if (route === undefined) throw new Error('no address')
+    this.#connection = new Connection(this.#context.dial(route, this.#context.frameBytesMax, this.#metadata))
     return this.#connection
   }
 
   /** Makes the next query dial the next address; pending ones finish on their connection. */
   #hangUp(connection: Connection): void {
     if (this.#connection !== connection) return
-    this.#urlPos++
+    this.#routePos++
     connection.retire()
     this.#connection = undefined
   }
@@ -205,7 +210,8 @@ export async function askPeer<Req, Res>(
   request: Req,
   timeoutMs: number,
 ): Promise<Res> {
-  const lane = new QueryLane(new PeerContext({ ...options, metrics: noMetrics }), id, () => urls)
+  const routes = urls.map((url) => ({ url, isDetour: false }))
+  const lane = new QueryLane(new PeerContext({ ...options, metrics: noMetrics }), id, () => routes)
   try {
     return await lane.ask(quoratepeer.QueryService.name, method, request, timeoutMs)
   } finally {

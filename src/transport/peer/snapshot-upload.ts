@@ -10,10 +10,10 @@ import { createHash } from 'node:crypto'
 import { crc32c } from '@node-rs/crc32'
 import { type MemberId, formatMs, hexId } from '../../base/index.js'
 import { Writer, quoratepeer, raftpb } from '../../proto/index.js'
-import type { PeerContext } from './context.js'
+import type { PeerContext, Route } from './context.js'
 import { type CallListener, DialedCall } from './dialed-call.js'
 import type { DialedChannel } from './dialed-channel.js'
-import { Lane, PeerCode, codeText, helloOf } from './handshake.js'
+import { Lane, PeerCode, codeText } from './handshake.js'
 import { PEER_LIMITS } from './limits.js'
 
 const { RaftService, SnapshotCode } = quoratepeer
@@ -25,7 +25,7 @@ const FRAME_HEAD_BYTES = 64
 export class SnapshotUpload implements CallListener<quoratepeer.SnapshotReply> {
   readonly #context: PeerContext
   readonly #to: MemberId
-  readonly #url: string
+  readonly #route: Route
   #channel: DialedChannel | undefined
   #call: DialedCall<quoratepeer.SnapshotReply> | undefined
   #problem: string | undefined
@@ -38,10 +38,10 @@ export class SnapshotUpload implements CallListener<quoratepeer.SnapshotReply> {
   /** Wakes the transfer after a change. */
   #wake: (() => void) | undefined
 
-  constructor(context: PeerContext, to: MemberId, url: string) {
+  constructor(context: PeerContext, to: MemberId, route: Route) {
     this.#context = context
     this.#to = to
-    this.#url = url
+    this.#route = route
     this.#progressMs = context.nowMs()
   }
 
@@ -98,11 +98,11 @@ export class SnapshotUpload implements CallListener<quoratepeer.SnapshotReply> {
 
   async #transfer(message: raftpb.Message, source: ChunkSource): Promise<boolean> {
     if (this.#problem !== undefined) return false
-    this.#channel = this.#context.dial(this.#url)
+    this.#channel = this.#context.dial(this.#route)
     const call = new DialedCall(this.#channel, PATH, quoratepeer.SnapshotReplyCodec, this)
     this.#call = call
     const frame = new quoratepeer.SnapshotFrame()
-    frame.hello = helloOf(this.#context.options, Lane.LANE_SNAPSHOT, this.#to, this.#context.incarnationId)
+    frame.hello = this.#context.hello(Lane.LANE_SNAPSHOT, this.#to, this.#route)
     call.write(quoratepeer.SnapshotFrameCodec.encode(frame))
     await this.#until(() => this.#isAcknowledged && call.isWritable)
     const begin = new quoratepeer.SnapshotFrame()

@@ -111,6 +111,8 @@ export async function startMember(
   overrides: Partial<PeerNetworkOptions> & {
     readonly port?: number
     readonly isClosed?: boolean
+    /** False: like a release without callbacks. */
+    readonly callsBack?: boolean
     readonly services?: (network: RaftNetwork) => readonly Service[]
     /** Default: links in our own protocol alone. */
     readonly create?: (options: PeerNetworkOptions) => RaftNetwork
@@ -156,7 +158,7 @@ export async function startMember(
     },
   })
   const receiver = new TestReceiver()
-  if (overrides.isClosed !== true) network.open(receiver)
+  if (overrides.isClosed !== true) network.open(receiver, overrides.callsBack === false ? undefined : grpc)
   return {
     id: memberId(BigInt(id)),
     url,

@@ -1,0 +1,156 @@
+// Connections to a member that cannot be dialled, but dials us: it calls back on request.
+//
+//   A can dial B                                   B cannot dial A
+//   control lane of A    <-- LaneReply.callback    wants a connection
+//   Raft.Callback        --> Hello                 checked like every stream
+//   its gRPC server      <-- HTTP/2 in a tunnel    its lane, queries or snapshot, as on a socket
+//
+// Each tunnel has a TCP connection of its own, so a snapshot does not delay heartbeats. Tunnels have no pings: they end
+// with the control lane on which they were requested. A has verified B's certificate and B has verified A's, as for
+// any lane of A; the streams inside the tunnel have their own handshakes.
+
+import { type MemberId, NO_MEMBER } from '../../base/index.js'
+import type { StreamCall, StreamHandler } from '../../env/index.js'
+import { quoratepeer } from '../../proto/index.js'
+import type { AcceptedStream, AdmittedStreams } from './admission.js'
+import type { PeerContext, Route } from './context.js'
+import { type CallListener, DialedCall } from './dialed-call.js'
+import type { DialedChannel } from './dialed-channel.js'
+import { Lane, PeerCode, ackOf, codeText } from './handshake.js'
+import type { Carrier, Tunnel } from './tunnel.js'
+
+const { CallbackFrame, CallbackFrameCodec, RaftService } = quoratepeer
+type CallbackFrame = quoratepeer.CallbackFrame
+
+const PATH = `/${RaftService.name}/${RaftService.methods.callback.name}`
+
+const frameOf = (fields: Partial<CallbackFrame>): CallbackFrame => Object.assign(new CallbackFrame(), fields)
+
+/** The dialling end: calls a member back, and lets our gRPC server answer what comes through the tunnel. */
+export class DialedCallback implements CallListener<CallbackFrame>, Carrier {
+  readonly #context: PeerContext
+  readonly #to: MemberId
+  readonly #tunnel: Tunnel
+  #channel: DialedChannel | undefined
+  #call: DialedCall<CallbackFrame> | undefined
+  #isAccepted = false
+
+  constructor(context: PeerContext, to: MemberId, tunnel: Tunnel) {
+    this.#context = context
+    this.#to = to
+    this.#tunnel = tunnel
+  }
+
+  /** `route` is that of an open lane. */
+  open(route: Route): void {
+    const context = this.#context
+    const timer = context.options.clock.after(context.options.dialTimeoutMs + context.readTimeoutMs, () => {
+      if (!this.#isAccepted) this.#tunnel.destroy()
+    })
+    this.#tunnel.once('close', () => {
+      timer.cancel()
+      this.close()
+    })
+    this.#channel = context.dial(route)
+    this.#call = new DialedCall(this.#channel, PATH, CallbackFrameCodec, this)
+    this.#call.write(CallbackFrameCodec.encode(frameOf({ hello: context.hello(Lane.LANE_CALLBACK, this.#to, route) })))
+  }
+
+  onReply({ ack, data }: CallbackFrame): void {
+    const { options, server } = this.#context
+    if (this.#isAccepted) return this.#tunnel.onData(data)
+    const isOurs = ack?.clusterId === options.clusterId && ack.memberId === this.#to
+    if (!isOurs || ack.code !== PeerCode.ACCEPTED || server === undefined) return this.onEnd()
+    this.#isAccepted = true
+    server.accept(this.#tunnel.socket)
+    this.onWritable()
+  }
+
+  onWritable(): void {
+    if (this.#isAccepted && this.#call?.isWritable === true) this.#tunnel.attach(this)
+  }
+
+  onEnd(): void {
+    this.close()
+    this.#tunnel.destroy()
+  }
+
+  send(data: Uint8Array): boolean {
+    this.#call!.write(CallbackFrameCodec.encode(frameOf({ data })))
+    return false
+  }
+
+  close(): void {
+    this.#call?.cancel()
+    this.#channel?.cut()
+  }
+}
+
+/** The accepting end: carries one tunnel that this member has requested. */
+export class AcceptedCallback implements StreamHandler<CallbackFrame>, AcceptedStream, Carrier {
+  readonly lane = Lane.LANE_CALLBACK
+  from: MemberId = NO_MEMBER
+  incarnationId = 0n
+  readonly #context: PeerContext
+  readonly #call: StreamCall<CallbackFrame>
+  readonly #admission: AdmittedStreams
+  #tunnel: Tunnel | undefined
+  #openedMs: number
+  #isOver = false
+
+  constructor(context: PeerContext, call: StreamCall<CallbackFrame>, admission: AdmittedStreams) {
+    this.#context = context
+    this.#call = call
+    this.#admission = admission
+    this.#openedMs = context.nowMs()
+  }
+
+  check(nowMs: number, pausedMs: number): void {
+    this.#openedMs += pausedMs
+    if (this.#tunnel === undefined && nowMs - this.#openedMs > this.#context.readTimeoutMs) this.close()
+  }
+
+  goAway(code: PeerCode): void {
+    this.#tunnel?.destroy(new Error(codeText(code)))
+    this.close()
+  }
+
+  onMessage({ hello, data }: CallbackFrame): void {
+    if (this.#isOver) return
+    if (this.#tunnel !== undefined) return this.#tunnel.onData(data)
+    if (hello === undefined) return this.close()
+    this.from = hello.fromId
+    this.incarnationId = hello.incarnationId
+    const code = this.#admission.admit(this, hello)
+    if (code === PeerCode.ACCEPTED) this.#tunnel = this.#admission.controlOf(this.from)?.tunnels.claim()
+    const isUnwanted = code === PeerCode.ACCEPTED && this.#tunnel === undefined
+    this.#call.send(frameOf({ ack: ackOf(this.#context.options, isUnwanted ? PeerCode.CLOSING : code, 0) }))
+    if (this.#tunnel === undefined) this.close()
+    else this.#tunnel.attach(this)
+  }
+
+  onHalfClose(): void {
+    this.close()
+  }
+
+  onCancel(): void {
+    this.close()
+  }
+
+  onDrain(): void {
+    this.#tunnel?.onWritable()
+  }
+
+  send(data: Uint8Array): boolean {
+    // Messages are frozen, and `data` is only borrowed.
+    return this.#call.send(frameOf({ data: Buffer.from(data) }))
+  }
+
+  close(): void {
+    if (this.#isOver) return
+    this.#isOver = true
+    this.#call.end()
+    this.#tunnel?.destroy()
+    this.#admission.forget(this)
+  }
+}

@@ -1,0 +1,127 @@
+// Chooses how one member is reached. In order of preference:
+//
+//   1. its listed peer URLs
+//   2. a URL that the member advertises, or that --initial-cluster has for its name
+//   3. a callback: the member dials us (`callback.ts`)
+//
+// The last two are detours. One begins only after the member has answered at none of its listed URLs, and while it
+// lasts, the better routes are probed one at a time. A URL of the second kind is probed before a lane uses it, so that
+// an outdated one never delays a link.
+
+import type { Route } from './context.js'
+import { PEER_LIMITS } from './limits.js'
+
+/** etcd's default of --initial-advertise-peer-urls, which says nothing about where a member is. */
+const DEFAULT_URL = 'http://localhost:2380'
+
+export interface RoutesOwner {
+  /** Returns the URLs of the second kind; they may include listed ones. */
+  otherUrls(): readonly string[]
+  /** Returns the route of a callback, if the member offers one now. */
+  callback(): Route | undefined
+  /** Resolves with undefined when the member answers at `url`, otherwise with the reason. Never rejects. */
+  probe(url: string): Promise<string | undefined>
+  /** Called when a detour begins, changes or ends. */
+  onDetour(detour: Route | undefined): void
+}
+
+export class Routes {
+  readonly #owner: RoutesOwner
+  #listed: readonly Route[] = []
+  #detour: Route | undefined
+  /** Reasons by listed URL, since the member last answered at one. */
+  readonly #failures = new Map<string, string>()
+  #probes = 0
+  #isProbing = false
+  #probedMs = Number.NEGATIVE_INFINITY
+
+  constructor(owner: RoutesOwner, urls: readonly string[]) {
+    this.#owner = owner
+    this.setUrls(urls)
+  }
+
+  /** Routes to try in turn. */
+  get current(): readonly Route[] {
+    return this.#detour === undefined ? this.#listed : [this.#detour]
+  }
+
+  get detour(): Route | undefined {
+    return this.#detour
+  }
+
+  /** Why the listed URLs do not lead to the member; empty when one does, or may. */
+  get failure(): string {
+    return this.#isLost ? [...this.#failures.values()].join('; ') : ''
+  }
+
+  get #isLost(): boolean {
+    return this.#listed.every(({ url }) => this.#failures.has(url))
+  }
+
+  /** A detour lasts until one of the new URLs answers. */
+  setUrls(urls: readonly string[]): void {
+    this.#listed = urls.map((url) => ({ url, isDetour: false }))
+    this.#failures.clear()
+    this.#probes = 0
+    this.#probedMs = Number.NEGATIVE_INFINITY
+  }
+
+  /** The member has answered a dial on `route`, if only with a refusal. */
+  onAnswered(route: Route): void {
+    if (!route.isDetour) this.#failures.clear()
+  }
+
+  /** A dial on `route` did not lead to the member. */
+  onFailed(route: Route, reason: string): void {
+    if (route === this.#detour) return this.#take(undefined)
+    if (!this.#listed.includes(route)) return
+    this.#failures.set(route.url, reason)
+    if (this.#isLost && this.#detour === undefined) this.#take(this.#owner.callback())
+  }
+
+  /** Ends a detour, and discards the probe under way. */
+  reset(): void {
+    this.#detour = undefined
+    this.setUrls(this.#listed.map(({ url }) => url))
+  }
+
+  /** Called periodically. */
+  check(nowMs: number): void {
+    if (this.#detour === undefined && (this.#failures.size === 0 || !this.#isLost)) return
+    if (this.#isProbing || nowMs - this.#probedMs < PEER_LIMITS.probeMs) return
+    const better = this.#better()
+    if (better.length === 0) return
+    this.#probedMs = nowMs
+    void this.#probe(better[this.#probes++ % better.length]!)
+  }
+
+  /** Returns the routes to probe. Without a detour the lanes try the listed ones themselves. */
+  #better(): readonly Route[] {
+    const listed = this.#listed
+    if (this.#detour !== undefined && this.#detour.connect === undefined) return listed
+    const others = [...new Set(this.#owner.otherUrls())]
+      .filter((url) => url !== DEFAULT_URL && !listed.some((route) => route.url === url))
+      .map((url) => ({ url, isDetour: true }))
+    return this.#detour === undefined ? others : [...listed, ...others]
+  }
+
+  async #probe(route: Route): Promise<void> {
+    const listed = this.#listed
+    this.#isProbing = true
+    const failure = await this.#owner.probe(route.url)
+    this.#isProbing = false
+    if (listed !== this.#listed) return
+    if (route.isDetour) {
+      if (failure === undefined && (this.#detour !== undefined || this.#isLost)) this.#take(route)
+    } else if (failure === undefined) {
+      this.#failures.clear()
+      this.#take(undefined)
+    } else if (this.#detour !== undefined) this.#failures.set(route.url, failure)
+  }
+
+  #take(detour: Route | undefined): void {
+    if (detour === this.#detour) return
+    this.#detour = detour
+    this.#owner.onDetour(detour)
+  }
+}

@@ -1,0 +1,118 @@
+// A connection inside a gRPC stream. HTTP/2 runs over it as over a socket, so lanes, queries and snapshots need no
+// second implementation for a member that cannot be dialled (`callback.ts`).
+
+import type { Socket } from 'node:net'
+import { Duplex } from 'node:stream'
+import type { quoratepeer } from '../../proto/index.js'
+import { PEER_LIMITS } from './limits.js'
+
+/** The stream that carries a tunnel. */
+export interface Carrier {
+  /** Sends `data`, borrowed. False: nothing more until `Tunnel.onWritable`. */
+  send(data: Uint8Array): boolean
+  /** Ends the stream. Idempotent. */
+  close(): void
+}
+
+export class Tunnel extends Duplex {
+  #carrier: Carrier | undefined
+  #isBlocked = true
+  #unsent: { readonly data: Uint8Array; readonly done: () => void } | undefined
+
+  constructor() {
+    super()
+    // The close event tells the end; a user that wants the error adds its own listener.
+    this.on('error', () => undefined)
+  }
+
+  /** The tunnel for HTTP/2, which uses only the stream methods of a socket, and `unref`. */
+  get socket(): Socket {
+    return this as Duplex as Socket
+  }
+
+  unref(): this {
+    return this
+  }
+
+  /** Starts sending; writes wait until then. */
+  attach(carrier: Carrier): void {
+    this.#carrier = carrier
+    this.onWritable()
+  }
+
+  onWritable(): void {
+    this.#isBlocked = false
+    this.#send()
+  }
+
+  /** Takes received bytes, frozen. The carrier cannot be paused: the windows of the inner HTTP/2 are the limit. */
+  onData(data: Uint8Array): void {
+    if (data.length === 0 || this.destroyed) return
+    this.push(Buffer.from(data.buffer, data.byteOffset, data.length))
+    if (this.readableLength > PEER_LIMITS.tunnelUnreadBytes) this.destroy(new Error('sent more than its windows'))
+  }
+
+  override _read(): void {
+    // `onData` pushes whatever arrives.
+  }
+
+  override _write(data: Buffer, _encoding: string, done: () => void): void {
+    this.#unsent = { data, done }
+    this.#send()
+  }
+
+  override _final(done: () => void): void {
+    done()
+    this.destroy()
+  }
+
+  override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.#unsent = undefined
+    this.#carrier?.close()
+    done(error)
+  }
+
+  #send(): void {
+    const unsent = this.#unsent
+    if (unsent === undefined || this.#carrier === undefined || this.#isBlocked) return
+    this.#unsent = undefined
+    this.#isBlocked = !this.#carrier.send(unsent.data)
+    unsent.done()
+  }
+}
+
+/** Open tunnels of one control lane, on either of its ends. */
+export class Tunnels {
+  readonly #open = new Set<Tunnel>()
+  readonly #unclaimed = new Set<Tunnel>()
+
+  /** Returns a tunnel without a carrier; undefined when there are too many. */
+  add(): Tunnel | undefined {
+    if (this.#open.size >= PEER_LIMITS.tunnels) return undefined
+    const tunnel = new Tunnel()
+    for (const set of [this.#open, this.#unclaimed]) {
+      set.add(tunnel)
+      tunnel.once('close', () => set.delete(tunnel))
+    }
+    return tunnel
+  }
+
+  /** Returns the oldest tunnel that was not claimed yet. */
+  claim(): Tunnel | undefined {
+    const tunnel = [...this.#unclaimed].find(({ destroyed }) => !destroyed)
+    if (tunnel !== undefined) this.#unclaimed.delete(tunnel)
+    return tunnel
+  }
+
+  closeAll(): void {
+    for (const tunnel of this.#open) tunnel.destroy()
+  }
+}
+
+/** The control lane that a member has opened to us. */
+export interface AcceptedControl {
+  readonly hello: quoratepeer.Hello
+  readonly tunnels: Tunnels
+  /** Asks the member for a callback, and returns its connection. @throws Error when there are too many */
+  connect(): Socket
+}
