@@ -84,6 +84,7 @@ export const buildConfig = (parts: ConfigParts, lines: LogLine[]): ServerConfig 
     listenClientHttpUrls: settings.get('listen-client-http-urls'),
     listenMetricsUrls: settings.get('listen-metrics-urls'),
     advertisePeerUrls,
+    arePeerUrlsGiven: settings.isSet('initial-advertise-peer-urls'),
     advertiseClientUrls: settings.get('advertise-client-urls'),
     socketReusePort: settings.get('socket-reuse-port'),
     initialCluster,

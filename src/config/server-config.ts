@@ -156,6 +156,8 @@ export interface ServerConfig {
   readonly listenClientHttpUrls: readonly ListenUrl[]
   readonly listenMetricsUrls: readonly ListenUrl[]
   readonly advertisePeerUrls: readonly ListenUrl[]
+  /** False when --initial-advertise-peer-urls has its default, or the host's address in its place. */
+  readonly arePeerUrlsGiven: boolean
   readonly advertiseClientUrls: readonly ListenUrl[]
   readonly socketReusePort: boolean
 
