@@ -2,9 +2,10 @@
 
 import type { ServerEnvironment } from './environment.js'
 import { FIRST_REVISION } from '../auth/index.js'
+import { type MemberId, hexId } from '../base/index.js'
 import { Invoker } from '../calls/index.js'
 import type { ServerConfig } from '../config/index.js'
-import { SERVER_VERSION } from '../config/index.js'
+import { SERVER_VERSION, urlTexts } from '../config/index.js'
 import { Code, MEMBER, type PeerReceiver, type Service, type Status, streamMethod } from '../env/index.js'
 import type { LoadedState, Member, Started } from '../member/index.js'
 import { errors, quoratepeer, type raftpb } from '../proto/index.js'
@@ -12,6 +13,7 @@ import { peerQueryService } from '../rpc/index.js'
 import {
   type GrpcServer,
   type KnownEntries,
+  type LinkReport,
   type PeerDialTls,
   type PeerNetworkOptions,
   type RaftNetwork,
@@ -26,6 +28,7 @@ import {
 import type { Tracing } from '../tracing/index.js'
 import type { FetchPage } from './bootstrap/existing-cluster.js'
 import { MIN_CLUSTER_VERSION } from './bootstrap/new-member.js'
+import { isSelfManaged } from './own-address.js'
 
 /** Generous limit of the streams and queries that one member has open here at once. */
 const PEER_STREAMS_MAX = 1024
@@ -44,7 +47,10 @@ export function createNetwork(
   const { accounts, membership } = state
   const isEnough = ({ hasAccounts, hasDowngrades }: KnownEntries): boolean =>
     (hasAccounts || accounts.revision === FIRST_REVISION) && (hasDowngrades || membership.downgradeTarget === undefined)
-  return createPeerNetwork({ ...networkOptions(config, env, started, tls), onTraced, isEnough })
+  // Members that have all moved at once find each other by their flags.
+  const otherUrlsOf = (id: MemberId): readonly string[] =>
+    isSelfManaged(config) ? urlTexts(config.initialCluster.get(membership.get(id)?.name ?? '') ?? []) : []
+  return createPeerNetwork({ ...networkOptions(config, env, started, tls), onTraced, isEnough, otherUrlsOf })
 }
 
 export function networkOptions(
@@ -89,6 +95,30 @@ export const peerListener =
   (request, response) => {
     if (network.respond?.(request, response) !== true) pages(request, response)
   }
+
+/** The member's view of its cluster, as a part of /quorate/journal. */
+export interface LinksPage {
+  /** One for each other member; `id` is hex text. */
+  readonly links?: readonly (Omit<LinkReport, 'id' | 'dialedAt' | 'isDuplicate'> & {
+    readonly id: string
+    readonly name: string
+    /** Peer URLs in the member list. */
+    readonly urls: readonly string[]
+    /** True when the other member has dialled this one. */
+    readonly dialsUs: boolean
+  })[]
+  /** The cluster version, while this member holds it for etcd members. */
+  readonly heldVersion?: string
+}
+
+export function linksPage(member: Member, { survey }: RaftNetwork): LinksPage {
+  const { standsFor } = member.cluster
+  const links = survey?.links().map(({ id, isEtcd, works, dialError, detour, dialedAt }) => {
+    const { name = '', peerUrls: urls = [] } = member.parts.membership.get(id) ?? {}
+    return { id: hexId(id), name, urls, isEtcd, works, dialError, detour, dialsUs: dialedAt !== undefined }
+  })
+  return { ...(links !== undefined && { links }), ...(standsFor !== SERVER_VERSION && { heldVersion: standsFor }) }
+}
 
 /** Passes received messages to the member. */
 export const receiverOf = (member: Member): PeerReceiver<raftpb.Message> => ({
