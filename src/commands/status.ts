@@ -3,21 +3,22 @@
 import { hexId } from '../base/index.js'
 import type { ClientOptions } from '../client/index.js'
 import type { etcdserverpb } from '../proto/index.js'
-import type { JournalPage } from '../server/index.js'
 import type { Command } from './command.js'
 import { CONNECTION_FLAGS, connectionOf } from './cli/connection.js'
 import type { FlagValues } from './cli/flags.js'
 import { plainText } from './cli/format.js'
-import { journalAt } from './cli/journal-page.js'
+import { type MemberPage, journalAt } from './cli/journal-page.js'
 import { askAt, membersOf, statusOf } from './cli/members.js'
 import { ownServer } from './cli/own-server.js'
 import { CommandFailed, Exit, type Subcommand, runSubcommand } from './cli/run.js'
+import { LinkMap, type LinkedMember } from './cli/status-links.js'
 import { type ClusterState, type MemberState, statusText } from './cli/status-text.js'
 
 const command: Subcommand = {
   usage: '[flags]',
   summary:
-    'Shows the members of a cluster with their state, and what they do and wait for by themselves.\n' +
+    'Shows the members of a cluster with their state and broken links, whether each can be stopped now,\n' +
+    'and what they do and wait for by themselves.\n' +
     'Exit code 0: the cluster is healthy, with all members at work; 1: it is not',
   environment: 'ETCDCTL',
   flags: [
@@ -52,7 +53,7 @@ interface Look {
   readonly reason: string
   /** False if the member refuses to tell. */
   readonly isSilent: boolean
-  readonly journal: JournalPage | undefined
+  readonly journal: MemberPage | undefined
 }
 
 class Survey {
@@ -83,7 +84,12 @@ class Survey {
         return known ?? this.#look(member.clientUrls, member.id)
       }),
     )
-    const known = members.map((member, i) => stateOf(member, looks[i]!, looks))
+    const states = members.map((member, i) => stateOf(member, looks[i]!, looks))
+    const linked = await Promise.all(
+      members.map((member, i) => this.#linked(member, states[i]!, looks[i]!, given.includes(looks[i]!))),
+    )
+    const map = new LinkMap(linked)
+    const known = states.map((state, i) => ({ ...state, ...map.verdictOf(linked[i]!) }))
     // Endpoints of nobody in the list: members that wait for their place, or do not answer.
     const others = given.flatMap((look, i) => {
       const endpoint = this.#endpoints[i]!
@@ -95,7 +101,22 @@ class Survey {
       )
       return isListed ? [] : [strangerAt(endpoint, look)]
     })
-    return clusterOf([...known, ...others], looks)
+    return clusterOf([...known, ...others], looks, map)
+  }
+
+  async #linked(member: etcdserverpb.Member, state: MemberState, look: Look, isGiven: boolean): Promise<LinkedMember> {
+    const { endpoint, journal, isSilent } = look
+    const links = journal?.id === state.id ? journal.links : undefined
+    const read = () =>
+      askAt([endpoint!], isGiven ? this.#options : this.#others, (client) => membersOf(client, this.#timeoutMs, true))
+    const isAsked = links === undefined && state.role === 'voter' && state.health === 'ok'
+    return {
+      ...{ id: state.id, name: state.name || state.id, peerUrls: member.peerUrls.map(plainText), links },
+      ...{ isVoter: !member.isLearner, isLeader: state.role === 'leader', lag: state.lag ?? 0 },
+      answers:
+        links !== undefined || (!isSilent && state.health !== 'new' && !look.reason.startsWith('another member')),
+      reachesLeader: isAsked && (await read()).kind === 'ok',
+    }
   }
 
   /** Serializable, so that it works without a quorum. Learners of etcd do not tell. */
@@ -183,7 +204,7 @@ const strangerAt = (endpoint: string, look: Look): MemberState => {
 
 const ALARM = /^memberID:(\d+) alarm:(\w+)/
 
-const clusterOf = (members: readonly MemberState[], looks: readonly Look[]): ClusterState => {
+const clusterOf = (members: readonly MemberState[], looks: readonly Look[], map: LinkMap): ClusterState => {
   const headers = looks.flatMap(({ status }) => status?.header ?? [])
   const texts = new Set(looks.flatMap(({ status }) => status?.errors ?? []))
   const alarms = [...texts].flatMap((text) => {
@@ -194,6 +215,9 @@ const clusterOf = (members: readonly MemberState[], looks: readonly Look[]): Clu
   })
   const ill = members.filter(({ health }) => health !== 'ok')
   const leaders = new Set(looks.flatMap(({ status }) => (status === undefined ? [] : [status.leader])))
+  const links = map.broken
+  const cut = links.find(({ works }) => !works)
+  const heldVersion = looks.find(({ journal }) => journal?.heldVersion !== undefined)?.journal?.heldVersion
   const problem =
     ill.length > 0
       ? `${ill.length} of ${members.length} members ${ill.length === 1 ? 'is' : 'are'} not well`
@@ -201,7 +225,18 @@ const clusterOf = (members: readonly MemberState[], looks: readonly Look[]): Clu
         ? `alarm ${alarms.map(({ alarm }) => alarm).join(', ')}`
         : leaders.size > 1
           ? 'the members do not agree on a leader'
-          : ''
+          : cut === undefined
+            ? ''
+            : `no messages travel between ${cut.from} and ${cut.to}`
   const clusterId = headers[0] === undefined ? '' : hexId(headers[0].clusterId)
-  return { clusterId, healthy: problem === '', problem, alarms, members }
+  return {
+    clusterId,
+    healthy: problem === '',
+    problem,
+    alarms,
+    members,
+    links,
+    unknownLinks: map.unknown,
+    ...(heldVersion !== undefined && { heldVersion }),
+  }
 }

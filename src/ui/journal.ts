@@ -1,4 +1,4 @@
-// Reads the steps and waits of all members that the browser reaches, from their pages `quorate/journal`.
+// Reads the steps, waits and broken links of all members that the browser reaches, from their pages `quorate/journal`.
 
 import { fetchText, fieldOf, isReachable, listOf, textOf } from './gateway.js'
 
@@ -16,7 +16,21 @@ export interface Wait {
   readonly why: string
 }
 
+/** One member cannot dial another at its listed URLs. */
+export interface BrokenLink {
+  readonly from: string
+  readonly to: string
+  readonly toId: string
+  readonly urls: string
+  readonly error: string
+  /** True when messages travel in both directions nevertheless. */
+  readonly works: boolean
+}
+
 export interface Journal {
+  readonly links: readonly BrokenLink[]
+  /** Empty unless the cluster version is held for etcd members. */
+  readonly heldVersion: string
   readonly steps: readonly Step[]
   readonly waits: readonly Wait[]
 }
@@ -28,12 +42,19 @@ export async function readJournal(urls: readonly string[]): Promise<Journal> {
     const base = url === '' || url.endsWith('/') ? url : `${url}/`
     return journalOf(JSON.parse(await fetchText(`${base}quorate/journal`)))
   }
-  return Promise.any(reachable.map(read)).catch(() => ({ steps: [], waits: [] }))
+  return Promise.any(reachable.map(read)).catch(() => journalOf({}))
 }
 
 export function journalOf(page: unknown): Journal {
   const member = textOf(page, 'name')
+  const broken = listOf(page, 'links').filter((link) => textOf(link, 'dialError') !== '')
   return {
+    links: broken.map((link) => ({
+      ...{ from: member, to: textOf(link, 'name') || textOf(link, 'id'), toId: textOf(link, 'id') },
+      ...{ urls: listOf(link, 'urls').join(', '), error: textOf(link, 'dialError') },
+      works: fieldOf(link, 'works') === true,
+    })),
+    heldVersion: textOf(page, 'heldVersion'),
     steps: listOf(page, 'steps').map((step) => ({
       ...{ atMs: Date.parse(textOf(step, 'time')), member, text: textOf(step, 'step') },
       details: Object.entries(Object(fieldOf(step, 'fields')) as object)

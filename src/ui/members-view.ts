@@ -23,9 +23,13 @@ export class MembersView {
     const term = Math.max(0, ...statuses.map((status) => status.term))
     const committed = Math.max(0, ...statuses.map((status) => status.committed))
     const terms = term === 0 ? '' : `Raft term ${countText(term)}, `
+    const held = picture.journals.find(({ heldVersion }) => heldVersion !== '')?.heldVersion
+    const version = held === undefined ? '' : `; the cluster version is held at ${held}`
     setText(
       part('raft'),
-      statuses.length === 0 ? '' : `${terms}${term === 0 ? 'C' : 'c'}ommitted up to index ${countText(committed)}`,
+      statuses.length === 0
+        ? ''
+        : `${terms}${term === 0 ? 'C' : 'c'}ommitted up to index ${countText(committed)}${version}`,
     )
   }
 }

@@ -19,6 +19,7 @@ export const MANUAL = {
   damaged: 'lost-majority#a-damaged-member',
   space: 'operating#space',
   replace: 'operating#replace-a-member',
+  links: 'operating#broken-links',
   wrong: 'operating#when-something-is-wrong',
 } as const
 
@@ -56,7 +57,7 @@ export function behindOf(member: MemberView, { members, figures }: Picture): num
 
 export function problemsOf(picture: Picture): readonly Problem[] {
   const all = [...contact(picture), ...leadership(picture), ...alarms(picture), ...absent(picture)]
-  if (picture.lost === undefined) all.push(...capacity(picture), ...pace(picture))
+  if (picture.lost === undefined) all.push(...links(picture), ...capacity(picture), ...pace(picture))
   return [...all.filter(({ isCritical }) => isCritical), ...all.filter(({ isCritical }) => !isCritical)]
 }
 
@@ -139,6 +140,20 @@ function absent(picture: Picture): Problem[] {
       ? ' Losing one more voting member stops all writes.'
       : ` Writes go on with ${spare} more lost.`
   return [warning(title, `${start}, or replace ${down.length === 1 ? 'it' : 'them'}.${left}`, MANUAL.replace)]
+}
+
+/** Links to a member that is down are left to `absent`. */
+function links({ journals, members }: Picture): Problem[] {
+  const isUp = (id: string): boolean => members.some((member) => member.id === id && member.status !== undefined)
+  return journals
+    .flatMap((journal) => journal.links)
+    .filter(({ works, toId }) => works || isUp(toId))
+    .map(({ from, to, urls, error, works }) => {
+      const result = works
+        ? 'Messages take a detour.'
+        : 'No messages travel between them: run quorate status before you stop a member.'
+      return warning(`${from} cannot dial ${to}`, `At ${urls}: ${error}. ${result}`, MANUAL.links)
+    })
 }
 
 function capacity({ metrics }: Picture): Problem[] {

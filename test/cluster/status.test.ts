@@ -23,12 +23,18 @@ const looksAt = async (t: Test, workbench: Workbench, cluster: Cluster, version:
     t.match(well.stdout, expected)
   }
   t.notMatch(well.stdout, '\x1b', 'no colours in a pipe')
+  const stops =
+    cluster.options.kind === 'reference'
+      ? /^ {2}m1: unknown, .* m2 and m3\n {2}m2, m3: yes$/m
+      : /^ {2}m1, m2, m3: yes$/m
+  t.match(well.stdout, stops)
   await m3!.kill()
   const endpoints = cluster.members.map(({ endpoint }) => endpoint).join()
   const ill = await quorateCommand(workbench, ['status', `--endpoints=${endpoints}`])
   t.match(ill, { code: 1, stdout: /: not healthy\n/, stderr: 'Error: 1 of 3 members is not well\n' })
   t.match(ill.stdout, row('m3', 'voter', 'down'))
   t.match(ill.stdout, /^Problems\n {2}m3: .*ECONNREFUSED/m)
+  t.match(ill.stdout, /^ {2}m1: no, a quorum needs 2 of 3, and only m2 would run$/m)
   const json = await quorateCommand(workbench, ['status', '-w', 'json'], { ETCDCTL_ENDPOINTS: endpoints })
   t.equal(json.code, 1)
   const { healthy, members } = JSON.parse(json.stdout) as { healthy: boolean; members: { health: string }[] }

@@ -1,19 +1,21 @@
-// Reads /quorate/journal of a member: what it does by itself, and waits for.
+// Reads /quorate/journal of a member: what it does by itself and waits for, and the state of its links.
 
 import type { ClientOptions } from '../../client/index.js'
-import type { JournalPage } from '../../server/index.js'
+import type { JournalPage, LinksPage } from '../../server/index.js'
 import { fetchPage } from '../../transport/index.js'
 import { plainText } from './format.js'
 
 export type Step = JournalPage['steps'][number]
 export type Wait = JournalPage['waits'][number]
+export type Link = NonNullable<LinksPage['links']>[number]
+export type MemberPage = JournalPage & LinksPage
 
 /** Undefined without such a page, as at a member of etcd, and for socket files. Never rejects. */
 export const journalAt = async (
   endpoint: string,
   tls: ClientOptions['tls'],
   timeoutMs: number,
-): Promise<JournalPage | undefined> => {
+): Promise<MemberPage | undefined> => {
   const base = /^https?:\/\//.test(endpoint) ? endpoint : `${tls === undefined ? 'http' : 'https'}://${endpoint}`
   if (/^unixs?:/i.test(endpoint) || !URL.canParse(base)) return undefined
   const { ca, cert, key, skipVerify } = tls ?? {}
@@ -27,8 +29,8 @@ export const journalAt = async (
 }
 
 /** Takes what has the right form: the page may be that of another release. */
-const pageOf = (value: unknown): JournalPage => {
-  const { name, id, steps, waits } = recordOf(value)
+export const pageOf = (value: unknown): MemberPage => {
+  const { name, id, steps, waits, links, heldVersion } = recordOf(value)
   return {
     ...{ name: textOf(name), id: textOf(id) },
     steps: listOf(steps).map(({ time, step, fields }) => ({
@@ -40,6 +42,17 @@ const pageOf = (value: unknown): JournalPage => {
       task: textOf(task),
       why: textOf(why),
     })),
+    ...(Array.isArray(links) && { links: listOf(links).map(linkOf) }),
+    ...(textOf(heldVersion) !== '' && { heldVersion: textOf(heldVersion) }),
+  }
+}
+
+const linkOf = (link: Readonly<Record<string, unknown>>): Link => {
+  const { id, name, urls, isEtcd, works, dialError, detour, dialsUs } = link
+  return {
+    ...{ id: textOf(id), name: textOf(name), urls: Array.isArray(urls) ? urls.map(textOf) : [] },
+    ...{ isEtcd: isEtcd === true, works: works === true, dialsUs: dialsUs === true },
+    ...{ dialError: textOf(dialError), detour: textOf(detour) },
   }
 }
 

@@ -2,9 +2,10 @@
 
 import { humanBytes } from './format.js'
 import type { Step, Wait } from './journal-page.js'
+import type { BrokenLink, StopVerdict } from './status-links.js'
 
 /** Also the content of `-w json`; what a member does not tell is left out. */
-export interface MemberState {
+export interface MemberState extends Partial<StopVerdict> {
   /** Hex text; empty for somebody without a place. */
   readonly id: string
   readonly name: string
@@ -30,6 +31,11 @@ export interface ClusterState {
   readonly problem: string
   readonly alarms: readonly { readonly alarm: string; readonly member: string }[]
   readonly members: readonly MemberState[]
+  readonly links: readonly BrokenLink[]
+  /** Pairs of running members whose link nobody reports. */
+  readonly unknownLinks: readonly (readonly [string, string])[]
+  /** The cluster version, while it is held for etcd members. */
+  readonly heldVersion?: string
 }
 
 export interface Shape {
@@ -63,6 +69,10 @@ export const statusText = (state: ClusterState, shape: Shape): string => {
     'Alarms',
     alarms.map(({ alarm, member }) => `${GAP}${paint(RED, alarm)} at ${member}\n`),
   )
+  const lines = (texts: readonly string[]): string[] => texts.map((text) => wrapped(text, shape.columns))
+  section('Links', lines([...state.links.map(linkText), ...unknownText(state)]))
+  section('Can be stopped now', lines(stopTexts(members)))
+  section('Cluster version', lines(heldText(state)))
   const waits = members.flatMap((member) => member.waits.map((wait) => ({ ...wait, who: titleOf(member) })))
   section(
     'Waiting',
@@ -86,6 +96,34 @@ export const statusText = (state: ClusterState, shape: Shape): string => {
 }
 
 const titleOf = ({ name, id, endpoint }: MemberState): string => name || id || endpoint
+
+const linkText = ({ from, to, urls, error, works, detour }: BrokenLink): string => {
+  const way = detour === '' || detour === 'callback' ? `connections that ${to} dials` : detour
+  const result = works ? `Messages travel through ${way}` : 'No messages travel'
+  return `${from} cannot dial ${to} at ${urls.join(', ')}: ${error}. ${result}`
+}
+
+const unknownText = ({ unknownLinks }: ClusterState): string[] => {
+  const pairs = unknownLinks.map((pair) => pair.join(' and ')).join(', ')
+  return pairs === '' ? [] : [`unknown between ${pairs}: etcd and older releases do not report their links`]
+}
+
+/** Members with the same verdict and reason share a line. */
+const stopTexts = (members: readonly MemberState[]): string[] => {
+  const names = new Map<string, string[]>()
+  for (const member of members) {
+    const { canStop, canStopReason = '' } = member
+    if (canStop === undefined || member.health === 'down' || member.health === 'new') continue
+    const verdict = canStopReason === '' ? canStop : `${canStop}, ${canStopReason}`
+    names.set(verdict, [...(names.get(verdict) ?? []), titleOf(member)])
+  }
+  return [...names].map(([verdict, titles]) => `${titles.join(', ')}: ${verdict}`)
+}
+
+const heldText = ({ heldVersion }: ClusterState): string[] =>
+  heldVersion === undefined
+    ? []
+    : [`held at ${heldVersion}, so that etcd members can come back; "etcdctl downgrade cancel" raises it`]
 
 type Paint = (code: string, text: string) => string
 

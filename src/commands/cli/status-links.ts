@@ -1,0 +1,135 @@
+// Combines the members' reports of their links: which are broken, and which member can be stopped now.
+//
+// One report describes a link in both directions. etcd members and older releases report nothing, so a link between two
+// of them is known only if one is the leader and the other has just served a linearizable read.
+
+import type { Link } from './journal-page.js'
+
+export interface LinkedMember {
+  /** Hex text. */
+  readonly id: string
+  readonly name: string
+  readonly peerUrls: readonly string[]
+  readonly isVoter: boolean
+  readonly isLeader: boolean
+  /** True when it has answered this command. */
+  readonly answers: boolean
+  /** Committed entries that it has not applied; 0 when unknown. */
+  readonly lag: number
+  /** Undefined when it does not report them. */
+  readonly links: readonly Link[] | undefined
+  /** True when a member without `links` has served a linearizable read. */
+  readonly reachesLeader: boolean
+}
+
+/** One member cannot dial another at its listed URLs. */
+export interface BrokenLink {
+  readonly from: string
+  readonly to: string
+  readonly urls: readonly string[]
+  readonly error: string
+  /** True when messages travel in both directions nevertheless. */
+  readonly works: boolean
+  /** Another URL, or `callback`; empty without one. */
+  readonly detour: string
+}
+
+export interface StopVerdict {
+  /** Whether the other voters have a quorum without the member. */
+  readonly canStop: 'yes' | 'no' | 'unknown'
+  /** Empty for `yes`. */
+  readonly canStopReason: string
+}
+
+type LinkState = 'works' | 'broken' | 'unknown'
+
+/** In entries; a member that lags more needs a snapshot before it counts for a quorum. */
+const FAR_BEHIND = 5000
+const NOT_REPORTED = 'it does not report why; see its log'
+
+export class LinkMap {
+  readonly #members: readonly LinkedMember[]
+
+  constructor(members: readonly LinkedMember[]) {
+    this.#members = members
+  }
+
+  get broken(): BrokenLink[] {
+    return this.#members.flatMap((from) =>
+      this.#members.flatMap((to) => {
+        const [own, other] = [reportOf(from, to), reportOf(to, from)]
+        const isUndialed = from.answers && from.links === undefined && other?.dialsUs === false
+        const error = own?.dialError ?? (isUndialed ? NOT_REPORTED : '')
+        if (error === '') return []
+        const link = { from: from.name, to: to.name, urls: own?.urls ?? to.peerUrls, error }
+        return [{ ...link, works: this.#state(from, to) === 'works', detour: own?.detour ?? '' }]
+      }),
+    )
+  }
+
+  /** Names of running members whose link nobody reports. */
+  get unknown(): [string, string][] {
+    const running = this.#members.filter((member) => this.#isUp(member))
+    return this.#pairs(running, 'unknown').map(([a, b]) => [a.name, b.name])
+  }
+
+  verdictOf(member: LinkedMember): StopVerdict {
+    if (!member.isVoter) return { canStop: 'yes', canStopReason: '' }
+    const voters = this.#members.filter(({ isVoter }) => isVoter)
+    const quorum = Math.floor(voters.length / 2) + 1
+    const rest = voters.filter((voter) => voter !== member && this.#isUp(voter))
+    if (rest.length < quorum) {
+      const left = rest.length === 0 ? 'none' : `only ${namesOf(rest)}`
+      return { canStop: 'no', canStopReason: `a quorum needs ${quorum} of ${voters.length}, and ${left} would run` }
+    }
+    const leads = (leader: LinkedMember, among: readonly LinkedMember[], ...states: LinkState[]): boolean =>
+      among.filter((other) => other === leader || states.includes(this.#state(leader, other))).length >= quorum
+    const linksText = (state: LinkState): string =>
+      this.#pairs(rest, state)
+        .map(([a, b]) => `${a.name} and ${b.name}`)
+        .join(', ')
+    if (!rest.some((leader) => leads(leader, rest, 'works', 'unknown'))) {
+      return { canStop: 'no', canStopReason: `no messages travel between ${linksText('broken')}` }
+    }
+    // A leader needs links only to its followers. An election is certain only among members that all reach each other,
+    // because the one with the links may have too short a log.
+    const current = rest.filter(({ lag }) => lag < FAR_BEHIND)
+    const isKept = current.some((leader) => leader.isLeader && leads(leader, current, 'works'))
+    if (isKept || this.#hasClique(current, quorum)) return { canStop: 'yes', canStopReason: '' }
+    const behind = rest.filter((voter) => !current.includes(voter))
+    const reasons = [
+      linksText('unknown') && `nobody reports the link between ${linksText('unknown')}`,
+      linksText('broken') && `no messages travel between ${linksText('broken')}`,
+      behind.length > 0 ? `${namesOf(behind)} must catch up first` : '',
+    ]
+    return { canStop: 'unknown', canStopReason: reasons.filter((reason) => reason !== '').join('; ') }
+  }
+
+  #hasClique(among: readonly LinkedMember[], size: number): boolean {
+    if (size === 0 || among.length < size) return size === 0
+    return among.some((first, i) => {
+      const linked = among.slice(i + 1).filter((other) => this.#state(first, other) === 'works')
+      return this.#hasClique(linked, size - 1)
+    })
+  }
+
+  /** A member may be out of this command's reach, and at work. */
+  #isUp(member: LinkedMember): boolean {
+    return member.answers || this.#members.some((other) => reportOf(other, member)?.works === true)
+  }
+
+  #state(a: LinkedMember, b: LinkedMember): LinkState {
+    const reports = [reportOf(a, b), reportOf(b, a)].flatMap((report) => report ?? [])
+    if (reports.length > 0) return reports.every(({ works }) => works) ? 'works' : 'broken'
+    return (a.isLeader && b.reachesLeader) || (b.isLeader && a.reachesLeader) ? 'works' : 'unknown'
+  }
+
+  #pairs(among: readonly LinkedMember[], state: LinkState): (readonly [LinkedMember, LinkedMember])[] {
+    const all = among.flatMap((a, i) => among.slice(i + 1).map((b) => [a, b] as const))
+    return all.filter(([a, b]) => this.#state(a, b) === state)
+  }
+}
+
+const reportOf = (from: LinkedMember, to: LinkedMember): Link | undefined => from.links?.find(({ id }) => id === to.id)
+
+const namesOf = (members: readonly LinkedMember[]): string => members.map(({ name }) => name).join(', ')
