@@ -146,7 +146,7 @@ export const buildConfig = (parts: ConfigParts, lines: LogLine[]): ServerConfig 
 }
 
 const clusterState = (text: string): ServerConfig['initialClusterState'] =>
-  text === 'existing' || text === 'auto' ? text : 'new'
+  text === 'existing' || text === 'auto' || text === 'join' ? text : 'new'
 
 /** Converts to a delay that timers support: at least 0, at most 24 days. */
 const timerMs = (nanoseconds: number): number => Math.min(2 ** 31 - 1, Math.max(0, nanoseconds / MILLISECOND_NS))

@@ -21,9 +21,9 @@ export const clusteringFlags = {
     'choice',
     'new',
     WORKS,
-    'Whether the cluster is new or this member joins an existing one; auto finds out (docs/autopilot.md).',
+    'Whether the cluster is new or this member joins an existing one; auto finds out, and join is auto without bootstrap (docs/autopilot.md).',
     {
-      choices: ['new', 'existing', 'auto'],
+      choices: ['new', 'existing', 'auto', 'join'],
     },
   ),
   'initial-cluster-token': row(

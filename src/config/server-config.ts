@@ -166,7 +166,7 @@ export interface ServerConfig {
    * is empty until they are read.
    */
   readonly initialCluster: ReadonlyMap<string, readonly ListenUrl[]>
-  readonly initialClusterState: 'new' | 'existing' | 'auto'
+  readonly initialClusterState: 'new' | 'existing' | 'auto' | 'join'
   /** Number of members that begin a cluster in the state `auto`; 0: all that are listed. */
   readonly foundersExpected: number
   /** With a registry, its token. */

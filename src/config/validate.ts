@@ -81,8 +81,8 @@ const hostProblem = (urls: readonly ListenUrl[]): string | undefined => {
 
 const bootstrapRules = (settings: Settings): string | undefined => {
   const state = settings.get('initial-cluster-state')
-  if (!['new', 'existing', 'auto'].includes(state)) return `unexpected clusterState ${quote(state)}`
-  const expected = state === 'auto' ? expectationRule(settings) : undefined
+  if (!['new', 'existing', 'auto', 'join'].includes(state)) return `unexpected clusterState ${quote(state)}`
+  const expected = state === 'auto' || state === 'join' ? expectationRule(settings) : undefined
   if (expected !== undefined) return expected
   const restore = restoreRule(settings)
   if (restore !== undefined) return restore
@@ -121,7 +121,7 @@ const restoreRule = (settings: Settings): string | undefined => {
     return `--quorate-restore-from is ${quote(from)}, but must be a folder or s3://bucket/prefix`
   }
   const state = settings.get('initial-cluster-state')
-  if (state === 'auto') return undefined
+  if (state === 'auto' || state === 'join') return undefined
   const cluster = parseCluster(settings.get('initial-cluster'))
   const isFound = settings.get('discovery-srv') !== '' || settings.get('discovery-endpoints').length > 0
   // Otherwise its founders could begin with different states.
@@ -161,8 +161,9 @@ const replicaRules = (settings: Settings): string | undefined => {
   if (!settings.get('quorate-learner-reads'))
     return lagMax === 0 ? undefined : '--quorate-learner-max-lag needs --quorate-learner-reads'
   if (lagMax !== 0 && lagMax < LAG_MIN_NS) return '--quorate-learner-max-lag must be 0 or at least 500ms'
-  if (settings.get('initial-cluster-state') !== 'auto') return undefined
-  const needs = '--quorate-learner-reads with --initial-cluster-state=auto needs'
+  const state = settings.get('initial-cluster-state')
+  if (state !== 'auto' && state !== 'join') return undefined
+  const needs = `--quorate-learner-reads with --initial-cluster-state=${state} needs`
   if (settings.get('max-learners') < 2) return `${needs} --max-learners of at least 2, the same on all members`
   // Founders vote. Discovery and the default list could make this member one of them.
   const listed = settings.get('initial-cluster')
