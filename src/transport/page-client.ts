@@ -2,7 +2,9 @@
 
 import { type IncomingMessage, request as httpRequest } from 'node:http'
 import { type RequestOptions, request as httpsRequest } from 'node:https'
+import { isIP } from 'node:net'
 import { memberAddress } from './member-address.js'
+import { memberAddresses, socketLookup } from './name-lookup.js'
 
 export interface Page {
   readonly status: number
@@ -39,6 +41,19 @@ export async function fetchPage(
   const request: PageRequest = { method: 'GET', page, headers: {}, body: '', bytesMax: BODY_BYTES_MAX }
   const answer = await requestPage(url, request, timeoutMs, { ...options, agent: false })
   return { ...answer, body: answer.body.toString() }
+}
+
+/** Like `fetchPage`, but waits for the lookup of the member's name, however slow: `timeoutMs` starts after it. */
+export async function fetchPageAfterLookup(
+  url: string,
+  page: string,
+  timeoutMs: number,
+  options: RequestOptions,
+): Promise<Page> {
+  const { place } = memberAddress(url)
+  const found = 'host' in place && isIP(place.host) === 0 ? await memberAddresses(place.host) : []
+  const lookup = socketLookup(isIP(options.localAddress ?? ''), async () => found)
+  return fetchPage(url, page, timeoutMs, { ...options, lookup })
 }
 
 /**
