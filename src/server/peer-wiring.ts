@@ -20,7 +20,7 @@ import {
   type RequestListener,
   createGrpcServer,
   createPeerNetwork,
-  fetchPage,
+  fetchPageAfterLookup,
   guardedQueries,
   peerFrameBytes,
   peerRequestOptions,
@@ -83,7 +83,7 @@ export const pageFetcher =
   ({ peerLocalAddress }: ServerConfig, { peers }: ServerEnvironment, dial: PeerDialTls): FetchPage =>
   async (url, page, limitMs) => {
     if (peers !== undefined) throw new Error('members of one process have no pages for each other')
-    return fetchPage(url, page, limitMs, {
+    return fetchPageAfterLookup(url, page, limitMs, {
       ...(/^(?:https|unixs):/.test(url) ? peerRequestOptions(dial) : {}),
       localAddress: peerLocalAddress,
     })

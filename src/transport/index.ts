@@ -5,7 +5,7 @@ export { HTTP2_LIMITS } from './http2/index.js'
 export type { GrpcServer, GrpcServerOptions, RequestListener } from './grpc-server.js'
 export { HttpServer } from './http1.js'
 export { ListenFailed, Listener, type ListenerOptions, type ProtocolServers } from './listener.js'
-export { type Page, fetchPage } from './page-client.js'
+export { type Page, fetchPage, fetchPageAfterLookup } from './page-client.js'
 export { addressOf } from './remote.js'
 export { createPeerNetwork } from './etcd-peer/index.js'
 export {
@@ -18,6 +18,7 @@ export {
   type QueryGuard,
   type RaftNetwork,
   askPeer,
+  isRemovalReport,
   guardedQueries,
   peerFrameBytes,
 } from './peer/index.js'

@@ -2,8 +2,10 @@
 
 import { Agent, type ClientRequest, type OutgoingHttpHeaders, request as httpRequest } from 'node:http'
 import { Agent as SecureAgent, type RequestOptions, request as httpsRequest } from 'node:https'
+import { isIP } from 'node:net'
 import { type MemberId, hexId } from '../../base/index.js'
 import { memberAddress } from '../member-address.js'
+import { socketLookup } from '../name-lookup.js'
 import type { PeerContext } from '../peer/context.js'
 import { handshakeFailure } from '../peer/dial-failure.js'
 import { connectFailure } from '../peer/dial-failure.js'
@@ -40,6 +42,7 @@ export class Dialer {
     return {
       host: name,
       ...place,
+      lookup: socketLookup(isIP(localAddress ?? '')),
       ...(localAddress !== undefined && { localAddress }),
       ...(secure && requestOptions?.()),
       agent: secure ? this.#agents.secure : this.#agents.plain,

@@ -3,11 +3,11 @@
 // `autoSelectFamily` of Node.js would give up slow addresses, and does nothing when a local address is given.
 
 import type { LookupAddress } from 'node:dns'
-import { lookup } from 'node:dns/promises'
 import { type NetConnectOpts, type Socket, connect, isIP } from 'node:net'
 import type { Timer } from '../../env/index.js'
 import { DialedConnection, ProtocolError, type Turns } from '../http2/index.js'
 import type { MemberAddress } from '../member-address.js'
+import { memberAddresses } from '../name-lookup.js'
 import { secured } from '../tls/peer-tls.js'
 import { closedFailure, connectFailure, handshakeFailure } from './dial-failure.js'
 import type { PeerNetworkOptions } from './options.js'
@@ -77,7 +77,7 @@ export class Dial {
   async #targets(): Promise<NetConnectOpts[]> {
     const { place } = this.#address
     if ('socketPath' in place) return [{ path: place.socketPath }]
-    const { localAddress, addressesOf = (host) => lookup(host, { all: true }) } = this.#options
+    const { localAddress, addressesOf = memberAddresses } = this.#options
     const hosts = isIP(place.host) === 0 ? alternating(await addressesOf(place.host)) : [place.host]
     const from = localAddress === undefined ? {} : { localAddress }
     return hosts.map((host) => ({ host, port: place.port, noDelay: true, ...from }))

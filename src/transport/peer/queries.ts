@@ -36,6 +36,10 @@ const WRONG_CLUSTER: Status = { code: Code.failedPrecondition, message: 'cluster
 const REMOVED: Status = { code: Code.permissionDenied, message: REMOVED_TEXT }
 const WRONG_MEMBER: Status = { code: Code.failedPrecondition, message: 'wrong to field' }
 
+/** Tells whether a query failed because its sender was removed. The code alone may come from a proxy's status 403. */
+export const isRemovalReport = (error: unknown): boolean =>
+  error instanceof PeerUnavailable && error.code === REMOVED.code && error.message === REMOVED.message
+
 /** Restricts a service to members of the cluster that address this one. All its methods must be unary. */
 export const guardedQueries = (service: Service, guard: QueryGuard): Service => ({
   name: service.name,
