@@ -222,6 +222,9 @@ export interface JoinRequest {
   readonly isRunning: boolean
   /** `--max-learners` of a read replica, which stays a learner; 0 for a member that will vote. */
   readonly replicaLearnersMax: number
+  /** The member's cluster token, if `hasToken`. Earlier releases send none. */
+  readonly token: string
+  readonly hasToken: boolean
 }
 
 export interface Replacement {

@@ -68,3 +68,4 @@ export {
   openNewest,
   receivedPointOf,
 } from './snapshot/index.js'
+export type { ClusterFacts } from './cluster/cluster-facts.js'

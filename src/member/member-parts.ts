@@ -23,6 +23,7 @@ import type { ApplyObserver } from './api.js'
 import type { LogMemory } from './consensus/start-node.js'
 import type { CommitPacing } from './state/backend-committer.js'
 import type { Started } from './state/bootstrap.js'
+import type { ClusterFacts } from './cluster/cluster-facts.js'
 import type { CorruptionOptions } from './cluster/corruption-checks.js'
 import type { VersionMark } from './cluster/held-version.js'
 import type { LongBarrier } from './inflight/read-barrier.js'
@@ -112,6 +113,8 @@ export interface MemberParts {
   readonly onDiffers?: () => Promise<boolean>
   /** Keeps the cluster version that is held; undefined: until the process ends. */
   readonly versionMark?: VersionMark | undefined
+  /** Undefined: members join with any token, and nobody records who removed a member. */
+  readonly clusterFacts?: ClusterFacts | undefined
   /** Wraps a defragmentation; must call `run` once. */
   readonly aroundDefragment?: (run: () => Promise<void>) => Promise<void>
   /** Returns a check that may refuse a client's write for lack of memory; undefined admits it at once. */

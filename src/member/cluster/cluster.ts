@@ -15,6 +15,7 @@ import type { RequestIds } from '../inflight/request-ids.js'
 import type { TimeoutCauses } from '../inflight/timeout-cause.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
 import { Absences } from './absences.js'
+import type { ClusterFacts } from './cluster-facts.js'
 import { ClusterVersion } from './cluster-version.js'
 import { ConfigProposals } from './config-proposals.js'
 import { CorruptionChecks, type CorruptionOptions } from './corruption-checks.js'
@@ -25,7 +26,7 @@ import { Joins } from './joins.js'
 import { LeaderCalls } from './leader-calls.js'
 import { LeaderTransfer } from './leader-transfer.js'
 import { MemberChanges } from './member-changes.js'
-import { OwnChanges } from './own-changes.js'
+import { OwnChanges, isAutomaticRemoval } from './own-changes.js'
 import { Publisher } from './publisher.js'
 import { Questions } from './questions.js'
 import { type ReleaseFeature, ReleaseSupport } from './release-support.js'
@@ -65,6 +66,7 @@ export interface ClusterOptions {
   readonly causes: TimeoutCauses
   readonly committer: BackendCommitter
   readonly versionMark?: VersionMark | undefined
+  readonly clusterFacts?: ClusterFacts | undefined
   /** Called when the member cannot continue. */
   readonly onFatal: (error: Error) => void
   /** Called when the member was removed for good. */
@@ -97,12 +99,14 @@ export class Cluster implements ClusterApi {
   readonly #joins: Joins
   readonly #questions: Questions
   readonly #leadership: Leadership
+  readonly #facts: ClusterFacts | undefined
 
   constructor(options: ClusterOptions) {
     const { metrics, network, requestTimeoutMs: timeoutMs } = options
     this.#self = options.self
     this.#membership = options.membership
     this.#logger = options.logger
+    this.#facts = options.clusterFacts
     const config = (this.#config = new ConfigProposals({ ...options, timeoutMs }))
     const releases = (this.#releases = new ReleaseSupport(options))
     const questions = (this.#questions = new Questions(options))
@@ -211,7 +215,9 @@ export class Cluster implements ClusterApi {
   onDecided(change: raftpb.ConfChange, decision: ConfigDecision): void {
     this.#config.onDecided(change, decision, this.#membership.members())
     const isRemoval = change.type === raftpb.ConfChangeType.ConfChangeRemoveNode
-    if (decision.kind !== 'accepted' || !isRemoval || decision.member !== this.#self) return
+    if (decision.kind !== 'accepted' || !isRemoval) return
+    this.#facts?.noteRemoval(decision.member, isAutomaticRemoval(change))
+    if (decision.member !== this.#self) return
     this.#removal.onApplied()
     this.#transfer.onRemoved()
   }

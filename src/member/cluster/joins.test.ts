@@ -12,6 +12,8 @@ const requestOf = (id: bigint, place: bigint, more: Partial<JoinRequest> = {}): 
   peerUrls: [urlOf(place)],
   isRunning: false,
   replicaLearnersMax: 0,
+  token: '',
+  hasToken: false,
   ...more,
 })
 

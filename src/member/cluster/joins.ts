@@ -10,6 +10,7 @@ import { type Clock, Code, type Journal, type Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
 import type { JoinRequest, MembersOutcome } from '../api.js'
 import type { Absences } from './absences.js'
+import type { ClusterFacts } from './cluster-facts.js'
 import type { LinkActivity } from './connectivity.js'
 import { refusedWith } from './leader-calls.js'
 import { type MemberChanges, memberMessage } from './member-changes.js'
@@ -33,6 +34,7 @@ export interface JoinsHost {
   readonly own: OwnChanges
   readonly absences: Pick<Absences, 'lengthMs'>
   readonly changes: Pick<MemberChanges, 'promoteHere'>
+  readonly clusterFacts?: Pick<ClusterFacts, 'whyNotToken'> | undefined
 }
 
 export class Joins {
@@ -47,9 +49,18 @@ export class Joins {
   /** See `ClusterApi.joinHere`. */
   async joinHere(request: JoinRequest): Promise<MembersOutcome> {
     const { own, membership } = this.#host
-    const refusal = await own.run(() => (request.isRunning ? this.#promote(request.id) : this.#admit(request)))
+    const refusal = await own.run(async () =>
+      request.isRunning ? this.#promote(request.id) : ((await this.#checkToken(request)) ?? this.#admit(request)),
+    )
     if (refusal !== undefined) return refusedWith(refusal)
     return { kind: 'ok', members: membership.members().map(memberMessage) }
+  }
+
+  async #checkToken({ token, hasToken }: JoinRequest): Promise<Status | undefined> {
+    const { self, membership, clusterFacts } = this.#host
+    const others = membership.members().flatMap(({ id, peerUrls }) => (id === self ? [] : [peerUrls]))
+    const why = hasToken ? await clusterFacts?.whyNotToken(token, others) : undefined
+    return why === undefined ? undefined : refusalOf(why)
   }
 
   async #admit({ id, name, peerUrls, replicaLearnersMax }: JoinRequest): Promise<Status | undefined> {

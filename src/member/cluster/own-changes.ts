@@ -19,6 +19,12 @@ const BESIDE_ETCD: Status = {
   message: 'members of etcd take part in this cluster, so an operator has to replace the member',
 }
 
+/** Context of a removal that no operator asked for. No state machine reads the context of a removal, etcd's included. */
+const AUTOMATIC = '{"automatic":true}'
+
+export const isAutomaticRemoval = ({ context }: raftpb.ConfChange): boolean =>
+  Buffer.from(context).toString() === AUTOMATIC
+
 export interface OwnChangesHost {
   readonly self: MemberId
   readonly membership: Membership
@@ -57,7 +63,7 @@ export class OwnChanges {
   }
 
   remove(id: MemberId): Promise<Status | undefined> {
-    return this.#submit(ConfChangeRemoveNode, id, undefined)
+    return this.#submit(ConfChangeRemoveNode, id, AUTOMATIC)
   }
 
   addLearner(member: MemberRecord): Promise<Status | undefined> {
@@ -69,11 +75,11 @@ export class OwnChanges {
     return { self, membership, links, logger, nowMs: clock.monotonicMs() }
   }
 
-  async #submit(type: raftpb.ConfChangeType, id: MemberId, context: string | undefined): Promise<Status | undefined> {
+  async #submit(type: raftpb.ConfChangeType, id: MemberId, context: string): Promise<Status | undefined> {
     const change = new raftpb.ConfChange()
     change.type = type
     change.nodeId = id
-    if (context !== undefined) change.context = Buffer.from(context)
+    change.context = Buffer.from(context)
     const outcome = await this.#host.config.submit(change)
     return outcome.kind === 'ok' ? undefined : outcome.status
   }

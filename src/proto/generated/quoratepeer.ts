@@ -775,6 +775,9 @@ export class JoinMemberRequest {
   isRunning: boolean = false
   /** --max-learners of a read replica, which stays a learner; 0 for a member that will vote. */
   replicaLearnersMax: number = 0
+  /** The member's cluster token. Releases that send none leave `has_token` out, and are not checked. */
+  token: string = ''
+  hasToken: boolean = false
 }
 
 /** Merges the fields up to `end` into `m`. */
@@ -802,6 +805,14 @@ export function readJoinMemberRequest(r: Reader, end: number, m: JoinMemberReque
         m.replicaLearnersMax = r.uint53(end)
         break
       }
+      case 50: {
+        m.token = r.string(end, 'quoratepeer.JoinMemberRequest.token')
+        break
+      }
+      case 56: {
+        m.hasToken = r.bool(end)
+        break
+      }
       default:
         r.skip(tag, end)
     }
@@ -810,6 +821,14 @@ export function readJoinMemberRequest(r: Reader, end: number, m: JoinMemberReque
 
 /** Writes the fields from the last to the first: the writer runs backwards. */
 export function writeJoinMemberRequest(w: Writer, m: JoinMemberRequest): void {
+  if (m.hasToken) {
+    w.bool(m.hasToken)
+    w.varint32(56)
+  }
+  if (m.token !== '') {
+    w.string(m.token)
+    w.varint32(50)
+  }
   if (m.replicaLearnersMax !== 0) {
     w.int53(m.replicaLearnersMax)
     w.varint32(40)
