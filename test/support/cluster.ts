@@ -46,7 +46,7 @@ export interface StartFlags {
   readonly initialCluster?: string
   /** Omits all `--initial-...` flags: a member with data takes its cluster from there. */
   readonly withoutInitial?: boolean
-  readonly state?: 'new' | 'existing' | 'auto'
+  readonly state?: 'new' | 'existing' | 'auto' | 'join'
   readonly token?: string
   /** Program of this start and of later ones; default: the cluster's. */
   readonly kind?: ServerKind

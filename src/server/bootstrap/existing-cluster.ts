@@ -2,7 +2,7 @@
 // server/etcdserver/cluster_util.go.
 
 import type { ClusterId } from '../../base/index.js'
-import { clusterId } from '../../base/index.js'
+import { clusterId, hexId } from '../../base/index.js'
 import type { Logger } from '../../env/index.js'
 import { type MemberRecord, decodeMemberListJson } from '../../proto/index.js'
 
@@ -21,6 +21,8 @@ export type FetchPage = (
 export interface ExistingCluster {
   readonly clusterId: ClusterId
   readonly members: readonly MemberRecord[]
+  /** Token under which this member asks to join; default: its --initial-cluster-token. */
+  readonly token?: string
 }
 
 export interface PeerVersions {
@@ -57,6 +59,24 @@ export async function clusterFrom(
     }
   }
   throw new Error('could not retrieve cluster information from the given URLs')
+}
+
+/**
+ * Returns the cluster with the hex id `id` as the fastest of `urls` describes it; undefined if none does. Another cluster
+ * at one of the addresses is ignored.
+ */
+export function clusterWithId(
+  id: string,
+  urls: readonly string[],
+  timeoutMs: number,
+  fetch: FetchPage,
+): Promise<ExistingCluster | undefined> {
+  const asked = urls.map(async (url) => {
+    const cluster = await clusterFrom([url], timeoutMs, fetch, undefined)
+    if (hexId(cluster.clusterId) !== id) throw new Error('another cluster answers')
+    return cluster
+  })
+  return Promise.any(asked).catch(() => undefined)
 }
 
 class NoMembers extends Error {

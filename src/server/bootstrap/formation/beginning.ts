@@ -11,11 +11,14 @@
 //   agreed -> empty     a founder can never agree
 //   begun -> led        a majority has begun: consensus starts
 //   begun -> empty      so many founders can never begin that the others are no majority
+//
+// Invariant: a member that has seen a cluster with its token, or runs in the state `join`, never agrees.
 
 import { createHash } from 'node:crypto'
 import { hexId } from '../../../base/index.js'
 import { type FirstStart, initialMembers, quorumOf } from '../../../member/index.js'
 import { computeClusterId } from '../../../proto/index.js'
+import { type TokenReport, otherToken, provenIn, tokenMismatch } from './tokens.js'
 
 /** Peer URLs of a place as listed, sorted and joined by commas. They identify the place. */
 export type PlaceUrls = string
@@ -50,13 +53,25 @@ export interface Beginning {
 export type Stage =
   | { readonly kind: 'empty'; readonly plan: Plan; readonly nonce: string }
   | { readonly kind: 'agreed' | 'begun'; readonly beginning: Beginning }
-  | { readonly kind: 'led'; readonly clusterId: string; readonly hasLeader: boolean }
+  | {
+      readonly kind: 'led'
+      readonly clusterId: string
+      readonly hasLeader: boolean
+      /** Undefined from etcd members and from releases that report no token. */
+      readonly token?: TokenReport | undefined
+      /** True for a cluster in the state `new` that no member has served yet. It is not remembered. */
+      readonly isUnused?: boolean
+    }
 
 /** Description of a member, which it gives to the others. */
 export interface Answer {
   readonly name: string
   readonly place: PlaceUrls
   readonly stage: Stage
+  /** Id of a cluster that the member has seen or belonged to. It then never bootstraps. */
+  readonly remembers?: string | undefined
+  /** True with `--initial-cluster-state=join`. */
+  readonly onlyJoins?: boolean
 }
 
 export type Seen =
@@ -68,6 +83,8 @@ export type Seen =
 
 export type Decision =
   | { readonly kind: 'wait'; readonly why: string }
+  /** Remember the cluster durably, then decide again. `proven` is its token, if a member has proof of that. */
+  | { readonly kind: 'remember'; readonly clusterId: string; readonly proven: string | undefined }
   /** Read the archive that the cluster begins with. */
   | { readonly kind: 'read' }
   | { readonly kind: 'agree'; readonly beginning: Beginning }
@@ -81,10 +98,67 @@ export type Decision =
 export function decide(own: Answer, seen: ReadonlyMap<PlaceUrls, Seen>): Decision {
   const { stage } = own
   if (stage.kind === 'led') return wait('this member belongs to a cluster')
+  const { token } = stage.kind === 'empty' ? stage.plan : stage.beginning.plan
+  const clusters = clustersIn(seen).map((cluster) => ({ ...cluster, other: otherToken(token, cluster.reports) }))
+  // Members whose flags have this member's token belong to its deployment, even if their cluster has another.
+  const related = clusters.filter(({ other, reports }) => other === undefined || reports.some((r) => r?.flag === token))
+  const used = related.find(({ isUsed }) => isUsed)
+  if (used !== undefined && own.remembers === undefined)
+    return {
+      kind: 'remember',
+      clusterId: used.id,
+      proven: used.other === undefined ? provenIn(used.reports) : undefined,
+    }
   if (stage.kind === 'begun') return whenBegun(own, stage.beginning, seen)
-  const clusters = clustersIn(seen)
-  if (clusters.size > 0) return whichCluster(clusters)
-  return stage.kind === 'empty' ? whenEmpty(own, stage, seen) : whenAgreed(own, stage.beginning, seen)
+  if (stage.kind === 'agreed' && own.remembers !== undefined)
+    return { kind: 'leave', why: `there is cluster ${own.remembers}` }
+  const joinable = clusters.filter(({ other }) => other === undefined)
+  if (joinable.length > 0) return whichCluster(joinable)
+
+  // A cluster with another token is in the way unless it is certainly foreign, and has no address of an initial member.
+  const founders = stage.kind === 'empty' ? stage.plan.founders : []
+  for (const cluster of clusters) {
+    const { id, places, reports, other = '' } = cluster
+    const isForeign = provenIn(reports) !== undefined && !related.includes(cluster)
+    if (isForeign && !places.some((place) => founders.includes(place))) continue
+    return wait(
+      `cluster ${id} at ${places.join(' and ')} ${tokenMismatch(other, token)}; ` +
+        'correct the token or the list of members, or stop that cluster',
+    )
+  }
+  if (stage.kind !== 'empty') return whenAgreed(own, stage.beginning, seen)
+  const why = whyNoBootstrap(own) ?? whyOthersRefuse(stage.plan, seen)
+  return why === undefined ? whenEmpty(own, stage, seen) : wait(why)
+}
+
+/** Returns cause and remedy for a member that waits instead of bootstrapping; undefined if it may bootstrap. */
+export function whyNoBootstrap(
+  { remembers, onlyJoins }: Pick<Answer, 'remembers' | 'onlyJoins'>,
+  who = 'this member',
+): string | undefined {
+  if (remembers !== undefined) {
+    return (
+      `${who} has seen cluster ${remembers}, and never bootstraps another by itself; start a member that has the data ` +
+      '(docs/lost-majority.md). To start anew, empty or with --quorate-restore-from, stop all members, then delete ' +
+      `their data directories or give them another --initial-cluster-token${onlyJoins === true ? ', in the state auto' : ''}`
+    )
+  }
+  if (onlyJoins !== true) return undefined
+  return (
+    `${who} has no data and --initial-cluster-state=join, which never bootstraps; check that the volumes are mounted ` +
+    'and that the other members run. To bootstrap a new cluster, start the initial members with auto'
+  )
+}
+
+/** Another member's memory is not copied: an operator could otherwise never clear it in all members. */
+function whyOthersRefuse({ token, founders }: Plan, seen: ReadonlyMap<PlaceUrls, Seen>): string | undefined {
+  for (const [place, answer] of seen) {
+    if (!('stage' in answer) || answer.stage.kind !== 'empty' || answer.stage.plan.token !== token) continue
+    const onlyJoins = answer.onlyJoins === true && founders.includes(place)
+    const why = whyNoBootstrap({ remembers: answer.remembers, onlyJoins }, place)
+    if (why !== undefined) return why
+  }
+  return undefined
 }
 
 function whenEmpty(
@@ -102,7 +176,7 @@ function whenEmpty(
     if ('absent' in answer) {
       if (isFounder) return wait(`${place} is not there: ${answer.absent}`)
     } else if (isFounder) founders.push(answer)
-    else if (answer.stage.kind !== 'empty') return wait(`${place} is about to begin another cluster`)
+    else if ('beginning' in answer.stage) return wait(`${place} is about to begin another cluster`)
   }
   if (!plan.founders.includes(own.place)) return wait('the founders have not begun a cluster')
   const missing = plan.founders.find((place) => !founders.some((founder) => founder.place === place))
@@ -173,31 +247,34 @@ function isIn({ nonce }: Founder, beginning: Beginning, answer: Seen | undefined
 }
 
 interface Cluster {
+  readonly id: string
   readonly places: PlaceUrls[]
+  readonly reports: (TokenReport | undefined)[]
   hasLeader: boolean
+  isUsed: boolean
 }
 
-function clustersIn(seen: ReadonlyMap<PlaceUrls, Seen>): Map<string, Cluster> {
+function clustersIn(seen: ReadonlyMap<PlaceUrls, Seen>): Cluster[] {
   const clusters = new Map<string, Cluster>()
   for (const [place, answer] of seen) {
     if (!('stage' in answer) || answer.stage.kind !== 'led') continue
-    const { clusterId, hasLeader } = answer.stage
-    const cluster = clusters.get(clusterId) ?? { places: [], hasLeader: false }
-    clusters.set(clusterId, cluster)
+    const { clusterId: id, hasLeader, token, isUnused } = answer.stage
+    const cluster = clusters.get(id) ?? { id, places: [], reports: [], hasLeader: false, isUsed: false }
+    clusters.set(id, cluster)
     cluster.places.push(place)
+    cluster.reports.push(token)
     cluster.hasLeader ||= hasLeader
+    cluster.isUsed ||= isUnused !== true
   }
-  return clusters
+  return [...clusters.values()]
 }
 
 /** Members of a lost cluster may come back beside those of the living one, so only a leader counts. */
-function whichCluster(clusters: ReadonlyMap<string, Cluster>): Decision {
-  const living = [...clusters].filter(([, { hasLeader }]) => hasLeader)
+function whichCluster(clusters: readonly Cluster[]): Decision {
+  const living = clusters.filter(({ hasLeader }) => hasLeader)
   const [first] = living
-  if (living.length === 1 && first !== undefined) return { kind: 'join', clusterId: first[0], places: first[1].places }
-  const texts = [...(first === undefined ? clusters : living)].map(
-    ([id, { places }]) => `${id} at ${places.join(' and ')}`,
-  )
+  if (living.length === 1 && first !== undefined) return { kind: 'join', clusterId: first.id, places: first.places }
+  const texts = (first === undefined ? clusters : living).map(({ id, places }) => `${id} at ${places.join(' and ')}`)
   return wait(
     first === undefined
       ? `there is a cluster without a leader: ${texts.join(', ')}`

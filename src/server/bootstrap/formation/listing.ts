@@ -22,6 +22,8 @@ export interface Listing {
   /** Place of this member. */
   readonly own: PlaceUrls
   readonly places: readonly PlaceUrls[]
+  /** Member names by place. Only --initial-cluster has names that can be relied on. */
+  readonly names?: ReadonlyMap<PlaceUrls, string>
   /** The places that begin a cluster, as far as they are known; sorted. */
   readonly founders: readonly PlaceUrls[]
   /** Number of founders. */
@@ -69,7 +71,8 @@ export class PlaceLists {
     const expected = foundersExpected || places.length
     // SRV records have no order that all members know.
     const founders = discovery.srvDomain === '' ? places.slice(0, expected) : [...places]
-    return { own: placeOf(own ?? advertisePeerUrls), places, founders: founders.sort(), expected }
+    const names = new Map(discovery.srvDomain === '' ? [...cluster].map(([name, urls]) => [placeOf(urls), name]) : [])
+    return { own: placeOf(own ?? advertisePeerUrls), places, names, founders: founders.sort(), expected }
   }
 
   async #fromRegistry(): Promise<ListingOutcome> {

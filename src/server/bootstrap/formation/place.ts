@@ -1,5 +1,5 @@
-// The place of this member in a cluster, with --initial-cluster-state=auto: asks the others, carries out what
-// beginning.ts decides, and tells the others about this member.
+// The place of this member in a cluster, with --initial-cluster-state=auto or join: asks the others, carries out
+// what beginning.ts decides, and tells the others about this member.
 
 import { hexId } from '../../../base/index.js'
 import type { ServerConfig } from '../../../config/index.js'
@@ -7,7 +7,7 @@ import type { Journal } from '../../../env/index.js'
 import { type Respond, onlyGet, sendError, sendJson } from '../../../http/index.js'
 import type { FirstStart, Member, Started } from '../../../member/index.js'
 import type { ServerEnvironment } from '../../environment.js'
-import { type ExistingCluster, type FetchPage, clusterFrom } from '../existing-cluster.js'
+import { type ExistingCluster, type FetchPage, clusterWithId } from '../existing-cluster.js'
 import { type MembersFromDns, membersFromDnsInTime } from '../found-members.js'
 import { writeWhole } from '../../../storage/index.js'
 import { ask } from './ask.js'
@@ -24,10 +24,11 @@ import {
   decide,
   startOf,
 } from './beginning.js'
+import { BEGINNING_FILE, readBeginning } from './cluster-record.js'
+import type { KnownCluster } from './known-cluster.js'
 import { type Listing, PlaceLists, placeOf } from './listing.js'
-import { decodeBeginning, encodeAnswer, encodeBeginning } from './texts.js'
+import { encodeAnswer, encodeBeginning } from './texts.js'
 
-const RECORD = 'place.json'
 const FIND = 'find a place in a cluster'
 const CLUSTER_LIMIT_MS = 2_000
 /** Pause between two rounds of questions. A random part keeps members from moving in step. */
@@ -36,10 +37,13 @@ const PAUSE_RANDOM_MS = 200
 const DNS_PAUSE_MS = 1_000
 /** The same for a member that runs, until its cluster has a leader. */
 const WATCH_MS = 2_000
+/** A member that has not answered by then is named in the log. Requests time out earlier, lookups of names do not. */
+const LATE_MS = 5_000
 
 export interface PlaceParts {
   readonly fetch: FetchPage
   readonly journal: Journal
+  readonly known: KnownCluster
   /** Undefined: a new cluster begins empty. */
   readonly firstState: FirstState | undefined
   /** Called with each round of questions to others, whose answers may take any time. */
@@ -106,6 +110,7 @@ export class Place {
    * @throws Error with etcd's message if the flags contradict each other
    */
   async find(join: (existing: ExistingCluster) => Promise<boolean>): Promise<void> {
+    await this.#parts.known.recall()
     await this.forget()
     await this.#find(join).finally(() => this.#lists.close())
   }
@@ -132,6 +137,7 @@ export class Place {
         case 'join':
           if (await this.#join(decision, join)) return
           break
+        case 'remember':
         case 'wait':
       }
       await this.#pause()
@@ -140,10 +146,7 @@ export class Place {
 
   /** Reads what was begun by a member with a log. */
   async recall(): Promise<void> {
-    const { fs } = this.#env
-    const path = `${this.#config.memberDir}/${RECORD}`
-    const text = (await fs.exists(path)) ? Buffer.from(await fs.readFile(path)).toString() : ''
-    const beginning = decodeBeginning(text)
+    const beginning = await readBeginning(this.#env.fs, this.#config.memberDir)
     if (beginning === undefined) return
     this.#start = startOf(beginning, this.#config.name)
     this.#urls = beginning.founders.find(({ name }) => name === this.#config.name)?.place ?? this.#urls
@@ -155,14 +158,17 @@ export class Place {
    * leader. Then a majority must have begun it.
    * @throws BeginningLost
    */
-  async settle({ clusterId, recovered }: Started): Promise<void> {
+  async settle(started: Started): Promise<void> {
+    const { clusterId, recovered } = started
+    const { known } = this.#parts
+    await known.belong(started)
     const beginning = this.#recalled
     // The log of a restored cluster begins with a snapshot that includes the founders.
     const firstIndex = beginning === undefined || beginning.plan.from === '' ? 0 : beginning.founders.length
     const isLed = (recovered.snapshot?.index ?? 0) > firstIndex || recovered.entries.some(({ term }) => term > 1)
     if (beginning === undefined || isLed || clusterIdOf(beginning) !== hexId(clusterId)) {
       this.#stage = { kind: 'led', clusterId: hexId(clusterId), hasLeader: false }
-      return
+      return known.keep()
     }
     this.#stage = { kind: 'begun', beginning }
     this.#parts.onWaiting()
@@ -181,7 +187,7 @@ export class Place {
     const { fs } = this.#env
     const { memberDir } = this.#config
     this.#start = this.#recalled = this.#stage = undefined
-    await fs.remove(`${memberDir}/${RECORD}`)
+    await fs.remove(`${memberDir}/${BEGINNING_FILE}`)
     await fs.syncDirectory(memberDir)
   }
 
@@ -194,7 +200,9 @@ export class Place {
     while (this.#answer()?.stage.kind === 'begun' && !member.isClosing) {
       await new Promise<void>((resolve) => this.#env.clock.after(WATCH_MS, resolve))
       if (member.leader !== 0n || member.isClosing) continue
-      const decision = await this.#decide()
+      // Only the write of `cluster.json` can fail.
+      const decision = await this.#decide().catch((error: Error) => void onLost(error))
+      if (decision === undefined) return
       if (decision.kind === 'leave') return onLost(new BeginningLost(decision.why))
     }
   }
@@ -209,30 +217,69 @@ export class Place {
     if (stage === undefined) return undefined
     if (member !== undefined && (stage.kind === 'led' || member.applied.term > 1))
       stage = { kind: 'led', clusterId: hexId(member.clusterId), hasLeader: member.leader !== 0n }
-    return { name: this.#config.name, place: this.#urls, stage }
+    const { known } = this.#parts
+    const { name, initialClusterState } = this.#config
+    if (stage.kind === 'led') return { name, place: this.#urls, stage: { ...stage, token: known.tokenReport } }
+    return { name, place: this.#urls, stage, remembers: known.seenId, onlyJoins: initialClusterState === 'join' }
   }
 
+  /** Asks the others and decides. A cluster among their answers is remembered durably before the decision is made. */
   async #decide(): Promise<Decision> {
     const others = new Set<PlaceUrls>()
+    let names: Listing['names']
     // A log belongs to its founders, whatever the flags say.
     if (this.#stage?.kind !== 'begun') {
       const listing = await this.#lists.read()
       if ('unknown' in listing) return { kind: 'wait', why: listing.unknown }
       if (this.#beginning === undefined) await this.#plan(listing)
       for (const place of listing.places) others.add(place)
+      names = listing.names
     }
     for (const { place } of this.#beginning?.founders ?? []) others.add(place)
     others.delete(this.#urls)
-    const { fetch } = this.#parts
-    const answers = await Promise.all([...others].map(async (place) => [place, await ask(place, fetch)] as const))
-    return decide(this.#answer()!, new Map<PlaceUrls, Seen>(answers))
+    const seen = await this.#askAll(others, names)
+    const decision = decide(this.#answer()!, seen)
+    if (decision.kind !== 'remember') return decision
+    await this.#parts.known.see(decision.clusterId, decision.proven)
+    return decide(this.#answer()!, seen)
+  }
+
+  /** Waits for all answers, also where the lookup of a name is slow. Only the signal ends the wait earlier. */
+  async #askAll(places: ReadonlySet<PlaceUrls>, names: Listing['names']): Promise<Map<PlaceUrls, Seen>> {
+    const { fetch, journal } = this.#parts
+    const { clock, signal } = this.#env
+    const late = new Set(places)
+    const answers = [...places].map(async (place) => {
+      const seen = await ask(place, fetch, names?.get(place))
+      late.delete(place)
+      return [place, seen] as const
+    })
+    // A running member only watches, and reports no wait.
+    if (this.#member !== undefined) return new Map(await Promise.all(answers))
+    const timer = clock.after(LATE_MS, () => {
+      journal.waits(FIND, `no answer yet from ${[...late].join(' and ')}; the lookup of a name may be slow`)
+    })
+    let onAbort = (): void => undefined
+    try {
+      signal?.throwIfAborted()
+      await new Promise((resolve) => {
+        onAbort = () => resolve(undefined)
+        signal?.addEventListener('abort', onAbort)
+        void Promise.all(answers).then(resolve)
+      })
+      signal?.throwIfAborted()
+      return new Map(await Promise.all(answers))
+    } finally {
+      timer.cancel()
+      signal?.removeEventListener('abort', onAbort)
+    }
   }
 
   /** A member promises only one plan under a nonce. */
   async #plan({ own, founders, expected }: Listing): Promise<void> {
     this.#urls = own
     const from = (await this.#parts.firstState?.look()) ?? ''
-    const plan: Plan = { token: this.#config.initialClusterToken, founders, expected, from }
+    const plan: Plan = { token: this.#parts.known.token, founders, expected, from }
     const before = this.#stage?.kind === 'empty' ? this.#stage : undefined
     const isSame = JSON.stringify(before?.plan) === JSON.stringify(plan)
     if (!isSame) this.#stage = { kind: 'empty', plan, nonce: this.#nonce() }
@@ -245,7 +292,7 @@ export class Place {
 
   async #begin(beginning: Beginning): Promise<void> {
     const { memberDir } = this.#config
-    await writeWhole(this.#env.fs, memberDir, RECORD, encodeBeginning(beginning))
+    await writeWhole(this.#env.fs, memberDir, BEGINNING_FILE, encodeBeginning(beginning))
     this.#start = startOf(beginning, this.#config.name)
     this.#recalled = beginning
     this.#parts.journal.did('beginning a cluster', {
@@ -258,18 +305,16 @@ export class Place {
     { clusterId, places }: Decision & { kind: 'join' },
     join: (existing: ExistingCluster) => Promise<boolean>,
   ): Promise<boolean> {
-    const { journal, fetch } = this.#parts
+    const { journal, fetch, known } = this.#parts
     const urls = places.flatMap((place) => place.split(','))
-    const existing = await clusterFrom(urls, CLUSTER_LIMIT_MS, fetch, undefined).catch((error: unknown) =>
-      String(error),
-    )
-    if (typeof existing === 'string' || hexId(existing.clusterId) !== clusterId) {
+    const existing = await clusterWithId(clusterId, urls, CLUSTER_LIMIT_MS, fetch)
+    if (existing === undefined) {
       journal.waits(FIND, `the members of cluster ${clusterId} do not tell who they are`)
       return false
     }
     await this.forget()
     journal.did('joining a cluster', { 'cluster-id': clusterId })
-    return join(existing)
+    return join({ ...existing, token: known.token })
   }
 
   #pause(): Promise<void> {

@@ -1,6 +1,16 @@
-// JSON of the page `/quorate/place` and of `member/place.json`.
+// JSON of the endpoints `/quorate/place` and `/quorate/cluster`, and of `member/place.json` and `member/cluster.json`.
 
 import type { Answer, Beginning, Founder, Plan, Stage } from './beginning.js'
+import type { TokenReport } from './tokens.js'
+
+/** A member's knowledge of its cluster beyond the replicated state. Ids are hex texts. */
+export interface ClusterRecord extends TokenReport {
+  readonly clusterId: string
+  /** True if the member had the cluster's data when it wrote this; false if it had only seen the cluster, or waited. */
+  readonly hasData: boolean
+  /** For each removed member, oldest first: true if the cluster removed it by itself, false if an operator did. */
+  readonly removals: ReadonlyMap<string, boolean>
+}
 
 export const encodeAnswer = (answer: Answer): string => JSON.stringify(answer)
 
@@ -10,7 +20,39 @@ export function decodeAnswer(text: string): Answer | undefined {
   const stage = stageOf(value?.['stage'])
   const [name, place] = [value?.['name'], value?.['place']]
   if (stage === undefined || !isText(name) || !isText(place)) return undefined
-  return { name, place, stage }
+  const remembers = value?.['remembers']
+  return {
+    name,
+    place,
+    stage,
+    ...(isText(remembers) && { remembers }),
+    ...(value?.['onlyJoins'] === true && { onlyJoins: true }),
+  }
+}
+
+export const encodeClusterRecord = ({ clusterId, flag, proven, hasData, removals }: ClusterRecord): string =>
+  JSON.stringify({ clusterId, flag, proven, hasData, removals: [...removals] })
+
+export function decodeClusterRecord(text: string): ClusterRecord | undefined {
+  const value = objectOf(text)
+  const token = tokenOf(value)
+  const [clusterId, hasData] = [value?.['clusterId'], value?.['hasData']]
+  const removals = listOf(value?.['removals'], removalOf)
+  if (token === undefined || removals === undefined || !isText(clusterId) || typeof hasData !== 'boolean')
+    return undefined
+  return { ...token, clusterId, hasData, removals: new Map(removals) }
+}
+
+function removalOf(value: unknown): [string, boolean] | undefined {
+  const [id, isAutomatic] = Array.isArray(value) ? (value as unknown[]) : []
+  return isText(id) && /^[0-9a-f]{1,16}$/.test(id) && typeof isAutomatic === 'boolean' ? [id, isAutomatic] : undefined
+}
+
+function tokenOf(value: unknown): TokenReport | undefined {
+  if (!isObject(value)) return undefined
+  const { flag, proven } = value
+  if (!isText(flag)) return undefined
+  return isText(proven) ? { flag, proven } : { flag }
 }
 
 export const encodeBeginning = (beginning: Beginning): string => JSON.stringify(beginning, undefined, 2)
@@ -24,7 +66,8 @@ function stageOf(value: unknown): Stage | undefined {
   if (kind === 'empty') return plan === undefined || !isText(nonce) ? undefined : { kind, plan, nonce }
   if (kind === 'agreed' || kind === 'begun') return beginning === undefined ? undefined : { kind, beginning }
   if (kind !== 'led' || !isText(clusterId) || typeof hasLeader !== 'boolean') return undefined
-  return { kind, clusterId, hasLeader }
+  const token = tokenOf(value['token'])
+  return { kind, clusterId, hasLeader, ...(token !== undefined && { token }) }
 }
 
 function beginningOf(value: unknown): Beginning | undefined {

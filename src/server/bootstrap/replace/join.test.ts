@@ -28,13 +28,16 @@ const CONFIG = {
   name: 'm3',
   advertisePeerUrls: urls(urlOf(3n)),
   initialCluster: new Map(),
+  initialClusterToken: 'prod',
   requestTimeoutMs: 1000,
 } as unknown as ServerConfig
 
 type Answer = 'ok' | Status | PeerUnavailable
 
 const refusedWith = (code: number): PeerUnavailable =>
-  new PeerUnavailable('refused', { cause: Object.assign(new Error(), { code }) })
+  new PeerUnavailable('the member has been permanently removed from the cluster', {
+    cause: Object.assign(new Error(), { code }),
+  })
 const silent = new PeerUnavailable('no answer in time')
 
 /** `answers` by member, in order; the last one is repeated. `members`: those that the cluster lists later on. */
@@ -43,7 +46,14 @@ const setup = (answers: Record<string, Answer[]>, members: readonly MemberRecord
   const asked: { readonly by: bigint; readonly to: bigint; readonly durable: bigint | undefined }[] = []
   const waits: (string | undefined)[] = []
   const ask: AskPeer = async (as, { id }, _method, request) => {
-    t.match(request, { id: as.memberId, name: 'm3', peerUrls: [urlOf(3n)], isRunning: false })
+    t.match(request, {
+      id: as.memberId,
+      name: 'm3',
+      peerUrls: [urlOf(3n)],
+      isRunning: false,
+      token: 'prod',
+      hasToken: true,
+    })
     asked.push({ by: as.memberId, to: id, durable: records.at(-1)?.newId })
     const left = answers[String(id)] ?? [silent]
     const answer = left.length > 1 ? left.shift()! : left[0]!

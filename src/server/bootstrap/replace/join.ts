@@ -6,7 +6,8 @@ import { type ServerConfig, urlTexts } from '../../../config/index.js'
 import { Code, type Journal, type PeerEndpoint, PeerUnavailable, type Random } from '../../../env/index.js'
 import { readQueryStatus } from '../../../member/index.js'
 import { computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
-import { type ExistingCluster, clusterFrom } from '../existing-cluster.js'
+import { isRemovalReport } from '../../../transport/index.js'
+import { type ExistingCluster, clusterWithId } from '../existing-cluster.js'
 import type { RebuildRecord } from './record.js'
 import { type AskPeer, MEMBERS_LIMIT_MS, type ReplaceParts, urlsBeside } from './replace.js'
 
@@ -18,7 +19,13 @@ const TASK = 'join the cluster'
 
 type JoinConfig = Pick<
   ServerConfig,
-  'name' | 'advertisePeerUrls' | 'initialCluster' | 'requestTimeoutMs' | 'readReplica' | 'maxLearners'
+  | 'name'
+  | 'advertisePeerUrls'
+  | 'initialCluster'
+  | 'initialClusterToken'
+  | 'requestTimeoutMs'
+  | 'readReplica'
+  | 'maxLearners'
 >
 
 export interface JoinParts extends ReplaceParts {
@@ -42,10 +49,11 @@ export async function joinCluster(
   const { clock, journal, write, signal } = parts
   let record = isOfSameJoin(last, existing, config) ? last : await newRecord(existing, config, parts)
   let others = othersIn(existing, config)
+  const { token = config.initialClusterToken } = existing
   let heardMs = clock.monotonicMs()
   for (;;) {
     signal?.throwIfAborted()
-    const answer = await askForPlace(record, others, config, parts.ask)
+    const answer = await askForPlace(record, token, others, config, parts.ask)
     if (answer.kind === 'joined') {
       await write({ ...record, stage: 'joining', others: othersIn(answer, config) })
       journal.waits(TASK, undefined)
@@ -64,8 +72,8 @@ export async function joinCluster(
     // Members may have come, gone or moved meanwhile.
     const known = others.flatMap((peer) => peer.urls)
     const urls = urlsBeside(known, config)
-    const now = await clusterFrom(urls, MEMBERS_LIMIT_MS, parts.fetch, undefined).catch(() => undefined)
-    if (now?.clusterId === record.clusterId) others = othersIn(now, config)
+    const now = await clusterWithId(hexId(record.clusterId), urls, MEMBERS_LIMIT_MS, parts.fetch)
+    if (now !== undefined) others = othersIn(now, config)
   }
 }
 
@@ -127,6 +135,7 @@ type JoinAnswer =
 /** Asks all members at once: only the leader decides, and a repeated request changes nothing. */
 async function askForPlace(
   { newId, clusterId, peerUrls, isVoter }: RebuildRecord,
+  token: string,
   others: readonly PeerEndpoint[],
   { name, requestTimeoutMs, maxLearners }: JoinConfig,
   ask: AskPeer,
@@ -134,6 +143,8 @@ async function askForPlace(
   const request = new quoratepeer.JoinMemberRequest()
   request.id = newId
   request.name = name
+  request.hasToken = true
+  request.token = token
   request.peerUrls = [...peerUrls]
   request.replicaLearnersMax = isVoter ? 0 : maxLearners
   const followers: MemberId[] = []
@@ -148,10 +159,9 @@ async function askForPlace(
       if (outcome === errors.memberNotFound) return { kind: 'removed' }
       if (outcome !== 'again') return { kind: 'refused', why: outcome.message }
     } catch (error) {
-      const code = error instanceof PeerUnavailable && error.code
       // Members refuse every query under a removed id.
-      if (code === Code.permissionDenied) return { kind: 'removed' }
-      if (code === Code.unimplemented) tooOld.push(peer.id)
+      if (isRemovalReport(error)) return { kind: 'removed' }
+      if (error instanceof PeerUnavailable && error.code === Code.unimplemented) tooOld.push(peer.id)
       throw error
     }
     followers.push(peer.id)

@@ -3,8 +3,9 @@ import type { ClusterId, MemberId } from '../../../base/index.js'
 import { type Clock, Code, PeerUnavailable } from '../../../env/index.js'
 import { queryStatus } from '../../../member/index.js'
 import { encodeMemberJson, errors, quoratepeer } from '../../../proto/index.js'
+import type { FetchPage } from '../existing-cluster.js'
 import { decodeRecord, encodeRecord } from './record.js'
-import { type AskPeer, NotReplaced, isRemoved, recordOf, replaceMember } from './replace.js'
+import { type AskPeer, NotReplaced, isRemoved, isReplaced, recordOf, replaceMember } from './replace.js'
 
 const MEMBERS = [1n, 2n, 3n].map((id) => ({ id: id as MemberId, peerUrls: [`http://m${id}:2380`], isLearner: false }))
 const RECORD = recordOf('damaged', 3n as MemberId, 9n as ClusterId, MEMBERS, 1_000)
@@ -42,6 +43,8 @@ const ask = (answers: Record<string, Answer[]>): Promise<void> => {
 const tooOld = new PeerUnavailable('unknown method', {
   cause: Object.assign(new Error(), { code: Code.unimplemented }),
 })
+const denied = (message: string): PeerUnavailable =>
+  new PeerUnavailable(message, { cause: Object.assign(new Error(), { code: Code.permissionDenied }) })
 const silent = new PeerUnavailable('no answer in time')
 
 t.test('asks all members until the leader has answered', async (t) => {
@@ -60,7 +63,7 @@ t.test('gives up with the reason', async (t) => {
 })
 
 t.test('a member asks whether it was removed until somebody has time to answer', async (t) => {
-  const removed = new PeerUnavailable('removed', { cause: Object.assign(new Error(), { code: Code.permissionDenied }) })
+  const removed = denied('the member has been permanently removed from the cluster')
   const refused = Object.assign(new Error(), { code: 'ECONNREFUSED' })
   /** `pages` and `answers` in order; the last one is repeated. */
   const ask = async (pages: (Error | undefined)[], answers: (Error | undefined)[]): Promise<boolean> => {
@@ -87,6 +90,30 @@ t.test('a member asks whether it was removed until somebody has time to answer',
   t.equal(await ask([undefined], [tooOld]), false)
   t.equal(await ask([refused, undefined], [removed]), false, 'nobody is there')
   t.equal(await ask([undefined], [silent]), false, 'it starts after a while')
+  t.equal(await ask([undefined], [denied('Received HTTP status code 403')]), false, 'a proxy refuses')
+})
+
+t.test('another cluster at the address of a member neither reports nor hides a removal', async (t) => {
+  /** Another cluster answers at m1; the own one at m2, with these members, or nobody. */
+  const fetchOf =
+    (own: readonly (typeof MEMBERS)[number][] | undefined): FetchPage =>
+    async (url) => {
+      const [id, members] = url === 'http://m1:2380' ? ['bad', MEMBERS.slice(0, 1)] : ['9', own]
+      if (members === undefined) throw Object.assign(new Error(), { code: 'ECONNREFUSED' })
+      const body = members.map((member) => encodeMemberJson({ ...member, name: '', clientUrls: [] })).join()
+      return { status: 200, headers: { 'x-etcd-cluster-id': id }, body: `[${body}]` }
+    }
+  t.equal(await isReplaced(RECORD, fetchOf(undefined)), false)
+  t.equal(await isReplaced(RECORD, fetchOf(MEMBERS)), false)
+  t.equal(await isReplaced(RECORD, fetchOf(MEMBERS.slice(0, 2))), true)
+  const own = { id: RECORD.oldId, clusterId: RECORD.clusterId, urls: ['http://m1:2380', 'http://m2:2380'] }
+  const config = { advertisePeerUrls: [], initialCluster: new Map() }
+  const parts = {
+    clock: clockOf() as Clock,
+    ask: () => Promise.reject(denied('the member has been permanently removed from the cluster')),
+  }
+  t.equal(await isRemoved(own, config, { ...parts, fetch: fetchOf(MEMBERS.slice(0, 2)) }), true)
+  t.equal(await isRemoved(own, config, { ...parts, fetch: fetchOf(undefined) }), false)
 })
 
 t.test('reads records as they were written and rejects everything else', async (t) => {

@@ -14,7 +14,9 @@ import {
 import { quorumOf, readQueryStatus } from '../../../member/index.js'
 import { computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
 import { surveyLog } from '../../../storage/index.js'
-import { type FetchPage, clusterFrom } from '../existing-cluster.js'
+import { isRemovalReport } from '../../../transport/index.js'
+import { type FetchPage, clusterFrom, clusterWithId } from '../existing-cluster.js'
+import { recordedClusterId } from '../formation/cluster-record.js'
 import type { RebuildReason, RebuildRecord } from './record.js'
 
 /** Timeout of asking one address for the members. */
@@ -61,10 +63,13 @@ export async function planReplacement(
   const { identity, peerUrls } = await surveyLog(fs, config.walDir, config.snapDir)
   const own = urlTexts(config.advertisePeerUrls)
   const urls = urlsBeside(peerUrls, config)
-  const { clusterId, members } = await clusterFrom(urls, MEMBERS_LIMIT_MS, fetch, undefined).catch((cause: unknown) => {
-    throw new NotReplaced('no other member answers', { cause })
-  })
-  if (identity !== undefined && identity.clusterId !== clusterId) throw new NotReplaced('another cluster answers')
+  // The id is unknown only if the log has lost its first record, and an earlier release ran the member last.
+  const id = identity === undefined ? await recordedClusterId(fs, config.memberDir) : hexId(identity.clusterId)
+  const cluster = await (id === undefined
+    ? clusterFrom(urls, MEMBERS_LIMIT_MS, fetch, undefined).catch(() => undefined)
+    : clusterWithId(id, urls, MEMBERS_LIMIT_MS, fetch))
+  if (cluster === undefined) throw new NotReplaced('no other member answers')
+  const { clusterId, members } = cluster
   const old = members.find(({ id, peerUrls }) =>
     identity === undefined ? peerUrls.some((url) => own.includes(url)) : id === identity.memberId,
   )
@@ -135,9 +140,8 @@ async function askIfRemoved(
       throw error
     })
   const others = urlsBeside(urls, config)
-  const cluster = await clusterFrom(others, MEMBERS_LIMIT_MS, fetchOrNote, undefined).catch(() => undefined)
-  if (cluster === undefined && isSlow) return undefined
-  if (cluster?.clusterId !== clusterId) return false
+  const cluster = await clusterWithId(hexId(clusterId), others, MEMBERS_LIMIT_MS, fetchOrNote)
+  if (cluster === undefined) return isSlow ? undefined : false
   const asked = cluster.members.filter((peer) => peer.id !== id)
   const answers = await Promise.all(
     asked.map(async (peer) => {
@@ -148,7 +152,7 @@ async function askIfRemoved(
         return false
       } catch (error) {
         if (!(error instanceof PeerUnavailable)) throw error
-        if (error.code === Code.permissionDenied) return true
+        if (isRemovalReport(error)) return true
         // Members of etcd do not know the question.
         return error.code === Code.unimplemented ? false : undefined
       }
@@ -169,9 +173,9 @@ export function urlsBeside(
 }
 
 /** Whether the other members report that the old member was removed. False if none answers. */
-export async function isReplaced({ oldId, others }: RebuildRecord, fetch: FetchPage): Promise<boolean> {
+export async function isReplaced({ oldId, clusterId, others }: RebuildRecord, fetch: FetchPage): Promise<boolean> {
   const urls = others.flatMap((peer) => peer.urls)
-  const cluster = await clusterFrom(urls, MEMBERS_LIMIT_MS, fetch, undefined).catch(() => undefined)
+  const cluster = await clusterWithId(hexId(clusterId), urls, MEMBERS_LIMIT_MS, fetch)
   return cluster !== undefined && cluster.members.every(({ id }) => id !== oldId)
 }
 

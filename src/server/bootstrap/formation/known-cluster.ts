@@ -1,0 +1,255 @@
+// Facts about a member's cluster that are not in the replicated state: that the cluster exists, its token, and who
+// removed its former members. The member keeps them in `member/cluster.json`, serves them as `/quorate/cluster`, and
+// fills gaps from the other members. No fact ever changes, so merging two records is a union.
+//
+//   without data   recall, then see for a cluster that it finds
+//   with a log     belong; keep once the cluster has had a leader; follow while the member runs
+
+import { type MemberId, hexId } from '../../../base/index.js'
+import { type ServerConfig, urlTexts } from '../../../config/index.js'
+import type { Timer } from '../../../env/index.js'
+import { type Respond, onlyGet, sendError, sendJson } from '../../../http/index.js'
+import type { ClusterFacts, Member, Started } from '../../../member/index.js'
+import { computeClusterId, computeMemberId } from '../../../proto/index.js'
+import type { ServerEnvironment } from '../../environment.js'
+import type { FetchPage } from '../existing-cluster.js'
+import { CLUSTER_PAGE, askForRecord } from './ask.js'
+import { bootstrapToken, readClusterRecord, readSeenCluster, writeClusterRecord } from './cluster-record.js'
+import { type ClusterRecord, encodeClusterRecord } from './texts.js'
+import { type TokenReport, otherToken, tokenMismatch } from './tokens.js'
+
+/** Pause between two requests to the other members while a fact is missing. */
+const LEARN_EVERY_MS = 60_000
+/** Time for which a removed member asks who removed it. */
+const CAUSE_LIMIT_MS = 10_000
+const CAUSE_PAUSE_MS = 250
+/** Number of removals that are remembered; the oldest go first. */
+export const REMOVALS_MAX = 1024
+
+type Environment = Pick<ServerEnvironment, 'clock' | 'fs' | 'logger' | 'peers' | 'storage'>
+type Identity = Pick<Started, 'memberId' | 'clusterId'>
+type RunningMember = Pick<Member, 'id'> & {
+  readonly parts: { readonly membership: Pick<Member['parts']['membership'], 'members' | 'removedIds'> }
+}
+
+/** Tells whether the member finds its cluster by itself: `--initial-cluster-state` is `auto` or `join`. */
+export const findsItsCluster = ({ initialClusterState: state }: Pick<ServerConfig, 'initialClusterState'>): boolean =>
+  state === 'auto' || state === 'join'
+
+export class KnownCluster implements ClusterFacts {
+  readonly #config: ServerConfig
+  readonly #env: Environment
+  readonly #fetch: FetchPage
+  /** Cluster that this member has seen while it had no data. */
+  #seen: ClusterRecord | undefined
+  /** Cluster of this member's log. */
+  #own: ClusterRecord | undefined
+  /** True when the file holds `#own`, or has to. */
+  #isKept = false
+  /** Text of the file, if it is known. */
+  #written: string | undefined
+  #writes: Promise<void> = Promise.resolve()
+  /** Number of removed ids when all other members last answered. */
+  #removedAsked = 0
+  #timer: Timer | undefined
+  #isClosed = false
+
+  constructor(config: ServerConfig, env: Environment, fetch: FetchPage) {
+    this.#config = config
+    this.#env = env
+    this.#fetch = fetch
+  }
+
+  /** Id of the cluster that keeps this member from bootstrapping. */
+  get seenId(): string | undefined {
+    return this.#seen?.clusterId
+  }
+
+  /** Token with which this member looks for a cluster. It rejoins its own even if its flag never had that token. */
+  get token(): string {
+    return this.#seen?.proven ?? this.#config.initialClusterToken
+  }
+
+  get tokenReport(): TokenReport {
+    return { flag: this.#config.initialClusterToken, proven: this.#own?.proven }
+  }
+
+  /** Path and handler for the peer port. */
+  readonly page: readonly [string, Respond] = [
+    CLUSTER_PAGE,
+    onlyGet((_request, response) => {
+      if (this.#own === undefined) sendError(response, 503, 'the member is starting')
+      else sendJson(response, encodeClusterRecord(this.#own))
+    }),
+  ]
+
+  /** Reads what a member without data has seen. */
+  async recall(): Promise<void> {
+    const { memberDir, initialClusterToken } = this.#config
+    this.#own = this.#written = undefined
+    this.#isKept = false
+    this.#seen = await readSeenCluster(this.#env.fs, memberDir, initialClusterToken)
+    // From now on another token in the flags is the operator's decision to start anew.
+    if (this.#seen?.hasData === true) await this.see(this.#seen.clusterId, this.#seen.proven)
+  }
+
+  /** Remembers a cluster durably. @throws the error of the disk: the member must not go on without this memory */
+  async see(clusterId: string, proven: string | undefined): Promise<void> {
+    const record = { clusterId, flag: this.#config.initialClusterToken, proven, hasData: false, removals: new Map() }
+    if (!this.#isKept) await this.#write(record)
+    this.#seen = record
+  }
+
+  /** Takes the cluster of the member's log as its own. Call it before the member is created. Idempotent; only reads. */
+  async belong(identity: Identity): Promise<void> {
+    const clusterId = hexId(identity.clusterId)
+    if (this.#own?.clusterId === clusterId) return
+    const { fs, storage } = this.#env
+    const { memberDir, initialClusterToken: flag } = this.#config
+    const found = storage === undefined ? await readClusterRecord(fs, memberDir) : undefined
+    const stored = found?.clusterId === clusterId ? found : undefined
+    const proven =
+      stored?.proven ??
+      (storage === undefined ? await bootstrapToken(fs, memberDir, clusterId) : undefined) ??
+      (isDerivedFromFlags(identity, this.#config) ? flag : undefined)
+    this.#written = found === undefined ? undefined : encodeClusterRecord(found)
+    this.#own = { clusterId, flag, proven, hasData: true, removals: stored?.removals ?? new Map() }
+    this.#warnOfFlag()
+  }
+
+  /** Makes the member's own cluster durable. Never rejects: a member with data also starts on a full disk. */
+  async keep(): Promise<void> {
+    if (this.#own === undefined) return
+    this.#isKept = true
+    await this.#write(this.#own).catch((error: unknown) => {
+      this.#env.logger.warn('failed to save the record of the cluster', { error })
+    })
+  }
+
+  /** Keeps the cluster of a member that has caught up, and asks the others for missing facts until `close`. */
+  async follow(member: RunningMember): Promise<void> {
+    await this.keep()
+    // Members of one process have no peer ports.
+    if (this.#isClosed || this.#env.peers !== undefined) return
+    this.#timer = this.#env.clock.every(LEARN_EVERY_MS, () => void this.#fillGaps(member))
+    void this.#fillGaps(member)
+  }
+
+  async whyNotToken(token: string, others: readonly (readonly string[])[]): Promise<string | undefined> {
+    const answers = this.#own?.proven === undefined ? await Promise.all(others.map((urls) => this.#learn(urls))) : []
+    const reports = answers.flatMap((answer) => (answer === 'silent' ? [] : [answer]))
+    const other = otherToken(token, [this.tokenReport, ...reports])
+    return other === undefined ? undefined : `the cluster ${tokenMismatch(other, token)}`
+  }
+
+  noteRemoval(id: MemberId, isAutomatic: boolean): void {
+    this.#merge(undefined, new Map([[hexId(id), isAutomatic]]))
+  }
+
+  /**
+   * Tells whether an operator or `quorate leave` removed this member. One member that knows is enough. If none does,
+   * the answer is false, unless there are etcd members or releases that record no cause.
+   */
+  async isRemovedByOperator(member: RunningMember): Promise<boolean> {
+    const { clock } = this.#env
+    const isAutomatic = (): boolean | undefined => this.#own?.removals.get(hexId(member.id))
+    const listed = [...this.#config.initialCluster.values()].map(urlTexts)
+    const places = new Map([...othersOf(member), ...listed].map((urls) => [urls.join(), urls]))
+    const deadlineMs = clock.monotonicMs() + CAUSE_LIMIT_MS
+    while (isAutomatic() === undefined) {
+      const asked = [...places.values()].map((urls) => this.#learn(urls))
+      // Members that are down must not delay an answer that another one has.
+      await new Promise((resolve) => {
+        for (const answer of asked) void answer.then(() => isAutomatic() !== undefined && resolve(undefined))
+        void Promise.all(asked).then(resolve)
+      })
+      if (isAutomatic() !== undefined) break
+      const ofMembers = await Promise.all(asked.slice(0, othersOf(member).length))
+      const hasOlder = ofMembers.includes(undefined)
+      const isFinal = ofMembers.every((answer) => answer === undefined)
+      if (isFinal || this.#isClosed || clock.monotonicMs() >= deadlineMs) return hasOlder
+      await new Promise<void>((resolve) => clock.after(CAUSE_PAUSE_MS, resolve))
+    }
+    return isAutomatic() === false
+  }
+
+  /** Resolves when nothing more is written. Idempotent. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    this.#timer?.cancel()
+    await this.#writes
+  }
+
+  /** A member misses the removals that a snapshot covered, and has no proof of the token unless it was an initial one. */
+  async #fillGaps(member: RunningMember): Promise<void> {
+    const removed = member.parts.membership.removedIds()
+    const hasGap = removed.length !== this.#removedAsked && removed.some((id) => !this.#own?.removals.has(hexId(id)))
+    if (!hasGap && this.#own?.proven !== undefined) return
+    const answers = await Promise.all(othersOf(member).map((urls) => this.#learn(urls)))
+    if (!answers.includes('silent')) this.#removedAsked = removed.length
+  }
+
+  /** Merges the record of another member, and returns it; undefined for a member that serves none. Never rejects. */
+  async #learn(urls: readonly string[]): Promise<ClusterRecord | undefined | 'silent'> {
+    for (const url of urls) {
+      const record = await askForRecord(url, this.#fetch).catch(() => 'silent' as const)
+      if (record === undefined) return undefined
+      // Another cluster may have taken over the address.
+      if (record === 'silent' || record.clusterId !== this.#own?.clusterId) continue
+      this.#merge(record.proven, record.removals)
+      return record
+    }
+    return 'silent'
+  }
+
+  #merge(proven: string | undefined, removals: ClusterRecord['removals']): void {
+    const own = this.#own
+    if (own === undefined) return
+    const added = [...removals].filter(([id]) => !own.removals.has(id))
+    const isProofNew = own.proven === undefined && proven !== undefined
+    if (added.length === 0 && !isProofNew) return
+    const all = new Map([...own.removals, ...added].slice(-REMOVALS_MAX))
+    this.#own = { ...own, proven: own.proven ?? proven, removals: all }
+    if (isProofNew) this.#warnOfFlag()
+    void this.keep()
+  }
+
+  #warnOfFlag(): void {
+    const { flag, proven = flag } = this.tokenReport
+    if (proven === flag || !findsItsCluster(this.#config)) return
+    this.#env.logger.warn(
+      "--initial-cluster-token is not the cluster's; this member cannot rejoin if it loses its disk",
+      {
+        'initial-cluster-token': flag,
+        'cluster-token': proven,
+      },
+    )
+  }
+
+  /** Writes one record at a time. A record that a newer one has replaced meanwhile is skipped. */
+  #write(record: ClusterRecord): Promise<void> {
+    if (this.#isClosed || this.#env.storage !== undefined) return Promise.resolve()
+    const written = this.#writes.then(async () => {
+      const newest = this.#isKept ? (this.#own ?? record) : record
+      const text = encodeClusterRecord(newest)
+      if (text === this.#written) return
+      await writeClusterRecord(this.#env.fs, this.#config.memberDir, newest)
+      this.#written = text
+    })
+    this.#writes = written.catch(() => undefined)
+    return written
+  }
+}
+
+/** Peer URLs of each other member. */
+const othersOf = ({ id, parts }: RunningMember): (readonly string[])[] =>
+  parts.membership.members().flatMap((member) => (member.id === id ? [] : [member.peerUrls]))
+
+/** The state `new` and a restore derive the ids from the token, as etcd does. Equal ids therefore prove the flag. */
+function isDerivedFromFlags({ memberId, clusterId }: Identity, config: ServerConfig): boolean {
+  const { advertisePeerUrls, initialCluster, initialClusterToken: token } = config
+  if (computeMemberId(urlTexts(advertisePeerUrls), token) === memberId) return true
+  return (
+    computeClusterId([...initialCluster.values()].map((urls) => computeMemberId(urlTexts(urls), token))) === clusterId
+  )
+}
