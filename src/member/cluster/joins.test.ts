@@ -33,6 +33,7 @@ const setup = (
   const { membership } = leader
   const joins = new Joins({
     ...leader.parts,
+    clusterFacts: { whyNotToken: async (token) => (token === 'prod' ? undefined : 'another token') },
     absences: { lengthMs: (id) => (leader.silent.has(id) ? awayMs : 0) },
     changes: {
       promoteHere: async (id) => {
@@ -162,4 +163,11 @@ t.test('read replicas leave a place for voters, take none of theirs, and agree o
   t.match(await ask(requestOf(16n, 6n, replica)), 'the last place is kept')
   t.equal(await ask(requestOf(14n, 4n, replica)), 'ok', 'one that lost its disk has its place again')
   t.equal(await ask(requestOf(17n, 7n)), 'ok', 'a voter still joins')
+})
+
+t.test('a member with another token neither joins nor takes a place', async (t) => {
+  const { ask } = setup([record(1n), record(2n), record(3n)], { silent: [3n] })
+  t.equal(await ask(requestOf(7n, 3n, { hasToken: true, token: 'staging' })), 'another token')
+  t.equal(await ask(requestOf(3n, 3n)), 'ok', 'the old member is still there; an earlier release sends no token')
+  t.equal(await ask(requestOf(7n, 3n, { hasToken: true, token: 'prod' })), 'ok')
 })

@@ -229,7 +229,13 @@ function whenBegun(own: Answer, beginning: Beginning, seen: ReadonlyMap<PlaceUrl
       const found = founder.place === own.place ? 'begun' : isIn(founder, beginning, seen.get(founder.place))
       return found === part ? [founder.place] : []
     })
-  if (placesWith('begun').length >= quorum) return { kind: 'begin', beginning }
+  if (placesWith('begun').length >= quorum) {
+    // Another cluster has shown up since the agreement. This one goes on only if it has had a leader.
+    const id = clusterIdOf(beginning)
+    const isLed = clustersIn(seen).some((cluster) => cluster.id === id)
+    const why = isLed || own.remembers === id ? undefined : whyNoBootstrap({ remembers: own.remembers })
+    return why === undefined ? { kind: 'begin', beginning } : wait(why)
+  }
   const never = placesWith('never')
   if (founders.length - never.length >= quorum) return wait('too few founders have begun the cluster')
   return { kind: 'leave', why: `${never.join(' and ')} started anew before there was a leader` }

@@ -14,7 +14,7 @@ import { computeClusterId, computeMemberId } from '../../../proto/index.js'
 import type { ServerEnvironment } from '../../environment.js'
 import type { FetchPage } from '../existing-cluster.js'
 import { CLUSTER_PAGE, askForRecord } from './ask.js'
-import { bootstrapToken, readClusterRecord, readSeenCluster, writeClusterRecord } from './cluster-record.js'
+import { bootstrapToken, isBinding, readClusterRecord, readSeenCluster, writeClusterRecord } from './cluster-record.js'
 import { type ClusterRecord, encodeClusterRecord } from './texts.js'
 import { type TokenReport, otherToken, tokenMismatch } from './tokens.js'
 
@@ -40,7 +40,7 @@ export class KnownCluster implements ClusterFacts {
   readonly #config: ServerConfig
   readonly #env: Environment
   readonly #fetch: FetchPage
-  /** Cluster that this member has seen while it had no data. */
+  /** Cluster that keeps this member from bootstrapping. */
   #seen: ClusterRecord | undefined
   /** Cluster of this member's log. */
   #own: ClusterRecord | undefined
@@ -113,6 +113,7 @@ export class KnownCluster implements ClusterFacts {
       (storage === undefined ? await bootstrapToken(fs, memberDir, clusterId) : undefined) ??
       (isDerivedFromFlags(identity, this.#config) ? flag : undefined)
     this.#written = found === undefined ? undefined : encodeClusterRecord(found)
+    if (found !== undefined && isBinding(found, flag)) this.#seen = found
     this.#own = { clusterId, flag, proven, hasData: true, removals: stored?.removals ?? new Map() }
     this.#warnOfFlag()
   }

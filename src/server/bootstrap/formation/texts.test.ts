@@ -1,0 +1,28 @@
+import t from 'tap'
+import { seededRandom, seedsToRun } from '../../../base/testing.js'
+import type { Answer } from './beginning.js'
+import { type ClusterRecord, decodeAnswer, decodeClusterRecord, encodeAnswer, encodeClusterRecord } from './texts.js'
+
+t.test('records and answers are read as written, and changed ones never throw', async (t) => {
+  for (const seed of seedsToRun(100)) {
+    const random = seededRandom(seed)
+    const text = (): string => random.bytes(random.below(8)).toString('latin1')
+    const id = (): string => random.uint64().toString(16)
+    const token = { flag: text(), ...(random.chance(50) && { proven: text() }) }
+    const removals = new Map(Array.from({ length: random.below(4) }, () => [id(), random.chance(50)]))
+    const record: ClusterRecord = { ...token, clusterId: id(), hasData: random.chance(50), removals }
+    const plan = { token: text(), founders: [text()], expected: 1, from: '' }
+    const answer: Answer = random.chance(50)
+      ? { name: text(), place: text(), stage: { kind: 'led', clusterId: id(), hasLeader: true, token } }
+      : { name: text(), place: text(), stage: { kind: 'empty', plan, nonce: id() }, remembers: id(), onlyJoins: true }
+    t.strictSame(
+      [decodeClusterRecord(encodeClusterRecord(record)), decodeAnswer(encodeAnswer(answer))],
+      [record, answer],
+    )
+    const encoded = encodeClusterRecord(record)
+    t.equal(decodeClusterRecord(encoded.slice(0, random.below(encoded.length))), undefined)
+    const name = random.pick(['clusterId', 'flag', 'hasData', 'removals'])
+    const value = random.pick([null, 7, {}, [7], [['x', true]], [['1', 1]]])
+    t.equal(decodeClusterRecord(JSON.stringify({ ...(JSON.parse(encoded) as object), [name]: value })), undefined)
+  }
+})
