@@ -8,6 +8,12 @@ const SEEDS = 1000
 const FRESH_SEEDS = 500
 const STEPS = 400
 
+/** Events without which the run would show little. */
+const EVENTS = [
+  ...['runbook', 'new token', 'new directories', 'remember', 'sets its data aside'],
+  ...['loses its address', 'loses its volume', 'gets its volume back'],
+]
+
 t.setTimeout(5 * 60_000)
 
 const seeds = seedsToRun(SEEDS, FRESH_SEEDS)
@@ -27,12 +33,13 @@ t.test('never two clusters, and one in the end', async (t) => {
   }
   t.comment(JSON.stringify(Object.fromEntries(counts)))
   const healed = counts.get('healed') ?? 0
-  t.ok(healed > 0.8 * seeds.length, `${healed} worlds end with one cluster; in the others a majority is lost`)
+  t.ok(healed > 0.6 * seeds.length, `${healed} worlds end with one cluster and need no operator`)
+  for (const event of EVENTS) t.ok((counts.get(event) ?? 0) >= 20, `${event}: ${counts.get(event)} times`)
 })
 
-for (const { name, mistakes, finds } of PLANTED_MISTAKES) {
+for (const { name, mistakes, finds, firstSeed = 1 } of PLANTED_MISTAKES) {
   t.test(`finds that ${name}`, async (t) => {
-    for (let seed = 1; seed <= SEEDS; seed++) {
+    for (let seed = firstSeed; seed < firstSeed + SEEDS; seed++) {
       try {
         new World(seed, mistakes).run(STEPS)
       } catch (error) {

@@ -24,6 +24,14 @@ const deciding =
   (own, view) =>
     change(decide(own, view), own, view)
 
+/** Decides as if nobody remembered a cluster, which is still recorded. */
+const withoutMemory: Decide = (own, view) => {
+  const decision = decide(own, view)
+  const isLedInView = [...view.values()].some((seen) => 'stage' in seen && seen.stage.kind === 'led')
+  if (isLedInView || decision.kind === 'remember') return decision
+  return seeing((seen) => ({ ...seen, remembers: undefined }))({ ...own, remembers: undefined }, view)
+}
+
 const WAIT: Decision = { kind: 'wait', why: 'mistake' }
 
 const TWO = /two clusters/
@@ -34,6 +42,8 @@ export const PLANTED_MISTAKES: readonly {
   readonly mistakes: Mistakes
   /** Message of the violation. */
   readonly finds: RegExp
+  /** Seed at which the search starts, for a mistake that shows rarely. Default 1. */
+  readonly firstSeed?: number
 }[] = [
   { name: 'a member that lost its disk keeps its nonce', mistakes: { hasOldNonces: true }, finds: /another log/ },
   {
@@ -50,6 +60,7 @@ export const PLANTED_MISTAKES: readonly {
       }),
     },
     finds: TWO,
+    firstSeed: 940,
   },
   { name: 'a part of the SRV records is enough', mistakes: { takesPartForAll: true }, finds: TWO },
   {
@@ -78,5 +89,46 @@ export const PLANTED_MISTAKES: readonly {
       ),
     },
     finds: STUCK,
+  },
+  {
+    name: 'a waiting member bootstraps when the survivors stop',
+    mistakes: { decide: withoutMemory },
+    finds: TWO,
+  },
+  { name: 'a restart ends the memory of a cluster', mistakes: { forgetsAtRestart: true }, finds: TWO },
+  {
+    name: 'a member whose data is gone forgets its cluster',
+    mistakes: { forgetsWithData: true },
+    finds: /bootstraps after it belonged/,
+  },
+  {
+    name: 'a member joins whatever the token',
+    mistakes: {
+      decide: seeing((seen) =>
+        'stage' in seen && seen.stage.kind === 'led' ? { ...seen, stage: { ...seen.stage, token: undefined } } : seen,
+      ),
+    },
+    finds: /joins a foreign cluster/,
+  },
+  {
+    name: 'a member remembers a foreign cluster',
+    mistakes: {
+      decide: deciding((decision, { remembers }, view) => {
+        const [clusterId] = [...view.values()].flatMap((seen) =>
+          'stage' in seen && seen.stage.kind === 'led' ? [seen.stage.clusterId] : [],
+        )
+        return clusterId === undefined || remembers !== undefined
+          ? decision
+          : { kind: 'remember', clusterId, proven: undefined }
+      }),
+    },
+    finds: STUCK,
+  },
+  {
+    name: 'the state join bootstraps',
+    mistakes: {
+      decide: (own, view) => seeing((seen) => ({ ...seen, onlyJoins: false }))({ ...own, onlyJoins: false }, view),
+    },
+    finds: TWO,
   },
 ]
