@@ -34,6 +34,7 @@ const LONG = [
   'differential/differential',
   'cluster/refusals',
   'cluster/session',
+  'cluster/own-cluster',
   'crash/self-healing',
   'conformance/etcdctl',
   'snapshot/save-restore',

@@ -7,6 +7,8 @@ export interface Zone {
   readonly services: Readonly<Record<string, readonly ZoneService[]>>
   /** IPv4 addresses by host. */
   readonly hosts: Readonly<Record<string, string>>
+  /** Queries for names in this domain get no answer. */
+  readonly silentDomain?: string | undefined
 }
 
 export interface ZoneService {
@@ -37,7 +39,8 @@ export class TestNameServer {
     this.#zone = zone
     this.#socket.on('message', (query, { port, address }) => {
       const answer = this.#answer(query)
-      if (this.answers) this.#socket.send(answer, port, address)
+      const isSilent = zone.silentDomain !== undefined && this.asked.at(-1)!.endsWith(zone.silentDomain)
+      if (this.answers && !isSilent) this.#socket.send(answer, port, address)
     })
   }
 

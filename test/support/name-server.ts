@@ -12,6 +12,7 @@ const zone: Zone = {
   get hosts() {
     return read().hosts
   },
+  silentDomain: read().silentDomain,
 }
 await new TestNameServer(zone).open(53)
 console.log('ready')

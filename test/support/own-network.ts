@@ -37,10 +37,10 @@ export class OwnNetwork {
     this.#zonePath = zonePath
   }
 
-  /** Resolves once names of the zone can be resolved inside. It exists as long as the workbench. */
-  static async open(workbench: Workbench, zone: Zone): Promise<OwnNetwork> {
+  /** Resolves once names of the zone can be resolved inside. It exists as long as the workbench. `settings` are more lines of resolv.conf. */
+  static async open(workbench: Workbench, zone: Zone, settings = ''): Promise<OwnNetwork> {
     const folder = workbench.folder()
-    writeFileSync(join(folder, 'resolv.conf'), 'nameserver 127.0.0.1\noptions timeout:1 attempts:1\n')
+    writeFileSync(join(folder, 'resolv.conf'), `nameserver 127.0.0.1\noptions timeout:1 attempts:1\n${settings}`)
     const zonePath = join(folder, 'zone.json')
     writeFileSync(zonePath, JSON.stringify(zone))
     const server = [process.execPath, join(import.meta.dirname, 'name-server.js'), zonePath]
