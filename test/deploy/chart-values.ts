@@ -37,6 +37,7 @@ export const VALUES: Readonly<Record<string, object>> = {
   },
   'pods to taste': {
     fullnameOverride: 'store',
+    initialClusterState: 'join',
     replicaCount: 1,
     image: { registry: '', repository: 'quorate', tag: 'x', pullPolicy: 'Always', pullSecrets: ['registry'] },
     persistence: { enabled: false },

@@ -2,6 +2,8 @@
 
 # Members. `kubectl scale` changes the number too. At most 7; an even number bears no more failures than the one below it.
 replicaCount: 3
+# auto bootstraps a cluster when no member has data. join never does, and never restores a backup: set it after the first start.
+initialClusterState: auto
 
 image:
   registry: registry.example

@@ -90,7 +90,7 @@ spec:
               {{- end }}
             # At most 3, so that a cluster of 3 grows to 5 and 7 without restarts.
             - --quorate-expect={{ min .Values.replicaCount 3 }}
-            - --initial-cluster-state=auto
+            - --initial-cluster-state={{ .Values.initialClusterState }}
             # Where more than three vote: for members that were scaled away and could not leave.
             - --quorate-remove-after=1h
             - --initial-cluster-token=$(POD_NAMESPACE)-{{ $name }}
