@@ -4,5 +4,5 @@ import { nodeFileSystem, systemClock } from '#src/host/index.js'
 import { outlineOf } from '#src/mvcc/index.js'
 import { openDiskStore } from '#src/storage/index.js'
 
-export const openStoreIn = (folder: string, { syncWrites = true } = {}): Promise<Backend> =>
-  openDiskStore(folder, { fs: nodeFileSystem(), clock: systemClock, logger: silentLogger, outlineOf, syncWrites })
+export const openStoreIn = (folder: string, { syncWrites = true, fs = nodeFileSystem() } = {}): Promise<Backend> =>
+  openDiskStore(folder, { fs, clock: systemClock, logger: silentLogger, outlineOf, syncWrites })

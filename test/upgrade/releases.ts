@@ -22,6 +22,10 @@ export interface Release {
   /** Version of the data directory's format. */
   readonly dataVersion: number
   readonly stored: StoredValues
+  /** Values of a second sample, `data-COMMIT-encrypted`, whose key file is `keys`. */
+  readonly encrypted?: StoredValues
+  /** True when the samples include an archive of `quorate backup`. */
+  readonly hasArchive: boolean
   /** True when members of the release apply requests about accounts. */
   readonly hasAccounts: boolean
 }
@@ -31,6 +35,7 @@ export const RELEASES: readonly Release[] = [
     commit: '6d803db',
     dataVersion: 1,
     hasAccounts: false,
+    hasArchive: false,
     stored: {
       revision: 260,
       hash: 1218377865,
@@ -47,6 +52,7 @@ export const RELEASES: readonly Release[] = [
     commit: 'aa2450f',
     dataVersion: 1,
     hasAccounts: true,
+    hasArchive: true,
     stored: {
       revision: 217,
       hash: 1367765697,
@@ -57,6 +63,36 @@ export const RELEASES: readonly Release[] = [
       },
       member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:27379, false',
       lease: { id: '3513a2a7a778f0b1', keys: ['leased/one'] },
+      accounts: { users: ['ann', 'root'], roles: ['app'] },
+    },
+  },
+  {
+    commit: '235b9f2',
+    dataVersion: 2,
+    hasAccounts: true,
+    hasArchive: true,
+    stored: {
+      revision: 217,
+      hash: 934369457,
+      compactRevision: 100,
+      contents: {
+        180: '9a6aa19b4cb7ae8238de4240c3b5def1bea2c5722e27848c49750a648ee5f1c5',
+        217: '8ab53738630015c1a61f7437e950d98048d305e4d869456373bda1f3dd1f457d',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2b02c2d6db1', keys: ['leased/one'] },
+      accounts: { users: ['ann', 'root'], roles: ['app'] },
+    },
+    encrypted: {
+      revision: 217,
+      hash: 4207673008,
+      compactRevision: 100,
+      contents: {
+        180: '5e0605581752cb8a3b7937ddab499ba8f9b607ecd601e3cea470bea031da9eb9',
+        217: '5cd36a44f6edd7a9b724a2c0c177f95a6419a8f5322d5a788f6169b11c15b772',
+      },
+      member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
+      lease: { id: '3513a2b02cb848b1', keys: ['leased/one'] },
       accounts: { users: ['ann', 'root'], roles: ['app'] },
     },
   },

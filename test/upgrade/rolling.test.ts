@@ -107,28 +107,30 @@ const catchUp = async (t: Test, leading: string | undefined, lagging: string | u
   await sameHashes(t, cluster)
 }
 
-/** The way of docs/operating.md, "Restart and upgrade". */
-const goBack = async (t: Test, released: string): Promise<void> => {
+/** Follows docs/operating.md, "Restart and upgrade". */
+const goBack = async (t: Test, released: string, dataVersion: number): Promise<void> => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 1, flags: SHORT_LOG })
   const member = cluster.member('m1')
   await write(member, 150)
   const { hash } = (await cluster.hashes())[0]!
   await member.terminate()
-  await t.rejects(member.start({ mainPath: released }), /malformed row of the bucket meta/)
-  t.match(await quorateCommand(workbench, ['snapshot', 'save', '--data-dir', member.dataDir]), { code: 0 })
-  renameSync(join(member.dataDir, 'member/store'), join(workbench.folder(), 'store'))
+  if (dataVersion === 1) {
+    await t.rejects(member.start({ mainPath: released }), /malformed row of the bucket meta/)
+    t.match(await quorateCommand(workbench, ['snapshot', 'save', '--data-dir', member.dataDir]), { code: 0 })
+    renameSync(join(member.dataDir, 'member/store'), join(workbench.folder(), 'store'))
+  }
   await member.start({ mainPath: released })
   t.equal((await cluster.hashes())[0]!.hash, hash)
 }
 
-for (const { commit } of RELEASES) {
+for (const { commit, dataVersion } of RELEASES) {
   t.test(`clusters with members of ${commit} and the current build`, { skip: cannotBuild(commit) }, async (t) => {
     const released = buildRelease(commit, new Workbench(t).folder())
     await t.test('replaces three members one by one', (t) => replaceOneByOne(t, released))
     await t.test('released members get a snapshot from a current leader', (t) => catchUp(t, TODAY, released))
     await t.test('current members get a snapshot from a released leader', (t) => catchUp(t, released, TODAY))
-    if (commit === RELEASES.at(-1)!.commit)
-      await t.test('a member goes back to the release', (t) => goBack(t, released))
+    if (commit === RELEASES.findLast((release) => release.dataVersion === dataVersion)!.commit)
+      await t.test('a member goes back to the release', (t) => goBack(t, released, dataVersion))
   })
 }

@@ -5,6 +5,8 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { brotliDecompressSync } from 'node:zlib'
 import t, { type Test } from 'tap'
+import { Keyring, readKeyFile, sealedFileSystem } from '#src/encryption/index.js'
+import { nodeFileSystem } from '#src/host/index.js'
 import { openStoreIn } from '../support/disk-store.js'
 import { keysFlag } from '../encryption/secrets.js'
 import { GrpcClient } from '../support/grpc-client.js'
@@ -25,13 +27,13 @@ const WRITES = 300
 /** All keys, as requested by `etcdctl get "" --prefix`. */
 const EVERYTHING = { key: Buffer.of(0), range_end: Buffer.of(0) }
 /** The release's member has this name and these URLs; the current process listens on other ports. */
-const FLAGS = [
+const flagsOf = ({ member }: StoredValues): string[] => [
   ...['--name', 'keeper', '--initial-cluster', 'keeper=http://127.0.0.1:27380'],
-  ...['--initial-advertise-peer-urls', 'http://127.0.0.1:27380', '--advertise-client-urls', 'http://127.0.0.1:27379'],
+  ...['--initial-advertise-peer-urls', 'http://127.0.0.1:27380', '--advertise-client-urls', member.split(', ')[4]!],
 ]
 
-const unpack = (commit: string, folder: string): string => {
-  const archive = readFileSync(join(repositoryRoot, `test/upgrade/testdata/data-${commit}.tar.br`))
+const unpack = (sample: string, folder: string): string => {
+  const archive = readFileSync(join(repositoryRoot, `test/upgrade/testdata/data-${sample}.tar.br`))
   const { status, stderr } = spawnSync('tar', ['-x', '-f', '-', '-C', folder], { input: brotliDecompressSync(archive) })
   if (status !== 0) throw new Error(`tar: ${stderr}`)
   return join(folder, 'data')
@@ -76,38 +78,54 @@ const checkValues = async (t: Test, client: GrpcClient, stored: StoredValues): P
 }
 
 /** Switches authentication off in the copy, since the passwords were not recorded. */
-const switchAuthOff = async (dataDir: string): Promise<void> => {
-  const store = await openStoreIn(join(dataDir, 'member/store'))
+const switchAuthOff = async (dataDir: string, keyFile?: string): Promise<void> => {
+  const disk = nodeFileSystem()
+  const keys = keyFile === undefined ? [] : await readKeyFile(disk, keyFile)
+  const keyring = await Keyring.read(disk, join(dataDir, 'member'), keys)
+  const fs = keyring === undefined ? disk : sealedFileSystem(disk, keyring)
+  const store = await openStoreIn(join(dataDir, 'member/store'), { fs })
   await store.write([{ bucket: 'auth', key: Buffer.from('authEnabled'), value: Buffer.of(0) }])
   await store.close()
 }
 
-for (const { commit, dataVersion, stored } of RELEASES) {
+for (const { commit, stored } of RELEASES) {
   t.test(`encrypts the data directory of ${commit}`, { skip: missing('tar') }, async (t) => {
     const workbench = new Workbench(t)
-    const flags = [...FLAGS, keysFlag(workbench.folder(), 'a')]
+    const flags = [...flagsOf(stored), keysFlag(workbench.folder(), 'a')]
     const dataDir = unpack(commit, workbench.folder())
     if (stored.accounts !== undefined) await switchAuthOff(dataDir)
     const server = await workbench.start('quorate', { dataDir, flags })
     await checkValues(t, workbench.own(new GrpcClient(server.endpoint)), stored)
   })
+}
 
-  t.test(`opens the data directory of ${commit} (version ${dataVersion})`, { skip: missing('tar') }, async (t) => {
+const SAMPLES = RELEASES.flatMap(({ commit, encrypted, ...release }) => [
+  { ...release, name: commit, isEncrypted: false },
+  ...(encrypted === undefined
+    ? []
+    : [{ ...release, name: `${commit}-encrypted`, stored: encrypted, isEncrypted: true }]),
+])
+
+for (const { name, dataVersion, stored, isEncrypted, hasArchive } of SAMPLES) {
+  const keyFileOf = (dataDir: string): string | undefined => (isEncrypted ? join(dataDir, '../keys') : undefined)
+  const keysOf = (dataDir: string): string[] => (isEncrypted ? [`--quorate-encryption-keys=${keyFileOf(dataDir)}`] : [])
+
+  t.test(`opens the data directory of ${name} (version ${dataVersion})`, { skip: missing('tar') }, async (t) => {
     const workbench = new Workbench(t)
-    const dataDir = unpack(commit, workbench.folder())
-    t.match(await quorateCommand(workbench, ['verify', '--data-dir', dataDir]), { code: 0 })
-    const server = await workbench.start('quorate', { dataDir, flags: FLAGS })
+    const dataDir = unpack(name, workbench.folder())
+    t.match(await quorateCommand(workbench, ['verify', '--data-dir', dataDir, ...keysOf(dataDir)]), { code: 0 })
+    const server = await workbench.start('quorate', { dataDir, flags: [...flagsOf(stored), ...keysOf(dataDir)] })
     const client = workbench.own(new GrpcClient(server.endpoint))
     const newestRevision = async (): Promise<number> =>
       Number(
         (await client.call<RangeResponse>('KV/Range', { key: Buffer.from('k'), count_only: true })).header.revision,
       )
 
-    t.match(server.log, 'upgraded the store', 'the start upgrades it, not verify')
+    t.equal(server.log.includes('upgraded the store'), dataVersion === 1, 'the start upgrades format 1, not verify')
     if (stored.accounts !== undefined) {
       await t.rejects(newestRevision(), /user name is empty/)
       await server.terminate()
-      await switchAuthOff(dataDir)
+      await switchAuthOff(dataDir, keyFileOf(dataDir))
       await server.restart()
       const { users } = await client.call<{ users: string[] }>('Auth/UserList')
       const { roles } = await client.call<{ roles: string[] }>('Auth/RoleList')
@@ -133,14 +151,16 @@ for (const { commit, dataVersion, stored } of RELEASES) {
       await checkValues(t, client, stored)
     }
   })
-}
 
-t.test('restores the archive of aa2450f', { skip: missing('tar') }, async (t) => {
-  const workbench = new Workbench(t)
-  const from = ['--from', join(unpack('aa2450f', workbench.folder()), '../archive')]
-  const output = join(workbench.folder(), 'restored.db')
-  t.match(await quorateCommand(workbench, ['backup', 'verify', ...from]), { code: 0 })
-  t.match(await quorateCommand(workbench, ['backup', 'restore', ...from, '--output', output]), { code: 0 })
-  const { stdout } = await quorateCommand(workbench, ['snapshot', 'status', output, '-w', 'json'])
-  t.match(JSON.parse(stdout), { revision: 217 })
-})
+  if (!hasArchive) continue
+  t.test(`restores the archive of ${name}`, { skip: missing('tar') }, async (t) => {
+    const workbench = new Workbench(t)
+    const sample = unpack(name, workbench.folder())
+    const from = ['--from', join(sample, '../archive'), ...keysOf(sample)]
+    const output = join(workbench.folder(), 'restored.db')
+    t.match(await quorateCommand(workbench, ['backup', 'verify', ...from]), { code: 0 })
+    t.match(await quorateCommand(workbench, ['backup', 'restore', ...from, '--output', output]), { code: 0 })
+    const { stdout } = await quorateCommand(workbench, ['snapshot', 'status', output, '-w', 'json'])
+    t.match(JSON.parse(stdout), { revision: stored.revision })
+  })
+}
