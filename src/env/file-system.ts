@@ -59,7 +59,7 @@ export interface FileLock {
 
 export class FileLocked extends Error {
   override readonly name = 'FileLocked'
-  constructor(path: string) {
-    super(`${path}: file already locked`)
+  constructor(path: string, byWhom = '') {
+    super(`${path}: file already locked${byWhom}`)
   }
 }

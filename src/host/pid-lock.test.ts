@@ -1,0 +1,70 @@
+import { existsSync, readFileSync, readdirSync, utimesSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import t, { type Test } from 'tap'
+import { seededRandom } from '../base/testing.js'
+import { takePidLock } from './pid-lock.js'
+import { processStart } from './process-start.js'
+import { temporaryFolder } from './testing.js'
+
+/** A process that runs throughout the test and holds no lock. */
+const OTHER = process.ppid
+
+/** Returns a file whose lock file was left long ago. */
+const fileWithLock = (t: Test, content: string | Uint8Array): string => {
+  const path = join(temporaryFolder(t), 'f')
+  writeFileSync(path, '')
+  writeFileSync(`${path}.lock`, content)
+  utimesSync(`${path}.lock`, 1, 1)
+  return path
+}
+
+t.test('takes over a lock whose pid was reused, or that is empty or corrupt', async (t) => {
+  const random = seededRandom()
+  const noise = Array.from({ length: 20 }, () => Buffer.concat([random.bytes(random.below(40)), Buffer.of(0)]))
+  const reused = [`${OTHER} earlier\n`, `${process.pid} earlier\n`]
+  for (const content of [...reused, '', `${OTHER}`, '0\n', `${2 ** 40}\n`, ...noise]) {
+    const path = fileWithLock(t, content)
+    writeFileSync(`${path}.claim-${OTHER}-earlier-00`, '')
+    const release = await takePidLock(path)
+    await t.rejects(takePidLock(path), { name: 'FileLocked' })
+    await release()
+    t.same(readdirSync(dirname(path)), ['f'])
+  }
+})
+
+t.test('leaves the lock of a running process, also of a release that writes only its pid', async (t) => {
+  const held = `${OTHER} ${await processStart(OTHER)}\n`
+  const path = fileWithLock(t, held)
+  await t.rejects(takePidLock(path), { message: `${path}: file already locked by process ${OTHER}` })
+  t.equal(readFileSync(`${path}.lock`, 'latin1'), held)
+  await t.rejects(takePidLock(fileWithLock(t, `${OTHER}\n`)), /if that is not quorate, remove .*f\.lock/)
+})
+
+t.test('waits for a release that has just created the file to write its pid', async (t) => {
+  const path = fileWithLock(t, '')
+  writeFileSync(`${path}.lock`, '')
+  const locking = takePidLock(path)
+  // A takeover without a wait needs far fewer steps of the thread pool than these.
+  for (let i = 0; i < 30; i++) await processStart(OTHER, 'linux')
+  writeFileSync(`${path}.lock`, `${OTHER}\n`)
+  await t.rejects(locking, { name: 'FileLocked' })
+})
+
+t.test('exactly one of many takes over a stale lock', async (t) => {
+  const round = async (): Promise<void> => {
+    const path = fileWithLock(t, `${OTHER} earlier\n`)
+    const results = await Promise.allSettled([1, 2, 3, 4].map(() => takePidLock(path)))
+    t.equal(results.filter(({ status }) => status === 'fulfilled').length, 1)
+    t.same(readdirSync(dirname(path)).sort(), ['f', 'f.lock'])
+  }
+  await Promise.all(Array.from({ length: 10 }, round))
+})
+
+t.test(
+  "reads the start of a process with macOS's command",
+  { skip: !existsSync('/bin/ps') && 'needs ps' },
+  async (t) => {
+    t.match(await processStart(OTHER, 'darwin'), /^[A-Za-z]{6}\d{11,12}$/)
+    t.equal(await processStart(2 ** 22 + 1, 'darwin'), '', 'no such process')
+  },
+)

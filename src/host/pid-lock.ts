@@ -1,0 +1,136 @@
+// Locks by a file `<path>.lock`, for systems without abstract sockets. The file holds `PID START` (process-start.ts) and is
+// stale when no such process runs. In doubt it counts as held.
+//
+// Judging and replacing that file takes several steps, so only one process does it at a time: it creates a claim,
+// `<path>.claim-PID-START-NONCE`, and goes on only if it then finds no claim of another running process. Of two claimants
+// the later one sees the earlier. The name identifies the claimant, so a claim is never incomplete, and removing a stale
+// one cannot hit its successor.
+//
+// Earlier releases write the PID alone, make no claims, and take a file with a START for held.
+
+import { randomBytes, randomInt } from 'node:crypto'
+import { readFile, readdir, rename, rm, stat, writeFile } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { FileLocked } from '../env/index.js'
+import { processStart } from './process-start.js'
+
+const CLAIM_ATTEMPTS = 20
+const CLAIM_PAUSE_MAX_MS = 100
+/** Time that a process without a claim gets to fill the file that it has created. */
+const FILL_MS = 2000
+
+interface Holder {
+  readonly pid: number
+  /** Start of the process; empty if unknown. */
+  readonly start: string
+}
+
+let ownStart: Promise<string> | undefined
+
+/** Locks a file, and returns the function that releases it. @throws FileLocked */
+export const takePidLock = async (path: string): Promise<() => Promise<void>> => {
+  await stat(path)
+  const self = { pid: process.pid, start: await (ownStart ??= processStart(process.pid)) }
+  const lockPath = `${path}.lock`
+  const claim = await takeClaim(path, self)
+  try {
+    const text = `${self.pid} ${self.start}`.trim()
+    if (!(await create(lockPath, text))) {
+      await removeStale(path, lockPath, claim)
+      if (!(await create(lockPath, text))) throw new FileLocked(path)
+    }
+    return () => rm(lockPath, { force: true })
+  } finally {
+    await rm(claim, { force: true })
+  }
+}
+
+/** Returns the path of the only claim of a running process. @throws FileLocked */
+const takeClaim = async (path: string, { pid, start }: Holder): Promise<string> => {
+  const [directory, prefix] = [dirname(path), `${basename(path)}.claim-`]
+  const own = `${prefix}${pid}-${start}-${randomBytes(4).toString('hex')}`
+  const claim = join(directory, own)
+  const isAlone = async (): Promise<boolean> => {
+    for (const name of await readdir(directory)) {
+      if (name === own || !name.startsWith(prefix)) continue
+      if (await runs(holderIn(/^(\d+)-(\w*)-/, name.slice(prefix.length)))) return false
+      await rm(join(directory, name), { force: true })
+    }
+    return true
+  }
+  for (let attempt = 0; attempt < CLAIM_ATTEMPTS; attempt++) {
+    await writeFile(claim, '', { flag: 'wx', mode: 0o600 })
+    let isTaken = false
+    try {
+      isTaken = await isAlone()
+      if (isTaken) return claim
+    } finally {
+      if (!isTaken) await rm(claim, { force: true })
+    }
+    await sleep(randomInt(CLAIM_PAUSE_MAX_MS))
+  }
+  throw new FileLocked(path)
+}
+
+/** Returns false if the file exists. */
+const create = async (lockPath: string, text: string): Promise<boolean> => {
+  try {
+    await writeFile(lockPath, `${text}\n`, { flag: 'wx', mode: 0o600 })
+    return true
+  } catch (error) {
+    if (errorCode(error) === 'EEXIST') return false
+    throw error
+  }
+}
+
+/** @throws FileLocked unless the file is stale */
+const removeStale = async (path: string, lockPath: string, claim: string): Promise<void> => {
+  try {
+    const { mtimeMs } = await stat(lockPath)
+    const isFresh = Math.abs(Date.now() - mtimeMs) < FILL_MS
+    if (isFresh && (await readHolder(lockPath)) === undefined) await sleep(FILL_MS)
+    await mustBeStale(path, await readHolder(lockPath))
+    // A process without a claim may have replaced the file meanwhile: look again at the file that is really removed.
+    await rename(lockPath, claim)
+  } catch (error) {
+    if (errorCode(error) === 'ENOENT') return
+    throw error
+  }
+  try {
+    await mustBeStale(path, await readHolder(claim))
+  } catch (error) {
+    await rename(claim, lockPath)
+    throw error
+  }
+}
+
+const mustBeStale = async (path: string, holder: Holder | undefined): Promise<void> => {
+  if (!(await runs(holder))) return
+  const remedy = holder!.start === '' ? `; if that is not quorate, remove ${path}.lock` : ''
+  throw new FileLocked(path, ` by process ${holder!.pid}${remedy}`)
+}
+
+/** Returns undefined for an empty or torn file. */
+const readHolder = async (lockPath: string): Promise<Holder | undefined> =>
+  holderIn(/^(\d+)(?: (\w+))?\n$/, await readFile(lockPath, 'latin1'))
+
+const holderIn = (form: RegExp, text: string): Holder | undefined => {
+  const [, digits, start = ''] = form.exec(text) ?? []
+  const pid = Number(digits)
+  return pid > 0 && pid < 2 ** 31 ? { pid, start } : undefined
+}
+
+const runs = async (holder: Holder | undefined): Promise<boolean> => {
+  if (holder === undefined) return false
+  try {
+    process.kill(holder.pid, 0)
+  } catch (error) {
+    if (errorCode(error) === 'ESRCH') return false
+  }
+  if (holder.start === '') return true
+  const start = await processStart(holder.pid)
+  return start === '' || start === holder.start
+}
+
+const errorCode = (error: unknown): string | undefined => (error as NodeJS.ErrnoException).code
