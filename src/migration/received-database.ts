@@ -1,7 +1,7 @@
 // The database file of a snapshot that a member of etcd sends. It arrives under a temporary name, and is read when it is whole.
 
 import { type Membership, confStateJson, confStateOf } from '../apply/index.js'
-import type { MemberId } from '../base/index.js'
+import { BatchedWriter, type MemberId } from '../base/index.js'
 import type { BackendView, FileHandle, FileSystem, LogConfState } from '../env/index.js'
 import { type DatabaseReceipt, SnapshotUnusable } from '../member/index.js'
 import type { raftpb } from '../proto/index.js'
@@ -17,13 +17,14 @@ export class ReceivedDatabase implements DatabaseReceipt {
   readonly #path: string
   readonly #file: FileHandle
   readonly #learnersMax: number
-  #sizeBytes = 0
+  readonly #writer: BatchedWriter
   #closed: Promise<void> | undefined
 
   private constructor(fs: FileSystem, path: string, file: FileHandle, learnersMax: number) {
     this.#fs = fs
     this.#path = path
     this.#file = file
+    this.#writer = new BatchedWriter(file)
     this.#learnersMax = learnersMax
   }
 
@@ -34,13 +35,13 @@ export class ReceivedDatabase implements DatabaseReceipt {
     return new ReceivedDatabase(fs, path, await fs.open(path, 'create'), learnersMax)
   }
 
-  async add(chunk: Uint8Array): Promise<void> {
-    await this.#file.write(chunk, this.#sizeBytes)
-    this.#sizeBytes += chunk.length
+  add(chunk: Uint8Array): Promise<void> {
+    return this.#writer.add(chunk)
   }
 
   async rows(snapshot: raftpb.Snapshot): Promise<Pick<BackendView, 'scan'>> {
     const { index, term } = snapshot.metadata!
+    await this.#writer.flush()
     const database = await EtcdDatabase.open(await fileSource(this.#path, this.#file))
     const { consistentIndex } = await database.meta()
     // It may be lower: etcd writes it with the next change of a row.
@@ -57,7 +58,10 @@ export class ReceivedDatabase implements DatabaseReceipt {
   }
 
   remove(): Promise<void> {
-    this.#closed ??= this.#file.close().then(() => this.#fs.remove(this.#path))
+    this.#closed ??= this.#writer
+      .idle()
+      .then(() => this.#file.close())
+      .then(() => this.#fs.remove(this.#path))
     return this.#closed
   }
 

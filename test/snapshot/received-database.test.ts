@@ -115,6 +115,22 @@ for (const version of ['3.5', '3.7']) {
   })
 }
 
+t.test('small pieces are written together', async (t) => {
+  const disk = new SimFileSystem({ random: seededRandom(1) })
+  const open = disk.open.bind(disk)
+  let writes = 0
+  disk.open = async (path, how) => {
+    const file = await open(path, how)
+    const write = file.write.bind(file)
+    file.write = (bytes, position) => (writes++, write(bytes, position))
+    return file
+  }
+  const received = await ReceivedDatabase.begin(disk, SNAP, 1)
+  for (let i = 0; i < 256; i++) await received.add(new Uint8Array(16 * 1024))
+  await received.remove()
+  t.equal(writes, 4)
+})
+
 t.test('the members are those in the data of the snapshot: 3.5 has lost changes in its buckets', async (t) => {
   const bytes = await databaseOf('3.5')
   const { receiver, receive } = world()
