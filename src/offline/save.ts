@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { dirname } from 'node:path'
-import { equalBytes } from '../base/index.js'
+import { equalBytes, writeBatched } from '../base/index.js'
 import type { FileSystem } from '../env/index.js'
 import { WrongChecksum } from './snapshot-status.js'
 
@@ -61,13 +61,16 @@ export const saveSnapshot = async (
   try {
     let position = 0
     let version = ''
-    try {
+    const blobs = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
       for await (const { blob, remainingBytes, version: told } of checkedBlobs(parts)) {
-        await file.write(blob, position)
+        yield blob
         position += blob.length
         version ||= told
         onProgress?.(position / (position + remainingBytes))
       }
+    }
+    try {
+      await writeBatched(file, blobs())
       await file.syncData()
     } finally {
       await file.close()
