@@ -43,6 +43,8 @@ export interface PeerNetwork<Message> {
   activeSinceMs(id: MemberId): number | undefined
   /** True for a member whose peer port speaks etcd's protocol; false while nothing is known of it. */
   isEtcd(id: MemberId): boolean
+  /** Server version that an etcd member gave when a stream from or to it last opened. */
+  etcdVersionOf?(id: MemberId): string | undefined
   /**
    * Streams one snapshot: the message and then `chunks`, each borrowed until the next is requested. They are a bbolt file
    * for a member of etcd, and rows for others. Resolves with true

@@ -6,6 +6,7 @@ import { raftpb } from '../../proto/index.js'
 import { LinkHealth, UNHEALTHY_AGAIN_MS } from '../peer/link-health.js'
 import { messageName } from '../peer/messages.js'
 import type { LinkReport } from '../peer/options.js'
+import { versionIn } from './headers.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
 import { Posts } from './posts.js'
 import { probe } from './probe.js'
@@ -33,6 +34,7 @@ export class EtcdPeer implements StreamOwner {
   isStranger: boolean
   /** Time of its last request, of a stranger. */
   heardMs: number
+  version: string | undefined
   readonly #parts: ReaderParts
   readonly #events: PeerEvents
   readonly #readers: Readonly<Record<StreamKind, StreamReader>>
@@ -117,6 +119,7 @@ export class EtcdPeer implements StreamOwner {
 
   /** Takes a stream that the member has opened to get our messages. */
   attach(kind: StreamKind, response: ServerResponse): void {
+    this.version = versionIn(response.req)
     this.#writers[kind].attach(response)
   }
 

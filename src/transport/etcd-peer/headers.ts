@@ -45,6 +45,9 @@ export function helloIn({ headers }: IncomingMessage): quoratepeer.Hello {
   return hello
 }
 
+/** Returns the server version in a request or response of etcd. */
+export const versionIn = ({ headers }: IncomingMessage): string | undefined => headers['x-server-version']?.toString()
+
 /** Parses an id as etcd does; undefined for other texts. */
 export const idIn = (text: string): bigint | undefined =>
   /^[0-9a-fA-F]{1,16}$/.test(text) ? BigInt(`0x${text}`) : undefined

@@ -59,6 +59,10 @@ export class EtcdLinks implements PeerEvents, PageOwner, TurnsOwner {
     return this.#peers.get(id)?.isEtcd === true
   }
 
+  versionOf(id: MemberId): string | undefined {
+    return this.#peers.get(id)?.version
+  }
+
   activeSinceMs(id: MemberId): number | undefined {
     return this.#peers.get(id)?.activeSinceMs
   }

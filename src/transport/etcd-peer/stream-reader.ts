@@ -15,7 +15,7 @@ import type { PeerContext } from '../peer/context.js'
 import { REMOVED_TEXT } from '../peer/handshake.js'
 import { PEER_LIMITS } from '../peer/limits.js'
 import { type Dialer, requestFailure } from './dialer.js'
-import { speaksEtcd } from './headers.js'
+import { speaksEtcd, versionIn } from './headers.js'
 import { RecordReader } from './records.js'
 import { textOf } from './response-text.js'
 import { type StreamKind, parserOf } from './stream-codecs.js'
@@ -25,6 +25,8 @@ import type { UrlPicker } from './url-picker.js'
 export interface StreamOwner {
   readonly id: MemberId
   readonly urls: UrlPicker
+  /** Server version that the member gave when a stream last opened. */
+  version: string | undefined
   /** Called with the messages of one chunk, in order; owned. */
   onMessages(messages: readonly raftpb.Message[]): void
   onOpen(kind: StreamKind): void
@@ -125,6 +127,7 @@ export class StreamReader {
     this.#isOpen = true
     this.#heardMs = context.nowMs()
     context.options.logger.info('established TCP streaming connection with remote peer', this.#fields())
+    this.#owner.version = versionIn(response)
     this.#owner.onLanguage(true)
     this.#owner.onOpen(this.#kind)
     response.on('data', (chunk: Buffer) => {

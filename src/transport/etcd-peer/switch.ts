@@ -78,6 +78,10 @@ class SwitchedNetwork implements RaftNetwork, LinkSurvey, LinksOwner {
     return this.#etcdMembers.has(id)
   }
 
+  etcdVersionOf(id: MemberId): string | undefined {
+    return this.#etcd.versionOf(id)
+  }
+
   sendSnapshot(message: raftpb.Message, chunks: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<boolean> {
     return (this.isEtcd(message.to) ? this.#etcd : this.#own).sendSnapshot(message, chunks, signal)
   }
