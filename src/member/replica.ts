@@ -27,12 +27,12 @@ import {
 import { EMPTY_BYTES, type Index, type MemberId, NO_INDEX, NO_MEMBER, type Term, hexId } from '../base/index.js'
 import { type LogSnapshot, noJournal } from '../env/index.js'
 import type { raftpb } from '../proto/index.js'
-import type { RaftStatus } from '../raft/index.js'
 import { Cluster } from './cluster/cluster.js'
 import { reachPeers } from './cluster/peers.js'
 import { Applier, type ApplierListener } from './consensus/applier.js'
 import { HeartbeatGaps } from './consensus/heartbeat-gaps.js'
 import { Leadership } from './consensus/leadership.js'
+import { isLowerVersion } from './cluster/version-rules.js'
 import type { EntryReaders, LogRetention } from './consensus/log-retention.js'
 import { RaftDriver, type RaftObserver } from './consensus/raft-driver.js'
 import { followerLogBytes, startNode, startRetention } from './consensus/start-node.js'
@@ -118,7 +118,10 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
     ))
     this.applier = new Applier(machine, clock, this)
     const driver = (this.driver = new RaftDriver({
-      node: startNode(parts, options, () => this.snapshots.source()),
+      node: startNode(parts, options, {
+        snapshotSource: (floor) => this.snapshots.source(floor),
+        unreadableIndex: (id) => this.#unreadableIndex(id),
+      }),
       log: started.log,
       peers: network,
       clock,
@@ -253,9 +256,20 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
   }
 
   #dropEntries(): void {
-    const { node } = this.driver
-    const droppable = this.#retention.takeDue(this.#entryReaders(), () => reachedByAll(node.status()))
-    if (droppable !== undefined) node.compact(droppable)
+    const droppable = this.#retention.takeDue(this.#entryReaders())
+    if (droppable !== undefined) this.driver.node.compact(droppable)
+  }
+
+  /**
+   * etcd 3.7 exits at a v2 request, so it gets a snapshot instead. All others get the entries: etcd 3.5 repeats its
+   * request until it has caught up, and would need one snapshot after the other.
+   */
+  #unreadableIndex(id: MemberId): Index {
+    const { legacyIndex } = this.#retention
+    const { network } = this.#parts
+    if (legacyIndex === NO_INDEX || !network.isEtcd(id)) return NO_INDEX
+    const version = network.etcdVersionOf?.(id)
+    return version !== undefined && isLowerVersion(version, '3.7') ? NO_INDEX : legacyIndex
   }
 
   #entryReaders(): EntryReaders {
@@ -343,7 +357,3 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
     if (this.#parts.lessor.continuePromotion()) this.#parts.clock.soon(this.#continuePromotion)
   }
 }
-
-/** Index up to which all members that respond to this leader have its log. Those that have told nothing yet do not count. */
-const reachedByAll = ({ progress }: RaftStatus): number =>
-  Math.min(...progress.flatMap(({ match, recentActive }) => (recentActive && match > 0 ? match : [])))

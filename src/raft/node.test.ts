@@ -400,3 +400,31 @@ t.test('slowing down narrows the window of a member that catches up, unless the 
     t.equal(node.ready().messages.filter(({ to }) => to === id(3)).length, isNeeded ? 4 : 2)
   }
 })
+
+t.test('a follower gets a snapshot instead of an applied entry that it cannot read', async (t) => {
+  const snapshot = new Snapshot()
+  snapshot.metadata = Object.assign(new SnapshotMetadata(), { index: index(2), term: term(2) })
+  const { node } = leader({
+    unreadableIndex: (follower) => index(follower === id(3) ? 3 : 0),
+    snapshotSource: () => snapshot,
+  })
+  node.propose(['a', 'b', 'c'].map((text) => bytes(text)))
+  settle(node)
+  node.step(message(MessageType.MsgAppResp, 2, 2, { index: index(4) }))
+  settle(node)
+  const sentAfterLoss = (): number[] => {
+    node.reportUnreachable(id(3))
+    node.tick()
+    settle(node)
+    node.step(message(MessageType.MsgHeartbeatResp, 3, 2))
+    return settle(node).flatMap(({ messages }) => messages.flatMap(({ to, type }) => (to === id(3) ? type : [])))
+  }
+  t.same(sentAfterLoss(), [], 'a snapshot before that entry does not help')
+  snapshot.metadata.index = index(3)
+  t.same(sentAfterLoss(), [MessageType.MsgSnap])
+  node.step(message(MessageType.MsgAppResp, 3, 2, { index: index(3) }))
+  t.match(
+    settle(node).flatMap(({ messages }) => messages),
+    [{ type: MessageType.MsgApp, index: 3, entries: [{ index: 4 }] }],
+  )
+})

@@ -1,6 +1,6 @@
 // Messages that a leader sends on its own: appends, snapshots and heartbeats.
 
-import { EMPTY_BYTES, index as toIndex } from '../base/index.js'
+import { EMPTY_BYTES, NO_INDEX, index as toIndex } from '../base/index.js'
 import type { Index, MemberId } from '../base/index.js'
 import { MessageType } from './pb.js'
 import type { Entry } from './pb.js'
@@ -57,7 +57,8 @@ const maybeSendAppend = (raft: Raft, to: MemberId, peer: Progress, evenEmpty: bo
   if (peer.isPaused) return false
   const prev = toIndex(peer.next - 1)
   const prevTerm = raft.log.term(prev)
-  if (prevTerm === undefined) return maybeSendSnapshot(raft, to, peer)
+  const floor = prev < raft.log.applied ? (raft.config.unreadableIndex?.(to) ?? NO_INDEX) : NO_INDEX
+  if (prevTerm === undefined || prev < floor) return maybeSendSnapshot(raft, to, peer, floor)
   const entries = entriesFor(raft, peer)
   if (entries.length === 0 && !evenEmpty) return false
 
@@ -84,12 +85,13 @@ const entriesFor = (raft: Raft, peer: Progress): Entry[] => {
   return peer.next >= end ? [] : raft.log.slice(peer.next, end, raft.config.maxSizePerMessageBytes)
 }
 
-/** Sends a snapshot if the peer is active and storage has one that reaches into the log. */
-const maybeSendSnapshot = (raft: Raft, to: MemberId, peer: Progress): false => {
+/** Sends a snapshot if the peer is active and storage has one that reaches into the log, and to `floor`. */
+const maybeSendSnapshot = (raft: Raft, to: MemberId, peer: Progress, floor: Index): false => {
   if (!peer.recentActive) return false
-  const snapshot = raft.config.snapshotSource()
+  const snapshot = raft.config.snapshotSource(floor)
   const at = snapshot?.metadata?.index
-  if (snapshot === undefined || at === undefined || at < raft.log.firstIndex - 1 || at > raft.log.applied) return false
+  if (snapshot === undefined || at === undefined) return false
+  if (at < Math.max(raft.log.firstIndex - 1, floor) || at > raft.log.applied) return false
   const message = raft.newMessage(MessageType.MsgSnap, to)
   message.snapshot = snapshot
   peer.becomeSnapshot(at)

@@ -56,9 +56,14 @@ export interface RaftConfig {
   readonly isReadReplica?: boolean
   /**
    * Returns a snapshot for a follower that needs compacted entries; its metadata must name an applied position, not
-   * before the compaction. Undefined means "not now": the node asks again later.
+   * before the compaction or `floor`. Undefined means "not now": the node asks again later.
    */
-  readonly snapshotSource: () => Snapshot | undefined
+  readonly snapshotSource: (floor: Index) => Snapshot | undefined
+  /**
+   * Returns the index of the newest applied entry that a follower cannot read, or 0. Until the follower is past it, it
+   * gets a snapshot instead of entries.
+   */
+  readonly unreadableIndex?: (follower: MemberId) => Index
   readonly tracer?: RaftTracer
 }
 

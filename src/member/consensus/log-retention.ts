@@ -20,9 +20,6 @@ export type EntryReaders = 'nobody' | 'laggards' | 'newcomer'
  * newest entry. Differs: etcd bounds only the number of entries, which can be gigabytes with large values. A lone
  * member keeps less than one run: no other member needs the entries, and each garbage collection would mark and move
  * them.
- *
- * Requests of etcd 3.5 go as soon as the members that respond have them, with all entries before: they would end a member of etcd 3.7, which
- * gets a snapshot instead.
  */
 export class LogRetention {
   readonly #entriesMax: number
@@ -32,7 +29,6 @@ export class LogRetention {
   readonly #sizes = new RingQueue<number>()
   #bytes = 0
   #last: number
-  /** Index of the newest request of etcd 3.5. */
   #legacy = NO_INDEX
 
   /** `after`: index before the first entry in memory. */
@@ -46,6 +42,11 @@ export class LogRetention {
 
   get bytes(): number {
     return this.#bytes
+  }
+
+  /** Index of the newest applied v2 request, which etcd 3.5 writes and etcd 3.7 cannot read; 0 without one. */
+  get legacyIndex(): Index {
+    return this.#legacy
   }
 
   /** The log was replaced by a snapshot at `after`. */
@@ -69,16 +70,14 @@ export class LogRetention {
 
   /**
    * Returns the index up to which entries should be dropped now; undefined when too few are due. At least one entry
-   * stays. `reached` returns the index up to which the members that respond have the log.
+   * stays.
    */
-  takeDue(readers: EntryReaders, reached: () => number): Index | undefined {
+  takeDue(readers: EntryReaders): Index | undefined {
     const entriesMax = readers === 'newcomer' ? Infinity : readers === 'nobody' ? 0 : this.#entriesMax
     const bytesMax = readers === 'newcomer' ? this.#heldBytesMax : this.#bytesMax
     const before = this.#sizes.length
-    const through = this.#legacy > this.#last - before && reached() >= this.#legacy ? this.#legacy : NO_INDEX
-    if (before < entriesMax + this.#run && this.#bytes <= bytesMax && through === NO_INDEX) return undefined
-    const keepsMore = (): boolean =>
-      this.#sizes.length > entriesMax || this.#bytes > bytesMax || this.#last - this.#sizes.length < through
+    if (before < entriesMax + this.#run && this.#bytes <= bytesMax) return undefined
+    const keepsMore = (): boolean => this.#sizes.length > entriesMax || this.#bytes > bytesMax
     while (this.#sizes.length > 1 && keepsMore()) this.#bytes -= this.#sizes.shift()!
     return this.#sizes.length === before ? undefined : toIndex(this.#last - this.#sizes.length)
   }

@@ -42,7 +42,7 @@ export function startNode(
     readonly readReplica?: object | undefined
     readonly memory?: LogMemory
   },
-  snapshotSource: RaftConfig['snapshotSource'],
+  sources: Pick<RaftConfig, 'snapshotSource' | 'unreadableIndex'>,
 ): RawNode {
   const { recovered } = started
   return new RawNode(
@@ -61,7 +61,7 @@ export function startNode(
       stepDownOnRemoval: false,
       isReadReplica: options.readReplica !== undefined,
       random,
-      snapshotSource,
+      ...sources,
     },
     {
       hardState: { ...recovered.hardState, commit: recoveredCommit(recovered, applied.index) },

@@ -286,3 +286,14 @@ t.test('the log behind a snapshot that has arrived gives way to clients', async 
   await sender.close()
   t.equal(clock.timers, 0)
 })
+
+t.test('a snapshot below the floor is replaced, and its transfer goes on', async (t) => {
+  const { sent, state, sender, prepare, messageTo } = setup()
+  const old = await prepare()
+  sender.send(messageTo(2, old))
+  t.equal(sender.source(100), old)
+  state.applied = 120
+  t.equal(sender.source(101), undefined)
+  t.equal((await prepare()).metadata?.index, 120)
+  t.notOk(sent[0]!.signal.aborted)
+})

@@ -73,12 +73,15 @@ export class SnapshotSender {
     return this.#options.clock.monotonicMs() < this.#holdUntilMs
   }
 
-  /** Returns a snapshot for consensus. When there is none it returns undefined and prepares one for the next call. */
-  source(): raftpb.Snapshot | undefined {
+  /**
+   * Returns a snapshot for consensus, of index `floor` or later. When there is none it returns undefined and prepares one
+   * for the next call.
+   */
+  source(floor = 0): raftpb.Snapshot | undefined {
     if (this.#closed) return undefined
     const offered = this.#prepared.at(-1)
     if (offered !== undefined && !offered.retired) {
-      if (this.#isUsable(offered)) {
+      if (offered.snapshot.metadata!.index >= floor && this.#isUsable(offered)) {
         if (offered.users === 0) this.#keep(offered)
         return offered.snapshot
       }

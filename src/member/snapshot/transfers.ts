@@ -105,8 +105,8 @@ export class SnapshotTransfers {
     return this.#sender?.isInFlight ?? false
   }
 
-  source(): raftpb.Snapshot | undefined {
-    return this.#sender?.source()
+  source(floor: number): raftpb.Snapshot | undefined {
+    return this.#sender?.source(floor)
   }
 
   send(message: raftpb.Message): void {

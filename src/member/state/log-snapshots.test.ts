@@ -3,7 +3,7 @@ import { type MemberId, index, term } from '../../base/index.js'
 import { silentLogger } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { CommitFailed } from './backend-committer.js'
-import { type EntryReaders, LogRetention } from '../consensus/log-retention.js'
+import { LogRetention } from '../consensus/log-retention.js'
 import { LogSnapshots } from './log-snapshots.js'
 import { MemoryLog } from '../testing.js'
 import { HandClock } from '../../env/testing.js'
@@ -160,72 +160,57 @@ const entries = (from: number, count: number, bytes: number) =>
     data: new Uint8Array(bytes),
   }))
 
-/** For a log that every member has. */
-const due = (retention: LogRetention, readers: EntryReaders) => retention.takeDue(readers, () => Infinity)
-
 t.test('retention: entries are dropped in runs, and the newest ones stay', async (t) => {
   const retention = new LogRetention({ entriesMax: 200, bytesMax: 1e9, heldBytesMax: 1e9, after: index(0) })
   retention.note(entries(1, 299, 10))
-  t.equal(due(retention, 'laggards'), undefined)
+  t.equal(retention.takeDue('laggards'), undefined)
   retention.note(entries(300, 1, 10))
-  t.equal(due(retention, 'laggards'), 100)
-  t.equal(due(retention, 'laggards'), undefined)
+  t.equal(retention.takeDue('laggards'), 100)
+  t.equal(retention.takeDue('laggards'), undefined)
   retention.note(entries(290, 11, 10))
   t.equal(retention.bytes, 200 * 210, 'entries seen before do not count again')
   retention.note(entries(301, 100, 10))
-  t.equal(due(retention, 'laggards'), 200)
+  t.equal(retention.takeDue('laggards'), 200)
 })
 
 t.test('retention: where few entries are kept, runs are as short', async (t) => {
   const retention = new LogRetention({ entriesMax: 10, bytesMax: 1e9, heldBytesMax: 1e9, after: index(0) })
   retention.note(entries(1, 19, 10))
-  t.equal(due(retention, 'laggards'), undefined)
+  t.equal(retention.takeDue('laggards'), undefined)
   retention.note(entries(20, 1, 10))
-  t.equal(due(retention, 'laggards'), 10)
+  t.equal(retention.takeDue('laggards'), 10)
 })
 
 t.test('retention: a lone member keeps less than a run', async (t) => {
   const retention = new LogRetention({ entriesMax: 5000, bytesMax: 1e9, heldBytesMax: 1e9, after: index(0) })
   retention.note(entries(1, 99, 10))
-  t.equal(due(retention, 'nobody'), undefined)
+  t.equal(retention.takeDue('nobody'), undefined)
   retention.note(entries(100, 1, 10))
-  t.equal(due(retention, 'nobody'), 99, 'the newest stays')
+  t.equal(retention.takeDue('nobody'), 99, 'the newest stays')
   retention.note(entries(101, 4000, 10))
-  t.equal(due(retention, 'laggards'), undefined)
-  t.equal(due(retention, 'nobody'), 4099)
+  t.equal(retention.takeDue('laggards'), undefined)
+  t.equal(retention.takeDue('nobody'), 4099)
 })
 
 t.test('retention: the bound on bytes applies to any number of entries', async (t) => {
   const retention = new LogRetention({ entriesMax: 5000, bytesMax: 10_000, heldBytesMax: 20_000, after: index(7) })
   retention.note(entries(8, 9, 1000))
-  t.equal(due(retention, 'laggards'), 8, 'nine of 1200 bytes: one has to go')
+  t.equal(retention.takeDue('laggards'), 8, 'nine of 1200 bytes: one has to go')
   retention.note(entries(17, 1, 1_000_000))
-  t.equal(due(retention, 'laggards'), 16, 'the newest stays in any case')
-  t.equal(due(retention, 'laggards'), undefined)
+  t.equal(retention.takeDue('laggards'), 16, 'the newest stays in any case')
+  t.equal(retention.takeDue('laggards'), undefined)
 })
 
-t.test('retention: requests of etcd 3.5 go once the members that respond have them', async (t) => {
+t.test('retention: requests of etcd 3.5 stay like other entries, and the newest is known', async (t) => {
   const retention = new LogRetention({ entriesMax: 5000, bytesMax: 1e9, heldBytesMax: 1e9, after: index(0) })
   const old = new etcdserverpb.Request()
   old.method = 'PUT'
   old.path = '/0/version'
   const data = etcdserverpb.RequestCodec.encode(old)
   retention.note([...entries(1, 20, 10), { ...entries(21, 1, 0)[0]!, data }])
-  t.equal(
-    retention.takeDue('laggards', () => 21),
-    20,
-    'the newest entry stays',
-  )
   retention.note(entries(22, 10, 10))
-  t.equal(
-    retention.takeDue('laggards', () => 20),
-    undefined,
-  )
-  t.equal(
-    retention.takeDue('newcomer', () => 21),
-    21,
-  )
-  t.equal(due(retention, 'laggards'), undefined)
+  t.equal(retention.takeDue('laggards'), undefined)
+  t.equal(retention.legacyIndex, 21)
 })
 
 t.test(
@@ -241,10 +226,10 @@ t.test(
 
     const retention = new LogRetention({ entriesMax: 5, bytesMax: 1e4, heldBytesMax: 1e5, after: index(0) })
     retention.note(entries(1, 300, 100))
-    t.equal(due(retention, 'newcomer'), undefined)
+    t.equal(retention.takeDue('newcomer'), undefined)
     retention.note(entries(301, 100, 100))
-    t.equal(due(retention, 'newcomer'), 67, '333 of 300 bytes stay')
-    t.equal(due(retention, 'laggards'), 395)
+    t.equal(retention.takeDue('newcomer'), 67, '333 of 300 bytes stay')
+    t.equal(retention.takeDue('laggards'), 395)
   },
 )
 
@@ -263,5 +248,5 @@ t.test('a snapshot of another member counts as the last one, and restarts the lo
   retention.restart(index(500))
   t.equal(retention.bytes, 0)
   retention.note(entries(501, 150, 10))
-  t.equal(due(retention, 'laggards'), 600)
+  t.equal(retention.takeDue('laggards'), 600)
 })

@@ -1,0 +1,36 @@
+// The raft simulator with followers that cannot read some entries, as etcd 3.7 cannot read those of 3.5: all invariants
+// hold, and every member catches up.
+import t from 'tap'
+import { index } from '#src/base/index.js'
+import { seededRandom } from '#src/base/testing.js'
+import { RawNode } from '#src/raft/index.js'
+import type { WorldHooks } from './raft/world.js'
+import { simulate } from './raft/simulate.js'
+
+const RUNS = 40
+const STEPS = 1500
+const UNREADABLE_EVERY = 7
+
+t.test('followers that need a snapshot for every seventh entry catch up', async (t) => {
+  const random = seededRandom()
+  let instead = 0
+  const makeNode: WorldHooks['makeNode'] = (config, state) => {
+    const node: RawNode = new RawNode(
+      {
+        ...config,
+        unreadableIndex: (id) => index(id % 2n === 0n ? node.applied - (node.applied % UNREADABLE_EVERY) : 0),
+        snapshotSource: (floor) => {
+          if (floor >= node.status().firstIndex) instead++
+          return config.snapshotSource(floor)
+        },
+      },
+      state,
+    )
+    return node
+  }
+  for (let run = 0; run < RUNS; run++) {
+    const seed = random.uint32()
+    t.error(simulate(seed, STEPS, { makeNode }).error, `seed ${seed}`)
+  }
+  t.ok(instead > RUNS, `${instead} requests for a snapshot instead of entries`)
+})
