@@ -102,6 +102,7 @@ export const buildConfig = (parts: ConfigParts, lines: LogLine[]): ServerConfig 
       : undefined,
     encryptionKeys: settings.get('quorate-encryption-keys'),
     restoreFrom: settings.get('quorate-restore-from'),
+    restoreMaxAgeMs: settings.get('quorate-restore-max-age') / MILLISECOND_NS,
     rootPasswordFile: settings.get('quorate-root-password-file'),
     backendBatchIntervalMs: timerMs(settings.get('backend-batch-interval') || BACKEND_BATCH_INTERVAL_NS),
     backendBatchLimit: Math.max(1, settings.get('backend-batch-limit') || 10_000),

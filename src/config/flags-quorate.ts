@@ -75,6 +75,12 @@ export const quorateFlags = {
     WORKS,
     'Archive of quorate backup, a folder or s3://bucket/prefix: a new cluster begins with its newest state.',
   ),
+  'quorate-restore-max-age': row(
+    'duration',
+    '0s',
+    WORKS,
+    'Wait instead of restoring an archive whose archiver stopped longer ago than this. 0 disables it.',
+  ),
   'quorate-encryption-keys': row(
     'string',
     '',

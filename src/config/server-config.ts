@@ -182,6 +182,8 @@ export interface ServerConfig {
   readonly readReplica: { readonly lagMaxMs: number } | undefined
   /** Folder or URL of the archive that a new cluster begins with; empty for none. */
   readonly restoreFrom: string
+  /** Age above which that archive is not restored; 0 is no limit. */
+  readonly restoreMaxAgeMs: number
   /** Path of the key file; empty for no encryption at rest. */
   readonly encryptionKeys: string
   /** Path; empty for no accounts. */

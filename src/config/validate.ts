@@ -116,6 +116,7 @@ const expectationRule = (settings: Settings): string | undefined => {
 
 const restoreRule = (settings: Settings): string | undefined => {
   const from = settings.get('quorate-restore-from')
+  if (settings.get('quorate-restore-max-age') < 0) return '--quorate-restore-max-age must not be negative'
   if (from === '') return undefined
   if (/^\w+:\/\//.test(from) && !/^s3:\/\/[\w.-]+(?:\/[^/]+)*\/?$/.test(from)) {
     return `--quorate-restore-from is ${quote(from)}, but must be a folder or s3://bucket/prefix`

@@ -113,7 +113,8 @@ export interface FlagOptions {
   /** Whether that is a time (periodic, hours without unit) or a number of revisions (revision). Default: `periodic`. */
   readonly autoCompactionMode?: string | undefined
   /** Phase of the removal of the v2 store; any value means write-only. Default: `write-only`. */
-  readonly v2Deprecation?: 'write-only' | 'write-only-skip-check' | 'write-only-drop-data' | 'gone' | undefined
+  readonly v2Deprecation?:
+    'not-yet' | 'write-only' | 'write-only-skip-check' | 'write-only-drop-data' | 'gone' | undefined
   /** Most learners in the cluster. Default: `1`. */
   readonly maxLearners?: number | undefined
   /** Certificate of the client port. */
@@ -234,6 +235,8 @@ export interface FlagOptions {
   readonly quorateLearnerMaxLag?: number | string | undefined
   /** Archive of quorate backup, a folder or s3://bucket/prefix: a new cluster begins with its newest state. */
   readonly quorateRestoreFrom?: string | undefined
+  /** Wait instead of restoring an archive whose archiver stopped longer ago than this. 0 disables it. Default: `0s`. */
+  readonly quorateRestoreMaxAge?: number | string | undefined
   /** Encrypt the data directory with the keys in this file, which is read again when it changes. */
   readonly quorateEncryptionKeys?: string | undefined
   /** End the alarm NOSPACE once the live data takes less than four fifths of the quota again. Default: `false`. */

@@ -43,7 +43,8 @@ export interface Archives {
   contentOf(from: string): Promise<string>
   /**
    * Saves the newest state as a snapshot file, with a revision above all that clients can have seen. Returns the
-   * archived revision. `keyFile` is empty without encryption.
+   * archived revision. `keyFile` is empty without encryption. `checkEnd` gets the time up to which the archive is
+   * complete, before anything is written, and may throw.
    * @throws Error if a part that it needs is missing or damaged
    */
   saveNewest(
@@ -51,6 +52,7 @@ export interface Archives {
     keyFile: string,
     path: string,
     env: Pick<ServerEnvironment, 'fs' | 'logger'>,
+    checkEnd: (endMs: number) => void,
   ): Promise<number>
 }
 
