@@ -235,6 +235,8 @@ t.test('checks state, gates and timing as for flags', async (t) => {
   const restore = 'quorate-restore-from: '
   t.equal(mustRun({ file: `${restore}s3://bucket/a/b` }).config.restoreFrom, 's3://bucket/a/b')
   t.equal(mustRun({ file: `${restore}/x\ninitial-cluster-state: auto` }).config.restoreFrom, '/x')
+  t.equal(mustRun({ argv: ['--quorate-restore-max-age=90m'] }).config.restoreMaxAgeMs, 5_400_000)
+  t.match(errorOf({ argv: ['--quorate-restore-max-age=-1s'] }), 'must not be negative')
   const needsAuto = '--quorate-restore-from needs --initial-cluster-state=auto, or a new cluster of one member'
   t.equal(errorOf({ file: `${restore}/x\ninitial-cluster-state: existing` }), needsAuto)
   t.equal(errorOf({ file: `${restore}/x\ninitial-cluster: a=http://a:1,b=http://b:1` }), needsAuto)
@@ -309,7 +311,7 @@ t.test('unknown keys are named with the one that was probably meant', async (t) 
       'discovery-config.client.secure.insecure-transprt',
       'discovery-config.client.secure.insecure-transport',
     ],
-    ["proxy: 'off'", 'proxy', undefined],
+    ["colour: 'off'", 'colour', undefined],
     [`${'x'.repeat(1000)}: 1`, 'x'.repeat(1000), undefined],
   ] as const) {
     const { lines } = mustRun({ file })

@@ -96,6 +96,8 @@ const store = ({ target, value }: FileEntry, settings: Settings, texts: Map<Flag
       default:
     }
   }
+  // YAML reads an unquoted `off` as false.
+  if (flag === 'proxy' && value === 'false') return settings.markSet(flag)
   if (flag === 'self-signed-cert-validity' && value === 0) return
   settings.putChecked(flag, value)
 }

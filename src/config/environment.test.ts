@@ -1,6 +1,7 @@
 import t from 'tap'
 import { runSeed, seededRandom } from '../base/testing.js'
 import { FLAG_NAMES, rowOf, variableOf } from './flag-table.js'
+import { isRemovedFlag } from './flags-removed.js'
 import { errorOf, load, messages, mustExit, mustRun } from './testing.js'
 
 t.test('a variable has the effect of its flag', async (t) => {
@@ -28,12 +29,12 @@ t.test('a variable has the effect of its flag', async (t) => {
 })
 
 t.test('an empty or unknown variable only causes a warning', async (t) => {
-  const env = { ETCD_NAME: '', ETCD_PROXY: 'off', ETCDCTL_API: '3', PATH: '/bin', ETCD_UNSUPPORTED_ARCH: 'arm' }
+  const env = { ETCD_NAME: '', ETCD_PORT: '1', ETCDCTL_API: '3', PATH: '/bin', ETCD_UNSUPPORTED_ARCH: 'arm' }
   const { config, earlyLines } = mustRun({ env })
   t.equal(config.name, 'default')
   t.same(
     earlyLines.map(({ level, message, fields }) => [level, message, fields['environment-variable']]),
-    ['ETCD_NAME=', 'ETCD_PROXY=off', 'ETCD_UNSUPPORTED_ARCH=arm'].map((text) => [
+    ['ETCD_NAME=', 'ETCD_PORT=1', 'ETCD_UNSUPPORTED_ARCH=arm'].map((text) => [
       'warn',
       'unrecognized environment variable',
       text,
@@ -109,6 +110,8 @@ t.test('property: flag and variable accept the same values with the same result'
   let compared = 0
   for (const name of FLAG_NAMES) {
     if (name === 'version' || name === 'config-file' || rowOf(name).kind === 'ignored') continue
+    // These are refused only on the command line (flags-removed.test.ts).
+    if (isRemovedFlag(name)) continue
     for (let i = 0; i < 12; i++) {
       const value = texts[Math.floor(random() * texts.length)]!
       const byFlag = load({ argv: [`--${name}=${value}`] })

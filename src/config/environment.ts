@@ -1,6 +1,7 @@
 // Reads the ETCD_* variables, one for each flag. They are ignored if there is a configuration file.
 
 import { FLAG_NAMES, type FlagName, variableOf } from './flag-table.js'
+import { isRemovedFlag } from './flags-removed.js'
 import { quote } from './go-text.js'
 import { type LogLine, line } from './outcome.js'
 import type { Settings } from './settings.js'
@@ -36,7 +37,8 @@ export const applyEnvironment = (env: Environment, settings: Settings): Environm
     if (fromCommandLine.has(variable) || value === undefined || value === '' || name === 'version') continue
     used.add(variable)
     const problem = settings.setText(name, value)
-    if (problem !== undefined) {
+    if (problem !== undefined && isRemovedFlag(name)) settings.putChecked(name, value)
+    else if (problem !== undefined) {
       error = `invalid value ${quote(value)} for ${variable}: ${problem}`
       continue
     }

@@ -4,6 +4,7 @@
 import { nearestName } from '../base/index.js'
 import type { Kind } from './flag-row.js'
 import { FLAG_NAMES, type FlagName, fileKeyOf, rowOf } from './flag-table.js'
+import { isRemovedFlag } from './flags-removed.js'
 import { INTEGER_RANGES } from './go-number.js'
 import { compareText } from './go-text.js'
 
@@ -67,7 +68,11 @@ const STRUCTURES: Readonly<Record<string, { readonly name: string; readonly type
   'discovery-config.client.auth': { name: 'AuthConfig', type: 'clientv3.AuthConfig' },
 }
 
+/** Type of the keys of removed flags, which etcd 3.7 does not decode. Their values are read as text. */
+const ANY = 'any'
+
 const goType = (flag: FlagName): string => {
+  if (isRemovedFlag(flag)) return ANY
   if (LISTS.has(flag)) return '[]string'
   const kind: Kind = rowOf(flag).kind
   if (kind === 'bool' || kind === 'size' || kind in INTEGER_RANGES) return kind
@@ -108,10 +113,12 @@ export interface UnknownKey {
 const COMPARED_MAX = 100
 
 /** Paths of keys that a flag sets; where two flags do, the older one is left out. */
-const PATHS = FLAG_NAMES.filter((flag) => rowOf(flag).successor === undefined).flatMap((flag) => {
-  const path = fileKeyOf(flag)
-  return path === undefined ? [] : [{ flag, path }]
-})
+const PATHS = FLAG_NAMES.filter((flag) => rowOf(flag).successor === undefined && !isRemovedFlag(flag)).flatMap(
+  (flag) => {
+    const path = fileKeyOf(flag)
+    return path === undefined ? [] : [{ flag, path }]
+  },
+)
 
 /** Keys under the names that one may give them: their own, the whole path, and that of their flag; of equal names the last counts. */
 const NAMES: readonly (readonly [name: string, path: string])[] = [
@@ -125,12 +132,13 @@ const unknownKey = (path: readonly string[], key: string, value: unknown, branch
   const place = [...path, key].join('.')
   if (key.length > COMPARED_MAX) return { path: place, nearest: undefined }
   // The first of equally near ones counts: a neighbour.
-  const neighbours = [...branch.keys()].map((name) => [name, [...path, name].join('.')] as const)
+  const keys = [...branch.keys()].filter((name) => !isRemovedFlag(name))
+  const neighbours = keys.map((name) => [name, [...path, name].join('.')] as const)
   const names = new Map([...NAMES, ...neighbours])
   const near =
-    nearestName(key, [...branch.keys(), ...names.keys()]) ??
+    nearestName(key, [...keys, ...names.keys()]) ??
     // A part of a name is enough where there are few.
-    (path.length > 0 && key.length > 3 ? [...branch.keys()].find((name) => name.includes(key)) : undefined)
+    (path.length > 0 && key.length > 3 ? keys.find((name) => name.includes(key)) : undefined)
   const owner = value instanceof Map ? ownerOf(value) : undefined
   return { path: place, nearest: near === undefined ? owner : names.get(near) }
 }
@@ -189,6 +197,7 @@ export const readDocument = (
 type Read = { readonly value: FileEntry['value'] } | { readonly bad: string; readonly type: string }
 
 const readValue = (value: unknown, type: string): Read => {
+  if (type === ANY) return { value: value instanceof Map ? 'a map' : String(value) }
   if (type === '[]string') {
     if (!Array.isArray(value)) return { bad: jsonKind(value), type }
     const items = value as readonly unknown[]

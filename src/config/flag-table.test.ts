@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { FLAGS_MARKER, flagDocs } from './flag-docs.js'
 import { FLAG_GROUPS, FLAG_NAMES, fileKeyOf, rowOf, variableOf } from './flag-table.js'
+import { isRemovedFlag } from './flags-removed.js'
 import { Settings } from './settings.js'
 
 /** All flags of etcd 3.7.1 except the ignored ones. */
@@ -42,6 +43,7 @@ const OWN = [
   'quorate-auto-disarm',
   'quorate-memory-limit',
   'quorate-restore-from',
+  'quorate-restore-max-age',
 ]
 
 const IGNORED =
@@ -58,7 +60,7 @@ t.test('the table has every flag of 3.7.1, and otherwise only old, ignored and o
   )
   t.same(
     FLAG_NAMES.filter((name) => ![...FLAGS_OF_3_7, ...OWN, ...IGNORED].includes(name)).filter(
-      (name) => !name.startsWith('experimental-'),
+      (name) => !name.startsWith('experimental-') && !isRemovedFlag(name),
     ),
     [],
   )

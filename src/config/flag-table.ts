@@ -14,6 +14,7 @@ import {
   unsafeFlags,
 } from './flags-operation.js'
 import { quorateFlags } from './flags-quorate.js'
+import { removedFlags } from './flags-removed.js'
 import { authFlags, securityFlags } from './flags-security.js'
 
 const table = {
@@ -29,6 +30,7 @@ const table = {
   ...unsafeFlags,
   ...commandFlags,
   ...deprecatedFlags,
+  ...removedFlags,
   ...ignoredFlags,
 } as const
 
@@ -57,6 +59,7 @@ export const FLAG_GROUPS: readonly FlagGroup[] = [
   { title: 'Unsafe feature', shown: true, flags: unsafeFlags },
   { title: 'Command', shown: false, flags: commandFlags },
   { title: 'Deprecated', shown: false, flags: deprecatedFlags },
+  { title: 'Removed', shown: false, flags: removedFlags },
   { title: 'Ignored', shown: false, flags: ignoredFlags },
 ]
 

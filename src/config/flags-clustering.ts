@@ -2,7 +2,7 @@
 
 import { WORKS, inert, row } from './flag-row.js'
 
-export const V2_STAGES = ['write-only', 'write-only-skip-check', 'write-only-drop-data', 'gone'] as const
+export const V2_STAGES = ['not-yet', 'write-only', 'write-only-skip-check', 'write-only-drop-data', 'gone'] as const
 
 export const clusteringFlags = {
   'initial-advertise-peer-urls': row(
@@ -74,10 +74,15 @@ export const clusteringFlags = {
   }),
   'discovery-srv': row('string', '', WORKS, 'DNS domain whose SRV records name the members.'),
   'discovery-srv-name': row('string', '', WORKS, 'Suffix of the SRV service name.'),
-  'discovery-fallback': row('choice', 'exit', inert('only "exit" exists'), 'Set the action if discovery fails.', {
-    fileKey: null,
-    choices: ['exit', 'proxy'],
-  }),
+  'discovery-fallback': row(
+    'choice',
+    'exit',
+    inert('a failed discovery always exits'),
+    'Set the action if discovery fails.',
+    {
+      choices: ['exit', 'proxy'],
+    },
+  ),
   'strict-reconfig-check': row('bool', 'true', WORKS, 'Refuse member changes that would lose the quorum.'),
   'pre-vote': row(
     'bool',

@@ -198,21 +198,16 @@ t.test('files end as with etcd 3.5', { skip }, async (t) => {
   }
 })
 
-t.test(
-  '-h of etcd 3.5 names no flag that is unknown here, but for those that 3.6 and 3.7 dropped',
-  { skip },
-  async (t) => {
-    const help = await new Promise<string>((resolve) => {
-      execFile(etcd, ['-h'], (_error, stdout) => {
-        resolve(stdout)
-      })
+t.test('-h of etcd 3.5 names no flag that is unknown here', { skip }, async (t) => {
+  const help = await new Promise<string>((resolve) => {
+    execFile(etcd, ['-h'], (_error, stdout) => {
+      resolve(stdout)
     })
-    const names = [...help.matchAll(/^ {2}--([a-z0-9-]+)/gm)].map((match) => match[1]!)
-    t.ok(names.length > 100)
-    const dropped = /^(?:discovery|discovery-proxy|proxy|proxy-.*|enable-v2|experimental-enable-v2v3)$/
-    t.same(
-      names.filter((name) => !FLAG_NAMES.some((known) => known === name) && !dropped.test(name)),
-      [],
-    )
-  },
-)
+  })
+  const names = [...help.matchAll(/^ {2}--([a-z0-9-]+)/gm)].map((match) => match[1]!)
+  t.ok(names.length > 100)
+  t.same(
+    names.filter((name) => !FLAG_NAMES.some((known) => known === name)),
+    [],
+  )
+})

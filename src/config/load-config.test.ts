@@ -70,7 +70,6 @@ t.test('reports broken rules in the order and words of etcd', async (t) => {
       ['--tls-min-version=TLS1.3', '--cipher-suites=TLS_AES_128_GCM_SHA256'],
       'cipher suites cannot be configured when only TLS1.3 is enabled',
     ],
-    [['--discovery-fallback=proxy'], `v2 proxy is deprecated, and --discovery-fallback can't be configured as "proxy"`],
   ]
   for (const [argv, error] of cases) {
     t.equal(errorOf({ argv }), error, argv.join(' '))

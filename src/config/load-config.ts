@@ -8,7 +8,7 @@ import { type ReadFile, applyConfigFile } from './config-file.js'
 import { type DefaultHost, fillDefaultCluster } from './default-cluster.js'
 import { MILLISECOND_NS, SECOND_NS } from './duration.js'
 import { type Environment, applyEnvironment } from './environment.js'
-import { applySuccessors, deprecationLines } from './successors.js'
+import { applySuccessors, deprecationLines, removedFlagsProblem } from './successors.js'
 import { quote } from './go-text.js'
 import { type RuntimeNames, versionText } from './help.js'
 import { loggingConfig } from './logging-config.js'
@@ -74,6 +74,8 @@ class Loading {
 
   readFlags(env: Environment): ExitOutcome | undefined {
     const settings = this.#settings
+    const removed = removedFlagsProblem(settings)
+    if (removed !== undefined) return this.refuse(removed)
     const { lines, error, conflict } = applyEnvironment(env, settings)
     this.#early.push(...lines)
     if (conflict !== undefined) return exit(1, { earlyLines: [...this.#early, conflict] })
@@ -87,9 +89,6 @@ class Loading {
     if (discovers && !settings.isSet('initial-cluster')) settings.replace('initial-cluster', '')
     const clash = applySuccessors(settings)
     if (clash !== undefined) return this.refuse(clash)
-    if (settings.get('discovery-fallback') === 'proxy') {
-      return this.refuse(`v2 proxy is deprecated, and --discovery-fallback can't be configured as "proxy"`)
-    }
     return this.#check(advertiseMissing)
   }
 

@@ -5,7 +5,7 @@ import type { Row } from './flag-row.js'
 import { FLAG_GROUPS, type FlagName, isFlagName, rowOf } from './flag-table.js'
 
 /** Groups with a replacement in the API, or that only make sense for a separate process. */
-const LEFT_OUT: ReadonlySet<string> = new Set(['Logging', 'Command', 'Deprecated', 'Ignored'])
+const LEFT_OUT: ReadonlySet<string> = new Set(['Logging', 'Command', 'Deprecated', 'Removed', 'Ignored'])
 
 export const optionName = (flag: string): string => flag.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase())
 

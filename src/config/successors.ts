@@ -1,7 +1,9 @@
-// Moves the values of deprecated flags to their successors. Using both at once is an error.
+// Moves the values of deprecated flags to their successors. Using both at once is an error. Checks removed flags.
 
 import { deprecationText } from './flags-deprecated.js'
+import { type RemovedFlag, isRemovedFlag } from './flags-removed.js'
 import { FLAG_NAMES, isFlagName, rowOf } from './flag-table.js'
+import { quote } from './go-text.js'
 import { type LogLine, line } from './outcome.js'
 import type { Settings } from './settings.js'
 
@@ -33,6 +35,19 @@ export const applySuccessors = (settings: Settings): string | undefined => {
   return undefined
 }
 
+/** Returns the error if removed flags ask for their feature. Call it when `settings` hold only the command line. */
+export const removedFlagsProblem = (settings: Settings): string | undefined => {
+  const problems = FLAG_NAMES.filter(isRemovedFlag).flatMap((name) => unsupportedValue(settings, name) ?? [])
+  return problems.length === 0 ? undefined : problems.join('; ')
+}
+
+const unsupportedValue = (settings: Settings, name: RemovedFlag): string | undefined => {
+  const { initial, effect } = rowOf(name)
+  const value = String(settings.get(name))
+  if (value === initial || value === '' || effect.state !== 'inert') return undefined
+  return `--${name} is ${quote(value)}, but only ${quote(initial)} is supported: ${effect.reason}`
+}
+
 const OTHER_WARNINGS = [
   ['max-snapshots', '--max-snapshots is deprecated in 3.6 and will be decommissioned in 3.8.'],
   [
@@ -47,6 +62,10 @@ export const deprecationLines = (settings: Settings): LogLine[] => {
   for (const name of FLAG_NAMES) {
     const { successor } = rowOf(name)
     if (successor !== undefined && settings.isSet(name)) lines.push(line('warn', deprecationText(name, successor)))
+    if (!isRemovedFlag(name) || !settings.isSet(name)) continue
+    const error = unsupportedValue(settings, name)
+    if (error === undefined) lines.push(line('warn', `--${name} was removed and has no effect.`))
+    else lines.push(line('error', 'ignored a setting for a removed feature', { error }))
   }
   return lines
 }

@@ -1,0 +1,35 @@
+// Flags of etcd 3.4 to 3.6 whose feature was removed. Deployment tools still pass them with their defaults, which ask for
+// nothing and are accepted. Another value is refused on the command line. In the environment and the configuration file
+// it is logged as an error and ignored: etcd 3.7 starts with it, and Kubespray sets ETCD_ENABLE_V2=true.
+// Differs: etcd 3.7 refuses the defaults on the command line too.
+
+import { type Kind, type Row, inert, row } from './flag-row.js'
+
+/** `why` completes the refusal of another value. */
+const removed = <K extends Kind>(kind: K, initial: string, why: string): Row<K> =>
+  row(kind, initial, inert(why), 'Only the default is supported.')
+
+const NO_V2 = 'the v2 API was removed'
+const NO_PROXY = 'the v2 proxy was removed; use the command grpc-proxy or gateway'
+const NO_DISCOVERY =
+  'v2 discovery was removed; a new cluster can use --discovery-endpoints, a running one needs neither'
+
+export const removedFlags = {
+  'enable-v2': removed('bool', 'false', NO_V2),
+  'experimental-enable-v2v3': removed('string', '', NO_V2),
+  proxy: removed('string', 'off', NO_PROXY),
+  'proxy-failure-wait': removed('uint', '5000', NO_PROXY),
+  'proxy-refresh-interval': removed('uint', '30000', NO_PROXY),
+  'proxy-dial-timeout': removed('uint', '1000', NO_PROXY),
+  'proxy-write-timeout': removed('uint', '5000', NO_PROXY),
+  'proxy-read-timeout': removed('uint', '0', NO_PROXY),
+  discovery: removed('string', '', NO_DISCOVERY),
+  'discovery-proxy': removed('string', '', NO_DISCOVERY),
+  debug: removed('bool', 'false', 'it was replaced by --log-level=debug'),
+  'log-output': removed('string', 'default', 'it was replaced by --log-outputs'),
+  'log-package-levels': removed('string', '', 'it was replaced by --log-level'),
+} as const
+
+export type RemovedFlag = keyof typeof removedFlags
+
+export const isRemovedFlag = (name: string): name is RemovedFlag => Object.hasOwn(removedFlags, name)
