@@ -1,5 +1,6 @@
 // Archive in a folder.
 
+import { writeBatched } from '../base/index.js'
 import { type FileHandle, FileLocked, type FileSystem } from '../env/index.js'
 import { type ByteSource, fileSource } from '../storage/index.js'
 import { isArchiveName } from './names.js'
@@ -9,6 +10,8 @@ const LOG_BYTES_MAX = 64 * 1024 * 1024
 const LOG_AGE_MAX_MS = 3_600_000
 /** Unfinished snapshots: `.ID.part`. */
 const PART = /^\..+\.part$/
+
+const LOST_AND_FOUND = 'lost+found'
 
 const FULL = ['ENOSPC', 'EDQUOT']
 
@@ -92,6 +95,18 @@ export class FolderStore implements ArchiveStore {
     return files
   }
 
+  /** Lists entries that are not files of an archive. The `lost+found` of a new volume does not count. */
+  async listOthers(): Promise<string[]> {
+    const names = (await this.#fs.list(this.place)).filter((name) => !isArchiveName(name))
+    if (!names.includes(LOST_AND_FOUND)) return names
+    const found = await this.#fs.list(this.#pathOf(LOST_AND_FOUND)).catch((error: unknown) => {
+      // Usually only root may read it.
+      if ((error as NodeJS.ErrnoException).code === 'EACCES') return []
+      throw error
+    })
+    return found.length > 0 ? names : names.filter((name) => name !== LOST_AND_FOUND)
+  }
+
   async open(name: string): Promise<ArchiveReader> {
     const path = this.#pathOf(name)
     const file = await this.#fs.open(path, 'read')
@@ -116,11 +131,7 @@ export class FolderStore implements ArchiveStore {
     try {
       const lock = await this.#fs.lock(part)
       try {
-        let position = 0
-        for await (const chunk of chunks) {
-          await file.write(chunk, position)
-          position += chunk.length
-        }
+        await writeBatched(file, chunks)
         await file.syncData()
         const name = await nameOf(await fileSource(part, file))
         await this.#fs.rename(part, this.#pathOf(name))

@@ -36,6 +36,10 @@ const LOG = /^log-(\d{1,16})-(\d{1,12})-([0-9a-f]{8})-([0-9a-f]{8})\.events$/
 
 export const isArchiveName = (name: string): boolean => FULL.test(name) || LOG.test(name)
 
+/** Returns the name of an archive's file within another name, such as the temporary one of rsync or rclone. */
+export const archiveNameIn = (name: string): string | undefined =>
+  /full-\d+-\d+-\w{8}\.db|log-\d+-\d+-\w{8}-\w{8}\.events/.exec(name)?.[0]
+
 /** With the snapshot every moment from `timeMs` on can be restored. */
 export const fullName = (revision: number, timeMs: number, span: string): string =>
   `full-${revision}-${Math.ceil(timeMs / 1000)}-${span}.db`

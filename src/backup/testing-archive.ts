@@ -38,6 +38,12 @@ export class TestingArchive implements ArchiveStore {
     this.#files.set(logName(after, at(after), span, writer), concatBytes(records))
   }
 
+  /** Replaces the content of the newest log of a writer. */
+  change(writer: string, change: (bytes: Buffer) => Uint8Array): void {
+    const name = [...this.#files.keys()].findLast((name) => name.endsWith(`${writer}.events`))!
+    this.#files.set(name, change(Buffer.from(this.#files.get(name)!)))
+  }
+
   async list(): Promise<ArchiveFile[]> {
     return [...this.#files].map(([name, { length }]) => ({ name, sizeBytes: length }))
   }

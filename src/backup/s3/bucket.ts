@@ -11,6 +11,7 @@ import {
   HeadObjectCommand,
   ListMultipartUploadsCommand,
   ListObjectsV2Command,
+  type MultipartUpload,
   PutObjectCommand,
   type S3Client,
   UploadPartCommand,
@@ -49,7 +50,7 @@ export class S3Bucket {
     this.url = `s3://${bucket}${prefix === '' ? '' : `/${prefix}`}`
   }
 
-  /** Lists objects directly below the prefix. */
+  /** Lists objects directly below the prefix, and further prefixes with a slash at their end. */
   async list(): Promise<ArchiveFile[]> {
     const files: ArchiveFile[] = []
     let from: string | undefined
@@ -66,6 +67,9 @@ export class S3Bucket {
       )
       for (const { Key = '', Size = 0 } of page.Contents ?? []) {
         files.push({ name: Key.slice(this.#prefix.length), sizeBytes: Size })
+      }
+      for (const { Prefix = '' } of page.CommonPrefixes ?? []) {
+        files.push({ name: Prefix.slice(this.#prefix.length), sizeBytes: 0 })
       }
       from = page.IsTruncated === true ? page.NextContinuationToken : undefined
     } while (from !== undefined)
@@ -131,18 +135,38 @@ export class S3Bucket {
 
   /** Aborts uploads that were started before `beforeMs` and never finished. */
   async endUploads(beforeMs: number, isOurs: (name: string) => boolean): Promise<void> {
-    const command = new ListMultipartUploadsCommand({ Bucket: this.#bucket, Prefix: this.#prefix })
-    let uploads
-    try {
-      uploads = (await this.#client.send(command)).Uploads ?? []
-    } catch (error) {
-      // Not every store implements this, and not every user is allowed to do it. A rule of the bucket can do the same.
-      if (hasStatus(error, 400, 403, 405, 501)) return
-      throw plainError(this.url, 'list uploads', error)
-    }
-    for (const { Key = '', UploadId, Initiated } of uploads) {
+    for (const { Key = '', UploadId, Initiated } of await this.#uploads()) {
       const isOld = Initiated !== undefined && Initiated.getTime() < beforeMs
       if (isOld && isOurs(Key.slice(this.#prefix.length))) await this.#abort(Key, UploadId)
+    }
+  }
+
+  /** Lists the names of unfinished uploads, as far as the store tells them. */
+  async listUploads(): Promise<string[]> {
+    return (await this.#uploads()).map(({ Key = '' }) => Key.slice(this.#prefix.length))
+  }
+
+  /** Tells whether the prefix is the key of an object with content. */
+  async isObject(): Promise<boolean> {
+    if (this.#prefix === '') return false
+    try {
+      const command = new HeadObjectCommand({ Bucket: this.#bucket, Key: this.#prefix.slice(0, -1) })
+      return ((await this.#client.send(command)).ContentLength ?? 0) > 0
+    } catch (error) {
+      // Permissions may cover only the keys below the prefix.
+      if (hasStatus(error, 403, 404)) return false
+      throw plainError(this.url, 'read objects', error)
+    }
+  }
+
+  async #uploads(): Promise<MultipartUpload[]> {
+    const command = new ListMultipartUploadsCommand({ Bucket: this.#bucket, Prefix: this.#prefix })
+    try {
+      return (await this.#client.send(command)).Uploads ?? []
+    } catch (error) {
+      // Not every store implements this, and not every user is allowed to do it.
+      if (hasStatus(error, 400, 403, 405, 501)) return []
+      throw plainError(this.url, 'list uploads', error)
     }
   }
 

@@ -1,6 +1,6 @@
 // Archive in a bucket. Objects cannot be appended to, so each append stores the whole log again, and logs are short.
 
-import { concatBytes, EMPTY_BYTES } from '../../base/index.js'
+import { concatBytes, EMPTY_BYTES, writeBatched } from '../../base/index.js'
 import type { FileHandle, FileSystem } from '../../env/index.js'
 import { type ByteSource, fileSource, memorySource } from '../../storage/index.js'
 import { isArchiveName } from '../names.js'
@@ -60,6 +60,18 @@ export class S3Store implements ArchiveStore {
     return (await this.#bucket.list()).filter(({ name }) => isArchiveName(name))
   }
 
+  /**
+   * Lists objects and prefixes that are not files of an archive; below an empty prefix, unfinished uploads. The markers
+   * that consoles create for directories have an empty name and do not count.
+   * @throws if the prefix is itself an object
+   */
+  async listOthers(): Promise<string[]> {
+    const names = (await this.#bucket.list()).map(({ name }) => name).filter((name) => name !== '')
+    if (names.length > 0) return names.filter((name) => !isArchiveName(name))
+    if (await this.#bucket.isObject()) throw new Error(`${this.place} is an object, not the prefix of an archive`)
+    return (await this.#bucket.listUploads()).map((name) => `${name} (unfinished upload)`)
+  }
+
   async open(name: string): Promise<ArchiveReader> {
     const path = `${this.place}/${name}`
     const blocks: Uint8Array[] = []
@@ -96,11 +108,7 @@ export class S3Store implements ArchiveStore {
   ): Promise<string> {
     const file = await this.#openTemporary()
     try {
-      let position = 0
-      for await (const chunk of chunks) {
-        await this.#write(file, chunk, position)
-        position += chunk.length
-      }
+      await writeBatched({ write: (bytes, position) => this.#write(file, bytes, position) }, chunks)
       const content = await fileSource('the snapshot', file)
       const name = await nameOf(content)
       await this.#bucket.upload(name, content, signal)

@@ -45,7 +45,7 @@ export const openSource = async (flags: FlagValues): Promise<SealedStore> =>
   new SealedStore(await openArchive(FROM_FLAG.name, pathOf(flags, FROM_FLAG.name)), await keysOf(flags))
 
 /** Opens the files as they are stored; `flag` is the one that names `path`. */
-export const openArchive = async (flag: string, path: string): Promise<ArchiveStore> => {
+export const openArchive = async (flag: string, path: string): Promise<FolderStore | S3Store> => {
   const fs = nodeFileSystem()
   if (path.startsWith(S3)) return openS3(flag, path, undefined)
   if (!(await fs.exists(path))) throw new CommandFailed(`${path}: no such directory`)

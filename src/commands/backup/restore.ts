@@ -1,6 +1,7 @@
 import { dirname } from 'node:path'
 import {
   Archive,
+  findLostEnd,
   isoTime,
   listSpans,
   type OpenMoment,
@@ -83,6 +84,9 @@ const restoreMoment = async (
   let moment: OpenMoment | undefined
   const open = async (): Promise<StoredState> => {
     moment = await openMoment({ archive, target, span, bumpRevision, onDamage })
+    const isEnd = target.kind !== 'revision' && moment.revision === (await archive.endOf(moment.span)).revision
+    const lostEnd = isEnd ? await findLostEnd(archive) : undefined
+    if (lostEnd !== undefined) logger.warn('the end of the archive is corrupt', { error: lostEnd })
     return bumpedState(moment.state, moment.state.bumpRevision)
   }
   try {

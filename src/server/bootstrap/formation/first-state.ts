@@ -3,6 +3,7 @@
 // Each founder saves it as a file before it agrees to begin, so that nothing can be missing later, and tells the others
 // what the file contains: they only begin with the same. A member that finds a cluster never reads the archive.
 
+import { formatMs } from '../../../base/index.js'
 import { SERVER_VERSION, type ServerConfig } from '../../../config/index.js'
 import type { BackendFolders, Journal } from '../../../env/index.js'
 import type { FirstStart } from '../../../member/index.js'
@@ -14,7 +15,16 @@ export const FIRST_STATE_FILE = 'first-state.db'
 /** Between two looks at an archive that may still grow, and after a failed one. */
 const LOOK_EVERY_MS = 10_000
 const PROGRESS_MS = 5_000
+/** Time for which the files must stay the same, so that a copy in progress is noticed. */
+const STILL_MS = 2_000
+/** An archive younger than this may change while it is read: its archiver still runs. */
+const LIVE_AGE_MS = 30_000
 const DIGEST_BYTES = 32
+
+/** The archive is readable, but must not be restored as it is. */
+class ArchiveRefused extends Error {
+  override readonly name = 'ArchiveRefused'
+}
 
 export interface FirstStateParts {
   readonly journal: Journal
@@ -65,7 +75,7 @@ export class FirstState {
     } catch (error) {
       this.#hasFailed = true
       const why = error instanceof Error ? error.message : String(error)
-      journal.waits(task, `the archive cannot be read: ${why}`)
+      journal.waits(task, error instanceof ArchiveRefused ? why : `the archive cannot be read: ${why}`)
       await new Promise<void>((resolve) => clock.after(LOOK_EVERY_MS, resolve))
     } finally {
       progress.cancel()
@@ -74,27 +84,57 @@ export class FirstState {
   }
 
   async #read(): Promise<void> {
-    const { fs } = this.#env
+    const { clock } = this.#env
     const { journal } = this.#parts
-    const from = this.#config.restoreFrom
+    const { restoreFrom: from, encryptionKeys } = this.#config
     const content = await this.#contentOf()
+    const stillUntilMs = clock.monotonicMs() + STILL_MS
     if (content === '') {
+      await this.#mustStay(content, stillUntilMs)
       await this.forget()
       journal.did('the archive is empty: a new cluster begins without data', { from })
       this.#state = ''
     } else {
       const archives = await this.#env.archives!()
-      const revision = await archives.saveNewest(from, this.#config.encryptionKeys, this.#path, this.#env)
-      const file = await fs.open(this.#path, 'read')
-      try {
-        const digest = await file.read((await file.sizeBytes()) - DIGEST_BYTES, DIGEST_BYTES)
-        this.#state = `revision ${revision} of an archive, SHA-256 ${Buffer.from(digest).toString('hex')}`
-      } finally {
-        await file.close()
-      }
-      journal.did('read the newest state of the archive', { from, revision })
+      // The age is taken before the archive is read, which may take minutes.
+      const nowMs = clock.wallMs()
+      let endMs = nowMs
+      const revision = await archives.saveNewest(from, encryptionKeys, this.#path, this.#env, (timeMs) => {
+        endMs = timeMs
+        this.#checkAge(endMs, nowMs)
+      })
+      const ageMs = Math.max(0, nowMs - endMs)
+      if (ageMs > LIVE_AGE_MS) await this.#mustStay(content, stillUntilMs)
+      this.#state = `revision ${revision} of an archive, SHA-256 ${await this.#digest()}`
+      const age = formatMs(Math.round(ageMs / 1000) * 1000)
+      journal.did('read the newest state of the archive', { from, revision, 'complete-until': timeText(endMs), age })
     }
     this.#content = content
+  }
+
+  /** An archiver confirms every 10 s that nothing is missing, so the archive of an idle cluster does not age. */
+  #checkAge(endMs: number, nowMs: number): void {
+    const { restoreFrom, restoreMaxAgeMs } = this.#config
+    if (restoreMaxAgeMs === 0 || nowMs - endMs <= restoreMaxAgeMs) return
+    throw new ArchiveRefused(
+      `${restoreFrom} ends at ${timeText(endMs)}, longer ago than --quorate-restore-max-age=${formatMs(restoreMaxAgeMs)}; name a newer archive, or raise the limit`,
+    )
+  }
+
+  async #mustStay(content: string, untilMs: number): Promise<void> {
+    const { clock } = this.#env
+    await new Promise<void>((resolve) => clock.after(Math.max(0, untilMs - clock.monotonicMs()), resolve))
+    if ((await this.#contentOf()) === content) return
+    throw new ArchiveRefused(`${this.#config.restoreFrom}: a copy is in progress: the files are changing`)
+  }
+
+  async #digest(): Promise<string> {
+    const file = await this.#env.fs.open(this.#path, 'read')
+    try {
+      return Buffer.from(await file.read((await file.sizeBytes()) - DIGEST_BYTES, DIGEST_BYTES)).toString('hex')
+    } finally {
+      await file.close()
+    }
   }
 
   async #contentOf(): Promise<string> {
@@ -121,3 +161,5 @@ export class FirstState {
     for (const path of [this.#path, `${this.#path}.part`]) await this.#env.fs.remove(path)
   }
 }
+
+const timeText = (timeMs: number): string => new Date(timeMs).toISOString()

@@ -1,0 +1,38 @@
+// Finds corruption at the end of an archive. Elsewhere it shows as missing revisions; there the archive just seems to end earlier.
+
+import type { Archive } from './archive.js'
+import type { LogScan } from './log-scan.js'
+import type { LogFile } from './names.js'
+
+interface Scanned {
+  readonly log: LogFile
+  readonly scan: LogScan
+}
+
+/** Times in file names are rounded down to seconds. */
+const NAME_STEP_MS = 1000
+
+/**
+ * Describes a corrupt log after which the newest changes may be missing; undefined if there is none. A last record that
+ * is incomplete, as a killed archiver leaves it, is not corrupt.
+ */
+export const findLostEnd = async (archive: Archive): Promise<string | undefined> => {
+  const logs = archive.spans.flatMap((span) => archive.logsUntil(span, Infinity))
+  const newest = (await archive.scanAll(logs)).map((scan, i) => ({ log: logs[i]!, scan }))
+  for (const one of newest) {
+    // A run after the corruption tells which revisions are missing, and the restore looks for them in other logs.
+    const from = one.scan.runs.at(-1)?.position ?? 0
+    const damage = one.scan.damages.find(({ position, isCut }) => !isCut && position >= from)
+    if (damage === undefined || newest.some((other) => continues(other, one))) continue
+    return `${archive.store.place}/${one.log.name} is corrupt from byte ${damage.position} on, and the newest changes may be missing`
+  }
+  return undefined
+}
+
+/** True if `next` was begun after `earlier` had ended: by the same archiver, or by one that asked the cluster for the rest. */
+const continues = (next: Scanned, earlier: Scanned): boolean => {
+  const [a, b] = [earlier.log, next.log]
+  if (next.scan.runs.length === 0) return false
+  if (a.writer === b.writer && a.span === b.span) return b.after > a.after
+  return next.scan.firstMs! > (earlier.scan.lastMs ?? a.timeMs + NAME_STEP_MS)
+}
