@@ -14,10 +14,12 @@ class FakeHealth implements HealthSource {
   serializableError: string | undefined
   linearizableError: string | undefined
   hangs = false
+  refused: string | undefined
 
   alarms = () => this.active
   leaderKnown = () => this.leader
   isLearner = () => this.learner
+  refusal = () => this.refused
 
   serializableRead = (): Promise<void> => this.#read(this.serializableError)
   linearizableRead = (): Promise<void> => this.#read(this.linearizableError)
@@ -231,6 +233,15 @@ t.test('/livez and /readyz explain every failure', async (t) => {
   t.match(text, 'etcd_server_healthcheck{name="data_corruption",type="readyz"} 1')
   t.match(text, 'etcd_server_healthchecks_total{name="data_corruption",status="error",type="readyz"} 1')
   t.match(text, 'etcd_server_healthchecks_total{name="non_learner",status="success",type="readyz"} 1')
+})
+
+t.test('a member that refuses clients is alive, but neither ready nor healthy', async (t) => {
+  const health = new FakeHealth()
+  health.refused = 'the client ports are not serving'
+  const ask = await serve(t, createClientHandler(depsWith(health)))
+  for (const path of ['/health', '/readyz', '/readyz?exclude=linearizable_read', '/readyz/linearizable_read'])
+    t.match(await ask('GET', path), { status: 503, body: health.refused }, path)
+  for (const path of ['/livez', '/health?serializable=true']) t.equal((await ask('GET', path)).status, 200, path)
 })
 
 t.test('no page waits for the member longer than its limit', async (t) => {

@@ -11,6 +11,8 @@ export interface HealthSource {
   alarms(): readonly string[]
   leaderKnown(): boolean
   isLearner(): boolean
+  /** Returns why clients are refused even though the member can read; undefined while they are served. */
+  refusal(): string | undefined
   /** Reads one key from the local state. */
   serializableRead(): Promise<void>
   /** Reads one key as of now. */
@@ -51,7 +53,8 @@ const health = ({ source, metrics, logger, requestTimeoutMs }: HealthOptions): R
     const serializable = query?.get('serializable') === 'true'
     if (!serializable && !source.leaderKnown()) return 'RAFT NO LEADER'
     try {
-      const read = serializable ? source.serializableRead() : source.linearizableRead()
+      // Liveness probes ask for the serializable read, which must pass during a long start.
+      const read = serializable ? source.serializableRead() : forClients(source, source.linearizableRead())
       await inTime(read, requestTimeoutMs, 'context deadline exceeded')
       return ''
     } catch (error) {
@@ -122,7 +125,7 @@ class Checks {
     let ok = true
     let details = ''
     // Together: one limit for the page.
-    const errors = await Promise.all(names.map((name) => this.#check(name)))
+    const errors = await Promise.all(names.map((name) => this.#check(type, name)))
     for (const [i, name] of names.entries()) {
       const error = errors[i]
       if (error !== undefined) ok = false
@@ -134,17 +137,19 @@ class Checks {
   }
 
   /** Returns the error, or undefined. */
-  async #check(name: CheckName): Promise<string | undefined> {
+  async #check(type: string, name: CheckName): Promise<string | undefined> {
     const source = this.#source
     try {
       switch (name) {
         case 'data_corruption':
           return source.alarms().includes('CORRUPT') ? 'alarm activated: CORRUPT' : undefined
         case 'serializable_read':
-          await this.#inTime(source.serializableRead())
+          await this.#inTime(
+            type === 'livez' ? source.serializableRead() : forClients(source, source.serializableRead()),
+          )
           return undefined
         case 'linearizable_read':
-          await this.#inTime(source.linearizableRead())
+          await this.#inTime(forClients(source, source.linearizableRead()))
           return undefined
         case 'non_learner':
           return source.isLearner() ? 'not supported for learner' : undefined
@@ -158,6 +163,13 @@ class Checks {
   #inTime(read: Promise<void>): Promise<void> {
     return inTime(read, this.#limitMs, 'etcdserver: request timed out')
   }
+}
+
+/** Fails a read that a client could not make. */
+const forClients = async (source: HealthSource, read: Promise<void>): Promise<void> => {
+  await read
+  const refusal = source.refusal()
+  if (refusal !== undefined) throw new Error(refusal)
 }
 
 const textOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))

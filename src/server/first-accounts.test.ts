@@ -11,10 +11,13 @@ interface Known {
   isRoot: boolean
 }
 
-/** Runs the steps against accounts that change as etcd's do. Returns the names of the calls. */
-const run = async (known: Partial<Known>, { isLeader = true, fails = [] as unknown[] } = {}): Promise<string[]> => {
+/** Another member has taken the step first. */
+const TOO_LATE = new CallFailed(errors.userExists)
+
+/** Runs the steps against accounts that change as etcd's do. `fails` has the errors of the first calls. Returns the names of the calls, and when clients were let in before the last. */
+const run = async (known: Partial<Known>, { fails = [] as unknown[] } = {}): Promise<string[]> => {
   const state: Known = { enabled: false, revision: 1, users: [], isRoot: false, ...known }
-  const member = { isClosing: false, isLeader }
+  const member = { isClosing: false }
   const clock = new HandClock()
   const calls: string[] = []
   const effects: Readonly<Record<string, () => void>> = {
@@ -25,7 +28,9 @@ const run = async (known: Partial<Known>, { isLeader = true, fails = [] as unkno
   }
   const unary = async (_service: object, { name }: { name: string }): Promise<never> => {
     calls.push(name)
-    if (fails.length > 0) throw fails.shift()
+    const failure = fails.shift()
+    if (failure === TOO_LATE) effects[name]!()
+    if (failure !== undefined) throw failure as Error
     effects[name]!()
     return {} as never
   }
@@ -39,26 +44,24 @@ const run = async (known: Partial<Known>, { isLeader = true, fails = [] as unkno
     isRoot: () => state.isRoot,
     userNames: () => state.users,
   }
-  let isDone = false
   const journal = { did: () => undefined, waits: () => undefined }
   const done = openFirstAccounts({ member, accounts, channel: { unary }, clock, journal }, 'secret')
-  void done.then(() => (isDone = true))
-  for (let i = 0; i < 5 && !isDone; i++) {
-    for (let turn = 0; turn < 20; turn++) await Promise.resolve()
-    clock.tick(100)
+  void done.then(() => calls.push('serves'))
+  for (let i = 0; i < 5; i++) {
+    await clock.settle()
+    clock.tick(1000)
   }
-  if (!isDone) calls.push('...')
   member.isClosing = true
-  clock.tick(100)
+  clock.tick(1000)
   await done
-  return calls
+  return calls.at(-1) === 'serves' ? calls.slice(0, -1) : calls
 }
 
 const ALL = ['AuthStatus', 'UserAdd', 'UserGrantRole', 'AuthEnable']
 
-t.test('the leader creates root and switches authentication on', async (t) => t.same(await run({}), ALL))
+t.test('creates root and switches authentication on', async (t) => t.same(await run({}), ALL))
 
-t.test('a new leader goes on where the last one ended', async (t) => {
+t.test('goes on where another member ended', async (t) => {
   t.same(await run({ revision: 2, users: ['root'] }), ['AuthStatus', 'UserGrantRole', 'AuthEnable'])
   t.same(await run({ revision: 3, users: ['root'], isRoot: true }), ['AuthStatus', 'AuthEnable'])
 })
@@ -69,10 +72,18 @@ t.test('known accounts stay as they are, and need no quorum', async (t) => {
   t.same(await run({ revision: 4, users: ['root'], isRoot: true }), [], 'switched off by people')
 })
 
-t.test('a follower waits for the leader', async (t) => {
-  const calls = await run({}, { isLeader: false })
-  t.equal(calls.at(-1), '...')
-  t.same([...new Set(calls)], ['AuthStatus', '...'])
+t.test('goes on when another member has added root first', async (t) => {
+  t.same(await run({}, { fails: [undefined, TOO_LATE] }), ALL)
+})
+
+t.test('serves beside a release without authentication, and creates root once that is gone', async (t) => {
+  const fails = [undefined, new CallFailed(errors.notCapable)]
+  t.same(await run({}, { fails }), ['AuthStatus', 'UserAdd', 'serves', ...ALL])
+})
+
+t.test('does not serve while a member is away, or the cluster version is unknown', async (t) => {
+  t.same(await run({}, { fails: [undefined, new CallFailed(errors.unhealthy)] }), ['AuthStatus', 'UserAdd', ...ALL])
+  t.same(await run({}, { fails: [new CallFailed(errors.notCapable)] }), ['AuthStatus', ...ALL])
 })
 
 t.test('waits for a quorum, and not as a learner', async (t) => {

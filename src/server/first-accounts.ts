@@ -2,7 +2,7 @@
 
 import { type Accounts, FIRST_REVISION, ROOT } from '../auth/index.js'
 import { CallFailed, type LocalChannel, type MethodDescriptor } from '../calls/index.js'
-import { type Call, type Clock, type FileSystem, type Journal, MEMBER } from '../env/index.js'
+import { type Call, type Clock, type FileSystem, type Journal, MEMBER, type Status } from '../env/index.js'
 import type { Member } from '../member/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import { StartFailed } from './start-failed.js'
@@ -10,6 +10,8 @@ import { StartFailed } from './start-failed.js'
 const { AuthService } = etcdserverpb
 const ORIGIN: Call = { metadata: { get: () => undefined }, peer: 'member', deadlineMs: undefined }
 const PAUSE_MS = 100
+/** Pause while members of a release without authentication are waited for. Each attempt adds a log entry. */
+const UPGRADE_PAUSE_MS = 1000
 /** Auth revision after the last step. People who use accounts, or switch authentication off, raise it further. */
 const LAST_REVISION = FIRST_REVISION + 2
 const TASK = 'create the user root'
@@ -27,7 +29,7 @@ export async function readRootPassword(fs: FileSystem, path: string): Promise<st
 }
 
 export interface FirstAccountsParts {
-  readonly member: Pick<Member, 'isClosing' | 'isLeader'>
+  readonly member: Pick<Member, 'isClosing'>
   readonly accounts: Pick<Accounts, 'enabled' | 'isRoot' | 'revision' | 'userNames'>
   readonly channel: Pick<LocalChannel, 'unary'>
   readonly clock: Clock
@@ -35,42 +37,58 @@ export interface FirstAccountsParts {
 }
 
 /**
- * Resolves when authentication is on, or when the cluster has accounts of its own, which stay as they are. The leader acts
- * and the others wait; a new leader goes on where the last one ended. Without a quorum it waits. Never rejects.
+ * Resolves when clients may be served: authentication is on, or the cluster has accounts of its own, which stay as they
+ * are. Waits while there is no quorum. Never rejects.
+ *
+ * Every member with the flag takes the missing steps, which are idempotent: during a rolling update the leader may not
+ * have the flag yet. Beside a release without authentication the cluster is open to everybody anyway, and the update
+ * needs this member to be ready. It then resolves at once, and goes on until the last such member is replaced.
  */
-export async function openFirstAccounts(parts: FirstAccountsParts, password: string): Promise<void> {
-  const { member, clock, journal } = parts
-  while (!member.isClosing) {
+export const openFirstAccounts = (parts: FirstAccountsParts, password: string): Promise<void> =>
+  new Promise((serve) => void settle(parts, password, serve).then(serve))
+
+async function settle(parts: FirstAccountsParts, password: string, serve: () => void): Promise<void> {
+  const { member, accounts, clock, journal } = parts
+  let pauseMs = PAUSE_MS
+  // Without a quorum, a member that knows the accounts serves all that needs none.
+  while (!member.isClosing && !isSettled(accounts)) {
     try {
-      if (await isSettled(parts, password)) break
-      journal.waits(TASK, 'the leader does it')
+      if (await takeSteps(parts, password)) break
+      journal.waits(TASK, 'a member runs a release without authentication; until it is upgraded, clients need no user')
+      pauseMs = UPGRADE_PAUSE_MS
+      serve()
     } catch (error) {
       // A learner joins a cluster that has settled this.
-      if (error instanceof CallFailed && error.status === errors.notSupportedForLearner) break
+      if (isRefusal(error, errors.notSupportedForLearner) || isSettled(accounts)) break
       journal.waits(TASK, error instanceof Error ? error.message : String(error))
     }
-    await new Promise<void>((resolve) => void clock.after(PAUSE_MS, resolve))
+    await new Promise<void>((resolve) => void clock.after(pauseMs, resolve))
   }
   journal.waits(TASK, undefined)
 }
 
-async function isSettled(
-  { member, accounts, channel, journal }: FirstAccountsParts,
-  password: string,
-): Promise<boolean> {
+const isSettled = (accounts: FirstAccountsParts['accounts']): boolean =>
+  accounts.enabled || accounts.revision > LAST_REVISION || accounts.userNames().some((name) => name !== ROOT)
+
+const isRefusal = (error: unknown, status: Status): boolean => error instanceof CallFailed && error.status === status
+
+/** Returns false if a member does not support authentication. @throws CallFailed */
+async function takeSteps({ accounts, channel, journal }: FirstAccountsParts, password: string): Promise<boolean> {
   const { authStatus, userAdd, userGrantRole, authEnable } = AuthService.methods
   const call = <Req, Res>(method: MethodDescriptor<Req, Res, 'unary'>, request: Req): Promise<Res> =>
     channel.unary(AuthService, method, request, { origin: ORIGIN, caller: MEMBER })
-  const isKnown = (): boolean =>
-    accounts.enabled || accounts.revision > LAST_REVISION || accounts.userNames().some((name) => name !== ROOT)
-  // Without a quorum, a member that knows it serves all that needs none.
-  if (isKnown()) return true
-  // The answer comes through the log: after it, `accounts` are as new as the question.
+  // The response comes through the log: after it, `accounts` are as new as the request.
   await call(authStatus, new etcdserverpb.AuthStatusRequest())
-  if (isKnown()) return true
-  if (!member.isLeader) return false
-  if (accounts.userNames().length === 0)
-    await call(userAdd, Object.assign(new etcdserverpb.AuthUserAddRequest(), { name: ROOT, password }))
+  if (isSettled(accounts)) return true
+  try {
+    if (accounts.userNames().length === 0)
+      await call(userAdd, Object.assign(new etcdserverpb.AuthUserAddRequest(), { name: ROOT, password }))
+  } catch (error) {
+    if (isRefusal(error, errors.notCapable)) return false
+    if (!isRefusal(error, errors.userExists)) throw error
+  }
+  // Hashing the password takes long enough for another member to finish.
+  if (isSettled(accounts)) return true
   if (!accounts.isRoot(ROOT))
     await call(userGrantRole, Object.assign(new etcdserverpb.AuthUserGrantRoleRequest(), { user: ROOT, role: ROOT }))
   await call(authEnable, new etcdserverpb.AuthEnableRequest())

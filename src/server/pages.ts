@@ -15,11 +15,13 @@ import {
   type VersionSource,
 } from '../http/index.js'
 import type { Member } from '../member/index.js'
-import { etcdserverpb } from '../proto/index.js'
+import { errors, etcdserverpb } from '../proto/index.js'
 import { alarmName } from './gauges.js'
 
 /** Key that health checks read; it need not exist. */
 const HEALTH_KEY = Buffer.from('health')
+
+const NOT_SERVING = 'the client ports are not serving'
 
 /** The whole patience of kubeadm's startup probe. */
 const STILL_MAX_MS = 240_000
@@ -32,6 +34,7 @@ export const startingHealth = (clock: Pick<Clock, 'monotonicMs'>, movedMs: () =>
   alarms: () => [],
   leaderKnown: () => false,
   isLearner: () => false,
+  refusal: () => NOT_SERVING,
   serializableRead: async () => {
     const stillMs = clock.monotonicMs() - (movedMs() ?? Infinity)
     if (stillMs > STILL_MAX_MS) throw new Error(`the start has stood still for ${formatMs(stillMs)}`)
@@ -39,7 +42,8 @@ export const startingHealth = (clock: Pick<Clock, 'monotonicMs'>, movedMs: () =>
   linearizableRead: () => Promise.reject(new Error('etcdserver: no leader')),
 })
 
-export function memberHealth(member: Member): HealthSource {
+/** `isServing`: true from when the client ports take calls until the server begins to close. */
+export function memberHealth(member: Member, isServing: () => boolean): HealthSource {
   const read = (): Promise<void> =>
     new Promise((resolve, reject) => {
       const request = new etcdserverpb.RangeRequest()
@@ -51,6 +55,8 @@ export function memberHealth(member: Member): HealthSource {
     alarms: () => [...new Set(member.parts.alarms.list().map(({ alarm }) => alarmName(alarm)))],
     leaderKnown: () => member.leader !== 0n,
     isLearner: () => member.isLearner && !member.isReadReplica,
+    refusal: () =>
+      !isServing() ? NOT_SERVING : member.isCapable ? member.lagRefusal?.message : errors.notCapable.message,
     serializableRead: read,
     linearizableRead: async () => {
       const { lagRefusal } = member

@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import type { ClusterMember } from '../support/cluster.js'
 import { waitFor } from '../support/wait.js'
+import { freePort } from '../support/ports.js'
 import { Workbench } from '../support/workbench.js'
 
 t.setTimeout(5 * 60_000)
@@ -121,4 +122,25 @@ t.test('--quorate-root-password-file: a cluster with users keeps them', async (t
   await member.start({ extra: [`--quorate-root-password-file=${path}`] })
   t.match(await member.client.call('Auth/AuthStatus'), { enabled: false })
   t.same((await member.client.call<{ users: string[] }>('Auth/UserList')).users, ['ann'])
+})
+
+t.test('--quorate-root-password-file: a restarted follower is ready once it serves, with root', async (t) => {
+  const workbench = new Workbench(t)
+  const path = join(workbench.folder(), 'password')
+  writeFileSync(path, 'root')
+  const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags: ['--bcrypt-cost=4'] })
+  const [leader, follower, away] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
+  await cluster.lead(leader)
+  await away.terminate()
+  await follower.terminate()
+  const metrics = `http://127.0.0.1:${await freePort()}`
+  const statusOf = async (page: string): Promise<number> => (await fetch(metrics + page)).status
+  follower.launch({ extra: [`--quorate-root-password-file=${path}`, `--listen-metrics-urls=${metrics}`] })
+  // The first user needs an answer from every member.
+  await waitFor('the wait', () => follower.log.includes('unhealthy cluster'), { timeoutMs: 60_000 })
+  t.same(await Promise.all(['/readyz', '/health', '/livez'].map(statusOf)), [503, 503, 200])
+  await away.start()
+  await follower.ready()
+  t.equal(await statusOf('/readyz'), 200)
+  t.match(await follower.client.call('Auth/AuthStatus', {}, await login(follower, 'root')), { enabled: true })
 })

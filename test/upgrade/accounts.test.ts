@@ -1,6 +1,6 @@
 // A cluster gets its first account, and a downgrade, when the last member of a release without support for them is
 // gone, and works normally until then.
-import { renameSync, rmSync } from 'node:fs'
+import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import type { ClusterMember } from '../support/cluster.js'
@@ -22,9 +22,31 @@ const enableDowngrade = async ({ client }: ClusterMember): Promise<string> => {
 }
 
 for (const { commit } of RELEASES.filter(({ hasAccounts }) => !hasAccounts)) {
-  t.test(`accounts wait for members of ${commit}`, { skip: cannotBuild(commit) }, async (t) => {
+  const skip = cannotBuild(commit)
+  const released = skip === false ? buildRelease(commit, new Workbench(t).folder()) : ''
+
+  t.test(`an upgrade from ${commit} with --quorate-root-password-file serves throughout`, { skip }, async (t) => {
     const workbench = new Workbench(t)
-    const released = buildRelease(commit, workbench.folder())
+    const path = join(workbench.folder(), 'password')
+    writeFileSync(path, 'secret')
+    const cluster = await workbench.startCluster({
+      kind: 'quorate',
+      size: 3,
+      mainPaths: [released, released, released],
+    })
+    const put = { key: Buffer.from('k'), value: Buffer.from('v') }
+    for (const member of cluster.members) {
+      await member.terminate()
+      await member.start({ mainPath: undefined, extra: ['--bcrypt-cost=4', `--quorate-root-password-file=${path}`] })
+      if (member !== cluster.members.at(-1)) await member.client.call('KV/Put', put)
+    }
+    const { client } = cluster.members.at(-1)!
+    await t.rejects(client.call('KV/Put', put), /user name is empty/)
+    await client.call('Auth/Authenticate', { name: 'root', password: 'secret' })
+  })
+
+  t.test(`accounts wait for members of ${commit}`, { skip }, async (t) => {
+    const workbench = new Workbench(t)
     const mainPaths = [undefined, released, released]
     const flags = ['--bcrypt-cost=4']
     const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, mainPaths, flags })
