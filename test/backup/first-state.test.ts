@@ -127,7 +127,7 @@ t.test('one member waits for an archive that is missing or damaged, and begins w
   await logged(one, /the archive cannot be read: .*SHA-256/)
   t.notOk(one.isReady)
   await one.kill()
-  renameSync(path, `${path}.away`)
+  renameSync(path, join(workbench.folder(), full))
   one.launch()
   await logged(one, /the archive cannot be read: .*no full snapshot/)
   writeFileSync(path, bytes)

@@ -23,7 +23,7 @@ const TTL_SECONDS = 60
 /** Value of `mainPath`. */
 const TODAY = undefined
 
-t.setTimeout(10 * 60_000)
+t.setTimeout(RELEASES.length * 5 * 60_000)
 
 const sameHashes = async (t: Test, cluster: Cluster): Promise<void> => {
   const hashes = await cluster.hashes()
