@@ -42,6 +42,8 @@ export interface RecoveredLog<E extends LogEntry = LogEntry> {
   readonly hardState: LogHardState
   /** The newest usable snapshot, undefined when the log starts at its first entry. */
   readonly snapshot: LogSnapshot | undefined
+  /** Set when `snapshot` is a checkpoint. */
+  readonly isCheckpoint?: true
   /** Entries after the snapshot, without gap. */
   readonly entries: readonly E[]
 }
@@ -60,6 +62,11 @@ export interface LogStorage {
    * everything up to `snapshot.index`.
    */
   saveSnapshot(snapshot: LogSnapshot): Promise<void>
+  /**
+   * Like `saveSnapshot`, without a record: the next start begins there, but etcd does not. The older log must not be
+   * released. Absent where etcd cannot read the log.
+   */
+  saveCheckpoint?(snapshot: LogSnapshot): Promise<void>
   /**
    * Replaces the whole log by a received snapshot. Its file and record are durable before anything that follows: then
    * come `hardState` and `entries`, as in `append`. Later calls of `append` are written later.

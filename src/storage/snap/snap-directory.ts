@@ -1,4 +1,7 @@
 // Raft snapshot files in member/snap: `<term, 16 hex>-<index, 16 hex>.snap`.
+//
+// A checkpoint is such a file with the ending `.checkpoint`, and without a record in the log. etcd ignores it, and
+// starts from an older snapshot that its database contains (migration/kept-database.ts).
 
 import { type FileSystem, type Logger, type LogSnapshot, isSealed, sealerFor } from '../../env/index.js'
 import { MalformedRecord, WalCorrupt } from '../wal/errors.js'
@@ -7,25 +10,33 @@ import { decodeSnapFile, encodeSnapFile } from './snap-file.js'
 
 const SEAL_CONTEXT = Buffer.from('snapshot of the log')
 
+export type SnapKind = 'snap' | 'checkpoint'
+
 export interface SnapFileName {
+  readonly kind: SnapKind
   readonly name: string
   readonly term: number
   readonly index: number
 }
 
 /** Term first, then index: names sort by age, since a later snapshot never has a smaller term. */
-export const snapFileName = (term: number, index: number): string => `${hex16(term)}-${hex16(index)}.snap`
+export const snapFileName = (term: number, index: number, kind: SnapKind = 'snap'): string =>
+  `${hex16(term)}-${hex16(index)}.${kind}`
 
 /** Name of the database that etcd received with the snapshot at `index`, until it replaces etcd's own. */
 export const receivedDatabaseName = (index: number): string => `${hex16(index)}.snap.db`
 
 /** Lists snapshots, newest first; names that do not parse are left out. */
-export const listSnapFiles = async (fs: FileSystem, directory: string): Promise<SnapFileName[]> => {
+export const listSnapFiles = async (
+  fs: FileSystem,
+  directory: string,
+  kind: SnapKind = 'snap',
+): Promise<SnapFileName[]> => {
   const files: SnapFileName[] = []
   for (const name of (await fs.list(directory)).reverse()) {
-    const match = /^([0-9a-f]{16})-([0-9a-f]{16})\.snap$/.exec(name)
-    if (match === null) continue
-    const file = { name, term: Number.parseInt(match[1]!, 16), index: Number.parseInt(match[2]!, 16) }
+    const match = /^([0-9a-f]{16})-([0-9a-f]{16})\.(\w+)$/.exec(name)
+    if (match?.[3] !== kind) continue
+    const file = { kind, name, term: Number.parseInt(match[1]!, 16), index: Number.parseInt(match[2]!, 16) }
     if (Number.isSafeInteger(file.term) && Number.isSafeInteger(file.index)) files.push(file)
   }
   return files
@@ -36,8 +47,13 @@ export const listSnapFiles = async (fs: FileSystem, directory: string): Promise<
  * durable when the promise resolves, so that the record in the log, written next, can rely on them. Differs: etcd
  * writes in place and does not sync the directory.
  */
-export const saveSnapFile = async (fs: FileSystem, directory: string, snapshot: LogSnapshot): Promise<void> => {
-  const name = snapFileName(snapshot.term, snapshot.index)
+export const saveSnapFile = async (
+  fs: FileSystem,
+  directory: string,
+  snapshot: LogSnapshot,
+  kind: SnapKind = 'snap',
+): Promise<void> => {
+  const name = snapFileName(snapshot.term, snapshot.index, kind)
   // Every etcd removes files whose names begin with "tmp" when it starts.
   const temporary = `${directory}/tmp-${name}`
   await fs.makeDirectory(directory)
@@ -51,6 +67,13 @@ export const saveSnapFile = async (fs: FileSystem, directory: string, snapshot: 
   }
   await fs.rename(temporary, `${directory}/${name}`)
   await fs.syncDirectory(directory)
+}
+
+/** Removes the checkpoints up to `index`. */
+export const removeCheckpoints = async (fs: FileSystem, directory: string, index = Infinity): Promise<void> => {
+  for (const file of await listSnapFiles(fs, directory, 'checkpoint')) {
+    if (file.index <= index) await fs.remove(`${directory}/${file.name}`)
+  }
 }
 
 /**

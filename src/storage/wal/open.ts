@@ -4,6 +4,7 @@ import { dirname } from 'node:path'
 import { type Index, index, NO_INDEX, NO_TERM } from '../../base/index.js'
 import type { FileHandle, FileSystem, RecoveredLog } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'
+import { removeCheckpoints } from '../snap/snap-directory.js'
 import { WalCorrupt } from './errors.js'
 import { RecordType } from './frame.js'
 import { EMPTY_HARD_STATE, encodeMetadata, encodeSnapshotRecord, type Metadata } from './messages.js'
@@ -38,6 +39,8 @@ export const createWal = async (
   options: WalOptions,
 ): Promise<Wal> => {
   if (await hasWal(fs, directory)) throw new Error(`${directory}: a log is there already`)
+  // A checkpoint of an earlier log could match an entry of this one.
+  await removeCheckpoints(fs, snapDirectory)
   await fs.makeDirectory(directory)
   // An interrupted start may have created the directory without making it durable.
   await fs.syncDirectory(dirname(directory))
@@ -124,7 +127,9 @@ export const openWal = async (
     file = await fs.open(lastPath, 'edit')
     await clearTail(file, recovery.endOffset, options.segmentBytes ?? SEGMENT_BYTES)
     const { log, metadata, lastIndex, crc, endOffset: offset } = recovery
-    const { hardState, snapshot } = log
+    const { hardState } = log
+    // etcd needs the segments before a checkpoint.
+    const snapshot = log.isCheckpoint ? undefined : log.snapshot
     const state = {
       fs,
       directory,
@@ -139,7 +144,7 @@ export const openWal = async (
       snapshot,
     }
     const wal = new Wal(state, options)
-    await wal.release(log.snapshot?.index ?? index(0))
+    await wal.release(snapshot?.index ?? index(0))
     return { wal, recovered: log }
   } catch (error) {
     await file?.close()
@@ -149,8 +154,8 @@ export const openWal = async (
 }
 
 /**
- * Reads a log without locking or changing it, except that broken snapshot files are renamed. `startMax` as in
- * `openWal`.
+ * Reads a log without locking or changing it, except that broken snapshot files are renamed. With `startMax` it reads
+ * what `openWal` would. Without, it reads all segments and ignores checkpoints, as etcd does.
  * @throws WalCorrupt
  */
 export const readWal = async (
@@ -162,7 +167,8 @@ export const readWal = async (
 ): Promise<RecoveredLog<raftpb.Entry>> => {
   const segments = newestRun(segmentsOf(await fs.list(directory)))
   if (segments.length === 0) throw new WalCorrupt(directory, 'no log segments')
-  return (await recover(fs, directory, segments, snapDirectory, options.logger, startMax)).log
+  const read = startMax === undefined ? recover : recoverFromSnapshot
+  return (await read(fs, directory, segments, snapDirectory, options.logger, startMax)).log
 }
 
 const lockAll = async (

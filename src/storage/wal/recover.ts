@@ -9,6 +9,9 @@
 // A store that lost its newest batches needs an earlier start: then only snapshots up to its applied index are valid,
 // and all entries after them must exist. Otherwise the start is the newest one again.
 //
+// A checkpoint has no record. It is valid like a snapshot once the log has an entry with its index and term, and that
+// entry is committed.
+//
 // To save memory, entries up to a snapshot that will probably be the start are dropped while reading. If its file turns
 // out to be broken, the log is read again without it.
 
@@ -44,6 +47,7 @@ export interface Recovery {
 
 /**
  * Recovers a log; `startMax` is the highest index at which the start should be, and the caller checks the result.
+ * `checkpoint` may be the start too.
  * @throws WalCorrupt
  */
 export const recover = async (
@@ -53,8 +57,10 @@ export const recover = async (
   snapDirectory: string,
   logger: Logger,
   startMax: number = Infinity,
+  checkpoint?: SnapFileName,
 ): Promise<Recovery> => {
   let files = await listSnapFiles(fs, snapDirectory)
+  if (checkpoint !== undefined) files.push(checkpoint)
   for (;;) {
     const scan = new Scan(files, startMax)
     const end = await readAll(fs, directory, segments, scan)
@@ -74,14 +80,26 @@ export const recover = async (
 
 /**
  * Like `recover`, without reading the segments that end before the start: they are kept for operators and for a store
- * that loses its end. Reads all segments when the newest `.snap` file turns out not to be the start.
+ * that loses its end. Reads all segments when the newest `.snap` file or checkpoint turns out not to be the start.
  */
-export const recoverFromSnapshot: typeof recover = async (fs, directory, segments, snapDirectory, logger, startMax) => {
-  const start = (await listSnapFiles(fs, snapDirectory)).find(({ index }) => index <= (startMax ?? Infinity))
+export const recoverFromSnapshot = async (
+  fs: FileSystem,
+  directory: string,
+  segments: readonly SegmentName[],
+  snapDirectory: string,
+  logger: Logger,
+  startMax: number = Infinity,
+): Promise<Recovery> => {
+  const isAllowed = ({ index }: SnapFileName): boolean => index <= startMax
+  const snap = (await listSnapFiles(fs, snapDirectory)).find(isAllowed)
+  const checkpoint = async (): Promise<SnapFileName | undefined> =>
+    (await listSnapFiles(fs, snapDirectory, 'checkpoint')).find(isAllowed)
+  const newest = await checkpoint()
+  const start = newest !== undefined && newest.index > (snap?.index ?? 0) ? newest : snap
   const needed = segmentsFrom(segments, start?.index ?? 0)
   if (needed.length < segments.length) {
     try {
-      const recovery = await recover(fs, directory, needed, snapDirectory, logger, startMax)
+      const recovery = await recover(fs, directory, needed, snapDirectory, logger, startMax, newest)
       const { snapshot } = recovery.log
       const hasFile = await fs.exists(`${snapDirectory}/${start!.name}`)
       if (hasFile && snapshot?.index === start!.index) return recovery
@@ -89,7 +107,8 @@ export const recoverFromSnapshot: typeof recover = async (fs, directory, segment
       if (!(error instanceof WalCorrupt)) throw error
     }
   }
-  return recover(fs, directory, segments, snapDirectory, logger, startMax)
+  // A broken checkpoint has another name by now.
+  return recover(fs, directory, segments, snapDirectory, logger, startMax, await checkpoint())
 }
 
 const readAll = async (fs: FileSystem, directory: string, segments: readonly SegmentName[], scan: Scan) => {
@@ -134,6 +153,7 @@ class Scan implements RecordVisitor {
   metadata: Uint8Array | undefined
   sawMetadata = false
   readonly #files: ReadonlyMap<string, SnapFileName>
+  readonly #checkpoint: SnapFileName | undefined
   readonly #startMax: number
   readonly #snapshots: Start[] = []
   #identity: Metadata | undefined
@@ -147,6 +167,7 @@ class Scan implements RecordVisitor {
 
   constructor(files: readonly SnapFileName[], startMax: number) {
     this.#files = new Map(files.map((file) => [file.name, file]))
+    this.#checkpoint = files.find(({ kind }) => kind === 'checkpoint')
     this.#startMax = startMax
   }
 
@@ -213,7 +234,8 @@ class Scan implements RecordVisitor {
     if (commit > lastIndex)
       throw new WalCorrupt(path, `committed index ${commit} is behind the last entry ${lastIndex}`)
     const { memberId, clusterId } = this.#identity!
-    return { memberId, clusterId, hardState: this.#hardState, snapshot, entries }
+    const log = { memberId, clusterId, hardState: this.#hardState, snapshot, entries }
+    return start?.file?.kind === 'checkpoint' ? { ...log, isCheckpoint: true } : log
   }
 
   /**
@@ -239,6 +261,10 @@ class Scan implements RecordVisitor {
       this.#restartAt(entry.index)
     } else this.#entries.length = pos
     this.#entries.push(entry)
+    const checkpoint = this.#checkpoint
+    if (checkpoint?.index === entry.index && checkpoint.term === entry.term) {
+      this.#addSnapshot({ index: entry.index, term: entry.term, confState: undefined }, checkpoint)
+    }
   }
 
   #restartAt(index: number): void {
@@ -246,11 +272,11 @@ class Scan implements RecordVisitor {
     this.#floor = index - 1
   }
 
-  #addSnapshot(record: SnapshotRecord): void {
+  #addSnapshot(record: SnapshotRecord, checkpoint?: SnapFileName): void {
     const { index, term } = record
     const pos = index - this.#floor - 1
     const replaces = pos >= 0 && this.#entries[pos]?.term !== term
-    const file = this.#files.get(snapFileName(term, index))
+    const file = checkpoint ?? this.#files.get(snapFileName(term, index))
     // A member's own snapshot may be recorded after one that it received meanwhile: sort by index.
     const place = this.#snapshots.findLastIndex((before) => before.record.index <= index) + 1
     this.#snapshots.splice(place, 0, { record, file, replaces, entriesBefore: this.#entriesRead })

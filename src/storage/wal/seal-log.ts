@@ -5,7 +5,7 @@
 
 import type { Index } from '../../base/index.js'
 import type { FileHandle, FileLock, FileSystem, Sealer } from '../../env/index.js'
-import { listSnapFiles, loadSnapFile, saveSnapFile } from '../snap/snap-directory.js'
+import { listSnapFiles, loadSnapFile, removeCheckpoints, saveSnapFile } from '../snap/snap-directory.js'
 import { WalCorrupt } from './errors.js'
 import { RecordType } from './frame.js'
 import { decodeEntry } from './messages.js'
@@ -61,6 +61,7 @@ export async function sealLog(
   }
   for (const segment of all) await fs.remove(pathOf(segment))
   await fs.syncDirectory(directory)
+  await removeCheckpoints(fs, snapDirectory)
   for (const name of await listSnapFiles(fs, snapDirectory)) {
     const snapshot = await loadSnapFile(fs, snapDirectory, name, logger)
     if (snapshot !== undefined) await saveSnapFile(fs, snapDirectory, snapshot)

@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { index, term, type ClusterId, type MemberId } from '../../base/index.js'
@@ -7,7 +7,9 @@ import { lockByPidFile } from '../../host/file-lock.js'
 import { nodeFileSystem } from '../../host/index.js'
 import { temporaryFolder } from '../../host/testing.js'
 import { WalCorrupt } from './errors.js'
+import { RecordType } from './frame.js'
 import { createWal, hasWal, openWal, readWal } from './open.js'
+import { readSegment } from './segment-reader.js'
 import { SEGMENT_BYTES, type WalOptions } from './wal.js'
 
 const fs = nodeFileSystem()
@@ -407,12 +409,20 @@ t.test('drops all entries after a received snapshot, whatever their term', async
 })
 
 t.test('an own snapshot recorded after a received one does not replace it', async (t) => {
-  const { create, open } = setUp(t)
-  const wal = await create()
-  await wal.append(state(1, 1n, 8), entries(1, 8))
+  const { create, open, dir } = setUp(t)
+  const first = await create()
+  await first.append(state(1, 1n, 8), entries(1, 8))
   const confState = { voters: [1n as MemberId], ...EMPTY_CONF }
   const snapshotAt = (at: number) => ({ index: index(at), term: term(1), confState, data: Buffer.from(`at ${at}`) })
-  await wal.install(snapshotAt(20), state(1, 1n, 20), [])
+  await first.install(snapshotAt(20), state(1, 1n, 20), [])
+  await first.saveSnapshot(snapshotAt(7))
+  await first.close()
+  let records = 0
+  const visit = (type: number): void => void (records += type === RecordType.snapshot ? 1 : 0)
+  await readSegment(fs, join(dir, readdirSync(dir).sort()[0]!), true, 0, { visit })
+  t.equal(records, 2, 'gets no record, from which etcd 3.7 would start')
+  // Earlier releases wrote such a record.
+  const { wal } = await open()
   await wal.saveSnapshot(snapshotAt(8))
   await wal.append(state(1, 1n, 21), entries(21, 22))
   await wal.close()
@@ -420,6 +430,33 @@ t.test('an own snapshot recorded after a received one does not replace it', asyn
   t.equal(recovered.snapshot?.index, 20)
   t.same(plain(recovered.entries), plain(entries(21, 22)))
   await again.close()
+})
+
+t.test('a checkpoint is the start only if it is whole, matches an entry, and the store has it', async (t) => {
+  const { create, startAt, dir, snap, options } = setUp(t, 1024)
+  const wal = await create()
+  const confState = { voters: [1n as MemberId], ...EMPTY_CONF }
+  const snapshotAt = (at: number, atTerm = 1) => ({
+    index: index(at),
+    term: term(atTerm),
+    confState,
+    data: Buffer.of(1),
+  })
+  const startOf = async (at: number): Promise<unknown> => (await startAt(at)).snapshot?.index
+  for (let at = 1; at <= 12; at++) await wal.append(state(1, 1n, at), entries(at, at, 1, 400))
+  await wal.saveSnapshot(snapshotAt(2))
+  await wal.saveCheckpoint(snapshotAt(9))
+  t.match(await startAt(12), { isCheckpoint: true, snapshot: { index: 9 }, entries: { length: 3 } })
+  t.equal(await startOf(8), 2, 'ahead of the store')
+  t.equal((await readWal(fs, dir, snap, options)).snapshot?.index, 2, 'as etcd reads the log')
+  await wal.saveCheckpoint(snapshotAt(10, 2))
+  t.equal(await startOf(12), 2, 'of another term')
+  await wal.saveCheckpoint(snapshotAt(11))
+  const [name, ...older] = readdirSync(snap).filter((name) => name.endsWith('.checkpoint'))
+  t.same(older, [])
+  writeFileSync(join(snap, name!), 'corrupt')
+  t.equal(await startOf(12), 2, 'corrupt')
+  await wal.close()
 })
 
 t.test('a log starts at the applied index of the store if its entries lead from there to the end', async (t) => {

@@ -14,7 +14,7 @@ import {
   type LogStorage,
   type SnapshotPoint,
 } from '../../env/index.js'
-import { purgeSnapFiles, saveSnapFile, snapFileName } from '../snap/snap-directory.js'
+import { purgeSnapFiles, removeCheckpoints, saveSnapFile, snapFileName } from '../snap/snap-directory.js'
 import { RecordType } from './frame.js'
 import { encodeSnapshotRecord, isEmptyHardState } from './messages.js'
 import { NextSegment } from './next-segment.js'
@@ -69,7 +69,7 @@ export interface WalState {
   readonly crc: number
   readonly hardState: LogHardState
   readonly lastIndex: Index
-  /** The snapshot from which recovery started. */
+  /** The snapshot from which recovery started; undefined for a checkpoint. */
   readonly snapshot: SnapshotPoint | undefined
 }
 
@@ -135,6 +135,8 @@ export class Wal implements LogStorage {
    * a crash cut off.
    */
   #snapshot: Pick<SnapshotPoint, 'index' | 'term'> | undefined
+  /** Index of the last snapshot record that this process has accepted for writing. */
+  #acceptedSnapshot = 0
 
   #waiting: Job[] = []
   /** Jobs of the write in progress; empty during a rotation. */
@@ -186,13 +188,21 @@ export class Wal implements LogStorage {
 
   /**
    * Saves a snapshot of entries that are already in this log; `append` calls made before it resolves may come before
-   * it.
+   * it. Writes no record after that of a newer snapshot, because etcd 3.7 starts from the last record.
    */
   async saveSnapshot(snapshot: LogSnapshot): Promise<void> {
     await this.#refusal()
     await saveSnapFile(this.#fs, this.#snapDirectory, snapshot)
-    await this.#submit({ hardState: undefined, entries: [], snapshot, replaces: false, mustSync: true })
+    const recorded = snapshot.index < this.#acceptedSnapshot ? undefined : snapshot
+    await this.#submit({ hardState: undefined, entries: [], snapshot: recorded, replaces: false, mustSync: true })
     this.#noteSnapshot(snapshot)
+  }
+
+  async saveCheckpoint(snapshot: LogSnapshot): Promise<void> {
+    // A checkpoint takes effect when the commit index on disk has reached it.
+    await this.#submit({ hardState: undefined, entries: [], snapshot: undefined, replaces: false, mustSync: true })
+    await saveSnapFile(this.#fs, this.#snapDirectory, snapshot, 'checkpoint')
+    await removeCheckpoints(this.#fs, this.#snapDirectory, snapshot.index - 1)
   }
 
   async install(
@@ -220,7 +230,10 @@ export class Wal implements LogStorage {
       await removeSegments(this.#fs, this.#directory, names, Math.ceil(this.#segmentBytes / REMOVED_PIECES))
       for (const name of names) this.#options.logger.info('purged', { path: `${this.#directory}/${name}` })
     }
-    const needed = this.#snapshot && snapFileName(this.#snapshot.term, this.#snapshot.index)
+    // After a start from a checkpoint, any file may be that of the last record.
+    if (this.#snapshot === undefined) return
+    await removeCheckpoints(this.#fs, this.#snapDirectory, this.#snapshot.index)
+    const needed = snapFileName(this.#snapshot.term, this.#snapshot.index)
     for (const name of await purgeSnapFiles(this.#fs, this.#snapDirectory, maxSnapshots, needed)) {
       this.#options.logger.info('purged', { path: `${this.#snapDirectory}/${name}` })
     }
@@ -259,6 +272,7 @@ export class Wal implements LogStorage {
 
   #accept({ entries, hardState, snapshot, replaces }: Work): void {
     if (snapshot !== undefined) {
+      this.#acceptedSnapshot = snapshot.index
       this.#acceptedIndex = replaces ? snapshot.index : Math.max(this.#acceptedIndex, snapshot.index)
     }
     if (entries.length > 0) {
