@@ -1,6 +1,6 @@
 import { callFailure, Client, type ClientOptions } from '../client/index.js'
 import { STORE_FOLDERS } from '../env/index.js'
-import { giveToOwner, nodeFileSystem, systemClock } from '../host/index.js'
+import { giveToOwner, nodeFileSystem, nodeFolders, systemClock } from '../host/index.js'
 import { leaveDatabaseIn, saveSnapshot } from '../offline/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import { CONNECTION_FLAGS, connectionOf } from './cli/connection.js'
@@ -62,7 +62,8 @@ const leave = async (flags: FlagValues, args: readonly string[]): Promise<void> 
   if (args.length > 0) throw new CommandFailed('snapshot save --data-dir takes no file name', Exit.badArguments)
   const memberDir = `${flags.text('data-dir')}/member`
   const walDir = flags.text('wal-dir') || `${memberDir}/wal`
-  const { path, sizeBytes } = await leaveDatabaseIn(nodeFileSystem(), systemClock, flags.text('data-dir'), walDir)
+  const parts = { fs: nodeFileSystem(), clock: systemClock, freeBytes: (path: string) => nodeFolders.freeBytes(path) }
+  const { path, sizeBytes } = await leaveDatabaseIn(parts, flags.text('data-dir'), walDir)
   for (const folder of ['snap', ...STORE_FOLDERS]) await giveToOwner(`${memberDir}/${folder}`).catch(ifMissing)
   process.stdout.write(`Wrote ${path}, ${sizeBytes} bytes: etcd can go on in this directory\n`)
 }

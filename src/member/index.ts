@@ -24,7 +24,7 @@ export type { WatchSink } from '../mvcc/index.js'
 export { type KindDurations, RequestDurations, kindOf } from './inflight/request-durations.js'
 export type { LongBarrier } from './inflight/read-barrier.js'
 export type { SnapshotParts } from './snapshot/transfers.js'
-export { CommitFailed } from './state/backend-committer.js'
+export { type Capture, CommitFailed } from './state/backend-committer.js'
 export {
   BootstrapFailed,
   type FirstStart,
@@ -41,7 +41,7 @@ export { DataInconsistent } from './cluster/corruption-checks.js'
 export { VersionTooLow } from './cluster/cluster-version.js'
 export { isLowerVersion } from './cluster/version-rules.js'
 export { CannotStandAlone, forceNewCluster, withoutUnfinished } from './state/force-new-cluster.js'
-export { type LeftDatabase, leaveDatabase } from './state/left-database.js'
+export { type DatabaseWrite, type LeftDatabase, asCompleted, leaveDatabase } from './state/left-database.js'
 export { type LoadedState, type LoadOptions, loadState } from './state/load-state.js'
 export { Member } from './member.js'
 export type { LoginParts, MemberOptions, MemberParts } from './member-parts.js'

@@ -19,7 +19,7 @@ import {
   encodeV2Store,
   memorySource,
   openWal,
-  planSnapshotFile,
+  planPlainFile,
   readWal,
 } from '#src/storage/index.js'
 import { runDiskSteps } from '../support/disk-steps.js'
@@ -112,7 +112,7 @@ class Directory {
     if (this.#random.chance(40) && applied === last) await this.#shorten(wal, last)
     await wal.close()
     const view = backend.view()
-    await leaveDatabase({ fs: this.fs, planFile: planSnapshotFile }, PLACES.snapDir, view)
+    await leaveDatabase({ fs: this.fs, planFile: planPlainFile, freeBytes: async () => Infinity }, PLACES.snapDir, view)
     await view.close()
     await backend.close()
   }

@@ -1,42 +1,77 @@
-// etcd's database in the data directory of a stopped member, so that an etcd can go on as this member: the log is etcd's already.
-//
-// The database holds what the store holds, and the log leads on from there. It takes its name when it is durable; an older one stays
-// until then. Beside a running member it is a state of the past, which etcd and quorate bring up to date from the log, or refuse
-// (migration/two-states.ts).
+// Writes a store as etcd's database into the data directory, so that etcd can start as this member: the log has etcd's
+// format already. The file gets its name when it is durable; an older one stays until then.
 
-import type { BackendView, FileSystem, PlanDatabaseFile } from '../../env/index.js'
+import { CONSISTENT_INDEX } from '../../apply/index.js'
+import { compareBytes } from '../../base/index.js'
+import type { BackendSlice, FileHandle, FileSystem, PlanDatabaseFile, RowSource } from '../../env/index.js'
+import { outlinesOf } from '../../mvcc/index.js'
+import { SLICE_BYTES } from '../snapshot/database-snapshots.js'
 import { planEtcdFile } from '../snapshot/etcd-file.js'
+import { RECEIVED_INDEX } from '../snapshot/stores.js'
 
-/** Every etcd, and every start of this server, removes files whose names begin with "tmp". */
-const TEMPORARY = 'tmp-db'
-const SLICE_BYTES = 1024 * 1024
-/** Size of a write to the file. */
-const WRITE_BYTES = 1024 * 1024
+/** Size of a slice when nothing else has to run. */
+const UNPACED_SLICE_BYTES = 1024 * 1024
+/** Bytes between two syncs beside a running member. A single sync at the end would delay the log's for seconds. */
+const SYNC_BYTES = 1024 * 1024
+/** Bytes between two checks of the free space, which others use too. */
+const CHECK_BYTES = 16 * 1024 * 1024
+/** Bytes of an unfinished file that are freed at a time, as in storage/wal/segment-removal.ts. */
+const FREED_BYTES = 4 * 1024 * 1024
+
+export interface DatabaseWrite {
+  readonly fs: FileSystem
+  readonly planFile: PlanDatabaseFile
+  readonly freeBytes: (path: string) => Promise<number>
+  /** Space that must stay free. Default: 0. */
+  readonly reserveBytes?: number
+  /** Called after each small slice of work beside a running member; a rejection ends the write. */
+  readonly pause?: (() => Promise<void>) | undefined
+}
 
 export interface LeftDatabase {
   readonly path: string
   readonly sizeBytes: number
 }
 
-/** Durable when it resolves; leaves everything as it was when it fails. `view` must have an applied index. */
+/**
+ * Writes the file `name`; durable when it resolves. `rows` must have an applied index, and must not change.
+ * @throws Error with path and bytes when the space is short. An older file is then unchanged.
+ */
 export async function leaveDatabase(
-  { fs, planFile }: { readonly fs: FileSystem; readonly planFile: PlanDatabaseFile },
+  { fs, planFile, freeBytes, reserveBytes = 0, pause }: DatabaseWrite,
   snapDir: string,
-  view: Pick<BackendView, 'scan'>,
+  rows: RowSource,
+  name = 'db',
 ): Promise<LeftDatabase> {
-  const [path, temporary] = [`${snapDir}/db`, `${snapDir}/${TEMPORARY}`]
-  const { pages, sizeBytes } = await planEtcdFile(view, planFile, SLICE_BYTES, async () => undefined)
+  // Every etcd, and every start of this server, removes files whose names begin with "tmp".
+  const [path, temporary] = [`${snapDir}/${name}`, `${snapDir}/tmp-${name}`]
+  const sliceBytes = pause === undefined ? UNPACED_SLICE_BYTES : SLICE_BYTES
+  const { pages, sizeBytes } = await planEtcdFile(rows, planFile, sliceBytes, pause ?? (async () => undefined))
+  const checkSpace = async (writtenBytes: number): Promise<void> => {
+    const free = (await freeBytes(snapDir)) + writtenBytes
+    if (free >= sizeBytes + reserveBytes) return
+    const reserve = reserveBytes === 0 ? '' : `, and ${reserveBytes} bytes must stay free for the log`
+    throw new Error(`${path} needs ${sizeBytes} bytes${reserve}, but the disk has ${free} bytes free`)
+  }
   await fs.makeDirectory(snapDir)
   await fs.remove(temporary)
+  await checkSpace(0)
   const file = await fs.open(temporary, 'create')
   try {
     try {
       let position = 0
-      for await (const bytes of inLargePieces(pages)) {
+      for await (const bytes of pages) {
         await file.write(bytes, position)
         position += bytes.length
+        const hasPassed = (stepBytes: number): boolean => position % stepBytes < bytes.length
+        if (pause !== undefined && hasPassed(SYNC_BYTES)) await file.syncData()
+        if (hasPassed(CHECK_BYTES)) await checkSpace(position)
       }
       await file.syncData()
+    } catch (error) {
+      // The removal below frees what a failure here leaves.
+      await empty(file).catch(() => undefined)
+      throw error
     } finally {
       await file.close()
     }
@@ -49,16 +84,24 @@ export async function leaveDatabase(
   return { path, sizeBytes }
 }
 
-async function* inLargePieces(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void, undefined> {
-  let held: Uint8Array[] = []
-  let bytes = 0
-  for await (const chunk of chunks) {
-    held.push(chunk)
-    bytes += chunk.length
-    if (bytes < WRITE_BYTES) continue
-    yield Buffer.concat(held)
-    held = []
-    bytes = 0
+async function empty(file: FileHandle): Promise<void> {
+  for (let left = (await file.sizeBytes()) - FREED_BYTES; left > 0; left -= FREED_BYTES) await file.truncate(left)
+}
+
+/** Returns the rows of a received store as they will be once the log begins with its snapshot (snapshot/stores.ts). */
+export function asCompleted(received: RowSource): RowSource {
+  async function* meta(slices: AsyncIterable<BackendSlice>): AsyncGenerator<BackendSlice> {
+    const rows: BackendSlice[number][] = []
+    for await (const slice of slices) {
+      for (const { key, value } of slice) rows.push({ key: RECEIVED_INDEX.equals(key) ? CONSISTENT_INDEX : key, value })
+    }
+    yield rows.sort((a, b) => compareBytes(a.key, b.key))
   }
-  if (bytes > 0) yield Buffer.concat(held)
+  return {
+    scan: (bucket, lo, hi, sliceBytes) => {
+      const slices = received.scan(bucket, lo, hi, sliceBytes)
+      return bucket === 'meta' ? meta(slices) : slices
+    },
+    outlines: () => outlinesOf(received),
+  }
 }

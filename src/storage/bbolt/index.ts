@@ -6,7 +6,7 @@ export { snapshotProblem } from './snapshot-problem.js'
 export { type BboltBucket } from './bucket.js'
 export { type BucketRows, type DatabasePlan, DatabaseSizer, planDatabase } from './plan.js'
 export { RowsChanged, writeDatabase } from './writer.js'
-export { SNAPSHOT_BLOB_BYTES, planSnapshotFile } from './snapshot-file.js'
+export { SNAPSHOT_BLOB_BYTES, planPlainFile, planSnapshotFile } from './snapshot-file.js'
 export { openSnapshot, type SavedSnapshot, withSha256 } from './trailer.js'
 export { EtcdDatabase } from './etcd-database.js'
 export {

@@ -18,6 +18,12 @@ export const planSnapshotFile: PlanDatabaseFile = async (buckets) => {
   }
 }
 
+/** Like `planSnapshotFile`, without the checksum: a database for a data directory. */
+export const planPlainFile: PlanDatabaseFile = async (buckets) => {
+  const plan = await planDatabase(buckets)
+  return { sizeBytes: plan.sizeBytes, chunks: () => writeDatabase(plan, buckets, CHUNK_BYTES) }
+}
+
 /** Re-cuts the same bytes into blobs of `blobBytes`, of which only the last may be shorter. */
 export async function* inBlobs(
   chunks: AsyncIterable<Uint8Array>,
