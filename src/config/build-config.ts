@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { auditConfig } from './audit-config.js'
 import { discoveryConfig } from './discovery-config.js'
 import { HOUR_NS, MILLISECOND_NS, MINUTE_NS, SECOND_NS } from './duration.js'
+import { etcdDatabaseMs } from './etcd-database.js'
 import { formatGates, resolveGates } from './feature-gates.js'
 import { memoryLimitBytes } from './memory-limit.js'
 import { type LogLine, line } from './outcome.js'
@@ -101,6 +102,7 @@ export const buildConfig = (parts: ConfigParts, lines: LogLine[]): ServerConfig 
       ? { lagMaxMs: settings.get('quorate-learner-max-lag') / MILLISECOND_NS || Infinity }
       : undefined,
     encryptionKeys: settings.get('quorate-encryption-keys'),
+    etcdDatabaseMs: etcdDatabaseMs(settings)!,
     restoreFrom: settings.get('quorate-restore-from'),
     restoreMaxAgeMs: settings.get('quorate-restore-max-age') / MILLISECOND_NS,
     rootPasswordFile: settings.get('quorate-root-password-file'),

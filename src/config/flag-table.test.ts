@@ -34,6 +34,7 @@ const OWN = [
   'enable-ui',
   'quorate-encryption-keys',
   ...['output', 'kinds', 'prefixes', 'read-percent', 'rotation', 'buffer-bytes'].map((end) => `quorate-audit-${end}`),
+  'quorate-etcd-database',
   'quorate-expect',
   'quorate-remove-after',
   'quorate-learner-reads',

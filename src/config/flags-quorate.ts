@@ -87,6 +87,12 @@ export const quorateFlags = {
     WORKS,
     'Encrypt the data directory with the keys in this file, which is read again when it changes.',
   ),
+  'quorate-etcd-database': row(
+    'string',
+    'auto',
+    WORKS,
+    "Keep etcd's file member/snap/db at most this old, such as 5m. 0s removes it; auto keeps it while a rollback to etcd is possible.",
+  ),
   'quorate-auto-disarm': row(
     'bool',
     'false',

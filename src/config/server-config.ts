@@ -186,6 +186,8 @@ export interface ServerConfig {
   readonly restoreMaxAgeMs: number
   /** Path of the key file; empty for no encryption at rest. */
   readonly encryptionKeys: string
+  /** Greatest age of `member/snap/db`; 0: no such file. */
+  readonly etcdDatabaseMs: number | 'auto'
   /** Path; empty for no accounts. */
   readonly rootPasswordFile: string
 

@@ -3,6 +3,7 @@
 import { formatDuration } from '../base/index.js'
 import { DEFAULT_CLUSTER } from './default-cluster.js'
 import { auditRule } from './audit-config.js'
+import { etcdDatabaseRule } from './etcd-database.js'
 import { resolveGates } from './feature-gates.js'
 import { quote } from './go-text.js'
 import { memoryRule } from './memory-limit.js'
@@ -35,6 +36,7 @@ export const validate = (settings: Settings, advertiseMissing: boolean, lines: L
   tracingRule(settings) ??
   auditRule(settings) ??
   memoryRule(settings) ??
+  etcdDatabaseRule(settings) ??
   featureRules(settings, lines) ??
   tlsRules(settings)
 

@@ -239,6 +239,8 @@ export interface FlagOptions {
   readonly quorateRestoreMaxAge?: number | string | undefined
   /** Encrypt the data directory with the keys in this file, which is read again when it changes. */
   readonly quorateEncryptionKeys?: string | undefined
+  /** Keep etcd's file member/snap/db at most this old, such as 5m. 0s removes it; auto keeps it while a rollback to etcd is possible. Default: `auto`. */
+  readonly quorateEtcdDatabase?: string | undefined
   /** End the alarm NOSPACE once the live data takes less than four fifths of the quota again. Default: `false`. */
   readonly quorateAutoDisarm?: boolean | undefined
   /** Memory of this member, such as 512MiB, which sizes its caches and buffers. Default: the cgroup's limit, else the machine's memory. */

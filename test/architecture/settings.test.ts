@@ -43,6 +43,7 @@ const GIVEN: Partial<Record<FlagName, readonly string[]>> = {
     '--log-rotation-config-json={"maxsize": 7}',
     ...['--enable-log-rotation', '--log-outputs=file'],
   ],
+  'quorate-etcd-database': ['--quorate-etcd-database=7s'],
   'quorate-remove-after': ['--quorate-remove-after=1h'],
   'quorate-learner-max-lag': ['--quorate-learner-max-lag=7s', '--quorate-learner-reads'],
   'quorate-audit-kinds': audited('kinds=all'),
