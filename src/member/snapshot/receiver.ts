@@ -3,7 +3,7 @@
 
 import type { AppliedPoint } from '../../apply/index.js'
 import type { ClusterId } from '../../base/index.js'
-import type { BackendFolders, Logger, SnapshotReceipt, StoreFolder } from '../../env/index.js'
+import type { Backend, BackendFolders, Logger, SnapshotReceipt, StoreFolder } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import { ArrivingRows, type ReceiveDatabase } from './arriving-rows.js'
@@ -22,6 +22,8 @@ export interface ReceiverOptions {
   readonly place: () => Promise<StoreFolder>
   /** Undefined refuses snapshots of members that run etcd. */
   readonly receiveDatabase?: ReceiveDatabase | undefined
+  /** Called with a complete store before consensus hears of its snapshot. Never rejects. */
+  readonly onReceived?: ((backend: Backend, point: AppliedPoint) => Promise<void>) | undefined
   /** `step` handles a message before it returns; a snapshot that consensus accepts is committed from then on. */
   readonly driver: Pick<RaftDriver, 'step'> & { readonly node: Pick<RaftDriver['node'], 'committed' | 'termAt'> }
   readonly machine: { readonly applied: AppliedPoint }
@@ -120,7 +122,7 @@ export class SnapshotReceiver {
   }
 
   #receipt(arriving: ArrivingRows, message: raftpb.Message, point: AppliedPoint): SnapshotReceipt {
-    const { clusterId, driver, installation } = this.#options
+    const { clusterId, driver, installation, onReceived } = this.#options
     let isOver = false
     const abort = async (): Promise<void> => {
       if (isOver || this.#closed) return
@@ -141,6 +143,7 @@ export class SnapshotReceiver {
         let store: ReceivedStore
         try {
           store = await this.#step(arriving.finish(clusterId, point, message.snapshot!))
+          if (onReceived !== undefined && !this.#closed) await this.#step(onReceived(store.backend, point))
         } catch (error) {
           await abort()
           throw error

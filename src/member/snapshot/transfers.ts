@@ -2,7 +2,7 @@
 
 import { SnapshotSender } from './sender.js'
 import { Installation } from './installation.js'
-import { SnapshotReceiver } from './receiver.js'
+import { type ReceiverOptions, SnapshotReceiver } from './receiver.js'
 import { type MemberState, SnapshotInstaller } from './installer.js'
 import type { AppliedPoint } from '../../apply/index.js'
 import type { ClusterId } from '../../base/index.js'
@@ -36,6 +36,7 @@ export interface SnapshotParts {
   readonly load: (received: ReceivedStore) => Promise<LoadedState>
   /** Undefined refuses snapshots of members that run etcd. */
   readonly receiveDatabase?: ReceiveDatabase | undefined
+  readonly onReceived?: ReceiverOptions['onReceived']
 }
 
 export interface SnapshotTransfersOptions {
@@ -93,6 +94,7 @@ export class SnapshotTransfers {
       indexes: snapshots.indexes,
       place: () => installer.place(),
       receiveDatabase: snapshots.receiveDatabase,
+      onReceived: snapshots.onReceived,
       driver,
       machine,
     })
