@@ -36,6 +36,7 @@ import { LeaseRequests } from './leases/lease-requests.js'
 import type { MemberOptions, MemberParts } from './member-parts.js'
 import { Reads } from './reads.js'
 import { Replica } from './replica.js'
+import type { Capture } from './state/backend-committer.js'
 import { Hashes } from './state/hashes.js'
 import { CheckedWatches, WatchPump } from './watch-pump.js'
 
@@ -361,6 +362,11 @@ export class Member implements MemberApi {
   /** Makes everything applied so far durable in the backend. */
   commitBackend(): Promise<void> {
     return this.#replica.committer.commit()
+  }
+
+  /** Returns the state of one applied index, soon after the call. The caller closes its view. @throws CommitFailed */
+  capture(): Promise<Capture> {
+    return this.#replica.committer.capture()
   }
 
   /** Background work left rows to commit. */

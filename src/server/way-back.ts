@@ -1,70 +1,67 @@
-// While the cluster may go back to etcd, a member leaves etcd's database in its data directory when it stops.
+// Decides whether a member keeps etcd's database in its data directory, and how current (`--quorate-etcd-database`).
 
-import { formatMs } from '../base/index.js'
 import { SERVER_VERSION, type ServerConfig } from '../config/index.js'
-import type { Backend, PeerNetwork } from '../env/index.js'
-import { type LoadedState, type Member, isLowerVersion, leaveDatabase } from '../member/index.js'
-import { planSnapshotFile } from '../storage/index.js'
+import type { Backend, FileSystem, PeerNetwork } from '../env/index.js'
+import { type LoadedState, type Started, isLowerVersion } from '../member/index.js'
+import { type DatabaseWish, KeptDatabase } from '../migration/index.js'
 import type { ServerEnvironment } from './environment.js'
+
+/** A new cluster has a lower version until all members have reported theirs. */
+const OLDEST_ETCD = '3.4.0'
 
 export interface WayBackParts {
   readonly backend: Backend
+  readonly started: Pick<Started, 'memberId' | 'log' | 'recovered'>
   readonly state: Pick<LoadedState, 'membership'>
-  readonly network: Pick<PeerNetwork<never>, 'isEtcd'>
-  readonly member: Pick<Member, 'snapshotLog'>
+  readonly network: Pick<PeerNetwork<never>, 'isEtcd' | 'activeSinceMs'>
 }
 
-export class WayBack {
-  readonly #config: ServerConfig
-  readonly #env: ServerEnvironment
-  readonly #parts: WayBackParts
-  #reason: string | undefined
-
-  constructor(config: ServerConfig, env: ServerEnvironment, parts: WayBackParts) {
-    this.#config = config
-    this.#env = env
-    this.#parts = parts
+/**
+ * Called before the member is created. Returns undefined for a member in memory or an encrypted one, whose log etcd
+ * cannot read. @throws Error if the flag asks for the file nevertheless
+ */
+export async function openEtcdDatabase(
+  config: ServerConfig,
+  env: ServerEnvironment,
+  parts: WayBackParts,
+): Promise<KeptDatabase | undefined> {
+  const { etcdDatabaseMs, memberDir, snapDir, walDir } = config
+  const { fs, folders, metrics } = env
+  const isAuto = etcdDatabaseMs === 'auto'
+  if (env.storage !== undefined || fs.sealer !== undefined) {
+    if (isAuto || etcdDatabaseMs === 0) return undefined
+    throw new Error('--quorate-etcd-database needs an unencrypted data directory')
   }
+  const fixed: DatabaseWish = { keep: etcdDatabaseMs !== 0, reason: '--quorate-etcd-database' }
+  const database = await KeptDatabase.open(
+    {
+      ...{ fs, clock: env.clock, logger: env.logger, snapDir, walDir, backend: parts.backend },
+      freeBytes: (path) => folders.freeBytes(path),
+      intervalMs: isAuto || etcdDatabaseMs === 0 ? undefined : etcdDatabaseMs,
+      wish: async () => (isAuto ? wayBack(fs, memberDir, parts) : fixed),
+    },
+    parts.started,
+  )
+  const help = 'Age of the state in member/snap/db: 0 while it is the current one, +Inf without the file.'
+  metrics.gaugeFrom('quorate_etcd_database_age_seconds', help, () => database.ageMs / 1000)
+  return database
+}
 
-  /** Finds out whether etcd may take over, and prepares the log. Called while the member still runs. */
-  async prepare(): Promise<void> {
-    await this.#look()
-    // etcd 3.7 cannot read requests of 3.5, and starts behind the last snapshot.
-    if (this.#reason !== undefined) await this.#parts.member.snapshotLog()
-  }
-
-  async #look(): Promise<void> {
-    const { fs, storage } = this.#env
-    const { memberDir } = this.#config
-    const { network, state } = this.#parts
-    const { clusterVersion } = state.membership
-    // etcd cannot take over an encrypted log.
-    if (storage !== undefined || fs.sealer !== undefined) return
-    if (state.membership.members().some(({ id }) => network.isEtcd(id))) this.#reason = 'other members run etcd'
-    else if (clusterVersion !== undefined && isLowerVersion(clusterVersion, SERVER_VERSION)) {
-      this.#reason = `the cluster is at version ${clusterVersion}`
-    } else if ((await fs.list(memberDir)).some((name) => /^etcd(?:\.\d+)?$/.test(name))) {
-      this.#reason = `${memberDir}/etcd was not removed`
-    }
-  }
-
-  /** Called when the member is closed and its store is still open. */
-  async leave(): Promise<void> {
-    if (this.#reason === undefined) return
-    const { clock, fs, logger } = this.#env
-    const { memberDir, snapDir } = this.#config
-    const startedMs = clock.monotonicMs()
-    logger.info('writing the database of etcd, which may take over this directory', { reason: this.#reason })
-    const view = this.#parts.backend.view()
-    try {
-      const { path, sizeBytes } = await leaveDatabase({ fs, planFile: planSnapshotFile }, snapDir, view)
-      const took = formatMs(clock.monotonicMs() - startedMs)
-      logger.info('wrote the database of etcd', { path, 'size-bytes': sizeBytes, took })
-    } catch (error) {
-      const advice = `quorate goes on as before; for etcd write it with: quorate snapshot save --data-dir ${this.#config.dataDir}`
-      logger.error('failed to write the database of etcd', { 'member-dir': memberDir, error, advice })
-    } finally {
-      await view.close()
-    }
-  }
+/** Reports whether the cluster may go back to etcd; undefined while the member cannot know. */
+export async function wayBack(
+  fs: Pick<FileSystem, 'list'>,
+  memberDir: string,
+  { started, state: { membership }, network }: Omit<WayBackParts, 'backend'>,
+): Promise<DatabaseWish | undefined> {
+  const open = (reason: string): DatabaseWish => ({ keep: true, reason })
+  const others = membership.members().filter(({ id }) => id !== started.memberId)
+  if (others.some(({ id }) => network.isEtcd(id))) return open('other members run etcd')
+  const { clusterVersion: version = '0.0.0' } = membership
+  const isAgreed = !isLowerVersion(version, OLDEST_ETCD)
+  if (isAgreed && isLowerVersion(version, SERVER_VERSION)) return open(`the cluster is at version ${version}`)
+  // A member that is not connected may run etcd.
+  const isKnown = isAgreed && others.every(({ id }) => network.activeSinceMs(id) !== undefined)
+  const original = (await fs.list(memberDir)).find((name) => /^etcd(?:\.\d+)?$/.test(name))
+  if (original !== undefined) return open(`${memberDir}/${original} was not removed`)
+  return isKnown ? { keep: false, reason: 'the cluster has left etcd' } : undefined
 }

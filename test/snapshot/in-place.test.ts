@@ -78,19 +78,23 @@ for (const snapshotCount of [10, 10_000]) {
 t.test('a killed member of quorate gets its database from a command', { skip: needs }, async (t) => {
   const workbench = new Workbench(t)
   const [, member] = await single(workbench, ['--snapshot-count=10'])
-  await change(t, member, QUORATE)
+  await change(t, member, { ...QUORATE, extra: ['--quorate-etcd-database=0s'] })
   await writeSome(member, 'quorate')
   const before = await factsOf(member.client)
   const save = async (): Promise<string> =>
     (await run(workbench, 'snapshot', 'save', '--data-dir', member.dataDir)).output
   t.match(await save(), /in use by another process/, 'not while it runs')
   await member.kill()
-  member.launch(ETCD)
+  member.launch({ ...ETCD, extra: [] })
   await member.exited
   t.match(member.log, /failed to recover v3 backend from snapshot/, 'etcd wants the database')
   t.match(await save(), /^Wrote .*member\/snap\/db, \d+ bytes/)
   await member.start(ETCD)
   t.same(await factsOf(member.client), before)
+  t.match(await save(), /snap\/db: file already locked/, 'not while etcd runs')
+  await writeSome(member, 'etcd')
+  await member.terminate()
+  t.match(await save(), /the log starts after index/, "an old store does not replace etcd's newer database")
 })
 
 t.test('etcd 3.7 goes on with the log of 3.5, after quorate', { skip: needs || missing('etcd 3.5') }, async (t) => {

@@ -1,0 +1,175 @@
+// The times at which a member writes and removes etcd's database, and the log that it keeps for it.
+import t from 'tap'
+import { index, term } from '#src/base/index.js'
+import type { FileSystem } from '#src/env/index.js'
+import { leaveDatabase } from '#src/member/index.js'
+import { LOG_BYTES, RESERVE_BYTES } from '#src/migration/kept-database.js'
+import { planPlainFile } from '#src/storage/index.js'
+import { DATABASE, Disk, INTERVAL_MS, KeepingMember, PLACES, settled } from './kept-member.js'
+
+/** Returns a member whose file has three entries. */
+const started = async (disk: Disk, interval?: { ms: undefined }): Promise<KeepingMember> => {
+  const member = await KeepingMember.start(disk, interval)
+  await member.write(3)
+  await member.wait(1000)
+  return member
+}
+
+for (const [ms, interval] of [
+  [INTERVAL_MS, undefined],
+  [30_000, { ms: undefined }],
+] as const) {
+  t.test(`the file is at most ${ms} ms old, and is written only after a change`, async (t) => {
+    const disk = new Disk(1)
+    const member = await started(disk, interval)
+    await member.wait(3 * ms)
+    t.same([member.captures, member.database.ageMs, await disk.indexOf()], [1, 0, 3])
+    let oldestMs = 0
+    for (let passed = 0; passed < 3 * ms; passed += 1000) {
+      await member.write(1)
+      member.clock.tick(1000)
+      oldestMs = Math.max(oldestMs, member.database.ageMs)
+      await settled()
+    }
+    t.ok(oldestMs > ms / 2 && oldestMs <= ms, `${oldestMs} ms`)
+    t.equal(member.captures, 4)
+  })
+}
+
+t.test('a restart reads the log from its checkpoint, and keeps what etcd needs', async (t) => {
+  const disk = new Disk(1)
+  const first = await started(disk)
+  await first.write(20)
+  await first.snapshotLog()
+  await first.write(2)
+  await disk.crash()
+  disk.freeBytes = 0
+  const member = await KeepingMember.start(disk)
+  t.match(member.recovered, { isCheckpoint: true, snapshot: { index: 23 }, entries: { length: 2 } })
+  await member.snapshotLog()
+  t.same([await disk.indexOf(), await disk.etcdProblem()], [3, undefined])
+  disk.freeBytes = Infinity
+  await member.wait(1000)
+  await member.snapshotLog()
+  t.same([await disk.indexOf(), await disk.etcdProblem()], [25, undefined], 'refreshes at once')
+  t.ok((await disk.segments()) <= 2)
+  t.notMatch((await disk.fs.list(PLACES.snapDir)).join(), 'checkpoint')
+})
+
+t.test('without space the file is removed, the log is released, and the file returns', async (t) => {
+  const disk = new Disk(1)
+  const member = await started(disk)
+  await member.write(20)
+  await member.snapshotLog()
+  t.ok((await disk.segments()) > 6, 'the log is kept')
+  disk.freeBytes = RESERVE_BYTES - 1
+  await member.wait(2000)
+  t.equal(await disk.indexOf(), 3, 'outlasts two failures')
+  await member.wait(1000)
+  t.same([await disk.indexOf(), member.database.ageMs], [undefined, Infinity])
+  t.equal(member.timesGivenUp, 1)
+  await member.database.log.purge(1, 1)
+  t.ok((await disk.segments()) <= 2)
+  await member.write(20)
+  await member.snapshotLog()
+  t.ok((await disk.segments()) <= 2, 'and stays short')
+  disk.freeBytes = Infinity
+  await member.wait(INTERVAL_MS)
+  t.same([await disk.indexOf(), await disk.etcdProblem()], [43, undefined])
+})
+
+t.test('a write checks the space before it starts and as it goes on, and names path and bytes', async (t) => {
+  const value = new Uint8Array(17 * 1024 * 1024)
+  const rows = {
+    async *scan(bucket: string) {
+      if (bucket === 'authRoles') yield [{ key: Buffer.from('large'), value }]
+    },
+  }
+  const fs = Object.create(null) as FileSystem
+  let written = 0
+  const file = { write: async (bytes: Uint8Array) => void (written += bytes.length), close: async () => undefined }
+  const nothing = async (): Promise<void> => undefined
+  Object.assign(fs, { makeDirectory: nothing, remove: nothing, open: async () => file })
+  for (const free of [[5], [Infinity, 5]]) {
+    const isAtStart = free.length === 1
+    const write = { fs, planFile: planPlainFile, freeBytes: async () => free.shift()!, reserveBytes: 700 }
+    const message =
+      /^\/snap\/db needs 178\d{5} bytes, and 700 bytes must stay free for the log, but the disk has \d+ bytes/
+    await t.rejects(leaveDatabase(write, '/snap', rows), message)
+    t.equal(written === 0, isAtStart)
+  }
+})
+
+t.test('a refresh rests after each half millisecond of work', async (t) => {
+  const disk = new Disk(1)
+  const member = await started(disk)
+  await member.write(1)
+  member.clock.lookMs = 1
+  member.clock.tick(INTERVAL_MS)
+  await settled()
+  let rests = 0
+  for (; rests < 100 && (await disk.indexOf()) === 3; rests++) await member.wait(1)
+  t.ok(rests > 3 && rests < 100, `${rests} rests`)
+})
+
+t.test('a long log starts a refresh early, and removes a file whose refresh does not end', async (t) => {
+  const disk = new Disk(1)
+  const member = await started(disk)
+  /** Counts as appended; the log itself refuses an entry after a gap. */
+  const grow = (length: number): void => {
+    const entry = { type: 0, term: term(1), index: index(1000), data: { length } as Uint8Array }
+    t.throws(() => member.database.log.append(undefined, [entry]), /follows entry/)
+  }
+  await member.write(1)
+  grow(LOG_BYTES)
+  await member.wait(1000)
+  t.equal(await disk.indexOf(), 4)
+  let goOn = (): void => undefined
+  member.captureDelay = new Promise((resolve) => (goOn = resolve))
+  await member.write(1)
+  grow(LOG_BYTES)
+  await member.wait(1000)
+  grow(3 * LOG_BYTES)
+  await member.wait(1000)
+  goOn()
+  await settled()
+  t.same([member.captures, await disk.indexOf()], [3, undefined])
+  t.equal(member.timesGivenUp, 1)
+})
+
+t.test('a file that is no longer wanted is removed, at a start and later; in doubt it stays current', async (t) => {
+  for (const restarts of [false, true]) {
+    const disk = new Disk(1)
+    let member = await started(disk)
+    const change = async (wish: Disk['wish']): Promise<void> => {
+      if (restarts) await disk.crash()
+      disk.wish = wish
+      if (restarts) member = await KeepingMember.start(disk)
+      else await member.wait(1000)
+    }
+    await change(undefined)
+    await member.write(20)
+    await member.wait(INTERVAL_MS)
+    t.equal(await disk.indexOf(), 23)
+    await member.write(20)
+    await member.snapshotLog()
+    await change({ keep: false, reason: 'test' })
+    t.equal(await disk.indexOf(), undefined)
+    await member.database.log.purge(1, 1)
+    t.ok((await disk.segments()) <= 2)
+    await member.stop()
+    t.notMatch((await disk.fs.list(PLACES.snapDir)).join(), /db|checkpoint/)
+  }
+})
+
+t.test('a start removes a file that is behind the log', async (t) => {
+  const disk = new Disk(1)
+  const first = await started(disk)
+  const old = disk.fs.content(DATABASE)
+  await first.write(5)
+  await first.stop()
+  disk.fs.replace(DATABASE, old)
+  disk.freeBytes = 0
+  await KeepingMember.start(disk)
+  t.equal(await disk.indexOf(), undefined)
+})
