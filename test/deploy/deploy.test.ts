@@ -58,6 +58,17 @@ t.test("static-pod.yaml has kubeadm's flags", (t) => {
   t.end()
 })
 
+t.test('the unit and the static pod have the stop timeouts of docs/migration.md', (t) => {
+  const manual = read('docs/migration.md')
+  const [pod] = manifests(t, 'deploy/kubernetes/static-pod.yaml')
+  const asked = (pattern: RegExp): number => Number(pattern.exec(manual)?.[1])
+  const unitSeconds = Number(/^TimeoutStopSec=(\d+)$/m.exec(read('deploy/etcd.service'))?.[1])
+  t.equal(unitSeconds, asked(/`TimeoutStopSec=(\d+)`/))
+  t.equal(pod?.spec.terminationGracePeriodSeconds, asked(/`terminationGracePeriodSeconds: (\d+)`/))
+  t.ok(unitSeconds > 8 * asked(/(\d+) seconds for each GiB/), "enough for etcd's largest recommended store")
+  t.end()
+})
+
 t.test('each replica of statefulset.yaml is a member with the name that the headless service gives it', (t) => {
   checkMembers(t, manifests(t, 'deploy/kubernetes/statefulset.yaml'))
   t.end()

@@ -31,6 +31,7 @@ export interface Manifest {
   readonly metadata: Named & { readonly annotations?: Environment }
   readonly spec: {
     readonly containers?: readonly Container[]
+    readonly terminationGracePeriodSeconds?: number
     readonly replicas?: number
     readonly serviceName?: string
     readonly clusterIP?: string
