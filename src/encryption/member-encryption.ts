@@ -9,7 +9,7 @@
 
 import type { Index } from '../base/index.js'
 import type { LabelledMetrics } from '../env/index.js'
-import { sealLog, surveyLog, withSource } from '../storage/index.js'
+import { sealLog, withSource } from '../storage/index.js'
 import { type MemberFolders, keptFiles, sealKeptFiles } from './kept-files.js'
 import { type FollowParts, followKeyFile, readKeyFile } from './key-file.js'
 import { Keyring } from './keyring.js'
@@ -50,10 +50,9 @@ export class MemberEncryption {
     return this.#keyring.isConverted
   }
 
-  /** Creates the keyring. @throws KeyRefused for an encrypted log: one on its own disk may have outlived its keyring */
-  async begin(): Promise<void> {
-    await surveyLog(this.#parts.fs, this.#folders.walDir, this.#folders.snapDir)
-    await this.#keyring.store()
+  /** Creates the keyring. */
+  begin(): Promise<void> {
+    return this.#keyring.store()
   }
 
   /** Call it before anything is sealed with a keyring that an earlier process has written. */

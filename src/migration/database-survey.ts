@@ -11,6 +11,7 @@ import {
   EtcdDatabase,
   type StoreVolume,
   hasWal,
+  listSnapFiles,
   readWal,
   receivedDatabaseName,
   withSource,
@@ -75,7 +76,9 @@ export async function surveyDatabase(
   if (state === 'database') return { kind: 'newer', index, isInLog: there !== undefined && hasEntry(log, there) }
   if (there === undefined) return { kind: 'unused' }
   if (state === undefined) return { kind: 'unrelated', index }
-  return { kind: 'older', index, isInLog: hasEntry(log, there) }
+  // The log before a checkpoint is kept from its last snapshot on (kept-database.ts).
+  const isKept = log.isCheckpoint === true && ((await listSnapFiles(fs, snapDir))[0]?.index ?? NO_INDEX) <= index
+  return { kind: 'older', index, isInLog: isKept || hasEntry(log, there) }
 }
 
 /** Returns the last applied entry of a database. `blank`: the file has no buckets; `empty`: they hold no entry. */

@@ -1,5 +1,5 @@
 // Keeps etcd's database, member/snap/db, current or absent, and the log such that etcd can start with it
-// (docs/design/0023-etcd-database-file.md).
+// (docs/design/0024-etcd-database-file.md).
 //
 // etcd starts from the last snapshot record of the log. It needs a database that contains that snapshot, as `db` or as
 // `INDEX.snap.db`, and all later entries (etcd's server/storage/backend.go, RecoverSnapshotBackend).
@@ -33,9 +33,9 @@ import {
   BboltCorrupt,
   EtcdDatabase,
   SEGMENT_BYTES,
-  fileSource,
   planPlainFile,
   receivedDatabaseName,
+  withSource,
 } from '../storage/index.js'
 
 const MIB = 1024 * 1024
@@ -479,15 +479,13 @@ export class KeptDatabase {
 /** Returns undefined without a file. A corrupt one has the index Infinity, which no log continues. */
 async function indexOfFile(fs: FileSystem, path: string): Promise<{ index: Index; sizeBytes: number } | undefined> {
   if (!(await fs.exists(path))) return undefined
-  const file = await fs.open(path, 'read')
   try {
-    const source = await fileSource(path, file)
-    const { consistentIndex = NO_INDEX } = await (await EtcdDatabase.open(source)).meta()
-    return { index: consistentIndex, sizeBytes: source.sizeBytes }
+    return await withSource(fs, path, async (source) => {
+      const { consistentIndex = NO_INDEX } = await (await EtcdDatabase.open(source)).meta()
+      return { index: consistentIndex, sizeBytes: source.sizeBytes }
+    })
   } catch (error) {
     if (error instanceof BboltCorrupt) return { index: Infinity as Index, sizeBytes: 0 }
     throw error
-  } finally {
-    await file.close()
   }
 }

@@ -11,22 +11,31 @@ import {
   Member,
   type VersionMark,
 } from '../member/index.js'
+import type { KeptDatabase } from '../migration/index.js'
 import { EntriesLost } from '../raft/index.js'
 import { HealthState, peerQueryService } from '../rpc/index.js'
 import { encodeV2Store, planSnapshotFile } from '../storage/index.js'
 import type { RaftNetwork } from '../transport/index.js'
 import { ApplyWatch } from './apply-watch.js'
-import { PLACE_PAGE } from './bootstrap/formation/ask.js'
 import { snapshotLoader } from './bootstrap/open-data.js'
 import { findsCluster } from './bootstrap/plan.js'
 import type { Bootstrapped } from './bootstrap/wiring.js'
 import { memberOptions } from './member-options.js'
 import { limitIndex, meterMember } from './memory-wiring.js'
+import { keepOwnAddress } from './own-address.js'
 import { peerPages } from './pages.js'
-import { createNetwork, createPeerGrpc, peerListener, queriesOf, receiverOf } from './peer-wiring.js'
+import {
+  type LinksPage,
+  createNetwork,
+  createPeerGrpc,
+  linksPage,
+  peerListener,
+  queriesOf,
+  receiverOf,
+} from './peer-wiring.js'
 import type { StartContext } from './start-context.js'
 import { TraceLines } from './trace-lines.js'
-import { WayBack } from './way-back.js'
+import { openEtcdDatabase } from './way-back.js'
 
 /** Time for the response to a member that has reported different data, before this one closes. */
 const ANSWER_MS = 100
@@ -34,7 +43,17 @@ const ANSWER_MS = 100
 /** The server around the member. */
 export interface MemberOwner {
   readonly isServing: boolean
+  readonly isClosing: boolean
   close(): Promise<void>
+}
+
+/** Parts that are opened for the member before it is built. */
+interface Opened {
+  readonly login: LoginParts
+  readonly network: RaftNetwork
+  readonly versionMark: VersionMark | undefined
+  /** Undefined for a member whose directory etcd cannot take over. */
+  readonly database: KeptDatabase | undefined
 }
 
 export class MemberWiring {
@@ -45,22 +64,17 @@ export class MemberWiring {
   readonly #context: StartContext
   readonly #data: Bootstrapped
   readonly #owner: MemberOwner
-  readonly #network: RaftNetwork
+  readonly #opened: Opened
   /** Number of defragmentations in progress. */
   #defragmenting = 0
 
-  constructor(
-    context: StartContext,
-    data: Bootstrapped,
-    given: { readonly login: LoginParts; readonly versionMark: VersionMark | undefined },
-    owner: MemberOwner,
-  ) {
-    const { config, env, dial, tracing } = context
+  private constructor(context: StartContext, data: Bootstrapped, opened: Opened, owner: MemberOwner) {
+    const { config, env } = context
     const { clock, logger, metrics } = env
     this.#context = context
     this.#data = data
     this.#owner = owner
-    this.#network = createNetwork(config, env, data, dial, tracing)
+    this.#opened = opened
     const onSlow = (): void => this.countSlowApply()
     const applies = new ApplyWatch({ clock, logger, metrics, warningMs: config.warningApplyMs, onSlow })
     this.traces = new TraceLines({
@@ -68,7 +82,26 @@ export class MemberWiring {
       applyBeganMs: (response) => applies.beganMsOf(response) ?? 0,
       readBeganMs: () => this.member.readBeganMs,
     })
-    this.member = this.#createMember(given.login, given.versionMark, applies)
+    this.member = this.#createMember(applies)
+  }
+
+  static async create(
+    context: StartContext,
+    data: Bootstrapped,
+    login: LoginParts,
+    owner: MemberOwner,
+  ): Promise<MemberWiring> {
+    const { config, env, dataDir, dial, tracing, resources } = context
+    const { backend, started, state } = data
+    const network = createNetwork(config, env, data, dial, tracing)
+    const versionMark = await dataDir.openVersionMark()
+    const parts = { isOnDisk: dataDir.isOnDisk, backend, started, state, network }
+    const database = resources.use(await openEtcdDatabase(config, env, parts))
+    return new MemberWiring(context, data, { login, network, versionMark, database }, owner)
+  }
+
+  get links(): LinksPage {
+    return linksPage(this.member, this.#opened.network)
   }
 
   get isDefragmenting(): boolean {
@@ -81,27 +114,27 @@ export class MemberWiring {
 
   /** Serves the other members and starts consensus. Resolves when the cluster knows the member, or when it closes. */
   async open(): Promise<void> {
-    const { config, env, dataDir, ports, report, resources } = this.#context
+    const { config, env, ports, report, journal, resources } = this.#context
     const { member } = this
-    const { started, place, rebuild } = this.#data
-    const network = this.#network
+    const { started, known, pages, place, rebuild } = this.#data
+    const { network, database } = this.#opened
+    database?.start(member)
     report.bootstrapped(started, member)
     meterMember(env.memory, member, network)
     // Consensus has its own list, and drops entries as they are applied. This one would keep them all.
     Object.assign(started.recovered, { entries: [] })
-    const wayBack = dataDir.isOnDisk ? new WayBack(config, env, { ...this.#data, network, member }) : undefined
-    resources.defer(() => wayBack?.leave())
-    const placePages = new Map(place === undefined ? [] : [[PLACE_PAGE, place.page]])
-    const http = peerListener(network, createPeerHandler(peerPages(member, env.logger, placePages)))
+    const http = peerListener(network, createPeerHandler(peerPages(member, env.logger, pages)))
     env.peers?.answer(member.id, peerQueryService(member))
-    ports.peer.serve({ grpc: createPeerGrpc(config, env, [...network.services, queriesOf(member)], http), http })
+    const grpc = createPeerGrpc(config, env, [...network.services, queriesOf(member)], http)
+    ports.peer.serve({ grpc, http })
     report.serving(member.id, ports.peer)
     resources.defer(() => report.stopping())
     // The member closes before the network: should it have been elected meanwhile, it hands over while it can.
     resources.use(network)
     resources.use(member)
-    resources.defer(() => wayBack?.prepare())
-    network.open(receiverOf(member))
+    resources.defer(() => database?.stop())
+    network.open(receiverOf(member), grpc)
+    resources.use(keepOwnAddress(config, { clock: env.clock, journal, member, network }))
     void place?.follow(member, env.onFatal)
     try {
       await untilAborted(env.signal, member.open())
@@ -112,29 +145,39 @@ export class MemberWiring {
     void rebuild?.finish(member).catch((error: unknown) => {
       env.logger.error('failed to finish rebuilding this member', { error })
     })
+    if (!member.isClosing) await known.follow(member)
   }
 
-  #createMember(login: LoginParts, versionMark: VersionMark | undefined, applyObserver: ApplyWatch): Member {
+  #createMember(applyObserver: ApplyWatch): Member {
     const { config, env, dataDir, journal, indexes, tracing, audit, resources } = this.#context
-    const { store, backend, state, started } = this.#data
+    const { store, backend, state, started, known } = this.#data
     const { stores: folders, receiveDatabase } = dataDir
-    const network = this.#network
+    const { login, network, versionMark, database } = this.#opened
     const load = snapshotLoader(config, env, indexes, () => this.member.noteRows())
     const parts = {
       ...env,
       ...state,
       backend,
-      snapshots: { folders, store, switched: backend, indexes, load, ...(receiveDatabase && { receiveDatabase }) },
-      started,
+      snapshots: {
+        folders,
+        store,
+        switched: backend,
+        indexes,
+        load,
+        receiveDatabase,
+        onReceived: database?.onReceived,
+      },
+      started: { ...started, log: database?.log ?? started.log },
       journal,
       applyObserver,
       admit: limitIndex(env, indexes, state.store, resources),
       onFatal: (error: Error) => this.#end(error),
-      onRemoved: () => this.#endAsRemoved(),
+      onRemoved: () => void this.#endAsRemoved(),
       onLongBarrier: (barrier: LongBarrier) => this.traces.writeBarrier(barrier),
       network,
       login,
       versionMark,
+      clusterFacts: known,
       onDiffers: () => this.#endToRebuild(),
       aroundDefragment: (run: () => Promise<void>) => this.#defragment(run),
       membershipData: (membership: LoadedState['membership']) =>
@@ -160,11 +203,19 @@ export class MemberWiring {
     return true
   }
 
-  /** Ends the process with success, as etcd does, unless the member has never served: its next start joins anew. */
-  #endAsRemoved(): void {
+  /**
+   * Ends the process with success, as etcd does. A member that finds its cluster by itself fails instead, so that its
+   * supervisor restarts it and it joins anew, unless an operator removed it while it served.
+   */
+  async #endAsRemoved(): Promise<void> {
     const { config, env } = this.#context
-    if (!findsCluster(config) || this.#owner.isServing) return env.onRemoved()
-    const error = new Error('this member was removed from its cluster before it served; the next start joins it anew')
+    const hasServed = this.#owner.isServing
+    if (!findsCluster(config)) return env.onRemoved()
+    if (hasServed && (await this.#data.known.isRemovedByOperator(this.member))) return env.onRemoved()
+    // A signal has ended the server meanwhile.
+    if (this.#owner.isClosing) return
+    const how = hasServed ? 'by the other members' : 'before it served'
+    const error = new Error(`this member was removed from its cluster ${how}; the next start joins it anew`)
     void this.#owner.close().finally(() => env.onFatal(error))
   }
 

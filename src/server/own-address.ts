@@ -1,4 +1,4 @@
-// Updates the peer URLs of a member that has moved, with --initial-cluster-state=auto.
+// Updates the peer URLs of a member that has moved, with --initial-cluster-state=auto or join.
 //
 // The member compares its advertised URLs with the member list once it has caught up. It changes the list only after
 // `decide` has found for `STEADY_MS` that nobody reaches it at the listed URLs, and that it is reached at the advertised
@@ -9,6 +9,7 @@ import { type ServerConfig, urlTexts } from '../config/index.js'
 import type { Clock, Journal, Status, Timer } from '../env/index.js'
 import type { Member } from '../member/index.js'
 import type { LinkReport, LinkSurvey, Occupant, RaftNetwork } from '../transport/index.js'
+import { findsCluster } from './bootstrap/plan.js'
 
 const TASK = 'update its peer URLs'
 const ROUND_MS = 1000
@@ -144,17 +145,13 @@ export class OwnAddress {
   }
 }
 
-/** Tells whether the member manages its membership itself. */
-export const isSelfManaged = ({ initialClusterState: state }: ServerConfig): boolean =>
-  state !== 'new' && state !== 'existing'
-
 /** Starts an `OwnAddress`, if the flags ask for one. */
 export function keepOwnAddress(
   config: ServerConfig,
   parts: Pick<AddressHost, 'clock' | 'journal'> & { readonly member: Member; readonly network: RaftNetwork },
 ): OwnAddress | undefined {
   const { member, network } = parts
-  if (!isSelfManaged(config) || !config.arePeerUrlsGiven || network.survey === undefined) return undefined
+  if (!findsCluster(config) || !config.arePeerUrlsGiven || network.survey === undefined) return undefined
   return new OwnAddress({
     ...parts,
     advertised: urlTexts(config.advertisePeerUrls).sort(),

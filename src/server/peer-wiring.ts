@@ -28,7 +28,7 @@ import {
 import type { Tracing } from '../tracing/index.js'
 import type { FetchPage } from './bootstrap/existing-cluster.js'
 import { MIN_CLUSTER_VERSION } from './bootstrap/new-member.js'
-import { isSelfManaged } from './own-address.js'
+import { findsCluster } from './bootstrap/plan.js'
 
 /** Generous limit of the streams and queries that one member has open here at once. */
 const PEER_STREAMS_MAX = 1024
@@ -49,7 +49,7 @@ export function createNetwork(
     (hasAccounts || accounts.revision === FIRST_REVISION) && (hasDowngrades || membership.downgradeTarget === undefined)
   // Members that have all moved at once find each other by their flags.
   const otherUrlsOf = (id: MemberId): readonly string[] =>
-    isSelfManaged(config) ? urlTexts(config.initialCluster.get(membership.get(id)?.name ?? '') ?? []) : []
+    findsCluster(config) ? urlTexts(config.initialCluster.get(membership.get(id)?.name ?? '') ?? []) : []
   return createPeerNetwork({ ...networkOptions(config, env, started, tls), onTraced, isEnough, otherUrlsOf })
 }
 

@@ -90,13 +90,13 @@ export class Server {
     const context = { ...early, config, dial, tracing, audit }
 
     const data = await bootstrapMember(context, () => this.#wiring?.member.noteRows())
-    const wiring = new MemberWiring(context, data, { login, versionMark: await dataDir.openVersionMark() }, this)
+    const wiring = await MemberWiring.create(context, data, login, this)
     this.#wiring = wiring
     await wiring.open()
     const channel = await serveClients(context, wiring, rootPassword)
     // The member was removed before it ever served.
     if (channel === undefined) return
-    this.#serving = { channel, config, health: memberHealth(wiring.member) }
+    this.#serving = { channel, config, health: memberHealth(wiring.member, () => !this.isClosing) }
     report.ready(ports.client, ports.http)
   }
 
@@ -126,6 +126,10 @@ export class Server {
   /** True from the end of a successful start on. */
   get isServing(): boolean {
     return this.#serving !== undefined
+  }
+
+  get isClosing(): boolean {
+    return this.#closing !== undefined
   }
 
   /** Client access to all services for code in the same process. Undefined until `open` resolves. */
@@ -160,12 +164,16 @@ export class Server {
     return {
       metrics,
       logger,
-      journal: () => this.#journal.page(this.#config.name, this.memberId === undefined ? '' : hexId(this.memberId)),
+      journal: () => ({
+        ...this.#journal.page(this.#config.name, this.memberId === undefined ? '' : hexId(this.memberId)),
+        ...this.#wiring?.links,
+      }),
       requestTimeoutMs: this.#config.requestTimeoutMs,
       health: {
         alarms: () => health().alarms(),
         leaderKnown: () => health().leaderKnown(),
         isLearner: () => health().isLearner(),
+        refusal: () => health().refusal(),
         serializableRead: () => health().serializableRead(),
         linearizableRead: () => health().linearizableRead(),
       },

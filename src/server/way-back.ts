@@ -10,6 +10,7 @@ import type { ServerEnvironment } from './environment.js'
 const OLDEST_ETCD = '3.4.0'
 
 export interface WayBackParts {
+  readonly isOnDisk: boolean
   readonly backend: Backend
   readonly started: Pick<Started, 'memberId' | 'log' | 'recovered'>
   readonly state: Pick<LoadedState, 'membership'>
@@ -28,7 +29,7 @@ export async function openEtcdDatabase(
   const { etcdDatabaseMs, memberDir, snapDir, walDir } = config
   const { fs, folders, metrics } = env
   const isAuto = etcdDatabaseMs === 'auto'
-  if (env.storage !== undefined || fs.sealer !== undefined) {
+  if (!parts.isOnDisk || fs.sealer !== undefined) {
     if (isAuto || etcdDatabaseMs === 0) return undefined
     throw new Error('--quorate-etcd-database needs an unencrypted data directory')
   }
@@ -51,7 +52,7 @@ export async function openEtcdDatabase(
 export async function wayBack(
   fs: Pick<FileSystem, 'list'>,
   memberDir: string,
-  { started, state: { membership }, network }: Omit<WayBackParts, 'backend'>,
+  { started, state: { membership }, network }: Omit<WayBackParts, 'backend' | 'isOnDisk'>,
 ): Promise<DatabaseWish | undefined> {
   const open = (reason: string): DatabaseWish => ({ keep: true, reason })
   const others = membership.members().filter(({ id }) => id !== started.memberId)

@@ -11,6 +11,7 @@ import { nodeFileSystem, systemClock } from '#src/host/index.js'
 import { UNREAD } from '#src/server/bootstrap/formation/beginning.js'
 import { FirstState } from '#src/server/bootstrap/formation/first-state.js'
 import type { ServerEnvironment } from '#src/server/index.js'
+import { levelFolders } from '#src/storage/index.js'
 import { GrpcClient } from '../support/grpc-client.js'
 import { BUCKET, ObjectStorage, missingObjectStorage } from '../support/object-storage.js'
 import { quorateCommand } from '../support/quorate-command.js'
@@ -71,7 +72,11 @@ const read = async (from: string, { flags = [], laterMs = HOUR_MS, meanwhile }: 
     did: (step: string, fields?: object) => void (last = `${step} ${JSON.stringify(fields)}`),
     waits: (_task: string, why: string | undefined) => void (last = why === undefined ? last : `waits: ${why}`),
   }
-  const state = new FirstState(config, env as unknown as ServerEnvironment, { journal, onProgress: () => undefined })
+  const state = new FirstState(config, env as unknown as ServerEnvironment, {
+    journal,
+    stores: levelFolders(env.fs, config.memberDir, () => Promise.reject(new Error('reading needs no store'))),
+    onProgress: () => undefined,
+  })
   await state.read('begin a cluster')
   if (last.startsWith('waits') !== ((await state.look()) === UNREAD)) throw new Error(`another state after: ${last}`)
   return last

@@ -15,7 +15,7 @@ import {
 } from '#src/member/snapshot/stores.js'
 import { appliedRows } from '#src/member/snapshot/testing.js'
 import { LogLines } from '#src/member/testing.js'
-import { type DatabaseWish, KeptDatabase, importEtcd } from '#src/migration/index.js'
+import { type DatabaseWish, KeptDatabase } from '#src/migration/index.js'
 import { IDS, WAL_OPTIONS, placesIn } from '#src/migration/testing.js'
 import { walpb } from '#src/proto/index.js'
 import {
@@ -34,6 +34,7 @@ import { decodeEntry, decodeHardState } from '#src/storage/wal/messages.js'
 import { newestRun, segmentsOf } from '#src/storage/wal/segment-name.js'
 import { readSegment } from '#src/storage/wal/segment-reader.js'
 import { SimFileSystem, type SimFileSystemOptions } from '../support/sim-file-system.js'
+import { runDiskSteps } from '../support/disk-steps.js'
 import { SimFolders } from '../support/sim-folders.js'
 
 export const PLACES = placesIn('/data/member')
@@ -235,7 +236,7 @@ export class KeepingMember {
     const { walDir, snapDir } = PLACES
     const parts = { fs, folders, logger: silentLogger, clock: this.clock }
     await fs.makeDirectory(snapDir)
-    await importEtcd(PLACES, { ...parts, learnersMax: 1, serverVersion: '3.7.1', onProgress: () => undefined })
+    await runDiskSteps(PLACES, fs, folders, { keepsDatabase: true })
     const opened = await openNewest(parts)
     if (!(await hasWal(fs, walDir))) await (await createWal(fs, walDir, snapDir, IDS, OPTIONS)).close()
     const { wal, recovered } = await openWal(fs, walDir, snapDir, OPTIONS, await logStartMax(folders, opened))

@@ -69,7 +69,7 @@ t.test('open watches and keep-alive streams do not delay a stop, and pending put
   t.match(await again.call('KV/Range', { key: put.key }), { kvs: [{ version: String(PUTS) }] }, 'and is durable')
 })
 
-t.test('before the member is ready a signal ends the process at once', async (t) => {
+t.test('before the member is ready a signal ends the process promptly, and in order', async (t) => {
   const workbench = new Workbench(t)
   const dataDir = join(workbench.folder(), 'data')
   // The first process has the store open, so the second one waits forever.
@@ -83,7 +83,7 @@ t.test('before the member is ready a signal ends the process at once', async (t)
   await waitFor('the start line', () => child.stderr.includes('"starting an etcd server"'))
   await waitFor('the client port', () => connects(client))
   t.same(await within('the end', PROMPT_MS, child.terminate()), { code: null, signal: 'SIGTERM' })
-  t.notMatch(child.stderr, /received signal/)
+  t.match(child.stderr, /received signal.*closed etcd server/s)
 })
 
 /** Tells whether a process listens on the port. */

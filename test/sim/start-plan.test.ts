@@ -23,7 +23,7 @@ function product<T>(fields: { [K in keyof T]: readonly T[K][] }): T[] {
 }
 
 const INTENTS = product<Omit<Intent, 'memberDir' | 'snapDir' | 'walDir' | 'nowMs'>>({
-  initialClusterState: ['new', 'existing', 'auto'],
+  initialClusterState: ['new', 'existing', 'auto', 'join'],
   forceNewCluster: BOTH,
   selfHealing: BOTH,
   hasKeys: BOTH,

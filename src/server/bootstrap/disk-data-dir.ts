@@ -173,7 +173,7 @@ export class DiskDataDir implements DataDir {
       encryption: this.#encryption,
       logReaches: (from) => this.logReaches(from),
       learnersMax: this.#config.maxLearners,
-      keepsDatabase: this.#encryption === undefined,
+      keepsDatabase: this.#encryption === undefined && this.#config.etcdDatabaseMs !== 0,
       onProgress,
       ...(indexes && { indexes }),
     }

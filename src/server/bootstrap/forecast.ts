@@ -6,6 +6,8 @@ import type { FirstStart } from '../../member/index.js'
 import { NO_VOLUME, openLevelCopy } from '../../storage/index.js'
 import { DiskDataDir, type DiskEnvironment } from './disk-data-dir.js'
 import { bytesIn } from './disk-steps.js'
+import { whyNoBootstrap } from './formation/beginning.js'
+import { readSeenCluster } from './formation/cluster-record.js'
 import { type Intent, type Learnt, type Step, intentOf, nextStep } from './plan.js'
 import type { RebuildRecord } from './replace/record.js'
 import { EMPTY_DIRECTORY, type Survey } from './survey.js'
@@ -34,6 +36,8 @@ const LOAD_RATE = 30e6
 export async function forecastStart(config: ServerConfig, env: DiskEnvironment): Promise<Forecast> {
   const dataDir = await DiskDataDir.open(config, env, { onProgress: () => undefined, openCatalogue: openLevelCopy })
   const found = await dataDir.survey()
+  const seen = await readSeenCluster(dataDir.fs, config.memberDir, config.initialClusterToken)
+  const noBootstrap = whyNoBootstrap({ remembers: seen?.clusterId, onlyJoins: config.initialClusterState === 'join' })
   const steps: ForecastStep[] = []
   for (const { step, survey } of foresee(intentOf(config, true, env.clock.wallMs()), { ...found, inUse: undefined })) {
     const needs = await dataDir.needs(step, survey)
@@ -43,7 +47,10 @@ export async function forecastStart(config: ServerConfig, env: DiskEnvironment):
     const seconds = (needs?.workBytes ?? 0) / BUILD_RATE + loadBytes / LOAD_RATE
     steps.push({
       kind: step.kind,
-      description: describe(step, survey, config),
+      description:
+        step.kind === 'find cluster' && noBootstrap !== undefined
+          ? `join the running cluster, or wait: ${noBootstrap}`
+          : describe(step, survey, config),
       space: needs && { path: needs.path, neededBytes: needs.spaceBytes, freeBytes: needs.freeBytes },
       seconds: ASKS_OTHERS.includes(step.kind) ? undefined : Math.max(1, Math.round(seconds)),
     })

@@ -91,7 +91,7 @@ export const seals = ({ restores }: Pick<Intent, 'restores'>, { kind }: Step): b
 
 /** Tells whether the member looks for its cluster by itself. */
 export const findsCluster = ({ initialClusterState: state }: Pick<Intent, 'initialClusterState'>): boolean =>
-  state !== 'new' && state !== 'existing'
+  state === 'auto' || state === 'join'
 
 const refuse = (error: Error, remedy?: string): Step => ({ kind: 'refuse', error, ...(remedy && { remedy }) })
 

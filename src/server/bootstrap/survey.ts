@@ -71,9 +71,13 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
   const { encryption } = parts
   const { memberDir, snapDir, walDir } = directory
   const plain = readOnly(parts.fs)
+  const hasKeyring = await isEncrypted(plain, memberDir)
   // Without its keys, nothing more can be learnt about an encrypted member.
-  const isLockedOut = encryption === undefined && (await isEncrypted(plain, memberDir))
-  if (isLockedOut && (await isLogSealed(plain, directory))) return { ...EMPTY_DIRECTORY, keyring: 'converting' }
+  if (hasKeyring && encryption === undefined && (await isLogSealed(plain, directory))) {
+    return { ...EMPTY_DIRECTORY, keyring: 'converting' }
+  }
+  // A log on its own disk may have outlived its keyring: this throws KeyRefused then.
+  if (!hasKeyring && encryption !== undefined) await surveyLog(plain, walDir, snapDir)
 
   const stores = await surveyStores(parts)
   // The process that had the store open may have changed the keyring.

@@ -1,10 +1,10 @@
 // Connects the start of a member with the server around it: its data directory, DNS, and the other members.
 
+import { untilAborted } from '../../base/index.js'
 import type { ServerConfig } from '../../config/index.js'
 import { KeyRefused } from '../../env/index.js'
-import { createWaitingHandler, notFound, route } from '../../http/index.js'
+import { type Respond, createWaitingHandler, notFound, route } from '../../http/index.js'
 import { askPeer } from '../../transport/index.js'
-import { untilAborted } from '../../base/index.js'
 import { withBoundPorts } from '../bound-ports.js'
 import type { ServerEnvironment } from '../environment.js'
 import { accessTo } from '../pages.js'
@@ -16,6 +16,7 @@ import { identifyDataDir } from './directory-checks.js'
 import { DiskDataDir, type DiskOptions } from './disk-data-dir.js'
 import { PLACE_PAGE } from './formation/ask.js'
 import { FirstState } from './formation/first-state.js'
+import { KnownCluster } from './formation/known-cluster.js'
 import { Place, placesFromDns } from './formation/place.js'
 import { membersFromDns } from './found-members.js'
 import type { OpenData } from './open-data.js'
@@ -28,6 +29,9 @@ export interface Bootstrapped extends OpenData {
   readonly rebuild: Rebuild | undefined
   /** Undefined unless the member finds its cluster by itself. */
   readonly place: Place | undefined
+  readonly known: KnownCluster
+  /** Endpoints of the peer port by which other members find the cluster. */
+  readonly pages: ReadonlyMap<string, Respond>
 }
 
 /** Writes nothing. @throws StartFailed, KeyRefused, and Error for flags that the environment does not support */
@@ -73,16 +77,19 @@ export async function findMembers(
 
 /** Gets the member's data ready and opens it. `onRows` is called when the state has rows for the store. */
 export async function bootstrapMember(context: StartContext, onRows: () => void): Promise<Bootstrapped> {
-  const { config, env, dataDir, ports, dial, report, journal, indexes } = context
+  const { config, env, dataDir, ports, dial, report, journal, indexes, resources } = context
   const fetch = pageFetcher(config, env, dial)
   const onProgress = (): void => report.progress()
   const firstState =
     config.restoreFrom === '' ? undefined : new FirstState(config, env, { journal, stores: dataDir.stores, onProgress })
   const onWaiting = (): void => report.waiting()
-  const place = findsCluster(config) ? new Place(config, env, { fetch, journal, firstState, onWaiting }) : undefined
+  const known = resources.use(new KnownCluster(config, env, fetch, dataDir.isOnDisk))
+  const placeParts = { fetch, journal, known, firstState, onWaiting }
+  const place = findsCluster(config) ? new Place(config, env, placeParts) : undefined
+  const pages = new Map([known.page])
   if (place !== undefined) {
     // The other members ask for this one while it looks for its cluster.
-    const http = route(new Map([[PLACE_PAGE, place.page]]), notFound)
+    const http = route(pages.set(PLACE_PAGE, place.page), notFound)
     ports.peer.serve({ grpc: createWaitingGrpc(config, env, http), http })
   }
   const rebuild = new Rebuild(config, env, {
@@ -92,7 +99,8 @@ export async function bootstrapMember(context: StartContext, onRows: () => void)
       askPeer(networkOptions(config, env, as, dial), to, method, request, timeoutMs),
   })
   const parts = { dataDir, report, indexes, onRows, fetch, rebuild, place, firstState }
-  const data = await bootstrap(config, env, parts, context.resources)
+  const data = await bootstrap(config, env, parts, resources)
+  await known.belong(data.started)
   const canRebuild = dataDir.isOnDisk && env.peers === undefined && !config.forceNewCluster
-  return { ...data, place, rebuild: canRebuild ? rebuild : undefined }
+  return { ...data, place, known, pages, rebuild: canRebuild ? rebuild : undefined }
 }

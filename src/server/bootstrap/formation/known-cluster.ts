@@ -13,6 +13,7 @@ import type { ClusterFacts, Member, Started } from '../../../member/index.js'
 import { computeClusterId, computeMemberId } from '../../../proto/index.js'
 import type { ServerEnvironment } from '../../environment.js'
 import type { FetchPage } from '../existing-cluster.js'
+import { findsCluster } from '../plan.js'
 import { CLUSTER_PAGE, askForRecord } from './ask.js'
 import { bootstrapToken, isBinding, readClusterRecord, readSeenCluster, writeClusterRecord } from './cluster-record.js'
 import { type ClusterRecord, encodeClusterRecord } from './texts.js'
@@ -26,20 +27,18 @@ const CAUSE_PAUSE_MS = 250
 /** Number of removals that are remembered; the oldest go first. */
 export const REMOVALS_MAX = 1024
 
-type Environment = Pick<ServerEnvironment, 'clock' | 'fs' | 'logger' | 'peers' | 'storage'>
+type Environment = Pick<ServerEnvironment, 'clock' | 'fs' | 'logger' | 'peers'>
 type Identity = Pick<Started, 'memberId' | 'clusterId'>
 type RunningMember = Pick<Member, 'id'> & {
   readonly parts: { readonly membership: Pick<Member['parts']['membership'], 'members' | 'removedIds'> }
 }
 
-/** Tells whether the member finds its cluster by itself: `--initial-cluster-state` is `auto` or `join`. */
-export const findsItsCluster = ({ initialClusterState: state }: Pick<ServerConfig, 'initialClusterState'>): boolean =>
-  state === 'auto' || state === 'join'
-
 export class KnownCluster implements ClusterFacts {
   readonly #config: ServerConfig
   readonly #env: Environment
   readonly #fetch: FetchPage
+  /** False for a member in memory, which has no file. */
+  readonly #isOnDisk: boolean
   /** Cluster that keeps this member from bootstrapping. */
   #seen: ClusterRecord | undefined
   /** Cluster of this member's log. */
@@ -54,10 +53,11 @@ export class KnownCluster implements ClusterFacts {
   #timer: Timer | undefined
   #isClosed = false
 
-  constructor(config: ServerConfig, env: Environment, fetch: FetchPage) {
+  constructor(config: ServerConfig, env: Environment, fetch: FetchPage, isOnDisk = true) {
     this.#config = config
     this.#env = env
     this.#fetch = fetch
+    this.#isOnDisk = isOnDisk
   }
 
   /** Id of the cluster that keeps this member from bootstrapping. */
@@ -104,13 +104,13 @@ export class KnownCluster implements ClusterFacts {
   async belong(identity: Identity): Promise<void> {
     const clusterId = hexId(identity.clusterId)
     if (this.#own?.clusterId === clusterId) return
-    const { fs, storage } = this.#env
+    const { fs } = this.#env
     const { memberDir, initialClusterToken: flag } = this.#config
-    const found = storage === undefined ? await readClusterRecord(fs, memberDir) : undefined
+    const found = this.#isOnDisk ? await readClusterRecord(fs, memberDir) : undefined
     const stored = found?.clusterId === clusterId ? found : undefined
     const proven =
       stored?.proven ??
-      (storage === undefined ? await bootstrapToken(fs, memberDir, clusterId) : undefined) ??
+      (this.#isOnDisk ? await bootstrapToken(fs, memberDir, clusterId) : undefined) ??
       (isDerivedFromFlags(identity, this.#config) ? flag : undefined)
     this.#written = found === undefined ? undefined : encodeClusterRecord(found)
     if (found !== undefined && isBinding(found, flag)) this.#seen = found
@@ -217,7 +217,7 @@ export class KnownCluster implements ClusterFacts {
 
   #warnOfFlag(): void {
     const { flag, proven = flag } = this.tokenReport
-    if (proven === flag || !findsItsCluster(this.#config)) return
+    if (proven === flag || !findsCluster(this.#config)) return
     this.#env.logger.warn(
       "--initial-cluster-token is not the cluster's; this member cannot rejoin if it loses its disk",
       {
@@ -229,7 +229,7 @@ export class KnownCluster implements ClusterFacts {
 
   /** Writes one record at a time. A record that a newer one has replaced meanwhile is skipped. */
   #write(record: ClusterRecord): Promise<void> {
-    if (this.#isClosed || this.#env.storage !== undefined) return Promise.resolve()
+    if (this.#isClosed || !this.#isOnDisk) return Promise.resolve()
     const written = this.#writes.then(async () => {
       const newest = this.#isKept ? (this.#own ?? record) : record
       const text = encodeClusterRecord(newest)
