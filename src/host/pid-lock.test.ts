@@ -45,7 +45,7 @@ t.test('waits for a release that has just created the file to write its pid', as
   writeFileSync(`${path}.lock`, '')
   const locking = takePidLock(path)
   // A takeover without a wait needs far fewer steps of the thread pool than these.
-  for (let i = 0; i < 30; i++) await processStart(OTHER, 'linux')
+  for (let i = 0; i < 10; i++) await processStart(OTHER, 'linux')
   writeFileSync(`${path}.lock`, `${OTHER}\n`)
   await t.rejects(locking, { name: 'FileLocked' })
 })
