@@ -34,7 +34,7 @@ class Load {
       while (!isOver) {
         const key = `k/${this.#next++}`
         const put = { key: Buffer.from(key), value: Buffer.alloc(1000, key) }
-        if ((await client.attempt('KV/Put', put, { timeoutMs: 1000 })).ok) this.#acknowledged.push(key)
+        if ((await client.attempt('KV/Put', put, { timeoutMs: 20_000 })).ok) this.#acknowledged.push(key)
         else await delay(10)
       }
     }
@@ -112,11 +112,9 @@ for (const [i, version] of VERSIONS.entries()) {
         await load.start(await cluster.leader(), 200)
       )()
       const leader = round % 2 === 0 ? quorate : etcd
-      if (leader === quorate) {
-        // quorate keeps the log in memory for 30 s after it has sent a snapshot.
-        await quorate.kill()
-        await quorate.start()
-      }
+      // Both programs keep their log in memory for 30 s after they have sent a snapshot.
+      await leader.kill()
+      await leader.start()
       await cluster.lead(leader)
       const stop = await load.start(leader, 1)
       try {
