@@ -113,8 +113,7 @@ export interface FlagOptions {
   /** Whether that is a time (periodic, hours without unit) or a number of revisions (revision). Default: `periodic`. */
   readonly autoCompactionMode?: string | undefined
   /** Phase of the removal of the v2 store; any value means write-only. Default: `write-only`. */
-  readonly v2Deprecation?:
-    'not-yet' | 'write-only' | 'write-only-skip-check' | 'write-only-drop-data' | 'gone' | undefined
+  readonly v2Deprecation?: 'not-yet' | 'write-only' | 'write-only-skip-check' | 'write-only-drop-data' | 'gone' | undefined
   /** Most learners in the cluster. Default: `1`. */
   readonly maxLearners?: number | undefined
   /** Certificate of the client port. */

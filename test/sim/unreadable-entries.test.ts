@@ -7,7 +7,9 @@ import { RawNode } from '#src/raft/index.js'
 import type { WorldHooks } from './raft/world.js'
 import { simulate } from './raft/simulate.js'
 
+/** Few seeds leave a follower behind, so the runs go on until that has happened as often. */
 const RUNS = 40
+const RUNS_MAX = 2000
 const STEPS = 1500
 const UNREADABLE_EVERY = 7
 
@@ -28,7 +30,7 @@ t.test('followers that need a snapshot for every seventh entry catch up', async 
     )
     return node
   }
-  for (let run = 0; run < RUNS; run++) {
+  for (let run = 0; run < RUNS || (instead <= RUNS && run < RUNS_MAX); run++) {
     const seed = random.uint32()
     t.error(simulate(seed, STEPS, { makeNode }).error, `seed ${seed}`)
   }
