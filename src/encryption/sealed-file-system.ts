@@ -90,6 +90,10 @@ class SealedHandle implements FileHandle {
     return this.truncate()
   }
 
+  linkCount(): Promise<number> {
+    return this.#file.linkCount()
+  }
+
   close(): Promise<void> {
     return this.#file.close()
   }

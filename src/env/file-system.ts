@@ -50,6 +50,8 @@ export interface FileHandle {
   /** Reserves blocks so that later writes need no new ones; they read as zeros. May only extend the file. */
   preallocate(sizeBytes: number): Promise<void>
   sizeBytes(): Promise<number>
+  /** Returns the number of names that the file has: 0 once it is removed, more than 1 with a hard-linked copy. */
+  linkCount(): Promise<number>
   close(): Promise<void>
 }
 

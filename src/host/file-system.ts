@@ -124,6 +124,10 @@ class NodeFile implements FileHandle {
     return (await statDescriptor(this.#fd)).size
   }
 
+  async linkCount(): Promise<number> {
+    return (await statDescriptor(this.#fd)).nlink
+  }
+
   close(): Promise<void> {
     this.#closed ??= this.#close()
     return this.#closed

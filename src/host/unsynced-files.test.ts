@@ -28,6 +28,7 @@ const counting = (files: FileSystem) => {
         truncate: (sizeBytes) => file.truncate(sizeBytes),
         preallocate: (sizeBytes) => file.preallocate(sizeBytes),
         sizeBytes: () => file.sizeBytes(),
+        linkCount: () => file.linkCount(),
         close: () => file.close(),
       }
       return counted

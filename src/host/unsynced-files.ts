@@ -22,5 +22,6 @@ const unsyncedFile = (file: FileHandle): FileHandle => ({
   truncate: (sizeBytes) => file.truncate(sizeBytes),
   preallocate: (sizeBytes) => file.preallocate(sizeBytes),
   sizeBytes: () => file.sizeBytes(),
+  linkCount: () => file.linkCount(),
   close: () => file.close(),
 })

@@ -372,6 +372,11 @@ export class SimFileSystem implements FileSystem {
         await this.#turn()
         return file.bytes.length
       },
+      linkCount: async () => {
+        use()
+        await this.#turn()
+        return linksTo(file, this.#root)
+      },
       close: async () => {
         if (open && life === this.#life) this.openHandles--
         open = false
@@ -427,6 +432,11 @@ export class SimFileSystem implements FileSystem {
     return { directory, name }
   }
 }
+
+const linksTo = (file: SimFile, node: SimNode): number =>
+  node instanceof SimFile
+    ? Number(node === file)
+    : [...node.names.values()].reduce((sum, child) => sum + linksTo(file, child), 0)
 
 const parts = (path: string): string[] => path.split('/').filter((part) => part !== '')
 

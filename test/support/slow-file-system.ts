@@ -15,6 +15,7 @@ export function slowFileSystem(inner: FileSystem, clock: Clock, random: Random, 
     truncate: (sizeBytes) => pause().then(() => file.truncate(sizeBytes)),
     preallocate: (sizeBytes) => pause().then(() => file.preallocate(sizeBytes)),
     sizeBytes: () => file.sizeBytes(),
+    linkCount: () => file.linkCount(),
     close: () => file.close(),
   })
   return {

@@ -30,6 +30,7 @@ const fillable = (): { fs: FileSystem; isFull: boolean; failures: number } => {
           truncate: file.truncate.bind(file),
           preallocate: file.preallocate.bind(file),
           sizeBytes: file.sizeBytes.bind(file),
+          linkCount: file.linkCount.bind(file),
           close: file.close.bind(file),
           writeDurably: async (bytes: Uint8Array, position: number) => {
             if (!disk.isFull) return file.writeDurably(bytes, position)
