@@ -74,8 +74,20 @@ export interface Backend extends RowSource {
   write(rows: readonly BackendRow[]): Promise<void>
   /** Makes all completed writes final: no repair of a damaged end returns to a state before them. */
   sync(): Promise<void>
-  /** Returns the space of deleted rows to the file system without blocking reads or writes. */
+  /**
+   * Returns the space of deleted rows to the file system without blocking reads or writes. Afterwards no file holds a
+   * row that was deleted or replaced before the call, except for open views.
+   * @throws Error when the disk has no room for the next step; the backend stays usable
+   */
   reclaim(): Promise<void>
+  /** Returns the bytes that optional work may write before it asks again; 0 on a low disk. Absent without a disk. */
+  spareBytes?(): Promise<number>
+  /**
+   * Returns the bytes that a defragmentation may write before it asks again. On a low disk it first gives back the space
+   * of the rows that were replaced. Absent without a disk.
+   * @throws like `reclaim`
+   */
+  makeRoom?(): Promise<number>
   close(): Promise<void>
 }
 

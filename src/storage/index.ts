@@ -1,6 +1,6 @@
 // The store on disk.
 export { BackendLocked, levelFolders, openLevelCopy } from './leveldb/index.js'
-export type { DiskStoreOptions } from './values/disk-store.js'
+export { type DiskStoreOptions, valueFilesMaxOf } from './values/disk-store.js'
 export { openDiskStore } from './values/open-store.js'
 export { NO_VOLUME, type StoreSurvey, type StoreVolume, storeBytesOf, surveyStore } from './values/survey-store.js'
 

@@ -43,6 +43,23 @@ t.test('separates the rows of a bucket from those of its neighbours', async (t) 
   await backend.close()
 })
 
+t.test('reclaiming leaves a deleted value in no table and no log', async (t) => {
+  for (const flushes of [0, 1, 2, 3]) {
+    const path = folder()
+    const backend = await LevelBackend.open(path)
+    const secret = seededRandom().bytes(40)
+    const holders = (): string[] => readdirSync(path).filter((name) => name !== 'LOCK' && readFileSync(join(path, name)).includes(secret))
+    await backend.write([put('authUsers', 'u', text(secret)!), put('alarm', '', 'stays')])
+    if (flushes & 1) await backend.sync()
+    await backend.write([{ bucket: 'authUsers', key: bytes('u'), value: undefined }])
+    if (flushes & 2) await backend.sync()
+    t.not(holders().length, 0)
+    await backend.reclaim()
+    t.same([holders(), await scanned(backend, 'alarm')], [[], ['=stays']])
+    await backend.close()
+  }
+})
+
 t.test('writes batches in call order; the last row of a key wins within a batch', async (t) => {
   const backend = await LevelBackend.open(folder())
   const writes: Promise<void>[] = []

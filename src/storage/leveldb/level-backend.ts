@@ -69,6 +69,7 @@ const SLICE_ROWS_MAX = 100_000
 const BUCKET_BYTES = Object.fromEntries(
   [...BUCKETS.filter((bucket) => bucket !== 'key'), 'key'].map((bucket, i) => [bucket, i]),
 ) as Readonly<Record<Bucket, number>>
+const BEFORE_FIRST_BUCKET = new Uint8Array(0)
 const AFTER_LAST_BUCKET = Uint8Array.of(BUCKETS.length)
 
 /**
@@ -205,8 +206,16 @@ export class LevelBackend implements Backend {
     await this.#level.compactRange(AFTER_LAST_BUCKET, AFTER_LAST_BUCKET)
   }
 
+  /**
+   * A table that was made from the log holds deleted values too, and LevelDB rewrites its lowest level only where a higher
+   * one overlaps it. So the log becomes a table first, and another one that spans all rows follows.
+   */
   async reclaim(): Promise<void> {
-    await this.#level.compactRange(Uint8Array.of(0), AFTER_LAST_BUCKET)
+    await this.sync()
+    const ends = [BEFORE_FIRST_BUCKET, AFTER_LAST_BUCKET].map((key) => ({ type: 'del' as const, key }))
+    this.#lastWrite = this.#lastWrite.then(() => this.#level.batch(ends, { sync: this.#syncWrites }))
+    await this.#lastWrite
+    await this.#level.compactRange(BEFORE_FIRST_BUCKET, AFTER_LAST_BUCKET)
   }
 
   close(): Promise<void> {

@@ -2,28 +2,40 @@
 // same folder (docs/design/0006).
 
 import { formatMs, keyOf } from '../../base/index.js'
-import type {
-  Backend,
-  BackendRow,
-  BackendSlice,
-  BackendView,
-  Bucket,
-  Clock,
-  FileSystem,
-  Logger,
-  StoreDamaged,
+import {
+  type Backend,
+  type BackendRow,
+  type BackendSlice,
+  type BackendView,
+  type Bucket,
+  BUCKETS,
+  type Clock,
+  type FileSystem,
+  type Logger,
+  type StoreDamaged,
 } from '../../env/index.js'
 import type { LevelBackendOptions } from '../leveldb/index.js'
+import { DiskRoom } from './disk-room.js'
 import { FetchQueue } from './fetch-queue.js'
 import type { OutlineOf } from './file-format.js'
 import { formatOf, readFormat1, removeOldRows, upgrade } from './format-1.js'
+import { withFullSync } from './full-sync.js'
 import { ValueView } from './places.js'
+import type { Renewal } from './renewal.js'
 import { Upkeep } from './upkeep.js'
 import type { ValueFile } from './value-file.js'
 import { FORMAT_VERSION, ValueLog } from './value-log.js'
 
 const FILE_BYTES = 64 * 1024 * 1024
 const SLICE_BYTES = 256 * 1024
+/** LevelDB's tables and logs. Its file LOCK must never be opened: closing it would release the lock. */
+const CATALOGUE_FILE = /^\d+\.(?:ldb|sst|log)$/
+
+/**
+ * Returns the value files that a member within its quota may have open. They take up to twice the rows, or four times
+ * with short values and encryption, and a received snapshot makes a second store.
+ */
+export const valueFilesMaxOf = (quotaBytes: number): number => Math.ceil((8 * quotaBytes) / FILE_BYTES)
 
 export interface DiskStoreOptions extends LevelBackendOptions {
   readonly fs: FileSystem
@@ -43,11 +55,19 @@ export interface DiskStoreOptions extends LevelBackendOptions {
   readonly openCatalogue?: ((folder: string) => Promise<Backend>) | undefined
   /** Size from which a value file takes no further batch. Default 64 MiB. */
   readonly fileBytes?: number
+  /** Returns the bytes that are free on the store's disk. Default: no limit. */
+  readonly freeBytes?: (() => Promise<number>) | undefined
+  /** True where the catalogue's own syncs leave data in the drive's cache. Default: on macOS. */
+  readonly needsFullSync?: boolean
+  /** Set below an encrypted store. */
+  readonly renewal?: Renewal
 }
 
 export class DiskStore implements Backend {
   readonly #catalogue: Backend
   readonly #options: DiskStoreOptions
+  readonly #folder: string
+  readonly #room: DiskRoom
   readonly #log: ValueLog
   readonly #upkeep: Upkeep
   readonly #fetches: FetchQueue
@@ -56,21 +76,27 @@ export class DiskStore implements Backend {
   #closing: Promise<void> | undefined
 
   private constructor(catalogue: Backend, folder: string, options: DiskStoreOptions) {
-    const { fileBytes = FILE_BYTES } = options
+    const { fileBytes = FILE_BYTES, freeBytes = async () => Infinity } = options
     const onDamage = (file: ValueFile, error: StoreDamaged): void => this.#noteDamage(file, error)
     this.#catalogue = catalogue
     this.#options = options
+    this.#folder = folder
+    this.#room = new DiskRoom(folder, fileBytes, freeBytes)
     this.#fetches = new FetchQueue(options.clock, () => this.#upkeep.noteReleased())
     const readAround = (file: ValueFile, start: number): boolean => this.#fetches.readAround(file, start)
     this.#log = new ValueLog(catalogue, { ...options, folder, readAround, onDamage }, fileBytes)
-    this.#upkeep = new Upkeep(this.#log, { ...options, deadBytesMin: fileBytes / 16 })
+    this.#upkeep = new Upkeep(this.#log, { ...options, room: this.#room, deadBytesMin: fileBytes / 16 })
   }
 
-  /** Owns `catalogue`, also when it fails. @throws StoreDamaged */
-  static async open(catalogue: Backend, folder: string, options: DiskStoreOptions): Promise<Backend> {
+  /** Owns the catalogue `given`, also when it fails. @throws StoreDamaged */
+  static async open(given: Backend, folder: string, options: DiskStoreOptions): Promise<Backend> {
     const { clock, logger, onProgress = () => undefined, keepsFormat = false } = options
+    const { fs, needsFullSync = process.platform === 'darwin' } = options
+    const catalogue = needsFullSync ? withFullSync(given, fs, folder) : given
     const store = new DiskStore(catalogue, folder, options)
     try {
+      // The last batch of a killed process may still be in the drive's cache.
+      if (needsFullSync && !keepsFormat) await fs.syncDirectory(folder)
       const { version, hasOldRows } = await formatOf(catalogue, folder)
       if (version === 1 && keepsFormat) return await readFormat1(catalogue)
       await store.#log.open(onProgress)
@@ -141,7 +167,27 @@ export class DiskStore implements Backend {
 
   async reclaim(): Promise<void> {
     await this.#upkeep.cleanAll()
+    const { renewal } = this.#options
+    // LevelDB refuses all writes after one of its own has failed. It copies its tables, and renewed rows come on top.
+    const neededBytes = (renewal === undefined ? 1 : 2) * (await this.#catalogueBytes())
+    this.#room.mustFit(await this.#room.look(), neededBytes)
+    for (const bucket of BUCKETS) {
+      if (renewal === undefined || bucket === 'key') continue
+      await this.#log.renew(bucket, async (rows) => (await renewal.renew(bucket, rows)).filter((row, i) => row !== rows[i]))
+    }
     await this.#catalogue.reclaim()
+  }
+
+  /** A disk that cannot be asked counts as low. */
+  spareBytes(): Promise<number> {
+    return this.#room.look().then(
+      ({ isLow, stepBytes }) => (isLow ? 0 : stepBytes),
+      () => 0,
+    )
+  }
+
+  makeRoom(): Promise<number> {
+    return this.#upkeep.makeRoom()
   }
 
   close(): Promise<void> {
@@ -156,6 +202,19 @@ export class DiskStore implements Backend {
     await this.#upkeep.close()
     await this.#log.close()
     await this.#catalogue.close()
+  }
+
+  async #catalogueBytes(): Promise<number> {
+    const { fs } = this.#options
+    let bytes = 0
+    for (const name of await fs.list(this.#folder)) {
+      if (!CATALOGUE_FILE.test(name)) continue
+      const file = await fs.open(`${this.#folder}/${name}`, 'read').catch((error: NodeJS.ErrnoException) => {
+        if (error.code !== 'ENOENT') throw error
+      })
+      bytes += (await file?.sizeBytes().finally(() => file.close())) ?? 0
+    }
+    return bytes
   }
 
   #valueView(): ValueView {

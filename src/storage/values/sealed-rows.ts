@@ -7,6 +7,8 @@
 //   others                  as it is: ids          sealed value
 //
 // A record holds its sealed outline because an index must be rebuilt byte for byte, and sealing twice gives other bytes.
+//
+// Invariant: no row has an older data key than the store's mark (SEALED_STORE_KEY). The mark is written first, and renewed last.
 
 import { createHmac } from 'node:crypto'
 import { EMPTY_BYTES, compareBytes, concatBytes, equalBytes } from '../../base/index.js'
@@ -26,10 +28,10 @@ import { SEALED_STORE_KEY } from '../encrypted-directory.js'
 import { type OutlineOf, type Row, bufferOf } from './file-format.js'
 
 const SIZE_BYTES = 4
-const OUTLINE = Buffer.from('outline')
+export const OUTLINE = Buffer.from('outline')
 /** Bytes that are sealed in one turn: about a millisecond. A row costs as much as `ROW_BYTES` on top of its size. */
-const TURN_BYTES = 1024 * 1024
-const ROW_BYTES = 16 * 1024
+export const TURN_BYTES = 1024 * 1024
+export const ROW_BYTES = 16 * 1024
 
 export interface SealedRowsParts {
   readonly folder: string
@@ -49,6 +51,8 @@ export class SealedRows implements Backend {
   readonly #parts: SealedRowsParts
   /** Later writes wait for it, and fail with it. */
   #lastWrite: Promise<void> = Promise.resolve()
+  /** They run one at a time, so that the mark never returns to an older key. Never rejects. */
+  #lastReclaim: Promise<void> = Promise.resolve()
   #damage: StoreDamaged | undefined
 
   /** Owns `store`. */
@@ -95,12 +99,34 @@ export class SealedRows implements Backend {
   }
 
   reclaim(): Promise<void> {
-    return this.#store.reclaim()
+    const done = this.#lastReclaim.then(() => this.#reclaim())
+    this.#lastReclaim = done.catch(() => undefined)
+    return done
+  }
+
+  spareBytes(): Promise<number> {
+    return this.#store.spareBytes!()
+  }
+
+  makeRoom(): Promise<number> {
+    return this.#store.makeRoom!()
   }
 
   async close(): Promise<void> {
     await Promise.allSettled([this.#lastWrite])
     await this.#store.close()
+  }
+
+  async #reclaim(): Promise<void> {
+    const { sealer, namesKey, folder } = this.#parts
+    if (sealer.isStale?.(this.#store.get('meta', SEALED_STORE_KEY)!) !== true) return this.#store.reclaim()
+    // Sealed before the work: a data key that is added meanwhile has only some of the rows.
+    const mark = sealer.seal(namesKey, SEALED_STORE_KEY)
+    await this.#lastWrite
+    await this.#store.reclaim()
+    await this.#store.write([{ bucket: 'meta', key: SEALED_STORE_KEY, value: mark }])
+    await this.#store.sync()
+    sealer.noteStore?.(folder, mark)
   }
 
   async #write(rows: readonly BackendRow[]): Promise<void> {
@@ -172,15 +198,15 @@ export class SealedRows implements Backend {
 
 const hasNames = (bucket: Bucket): boolean => bucket === 'authUsers' || bucket === 'authRoles'
 
-const contextOf = (bucket: Bucket, key: Uint8Array): Uint8Array => concatBytes([Buffer.from(`row ${bucket} `), key])
+export const contextOf = (bucket: Bucket, key: Uint8Array): Uint8Array => concatBytes([Buffer.from(`row ${bucket} `), key])
 
-function join(first: Uint8Array, second: Uint8Array): Uint8Array {
+export function join(first: Uint8Array, second: Uint8Array): Uint8Array {
   const size = Buffer.allocUnsafe(SIZE_BYTES)
   size.writeUInt32BE(first.length)
   return concatBytes([size, first, second])
 }
 
-function split(bytes: Uint8Array): [Uint8Array, Uint8Array] {
+export function split(bytes: Uint8Array): [Uint8Array, Uint8Array] {
   const end = SIZE_BYTES + (bytes.length < SIZE_BYTES ? 0 : bufferOf(bytes).readUInt32BE())
   return [bytes.subarray(SIZE_BYTES, end), bytes.subarray(end)]
 }

@@ -11,6 +11,7 @@ import { EMPTY_BYTES } from '../../base/index.js'
 import { type Backend, BUCKETS, StoreDamaged, sealerFor } from '../../env/index.js'
 import { SEALED_STORE_KEY, finishSealing } from '../encrypted-directory.js'
 import { DiskStore, type DiskStoreOptions } from './disk-store.js'
+import { Renewal } from './renewal.js'
 import { SealedRows, sealedOutlineOf } from './sealed-rows.js'
 
 const NAMES_KEY_BYTES = 32
@@ -74,7 +75,9 @@ async function sealedOver(catalogue: Backend, folder: string, options: DiskStore
     }
     const namesKey = sealer.open(value, SEALED_STORE_KEY, folder)
     if (namesKey === undefined) throw new StoreDamaged(folder, 'the mark of encryption fails authentication')
-    const store = await DiskStore.open(catalogue, folder, { ...options, outlineOf: sealedOutlineOf })
+    const renewal = new Renewal({ clock: options.clock, folder, sealer })
+    const store = await DiskStore.open(catalogue, folder, { ...options, outlineOf: sealedOutlineOf, renewal })
+    sealer.noteStore?.(folder, value)
     return new SealedRows(store, { ...options, folder, sealer, namesKey })
   } catch (error) {
     await catalogue.close()

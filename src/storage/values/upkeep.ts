@@ -3,8 +3,13 @@
 // Writers append a piece per turn of the event loop, and each batch of theirs delays the next step here. To keep up,
 // dead files are freed at once, all with one batch, and beside the moves that empty half-dead ones; moves grow with the
 // writers' batches; and both work on two pieces at a time.
+//
+// A file is emptied from its end. When the rest of it does not fit on the disk, or a move fails, the dead end is cut off.
+// So each step frees what the one before has taken, and a few MiB of free space suffice for a store of any size.
 
 import type { Clock, Logger, Timer } from '../../env/index.js'
+import type { DiskRoom, Room } from './disk-room.js'
+import type { Renewal } from './renewal.js'
 import { PIECE_BYTES, type ValueFile } from './value-file.js'
 import type { Moved, ValueLog } from './value-log.js'
 
@@ -19,6 +24,8 @@ const PARALLEL = 2
  */
 const CLEAN_DELAY_MS = 5000
 const RETRY_MS = 60_000
+/** Time for which cleaning waits for readers of dead records, when it needs their space. */
+const READERS_WAIT_MS = 10_000
 /** The check leaves the first second to clients, then reads 50 MiB a second at most. */
 const CHECK_DELAY_MS = 1000
 const CHECK_PAUSE_MS = 20
@@ -28,6 +35,8 @@ export interface UpkeepParts {
   readonly logger: Logger
   /** Dead bytes below which a file with live records is left alone, except by a defragmentation. */
   readonly deadBytesMin: number
+  readonly room: DiskRoom
+  readonly renewal?: Renewal | undefined
 }
 
 export class Upkeep {
@@ -43,6 +52,8 @@ export class Upkeep {
   #nextFree: Promise<void> | undefined
   /** `writtenBytes` of the log at the last move. */
   #writtenBytes = 0
+  /** Set while a job waits for the readers of a file. */
+  #onReleased: (() => void) | undefined
   #cleanTimer: Timer | undefined
   #checkTimer: Timer | undefined
   #isClosed = false
@@ -59,7 +70,9 @@ export class Upkeep {
     const step = async (): Promise<void> => {
       const { done, value } = pieces.next()
       if (done === true) return this.#parts.logger.info('checked all values of the store')
-      if (files.has(value.file.number)) await this.#reading(value.file, () => value.file.read(value.records))
+      const { file } = value
+      const records = value.records.filter((record) => !file.isDead(record))
+      if (files.has(file.number) && records.length > 0) await this.#reading(file, () => file.read(records))
       later(CHECK_PAUSE_MS)
     }
     const later = (delayMs: number): void => {
@@ -89,13 +102,37 @@ export class Upkeep {
     })
   }
 
-  /** Rewrites every file that holds a dead record. */
+  /** Rewrites every file that holds a dead record, or one of an older data key. @throws NoRoom */
   cleanAll(): Promise<void> {
-    return this.#run(() => this.#clean(this.#filesWith(({ deadBytes }) => deadBytes > 0)))
+    return this.#run(async () => {
+      await this.#log.tidy()
+      const wanted: ValueFile[] = []
+      for (const file of this.#filesWith(() => true)) {
+        if (file.deadBytes > 0 || file.hasRemains || (await this.#isStale(file))) wanted.push(file)
+      }
+      await this.#clean(wanted)
+    })
+  }
+
+  /** Like `Backend.makeRoom`. Takes the deadest files, and leaves less than a quarter of a step dead. @throws NoRoom */
+  async makeRoom(): Promise<number> {
+    const { room, deadBytesMin } = this.#parts
+    const deadShare = ({ deadBytes, sizeBytes }: ValueFile): number => deadBytes / sizeBytes
+    await this.#run(async () => {
+      const files = this.#filesWith(({ deadBytes }) => deadBytes > 0).sort((a, b) => deadShare(a) - deadShare(b))
+      for (let now = await this.#look(); now.isLow; now = await this.#look()) {
+        if (files.reduce((sum, { deadBytes }) => sum + deadBytes, 0) <= now.stepBytes / 4) return
+        await this.#clean([files.pop()!])
+      }
+    })
+    const now = await room.look()
+    room.mustFitStep(now, Math.ceil(deadBytesMin / 16))
+    return now.stepBytes
   }
 
   /** Called when a view was closed. */
   noteReleased(): void {
+    this.#onReleased?.()
     if ([...this.#dropped].some(isUnread)) this.#freeSoon()
   }
 
@@ -104,6 +141,7 @@ export class Upkeep {
     this.#isClosed = true
     this.#cleanTimer?.cancel()
     this.#checkTimer?.cancel()
+    this.#onReleased?.()
     await this.#jobs
     await this.#frees
     for (const file of this.#dropped) await file.close()
@@ -134,43 +172,118 @@ export class Upkeep {
   async #clean(wanted: readonly ValueFile[]): Promise<void> {
     const files = this.#filesWith((file) => wanted.includes(file))
     for (const file of files) await this.#log.retire(file)
-    let freed = Promise.resolve()
-    for (const file of files.sort((a, b) => a.liveBytes - b.liveBytes)) {
-      if (file.liveBytes > 0) await this.#reading(file, () => this.#empty(file))
-      await freed
-      freed = this.#free()
+    let freed = this.#free()
+    try {
+      for (const file of files.sort((a, b) => a.liveBytes - b.liveBytes)) {
+        await this.#empty(file)
+        await freed
+        freed = this.#free()
+      }
+    } catch (error) {
+      await Promise.allSettled([freed])
+      throw error
     }
     await freed
   }
 
+  /** Moves all live records out of a retired file. Gives back what it has taken when it fails. */
   async #empty(file: ValueFile): Promise<void> {
-    const pieces = file.livePieces()
-    for (let next = take(pieces); next.length > 0;) {
-      const { writtenBytes } = this.#log
-      const bytesMax = Math.min(MOVE_BYTES_MAX, Math.max(MOVE_BYTES_MIN, 2 * (writtenBytes - this.#writtenBytes)))
-      this.#writtenBytes = writtenBytes
-      const moved: Moved[] = []
-      for (let bytes = 0; bytes < bytesMax && next.length > 0; next = take(pieces)) {
-        if (this.#isClosed) throw new Error('the store is closed')
-        const read = async (records: number[]): Promise<void> => {
-          // The rows keep the whole piece in memory.
-          bytes += file.spanBytes(records)
-          for (const [i, row] of (await file.read(records)).entries()) moved.push({ row, record: records[i]! })
+    const { room } = this.#parts
+    try {
+      while (file.liveBytes > 0) {
+        const now = await this.#look()
+        if (file.liveBytes === 0) return
+        if (file.liveBytes > now.stepBytes) {
+          if (await file.isShared()) throw room.refusal('a hard-linked copy holds the value files')
+          if (await this.#cut(file)) continue
+          if (file.liveBytes > 0) room.mustFitStep(now, file.bytesOf(file.liveEnd - 1))
         }
-        await allSettle(next.map(read))
+        if (file.liveBytes > 0) await this.#reading(file, () => this.#moveTail(file, now.stepBytes))
       }
-      await this.#log.move(
-        file,
-        moved.sort((a, b) => a.record - b.record),
-      )
+    } catch (error) {
+      if (isUnread(file)) await Promise.allSettled([this.#cut(file)])
+      throw error
     }
   }
 
+  /** Moves the last live records of a file in one batch. */
+  async #moveTail(file: ValueFile, stepBytes: number): Promise<void> {
+    const { writtenBytes } = this.#log
+    const bytesMax = Math.min(MOVE_BYTES_MAX, Math.max(MOVE_BYTES_MIN, 2 * (writtenBytes - this.#writtenBytes)))
+    this.#writtenBytes = writtenBytes
+    const pieces = [...file.livePieces(file.tailWithin(stepBytes))]
+    const moved: Moved[] = []
+    for (let bytes = 0; bytes < bytesMax && pieces.length > 0;) {
+      if (this.#isClosed) throw new Error('the store is closed')
+      const read = async (records: number[]): Promise<void> => {
+        // The rows keep the whole piece in memory.
+        bytes += file.spanBytes(records)
+        const rows = await file.read(records)
+        const renewed = (await this.#parts.renewal?.renew('key', rows)) ?? rows
+        for (const [i, row] of renewed.entries()) moved.push({ row, record: records[i]! })
+      }
+      await allSettle(pieces.splice(-PARALLEL).map(read))
+    }
+    await this.#log.move(
+      file,
+      moved.sort((a, b) => a.record - b.record),
+    )
+  }
+
+  /** Frees the dead end of a retired file that has live records; false when it has no such end. @throws NoRoom */
+  async #cut(file: ValueFile): Promise<boolean> {
+    const { liveEnd } = file
+    if (liveEnd === 0 || liveEnd === file.count || this.#isClosed || (await file.isShared())) return false
+    // A record is dead before its batch is shown. Readers that come after that do not see it.
+    await this.#log.shown()
+    await this.#unread(file)
+    await this.#reading(file, () => this.#log.cut(file, liveEnd))
+    return true
+  }
+
+  /** Returns the room on the disk. On a low one it first removes all dead files. @throws NoRoom while they are read */
+  async #look(): Promise<Room> {
+    const { room } = this.#parts
+    const now = await room.look()
+    if (!now.isLow) return now
+    await this.#free()
+    for (const file of [...this.#dropped]) await this.#unread(file)
+    await this.#free()
+    return room.look()
+  }
+
+  /** Resolves once `file` has had a moment without readers. @throws NoRoom when that takes too long */
+  async #unread(file: ValueFile): Promise<void> {
+    if (isUnread(file)) return
+    const { clock, room } = this.#parts
+    const wasUnread = await new Promise<boolean>((resolve) => {
+      const timer = clock.after(READERS_WAIT_MS, () => resolve(false))
+      this.#onReleased = () => {
+        if (!isUnread(file) && !this.#isClosed) return
+        timer.cancel()
+        resolve(isUnread(file))
+      }
+      this.#onReleased()
+    })
+    this.#onReleased = undefined
+    if (this.#isClosed) throw new Error('the store is closed')
+    if (!wasUnread) throw room.refusal('a snapshot that is being read holds the dead records')
+  }
+
+  async #isStale(file: ValueFile): Promise<boolean> {
+    const { renewal } = this.#parts
+    if (renewal === undefined || !this.#log.places.files.has(file.number)) return false
+    const { count } = file
+    const outlineAt = await this.#reading(file, () => file.outlines())
+    for (let record = 0; record < count; record++) if (renewal.isStale(outlineAt(record))) return true
+    return false
+  }
+
   /** Keeps `file` from being removed during `work`. */
-  async #reading(file: ValueFile, work: () => Promise<unknown>): Promise<void> {
+  async #reading<T>(file: ValueFile, work: () => Promise<T>): Promise<T> {
     file.readers++
     try {
-      await work()
+      return await work()
     } finally {
       file.readers--
       this.noteReleased()
@@ -198,7 +311,10 @@ export class Upkeep {
       for (const file of this.#dropped) {
         if (this.#isClosed || !isUnread(file)) continue
         this.#dropped.delete(file)
-        await file.remove()
+        await file.remove().catch((error: unknown) => {
+          this.#dropped.add(file)
+          throw error
+        })
       }
     }
     await allSettle(Array.from({ length: PARALLEL }, removeSome))
@@ -206,10 +322,6 @@ export class Upkeep {
 }
 
 const isUnread = (file: ValueFile): boolean => file.readers === 0
-
-/** Returns the next pieces to read at the same time. */
-const take = (pieces: Iterator<number[], void>): number[][] =>
-  Array.from({ length: PARALLEL }, () => pieces.next()).flatMap((piece) => (piece.done === true ? [] : [piece.value]))
 
 /** Like `Promise.all`, but fails only when nothing is under way any more. */
 const allSettle = async (work: readonly Promise<void>[]): Promise<void> => {

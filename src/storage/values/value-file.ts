@@ -1,10 +1,11 @@
 // One value file with its index (file-format.ts). Records are numbered from 0 and never change. The index is derived
 // from them: it is not synced with each batch, and is rebuilt whenever it differs from the checksum in the file's row.
+//
+// Invariant: no byte that a hard-linked copy of the store needs is cut off.
 
 import { crc32c } from '@node-rs/crc32'
 import { EMPTY_BYTES, type Key, keyOfRange } from '../../base/index.js'
 import { type Clock, type FileHandle, type FileSystem, type Logger, StoreDamaged } from '../../env/index.js'
-import { shorten } from '../wal/segment-removal.js'
 import {
   bufferOf,
   decodeFileRow,
@@ -65,6 +66,8 @@ export class ValueFile {
   readonly number: number
   /** Number of views and fetches that may read the file; it is not removed before they have ended. */
   readers = 0
+  /** True when the file or its index may be longer than their extent: after a crash, a failed append or `dropTail`. */
+  hasRemains = false
   readonly #parts: ValueFileParts
   readonly #handle: FileHandle
   #extent: Extent
@@ -119,6 +122,13 @@ export class ValueFile {
     return this.sizeBytes - this.#deadBytes
   }
 
+  /** Number of records up to the last live one. */
+  get liveEnd(): number {
+    let end = this.count
+    while (end > 0 && this.isDead(end - 1)) end--
+    return end
+  }
+
   /** The file's row, with all appends and deletions so far. */
   get row(): Uint8Array {
     return encodeFileRow(this.#extent, this.#dead)
@@ -128,7 +138,9 @@ export class ValueFile {
     return this.#offsets[record + 1]! - this.#offsets[record]!
   }
 
+  /** Also true for records that `dropTail` has taken away. */
   isDead(record: number): boolean {
+    if (record >= this.count) return true
     return record >> 3 < this.#dead.length && (this.#dead[record >> 3]! & (1 << (record & 7))) !== 0
   }
 
@@ -151,6 +163,7 @@ export class ValueFile {
       this.#readIndex(),
     ])
     if (sizeBytes < this.sizeBytes) throw this.#damage(`${sizeBytes} bytes instead of ${this.sizeBytes}`)
+    if (sizeBytes > this.sizeBytes) this.hasRemains = true
     const keys = this.#enter(stored ?? (await this.#rebuildIndex()))
     if (isSuspect) {
       for (const records of this.livePieces()) await this.read(records)
@@ -210,11 +223,20 @@ export class ValueFile {
     await Promise.allSettled([this.#handle.read(start, scratch.length, scratch)])
   }
 
-  /** Yields the live records, in groups for `read`. */
-  *livePieces(): Generator<number[], void> {
+  /** Returns the lowest record from which on the live ones take `bytesMax` at most. */
+  tailWithin(bytesMax: number): number {
+    let from = this.count
+    for (let bytes = 0; from > 0; from--) {
+      if (!this.isDead(from - 1) && (bytes += this.bytesOf(from - 1)) > bytesMax) break
+    }
+    return from
+  }
+
+  /** Yields the live records from `from` on, in groups for `read`. */
+  *livePieces(from = 0): Generator<number[], void> {
     const { count } = this
     let piece: number[] = []
-    for (let record = 0; record < count; record++) {
+    for (let record = from; record < count; record++) {
       if (this.isDead(record)) continue
       if (piece.length > 0 && !this.continues(piece, record)) {
         yield piece
@@ -235,9 +257,21 @@ export class ValueFile {
 
   /**
    * Appends a record for each row, and returns their keys. They are durable when it resolves, and count once `row` is
-   * stored. When it fails, nothing was appended.
+   * stored. When it fails, nothing was appended, and the space is given back.
    */
   async append(rows: readonly Row[]): Promise<Key[]> {
+    try {
+      return await this.#append(rows)
+    } catch (error) {
+      this.hasRemains = true
+      // The next append or defragmentation cuts what is left here.
+      await Promise.allSettled([this.finish()])
+      await Promise.allSettled([this.trim()])
+      throw error
+    }
+  }
+
+  async #append(rows: readonly Row[]): Promise<Key[]> {
     const { values, index, piece } = (this.#writer ??= await this.#openWriter())
     let { indexBytes, indexCrc } = this.#extent
     const added: Buffer[] = []
@@ -285,13 +319,40 @@ export class ValueFile {
     await this.finish().finally(() => this.#handle.close())
   }
 
-  /** Closes and deletes the file, which no stored row may describe any more. */
+  /** Closes and deletes the file, which no stored row may describe any more. Can be repeated. */
   async remove(): Promise<void> {
-    const { fs } = this.#parts
     await this.close()
-    await shorten(fs, this.#path('val'), PIECE_BYTES)
-    await fs.remove(this.#path('val'))
-    await fs.remove(this.#path('idx'))
+    for (const ending of ['val', 'idx'] as const) await this.#shorten(ending, PIECE_BYTES, 0)
+  }
+
+  /** Tells whether a hard-linked copy shares the file. */
+  async isShared(): Promise<boolean> {
+    return (await this.#handle.linkCount()) > 1
+  }
+
+  /**
+   * Takes the records from `count` on out of a retired file. They are dead, and no reader may need them. Their bytes stay
+   * until `row` is stored and `trim` is called.
+   */
+  async dropTail(count: number): Promise<void> {
+    const index = (await this.#readIndex()) ?? (await this.#indexOfValues())
+    let indexBytes = 0
+    for (let record = 0; record < count; record++) indexBytes = endOf(index, indexBytes)
+    const valueBytes = this.#offsets[count]!
+    this.#deadBytes -= this.sizeBytes - valueBytes
+    this.#extent = { valueBytes, indexBytes, indexCrc: crc32c(index.subarray(0, indexBytes)) }
+    this.#offsets.length = count + 1
+    // After a restart the file may take new records under these numbers.
+    this.#dead.splice((count + 7) >> 3)
+    if (this.#dead.length > count >> 3) this.#dead[count >> 3]! &= (1 << (count & 7)) - 1
+    this.hasRemains = true
+  }
+
+  /** Frees the bytes behind the extent, unless the file is shared. No row that a crash leaves may cover them. */
+  async trim(): Promise<void> {
+    const { valueBytes, indexBytes } = this.#extent
+    if ((await this.#shorten('val', valueBytes, 1)) && (await this.#shorten('idx', indexBytes, 1)))
+      this.hasRemains = false
   }
 
   /**
@@ -304,6 +365,30 @@ export class ValueFile {
     if (this.#parts.readAround(this, start)) this.#fetchedMs.set(start, nowMs)
   }
 
+  /**
+   * Frees a file piece by piece, down to `sizeBytes`: 64 MiB at once would block the file system's journal, and with it
+   * the log's syncs (../wal/segment-removal.ts). With `links` 0 it removes the file first. A file with more names than
+   * `links` stays whole; the result is false then.
+   */
+  async #shorten(ending: Ending, sizeBytes: number, links: 0 | 1): Promise<boolean> {
+    const { fs } = this.#parts
+    const path = this.#path(ending)
+    const file = await fs.open(path, 'edit').catch((error: unknown) => {
+      if (codeOf(error) !== 'ENOENT') throw error
+    })
+    if (file === undefined) return true
+    try {
+      if (links === 0) await fs.remove(path)
+      if ((await file.linkCount()) > links) return false
+      for (let left = await file.sizeBytes(); left > sizeBytes;) {
+        await file.truncate((left = Math.max(sizeBytes, left - PIECE_BYTES)))
+      }
+      return true
+    } finally {
+      await file.close()
+    }
+  }
+
   /** Cuts off the remains of a batch that a crash interrupted. */
   async #openWriter(): Promise<Writer> {
     const { fs } = this.#parts
@@ -313,6 +398,7 @@ export class ValueFile {
       index = await fs.open(this.#path('idx'), 'edit')
       await values.truncate(this.#extent.valueBytes)
       await index.truncate(this.#extent.indexBytes)
+      this.hasRemains = false
       return { values, index, piece: Buffer.allocUnsafeSlow(PIECE_BYTES) }
     } catch (error) {
       await Promise.all([values.close(), index?.close()])
@@ -340,6 +426,7 @@ export class ValueFile {
       if (codeOf(error) === 'ENOENT' || codeOf(error) === 'EIO') return EMPTY_BYTES
       throw error
     })
+    if (bytes.length > indexBytes && this.#writer === undefined) this.hasRemains = true
     const index = bufferOf(bytes).subarray(0, indexBytes)
     return index.length === indexBytes && crc32c(index) === indexCrc ? index : undefined
   }

@@ -12,8 +12,8 @@
 //   26 times 0xff      the format's version, one byte. Releases of format 1 take it for a malformed row and refuse to
 //                      start; without it they would see a store without an applied index, and remove it.
 
-import { type Key, keyOf } from '../../base/index.js'
-import type { Backend, BackendRow } from '../../env/index.js'
+import { EMPTY_BYTES, type Key, concatBytes, keyOf } from '../../base/index.js'
+import type { Backend, BackendRow, Bucket } from '../../env/index.js'
 import { bufferOf, type Row } from './file-format.js'
 import { Places } from './places.js'
 import { fileNumberOf, ValueFile, type ValueFileParts } from './value-file.js'
@@ -26,6 +26,8 @@ export const FILE_ROWS = Uint8Array.of(0xfe)
 const FILE_RECORDS = 8192
 /** Files whose indexes a start reads at the same time. */
 const LOADS_MAX = 4
+/** Bytes of the catalogue's rows that `renew` reads between two batches of the writers. */
+const RENEW_SLICE_BYTES = 16 * 1024
 
 /** A live row that moves out of its file. */
 export interface Moved {
@@ -114,6 +116,43 @@ export class ValueLog {
     })
   }
 
+  /** Frees the records of a retired file from `count` on. They are dead, and no reader needs them. */
+  async cut(file: ValueFile, count: number): Promise<void> {
+    await this.#inOrder(async () => {
+      if (!this.places.files.has(file.number)) return
+      await file.dropTail(count)
+      await this.#orFail(this.#catalogue.write([fileRow(file, file.row)]))
+      // A repair of the catalogue must not return to a state that needs the records.
+      await this.#orFail(this.#catalogue.sync())
+    })
+    await file.trim()
+  }
+
+  /** Rewrites a bucket of the catalogue slice by slice. `renewed` returns the rows that change. */
+  async renew(bucket: Bucket, renewed: (rows: readonly Row[]) => Promise<readonly Row[]>): Promise<void> {
+    let from: Uint8Array | undefined = EMPTY_BYTES
+    const step = async (lo: Uint8Array): Promise<void> => {
+      from = undefined
+      for await (const slice of this.#catalogue.scan(bucket, lo, undefined, RENEW_SLICE_BYTES)) {
+        const rows = (await renewed(slice)).map(({ key, value }) => ({ bucket, key, value }))
+        if (rows.length > 0) await this.#orFail(this.#catalogue.write(rows))
+        from = concatBytes([slice.at(-1)!.key, Uint8Array.of(0)])
+        break
+      }
+    }
+    while ((from as Uint8Array | undefined) !== undefined) await this.#inOrder(() => step(from!))
+  }
+
+  /** Resolves when readers see all batches so far. */
+  shown(): Promise<void> {
+    return this.#inOrder(async () => undefined)
+  }
+
+  /** Removes what a crash has left, as the first write does. */
+  tidy(): Promise<void> {
+    return this.#inOrder(() => this.#tidy())
+  }
+
   /** Files without live records that take no further ones. */
   get deadFiles(): ValueFile[] {
     return [...this.places.files.values()].filter((file) => file.liveBytes === 0 && file !== this.#newest)
@@ -185,7 +224,7 @@ export class ValueLog {
   }
 
   async #append(rows: readonly Row[]): Promise<Staged | undefined> {
-    if (!this.#isTidy) await this.#removeStrays()
+    if (!this.#isTidy) await this.#tidy()
     if (rows.length === 0) return undefined
     let file = this.#newest
     if (file === undefined || file.sizeBytes >= this.#fileBytes || file.count >= FILE_RECORDS) {
@@ -218,13 +257,17 @@ export class ValueLog {
     staged?.keys.forEach((key, i) => this.places.set(key, staged.file, staged.first + i))
   }
 
-  /** Removes files that a crash left without a row. Not at the start: one that is refused changes nothing. */
-  async #removeStrays(): Promise<void> {
+  /** Removes files and records that a crash left without a row. Not at the start: one that is refused changes nothing. */
+  async #tidy(): Promise<void> {
+    if (this.#isTidy) return
     const { fs, folder } = this.#parts
     for (const name of await fs.list(folder)) {
       const number = fileNumberOf(name)
       if (number !== undefined && !this.places.files.has(number)) await fs.remove(`${folder}/${name}`)
     }
+    for (const file of this.places.files.values()) if (file.hasRemains) await file.trim()
+    // Both stores would append at the same offset.
+    if ((await this.#newest?.isShared()) === true) this.#newest = undefined
     this.#isTidy = true
   }
 }

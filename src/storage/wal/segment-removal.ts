@@ -29,7 +29,7 @@ export const removeSegments = async (
 }
 
 /** Frees all but the first piece of a file. */
-export const shorten = async (fs: FileSystem, path: string, pieceBytes: number): Promise<void> => {
+const shorten = async (fs: FileSystem, path: string, pieceBytes: number): Promise<void> => {
   const file = await fs.open(path, 'edit')
   try {
     for (let left = (await file.sizeBytes()) - pieceBytes; left > 0; left -= pieceBytes) await file.truncate(left)

@@ -1,0 +1,58 @@
+// Decides how much of the disk's free space background work of the store may take.
+
+/** Share of the usable space for one step. Its records cost up to three times their size, with sealed outlines and indexes. */
+const STEP_SHARE = 1 / 4
+
+/** Thrown before a step of background work for which the disk has no room. The store stays usable. */
+export class NoRoom extends Error {
+  override readonly name = 'NoRoom'
+  constructor(folder: string, why: string) {
+    super(`not enough disk space in ${folder}: ${why}`)
+  }
+}
+
+export interface Room {
+  readonly freeBytes: number
+  /** Bytes of rows that the next step may write. */
+  readonly stepBytes: number
+  /** True when a step is smaller than a value file. Space is then given back after each step. */
+  readonly isLow: boolean
+}
+
+export class DiskRoom {
+  readonly #folder: string
+  readonly #fileBytes: number
+  readonly #freeBytes: () => Promise<number>
+
+  constructor(folder: string, fileBytes: number, freeBytes: () => Promise<number>) {
+    this.#folder = folder
+    this.#fileBytes = fileBytes
+    this.#freeBytes = freeBytes
+  }
+
+  /** Bytes that are left to the raft log and to commits. */
+  get #keptBytes(): number {
+    return this.#fileBytes / 8
+  }
+
+  async look(): Promise<Room> {
+    const freeBytes = await this.#freeBytes()
+    const stepBytes = Math.floor(Math.max(0, freeBytes - this.#keptBytes) * STEP_SHARE)
+    return { freeBytes, stepBytes, isLow: stepBytes < this.#fileBytes }
+  }
+
+  /** @throws NoRoom unless a step may write `bytes` of rows */
+  mustFitStep(room: Room, bytes: number): void {
+    if (bytes > room.stepBytes) this.mustFit(room, bytes / STEP_SHARE)
+  }
+
+  /** @throws NoRoom unless `bytes` of files fit */
+  mustFit({ freeBytes }: Room, bytes: number): void {
+    const neededBytes = Math.ceil(bytes + this.#keptBytes)
+    if (freeBytes < neededBytes) throw this.refusal(`the next step needs ${neededBytes} bytes, and ${freeBytes} are free`)
+  }
+
+  refusal(why: string): NoRoom {
+    return new NoRoom(this.#folder, why)
+  }
+}

@@ -1,0 +1,21 @@
+// On macOS fsync passes data to the drive, which may keep it in its cache and lose it in a power cut. LevelDB 1.20 uses
+// nothing stronger. A sync of Node.js (F_FULLFSYNC) empties that cache, so one follows each change of the catalogue.
+// A batch is then durable when `write` resolves, and all that is removed or cut because of a batch waits for that.
+
+import type { Backend, FileSystem } from '../../env/index.js'
+
+export function withFullSync(catalogue: Backend, fs: FileSystem, folder: string): Backend {
+  const fully = async (change: Promise<void>): Promise<void> => {
+    await change
+    await fs.syncDirectory(folder)
+  }
+  return {
+    get: (bucket, key) => catalogue.get(bucket, key),
+    scan: (bucket, lo, hi, sliceBytes) => catalogue.scan(bucket, lo, hi, sliceBytes),
+    view: () => catalogue.view(),
+    write: (rows) => fully(catalogue.write(rows)),
+    sync: () => fully(catalogue.sync()),
+    reclaim: () => fully(catalogue.reclaim()),
+    close: () => catalogue.close(),
+  }
+}

@@ -1,0 +1,55 @@
+// Seals rows again that an older data key protects, below the layer that encrypts them (sealed-rows.ts).
+
+import { equalBytes } from '../../base/index.js'
+import { type Bucket, StoreDamaged } from '../../env/index.js'
+import { SEALED_STORE_KEY } from '../encrypted-directory.js'
+import type { Row } from './file-format.js'
+import { OUTLINE, ROW_BYTES, type SealedRowsParts, TURN_BYTES, contextOf, join, split } from './sealed-rows.js'
+
+type RenewalParts = Pick<SealedRowsParts, 'clock' | 'folder' | 'sealer'>
+
+export class Renewal {
+  readonly #parts: RenewalParts
+
+  constructor(parts: RenewalParts) {
+    this.#parts = parts
+  }
+
+  /** Tells whether an older data key has sealed a message. A row and its outline have the same key. */
+  isStale(sealed: Uint8Array): boolean {
+    return this.#parts.sealer.isStale?.(sealed) ?? false
+  }
+
+  /**
+   * Returns stored rows under the newest data key; the same object for a row that has it already. The mark of the store
+   * stays as it is.
+   * @throws StoreDamaged
+   */
+  async renew(bucket: Bucket, rows: readonly Row[]): Promise<Row[]> {
+    const result: Row[] = []
+    let turnBytes = 0
+    for (const row of rows) {
+      const renewed = this.#renewRow(bucket, row)
+      result.push(renewed)
+      if (renewed === row || (turnBytes += 2 * (ROW_BYTES + row.value.length)) < TURN_BYTES) continue
+      turnBytes = 0
+      await this.#parts.clock.yieldTurn()
+    }
+    return result
+  }
+
+  #renewRow(bucket: Bucket, row: Row): Row {
+    const { key } = row
+    const [outline, value] = bucket === 'key' ? split(row.value) : [undefined, row.value]
+    if (!this.isStale(value) || (bucket === 'meta' && equalBytes(key, SEALED_STORE_KEY))) return row
+    const sealed = this.#sealAgain(value, contextOf(bucket, key))
+    return { key, value: outline === undefined ? sealed : join(this.#sealAgain(outline, OUTLINE), sealed) }
+  }
+
+  #sealAgain(sealed: Uint8Array, context: Uint8Array): Uint8Array {
+    const { sealer, folder } = this.#parts
+    const plain = sealer.open(sealed, context, folder)
+    if (plain === undefined) throw new StoreDamaged(folder, 'an encrypted row fails authentication')
+    return sealer.seal(plain, context)
+  }
+}
