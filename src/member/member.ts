@@ -350,6 +350,7 @@ export class Member implements MemberApi {
   }
 
   async #reclaim(): Promise<void> {
+    await this.parts.store.defragment()
     await this.commitBackend()
     await this.parts.backend.reclaim()
     this.parts.store.noteReclaimed()

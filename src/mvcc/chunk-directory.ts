@@ -12,6 +12,8 @@ export class Chunk {
   rowBytes = 0
   /** Revisions that compaction has removed but the row still holds. */
   deadCount = 0
+  /** Bytes that they take in the row. */
+  deadBytes = 0
   /** Size of the row that lists the removed revisions, key and value; 0 without such a row. */
   deadRowBytes = 0
   /** The row value, while it is in memory. */

@@ -6,20 +6,24 @@
 //   the bytes written since it began. Then it also takes half of the event loop's time (background.ts).
 // - It waits for the backend only because of its own rows, which may fill half of each commit.
 // - Compactions that were requested while another one ran share one pass. As in etcd they store no hash.
+//
+// A defragmentation repeats the last finished compaction, and rewrites every chunk that has a dead revision. It is a
+// series of short passes, each within the room that the backend grants, so a compaction waits for one of them at most.
 
 import type { Key } from '../base/index.js'
 import type { Backend, Clock, Logger } from '../env/index.js'
 import { BackgroundRunner } from './background.js'
-import type { CompactionHashes } from './hash.js'
+import type { Chunk } from './chunk-directory.js'
+import { type CompactionHashes, STEP_REVISIONS } from './hash.js'
 import { FIRST_KEY, type KeyIndex, OPEN_END } from './key-index.js'
 import { LOST_PUTS_KEY } from './lost-puts.js'
 import { ReadAhead } from './read-ahead.js'
 import type { ReadPins } from './read-pins.js'
 import { revisionKey } from './revision-key.js'
 import type { RevisionLog } from './revision-log.js'
-import type { Steps } from './slices.js'
+import { awaitSteps, type Steps } from './slices.js'
 import { survivorSteps, WALK_STEP } from './survivors.js'
-import { Sweep } from './sweep.js'
+import { type Rewriting, Sweep } from './sweep.js'
 
 export const SCHEDULED_COMPACT_KEY = 'scheduledCompactRev'
 export const FINISHED_COMPACT_KEY = 'finishedCompactRev'
@@ -28,6 +32,8 @@ export const FINISHED_COMPACT_KEY = 'finishedCompactRev'
 const UNWRITTEN_BYTES_MAX = 8 * 1024 * 1024
 /** Bytes that a pass visits for each byte written meanwhile. The store then grows by half at most during a pass. */
 const LEAD = 2
+/** Row bytes that one pass of a defragmentation visits, and that a compaction on a low disk changes before it asks again. */
+const STRETCH_BYTES = 64 * 1024 * 1024
 
 /** Receives figures about compactions, for the metrics. */
 export interface CompactionObserver {
@@ -55,6 +61,9 @@ export interface CompactorParts {
   readonly observer: CompactionObserver | undefined
 }
 
+/** Revision from which a defragmentation continues. */
+type Position = Pick<Chunk, 'main' | 'sub'>
+
 interface Waiter {
   /** Batch number or revision to wait for. */
   readonly at: number
@@ -64,6 +73,9 @@ interface Waiter {
 export class Compactor {
   readonly #parts: CompactorParts
   readonly #runner: BackgroundRunner
+  readonly #defragmentRunner: BackgroundRunner
+  /** The last defragmentation; they run one at a time. Never rejects. */
+  #defragmented: Promise<void> = Promise.resolve()
   /** Resolves when all passes requested so far are over, written or not. */
   #passes: Promise<void> = Promise.resolve()
   #written: Promise<void> = Promise.resolve()
@@ -94,6 +106,7 @@ export class Compactor {
   constructor(parts: CompactorParts, scheduled: number, finished: number) {
     this.#parts = parts
     this.#runner = new BackgroundRunner(parts.clock, () => this.#isBehind)
+    this.#defragmentRunner = new BackgroundRunner(parts.clock, () => this.isBusy)
     this.#scheduled = scheduled
     this.#finished = finished
     this.#beginCounting()
@@ -146,6 +159,16 @@ export class Compactor {
     return this.#written
   }
 
+  /**
+   * Resolves when no row of the backend holds a revision that the compactions requested so far remove.
+   * @throws Error when the disk has no room, or the compactor stops first
+   */
+  defragment(): Promise<void> {
+    const done = this.#defragmented.then(() => this.#defragment())
+    this.#defragmented = done.catch(() => undefined)
+    return done
+  }
+
   /** Resolves when the pass of the compaction at `at` is over, or when the compactor stops. */
   finished(at: number): Promise<void> {
     if (this.#stopped || this.#finished >= at) return Promise.resolve()
@@ -173,6 +196,41 @@ export class Compactor {
     this.flushed(Infinity)
     this.#finishWaiters = release(this.#finishWaiters, Infinity)
     await this.#written
+    await this.#passes
+  }
+
+  async #defragment(): Promise<void> {
+    const { backend, log, onFailure } = this.#parts
+    await this.#written
+    for (let from: Position | undefined = { main: 0, sub: 0 }; from && log.deadBytes > 0 && !this.#stopped;) {
+      const start: Position = from
+      const bytesMax = (await backend.makeRoom?.()) ?? Infinity
+      const pass = this.#passes.then(() => this.#defragmentRunner.run(this.#defragmentSteps(start, bytesMax)))
+      this.#passes = pass.then(() => undefined, onFailure)
+      from = await pass
+      await this.#writtenUpTo(Math.max(0, ...this.#unwritten.keys()))
+    }
+    if (this.#stopped) throw new Error('defragmentation was interrupted: the store was closed or replaced')
+  }
+
+  /** Writes about `bytesMax` at most. Returns the position for the next pass; undefined at the end. */
+  *#defragmentSteps(from: Position, bytesMax: number): Steps<Position | undefined> {
+    const { index, log, backend } = this.#parts
+    const rows = new ReadAhead(log, backend, this.#finished)
+    const pos = Math.max(0, log.placeOf(from.main, from.sub) - 1)
+    const sweep = new Sweep(index, log, rows, this.#finished, undefined, pos)
+    try {
+      while (!this.#stopped && sweep.changedBytes < bytesMax && sweep.visitedBytes < STRETCH_BYTES) {
+        const wait = sweep.prepare() ?? this.#roomInBatch()
+        if (wait === undefined && this.#step(sweep, STEP_REVISIONS, 'any dead', bytesMax)) return undefined
+        yield wait
+      }
+      const { next } = sweep
+      log.endReplacing()
+      return next
+    } finally {
+      yield* rows.closeSteps()
+    }
   }
 
   #beginCounting(): void {
@@ -217,14 +275,26 @@ export class Compactor {
   }
 
   *#sweepSteps(sweep: Sweep): Steps<void> {
-    const { batchLimit, sleepMs } = this.#parts
+    const { batchLimit, sleepMs, backend, clock, observer } = this.#parts
+    let rewriting: Rewriting = 'half dead'
+    let changedBytesMax = backend.spareBytes === undefined ? Infinity : 0
     for (let batchEnd = batchLimit; !this.#stopped;) {
+      if (sweep.changedBytes >= changedBytesMax) {
+        const spareBytes = yield* awaitSteps(backend.spareBytes!())
+        rewriting = spareBytes > 0 ? 'half dead' : 'none'
+        changedBytesMax = sweep.changedBytes + (spareBytes > 0 ? spareBytes : STRETCH_BYTES)
+        continue
+      }
       const wait = sweep.prepare() ?? this.#roomInBatch()
       if (wait !== undefined) {
         yield wait
         continue
       }
-      if (this.#step(sweep, batchEnd - sweep.visited)) return
+      const startedMs = clock.monotonicMs()
+      const isOver = this.#step(sweep, batchEnd - sweep.visited, rewriting, changedBytesMax)
+      this.#visitedBytes = sweep.visitedBytes
+      observer?.onSlice(clock.monotonicMs() - startedMs)
+      if (isOver) return
       // A batch of large values takes several steps.
       const isBatchOver = sweep.visited >= batchEnd
       if (isBatchOver) batchEnd = sweep.visited + batchLimit
@@ -233,18 +303,15 @@ export class Compactor {
   }
 
   /** Returns true when the pass is over. */
-  #step(sweep: Sweep, revisionsMax: number): boolean {
-    const { log, clock, observer, onRows } = this.#parts
-    const startedMs = clock.monotonicMs()
+  #step(sweep: Sweep, revisionsMax: number, rewriting: Rewriting, changedBytesMax: number): boolean {
+    const { log, onRows } = this.#parts
     const { removed, changedBytes } = sweep
     const { rowBytes, nextBatch } = log
-    const isOver = sweep.step(revisionsMax)
+    const isOver = sweep.step(revisionsMax, rewriting, changedBytesMax)
     this.removed += sweep.removed - removed
     this.#baseBytes += log.rowBytes - rowBytes
-    this.#visitedBytes = sweep.visitedBytes
     if (sweep.changedBytes > changedBytes)
       this.#unwritten.set(nextBatch, (this.#unwritten.get(nextBatch) ?? 0) + sweep.changedBytes - changedBytes)
-    observer?.onSlice(clock.monotonicMs() - startedMs)
     if (log.queuedRows > 0) onRows()
     return isOver
   }

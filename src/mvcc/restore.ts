@@ -2,13 +2,13 @@
 
 import { type Key, type LeaseId, NO_LEASE } from '../base/index.js'
 import type { Backend, BackendSlice, Logger } from '../env/index.js'
-import { DEAD_ROW_KEY_BYTES } from './chunk.js'
+import { CHUNK_ENTRY_BYTES, DEAD_ROW_KEY_BYTES } from './chunk.js'
 import { CorruptStore } from './corrupt-store.js'
 import { KeyIndex } from './key-index.js'
 import { KeyRecord } from './key-record.js'
 import { sortKeySteps } from './key-sort.js'
 import { type ChunkOutline, outlineOf, OutlineReader, outlinesOf } from './outline.js'
-import { compareRevisions } from './revision-key.js'
+import { compareRevisions, REVISION_KEY_BYTES, TOMBSTONE_KEY_BYTES } from './revision-key.js'
 import { RevisionLog } from './revision-log.js'
 import type { RowMemory } from './row-memory.js'
 import type { Steps } from './slices.js'
@@ -101,14 +101,18 @@ export class Restore {
     if (compareRevisions(this.#lastMain, this.#lastSub, main, sub) >= 0)
       throw new CorruptStore(`revision ${main}.${sub} after ${this.#lastMain}.${this.#lastSub}`)
     let deadCount = 0
+    let deadBytes = 0
     do {
-      if (chunk.isDead) deadCount++
-      else if (chunk.isTombstone) this.#tombstone(chunk.key(), chunk)
+      if (chunk.isDead) {
+        deadCount++
+        deadBytes += CHUNK_ENTRY_BYTES + (chunk.isTombstone ? TOMBSTONE_KEY_BYTES : REVISION_KEY_BYTES) + chunk.valueBytes
+      } else if (chunk.isTombstone) this.#tombstone(chunk.key(), chunk)
       else this.#put(chunk.key(), chunk)
     } while (chunk.next())
     this.#lastMain = chunk.main
     this.#lastSub = chunk.sub
-    this.log.adopt(main, sub, chunk.rowBytes, deadCount, dead === undefined ? 0 : DEAD_ROW_KEY_BYTES + dead.length)
+    const deadRowBytes = dead === undefined ? 0 : DEAD_ROW_KEY_BYTES + dead.length
+    this.log.adopt(main, sub, chunk.rowBytes, deadCount, deadBytes, deadRowBytes)
   }
 
   #put(key: Key, { main, sub, createRevision, version, lease, valueBytes }: ChunkOutline): void {

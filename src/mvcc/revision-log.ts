@@ -57,6 +57,7 @@ export class RevisionLog {
   #writingBytes = 0
   #batch = 0
   #rowBytes = 0
+  #deadBytes = 0
   /** Fetches in progress, which readers of the same row share. */
   readonly #fetches = new Map<Chunk, Promise<ChunkView>>()
   /** The last row that was read without being cached: its neighbours are often read next. */
@@ -74,6 +75,11 @@ export class RevisionLog {
   /** Size of all rows, keys and values, including those not written yet. */
   get rowBytes(): number {
     return this.#rowBytes + this.#tailRowBytes
+  }
+
+  /** Part of `rowBytes` that removed revisions and their lists take. */
+  get deadBytes(): number {
+    return this.#deadBytes
   }
 
   /** Estimated size of the tail once it is packed in chunks. */
@@ -190,6 +196,7 @@ export class RevisionLog {
       this.#cache.remove(old)
       if (old.batch === 0 && old.view !== undefined) this.#memory.letGo(old.view)
       this.#rowBytes -= old.rowBytes + REVISION_KEY_BYTES + old.deadRowBytes
+      this.#deadBytes -= old.deadBytes + old.deadRowBytes
       if (old.deadRowBytes > 0) this.queueRow('key', deadRowKey(old.main, old.sub), undefined)
       if (!chunks.some(({ main, sub }) => main === old.main && sub === old.sub))
         this.queueRow('key', revisionKey(old.main, old.sub), undefined)
@@ -216,12 +223,18 @@ export class RevisionLog {
   }
 
   /** Records which revisions of a chunk are removed; `bits` as in the row (chunk.ts), frozen. */
-  setDead(chunk: Chunk, deadCount: number, bits: Uint8Array): void {
+  setDead(chunk: Chunk, deadCount: number, deadBytes: number, bits: Uint8Array): void {
     const key = deadRowKey(chunk.main, chunk.sub)
-    this.#rowBytes += key.length + bits.length - chunk.deadRowBytes
-    chunk.deadCount = deadCount
-    chunk.deadRowBytes = key.length + bits.length
+    this.#countDead(chunk, deadCount, deadBytes, key.length + bits.length)
     this.queueRow('key', key, bits)
+  }
+
+  #countDead(chunk: Chunk, deadCount: number, deadBytes: number, deadRowBytes: number): void {
+    this.#rowBytes += deadRowBytes - chunk.deadRowBytes
+    this.#deadBytes += deadBytes - chunk.deadBytes + deadRowBytes - chunk.deadRowBytes
+    chunk.deadCount = deadCount
+    chunk.deadBytes = deadBytes
+    chunk.deadRowBytes = deadRowBytes
   }
 
   /** Passes everything not written yet to `sink`; returns the batch number to report with `flushed`. */
@@ -263,12 +276,11 @@ export class RevisionLog {
    * Adds a chunk that the backend already holds, with the size of the row that lists its removed revisions. Called in
    * order, by a restore.
    */
-  adopt(main: number, sub: number, bytes: number, deadCount: number, deadRowBytes: number): void {
+  adopt(main: number, sub: number, bytes: number, deadCount: number, deadBytes: number, deadRowBytes: number): void {
     const chunk = new Chunk(main, sub)
     chunk.rowBytes = bytes
-    chunk.deadCount = deadCount
-    chunk.deadRowBytes = deadRowBytes
-    this.#rowBytes += bytes + REVISION_KEY_BYTES + deadRowBytes
+    this.#rowBytes += bytes + REVISION_KEY_BYTES
+    this.#countDead(chunk, deadCount, deadBytes, deadRowBytes)
     this.#directory.append(chunk)
   }
 

@@ -5,6 +5,7 @@ import { EMPTY_BYTES, type Key, type LeaseId, leaseId, NO_LEASE } from '../base/
 import { seededRandom, seedsToRun } from '../base/testing.js'
 import { type Backend, type BackendRow, type BackendSlice, type Random, silentLogger } from '../env/index.js'
 import type { Change } from './change.js'
+import { isDeadRowKey } from './chunk.js'
 import { OPEN_END } from './key-index.js'
 import { RangeQuery, SortOrder, SortTarget } from './range.js'
 import { Restore } from './restore.js'
@@ -57,7 +58,7 @@ class Run {
   /** Values returned by the store, with copies to compare them with while they are held. */
   kept: { bytes: Uint8Array; expected: Uint8Array }[] = []
   published: Change[] = []
-  counts = { txns: 0, ranges: 0, hashes: 0, compactions: 0, crashes: 0, histories: 0, lost: 0 }
+  counts = { txns: 0, ranges: 0, hashes: 0, compactions: 0, defragmentations: 0, crashes: 0, histories: 0, lost: 0 }
 
   constructor(seed: number) {
     this.seed = seed
@@ -84,7 +85,11 @@ class Run {
       onFailure: (error: unknown) => (this.failure ??= error),
     }
     this.isSlow = this.chance(50)
-    const backend = this.isSlow ? this.onSlowDisk() : this.backend
+    const backend: Backend = this.isSlow ? this.onSlowDisk() : this.backend
+    if (this.chance(50)) {
+      backend.spareBytes = async () => this.random.below(3) * 10_000
+      backend.makeRoom = async () => 1 + this.random.below(40_000)
+    }
     this.store = await openStore(backend, options, this.chance(50) ? await this.restore(backend) : undefined)
     this.store.onCommit({ onTxn: (_revision, changes) => this.published.push(...changes!) })
     this.clock.turns = 'hand'
@@ -403,8 +408,28 @@ class Run {
     this.check(this.store.indexedKeys === keys.size, `${this.store.indexedKeys} keys indexed, not ${keys.size}`)
     const live = this.model.live(this.model.revision).length
     this.check(this.store.liveKeys === live, `${this.store.liveKeys} live keys, not ${live}`)
-    const sizeBytes = this.store.inUseBytes - 16_384
+    const sizeBytes = this.store.storedBytes - 16_384
     this.check(sizeBytes === Math.ceil(this.backend.keyRowBytes / 4096) * 4096, `size ${sizeBytes} is counted right`)
+    const restarted = await openStore(this.backend.crashed(Infinity))
+    this.check(restarted.inUseBytes === this.store.inUseBytes, 'a start counts the same live bytes')
+  }
+
+  defragment(): void {
+    this.await(this.store.defragment())
+    this.counts.defragmentations++
+  }
+
+  /** Checks that a defragmentation leaves no dead revision, and frees the bytes that were not in use. */
+  async defragmentFully(): Promise<void> {
+    await this.settle()
+    const { inUseBytes } = this.store
+    this.defragment()
+    await this.settle()
+    const { storedBytes } = this.store
+    this.check(storedBytes === this.store.inUseBytes, 'all stored bytes are in use')
+    this.check(Math.abs(storedBytes - inUseBytes) <= 4096, `${inUseBytes} bytes were in use, ${storedBytes} are left`)
+    for await (const slice of this.backend.scan('key', EMPTY_BYTES, undefined))
+      this.check(!slice.some((row) => isDeadRowKey(row.key)), 'no chunk has a dead revision')
   }
 
   async step(): Promise<void> {
@@ -417,6 +442,7 @@ class Run {
     else if (dice < 73) this.collect()
     else if (dice < 80) await this.write()
     else if (dice < 82) await this.commit()
+    else if (dice < 84) this.defragment()
     else if (dice < 97) await this.clock.turn()
     else if (dice < 98) await this.settle()
     else await this.crash()
@@ -446,13 +472,13 @@ class Run {
   }
 }
 
-t.test('the store agrees with a list of all changes, through compactions and crashes', async (t) => {
-  const totals = { txns: 0, ranges: 0, hashes: 0, compactions: 0, crashes: 0, histories: 0, lost: 0 }
+t.test('the store agrees with a list of all changes, through compactions, defragmentations and crashes', async (t) => {
+  const totals = { txns: 0, ranges: 0, hashes: 0, compactions: 0, defragmentations: 0, crashes: 0, histories: 0, lost: 0 }
   for (const seed of seedsToRun(SEEDS)) {
     const run = new Run(seed)
     await run.open()
     for (let i = 0; i < STEPS; i++) await run.step()
-    await run.settle()
+    await run.defragmentFully()
     for (const name of Object.keys(totals) as (keyof typeof totals)[]) totals[name] += run.counts[name]
   }
   t.comment(`note: ${JSON.stringify(totals)}`)

@@ -307,6 +307,15 @@ export class Store implements WatchSource {
     return this.#compactor.schedule(revision, previous)
   }
 
+  /**
+   * Rewrites all chunks that hold removed revisions, in slices. Resolves when the backend has the new rows; the owner
+   * commits meanwhile, as for a compaction.
+   * @throws Error when the disk has no room, or the store is closed or replaced first
+   */
+  defragment(): Promise<void> {
+    return this.#compactor.defragment()
+  }
+
   /** True while a compaction runs or waits. */
   get isCompacting(): boolean {
     return this.#compactor.isBusy
@@ -402,12 +411,17 @@ export class Store implements WatchSource {
 
   // Sizes
 
-  /** Size of live rows in whole pages, as etcd counts them. */
+  /** Size of the live revisions in whole pages, as etcd counts them. */
   get inUseBytes(): number {
+    return EMPTY_IN_USE_BYTES + wholePages(this.#log.rowBytes - this.#log.deadBytes)
+  }
+
+  /** `inUseBytes` with the removed revisions that chunks still hold. */
+  get storedBytes(): number {
     return EMPTY_IN_USE_BYTES + wholePages(this.#log.rowBytes)
   }
 
-  /** Highest value of `inUseBytes` since space was last reclaimed: the size that etcd's file would have. */
+  /** Highest value of `storedBytes` since space was last reclaimed: the size that etcd's file would have. */
   get allocatedBytes(): number {
     return EMPTY_ALLOCATED_BYTES + wholePages(this.#rowBytesMax)
   }

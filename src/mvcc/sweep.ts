@@ -1,4 +1,4 @@
-// One compaction's pass over the chunks: hashes their revisions, drops dead chunks, rewrites half-dead and small ones.
+// One pass over the chunks: hashes their revisions, drops dead chunks, and rewrites others without their dead revisions.
 
 import { KeyValueView } from '../proto/index.js'
 import { Chunk } from './chunk-directory.js'
@@ -30,10 +30,17 @@ export interface HashRule {
   readonly filtered: boolean
 }
 
+/**
+ * Chunks with live revisions that a step rewrites: none (a compaction on a low disk), the half-dead and small ones (a
+ * compaction), or also those with any dead revision (a defragmentation).
+ */
+export type Rewriting = 'none' | 'half dead' | 'any dead'
+
 /** Result of the pass for one chunk. */
 interface Verdict {
   readonly dead: Uint8Array
   readonly deadCount: number
+  /** Bytes that the dead revisions take in the row. */
   readonly deadBytes: number
 }
 
@@ -56,7 +63,7 @@ export class Sweep {
   readonly keptLost = new RevisionSet()
   readonly #kv = new KeyValueView()
   /** Position of the next chunk. Only passes move chunks, and passes run one after the other. */
-  #pos = 0
+  #pos: number
   #removed = 0
   /** Number of revisions that the pass has looked at, and the size of their rows. */
   visited = 0
@@ -64,7 +71,9 @@ export class Sweep {
   /** Cost of the row changes so far for the backend. */
   changedBytes = 0
 
-  constructor(index: KeyIndex, log: RevisionLog, rows: ReadAhead, at: number, rule: HashRule | undefined) {
+  /** `pos`: position of the first chunk. */
+  constructor(index: KeyIndex, log: RevisionLog, rows: ReadAhead, at: number, rule: HashRule | undefined, pos = 0) {
+    this.#pos = pos
     this.#index = index
     this.#log = log
     this.#rows = rows
@@ -85,13 +94,21 @@ export class Sweep {
     return { ...digestsOf(this.#hasher, this.#whole), compactRevision: this.#rule.previous, hashRevision: this.#at }
   }
 
+  /** The chunk that the next step begins with. */
+  get next(): Chunk | undefined {
+    return this.#log.chunkAt(this.#pos)
+  }
+
   /** Returns a promise while the next row is being fetched. Call it again afterwards. */
   prepare(): Promise<void> | undefined {
     return this.#rows.prepare(this.#pos)
   }
 
-  /** Processes up to about `revisionsMax` further revisions, as far as their rows are there; true when the pass is over. */
-  step(revisionsMax: number): boolean {
+  /**
+   * Processes up to about `revisionsMax` further revisions, as far as their rows are there, and stops once `changedBytes`
+   * has reached `changedBytesMax`. Returns true when the pass is over.
+   */
+  step(revisionsMax: number, rewriting: Rewriting, changedBytesMax: number): boolean {
     this.#log.pack()
     const rewrite = new Rewrite(this.#log)
     const visitedMax = this.visited + Math.min(revisionsMax, STEP_REVISIONS)
@@ -99,16 +116,16 @@ export class Sweep {
     let chunk = this.#log.chunkAt(this.#pos)
     while (chunk !== undefined && chunk.main <= this.#at && this.visited < visitedMax && this.visitedBytes < bytesMax) {
       const view = this.#rows.view(chunk)
-      if (view === undefined) break
+      if (view === undefined || this.changedBytes + rewrite.changedBytes >= changedBytesMax) break
       const verdict = this.#judge(view)
       this.#removed += verdict.deadCount - chunk.deadCount
-      if (this.#isWorthRewriting(chunk, view, verdict)) {
+      if (this.#isWorthRewriting(chunk, view, verdict, rewriting)) {
         rewrite.take(chunk, view, verdict)
         this.#pos++
       } else {
         this.#pos = rewrite.finish(this.#pos) + 1
         if (verdict.deadCount > chunk.deadCount) {
-          this.#log.setDead(chunk, verdict.deadCount, verdict.dead)
+          this.#log.setDead(chunk, verdict.deadCount, verdict.deadBytes, verdict.dead)
           this.changedBytes += CHANGE_BYTES
         }
       }
@@ -142,7 +159,7 @@ export class Sweep {
       if (available) continue
       markDead(dead, i)
       deadCount++
-      deadBytes += view.end(i) - view.start(i)
+      deadBytes += view.end(i) - view.start(i) + CHUNK_ENTRY_BYTES
     }
     return { dead, deadCount, deadBytes }
   }
@@ -163,8 +180,10 @@ export class Sweep {
     this.#whole?.add(view, i)
   }
 
-  #isWorthRewriting(chunk: Chunk, view: ChunkView, { deadBytes }: Verdict): boolean {
-    if (deadBytes * 2 >= view.end(view.count - 1) - view.start(0)) return true
+  #isWorthRewriting(chunk: Chunk, view: ChunkView, { deadCount, deadBytes }: Verdict, rewriting: Rewriting): boolean {
+    if (rewriting === 'none') return deadCount === view.count
+    if (rewriting === 'any dead' && deadCount > 0) return true
+    if (deadBytes * 2 >= view.end(view.count - 1) - view.start(0) + CHUNK_ENTRY_BYTES * view.count) return true
     // The newest chunk is still being extended.
     return chunk.rowBytes < SMALL_CHUNK_BYTES && this.#log.chunkAt(this.#pos + 1) !== undefined
   }
