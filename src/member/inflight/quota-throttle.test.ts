@@ -25,7 +25,7 @@ const setup = () => {
   const clock = new HandClock()
   const store = {
     isCompacting: true,
-    inUseBytes: 900_000,
+    storedBytes: 900_000,
     bytesAddedWhileCompacting: 30_000,
     hurried: 0,
     hurryCompaction: () => void store.hurried++,
@@ -66,7 +66,7 @@ t.test('held puts follow in order as the compaction makes room, and all at its e
   for (const bytes of [60_000, 60_001, 1, 60_002]) await submit(putOf(bytes))
   t.same(proposed, [])
   t.ok(store.hurried > 0)
-  store.inUseBytes = 700_000
+  store.storedBytes = 700_000
   proposer.tick(100)
   t.same(proposed, [60_000], 'the first one counts as being on its way')
   store.isCompacting = false
@@ -97,7 +97,7 @@ t.test('a held put that times out is never proposed', async (t) => {
 
 const CASES = [
   ['without a compaction', { isCompacting: false }, true],
-  ['far from the quota', { inUseBytes: 700_000, bytesAddedWhileCompacting: 500_000 }, true],
+  ['far from the quota', { storedBytes: 700_000, bytesAddedWhileCompacting: 500_000 }, true],
   ['near the quota, while little was written', { bytesAddedWhileCompacting: 10_000 }, true],
   ['with the alarm active', { hasAlarm: true }, true],
   ['that fits only if no other member has one', { bytesAddedWhileCompacting: 10_000, size: 3 }, false],
@@ -113,10 +113,10 @@ for (const [name, given, passes] of CASES) {
 
 t.test('a member without writers hurries its compaction near the quota', async (t) => {
   const { store, proposer } = setup()
-  store.inUseBytes = 600_000
+  store.storedBytes = 600_000
   proposer.tick(100)
   t.equal(store.hurried, 0)
-  store.inUseBytes = 750_000
+  store.storedBytes = 750_000
   proposer.tick(200)
   t.equal(store.hurried, 1)
 })

@@ -15,7 +15,7 @@ const WAIT_FROM = 0.8
 const ALLOWANCE = 1 / 4
 
 export interface QuotaThrottleOptions {
-  readonly store: Pick<Store, 'isCompacting' | 'bytesAddedWhileCompacting' | 'inUseBytes' | 'hurryCompaction'>
+  readonly store: Pick<Store, 'isCompacting' | 'bytesAddedWhileCompacting' | 'storedBytes' | 'hurryCompaction'>
   readonly alarms: Pick<AlarmSet, 'has'>
   readonly membership: Pick<Membership, 'size'>
   /** Infinity: no quota. */
@@ -40,9 +40,9 @@ export class QuotaThrottle {
     if (!store.isCompacting) return true
     // Each member decides alone, and the others may have as much on their way.
     const comingBytes = bytes * Math.max(1, membership.size)
-    const { inUseBytes } = store
-    if (inUseBytes + comingBytes < WAIT_FROM * quotaBytes) return true
-    if (store.bytesAddedWhileCompacting + comingBytes < ALLOWANCE * (quotaBytes - inUseBytes)) return true
+    const { storedBytes } = store
+    if (storedBytes + comingBytes < WAIT_FROM * quotaBytes) return true
+    if (store.bytesAddedWhileCompacting + comingBytes < ALLOWANCE * (quotaBytes - storedBytes)) return true
     // With the alarm active the write is refused anyway.
     if (alarms.has(etcdserverpb.AlarmType.NOSPACE)) return true
     store.hurryCompaction()
@@ -52,6 +52,6 @@ export class QuotaThrottle {
   /** Called periodically, also on members that have no writers to slow. */
   tick(): void {
     const { store, quotaBytes } = this.#options
-    if (store.isCompacting && store.inUseBytes >= HURRY_FROM * quotaBytes) store.hurryCompaction()
+    if (store.isCompacting && store.storedBytes >= HURRY_FROM * quotaBytes) store.hurryCompaction()
   }
 }
