@@ -33,14 +33,14 @@ const isUpkeep = (request: unknown): boolean =>
   request instanceof etcdserverpb.MemberListRequest ||
   request instanceof etcdserverpb.HashRequest ||
   request instanceof etcdserverpb.HashKVRequest ||
-  request instanceof etcdserverpb.DefragmentRequest ||
   request instanceof etcdserverpb.AuthStatusRequest ||
   (request instanceof etcdserverpb.AlarmRequest && request.action === etcdserverpb.AlarmAction.GET)
 
-/** Differs: etcd's learner takes no login, does not list the members, and refuses to leave its cluster. */
+/** Differs: etcd's learner takes no login, does not list the members, and refuses to defragment or to leave its cluster. */
 const isForLearners = ({ service, method }: MethodInfo, request: unknown, self: MemberId): boolean =>
   (service === 'etcdserverpb.Maintenance' && method === 'Snapshot') ||
   request instanceof etcdserverpb.StatusRequest ||
+  request instanceof etcdserverpb.DefragmentRequest ||
   request instanceof etcdserverpb.AuthenticateRequest ||
   (request instanceof etcdserverpb.MemberListRequest && !request.linearizable) ||
   (request instanceof etcdserverpb.MemberRemoveRequest && request.id === self) ||

@@ -57,6 +57,7 @@ t.test('a learner serves only a few calls', async (t) => {
   member.isLearner = true
   const ask = (request: unknown): Status | undefined => gate.unary(unary, request, metadata())
   t.equal(ask(new etcdserverpb.StatusRequest()), undefined)
+  t.equal(ask(new etcdserverpb.DefragmentRequest()), undefined)
   t.equal(ask(make(etcdserverpb.RangeRequest, { serializable: true })), undefined)
   t.equal(ask(new etcdserverpb.RangeRequest()), errors.notSupportedForLearner)
   t.equal(ask(put), errors.notSupportedForLearner)

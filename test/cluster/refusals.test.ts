@@ -119,7 +119,6 @@ const refusedLearners = async (operator: Operator, cluster: Cluster): Promise<vo
     ['Cluster/MemberPromote', { ID }],
     ['Maintenance/Alarm', {}],
     ['Maintenance/HashKV', {}],
-    ['Maintenance/Defragment', {}],
     ['Maintenance/MoveLeader', { targetID: ID }],
   ] as const) {
     await operator.call(method, request, { at: 'm4' })
