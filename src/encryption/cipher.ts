@@ -107,8 +107,12 @@ export class Cipher implements Sealer {
 export const keyIdOf = (sealed: Uint8Array): string =>
   keyOfRange(sealed, Math.min(ID_AT, sealed.length), Math.min(idEndOf(sealed), sealed.length))
 
+/** Fingerprint of the key that sealed a message. */
+export const fingerprintIn = (sealed: Uint8Array): Uint8Array =>
+  sealed.subarray(idEndOf(sealed), idEndOf(sealed) + FINGERPRINT_BYTES)
+
 export const isSealedBy = (sealed: Uint8Array, key: SecretKey): boolean =>
-  equalBytes(sealed.subarray(idEndOf(sealed), idEndOf(sealed) + FINGERPRINT_BYTES), fingerprintOf(key))
+  equalBytes(fingerprintIn(sealed), fingerprintOf(key))
 
 /** Bytes by which a message is longer than its plain text; needs only the first bytes of the message. */
 export const overheadOf = (sealed: Uint8Array): number => headBytesOf(sealed) + NUMBER_BYTES + TAG_BYTES
@@ -128,7 +132,7 @@ const headBytesOf = (sealed: Uint8Array): number => idEndOf(sealed) + FINGERPRIN
 const derive = ({ secret }: SecretKey, salt: Uint8Array, purpose: string, sizeBytes: number): Buffer =>
   Buffer.from(hkdfSync('sha256', secret, salt, purpose, sizeBytes))
 
-const fingerprintOf = (key: SecretKey): Uint8Array => derive(key, EMPTY_BYTES, 'quorate fingerprint', FINGERPRINT_BYTES)
+export const fingerprintOf = (key: SecretKey): Uint8Array => derive(key, EMPTY_BYTES, 'quorate fingerprint', FINGERPRINT_BYTES)
 
 const subkeyOf = (key: SecretKey, head: Uint8Array): KeyObject =>
   createSecretKey(derive(key, head, 'quorate subkey', KEY_BYTES))

@@ -5,13 +5,14 @@
 //   member/keyring.copy   the same, written second; read when the first is damaged
 //   plain text            1 byte: 1 when no plain data is left; then the data keys, newest first
 //
-// Invariants: a data key is durable before it seals anything, and is never dropped.
+// Invariants: a data key is durable before it seals anything. Only the oldest ones are dropped, once no file needs them
+// (old-data-keys.ts).
 
 import { randomBytes } from 'node:crypto'
-import { invariant } from '../base/index.js'
+import { copyBytes, equalBytes, invariant } from '../base/index.js'
 import { type FileSystem, KeyRefused, type Sealer } from '../env/index.js'
 import { ENCRYPTION_GUARD, KEYRING_FILES, isEncrypted, writeWhole } from '../storage/index.js'
-import { Cipher, KEY_BYTES, type SecretKey, isSealedBy, keyIdOf, whyUnknown } from './cipher.js'
+import { Cipher, KEY_BYTES, type SecretKey, fingerprintIn, fingerprintOf, isSealedBy, keyIdOf, whyUnknown } from './cipher.js'
 
 const CONTEXT = Buffer.from('keyring')
 const GUARD_TEXT =
@@ -28,20 +29,27 @@ interface Stored extends Content {
   readonly slots: readonly Uint8Array[]
 }
 
-/** Calls must not overlap, except for `seal` and `open`. */
 export class Keyring implements Sealer {
+  /** Fingerprint of the oldest data key that each store needs, by its folder; as of its last report. */
+  readonly stores = new Map<string, Uint8Array>()
   readonly #fs: FileSystem
   readonly #folder: string
   #keys: readonly SecretKey[]
   #stored: Stored
   #cipher: Cipher
+  #fingerprints: readonly Uint8Array[]
+  /** Keys that have left the files. An open view of the store may still read rows that they sealed. */
+  #dropped: readonly SecretKey[] = []
+  /** The last change of the files; they run one at a time. Never rejects. */
+  #lastChange: Promise<void> = Promise.resolve()
 
   private constructor(fs: FileSystem, folder: string, keys: readonly SecretKey[], stored: Stored) {
     this.#fs = fs
     this.#folder = folder
     this.#keys = keys
     this.#stored = stored
-    this.#cipher = cipherOf(stored)
+    this.#cipher = new Cipher(dataKeysOf(stored))
+    this.#fingerprints = dataKeysOf(stored).map(fingerprintOf)
   }
 
   /** Writes nothing. Returns undefined for a member that is not encrypted. @throws KeyRefused */
@@ -79,6 +87,19 @@ export class Keyring implements Sealer {
     return this.#stored.isConverted
   }
 
+  /** Fingerprints of the data keys, newest first. */
+  get fingerprints(): readonly Uint8Array[] {
+    return this.#fingerprints
+  }
+
+  isStale(sealed: Uint8Array): boolean {
+    return !equalBytes(fingerprintIn(sealed), this.#fingerprints[0]!)
+  }
+
+  noteStore(folder: string, mark: Uint8Array): void {
+    this.stores.set(folder, copyBytes(fingerprintIn(mark)))
+  }
+
   seal(plain: Uint8Array, context: Uint8Array): Uint8Array {
     invariant(this.#stored.slots.length > 0, 'a data key is durable before it seals anything')
     return this.#cipher.seal(plain, context)
@@ -107,7 +128,19 @@ export class Keyring implements Sealer {
   }
 
   async markConverted(): Promise<void> {
-    await this.#save(this.#keys, true)
+    await this.#inOrder(() => this.#save(this.#keys, true))
+  }
+
+  /** Drops the `count` oldest data keys. Durable when it resolves. */
+  dropOldest(count: number): Promise<void> {
+    return this.#inOrder(async () => {
+      invariant(count > 0 && count < this.#fingerprints.length, 'the newest data key stays')
+      const before = this.#stored
+      const dataKeys = before.dataKeys.subarray(0, -count * KEY_BYTES)
+      const stored = await save(this.#fs, this.#folder, this.#keys, { isConverted: before.isConverted, dataKeys })
+      this.#dropped = [...dataKeysOf(before).slice(-count), ...this.#dropped]
+      this.#take(stored)
+    })
   }
 
   /**
@@ -121,7 +154,13 @@ export class Keyring implements Sealer {
         `the key file has none of the keys in use (${this.keyIds.join(', ')}); keep one beside a new key`,
       )
     }
-    await this.#save(keys, this.isConverted)
+    await this.#inOrder(() => this.#save(keys, this.isConverted))
+  }
+
+  #inOrder(change: () => Promise<void>): Promise<void> {
+    const done = this.#lastChange.then(change)
+    this.#lastChange = done.catch(() => undefined)
+    return done
   }
 
   async #save(keys: readonly SecretKey[], isConverted: boolean): Promise<void> {
@@ -134,13 +173,14 @@ export class Keyring implements Sealer {
 
   #take(stored: Stored): void {
     this.#stored = stored
-    this.#cipher = cipherOf(stored)
+    this.#cipher = new Cipher([...dataKeysOf(stored), ...this.#dropped])
+    this.#fingerprints = dataKeysOf(stored).map(fingerprintOf)
   }
 }
 
-function cipherOf({ dataKeys }: Content): Cipher {
+function dataKeysOf({ dataKeys }: Content): SecretKey[] {
   const keyAt = (i: number): SecretKey => ({ id: '', secret: dataKeys.subarray(i * KEY_BYTES, (i + 1) * KEY_BYTES) })
-  return new Cipher(Array.from({ length: dataKeys.length / KEY_BYTES }, (_, i) => keyAt(i)))
+  return Array.from({ length: dataKeys.length / KEY_BYTES }, (_, i) => keyAt(i))
 }
 
 async function save(fs: FileSystem, folder: string, keys: readonly SecretKey[], content: Content): Promise<Stored> {

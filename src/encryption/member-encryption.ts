@@ -4,6 +4,7 @@
 //   begin     a first start creates the keyring, just before it seals anything
 //   convert   a plain store, then a plain log, are replaced by encrypted copies, each in one step
 //   follow    kept files are sealed, the keyring notes that nothing plain is left, and from then on follows the key file
+//             and drops data keys that nothing needs
 //
 // Only the process that has the store open changes an existing keyring.
 
@@ -13,7 +14,10 @@ import { sealLog, withSource } from '../storage/index.js'
 import { type MemberFolders, keptFiles, sealKeptFiles } from './kept-files.js'
 import { type FollowParts, followKeyFile, readKeyFile } from './key-file.js'
 import { Keyring } from './keyring.js'
+import { OldDataKeys } from './old-data-keys.js'
 import { type SealedFileSystem, sealedFileSystem } from './sealed-file-system.js'
+
+const LOOK_EVERY_MS = 1000
 
 export interface EncryptionParts extends FollowParts {
   readonly metrics: LabelledMetrics
@@ -83,7 +87,7 @@ export class MemberEncryption {
 
   /** Call it when store and log are open. Returns the function that ends it, to be called before the store is closed. */
   async follow(): Promise<() => Promise<void>> {
-    const { fs, logger, metrics, onProgress } = this.#parts
+    const { fs, clock, logger, metrics, onProgress } = this.#parts
     const keyring = this.#keyring
     if (!keyring.isConverted) {
       await sealKeptFiles(fs, this.#folders, keyring, onProgress)
@@ -92,11 +96,23 @@ export class MemberEncryption {
     }
     const opens = metrics.gauges('quorate_encryption_key', 'Whether this key opens the data of the member.', ['id'])
     for (const id of keyring.keyIds) opens(id).set(1)
-    return followKeyFile(this.#keyFile, this.#parts, async (keys) => {
+    const help = 'Data keys in the keyring; more than 1 while files need an older one.'
+    metrics.gaugeFrom('quorate_encryption_data_keys', help, () => keyring.fingerprints.length)
+    const endFollowing = await followKeyFile(this.#keyFile, this.#parts, async (keys) => {
       const before = keyring.keyIds
       await keyring.useKeys(keys)
       for (const id of before) opens(id).set(0)
       for (const id of keyring.keyIds) opens(id).set(1)
     })
+    const oldKeys = new OldDataKeys(keyring, this.#folders, this.#parts)
+    let looking: Promise<void> | undefined
+    const timer = clock.every(LOOK_EVERY_MS, () => {
+      looking ??= oldKeys.look().finally(() => (looking = undefined))
+    })
+    return async () => {
+      timer.cancel()
+      oldKeys.close()
+      await Promise.all([looking, endFollowing()])
+    }
   }
 }
