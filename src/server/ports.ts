@@ -20,6 +20,9 @@ import type { Resources } from './resources.js'
 import type { StartReport } from './start-report.js'
 import { openClientTls, openPeerTls } from './tls-wiring.js'
 
+/** Assumed size of a store without a quota. */
+const UNLIMITED_STORE_BYTES = 64 * 2 ** 30
+
 export interface Ports {
   readonly peer: ServicePort
   readonly client: ServicePort
@@ -48,7 +51,7 @@ export async function openPorts(
       clock,
       logger,
       endpoint,
-      connectionsMax: connectionsMaxOf(openFilesMax),
+      connectionsMax: connectionsMaxOf(openFilesMax, config.quotaBytes ?? UNLIMITED_STORE_BYTES),
       reusePort: config.socketReusePort,
     })
     try {

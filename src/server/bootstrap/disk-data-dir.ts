@@ -185,6 +185,7 @@ export class DiskDataDir implements DataDir {
     const options: DiskStoreOptions = {
       ...this.#storeOptions(),
       onDamage: onFatal,
+      freeBytes: () => this.#env.folders.freeBytes(path),
       meter: (heldBytes) => memory.meter('leveldb', heldBytes),
     }
     const backend = await this.#whenFree(path, () => openDiskStore(path, options))
