@@ -35,6 +35,8 @@ export class SpaceMachine {
   readonly live = new Map<Key, { readonly value: Buffer; readonly lease: LeaseId }>()
   /** Marks of all values that were deleted or replaced. */
   readonly deleted: Buffer[] = []
+  /** Length to which the names of keys are padded. */
+  keyBytes = 0
   capacityBytes = Infinity
   /** Number of the disk's operation from which on others have filled it. */
   fullAt = Infinity
@@ -105,7 +107,7 @@ export class SpaceMachine {
   /** Applies `count` random transactions on up to `keys` keys: puts, with and without leases, deletes and revocations. */
   async write(count: number, keys: number, valueBytesMax: number): Promise<void> {
     const { random } = this
-    const name = (): Key => key(`/keys/${random.below(keys)}`)
+    const name = (): Key => key(`/keys/${random.below(keys)}`.padEnd(this.keyBytes, '.'))
     for (let i = 0; i < count; i++) {
       const txn = this.store.beginWrite()
       const lease = leaseId(BigInt(1 + random.below(40)))

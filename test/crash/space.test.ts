@@ -30,11 +30,12 @@ const limit = async (machine: SpaceMachine, freeBytes: number): Promise<void> =>
 
 t.test('after any history the files are within a factor of the live data, and hold no deleted value', async (t) => {
   const worst = { plain: 0, sealed: 0 }
-  for (const seed of seedsToRun(8)) {
+  for (const seed of seedsToRun(12)) {
     const random = seededRandom(seed)
     const kind = random.pick(['plain', 'sealed'] as const)
     const machine = await new SpaceMachine(seed, { fileBytes: FILE_BYTES, isSealed: kind === 'sealed' }).open()
     const [keys, valueBytesMax] = [random.pick([20, 500, 5000]), random.pick([1, 200, 2500])]
+    machine.keyBytes = random.pick([0, 0, 500])
     const problems: string[] = []
     for (let round = 0; round < 3; round++) {
       machine.capacityBytes = Infinity
@@ -98,28 +99,6 @@ t.test('without room for a step it names the directory and the bytes, and writes
   await machine.write(2, 1500, 100)
   await machine.crash()
   await (await machine.open()).check()
-})
-
-t.test('a move that finds the disk full gives back all that it has taken', async (t) => {
-  const machine = await filled()
-  await machine.compact()
-  await machine.store.defragment()
-  await machine.write(200, 1500, 1400)
-  await machine.compact()
-  await machine.backend.makeRoom!()
-  const beforeBytes = await machine.usedBytes()
-  const open = machine.fs.open.bind(machine.fs)
-  machine.fs.open = async (path, how) => {
-    const file = await open(path, how)
-    const isRefused = how === 'edit' && path.endsWith('.idx')
-    return isRefused ? { ...file, write: () => Promise.reject(new Error('ENOSPC')) } : file
-  }
-  await machine.crash()
-  await t.rejects((await machine.open()).backend.reclaim(), /ENOSPC/)
-  t.ok((await machine.usedBytes()) <= beforeBytes)
-  machine.fs.open = open
-  await machine.write(2, 1500, 100)
-  await machine.check()
 })
 
 t.test('on a low disk it cuts nothing under an open view, and goes on when that is closed', async (t) => {

@@ -14,6 +14,7 @@ import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 const SEEDS = 24
 const FOLDER = '/store'
 const FILE_BYTES = 6000
+const ALL_KEYS = Array.from({ length: 60 }, (_, key) => Buffer.of(0, key))
 
 t.setTimeout(0)
 
@@ -140,7 +141,7 @@ t.test('keeps every completed batch, and the interrupted one whole or not at all
       let store: Backend | undefined
       const reclaims: Promise<void>[] = []
       try {
-        store = await machine.open()
+        store = await machine.open(life % 2 === 0 ? {} : { freeBytes: async () => FILE_BYTES })
         const found = await stateOf(store)
         if (interrupted !== undefined) {
           const isKept = found !== (await stateOf(model))
@@ -236,6 +237,51 @@ t.test('moves live records in batches that grow with those of the writers', asyn
   await store.close()
 })
 
+t.test('a defragmentation that finds the disk full gives back its moves and its partial write', async (t) => {
+  const machine = new Machine(4)
+  const { fs } = machine
+  const disk = { writesLeft: Infinity }
+  const open = fs.open.bind(fs)
+  fs.open = async (...args) => {
+    const file = await open(...args)
+    const write: typeof file.write = (bytes, position) =>
+      disk.writesLeft-- > 0 ? file.write(bytes, position) : Promise.reject(new Error('ENOSPC'))
+    return { ...file, write }
+  }
+  const store = await machine.open({ fileBytes: 8 * PIECE_BYTES })
+  const rows = ALL_KEYS.map((key): BackendRow => ({ bucket: 'key', key, value: Buffer.alloc(100_000, key) }))
+  await store.write(rows)
+  await store.write([{ ...rows[0]!, value: undefined }])
+  const [beforeBytes, { length }] = [await machine.valueBytes(), machine.catalogue.batches]
+  disk.writesLeft = 5
+  await t.rejects(store.reclaim(), /ENOSPC/)
+  t.equal(machine.catalogue.batches.length - length, 2, 'one move was committed, and one cut')
+  t.equal(await machine.valueBytes(), beforeBytes)
+  disk.writesLeft = Infinity
+  await store.write([rows[0]!])
+  await store.close()
+  const again = await machine.open()
+  t.ok(rows.every(({ key, value }) => Buffer.from(value!).equals(again.get('key', key)!)))
+  t.same(machine.warnings, [], 'the index is whole')
+})
+
+t.test('a file that was cut takes new records after a start', async (t) => {
+  const machine = new Machine(4)
+  const rows = ALL_KEYS.map((key): BackendRow => ({ bucket: 'key', key, value: Buffer.alloc(50, key) }))
+  const store = await machine.open({ freeBytes: async () => 0 })
+  await store.write(rows)
+  await store.write(rows.slice(13).map((row) => ({ ...row, value: undefined })))
+  await t.rejects(store.reclaim(), /not enough disk space/)
+  t.equal(await machine.valueBytes(), 13 * 62)
+  await store.close()
+  const again = await machine.open()
+  await again.write(rows.slice(13))
+  await again.close()
+  await machine.model.write(rows)
+  t.equal(await stateOf(await machine.open()), await stateOf(machine.model))
+  t.equal((await machine.paths('.val')).length, 1)
+})
+
 t.test('writes the index of a large batch in pieces', async (t) => {
   const machine = new Machine(5)
   const { fs } = machine
@@ -274,8 +320,6 @@ function interceptReads(
     return { ...file, read: (position, length, scratch) => read(path, () => file.read(position, length), scratch) }
   }
 }
-
-const ALL_KEYS = Array.from({ length: 60 }, (_, key) => Buffer.of(0, key))
 
 t.test('a slow read fetches its neighbours once, in the background, and does not fail with them', async (t) => {
   const machine = await new Machine(6).filled()

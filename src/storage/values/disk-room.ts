@@ -43,7 +43,7 @@ export class DiskRoom {
 
   /** @throws NoRoom unless a step may write `bytes` of rows */
   mustFitStep(room: Room, bytes: number): void {
-    if (bytes > room.stepBytes) this.mustFit(room, bytes / STEP_SHARE)
+    this.mustFit(room, bytes / STEP_SHARE)
   }
 
   /** @throws NoRoom unless `bytes` of files fit */

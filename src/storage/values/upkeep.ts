@@ -192,13 +192,16 @@ export class Upkeep {
     try {
       while (file.liveBytes > 0) {
         const now = await this.#look()
-        if (file.liveBytes === 0) return
         if (file.liveBytes > now.stepBytes) {
           if (await file.isShared()) throw room.refusal('a hard-linked copy holds the value files')
           if (await this.#cut(file)) continue
-          if (file.liveBytes > 0) room.mustFitStep(now, file.bytesOf(file.liveEnd - 1))
         }
-        if (file.liveBytes > 0) await this.#reading(file, () => this.#moveTail(file, now.stepBytes))
+        if (file.liveBytes === 0) return
+        // One record may exceed a step, or the step before could leave no room to give its space back. Its index entry
+        // is at most as large as the record.
+        const lastBytes = file.bytesOf(file.liveEnd - 1)
+        room.mustFit(now, 2 * lastBytes)
+        await this.#reading(file, () => this.#moveTail(file, Math.max(now.stepBytes, lastBytes)))
       }
     } catch (error) {
       if (isUnread(file)) await Promise.allSettled([this.#cut(file)])
