@@ -19,6 +19,8 @@ import { endNoSpaceRequest } from './requests.js'
 const { NOSPACE } = etcdserverpb.AlarmType
 
 const LOOK_EVERY_MS = 1000
+/** A disk without room fails every look. */
+const WARN_EVERY_MS = 60_000
 /** Shares of the quota. The distance between them, and to the whole, keeps the alarm from coming and going in turns. */
 const ROOM_BELOW = 0.8
 const FULL_FROM = 0.9
@@ -42,8 +44,13 @@ export interface AutoDisarmOptions {
 export function startAutoDisarm(options: AutoDisarmOptions): PeriodicWork {
   const { clock, logger } = options
   const disarm = new AutoDisarm(options)
+  let warnedMs = -Infinity
   return repeat(clock, LOOK_EVERY_MS, () =>
-    disarm.look().catch((error: unknown) => logger.warn('failed to give space back', { error })),
+    disarm.look().catch((error: unknown) => {
+      if (clock.monotonicMs() - warnedMs < WARN_EVERY_MS) return
+      warnedMs = clock.monotonicMs()
+      logger.warn('failed to give space back', { error })
+    }),
   )
 }
 

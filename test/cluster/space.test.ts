@@ -62,6 +62,25 @@ t.test('a full cluster goes on after a compaction, and the alarm does not come b
   t.match(cluster.members.map(({ log }) => log).join(''), /"msg":"ended the alarm NOSPACE","alarm-member-id":"4d"/)
 })
 
+t.test('a full member goes on after two of every five small keys are deleted and compacted', async (t) => {
+  const cluster = await new Workbench(t).startCluster({ size: 1, flags: [...FLAGS, '--quorate-auto-disarm'] })
+  const { client } = cluster.members[0]!
+  const keysFrom = (first: number): Buffer[] => Array.from({ length: 100 }, (_, i) => Buffer.from(`/${first + i}`))
+  let count = 0
+  for (; ; count += 100) {
+    const success = keysFrom(count).map((key) => ({ request_put: { key, value: Buffer.alloc(850) } }))
+    if (!(await client.attempt('KV/Txn', { success })).ok) break
+  }
+  t.match(await put(client), FULL)
+  for (let first = 0; first < count; first += 100) {
+    const doomed = keysFrom(first).filter((_, i) => i % 5 < 2)
+    await client.call('KV/Txn', { success: doomed.map((key) => ({ request_delete_range: { key } })) })
+  }
+  await compact(client)
+  await roomFor(client)
+  for (let i = 0; i < 10; i++) t.equal(await put(client), undefined)
+})
+
 t.test('without the flag the alarm stays until somebody ends it', async (t) => {
   const workbench = new Workbench(t)
   const [one, other] = await Promise.all([
