@@ -132,7 +132,8 @@ const headBytesOf = (sealed: Uint8Array): number => idEndOf(sealed) + FINGERPRIN
 const derive = ({ secret }: SecretKey, salt: Uint8Array, purpose: string, sizeBytes: number): Buffer =>
   Buffer.from(hkdfSync('sha256', secret, salt, purpose, sizeBytes))
 
-export const fingerprintOf = (key: SecretKey): Uint8Array => derive(key, EMPTY_BYTES, 'quorate fingerprint', FINGERPRINT_BYTES)
+export const fingerprintOf = (key: SecretKey): Uint8Array =>
+  derive(key, EMPTY_BYTES, 'quorate fingerprint', FINGERPRINT_BYTES)
 
 const subkeyOf = (key: SecretKey, head: Uint8Array): KeyObject =>
   createSecretKey(derive(key, head, 'quorate subkey', KEY_BYTES))

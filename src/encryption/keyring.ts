@@ -12,7 +12,16 @@ import { randomBytes } from 'node:crypto'
 import { copyBytes, equalBytes, invariant } from '../base/index.js'
 import { type FileSystem, KeyRefused, type Sealer } from '../env/index.js'
 import { ENCRYPTION_GUARD, KEYRING_FILES, isEncrypted, writeWhole } from '../storage/index.js'
-import { Cipher, KEY_BYTES, type SecretKey, fingerprintIn, fingerprintOf, isSealedBy, keyIdOf, whyUnknown } from './cipher.js'
+import {
+  Cipher,
+  KEY_BYTES,
+  type SecretKey,
+  fingerprintIn,
+  fingerprintOf,
+  isSealedBy,
+  keyIdOf,
+  whyUnknown,
+} from './cipher.js'
 
 const CONTEXT = Buffer.from('keyring')
 const GUARD_TEXT =

@@ -89,7 +89,12 @@ export class OldDataKeys {
     for (const path of stores) {
       if (!(await fs.exists(path))) continue
       const oldest = this.#keyring.stores.get(path)
-      keep(search, oldest === undefined ? 0 : search.unneeded.findIndex((key) => equalBytes(key, oldest)), path, STORE_NEEDS)
+      keep(
+        search,
+        oldest === undefined ? 0 : search.unneeded.findIndex((key) => equalBytes(key, oldest)),
+        path,
+        STORE_NEEDS,
+      )
     }
     const roots = walDir.startsWith(`${memberDir}/`) ? [memberDir] : [memberDir, walDir, `${walDir}.damaged`]
     for (const root of roots) if (await fs.exists(root)) await this.#searchUnder(search, root, stores)
@@ -118,9 +123,17 @@ export class OldDataKeys {
       for (let pos = 0; pos < source.sizeBytes && search.unneeded.length > 0; pos += PIECE_BYTES) {
         if (this.#isClosed) throw new Error('the member is closing')
         // Pieces overlap, for a fingerprint that lies across two.
-        const { buffer, byteOffset, length } = await source.read(Math.max(0, pos - search.unneeded[0]!.length), PIECE_BYTES + search.unneeded[0]!.length)
+        const { buffer, byteOffset, length } = await source.read(
+          Math.max(0, pos - search.unneeded[0]!.length),
+          PIECE_BYTES + search.unneeded[0]!.length,
+        )
         const piece = Buffer.from(buffer, byteOffset, length)
-        keep(search, search.unneeded.findIndex((key) => piece.includes(key as Buffer)), path, 'a file needs it')
+        keep(
+          search,
+          search.unneeded.findIndex((key) => piece.includes(key as Buffer)),
+          path,
+          'a file needs it',
+        )
       }
     })
   }

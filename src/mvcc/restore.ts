@@ -105,7 +105,8 @@ export class Restore {
     do {
       if (chunk.isDead) {
         deadCount++
-        deadBytes += CHUNK_ENTRY_BYTES + (chunk.isTombstone ? TOMBSTONE_KEY_BYTES : REVISION_KEY_BYTES) + chunk.valueBytes
+        deadBytes +=
+          CHUNK_ENTRY_BYTES + (chunk.isTombstone ? TOMBSTONE_KEY_BYTES : REVISION_KEY_BYTES) + chunk.valueBytes
       } else if (chunk.isTombstone) this.#tombstone(chunk.key(), chunk)
       else this.#put(chunk.key(), chunk)
     } while (chunk.next())

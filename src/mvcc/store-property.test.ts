@@ -473,7 +473,16 @@ class Run {
 }
 
 t.test('the store agrees with a list of all changes, through compactions, defragmentations and crashes', async (t) => {
-  const totals = { txns: 0, ranges: 0, hashes: 0, compactions: 0, defragmentations: 0, crashes: 0, histories: 0, lost: 0 }
+  const totals = {
+    txns: 0,
+    ranges: 0,
+    hashes: 0,
+    compactions: 0,
+    defragmentations: 0,
+    crashes: 0,
+    histories: 0,
+    lost: 0,
+  }
   for (const seed of seedsToRun(SEEDS)) {
     const run = new Run(seed)
     await run.open()

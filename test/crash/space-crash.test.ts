@@ -48,7 +48,13 @@ async function interrupt(machine: SpaceMachine, fault: 'crashAt' | 'fullAt', at:
   if (isDone === true || machine.hasFailed) return false
   machine.fullAt = Infinity
   // A failed commit ends a member.
-  if (await machine.commit().then(() => false, () => true)) return false
+  if (
+    await machine.commit().then(
+      () => false,
+      () => true,
+    )
+  )
+    return false
   if ((await machine.usedBytes()) > 1.8 * beforeBytes) throw new Error('the space was not given back')
   await machine.write(2, 150, 100)
   return true

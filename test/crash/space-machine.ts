@@ -111,7 +111,11 @@ export class SpaceMachine {
     for (let i = 0; i < count; i++) {
       const txn = this.store.beginWrite()
       const lease = leaseId(BigInt(1 + random.below(40)))
-      const kind = random.weighted([[76, 'put'], [20, 'delete'], [4, 'revoke']])
+      const kind = random.weighted([
+        [76, 'put'],
+        [20, 'delete'],
+        [4, 'revoke'],
+      ])
       const names = new Set(Array.from({ length: 1 + random.below(4) }, name))
       const leased = [...this.live].flatMap(([one, state]) => (state.lease === lease ? [one] : []))
       for (const one of kind === 'revoke' ? leased : names) {
@@ -213,14 +217,16 @@ export class SpaceMachine {
   }
 
   #limited(file: FileHandle): FileHandle {
-    const limited = (write: FileHandle['write']): FileHandle['write'] => async (bytes, position) => {
-      const usedBytes = (await this.usedBytes()) + Math.max(0, position + bytes.length - (await file.sizeBytes()))
-      // A write that finds the disk full has written a part.
-      if (this.fs.operations + 1 >= this.fullAt) await write(bytes.subarray(0, bytes.length >> 1), position)
-      this.#mustHaveSpace(usedBytes)
-      this.peakBytes = Math.max(this.peakBytes, usedBytes)
-      await write(bytes, position)
-    }
+    const limited =
+      (write: FileHandle['write']): FileHandle['write'] =>
+      async (bytes, position) => {
+        const usedBytes = (await this.usedBytes()) + Math.max(0, position + bytes.length - (await file.sizeBytes()))
+        // A write that finds the disk full has written a part.
+        if (this.fs.operations + 1 >= this.fullAt) await write(bytes.subarray(0, bytes.length >> 1), position)
+        this.#mustHaveSpace(usedBytes)
+        this.peakBytes = Math.max(this.peakBytes, usedBytes)
+        await write(bytes, position)
+      }
     return {
       ...file,
       write: limited((bytes, position) => file.write(bytes, position)),

@@ -132,7 +132,9 @@ t.test('a defragmentation rewrites what an older data key protects, and the key 
   const old = machine.keyring!.fingerprints
   const view = machine.backend.view()
   await machine.rotate()
-  t.same(await machine.dropOldKeys(), [`keeping an old data key, the store needs it until the next defragmentation, ${STORE}`])
+  t.same(await machine.dropOldKeys(), [
+    `keeping an old data key, the store needs it until the next defragmentation, ${STORE}`,
+  ])
   await view.close()
   t.equal(await machine.holds(old), 1)
   await machine.defragment()
@@ -181,11 +183,22 @@ t.test('an old data key stays for the log, for kept files, and in doubt', async 
   await machine.rotate()
   await machine.defragment()
   const holders: string[] = []
-  for (let [line = ''] = await machine.dropOldKeys(); line.startsWith('keeping'); [line = ''] = await machine.dropOldKeys()) {
+  for (
+    let [line = ''] = await machine.dropOldKeys();
+    line.startsWith('keeping');
+    [line = ''] = await machine.dropOldKeys()
+  ) {
     const path = line.split(', ').at(-1)!
     holders.push(path.slice(MEMBER.length).replace(/[0-9a-f-]{33}/, ''))
     await fs.remove(path)
   }
-  t.same(holders, ['/store.next', '/etcd/db', '/snap/.snap', '/store/000007.log.broken', '/store.broken/000005.ldb', '/wal/.wal'])
+  t.same(holders, [
+    '/store.next',
+    '/etcd/db',
+    '/snap/.snap',
+    '/store/000007.log.broken',
+    '/store.broken/000005.ldb',
+    '/wal/.wal',
+  ])
   t.equal(machine.keyring!.fingerprints.length, 1)
 })

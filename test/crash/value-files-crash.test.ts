@@ -248,12 +248,15 @@ t.test('a defragmentation that finds the disk full gives back its moves and its 
       disk.writesLeft-- > 0 ? file.write(bytes, position) : Promise.reject(new Error('ENOSPC'))
     return { ...file, write }
   }
-  const store = await machine.open({ fileBytes: 8 * PIECE_BYTES })
   const rows = ALL_KEYS.map((key): BackendRow => ({ bucket: 'key', key, value: Buffer.alloc(100_000, key) }))
-  await store.write(rows)
+  const first = await machine.open()
+  await first.write(rows)
+  await first.close()
+  // Without recent writes a move takes four pieces, and a write for its index.
+  const store = await machine.open({ fileBytes: 8 * PIECE_BYTES })
   await store.write([{ ...rows[0]!, value: undefined }])
   const [beforeBytes, { length }] = [await machine.valueBytes(), machine.catalogue.batches]
-  disk.writesLeft = 5
+  disk.writesLeft = 6
   await t.rejects(store.reclaim(), /ENOSPC/)
   t.equal(machine.catalogue.batches.length - length, 2, 'one move was committed, and one cut')
   t.equal(await machine.valueBytes(), beforeBytes)

@@ -52,11 +52,16 @@ async function run(server: Server, seed: number): Promise<{ fitted: number; gone
   await call(server, 'maintenance/defragment', {})
   const kept = new Set([...live.values()].flatMap(({ mark, lease }) => (lease === 1 ? [] : [mark])))
   const store = join(server.options.dataDir, 'member/store')
-  const files = Buffer.concat(server.kind === 'quorate' ? readdirSync(store).map((name) => readFileSync(join(store, name))) : [])
+  const files = Buffer.concat(
+    server.kind === 'quorate' ? readdirSync(store).map((name) => readFileSync(join(store, name))) : [],
+  )
   const gone = marks.filter((mark) => !kept.has(mark) && files.includes(mark))
   for (let fitted = 0; ; fitted += TXN_OPS) {
-    const put = (_: unknown, i: number) => ({ request_put: { key: base64(`/new/${fitted + i}`), value: base64(valueOf()) } })
-    if ((await call(server, 'kv/txn', { success: Array.from({ length: TXN_OPS }, put) })) === undefined) return { fitted, gone }
+    const put = (_: unknown, i: number) => ({
+      request_put: { key: base64(`/new/${fitted + i}`), value: base64(valueOf()) },
+    })
+    if ((await call(server, 'kv/txn', { success: Array.from({ length: TXN_OPS }, put) })) === undefined)
+      return { fitted, gone }
   }
 }
 

@@ -48,7 +48,8 @@ t.test('reclaiming leaves a deleted value in no table and no log', async (t) => 
     const path = folder()
     const backend = await LevelBackend.open(path)
     const secret = seededRandom().bytes(40)
-    const holders = (): string[] => readdirSync(path).filter((name) => name !== 'LOCK' && readFileSync(join(path, name)).includes(secret))
+    const holders = (): string[] =>
+      readdirSync(path).filter((name) => name !== 'LOCK' && readFileSync(join(path, name)).includes(secret))
     await backend.write([put('authUsers', 'u', text(secret)!), put('alarm', '', 'stays')])
     if (flushes & 1) await backend.sync()
     await backend.write([{ bucket: 'authUsers', key: bytes('u'), value: undefined }])

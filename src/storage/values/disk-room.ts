@@ -49,7 +49,8 @@ export class DiskRoom {
   /** @throws NoRoom unless `bytes` of files fit */
   mustFit({ freeBytes }: Room, bytes: number): void {
     const neededBytes = Math.ceil(bytes + this.#keptBytes)
-    if (freeBytes < neededBytes) throw this.refusal(`the next step needs ${neededBytes} bytes, and ${freeBytes} are free`)
+    if (freeBytes < neededBytes)
+      throw this.refusal(`the next step needs ${neededBytes} bytes, and ${freeBytes} are free`)
   }
 
   refusal(why: string): NoRoom {

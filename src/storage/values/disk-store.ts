@@ -173,7 +173,9 @@ export class DiskStore implements Backend {
     this.#room.mustFit(await this.#room.look(), neededBytes)
     for (const bucket of BUCKETS) {
       if (renewal === undefined || bucket === 'key') continue
-      await this.#log.renew(bucket, async (rows) => (await renewal.renew(bucket, rows)).filter((row, i) => row !== rows[i]))
+      await this.#log.renew(bucket, async (rows) =>
+        (await renewal.renew(bucket, rows)).filter((row, i) => row !== rows[i]),
+      )
     }
     await this.#catalogue.reclaim()
   }

@@ -198,7 +198,8 @@ export class SealedRows implements Backend {
 
 const hasNames = (bucket: Bucket): boolean => bucket === 'authUsers' || bucket === 'authRoles'
 
-export const contextOf = (bucket: Bucket, key: Uint8Array): Uint8Array => concatBytes([Buffer.from(`row ${bucket} `), key])
+export const contextOf = (bucket: Bucket, key: Uint8Array): Uint8Array =>
+  concatBytes([Buffer.from(`row ${bucket} `), key])
 
 export function join(first: Uint8Array, second: Uint8Array): Uint8Array {
   const size = Buffer.allocUnsafe(SIZE_BYTES)
