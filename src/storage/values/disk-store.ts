@@ -214,7 +214,7 @@ export class DiskStore implements Backend {
       const file = await fs.open(`${this.#folder}/${name}`, 'read').catch((error: NodeJS.ErrnoException) => {
         if (error.code !== 'ENOENT') throw error
       })
-      bytes += (await file?.sizeBytes().finally(() => file.close())) ?? 0
+      if (file !== undefined) bytes += await file.sizeBytes().finally(() => file.close())
     }
     return bytes
   }
