@@ -17,7 +17,7 @@
 
 import { copyBytes, EMPTY_BYTES, equalBytes, index, type Index, type Term } from '../../base/index.js'
 import type { FileSystem, LogHardState, Logger, LogSnapshot, RecoveredLog } from '../../env/index.js'
-import { MalformedMessage, walpb, type raftpb } from '../../proto/index.js'
+import { MalformedMessage, raftpb, walpb } from '../../proto/index.js'
 import { listSnapFiles, loadSnapFile, snapFileName, type SnapFileName } from '../snap/snap-directory.js'
 import { MalformedRecord, WalCorrupt } from './errors.js'
 import { RecordType } from './frame.js'
@@ -213,7 +213,16 @@ class Scan implements RecordVisitor {
   isWholeBehind(base: number): boolean {
     if (this.#startMax === Infinity) return true
     if (base > this.#startMax || this.#floor > base) return false
-    return !this.#snapshots.some(({ record, replaces }) => replaces && record.index > base)
+    return !this.#snapshots.some(({ record, replaces }) => record.index > base && (replaces || this.#isRestore(record)))
+  }
+
+  /**
+   * Tells whether a restore wrote this snapshot, right after the entries that add the initial members. It stands for the
+   * restored keys, which are in no entry.
+   */
+  #isRestore({ index, term }: SnapshotRecord): boolean {
+    const isChange = ({ type }: raftpb.Entry): boolean => type === raftpb.EntryType.EntryConfChange
+    return term === 1 && this.#floor === 0 && this.#entries.slice(0, index).every(isChange)
   }
 
   /** Checks the collected entries against the start. @throws WalCorrupt */
