@@ -11,6 +11,8 @@ const SECRET = Buffer.from(KEYS[0].secret).toString('base64')
 t.test('reads files as editors save them', async (t) => {
   for (const text of [
     TEXT.trim(),
+    TEXT.replace(/: (.*)/g, ': "$1" # note'),
+    `---\n${TEXT.replace(/(.*): (.*)/g, `"$1": '$2'`)}...\n`,
     `\ufeff${TEXT.replaceAll('\n', ' \t\r\n')}`,
     `# keys\r\r${TEXT.replaceAll('\n', ' # note\r')}`,
     TEXT.replace(` ${SECRET}`, Buffer.from(KEYS[0].secret).toString('hex').toUpperCase()),
@@ -24,6 +26,12 @@ t.test('refuses others with the cause', async (t) => {
     ['# nothing\n', /no key/],
     [SECRET, /line 1: expected "ID: KEY"/],
     [`${SECRET}: a`, /line 1: expected/],
+    [`a: "${SECRET}`, /line 1: quotes must be a pair/],
+    [`a: "${SECRET}'`, /line 1: quotes must be a pair/],
+    [`"a: ${SECRET}"`, /line 1: quotes must be a pair/],
+    [`a: \u201c${SECRET}\u201d`, /line 1: quotes must be a pair of straight/],
+    [`"a b": "${SECRET}"`, /line 1: expected "ID: KEY"/],
+    [`a: "${SECRET.slice(4)}"`, /line 1: a key is 32 bytes/],
     [TEXT.slice(0, -5), /line 2: a key is 32 bytes/],
     [TEXT + keyFileText(testKey('a', 'other')), /line 3: .* same id/],
     [TEXT + keyFileText(testKey('c', 'a')), /line 3: .* same key/],

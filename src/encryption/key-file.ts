@@ -1,4 +1,4 @@
-// The operator's key file: a line `ID: KEY` for each key. Errors never quote a line, since it may hold a key.
+// The operator's key file: a line `ID: KEY` for each key, with quotes or without. Errors never quote a line, since it may hold a key.
 
 import { equalBytes } from '../base/index.js'
 import { type Clock, type FileSystem, KeyRefused, type Logger, type Metrics } from '../env/index.js'
@@ -8,7 +8,12 @@ const FILE_BYTES_MAX = 64 * 1024
 const KEYS_MAX = 64
 const LOOK_EVERY_MS = 1000
 /** Ids are shorter than keys, so a key in the place of an id is never logged or stored. */
-const LINE = /^([\w.-]{1,32})\s*:\s*(\S+)$/
+const LINE = /^(["']?)([\w.-]{1,32})\1\s*:\s*(["']?)([^\s"']+)\3$/
+/** Start and end of a YAML document. */
+const MARKER = /^(?:---|\.\.\.)$/
+const QUOTED_FIELD = /(^|:\s*)(["'])([^"':]*)\2(?=\s*:|$)/g
+const QUOTE = /["'`\u00ab\u00bb\u2018-\u201f]/
+const QUOTES_RULE = `quotes must be a pair of straight " or ' around the id, or around the key`
 
 /** Returns at least one key. @throws KeyRefused */
 export async function readKeyFile(fs: FileSystem, path: string): Promise<readonly SecretKey[]> {
@@ -28,9 +33,10 @@ export function parseKeyFile(bytes: Uint8Array): readonly SecretKey[] {
   const lines = new TextDecoder().decode(bytes).split(/\r\n?|\n/)
   for (const [i, text] of lines.entries()) {
     const line = text.split('#')[0]!.trim()
-    if (line === '') continue
+    if (line === '' || MARKER.test(line)) continue
     const refusal = (why: string): Error => new KeyRefused(`line ${i + 1}: ${why}`)
-    const [, id, encoded = ''] = LINE.exec(line) ?? []
+    const [, , id, , encoded = ''] = LINE.exec(line) ?? []
+    if (QUOTE.test(id === undefined ? line.replace(QUOTED_FIELD, '$1$3') : encoded)) throw refusal(QUOTES_RULE)
     if (id === undefined) throw refusal('expected "ID: KEY" with an id of 1 to 32 letters, digits, ".", "_" or "-"')
     const secret = secretOf(encoded)
     if (secret === undefined) throw refusal('a key is 32 bytes in base64 or hex, as from "openssl rand -base64 32"')
