@@ -1,16 +1,36 @@
 // Files that a member keeps only for its operator: etcd's originals after an import, and damaged parts that were set aside.
 // When encryption is switched on they are sealed in place, so that nothing is lost and nothing stays readable.
+//
+// Each start also looks at all other files. Those that neither etcd nor quorate has written are never opened or changed.
 
-import { basename, dirname } from 'node:path'
-import type { FileSystem, Sealer } from '../env/index.js'
+import { basename, dirname, relative, resolve, sep } from 'node:path'
+import { type FileSystem, type Logger, SEAL_MARK, type Sealer, isSealed } from '../env/index.js'
 import { type ByteSource, withSource } from '../storage/index.js'
 import { isSealedFile, openSealedFile, sealChunks } from './sealed-file.js'
 
-const KEPT = /^etcd(?:\.\w+)?$|\.(?:broken|damaged|moved|snap\.db)$/
+const KEPT = /^(?:etcd(?:\.\w+)?|db\.unused|wal\.tmp)$|\.(?:broken|damaged|moved|snap\.db)$/
+/** Copies that etcd leaves when it is killed while it defragments or receives a snapshot. Its next start removes them. */
+const ABANDONED = /^(?:db\.tmp(?:\.\d+)?|tmp\d+)$/
 /** Databases that can be made again: for an etcd that takes over, and from an archive. */
 const DISPOSABLE = /^(?:db|first-state\.db)(?:\.part)?$/
 const UNFINISHED = '.sealing'
 const CHUNK_BYTES = 1024 * 1024
+const NAMED_MAX = 20
+
+/** A member writes these only encrypted, or without data. Patterns for paths below its directory, with the log in `wal`. */
+const SAFE = [
+  /^(?:keyring(?:\.copy)?|held-version|(?:cluster|place|rebuild)\.json|\.touch\/README)(?:\.tmp)?$/,
+  /^(?:reserve|wal(?:\.damaged)?\/reserve\.tmp|\.touch)$/,
+  /^store(?:\.next)?(?:\.sealing|\.broken|\.damaged)?\/(?:CURRENT|LOCK|LOG(?:\.old)?|MANIFEST-\d+)$/,
+  /^store(?:\.next)?(?:\.sealing|\.broken|\.damaged)?\/\d+\.(?:val|idx|suspect|ldb|sst|dbtmp|log(?:\.broken)?)$/,
+  /^wal(?:\.damaged)?\/(?:[\da-f]{16}-[\da-f]{16}\.wal(?:\.broken|\.lock)?|\d+\.tmp)$/,
+  /^snap\/db\.lock$/,
+]
+/** Files of etcd or quorate whose first bytes tell whether they are encrypted. */
+const MARKED =
+  /^(?:snap(?:\.damaged)?\/(?:tmp-.*|db|.*\.(?:snap|checkpoint|broken|snap\.db))|first-state\.db)(?:\.part)?$/
+/** Directories whose files are looked at one by one. */
+const OWN_FOLDER = /^(?:\.touch|(?:store(?:\.next)?|wal|snap)(?:\.sealing|\.broken|\.damaged)?)$/
 
 export interface MemberFolders {
   readonly memberDir: string
@@ -29,12 +49,104 @@ export async function sealKeptFiles(
     for (const name of await fs.list(folder)) if (DISPOSABLE.test(name)) await fs.remove(`${folder}/${name}`)
     await fs.syncDirectory(folder)
   }
-  for await (const path of keptFiles(fs, folders)) {
-    await withSource(fs, path, async (source) => {
-      if (!(await isSealedFile(source))) await putFile(fs, path, sealChunks(chunksOf(source, onProgress), sealer))
-    })
-  }
+  for await (const path of keptFiles(fs, folders)) await sealFile(fs, path, sealer, onProgress)
 }
+
+/**
+ * Seals plain kept files that have appeared since the conversion, and logs whether any file may hold plain data. Call it
+ * with the plain file system at each start, when store and log are open and encrypted.
+ */
+export async function checkFiles(
+  fs: FileSystem,
+  folders: MemberFolders,
+  sealer: Sealer,
+  { logger, onProgress }: { readonly logger: Logger; readonly onProgress: () => void },
+): Promise<void> {
+  const { snapDir } = folders
+  const paths: string[] = []
+  let count = 0
+  for await (const { path, isKept } of unencrypted(fs, folders)) {
+    onProgress()
+    try {
+      if (resolve(dirname(path)) === resolve(snapDir) && ABANDONED.test(basename(path))) {
+        await fs.remove(path)
+        await fs.syncDirectory(snapDir)
+        logger.info('removed an unfinished database of etcd', { path })
+        continue
+      }
+      if (isKept) {
+        await sealFile(fs, path, sealer, onProgress)
+        continue
+      }
+    } catch (error) {
+      logger.warn('failed to encrypt or remove a file', { path, error })
+    }
+    if (count++ < NAMED_MAX) paths.push(path)
+  }
+  if (count === 0) logger.info('all data of this member is encrypted')
+  else logger.warn('these files may hold unencrypted data; remove them, or move them elsewhere', { paths, count })
+}
+
+interface Unencrypted {
+  readonly path: string
+  readonly isKept: boolean
+}
+
+/** Yields the files that are not known to be encrypted or without data. A foreign directory counts as one file. */
+async function* unencrypted(fs: FileSystem, folders: MemberFolders): AsyncGenerator<Unencrypted> {
+  const [memberDir, walDir] = [resolve(folders.memberDir), resolve(folders.walDir)]
+  const dataDir = dirname(memberDir)
+  const roots = [dataDir, memberDir, walDir, `${walDir}.damaged`]
+  const seen = new Set<string>()
+  /** Returns the path that the file would have in the member's directory; '' for a file that does not belong there. */
+  const placeOf = (path: string): string => {
+    for (const ending of ['', '.damaged'])
+      if (dirname(path) === walDir + ending) return `wal${ending}/${basename(path)}`
+    const place = relative(memberDir, path).replaceAll(sep, '/')
+    // A log in the usual place is a leftover when the member has its own elsewhere.
+    return /^(?:\.\.|wal)(?:\/|$)/.test(place) ? '' : place
+  }
+  async function* visit(folder: string, isInKept: boolean): AsyncGenerator<Unencrypted> {
+    if (seen.has(folder)) return
+    seen.add(folder)
+    const hasKept = [memberDir, resolve(folders.snapDir), walDir].includes(folder)
+    for (const name of (await namesIn(fs, folder)) ?? []) {
+      const path = resolve(folder, name)
+      const place = placeOf(path)
+      const isKept = isInKept || folder === `${walDir}.damaged` || (hasKept && KEPT.test(name))
+      const names = await namesIn(fs, path)
+      if (names !== undefined) {
+        const isOwn = OWN_FOLDER.test(place) || roots.some((root) => (root + sep).startsWith(path + sep))
+        if (isOwn || isKept) yield* visit(path, isKept)
+        // `fixtures` holds the certificates of --auto-tls.
+        else if (names.length > 0 && path !== resolve(dataDir, 'fixtures')) yield { path, isKept }
+      } else if (!SAFE.some((pattern) => pattern.test(place))) {
+        const isMarked = isKept || MARKED.test(place)
+        if (!isMarked || !(await isEncryptedFile(fs, path)))
+          yield { path, isKept: isKept && !name.endsWith(UNFINISHED) }
+      }
+    }
+  }
+  for (const root of roots) yield* visit(root, false)
+}
+
+/** Returns undefined for a file, and for a directory that cannot be read, except for that of a mounted volume. */
+const namesIn = (fs: FileSystem, path: string): Promise<string[] | undefined> =>
+  fs.list(path).catch(() => (basename(path) === 'lost+found' ? [] : undefined))
+
+/** True for an empty file too. */
+const isEncryptedFile = (fs: FileSystem, path: string): Promise<boolean> =>
+  withSource(
+    fs,
+    path,
+    async (source) =>
+      source.sizeBytes === 0 || isSealed(await source.read(0, SEAL_MARK.length)) || isSealedFile(source),
+  ).catch(() => false)
+
+const sealFile = (fs: FileSystem, path: string, sealer: Sealer, onProgress: () => void): Promise<void> =>
+  withSource(fs, path, async (source) => {
+    if (!(await isSealedFile(source))) await putFile(fs, path, sealChunks(chunksOf(source, onProgress), sealer))
+  })
 
 /** Yields the paths of all kept files. */
 export async function* keptFiles(
