@@ -11,7 +11,7 @@
 import type { Index } from '../base/index.js'
 import type { LabelledMetrics } from '../env/index.js'
 import { sealLog, withSource } from '../storage/index.js'
-import { type MemberFolders, keptFiles, sealKeptFiles } from './kept-files.js'
+import { type MemberFolders, checkFiles, keptFiles, sealKeptFiles } from './kept-files.js'
 import { type FollowParts, followKeyFile, readKeyFile } from './key-file.js'
 import { Keyring } from './keyring.js'
 import { OldDataKeys } from './old-data-keys.js'
@@ -92,8 +92,8 @@ export class MemberEncryption {
     if (!keyring.isConverted) {
       await sealKeptFiles(fs, this.#folders, keyring, onProgress)
       await keyring.markConverted()
-      logger.info('all data of this member is encrypted')
     }
+    await checkFiles(fs, this.#folders, keyring, this.#parts)
     const opens = metrics.gauges('quorate_encryption_key', 'Whether this key opens the data of the member.', ['id'])
     for (const id of keyring.keyIds) opens(id).set(1)
     const help = 'Data keys in the keyring; more than 1 while files need an older one.'

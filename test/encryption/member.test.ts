@@ -111,7 +111,9 @@ t.test("etcd's data is encrypted, and etcd refuses the result", { skip: missing(
   await secrets.put(member, 50)
   await member.terminate()
   const original = readFileSync(join(dataDir, 'member/snap/db'))
+  writeFileSync(join(dataDir, 'member/snap/db.tmp.123'), original)
   await member.start({ kind: 'quorate', extra: [flag] })
+  await logged(member, 'all data of this member is encrypted')
   t.same(await secrets.missingOn(member), [])
   await member.terminate()
   t.match(await quorateCommand(workbench, ['snapshot', 'save', '--data-dir', dataDir]), {
@@ -131,7 +133,9 @@ t.test("etcd's data is encrypted, and etcd refuses the result", { skip: missing(
     stamp,
   )
   renameSync(join(dataDir, 'member/.touch'), join(copy, 'guard'))
+  writeFileSync(join(dataDir, 'backup.db'), original)
   await t.rejects(member.start(), /unexpected block type/)
   await member.start({ kind: 'quorate', extra: [flag] })
   t.same(await secrets.missingOn(member), [], 'the attempts did no harm')
+  t.match(member.log, /may hold unencrypted data.*"paths":\["[^"]*backup.db"\]/, 'a later start names a plain file')
 })
