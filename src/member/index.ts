@@ -64,6 +64,7 @@ export {
   logStartMax,
   buildStore,
   completeStore,
+  databaseBuckets,
   isSamePoint,
   openNewest,
   receivedPointOf,

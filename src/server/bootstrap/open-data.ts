@@ -1,5 +1,6 @@
 // The last step of a start: opens the store and the log, and loads the member's state from them.
 
+import { dirname } from 'node:path'
 import type { ServerConfig } from '../../config/index.js'
 import { type LabelledMetrics, STORE_FOLDERS, StoreDamaged, exponentialBuckets, noMetrics } from '../../env/index.js'
 import {
@@ -142,7 +143,8 @@ export async function withWayOut(
   const kept = broken.length === 0 ? '' : `; damaged parts were set aside as ${broken.join(', ')}`
   return new Error(
     `${error.message}${kept}; the log does not reach back far enough to repair the store: put back a copy of the data directory, ` +
-      'or remove the member from its cluster and add it again with an empty one',
+      'or remove the member from its cluster and add it again with an empty one; without other members or a copy, ' +
+      `\`quorate snapshot save FILE --data-dir ${dirname(memberDir)} --salvage\` saves what is readable`,
     { cause: error },
   )
 }

@@ -1,0 +1,67 @@
+// Reads what is left of a log, for a salvage. Changes no file.
+
+import type { Index } from '../../base/index.js'
+import { type FileSystem, type RecoveredLog, silentLogger } from '../../env/index.js'
+import type { raftpb } from '../../proto/index.js'
+import { WalCorrupt } from './errors.js'
+import { RecordType } from './frame.js'
+import { decodeEntry } from './messages.js'
+import { readWal } from './open.js'
+import { segmentsOf } from './segment-name.js'
+import { readSegment } from './segment-reader.js'
+
+export interface SalvagedLog {
+  /** Undefined if nothing is readable. */
+  readonly log: RecoveredLog<raftpb.Entry> | undefined
+  /** Set if entries at the end may be missing. */
+  readonly corruption: WalCorrupt | undefined
+}
+
+/** Like `readWal`. Of a corrupt log it returns the part before the corruption. @throws KeyRefused */
+export async function salvageLog(
+  fs: FileSystem,
+  directory: string,
+  snapDirectory: string,
+  startMax: Index,
+): Promise<SalvagedLog> {
+  const reading: FileSystem = { ...fs, rename: async () => undefined }
+  const read = (from: FileSystem): Promise<RecoveredLog<raftpb.Entry> | WalCorrupt> =>
+    readWal(from, directory, snapDirectory, { logger: silentLogger }, startMax).catch((error: unknown) =>
+      corruptionOf(error, directory),
+    )
+  const whole = await read(reading)
+  if (!(whole instanceof WalCorrupt)) return { log: whole, corruption: undefined }
+  const part = await read(cutAt(reading, directory, whole))
+  return { log: part instanceof WalCorrupt ? undefined : part, corruption: whole }
+}
+
+/** Visits the entries of each segment up to its first corruption, overwritten ones too. They are borrowed. */
+export async function visitEntries(
+  fs: FileSystem,
+  directory: string,
+  visit: (entry: raftpb.Entry) => void,
+): Promise<void> {
+  for (const { name } of segmentsOf(await fs.list(directory))) {
+    await readSegment(fs, `${directory}/${name}`, true, 0, {
+      visit: (type, bytes, start, end) =>
+        type === RecordType.entry ? visit(decodeEntry(bytes, start, end)) : undefined,
+    }).catch((error: unknown) => corruptionOf(error, directory))
+  }
+}
+
+/** @throws errors that are no corruption */
+function corruptionOf(error: unknown, directory: string): WalCorrupt {
+  if (error instanceof WalCorrupt) return error
+  if ((error as NodeJS.ErrnoException).code === 'EIO') return new WalCorrupt(directory, 'input/output error')
+  throw error
+}
+
+/** Shows a log that ends at the corruption. */
+const cutAt = (fs: FileSystem, directory: string, { path, offset = 0 }: WalCorrupt): FileSystem => ({
+  ...fs,
+  list: async (folder) => (await fs.list(folder)).filter((name) => folder !== directory || `${folder}/${name}` <= path),
+  open: async (name, how) => {
+    const file = await fs.open(name, how)
+    return name === path ? Object.assign(file, { sizeBytes: async () => offset }) : file
+  },
+})
