@@ -4,28 +4,35 @@ import { giveToOwner, nodeFileSystem, nodeFolders, systemClock } from '../host/i
 import { leaveDatabaseIn, saveSnapshot } from '../offline/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import { CONNECTION_FLAGS, connectionOf } from './cli/connection.js'
+import { KEYS_FLAG } from './cli/encryption-keys.js'
 import type { Flag, FlagValues } from './cli/flags.js'
 import { Progress } from './cli/progress.js'
 import { CommandFailed, Exit, type Subcommand } from './cli/run.js'
+import { salvage } from './snapshot-salvage.js'
 
 const text = (name: string, value: string, help: string): Flag => ({ name, kind: 'string', value, help })
 const duration = (name: string, value: string, help: string): Flag => ({ name, kind: 'duration', value, help })
 
 export const save: Subcommand = {
-  usage: '{<filename> | --data-dir {dir}} [flags]',
+  usage: '{<filename> | --data-dir {dir} | <filename> --data-dir {dir} --salvage} [flags]',
   summary:
     'Saves a snapshot of a running member to a file.\n' +
-    "With --data-dir, writes etcd's database into the data directory of a stopped member, so that etcd can go on as that member",
+    "With --data-dir, writes etcd's database into the data directory of a stopped member, so that etcd can go on as that member.\n" +
+    'With --salvage, saves what is readable in the corrupt data directory of a stopped member, and lists what is lost',
   environment: 'ETCDCTL',
   flags: [
     text('endpoints', '127.0.0.1:2379', 'gRPC endpoint of the member'),
     ...CONNECTION_FLAGS,
     duration('command-timeout', '0s', 'timeout of the whole command; 0 is none'),
     duration('keepalive-time', '2s', 'keepalive time of the connection'),
-    text('data-dir', '', 'data directory of a stopped member, which etcd shall take over'),
+    text('data-dir', '', 'data directory of a stopped member'),
     text('wal-dir', '', 'its WAL directory, if it has one of its own'),
+    { name: 'salvage', kind: 'bool', value: 'false', help: 'exit code 2: listed values are lost; 3: more may be lost' },
+    KEYS_FLAG,
   ],
   run: async (flags, args) => {
+    if (flags.isOn('salvage')) return salvage(flags, args)
+    if (flags.isGiven(KEYS_FLAG.name)) process.stderr.write('Warning: the snapshot is not encrypted\n')
     if (flags.isGiven('data-dir')) return leave(flags, args)
     const [path] = args
     if (path === undefined || args.length !== 1) {
@@ -59,7 +66,8 @@ export const save: Subcommand = {
 }
 
 const leave = async (flags: FlagValues, args: readonly string[]): Promise<void> => {
-  if (args.length > 0) throw new CommandFailed('snapshot save --data-dir takes no file name', Exit.badArguments)
+  if (args.length > 0)
+    throw new CommandFailed('snapshot save --data-dir takes no file name, except with --salvage', Exit.badArguments)
   const memberDir = `${flags.text('data-dir')}/member`
   const walDir = flags.text('wal-dir') || `${memberDir}/wal`
   const parts = { fs: nodeFileSystem(), clock: systemClock, freeBytes: (path: string) => nodeFolders.freeBytes(path) }

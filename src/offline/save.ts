@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto'
 import { dirname } from 'node:path'
 import { equalBytes, writeBatched } from '../base/index.js'
-import type { FileSystem } from '../env/index.js'
+import type { DatabaseFile, FileSystem } from '../env/index.js'
 import { WrongChecksum } from './snapshot-status.js'
 
 const HASH_BYTES = 32
@@ -20,6 +20,15 @@ export interface SavedFile {
   readonly sizeBytes: number
   /** Storage version of the server; empty before 3.6. */
   readonly version: string
+}
+
+/** Yields a file that is made here as a server would send it. */
+export async function* partsOfFile({ sizeBytes, chunks }: DatabaseFile): AsyncGenerator<SnapshotPart, void, undefined> {
+  let remainingBytes = sizeBytes
+  for await (const blob of chunks()) {
+    remainingBytes = Math.max(0, remainingBytes - blob.length)
+    yield { blob, remainingBytes, version: '' }
+  }
 }
 
 /**

@@ -2,11 +2,13 @@
 export { BackendLocked, levelFolders, openLevelCopy } from './leveldb/index.js'
 export { type DiskStoreOptions, valueFilesMaxOf } from './values/disk-store.js'
 export { openDiskStore } from './values/open-store.js'
+export { type FoundRow, SalvagedStore } from './values/salvage-store.js'
 export { NO_VOLUME, type StoreSurvey, type StoreVolume, storeBytesOf, surveyStore } from './values/survey-store.js'
 
 // etcd's log and snapshot files.
 export { WalCorrupt, MalformedRecord } from './wal/errors.js'
 export { createWal, hasWal, openWal, readWal, type OpenedWal } from './wal/open.js'
+export { type SalvagedLog, salvageLog, visitEntries } from './wal/salvage.js'
 export { sealLog } from './wal/seal-log.js'
 export { type LogSurvey, surveyLog } from './wal/survey.js'
 export { SEGMENT_BYTES, type Wal, type WalOptions } from './wal/wal.js'

@@ -2,13 +2,12 @@
 
 import { createHash } from 'node:crypto'
 import { Archive, type ArchiveStore, archiveNameIn, findLostEnd, openMoment, SealedStore } from '../../backup/index.js'
-import { bumpedState, saveSnapshot } from '../../offline/index.js'
+import { bumpedState, partsOfFile, saveSnapshot } from '../../offline/index.js'
 import type { Archives } from '../../server/index.js'
 import { planSnapshotFile } from '../../storage/index.js'
 import { keysIn } from '../cli/encryption-keys.js'
 import { fileError } from '../cli/file-error.js'
 import { openArchive, withoutSlash } from './place.js'
-import { partsOf } from './restore.js'
 
 /** More revisions than clients can have seen after the archive's last one: the number in etcd's manual. */
 const BUMP = 1_000_000_000
@@ -47,7 +46,7 @@ export const newestStates: Archives = {
           logger.warn('later changes cannot be restored: their span has no full snapshot', { span: id })
         }
         const { buckets } = bumpedState(moment.state, BUMP)
-        await saveSnapshot(fs, path, partsOf(await planSnapshotFile(buckets)))
+        await saveSnapshot(fs, path, partsOfFile(await planSnapshotFile(buckets)))
         return moment.revision
       } finally {
         await moment.close()

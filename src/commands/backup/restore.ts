@@ -10,7 +10,7 @@ import {
   type Target,
 } from '../../backup/index.js'
 import { nodeFileSystem, openLogger, systemClock } from '../../host/index.js'
-import { bumpedState, restoreState, type SnapshotPart, saveSnapshot, type StoredState } from '../../offline/index.js'
+import { bumpedState, partsOfFile, restoreState, saveSnapshot, type StoredState } from '../../offline/index.js'
 import { planSnapshotFile } from '../../storage/index.js'
 import type { Flag, FlagValues } from '../cli/flags.js'
 import { fileError, isDirectory } from '../cli/file-error.js'
@@ -84,7 +84,7 @@ const restoreMoment = async (
   let moment: OpenMoment | undefined
   const open = async (): Promise<StoredState> => {
     moment = await openMoment({ archive, target, span, bumpRevision, onDamage })
-    const isEnd = target.kind !== 'revision' && moment.revision === (await archive.endOf(moment.span)).revision
+    const isEnd = target.kind !== 'revision' && moment.revision === (await archive.reachOf(moment.span)).revision
     const lostEnd = isEnd ? await findLostEnd(archive) : undefined
     if (lostEnd !== undefined) logger.warn('the end of the archive is corrupt', { error: lostEnd })
     return bumpedState(moment.state, moment.state.bumpRevision)
@@ -92,7 +92,7 @@ const restoreMoment = async (
   try {
     if (member === undefined) {
       const file = await planSnapshotFile((await open()).buckets)
-      await saveSnapshot(fs, output, partsOf(file), show)
+      await saveSnapshot(fs, output, partsOfFile(file), show)
     } else {
       const onProgress = (_step: string, share: number): void => show(share)
       await restoreState({ fs, clock: systemClock, logger, ...member, bumpRevision: 0, onProgress }, open)
@@ -116,17 +116,6 @@ const checkOutput = async (path: string): Promise<undefined> => {
     throw new CommandFailed(`--output: ${path} is a directory; name a file in it`, Exit.badArguments)
   }
   if (!(await isDirectory(folder))) throw new CommandFailed(`--output: no directory ${folder}`, Exit.badArguments)
-}
-
-export async function* partsOf({
-  sizeBytes,
-  chunks,
-}: Awaited<ReturnType<typeof planSnapshotFile>>): AsyncGenerator<SnapshotPart, void, undefined> {
-  let remainingBytes = sizeBytes
-  for await (const blob of chunks()) {
-    remainingBytes = Math.max(0, remainingBytes - blob.length)
-    yield { blob, remainingBytes, version: '' }
-  }
 }
 
 const targetOf = (flags: FlagValues): Target => {

@@ -1,0 +1,255 @@
+// Reads what is left of a store, plain or encrypted, for a salvage. Changes no file. Holds one value file in memory at a time.
+
+import { EMPTY_BYTES, copyBytes } from '../../base/index.js'
+import { type Backend, type FileHandle, KeyRefused, StoreDamaged, sealerFor } from '../../env/index.js'
+import { SEALED_STORE_KEY } from '../encrypted-directory.js'
+import { BackendNotOpened, openLevelCopy } from '../leveldb/index.js'
+import type { DiskStoreOptions } from './disk-store.js'
+import {
+  type Extent,
+  type Row,
+  bufferOf,
+  decodeFileRow,
+  putRecord,
+  readRecord,
+  recordBytesOf,
+  seedOf,
+} from './file-format.js'
+import { formatOf, readFormat1 } from './format-1.js'
+import { type Piece, piecesOf } from './salvage-file.js'
+import { SealedRows, sealedOutlineOf } from './sealed-rows.js'
+import { PIECE_BYTES, fileNumberOf } from './value-file.js'
+import { FILE_ROWS, VERSION_KEY } from './value-log.js'
+
+/** Unit in which a disk fails to read. */
+const BLOCK_BYTES = 4096
+
+/** A row of the bucket `key`, or the news that some are lost. `where` names the file and the offset. */
+export type FoundRow =
+  | {
+      readonly kind: 'intact'
+      readonly key: Uint8Array
+      /** Borrowed until the next row. */
+      readonly value: Uint8Array
+      /** Reads the value again, until the store is closed. @throws StoreDamaged */
+      readonly read: () => Uint8Array
+      /** True if the row may have been deleted or replaced. Comes only with `unknown` rows, or without the catalogue. */
+      readonly isDoubtful: boolean
+    }
+  | {
+      readonly kind: 'corrupt'
+      readonly where: string
+      readonly key: Uint8Array
+      readonly outline: Uint8Array
+      /** The corrupt value, borrowed until the next row, and a test by the record's checksum. Undefined if encrypted or missing. */
+      readonly remains: { readonly value: Uint8Array; readonly isOriginal: (value: Uint8Array) => boolean } | undefined
+    }
+  | { readonly kind: 'unknown'; readonly where: string }
+
+interface FileRow {
+  readonly number: number
+  readonly extent: Extent | undefined
+  readonly dead: readonly number[]
+}
+
+export type SalvageOptions = Pick<DiskStoreOptions, 'fs' | 'clock' | 'outlineOf'>
+
+export class SalvagedStore {
+  /** All buckets but `key`, or the reason why they cannot be read. */
+  readonly others: Backend | Error
+  readonly #folder: string
+  readonly #options: SalvageOptions
+  readonly #catalogue: Backend | undefined
+  readonly #isFormat1: boolean
+  readonly #isSealed: boolean
+  readonly #handles: FileHandle[] = []
+
+  private constructor(folder: string, options: SalvageOptions, catalogue: Backend | Error, isFormat1: boolean) {
+    this.#folder = folder
+    this.#options = options
+    this.#catalogue = catalogue instanceof Error ? undefined : catalogue
+    this.#isFormat1 = isFormat1
+    this.#isSealed =
+      catalogue instanceof Error
+        ? options.fs.sealer !== undefined
+        : catalogue.get('meta', SEALED_STORE_KEY) !== undefined
+    this.others = catalogue instanceof Error || !this.#isSealed ? catalogue : this.#unsealed(catalogue)
+  }
+
+  /** @throws KeyRefused, and Error for the format of a later release */
+  static async open(folder: string, options: SalvageOptions): Promise<SalvagedStore> {
+    let catalogue: Backend
+    try {
+      catalogue = await openLevelCopy(folder)
+    } catch (error) {
+      const isCorrupt =
+        error instanceof StoreDamaged || (error instanceof BackendNotOpened && /corrupt/i.test(error.message))
+      if (!isCorrupt && (error as NodeJS.ErrnoException).code !== 'EIO') throw error
+      return new SalvagedStore(folder, options, error as Error, false)
+    }
+    try {
+      const { version } = await formatOf(catalogue, folder)
+      if (version === 1) return new SalvagedStore(folder, options, await readFormat1(catalogue), true)
+      const hasValues = (await options.fs.list(folder)).some((name) => name.endsWith('.val'))
+      if (!hasValues || catalogue.get('key', VERSION_KEY) !== undefined)
+        return new SalvagedStore(folder, options, catalogue, false)
+    } catch (error) {
+      await catalogue.close()
+      throw error
+    }
+    await catalogue.close()
+    return new SalvagedStore(folder, options, new StoreDamaged(folder, 'LevelDB has lost all its rows'), false)
+  }
+
+  /** Yields the live rows of the bucket `key`, in the order in which they were written. @throws KeyRefused */
+  async *rows(): AsyncGenerator<FoundRow> {
+    if (this.#isFormat1) return yield* rowsOfFormat1(this.#catalogue!)
+    for (const file of await this.#files()) yield* this.#rowsOf(file)
+  }
+
+  async close(): Promise<void> {
+    for (const handle of this.#handles.splice(0)) await handle.close()
+    await this.#catalogue?.close()
+  }
+
+  async #files(): Promise<FileRow[]> {
+    const files: FileRow[] = []
+    if (this.#catalogue === undefined) {
+      for (const name of await this.#options.fs.list(this.#folder)) {
+        const number = fileNumberOf(name)
+        if (number !== undefined && name.endsWith('.val')) files.push({ number, extent: undefined, dead: [] })
+      }
+      return files
+    }
+    for await (const slice of this.#catalogue.scan('key', FILE_ROWS, VERSION_KEY)) {
+      for (const { key, value } of slice)
+        files.push({ number: bufferOf(key).readUIntBE(1, 6), ...decodeFileRow(value) })
+    }
+    return files
+  }
+
+  async *#rowsOf({ number, extent, dead }: FileRow): AsyncGenerator<FoundRow> {
+    const stem = `${this.#folder}/${String(number).padStart(8, '0')}`
+    const [file, indexFile] = [await this.#openFile(`${stem}.val`), await this.#openFile(`${stem}.idx`)]
+    if (file !== undefined) this.#handles.push(file)
+    const index = await readAll(indexFile, extent?.indexBytes).finally(() => indexFile?.close())
+    const values = await readAll(file, extent?.valueBytes)
+    const isDead = (record: number): boolean => ((dead[record >> 3] ?? 0) & (1 << (record & 7))) !== 0
+    const areDead = ([lo, hi]: readonly [number, number]): boolean =>
+      Array.from({ length: hi - lo }, (_, i) => lo + i).every(isDead)
+    const outlineOf = this.#isSealed ? sealedOutlineOf : this.#options.outlineOf
+    for (const piece of piecesOf({ number, values, index, extent }, outlineOf)) {
+      const { start, end, records } = piece
+      if (records !== undefined && areDead(records)) continue
+      const where = file === undefined ? `${stem}.val: missing` : `${stem}.val: ${end - start} bytes at offset ${start}`
+      const seed = seedOf(number, start)
+      const isDoubtful = records === undefined || extent === undefined
+      const row = readRecord(values, start, end, seed)
+      const value = row && this.#valueOf(row, isDoubtful)
+      if (row !== undefined && value !== undefined) {
+        const read = this.#reader(file!, stem, number, start, end)
+        yield { kind: 'intact', key: copyBytes(row.key), value, read, isDoubtful }
+      } else yield await this.#corrupt(piece, where, file && values.subarray(start, end), seed)
+    }
+  }
+
+  /** A method of its own, so that the result does not keep the file's bytes in memory. */
+  #reader(file: FileHandle, stem: string, number: number, start: number, end: number): () => Uint8Array {
+    return () => {
+      const bytes = Buffer.allocUnsafe(end - start)
+      const row = readRecord(bytes.subarray(0, file.readNow(bytes, start)), 0, bytes.length, seedOf(number, start))
+      const value = row && this.#valueOf(row, false)
+      if (value === undefined) throw new StoreDamaged(`${stem}.val`, `the record at offset ${start} has just changed`)
+      return value
+    }
+  }
+
+  async #corrupt({ entry }: Piece, where: string, record: Buffer | undefined, seed: number): Promise<FoundRow> {
+    const outline = entry && (await this.#outlineOf(entry))
+    if (entry === undefined || outline === undefined) return { kind: 'unknown', where }
+    const key = copyBytes(entry.key)
+    if (record === undefined || this.#isSealed) return { kind: 'corrupt', where, key, outline, remains: undefined }
+    const value = record.subarray(recordBytesOf({ key, value: EMPTY_BYTES }))
+    return {
+      kind: 'corrupt',
+      where,
+      key,
+      outline,
+      remains: { value, isOriginal: testOf(key, record.readUInt32BE(), seed) },
+    }
+  }
+
+  /** Returns undefined for a row that fails authentication. The key of a dead row may have been dropped. */
+  #valueOf({ key, value }: Row, mayBeDead: boolean): Uint8Array | undefined {
+    if (!this.#isSealed) return value
+    try {
+      return this.#unsealed({ get: () => value }).get('key', key)
+    } catch (error) {
+      if (error instanceof StoreDamaged || (mayBeDead && error instanceof KeyRefused)) return undefined
+      throw error
+    }
+  }
+
+  async #outlineOf({ value }: Row): Promise<Uint8Array | undefined> {
+    if (!this.#isSealed) return copyBytes(value)
+    async function* outlines(): AsyncGenerator<Uint8Array[]> {
+      yield [value]
+    }
+    try {
+      for await (const [outline] of this.#unsealed({ outlines }).outlines()) return outline
+    } catch (error) {
+      if (!(error instanceof StoreDamaged)) throw error
+    }
+    return undefined
+  }
+
+  /** `source` needs only the methods that are called. Scans need no key for the names. */
+  #unsealed(source: Partial<Backend>): SealedRows {
+    const [folder, { fs, clock, outlineOf }] = [this.#folder, this.#options]
+    const sealer = sealerFor(folder, fs.sealer)
+    return new SealedRows(source as Backend, { folder, sealer, namesKey: EMPTY_BYTES, clock, outlineOf })
+  }
+
+  #openFile(path: string): Promise<FileHandle | undefined> {
+    return this.#options.fs.open(path, 'read').catch((error: NodeJS.ErrnoException) => {
+      if (error.code === 'ENOENT' || error.code === 'EIO') return undefined
+      throw error
+    })
+  }
+}
+
+const testOf =
+  (key: Uint8Array, checksum: number, seed: number) =>
+  (value: Uint8Array): boolean => {
+    const record = Buffer.allocUnsafe(recordBytesOf({ key, value }))
+    putRecord(record, 0, { key, value }, seed)
+    return record.readUInt32BE() === checksum
+  }
+
+async function* rowsOfFormat1(store: Backend): AsyncGenerator<FoundRow> {
+  const reader = (key: Uint8Array) => (): Uint8Array => store.get('key', key)!
+  for await (const slice of store.scan('key', EMPTY_BYTES, FILE_ROWS)) {
+    for (const { key: borrowed, value } of slice) {
+      const key = copyBytes(borrowed)
+      yield { kind: 'intact', key, value, read: reader(key), isDoubtful: false }
+    }
+  }
+}
+
+/** Returns `sizeBytes`, by default all of the file, with zeros for blocks that are unreadable or missing. */
+async function readAll(file: FileHandle | undefined, sizeBytes: number | undefined): Promise<Buffer> {
+  const bytes = Buffer.alloc(sizeBytes ?? (await file?.sizeBytes()) ?? 0)
+  const fill = async (start: number, end: number, stepBytes: number): Promise<void> => {
+    for (let at = start; at < end; at += stepBytes) {
+      const length = Math.min(stepBytes, end - at)
+      try {
+        bytes.set(await file!.read(at, length), at)
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code !== 'EIO') throw error
+        if (stepBytes > BLOCK_BYTES) await fill(at, at + length, BLOCK_BYTES)
+      }
+    }
+  }
+  if (file !== undefined) await fill(0, bytes.length, PIECE_BYTES)
+  return bytes
+}
