@@ -1,14 +1,22 @@
 // Archive as readers see it. Reads each log at most once, when it is first needed.
 
+import { KeyRefused } from '../env/index.js'
 import { type LogScan, type Mark, readMarks, scanLog } from './log-scan.js'
 import { type FullFile, type LogFile, type Span, spansOf } from './names.js'
 import { openAhead } from './open-ahead.js'
+import { isDamage, readRecords } from './records.js'
 import type { ArchiveSource } from './store.js'
 
 /** End of a span. */
 export interface SpanEnd {
   readonly revision: number
   readonly timeMs: number
+}
+
+/** End of a span, as far as the keys show it. */
+export interface SpanReach extends SpanEnd {
+  /** Set if a key for the newest logs is missing. The revision is then Infinity. */
+  readonly refusal?: KeyRefused
 }
 
 export class Archive {
@@ -24,6 +32,11 @@ export class Archive {
 
   static async open(store: ArchiveSource): Promise<Archive> {
     return new Archive(store, spansOf(await store.list()))
+  }
+
+  /** Returns the same files without the scans so far, which take memory. */
+  fresh(): Archive {
+    return new Archive(this.store, this.spans)
   }
 
   async scan(log: LogFile): Promise<LogScan> {
@@ -47,6 +60,24 @@ export class Archive {
       timeMs = Math.max(timeMs, lastMs)
     }
     return { revision, timeMs }
+  }
+
+  /** Like `endOf`, also without the keys: the times of records are not encrypted. */
+  async reachOf(span: Span): Promise<SpanReach> {
+    try {
+      return await this.endOf(span)
+    } catch (refusal) {
+      if (!(refusal instanceof KeyRefused)) throw refusal
+      let timeMs = span.fulls.at(-1)?.timeMs ?? 0
+      for await (const { reader } of openAhead(this.store, this.logsUntil(span, Infinity))) {
+        const { unseal: _, ...stored } = reader
+        let lastMs = 0
+        for await (const items of readRecords(stored))
+          for (const item of items) if (!isDamage(item)) lastMs = item.timeMs
+        timeMs = Math.max(timeMs, lastMs)
+      }
+      return { revision: Infinity, timeMs, refusal }
+    }
   }
 
   /** Newest revision that the log's archiver knew of at `timeMs`; undefined before its first mark. */

@@ -1,5 +1,6 @@
 // Lists and verifies the contents of an archive.
 
+import type { KeyRefused } from '../env/index.js'
 import type { Archive } from './archive.js'
 import { cover, NotInArchive } from './moment.js'
 import type { FullFile, LogFile, Span } from './names.js'
@@ -26,13 +27,20 @@ export interface ArchiveFinding {
   readonly problem: string | undefined
 }
 
-/** Oldest first. Reads only the newest logs. */
-export const listSpans = async (archive: Archive): Promise<SpanRange[]> => {
+/** Oldest first. Reads only the newest logs. Leaves out the spans for which it calls `onRefusal`. */
+export const listSpans = async (
+  archive: Archive,
+  onRefusal: (span: string, refusal: KeyRefused) => void = () => undefined,
+): Promise<SpanRange[]> => {
   const ranges: SpanRange[] = []
   for (const span of archive.spans) {
     const [first] = span.fulls
     if (first === undefined) continue
-    const { revision, timeMs } = await archive.endOf(span)
+    const { revision, timeMs, refusal } = await archive.reachOf(span)
+    if (refusal !== undefined) {
+      onRefusal(span.id, refusal)
+      continue
+    }
     ranges.push({
       span: span.id,
       firstRevision: first.revision,

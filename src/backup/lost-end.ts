@@ -17,7 +17,11 @@ const NAME_STEP_MS = 1000
  * is incomplete, as a killed archiver leaves it, is not corrupt.
  */
 export const findLostEnd = async (archive: Archive): Promise<string | undefined> => {
-  const logs = archive.spans.flatMap((span) => archive.logsUntil(span, Infinity))
+  const logs: LogFile[] = []
+  for (const span of archive.spans) {
+    // The restore is refused if a span whose key is missing is the newest.
+    if ((await archive.reachOf(span)).refusal === undefined) logs.push(...archive.logsUntil(span, Infinity))
+  }
   const newest = (await archive.scanAll(logs)).map((scan, i) => ({ log: logs[i]!, scan }))
   for (const one of newest) {
     // A run after the corruption tells which revisions are missing, and the restore looks for them in other logs.

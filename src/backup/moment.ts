@@ -125,7 +125,8 @@ const chooseSpan = async (archive: Archive, target: Target, spanId: string | und
     throw new NotInArchive(spanId === undefined ? `${place}: no full snapshot` : `${place}: no span ${spanId}`)
   }
   const all: { readonly span: Span; readonly revision: number; readonly timeMs: number }[] = []
-  for (const span of spans) all.push({ span, ...(await archive.endOf(span)) })
+  // A span whose key is missing takes part, so that it is refused rather than replaced by an older one.
+  for (const span of spans) all.push({ span, ...(await archive.reachOf(span)) })
   const fitting = all.filter(({ span, revision }) => {
     const [first] = span.fulls
     if (target.kind === 'revision') return first!.revision <= target.revision && target.revision <= revision
@@ -144,7 +145,8 @@ const chooseSpan = async (archive: Archive, target: Target, spanId: string | und
 
 const rangeOf = ({ span, revision, timeMs }: { span: Span; revision: number; timeMs: number }): string => {
   const [first] = span.fulls
-  return `revisions ${first!.revision} to ${revision}, ${isoTime(first!.timeMs)} to ${isoTime(timeMs)}`
+  const last = revision === Infinity ? 'one whose key is missing' : revision
+  return `revisions ${first!.revision} to ${last}, ${isoTime(first!.timeMs)} to ${isoTime(timeMs)}`
 }
 
 export const isoTime = (timeMs: number): string => new Date(timeMs).toISOString()

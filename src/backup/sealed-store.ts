@@ -5,7 +5,7 @@
 // the log's name and the record's time as context. They become the payload of a record of the kind `start`, which older
 // releases report as damage; a new kind they would skip in silence.
 
-import { concatBytes } from '../base/index.js'
+import { concatBytes, equalBytes } from '../base/index.js'
 import { Cipher, type SecretKey, isSealedFile, keyIdOf, openSealedFile, sealChunks } from '../encryption/index.js'
 import { isSealed } from '../env/index.js'
 import { BboltCorrupt, type ByteSource, memorySource } from '../storage/index.js'
@@ -22,6 +22,7 @@ export class SealedStore implements ArchiveStore {
   readonly keysMet = new Set<string | undefined>()
   readonly #store: ArchiveStore
   readonly #seals: boolean
+  #keys: readonly SecretKey[]
   #cipher: Cipher
 
   /** Without keys it writes plain files, and refuses encrypted ones with KeyRefused. */
@@ -33,20 +34,24 @@ export class SealedStore implements ArchiveStore {
     this.appendPauseMs = store.appendPauseMs
     this.#store = store
     this.#seals = keys.length > 0
+    this.#keys = keys
     this.#cipher = new Cipher(keys)
   }
 
-  /** Changes the keys for later records and snapshots. */
-  useKeys(keys: readonly SecretKey[]): void {
+  /** Changes the keys for later records and snapshots, and for reading. Returns true if an earlier key is gone. */
+  useKeys(keys: readonly SecretKey[]): boolean {
+    const isAnyGone = this.#keys.some((old) => !keys.some(({ secret }) => equalBytes(secret, old.secret)))
+    this.#keys = keys
     this.#cipher = new Cipher(keys)
+    return isAnyGone
   }
 
   list(): Promise<readonly ArchiveFile[]> {
     return this.#store.list()
   }
 
-  async open(name: string): Promise<ArchiveReader> {
-    const file = await this.#store.open(name)
+  async open(name: string, bytesMax?: number): Promise<ArchiveReader> {
+    const file = await this.#store.open(name, bytesMax)
     if (!name.endsWith('.db')) return { ...file, unseal: (item) => this.#unseal(name, item) }
     try {
       const content = (await isSealedFile(file)) ? await openSealedFile(file, this.#cipher) : undefined

@@ -12,8 +12,8 @@ export const stoppableSource = (source: ArchiveSource, signal: AbortSignal): Arc
     logAgeMaxMs: source.logAgeMaxMs,
     aheadBytesMax: source.aheadBytesMax,
     list: () => orStopped(source.list(), signal),
-    open: async (name) => {
-      const opening = source.open(name)
+    open: async (name, bytesMax) => {
+      const opening = source.open(name, bytesMax)
       try {
         return stoppableReader(await orStopped(opening, signal), signal)
       } catch (error) {

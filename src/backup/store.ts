@@ -33,8 +33,8 @@ export interface ArchiveSource {
   readonly aheadBytesMax: number
   /** Lists complete files, and logs with their current sizes. */
   list(): Promise<readonly ArchiveFile[]>
-  /** Opens a file; a log that still grows keeps the size that it has now. */
-  open(name: string): Promise<ArchiveReader>
+  /** Opens a file; a log that still grows keeps the size that it has now. It may seem to end after `bytesMax`. */
+  open(name: string, bytesMax?: number): Promise<ArchiveReader>
 }
 
 export interface ArchiveStore extends ArchiveSource {

@@ -3,6 +3,8 @@
 //   following   a watch through one member; when it ends, through the next one
 //   gap         the archive cannot be continued: a new span begins at the cluster's current revision, with a full snapshot
 //
+// A span whose newest state needs a key that the archiver no longer has counts as a gap.
+//
 // Full snapshots and the removal of old files run beside the watch and only need its position.
 
 import type { Client } from '../../client/index.js'
@@ -11,6 +13,7 @@ import type { ArchiveStore } from '../store.js'
 import { ClockJump } from './clock-jump.js'
 import { Endpoints, EndpointTurn } from './endpoints.js'
 import { takeFulls } from './fulls.js'
+import { KeyCheck } from './key-check.js'
 import { Lag } from './lag.js'
 import { LeasePoll } from './lease-poll.js'
 import { LogWriter } from './log-writer.js'
@@ -22,6 +25,8 @@ import { pause } from './wait.js'
 
 export interface ArchiverOptions {
   readonly store: ArchiveStore
+  /** True if the store encrypts what it writes. */
+  readonly encrypts: boolean
   readonly clock: Clock
   readonly logger: Logger
   readonly metrics: Metrics
@@ -53,6 +58,11 @@ export class Archiver {
   readonly #lag: Lag
   readonly #log: LogWriter
   readonly #clockJump: ClockJump
+  readonly #keyCheck: KeyCheck | undefined
+  /** Span that must not be continued, and the reason. */
+  #locked: { readonly span: string; readonly reason: string } | undefined
+  /** Ends the session, but not the archiver. */
+  #session = new AbortController()
   #position: Position | undefined
   /** Revision of the users and roles. */
   #accounts: number | undefined
@@ -81,6 +91,11 @@ export class Archiver {
       signal,
       onDurable,
     })
+    const onLocked = (span: string, reason: string): void => {
+      this.#locked = { span, reason }
+      if (this.#position?.span === span) this.#session.abort()
+    }
+    this.#keyCheck = options.encrypts ? new KeyCheck({ store, clock, logger, metrics, signal, onLocked }) : undefined
     metrics.gaugeFrom(
       'quorate_backup_lag_seconds',
       'Time of changes that are not in the archive yet.',
@@ -95,8 +110,14 @@ export class Archiver {
 
   /** Reads the end of the archive and continues from there. @throws when the archive cannot be read */
   async open(): Promise<void> {
-    const resumed = await resume(this.#options.store)
-    this.#running = Promise.all([this.#follow(resumed), this.#takeFulls(), this.#report()])
+    const resumed = await resume(this.#options.store, this.#options.encrypts)
+    const checks = this.#keyCheck?.run(() => (this.#position ?? resumed.position)?.span)
+    this.#running = Promise.all([this.#follow(resumed), this.#takeFulls(), this.#report(), checks])
+  }
+
+  /** Call it when the store has got other keys. */
+  noteKeys(isAnyGone: boolean): void {
+    this.#keyCheck?.noteKeys(isAnyGone)
   }
 
   /** Writes the received events, waiting a few seconds for the store at most. Idempotent. */
@@ -106,6 +127,7 @@ export class Archiver {
 
   async #close(): Promise<void> {
     this.#stopping.abort()
+    this.#session.abort()
     const ended = this.#end().then(() => true)
     const { clock, logger, store } = this.#options
     const late = new AbortController()
@@ -139,6 +161,7 @@ export class Archiver {
     let isSame = false
     let isFollowing = false
     let endpoint = ''
+    const isLocked = (): boolean => position !== undefined && position.span === this.#locked?.span
     if (position !== undefined) this.#lag.restart(position.revisions.complete)
     if (gap !== undefined) this.#tellGap(gap)
     while (!signal.aborted) {
@@ -148,6 +171,9 @@ export class Archiver {
       let client: Client | undefined
       try {
         client = await connect(endpoint)
+        if (signal.aborted) return
+        this.#session = new AbortController()
+        if (isLocked()) throw new Gap(this.#locked!.reason)
         await follow({
           client,
           clock,
@@ -160,19 +186,21 @@ export class Archiver {
           leaseIntervalMs,
           position,
           newSpan,
-          signal,
+          signal: this.#session.signal,
           onPosition: (reached) => {
             const { span, revisions } = reached
             logger.info('backup: following', { endpoint, span, revision: revisions.complete })
             position = this.#position = reached
             isFollowing = true
+            if (isLocked()) this.#session.abort()
           },
           onAccounts: (revision) => (this.#accounts = revision),
         })
+        if (isLocked()) throw new Gap(this.#locked!.reason)
       } catch (error) {
         if (signal.aborted) return
-        if (error instanceof Gap) {
-          this.#tellGap(error.message)
+        if (error instanceof Gap || isLocked()) {
+          this.#tellGap(error instanceof Gap ? error.message : this.#locked!.reason)
           position = this.#position = undefined
           isSame = true
           await pause(clock, RETRY_MIN_MS, signal)
@@ -210,6 +238,7 @@ export class Archiver {
       storedSpan: () => this.#log.storedSpan,
       accounts: () => this.#accounts,
       prune: () => this.#prune(),
+      onSaved: () => this.#keyCheck?.noteFull(),
       signal: this.#stopping.signal,
     })
   }

@@ -41,6 +41,7 @@ export interface FullsOptions {
   readonly accounts: () => number | undefined
   /** Frees space before each snapshot. */
   readonly prune: () => Promise<void>
+  readonly onSaved: () => void
   readonly signal: AbortSignal
 }
 
@@ -72,6 +73,7 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
       takenMs = clock.monotonicMs()
       metrics.fullTime.set(Math.floor(clock.wallMs() / 1000))
       logger.info('backup: saved a full snapshot', { file: `${store.place}/${name}` })
+      options.onSaved()
       retryMs = RETRY_MIN_MS
     } catch (error) {
       if (signal.aborted) return

@@ -1,6 +1,6 @@
 // Removes old files and keeps every moment within `keepMs` restorable.
 
-import type { Logger } from '../../env/index.js'
+import { KeyRefused, type Logger } from '../../env/index.js'
 import { Archive, logsByWriter } from '../archive.js'
 import type { Span } from '../names.js'
 import type { ArchiveStore } from '../store.js'
@@ -29,7 +29,7 @@ export const prune = async ({ store, logger, nowMs, keepMs, currentSpan }: Prune
 
 const outdated = async (archive: Archive, span: Span, oldestMs: number, isCurrent: boolean): Promise<string[]> => {
   // A finished span that ended before `oldestMs` is removed as a whole.
-  if (!isCurrent && newestNameMs(span) < oldestMs && (await archive.endOf(span)).timeMs < oldestMs) {
+  if (!isCurrent && newestNameMs(span) < oldestMs && (await archive.reachOf(span)).timeMs < oldestMs) {
     return [...span.fulls, ...span.logs].map(({ name }) => name)
   }
   const first = span.fulls.findLast(({ timeMs }) => timeMs <= oldestMs)
@@ -61,6 +61,12 @@ const isBefore = async (
   revision: number,
   oldestMs: number,
 ): Promise<boolean> => {
-  const { runs, lastMs = 0 } = await archive.scan(log)
-  return lastMs < oldestMs && (runs.at(-1)?.to ?? 0) <= revision
+  try {
+    const { runs, lastMs = 0 } = await archive.scan(log)
+    return lastMs < oldestMs && (runs.at(-1)?.to ?? 0) <= revision
+  } catch (error) {
+    // The log stays until its span is removed.
+    if (error instanceof KeyRefused) return false
+    throw error
+  }
 }

@@ -72,13 +72,17 @@ export class S3Store implements ArchiveStore {
     return (await this.#bucket.listUploads()).map((name) => `${name} (unfinished upload)`)
   }
 
-  async open(name: string): Promise<ArchiveReader> {
+  async open(name: string, bytesMax = Infinity): Promise<ArchiveReader> {
     const path = `${this.place}/${name}`
     const blocks: Uint8Array[] = []
     let sizeBytes = 0
     let file: FileHandle | undefined
     try {
       for await (const block of this.#bucket.read(name)) {
+        if (file === undefined && sizeBytes + block.length >= bytesMax) {
+          blocks.push(block.subarray(0, bytesMax - sizeBytes))
+          break
+        }
         if (file === undefined && sizeBytes + block.length > this.#memoryBytesMax) {
           file = await this.#openTemporary()
           await this.#write(file, concatBytes(blocks.splice(0)), 0)

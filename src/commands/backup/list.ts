@@ -13,7 +13,9 @@ export const list: Subcommand = {
     const format = flags.text(FORMAT_FLAG.name)
     checkFormat(format)
     const store = await openSource(flags)
-    const ranges = await listSpans(await Archive.open(store))
+    const ranges = await listSpans(await Archive.open(store), (span, { message }) => {
+      process.stderr.write(`Warning: span ${span} is left out: ${message}\n`)
+    })
     if (ranges.length === 0) throw new CommandFailed(`${store.place}: nothing that can be restored`)
     process.stdout.write(formatRows(format, ranges.map(fieldsOf)))
   },

@@ -45,8 +45,10 @@ export const run: Subcommand = {
     // operators cannot act on.
     process.noDeprecation = true
     const logger = openLogger({ ...EARLY_LOGGING, stackTraces: false })
+    const keyFile = flags.text(KEYS_FLAG.name)
     const archiver = new Archiver({
       store,
+      encrypts: keyFile !== '',
       clock: systemClock,
       logger,
       metrics,
@@ -63,10 +65,11 @@ export const run: Subcommand = {
       page?.close()
       throw error
     })
-    const keyFile = flags.text(KEYS_FLAG.name)
     const parts = { fs: nodeFileSystem(), clock: systemClock, logger, metrics }
     const endKeys =
-      keyFile === '' ? undefined : await followKeyFile(keyFile, parts, async (keys) => store.useKeys(keys))
+      keyFile === ''
+        ? undefined
+        : await followKeyFile(keyFile, parts, async (keys) => archiver.noteKeys(store.useKeys(keys)))
     // The archiver's timers do not keep the process alive, and there may be no connection.
     const alive = setInterval(() => undefined, TIMER_MAX_MS)
     await new Promise<void>((resolve) => {
