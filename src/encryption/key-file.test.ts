@@ -32,6 +32,8 @@ t.test('refuses others with the cause', async (t) => {
     [`a: \u201c${SECRET}\u201d`, /line 1: quotes must be a pair of straight/],
     [`"a b": "${SECRET}"`, /line 1: expected "ID: KEY"/],
     [`a: "${SECRET.slice(4)}"`, /line 1: a key is 32 bytes/],
+    ['```yaml\n' + TEXT, /line 1: a code fence/],
+    [`a:\n  ${SECRET}`, /line 1: no key after the id/],
     [TEXT.slice(0, -5), /line 2: a key is 32 bytes/],
     [TEXT + keyFileText(testKey('a', 'other')), /line 3: .* same id/],
     [TEXT + keyFileText(testKey('c', 'a')), /line 3: .* same key/],

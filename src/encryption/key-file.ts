@@ -35,6 +35,8 @@ export function parseKeyFile(bytes: Uint8Array): readonly SecretKey[] {
     const line = text.split('#')[0]!.trim()
     if (line === '' || MARKER.test(line)) continue
     const refusal = (why: string): Error => new KeyRefused(`line ${i + 1}: ${why}`)
+    if (line.startsWith('```')) throw refusal('a code fence of Markdown; remove it')
+    if (/^[\w.-]{1,32}\s*:$/.test(line)) throw refusal('no key after the id; it must be on the same line')
     const [, , id, , encoded = ''] = LINE.exec(line) ?? []
     if (QUOTE.test(id === undefined ? line.replace(QUOTED_FIELD, '$1$3') : encoded)) throw refusal(QUOTES_RULE)
     if (id === undefined) throw refusal('expected "ID: KEY" with an id of 1 to 32 letters, digits, ".", "_" or "-"')
