@@ -65,3 +65,12 @@ export class FileLocked extends Error {
     super(`${path}: file already locked${byWhom}`)
   }
 }
+
+/** Name of the reserve in `member/`, a file without data that holds disk space. */
+export const RESERVE_FILE = 'reserve'
+/** Name of the reserve beside a log on its own disk. etcd warns of names with other endings there. */
+export const LOG_RESERVE_FILE = 'reserve.tmp'
+
+/** Reports whether an error or its cause is a lack of disk space. LevelDB gives no code, only the system's words. */
+export const isDiskFull = (error: unknown): boolean =>
+  error instanceof Error && (/ENOSPC|EDQUOT|no space left on device/i.test(error.message) || isDiskFull(error.cause))

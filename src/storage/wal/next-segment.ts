@@ -30,6 +30,7 @@ export class NextSegment {
   /** The work in progress; never rejects. */
   #work: Promise<void>
   #filling = false
+  #isDropping = false
   #taken = false
   #filled = 0
   #hasFailed = false
@@ -51,6 +52,19 @@ export class NextSegment {
     this.#work = this.#guard(before.then(() => this.#fill(target))).then(() => {
       this.#filling = false
     })
+  }
+
+  /** Frees the space of the zeros written so far. */
+  dropZeros(): void {
+    if ((this.#filled === 0 && !this.#filling) || this.#isDropping || this.#taken) return
+    this.#isDropping = true
+    const drop = async (): Promise<void> => {
+      this.#filled = 0
+      await this.#file?.truncate(0)
+      await this.#file?.preallocate(this.#segmentBytes)
+      this.#isDropping = false
+    }
+    this.#work = this.#guard(this.#work.then(drop))
   }
 
   /** Returns the file, which the caller closes. @throws the error of creating it. */
@@ -88,7 +102,7 @@ export class NextSegment {
   }
 
   async #fill(target: number): Promise<void> {
-    while (this.#filled < target && !this.#taken && this.#file !== undefined) {
+    while (this.#filled < target && !this.#taken && !this.#isDropping && this.#file !== undefined) {
       const wanted = Math.min(Math.max(target - this.#filled, PIECE_BYTES_MIN), PIECE_BYTES_MAX)
       const length = Math.min(wanted, this.#segmentBytes - this.#filled)
       this.#filled += length

@@ -2,7 +2,7 @@
 
 import { dirname } from 'node:path'
 import { type Index, index, NO_INDEX, NO_TERM } from '../../base/index.js'
-import type { FileHandle, FileSystem, RecoveredLog } from '../../env/index.js'
+import { type FileHandle, type FileSystem, LOG_RESERVE_FILE, type RecoveredLog, isDiskFull } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'
 import { removeCheckpoints } from '../snap/snap-directory.js'
 import { WalCorrupt } from './errors.js'
@@ -55,7 +55,7 @@ export const createWal = async (
   const name = segmentName(0, 0)
   const path = `${directory}/${name}`
   const temporary = `${directory}/0.tmp`
-  await makeFirstSegment(fs, temporary, records, options.segmentBytes ?? SEGMENT_BYTES)
+  await makeFirstSegment(fs, temporary, records, options)
   await fs.rename(temporary, path)
   await fs.syncDirectory(directory)
   const lock = await fs.lock(path)
@@ -87,12 +87,12 @@ const makeFirstSegment = async (
   fs: FileSystem,
   path: string,
   records: RecordBuffer,
-  segmentBytes: number,
+  options: WalOptions,
 ): Promise<void> => {
   await fs.remove(path)
   const file = await fs.open(path, 'create')
   try {
-    await makeRoom(file, 0, segmentBytes)
+    await makeRoom(file, 0, options)
     await file.write(records.view(), 0)
     await file.syncData()
   } finally {
@@ -120,12 +120,13 @@ export const openWal = async (
   let file: FileHandle | undefined
   try {
     // Remove prepared segments that a crash left behind.
-    for (const name of names.filter((name) => name.endsWith('.tmp'))) await fs.remove(`${directory}/${name}`)
+    const left = names.filter((name) => name.endsWith('.tmp') && name !== LOG_RESERVE_FILE)
+    for (const name of left) await fs.remove(`${directory}/${name}`)
     const recovery = await recoverFromSnapshot(fs, directory, segments, snapDirectory, options.logger, startMax)
     const lastPath = `${directory}/${segments.at(-1)!.name}`
     if (recovery.torn !== undefined) await keepBroken(fs, lastPath, recovery, options)
     file = await fs.open(lastPath, 'edit')
-    await clearTail(file, recovery.endOffset, options.segmentBytes ?? SEGMENT_BYTES)
+    await clearTail(file, recovery.endOffset, options)
     const { log, metadata, lastIndex, crc, endOffset: offset } = recovery
     const { hardState } = log
     // etcd needs the segments before a checkpoint.
@@ -187,7 +188,14 @@ const lockAll = async (
 }
 
 const keepBroken = async (fs: FileSystem, path: string, recovery: Recovery, { logger }: WalOptions): Promise<void> => {
-  await fs.copy(path, `${path}.broken`)
+  try {
+    await fs.copy(path, `${path}.broken`)
+  } catch (error) {
+    if (!isDiskFull(error)) throw error
+    // A full disk tears writes itself, and the torn part was never acknowledged.
+    await fs.remove(`${path}.broken`)
+    logger.warn('no disk space for a copy of the torn WAL segment', { path, error })
+  }
   logger.info('repaired WAL', { path, offset: recovery.endOffset, error: recovery.torn })
 }
 
@@ -195,9 +203,9 @@ const keepBroken = async (fs: FileSystem, path: string, recovery: Recovery, { lo
  * Clears the space after the last record: remains of a torn write could look like records one day. Synced, so that they
  * cannot return.
  */
-const clearTail = async (file: FileHandle, offset: number, segmentBytes: number): Promise<void> => {
+const clearTail = async (file: FileHandle, offset: number, options: WalOptions): Promise<void> => {
   await file.truncate(offset)
-  await makeRoom(file, offset, segmentBytes)
+  await makeRoom(file, offset, options)
   await file.syncData()
 }
 
@@ -206,17 +214,16 @@ const clearTail = async (file: FileHandle, offset: number, segmentBytes: number)
  * need no journal commit (next-segment.ts). Zeros for the whole segment would make a start wait for 64 MB of disk
  * writes. On a nearly full disk the zeros are left out, so that the member starts and can be compacted.
  */
-const makeRoom = async (file: FileHandle, offset: number, segmentBytes: number): Promise<void> => {
+const makeRoom = async (file: FileHandle, offset: number, options: WalOptions): Promise<void> => {
+  const { segmentBytes = SEGMENT_BYTES, isTight } = options
   await file.preallocate(segmentBytes)
+  if (isTight?.() === true) return
   const end = Math.min(offset + FILLED_BYTES, segmentBytes)
   try {
     for (let at = offset; at < end; at += ZEROS.length) await file.write(ZEROS.subarray(0, end - at), at)
   } catch (error) {
-    if (!isFull(error)) throw error
+    if (!isDiskFull(error)) throw error
     await file.truncate(offset)
     await file.preallocate(segmentBytes)
   }
 }
-
-const isFull = (error: unknown): boolean =>
-  ['ENOSPC', 'EDQUOT'].includes(String((error as { readonly code?: unknown }).code))

@@ -38,14 +38,18 @@ const UNWRITTEN_BYTES_MAX = 64 * 1024
 const SLOW_SYNC_MS = 1000
 /** Number of steps in which an unneeded segment is removed. */
 const REMOVED_PIECES = 64
+/** Share of its size at which a segment ends on a tight disk: only whole segments can be removed. */
+const TIGHT_SHARE = 1 / 16
 
 export interface WalOptions {
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly logger: Logger
   /** Called after every durable write with its duration and the bytes written since the last call. */
   readonly onSync?: (durationMs: number, writtenBytes: number) => void
-  /** 64,000,000 unless a test needs rotations; a multiple of 8. */
+  /** Default: 64,000,000. A multiple of 8. */
   readonly segmentBytes?: number
+  /** Reports a lack of disk space. Segments are then short, and no zeros are written ahead. */
+  readonly isTight?: () => boolean
 }
 
 /** A segment locked by this process. */
@@ -122,6 +126,8 @@ export class Wal implements LogStorage {
   #next: NextSegment
   /** File offset of the first byte in `#records`. */
   #flushedTo: number
+  /** False for a segment that began on a tight disk. */
+  #mayHaveZeros: boolean
   #bytesSinceSync = 0
   #lastSyncBytes = 0
   /** The last hard state written, and the last one accepted for writing. */
@@ -159,6 +165,7 @@ export class Wal implements LogStorage {
     this.#segments = [...state.segments]
     this.#file = state.file
     this.#flushedTo = state.offset
+    this.#mayHaveZeros = options.isTight?.() !== true
     this.#hardState = this.#acceptedState = state.hardState
     this.#lastIndex = this.#acceptedIndex = state.lastIndex
     this.#snapshot = state.snapshot
@@ -324,11 +331,16 @@ export class Wal implements LogStorage {
     const batch = this.#batch
     this.#batch = []
     for (const job of batch) job.resolve()
-    if (this.#flushedTo + this.#records.length >= this.#segmentBytes) {
+    const isTight = this.#options.isTight?.() === true
+    if (isTight) this.#next.dropZeros()
+    // The rotation also cuts off the zeros of this segment.
+    const endBytes = !isTight ? this.#segmentBytes : this.#mayHaveZeros ? 0 : this.#segmentBytes * TIGHT_SHARE
+    if (this.#flushedTo + this.#records.length >= endBytes) {
+      this.#mayHaveZeros = !isTight
       this.#rotate().then(this.#drive, this.#onFailed)
       return false
     }
-    this.#next.follow(this.#flushedTo, this.#lastSyncBytes)
+    if (!isTight) this.#next.follow(this.#flushedTo, this.#lastSyncBytes)
     return true
   }
 
