@@ -297,3 +297,19 @@ t.test('a snapshot below the floor is replaced, and its transfer goes on', async
   t.equal((await prepare()).metadata?.index, 120)
   t.notOk(sent[0]!.signal.aborted)
 })
+
+t.test('a snapshot that keeps failing is replaced by a newer one', async (t) => {
+  const { clock, sent, state, sender, prepare, messageTo } = setup()
+  const old = await prepare()
+  const failAfter = async (ms: number): Promise<void> => {
+    sender.send(messageTo(2, old))
+    await clock.advance(ms)
+    sent.at(-1)!.end(false)
+    await clock.settle()
+  }
+  await failAfter(4000)
+  t.equal(sender.source(), old)
+  await failAfter(1000)
+  t.equal(state.openViews, 0)
+  t.equal(sender.source(), undefined)
+})

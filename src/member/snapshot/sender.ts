@@ -18,6 +18,12 @@ const TRANSFERS_MAX = 16
 /** Time for which an unused snapshot, and the log after it, is kept. */
 const UNUSED_MS = 30_000
 
+/**
+ * Age from which a snapshot is not offered again after a failure. A receiver without disk space refuses it for good, while
+ * a newer one may be smaller; and its view keeps the space of all that was deleted since.
+ */
+const REFUSED_MS = 5000
+
 export interface SenderOptions {
   readonly clock: Clock
   readonly logger: Logger
@@ -36,6 +42,7 @@ interface Prepared {
   readonly snapshot: raftpb.Snapshot
   readonly configuration: string
   readonly view: BackendView
+  readonly preparedMs: number
   users: number
   timer: Timer | undefined
   /** True once only running transfers use this snapshot. */
@@ -156,6 +163,7 @@ export class SnapshotSender {
       snapshot: snapshotMessage(captured),
       configuration: confStateJson(snapshot.confState),
       view,
+      preparedMs: this.#options.clock.monotonicMs(),
       users: 0,
       timer: undefined,
       retired: forgotten !== this.#forgotten,
@@ -183,6 +191,7 @@ export class SnapshotSender {
     ended.abort()
     this.#transfers.delete(transfer)
     prepared.users--
+    if (!ok && clock.monotonicMs() - prepared.preparedMs >= REFUSED_MS) prepared.retired = true
     if (prepared.users === 0) {
       if (prepared.retired) this.#drop(prepared)
       else this.#keep(prepared)
