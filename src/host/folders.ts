@@ -1,6 +1,6 @@
 // State of folders and free disk space, for the checks of a data directory.
 
-import { lchown, readdir, rm, stat, statfs, writeFile } from 'node:fs/promises'
+import { lchown, lstat, readdir, rm, stat, statfs, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 
 export type FolderState =
@@ -13,6 +13,16 @@ export type FolderState =
       readonly permission: string
     }
 
+export interface DiskState {
+  /** Equal for paths on one file system. */
+  readonly device: number
+  readonly totalBytes: number
+  /** As `df` shows it: without the blocks that only root may use. */
+  readonly freeBytes: number
+  /** Size of the file at the path; 0 if there is none. */
+  readonly fileBytes: number
+}
+
 export interface Folders {
   /** Rejects with the system's message when the path exists and cannot be listed, for example because it is a file. */
   inspect(path: string): Promise<FolderState>
@@ -20,9 +30,14 @@ export interface Folders {
   probe(path: string): Promise<void>
   /** Returns the free space on the disk where the path is, or would be created. */
   freeBytes(path: string): Promise<number>
+  /** Describes the disk where the path is, or would be created. */
+  disk(path: string): Promise<DiskState>
+  /** Yields each file below a directory with its relative path and allocated bytes. Skips what vanishes meanwhile. */
+  files(path: string): AsyncIterable<{ readonly path: string; readonly bytes: number }>
 }
 
 const PROBE_NAME = '.touch'
+const STAT_BLOCK_BYTES = 512
 
 export const nodeFolders: Folders = {
   inspect: async (path) => {
@@ -44,15 +59,33 @@ export const nodeFolders: Folders = {
       throw inWords(error, 'open', file)
     }
   },
-  freeBytes: async (path) => {
+  freeBytes: async (path) => (await nodeFolders.disk(path)).freeBytes,
+  disk: async (path) => {
     try {
-      const { bavail, bsize } = await statfs(path)
-      return bavail * bsize
+      const found = await stat(path)
+      const { bavail, blocks, bsize } = await statfs(path)
+      const fileBytes = found.isFile() ? found.size : 0
+      return { device: found.dev, totalBytes: blocks * bsize, freeBytes: bavail * bsize, fileBytes }
     } catch (error) {
       if (codeOf(error) !== 'ENOENT' || dirname(path) === path) throw error
-      return nodeFolders.freeBytes(dirname(path))
+      return nodeFolders.disk(dirname(path))
     }
   },
+  async *files(folder) {
+    for (const name of (await readdir(folder).catch(unlessGone)) ?? []) {
+      const found = await lstat(join(folder, name)).catch(unlessGone)
+      if (found?.isFile() === true) yield { path: name, bytes: found.blocks * STAT_BLOCK_BYTES }
+      if (found?.isDirectory() !== true) continue
+      for await (const { path, bytes } of nodeFolders.files(join(folder, name)))
+        yield { path: `${name}/${path}`, bytes }
+    }
+  },
+}
+
+/** A volume's `lost+found` is closed to all but root. */
+const unlessGone = (error: unknown): undefined => {
+  if (codeOf(error) !== 'ENOENT' && codeOf(error) !== 'EACCES') throw error
+  return undefined
 }
 
 /** Gives files that root has made in a folder of another user to that user, whose server could not read them. */

@@ -70,3 +70,5 @@ export {
   receivedPointOf,
 } from './snapshot/index.js'
 export type { ClusterFacts } from './cluster/cluster-facts.js'
+export type { DiskRoom, DiskShortage } from './space-guard.js'
+export { SnapshotSpace } from './snapshot/snapshot-space.js'

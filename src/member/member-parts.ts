@@ -27,6 +27,7 @@ import type { ClusterFacts } from './cluster/cluster-facts.js'
 import type { CorruptionOptions } from './cluster/corruption-checks.js'
 import type { VersionMark } from './cluster/held-version.js'
 import type { LongBarrier } from './inflight/read-barrier.js'
+import type { DiskRoom } from './space-guard.js'
 import type { SnapshotPolicy } from './state/log-snapshots.js'
 
 export interface MemberOptions {
@@ -119,6 +120,8 @@ export interface MemberParts {
   readonly aroundDefragment?: (run: () => Promise<void>) => Promise<void>
   /** Returns a check that may refuse a client's write for lack of memory; undefined admits it at once. */
   readonly admit?: ((request: etcdserverpb.InternalRaftRequest) => Steps<Status | undefined> | undefined) | undefined
+  /** Undefined for a member without a disk. */
+  readonly disk?: DiskRoom | undefined
   readonly applyObserver?: ApplyObserver
   /** Called after linearizable readers waited long. */
   readonly onLongBarrier?: ((barrier: LongBarrier) => void) | undefined

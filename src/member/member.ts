@@ -86,6 +86,7 @@ export class Member implements MemberApi {
     const replica = (this.#replica = new Replica(parts, options, {
       onInstalled: () => this.watches.restored(),
       onRemoved: () => this.#removed(),
+      shortenLog: () => this.#shortenLog(),
     }))
     const { machine, driver, leadership, proposer, barrier, cluster, ids, appliedWaits, committer, leaseClock } =
       replica
@@ -417,6 +418,7 @@ export class Member implements MemberApi {
       clock.every(PURGE_PERIOD_MS, () => this.#purge()),
     )
     if (this.#replica.lag !== undefined) this.#timers.push(clock.every(PROBE_MS, () => this.#probeLag()))
+    this.#replica.space?.open()
     this.#driver.pump()
     // A single voter can elect itself at once, without an election time-out.
     const members = membership.members()
@@ -487,6 +489,7 @@ export class Member implements MemberApi {
     for (const timer of this.#timers) timer.cancel()
     this.#compactor?.close()
     this.#autoDisarm?.close()
+    const spaceClosed = this.#replica.space?.close()
     this.cluster.close()
     this.#leaseKeeper.close()
     this.#barrier.close()
@@ -500,6 +503,7 @@ export class Member implements MemberApi {
     this.#proposer.failAll(errors.stopped)
     this.parts.lessor.demote()
     await this.#replica.logSnapshots.close()
+    await spaceClosed
     await this.#purging
     // A failed committer has reported its error, and nothing more can be saved.
     await this.commitBackend().catch(() => undefined)
@@ -553,8 +557,19 @@ export class Member implements MemberApi {
     else if (!this.#refuses && nowMs - this.#leaderlessSinceMs >= electionMs) this.#refuse()
   }
 
-  #purge(): void {
-    const { segmentsMax, snapshotsMax } = this.options
+  /** Keeps only the segments that a start needs, unless `--max-wals=0` asks for all. */
+  async #shortenLog(): Promise<void> {
+    const { log } = this.parts.started
+    await this.snapshotLog()
+    // Also while a snapshot is sent: the entries for its receiver are in memory.
+    await log.release(this.#replica.logSnapshots.lastIndex)
+    await this.#purging
+    this.#purge(Math.min(1, this.options.segmentsMax))
+    await this.#purging
+  }
+
+  #purge(segmentsMax = this.options.segmentsMax): void {
+    const { snapshotsMax } = this.options
     this.#purging ??= this.parts.started.log
       .purge(segmentsMax, snapshotsMax)
       .catch((error: unknown) => this.parts.logger.error('failed to purge files', { error }))

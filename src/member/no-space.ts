@@ -1,8 +1,8 @@
-// This member's NOSPACE alarm, raised through the log when its store exceeds its quota.
+// This member's NOSPACE alarm, raised through the log when its store exceeds its quota or its disk is low.
 
 import type { AlarmSet, ApplyOutcome } from '../apply/index.js'
 import type { MemberId } from '../base/index.js'
-import type { Logger } from '../env/index.js'
+import type { LogFields, Logger } from '../env/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import type { Proposer } from './inflight/proposer.js'
 import { noSpaceAlarmRequest } from './requests.js'
@@ -35,12 +35,16 @@ export class NoSpaceAlarm {
     return this.#alarms.has(NOSPACE) ? Promise.resolve() : this.raiseOwn()
   }
 
-  /** Resolves when this member's alarm is active or could not be raised. Sends one request at a time. */
-  raiseOwn(): Promise<unknown> {
+  /**
+   * Resolves when this member's alarm is active or could not be raised. Sends one request at a time. `disk` describes a
+   * low disk, if that is the cause.
+   */
+  raiseOwn(disk?: LogFields): Promise<unknown> {
     const { logger, proposer, quotaBytes, self } = this.#options
     if (this.#alarms.has(NOSPACE, self)) return Promise.resolve()
     if (this.#raising === undefined) {
-      logger.warn('database space exceeded; raising alarm', { 'quota-bytes': quotaBytes })
+      if (disk !== undefined) logger.warn('disk space is low; raising alarm', disk)
+      else logger.warn('database space exceeded; raising alarm', { 'quota-bytes': quotaBytes })
       this.#raising = proposer.submitAsync(noSpaceAlarmRequest(self)).finally(() => (this.#raising = undefined))
     }
     return this.#raising

@@ -50,6 +50,7 @@ import type { MemberOptions, MemberParts } from './member-parts.js'
 import { NoSpaceAlarm } from './no-space.js'
 import { DatabaseSnapshots } from './snapshot/database-snapshots.js'
 import { SnapshotTransfers } from './snapshot/transfers.js'
+import { SpaceGuard } from './space-guard.js'
 import { BackendCommitter } from './state/backend-committer.js'
 import { LogSnapshots } from './state/log-snapshots.js'
 
@@ -61,6 +62,8 @@ export interface ReplicaHost {
   onInstalled(): void
   /** This member was removed from the cluster for good. */
   onRemoved(): void
+  /** Takes a snapshot of the log, and removes the segments before it. */
+  shortenLog(): Promise<void>
 }
 
 /** Neither opens nor closes its parts: the member does, in its own order. */
@@ -78,6 +81,8 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
   readonly committer: BackendCommitter
   readonly proposer: Proposer
   readonly noSpace: NoSpaceAlarm
+  /** Undefined without a disk. */
+  readonly space: SpaceGuard | undefined
   readonly appliedWaits: AppliedWaits
   readonly logSnapshots: LogSnapshots
   readonly snapshots: SnapshotTransfers
@@ -153,6 +158,16 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
       onFatal,
     }))
     const causes = new TimeoutCauses({ ...options, self, leadership, membership, links: network })
+    this.space =
+      parts.disk &&
+      new SpaceGuard({
+        ...{ ...parts, disk: parts.disk, committer, barrier },
+        proposer: () => this.proposer,
+        noSpace: () => this.noSpace,
+        hasLeader: () => leadership.leader !== NO_MEMBER,
+        isReceiving: () => this.snapshots.isReceiving,
+        shortenLog: () => host.shortenLog(),
+      })
     const proposer = (this.proposer = new Proposer({
       ...{ clock, ids, driver, leadership, committer, causes },
       timeoutMs: options.requestTimeoutMs,
@@ -160,7 +175,7 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
       bytesMax: options.memory?.proposalBytes,
       durations: new RequestDurations(parts.metrics),
       accounts: parts.accounts,
-      throttle: new QuotaThrottle({ ...parts, quotaBytes: options.quotaBytes }),
+      throttles: [new QuotaThrottle({ ...parts, quotaBytes: options.quotaBytes }), ...(this.space ? [this.space] : [])],
       onProposed: parts.onProposed,
     }))
     this.noSpace = new NoSpaceAlarm({ ...parts, self, proposer, quotaBytes: options.quotaBytes })
@@ -313,6 +328,7 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
     this.#retention.note(entries)
     // Consensus ignores the report when it has accepted a snapshot meanwhile.
     if (node.applied === index) this.#dropEntries()
+    this.space?.tick()
     this.proposer.onApplied()
     this.driver.pump()
   }

@@ -1,6 +1,6 @@
 // Requests proposed by the member itself.
 
-import type { LeaseId, MemberId } from '../base/index.js'
+import { type LeaseId, type MemberId, NO_MEMBER } from '../base/index.js'
 import type { LeaseCheckpoint } from '../lease/index.js'
 import { etcdserverpb, membershippb } from '../proto/index.js'
 
@@ -42,6 +42,10 @@ export const noSpaceAlarmRequest = (id: MemberId): etcdserverpb.InternalRaftRequ
 
 export const endNoSpaceRequest = (id: MemberId): etcdserverpb.InternalRaftRequest =>
   alarmRequest(id, etcdserverpb.AlarmType.NOSPACE, etcdserverpb.AlarmAction.DEACTIVATE)
+
+/** Changes nothing, but goes through the log. */
+export const listAlarmsRequest = (): etcdserverpb.InternalRaftRequest =>
+  alarmRequest(NO_MEMBER, etcdserverpb.AlarmType.NONE, etcdserverpb.AlarmAction.GET)
 
 /** `NO_MEMBER`: a member is corrupt, but it is unknown which one. */
 export const corruptAlarmRequest = (id: MemberId): etcdserverpb.InternalRaftRequest =>

@@ -13,6 +13,7 @@ import {
   type QueryMethod,
   type Random,
   type Service,
+  type SnapshotReceipt,
   noMetrics,
 } from '../env/index.js'
 import type { UnaryCall } from '../env/index.js'
@@ -91,6 +92,9 @@ export class SimCluster {
   readonly nodes = new Map<MemberId, ClusterNode>()
   /** Returns the delay of a message. May also change the message. */
   delayMs: (message: raftpb.Message) => number = () => 0
+  /** Snapshots that their receivers have failed to save, and the last error. */
+  failedTransfers = 0
+  transferError: unknown
   /** Interrupted directions, as `from>to`. */
   readonly #cut = new Set<string>()
   readonly #world: SimWorld
@@ -324,18 +328,26 @@ export class ClusterNetwork implements PeerNetwork<raftpb.Message> {
     const target = this.#cluster.nodes.get(message.to)
     const isUp = (): boolean => !signal.aborted && this.#cluster.isConnected(this.#self, message.to)
     if (target === undefined || !isUp()) return false
-    const receipt = await target.member.beginSnapshot(message)
-    if (receipt === undefined) return false
-    for await (const chunk of chunks) {
-      await clock.yieldTurn()
-      if (!isUp()) {
-        await receipt.abort()
-        return false
+    let receipt: SnapshotReceipt | undefined
+    try {
+      receipt = await target.member.beginSnapshot(message)
+      if (receipt === undefined) return false
+      for await (const chunk of chunks) {
+        await clock.yieldTurn()
+        if (!isUp()) {
+          await receipt.abort()
+          return false
+        }
+        await receipt.write(chunk)
       }
-      await receipt.write(chunk)
+      await receipt.finish()
+      return true
+    } catch (error) {
+      await receipt?.abort()
+      this.#cluster.failedTransfers++
+      this.#cluster.transferError = error
+      throw error
     }
-    await receipt.finish()
-    return true
   }
 
   query<Req, Res>(to: MemberId, method: QueryMethod<Req, Res>, request: Req, timeoutMs: number): Promise<Res> {

@@ -12,7 +12,8 @@ const HELD_BYTES = 512 * 1024 * 1024
 /** Added by etcd to max-request-bytes for the gRPC receive limit and for splitting watch responses. */
 export const GRPC_OVERHEAD_BYTES = 512 * 1024
 
-export function memberOptions(config: ServerConfig, shares: Shares): MemberOptions {
+/** `fileBytes`: size of the store's files, which a batch should not exceed by much. */
+export function memberOptions(config: ServerConfig, shares: Shares, fileBytes = Infinity): MemberOptions {
   return {
     name: config.name,
     clientUrls: config.advertiseClientUrls.map((url) => url.text),
@@ -27,7 +28,7 @@ export function memberOptions(config: ServerConfig, shares: Shares): MemberOptio
     commit: {
       intervalMs: config.backendBatchIntervalMs,
       operationsMax: config.backendBatchLimit,
-      bytesMax: Math.min(BATCH_BYTES, shares.unflushed / 4),
+      bytesMax: Math.min(BATCH_BYTES, shares.unflushed / 4, fileBytes / 4),
       unflushedBytesMax: shares.unflushed,
     },
     snapshot: {

@@ -9,6 +9,7 @@ import {
   type LoginParts,
   type LongBarrier,
   Member,
+  SnapshotSpace,
   type VersionMark,
 } from '../member/index.js'
 import type { KeptDatabase } from '../migration/index.js'
@@ -20,6 +21,7 @@ import { ApplyWatch } from './apply-watch.js'
 import { snapshotLoader } from './bootstrap/open-data.js'
 import { findsCluster } from './bootstrap/plan.js'
 import type { Bootstrapped } from './bootstrap/wiring.js'
+import { gatherDiskMetrics } from './disk/disk-metrics.js'
 import { memberOptions } from './member-options.js'
 import { limitIndex, meterMember } from './memory-wiring.js'
 import { keepOwnAddress } from './own-address.js'
@@ -114,13 +116,14 @@ export class MemberWiring {
 
   /** Serves the other members and starts consensus. Resolves when the cluster knows the member, or when it closes. */
   async open(): Promise<void> {
-    const { config, env, ports, report, journal, resources } = this.#context
+    const { config, env, dataDir, ports, report, journal, resources } = this.#context
     const { member } = this
     const { started, known, pages, place, rebuild } = this.#data
     const { network, database } = this.#opened
     database?.start(member)
     report.bootstrapped(started, member)
     meterMember(env.memory, member, network)
+    if (dataDir.space !== undefined) resources.defer(gatherDiskMetrics(config, env, dataDir.space))
     // Consensus has its own list, and drops entries as they are applied. This one would keep them all.
     Object.assign(started.recovered, { entries: [] })
     const http = peerListener(network, createPeerHandler(peerPages(member, env.logger, pages)))
@@ -151,9 +154,10 @@ export class MemberWiring {
   #createMember(applyObserver: ApplyWatch): Member {
     const { config, env, dataDir, journal, indexes, tracing, audit, resources } = this.#context
     const { store, backend, state, started, known } = this.#data
-    const { stores: folders, receiveDatabase } = dataDir
+    const { stores: folders, receiveDatabase, space: disk } = dataDir
     const { login, network, versionMark, database } = this.#opened
     const load = snapshotLoader(config, env, indexes, () => this.member.noteRows())
+    const space = disk && new SnapshotSpace(env.clock, config.memberDir, disk.spareBytes)
     const parts = {
       ...env,
       ...state,
@@ -165,12 +169,14 @@ export class MemberWiring {
         indexes,
         load,
         receiveDatabase,
+        space,
         onReceived: database?.onReceived,
       },
       started: { ...started, log: database?.log ?? started.log },
       journal,
       applyObserver,
-      admit: limitIndex(env, indexes, state.store, resources),
+      disk,
+      admit: limitIndex(env, indexes, state.store, disk?.data, resources),
       onFatal: (error: Error) => this.#end(error),
       onRemoved: () => void this.#endAsRemoved(),
       onLongBarrier: (barrier: LongBarrier) => this.traces.writeBarrier(barrier),
@@ -189,7 +195,10 @@ export class MemberWiring {
       planDatabaseFile: planSnapshotFile,
     }
     const followed = tracing?.follow(parts, (request) => network.sendTraced(request)) ?? parts
-    return new Member(audit?.follow(followed) ?? followed, memberOptions(config, env.memory.shares))
+    return new Member(
+      audit?.follow(followed) ?? followed,
+      memberOptions(config, env.memory.shares, disk?.data.unitBytes),
+    )
   }
 
   /** Called when the other members report that the data of this member differs from theirs. */

@@ -1,8 +1,8 @@
 // The store on disk.
 export { BackendLocked, levelFolders, openLevelCopy } from './leveldb/index.js'
 export { type DiskStoreOptions, valueFilesMaxOf } from './values/disk-store.js'
-export { openDiskStore } from './values/open-store.js'
 export { type FoundRow, SalvagedStore } from './values/salvage-store.js'
+export { openCatalogue, openDiskStore } from './values/open-store.js'
 export { NO_VOLUME, type StoreSurvey, type StoreVolume, storeBytesOf, surveyStore } from './values/survey-store.js'
 
 // etcd's log and snapshot files.

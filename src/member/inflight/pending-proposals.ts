@@ -144,6 +144,14 @@ export class PendingProposals {
     }
   }
 
+  /** Fails the held proposals with ids below `endId`. */
+  failHeld(endId: bigint, status: Status): void {
+    for (let head = this.#held.peek(); head !== undefined && head.id < endId; head = this.#held.peek()) {
+      this.#held.shift()
+      if (head.isHeld) this.fail(head.id, status)
+    }
+  }
+
   #setHeld(pending: Pending, isHeld: boolean): void {
     pending.isHeld = isHeld
     this.#heldCount += isHeld ? 1 : -1

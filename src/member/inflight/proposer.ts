@@ -11,7 +11,6 @@ import type { Leadership } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
 import { PendingProposals } from './pending-proposals.js'
-import type { QuotaThrottle } from './quota-throttle.js'
 import type { RequestDurations } from './request-durations.js'
 import type { RequestIds } from './request-ids.js'
 import type { TimeoutCauses } from './timeout-cause.js'
@@ -19,6 +18,15 @@ import type { TimeoutCauses } from './timeout-cause.js'
 /** Maximum of pending proposals; beyond it callers get "too many requests". */
 const PROPOSALS_MAX = 100_000
 const PROPOSAL_BYTES_MAX = 256 * 1024 * 1024
+
+/** Holds back proposals that add data. */
+export interface Throttle {
+  /** False while no proposal has to wait. */
+  readonly isActive: boolean
+  /** Tells whether this member may have `bytes` of proposals on their way into the store. */
+  admits(bytes: number): boolean
+  tick(): void
+}
 
 export interface ProposerOptions {
   readonly clock: Clock
@@ -28,7 +36,7 @@ export interface ProposerOptions {
   readonly requestBytesMax: number
   /** Maximum size of all pending proposals. Default 256 MiB. */
   readonly bytesMax?: number | undefined
-  readonly throttle?: QuotaThrottle
+  readonly throttles?: readonly Throttle[]
   readonly driver: Pick<RaftDriver, 'isLeader' | 'propose'>
   readonly leadership: Pick<Leadership, 'leader'>
   readonly committer: Pick<BackendCommitter, 'overloaded'>
@@ -42,11 +50,13 @@ export interface ProposerOptions {
 export class Proposer {
   readonly #options: ProposerOptions
   readonly #pending: PendingProposals
+  readonly #throttles: readonly Throttle[]
   #flushScheduled = false
   #closed = false
 
   constructor(options: ProposerOptions) {
     this.#options = options
+    this.#throttles = options.throttles ?? []
     this.#pending = new PendingProposals({
       timeoutMs: options.timeoutMs,
       countMax: PROPOSALS_MAX,
@@ -63,6 +73,11 @@ export class Proposer {
   /** Encoded size of the proposals without a result. */
   get pendingBytes(): number {
     return this.#pending.bytes
+  }
+
+  /** True when all proposals without a result are held. */
+  get isIdle(): boolean {
+    return this.#pending.releasedBytes === 0
   }
 
   /**
@@ -107,14 +122,23 @@ export class Proposer {
     this.#scheduleFlush()
   }
 
-  /** Tells whether a request adds data and has to wait for a compaction, or behind others that do. */
+  /** Tells whether a request adds data and has to wait for a throttle, or behind others that do. */
   #mustHold(request: etcdserverpb.InternalRaftRequest, sizeBytes: number): boolean {
     const pending = this.#pending
-    if (!pending.hasHeld && this.#options.throttle?.isActive !== true) return false
+    if (!pending.hasHeld && !this.#throttles.some(isActive)) return false
     return costOf(request) > 0 && (pending.hasHeld || !this.#admits(pending.releasedBytes + sizeBytes))
   }
 
-  readonly #admits = (bytes: number): boolean => this.#options.throttle?.admits(bytes) ?? true
+  readonly #admits = (bytes: number): boolean => {
+    for (const throttle of this.#throttles) if (!throttle.admits(bytes)) return false
+    return true
+  }
+
+  /** Returns a function that fails the proposals which are held now, unless they were released since. */
+  markHeld(): (status: Status) => void {
+    const endId = this.#options.ids.next()
+    return (status) => this.#pending.failHeld(endId, status)
+  }
 
   /** Like `submit`, for requests of the member itself. Never rejects. */
   submitAsync(request: etcdserverpb.InternalRaftRequest): Promise<ApplyOutcome> {
@@ -126,7 +150,7 @@ export class Proposer {
 
   /**
    * Proposes the waiting requests. As in etcd they keep waiting without a leader, until there is one or they time out.
-   * They also wait while the backend is far behind, and those that add data while the throttle holds them.
+   * They also wait while the backend is far behind, and those that add data while a throttle holds them.
    */
   flush(): void {
     this.#pending.release(this.#admits)
@@ -169,8 +193,8 @@ export class Proposer {
 
   /** Fails requests that have timed out and proposes the waiting ones again. Returns the number of failed ones. */
   tick(nowMs: number): number {
-    const { causes, throttle } = this.#options
-    throttle?.tick()
+    const { causes } = this.#options
+    for (const throttle of this.#throttles) throttle.tick()
     const expired = this.#pending.expire(nowMs, (startedMs, taken) => causes.of(startedMs, taken))
     this.flush()
     return expired
@@ -201,3 +225,5 @@ export class Proposer {
     this.flush()
   }
 }
+
+const isActive = (throttle: Throttle): boolean => throttle.isActive

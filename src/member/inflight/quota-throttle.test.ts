@@ -44,7 +44,7 @@ const setup = () => {
     timeoutMs: 7000,
     requestBytesMax: 100_000,
     bytesMax: 200_000,
-    throttle: new QuotaThrottle({ store, alarms, membership: facts.members, quotaBytes: QUOTA_BYTES }),
+    throttles: [new QuotaThrottle({ store, alarms, membership: facts.members, quotaBytes: QUOTA_BYTES })],
     driver: { isLeader: true, propose },
     leadership: { leader: 1n as MemberId },
     committer: { overloaded: () => false },

@@ -6,6 +6,7 @@ import type { ClusterId } from '../../base/index.js'
 import type { BackendView } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'
 import { encodeRows, isRowStream } from './row-stream.js'
+import type { ClaimSpace } from './snapshot-space.js'
 import { type ReceivedStore, StoreBuild } from './store-build.js'
 
 /** A database file of etcd while it arrives. */
@@ -30,11 +31,13 @@ export class SnapshotUnusable extends Error {
 export class ArrivingRows {
   readonly #build: StoreBuild
   readonly #receiveDatabase: ReceiveDatabase | undefined
+  readonly #claim: ClaimSpace | undefined
   #database: DatabaseReceipt | undefined
   #hasBegun = false
   #isOver = false
 
-  constructor(build: StoreBuild, receiveDatabase: ReceiveDatabase | undefined) {
+  constructor(build: StoreBuild, receiveDatabase: ReceiveDatabase | undefined, claim?: ClaimSpace) {
+    this.#claim = claim
     this.#build = build
     this.#receiveDatabase = receiveDatabase
   }
@@ -47,6 +50,7 @@ export class ArrivingRows {
       this.#database = await this.#receiveDatabase()
     }
     this.#hasBegun = true
+    await this.#claim?.(chunk.length, this.#build.waitingBytes)
     await (this.#database ?? this.#build).add(chunk)
   }
 
@@ -59,6 +63,7 @@ export class ArrivingRows {
       const rows = await this.#database.rows(snapshot)
       for await (const chunk of encodeRows(rows, { clusterId, ...point })) {
         if (this.#isOver) throw new SnapshotUnusable('the member is closing')
+        await this.#claim?.(chunk.length, this.#build.waitingBytes)
         await this.#build.add(chunk)
       }
     }

@@ -50,11 +50,15 @@ export class SnapshotInstaller {
   readonly #abort = new AbortController()
   #store: OpenStore
   /** Removal of the store that the last installation replaced. Never rejects. */
-  #cleaning: Promise<void> = Promise.resolve()
+  #cleaning: Promise<void> | undefined
 
   constructor(options: InstallerOptions) {
     this.#options = options
     this.#store = options.store
+  }
+
+  get isCleaning(): boolean {
+    return this.#cleaning !== undefined
   }
 
   /** Returns the unused place, once the store that was there has no readers and is removed. */
@@ -110,10 +114,10 @@ export class SnapshotInstaller {
     committer.resume(loaded.applied)
     onInstalled(loaded.applied)
     logger.info('applied snapshot', { 'current-applied-index': at.index })
-    this.#cleaning = this.#clean(old, retired, drained).catch((error: unknown) =>
+    this.#cleaning = this.#clean(old, retired, drained)
       // The next start removes the remains.
-      logger.warn('failed to remove the replaced store', { error }),
-    )
+      .catch((error: unknown) => logger.warn('failed to remove the replaced store', { error }))
+      .finally(() => (this.#cleaning = undefined))
   }
 
   async #clean(old: OpenStore, retired: Retired, drained: Promise<void>): Promise<void> {

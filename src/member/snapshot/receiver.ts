@@ -8,6 +8,7 @@ import type { raftpb } from '../../proto/index.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import { ArrivingRows, type ReceiveDatabase } from './arriving-rows.js'
 import type { Installation } from './installation.js'
+import type { SnapshotSpace } from './snapshot-space.js'
 import { type IndexBuilder, type ReceivedStore, StoreBuild, unlimitedIndexes } from './store-build.js'
 import { SnapshotLost, completeStore, discard, isSamePoint } from './stores.js'
 
@@ -24,6 +25,7 @@ export interface ReceiverOptions {
   readonly receiveDatabase?: ReceiveDatabase | undefined
   /** Called with a complete store before consensus hears of its snapshot. Never rejects. */
   readonly onReceived?: ((backend: Backend, point: AppliedPoint) => Promise<void>) | undefined
+  readonly space?: SnapshotSpace | undefined
   /** `step` handles a message before it returns; a snapshot that consensus accepts is committed from then on. */
   readonly driver: Pick<RaftDriver, 'step'> & { readonly node: Pick<RaftDriver['node'], 'committed' | 'termAt'> }
   readonly machine: { readonly applied: AppliedPoint }
@@ -108,10 +110,12 @@ export class SnapshotReceiver {
   }
 
   async #begin(): Promise<ArrivingRows> {
-    const { folders, logger, place, receiveDatabase, indexes = unlimitedIndexes(logger) } = this.#options
+    const { folders, logger, place, receiveDatabase, space, indexes = unlimitedIndexes(logger) } = this.#options
     await this.#dropReceived()
-    const build = await StoreBuild.begin(folders, await place(), indexes)
-    this.#arriving = new ArrivingRows(build, receiveDatabase)
+    const folder = await place()
+    const claim = await space?.begin()
+    const build = await StoreBuild.begin(folders, folder, indexes)
+    this.#arriving = new ArrivingRows(build, receiveDatabase, claim)
     return this.#arriving
   }
 

@@ -64,6 +64,11 @@ export class StoreBuild {
     return new StoreBuild(folders, { folder, backend: await folders.open(folder) }, indexes)
   }
 
+  /** Bytes of the rows that are not written yet. */
+  get waitingBytes(): number {
+    return this.#arenaBytes
+  }
+
   /** Adds a chunk, borrowed until the promise settles. @throws MalformedRows, CorruptStore */
   async add(chunk: Uint8Array): Promise<void> {
     this.#reader.push(chunk)

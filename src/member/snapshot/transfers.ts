@@ -20,6 +20,7 @@ import type { BackendCommitter } from '../state/backend-committer.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { LoadedState } from '../state/load-state.js'
 import type { ReceiveDatabase } from './arriving-rows.js'
+import type { SnapshotSpace } from './snapshot-space.js'
 import type { IndexBuilder, ReceivedStore } from './store-build.js'
 import type { OpenStore } from './stores.js'
 import type { SwitchedBackend } from './switched-backend.js'
@@ -37,6 +38,8 @@ export interface SnapshotParts {
   /** Undefined refuses snapshots of members that run etcd. */
   readonly receiveDatabase?: ReceiveDatabase | undefined
   readonly onReceived?: ReceiverOptions['onReceived']
+  /** Default: a snapshot always fits. */
+  readonly space?: SnapshotSpace | undefined
 }
 
 export interface SnapshotTransfersOptions {
@@ -60,6 +63,7 @@ export interface SnapshotTransfersOptions {
 
 export class SnapshotTransfers {
   readonly #options: SnapshotTransfersOptions
+  readonly #installation = new Installation()
   readonly #sender: SnapshotSender | undefined
   readonly #receiver: SnapshotReceiver | undefined
   readonly #installer: SnapshotInstaller | undefined
@@ -70,7 +74,7 @@ export class SnapshotTransfers {
     if (snapshots === undefined) return
     const { membership } = state
     this.#sender = new SnapshotSender({ clock, logger, network, planFile, clusterId, committer, membership, driver })
-    const installation = new Installation()
+    const installation = this.#installation
     const installer: SnapshotInstaller = new SnapshotInstaller({
       folders: snapshots.folders,
       logger,
@@ -95,6 +99,7 @@ export class SnapshotTransfers {
       place: () => installer.place(),
       receiveDatabase: snapshots.receiveDatabase,
       onReceived: snapshots.onReceived,
+      space: snapshots.space,
       driver,
       machine,
     })
@@ -105,6 +110,11 @@ export class SnapshotTransfers {
   /** True while the log must be kept, because another member will need the entries after a snapshot. */
   get isInFlight(): boolean {
     return this.#sender?.isInFlight ?? false
+  }
+
+  /** True from the first chunk of a snapshot until the store that it replaces is removed. */
+  get isReceiving(): boolean {
+    return this.#installation.stage !== 'idle' || this.#installer?.isCleaning === true
   }
 
   source(floor: number): raftpb.Snapshot | undefined {

@@ -58,6 +58,11 @@ export class LogSnapshots {
     this.#onFatal = options.onFatal
   }
 
+  /** Index of the last snapshot that is durable. */
+  get lastIndex(): Index {
+    return this.#lastIndex
+  }
+
   /** Called after each applied batch with its last index and the payload bytes of its entries. */
   noteApplied(applied: Index, bytes: number): void {
     this.#bytesSinceLast += bytes

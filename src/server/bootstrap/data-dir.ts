@@ -3,6 +3,7 @@
 import { type Index, invariant } from '../../base/index.js'
 import type { BackendFolders, FileSystem, LogProvider } from '../../env/index.js'
 import type { DatabaseReceipt, VersionMark } from '../../member/index.js'
+import type { DiskSpace } from '../disk/disk-space.js'
 import type { StateStorage } from '../environment.js'
 import type { Resources } from '../resources.js'
 import type { Needs } from './disk-steps.js'
@@ -15,6 +16,8 @@ export interface DataDir {
   /** File system for the member's data. It seals the data of an encrypted member. */
   readonly fs: FileSystem
   readonly stores: BackendFolders
+  /** Undefined in memory. */
+  readonly space: DiskSpace | undefined
   /** Begins to receive a snapshot from a member of etcd. Undefined in memory, which has no such members beside it. */
   readonly receiveDatabase: (() => Promise<DatabaseReceipt>) | undefined
 
@@ -43,6 +46,7 @@ export const memoryDataDir = (fs: FileSystem, { stores, log }: StateStorage): Da
   isOnDisk: false,
   fs,
   stores,
+  space: undefined,
   receiveDatabase: undefined,
   prepare: nothing,
   hasLog: () => log.exists(),

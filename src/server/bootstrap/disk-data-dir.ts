@@ -17,18 +17,21 @@ import { outlineOf } from '../../mvcc/index.js'
 import {
   BackendLocked,
   type DiskStoreOptions,
+  SEGMENT_BYTES,
   type StoreSurvey,
   WalCorrupt,
   type WalOptions,
   createWal,
   hasWal,
   levelFolders,
+  openCatalogue,
   openDiskStore,
   openWal,
   readWal,
   surveyStore,
   writeWhole,
 } from '../../storage/index.js'
+import { DiskSpace } from '../disk/disk-space.js'
 import type { ServerEnvironment } from '../environment.js'
 import type { Resources } from '../resources.js'
 import type { DataDir } from './data-dir.js'
@@ -53,7 +56,7 @@ export interface DiskOptions {
   /** Default: no memory limit. */
   readonly indexes?: IndexBuilder
   readonly openCatalogue?: DiskStoreOptions['openCatalogue']
-  /** Size of a log segment. Default: etcd's. */
+  /** Size of a log segment. Default: etcd's, or less on a small disk. */
   readonly segmentBytes?: number
 }
 
@@ -61,6 +64,7 @@ export class DiskDataDir implements DataDir {
   readonly isOnDisk = true
   readonly fs: FileSystem
   readonly stores: BackendFolders
+  readonly space: DiskSpace
   readonly #config: ServerConfig
   readonly #env: DiskEnvironment
   readonly #options: DiskOptions
@@ -70,30 +74,35 @@ export class DiskDataDir implements DataDir {
     config: ServerConfig,
     env: DiskEnvironment,
     options: DiskOptions,
+    space: DiskSpace,
     encryption: MemberEncryption | undefined,
   ) {
     this.#config = config
     this.#env = env
     this.#options = options
     this.#encryption = encryption
-    this.fs = encryption?.fs ?? env.fs
+    this.space = space
+    this.fs = encryption?.fs ?? space.fs
     this.stores = levelFolders(this.fs, config.memberDir, (path) => this.#openStore(path))
   }
 
   /** Reads the keys, if there are any. Writes nothing. @throws KeyRefused */
   static async open(config: ServerConfig, env: DiskEnvironment, options: DiskOptions): Promise<DiskDataDir> {
-    if (config.encryptionKeys === '') return new DiskDataDir(config, env, options, undefined)
+    const space = new DiskSpace(config, env)
+    if (config.encryptionKeys === '') return new DiskDataDir(config, env, options, space, undefined)
     const { MemberEncryption } = await import('../../encryption/index.js')
-    const { clock, fs, logger, metrics } = env
-    const parts = { clock, fs, logger, metrics, onProgress: options.onProgress }
-    return new DiskDataDir(config, env, options, await MemberEncryption.open(config.encryptionKeys, config, parts))
+    const { clock, logger, metrics } = env
+    const parts = { clock, fs: space.fs, logger, metrics, onProgress: options.onProgress }
+    const encryption = await MemberEncryption.open(config.encryptionKeys, config, parts)
+    return new DiskDataDir(config, env, options, space, encryption)
   }
 
   readonly receiveDatabase = (): Promise<DatabaseReceipt> =>
     ReceivedDatabase.begin(this.fs, this.#config.snapDir, this.#config.maxLearners)
 
-  prepare(): Promise<void> {
-    return prepareDataDir(this.#config, this.#env)
+  async prepare(): Promise<void> {
+    await this.space.open()
+    await prepareDataDir(this.#config, this.#env)
   }
 
   hasLog(): Promise<boolean> {
@@ -182,12 +191,11 @@ export class DiskDataDir implements DataDir {
   async #openStore(path: string): Promise<Backend> {
     const { clock, logger, memory, onFatal } = this.#env
     const startedMs = clock.monotonicMs()
-    const options: DiskStoreOptions = {
-      ...this.#storeOptions(),
+    const options = this.#storeOptions({
       onDamage: onFatal,
-      freeBytes: () => this.#env.folders.freeBytes(path),
+      freeBytes: this.space.spareBytes,
       meter: (heldBytes) => memory.meter('leveldb', heldBytes),
-    }
+    })
     const backend = await this.#whenFree(path, () => openDiskStore(path, options))
     logger.info('opened backend db', { path, took: formatMs(clock.monotonicMs() - startedMs) })
     return backend
@@ -203,9 +211,12 @@ export class DiskDataDir implements DataDir {
     return this.#whenFree(path, () => surveyStore(path, this.#storeOptions()))
   }
 
-  #storeOptions(): DiskStoreOptions {
+  #storeOptions(more?: Partial<DiskStoreOptions>): DiskStoreOptions {
     const { clock, logger, memory } = this.#env
-    return {
+    const { space } = this
+    const options: DiskStoreOptions = {
+      ...more,
+      fileBytes: space.data.unitBytes,
       fs: this.fs,
       clock,
       logger,
@@ -216,6 +227,7 @@ export class DiskDataDir implements DataDir {
       syncWrites: !this.#config.unsafeNoFsync,
       onRepair: ({ path, reason }) => logger.warn('repaired backend db', { path, reason }),
     }
+    return { ...options, openCatalogue: (folder) => space.openCatalogue(() => openCatalogue(folder, options)) }
   }
 
   /** Repeats `open` while another process has the store open, as etcd waits for its database file. */
@@ -240,7 +252,8 @@ export class DiskDataDir implements DataDir {
 
   #walOptions(): WalOptions {
     const { clock, logger, metrics } = this.#env
-    const { segmentBytes } = this.#options
+    const { space } = this
+    const { segmentBytes = Math.min(SEGMENT_BYTES, space.log.unitBytes) } = this.#options
     const buckets = exponentialBuckets(0.001, 2, 14)
     const syncSeconds = metrics.histogram('etcd_disk_wal_fsync_duration_seconds', 'Time to sync the log.', buckets)
     let writtenBytes = 0
@@ -252,7 +265,8 @@ export class DiskDataDir implements DataDir {
         syncSeconds.observe(durationMs / 1000)
         writtenBytes += bytes
       },
-      ...(segmentBytes && { segmentBytes }),
+      segmentBytes,
+      isTight: () => space.isLogTight,
     }
   }
 }

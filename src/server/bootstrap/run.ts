@@ -3,7 +3,7 @@
 
 import { untilAborted } from '../../base/index.js'
 import { type ServerConfig, humanBytes } from '../../config/index.js'
-import { StoreDamaged } from '../../env/index.js'
+import { StoreDamaged, isDiskFull } from '../../env/index.js'
 import { type FirstStart, SnapshotLost } from '../../member/index.js'
 import { CorruptStore } from '../../mvcc/index.js'
 import { WalCorrupt } from '../../storage/index.js'
@@ -53,6 +53,7 @@ export async function bootstrap(
   let hasCreatedKeyring = false
   let remedy: string | undefined
   try {
+    resources.use(dataDir.space)
     await dataDir.prepare()
     for (;;) {
       env.signal?.throwIfAborted()
@@ -78,7 +79,9 @@ export async function bootstrap(
     if (env.signal?.aborted === true) throw cause
     const error = await withWayOut(cause, config, env)
     env.logger.error('bootstrap failed', { error, ...(remedy && { remedy }) })
-    throw error
+    if (error instanceof StartFailed || !isDiskFull(error)) throw error
+    await dataDir.space?.measure()
+    throw new StartFailed('not enough disk space', { error, ...dataDir.space?.shortage() })
   }
 }
 
@@ -180,10 +183,6 @@ async function withSpace<T>(step: Step, survey: Survey, dataDir: DataDir, work: 
     throw isDiskFull(error) ? failure('whose disk filled up meanwhile', error) : error
   }
 }
-
-/** LevelDB reports only the system's words. */
-const isDiskFull = (error: unknown): boolean =>
-  error instanceof Error && (/ENOSPC|EDQUOT|no space left on device/i.test(error.message) || isDiskFull(error.cause))
 
 /** Lets etcd and earlier releases go on after a first start with keys that has failed. */
 async function removeUnusedKeyring(dataDir: DataDir, { logger }: Environment): Promise<void> {

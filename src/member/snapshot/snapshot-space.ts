@@ -1,0 +1,43 @@
+// Refuses an arriving snapshot before it fills the disk. Its size is unknown until its end, so each chunk is checked.
+
+import type { Clock } from '../../env/index.js'
+
+/** Time for which a refusal also holds for later snapshots, unless space is freed. The leader's data may shrink. */
+const RETRY_MS = 30_000
+/** Disk space for each byte of rows, at most: the indexes of an encrypted store repeat each key twice. */
+const GROWTH = 3
+
+/** Checks the space for a chunk, and for the rows before it that are not written yet. @throws Error */
+export type ClaimSpace = (chunkBytes: number, waitingBytes: number) => Promise<void>
+
+export class SnapshotSpace {
+  readonly #clock: Clock
+  readonly #path: string
+  readonly #spareBytes: () => Promise<number>
+  /** The last refusal, with the space that was not enough. */
+  #refused: { readonly error: Error; readonly spareBytes: number; readonly atMs: number } | undefined
+
+  /** `spareBytes` measures the space that a snapshot may take in `path`. */
+  constructor(clock: Clock, path: string, spareBytes: () => Promise<number>) {
+    this.#clock = clock
+    this.#path = path
+    this.#spareBytes = spareBytes
+  }
+
+  /** Begins a transfer. @throws Error if it would end like the last one */
+  async begin(): Promise<ClaimSpace> {
+    const spareBytes = await this.#spareBytes()
+    const last = this.#refused
+    const isRecent = last !== undefined && this.#clock.monotonicMs() - last.atMs < RETRY_MS
+    if (isRecent && spareBytes <= 1.1 * last.spareBytes) throw last.error
+    let receivedBytes = 0
+    return async (chunkBytes, waitingBytes) => {
+      receivedBytes += chunkBytes
+      if (GROWTH * (chunkBytes + waitingBytes) <= (await this.#spareBytes())) return
+      const sizes = `${this.#path} has ${spareBytes} bytes for it, and it has more than ${receivedBytes} bytes`
+      const error = new Error(`not enough disk space for the snapshot: ${sizes}`)
+      this.#refused = { error, spareBytes, atMs: this.#clock.monotonicMs() }
+      throw error
+    }
+  }
+}

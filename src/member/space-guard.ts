@@ -1,0 +1,236 @@
+// Keeps a member from filling its disks (docs/design/0025-full-disk.md). As the room shrinks:
+//
+//   tight   the log is shortened to what the store does not hold yet
+//   short   proposals that add data wait, so that those under way fit
+//   low     shortening the log has left no room: NOSPACE is raised, and again if it is disarmed too early
+//
+// While any member has NOSPACE, writes that add data are refused before the proposal. Otherwise clients that retry would
+// fill the log of that member with refused entries. Applying an entry never depends on the disk.
+
+import type { AlarmSet, Membership } from '../apply/index.js'
+import type { Clock, Logger, Timer } from '../env/index.js'
+import { errors, etcdserverpb } from '../proto/index.js'
+import type { Proposer, Throttle } from './inflight/proposer.js'
+import type { ReadBarrier } from './inflight/read-barrier.js'
+import type { NoSpaceAlarm } from './no-space.js'
+import { listAlarmsRequest } from './requests.js'
+
+const { CORRUPT, NOSPACE } = etcdserverpb.AlarmType
+
+const LOOK_EVERY_MS = 1000
+/** Writes, in units, after which the log of a tight disk is shortened again. */
+const SHORTEN_UNITS = 1 / 8
+/** Room, in units, with which writes go on after a shortening. With less they would wait for the next one at once. */
+const GO_ON_UNITS = 1 / 8
+/** Room, in units, from which the alarm may end by itself. */
+const DISARM_UNITS = 1 / 2
+/** Lack of room, in units, at which the alarm does not wait for the log: a follower cannot slow the writers. */
+const URGENT_UNITS = 1 / 4
+/** Entries that free a segment: one ends it, and the snapshot must lie behind the first one of the next (`segmentsFrom`). */
+const ENTRIES_TO_RELEASE = 3
+
+/** Log fields of the disk with the least room. */
+export type DiskShortage = Readonly<{ path: string } & Record<`${'free' | 'reserve' | 'needed'}-bytes`, number>>
+
+/** The disks of a member, as last measured. */
+export interface DiskRoom {
+  /** Size of the member's largest files. */
+  readonly unitBytes: number
+  readonly isLogTight: boolean
+  /** All writes to the log's disk so far, in its units. */
+  readonly logWrittenUnits: number
+  /** Returns the space for new data once the store has written `unflushedBytes`; negative when the reserve is needed. */
+  roomBytes(unflushedBytes: number): number
+  shortage(): DiskShortage
+  /** Never rejects. */
+  measure(): Promise<void>
+  /** Takes the reserves a step towards their size for `dataBytes` of data. Never rejects. */
+  refill(dataBytes: number): Promise<void>
+}
+
+export interface SpaceGuardOptions {
+  readonly disk: DiskRoom
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly alarms: Pick<AlarmSet, 'has'>
+  readonly membership: Pick<Membership, 'size' | 'release'>
+  readonly store: { readonly allocatedBytes: number }
+  readonly committer: { readonly unflushedBytes: number }
+  readonly barrier: Pick<ReadBarrier, 'wait'>
+  readonly proposer: () => Pick<Proposer, 'flush' | 'isIdle' | 'markHeld' | 'submitAsync'>
+  readonly noSpace: () => Pick<NoSpaceAlarm, 'raiseOwn'>
+  readonly hasLeader: () => boolean
+  /** True while a snapshot arrives. It checks its own space, and gives back as much as it takes. */
+  readonly isReceiving: () => boolean
+  /** Takes a snapshot of the log, and removes the segments before it. */
+  readonly shortenLog: () => Promise<void>
+}
+
+export class SpaceGuard implements Throttle {
+  readonly isActive = true
+  readonly #options: SpaceGuardOptions
+  #timer: Timer | undefined
+  /** The look in progress, and the refill. They never reject. */
+  #looking: Promise<void> | undefined
+  #refilling: Promise<void> | undefined
+  /** `logWrittenUnits` at the last shortening, and at the last one that freed all it could. */
+  #shortenedAt = -Infinity
+  #emptiedAt = -Infinity
+  #isLow = false
+  #isRefusing = false
+  #reclaims = 0
+
+  constructor(options: SpaceGuardOptions) {
+    this.#options = options
+  }
+
+  /** True when an alarm that ended now would not come back at once. */
+  get hasRoom(): boolean {
+    return this.#roomUnits >= DISARM_UNITS
+  }
+
+  get #roomBytes(): number {
+    return this.#options.disk.roomBytes(this.#options.committer.unflushedBytes)
+  }
+
+  get #roomUnits(): number {
+    return this.#roomBytes / this.#options.disk.unitBytes
+  }
+
+  open(): void {
+    const { clock, disk, store } = this.#options
+    const periodic = (): void => {
+      void this.#look()
+      this.#refilling ??= disk.refill(store.allocatedBytes).finally(() => (this.#refilling = undefined))
+    }
+    this.#timer = clock.every(LOOK_EVERY_MS, periodic)
+    periodic()
+  }
+
+  /** Starts nothing more. A look under way ends once its proposals have failed. */
+  async close(): Promise<void> {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    await this.#looking
+    await this.#refilling
+  }
+
+  admits(bytes: number): boolean {
+    const { alarms, membership, proposer } = this.#options
+    if (alarms.has(NOSPACE)) {
+      // Applying gives another error, or, before 3.6, lets some transactions pass.
+      if (alarms.has(CORRUPT) || membership.release < 6) return true
+      this.#refuseHeld()
+      return false
+    }
+    // The log and the store each hold a copy, and the other members may have as much on their way.
+    const roomBytes = this.#roomBytes
+    if (2 * bytes * membership.size < roomBytes) return true
+    if (roomBytes > 0) return proposer().isIdle
+    void this.#look()
+    return false
+  }
+
+  /** Called after each applied batch, and periodically. */
+  tick(): void {
+    const isNewlyShort = !this.#isLow && this.#roomBytes <= 0
+    if (isNewlyShort && this.#looking !== undefined && this.#lacks(-URGENT_UNITS)) this.#raise()
+    if (isNewlyShort || this.#isShorteningDue) void this.#look()
+  }
+
+  /** Runs a defragmentation. It gets the space of the log first, and the copy that it makes raises no alarm. */
+  async aroundReclaim(run: () => Promise<void>): Promise<void> {
+    this.#reclaims++
+    try {
+      await this.#lookAgain()
+      await run()
+    } finally {
+      this.#reclaims--
+      await this.#lookAgain()
+    }
+  }
+
+  /** Tells whether the room is below `units` for good. A defragmentation holds the copy of one file for a while. */
+  #lacks(units: number): boolean {
+    return !this.#options.isReceiving() && this.#roomUnits + Math.min(1, this.#reclaims) < units
+  }
+
+  get #isShorteningDue(): boolean {
+    const { disk } = this.#options
+    return disk.isLogTight && disk.logWrittenUnits - this.#shortenedAt >= SHORTEN_UNITS
+  }
+
+  async #lookAgain(): Promise<void> {
+    await this.#looking
+    await this.#look()
+  }
+
+  #look(): Promise<void> {
+    if (this.#timer === undefined) return Promise.resolve()
+    this.#looking ??= this.#judge()
+      .catch((error: unknown) => this.#options.logger.warn('failed to make room on the disk', { error }))
+      .finally(() => (this.#looking = undefined))
+    return this.#looking
+  }
+
+  async #judge(): Promise<void> {
+    const { disk, logger, proposer } = this.#options
+    await disk.measure()
+    const isShort = this.#roomBytes <= 0
+    if (isShort && disk.isLogTight && disk.logWrittenUnits - this.#emptiedAt >= SHORTEN_UNITS) await this.#emptyLog()
+    else if (this.#isShorteningDue) await this.#shorten()
+    if (this.#timer === undefined) return
+    if (isShort && this.#lacks(GO_ON_UNITS)) return this.#raise()
+    if (this.#roomBytes <= 0) return
+    if (this.#isLow) logger.info('the disk has room again', disk.shortage())
+    this.#isLow = false
+    proposer().flush()
+  }
+
+  async #emptyLog(): Promise<void> {
+    const { disk, hasLeader, proposer } = this.#options
+    let entries = 0
+    while (entries < ENTRIES_TO_RELEASE && hasLeader()) {
+      if ((await proposer().submitAsync(listAlarmsRequest())).status !== undefined) break
+      entries++
+    }
+    await this.#shorten()
+    if (entries === ENTRIES_TO_RELEASE) this.#emptiedAt = disk.logWrittenUnits
+  }
+
+  async #shorten(): Promise<void> {
+    const { disk, shortenLog } = this.#options
+    if (this.#timer === undefined) return
+    this.#shortenedAt = disk.logWrittenUnits
+    await shortenLog()
+    await disk.measure()
+  }
+
+  #raise(): void {
+    const { disk, logger, hasLeader, noSpace } = this.#options
+    const remedy = 'delete keys, compact and defragment, or free space on the disk; then disarm the alarm'
+    if (!this.#isLow) logger.error('the disk is low; writes that add data are refused', { ...disk.shortage(), remedy })
+    this.#isLow = true
+    if (hasLeader()) void noSpace().raiseOwn(disk.shortage())
+  }
+
+  /** Fails the proposals that wait now, if the alarm is still active after a barrier: it may just have been disarmed. */
+  #refuseHeld(): void {
+    if (this.#isRefusing) return
+    this.#isRefusing = true
+    const { alarms, barrier, clock, proposer } = this.#options
+    // The proposal that is being submitted is not held yet.
+    clock.afterCallback(() => {
+      const fail = proposer().markHeld()
+      barrier.wait({
+        onReady: () => {
+          this.#isRefusing = false
+          if (alarms.has(NOSPACE)) fail(errors.noSpace)
+          proposer().flush()
+        },
+        // The proposals have their own timeout, and the next tick asks again.
+        onFailed: () => (this.#isRefusing = false),
+      })
+    })
+  }
+}

@@ -1,0 +1,64 @@
+// Metrics of the disk space that a member's files take, by kind, and of the space that is left. A timer gathers them in the
+// thread pool, so a collection never waits for the disk.
+
+import type { ServerConfig } from '../../config/index.js'
+import { LOG_RESERVE_FILE, RESERVE_FILE } from '../../env/index.js'
+import type { ServerEnvironment } from '../environment.js'
+import type { DiskSpace } from './disk-space.js'
+
+const GATHER_MS = 5000
+
+const KINDS = ['store', 'log', 'etcd_database', 'kept', 'reserve', 'other'] as const
+type Kind = (typeof KINDS)[number]
+
+/** Kinds of the paths below `member/`. The first match counts. */
+const RULES: readonly (readonly [RegExp, Kind])[] = [
+  [/^etcd(\.\d+)?\/|\.(broken|damaged|unused)(\/|$)/, 'kept'],
+  [new RegExp(`^(${RESERVE_FILE}|wal/${LOG_RESERVE_FILE})$`), 'reserve'],
+  [/^store/, 'store'],
+  [/^snap\/(tmp-)?(db|.*\.db)/, 'etcd_database'],
+  [/^(wal|snap)/, 'log'],
+]
+
+/** Adds up the allocated blocks. Files that vanish meanwhile count as empty. */
+export async function diskUse(
+  { memberDir, walDir }: Pick<ServerConfig, 'memberDir' | 'walDir'>,
+  { folders }: Pick<ServerEnvironment, 'folders'>,
+): Promise<Map<Kind, number>> {
+  const use = new Map(KINDS.map((kind) => [kind, 0]))
+  const add = async (folder: string, prefix: string, skipped?: string): Promise<void> => {
+    for await (const { path, bytes } of folders.files(folder)) {
+      if (skipped !== undefined && `${folder}/${path}`.startsWith(`${skipped}/`)) continue
+      const kind = RULES.find(([pattern]) => pattern.test(prefix + path))?.[1] ?? 'other'
+      use.set(kind, use.get(kind)! + bytes)
+    }
+  }
+  await add(memberDir, '', walDir)
+  await add(walDir, 'wal/')
+  return use
+}
+
+/** Returns the function that ends the gathering. */
+export function gatherDiskMetrics(config: ServerConfig, env: ServerEnvironment, space: DiskSpace): () => void {
+  const { clock, logger, metrics } = env
+  const used = metrics.gauges('quorate_disk_used_bytes', "Disk space of the member's files.", ['kind'])
+  const free = metrics.gauges('quorate_disk_free_bytes', 'Free space on the disk of a directory.', ['directory'])
+  const help = 'Disk space that is left until the member raises NOSPACE; negative beyond that.'
+  metrics.gaugeFrom('quorate_disk_room_bytes', help, () => space.roomBytes(0))
+  metrics.beforeRender(() => {
+    free('data').set(space.data.freeBytes)
+    free('log').set(space.log.freeBytes)
+  })
+  let isGathering = false
+  const gather = (): void => {
+    if (isGathering) return
+    isGathering = true
+    void diskUse(config, env)
+      .then((use) => use.forEach((bytes, kind) => used(kind).set(bytes)))
+      .catch((error: unknown) => logger.debug('failed to measure the files', { path: config.memberDir, error }))
+      .finally(() => (isGathering = false))
+  }
+  gather()
+  const timer = clock.every(GATHER_MS, gather)
+  return () => timer.cancel()
+}

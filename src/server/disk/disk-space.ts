@@ -1,0 +1,207 @@
+// The disks of a data directory and of its log, and writes that fall back on their reserves.
+
+import { type ServerConfig, humanBytes } from '../../config/index.js'
+import {
+  type Backend,
+  type FileHandle,
+  type FileSystem,
+  LOG_RESERVE_FILE,
+  RESERVE_FILE,
+  isDiskFull,
+} from '../../env/index.js'
+import type { DiskRoom, DiskShortage } from '../../member/index.js'
+import { Disk, type DiskParts } from './disk.js'
+
+/** Space of a new name in a directory. */
+const NAME_BYTES = 16 * 1024
+/** Largest table that LevelDB makes of its log, at a start or when its write buffer is full. */
+const TABLE_BYTES = 8 * 1024 * 1024
+
+export class DiskSpace implements DiskRoom {
+  /** Repeats a write that finds the disk full, with space from the reserve. */
+  readonly fs: FileSystem
+  /** Disk of the store, and of the log unless that has its own. */
+  readonly data: Disk
+  readonly #config: Pick<ServerConfig, 'memberDir' | 'walDir'>
+  readonly #parts: DiskParts
+  #log: Disk
+  #isOpen = false
+
+  constructor(config: Pick<ServerConfig, 'memberDir' | 'walDir'>, parts: DiskParts) {
+    this.#config = config
+    this.#parts = parts
+    this.data = this.#log = new Disk(`${config.memberDir}/${RESERVE_FILE}`, parts)
+    this.fs = this.#guardFiles(parts.fs)
+  }
+
+  /** Measures the disks, and frees the space that a start needs. No reserve changes before this call. */
+  async open(): Promise<void> {
+    const { memberDir, walDir } = this.#config
+    const deviceOf = async (path: string): Promise<number | undefined> =>
+      (await this.#parts.folders.disk(path).catch(() => undefined))?.device
+    if ((await deviceOf(walDir)) !== (await deviceOf(memberDir))) {
+      this.#log = new Disk(`${walDir}/${LOG_RESERVE_FILE}`, this.#parts)
+    }
+    this.#isOpen = true
+    for (const disk of this.disks) await disk.ensureFree(NAME_BYTES)
+  }
+
+  /** Resolves when the reserves no longer change. */
+  async close(): Promise<void> {
+    this.#isOpen = false
+    for (const disk of this.disks) await disk.idle()
+  }
+
+  get log(): Disk {
+    return this.#log
+  }
+
+  get disks(): readonly Disk[] {
+    return this.#log === this.data ? [this.data] : [this.data, this.#log]
+  }
+
+  get unitBytes(): number {
+    return Math.min(this.data.unitBytes, this.#log.unitBytes)
+  }
+
+  get isLogTight(): boolean {
+    return this.#log.isTight
+  }
+
+  get logWrittenUnits(): number {
+    return this.#log.writtenBytes / this.#log.unitBytes
+  }
+
+  roomBytes(unflushedBytes: number): number {
+    return Math.min(this.data.roomBytes - unflushedBytes, this.#log.roomBytes)
+  }
+
+  shortage(): DiskShortage {
+    const { path, freeBytes, reserveBytes, neededBytes } = this.disks.reduce((a, b) =>
+      a.roomBytes <= b.roomBytes ? a : b,
+    )
+    return { path, 'free-bytes': freeBytes, 'reserve-bytes': reserveBytes, 'needed-bytes': neededBytes }
+  }
+
+  async measure(): Promise<void> {
+    for (const disk of this.disks) await disk.measure()
+  }
+
+  async refill(dataBytes: number): Promise<void> {
+    for (const disk of this.disks) await disk.refill(dataBytes)
+  }
+
+  /** Returns the bytes that the store may write for work that frees space. The reserve counts. */
+  readonly spareBytes = async (): Promise<number> => {
+    await this.data.measure()
+    return this.data.spareBytes
+  }
+
+  /**
+   * Opens the catalogue of a store. LevelDB writes past `fs` and takes no write after a failed one, so its space is freed
+   * before each call.
+   */
+  async openCatalogue(open: () => Promise<Backend>): Promise<Backend> {
+    const { data } = this
+    const ensureFree = async (bytes: number): Promise<void> => {
+      if (this.#isOpen) await data.ensureFree(bytes + data.unitBytes / 64)
+    }
+    const tableBytesMax = Math.min(TABLE_BYTES, data.unitBytes / 2)
+    await ensureFree(tableBytesMax)
+    const catalogue = await open()
+    /** Bytes that are only in LevelDB's log, at most. */
+    let loggedBytes = 0
+    return {
+      get: (bucket, key, scratch) => catalogue.get(bucket, key, scratch),
+      scan: (bucket, lo, hi, sliceBytes) => catalogue.scan(bucket, lo, hi, sliceBytes),
+      view: () => catalogue.view(),
+      write: async (rows) => {
+        const bytes = rows.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0)
+        loggedBytes = Math.min(tableBytesMax, loggedBytes + bytes)
+        await ensureFree(bytes + loggedBytes)
+        await catalogue.write(rows)
+      },
+      sync: async () => {
+        await ensureFree(loggedBytes)
+        loggedBytes = 0
+        await catalogue.sync()
+      },
+      reclaim: async () => {
+        await ensureFree(tableBytesMax)
+        await catalogue.reclaim()
+      },
+      close: () => catalogue.close(),
+    }
+  }
+
+  #diskOf(path: string): Disk {
+    return `${path}/`.startsWith(`${this.#config.walDir}/`) ? this.#log : this.data
+  }
+
+  /** A sync is never repeated: after a failed one the data may be gone. Neither is a copy, which is never urgent. */
+  #guardFiles(fs: FileSystem): FileSystem {
+    const named = <T>(path: string, work: () => Promise<T>): Promise<T> =>
+      work().catch((error: unknown) => this.#repeat(error, path, NAME_BYTES, work))
+    return {
+      makeDirectory: (path) => named(path, () => fs.makeDirectory(path)),
+      list: (path) => fs.list(path),
+      exists: (path) => fs.exists(path),
+      readFile: (path) => fs.readFile(path),
+      open: async (path, how) =>
+        how === 'read' ? fs.open(path, how) : this.#guardFile(path, await named(path, () => fs.open(path, how))),
+      touchNow: (path) => fs.touchNow(path),
+      rename: (from, to) => named(to, () => fs.rename(from, to)),
+      remove: (path) => fs.remove(path),
+      removeTree: (path) => fs.removeTree(path),
+      copy: (from, to) => fs.copy(from, to),
+      syncDirectory: (path) => fs.syncDirectory(path),
+      lock: (path) => named(path, () => fs.lock(path)),
+    }
+  }
+
+  /** A repeated write covers all of its bytes again, so nothing depends on what the failed one left. */
+  #guardFile(path: string, file: FileHandle): FileHandle {
+    const disk = this.#diskOf(path)
+    const guarded =
+      (how: 'write' | 'writeDurably') =>
+      (bytes: Uint8Array, position: number): Promise<void> => {
+        const written = file[how](bytes, position)
+        if (this.#isOpen) disk.noteWritten(bytes.length)
+        return written.catch((error: unknown) =>
+          this.#repeat(error, path, bytes.length, () => file[how](bytes, position)),
+        )
+      }
+    return {
+      write: guarded('write'),
+      writeDurably: guarded('writeDurably'),
+      read: (position, length, scratch) => file.read(position, length, scratch),
+      readNow: (target, position) => file.readNow(target, position),
+      syncData: () => file.syncData(),
+      truncate: (sizeBytes) => file.truncate(sizeBytes),
+      preallocate: (sizeBytes) => file.preallocate(sizeBytes),
+      sizeBytes: () => file.sizeBytes(),
+      linkCount: () => file.linkCount(),
+      close: () => file.close(),
+    }
+  }
+
+  /** Repeats `work`, which has failed with `error`, while the disk is full and the reserve lasts. */
+  async #repeat<T>(error: unknown, path: string, bytes: number, work: () => Promise<T>): Promise<T> {
+    const disk = this.#diskOf(path)
+    for (let hasReserve = true; this.#isOpen && isDiskFull(error);) {
+      if (!hasReserve) {
+        const { message, code } = error as NodeJS.ErrnoException
+        const state = `${humanBytes(disk.freeBytes)} are free, and the reserve is used up`
+        throw Object.assign(new Error(`${message}: ${path} needs ${bytes} bytes, ${state}`, { cause: error }), { code })
+      }
+      // Another write may have released the last of it just now, so one more attempt follows in any case.
+      hasReserve = await disk.release(bytes)
+      try {
+        return await work()
+      } catch (next) {
+        error = next
+      }
+    }
+    throw error
+  }
+}

@@ -1,0 +1,232 @@
+// One file system that holds files of a member, and the member's reserve on it (docs/design/0025-full-disk.md).
+//
+// The reserve is a file without data. Other programs cannot take its space, and the member shortens it whenever one of
+// its own writes needs that space. So the reserve counts as available here:
+//
+//   available = free + reserve
+//   room      = available - (full size of the reserve + margin)     for new data; NOSPACE at 0
+//   spare     = available - a rest for the log                      for work that frees space in the end
+
+import { dirname } from 'node:path'
+import type { FileHandle, FileSystem, Logger } from '../../env/index.js'
+import type { Folders } from '../../host/index.js'
+
+const KIB = 1024
+const MIB = 1024 * KIB
+/** Bounds of the unit, which is a 32nd of the disk. */
+const UNIT_BYTES = { min: 64 * KIB, max: 64 * MIB }
+/** Size of one durable write to the reserve: it delays a write of the log by about a millisecond. */
+const PIECE_BYTES = 256 * KIB
+/** Room, in units, below which the disk is tight, and above which it no longer is. */
+const TIGHT_UNITS = { from: 4, until: 6 }
+
+export interface DiskParts {
+  readonly fs: FileSystem
+  readonly folders: Pick<Folders, 'disk'>
+  readonly logger: Logger
+}
+
+export class Disk {
+  /** Directory of the member on this disk. */
+  readonly path: string
+  readonly #reservePath: string
+  readonly #parts: DiskParts
+  #totalBytes = Infinity
+  #freeBytes = Infinity
+  #reserveBytes = 0
+  /** Size of the member's data; undefined until the store is open. */
+  #dataBytes: number | undefined
+  /** Bytes written so far, and their number at the start of the last measurement. */
+  #writtenBytes = 0
+  #measuredAtBytes = 0
+  #isTight = false
+  #isMeasuring = false
+  /** The last step that measures or changes the reserve; they run one at a time. Never rejects. */
+  #queue: Promise<unknown> = Promise.resolve()
+
+  constructor(reservePath: string, parts: DiskParts) {
+    this.path = dirname(reservePath)
+    this.#reservePath = reservePath
+    this.#parts = parts
+  }
+
+  /** Size of the member's largest files here. All thresholds are multiples of it, so that they fit small disks too. */
+  get unitBytes(): number {
+    const bytes = Math.min(UNIT_BYTES.max, this.#totalBytes / 32)
+    return Math.max(1, Math.floor(bytes / UNIT_BYTES.min)) * UNIT_BYTES.min
+  }
+
+  get freeBytes(): number {
+    return this.#freeBytes
+  }
+
+  get reserveBytes(): number {
+    return this.#reserveBytes
+  }
+
+  get writtenBytes(): number {
+    return this.#writtenBytes
+  }
+
+  /** Available space below which no new data is accepted. */
+  get neededBytes(): number {
+    return this.#fullReserveBytes + this.#marginBytes
+  }
+
+  /** Negative when the disk is low. */
+  get roomBytes(): number {
+    return this.#availableBytes - this.neededBytes
+  }
+
+  get spareBytes(): number {
+    return Math.max(0, this.#availableBytes - this.#fullReserveBytes / 8)
+  }
+
+  /** True while the log should keep nothing that it can do without. */
+  get isTight(): boolean {
+    return this.#isTight
+  }
+
+  /** Assumes that each byte written since the last measurement took new space. */
+  get #availableBytes(): number {
+    return this.#freeBytes + this.#reserveBytes - (this.#writtenBytes - this.#measuredAtBytes)
+  }
+
+  /** Space for the writes that are under way when the room ends. */
+  get #marginBytes(): number {
+    return this.unitBytes / 2
+  }
+
+  /** A defragmentation copies one file of the store at most, and little data has small files. */
+  get #fullReserveBytes(): number {
+    const step = Math.min(MIB, this.unitBytes)
+    const steps = Math.max(1, Math.floor((this.#dataBytes ?? this.#reserveBytes) / step))
+    return Math.min(2 * this.unitBytes, steps * step)
+  }
+
+  /** Counts a write, and measures again once a quarter of the room may be gone. */
+  noteWritten(bytes: number): void {
+    this.#writtenBytes += bytes
+    const sinceBytes = this.#writtenBytes - this.#measuredAtBytes
+    if (this.#isMeasuring || sinceBytes < this.roomBytes / 4 || sinceBytes < this.unitBytes / 16) return
+    this.#isMeasuring = true
+    void this.measure().then(() => (this.#isMeasuring = false))
+  }
+
+  /** Never rejects. */
+  measure(): Promise<void> {
+    return this.#inOrder(() => this.#measure())
+  }
+
+  /** Shortens the reserve until `bytes` are free, as far as it reaches. Never rejects. */
+  ensureFree(bytes: number): Promise<void> {
+    return this.#inOrder(async () => {
+      await this.#measure()
+      if (this.#freeBytes < bytes) await this.#release(bytes - this.#freeBytes)
+    })
+  }
+
+  /** Frees `bytes` of the reserve for a write that has failed. Returns false if it was used up before. */
+  release(bytes: number): Promise<boolean> {
+    return this.#inOrder(async () => {
+      await this.#measure()
+      return this.#release(bytes)
+    })
+  }
+
+  /** Takes the reserve one step towards its size for `dataBytes` of data. Never rejects. */
+  async refill(dataBytes: number): Promise<void> {
+    this.#dataBytes = dataBytes
+    if (this.#totalBytes === Infinity) return
+    if (this.#reserveBytes > 2 * this.#fullReserveBytes) await this.#inOrder(() => this.#cut(this.#fullReserveBytes))
+    const pieceBytes = Math.min(PIECE_BYTES, this.unitBytes / 4)
+    // Eight pieces of the smallest disk, and 8 MiB of a large one.
+    for (let left = Math.max(8 * pieceBytes, this.unitBytes / 8); left > 0; left -= pieceBytes) {
+      if (!(await this.#inOrder(() => this.#grow(pieceBytes)))) return
+    }
+  }
+
+  /** Resolves when the disk is no longer used. */
+  async idle(): Promise<void> {
+    await this.#queue
+  }
+
+  #inOrder<T>(step: () => Promise<T>): Promise<T> {
+    const done = this.#queue.then(step)
+    this.#queue = done.catch(() => undefined)
+    return done
+  }
+
+  async #measure(): Promise<void> {
+    const { folders } = this.#parts
+    const writtenBytes = this.#writtenBytes
+    const found = await folders.disk(this.#reservePath).catch(() => undefined)
+    // Some network and FUSE file systems report no size. Their writes go on until one fails.
+    const isKnown = found !== undefined && found.totalBytes > 0
+    this.#totalBytes = isKnown ? found.totalBytes : Infinity
+    this.#freeBytes = isKnown ? found.freeBytes : Infinity
+    this.#reserveBytes = found?.fileBytes ?? 0
+    this.#measuredAtBytes = writtenBytes
+    this.#isTight = this.roomBytes < this.unitBytes * TIGHT_UNITS[this.#isTight ? 'until' : 'from']
+  }
+
+  /** Frees little more than was asked for: a program that has filled the disk takes the rest too. */
+  async #release(bytes: number): Promise<boolean> {
+    const before = this.#reserveBytes
+    if (before === 0) return false
+    await this.#cut(Math.max(0, before - bytes - Math.min(MIB, this.unitBytes / 8)))
+    this.#parts.logger.warn('the disk is full; using the reserve', {
+      path: this.#reservePath,
+      'released-bytes': before - this.#reserveBytes,
+      'reserve-bytes': this.#reserveBytes,
+    })
+    return this.#reserveBytes < before
+  }
+
+  async #cut(sizeBytes: number): Promise<void> {
+    const { fs, logger } = this.#parts
+    try {
+      // Freed blocks can be used again once the change is durable.
+      await this.#withFile((file) => file.truncate(sizeBytes).then(() => file.syncData()))
+    } catch {
+      // A copy-on-write file system needs space to shorten a file.
+      await fs
+        .remove(this.#reservePath)
+        .catch((error: unknown) => logger.warn('failed to release the reserve', { path: this.#reservePath, error }))
+    }
+    await this.#measure()
+  }
+
+  /** Appends one piece, if it is missing and leaves the margin free. */
+  async #grow(pieceBytes: number): Promise<boolean> {
+    const [offset, length] = [this.#reserveBytes, Math.min(pieceBytes, this.#fullReserveBytes - this.#reserveBytes)]
+    if (length <= 0 || this.#availableBytes - offset - length < this.#marginBytes) return false
+    try {
+      await this.#withFile((file) => file.writeDurably(noise(length, offset), offset))
+      return true
+    } catch (error) {
+      // The next refill tries again, and the metric of the reserve shows what is missing.
+      this.#parts.logger.debug('failed to write the reserve', { path: this.#reservePath, error })
+      return false
+    } finally {
+      await this.#measure()
+    }
+  }
+
+  async #withFile(work: (file: FileHandle) => Promise<void>): Promise<void> {
+    const { fs } = this.#parts
+    const file = await fs.open(this.#reservePath, (await fs.exists(this.#reservePath)) ? 'edit' : 'create')
+    await work(file).finally(() => file.close())
+  }
+}
+
+/** Returns bytes that a file system can neither compress nor deduplicate, unlike zeros (Marsaglia's xorshift). */
+function noise(length: number, seed: number): Uint8Array {
+  const words = new Int32Array(Math.ceil(length / 4))
+  for (let i = 0, x = seed | 1; i < words.length; i++) {
+    x ^= x << 13
+    x ^= x >>> 17
+    words[i] = x ^= x << 5
+  }
+  return new Uint8Array(words.buffer, 0, length)
+}
