@@ -37,6 +37,8 @@ export interface AutoDisarmOptions {
   readonly noSpace: Pick<NoSpaceAlarm, 'raiseOwn'>
   readonly proposer: Pick<Proposer, 'submitAsync'>
   readonly quotaBytes: number
+  /** Undefined without a disk. */
+  readonly space?: { readonly hasRoom: boolean } | undefined
   /** Gives the space of deleted data back. */
   readonly reclaim: () => Promise<void>
 }
@@ -58,15 +60,17 @@ class AutoDisarm {
   readonly #options: AutoDisarmOptions
   /** Size at the last look; undefined without an alarm. */
   #lastBytes: number | undefined
+  /** Size at which a further defragmentation would free nothing. */
+  #reclaimedAtBytes: number | undefined
 
   constructor(options: AutoDisarmOptions) {
     this.#options = options
   }
 
   async look(): Promise<void> {
-    const { alarms, store, self, noSpace, quotaBytes, reclaim } = this.#options
+    const { alarms, store, self, noSpace, quotaBytes, reclaim, space } = this.#options
     if (!alarms.has(NOSPACE)) {
-      this.#lastBytes = undefined
+      this.#lastBytes = this.#reclaimedAtBytes = undefined
       return this.#wait(undefined)
     }
     const isFull = store.allocatedBytes >= FULL_FROM * quotaBytes
@@ -78,7 +82,12 @@ class AutoDisarm {
     if (inUseBytes >= ROOM_BELOW * quotaBytes)
       return this.#wait('the live data fills the quota: compact, or delete keys')
     if (isShrinking) return
-    if (store.allocatedBytes >= ROOM_BELOW * quotaBytes) await reclaim()
+    const mayFreeDisk = space?.hasRoom === false && inUseBytes !== this.#reclaimedAtBytes
+    if (mayFreeDisk || store.allocatedBytes >= ROOM_BELOW * quotaBytes) {
+      await reclaim()
+      this.#reclaimedAtBytes = inUseBytes
+    }
+    if (space?.hasRoom === false) return this.#wait('the disk is low: compact, delete keys, or free space on it')
     for (const { memberId } of alarms.list(NOSPACE)) await this.#maybeEnd(memberId)
     const [other] = alarms.list(NOSPACE)
     this.#wait(other && `member ${hexId(other.memberId)} has no room, or does not end its alarm by itself`)

@@ -350,7 +350,12 @@ export class Member implements MemberApi {
     return aroundDefragment === undefined ? run() : aroundDefragment(run)
   }
 
-  async #reclaim(): Promise<void> {
+  #reclaim(): Promise<void> {
+    const run = (): Promise<void> => this.#reclaimStore()
+    return this.#replica.space?.aroundReclaim(run) ?? run()
+  }
+
+  async #reclaimStore(): Promise<void> {
     await this.parts.store.defragment()
     await this.commitBackend()
     await this.parts.backend.reclaim()
@@ -450,6 +455,7 @@ export class Member implements MemberApi {
       ...{ ...this.parts, ...this.options, self: this.id },
       journal: this.parts.journal ?? noJournal,
       noSpace: this.#replica.noSpace,
+      space: this.#replica.space,
       proposer: this.#proposer,
       // Members do this at the same time. So unlike `defragment` it never lets health checks send clients elsewhere.
       reclaim: () => this.#reclaim(),
