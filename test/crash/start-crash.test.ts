@@ -5,13 +5,12 @@ import { EMPTY_BYTES, NO_LEASE, NO_MEMBER, index, keyOf, term } from '#src/base/
 import { seededRandom, seedsToRun } from '#src/base/testing.js'
 import { type ServerConfig, loadConfig } from '#src/config/index.js'
 import { keyFileText, testKey } from '#src/encryption/testing.js'
-import { type Backend, type BackendRow, BUCKETS, KeyRefused, silentLogger } from '#src/env/index.js'
+import { type BackendRow, BUCKETS, KeyRefused, silentLogger } from '#src/env/index.js'
 import { HandClock } from '#src/env/testing.js'
 import { processMemory } from '#src/host/index.js'
 import { MetricsRegistry } from '#src/http/index.js'
 import { IDS, WAL_OPTIONS, databaseOf, metaRows, placesIn, writeDirectory } from '#src/migration/testing.js'
 import { outlineOf } from '#src/mvcc/index.js'
-import { MemoryBackend } from '#src/mvcc/testing.js'
 import { encodeKeyValue } from '#src/proto/index.js'
 import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
 import { Rebuild } from '#src/server/bootstrap/replace/rebuild.js'
@@ -29,6 +28,7 @@ import {
   openDiskStore,
   writeWhole,
 } from '#src/storage/index.js'
+import { simCatalogues } from '../support/sim-catalogues.js'
 import { SimFileSystem, type SimFileSystemOptions } from '../support/sim-file-system.js'
 
 t.setTimeout(0)
@@ -60,33 +60,7 @@ class Machine {
   freeBytes = Infinity
   /** Steps of the last start. */
   steps: string[] = []
-  readonly #catalogues: MemoryBackend[] = []
-
-  /** Stands for LevelDB. A file in the folder names it, so that it follows renames, and each batch is a durable write. */
-  readonly catalogue = async (folder: string): Promise<Backend> => {
-    const path = `${folder}/CURRENT`
-    const { fs } = this
-    if (!(await fs.exists(path)))
-      await writeWhole(fs, folder, 'CURRENT', `${this.#catalogues.push(new MemoryBackend()) - 1}`)
-    const name = Buffer.from(fs.content(path)).toString()
-    const rows = this.#catalogues[Number(name)]!
-    const nothing = async (): Promise<void> => undefined
-    return {
-      get: (bucket, key) => rows.get(bucket, key),
-      scan: (bucket, lo, hi) => rows.scan(bucket, lo, hi),
-      view: () => rows.view(),
-      write: async (batch) => {
-        const file = await fs.open(path, 'edit')
-        await file.writeDurably(Buffer.from(name), 0).finally(() => file.close())
-        await rows.write(
-          batch.map((row) => ({ ...row, key: row.key.slice(), value: row.value && Buffer.from(row.value) })),
-        )
-      },
-      sync: nothing,
-      reclaim: nothing,
-      close: nothing,
-    }
-  }
+  readonly catalogue = simCatalogues(this.fs)
 
   /** Starts as a server does, and returns a text with all of the member's state. */
   async start(flags: readonly string[]): Promise<string> {
@@ -102,11 +76,7 @@ class Machine {
       logger,
       memory,
       metrics: new MetricsRegistry(),
-      folders: {
-        inspect: async () => ({ kind: 'missing' as const }),
-        probe: async () => undefined,
-        freeBytes: async () => this.freeBytes,
-      },
+      folders: { ...this.fs.folders, freeBytes: async () => this.freeBytes },
       lookup: async () => '127.0.0.1',
       onFatal: () => undefined,
     }

@@ -8,14 +8,19 @@
 //
 // `failAt` makes one operation throw. `crashAt` lets operations up to it happen, and everything from it on throw
 // `SimCrashed`; the operation itself may be half done. Locks belong to a process: `crash` frees them.
+//
+// With `capacityBytes`, written blocks take space and holes do not. A write that does not fit writes its first blocks, and
+// fails with ENOSPC.
 
 import { FileLocked, type FileHandle, type FileLock, type FileSystem, type Random } from '#src/env/index.js'
+import type { Folders } from '#src/host/index.js'
 
 export class SimCrashed extends Error {
   override readonly name = 'SimCrashed'
 }
 
 const SECTOR = 512
+const BLOCK = 1024
 
 class SimFile {
   bytes = new Uint8Array(0)
@@ -23,13 +28,30 @@ class SimFile {
   durable = new Uint8Array(0)
   readonly versions = new Map<number, Uint8Array[]>()
   sizes: number[] = []
+  /** Blocks that take space. */
+  readonly blocks = new Set<number>()
+
+  /** Returns the blocks that a write would add. */
+  newBlocks(position: number, length: number): number[] {
+    const added: number[] = []
+    for (let block = Math.floor(position / BLOCK); block * BLOCK < position + length; block++) {
+      if (length > 0 && !this.blocks.has(block)) added.push(block)
+    }
+    return added
+  }
+
+  dropBlocksBeyondEnd(): void {
+    for (const block of this.blocks) if (block * BLOCK >= this.bytes.length) this.blocks.delete(block)
+  }
 
   resize(size: number): void {
     const next = new Uint8Array(size)
     next.set(this.bytes.subarray(0, size))
     const firstChanged = Math.floor(Math.min(size, this.bytes.length) / SECTOR)
     const lastChanged = Math.ceil(this.bytes.length / SECTOR)
+    const isShorter = size < this.bytes.length
     this.bytes = next
+    if (isShorter) this.dropBlocksBeyondEnd()
     this.sizes.push(size)
     // The part that is cut off reads as zeros if the size grows again.
     for (let sector = firstChanged; sector < lastChanged; sector++) this.#remember(sector)
@@ -39,6 +61,7 @@ class SimFile {
     if (data.length === 0) return
     if (position + data.length > this.bytes.length) this.resize(position + data.length)
     this.bytes.set(data, position)
+    for (const block of this.newBlocks(position, data.length)) this.blocks.add(block)
     const last = Math.floor((position + data.length - 1) / SECTOR)
     for (let sector = Math.floor(position / SECTOR); sector <= last; sector++) this.#remember(sector)
   }
@@ -79,6 +102,7 @@ class SimFile {
         next.set(versions[pick]!.subarray(0, next.length - start), start)
     }
     this.bytes = next
+    this.dropBlocksBeyondEnd()
     this.sync()
   }
 
@@ -160,6 +184,12 @@ export class SimFileSystem implements FileSystem {
   /** Number of operations so far that change or sync data. */
   operations = 0
   openHandles = 0
+  capacityBytes = Infinity
+  /** Number of writes of data so far, and of the one before which another program takes all free space. */
+  writes = 0
+  fillAtWrite = Infinity
+  /** Space that other programs have taken. */
+  #foreignBytes = 0
   #options: SimFileSystemOptions
   readonly #root = new SimDirectory()
   readonly #locks = new Set<SimNode>()
@@ -173,6 +203,50 @@ export class SimFileSystem implements FileSystem {
 
   get locks(): number {
     return this.#locks.size
+  }
+
+  get usedBytes(): number {
+    let bytes = 0
+    for (const file of filesOf(this.#root).values()) bytes += file.blocks.size * BLOCK
+    return bytes
+  }
+
+  get freeBytes(): number {
+    if (this.capacityBytes === Infinity) return Infinity
+    return Math.max(0, this.capacityBytes - this.#foreignBytes - this.usedBytes)
+  }
+
+  /** Another program takes the free space, but for `leftBytes`. */
+  fill(leftBytes = 0): void {
+    this.#foreignBytes += Math.max(0, this.freeBytes - leftBytes)
+  }
+
+  /** The checks of folders on this disk. Every folder is taken to be missing, so a start creates it. */
+  readonly folders: Folders = {
+    inspect: async () => ({ kind: 'missing' }),
+    probe: async () => undefined,
+    freeBytes: async () => this.freeBytes,
+    disk: async (path) => {
+      const node = this.#find(path)
+      const fileBytes = node instanceof SimFile ? node.bytes.length : 0
+      return { device: 1, totalBytes: this.capacityBytes, freeBytes: this.freeBytes, fileBytes }
+    },
+    files: async function* (this: SimFileSystem, folder: string) {
+      for (const [path, file] of filesOf(this.#find(folder))) yield { path, bytes: file.blocks.size * BLOCK }
+    }.bind(this),
+  }
+
+  /** Returns this disk for one process: after the next `crash` all its calls throw. */
+  ofThisLife(): FileSystem {
+    const life = this.#life
+    return new Proxy(this, {
+      get: (target, name) => {
+        const member: unknown = Reflect.get(target, name)
+        if (typeof member !== 'function') return member
+        return (...args: unknown[]): unknown =>
+          life === this.#life ? member.apply(target, args) : Promise.reject(new SimCrashed('an earlier life'))
+      },
+    })
   }
 
   /** Loses unsynced data at random, and starts a new life. */
@@ -201,6 +275,7 @@ export class SimFileSystem implements FileSystem {
   replace(path: string, bytes: Uint8Array): void {
     const file = this.#file(path)
     file.bytes = bytes.slice()
+    file.dropBlocksBeyondEnd()
     file.sync()
   }
 
@@ -289,7 +364,7 @@ export class SimFileSystem implements FileSystem {
   async copy(from: string, to: string): Promise<void> {
     await this.#operation(undefined, true)
     const copy = new SimFile()
-    copy.write(this.#file(from).bytes, 0)
+    this.#write(copy, this.#file(from).bytes, 0)
     copy.sync()
     const { directory, name } = this.#parent(to)
     directory.change(new Map([[name, copy]]))
@@ -331,12 +406,12 @@ export class SimFileSystem implements FileSystem {
       write: async (bytes, position) => {
         use()
         await this.#operation(half(bytes, position), bytes.length > 0)
-        file.write(bytes, position)
+        this.#write(file, bytes, position)
       },
       writeDurably: async (bytes, position) => {
         use()
         await this.#operation(half(bytes, position), bytes.length > 0)
-        file.write(bytes, position)
+        this.#write(file, bytes, position)
         if (bytes.length > 0) file.syncRange(position, position + bytes.length)
       },
       read: async (position, length) => {
@@ -382,6 +457,14 @@ export class SimFileSystem implements FileSystem {
         open = false
       },
     }
+  }
+
+  #write(file: SimFile, bytes: Uint8Array, position: number): void {
+    if (++this.writes === this.fillAtWrite) this.fill()
+    const refused = file.newBlocks(position, bytes.length)[Math.floor(this.freeBytes / BLOCK)]
+    if (refused === undefined) return file.write(bytes, position)
+    file.write(bytes.subarray(0, Math.max(0, refused * BLOCK - position)), position)
+    throw failure('ENOSPC', `write ${this.writes}`)
   }
 
   /**
@@ -437,6 +520,15 @@ const linksTo = (file: SimFile, node: SimNode): number =>
   node instanceof SimFile
     ? Number(node === file)
     : [...node.names.values()].reduce((sum, child) => sum + linksTo(file, child), 0)
+
+/** Returns the files below a directory by their relative paths. */
+function filesOf(node: SimNode | undefined, prefix = '', files = new Map<string, SimFile>()): Map<string, SimFile> {
+  for (const [name, child] of node instanceof SimDirectory ? node.names : []) {
+    if (child instanceof SimFile) files.set(prefix + name, child)
+    else filesOf(child, `${prefix}${name}/`, files)
+  }
+  return files
+}
 
 const parts = (path: string): string[] => path.split('/').filter((part) => part !== '')
 
