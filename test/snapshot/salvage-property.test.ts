@@ -9,7 +9,7 @@ import { type ClusterId, type MemberId, index, term } from '#src/base/index.js'
 import { type SeededRandom, seededRandom, seedsToRun } from '#src/base/testing.js'
 import { Keyring, sealedFileSystem } from '#src/encryption/index.js'
 import { testKey } from '#src/encryption/testing.js'
-import { type Backend, silentLogger } from '#src/env/index.js'
+import { silentLogger } from '#src/env/index.js'
 import { quickClock } from '#src/env/testing.js'
 import { nodeFileSystem, systemClock } from '#src/host/index.js'
 import { temporaryFolder } from '#src/host/testing.js'
@@ -87,7 +87,7 @@ async function make(t: Test, { isEncrypted, count, next, purged, stored, committ
   const leases = (await rowsOf(model.backend.scan('lease', new Uint8Array(0), undefined))).length
   return {
     dataDir,
-    rows: await rowsOf(scanRevisions(model.backend as Backend)),
+    rows: await rowsOf(scanRevisions(model.backend)),
     compacted: model.store.compactRevision,
     leases,
   }

@@ -103,8 +103,8 @@ export class SalvagedStore {
 
   /** Yields the live rows of the bucket `key`, in the order in which they were written. @throws KeyRefused */
   async *rows(): AsyncGenerator<FoundRow> {
-    if (this.#isFormat1) return yield* rowsOfFormat1(this.#catalogue!)
-    for (const file of await this.#files()) yield* this.#rowsOf(file)
+    if (this.#isFormat1) yield* rowsOfFormat1(this.#catalogue!)
+    else for (const file of await this.#files()) yield* this.#rowsOf(file)
   }
 
   async close(): Promise<void> {
