@@ -203,6 +203,8 @@ export class Disk {
     if (length <= 0 || this.#availableBytes - offset - length < this.#marginBytes) return false
     try {
       await this.#withFile((file) => file.writeDurably(noise(length, offset), offset))
+      // A start after a power cut needs the file.
+      if (offset === 0) await this.#parts.fs.syncDirectory(this.path)
       return true
     } catch (error) {
       // The next refill tries again, and the metric of the reserve shows what is missing.
