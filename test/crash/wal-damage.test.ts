@@ -229,3 +229,24 @@ t.test('a start reads the segments before its snapshot only when it needs them',
   fs.replace(`${SNAP}/${(await fs.list(SNAP))[0]}`, Buffer.from('broken'))
   t.equal(await opened(), all, 'so does a log whose snapshot is broken')
 })
+
+t.test('the log of a restored member never stands in for a lost store', async (t) => {
+  const fs = new SimFileSystem({ random: seededRandom(1) })
+  const wal = await createWal(fs, DIR, SNAP, IDENTITY, options(2000))
+  const confState = {
+    voters: [IDENTITY.memberId],
+    learners: [],
+    votersOutgoing: [],
+    learnersNext: [],
+    autoLeave: false,
+  }
+  const first = { term: term(1), index: index(1) }
+  await wal.append({ term: term(1), vote: IDENTITY.memberId, commit: index(1) }, [
+    { ...first, type: 1, data: Buffer.from('member') },
+  ])
+  await fs.makeDirectory(SNAP)
+  await wal.saveSnapshot({ ...first, confState, data: Buffer.from('{}') })
+  await wal.close()
+  const recovered = await readWal(fs, DIR, SNAP, options(2000), index(0)).catch((error: unknown) => error)
+  t.match(recovered, { snapshot: first, entries: { length: 0 } }, 'the restored keys are in no entry')
+})
