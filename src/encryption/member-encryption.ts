@@ -87,7 +87,7 @@ export class MemberEncryption {
 
   /** Call it when store and log are open. Returns the function that ends it, to be called before the store is closed. */
   async follow(): Promise<() => Promise<void>> {
-    const { fs, clock, logger, metrics, onProgress } = this.#parts
+    const { fs, clock, metrics, onProgress } = this.#parts
     const keyring = this.#keyring
     if (!keyring.isConverted) {
       await sealKeptFiles(fs, this.#folders, keyring, onProgress)
