@@ -159,7 +159,7 @@ export class DiskMember {
     const call = <T>(begin: (done: (result: T) => void, onFailed: (status: Status) => void) => void): Promise<T> =>
       new Promise((resolve, reject) => begin(resolve, ({ message }) => reject(new Error(message))))
     const readAll = async (): Promise<Map<string, string>> => {
-      if (!isLocal) await call<void>((onReady, onFailed) => member.readBarrier({ onReady, onFailed }))
+      if (!isLocal) await call((done, onFailed) => member.readBarrier({ onReady: () => done(true), onFailed }))
       const found = new Map<string, string>()
       for (const key of keys) {
         const request = Object.assign(new etcdserverpb.RangeRequest(), { key: Buffer.from(key) })
