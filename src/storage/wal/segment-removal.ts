@@ -28,10 +28,11 @@ export const removeSegments = async (
   }
 }
 
-/** Frees all but the first piece of a file. */
+/** Frees all but the first piece of a file, unless a hard-linked copy shares it. */
 const shorten = async (fs: FileSystem, path: string, pieceBytes: number): Promise<void> => {
   const file = await fs.open(path, 'edit')
   try {
+    if ((await file.linkCount()) > 1) return
     for (let left = (await file.sizeBytes()) - pieceBytes; left > 0; left -= pieceBytes) await file.truncate(left)
   } finally {
     await file.close()
