@@ -10,15 +10,17 @@ const GROWTH = 3
 /** Checks the space for a chunk, and for the rows before it that are not written yet. @throws Error */
 export type ClaimSpace = (chunkBytes: number, waitingBytes: number) => Promise<void>
 
+/** Returns the space that a snapshot may take. An estimate will do if it is at least `enoughBytes`. */
+type SpareBytes = (enoughBytes?: number) => Promise<number>
+
 export class SnapshotSpace {
   readonly #clock: Clock
   readonly #path: string
-  readonly #spareBytes: () => Promise<number>
+  readonly #spareBytes: SpareBytes
   /** The last refusal, with the space that was not enough. */
   #refused: { readonly error: Error; readonly spareBytes: number; readonly atMs: number } | undefined
 
-  /** `spareBytes` measures the space that a snapshot may take in `path`. */
-  constructor(clock: Clock, path: string, spareBytes: () => Promise<number>) {
+  constructor(clock: Clock, path: string, spareBytes: SpareBytes) {
     this.#clock = clock
     this.#path = path
     this.#spareBytes = spareBytes
@@ -33,7 +35,8 @@ export class SnapshotSpace {
     let receivedBytes = 0
     return async (chunkBytes, waitingBytes) => {
       receivedBytes += chunkBytes
-      if (GROWTH * (chunkBytes + waitingBytes) <= (await this.#spareBytes())) return
+      const neededBytes = GROWTH * (chunkBytes + waitingBytes)
+      if (neededBytes <= (await this.#spareBytes(neededBytes))) return
       const sizes = `${this.#path} has ${spareBytes} bytes for it, and it has more than ${receivedBytes} bytes`
       const error = new Error(`not enough disk space for the snapshot: ${sizes}`)
       this.#refused = { error, spareBytes, atMs: this.#clock.monotonicMs() }

@@ -91,9 +91,12 @@ export class DiskSpace implements DiskRoom {
     for (const disk of this.disks) await disk.refill(dataBytes)
   }
 
-  /** Returns the bytes that the store may write for work that frees space. The reserve counts. */
-  readonly spareBytes = async (): Promise<number> => {
-    await this.data.measure()
+  /**
+   * Returns the bytes that the store may write for work that frees space. The reserve counts. Skips the measurement if the
+   * last one leaves more than `enoughBytes`.
+   */
+  readonly spareBytes = async (enoughBytes = Infinity): Promise<number> => {
+    if (this.data.spareBytes <= enoughBytes) await this.data.measure()
     return this.data.spareBytes
   }
 
@@ -191,7 +194,7 @@ export class DiskSpace implements DiskRoom {
     for (let hasReserve = true; this.#isOpen && isDiskFull(error);) {
       if (!hasReserve) {
         const { message, code } = error as NodeJS.ErrnoException
-        const state = `${humanBytes(disk.freeBytes)} are free, and the reserve is used up`
+        const state = `${humanBytes(disk.freeBytes)} are free, and the reserve does not suffice`
         throw Object.assign(new Error(`${message}: ${path} needs ${bytes} bytes, ${state}`, { cause: error }), { code })
       }
       // Another write may have released the last of it just now, so one more attempt follows in any case.

@@ -52,7 +52,12 @@ t.test('the reserve is released in pieces, and leaves the margin free when it gr
   t.equal(sizeOf(), 3.5 * MIB)
   await disk.refill(10 * MIB)
   t.equal(sizeOf(), 3.5 * MIB)
-  t.same([await disk.release(10 * MIB), await disk.release(1)], [true, false])
+  t.same(
+    [await disk.release(10 * MIB), await disk.release(MIB), sizeOf()],
+    [true, false, MIB / 2],
+    'a start keeps some',
+  )
+  t.same([await disk.release(MIB / 2), await disk.release(1)], [true, false])
 })
 
 t.test('a file system that reports no size is never low, and gets no reserve', async (t) => {

@@ -5,7 +5,7 @@
 //
 //   available = free + reserve
 //   room      = available - (full size of the reserve + margin)     for new data; NOSPACE at 0
-//   spare     = available - a rest for the log                      for work that frees space in the end
+//   spare     = available - a rest for small writes                 for work that frees space in the end
 
 import { dirname } from 'node:path'
 import type { FileHandle, FileSystem, Logger } from '../../env/index.js'
@@ -79,7 +79,7 @@ export class Disk {
   }
 
   get spareBytes(): number {
-    return Math.max(0, this.#availableBytes - this.#fullReserveBytes / 8)
+    return Math.max(0, this.#availableBytes - this.#restBytes)
   }
 
   /** True while the log should keep nothing that it can do without. */
@@ -95,6 +95,11 @@ export class Disk {
   /** Space for the writes that are under way when the room ends. */
   get #marginBytes(): number {
     return this.unitBytes / 2
+  }
+
+  /** End of the reserve, for small writes only: deletions in the log, and the repairs of a start. */
+  get #restBytes(): number {
+    return this.#fullReserveBytes / 8
   }
 
   /** A defragmentation copies one file of the store at most, and little data has small files. */
@@ -126,11 +131,11 @@ export class Disk {
     })
   }
 
-  /** Frees `bytes` of the reserve for a write that has failed. Returns false if it was used up before. */
+  /** Frees `bytes` of the reserve for a write that has failed. Returns false if it has nothing for that write. */
   release(bytes: number): Promise<boolean> {
     return this.#inOrder(async () => {
       await this.#measure()
-      return this.#release(bytes)
+      return this.#release(bytes, bytes > this.#restBytes ? this.#restBytes : 0)
     })
   }
 
@@ -171,10 +176,10 @@ export class Disk {
   }
 
   /** Frees little more than was asked for: a program that has filled the disk takes the rest too. */
-  async #release(bytes: number): Promise<boolean> {
+  async #release(bytes: number, keptBytes = 0): Promise<boolean> {
     const before = this.#reserveBytes
-    if (before === 0) return false
-    await this.#cut(Math.max(0, before - bytes - Math.min(MIB, this.unitBytes / 8)))
+    if (before <= keptBytes) return false
+    await this.#cut(Math.max(keptBytes, before - bytes - Math.min(MIB, this.unitBytes / 8)))
     this.#parts.logger.warn('the disk is full; using the reserve', {
       path: this.#reservePath,
       'released-bytes': before - this.#reserveBytes,
