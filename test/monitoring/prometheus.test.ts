@@ -50,7 +50,9 @@ t.test("etcd's alert rules and dashboard show load, a lost member and a lost quo
   })
   const own = chartRules(JOB)
   const ownPath = join(workbench.folder(), 'chart.json')
-  writeFileSync(ownPath, JSON.stringify({ groups: [{ name: 'chart', rules: own }] }))
+  // Without a label of their own, these alerts and etcd's would write the same series, and one would be out of order.
+  const labelled = own.map((rule) => ({ ...rule, labels: { ...rule.labels, source: 'chart' } }))
+  writeFileSync(ownPath, JSON.stringify({ groups: [{ name: 'chart', rules: labelled }] }))
   const prometheus = await Prometheus.start(workbench, {
     job: JOB,
     targets: cluster.members.map(({ endpoint }) => endpoint),
