@@ -47,10 +47,15 @@ export class DiskRoom {
   }
 
   /** @throws NoRoom unless `bytes` of files fit */
-  mustFit({ freeBytes }: Room, bytes: number): void {
-    const neededBytes = Math.ceil(bytes + this.#keptBytes)
-    if (freeBytes < neededBytes)
-      throw this.refusal(`the next step needs ${neededBytes} bytes, and ${freeBytes} are free`)
+  mustFit(room: Room, bytes: number): void {
+    if (this.fits(room, bytes)) return
+    throw this.refusal(
+      `the next step needs ${Math.ceil(bytes + this.#keptBytes)} bytes, and ${room.freeBytes} are free`,
+    )
+  }
+
+  fits({ freeBytes }: Room, bytes: number): boolean {
+    return freeBytes >= bytes + this.#keptBytes
   }
 
   refusal(why: string): NoRoom {

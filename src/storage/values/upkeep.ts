@@ -175,7 +175,7 @@ export class Upkeep {
     let freed = this.#free()
     try {
       for (const file of files.sort((a, b) => a.liveBytes - b.liveBytes)) {
-        await this.#empty(file)
+        await this.#empty(file, files)
         await freed
         freed = this.#free()
       }
@@ -186,8 +186,8 @@ export class Upkeep {
     await freed
   }
 
-  /** Moves all live records out of a retired file. Gives back what it has taken when it fails. */
-  async #empty(file: ValueFile): Promise<void> {
+  /** Moves all live records out of a retired file. `others` are retired too. Gives back what it has taken when it fails. */
+  async #empty(file: ValueFile, others: readonly ValueFile[]): Promise<void> {
     const { room } = this.#parts
     try {
       while (file.liveBytes > 0) {
@@ -200,6 +200,8 @@ export class Upkeep {
         // One record may exceed a step, or the step before could leave no room to give its space back. Its index entry
         // is at most as large as the record.
         const lastBytes = file.bytesOf(file.liveEnd - 1)
+        // A crash may have come between the move and the cut of another file.
+        if (!room.fits(now, 2 * lastBytes) && (await this.#cutOne(others))) continue
         room.mustFit(now, 2 * lastBytes)
         await this.#reading(file, () => this.#moveTail(file, Math.max(now.stepBytes, lastBytes)))
       }
@@ -242,6 +244,11 @@ export class Upkeep {
     await this.#unread(file)
     await this.#reading(file, () => this.#log.cut(file, liveEnd))
     return true
+  }
+
+  async #cutOne(files: readonly ValueFile[]): Promise<boolean> {
+    for (const file of files) if (await this.#cut(file)) return true
+    return false
   }
 
   /** Returns the room on the disk. On a low one it first removes all dead files. @throws NoRoom while they are read */

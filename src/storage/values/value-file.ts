@@ -323,6 +323,8 @@ export class ValueFile {
   async remove(): Promise<void> {
     await this.close()
     for (const ending of ['val', 'idx'] as const) await this.#shorten(ending, PIECE_BYTES, 0)
+    // Freed blocks can be used again once the change is durable.
+    await this.#parts.fs.syncDirectory(this.#parts.folder)
   }
 
   /** Tells whether a hard-linked copy shares the file. */
@@ -383,6 +385,7 @@ export class ValueFile {
       for (let left = await file.sizeBytes(); left > sizeBytes;) {
         await file.truncate((left = Math.max(sizeBytes, left - PIECE_BYTES)))
       }
+      if (links > 0) await file.syncData()
       return true
     } finally {
       await file.close()
