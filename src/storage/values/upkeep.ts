@@ -119,6 +119,7 @@ export class Upkeep {
     const { room, deadBytesMin } = this.#parts
     const deadShare = ({ deadBytes, sizeBytes }: ValueFile): number => deadBytes / sizeBytes
     await this.#run(async () => {
+      await this.#log.tidy()
       const files = this.#filesWith(({ deadBytes }) => deadBytes > 0).sort((a, b) => deadShare(a) - deadShare(b))
       for (let now = await this.#look(); now.isLow; now = await this.#look()) {
         if (files.reduce((sum, { deadBytes }) => sum + deadBytes, 0) <= now.stepBytes / 4) return
