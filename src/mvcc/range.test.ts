@@ -227,7 +227,8 @@ t.test('a list reads each chunk about once, and holds no chunk of which it shows
   if (few.kind !== 'ok') throw new Error(few.kind)
   const held = new Set(few.kvs.map((kv) => kv.buffer))
   const heldBytes = [...held].reduce((sum, buffer) => sum + buffer.byteLength, 0)
-  t.ok(heldBytes < 200 * 400, `${heldBytes} bytes held for 200 values`)
+  // The copies lie in Node's pool, whose size depends on the version; they begin and end inside one of its buffers.
+  t.ok(heldBytes < 200 * 300 + 2 * Buffer.poolSize, `${heldBytes} bytes held for 200 values`)
 })
 
 t.test('large values are encoded from their rows, in key order', async (t) => {
