@@ -92,7 +92,12 @@ t.test('on a disk of 64 MiB', { skip }, async (t) => {
     return Math.abs(bytes - (await numberOf(machine, 'du -sB1 /mnt/data/etcd | cut -f1'))) < MIB / 4
   }
   await waitFor('metrics that agree with du', isCounted, { timeoutMs: 60_000, intervalMs: 500 })
-  t.ok((await metric(machine, 'quorate_disk_room_bytes')) < 0)
+  // The log gives space back after the alarm, which can leave a little room. The other program takes that too.
+  const hasNoRoom = async (): Promise<boolean> => {
+    await machine.run(fill('data'))
+    return (await metric(machine, 'quorate_disk_room_bytes')) < 0
+  }
+  await waitFor('a negative room on the full disk', hasNoRoom, { timeoutMs: 10_000, intervalMs: 200 })
   await recover(t, machine, transactions)
 })
 
