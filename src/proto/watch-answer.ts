@@ -1,7 +1,13 @@
-// Watch responses shared by several streams: encoded once, by the first stream that sends them.
+// Encodes watch responses. One that several streams share is encoded once, by the first stream that sends it.
 
+import { putVarint, varintSize } from '../base/index.js'
 import { WatchResponse, WatchResponseCodec } from './generated/etcdserverpb.js'
 import type { WireCodec } from './wire.js'
+
+/** Tag of `events`, the last field of a response. */
+const EVENTS = 0x5a
+/** Events of this size in all are copied straight to their place. The generated codec copies them at least twice. */
+const DIRECT_BYTES_MIN = 2048
 
 /** Frozen from its first encoding on. */
 export class SharedWatchResponse extends WatchResponse {
@@ -11,8 +17,59 @@ export class SharedWatchResponse extends WatchResponse {
 /** `encode` returns frozen bytes: those of a shared response go to many streams. */
 export const WatchAnswerCodec: WireCodec<WatchResponse> = {
   decode: (bytes, start, end) => WatchResponseCodec.decode(bytes, start, end),
-  encode(message) {
-    if (!(message instanceof SharedWatchResponse)) return WatchResponseCodec.encode(message)
-    return (message.encoded ??= WatchResponseCodec.encode(message))
-  },
+  encode: (message) =>
+    message instanceof SharedWatchResponse ? (message.encoded ??= encode(message)) : encode(message),
+}
+
+/** Returns the encoded size of events, with their tags and lengths. */
+export function eventFieldBytes(events: readonly Uint8Array[]): number {
+  let sizeBytes = 0
+  for (let i = 0; i < events.length; i++) sizeBytes += 1 + varintSize(events[i]!.length) + events[i]!.length
+  return sizeBytes
+}
+
+/** Returns the encoding of a response as pieces, among which the events are not copied. */
+export function watchPieces(message: WatchResponse): Uint8Array[] {
+  const pieces = [encodeHead(message)]
+  for (const event of message.events) {
+    const head = Buffer.allocUnsafe(1 + varintSize(event.length))
+    putEventHead(head, 0, event)
+    pieces.push(head, event)
+  }
+  return pieces
+}
+
+/** Encodes all fields that precede the events. */
+function encodeHead(message: WatchResponse): Uint8Array {
+  const head = new WatchResponse()
+  head.header = message.header
+  head.watchId = message.watchId
+  head.created = message.created
+  head.canceled = message.canceled
+  head.compactRevision = message.compactRevision
+  head.cancelReason = message.cancelReason
+  head.fragment = message.fragment
+  return WatchResponseCodec.encode(head)
+}
+
+/** Writes the tag and the length of an event, and returns the position after them. */
+function putEventHead(bytes: Uint8Array, pos: number, event: Uint8Array): number {
+  bytes[pos] = EVENTS
+  return putVarint(bytes, pos + 1, event.length)
+}
+
+function encode(message: WatchResponse): Uint8Array {
+  const { events } = message
+  const eventBytes = eventFieldBytes(events)
+  if (eventBytes < DIRECT_BYTES_MIN) return WatchResponseCodec.encode(message)
+  const head = encodeHead(message)
+  const bytes = Buffer.allocUnsafe(head.length + eventBytes)
+  bytes.set(head)
+  for (let i = 0, pos = head.length; i < events.length; i++) {
+    const event = events[i]!
+    pos = putEventHead(bytes, pos, event)
+    bytes.set(event, pos)
+    pos += event.length
+  }
+  return bytes
 }

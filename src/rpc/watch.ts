@@ -3,21 +3,33 @@
 import {
   type Caller,
   type CancelCause,
+  type Codec,
   type MessageSource,
+  PieceSource,
   type Service,
   type StreamCall,
   type StreamHandler,
   streamMethod,
 } from '../env/index.js'
 import type { MemberApi, WatchRequests, WatchSink } from '../member/index.js'
-import { WatchAnswerCodec, etcdserverpb } from '../proto/index.js'
+import { SharedWatchResponse, WatchAnswerCodec, etcdserverpb, eventFieldBytes, watchPieces } from '../proto/index.js'
 import { errors } from './error-catalogue.js'
 
 const { WatchService } = etcdserverpb
 
-/** The responses of large revisions have their events in a source (mvcc/watch/large-response.ts). */
-const sourceOf = (response: etcdserverpb.WatchResponse & { source?: MessageSource }): MessageSource | undefined =>
-  response.source
+/** A response with more bytes of events is sent in pieces: a copy of it would take too long for one turn. */
+const COPIED_BYTES_MAX = 256 * 1024
+
+export const watchCodec: Codec<etcdserverpb.WatchResponse & { source?: MessageSource }> = {
+  ...WatchAnswerCodec,
+  source(response) {
+    // The responses of large revisions bring their source (mvcc/watch/large-response.ts).
+    if (response.source !== undefined) return response.source
+    if (response instanceof SharedWatchResponse || eventFieldBytes(response.events) <= COPIED_BYTES_MAX)
+      return undefined
+    return new PieceSource(watchPieces(response))
+  },
+}
 
 export function watchService(member: MemberApi): Service {
   return {
@@ -25,7 +37,7 @@ export function watchService(member: MemberApi): Service {
     methods: [
       streamMethod({
         ...WatchService.methods.watch,
-        response: { ...WatchAnswerCodec, source: sourceOf },
+        response: watchCodec,
         endless: true,
         open: (call, caller) => new WatchCall(member, call, caller),
       }),

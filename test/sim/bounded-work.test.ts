@@ -12,6 +12,8 @@ t.setTimeout(0)
 const TURN_MAX: Work = { items: 40_000, bytes: 3 * 1024 * 1024, reads: 1 }
 /** Simulated time, on a machine that needs 5 µs for an item. */
 const RENEWAL_MS_MAX = 250
+/** A watcher catches up with megabytes of events in one response. */
+const LARGE_CATCH_UP_SEED = 776529555
 
 const excessOf = ({ meter }: World): string[] =>
   (['items', 'bytes', 'reads'] as const)
@@ -30,7 +32,7 @@ t.test('each kind of huge request', async (t) => {
 })
 
 t.test('random huge requests at the same time', async (t) => {
-  for (const seed of seedsToRun(0, 1)) {
+  for (const seed of [...seedsToRun(0, 1), LARGE_CATCH_UP_SEED]) {
     const world = await World.open(seed)
     const random = seededRandom(seed)
     const kinds = Object.keys(world.requests) as Kind[]
@@ -39,6 +41,7 @@ t.test('random huge requests at the same time', async (t) => {
     const [destructive, others] = [kinds.filter(isDestructive), kinds.filter((kind) => !isDestructive(kind))]
     for (let round = 0; round < 3; round++) {
       const chosen = [random.pick(others), random.pick(others), random.pick(destructive)]
+      Object.assign(world.meter.worst, { items: 0, bytes: 0, reads: 0 })
       await world.run(...new Set(chosen))
       t.same(excessOf(world), [], `seed ${seed}: ${chosen.join(', ')}`)
     }

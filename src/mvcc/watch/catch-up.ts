@@ -62,7 +62,7 @@ const PASS_SLACK_REVISIONS = 1000
 /** Queued watchers that are looked at for one pass. */
 const PASS_CANDIDATES = 2048
 /** A response is cut at the first revision boundary at or past this number of events. */
-const BATCH_EVENTS = 16_384
+const BATCH_EVENTS = 4096
 
 class Pass {
   readonly members = new Set<Watcher>()

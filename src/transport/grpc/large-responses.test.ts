@@ -278,6 +278,17 @@ t.test('a source is given up when its window stays closed, but not while its cli
   )
 })
 
+t.test('a source in memory waits for its window without a limit', async (t) => {
+  const bench = new Bench()
+  const client = bench.connect(1000)
+  const exchange = client.call('Watch')
+  bench.watches[0]!.send(new PieceSource([ZEROS.subarray(0, MIB)]))
+  await bench.clock.advance(2 * HTTP2_LIMITS.stalledWriteMs)
+  client.credit(exchange.id, 2 * MIB)
+  await bench.clock.settle()
+  t.same([exchange.end, exchange.sizeBytes], [undefined, MIB + 5])
+})
+
 t.test('the calls of a lost connection are canceled in slices', async (t) => {
   const bench = new Bench()
   const client = bench.connect()

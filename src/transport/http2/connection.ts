@@ -156,10 +156,9 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     if (!sender.hasSources) return
     // Other connections may have released their pulled bytes.
     if (sender.canPull) this.onQueued()
-    // A source holds a revision of the store and a place among the reads.
     const checksMax = HTTP2_LIMITS.stalledWriteMs / HTTP2_LIMITS.checkPeriodMs
     for (const stream of [...this.streams]) {
-      if (!stream.hasSources || ++stream.queue!.idleChecks <= checksMax) continue
+      if (stream.queue === undefined || stream.queue.lazyCount === 0 || ++stream.queue.idleChecks <= checksMax) continue
       if (stream.sendWindow > 0 && (sender.window > 0 || checks <= checksMax)) continue
       const { reader } = stream
       stream.reset(ErrorCode.internalError)

@@ -71,7 +71,7 @@ export const HTTP2_LIMITS = {
   sharedBytes: 16 * 1024,
   /** Bytes written to one socket per turn; the rest follows in the next turn, after the other connections. */
   turnBytes: 1024 * 1024,
-  /** Time after which a socket that takes none of the waiting bytes is closed, and a stream with a source is reset whose window stays closed. */
+  /** Time after which a socket that takes none of the waiting bytes is closed, and a stream with a lazy source is reset whose window stays closed. */
   stalledWriteMs: 120_000,
   /**
    * Time after which a connection is closed that has sent its preface but no SETTINGS, or an unfinished header block.

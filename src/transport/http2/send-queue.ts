@@ -14,6 +14,8 @@ export class SendQueue {
   /** Bytes of pieces, and of sources that are small or in memory as a whole. */
   heldBytes = 0
   sourceCount = 0
+  /** Sources that are not in memory. Each holds a revision of the store. */
+  lazyCount = 0
   /** The sender's last readings of `sourceCount`, `heldBytes` and `pulledBytes`, which its totals contain. */
   countedSources = 0
   countedHeldBytes = 0
@@ -49,6 +51,7 @@ export class SendQueue {
     this.sizeBytes += sizeBytes
     if (!isSource || isHeld(item)) this.heldBytes += sizeBytes
     if (isSource) this.sourceCount++
+    if (isSource && !item.isInMemory) this.lazyCount++
   }
 
   /** Returns how many bytes `take` can copy now, at most `maxBytes`. */
@@ -75,6 +78,7 @@ export class SendQueue {
         if (item.leftBytes > 0) return
         this.#items.shift()
         this.sourceCount--
+        if (!item.isInMemory) this.lazyCount--
         return
       }
       const taken = Math.min(end - pos, item.length - this.#offset)
@@ -95,7 +99,7 @@ export class SendQueue {
     const items = this.#items.drain()
     const first = items.findIndex((item) => item instanceof SourceReader)
     this.sizeBytes = this.heldBytes = -this.#offset
-    this.sourceCount = 0
+    this.sourceCount = this.lazyCount = 0
     for (const item of items.slice(0, first)) this.push(item)
     for (const item of items) if (item instanceof SourceReader) item.close()
   }
