@@ -298,8 +298,10 @@ t.test("respects the client's windows and frame size", async (t) => {
     await client.until(({ texts }) => texts.length === 2)
     t.same(client.texts, ['HEADERS 1', 'DATA 1 10'])
     client.send(frame(SETTINGS_TYPE, 0, 0, setting(4, 4)), frame(WINDOW, 0, 1, uint32(8)))
+    // A large response is written in a later turn than the acknowledgement that `settled` waits for.
+    await client.until(({ texts }) => texts.length > 2)
     await client.settled()
-    t.same(client.texts.slice(2), ['PING ack', 'DATA 1 2'], 'the smaller setting took six bytes that were out already')
+    t.same(client.texts.slice(2), ['DATA 1 2', 'PING ack'], 'the smaller setting took six bytes that were out already')
     client.send(frame(SETTINGS_TYPE, 0, 0, setting(4, 2 ** 31 - 1)))
     await client.until(({ frames }) => bodyBytes(frames, 1) === 65_535 - HTTP2_LIMITS.reservedWindowBytes)
     // A client that returns no credit gets the reserved part too.
