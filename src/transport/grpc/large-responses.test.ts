@@ -9,7 +9,7 @@ import { Code, PieceSource } from '../../env/index.js'
 import { ErrorCode, HTTP2_LIMITS } from '../http2/index.js'
 import { frame } from '../http2/testing.js'
 import { framed } from '../testing.js'
-import { Bench, type Exchange, type MemoryClient, OPEN_WINDOW } from './testing.js'
+import { Bench, type Exchange, MemoryClient, OPEN_WINDOW } from './testing.js'
 
 const MIB = 1024 * 1024
 const PULL_BYTES = 128 * 1024
@@ -32,7 +32,8 @@ t.test('messages of streams arrive whole and in order through any windows, pulls
     const random = seededRandom(seed)
     const content = random.bytes(300_000)
     const bench = new Bench()
-    const client = bench.connect(random.pick([1000, 65_535, OPEN_WINDOW]), 0)
+    const socket = Object.assign(new MemoryClient(), seed % 2 === 0 && { encrypted: true })
+    const client = bench.connect(random.pick([1000, 65_535, OPEN_WINDOW]), 0, socket)
     const sources: ProbeSource[] = []
     const streams = Array.from({ length: 12 }, (_, i) => {
       const exchange = client.call('Watch')
@@ -287,6 +288,54 @@ t.test('a source in memory waits for its window without a limit', async (t) => {
   client.credit(exchange.id, 2 * MIB)
   await bench.clock.settle()
   t.same([exchange.end, exchange.sizeBytes], [undefined, MIB + 5])
+})
+
+t.test('a TLS connection sends many buffers behind an unreported write, unless its client is slow', async (t) => {
+  const bench = new Bench()
+  const client = bench.connect(OPEN_WINDOW, OPEN_WINDOW, Object.assign(new MemoryClient(), { encrypted: true }))
+  await bench.clock.settle()
+  client.isBlocked = true
+  const { exchange } = list(bench, client, 20 * MIB)
+  /** Returns the bytes that were prepared while one write was in flight for `writeMs`. */
+  const behindOneWrite = async (writeMs: number): Promise<number> => {
+    const before = exchange.sizeBytes
+    await bench.clock.advance(writeMs)
+    await bench.clock.settle()
+    client.unblock()
+    for (let i = 0; i < 50; i++) await Promise.resolve()
+    client.isBlocked = true
+    return exchange.sizeBytes - before
+  }
+  await behindOneWrite(1)
+  const quick = await behindOneWrite(1)
+  t.ok(quick > MIB / 2 && quick < MIB, `${quick} bytes`)
+  await behindOneWrite(2 * HTTP2_LIMITS.slowWriteMs)
+  const slow = await behindOneWrite(1)
+  t.ok(slow > 0 && slow <= 128 * 1024, `${slow} bytes`)
+})
+
+t.test('the probe of grpc-go is acknowledged with a later response, or by the next check', async (t) => {
+  const bench = new Bench()
+  const client = bench.connect()
+  const probe = frame(6, 0, 0, Buffer.of(2, 4, 16, 16, 9, 14, 7, 7))
+  const exchange = async (): Promise<void> => {
+    client.call('Put')
+    await bench.clock.turn()
+  }
+  await exchange()
+  const { writes } = client
+  client.send(probe)
+  await bench.clock.turn()
+  await exchange()
+  await bench.clock.advance(HTTP2_LIMITS.probeHoldMs)
+  t.same([client.writes - writes, client.pongs], [1, 0])
+  await exchange()
+  t.same([client.writes - writes, client.pongs], [2, 1])
+  client.send(probe, frame(6, 0, 0, Buffer.alloc(8)))
+  await bench.clock.turn()
+  t.equal(client.pongs, 2, 'other pings are acknowledged at once')
+  await bench.clock.advance(HTTP2_LIMITS.checkPeriodMs)
+  t.equal(client.pongs, 3)
 })
 
 t.test('the calls of a lost connection are canceled in slices', async (t) => {

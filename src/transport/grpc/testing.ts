@@ -76,8 +76,7 @@ export class Bench {
   }
 
   /** Connects a client that gives no credit beyond its first windows, unless the test does. */
-  connect(streamWindow = OPEN_WINDOW, connectionCredit = OPEN_WINDOW): MemoryClient {
-    const client = new MemoryClient()
+  connect(streamWindow = OPEN_WINDOW, connectionCredit = OPEN_WINDOW, client = new MemoryClient()): MemoryClient {
     this.server.accept(client as unknown as Socket)
     client.send(HTTP2_PREFACE, frame(FrameType.settings, 0, 0, setting(Setting.initialWindowSize, streamWindow)))
     if (connectionCredit > 0) client.credit(0, connectionCredit)
@@ -101,6 +100,9 @@ export class MemoryClient extends EventEmitter {
   isBlocked = false
   /** Body bytes of all streams. */
   receivedBytes = 0
+  /** Number of writes to the socket, and of acknowledged pings. */
+  writes = 0
+  pongs = 0
   readonly #exchanges = new Map<number, Exchange>()
   readonly #decoder = new HpackDecoder(4096, 1 << 20)
   #finishWrite: (() => void) | undefined
@@ -137,6 +139,7 @@ export class MemoryClient extends EventEmitter {
   // ---- the socket
 
   write(bytes: Buffer, done: () => void): void {
+    this.writes++
     const finish = (): void => {
       this.#finishWrite = undefined
       this.writableLength = 0
@@ -171,8 +174,9 @@ export class MemoryClient extends EventEmitter {
       end = pos + FRAME_HEAD_BYTES + bytes.readUIntBE(pos, 3)
       const payload = bytes.subarray(pos + FRAME_HEAD_BYTES, end)
       const exchange = this.#exchanges.get(bytes.readUInt32BE(pos + 5))
-      if (exchange === undefined) continue
       const type = bytes[pos + 3]
+      if (type === FrameType.ping && bytes[pos + 4] === Flag.ack) this.pongs++
+      if (exchange === undefined) continue
       if (type === FrameType.rstStream) exchange.end ??= `reset ${payload.readUInt32BE(0)}`
       else if (type === FrameType.data) {
         exchange.chunks.push(payload)

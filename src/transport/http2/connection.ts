@@ -94,7 +94,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.#owner = options.owner
     this.peer = addressOf(socket)
     this.lastReceivedMs = clock.monotonicMs()
-    this.#output = new Output(socket, options.turns, clock, () => this.onQueued())
+    this.#output = new Output(socket, options.turns, clock, () => this.#onOutputTaken())
     this.control = new ControlFrames(this.#output, () => this.onQueued())
     this.sender = new Sender(this.#output, this, options.turns.pulled)
     this.sender.reservedBytes = HTTP2_LIMITS.reservedWindowBytes
@@ -141,7 +141,10 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
   check(nowMs: number): void {
     const stalled = this.#output.stalledMs(nowMs) > HTTP2_LIMITS.stalledWriteMs
     if (stalled || this.#receiver.isOverdue(nowMs)) this.destroy()
-    else this.#checkWindows()
+    else {
+      this.control.releaseProbe(nowMs)
+      this.#checkWindows()
+    }
   }
 
   /** Ends the waiting for windows that a client does not open. */
@@ -297,6 +300,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
   // ---- turns
 
   onTurnEnd(): void {
+    if (this.control.isHoldingProbe && !this.#isEnding) this.control.releaseProbe(this.#clock.monotonicMs())
     this.#turnDue = false
     if (this.#isClosed) return
     this.#resetUnended()
@@ -315,6 +319,12 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     const writtenBytes = this.#output.isBlocked ? 0 : this.#flush(true, HTTP2_LIMITS.sliceBytes)
     this.#afterWriting()
     return Math.max(pulledBytes, writtenBytes)
+  }
+
+  /** Every write to a TLS socket ends here, and mostly nothing has waited for it. */
+  #onOutputTaken(): void {
+    const { sender } = this
+    if (this.#output.heldBytes > 0 || sender.canPump || this.#isPaused || this.isLeaving) this.onQueued()
   }
 
   #afterWriting(): void {

@@ -1,9 +1,15 @@
 // Writes frames outside of stream bodies: in the order of the calls, without flow control.
 
+import { HTTP2_LIMITS } from './limits.js'
 import type { Output } from './output.js'
 import { type ErrorCode, FRAME_HEAD_BYTES, Flag, FrameType, writeFrameHead, writeUint32 } from './protocol.js'
 
+/** Payload of the pings with which grpc-go measures the bandwidth-delay product. */
+const GO_PROBE = Buffer.of(2, 4, 16, 16, 9, 14, 7, 7)
+
 export class ControlFrames {
+  /** Arrival of a probe that is not acknowledged yet. */
+  #probedMs: number | undefined
   readonly #output: Output
   readonly #onWritten: () => void
 
@@ -46,6 +52,27 @@ export class ControlFrames {
   pong(bytes: Buffer, start: number): void {
     const pos = this.#begin(FrameType.ping, Flag.ack, 0, 8)
     bytes.copy(this.#output.chunk, pos, start, start + 8)
+  }
+
+  /**
+   * Like `pong`, but holds back the acknowledgement of grpc-go's probe until `releaseProbe`. That client probes after
+   * each response unless a probe is open, which doubles the reads and writes of a server. It sets no deadline, and its
+   * windows only grow faster.
+   */
+  pongOrHold(bytes: Buffer, start: number, nowMs: number): void {
+    if (this.#probedMs === undefined && GO_PROBE.compare(bytes, start, start + 8) === 0) this.#probedMs = nowMs
+    else this.pong(bytes, start)
+  }
+
+  get isHoldingProbe(): boolean {
+    return this.#probedMs !== undefined
+  }
+
+  /** Acknowledges a probe that has been held for `probeHoldMs`. */
+  releaseProbe(nowMs: number): void {
+    if (this.#probedMs === undefined || nowMs - this.#probedMs < HTTP2_LIMITS.probeHoldMs) return
+    this.#probedMs = undefined
+    this.pong(GO_PROBE, 0)
   }
 
   /** `text` is ASCII. */

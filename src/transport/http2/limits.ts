@@ -51,6 +51,15 @@ export const HTTP2_LIMITS = {
   pulls: 8,
   /** Pulled bytes of a connection that wait for windows. Beyond: no source is pulled. */
   pulledBytes: 32 * 1024 * 1024,
+  /**
+   * Output of a TLS connection that may follow a write before it is reported. Node.js reports such writes a turn later at
+   * best, so one at a time would limit a connection to 64 KiB in a turn ...
+   */
+  aheadBytes: 768 * 1024,
+  /** ... unless a write has taken this long within the last second: small responses would then wait behind that output. */
+  slowWriteMs: 100,
+  /** Time after which the next output acknowledges a bandwidth probe of grpc-go; without output the next check does. */
+  probeHoldMs: 50,
   /** Time budget per turn for reading received chunks; the rest is read in the next turns, in order of arrival. */
   readTurnMs: 1,
   /** Time budget per turn for writing output. */

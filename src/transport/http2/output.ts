@@ -16,6 +16,9 @@ export const CHUNK_BYTES = 64 * 1024
  * turn.
  */
 const FEW_CONNECTIONS = 4
+/** With less free space than this a buffer counts as full. */
+export const ROOM_BYTES_MIN = 1024
+const SLOW_FOR_MS = 1000
 /** Placeholder for a buffer that returned to the pool before its write was reported. */
 const RETURNED = Buffer.alloc(0)
 
@@ -111,7 +114,11 @@ export class Output {
   #chunk: Buffer | undefined
   #length = 0
   /** Full buffers that wait for the write before them. */
-  readonly #waiting = new RingQueue<Buffer>(4)
+  readonly #waiting = new RingQueue<{ readonly chunk: Buffer; readonly sizeBytes: number }>(4)
+  readonly #isSecure: boolean
+  /** True while the client is taken for slow, see `slowWriteMs`. */
+  #isSlow = false
+  #slowUntilMs = 0
   /** Buffers of writes that were not reported yet, in order. */
   readonly #written = new RingQueue<Buffer>(4)
   /** Size of the write that the socket did not take at once; 0 when there is none. */
@@ -126,6 +133,7 @@ export class Output {
     this.#turns = turns
     this.#clock = clock
     this.#onProgress = onProgress
+    this.#isSecure = 'encrypted' in socket
   }
 
   /** Bytes that the socket has not taken yet. */
@@ -135,7 +143,7 @@ export class Output {
 
   /** True while the socket is behind: new output has to wait. */
   get isBlocked(): boolean {
-    return this.#inFlightBytes > 0
+    return this.#inFlightBytes > 0 && (!this.#isSecure || this.#isSlow || this.heldBytes >= HTTP2_LIMITS.aheadBytes)
   }
 
   /** Free bytes in the current buffer. */
@@ -165,14 +173,15 @@ export class Output {
     this.#length -= sizeBytes
   }
 
-  /** Writes the gathered output, unless the socket is behind; returns the number of bytes. */
+  /**
+   * Writes the gathered output and returns the number of bytes. Behind a write in flight only a full buffer is queued,
+   * unless the socket is behind.
+   */
   flush(): number {
-    const chunk = this.#chunk
-    if (chunk === undefined || this.#inFlightBytes > 0 || this.#length === 0) return 0
     const sizeBytes = this.#length
+    if (sizeBytes === 0 || (this.#inFlightBytes > 0 && (this.roomBytes >= ROOM_BYTES_MIN || this.isBlocked))) return 0
+    this.#seal()
     this.#chunk = undefined
-    this.#length = 0
-    this.#write(chunk, sizeBytes)
     return sizeBytes
   }
 
@@ -194,7 +203,7 @@ export class Output {
     const sizeBytes = this.#length
     this.#length = 0
     if (this.#inFlightBytes === 0) this.#write(chunk, sizeBytes)
-    else this.#waiting.push(chunk.subarray(0, sizeBytes))
+    else this.#waiting.push({ chunk, sizeBytes })
   }
 
   #write(chunk: Buffer, sizeBytes: number): void {
@@ -202,7 +211,7 @@ export class Output {
     this.#socket.write(sizeBytes === chunk.length ? chunk : chunk.subarray(0, sizeBytes), this.#report)
     // The system has taken the bytes already, though the write is reported later.
     if (this.#socket.writableLength === 0) {
-      if (chunk.length === CHUNK_BYTES) this.#turns.give(chunk)
+      this.#turns.give(chunk)
       this.#written.push(RETURNED)
       return
     }
@@ -214,12 +223,15 @@ export class Output {
   #onWritten(): void {
     const chunk = this.#written.shift()
     if (chunk === RETURNED || chunk === undefined || this.#closed) return
-    if (chunk.length === CHUNK_BYTES) this.#turns.give(chunk)
+    this.#turns.give(chunk)
     this.#inFlightBytes = 0
+    const nowMs = this.#clock.monotonicMs()
+    if (nowMs - this.#inFlightSinceMs > HTTP2_LIMITS.slowWriteMs) this.#slowUntilMs = nowMs + SLOW_FOR_MS
+    this.#isSlow = nowMs < this.#slowUntilMs
     // Invariant: buffers wait only behind a write in flight.
     while (this.#inFlightBytes === 0 && this.#waiting.length > 0) {
       const next = this.#waiting.shift()!
-      this.#write(next, next.length)
+      this.#write(next.chunk, next.sizeBytes)
     }
     this.#onProgress()
   }

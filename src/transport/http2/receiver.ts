@@ -391,7 +391,7 @@ export class Receiver implements FrameSink {
     else if (!this.#countIdleFrame()) return
     else if ((flags & Flag.ack) !== 0) this.#host.onPong(readUint32(bytes, start + 4))
     else {
-      this.#host.control.pong(bytes, start)
+      this.#host.control.pongOrHold(bytes, start, this.#clock.monotonicMs())
       const complaint = this.#host.onPing()
       if (complaint !== undefined) this.#fail(ErrorCode.enhanceYourCalm, complaint)
     }

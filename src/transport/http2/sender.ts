@@ -4,7 +4,7 @@ import { SourceReader } from '../../calls/index.js'
 import type { MessageSource } from '../../env/index.js'
 import { HpackEncoder, type PreparedField } from '../hpack/index.js'
 import { HTTP2_LIMITS } from './limits.js'
-import { CHUNK_BYTES, DIRECT_OUTPUT_BYTES, type Output, type PulledTotal } from './output.js'
+import { CHUNK_BYTES, DIRECT_OUTPUT_BYTES, type Output, type PulledTotal, ROOM_BYTES_MIN } from './output.js'
 import {
   FRAME_BYTES_MIN,
   FRAME_HEAD_BYTES,
@@ -22,8 +22,6 @@ import type { Http2Stream, SourceWriter } from './stream.js'
  * Maximum size of frames sent, whatever the peer accepts: a frame has to fit into a buffer, and others wait behind it.
  */
 const OUR_FRAME_BYTES_MAX = CHUNK_BYTES / 2
-/** With less free space than this in the buffer, a new one is started. */
-const ROOM_BYTES_MIN = 1024
 
 export interface SenderOwner {
   /** Called when bytes were queued, so that the turn's output is flushed. */
