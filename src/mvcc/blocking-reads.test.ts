@@ -31,6 +31,19 @@ t.test('the first slow read makes reads asynchronous for a while', async (t) => 
   t.ok(read(reads, clock, 2))
 })
 
+t.test('a slow read after many fast ones makes reads asynchronous only briefly', async (t) => {
+  const clock = new HandClock()
+  const reads = new BlockingReads(clock)
+  for (let i = 0; i < 72; i++) read(reads, clock, 0.01)
+  t.ok(read(reads, clock, 2))
+  await clock.advance(39)
+  t.notOk(read(reads, clock, 2))
+  await clock.advance(1)
+  t.ok(read(reads, clock, 2), 'a second slow one is a slow disk')
+  await clock.advance(399)
+  t.notOk(read(reads, clock, 2))
+})
+
 t.test('steps that wait leave the rotation, and get the result or the rejection', async (t) => {
   const clock = new HandClock()
   const runner = new SliceRunner(clock, t.error)

@@ -11,11 +11,19 @@ const BYTES_PER_MS = 1024 * 1024
 /** After a slow read, reads are asynchronous for this multiple of its duration, up to a maximum. */
 const BACK_OFF_FACTOR = 200
 const BACK_OFF_MS_MAX = 60_000
+/**
+ * The factor is divided by one more for each this many fast reads before the slow one, down to a minimum. Such a read has
+ * more likely waited for a processor or the collector than for the disk, and asynchronous reads cost several times as much.
+ */
+const FAST_READS_PER_STEP = 8
+const BACK_OFF_FACTOR_MIN = 2
 
 export class BlockingReads {
   readonly #clock: Clock
   #spentMs = 0
   #asyncUntilMs = 0
+  /** Reads since the last slow one. */
+  #fastReads = 0
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -34,8 +42,11 @@ export class BlockingReads {
     if (tookMs === 0) return
     if (this.#spentMs === 0) this.#clock.soon(this.#endTurn)
     this.#spentMs += tookMs
-    if (tookMs > SLOW_READ_MS + sizeBytes / BYTES_PER_MS)
-      this.#asyncUntilMs = nowMs + Math.min(tookMs * BACK_OFF_FACTOR, BACK_OFF_MS_MAX)
+    if (tookMs <= SLOW_READ_MS + sizeBytes / BYTES_PER_MS) return void this.#fastReads++
+    const factor = Math.max(BACK_OFF_FACTOR / (1 + this.#fastReads / FAST_READS_PER_STEP), BACK_OFF_FACTOR_MIN)
+    this.#asyncUntilMs = nowMs + Math.min(tookMs * factor, BACK_OFF_MS_MAX)
+    this.#fastReads = 0
+    this.#spentMs = TURN_BUDGET_MS
   }
 
   readonly #endTurn = (): void => {

@@ -20,7 +20,7 @@ export class Chunk {
   view: ChunkView | undefined = undefined
   /** Number of the batch that writes the row; 0 once the backend has it. Rows being written stay in memory. */
   batch = 0
-  /** Set by each use, cleared by the cache. */
+  /** Set by each read that is likely to be repeated, cleared by the cache. */
   used = false
   /** True once the chunk has left the directory. */
   dropped = false
@@ -112,15 +112,22 @@ export class ChunkDirectory {
 /** A full cache evicts many rows at once: each walk of a `Set` first skips all slots that were deleted before. */
 const SHRUNK_SHARE = 0.99
 
+/** Part of the cache for rows that were written and not read. */
+const WRITTEN_SHARE = 1 / 4
+
 /**
  * Cache of rows that are in memory only because they were read or written, within a byte budget. Eviction is by second
- * chance (clock algorithm).
+ * chance (clock algorithm). Written rows start in a smaller queue, and move on only if they are read meanwhile: most
+ * never are, and would fill the budget with copies of the page cache.
  */
 export class ChunkCache {
   readonly bytesMax: number
   readonly #memory: RowMemory
-  readonly #queue = new Set<Chunk>()
+  readonly #read = new Set<Chunk>()
+  readonly #written = new Set<Chunk>()
+  /** Size of all rows, and of those in `#written`. */
   #bytes = 0
+  #writtenBytes = 0
 
   /** Evicted rows go back to `memory`. */
   constructor(bytesMax: number, memory: RowMemory) {
@@ -133,32 +140,53 @@ export class ChunkCache {
   }
 
   /** Caches `chunk.view`, which must be set, until it is evicted. */
-  add(chunk: Chunk): void {
-    if (this.#queue.has(chunk)) return
-    this.#queue.add(chunk)
+  add(chunk: Chunk, cause: 'read' | 'written'): void {
+    if (this.#read.has(chunk) || this.#written.has(chunk)) return
     this.#bytes += chunk.rowBytes
-    chunk.used = false
+    if (cause === 'read') {
+      chunk.used = false
+      this.#read.add(chunk)
+    } else {
+      this.#written.add(chunk)
+      this.#writtenBytes += chunk.rowBytes
+      if (this.#writtenBytes > this.bytesMax * WRITTEN_SHARE) this.#shrinkWritten()
+    }
     if (this.#bytes > this.bytesMax) this.#shrink()
   }
 
   /** Removes `chunk` from the cache without touching its view: the row is changed, pinned or deleted. */
   remove(chunk: Chunk): void {
-    if (this.#queue.delete(chunk)) this.#bytes -= chunk.rowBytes
+    if (this.#written.delete(chunk)) this.#writtenBytes -= chunk.rowBytes
+    else if (!this.#read.delete(chunk)) return
+    this.#bytes -= chunk.rowBytes
+  }
+
+  #shrinkWritten(): void {
+    for (const chunk of this.#written) {
+      if (this.#writtenBytes <= this.bytesMax * WRITTEN_SHARE * SHRUNK_SHARE) return
+      this.#written.delete(chunk)
+      this.#writtenBytes -= chunk.rowBytes
+      this.#keepIfUsed(chunk)
+    }
   }
 
   #shrink(): void {
     // A used chunk goes to the end of the queue once; the loop ends because its flag is cleared.
-    for (const chunk of this.#queue) {
+    for (const chunk of this.#read) {
       if (this.#bytes <= this.bytesMax * SHRUNK_SHARE) return
-      this.#queue.delete(chunk)
-      if (chunk.used) {
-        chunk.used = false
-        this.#queue.add(chunk)
-        continue
-      }
-      this.#bytes -= chunk.rowBytes
-      this.#memory.letGo(chunk.view!)
-      chunk.view = undefined
+      this.#read.delete(chunk)
+      this.#keepIfUsed(chunk)
     }
+  }
+
+  #keepIfUsed(chunk: Chunk): void {
+    if (chunk.used) {
+      chunk.used = false
+      this.#read.add(chunk)
+      return
+    }
+    this.#bytes -= chunk.rowBytes
+    this.#memory.letGo(chunk.view!)
+    chunk.view = undefined
   }
 }

@@ -117,6 +117,7 @@ export function* previousSteps(
   const kvs = yield* log.readSteps(
     found.map(({ mod }) => mod),
     found.map(({ sub }) => sub),
+    false,
   )
   return states.map((state) => state && kvs.shift())
 }

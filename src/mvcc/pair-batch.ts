@@ -64,7 +64,10 @@ export class PairBatch {
     const missing: number[] = []
     const places: number[] = []
     for (let i = 0; i < mains.length; i++) {
-      if (style.list?.find(mains[i]!, subs[i]!, found) === true || log.isResident(mains[i]!, subs[i]!, found)) {
+      if (
+        style.list?.find(mains[i]!, subs[i]!, found) === true ||
+        log.isResident(mains[i]!, subs[i]!, found, style.cached)
+      ) {
         onPair(i, found.bytes, found.start, found.end)
         this.#work += found.end - found.start
       } else {

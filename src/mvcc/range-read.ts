@@ -193,13 +193,18 @@ export class RangeRead {
     return record
   }
 
-  /** A list that fits into the cache is likely to be requested again; a larger one would only push its own rows out. */
+  /**
+   * A list that fits into the cache is likely to be requested again; a larger one would only push its own rows out. A list
+   * in pages counts as a whole and may take half: its rows also hold revisions that writers have replaced.
+   */
   #style(isLong: boolean): ReadStyle {
     const { rowBytes, cacheBytesMax } = this.#log
     const list = this.#list
     const isSpread = this.sizeBytes < this.length * SMALL_PAIR_BYTES
-    const touchedBytes = isSpread ? this.length * CHUNK_BYTES : this.sizeBytes * ROW_SHARE
-    const cached = Math.min(rowBytes, touchedBytes + (list?.sizeBytes ?? 0)) <= cacheBytesMax
+    const pageBytes = isSpread ? this.length * CHUNK_BYTES : this.sizeBytes * ROW_SHARE
+    const isPaged = this.#query.isPage && this.length > 1 && (this.more || list !== undefined)
+    const touchedBytes = isPaged ? 2 * ((pageBytes * this.count) / this.length + (list?.sizeBytes ?? 0)) : pageBytes
+    const cached = Math.min(rowBytes, touchedBytes) <= cacheBytesMax
     return { cached, isLong, list: list !== undefined && list.left > 0 ? list : undefined }
   }
 

@@ -1,7 +1,7 @@
 // All revisions in revision order: packed in chunks (chunk.ts) of which the backend has the rows, the newest ones still
 // in the tail. What a batch being written holds stays in memory until the backend has it, so reads never see a gap.
 
-import { BlockPool, keyOf } from '../base/index.js'
+import { BlockPool, copyBytes, keyOf } from '../base/index.js'
 import { type Backend, type BackendRow, type Bucket, type RowSink, fetchRow } from '../env/index.js'
 import type { BlockingReads } from './blocking-reads.js'
 import { CHUNK_BYTES, CHUNK_ENTRY_BYTES, ChunkBuilder, ChunkView, deadRowKey, SMALL_CHUNK_BYTES } from './chunk.js'
@@ -266,7 +266,7 @@ export class RevisionLog {
       for (const chunk of written.chunks) {
         if (chunk.batch !== written.batch) continue
         chunk.batch = 0
-        if (!chunk.dropped) this.#cache.add(chunk)
+        if (!chunk.dropped) this.#cache.add(chunk, 'written')
         else if (chunk.view !== undefined) this.#memory.letGo(chunk.view)
       }
     }
@@ -292,25 +292,39 @@ export class RevisionLog {
    */
   tryRead(main: number, sub: number): Uint8Array | undefined {
     const found = this.#value
-    if (this.isResident(main, sub, found)) return found.keep()
+    if (this.isResident(main, sub, found, true)) return found.keep()
     const view = this.tryView(this.chunkOf(main, sub), true)
     if (view === undefined) return undefined
     this.#place(view, main, sub, found)
     return found.keep()
   }
 
+  /** Like `tryRead` for a value that is read only once: it is not cached, and is valid until the next read. */
+  tryBorrow(main: number, sub: number): Uint8Array | undefined {
+    const found = this.#value
+    if (!this.isResident(main, sub, found, false)) {
+      const view = this.tryPeek(main, sub, false)
+      if (view === undefined) return undefined
+      this.#place(view, main, sub, found)
+    }
+    return found.bytes.subarray(found.start, found.end)
+  }
+
   /**
    * Like `tryRead` for the revisions `(mains[i], subs[i])`. Fetches their cold rows in parallel, so callers ask for a few
-   * dozen at a time.
+   * dozen at a time. `cached`: keep those rows.
    */
-  *readSteps(mains: readonly number[], subs: readonly number[]): Steps<Uint8Array[]> {
-    const kvs = mains.map((main, i) => this.tryRead(main, subs[i]!))
+  *readSteps(mains: readonly number[], subs: readonly number[], cached = true): Steps<Uint8Array[]> {
+    const kvs = mains.map((main, i) => {
+      const kv = cached ? this.tryRead(main, subs[i]!) : this.tryBorrow(main, subs[i]!)
+      return cached || kv === undefined ? kv : copyBytes(kv)
+    })
     const fetches = new Map<Chunk, Promise<ChunkView>>()
     const reads: Promise<void>[] = []
     for (const [i, kv] of kvs.entries()) {
       if (kv !== undefined) continue
       const chunk = this.chunkOf(mains[i]!, subs[i]!)
-      if (!fetches.has(chunk)) fetches.set(chunk, this.fetch(chunk, true))
+      if (!fetches.has(chunk)) fetches.set(chunk, this.fetch(chunk, cached))
       const keep = (view: ChunkView): void => {
         this.#place(view, mains[i]!, subs[i]!, this.#value)
         kvs[i] = this.#value.keep()
@@ -347,10 +361,10 @@ export class RevisionLog {
 
   /**
    * Finds the KeyValue of an existing revision if it is in memory: `found.bytes[found.start, found.end)`, frozen, valid
-   * within this turn. False when its row would have to be read.
+   * within this turn. False when its row would have to be read. `cached`: the read counts for keeping the row.
    * @throws CorruptStore when the row that must hold it does not.
    */
-  isResident(main: number, sub: number, found: FoundValue): boolean {
+  isResident(main: number, sub: number, found: FoundValue, cached: boolean): boolean {
     const first = this.#tail.first
     if (first !== undefined && compareRevisions(first.main, first.sub, main, sub) <= 0) {
       const revision = this.#tail.find(main, sub)
@@ -365,7 +379,7 @@ export class RevisionLog {
     const chunk = this.#directory.at(found.place - 1)
     const view = chunk?.view
     if (chunk === undefined || view === undefined) return false
-    chunk.used = true
+    if (cached) chunk.used = true
     this.#place(view, main, sub, found)
     return true
   }
@@ -389,7 +403,7 @@ export class RevisionLog {
    * if it had to be read. Otherwise it may be read into `scratch`.
    */
   view(chunk: Chunk, cached: boolean, scratch?: Uint8Array): ChunkView {
-    chunk.used = true
+    if (cached) chunk.used = true
     if (chunk.view !== undefined) return chunk.view
     if (chunk === this.#recent && this.#recentView !== undefined) {
       return cached ? this.#keep(chunk, this.#recentView.bytes) : this.#recentView
@@ -453,7 +467,7 @@ export class RevisionLog {
   #keep(chunk: Chunk, row: Uint8Array): ChunkView {
     const view = new ChunkView(this.#memory.adopt(row))
     chunk.view = view
-    this.#cache.add(chunk)
+    this.#cache.add(chunk, 'read')
     this.#forgetRecent()
     return view
   }

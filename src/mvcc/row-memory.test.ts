@@ -1,8 +1,10 @@
 import t from 'tap'
-import { NO_LEASE } from '../base/index.js'
+import { type Key, NO_LEASE } from '../base/index.js'
 import { CHUNK_BYTES, ChunkBuilder, ChunkView } from './chunk.js'
+import { OPEN_END } from './key-index.js'
+import { RangeQuery } from './range.js'
 import { RowMemory } from './row-memory.js'
-import { commit, key, MemoryBackend, openStore, value } from './testing.js'
+import { commit, key, MemoryBackend, openStore, rangeOf, value } from './testing.js'
 
 const SLOT = CHUNK_BYTES
 
@@ -82,4 +84,29 @@ t.test('steady writes allocate no new rows once the cache is full', async (t) =>
   t.ok(taken - takenBefore > 200, `${taken - takenBefore} rows`)
   t.equal(rowMemory.reused - reusedBefore, taken - takenBefore, 'all in the place of others')
   t.ok(store.cachedBytes <= cacheBytes)
+})
+
+t.test('the cache grows only by rows that are likely to be read again', async (t) => {
+  const backend = new MemoryBackend()
+  const cacheBytes = 200 * SLOT
+  const store = await openStore(backend, { cacheBytes, rowMemory: new RowMemory(true) })
+  const names = Array.from({ length: 500 }, (_, i) => key(`k${1000 + i}`))
+  for (const name of [...names, ...names]) {
+    const txn = store.beginWrite()
+    txn.put(name, value(name.repeat(1000)), NO_LEASE)
+    txn.end()
+    await commit(store, backend)
+  }
+  const written = store.cachedBytes
+  t.ok(written > cacheBytes / 5 && written <= cacheBytes / 4, `${written} bytes of written rows`)
+
+  const previous = (name: Key, i: number): boolean =>
+    Buffer.from(store.tryPrevious({ key: name, main: 2 + names.length + i }) as Uint8Array).includes(name.repeat(1000))
+  t.ok(names.every(previous))
+  t.equal(store.cachedBytes, written, 'previous values')
+
+  rangeOf(store, Object.assign(new RangeQuery(names[0]!, OPEN_END), { limit: 50 }))
+  t.equal(store.cachedBytes, written, 'a page of a list that would take most of the cache')
+  rangeOf(store, new RangeQuery(names[0]!, names[50]))
+  t.ok(store.cachedBytes >= written + 50 * 5000, 'a small list')
 })

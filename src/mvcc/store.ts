@@ -242,7 +242,7 @@ export class Store implements WatchSource {
 
   tryPrevious({ key, main }: ChangedKey): Uint8Array | undefined | typeof COLD {
     if (!this.#index.lookup(key, main - 1, this.#found)) return undefined
-    return this.#log.tryRead(this.#found.mod, this.#found.sub) ?? COLD
+    return this.#log.tryBorrow(this.#found.mod, this.#found.sub) ?? COLD
   }
 
   fetchPrevious(changes: readonly ChangedKey[]): Promise<(Uint8Array | undefined)[]> {

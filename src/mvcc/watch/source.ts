@@ -28,9 +28,9 @@ export interface WatchSource {
   readonly revision: number
   /** Revision of the last compaction; 0 or negative when there was none. Never above `revision`. */
   readonly compactRevision: number
-  /** Returns the encoded mvccpb.KeyValue of the key before the change's revision, frozen; undefined without one. */
+  /** Returns the encoded mvccpb.KeyValue of the key before the change's revision, valid until the next read; undefined without one. */
   tryPrevious(change: ChangedKey): Uint8Array | undefined | typeof COLD
-  /** Like `tryPrevious` for a few dozen changes, whose cold values are fetched in parallel. */
+  /** Like `tryPrevious` for a few dozen changes, whose cold values are fetched in parallel. The results are frozen. */
   fetchPrevious(changes: readonly ChangedKey[]): Promise<(Uint8Array | undefined)[]>
   /**
    * Opens a reader of all changes from (`from`, `sub`) to the end of revision `to`, in order. `to` is never above
