@@ -1,6 +1,6 @@
 // Cost of a continuous backup. Measures an archiver and its server for a minute at a rate of a million events per day.
 // Then restores a million keys (32 bytes, values of 256) and the events of that day to a snapshot file and to a data
-// directory, starts etcd 3.5 and this server on both, and checks that every key is there. Run after a build, on a quiet
+// directory, starts etcd 3.7 and this server on both, and checks that every key is there. Run after a build, on a quiet
 // machine:
 //
 //   node bench/backup.mjs [--keys 1000000] [--events 1000000] [--day-sample 60] [--archive DIR] [--node-flags FLAGS] [--json FILE]
@@ -103,7 +103,7 @@ const serve = async (kind, restore) => {
     const restored = await restore([...flags, `--initial-advertise-peer-urls=${cluster.replace(/^.*?=/, '')}`])
     const started = await server.start(cluster)
     const count = ['get', '', '--from-key', '--count-only', '-w', 'fields', `--endpoints=127.0.0.1:${server.port}`]
-    const { stdout } = await measured(findTool('etcdctl'), count)
+    const { stdout } = await measured(findTool('etcdctl', '3.7'), count)
     if (!stdout.includes(`"Count" : ${KEYS}\n`)) throw new Error(`${kind} has other keys: ${stdout}`)
     return { ...restored, startSeconds: Number((started / 1000).toFixed(1)) }
   } finally {
@@ -129,12 +129,12 @@ const restore = (...flags) =>
 const file = join(folder, 'restored.db')
 const toFile = told('to a file', await restore(`--output=${file}`))
 const status = told('status', await measured(process.execPath, [program, 'snapshot', 'status', file, '-w', 'json']))
-const theirs = await measured(findTool('etcdutl'), ['snapshot', 'status', file, '-w', 'json'])
+const theirs = await measured(findTool('etcdutl', '3.7'), ['snapshot', 'status', file, '-w', 'json'])
 if (JSON.parse(theirs.stdout).revision !== JSON.parse(status.stdout).revision) throw new Error('etcdutl disagrees')
 const toFolder = told('to a directory', await serve('quorate', (flags) => restore(...flags)))
 const byEtcd = told(
   'by etcd',
-  await serve('etcd', (flags) => measured(findTool('etcdutl'), ['snapshot', 'restore', file, ...flags])),
+  await serve('etcd', (flags) => measured(findTool('etcdutl', '3.7'), ['snapshot', 'restore', file, ...flags])),
 )
 
 const took = ({ seconds, cpuSeconds, peakMib }) => `${seconds} s, ${cpuSeconds} s of CPU, ${peakMib} MiB at most`
@@ -150,7 +150,7 @@ const rows = [
   ['restore to a data directory', took(toFolder)],
   ['`snapshot status` of the file', took(status)],
   ['quorate starts from the data directory', `${toFolder.startSeconds} s`],
-  ['etcd 3.5 starts from the file, after its own restore', `${byEtcd.startSeconds} s`],
+  ['etcd 3.7 starts from the file, after its own restore', `${byEtcd.startSeconds} s`],
 ]
 console.log(
   `${KEYS} keys, ${EVENTS} events, Node.js ${process.version}, ${cpus().length} x ${cpus()[0].model.trim()}\n`,

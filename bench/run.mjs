@@ -59,7 +59,7 @@ const contenders = options.contender === undefined ? ['etcd', 'quorate'] : [opti
 if (!contenders.every((name) => ['etcd', 'quorate'].includes(name))) fail(`--contender is etcd or quorate`)
 if (![1, 3, 5, 7].includes(members)) fail('--members is 1, 3, 5 or 7')
 if (options.cold) {
-  const missing = contenders.includes('etcd') ? missingTool('etcd') : undefined
+  const missing = contenders.includes('etcd') ? missingTool('etcd 3.7') : undefined
   if (missing !== undefined) fail(missing)
   await runColdRounds(options.members === undefined ? [1, 3] : [members])
   process.exit(0)
@@ -79,7 +79,7 @@ if (options.list) {
   process.exit(0)
 }
 if (rows.length === 0) fail(`no row is called so; --list names them`)
-const missing = contenders.includes('etcd') ? missingTool('etcd') : undefined
+const missing = contenders.includes('etcd') ? missingTool('etcd 3.7') : undefined
 if (missing !== undefined) fail(missing)
 
 const results = []

@@ -11,10 +11,10 @@ export class BenchCluster {
   #kind
   #servers
 
-  constructor(kind, { members = 1, flags = [], nodeFlags = [], ca, proxy, etcd } = {}) {
+  constructor(kind, { members = 1, ...options } = {}) {
     this.#kind = kind
     const names = members === 1 ? ['default'] : Array.from({ length: members }, (_, i) => `m${i + 1}`)
-    this.#servers = names.map((name) => new BenchServer(kind, { name, flags, nodeFlags, ca, proxy, etcd }))
+    this.#servers = names.map((name) => new BenchServer(kind, { name, ...options }))
   }
 
   get servers() {

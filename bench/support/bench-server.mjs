@@ -30,6 +30,7 @@ export class BenchServer {
   #folder = mkdtempSync(join(tmpdir(), 'quorate-bench-'))
   #child
   #hasProxy
+  #syncDelayMs
   /** The member, while `#child` is its proxy. */
   #behind
   port = 0
@@ -37,7 +38,18 @@ export class BenchServer {
   #metricsPort = 0
 
   /** `ca`: certificate (PEM) that clients check; the flags must name it and its key. */
-  constructor(kind, { flags = [], nodeFlags = [], name = 'default', ca, etcd = findTool('etcd'), proxy = false } = {}) {
+  constructor(
+    kind,
+    {
+      flags = [],
+      nodeFlags = [],
+      name = 'default',
+      ca,
+      etcd = findTool('etcd', '3.7'),
+      proxy = false,
+      syncDelayMs = 0,
+    } = {},
+  ) {
     this.#kind = kind
     this.#etcd = etcd
     this.#flags = flags
@@ -45,6 +57,7 @@ export class BenchServer {
     this.#name = name
     this.ca = ca
     this.#hasProxy = proxy
+    this.#syncDelayMs = syncDelayMs
     process.once('exit', this.#remove)
   }
 
@@ -84,8 +97,9 @@ export class BenchServer {
     const client = `${this.ca === undefined ? 'http' : 'https'}://127.0.0.1:${this.port}`
     const peer = `http://127.0.0.1:${this.#peerPort}`
     const startedMs = performance.now()
-    this.#child = new Child(command, [
-      ...first,
+    const [program, ...before] = [...this.#delayer, command, ...first]
+    this.#child = new Child(program, [
+      ...before,
       ...['--name', this.#name, '--data-dir', this.dataDir, '--log-level', 'warn'],
       ...['--listen-client-urls', client, '--advertise-client-urls', client],
       ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer, '--initial-cluster', cluster],
@@ -100,6 +114,17 @@ export class BenchServer {
     const own = [`--listen-addr=127.0.0.1:${this.port}`, '--advertise-client-url=', `--endpoints=${client}`]
     this.#child = new Child(command, [...first, 'grpc-proxy', 'start', ...own])
     return this.#ready(startedMs)
+  }
+
+  /**
+   * Command that delays the server's syncs, and leaves it the process id. quorate syncs its log by writing to a descriptor
+   * with O_DSYNC, so all of its positioned writes are delayed.
+   */
+  get #delayer() {
+    if (this.#syncDelayMs === 0) return []
+    const calls = `fsync,fdatasync${this.#kind === 'quorate' ? ',pwrite64' : ''}`
+    const inject = `--inject=${calls}:delay_exit=${this.#syncDelayMs * 1000}`
+    return ['strace', '-D', '-f', '--seccomp-bpf', '-o', '/dev/null', `--trace=${calls}`, inject]
   }
 
   async #ready(startedMs) {

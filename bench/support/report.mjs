@@ -41,7 +41,7 @@ function summary(results) {
   return { ...Object.fromEntries(medians), spread, rounds: results.length }
 }
 
-function median(numbers) {
+export function median(numbers) {
   const sorted = numbers.filter((n) => n !== undefined).sort((a, b) => a - b)
   return sorted[Math.floor(sorted.length / 2)]
 }

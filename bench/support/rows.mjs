@@ -120,13 +120,7 @@ export const singleGroups = (tls) => [
     restart: true,
     rows: [
       unary('list of 75 MB, unary', 1, { path: RANGE, payload: listObjects, connections: 1, calls: 1 }),
-      {
-        ...unary('list of 75 MB, RangeStream', 0, {
-          ...{ path: RANGE_STREAM, payload: listObjects, connections: 1, calls: 1 },
-        }),
-        only: 'quorate',
-        note: 'etcd 3.5 has no RangeStream',
-      },
+      unary('list of 75 MB, RangeStream', 1, { path: RANGE_STREAM, payload: listObjects, connections: 1, calls: 1 }),
     ],
   },
   {
