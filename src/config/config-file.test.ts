@@ -1,4 +1,7 @@
 import t from 'tap'
+import { seededRandom } from '../base/testing.js'
+import { FLAG_NAMES, fileKeyOf, rowOf } from './flag-table.js'
+import { readDocument } from './file-schema.js'
 import { type Given, errorOf, load, messages, mustExit, mustRun } from './testing.js'
 
 const field = (kind: string, where: string, type: string) =>
@@ -27,7 +30,7 @@ t.test('does not convert values between types', async (t) => {
       field('string', 'configYAML.configJSON.client-transport-security', 'embed.securityConfig'),
     ],
     ['socket-options: {reuse-port: 1}', field('number', 'SocketOpts.Config.socket-options.reuse-port', 'bool')],
-    ['corrupt-check-time: 5s', field('string', 'configYAML.Config.corrupt-check-time', 'time.Duration')],
+    ['corrupt-check-time: true', field('bool', 'configYAML.Config.corrupt-check-time', 'time.Duration')],
     ['quota-backend-bytes: 1.5', field('number 1.5', 'configYAML.Config.quota-backend-bytes', 'int64')],
     [
       'max-concurrent-streams: 4294967296',
@@ -326,4 +329,25 @@ t.test('unknown keys are named with the one that was probably meant', async (t) 
     file: 'NAME: x\nClient-Transport-Security: {Cert-File: a, key-file: b}\nwal-dir: null\n',
   })
   t.notOk(lines.some(({ message }) => /unknown key/.test(message)))
+})
+
+t.test('every duration may be written as on the command line', async (t) => {
+  const random = seededRandom()
+  const flags = FLAG_NAMES.filter((flag) => rowOf(flag).kind === 'duration' && fileKeyOf(flag) !== undefined)
+  t.ok(flags.length > 15)
+  for (const flag of flags) {
+    const [minutes, ms] = [random.below(1000), random.below(1000)]
+    const document = fileKeyOf(flag)!
+      .split('.')
+      .reduceRight<unknown>((value, key) => new Map([[key, value]]), `${minutes}m${ms}ms`)
+    t.same(readDocument(document).entries, [{ target: flag, value: minutes * 60e9 + ms * 1e6 }], flag)
+  }
+  const configOf = (value: string) => mustRun({ file: `watch-progress-notify-interval: ${value}` }).config
+  for (const text of ['1m', '"60s"', '0.5m30s']) t.same(configOf(text), configOf('60000000000'), text)
+  t.notSame(configOf('1m'), configOf('2m'))
+  for (const text of ['"60"', '1d', 'soon', '""'])
+    t.match(
+      errorOf({ file: `corrupt-check-time: ${text}` }),
+      /corrupt-check-time: time: .* such as 1m30s, or a number of nanoseconds$/,
+    )
 })

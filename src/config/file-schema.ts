@@ -1,7 +1,8 @@
 // Keys of a configuration file, derived from the flag table, and the parsing of typed values. Like etcd's decoder, it
-// does not convert between types.
+// does not convert between types. Differs: a duration may also be text, as on the command line.
 
 import { nearestName } from '../base/index.js'
+import { parseDuration } from './duration.js'
 import type { Kind } from './flag-row.js'
 import { FLAG_NAMES, type FlagName, fileKeyOf, rowOf } from './flag-table.js'
 import { isRemovedFlag } from './flags-removed.js'
@@ -187,6 +188,8 @@ export const readDocument = (
       }
       const read = readValue(value, known.type)
       if ('bad' in read) complain(mismatch(read.bad, here, read.type))
+      else if ('error' in read)
+        complain(`${here.join('.')}: ${read.error}; write a duration such as 1m30s, or a number of nanoseconds`)
       else if (known.target !== undefined) entries.push({ target: known.target, value: read.value })
     }
   }
@@ -194,7 +197,8 @@ export const readDocument = (
   return { entries, unknown, error }
 }
 
-type Read = { readonly value: FileEntry['value'] } | { readonly bad: string; readonly type: string }
+type Read =
+  { readonly value: FileEntry['value'] } | { readonly bad: string; readonly type: string } | { readonly error: string }
 
 const readValue = (value: unknown, type: string): Read => {
   if (type === ANY) return { value: value instanceof Map ? 'a map' : String(value) }
@@ -208,6 +212,7 @@ const readValue = (value: unknown, type: string): Read => {
   if (type === 'size' && ['string', 'number'].includes(jsonKind(value))) return { value: String(value) }
   if (type === 'string') return typeof value === 'string' ? { value } : { bad: jsonKind(value), type }
   if (type === 'bool') return typeof value === 'boolean' ? { value } : { bad: jsonKind(value), type }
+  if (type === 'time.Duration' && typeof value === 'string') return parseDuration(value)
   if (typeof value !== 'number' && typeof value !== 'bigint') return { bad: jsonKind(value), type }
   const [lowest, highest] = INTEGER_RANGES[type === 'time.Duration' ? 'int64' : (type as keyof typeof INTEGER_RANGES)]
   const whole = typeof value === 'bigint' ? value : Number.isInteger(value) ? BigInt(value) : undefined
