@@ -19,7 +19,8 @@ const READS: ReadonlyMap<string, readonly string[]> = new Map([
 /** Returns the reason why the learner `member` refuses a call. `request` is undefined for a stream. */
 export function learnerRefusal(member: MemberApi, method: MethodInfo, request: unknown): Status | undefined {
   if (member.isReadReplica) {
-    if (isRead(method, request)) return member.lagRefusal
+    // A login needs the leader, and would wait for it until the request timeout.
+    if (isRead(method, request) || request instanceof etcdserverpb.AuthenticateRequest) return member.lagRefusal
     if (isUpkeep(request)) return undefined
   }
   return isForLearners(method, request, member.id) ? undefined : errors.notSupportedForLearner

@@ -132,3 +132,33 @@ t.test('a read replica serves reads within its bound, and snapshots beyond it', 
   t.equal(names(within.filter(({ open }) => open.status !== errors.timeout)), 'Snapshot')
   t.equal(names(served()), 'Snapshot')
 })
+
+t.test('a read replica beyond its bound refuses logins', async (t) => {
+  const { member, gate } = setUp()
+  member.isLearner = member.isReadReplica = true
+  const login = () => gate.unary(unary, new etcdserverpb.AuthenticateRequest(), metadata())
+  t.equal(login(), undefined)
+  member.lagRefusal = errors.timeout
+  t.equal(login(), member.lagRefusal)
+})
+
+t.test('a read replica beyond its bound tells callers that require a leader when there is none', async (t) => {
+  for (const hasLeader of [true, false]) {
+    const { member, gate, clock } = setUp()
+    member.isLearner = member.isReadReplica = true
+    const [asking, other] = [stream(), stream()]
+    gate.openStream(watch, metadata(LEADER), asking)
+    gate.openStream(watch, metadata(), other)
+    const lags = (member.lagRefusal = errors.timeout)
+    if (!hasLeader) member.loseLeader()
+    clock.tick(1000)
+    const refusals = (values: CallMetadata) => [
+      gate.openStream(watch, values, stream()),
+      gate.unary({ ...unary, method: 'Range' }, new etcdserverpb.RangeRequest(), values),
+      gate.unary(unary, new etcdserverpb.AuthenticateRequest(), values),
+    ]
+    t.same([asking.status, ...refusals(metadata(LEADER))], Array(4).fill(hasLeader ? lags : errors.noLeader))
+    t.same([other.status, ...refusals(metadata())], Array(4).fill(lags))
+    t.equal(gate.unary(unary, put, metadata(LEADER)), errors.notSupportedForLearner)
+  }
+})

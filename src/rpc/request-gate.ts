@@ -72,19 +72,23 @@ export class RequestGate implements CallGate {
     const { member } = this.#options
     if (!member.isCapable) return errors.notCapable
     const refusal = member.isLearner ? learnerRefusal(member, method, request) : undefined
-    if (refusal !== undefined) return refusal
+    const lacksLeader = member.leader === NO_MEMBER && metadata.get(REQUIRE_LEADER) === 'true'
+    // etcd's client retries a refusal for the lag in silence; it passes on only "no leader".
+    if (refusal !== undefined) return lacksLeader && refusal === member.lagRefusal ? errors.noLeader : refusal
     const version = metadata.get(API_VERSION)
     if (version?.includes(REPLACEMENT) === true) return errors.invalidClientApiVersion
     this.#options.onClientRequest?.(kind, version ?? 'unknown')
-    if (member.leader === NO_MEMBER && metadata.get(REQUIRE_LEADER) === 'true') return errors.noLeader
-    return undefined
+    return lacksLeader ? errors.noLeader : undefined
   }
 
   /** Reopening streams costs clients much more than a refused call, so a short time without leader is tolerated. */
   #look(): void {
-    const { lagRefusal } = this.#options.member
-    if (lagRefusal !== undefined) for (const stream of [...this.#readers]) stream.abort(lagRefusal)
-    if (this.#options.member.leader !== NO_MEMBER) {
+    const { lagRefusal, leader } = this.#options.member
+    if (lagRefusal !== undefined) {
+      for (const stream of [...this.#readers])
+        stream.abort(leader === NO_MEMBER && this.#streams.has(stream) ? errors.noLeader : lagRefusal)
+    }
+    if (leader !== NO_MEMBER) {
       this.#leaderlessLooks = 0
       return
     }

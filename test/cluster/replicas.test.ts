@@ -106,8 +106,10 @@ t.test('the life of a replica that joins by itself', { skip }, async (t) => {
     await replica.start({ extra: [...extra, '--quorate-learner-max-lag=2s'] })
     const isReady = async (): Promise<boolean> => (await page(replica, '/readyz')).startsWith('200')
     await waitFor('readiness', isReady, PATIENT)
-    const resuming = workbench.own(new EtcdctlSession(replica.endpoint, [...TIMEOUTS, 'watch', 'k', '--rev=1']))
-    await resuming.expect(/new\n/, PATIENT.timeoutMs)
+    // etcdctl requires a leader for its watches.
+    const watchAll = () => workbench.own(new EtcdctlSession(replica.endpoint, [...TIMEOUTS, 'watch', 'k', '--rev=1']))
+    const requiring = watchAll()
+    await requiring.expect(/new\n/, PATIENT.timeoutMs)
     const watch = replica.client.stream('Watch/Watch')
     watch.send({ create_request: KEY })
     await watch.next(PATIENT.timeoutMs)
@@ -116,6 +118,11 @@ t.test('the life of a replica that joins by itself', { skip }, async (t) => {
     t.match(await replica.client.attempt('KV/Range', { ...KEY, serializable: true }, PATIENT), {
       failure: { code: 14, details: LAGS },
     })
+    t.match(await replica.client.attempt('Auth/Authenticate', { name: 'ann', password: 'a' }, PATIENT), {
+      failure: { code: 14, details: LAGS },
+    })
+    await waitFor('the end of the watch', () => requiring.stderr.includes('etcdserver: no leader'), PATIENT)
+    await requiring.close()
     t.ok((await lagOf(replica)) > 2)
     t.match(await page(replica, '/readyz'), LAGS)
     t.match(await page(replica, '/health'), /^503/)
@@ -123,8 +130,9 @@ t.test('the life of a replica that joins by itself', { skip }, async (t) => {
     voter.resume()
     await waitFor('readiness', isReady, PATIENT)
     await ctl(voter, 'put k later')
-    await resuming.expect(/^PUT\nk\nnew\nPUT\nk\nlater\n$/, PATIENT.timeoutMs)
-    await resuming.close()
+    const again = watchAll()
+    await again.expect(/^PUT\nk\nnew\nPUT\nk\nlater\n$/, PATIENT.timeoutMs)
+    await again.close()
   })
 
   await t.test('returns after a lost disk, and stays a learner while a voter joins', async (t) => {
