@@ -223,8 +223,7 @@ class Txn {
     kvs = kvs.toSorted((a, b) => (sortOrder === 2 ? -1 : 1) * compareBy(sortTarget, a, b))
     const more = limit > 0 && kvs.length > limit
     if (more) kvs = kvs.slice(0, limit)
-    // A keys-only read drops the lease too, except where values were fetched for sorting.
-    const strip = (kv: Change): Change => ({ ...kv, value: '', lease: sortTarget === 4 ? kv.lease : 0n })
+    const strip = (kv: Change): Change => ({ ...kv, value: '' })
     return { revision: this.revision, count, more, kvs: kvs.map((kv) => kvText(request.keysOnly ? strip(kv) : kv)) }
   }
 

@@ -14,9 +14,17 @@
 
 import type { Key } from '../base/index.js'
 import type { KeyNames } from './key-leaves.js'
-import { isBefore, NO_CHAIN, RevisionChains } from './revision-chains.js'
+import {
+  isBefore,
+  LEASE_BYTES_END,
+  NO_CHAIN,
+  RevisionChains,
+  setSubAndSizes,
+  sizesAt,
+  subAt,
+} from './revision-chains.js'
 
-/** Revisions as triples main, sub, size of the KeyValue; ascending. */
+/** Revisions as triples main, sub, sizes (see `sizesAt`); ascending. */
 type Revisions = number[]
 const TRIPLE = 3
 
@@ -46,8 +54,18 @@ export class KeyState {
   mod = 0
   sub = 0
   version = 0
+  /** See `sizesAt`. */
+  sizes = 0
+
   /** Size of the stored KeyValue. */
-  sizeBytes = 0
+  get sizeBytes(): number {
+    return Math.floor(this.sizes / LEASE_BYTES_END)
+  }
+
+  /** Size of its lease's field; 0 without a lease. */
+  get leaseBytes(): number {
+    return this.sizes % LEASE_BYTES_END
+  }
 }
 
 /** Offsets of a record's numbers from its start in the page. */
@@ -57,7 +75,6 @@ const MAIN = 2
 const NUMBERS = 4
 /** The last number is two words of 32 bits. */
 const SUB_WORD = 6
-const SIZE_WORD = 7
 
 const PAGE_BITS = 14
 const PAGE_RECORDS = 1 << PAGE_BITS
@@ -221,19 +238,19 @@ export class KeyRecord {
   }
 
   get sub(): number {
-    return this.#page.words[2 * this.#at + SUB_WORD]!
+    return subAt(this.#page.words, 2 * this.#at + SUB_WORD)
   }
 
-  /** Size of the newest revision's KeyValue. The writer sets it after each put, once it has encoded the KeyValue. */
-  get sizeBytes(): number {
-    return this.#page.words[2 * this.#at + SIZE_WORD]!
+  get #sizes(): number {
+    return sizesAt(this.#page.words, 2 * this.#at + SUB_WORD)
   }
 
-  set sizeBytes(sizeBytes: number) {
-    this.#page.words[2 * this.#at + SIZE_WORD] = sizeBytes
+  /** Sets the sizes of the newest KeyValue and of its lease's field. The writer calls it after each put. */
+  setSizes(sizeBytes: number, leaseBytes: number): void {
+    setSubAndSizes(this.#page.words, 2 * this.#at + SUB_WORD, this.sub, sizeBytes * LEASE_BYTES_END + leaseBytes)
   }
 
-  /** Sets all numbers but the size. */
+  /** Sets all numbers but the sizes. */
   set(create: number, version: number, main: number, sub: number): void {
     const { numbers, words } = this.#page
     const at = this.#at
@@ -314,14 +331,14 @@ export class KeyRecord {
 
   put(main: number, sub: number): void {
     const isLive = this.live
-    if (isLive) this.#setOlder(this.#records.chains.push(this.#older, this.main, this.sub, this.sizeBytes))
+    if (isLive) this.#setOlder(this.#records.chains.push(this.#older, this.main, this.sub, this.#sizes))
     this.set(isLive ? this.create : main, this.version + 1, main, sub)
   }
 
   /** Deletes the key, which must be live. */
   tombstone(main: number, sub: number): void {
     // No `push`: it would leave room for 19 more numbers in each deleted key.
-    const last = [this.main, this.sub, this.sizeBytes, main, sub, 0]
+    const last = [this.main, this.sub, this.#sizes, main, sub, 0]
     const revisions = this.#older === NO_CHAIN ? last : this.#records.chains.triples(this.#older).concat(last)
     this.#addEnded(new EndedGeneration(this.create, this.version + 1, revisions))
     this.#dropOlder()
@@ -338,7 +355,7 @@ export class KeyRecord {
       found.create = this.create
       found.mod = main
       found.sub = this.sub
-      found.sizeBytes = this.sizeBytes
+      found.sizes = this.#sizes
       found.version = this.version
       return true
     }
@@ -351,7 +368,7 @@ export class KeyRecord {
       found.create = this.create
       found.mod = chains.main
       found.sub = chains.sub
-      found.sizeBytes = chains.sizeBytes
+      found.sizes = chains.sizes
       found.version = this.version - 1 - chains.newer
       return true
     }
@@ -444,7 +461,7 @@ const fill = (found: KeyState, { create, version, revisions }: EndedGeneration, 
   found.create = create
   found.mod = revisions[pos]!
   found.sub = revisions[pos + 1]!
-  found.sizeBytes = revisions[pos + 2]!
+  found.sizes = revisions[pos + 2]!
   found.version = version - (revisions.length - TRIPLE - pos) / TRIPLE
 }
 

@@ -7,15 +7,15 @@
 // Rejected: one walk that lists all matches. It is a little faster, but the list of a million keys takes 40 MB for
 // every client.
 
-import { EMPTY_BYTES, invariant, type Key, NO_LEASE } from '../base/index.js'
-import { encodeKeyValue, keyValueBytes, withoutValue } from '../proto/index.js'
+import { invariant, type Key } from '../base/index.js'
 import { CHUNK_BYTES } from './chunk.js'
+import { KeyBatch, keyOnlyBytes } from './key-batch.js'
 import type { KeyIndex } from './key-index.js'
 import { KeyRecord, KeyState } from './key-record.js'
 import { MatchWalk, WALK_STEP } from './match-walk.js'
 import { PageList } from './page-list.js'
 import { fieldBytes, type OnPair, PairBatch, type ReadStyle } from './pair-batch.js'
-import { type RangeQuery, SortOrder, SortTarget } from './range.js'
+import { type RangeQuery, SortOrder } from './range.js'
 import { rankingBytes, rankSteps } from './ranking.js'
 import type { RevisionLog } from './revision-log.js'
 import type { Steps } from './slices.js'
@@ -48,14 +48,11 @@ export class RangeRead {
   readonly #query: RangeQuery
   readonly #at: number
   #matches = 0
-  /** The pairs in their order, unless that is key order; and their sizes, where the index does not tell them. */
+  /** The pairs in their order, unless that is key order. */
   #ids: Uint32Array | undefined
-  #sizes: Uint32Array | undefined
   /** Position of the next batch: the number of pairs before it, and in key order its first key. */
   #done = 0
   #from: Key
-  /** KeyValues of the current batch of a keys-only read. */
-  #keys: Uint8Array[] = []
   /** The list that this read continues. */
   #list: PageList | undefined
   #rowsRead = 0
@@ -72,11 +69,6 @@ export class RangeRead {
   /** Memory that `selectSteps` and the batches need for the order. Known after `countSteps`. */
   get rankingBytes(): number {
     return this.#query.isInKeyOrder ? 0 : rankingBytes(this.#query, this.#matches, this.length)
-  }
-
-  /** A keys-only read that is sorted by value keeps the lease, as in etcd, so its pairs come from the stored ones. */
-  get #stripsValues(): boolean {
-    return this.#query.keysOnly && this.#query.target === SortTarget.value
   }
 
   *countSteps(): Steps<void> {
@@ -105,17 +97,17 @@ export class RangeRead {
 
   /** Makes `sizeBytes` exact. Unless it `keepsRanking`, the first batch ranks the matches again. */
   *selectSteps(keepsRanking: boolean): Steps<void> {
-    if (this.#query.isInKeyOrder || !(this.more || this.#stripsValues)) return
+    if (this.#query.isInKeyOrder || !this.more) return
     const ids = yield* this.#rankSteps()
     const record = new KeyRecord(this.#index.records)
     const state = new KeyState()
     this.sizeBytes = this.largestBytes = 0
     for (let n = 0; n < ids.length; n++) {
       this.#load(ids[n]!, record, state)
-      this.#addSize(this.#sizes?.[n] ?? this.#sizeOf(record, state))
+      this.#addSize(this.#sizeOf(record, state))
       if (n % WALK_STEP === WALK_STEP - 1) yield
     }
-    if (!keepsRanking) this.#ids = this.#sizes = undefined
+    if (!keepsRanking) this.#ids = undefined
   }
 
   /** Returns all KeyValues, owned, instead of batches. Only for few bytes. */
@@ -134,14 +126,12 @@ export class RangeRead {
   *batchSteps(bytesMax: number): Steps<PairBatch> {
     invariant(this.#done < this.length, 'a pair is left')
     if (this.#done === 0 && this.#query.isPage) yield* this.#continueListSteps()
-    const batch = new PairBatch()
-    const needsKeys = this.#query.keysOnly && !this.#stripsValues
+    const batch: PairBatch = this.#query.keysOnly ? new KeyBatch() : new PairBatch()
     const add = (record: KeyRecord, state: KeyState): boolean => {
-      const kv = needsKeys ? keyOnly(record.key, state) : undefined
-      const sizeBytes = kv?.length ?? this.#sizes?.[this.#done] ?? state.sizeBytes
+      const sizeBytes = this.#sizeOf(record, state)
       if (!hasRoom(batch, sizeBytes, bytesMax)) return false
-      batch.add(state.mod, state.sub, sizeBytes)
-      if (kv !== undefined) this.#keys.push(kv)
+      if (batch instanceof KeyBatch) batch.addKey(record.key, state, sizeBytes)
+      else batch.add(state.mod, state.sub, sizeBytes)
       this.#done++
       return true
     }
@@ -161,15 +151,7 @@ export class RangeRead {
 
   /** Passes each pair of `batch` to `onPair` once, in any order. `isLong` as in `ReadStyle`. */
   *readSteps(batch: PairBatch, isLong: boolean, onPair: OnPair): Steps<void> {
-    const whole = (i: number, kv: Uint8Array): void => onPair(i, kv, 0, kv.length)
-    if (this.#keys.length > 0) {
-      // Such a batch never grows beyond a block, since it reads no rows.
-      this.#keys.forEach((kv, i) => whole(i, kv))
-      this.#keys = []
-    } else {
-      const stripped: OnPair = (i, bytes, start, end) => whole(i, withoutValue(bytes, start, end, true))
-      yield* batch.readSteps(this.#log, this.#style(isLong), this.#stripsValues ? stripped : onPair)
-    }
+    yield* batch.readSteps(this.#log, this.#style(isLong), onPair)
     this.#rowsRead += batch.rowsRead
     if (this.#done === this.length && this.#query.isPage) this.#notePage()
   }
@@ -178,9 +160,8 @@ export class RangeRead {
     return new MatchWalk(this.#index, this.#query, this.#at, matchesMax, from)
   }
 
-  #sizeOf(record: KeyRecord, { create, mod, version, sizeBytes }: KeyState): number {
-    if (!this.#query.keysOnly || this.#stripsValues) return sizeBytes
-    return keyValueBytes(record.key, create, mod, version, 0, NO_LEASE)
+  #sizeOf(record: KeyRecord, state: KeyState): number {
+    return this.#query.keysOnly ? keyOnlyBytes(record.key, state) : state.sizeBytes
   }
 
   #addSize(sizeBytes: number): void {
@@ -200,7 +181,7 @@ export class RangeRead {
   #style(isLong: boolean): ReadStyle {
     const { rowBytes, cacheBytesMax } = this.#log
     const list = this.#list
-    const isSpread = this.sizeBytes < this.length * SMALL_PAIR_BYTES
+    const isSpread = this.#query.keysOnly || this.sizeBytes < this.length * SMALL_PAIR_BYTES
     const pageBytes = isSpread ? this.length * CHUNK_BYTES : this.sizeBytes * ROW_SHARE
     const isPaged = this.#query.isPage && this.length > 1 && (this.more || list !== undefined)
     const touchedBytes = isPaged ? 2 * ((pageBytes * this.count) / this.length + (list?.sizeBytes ?? 0)) : pageBytes
@@ -213,11 +194,6 @@ export class RangeRead {
   *#rankSteps(): Steps<Uint32Array> {
     const readPairs = (ids: Uint32Array, onPair: OnPair): Steps<void> => this.#storedSteps(ids, onPair)
     const ids = yield* rankSteps(this.#query, this.#walk(this.#matches), this.#matches, this.length, readPairs)
-    if (this.#stripsValues) {
-      const sizes = new Uint32Array(ids.length)
-      yield* readPairs(ids, (i, bytes, start, end) => (sizes[i] = withoutValue(bytes, start, end, true).length))
-      this.#sizes = sizes
-    }
     return (this.#ids = ids)
   }
 
@@ -276,8 +252,8 @@ export class RangeRead {
   }
 }
 
-const hasRoom = (batch: PairBatch, sizeBytes: number, bytesMax: number): boolean =>
-  batch.length === 0 || Math.max(batch.sizeBytes + fieldBytes(sizeBytes), batch.length * BYTES_PER_PAIR) <= bytesMax
-
-const keyOnly = (key: Key, { create, mod, version }: KeyState): Uint8Array =>
-  encodeKeyValue(key, create, mod, version, EMPTY_BYTES, NO_LEASE)
+function hasRoom(batch: PairBatch, sizeBytes: number, bytesMax: number): boolean {
+  // A batch of keys has about twice as many lists.
+  const listedBytes = batch.length * BYTES_PER_PAIR * (batch instanceof KeyBatch ? 2 : 1)
+  return batch.length === 0 || Math.max(batch.sizeBytes + fieldBytes(sizeBytes), listedBytes) <= bytesMax
+}

@@ -100,19 +100,30 @@ t.test('a read without a count stops one key after its limit', async (t) => {
   t.equal(keys(store, query('0', ':', { limit: 1 })), '0000 of 3000, more')
 })
 
-t.test('keys-only reads drop the lease, unless they sort by value', async (t) => {
-  const store = await openStore(new MemoryBackend())
-  put(store, 'k', 'text', leaseId(-5n))
-  const load = (set: Partial<RangeQuery>): KeyValueView => {
-    const outcome = rangeOf(store, query('k', undefined, { keysOnly: true, ...set }))
-    if (outcome.kind !== 'ok') throw new Error(outcome.kind)
-    return new KeyValueView().load(outcome.kvs[0]!)
+t.test('keys-only reads return the lease of every revision, also after a restart', async (t) => {
+  const backend = new MemoryBackend()
+  const store = await openStore(backend)
+  // Leases of every encoded size.
+  const leases = [0n, -5n, ...Array.from({ length: 9 }, (_, i) => 1n << BigInt(7 * i))].map(leaseId)
+  for (const lease of leases) put(store, 'ended', 'text', lease)
+  const txn = store.beginWrite()
+  deleteRange(txn, key('ended'), undefined)
+  txn.end()
+  for (const lease of leases) put(store, 'live', 'text', lease)
+  await commit(store, backend)
+  for (const subject of [store, await openStore(backend)]) {
+    for (const set of [{}, { target: SortTarget.value, order: ascend }]) {
+      const found = Array.from({ length: subject.revision - 1 }, (_, i) => {
+        const outcome = rangeOf(subject, query('a', 'z', { keysOnly: true, revision: i + 2, ...set }))
+        if (outcome.kind !== 'ok') throw new Error(outcome.kind)
+        return outcome.kvs.map((kv) => new KeyValueView().load(kv))
+      })
+      t.same(
+        found.flat().map((kv) => [kv.lease, kv.version, kv.valueBytes().length]),
+        [leases, leases].flatMap((all) => all.map((lease, i) => [lease, i + 1, 0])),
+      )
+    }
   }
-  const plain = load({})
-  t.same([plain.createRevision, plain.modRevision, plain.version], [2, 2, 1])
-  t.same([plain.valueBytes().length, plain.lease], [0, NO_LEASE])
-  const sorted = load({ target: SortTarget.value, order: ascend })
-  t.same([sorted.valueBytes().length, sorted.lease], [0, leaseId(-5n)])
 })
 
 const MANY = 20_000

@@ -2,6 +2,7 @@
 
 import { type Key, type LeaseId, NO_LEASE } from '../base/index.js'
 import type { Backend, BackendSlice, Logger } from '../env/index.js'
+import { leaseBytesOf } from '../proto/index.js'
 import { CHUNK_ENTRY_BYTES, DEAD_ROW_KEY_BYTES } from './chunk.js'
 import { CorruptStore } from './corrupt-store.js'
 import { KeyIndex } from './key-index.js'
@@ -123,7 +124,7 @@ export class Restore {
     const record = this.#record.moveTo(id)
     // A compaction may have removed puts between a tombstone and this one.
     if (record.version !== version) record.set(createRevision, version, main, sub)
-    record.sizeBytes = valueBytes
+    record.setSizes(valueBytes, leaseBytesOf(lease))
     if (lease !== NO_LEASE) this.#leases.set(key, lease)
     else if (this.#leases.size > 0) this.#leases.delete(key)
   }

@@ -9,7 +9,7 @@
 //   0         the next older block; NO_CHAIN in the oldest
 //   1         n, revisions in it, at least 1
 //   2 + 2i    main revision of the i-th of them, ascending
-//   3 + 2i    two words of 32 bits: its sub revision, and the size of its KeyValue
+//   3 + 2i    two words of 32 bits: its sub revision (28 bits), and the sizes of its KeyValue (36 bits)
 //
 // A page holds blocks of one size. Freed blocks are reused; pages stay allocated.
 
@@ -23,7 +23,6 @@ const COUNT = 1
 const HEAD_NUMBERS = 2
 /** Words of a revision, from the start of its main revision. */
 const SUB_WORD = 2
-const SIZE_WORD = 3
 /** Capacities of the smallest and the largest blocks in revisions, as powers of two. */
 const SMALLEST = 1
 const LARGEST = 9
@@ -37,6 +36,24 @@ export const NO_CHAIN = 0
 /** Tells whether a read at `at` that sees the sub revisions below `subLimit` sees the revision (main, sub). */
 export const isBefore = (main: number, sub: number, at: number, subLimit: number): boolean =>
   main < at || (main === at && sub < subLimit)
+
+const SUB_BITS = 28
+const SUB_MASK = (1 << SUB_BITS) - 1
+/** The field of a lease has less than this many bytes. */
+export const LEASE_BYTES_END = 16
+
+/** Returns the sub revision of the two words at `pos`. */
+export const subAt = (words: Uint32Array, pos: number): number => words[pos]! & SUB_MASK
+
+/** Returns their sizes: that of the KeyValue times `LEASE_BYTES_END`, plus that of its lease's field. */
+export const sizesAt = (words: Uint32Array, pos: number): number =>
+  words[pos + 1]! * LEASE_BYTES_END + (words[pos]! >>> SUB_BITS)
+
+export function setSubAndSizes(words: Uint32Array, pos: number, sub: number, sizes: number): void {
+  invariant(sub <= SUB_MASK, 'too many changes in one revision')
+  words[pos] = sub | (sizes << SUB_BITS)
+  words[pos + 1] = sizes / LEASE_BYTES_END
+}
 
 class Page {
   readonly numbers: Float64Array
@@ -72,7 +89,7 @@ export class RevisionChains {
   // Result of `newestAt`.
   main = 0
   sub = 0
-  sizeBytes = 0
+  sizes = 0
   /** Number of revisions after the one found. */
   newer = 0
 
@@ -87,7 +104,7 @@ export class RevisionChains {
   }
 
   /** Adds a revision at the end of `chain`, and returns the new id of the chain. */
-  push(chain: number, main: number, sub: number, sizeBytes: number): number {
+  push(chain: number, main: number, sub: number, sizes: number): number {
     let block = chain
     if (chain === NO_CHAIN) block = this.#take(SMALLEST, NO_CHAIN)
     else {
@@ -99,8 +116,7 @@ export class RevisionChains {
     const count = numbers[at + COUNT]!
     const end = at + HEAD_NUMBERS + 2 * count
     numbers[end] = main
-    words[2 * end + SUB_WORD] = sub
-    words[2 * end + SIZE_WORD] = sizeBytes
+    setSubAndSizes(words, 2 * end + SUB_WORD, sub, sizes)
     numbers[at + COUNT] = count + 1
     return block
   }
@@ -117,8 +133,8 @@ export class RevisionChains {
       if (i < 0) continue
       const found = place(block) + HEAD_NUMBERS + 2 * i
       this.main = numbers[found]!
-      this.sub = words[2 * found + SUB_WORD]!
-      this.sizeBytes = words[2 * found + SIZE_WORD]!
+      this.sub = subAt(words, 2 * found + SUB_WORD)
+      this.sizes = sizesAt(words, 2 * found + SUB_WORD)
       return true
     }
     return false
@@ -130,7 +146,8 @@ export class RevisionChains {
       const { numbers, words } = page
       const first = place(block) + HEAD_NUMBERS
       let found = first + 2 * newestIn(page, place(block), main)
-      for (; found >= first && numbers[found] === main; found -= 2) if (words[2 * found + SUB_WORD] === sub) return true
+      for (; found >= first && numbers[found] === main; found -= 2)
+        if (subAt(words, 2 * found + SUB_WORD) === sub) return true
       // Revisions with the same main revision may continue in the next older block.
       if (found >= first) return false
     }
@@ -155,7 +172,7 @@ export class RevisionChains {
     }
   }
 
-  /** Returns all revisions as triples main, sub, size, ascending. Owned. */
+  /** Returns all revisions as triples main, sub, sizes, ascending. Owned. */
   triples(chain: number): number[] {
     const blocks: number[] = []
     for (let block = chain; block !== NO_CHAIN; block = this.#older(block)) blocks.unshift(block)
@@ -165,7 +182,7 @@ export class RevisionChains {
       const first = place(block) + HEAD_NUMBERS
       const end = first + 2 * numbers[place(block) + COUNT]!
       for (let i = first; i < end; i += 2)
-        triples.push(numbers[i]!, words[2 * i + SUB_WORD]!, words[2 * i + SIZE_WORD]!)
+        triples.push(numbers[i]!, subAt(words, 2 * i + SUB_WORD), sizesAt(words, 2 * i + SUB_WORD))
     }
     return triples
   }
@@ -231,7 +248,7 @@ const newestIn = ({ numbers, words }: Page, head: number, at: number, subLimit =
   while (lo < hi) {
     const mid = (lo + hi) >>> 1
     const pos = head + HEAD_NUMBERS + 2 * mid
-    if (isBefore(numbers[pos]!, words[2 * pos + SUB_WORD]!, at, subLimit)) lo = mid + 1
+    if (isBefore(numbers[pos]!, subAt(words, 2 * pos + SUB_WORD), at, subLimit)) lo = mid + 1
     else hi = mid
   }
   return lo - 1

@@ -169,8 +169,7 @@ const compareBy = ({ target }: RangeQuery, a: ModelChange, b: ModelChange): numb
   }
 }
 
-const answer = ({ keysOnly, target }: RangeQuery, change: ModelChange): Uint8Array => {
+const answer = ({ keysOnly }: RangeQuery, change: ModelChange): Uint8Array => {
   if (!keysOnly) return storedValue(change)
-  const lease = target === SortTarget.value ? change.lease : (0n as LeaseId)
-  return encodeKeyValue(change.key, change.create, change.main, change.version, new Uint8Array(0), lease)
+  return encodeKeyValue(change.key, change.create, change.main, change.version, new Uint8Array(0), change.lease)
 }

@@ -1,7 +1,7 @@
 // One write transaction: all changes of one applied entry, under one main revision.
 
 import { invariant, type Key, type LeaseId } from '../base/index.js'
-import { encodeDeletion, encodeKeyValue, encodeTombstone } from '../proto/index.js'
+import { encodeDeletion, encodeKeyValue, encodeTombstone, leaseBytesOf } from '../proto/index.js'
 import { Change } from './change.js'
 import { type KeyIndex, OPEN_END } from './key-index.js'
 import { type KeyRecord, KeyState } from './key-record.js'
@@ -68,7 +68,7 @@ export class WriteTxn {
     const record = this.#index.put(key, main, sub)
     const { create, version } = record
     const kv = encodeKeyValue(key, create, main, version, value, lease)
-    record.sizeBytes = kv.length
+    record.setSizes(kv.length, leaseBytesOf(lease))
     this.#log.append(main, sub, false, kv)
     if (this.#keepsChanges()) this.#note(new Change(key, 'put', main, sub, kv, create))
   }

@@ -13,7 +13,6 @@ import {
   modRevisionOf,
   mvccpb,
   valueOf,
-  withoutValue,
 } from './index.js'
 import { fromHex, hex } from './testing.js'
 
@@ -79,19 +78,6 @@ t.test('every reader agrees with the codec, at any offset and for any order of f
   }
 })
 
-t.test('a keys-only copy lacks the value, and optionally the lease', async (t) => {
-  const random = seededRandom(seed + 2)
-  for (let i = 0; i < 300; i++) {
-    const pair = randomPair(random)
-    const chunk = Buffer.concat([random.bytes(2), encode(pair), random.bytes(3)])
-    const bare = new mvccpb.KeyValue()
-    Object.assign(bare, pair, { value: new Uint8Array(0) })
-    if (!t.equal(hex(withoutValue(chunk, 2, chunk.length - 3, true)), hex(encode(bare)))) return
-    bare.lease = NO_LEASE
-    if (!t.equal(hex(withoutValue(chunk, 2, chunk.length - 3, false)), hex(encode(bare)))) return
-  }
-})
-
 t.test('a deletion is stored with its key, and shown with its revision too', async (t) => {
   const key = keyOf(fromHex('00ff62'))
   t.equal(hex(encodeTombstone(key)), '0a0300ff62')
@@ -106,7 +92,6 @@ t.test('an empty pair has an empty key and zeros', async (t) => {
   t.equal(leaseOf(empty), 0n)
   t.equal(valueOf(empty).length, 0)
   t.equal(new KeyValueView().load(empty).keyBytes().length, 0)
-  t.equal(withoutValue(empty, 0, 0, true).length, 0)
 })
 
 t.test('a view that is loaded again keeps nothing of the previous pair', async (t) => {
@@ -126,7 +111,6 @@ t.test('readers of random bytes return a result or throw MalformedMessage', asyn
     (bytes) => modRevisionOf(bytes),
     (bytes) => leaseOf(bytes),
     (bytes) => valueOf(bytes),
-    (bytes) => withoutValue(bytes, 0, bytes.length, false),
   ]
   let refused = 0
   for (let i = 0; i < 5000; i++) {

@@ -199,8 +199,11 @@ export const keyValueBytes = (
   lease: LeaseId,
 ): number => {
   const counters = counterSize(createRevision) + counterSize(modRevision) + counterSize(version)
-  return lengthSize(key.length) + counters + lengthSize(valueBytes) + (lease === NO_LEASE ? 0 : 1 + wideSize(lease))
+  return lengthSize(key.length) + counters + lengthSize(valueBytes) + leaseBytesOf(lease)
 }
+
+/** Returns the size of a lease's field in a KeyValue: 0 to 11. */
+export const leaseBytesOf = (lease: LeaseId): number => (lease === NO_LEASE ? 0 : 1 + wideSize(lease))
 
 /** Encodes the stored form of a deletion: only the key. */
 export const encodeTombstone = (key: Key): Uint8Array => encodeDeletion(key, 0)
@@ -210,38 +213,6 @@ export const encodeDeletion = (key: Key, modRevision: number): Uint8Array => {
   const target = Buffer.allocUnsafe(lengthSize(key.length) + counterSize(modRevision))
   putCounter(target, putKey(target, 0, key), MOD_REVISION, modRevision)
   return target
-}
-
-/** Copies a KeyValue without its value, and without its lease unless `keepLease`. All other bytes stay the same. */
-export const withoutValue = (bytes: Uint8Array, start: number, end: number, keepLease: boolean): Uint8Array => {
-  const kept = copyKept(bytes, start, end, keepLease, undefined)
-  const target = Buffer.allocUnsafe(kept)
-  copyKept(bytes, start, end, keepLease, target)
-  return target
-}
-
-/** Walks over the fields; copies the kept ones to `target` or only counts their bytes. */
-const copyKept = (
-  bytes: Uint8Array,
-  start: number,
-  end: number,
-  keepLease: boolean,
-  target: Uint8Array | undefined,
-): number => {
-  const r = new Reader(bytes, start, end, DEPTH)
-  let count = 0
-  while (r.pos < end) {
-    const from = r.pos
-    const tag = r.tag(end)
-    if (tag === VALUE || (tag === LEASE && !keepLease)) {
-      r.skip(tag, end)
-      continue
-    }
-    r.skip(tag, end)
-    target?.set(bytes.subarray(from, r.pos), count)
-    count += r.pos - from
-  }
-  return count
 }
 
 const lengthSize = (length: number): number => (length === 0 ? 0 : 1 + varintSize(length) + length)

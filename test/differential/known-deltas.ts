@@ -2,7 +2,6 @@
 // two refusals as equal; histories avoid calls that no rule can convert. When the subject is the reference itself, no
 // rule is used.
 //
-//   keys_only          3.5 keeps the lease of each pair. 3.7 answers from the index and gives lease 0, unless it sorts by VALUE.
 //   bad sort_order     3.5 accepts it. 3.7 refuses it with `invalid sort option`. (Generated in plain ranges only: in a
 //                      transaction that writes, the two stores would part.)
 //   bad sort_target    3.5.30 ends with a nil pointer panic. 3.7 refuses it as above. Not generated here; test/fuzz/ asks us.
@@ -17,27 +16,14 @@
 //   hash_revision      3.5 does not send it. 3.7 gives the revision that was hashed.
 import { status } from '@grpc/grpc-js'
 import { CallFailure, type Outcome } from '../support/grpc-client.js'
-import type { HashKVResponse, KeyValue, RangeResponse, TxnResponse } from '../support/messages.js'
+import type { HashKVResponse } from '../support/messages.js'
 import type { Operation } from './operation.js'
 
 interface RangeFields {
   readonly key: Buffer
-  readonly keys_only?: boolean
   readonly sort_order?: number
-  readonly sort_target?: number
 }
 
-interface OperationFields {
-  readonly request_range?: RangeFields
-  readonly request_txn?: TxnFields
-}
-
-interface TxnFields {
-  readonly success?: readonly OperationFields[]
-  readonly failure?: readonly OperationFields[]
-}
-
-const SORT_TARGET_VALUE = 4
 const invalidSortOption = new CallFailure(status.INVALID_ARGUMENT, 'etcdserver: invalid sort option')
 
 /** Converts the reference's response to that of 3.7. Changes messages in place. */
@@ -45,9 +31,7 @@ export const as37 = (operation: Operation, outcome: Outcome<object>): Outcome<ob
   if (operation.method === 'KV/Range') {
     const request = operation.request as RangeFields
     if (request.key.length > 0 && hasBadSort(request)) return { ok: false, failure: invalidSortOption }
-    if (outcome.ok) dropLeases(request, outcome.value as RangeResponse)
   }
-  if (operation.method === 'KV/Txn' && outcome.ok) translateTxn(operation.request, outcome.value as TxnResponse)
   if (operation.method === 'Maintenance/HashKV' && outcome.ok) {
     const response = outcome.value as HashKVResponse
     const { revision = '0' } = operation.request as { revision?: string }
@@ -68,21 +52,3 @@ export const differOnlyInOrderOfChecks = (operation: Operation, a: CallFailure, 
   operation.method === 'KV/Txn' && TXN_CHECKS.has(a.details) && TXN_CHECKS.has(b.details)
 
 const hasBadSort = ({ sort_order = 0 }: RangeFields): boolean => sort_order < 0 || sort_order > 2
-
-const dropLeases = (request: RangeFields, response: RangeResponse): void => {
-  if (request.keys_only !== true || request.sort_target === SORT_TARGET_VALUE) return
-  for (const pair of response.kvs) dropLease(pair)
-}
-
-const dropLease = (pair: KeyValue): void => {
-  pair.lease = '0'
-}
-
-const translateTxn = (request: TxnFields, response: TxnResponse): void => {
-  const operations = (response.succeeded ? request.success : request.failure) ?? []
-  for (const [i, { request_range, request_txn }] of operations.entries()) {
-    const answer = response.responses[i]
-    if (request_range !== undefined && answer?.response_range) dropLeases(request_range, answer.response_range)
-    if (request_txn !== undefined && answer?.response_txn) translateTxn(request_txn, answer.response_txn)
-  }
-}
