@@ -19,6 +19,9 @@ export const CANCEL_REASON = {
  */
 export type WatchPermission = (key: Uint8Array, rangeEnd: Uint8Array) => Status | undefined
 
+/** Returns why a user may no longer watch a range; undefined while the user may. */
+export type WatchRecheck = (user: string, range: WatchRange) => Status | undefined
+
 const ZERO_KEY = new Uint8Array([0])
 
 /** Returns the range to watch, or the reason for refusing the request. */
@@ -38,7 +41,8 @@ export const checkCreate = (
 }
 
 /** Formats a status like Go's gRPC, as etcd does in the cancel reason. */
-const goErrorText = (status: Status): string => `rpc error: code = ${goCodeName(status.code)} desc = ${status.message}`
+export const goErrorText = (status: Status): string =>
+  `rpc error: code = ${goCodeName(status.code)} desc = ${status.message}`
 
 const goCodeName = (code: Code): string => {
   if (code === Code.ok) return 'OK'

@@ -7,7 +7,7 @@
 import { invariant } from '../../base/index.js'
 import type { Random } from '../../env/index.js'
 import { DEFAULT_CATCH_UP_LIMITS } from './catch-up.js'
-import type { WatchPermission } from './create.js'
+import type { WatchPermission, WatchRecheck } from './create.js'
 import { type Chore, UNITS_PER_EVENT } from './chores.js'
 import { FanOut } from './fan-out.js'
 import type { etcdserverpb } from '../../proto/index.js'
@@ -36,6 +36,8 @@ export interface WatchHubOptions {
    * waiting; must only schedule it.
    */
   readonly onWork: () => void
+  /** Called for the watchers of users after `permissionsChanged`. */
+  readonly recheck?: WatchRecheck
   /** Responses above this encoded size are split for watchers that ask for it: max-request-bytes + 524288. */
   readonly fragmentBytes: number
   /** Period of progress notices; at least 100 ms. Each stream adds less than a tenth at random. */
@@ -46,6 +48,8 @@ export interface WatchHubOptions {
 
 const MIN_PROGRESS_INTERVAL_MS = 100
 const JITTER_STEPS = 1 << 20
+/** Cost of the first check of a user, which unites the permissions of the user's roles. */
+const UNITS_PER_USER = 20
 
 export class WatchHub {
   readonly #registry: WatcherRegistry
@@ -53,6 +57,7 @@ export class WatchHub {
   readonly #progressIntervalMs: number
   readonly #fanOut: FanOut
   #isTicking = false
+  #isConfirming = false
 
   constructor(source: WatchSource, options: WatchHubOptions) {
     this.#random = options.random
@@ -152,10 +157,37 @@ export class WatchHub {
     this.#fanOut.restored()
   }
 
+  /**
+   * Cancels the watchers whose permission is gone: in later turns, or in place of their next event if that comes first.
+   */
+  permissionsChanged(): void {
+    this.#registry.permissionEpoch++
+    if (this.#isConfirming) return
+    this.#isConfirming = true
+    this.#registry.chores.queue(this.#confirmWatchers())
+  }
+
   /** Frees everything; the owner ends the calls. */
   close(): void {
     this.#registry.history.close()
     for (const stream of this.#registry.streams) stream.close()
+  }
+
+  *#confirmWatchers(): Chore {
+    const registry = this.#registry
+    let user: string | undefined
+    for (let epoch = -1; epoch !== registry.permissionEpoch;) {
+      epoch = registry.permissionEpoch
+      for (const stream of registry.streams) {
+        for (const watcher of stream.watchers) {
+          const cost = watcher.user === user ? 1 : UNITS_PER_USER
+          user = watcher.user
+          yield stream.confirm(watcher) ? cost : cost + 2
+        }
+        yield UNITS_PER_EVENT
+      }
+    }
+    this.#isConfirming = false
   }
 
   *#tickStreams(nowMs: number): Chore {

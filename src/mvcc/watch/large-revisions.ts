@@ -142,7 +142,7 @@ export class LargeRevisions {
     const { parts } = events
     for (const watcher of watchers) {
       yield 1 + parts.length
-      if (watcher.state !== WatcherState.large) continue
+      if (watcher.state !== WatcherState.large || !watcher.stream.confirm(watcher)) continue
       const { stream } = watcher
       // A large response holds no memory of its own, so it may follow another one. Waiting would mean measuring again.
       const mayFollow = stream.largeCount > 0 && stream.largeCount < QUEUED_RESPONSES_MAX

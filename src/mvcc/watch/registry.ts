@@ -14,6 +14,7 @@ import { invariant } from '../../base/index.js'
 import { Backlog } from './backlog.js'
 import { CatchUp, type CatchUpHost, type CatchUpLimits } from './catch-up.js'
 import { type Chore, Chores, UNITS_PER_EVENT } from './chores.js'
+import type { WatchRecheck } from './create.js'
 import { LargeRevisions } from './large-revisions.js'
 import { RetainedHistory } from './retained-history.js'
 import type { etcdserverpb } from '../../proto/index.js'
@@ -24,6 +25,7 @@ import { type Watcher, WatcherGroup, WatcherState } from './watcher.js'
 export interface RegistryOptions {
   readonly header: (revision: number) => etcdserverpb.ResponseHeader
   readonly onWork: () => void
+  readonly recheck?: WatchRecheck
   readonly fragmentBytes: number
   readonly limits: RegistryLimits
 }
@@ -52,6 +54,7 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
   readonly fragmentBytes: number
   readonly headerAt: (revision: number) => etcdserverpb.ResponseHeader
   readonly onWork: () => void
+  readonly recheck: WatchRecheck | undefined
   readonly history: RetainedHistory
   readonly backlog: Backlog
   readonly chores: Chores
@@ -61,12 +64,14 @@ export class WatcherRegistry implements StreamHost, CatchUpHost {
   sentRevision: number
   watcherCount = 0
   eventsSent = 0
+  permissionEpoch = 0
 
-  constructor(source: WatchSource, { limits, fragmentBytes, header, onWork }: RegistryOptions) {
+  constructor(source: WatchSource, { limits, fragmentBytes, header, onWork, recheck }: RegistryOptions) {
     this.limits = limits
     this.fragmentBytes = fragmentBytes
     this.headerAt = header
     this.onWork = onWork
+    this.recheck = recheck
     this.revision = this.sentRevision = source.revision
     this.history = new RetainedHistory(source, limits.holdMs)
     this.backlog = new Backlog(limits.backlogBytes)

@@ -3,7 +3,7 @@
 import { invariant } from '../../base/index.js'
 import { SMALL_BYTES } from './backlog.js'
 import { type Chore, UNITS_PER_EVENT } from './chores.js'
-import { CANCEL_REASON, checkCreate, type WatchPermission } from './create.js'
+import { CANCEL_REASON, checkCreate, goErrorText, type WatchPermission, type WatchRecheck } from './create.js'
 import { frameSize, splitEvents } from './fragments.js'
 import { type SharedWatchResponse, etcdserverpb } from '../../proto/index.js'
 import type { Host } from './host.js'
@@ -31,6 +31,9 @@ export interface StreamHost extends Host {
   readonly limits: { readonly watchersMax: number; readonly controlWhileFullMax: number }
   readonly watcherCount: number
   eventsSent: number
+  /** Rises when permissions have changed. */
+  readonly permissionEpoch: number
+  readonly recheck: WatchRecheck | undefined
   readonly streams: Set<HubStream>
   /** Streams with a progress request that waits for the fan-out. */
   readonly awaitingProgress: Set<HubStream>
@@ -104,9 +107,9 @@ export class HubStream implements EventStream {
     return this.#watchers.size
   }
 
-  /** Handles one request; requests of unknown kinds are ignored. */
-  onRequest(request: etcdserverpb.WatchRequest): void {
-    if (request.createRequest !== undefined) this.create(request.createRequest)
+  /** Handles one request; requests of unknown kinds are ignored. `user` has sent it. */
+  onRequest(request: etcdserverpb.WatchRequest, user?: string): void {
+    if (request.createRequest !== undefined) this.create(request.createRequest, user)
     else if (request.cancelRequest !== undefined) this.cancel(request.cancelRequest.watchId)
     else if (request.progressRequest !== undefined) this.requestProgress()
   }
@@ -115,7 +118,7 @@ export class HubStream implements EventStream {
    * Answers with a created response, which also carries a refusal. Its header has the revision of the registration:
    * with `start_revision` 0 the first event has a higher one, and none is missed.
    */
-  create(request: etcdserverpb.WatchCreateRequest): void {
+  create(request: etcdserverpb.WatchCreateRequest, user?: string): void {
     if (this.#closed) return
     const range = checkCreate(request, this.#permission)
     if (typeof range === 'string') {
@@ -141,6 +144,8 @@ export class HubStream implements EventStream {
       noPut: filters.includes(etcdserverpb.FilterType.NOPUT),
       noDelete: filters.includes(etcdserverpb.FilterType.NODELETE),
     })
+    watcher.user = user
+    watcher.permissionEpoch = this.#host.permissionEpoch
     this.#watchers.set(id, watcher)
     if (startRevision > revision) (this.#early ??= new Set()).add(watcher)
     const response = this.#response(id, revision)
@@ -153,13 +158,31 @@ export class HubStream implements EventStream {
   /** Answers only if the id is known; afterwards no response carries the id until it is used again. */
   cancel(watchId: bigint): void {
     const watcher = this.#watchers.get(watchId)
-    if (watcher === undefined || this.#closed) return
-    this.#watchers.delete(watchId)
+    if (watcher !== undefined && !this.#closed) this.#sendControl(this.#remove(watcher, ''))
+  }
+
+  /** Cancels a watcher whose permission is gone, and returns false for it. Checks once for each change of permissions. */
+  confirm(watcher: Watcher): boolean {
+    const host = this.#host
+    if (watcher.permissionEpoch === host.permissionEpoch) return true
+    watcher.permissionEpoch = host.permissionEpoch
+    if (watcher.user === undefined || watcher.state === WatcherState.compacted) return true
+    const denied = host.recheck?.(watcher.user, watcher.range)
+    if (denied === undefined) return true
+    // The limit of control responses does not apply: there is at most one of these for each watcher.
+    this.#send(this.#remove(watcher, goErrorText(denied)))
+    return false
+  }
+
+  /** Removes a watcher, and returns the response that tells its client. */
+  #remove(watcher: Watcher, reason: string): etcdserverpb.WatchResponse {
+    this.#watchers.delete(watcher.id)
     this.#early?.delete(watcher)
     this.#host.unregister(watcher)
-    const response = this.#response(watchId, this.#host.revision)
+    const response = this.#response(watcher.id, this.#host.revision)
     response.canceled = true
-    this.#sendControl(response)
+    response.cancelReason = reason
+    return response
   }
 
   /**
@@ -243,6 +266,7 @@ export class HubStream implements EventStream {
   /** Sends one response, for the hub and its catch-up; `events` become frozen. */
   sendEvents(watcher: Watcher, header: etcdserverpb.ResponseHeader, events: Uint8Array[]): void {
     invariant(watcher.state !== WatcherState.closed, 'events only go to an open watcher')
+    if (!this.confirm(watcher)) return
     watcher.gotEvents = true
     this.#host.eventsSent += events.length
     if (!watcher.fragment) {
@@ -258,6 +282,7 @@ export class HubStream implements EventStream {
   /** Like `sendEvents`, for a response that other streams send too. */
   sendShared(watcher: Watcher, response: SharedWatchResponse): void {
     invariant(watcher.state !== WatcherState.closed, 'events only go to an open watcher')
+    if (!this.confirm(watcher)) return
     watcher.gotEvents = true
     this.#host.eventsSent += response.events.length
     this.#send(response)

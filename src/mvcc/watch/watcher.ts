@@ -38,6 +38,8 @@ export interface EventStream {
   unpulledBytes: number
   /** Number of its large responses that are not sent completely. */
   largeCount: number
+  /** Cancels a watcher whose permission is gone, and returns false for it. */
+  confirm(watcher: Watcher): boolean
   sendEvents(watcher: Watcher, header: etcdserverpb.ResponseHeader, events: Uint8Array[]): void
   sendShared(watcher: Watcher, response: SharedWatchResponse): void
   sendLarge(watcher: Watcher, response: etcdserverpb.WatchResponse, count: number): void
@@ -103,6 +105,10 @@ export class Watcher {
   hold: Hold | undefined = undefined
   /** Events collected by the running pass; only set while `passing`. */
   batch: EventBatch | undefined = undefined
+  /** The user who created the watcher; undefined while authentication was off. */
+  user: string | undefined = undefined
+  /** The hub's `permissionEpoch` in which the permission was checked last. */
+  permissionEpoch = 0
 
   constructor(stream: EventStream, id: bigint, range: WatchRange, nextRevision: number, options: WatcherOptions) {
     this.stream = stream
