@@ -147,7 +147,7 @@ export function grantPermission(
   { name, perm }: etcdserverpb.AuthRoleGrantPermissionRequest,
 ): Refusal {
   if (perm === undefined) return errors.permissionNotGiven
-  if (perm.key.length === 0 || isTurnedAround(rangeOf(perm.key, perm.rangeEnd))) return errors.invalidAuthManagement
+  if (!isValid(perm)) return errors.invalidAuthManagement
   const role = accounts.role(name)
   if (role === undefined) return errors.roleNotFound
   const granted = new authpb.Permission()
@@ -167,18 +167,46 @@ function withPermission(permissions: readonly authpb.Permission[], granted: auth
     : goSorted([...permissions, granted], (a, b) => Buffer.compare(a.key, b.key) < 0)
 }
 
+/** Tells whether the role has a permission for exactly the range of a grant that allows more than the grant. */
+export function hasWiderPermission(
+  accounts: Accounts,
+  { name, perm }: etcdserverpb.AuthRoleGrantPermissionRequest,
+): boolean {
+  return perm !== undefined && isAnyWider(accounts.role(name)?.keyPermission ?? [], perm)
+}
+
+/** Tells whether the role would still have such a permission after the grant, which is valid. */
+export function keepsWiderPermission(
+  accounts: Accounts,
+  { name, perm }: etcdserverpb.AuthRoleGrantPermissionRequest,
+): boolean {
+  return (
+    perm !== undefined &&
+    isValid(perm) &&
+    isAnyWider(withPermission(accounts.role(name)?.keyPermission ?? [], perm), perm)
+  )
+}
+
+const isAnyWider = (permissions: readonly authpb.Permission[], granted: authpb.Permission): boolean =>
+  granted.permType !== authpb.PermissionType.READWRITE &&
+  permissions.some((other) => other.permType !== granted.permType && isSameRange(other, granted))
+
+const isValid = ({ key, rangeEnd }: Ranged): boolean => key.length > 0 && !isTurnedAround(rangeOf(key, rangeEnd))
+
 /**
  * Tells whether a grant leaves permissions with the same key in another order than that of their grants. Members of
- * earlier releases keep that order.
+ * earlier releases keep that order. `isRevokedFirst`: the range is revoked before the grant.
  */
 export function reordersPermissions(
   accounts: Accounts,
   { name, perm }: etcdserverpb.AuthRoleGrantPermissionRequest,
+  isRevokedFirst: boolean,
 ): boolean {
   const role = accounts.role(name)
   if (role === undefined || perm === undefined) return false
-  const permissions = withPermission(role.keyPermission, perm)
-  const inOrder = [...role.keyPermission, perm].sort((a, b) => Buffer.compare(a.key, b.key))
+  const before = role.keyPermission.filter((permission) => !isRevokedFirst || !isSameRange(permission, perm))
+  const permissions = withPermission(before, perm)
+  const inOrder = [...before, perm].sort((a, b) => Buffer.compare(a.key, b.key))
   return permissions.length === inOrder.length && permissions.some((permission, i) => permission !== inOrder[i])
 }
 

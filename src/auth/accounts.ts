@@ -19,7 +19,7 @@ export class Accounts {
   #roles = new Map<string, authpb.Role>()
   #enabled = false
   #revision = FIRST_REVISION
-  /** Counts all changes of users and roles. */
+  /** Counts all changes of users, roles and `enabled`. */
   #changes = 0
 
   constructor(sink: RowSink) {
@@ -109,6 +109,7 @@ export class Accounts {
   }
 
   setEnabled(enabled: boolean): void {
+    this.#changes++
     this.#enabled = enabled
     this.#sink.put('auth', ENABLED, Buffer.from([enabled ? 1 : 0]))
   }

@@ -98,6 +98,15 @@ export class Permissions {
     return this.check(caller, request) ?? (isOther ? errors.authRevisionOld : undefined)
   }
 
+  /** Checks a user who was identified earlier against the users and roles of now. */
+  checkReader(name: string, range: KeyRange): Status | undefined {
+    const accounts = this.#accounts
+    if (!accounts.enabled || accounts.isRoot(name)) return undefined
+    return accounts.user(name) !== undefined && this.#rightsOf(name).read.covers(range)
+      ? undefined
+      : errors.permissionDenied
+  }
+
   /** The caller's auth revision does not matter here, as in etcd: root can repair accounts while others change them. */
   #checkRoot(name: string): Status | undefined {
     if (name === '') return errors.userNameEmpty

@@ -3,7 +3,14 @@
 
 import { createHash } from 'node:crypto'
 import type { ApplyOutcome } from '../apply/index.js'
-import { type Accounts, FIRST_REVISION, PasswordRefused, reordersPermissions } from '../auth/index.js'
+import {
+  type Accounts,
+  FIRST_REVISION,
+  PasswordRefused,
+  hasWiderPermission,
+  keepsWiderPermission,
+  reordersPermissions,
+} from '../auth/index.js'
 import { ANONYMOUS, type Call, type Caller, type Clock, type Logger, type Status, UNKNOWN } from '../env/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import type { AccountApi, MemberApi } from './api.js'
@@ -28,6 +35,8 @@ export interface AccountHost {
 const NOBODY_WAITS = AbortSignal.abort()
 const BEARER = 'Bearer '
 const FINGERPRINT_DIGITS = 12
+/** Attempts to narrow a permission that others widen meanwhile. */
+const GRANT_ATTEMPTS = 3
 /** Set by the JSON gateway, whose own certificate says nothing about its client. */
 const THROUGH_GATEWAY = 'grpcgateway-accept'
 
@@ -137,6 +146,7 @@ export class AccountCalls implements AccountApi {
   async submit(request: etcdserverpb.InternalRaftRequest, caller: Caller): Promise<ApplyOutcome> {
     const refusal = await this.#whyNot(request)
     if (refusal !== undefined) return failed(refusal)
+    if (request.authRoleGrantPermission !== undefined) return this.#grant(request.authRoleGrantPermission, caller)
     const { authUserAdd: added, authUserChangePassword: changed } = request
     try {
       if (added !== undefined) {
@@ -155,19 +165,35 @@ export class AccountCalls implements AccountApi {
   }
 
   /**
-   * Reads work in every cluster. Once accounts exist, every member is known to support them. A grant is refused when a
-   * member of an earlier release would order the role's permissions otherwise: later grants could replace another one.
+   * Grants a permission, and succeeds only when the role has no wider one for that range.
+   *
+   * Differs: in the log a grant replaces only the first permission with its start key, so etcd may keep the wider one.
+   * Such a range is revoked first. Both entries are proposed in one batch, so that no write comes between them. This
+   * member's roles may be stale, so it looks again when the grant is applied.
    */
+  async #grant(grant: etcdserverpb.AuthRoleGrantPermissionRequest, caller: Caller): Promise<ApplyOutcome> {
+    const { accounts, cluster } = this.#host
+    for (let attempt = 0; attempt < GRANT_ATTEMPTS; attempt++) {
+      const mustRevoke = keepsWiderPermission(accounts, grant)
+      // A member of an earlier release would order the permissions otherwise: later grants could replace another one.
+      if (reordersPermissions(accounts, grant, mustRevoke) && (await cluster.whyNot('supported')) === errors.notCapable)
+        return failed(errors.notCapable)
+      // The outcome of the revocation shows in the role.
+      if (mustRevoke) void this.#propose(revocationOf(grant), caller)
+      const request = new etcdserverpb.InternalRaftRequest()
+      request.authRoleGrantPermission = grant
+      const outcome = await this.#propose(request, caller)
+      if (outcome.status !== undefined || !hasWiderPermission(accounts, grant)) return outcome
+    }
+    return failed(errors.authRevisionOld)
+  }
+
+  /** Reads work in every cluster. Once accounts exist, every member is known to support them. */
   async #whyNot(request: etcdserverpb.InternalRaftRequest): Promise<Status | undefined> {
     const { accounts, cluster } = this.#host
     const reads =
       request.authStatus ?? request.authUserGet ?? request.authUserList ?? request.authRoleGet ?? request.authRoleList
-    if (reads !== undefined) return undefined
-    if (accounts.revision <= FIRST_REVISION) return cluster.whyNot('hasAccounts')
-    const { authRoleGrantPermission: grant } = request
-    if (grant === undefined || !reordersPermissions(accounts, grant)) return undefined
-    const refusal = await cluster.whyNot('supported')
-    return refusal === errors.notCapable ? refusal : undefined
+    return reads === undefined && accounts.revision <= FIRST_REVISION ? cluster.whyNot('hasAccounts') : undefined
   }
 
   async #hash(password: string): Promise<string> {
@@ -199,6 +225,15 @@ export class AccountCalls implements AccountApi {
 }
 
 const failed = (status: Status): ApplyOutcome => ({ response: undefined, status, swept: undefined })
+
+function revocationOf({ name, perm }: etcdserverpb.AuthRoleGrantPermissionRequest): etcdserverpb.InternalRaftRequest {
+  const request = new etcdserverpb.InternalRaftRequest()
+  const revoke = (request.authRoleRevokePermission = new etcdserverpb.AuthRoleRevokePermissionRequest())
+  revoke.role = name
+  revoke.key = perm!.key
+  revoke.rangeEnd = perm!.rangeEnd
+  return request
+}
 
 /** Returns the token that a client sent; undefined without one. */
 export function tokenOf({ metadata }: Pick<Call, 'metadata'>): string | undefined {

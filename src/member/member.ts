@@ -117,7 +117,7 @@ export class Member implements MemberApi {
       submit: (request, caller, waiter) => proposer.submit(request, caller, waiter),
     })
     this.#hashes = new Hashes({ ...parts, committer })
-    this.watches = new WatchPump({ ...parts, ...options, header: (revision) => this.header(revision) })
+    this.watches = new WatchPump({ ...parts, ...options, permissions, header: (revision) => this.header(revision) })
     this.#ticks = new TickSource(clock, options.heartbeatMs, () => this.#tick())
     this.#leaseKeeper = new LeaseKeeper({ ...parts, leadership, proposer, leaseClock })
   }

@@ -1,14 +1,20 @@
 // Drives the watch hub: live changes from the store, catch-up of unsynced watchers, and progress notifications.
+//
+// Differs: etcd checks a watcher only at its creation. Here the hub checks all again when users or roles have changed:
+// before it gets the next revision, or else when they have been unchanged for a tick. The delay lets watchers survive a
+// permission that is revoked and granted in one batch (accounts.ts).
 
-import type { Permissions } from '../auth/index.js'
+import { type Accounts, type Permissions, singleKey } from '../auth/index.js'
 import type { Caller, Clock, Random, Status, Timer } from '../env/index.js'
-import { type Store, WatchHub, type WatchPermission, type WatchSink } from '../mvcc/index.js'
+import { type HubStream, OPEN_END, type Store, WatchHub, type WatchPermission, type WatchSink } from '../mvcc/index.js'
 import { errors, type etcdserverpb } from '../proto/index.js'
 import type { WatchRequests } from './api.js'
 
 /** Units of each kind of work per turn, which take two to four milliseconds (WatchHub.catchUp). */
 const CATCH_UP_BUDGET = 2000
 const PROGRESS_CHECK_MS = 100
+/** Ticks after which watchers are checked although users or roles keep changing. */
+const UNCHECKED_TICKS_MAX = 10
 
 export interface WatchOptions {
   /** Responses to watchers that request fragments are split at this size. */
@@ -23,11 +29,18 @@ export class WatchPump {
   readonly hub: WatchHub
   readonly #clock: Clock
   readonly #store: Store
+  readonly #accounts: Accounts
+  /** `Accounts.changes` as the hub knows it, and at the last tick. */
+  #toldChanges: number
+  #tickChanges = 0
+  #uncheckedTicks = 0
   #scheduled = false
   #timer: Timer | undefined
 
   constructor(options: {
     store: Store
+    accounts: Accounts
+    permissions: Permissions
     clock: Clock
     random: Random
     header: (revision: number) => etcdserverpb.ResponseHeader
@@ -35,6 +48,8 @@ export class WatchPump {
   }) {
     this.#clock = options.clock
     this.#store = options.store
+    this.#accounts = options.accounts
+    this.#toldChanges = options.accounts.changes
     const { backlogBytes } = options.watch
     this.hub = new WatchHub(options.store, {
       random: options.random,
@@ -42,12 +57,19 @@ export class WatchPump {
       ...options.watch,
       limits: backlogBytes === undefined ? {} : { backlogBytes },
       onWork: () => this.#schedule(),
+      recheck: (user, { lo, hi = OPEN_END, single }) =>
+        options.permissions.checkReader(user, single ? singleKey(lo) : { lo, hi }),
     })
-    options.store.onCommit({ onTxn: (revision, changes) => this.hub.publish(revision, changes) })
+    options.store.onCommit({
+      onTxn: (revision, changes) => {
+        this.#tellChanges()
+        this.hub.publish(revision, changes)
+      },
+    })
   }
 
   open(): void {
-    this.#timer = this.#clock.every(PROGRESS_CHECK_MS, () => this.hub.tick(this.#clock.monotonicMs()))
+    this.#timer = this.#clock.every(PROGRESS_CHECK_MS, () => this.#tick())
   }
 
   close(): void {
@@ -57,11 +79,27 @@ export class WatchPump {
 
   /** The store was replaced by a snapshot: every watcher continues from its history. */
   restored(): void {
+    this.#tellChanges()
     this.hub.restored(this.#store)
   }
 
-  openStream(responses: WatchSink, permission?: WatchPermission): WatchRequests {
+  openStream(responses: WatchSink, permission?: WatchPermission): HubStream {
     return this.hub.openStream(responses, this.#clock.monotonicMs(), permission)
+  }
+
+  #tick(): void {
+    const { changes } = this.#accounts
+    if (changes === this.#tickChanges || ++this.#uncheckedTicks > UNCHECKED_TICKS_MAX) this.#tellChanges()
+    this.#tickChanges = changes
+    this.hub.tick(this.#clock.monotonicMs())
+  }
+
+  #tellChanges(): void {
+    const { changes, enabled } = this.#accounts
+    this.#uncheckedTicks = 0
+    if (changes === this.#toldChanges) return
+    this.#toldChanges = changes
+    if (enabled) this.hub.permissionsChanged()
   }
 
   #schedule(): void {
@@ -74,18 +112,15 @@ export class WatchPump {
   }
 }
 
-/**
- * A stream of watchers that checks read permission when a watcher is created. As in etcd, later changes of permissions
- * do not affect existing watchers.
- */
+/** A stream of watchers that checks read permission when a watcher is created, and names its user to the hub. */
 export class CheckedWatches implements WatchRequests {
   readonly #permissions: Permissions
   readonly #opener: Caller
-  readonly #stream: WatchRequests
+  readonly #stream: HubStream
   #caller: Caller
   #request: etcdserverpb.WatchCreateRequest | undefined
 
-  constructor(permissions: Permissions, opener: Caller, open: (permission: WatchPermission) => WatchRequests) {
+  constructor(permissions: Permissions, opener: Caller, open: (permission: WatchPermission) => HubStream) {
     this.#permissions = permissions
     this.#opener = opener
     this.#caller = opener
@@ -95,7 +130,7 @@ export class CheckedWatches implements WatchRequests {
   onRequest(request: etcdserverpb.WatchRequest, caller = this.#opener): void {
     this.#caller = caller
     this.#request = request.createRequest
-    this.#stream.onRequest(request)
+    this.#stream.onRequest(request, caller.kind === 'user' ? caller.name : undefined)
     this.#request = undefined
   }
 

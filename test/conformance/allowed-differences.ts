@@ -28,11 +28,11 @@ export const allowedDifferences: readonly AllowedDifference[] = [
     ours: inStdout((text) => text.replaceAll('3.5.30', '3.7.1')),
   },
   {
-    what: 'get --keys-only shows lease 0',
-    why: '3.7 answers keys_only from the index, which has no leases, unless it sorts by value',
-    commands: /^get (?=.*--keys-only)(?!.*--sort-by=VALUE).*-w/,
+    what: 'narrowing a permission removes the wider one',
+    why: 'etcd keeps both when another range of the role has the same start key',
+    commands: /^role get narrowed$/,
     ours: inStdout((text) =>
-      text.replace(/,"lease":(\d+|<\w+>)/g, '').replace(/"Lease" : (\d+|<\w+>)/g, '"Lease" : 0'),
+      text.replace('\t[k, l) (prefix k)\n', '').replace(/(?<=KV Write:\n)\t\[k, l\) \(prefix k\)\n/, ''),
     ),
   },
   {

@@ -179,3 +179,27 @@ t.test('streams opened before a change continue with the current permissions', a
   await t.rejects(renewals.next(), CallFailure)
   watches.cancel()
 })
+
+t.test('narrowing one of two ranges with the same start key ends the writes, and keeps the watches', async (t) => {
+  const grant = (permType: string, end: string) =>
+    root.try('Auth/RoleGrantPermission', {
+      name: 'writer',
+      perm: { permType, key: bytes('n/'), range_end: bytes(end) },
+    })
+  t.same([await grant('READ', ''), await grant('READWRITE', 'n0')], ['ok', 'ok'])
+  const { token } = await client.call<{ token: string }>('Auth/Authenticate', { name: 'writer', password: 'secret' })
+  const watch = client.stream<WatchResponse>('Watch/Watch', { metadata: { token } })
+  watch.send({ create_request: { key: bytes('n/x') } })
+  await watch.next()
+  t.equal(await grant('READ', 'n0'), 'ok')
+  t.equal(await writer.try('KV/Put', { key: bytes('n/x') }), DENIED)
+  await root.try('KV/Put', { key: bytes('n/x') })
+  t.equal((await watch.next())?.events.length, 1)
+  t.equal(await root.try('Auth/UserDelete', { name: 'writer' }), 'ok')
+  await root.try('KV/Put', { key: bytes('n/x') })
+  t.match(await watch.next(), {
+    canceled: true,
+    cancel_reason: /PermissionDenied desc = etcdserver: permission denied/,
+  })
+  watch.cancel()
+})

@@ -161,6 +161,17 @@ export const authTopics: readonly Topic[] = [
     ],
   },
   {
+    name: 'auth: narrowing one of two ranges with the same start key',
+    steps: [
+      'role add narrowed',
+      'role grant-permission narrowed read k',
+      'role grant-permission narrowed readwrite k --prefix',
+      'role get narrowed -w json',
+      'role grant-permission narrowed read k --prefix',
+      'role get narrowed',
+    ],
+  },
+  {
     name: 'auth: what users may do',
     flags: ['--bcrypt-cost=4'],
     steps: [
