@@ -14,6 +14,7 @@ import { Effects } from './effects.js'
 import { FileSink } from './file-sink.js'
 import { LineQueue, type QueueEnvironment, type Sink } from './line-queue.js'
 import { Recorder, type Selection } from './recorder.js'
+import { Refusals } from './refusals.js'
 import { type SocketAddress, SocketSink } from './socket-sink.js'
 
 export interface AuditOptions extends Selection {
@@ -21,20 +22,27 @@ export interface AuditOptions extends Selection {
   readonly bufferBytes: number
 }
 
+/** The refusals that go to a socket are limited as with files of the default size. */
+const SOCKET_FILE_BYTES = 100 * 1024 * 1024
+
 export class Audit {
   readonly #lines: LineQueue
+  readonly #refusals: Refusals
   readonly #recorder: Recorder
   #effects: Effects | undefined
 
-  private constructor(lines: LineQueue, recorder: Recorder) {
+  private constructor(lines: LineQueue, refusals: Refusals, recorder: Recorder) {
     this.#lines = lines
+    this.#refusals = refusals
     this.#recorder = recorder
   }
 
   /** @throws the error of opening the file. A socket needs no reader yet. */
   static async open(options: AuditOptions, member: string, env: QueueEnvironment & { random: Random }): Promise<Audit> {
     const lines = new LineQueue(await openSink(options, env.clock), member, options.bufferBytes, env)
-    return new Audit(lines, new Recorder(options, env.random, lines))
+    const { output } = options
+    const refusals = new Refusals(lines, 'file' in output ? output.rotation.maxSizeBytes : SOCKET_FILE_BYTES, env)
+    return new Audit(lines, refusals, new Recorder(options, env.random, lines, refusals))
   }
 
   /** Returns the parts for a member whose applied entries are audited. */
@@ -50,6 +58,7 @@ export class Audit {
   }
 
   close(): Promise<void> {
+    this.#refusals.report()
     return this.#lines.close()
   }
 }

@@ -31,6 +31,7 @@ export type Callers = 'clients' | 'services'
 interface Trail extends Asked, Proposing {
   /** Empty until the service has the call. */
   head: Uint8Array
+  isStranger: boolean
   request: unknown
 }
 
@@ -97,6 +98,7 @@ export class AuditedInvoker extends Invoker {
 const newTrail = (kind: Kind, request: unknown, isPlainPut: boolean): Trail => ({
   kind,
   head: EMPTY_BYTES,
+  isStranger: false,
   request,
   isPlainPut,
   id: undefined,
@@ -125,7 +127,12 @@ class CallLines {
 
   ask(info: MethodInfo, request: unknown, call: Call, caller: Caller | undefined): Asked {
     const kind = kindOf(info, request)
-    return { kind, head: this.#heads.of(info.method, kind, call, caller), request }
+    return {
+      kind,
+      head: this.#heads.of(info.method, kind, call, caller),
+      isStranger: this.#effects.isStranger(caller),
+      request,
+    }
   }
 
   readonly record = (asked: Asked & Partial<Proposing>, outcome: Outcome, response: unknown): void => {
@@ -146,6 +153,7 @@ class CallLines {
         handle: (request, call, caller) => {
           const trail = trailOf(call as InvokedUnary)!
           trail.head = this.#heads.of(method.name, trail.kind, call, caller)
+          trail.isStranger = this.#effects.isStranger(caller)
           const outer = this.#effects.call
           this.#effects.call = trail
           method.handle(request, call, caller)

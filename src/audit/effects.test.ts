@@ -9,11 +9,13 @@ import { finish } from '../mvcc/index.js'
 import { commit, key, MemoryBackend, openStore, sweep, value } from '../mvcc/testing.js'
 import { etcdserverpb as pb, raftpb } from '../proto/index.js'
 import { Effects, type Proposing } from './effects.js'
+import { keyText } from './key-text.js'
 import { LineQueue } from './line-queue.js'
 import { ascii } from './line-writer.js'
 import type { AuditLine } from './line.js'
 import { OK } from './outcome.js'
 import { Recorder } from './recorder.js'
+import { Refusals } from './refusals.js'
 
 const BUFFER_BYTES = 300_000
 const keysOf = (count: number, length: number): string[] =>
@@ -24,7 +26,8 @@ async function setUp(keys: readonly string[], prefixes: string[] = []) {
   const backend = new MemoryBackend()
   const store = await openStore(backend)
   const output = { text: '', isStalled: false }
-  const write = async (bytes: Uint8Array): Promise<number> => {
+  const write = async (blocks: readonly Uint8Array[]): Promise<number> => {
+    const bytes = blocks[0]!
     await (output.isStalled ? new Promise(() => undefined) : clock.yieldTurn())
     output.text += Buffer.from(bytes).toString()
     return bytes.length
@@ -35,6 +38,7 @@ async function setUp(keys: readonly string[], prefixes: string[] = []) {
     { kinds: ['write'], prefixes: prefixes.map(key), readPercent: 100 },
     seededRandom(),
     queue,
+    new Refusals(queue, BUFFER_BYTES, env),
   )
   const parts = { store, clock, started: { recovered: { entries: [] } }, membership: { members: () => [] } }
   const effects = new Effects(parts as unknown as MemberParts, recorder)
@@ -79,7 +83,7 @@ const deletedIn = (lines: readonly AuditLine[]): string => lines.flatMap(({ dele
 
 for (const [title, keys] of [
   ['very many keys', keysOf(5000, 200)],
-  ['very long keys', keysOf(100, 10_000)],
+  ['very long keys', keysOf(400, 3000)],
 ] as const) {
   t.test(`lists ${title} through a smaller buffer, although a compaction follows`, async (t) => {
     const rig = await setUp(keys, [keys.at(-1)!])
@@ -88,7 +92,7 @@ for (const [title, keys] of [
     txn.put(key('other'), value('v'), NO_LEASE)
     await sweep(rig.store, rig.backend, rig.store.compact(txn.end()).swept)
     const lines = await rig.lines()
-    t.ok(deletedIn(lines) === keys.join(), 'all keys, in order')
+    t.ok(deletedIn(lines) === keys.map(key).map(keyText).join(), 'all keys, in order')
     t.same(
       lines.map(({ via, user, revision, deletedCount, part = 1 }) => [via, user, revision, deletedCount, part]),
       lines.map((_, i) => ['log', 'alice', 3, keys.length, i + 1]),

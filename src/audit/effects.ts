@@ -9,6 +9,7 @@
 // Rejected: carrying address and user agent in the log entry. Members of etcd share that log.
 
 import type { Index } from '../base/index.js'
+import type { Caller } from '../env/index.js'
 import type { ApplyObserver, ApplyOutcome, MemberParts } from '../member/index.js'
 import type { Change } from '../mvcc/index.js'
 import { bodyOf, decodeLogged, type etcdserverpb, type raftpb } from '../proto/index.js'
@@ -58,6 +59,10 @@ export class Effects implements ApplyObserver {
 
   get revision(): number {
     return this.#parts.store.revision
+  }
+
+  isStranger(caller: Caller | undefined): boolean {
+    return this.#parts.accounts.enabled && caller?.kind !== 'user' && caller?.kind !== 'member'
   }
 
   onProposed(id: bigint): void {

@@ -36,18 +36,19 @@ export class FileSink implements Sink {
     else await this.#reopen()
   }
 
-  async write(bytes: Uint8Array): Promise<number> {
+  async write(blocks: readonly Uint8Array[]): Promise<number> {
     this.#isWriting = true
     try {
       // The file may have been moved or deleted since the last write.
       await this.open()
-      if (this.#size > 0 && this.#size + bytes.length > this.#sizeMax && this.#end !== 'partial') {
+      if (this.#size > 0 && this.#size + blocks[0]!.length > this.#sizeMax && this.#end !== 'partial') {
         await rename(this.#path, this.#rotated.nextPath())
         this.#rotated.tidy()
         await this.#reopen()
       }
-      if (this.#end === 'torn') await this.#append(Uint8Array.of(NEWLINE))
-      return await this.#append(bytes)
+      if (this.#end === 'torn') await this.#append([Uint8Array.of(NEWLINE)])
+      let size = this.#size
+      return await this.#append(blocks.filter(({ length }, i) => (size += length) <= this.#sizeMax || i === 0))
     } finally {
       this.#isWriting = false
       if (this.#isClosed) await this.#file?.close()
@@ -61,9 +62,11 @@ export class FileSink implements Sink {
     await this.#rotated.idle()
   }
 
-  async #append(bytes: Uint8Array): Promise<number> {
-    const { bytesWritten } = await this.#file!.write(bytes)
-    this.#end = bytes[bytesWritten - 1] === NEWLINE ? 'whole' : 'partial'
+  async #append(blocks: Uint8Array[]): Promise<number> {
+    const { bytesWritten } = await this.#file!.writev(blocks)
+    let [i, last] = [0, bytesWritten - 1]
+    while (last >= blocks[i]!.length) last -= blocks[i++]!.length
+    this.#end = blocks[i]![last] === NEWLINE ? 'whole' : 'partial'
     return bytesWritten
   }
 

@@ -1,8 +1,9 @@
 import t from 'tap'
-import { escapeKey, keyOf } from '../base/index.js'
+import { keyOf } from '../base/index.js'
 import { seededRandom } from '../base/testing.js'
 import { type LogFields, noMetrics, silentLogger } from '../env/index.js'
 import { HandClock } from '../env/testing.js'
+import { keyText } from './key-text.js'
 import { LineQueue, type Sink } from './line-queue.js'
 import { LineWriter } from './line-writer.js'
 
@@ -11,19 +12,20 @@ function add(queue: LineQueue, fields: string): void {
   queue.end()
 }
 
-function setUp(write: Sink['write']) {
+function setUp(write: Sink['write'], bufferBytes = 50_000) {
   const clock = new HandClock()
   const told = { dropped: 0 }
   const warn = (_: string, fields?: LogFields): void => void (told.dropped += Number(fields?.['dropped'] ?? 0))
   const env = { clock, logger: { ...silentLogger, warn }, metrics: noMetrics }
-  return { clock, told, queue: new LineQueue({ write, close: async () => undefined }, 'm', 50_000, env) }
+  return { clock, told, queue: new LineQueue({ write, close: async () => undefined }, 'm', bufferBytes, env) }
 }
 
 t.test('with failed and partial writes, each line arrives whole and in order or is counted at its place', async (t) => {
   const random = seededRandom()
   let text = ''
   let failsPercent = 30
-  const { clock, told, queue } = setUp(async (bytes) => {
+  const { clock, told, queue } = setUp(async (blocks) => {
+    const bytes = Buffer.concat(blocks)
     if (random.below(100) < failsPercent) throw new Error('full')
     const taken = Math.min(bytes.length, 1 + random.below(40_000))
     text += Buffer.from(bytes.subarray(0, taken)).toString()
@@ -53,6 +55,24 @@ t.test('with failed and partial writes, each line arrives whole and in order or 
   t.equal(clock.timers, 0)
 })
 
+t.test('an idle output keeps up with a burst of many times the buffer', async (t) => {
+  const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
+  let lines = 0
+  // A write takes three turns, however large it is. No time passes.
+  const { told, queue } = setUp(async (blocks) => {
+    for (let i = 0; i < 3; i++) await turn()
+    const bytes = Buffer.concat(blocks)
+    lines += bytes.toString().split('\n').length - 1
+    return bytes.length
+  }, 4_000_000)
+  for (let n = 0; n < 200; n++) {
+    add(queue, `,"pad":"${'x'.repeat(64_000)}"`)
+    if (n % 4 === 3) await turn()
+  }
+  await queue.close()
+  t.same([lines, told.dropped], [200, 0])
+})
+
 t.test('closes beside a write that never ends, and tells its lines', async (t) => {
   const { clock, told, queue } = setUp(() => new Promise(() => undefined))
   add(queue, '')
@@ -65,8 +85,9 @@ t.test('closes beside a write that never ends, and tells its lines', async (t) =
 
 t.test('the writer agrees with strings, also beyond its first buffer', async (t) => {
   const numbers = Array.from({ length: 16 }, (_, power) => [10 ** power - 1, 10 ** power]).flat()
-  const key = Uint8Array.from({ length: 250_000 }, (_, i) => i)
+  const keys = Array.from({ length: 250 }, (_, n) => Uint8Array.from({ length: 900 + n }, (_, i) => i))
   const writer = new LineWriter()
   for (const number of numbers) writer.integer(number)
-  t.ok(keyOf(writer.key(key).take()) === numbers.join('') + escapeKey(keyOf(key)))
+  for (const key of keys) writer.key(key)
+  t.ok(keyOf(writer.take()) === numbers.join('') + keys.map((key) => keyText(keyOf(key))).join(''))
 })

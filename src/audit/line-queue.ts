@@ -1,8 +1,8 @@
 // Numbers the lines and holds them until their output takes them. `end` never waits: without room it drops the line,
 // and the loss is told in a metric, in the server's log, and in a line at the place of the gap.
 //
-// Lines are gathered into blocks, which leave with one write at a time. A failed write is repeated,
-// so an outage that fits into the buffer loses nothing.
+// Lines are gathered into blocks. One write at a time is under way, and is offered all of them: an idle output then keeps
+// up with any burst. A failed write is repeated, so an outage that fits into the buffer loses nothing.
 
 import { EMPTY_BYTES } from '../base/index.js'
 import type { Clock, Counter, Logger, Metrics, Timer } from '../env/index.js'
@@ -11,8 +11,8 @@ import { BLOCK_BYTES, LineWriter, ascii } from './line-writer.js'
 import { GAP, field } from './line.js'
 
 export interface Sink {
-  /** Resolves with the number of bytes taken, at least one. `bytes` are borrowed. One call at a time. */
-  write(bytes: Uint8Array): Promise<number>
+  /** Resolves with the number of bytes taken, at least one. `blocks` end with lines, and are borrowed. One call at a time. */
+  write(blocks: readonly Uint8Array[]): Promise<number>
   /** May be called during a write, and does not wait for it. */
   close(): Promise<void>
 }
@@ -37,6 +37,8 @@ const NEWLINE = 0x0a
 export class LineQueue {
   /** Memory of the lines that are still being made; it keeps the metric above zero until the last one is written. */
   unformattedBytes = 0
+  /** Size of all lines since the start. */
+  totalBytes = 0
   readonly #sink: Sink
   readonly #member: string
   readonly #bytesMax: number
@@ -59,6 +61,8 @@ export class LineQueue {
   #untold = 0
   #warnTimer: Timer | undefined
   #failedMs = -Infinity
+  /** The last write failed. */
+  #isFailing = false
   #writeTimer: Timer | undefined
   #writing: Promise<void> | undefined
   /** Time of the last write, or of the first line after it. */
@@ -92,7 +96,17 @@ export class LineQueue {
     // A gap lasts until the output has made room, so that one line tells of it.
     if (this.#gap > 0 || this.#bytes + this.#writer.length - this.#linePos > this.#bytesMax) this.#drop()
     else this.#keep()
-    this.#schedule(GATHER_MS)
+    if (this.#isBehind && !this.#isFailing) this.#writeNow()
+    else this.#schedule(GATHER_MS)
+  }
+
+  /** True when the rest of the buffer is reserved for lines other than refusals. */
+  get isCrowded(): boolean {
+    return this.#bytes > this.#bytesMax / 2
+  }
+
+  get #isBehind(): boolean {
+    return this.#bytes > Math.min(PACED_BYTES, this.#bytesMax / 4)
   }
 
   get nowMs(): number {
@@ -101,11 +115,10 @@ export class LineQueue {
 
   /** Waits until most of the buffer is free, but not beyond `untilMs` and not for an output that has stopped. */
   *roomSteps(untilMs: number): Steps<void> {
-    while (this.#state === 'open' && this.#bytes > Math.min(PACED_BYTES, this.#bytesMax / 4)) {
+    while (this.#state === 'open' && this.#isBehind) {
       const waitMs = Math.min(untilMs, this.#movedMs + STALL_MS) - this.nowMs
       if (waitMs <= 0) return
-      this.#writeTimer?.cancel()
-      if (this.#writing === undefined) this.#onDue()
+      this.#writeNow()
       yield new Promise<void>((resolve) => {
         const timer = this.#env.clock.after(waitMs, resolve)
         this.#wakers.push(() => resolve(timer.cancel()))
@@ -153,6 +166,7 @@ export class LineQueue {
     const { length } = this.#writer.text('}\n')
     if (this.#bytes === 0) this.#movedMs = this.nowMs
     this.#bytes += length - this.#linePos
+    this.totalBytes += length - this.#linePos
     if (length >= BLOCK_BYTES) this.#seal()
   }
 
@@ -181,10 +195,17 @@ export class LineQueue {
     this.#writeTimer = this.#env.clock.after(delayMs, this.#onDue)
   }
 
+  #writeNow(): void {
+    if (this.#writing !== undefined || this.#state !== 'open') return
+    this.#writeTimer?.cancel()
+    this.#onDue()
+  }
+
   readonly #onDue = (): void => {
     this.#writeTimer = undefined
     this.#writing = this.#write().then((isWritten) => {
       this.#writing = undefined
+      this.#isFailing = !isWritten
       if (this.#bytes > 0 || this.#gap > 0) this.#schedule(isWritten ? GATHER_MS : RETRY_MS)
     })
   }
@@ -199,7 +220,7 @@ export class LineQueue {
     try {
       do {
         if (this.#blocks.length === 0) this.#seal()
-        if (this.#blocks.length > 0) await this.#writeFirst()
+        if (this.#blocks.length > 0) await this.#writeBlocks()
         if (this.#gap > 0 && this.#bytes <= this.#bytesMax / 2) {
           this.begin().text(field('call', GAP) + field('dropped', this.#gap) + field('since', this.#gapSince))
           this.#keep()
@@ -217,15 +238,17 @@ export class LineQueue {
     }
   }
 
-  /** Writes the first block. Bytes stay in the queue until the output has them. */
-  async #writeFirst(): Promise<void> {
+  /** Bytes stay in the queue until the output has them. */
+  async #writeBlocks(): Promise<void> {
     const blocks = this.#blocks
-    const bytes = blocks[0]!
-    const taken = await this.#sink.write(bytes)
+    let taken = await this.#sink.write([...blocks])
     this.#bytes -= taken
     this.#movedMs = this.nowMs
     for (const wake of this.#wakers.splice(0)) wake()
-    if (taken === bytes.length) this.#writer.giveBack(blocks.shift()!)
-    else blocks[0] = bytes.subarray(taken)
+    while (taken > 0 && taken >= blocks[0]!.length) {
+      taken -= blocks[0]!.length
+      this.#writer.giveBack(blocks.shift()!)
+    }
+    if (taken > 0) blocks[0] = blocks[0]!.subarray(taken)
   }
 }

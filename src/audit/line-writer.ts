@@ -1,6 +1,7 @@
 // Builds lines as bytes in reused buffers, without a string for each number and key.
 
 import { type Key, escapeKey } from '../base/index.js'
+import { KEY_BYTES_MAX, keyText } from './key-text.js'
 
 /** Size from which the written bytes should be taken. */
 export const BLOCK_BYTES = 256 * 1024
@@ -47,8 +48,9 @@ export class LineWriter {
     return this
   }
 
-  /** Writes the form of `escapeKey`. */
+  /** Writes the form of `keyText`. */
   key(key: Uint8Array): this {
+    if (key.length > KEY_BYTES_MAX) return this.text(keyText(key))
     const buffer = this.#room(3 * key.length)
     let pos = this.length
     for (let i = 0; i < key.length; i++) {

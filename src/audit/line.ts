@@ -2,7 +2,7 @@
 
 import type { Key } from '../base/index.js'
 
-/** The fields that a search uses. Keys are in the form of `escapeKey`. */
+/** The fields that a search uses. Keys are in the form of `keyText`. */
 export interface AuditLine {
   readonly time: string
   readonly member: string
@@ -15,8 +15,10 @@ export interface AuditLine {
 
 /** `call` of the line that stands for dropped ones. */
 export const GAP = 'AuditGap'
+/** `call` of the line that counts the refused calls without a line. */
+export const REFUSALS = 'AuditRefusals'
 
-/** Longest name or user agent in a line, in characters. Keys are never cut. */
+/** Longest name or user agent in a line, in characters. */
 const TEXT_MAX = 512
 
 export const asciiJson = (value: unknown): string =>

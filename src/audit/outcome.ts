@@ -8,10 +8,12 @@ import { field } from './line.js'
 export interface Outcome {
   /** The caller was not identified or lacked a right. */
   readonly isDenied: boolean
+  /** The call failed, but its entry may be in the log. */
+  readonly mayTakeEffect: boolean
   readonly fields: Uint8Array
 }
 
-export const OK: Outcome = { isDenied: false, fields: ascii(',"outcome":"ok"') }
+export const OK: Outcome = { isDenied: false, mayTakeEffect: false, fields: ascii(',"outcome":"ok"') }
 
 /** Compared by text, because Lock, Election and Watch pass on only the text of an error. */
 const DENIALS = [
@@ -21,6 +23,13 @@ const DENIALS = [
   errors.authRevisionOld,
   errors.authFailed,
   errors.noPasswordUser,
+]
+const UNDECIDED = [
+  errors.timeout,
+  errors.timeoutLeaderFailure,
+  errors.timeoutConnectionLost,
+  errors.stopped,
+  errors.noSpace,
 ]
 /** Other texts may quote the request, and so a value or a password. */
 const FIXED_TEXTS: ReadonlySet<string> = new Set(Object.values(errors).map(({ message }) => message))
@@ -40,5 +49,6 @@ export function refusedWatch(reason: string): Outcome {
 function failure(code: Code, text: string | undefined): Outcome {
   const isDenied = DENIALS.some(({ message }) => message === text)
   const cause = field('code', CODE_NAMES.get(code)) + field('error', text)
-  return { isDenied, fields: ascii(field('outcome', isDenied ? 'denied' : 'failed') + cause) }
+  const mayTakeEffect = UNDECIDED.some(({ message }) => message === text)
+  return { isDenied, mayTakeEffect, fields: ascii(field('outcome', isDenied ? 'denied' : 'failed') + cause) }
 }

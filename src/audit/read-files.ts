@@ -1,11 +1,13 @@
 // Reads audit logs with their rotated files, in constant memory, also while their members write.
+//
+// Names do not tell the order of the files when both the member and logrotate rotate. Their first lines do. Files with
+// the same first line are copies, as during a compression or `copytruncate`.
 
-import { type FileHandle, open, readdir } from 'node:fs/promises'
-import { basename, dirname, join, resolve } from 'node:path'
-import { type Readable, pipeline } from 'node:stream'
+import { resolve } from 'node:path'
+import { Readable, pipeline } from 'node:stream'
 import { createGunzip } from 'node:zlib'
-import { backupsOf } from '../host/index.js'
-import { type AuditLine, GAP, asciiJson, parseLine } from './line.js'
+import { type AuditLine, GAP, REFUSALS, asciiJson, parseLine } from './line.js'
+import { type LogFile, isRotatedFrom, openLog } from './log-files.js'
 
 export interface ReadOptions {
   readonly isWanted: (line: AuditLine) => boolean
@@ -15,99 +17,140 @@ export interface ReadOptions {
 
 type Lines = AsyncGenerator<AuditLine, undefined>
 
+/** A file and its copies. */
+interface Part {
+  /** Time and number of the first line; empty and 0 if unknown. */
+  readonly time: string
+  readonly seq: number
+  readonly files: LogFile[]
+}
+
 /** A longer line counts as damaged. */
 const LINE_MAX = 128 * 1024 * 1024
+const CHUNK_BYTES = 64 * 1024
 
 /** Yields the wanted lines of all logs, merged by time. @throws if a log is missing or cannot be read */
 export async function* readLogs(paths: readonly string[], options: ReadOptions): Lines {
   const all = [...new Set(paths.map((path) => resolve(path)))]
-  // A pattern of the shell names the rotated files too.
-  const isRotated = (path: string): boolean =>
-    all.some((log) => dirname(log) === dirname(path) && backupsOf(log, [basename(path)]).length > 0)
-  const logs = all.filter((path) => !isRotated(path)).map((path) => readLog(path, options))
+  const files = new Map<string, LogFile>()
+  const heads: { line: AuditLine; readonly rest: Lines }[] = []
   try {
-    const heads: { line: AuditLine; readonly log: Lines }[] = []
-    for (const log of logs) {
-      const { value } = await log.next()
-      if (value !== undefined) heads.push({ line: value, log })
-    }
-    while (heads.length > 0) {
-      const oldest = heads.reduce((a, b) => (b.line.time < a.line.time ? b : a))
+    // A pattern of the shell names the rotated files too.
+    for (const path of all) if (!all.some((log) => isRotatedFrom(log, path))) await openLog(path, files, options.onLoss)
+    const parts = await partsOf(files.values())
+    while (heads.length > 0 || parts.length > 0) {
+      const oldest = heads.length === 0 ? undefined : heads.reduce((a, b) => (b.line.time < a.line.time ? b : a))
+      if (oldest === undefined || (parts.length > 0 && parts[0]!.time < oldest.line.time)) {
+        const rest = readPart(parts.shift()!, options)
+        const { value } = await rest.next()
+        if (value !== undefined) heads.push({ line: value, rest })
+        continue
+      }
       yield oldest.line
-      const { value } = await oldest.log.next()
+      const { value } = await oldest.rest.next()
       if (value === undefined) heads.splice(heads.indexOf(oldest), 1)
       else oldest.line = value
     }
   } finally {
-    for (const log of logs) await log.return(undefined)
+    for (const { rest } of heads) await rest.return(undefined)
+    for (const { handle } of files.values()) await handle.close()
   }
 }
 
-async function* readLog(path: string, options: ReadOptions): Lines {
-  // Opened before the listing, so that a rotation in between hides nothing.
-  const current = await openIfThere(path)
-  try {
-    const stats = await current?.stat()
-    if (stats?.isDirectory() === true) throw new Error(`${path}: is a directory; name the audit file in it`)
-    const backups = backupsOf(path, await readdir(dirname(path))).reverse()
-    if (current === undefined && backups.length === 0) throw new Error(`${path}: no such file or directory`)
-    // A file has both names while it is compressed.
-    for (const plain of new Set(backups.map(({ name }) => join(dirname(path), name.replace(/\.gz$/, ''))))) {
-      let name = plain
-      const file = (await openIfThere(name)) ?? (await openIfThere((name += '.gz')))
-      try {
-        if (file === undefined) options.onLoss(`${plain}: deleted during the search`)
-        else if ((await file.stat()).ino !== stats?.ino) yield* readFile(file, name, options)
-      } finally {
-        await file?.close()
-      }
+/** Returns the parts, oldest first. */
+async function partsOf(files: Iterable<LogFile>): Promise<Part[]> {
+  const parts = new Map<string, Part>()
+  // A plain file comes before its compressed copy, which may be incomplete.
+  for (const file of [...files].sort((a, b) => Number(isCompressed(a)) - Number(isCompressed(b)))) {
+    const first = file.isRegular ? await firstLine(file) : undefined
+    const id = first === undefined ? file.path.replace(/\.gz$/, '') : JSON.stringify(first)
+    if (!parts.has(id)) parts.set(id, { time: first?.time ?? '', seq: Number(first?.['seq']) || 0, files: [] })
+    parts.get(id)!.files.push(file)
+  }
+  return [...parts.values()].sort((a, b) => (a.time === b.time ? a.seq - b.seq : a.time < b.time ? -1 : 1))
+}
+
+async function firstLine(file: LogFile): Promise<AuditLine | undefined> {
+  // Damage is reported when the file is read.
+  for await (const texts of textsOf(file, () => undefined)) {
+    for (const text of texts) {
+      const line = parseLine(text)
+      if (line !== undefined) return line
     }
-    if (current !== undefined) yield* readFile(current, path, options)
-  } finally {
-    await current?.close()
   }
+  return undefined
 }
 
-const openIfThere = (path: string): Promise<FileHandle | undefined> =>
-  open(path).catch((error: unknown) => {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
-    throw error
-  })
-
-async function* readFile(file: FileHandle, path: string, { isWanted, onLoss }: ReadOptions): Lines {
-  const raw = file.createReadStream()
-  // Errors of a pipeline reach the reader of its last stream.
-  const bytes = path.endsWith('.gz') ? pipeline(raw, createGunzip(), () => undefined) : raw
-  let [number, damaged, firstDamaged] = [0, 0, 0]
-  try {
-    for await (const texts of splitLines(bytes)) {
+/** Reads a file, and from each copy the lines that follow those already read. */
+async function* readPart({ files }: Part, { isWanted, onLoss }: ReadOptions): Lines {
+  let lastNumber = 0
+  for (const file of files) {
+    const { path } = file
+    const known = lastNumber
+    let [number, damaged, firstDamaged] = [0, 0, 0]
+    const onDamage = (cause: string): void => {
+      if (number >= known) onLoss(`${path}: damaged after line ${number}: ${cause}`)
+    }
+    for await (const texts of textsOf(file, onDamage)) {
       for (const text of texts) {
-        number++
+        if (++number <= known) continue
         const line = parseLine(text)
         if (line === undefined) {
           if (text.trim() !== '' && damaged++ === 0) firstDamaged = number
-        } else if (line.call === GAP) {
-          const { dropped = '?', since = '?', time } = line
-          onLoss(
-            `${path}:${number}: ${asciiJson(dropped)} lines were dropped from ${asciiJson(since)} to ${asciiJson(time)}`,
-          )
-        } else if (isWanted(line)) yield line
+          continue
+        }
+        lastNumber = number
+        if (line.call === GAP || line.call === REFUSALS) onLoss(`${path}:${number}: ${lossText(line)}`)
+        else if (isWanted(line)) yield line
       }
     }
+    if (damaged > 0)
+      onLoss(`${path}:${firstDamaged}: skipped a damaged line${damaged > 1 ? ` and ${damaged - 1} more` : ''}`)
+  }
+}
+
+function lossText({ call, dropped = '?', omitted = '?', since = '?', time }: AuditLine): string {
+  const loss =
+    call === GAP ? `${asciiJson(dropped)} lines were dropped` : `${asciiJson(omitted)} refused calls got no line`
+  return `${loss} from ${asciiJson(since)} to ${asciiJson(time)}`
+}
+
+const isCompressed = ({ path }: LogFile): boolean => path.endsWith('.gz')
+
+/** Yields the lines of a file from its start, some at a time, and leaves it open. */
+async function* textsOf(file: LogFile, onDamage: (cause: string) => void): AsyncGenerator<string[]> {
+  const raw = chunksOf(file)
+  try {
+    // Errors of a pipeline reach the reader of its last stream.
+    yield* splitLines(
+      isCompressed(file) ? pipeline(Readable.from(raw, { objectMode: false }), createGunzip(), () => undefined) : raw,
+    )
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
     if (code?.startsWith('Z_') !== true) throw error
-    onLoss(`${path}: damaged after line ${number}: ${message}`)
+    onDamage(message)
   }
-  if (damaged > 0)
-    onLoss(`${path}:${firstDamaged}: skipped a damaged line${damaged > 1 ? ` and ${damaged - 1} more` : ''}`)
+}
+
+async function* chunksOf({ handle, isRegular }: LogFile): AsyncGenerator<Buffer> {
+  for (let position = 0; ;) {
+    const { buffer, bytesRead } = await handle.read(
+      Buffer.allocUnsafe(CHUNK_BYTES),
+      0,
+      CHUNK_BYTES,
+      isRegular ? position : null,
+    )
+    if (bytesRead === 0) return
+    position += bytesRead
+    yield buffer.subarray(0, bytesRead)
+  }
 }
 
 /** Yields the lines of each chunk. A byte order mark chooses the encoding. */
-async function* splitLines(bytes: Readable): AsyncGenerator<string[]> {
+async function* splitLines(bytes: AsyncIterable<Buffer>): AsyncGenerator<string[]> {
   let decoder: InstanceType<typeof TextDecoder> | undefined
   let rest = ''
-  for await (const chunk of bytes as AsyncIterable<Buffer>) {
+  for await (const chunk of bytes) {
     decoder ??= new TextDecoder({ fffe: 'utf-16le', feff: 'utf-16be' }[chunk.toString('hex', 0, 2)] ?? 'utf-8')
     const texts = decoder.decode(chunk, { stream: true }).split('\n')
     texts[0] = rest.length > LINE_MAX ? rest : rest + texts[0]!

@@ -1,13 +1,15 @@
 // Selects the events that the flags ask for, and formats their lines.
 
-import { type Key, copyBytes, escapeKey, keyOf } from '../base/index.js'
+import { type Key, copyBytes, keyOf } from '../base/index.js'
 import type { Random } from '../env/index.js'
 import type { Change, Steps } from '../mvcc/index.js'
+import { keyText } from './key-text.js'
 import { LargeChanges } from './large-changes.js'
 import type { LineQueue } from './line-queue.js'
 import { type LineWriter, ascii } from './line-writer.js'
 import { touchesPrefix } from './line.js'
-import type { Outcome } from './outcome.js'
+import { OK, type Outcome } from './outcome.js'
+import type { Refusals } from './refusals.js'
 import { type Kind, type Subject, subjectOf } from './subject.js'
 
 export interface Selection {
@@ -24,6 +26,8 @@ export interface Asked {
   readonly head: Uint8Array
   /** Undefined if it could not be read. */
   readonly request: unknown
+  /** True for a caller without a valid login while authentication is on. */
+  readonly isStranger?: boolean
   /** True for a put without a lease. */
   readonly isPlainPut?: boolean
   /** True for a log entry without a call, which gets a line only for its deletions. */
@@ -39,10 +43,13 @@ interface Event {
   readonly subject: Subject
   readonly before: number
   readonly revision: number
+  readonly isRefusal: boolean
 }
 
 /** Size of the deleted keys of one line; more continue in further lines. */
 const PART_BYTES = 64 * 1024
+/** Size from which the line of a refusal lists no further keys. */
+const REFUSED_KEYS_BYTES = 16 * 1024
 /** Longest time for which the lines of one revision wait for their output; compactions wait meanwhile. */
 const WAIT_MS_MAX = 30_000
 const BEFORE = ascii(',"revisionBefore":')
@@ -61,13 +68,15 @@ export class Recorder {
   readonly #wantsWrites: boolean
   readonly #random: Random
   readonly #lines: LineQueue
+  readonly #refusals: Refusals
 
-  constructor(selection: Selection, random: Random, lines: LineQueue) {
+  constructor(selection: Selection, random: Random, lines: LineQueue, refusals: Refusals) {
     this.#selection = selection
     this.#kinds = new Set(selection.kinds)
     this.#wantsWrites = this.#kinds.has('write')
     this.#random = random
     this.#lines = lines
+    this.#refusals = refusals
   }
 
   /** `changes` are those of the request; without any, the line has the revision `current`. All else is borrowed. */
@@ -77,7 +86,11 @@ export class Recorder {
     if (!this.#wants(kind, outcome)) return isLarge ? changes.release() : undefined
     const subject = subjectOf(request, response)
     const made = isLarge ? changes.revision : changes[0]?.main
-    const event = { head, outcome, subject, before: made === undefined ? current : made - 1, revision: made ?? current }
+    const isStranger = asked.isStranger === true
+    // A write that may take effect has no other line. A stranger's cannot take effect.
+    const isRefusal = outcome !== OK && made === undefined && (isStranger || !outcome.mayTakeEffect || kind === 'read')
+    const before = made === undefined ? current : made - 1
+    const event = { head, outcome, subject, before, revision: made ?? current, isRefusal }
     if (isLarge) {
       subject.keys = subject.keys.map(({ op, key, end }) => ({ op, key: copyBytes(key), end: copyBytes(end) }))
       this.#lines.unformattedBytes += PART_BYTES
@@ -87,6 +100,11 @@ export class Recorder {
         .finally(() => (this.#lines.unformattedBytes -= PART_BYTES))
     }
     if (kind !== 'auth' && !this.#isInPrefixes(subject, changes)) return
+    if (isRefusal) this.#refusals.admit(isStranger, () => this.#write(event, changes))
+    else this.#write(event, changes)
+  }
+
+  #write(event: Event, changes: readonly Change[]): void {
     const deleted = changes.some(isDeletion) ? changes.filter(isDeletion) : undefined
     for (let part = 1, listed = 0; part === 1 || listed < (deleted?.length ?? 0); part++) {
       const line = this.#begin(event, part)
@@ -130,10 +148,10 @@ export class Recorder {
     yield* writeSteps(0)
   }
 
-  #begin({ head, outcome, subject, before, revision }: Event, part: number): LineWriter {
+  #begin({ head, outcome, subject, before, revision, isRefusal }: Event, part: number): LineWriter {
     const line = this.#lines.begin().bytes(head).bytes(outcome.fields)
     line.bytes(BEFORE).integer(before).bytes(REVISION).integer(revision).text(subject.fields)
-    if (part === 1) writeKeys(line, subject)
+    if (part === 1) writeKeys(line, subject, isRefusal ? REFUSED_KEYS_BYTES : Infinity)
     else line.text(',"part":').integer(part)
     return line
   }
@@ -144,7 +162,7 @@ export class Recorder {
     if (!this.#wantsWrites || (prefixes.length > 0 && !prefixes.some((prefix) => key.startsWith(prefix)))) return
     const line = this.#lines.begin().bytes(head).bytes(OK_BEFORE)
     line.integer(main - 1)
-    line.bytes(REVISION).integer(main).bytes(PUT_KEY).text(escapeKey(key)).text('"}]')
+    line.bytes(REVISION).integer(main).bytes(PUT_KEY).text(keyText(key)).text('"}]')
     this.#lines.end()
   }
 
@@ -166,14 +184,16 @@ export class Recorder {
   }
 }
 
-function writeKeys(line: LineWriter, { keys }: Subject): void {
-  for (let i = 0; i < keys.length; i++) {
+function writeKeys(line: LineWriter, { keys }: Subject, bytesMax: number): void {
+  let i = 0
+  for (const limit = line.length + bytesMax; i < keys.length && line.length < limit; i++) {
     const { op, key, end } = keys[i]!
     const start = i === 0 ? FIRST_OP : NEXT_OP
     line.bytes(start).text(op).bytes(KEY).key(key)
     if (end.length > 0) line.text('","end":"').key(end)
   }
   if (keys.length > 0) line.text('"}]')
+  if (i < keys.length) line.text(',"keyCount":').integer(keys.length)
 }
 
 /** Lists one part of the keys, and returns the position of the next. */
@@ -181,7 +201,7 @@ function writeDeleted(line: LineWriter, count: number, deleted: readonly Change[
   const limit = line.text(',"deletedCount":').integer(count).length + PART_BYTES
   let i = first
   for (; i < deleted.length && line.length < limit; i++) {
-    line.text(i === first ? ',"deleted":["' : '","').text(escapeKey(deleted[i]!.key))
+    line.text(i === first ? ',"deleted":["' : '","').text(keyText(deleted[i]!.key))
   }
   line.text('"]')
   return i

@@ -1,6 +1,7 @@
 // Matches audit lines against a query, and formats them for a terminal.
 
-import { type Key, unescapeKey } from '../base/index.js'
+import type { Key } from '../base/index.js'
+import { keyText, parseKeyText } from './key-text.js'
 import { type AuditLine, asciiJson, hasKey, touchesPrefix } from './line.js'
 
 /** All given conditions must hold. */
@@ -17,6 +18,8 @@ export interface Query {
 
 /** Number of keys that a line of text shows of each list. */
 const SHOWN_MAX = 8
+/** Sorts after every byte. */
+const AFTER_ALL = '\u0100'
 const HIDDEN = ['seq', 'kind', 'revisionBefore']
 
 export function matches(line: AuditLine, query: Query): boolean {
@@ -31,12 +34,17 @@ export function matches(line: AuditLine, query: Query): boolean {
   )
 }
 
-function isWanted(query: Query, keyText: string, endText = ''): boolean {
-  const key = unescapeKey(keyText)
-  const end = unescapeKey(endText)
-  if (key === undefined || end === undefined) return false
-  if (query.key !== undefined && !hasKey(key, end, query.key)) return false
-  return query.prefix === undefined || touchesPrefix(key, end, query.prefix)
+/** A cut key is found by its hash. Where the lost part would decide about a range or a prefix, the line matches. */
+function isWanted({ key: wanted, prefix }: Query, fromText: string, endText = ''): boolean {
+  const from = parseKeyText(fromText)
+  const to = parseKeyText(endText)
+  if (from === undefined || to === undefined) return false
+  const isOneCut = from.isCut && endText === ''
+  const last = isOneCut ? from : to
+  const end = last.isCut ? ((last.head + AFTER_ALL) as Key) : last.head
+  if (wanted !== undefined && !hasKey(from.head, end, wanted)) return false
+  if (wanted !== undefined && isOneCut && keyText(wanted) !== fromText) return false
+  return prefix === undefined || touchesPrefix(from.head, end, prefix)
 }
 
 /** Returns printable ASCII, with those keys that the query asks for. */

@@ -20,7 +20,9 @@ export class SocketSink implements Sink {
     this.#clock = clock
   }
 
-  write(bytes: Uint8Array): Promise<number> {
+  /** Takes one block: a socket with room takes the next within the same turn, and a failure repeats few lines. */
+  write(blocks: readonly Uint8Array[]): Promise<number> {
+    const bytes = blocks[0]!
     const socket = this.#socket?.writable === true ? this.#socket : this.#connect()
     return new Promise((resolve, reject) => {
       socket.write(bytes, (error) => {

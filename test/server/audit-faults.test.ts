@@ -14,7 +14,8 @@ import { type StartOptions, Workbench } from '../support/workbench.js'
 t.setTimeout(5 * 60_000)
 
 const SMALL = '--quorate-audit-buffer-bytes=131072'
-const LONG = 'k'.repeat(20_000)
+/** A binary key that makes a line of 3 KiB. */
+const LONG = '\x01'.repeat(1024)
 const workbench = new Workbench(t)
 const show = (...args: string[]) => quorateCommand(workbench, ['audit', 'show', ...args])
 
@@ -36,7 +37,7 @@ async function start(options: StartOptions) {
   const overflow = async (): Promise<void> => {
     for (let before = -Infinity; (await dropped()) - before !== 20;) {
       before = await dropped()
-      for (let i = 0; i < 20; i++) await put(LONG)
+      await Promise.all(Array.from({ length: 20 }, () => put(LONG)))
     }
   }
   /** Checks that each put has its line or was counted. */
@@ -50,28 +51,28 @@ async function start(options: StartOptions) {
     t.equal(lines.filter(({ call }) => call === 'Put').length + told, puts, `all ${puts} puts are accounted for`)
     t.match(server.log, 'dropped audit lines')
   }
-  return { server, client, put, drained, overflow, mustAddUp }
+  return { server, client, put, metric, drained, overflow, mustAddUp }
 }
 
 t.test('a full disk', { skip: missingMachines('etcdctl', 'curl') }, async (t) => {
   const machine = await Machine.start(new Workbench(t))
   // The space ends in the middle of the second line.
   await machine.run(
-    'cd /var/lib; mkdir disk; mount -t tmpfs -o size=1024k none disk; head -c 1000k /dev/zero >disk/other',
+    'cd /var/lib; mkdir disk; mount -t tmpfs -o size=1024k none disk; head -c 1020k /dev/zero >disk/other',
   )
   await machine.begin(`cd /var/lib; quorate --quorate-audit-output=disk/audit.log ${SMALL} 2>server.log`)
   const until = (condition: string): string => `until ${condition}; do sleep 0.1; done`
   const printed = await machine.run(`cd /var/lib
     ${HEALTHY}
-    for i in $(seq 12); do etcdctl put ${LONG} v; done
+    for i in $(seq 50); do etcdctl put "$(printf '%1024s' | tr ' ' %)" v; done
     ${until("grep 'failed to write the audit log.*ENOSPC' server.log")}
     rm disk/other
     ${until('grep AuditGap disk/audit.log')}
     quorate audit show --key=none disk/audit.log 2>&1
     curl -s 127.0.0.1:2379/metrics | grep ^quorate_audit`)
   const lines = auditLinesIn(await machine.run('cat /var/lib/disk/audit.log'))
-  const dropped = 12 - lines.filter(({ call }) => call === 'Put').length
-  t.equal(printed.match(/^OK$/gm)?.length, 12, 'every put succeeded')
+  const dropped = 50 - lines.filter(({ call }) => call === 'Put').length
+  t.equal(printed.match(/^OK$/gm)?.length, 50, 'every put succeeded')
   t.has(lines.at(-1), { call: 'AuditGap', dropped }, `no line is torn, and ${dropped} are told as dropped`)
   t.match(printed, `: ${dropped} lines were dropped from`)
   t.match(printed, `quorate_audit_dropped_lines_total ${dropped}\n`)
@@ -115,7 +116,7 @@ t.test('rotation, a deleted file, and a crash that tears a line', async (t) => {
   const { server, client, put, drained } = await start({ flags })
   rmSync(audit.path)
   await put('x')
-  for (let i = 0; i < 120; i++) await put(LONG)
+  for (let i = 0; i < 40; i++) await Promise.all(Array.from({ length: 20 }, () => put(LONG)))
   await waitFor('rotated files', () => readdirSync(folder).filter((name) => name.endsWith('.gz')).length >= 2)
   await client.call('KV/DeleteRange', { key: Buffer.from('x') })
   await drained()
@@ -128,6 +129,33 @@ t.test('rotation, a deleted file, and a crash that tears a line', async (t) => {
   t.match(stdout, /^.* Put .*\n.* DeleteRange via=grpc .*\n.* DeleteRange via=log .*replayed=true .*\n.* Put .*\n$/)
   t.match(stderr, /^Warning: .*audit.log:\d+: skipped a damaged line\n$/)
   t.equal(code, 0)
+})
+
+t.test('refused calls without a login do not rotate a deletion away', async (t) => {
+  const audit = new AuditFile(workbench.folder())
+  const flags = [audit.flag, '--quorate-audit-rotation={"maxsize":1,"maxbackups":1}', '--bcrypt-cost=4']
+  const { server, client, put, metric } = await start({ flags })
+  const key = 'k'.repeat(5000)
+  for (const ending of ['a', 'b']) await put(key + ending)
+  await client.call('KV/DeleteRange', { key: Buffer.from(`${key}a`) })
+  await client.call('Auth/UserAdd', { name: 'root', password: 'r' })
+  await client.call('Auth/UserGrantRole', { user: 'root', role: 'root' })
+  await client.call('Auth/AuthEnable')
+  const range = { key: Buffer.from(LONG + LONG), range_end: Buffer.from(LONG + LONG) }
+  for (let i = 0; i < 20; i++) await Promise.all(Array.from({ length: 25 }, () => client.attempt('KV/Range', range)))
+  const omitted = await metric('omitted_refusals_total')
+  const { token } = await client.call<{ token: string }>('Auth/Authenticate', { name: 'root', password: 'r' })
+  await client.attempt('Auth/RoleDelete', { role: 'none' }, { metadata: { token } })
+  await server.terminate()
+  const lines = auditLinesIn(audit.text)
+  t.equal(lines.filter(({ outcome }) => outcome === 'denied').length + omitted, 500)
+  t.has(
+    lines.filter(({ call }) => call === 'RoleDelete'),
+    [{ user: 'root', outcome: 'failed' }],
+  )
+  const { stdout, stderr } = await show(`--key=${key}a`, audit.path)
+  t.match(stdout, /^.* Put .*\n.* DeleteRange .* deleted="k{1024}%~5001:[\da-f]{64}"\n$/)
+  t.match(stderr, /^Warning: .*: \d+ refused calls got no line from /)
 })
 
 t.test('bad input is refused with its cause', async (t) => {
