@@ -44,7 +44,7 @@ function isWanted({ key: wanted, prefix }: Query, fromText: string, endText = ''
   const end = last.isCut ? ((last.head + AFTER_ALL) as Key) : last.head
   if (wanted !== undefined && !hasKey(from.head, end, wanted)) return false
   if (wanted !== undefined && isOneCut && keyText(wanted) !== fromText) return false
-  return prefix === undefined || touchesPrefix(from.head, end, prefix)
+  return prefix === undefined || touchesPrefix(from.head, end, prefix) || (from.isCut && prefix.startsWith(from.head))
 }
 
 /** Returns printable ASCII, with those keys that the query asks for. */
