@@ -27,7 +27,7 @@ const generators = [
   "MemberExpression[object.property.name='env']:matches([property.name=/SEED/], [property.value=/SEED/])",
 ].map((selector) => ({ selector, message: 'Use seededRandom, runSeed or seedsToRun of src/base/testing.ts.' }))
 const shellFiles = [
-  'src/audit/{file-sink,socket-sink,read-files}.ts',
+  'src/audit/{file-sink,socket-sink,read-files,log-files}.ts',
   'src/host/**',
   'src/storage/**',
   'src/transport/**',
