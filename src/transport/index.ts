@@ -10,6 +10,9 @@ export { addressOf } from './remote.js'
 export { createPeerNetwork } from './etcd-peer/index.js'
 export {
   type KnownEntries,
+  type Keepalive,
+  type Tunnel,
+  memberLinks,
   type LinkReport,
   type LinkSurvey,
   type Occupant,

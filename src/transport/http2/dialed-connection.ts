@@ -5,6 +5,7 @@ import type { Socket } from 'node:net'
 import type { Clock } from '../../env/index.js'
 import { CompressionError, type HeaderField, HpackDecoder, type PreparedField } from '../hpack/index.js'
 import { HTTP2_PREFACE } from '../sniff.js'
+import { BlockCache } from './block-cache.js'
 import { ControlFrames } from './control-frames.js'
 import { FrameReader, type FrameSink } from './frame-reader.js'
 import { HeaderBlock, headerFragment } from './header-block.js'
@@ -30,8 +31,8 @@ export interface ResponseReader {
   onFields(fields: readonly HeaderField[]): void
   /** Receives a piece of the body: `bytes[start, end)`, frozen. */
   onData(bytes: Buffer, start: number, end: number): void
-  /** Called when the socket has taken everything that was written to the stream; may be repeated. */
-  onDrained(): void
+  /** Called when the socket has taken everything that was written to the stream. */
+  onDrained?(): void
   onEnd(): void
   onReset(code: number): void
 }
@@ -57,6 +58,10 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
   // Only servers ask for the identity of the other side.
   readonly peer = ''
   readonly commonName = undefined
+  /** Number of reads from the socket: a sign of life. */
+  reads = 0
+  /** Error code of the server's last GOAWAY. */
+  goAwayCode: number | undefined
 
   readonly #socket: Socket
   readonly #clock: Clock
@@ -68,6 +73,10 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
   readonly #frames = new FrameReader(this, HTTP2_LIMITS.frameBytes)
   readonly #decoder = new HpackDecoder(HTTP2_LIMITS.headerTableBytes, HTTP2_LIMITS.headerListBytes)
   readonly #exchanges = new Map<number, Exchange>()
+  /** Exchanges whose readers wait for `onDrained`. */
+  readonly #undrained = new Set<Exchange>()
+  readonly #blocks = new BlockCache<readonly HeaderField[]>()
+  readonly #windowBytes: number
   #block: HeaderBlock | undefined
   #nextId = 1
   #streamsMax = STREAM_ID_MAX
@@ -78,8 +87,15 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
   #turnDue = false
   #error: Error | undefined
 
-  /** `socket` is connected, and owned. */
-  constructor(socket: Socket, clock: Clock, turns: Turns, owner: DialedOwner) {
+  /** `socket` is connected, and owned. `windowBytes` is the initial window of each response. */
+  constructor(
+    socket: Socket,
+    clock: Clock,
+    turns: Turns,
+    owner: DialedOwner,
+    windowBytes: number = HTTP2_LIMITS.streamWindowBytes,
+  ) {
+    this.#windowBytes = windowBytes
     this.#socket = socket
     this.#clock = clock
     this.#turns = turns
@@ -99,9 +115,12 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
       for (const stream of this.#streams()) this.#forget(stream)
       this.#owner.onClosed(this.#error)
     })
-    this.#turns.arrivals.listen(socket, (chunk) => this.#frames.read(chunk, 0))
+    this.#turns.arrivals.listen(socket, (chunk) => {
+      this.reads++
+      this.#frames.read(chunk, 0)
+    })
     this.#control.raw(HTTP2_PREFACE)
-    this.#control.raw(clientSettingsFrame())
+    this.#control.raw(clientSettingsFrame(this.#windowBytes))
     this.#control.windowUpdate(0, HTTP2_LIMITS.connectionWindowBytes - INITIAL_WINDOW_BYTES)
   }
 
@@ -114,14 +133,30 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
     return this.#hasSettings && !this.isLeaving && this.#exchanges.size < this.#streamsMax
   }
 
+  get isIdle(): boolean {
+    return this.#exchanges.size === 0
+  }
+
   /** Opens a stream with these header fields. Allowed only while `hasRoom`. */
   request(fields: readonly PreparedField[], reader: ResponseReader): Http2Stream {
     const stream = new Http2Stream(this.#nextId, this, this.#sender.streamWindow, -1, false)
+    stream.receiveWindow = this.#windowBytes
     this.#nextId += 2
     if (this.#nextId > STREAM_ID_MAX) this.#isLeaving = true
     this.#exchanges.set(stream.id, { stream, reader })
     this.writeHeaders(stream, fields, false)
     return stream
+  }
+
+  /** Adds to the window of a response for the rest of its life. */
+  widen(stream: Http2Stream, addedBytes: number): void {
+    if (stream.isClosed || addedBytes <= 0) return
+    stream.receiveWindow += addedBytes
+    this.#control.windowUpdate(stream.id, addedBytes)
+  }
+
+  ping(): void {
+    this.#control.ping(0)
   }
 
   /** Closes after the last open stream. Idempotent. */
@@ -139,6 +174,8 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
 
   writeBody(stream: Http2Stream, prefix: Uint8Array, bytes: Uint8Array): void {
     this.#sender.writeBody(stream, prefix, bytes)
+    const exchange = this.#exchanges.get(stream.id)
+    if (exchange?.reader.onDrained !== undefined) this.#undrained.add(exchange)
     this.onQueued()
   }
 
@@ -152,7 +189,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
   }
 
   giveCredit(stream: Http2Stream): void {
-    if (stream.owedBytes < HTTP2_LIMITS.streamWindowBytes / 4) return
+    if (stream.isHeld || stream.owedBytes < this.#windowBytes / 4) return
     this.#control.windowUpdate(stream.id, stream.owedBytes)
     stream.owedBytes = 0
   }
@@ -184,7 +221,13 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
     if (output.isBlocked) return
     // Writers of large messages go on in the next turn, so that ticks and heartbeats come in between.
     if (writtenBytes >= CHUNK_BYTES) return this.onQueued()
-    for (const { stream, reader } of this.#exchanges.values()) if (stream.queuedBytes === 0) reader.onDrained()
+    if (this.#undrained.size === 0) return
+    // A copy, since a reader that writes again joins anew.
+    for (const exchange of [...this.#undrained]) {
+      if (exchange.stream.queuedBytes > 0) continue
+      this.#undrained.delete(exchange)
+      if (!exchange.stream.isClosed) exchange.reader.onDrained?.()
+    }
   }
 
   #endSocket(): void {
@@ -227,6 +270,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
       case FrameType.headers: {
         const part = headerFragment(flags, id, bytes, start, end)
         if (!isOurs || typeof part === 'number') return false
+        if ((flags & Flag.endHeaders) !== 0) return this.#onBlock(id, flags, bytes, part.start, part.end)
         const begun = new HeaderBlock(id, flags, this.#clock.monotonicMs())
         return this.#onFragment(begun, flags, bytes, part.start, part.end)
       }
@@ -242,6 +286,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
         return true
       case FrameType.goAway:
         if (id !== 0 || end - start < 8) return false
+        this.goAwayCode = readUint32(bytes, start + 4)
         this.#onGoAway(readUint31(bytes, start))
         return true
       case FrameType.windowUpdate:
@@ -265,9 +310,10 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
     const exchange = this.#exchanges.get(id)
     if (exchange === undefined) return true
     exchange.stream.owedBytes += sizeBytes
-    this.giveCredit(exchange.stream)
+    if (exchange.stream.owedBytes > exchange.stream.receiveWindow) return false
     exchange.reader.onData(bytes, start, end)
     if ((flags & Flag.endStream) !== 0) this.#onEnd(id)
+    else if (!exchange.stream.isClosed) this.giveCredit(exchange.stream)
     return true
   }
 
@@ -276,17 +322,29 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
     this.#block = (flags & Flag.endHeaders) === 0 ? block : undefined
     if (this.#block !== undefined) return true
     const whole = block.whole()
-    let fields: HeaderField[]
+    return this.#onBlock(block.id, block.flags, whole, 0, whole.length)
+  }
+
+  #onBlock(id: number, flags: number, bytes: Buffer, start: number, end: number): boolean {
+    const fields = this.#blocks.get(this.#decoder.generation, bytes, start, end) ?? this.#decode(bytes, start, end)
+    if (fields === undefined) return false
+    this.#exchanges.get(id)?.reader.onFields(fields)
+    if ((flags & Flag.endStream) !== 0) this.#onEnd(id)
+    return true
+  }
+
+  #decode(bytes: Buffer, start: number, end: number): readonly HeaderField[] | undefined {
+    const decoder = this.#decoder
+    const { generation } = decoder
     try {
-      fields = this.#decoder.decode(whole, 0, whole.length)
+      const fields = decoder.decode(bytes, start, end)
+      if (decoder.oversize) return undefined
+      if (decoder.generation === generation) this.#blocks.add(generation, bytes, start, end, fields)
+      return fields
     } catch (error) {
-      if (error instanceof CompressionError) return false
+      if (error instanceof CompressionError) return undefined
       throw error
     }
-    if (this.#decoder.oversize) return false
-    this.#exchanges.get(block.id)?.reader.onFields(fields)
-    if ((block.flags & Flag.endStream) !== 0) this.#onEnd(block.id)
-    return true
   }
 
   #onSettings(bytes: Buffer, start: number, end: number): boolean {

@@ -1,5 +1,5 @@
 export { type ConnectionOwner, Http2Connection } from './connection.js'
-export { DialedConnection, ProtocolError, type ResponseReader } from './dialed-connection.js'
+export { DialedConnection, type DialedOwner, ProtocolError, type ResponseReader } from './dialed-connection.js'
 export { HTTP2_LIMITS } from './limits.js'
 export { Turns } from './output.js'
 export { ErrorCode } from './protocol.js'

@@ -22,14 +22,18 @@ type Pair = readonly [name: number, value: number]
 
 /** Encodes the settings of our server as a frame. Owned result. */
 export const settingsFrame = (concurrentStreamsMax: number): Uint8Array =>
-  frameWith(concurrentStreamsMax < UNLIMITED_STREAMS ? [[Setting.maxConcurrentStreams, concurrentStreamsMax]] : [])
+  frameWith(
+    HTTP2_LIMITS.streamWindowBytes,
+    concurrentStreamsMax < UNLIMITED_STREAMS ? [[Setting.maxConcurrentStreams, concurrentStreamsMax]] : [],
+  )
 
 /** The same for our client. */
-export const clientSettingsFrame = (): Uint8Array => frameWith([[Setting.enablePush, 0]])
+export const clientSettingsFrame = (windowBytes: number): Uint8Array =>
+  frameWith(windowBytes, [[Setting.enablePush, 0]])
 
-function frameWith(more: readonly Pair[]): Uint8Array {
+function frameWith(windowBytes: number, more: readonly Pair[]): Uint8Array {
   const pairs: Pair[] = [
-    [Setting.initialWindowSize, HTTP2_LIMITS.streamWindowBytes],
+    [Setting.initialWindowSize, windowBytes],
     [Setting.maxHeaderListSize, HTTP2_LIMITS.headerListBytes],
     ...more,
   ]

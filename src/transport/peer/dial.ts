@@ -5,10 +5,11 @@
 import type { LookupAddress } from 'node:dns'
 import { type NetConnectOpts, type Socket, connect, isIP } from 'node:net'
 import type { Timer } from '../../env/index.js'
-import { DialedConnection, ProtocolError, type Turns } from '../http2/index.js'
+import { DialedConnection, type DialedOwner, ProtocolError, type Turns } from '../http2/index.js'
 import type { MemberAddress } from '../member-address.js'
 import { memberAddresses } from '../name-lookup.js'
 import { secured } from '../tls/peer-tls.js'
+import type { HostPort } from '../url-parts.js'
 import { closedFailure, connectFailure, handshakeFailure } from './dial-failure.js'
 import type { PeerNetworkOptions } from './options.js'
 
@@ -16,8 +17,18 @@ export interface DialOptions extends Pick<PeerNetworkOptions, 'clock' | 'tls' | 
   readonly turns: Turns
   /** Makes the connection instead of a dial. @throws Error when it cannot */
   readonly connect?: (() => Socket) | undefined
+  /** Initial flow-control window of each response. Default: as for requests to our server. */
+  readonly windowBytes?: number
+  /** HTTP proxy that is dialled instead of the member. */
+  readonly tunnel?: Tunnel | undefined
   /** Default: the system's resolver. */
   readonly addressesOf?: (host: string) => Promise<readonly LookupAddress[]>
+}
+
+export interface Tunnel {
+  readonly place: HostPort
+  /** Resolves when the socket leads to the member. */
+  open(socket: Socket): Promise<void>
 }
 
 /** Never called within a method of `Dial`, nor after `cut`. */
@@ -75,7 +86,7 @@ export class Dial {
   }
 
   async #targets(): Promise<NetConnectOpts[]> {
-    const { place } = this.#address
+    const { place } = this.#options.tunnel ?? this.#address
     if ('socketPath' in place) return [{ path: place.socketPath }]
     const { localAddress, addressesOf = memberAddresses } = this.#options
     const hosts = isIP(place.host) === 0 ? alternating(await addressesOf(place.host)) : [place.host]
@@ -109,6 +120,7 @@ export class Dial {
     this.isConnected = true
     try {
       const { secure, name } = this.#address
+      if (this.#options.tunnel !== undefined) await this.#options.tunnel.open(socket)
       this.#greet(socket, secure ? await secured(socket, this.#options.tls!, name) : socket)
     } catch (error) {
       this.#onFailed(socket, handshakeFailure(error as Error))
@@ -117,7 +129,8 @@ export class Dial {
 
   /** `carrier` is `socket`, or TLS on top of it. */
   #greet(socket: Socket, carrier: Socket): void {
-    const connection = new DialedConnection(carrier, this.#options.clock, this.#options.turns, {
+    const { clock, turns, windowBytes } = this.#options
+    const owner: DialedOwner = {
       onChanged: () => {
         if (!this.#sockets.has(socket)) return
         if (this.connection === undefined) this.#keepOnly(socket)
@@ -129,7 +142,8 @@ export class Dial {
         else if (carrier !== socket && !(error instanceof ProtocolError)) this.#onFailed(socket, closedFailure(error))
         else this.#onFailed(socket, error?.message ?? 'Failed to connect')
       },
-    })
+    }
+    const connection = new DialedConnection(carrier, clock, turns, owner, windowBytes)
     connection.open()
   }
 

@@ -3,11 +3,11 @@
 import { Code, type Codec, type Status } from '../../env/index.js'
 import { MESSAGE_HEAD_BYTES, MessageReader } from '../grpc/framing.js'
 import { grpcText } from '../grpc/grpc-text.js'
-import { textOf } from '../grpc/header-text.js'
 import type { HeaderField } from '../hpack/index.js'
 import { type DialedConnection, ErrorCode, type Http2Stream, type ResponseReader } from '../http2/index.js'
 import { writeUint32 } from '../http2/protocol.js'
 import type { ChannelCall, DialedChannel } from './dialed-channel.js'
+import { NO_STATUS, grpcStatusIn, httpFailureIn, resetStatus } from './response-status.js'
 
 export interface CallListener<Reply> {
   onReply(reply: Reply): void
@@ -84,12 +84,10 @@ export class DialedCall<Reply> implements ChannelCall, ResponseReader {
   // ---- calls of the connection
 
   onFields(fields: readonly HeaderField[]): void {
-    const valueOf = (wanted: string): string | undefined => fields.find(({ name }) => name === wanted)?.value
-    const [http = '200', code] = [valueOf(':status'), valueOf('grpc-status')]
-    if (code !== undefined) this.#status = { code: codeOf(code), message: decodeText(valueOf('grpc-message') ?? '') }
-    else if (http !== '200' && !http.startsWith('1')) {
-      this.finish({ code: HTTP_CODES[Number(http)] ?? Code.unknown, message: `Received HTTP status code ${http}` })
-    }
+    const status = grpcStatusIn(fields)
+    if (status !== undefined) return void (this.#status = status)
+    const failure = httpFailureIn(fields)
+    if (failure !== undefined) this.finish(failure)
   }
 
   onData(bytes: Buffer, start: number, end: number): void {
@@ -113,7 +111,7 @@ export class DialedCall<Reply> implements ChannelCall, ResponseReader {
   }
 
   onReset(code: number): void {
-    this.finish(RESETS[code] ?? { code: Code.internal, message: `Received RST_STREAM with code ${code}` })
+    this.finish(resetStatus(code))
   }
 
   #onMessage({ bytes, start, end }: MessageReader): void {
@@ -127,42 +125,3 @@ export class DialedCall<Reply> implements ChannelCall, ResponseReader {
     this.#listener.onReply(reply)
   }
 }
-
-const NO_STATUS: Status = {
-  code: Code.internal,
-  message: 'Received RST_STREAM with code 0 (Call ended without gRPC status)',
-}
-
-/** Statuses for the error codes of HTTP/2, as grpc-js gives them to the other clients of this program. */
-const RESETS: Readonly<Record<number, Status>> = {
-  [ErrorCode.noError]: NO_STATUS,
-  [ErrorCode.internalError]: {
-    code: Code.internal,
-    message: 'Received RST_STREAM with code 2 (Internal server error)',
-  },
-  [ErrorCode.refusedStream]: { code: Code.unavailable, message: 'Stream refused by server' },
-  [ErrorCode.cancel]: { code: Code.canceled, message: 'Call cancelled' },
-  [ErrorCode.enhanceYourCalm]: {
-    code: Code.resourceExhausted,
-    message: 'Bandwidth exhausted or memory limit exceeded',
-  },
-  [ErrorCode.inadequateSecurity]: { code: Code.permissionDenied, message: 'Protocol not secure enough' },
-}
-
-/** Codes for responses without a gRPC status, such as those of a proxy. */
-const HTTP_CODES: Readonly<Record<number, Code>> = {
-  400: Code.internal,
-  401: Code.unauthenticated,
-  403: Code.permissionDenied,
-  404: Code.unimplemented,
-  429: Code.unavailable,
-  502: Code.unavailable,
-  503: Code.unavailable,
-  504: Code.unavailable,
-}
-
-const codeOf = (text: string): Code => (/^(?:\d|1[0-6])$/.test(text) ? (Number(text) as Code) : Code.unknown)
-
-/** Decodes the percent-encoding of a grpc-message; an invalid sequence stays as it is. */
-const decodeText = (text: string): string =>
-  textOf(text.replace(/%([0-9a-f]{2})/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16))))

@@ -15,6 +15,8 @@ export interface ChannelCall {
 
 export class DialedChannel implements DialOwner {
   readonly receiveBytesMax: number
+  /** Reason why the dial failed or the connection ended. */
+  failure: string | undefined
   readonly #dial: Dial
   /** Header fields of every call; pseudo-header fields come first. */
   readonly #fields: readonly PreparedField[]
@@ -51,6 +53,11 @@ export class DialedChannel implements DialOwner {
     return this.#dial.isConnected
   }
 
+  /** Undefined until the server's SETTINGS have arrived. */
+  get connection(): DialedConnection | undefined {
+    return this.#dial.connection
+  }
+
   /** True once the channel takes no new calls. */
   get isSpent(): boolean {
     return this.#isClosed || this.#dial.connection?.isLeaving === true
@@ -82,6 +89,8 @@ export class DialedChannel implements DialOwner {
   /** Allowed only until `isSpent`. */
   add(call: ChannelCall): void {
     this.#calls.add(call)
+    const { connection } = this.#dial
+    if (this.#waiting.size === 0 && connection?.hasRoom === true) return call.begin(connection)
     this.#waiting.add(call)
     this.onChanged()
   }
@@ -95,18 +104,19 @@ export class DialedChannel implements DialOwner {
 
   onChanged(): void {
     const { connection } = this.#dial
-    if (connection === undefined) return
+    if (connection === undefined || this.#waiting.size === 0) return
     for (const call of this.#waiting) {
       if (connection.isLeaving) call.finish({ code: Code.unavailable, message: 'Connection dropped' })
       else if (connection.hasRoom) {
         this.#waiting.delete(call)
         call.begin(connection)
-      }
+      } else return
     }
   }
 
   onLost(reason: string): void {
     this.#isClosed = true
+    this.failure ??= reason
     for (const call of this.#calls) call.finish({ code: Code.unavailable, message: reason })
   }
 }

@@ -1,0 +1,139 @@
+// A link to the client port of one member: dials when asked, again after a failure or GOAWAY, and sends keepalive pings.
+
+import type { CallHeaders, Clock, MemberCall, MemberLink, ResponseListener, Timer } from '../../env/index.js'
+import { PreparedField } from '../hpack/index.js'
+import { ErrorCode, Turns } from '../http2/index.js'
+import type { DialOptions } from './dial.js'
+import { DialedChannel } from './dialed-channel.js'
+import { RelayedCall } from './relayed-call.js'
+
+export interface Keepalive {
+  /** Silence after which a ping is sent. */
+  readonly timeMs: number
+  /** Further silence after which the connection is closed. */
+  readonly timeoutMs: number
+  /** True to ping also while no call is open. */
+  readonly withoutCalls: boolean
+}
+
+export interface LinkTarget extends Pick<DialOptions, 'tls' | 'tunnel'> {
+  readonly endpoint: string
+  readonly url: string
+  readonly keepalive?: Keepalive | undefined
+}
+
+const REDIAL_MS_MIN = 50
+const REDIAL_MS_MAX = 1000
+/** Time for a connection, as in grpc-go. */
+const CONNECT_MS = 20_000
+/** Interval at which a channel is checked for its deadlines. */
+const CHECK_MS = 250
+
+/** Returns a maker of links that share their buffers. `windowBytes` is the initial window of each response. */
+export function memberLinks(clock: Clock, windowBytes: number): (target: LinkTarget) => MemberLink {
+  // Requests of all clients leave in one write at the end of the turn, instead of one write for each client.
+  const turns = new Turns({
+    monotonicMs: () => clock.monotonicMs(),
+    wallMs: () => clock.wallMs(),
+    after: (delayMs, callback) => clock.after(delayMs, callback),
+    every: (periodMs, callback) => clock.every(periodMs, callback),
+    soon: (callback) => clock.soon(callback),
+    afterCallback: (callback) => clock.soon(callback),
+    yieldTurn: () => clock.yieldTurn(),
+  })
+  return (target) => new DialedLink(target, { clock, turns, windowBytes, tls: target.tls, tunnel: target.tunnel })
+}
+
+class DialedLink implements MemberLink {
+  readonly #target: LinkTarget
+  readonly #options: DialOptions
+  readonly #headers = new WeakMap<CallHeaders, readonly PreparedField[]>()
+  #channel: DialedChannel | undefined
+  #failure = 'no answer'
+  #dialAtMs = -Infinity
+  #redialMs = REDIAL_MS_MIN
+  #pingMs: number
+  #isClosed = false
+
+  constructor(target: LinkTarget, options: DialOptions) {
+    this.#target = target
+    this.#options = options
+    this.#pingMs = target.keepalive?.timeMs ?? Infinity
+  }
+
+  get endpoint(): string {
+    return this.#target.endpoint
+  }
+
+  get failure(): string {
+    return this.#channel?.failure ?? this.#failure
+  }
+
+  connect(): boolean {
+    const channel = this.#channel
+    if (channel !== undefined && !channel.isSpent) return channel.connection !== undefined
+    const nowMs = this.#options.clock.monotonicMs()
+    if (this.#isClosed || nowMs < this.#dialAtMs) return false
+    this.#failure = this.failure
+    this.#redialMs = channel?.connection === undefined ? Math.min(1.2 * this.#redialMs, REDIAL_MS_MAX) : REDIAL_MS_MIN
+    this.#dialAtMs = nowMs + this.#redialMs
+    try {
+      this.#channel = new DialedChannel(this.#target.url, this.#options, Infinity).open()
+      this.#supervise(this.#channel)
+    } catch (error) {
+      // The member list may hold any text as a URL.
+      this.#failure = (error as Error).message
+    }
+    return false
+  }
+
+  call(path: string, headers: CallHeaders, receiveBytesMax: number, listener: ResponseListener): MemberCall {
+    const channel = this.#channel!
+    let more = this.#headers.get(headers)
+    if (more === undefined) {
+      more = Object.entries(headers).map(([name, value]) => new PreparedField(name, value))
+      this.#headers.set(headers, more)
+    }
+    const fields = channel.fieldsOf(path)
+    return new RelayedCall(channel, more.length === 0 ? fields : [...fields, ...more], receiveBytesMax, listener)
+  }
+
+  close(): void {
+    this.#isClosed = true
+    this.#channel?.close()
+    this.#channel?.onChanged()
+  }
+
+  /** Enforces the deadlines of a channel until its connection is closed, which may be long after a GOAWAY. */
+  #supervise(channel: DialedChannel): void {
+    const { clock } = this.#options
+    const { timeoutMs = Infinity, withoutCalls = false } = this.#target.keepalive ?? {}
+    let reads = 0
+    let heardMs = clock.monotonicMs()
+    let pingedMs = Infinity
+    const giveUp = (reason: string): void => {
+      channel.cut()
+      channel.onLost(reason)
+    }
+    const timer: Timer = clock.every(CHECK_MS, () => {
+      const { connection } = channel
+      const nowMs = clock.monotonicMs()
+      if (channel.isSpent && connection?.isIdle !== false) {
+        // The member finds the pings too frequent. gRPC's clients halve their rate then.
+        if (connection?.goAwayCode === ErrorCode.enhanceYourCalm) this.#pingMs *= 2
+        timer.cancel()
+      } else if (connection === undefined) {
+        if (nowMs - heardMs >= CONNECT_MS) giveUp('no answer')
+      } else if (connection.reads !== reads) {
+        reads = connection.reads
+        heardMs = nowMs
+        pingedMs = Infinity
+      } else if (pingedMs !== Infinity) {
+        if (nowMs - pingedMs >= timeoutMs) giveUp('keepalive ping failed to receive ACK within timeout')
+      } else if (nowMs - heardMs >= this.#pingMs && (withoutCalls || !connection.isIdle)) {
+        pingedMs = nowMs
+        connection.ping()
+      }
+    })
+  }
+}
