@@ -48,7 +48,7 @@ const behind = (proxy: URL, target: string, credentials: ChannelCredentials): Ch
 }
 
 /** Resolves when the socket leads to `target`. The caller closes it after a failure. */
-const openTunnel = (socket: Socket, { host, username, password }: URL, target: string): Promise<void> =>
+export const openTunnel = (socket: Socket, { host, username, password }: URL, target: string): Promise<void> =>
   new Promise((resolve, reject) => {
     let head = Buffer.alloc(0)
     const end = (problem?: string): void => {
