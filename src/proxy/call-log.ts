@@ -5,6 +5,7 @@
 import type { Codec, Logger, Service } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import { type JsonCodec, gatewayRoutes } from '../proto/json/index.js'
+import { AdmittedResponse } from './admission.js'
 
 /** Larger messages are logged without content. */
 const CONTENT_BYTES_MAX = 64 * 1024
@@ -45,7 +46,9 @@ export const loggedService = ({ name, methods }: Service, logger: Logger): Servi
     }
     const source: Codec<unknown>['source'] = (response) => {
       const found = method.response.source?.(response)
-      if (found !== undefined) log('returned response', 'grpc.response.content', undefined, response, found.sizeBytes)
+      const bytes = response instanceof AdmittedResponse ? response.bytes : undefined
+      const json = bytes && route?.response
+      if (found !== undefined) log('returned response', 'grpc.response.content', json, bytes, found.sizeBytes)
       return found
     }
     return { ...method, request: codec, response: method.response.source === undefined ? codec : { ...codec, source } }

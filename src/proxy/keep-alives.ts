@@ -5,11 +5,12 @@
 // Differs: etcd's proxy renews on a schedule of its own, which keeps a lease alive after its client has fallen silent.
 
 import { type LeaseId, RingQueue } from '../base/index.js'
-import type { Clock, Status, StreamCall, StreamHandler } from '../env/index.js'
+import type { CallHeaders, Clock, Status, StreamCall, StreamHandler } from '../env/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
+import { isLost, isRefusal } from './exchange.js'
 import { PROXY_LIMITS } from './limits.js'
 import { headersOf, statusFor } from './relay.js'
-import { type Headers, type Upstream, isLost, isRefusal, rest } from './upstream.js'
+import { type Upstream, rest } from './upstream.js'
 
 type Request = etcdserverpb.LeaseKeepAliveRequest
 type Response = etcdserverpb.LeaseKeepAliveResponse
@@ -85,7 +86,7 @@ class Lane {
   readonly calls = new Set<object>()
   readonly #upstream: Upstream
   readonly #clock: Clock
-  readonly #headers: Headers
+  readonly #headers: CallHeaders
   readonly #closed = new AbortController()
   /** Renewals under way, in the order in which the member answers. */
   readonly #sent = new Map<LeaseId, Set<Renewal>>()
@@ -93,7 +94,7 @@ class Lane {
   #send: ((request: Request) => void) | undefined
   #isRunning = false
 
-  constructor(upstream: Upstream, clock: Clock, headers: Headers) {
+  constructor(upstream: Upstream, clock: Clock, headers: CallHeaders) {
     this.#upstream = upstream
     this.#clock = clock
     this.#headers = headers
@@ -159,11 +160,12 @@ class Lane {
         }
       } catch (error) {
         const ids = [...this.#sent.keys()]
-        if (!isAnswered && isRefusal(error, origin)) {
-          for (const each of ids) this.#settle(each, statusFor(error))
-        } else if (!isLost(error) && ids[0] !== undefined) {
+        const status = statusFor(error)
+        if (!isAnswered && isRefusal(status, this.#headers)) {
+          for (const each of ids) this.#settle(each, status)
+        } else if (!isLost(status) && ids[0] !== undefined) {
           // A member ends the stream at the first renewal that it refuses. The others may still be allowed.
-          this.#settle(ids[0], statusFor(error))
+          this.#settle(ids[0], status)
           continue
         }
       } finally {

@@ -1,40 +1,37 @@
 // Reads and writes of keys: the cache, the order of revisions, and leased keys.
+//
+// Without a namespace, ordering or leasing, responses are passed on as they are, and a call makes no promise.
 
+import { copyBytes } from '../base/index.js'
 import { type MethodOf, errorOf } from '../client/index.js'
 import {
   Code,
-  type Codec,
   type Method,
   type Metrics,
-  PieceSource,
+  type Status,
   type UnaryCall,
   streamMethod,
   unaryMethod,
 } from '../env/index.js'
-import { etcdserverpb, requestKindOf } from '../proto/index.js'
+import { MalformedMessage, etcdserverpb, requestKindOf } from '../proto/index.js'
+import type { Admission } from './admission.js'
+import { type Outcome, type Route, UnaryExchange } from './exchange.js'
 import type { Leasing } from './leasing.js'
+import { PROXY_LIMITS } from './limits.js'
 import type { KeyRange, RangeCache } from './range-cache.js'
-import { relayStream, relayUnary, tokenOf } from './relay.js'
-import { type Origin, type Upstream, message } from './upstream.js'
+import { ENCODED, type Encoded, headersOf, relayStream, relayUnary, statusFor, tokenOf } from './relay.js'
+import { type Origin, type Upstream, message, routeOf } from './upstream.js'
 
 const { KVService, RangeRequest, RangeResponseCodec, RequestOp } = etcdserverpb
 const { methods } = KVService
 const NO_GREATER_REVISION =
   'etcdclient: no cluster members have a revision higher than the previously received revision'
 
-const SOURCE_BYTES_MIN = 64 * 1024
-/**
- * Codec of responses that are encoded already, as cached ones are. Calls with a source wait for a client that is behind,
- * instead of making its other calls be refused.
- */
-const ENCODED: Codec<Uint8Array> = {
-  encode: (bytes) => bytes,
-  decode: (bytes) => bytes,
-  source: (bytes) => (bytes.length > SOURCE_BYTES_MIN ? new PieceSource([bytes]) : undefined),
-}
+const RANGE = routeOf(KVService, methods.range)
 
 export interface KvParts {
   readonly upstream: Upstream
+  readonly admission: Admission
   readonly cache: RangeCache
   readonly metrics: Metrics
   readonly leasing: Leasing | undefined
@@ -48,6 +45,7 @@ interface Answer {
 
 export class KvProxy {
   readonly #parts: KvParts
+  readonly #isVerbatim: boolean
   /** Highest revision of a response, if reads are ordered. */
   #revision = 0
   #hits = 0
@@ -56,6 +54,7 @@ export class KvProxy {
   constructor(parts: KvParts) {
     this.#parts = parts
     const { metrics, cache } = parts
+    this.#isVerbatim = !parts.upstream.hasNamespace && !parts.isOrdered && parts.leasing === undefined
     metrics.gaugeFrom('etcd_grpc_proxy_cache_keys_total', 'Ranges in the cache.', () => cache.size)
     metrics.gaugeFrom(
       'etcd_grpc_proxy_cache_hits_total',
@@ -74,7 +73,7 @@ export class KvProxy {
       unaryMethod({
         ...methods.range,
         response: ENCODED,
-        handle: (request, call) => this.#range(request, call),
+        handle: this.#admitted(methods.range, (request, call) => this.#range(request, call)),
       }),
       streamMethod({
         ...methods.rangeStream,
@@ -86,8 +85,12 @@ export class KvProxy {
     ]
   }
 
-  #range(request: etcdserverpb.RangeRequest, call: UnaryCall<Uint8Array>): void {
-    const { cache, leasing } = this.#parts
+  #admitted<Req>(method: MethodOf<Req, unknown>, handle: (request: Req, call: UnaryCall<Encoded>) => void) {
+    return this.#parts.admission.guard((request: Req) => method.request.encode(request).length, handle)
+  }
+
+  #range(request: etcdserverpb.RangeRequest, call: UnaryCall<Encoded>): void {
+    const { cache, leasing, upstream } = this.#parts
     const token = tokenOf(call.metadata)
     if (request.serializable) {
       const cached = cache.get(token, request)
@@ -96,16 +99,32 @@ export class KvProxy {
         return call.respond(cached.bytes)
       }
       this.#misses++
+    } else cache.forget(token, request)
+    const keep = request.serializable ? cache.reserve(token, request) : undefined
+    if (this.#isVerbatim) {
+      if (keep === undefined) return this.#pass(RANGE, methods.range, request, new Passed(call, 0, undefined))
+      const onEnd = (bytes: Uint8Array | undefined): void => {
+        const revision = bytes && revisionIn(bytes)
+        if (revision !== undefined) keep({ revision, bytes: copyBytes(bytes!) })
+      }
+      return this.#pass(RANGE, methods.range, request, new Passed(call, PROXY_LIMITS.cacheEntryBytes, onEnd))
     }
-    const keep = cache.reserve(token, request)
     relayUnary(call, async (origin) => {
       const response =
         (leasing && (await leasing.read(request, origin))) ?? (await this.#read(methods.range, request, origin))
       this.#note(response)
       const bytes = RangeResponseCodec.encode(response)
-      keep({ revision: revisionOf(response), bytes })
-      return bytes
+      keep?.({ revision: revisionOf(response), bytes })
+      return upstream.large.counted(bytes)
     })
+  }
+
+  #pass<Req>(route: Route, method: MethodOf<Req, unknown>, request: Req, passed: Passed): void {
+    try {
+      passed.start(this.#parts.upstream, route, this.#parts.upstream.encode(method, request))
+    } catch (error) {
+      passed.onFailure(statusFor(error))
+    }
   }
 
   async *#rangeStream(request: etcdserverpb.RangeRequest, origin: Origin) {
@@ -139,7 +158,8 @@ export class KvProxy {
     field: keyof etcdserverpb.RequestOp,
     responseIn: (op: etcdserverpb.ResponseOp) => Res | undefined,
   ): Method {
-    const { upstream, cache, leasing } = this.#parts
+    const { upstream, leasing } = this.#parts
+    const route = routeOf(KVService, method)
     const send = async (request: Req, written: readonly KeyRange[], origin: Origin): Promise<Res> => {
       if (written.length === 0) return this.#read(method, request, origin)
       if (leasing === undefined) return upstream.ask(KVService, method, request, origin)
@@ -147,26 +167,98 @@ export class KvProxy {
       return { ...responseIn(responses[0]!)!, header }
     }
     const write = async (request: Req, origin: Origin): Promise<Res> => {
-      const { touched, written } = rangesOf(request)
       try {
-        const response = await send(request, written, origin)
+        const response = await send(request, rangesOf(request).written, origin)
         this.#note(response)
         return response
       } finally {
-        // A write that failed may have happened. Compared keys go too: a client that lost a race reads them again.
-        if (touched.length > RANGES_MAX) cache.clear()
-        else for (const range of touched) cache.invalidate(range)
+        this.#invalidate(request)
       }
     }
-    const handle = (request: Req, call: UnaryCall<Uint8Array>): void =>
-      relayUnary(call, async (origin) => method.response.encode(await write(request, origin)))
-    // A put never waits for earlier responses.
-    const response = field === 'requestPut' ? { encode: ENCODED.encode, decode: ENCODED.decode } : ENCODED
-    return unaryMethod({ ...method, response, handle })
+    // A put never waits for earlier responses, so it has no source. Its response is as bounded as a request.
+    const isPut = field === 'requestPut'
+    const handle = (request: Req, call: UnaryCall<Encoded>): void => {
+      if (this.#isVerbatim) {
+        return this.#pass(
+          route,
+          method,
+          request,
+          new Passed(call, isPut ? Infinity : 0, () => this.#invalidate(request)),
+        )
+      }
+      relayUnary(call, async (origin) => {
+        const bytes = method.response.encode(await write(request, origin))
+        return isPut ? bytes : upstream.large.counted(bytes)
+      })
+    }
+    return isPut
+      ? unaryMethod({ ...method, response: { encode: ENCODED.encode, decode: ENCODED.decode }, handle })
+      : unaryMethod({ ...method, response: ENCODED, handle: this.#admitted(method, handle) })
+  }
+
+  /** Called after a failure too: the write may have happened. Compared keys count: a client that lost a race reads them again. */
+  #invalidate(request: object): void {
+    const { cache } = this.#parts
+    if (cache.isEmpty) return
+    const { touched } = rangesOf(request)
+    if (touched.length > RANGES_MAX) cache.clear()
+    else for (const range of touched) cache.invalidate(range)
   }
 
   #note(response: Answer): void {
     if (this.#parts.isOrdered) this.#revision = Math.max(this.#revision, revisionOf(response))
+  }
+}
+
+/** A call whose response goes to the client unchanged. */
+class Passed implements Outcome {
+  readonly wholeBytesMax: number
+  readonly #call: UnaryCall<Encoded>
+  readonly #onEnd: ((response: Uint8Array | undefined) => void) | undefined
+  /** Set for responses that were gathered for the cache. */
+  #large: Upstream['large'] | undefined = undefined
+
+  /** `onEnd` runs before the client hears of any end, with the response if that is in one piece. */
+  constructor(
+    call: UnaryCall<Encoded>,
+    wholeBytesMax: number,
+    onEnd: ((response: Uint8Array | undefined) => void) | undefined,
+  ) {
+    this.wholeBytesMax = wholeBytesMax
+    this.#call = call
+    this.#onEnd = onEnd
+  }
+
+  start(upstream: Upstream, route: Route, request: Uint8Array): void {
+    const exchange = new UnaryExchange(upstream, route, request, headersOf(this.#call), this)
+    if (route === RANGE) this.#large = upstream.large
+    this.#call.onCancel(() => {
+      exchange.cancel()
+      this.#onEnd?.(undefined)
+    })
+    exchange.start()
+  }
+
+  onResponse(response: Encoded): void {
+    const bytes = response instanceof Uint8Array ? response : undefined
+    this.#onEnd?.(bytes)
+    this.#call.respond((bytes && this.#large?.counted(bytes)) ?? response)
+  }
+
+  onFailure(status: Status): void {
+    this.#onEnd?.(undefined)
+    this.#call.fail(status)
+  }
+}
+
+/** Returns the revision of an encoded response; undefined if it is malformed. */
+function revisionIn(bytes: Uint8Array): number | undefined {
+  try {
+    // This message has the header alone.
+    return revisionOf(etcdserverpb.CompactionResponseCodec.decode(bytes, 0, bytes.length))
+  } catch (error) {
+    if (error instanceof MalformedMessage) return undefined
+    throw error
   }
 }
 

@@ -7,17 +7,19 @@
 //
 // Invariant: a value is forgotten before its claim is deleted, and is not served once its lease may have expired.
 
-import { NO_LEASE, concatBytes, keyOf } from '../base/index.js'
+import { NO_LEASE, concatBytes, keyOf, untilAborted } from '../base/index.js'
 import { rangeIn } from '../client/index.js'
 import { bytesOfText, createRevisionOf, etcdserverpb, keyBytesOf, leaseOf, valueOf } from '../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 import { type OwnLease, type OwnParts, holdLease, ownCall } from './own-lease.js'
 import type { KeyRange } from './range-cache.js'
-import { type Origin, isLost, message, rest } from './upstream.js'
+import { type Origin, failure, message, rest } from './upstream.js'
+import type { WatchFeeds } from './watch-feeds.js'
+import { Watcher, type WatcherStream } from './watcher.js'
 
 const { Compare, CompareTarget, DeleteRangeRequest, KVService, PutRequest, RangeRequest, RequestOp, TxnRequest } =
   etcdserverpb
-const { WatchCreateRequest, WatchRequest, WatchService } = etcdserverpb
+const { WatchCreateRequest } = etcdserverpb
 const REVOKE = bytesOfText('REVOKE')
 const TTL_SECONDS = 60
 /** Time in which a key is not claimed again, so that its writer gets through. */
@@ -32,12 +34,14 @@ interface Claim {
 
 export class Leasing {
   readonly #parts: OwnParts
+  readonly #feeds: WatchFeeds
   readonly #prefix: Uint8Array
   readonly #claims = new Map<string, Claim>()
   #sizeBytes = 0
   #lease: OwnLease | undefined
 
-  constructor(parts: OwnParts, prefix: Uint8Array) {
+  constructor(parts: OwnParts, feeds: WatchFeeds, prefix: Uint8Array) {
+    this.#feeds = feeds
     this.#parts = parts
     this.#prefix = prefix
   }
@@ -70,9 +74,9 @@ export class Leasing {
   ): Promise<etcdserverpb.TxnResponse> {
     const ranges = written.map((range) => rangeIn(range, this.#prefix))
     const compare = ranges.map((range) => createdAt(range, 0))
-    const failure = ranges.map((range) => message(RequestOp, { requestRange: message(RangeRequest, range) }))
+    const reads = ranges.map((range) => message(RequestOp, { requestRange: message(RangeRequest, range) }))
     for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, POLL_MS_MAX)) {
-      const response = await this.#txn({ compare, success: [op], failure }, origin)
+      const response = await this.#txn({ compare, success: [op], failure: reads }, origin)
       if (response.succeeded) return response
       for (const kv of response.responses.flatMap(({ responseRange }) => responseRange?.kvs ?? [])) {
         if (valueOf(kv).length > 0) continue
@@ -130,29 +134,32 @@ export class Leasing {
 
   /** Serves `response` until the claim at `key` changes, or can no longer be watched. */
   async #serve(claim: Claim, key: Uint8Array, response: etcdserverpb.RangeResponse): Promise<void> {
-    const createRequest = message(WatchCreateRequest, { key, startRevision: response.header!.revision + 1 })
-    const request = message(WatchRequest, { createRequest })
-    const origin = { headers: {}, signal: claim.lease.lost }
+    const request = message(WatchCreateRequest, { key, startRevision: response.header!.revision + 1 })
+    let watcher: Watcher | undefined
     const sizeBytes = key.length + (response.kvs[0]?.length ?? 0)
     claim.response = response
     this.#sizeBytes += sizeBytes
     try {
-      for (;;) {
-        try {
-          for await (const news of this.#parts.upstream.stream(
-            WatchService,
-            WatchService.methods.watch,
-            request,
-            origin,
-          )) {
-            if (news.canceled || news.events.length > 0) return
-          }
-        } catch (error) {
-          if (!isLost(error)) throw error
+      const changed = new Promise<void>((resolve, reject) => {
+        const stream: WatcherStream = {
+          headers: {},
+          onCreated(own, { canceled }) {
+            own.isCreated = true
+            if (canceled) resolve()
+          },
+          onEvents() {
+            resolve()
+            return true
+          },
+          onProgress: () => undefined,
+          onCanceled: () => resolve(),
+          fail: (status) => reject(failure(status)),
         }
-        await rest(this.#parts.clock, POLL_MS_MAX, origin.signal)
-      }
+        this.#feeds.add((watcher = new Watcher(stream, request)))
+      })
+      await untilAborted(claim.lease.lost, changed)
     } finally {
+      if (watcher !== undefined) this.#feeds.remove(watcher)
       claim.response = undefined
       this.#sizeBytes -= sizeBytes
     }

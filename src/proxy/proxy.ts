@@ -3,9 +3,11 @@
 import { type MethodOf, type ServiceName, shared } from '../client/index.js'
 import { type Method, type Metrics, type Service, streamMethod, unaryMethod } from '../env/index.js'
 import { WatchAnswerCodec, etcdserverpb, v3electionpb, v3lockpb } from '../proto/index.js'
+import { Admission } from './admission.js'
 import { loggedService } from './call-log.js'
 import { KeepAlives } from './keep-alives.js'
 import { KvProxy } from './kv.js'
+import { LargeResponses } from './large-responses.js'
 import { Leasing } from './leasing.js'
 import { type OwnParts, ownCall } from './own-lease.js'
 import { RangeCache } from './range-cache.js'
@@ -49,6 +51,7 @@ export class GrpcProxy {
   readonly #closed = new AbortController()
   readonly #own: OwnParts
   readonly #cache: RangeCache
+  readonly #feeds: WatchFeeds
   readonly #registry: Registry | undefined
   readonly #leasing: Leasing | undefined
   #running: Promise<unknown> | undefined
@@ -56,12 +59,14 @@ export class GrpcProxy {
   constructor(options: ProxyOptions) {
     const { clock, logger, registration, leasingPrefix } = options
     this.#options = options
-    this.upstream = new Upstream(options)
-    this.#watchUpstream = new Upstream(options)
+    this.upstream = new Upstream(options, new LargeResponses(clock))
+    // Lanes check the size of each response themselves. Their windows have a budget of their own, since they never end.
+    this.#watchUpstream = new Upstream({ ...options, receiveBytesMax: Infinity }, new LargeResponses(clock))
+    this.#feeds = new WatchFeeds({ ...options, upstream: this.#watchUpstream })
     this.#own = { upstream: this.upstream, clock, logger, closed: shared(this.#closed.signal) }
     this.#cache = new RangeCache(clock)
     this.#registry = registration && new Registry(this.#own, registration)
-    this.#leasing = leasingPrefix.length > 0 ? new Leasing(this.#own, leasingPrefix) : undefined
+    this.#leasing = leasingPrefix.length > 0 ? new Leasing(this.#own, this.#feeds, leasingPrefix) : undefined
   }
 
   /** Starts connecting, and returns the services; their calls wait for a connection. */
@@ -69,8 +74,14 @@ export class GrpcProxy {
     const { clock, logger, metrics, endpoints, isOrdered, logsCalls } = this.#options
     this.#use(endpoints)
     this.#running = Promise.all([this.#sync(), this.#registry?.run(), this.#leasing?.run()])
-    const kv = new KvProxy({ upstream: this.upstream, cache: this.#cache, metrics, leasing: this.#leasing, isOrdered })
-    const feeds = new WatchFeeds(this.#watchUpstream, clock, metrics)
+    const kv = new KvProxy({
+      upstream: this.upstream,
+      admission: new Admission(clock),
+      cache: this.#cache,
+      metrics,
+      leasing: this.#leasing,
+      isOrdered,
+    })
     const keepAlives = new KeepAlives(this.upstream, clock)
     const registry = this.#registry
     const own = [
@@ -79,7 +90,7 @@ export class GrpcProxy {
         ...WatchService.methods.watch,
         response: WatchAnswerCodec,
         endless: true,
-        open: (call) => new WatchCall(call, feeds),
+        open: (call) => new WatchCall(call, this.#feeds),
       }),
       streamMethod({ ...LeaseService.methods.leaseKeepAlive, endless: true, open: (call) => keepAlives.open(call) }),
       registry &&
@@ -103,8 +114,8 @@ export class GrpcProxy {
   async close(): Promise<void> {
     this.#closed.abort()
     await this.#running
-    this.#watchUpstream.close()
-    this.upstream.close()
+    this.#watchUpstream.links.close()
+    this.upstream.links.close()
   }
 
   #passedOn(service: ServiceName, method: MethodOf<unknown, unknown>): Method {
@@ -118,7 +129,14 @@ export class GrpcProxy {
     const changesAnything = CHANGES_ANYTHING.test(name)
     const answer = async (request: unknown, origin: Origin): Promise<unknown> => {
       try {
-        return await this.upstream.ask(service, { ...method, kind }, request, origin)
+        const response = await this.upstream.ask(service, { ...method, kind }, request, origin)
+        if (
+          request instanceof etcdserverpb.AuthenticateRequest &&
+          response instanceof etcdserverpb.AuthenticateResponse
+        ) {
+          this.#feeds.onLogin(response.token, request.name)
+        }
+        return response
       } finally {
         if (changesAnything) this.#cache.clear()
         if (name === 'AuthEnable') this.#leasing?.forget()
@@ -132,8 +150,10 @@ export class GrpcProxy {
   }
 
   #use(endpoints: readonly string[]): void {
-    this.upstream.use(endpoints)
-    this.#watchUpstream.use(endpoints)
+    for (const { links } of [this.upstream, this.#watchUpstream]) {
+      links.use(endpoints)
+      links.connect()
+    }
     this.#options.logger.info('using endpoints', { endpoints })
   }
 
@@ -147,7 +167,7 @@ export class GrpcProxy {
       try {
         const { members } = await ownCall(this.#own, list)
         const found = [...new Set(members.flatMap(({ isLearner, clientUrls }) => (isLearner ? [] : clientUrls)))].sort()
-        if (found.length > 0 && found.join() !== this.upstream.endpoints.join()) this.#use(found)
+        if (found.length > 0 && found.join() !== this.upstream.links.endpoints.join()) this.#use(found)
       } catch (error) {
         if (!closed.aborted) logger.warn('failed to sync endpoints', { error })
       }

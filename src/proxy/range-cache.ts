@@ -61,6 +61,11 @@ export class RangeCache {
     return this.#entries.size
   }
 
+  /** True when a write has nothing to invalidate. */
+  get isEmpty(): boolean {
+    return this.#entries.size === 0
+  }
+
   get(token: string | undefined, request: etcdserverpb.RangeRequest): CachedRange | undefined {
     const entry = this.#entries.get(nameOf(token, request))
     return entry !== undefined && this.#clock.monotonicMs() < entry.untilMs ? entry.response : undefined
@@ -73,13 +78,21 @@ export class RangeCache {
     const entry = this.#entries.get(name) ?? this.#add(name, spanOf(request))
     return (response) => {
       if (this.#entries.get(name) !== entry || response.revision < (entry.response?.revision ?? 0)) return
-      if (response.bytes.length > PROXY_LIMITS.cacheBytes) return this.#remove(name, entry)
+      if (response.bytes.length > PROXY_LIMITS.cacheEntryBytes) return this.#remove(name, entry)
       const addedBytes = response.bytes.length - (entry.response?.bytes.length ?? 0)
       entry.response = response
       entry.sizeBytes += addedBytes
       this.#sizeBytes += addedBytes
       this.#trim()
     }
+  }
+
+  /** Drops the response to this request, which a linearizable read is about to overtake. */
+  forget(token: string | undefined, request: etcdserverpb.RangeRequest): void {
+    if (this.isEmpty || this.size === 0) return
+    const name = nameOf(token, request)
+    const entry = this.#entries.get(name)
+    if (entry !== undefined) this.#remove(name, entry)
   }
 
   invalidate(range: KeyRange): void {

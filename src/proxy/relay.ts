@@ -4,6 +4,10 @@ import { EtcdError, statusOf } from '../client/index.js'
 import {
   type Call,
   type CallGate,
+  type CallHeaders,
+  type Codec,
+  type MessageSource,
+  PieceSource,
   type CallMetadata,
   Code,
   type Status,
@@ -13,18 +17,34 @@ import {
 } from '../env/index.js'
 import { errors } from '../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
-import type { Headers, Origin } from './upstream.js'
+import type { Origin } from './upstream.js'
 
 export const tokenOf = (metadata: CallMetadata): string | undefined =>
   metadata.get('token') ?? metadata.get('authorization')
 
+const NO_HEADERS: CallHeaders = {}
+const NEEDS_LEADER: CallHeaders = { hasleader: 'true' }
+
 /** Returns the headers that decide a member's answer. */
-export function headersOf({ metadata }: Call): Headers {
-  const headers: Record<string, string> = {}
+export function headersOf({ metadata }: Call): CallHeaders {
   const token = tokenOf(metadata)
-  if (token !== undefined) headers.token = token
-  if (metadata.get('hasleader') === 'true') headers.hasleader = 'true'
-  return headers
+  const headers = metadata.get('hasleader') === 'true' ? NEEDS_LEADER : NO_HEADERS
+  return token === undefined ? headers : { ...headers, token }
+}
+
+/** A response that is encoded already. */
+export type Encoded = Uint8Array | MessageSource
+
+const SOURCE_BYTES_MIN = 64 * 1024
+
+/** Calls with a source wait for a client that is behind, instead of making its other calls be refused. */
+export const ENCODED: Codec<Encoded> = {
+  encode: (bytes) => bytes as Uint8Array,
+  decode: (bytes) => bytes,
+  source(response) {
+    if (!(response instanceof Uint8Array)) return response
+    return response.length > SOURCE_BYTES_MIN ? new PieceSource([response]) : undefined
+  },
 }
 
 function checkToken(metadata: CallMetadata): Status | undefined {
@@ -42,10 +62,9 @@ export const tokenGate: CallGate = {
 }
 
 export function statusFor(error: unknown): Status {
-  if (!(error instanceof EtcdError)) return { code: Code.unavailable, message: `grpc-proxy: ${String(error)}` }
-  const { code, message } = statusOf(error)
-  // Clients know the limit of `--max-recv-bytes` by Go's text.
-  return { code, message: message.replace(/^Received (message larger than max \(\d+ vs)\.?/, 'grpc: received $1.') }
+  return error instanceof EtcdError
+    ? statusOf(error)
+    : { code: Code.unavailable, message: `grpc-proxy: ${String(error)}` }
 }
 
 export function relayUnary<Res>(call: UnaryCall<Res>, answer: (origin: Origin) => Promise<Res>): void {

@@ -3,29 +3,30 @@
 // Events are never queued for a client that is behind. Its watchers leave their feeds, and continue from the cluster's
 // history when it reads again.
 
-import { RingQueue, copyBytes } from '../base/index.js'
-import { Code, type Status, type StreamCall, type StreamHandler } from '../env/index.js'
+import { RingQueue } from '../base/index.js'
+import { type CallHeaders, Code, type Status, type StreamCall, type StreamHandler } from '../env/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 import { headersOf } from './relay.js'
-import { type Headers, message } from './upstream.js'
-import { NO_WATCH, type WatchFeeds, type Watcher, type WatcherStream } from './watch-feeds.js'
+import { message } from './upstream.js'
+import type { WatchFeeds } from './watch-feeds.js'
+import { NO_WATCH, Watcher, type WatcherStream } from './watcher.js'
 
+/** A watcher to create, the id of one to cancel, or a progress request. */
+type Request = Watcher | bigint | 'progress'
 type WatchResponse = etcdserverpb.WatchResponse
 
 const DUPLICATE_ID = 'mvcc: duplicate watch ID provided on the WatchStream'
-/** The key that an empty key stands for. */
-const FIRST_KEY = new Uint8Array([0])
 
 export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, WatcherStream {
-  readonly headers: Headers
+  readonly headers: CallHeaders
   readonly #call: StreamCall<WatchResponse>
   readonly #feeds: WatchFeeds
   readonly #watchers = new Map<bigint, Watcher>()
-  /** Requests behind the watcher that is being created: clients match responses by their order. */
-  readonly #requests = new RingQueue<etcdserverpb.WatchRequest>()
+  /** Requests behind the watchers that are being created: clients match responses by their order. */
+  readonly #requests = new RingQueue<Request>()
   #requestBytes = 0
-  #creating: Watcher | undefined
+  readonly #creating = new Set<Watcher>()
   #nextId = 0n
   /** Watchers that have missed events, longest waiting first, and those that are fetching them. */
   readonly #paused = new Set<Watcher>()
@@ -42,13 +43,11 @@ export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, Watc
     this.headers = headersOf(call)
   }
 
-  onMessage(request: etcdserverpb.WatchRequest): void {
-    const { createRequest: create } = request
-    if (create !== undefined) {
-      create.key = create.key.length === 0 ? FIRST_KEY : copyBytes(create.key)
-      create.rangeEnd = copyBytes(create.rangeEnd)
-      create.filters = Object.values(etcdserverpb.FilterType).filter((filter) => create.filters.includes(filter))
-    }
+  onMessage({ createRequest, cancelRequest, progressRequest }: etcdserverpb.WatchRequest): void {
+    const request = createRequest
+      ? new Watcher(this, createRequest)
+      : (cancelRequest?.watchId ?? (progressRequest && 'progress'))
+    if (request === undefined) return
     this.#requests.push(request)
     this.#requestBytes += sizeOf(request)
     if (this.#requests.length > PROXY_LIMITS.streamRequests || this.#requestBytes > PROXY_LIMITS.streamRequestBytes) {
@@ -64,8 +63,8 @@ export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, Watc
   onCancel(): void {
     this.#requests.clear()
     for (const set of [this.#paused, this.#catchingUp, this.#unreported]) set.clear()
-    if (this.#creating !== undefined) this.#drop(this.#creating)
-    this.#creating = undefined
+    for (const watcher of this.#creating) this.#drop(watcher)
+    this.#creating.clear()
     for (const watcher of this.#watchers.values()) this.#drop(watcher)
   }
 
@@ -74,7 +73,7 @@ export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, Watc
       if (this.#isFull || this.#catchingUp.size >= PROXY_LIMITS.catchingUp) return
       this.#paused.delete(watcher)
       this.#catchingUp.add(watcher)
-      this.#feeds.add(watcher)
+      this.#feeds.add(watcher, true)
     }
   }
 
@@ -84,19 +83,20 @@ export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, Watc
   }
 
   onCreated(watcher: Watcher, response: WatchResponse): void {
-    if (watcher.id !== undefined) {
+    if (watcher.isCreated) {
       // Only the client can renew its token. After UNAVAILABLE it does, and watches again from its last revision.
       if (response.canceled)
         this.fail({ code: Code.unavailable, message: `grpc-proxy: cannot resume a watch: ${response.cancelReason}` })
       return
     }
-    this.#creating = undefined
-    const { watchId } = watcher.request
+    this.#creating.delete(watcher)
+    const watchId = watcher.id
     if (response.canceled || (watchId !== 0n && this.#watchers.has(watchId))) {
       this.#drop(watcher)
       this.#send(NO_WATCH, response.canceled ? response : { ...response, canceled: true, cancelReason: DUPLICATE_ID })
     } else {
       watcher.id = watchId === 0n ? this.#mintId() : watchId
+      watcher.isCreated = true
       this.#watchers.set(watcher.id, watcher)
       this.#send(watcher.id, response)
       if (this.#unreported.size > 0) this.#askProgress(watcher)
@@ -108,7 +108,7 @@ export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, Watc
     const isTaken = !this.#isFull
     if (isTaken) {
       this.#lastEventRevision = Math.max(this.#lastEventRevision, lastRevision)
-      for (const piece of pieces) this.#send(watcher.id!, piece)
+      for (const piece of pieces) this.#send(watcher.id, piece)
     } else {
       this.#feeds.remove(watcher)
       this.#paused.add(watcher)
@@ -122,13 +122,16 @@ export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, Watc
     if (response.watchId === NO_WATCH) {
       this.#header = response.header ?? this.#header
       this.#onReported(watcher)
-    } else if (watcher.request.progressNotify && !this.#isFull) this.#send(watcher.id!, response)
+    } else if (watcher.progressNotify && !this.#isFull) this.#send(watcher.id, response)
   }
 
-  /** The id stays in use until the client cancels it, as on a member. */
-  onCompacted(watcher: Watcher, response: WatchResponse): void {
-    this.#send(watcher.id!, response)
+  /** After a compaction the id stays in use until the client cancels it, as on a member. */
+  onCanceled(watcher: Watcher, response: WatchResponse): void {
+    this.#send(watcher.id, response)
     this.#endTurn(watcher)
+    if (response.compactRevision > 0) return
+    this.#drop(watcher)
+    this.#onReported(watcher)
   }
 
   get #isFull(): boolean {
@@ -136,23 +139,21 @@ export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, Watc
   }
 
   #work(): void {
-    while (this.#creating === undefined) {
-      const request = this.#requests.shift()
-      if (request === undefined) return
+    for (let request = this.#requests.peek(); request !== undefined; request = this.#requests.peek()) {
+      if (this.#creating.size >= (request instanceof Watcher ? PROXY_LIMITS.openingWatches : 1)) return
+      this.#requests.shift()
       this.#requestBytes -= sizeOf(request)
-      if (request.createRequest !== undefined) this.#create(request.createRequest)
-      else if (request.cancelRequest !== undefined) this.#cancel(request.cancelRequest.watchId)
-      else if (request.progressRequest !== undefined) {
-        for (const watcher of this.#watchers.values()) this.#askProgress(watcher)
-      }
+      if (request instanceof Watcher) this.#create(request)
+      else if (request !== 'progress') this.#cancel(request)
+      else for (const watcher of this.#watchers.values()) this.#askProgress(watcher)
     }
   }
 
-  #create(request: etcdserverpb.WatchCreateRequest): void {
+  #create(watcher: Watcher): void {
     if (this.#feeds.watcherCount >= PROXY_LIMITS.watchers) return this.fail(errors.tooManyRequests)
     this.#feeds.watcherCount++
-    this.#creating = { stream: this, request, id: undefined, next: request.startRevision, feed: undefined }
-    this.#feeds.add(this.#creating)
+    this.#creating.add(watcher)
+    this.#feeds.add(watcher)
   }
 
   #cancel(id: bigint): void {
@@ -168,7 +169,7 @@ export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, Watc
     this.#feeds.watcherCount--
     this.#feeds.remove(watcher)
     this.#paused.delete(watcher)
-    if (watcher.id !== undefined) this.#watchers.delete(watcher.id)
+    if (watcher.isCreated) this.#watchers.delete(watcher.id)
   }
 
   /** Lets the next paused watcher catch up, if this one was doing so. */
@@ -197,7 +198,7 @@ export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, Watc
   #send(watchId: bigint, response: WatchResponse): void {
     if (response.header !== undefined && response.header.revision > this.#header.revision)
       this.#header = response.header
-    this.#call.send(response.watchId === watchId ? response : { ...response, watchId })
+    this.#call.send(response.watchId === watchId ? response : withId(response, watchId))
   }
 
   #mintId(): bigint {
@@ -206,5 +207,17 @@ export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, Watc
   }
 }
 
-const sizeOf = ({ createRequest }: etcdserverpb.WatchRequest): number =>
-  createRequest === undefined ? 0 : createRequest.key.length + createRequest.rangeEnd.length
+const sizeOf = (request: Request): number => (request instanceof Watcher ? request.spec.length : 0)
+
+function withId(response: WatchResponse, watchId: bigint): WatchResponse {
+  const own = new etcdserverpb.WatchResponse()
+  own.header = response.header
+  own.watchId = watchId
+  own.created = response.created
+  own.canceled = response.canceled
+  own.compactRevision = response.compactRevision
+  own.cancelReason = response.cancelReason
+  own.fragment = response.fragment
+  own.events = response.events
+  return own
+}

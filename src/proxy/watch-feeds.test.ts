@@ -12,13 +12,108 @@ import { WatchCall } from './watch-call.js'
 import { WatchFeeds } from './watch-feeds.js'
 
 const { WatchCreateRequest, WatchRequest, WatchResponse } = etcdserverpb
+type WatchResponse = etcdserverpb.WatchResponse
 const RESPONSE_BYTES = PROXY_LIMITS.unreadBytes / 2
+
+interface Watch {
+  readonly key: string
+  readonly start: number
+  readonly fragment: boolean
+  next: number
+}
+
+/** One Watch stream. As in etcd, confirmations have a queue of their own, and can overtake other responses. */
+class MemberStream {
+  readonly requests: etcdserverpb.WatchRequest[] = []
+  readonly watches = new Map<bigint, Watch>()
+  readonly confirmations: WatchResponse[] = []
+  readonly news: WatchResponse[] = []
+  readonly delivered: WatchResponse[] = []
+  readonly token: string | undefined
+  readonly #members: Members
+  readonly #memberId: MemberId
+  #nextId = 0n
+  isBroken = false
+  wake = (): void => undefined
+
+  constructor(members: Members, token: string | undefined) {
+    this.#members = members
+    this.#memberId = BigInt(members.keys.length % 2) as MemberId
+    this.token = token
+  }
+
+  response(fields: Partial<WatchResponse>): WatchResponse {
+    const header = { clusterId: NO_CLUSTER, memberId: this.#memberId, revision: this.#members.revision, raftTerm: 1 }
+    return message(WatchResponse, { header, ...fields })
+  }
+
+  /** Does each piece of its work for which `does` returns true. */
+  step(does: () => boolean): void {
+    while (this.requests.length > 0 && does()) this.#handle(this.requests.shift()!)
+    for (const [watchId, watch] of this.watches) if (does()) this.#advance(watchId, watch)
+    while (this.confirmations.length > 0 && does()) this.delivered.push(this.confirmations.shift()!)
+    while (this.confirmations.length === 0 && this.news.length > 0 && does()) this.delivered.push(this.news.shift()!)
+    this.wake()
+  }
+
+  #handle({ createRequest, cancelRequest }: etcdserverpb.WatchRequest): void {
+    const { revision } = this.#members
+    if (cancelRequest !== undefined) this.watches.delete(cancelRequest.watchId)
+    else if (createRequest === undefined) {
+      const isSynced = [...this.watches.values()].every(({ start, next }) => start <= revision && next > revision)
+      if (isSynced && this.watches.size > 0) this.news.push(this.response({ watchId: -1n }))
+    } else if (this.token === 'stranger') {
+      this.confirmations.push(this.response({ watchId: -1n, created: true, canceled: true }))
+    } else {
+      const { key, startRevision: start, fragment } = createRequest
+      this.#members.created++
+      this.watches.set(this.#nextId, { key: keyOf(key), start, fragment, next: start || revision + 1 })
+      this.confirmations.push(this.response({ watchId: this.#nextId++, created: true }))
+    }
+  }
+
+  #advance(watchId: bigint, watch: Watch): void {
+    const { compacted, revision, notifies } = this.#members
+    if (watch.next < compacted) {
+      this.watches.delete(watchId)
+      return void this.news.push(this.response({ watchId, canceled: true, compactRevision: compacted }))
+    }
+    const to = Math.min(watch.next + 3, revision)
+    const events = this.#members
+      .revisionsOf(watch.key, watch.next, to)
+      .map((each) =>
+        mvccpb.EventCodec.encode({ type: 1, kv: encodeDeletion(watch.key as Key, each), prevKv: undefined }),
+      )
+    watch.next = Math.max(watch.next, to + 1)
+    if (events.length > 0 && watch.fragment)
+      this.news.push(this.response({ watchId, events: events.splice(0, 1), fragment: true }))
+    if (events.length > 0) this.news.push(this.response({ watchId, events }))
+    else if (watch.next === revision + 1 && notifies()) this.news.push(this.response({ watchId }))
+  }
+}
 
 /** Each revision has two events of one key. Streams take a step when the test says so. */
 class Members {
   readonly keys = ['', '']
-  readonly steps = new Set<(breaks: boolean) => void>()
+  readonly streams = new Set<MemberStream>()
+  readonly clock = new HandClock()
+  readonly feeds = new WatchFeeds({
+    upstream: this as unknown as Upstream,
+    clock: this.clock,
+    metrics: noMetrics,
+    receiveBytesMax: Infinity,
+  })
   compacted = 0
+  created = 0
+  notifies = (): boolean => false
+
+  get revision(): number {
+    return this.keys.length - 1
+  }
+
+  get watchCount(): number {
+    return [...this.streams].reduce((sum, { watches }) => sum + watches.size, 0)
+  }
 
   revisionsOf(key: string, from: number, to = Infinity): number[] {
     return this.keys.flatMap((each, revision) =>
@@ -26,49 +121,33 @@ class Members {
     )
   }
 
+  async move(turns: number, does = (): boolean => true): Promise<void> {
+    for (let i = 0; i < turns; i++) {
+      for (const stream of this.streams) stream.step(does)
+      this.clock.tick(20)
+      await this.clock.turn()
+    }
+  }
+
   async *stream(
     _service: unknown,
     _method: unknown,
-    { createRequest }: etcdserverpb.WatchRequest,
-    origin: Origin,
-    onOpen: (send: () => void) => void,
+    _request: unknown,
+    { headers, signal }: Origin,
+    onOpen: (send: (request: etcdserverpb.WatchRequest) => void) => void,
   ) {
-    const { key, startRevision, fragment } = createRequest!
-    const step = async (mayBreak = true): Promise<void> => {
-      const breaks = await new Promise((resolve) => this.steps.add(resolve))
-      origin.signal.throwIfAborted()
-      if (breaks === true && mayBreak) throw failure(errors.stopped)
-    }
-    const memberId = BigInt(this.keys.length % 2) as MemberId
-    const response = (fields: Partial<etcdserverpb.WatchResponse>) =>
-      message(WatchResponse, {
-        header: { clusterId: NO_CLUSTER, memberId, revision: this.keys.length - 1, raftTerm: 1 },
-        ...fields,
-      })
-    let isAsked = false
-    onOpen(() => (isAsked = true))
-    let next = startRevision || this.keys.length
-    const created = response({ created: true, canceled: origin.headers.token === 'stranger' })
-    await step(false)
-    yield created
-    for (;;) {
-      await step()
-      if (next < this.compacted) yield response({ canceled: true, compactRevision: this.compacted })
-      const to = Math.min(next + 3, this.keys.length - 1)
-      const events = this.revisionsOf(keyOf(key), next, to).map((revision) =>
-        mvccpb.EventCodec.encode({ type: 1, kv: encodeDeletion(keyOf(key), revision), prevKv: undefined }),
-      )
-      next = Math.max(next, to + 1)
-      if (events.length > 0 && fragment) {
-        yield response({ events: events.splice(0, 1), fragment })
-        await step()
+    const stream = new MemberStream(this, headers.token)
+    this.streams.add(stream)
+    onOpen((request) => stream.requests.push(request))
+    try {
+      for (;;) {
+        await new Promise<void>((resolve) => (stream.wake = resolve))
+        signal.throwIfAborted()
+        if (stream.isBroken) throw failure(errors.stopped)
+        yield* stream.delivered.splice(0)
       }
-      if (events.length > 0) yield response({ events })
-      else if (next === this.keys.length) {
-        const watchId = isAsked ? -1n : 0n
-        isAsked = false
-        yield response({ watchId })
-      }
+    } finally {
+      this.streams.delete(stream)
     }
   }
 }
@@ -83,12 +162,25 @@ class Client implements StreamCall<etcdserverpb.WatchResponse> {
   readonly watchers = new Map<bigint, { key: Key; from: number; got: number[] }>()
   readonly failures: unknown[] = []
   readonly #members: Members
+  /** Ids and revisions of progress responses. */
+  readonly reports: string[] = []
   bufferedBytes = 0
+  responseBytes = 0
 
-  constructor(members: Members, feeds: WatchFeeds, token: string) {
+  constructor(members: Members, token: string) {
     this.#members = members
     this.metadata = new Map([['token', token]])
-    this.call = new WatchCall(this, feeds)
+    this.call = new WatchCall(this, members.feeds)
+  }
+
+  watch(key: string, fields: Partial<etcdserverpb.WatchCreateRequest> = {}): void {
+    const createRequest = message(WatchCreateRequest, { key: Buffer.from(key), ...fields })
+    this.asked.push(createRequest)
+    this.call.onMessage(message(WatchRequest, { createRequest }))
+  }
+
+  askProgress(): void {
+    this.call.onMessage(message(WatchRequest, { progressRequest: {} }))
   }
 
   send({ created, canceled, compactRevision, watchId, header, events, fragment }: etcdserverpb.WatchResponse): boolean {
@@ -103,12 +195,15 @@ class Client implements StreamCall<etcdserverpb.WatchResponse> {
       this.watchers.delete(watchId)
     } else if (events.length > 0) {
       assert.ok(this.bufferedBytes <= PROXY_LIMITS.unreadBytes)
-      if (!fragment) this.bufferedBytes += RESPONSE_BYTES
+      if (!fragment) this.bufferedBytes += this.responseBytes
       const kvs = events.map((event) => mvccpb.EventCodec.decode(event, 0, event.length).kv!)
       assert.equal(keyOfKeyValue(kvs[0]!), watcher!.key)
       watcher!.got.push(...kvs.map((kv) => modRevisionOf(kv)))
       if (!fragment) this.check(watchId, watcher!.got.at(-1))
-    } else this.check(watchId, header!.revision)
+    } else {
+      this.check(watchId, header!.revision)
+      this.reports.push(`${watchId} at ${header!.revision}`)
+    }
     return false
   }
 
@@ -135,74 +230,154 @@ class Client implements StreamCall<etcdserverpb.WatchResponse> {
 
 async function run(seed: number): Promise<void> {
   const { below } = seededRandom(seed)
-  const [clock, members] = [new HandClock(), new Members()]
-  const feeds = new WatchFeeds(members as unknown as Upstream, clock, noMetrics)
-  const clients = ['ann', 'bob', 'bob', 'stranger'].map((token) => new Client(members, feeds, token))
-  const move = async (percent: number, breakPercent: number): Promise<void> => {
-    for (const step of [...members.steps])
-      if (below(100) < percent && members.steps.delete(step)) step(below(100) < breakPercent)
-    clock.tick(20)
-    await new Promise(setImmediate)
-  }
-  for (let i = 0; i < 200; i++) {
-    const [client, key, choice] = [clients[below(4)]!, 'ab'[below(2)]!, below(100)]
-    if (choice < 40) members.keys.push(key)
+  const members = new Members()
+  members.notifies = () => below(10) === 0
+  for (const token of ['bob1', 'bob2']) members.feeds.onLogin(token, 'bob')
+  const clients = ['ann', 'bob1', 'bob1', 'bob2', 'stranger'].map((token) => new Client(members, token))
+  for (const client of clients) client.responseBytes = RESPONSE_BYTES
+  const writePercent = 5 + below(35)
+  for (let i = 0; i < 300; i++) {
+    const [client, key, choice] = [clients[below(5)]!, 'ab'[below(2)]!, below(100)]
+    if (choice < writePercent) members.keys.push(key)
+    else if (choice < 40) client.askProgress()
     else if (choice < 60) {
       const startRevision = below(2) * Math.max(1, members.keys.length + 2 - below(20))
-      const createRequest = message(WatchCreateRequest, {
-        key: Buffer.from(key),
-        startRevision,
-        fragment: key === 'a',
-        progressNotify: below(2) > 0,
-      })
-      client.asked.push(createRequest)
-      client.call.onMessage(message(WatchRequest, { createRequest }))
+      client.watch(key, { startRevision, fragment: key === 'a', progressNotify: below(2) > 0 })
     } else if (choice < 65)
       client.call.onMessage(message(WatchRequest, { cancelRequest: { watchId: BigInt(below(8)) } }))
-    else if (choice < 75) client.call.onMessage(message(WatchRequest, { progressRequest: {} }))
+    else if (choice < 75) client.askProgress()
     else if (choice < 76) members.compacted = members.keys.length - 3
     else client.drain()
-    await move(50, 3)
+    for (const stream of members.streams) stream.isBroken ||= below(100) < 2
+    await members.move(below(3), () => below(100) < 60)
   }
   members.keys.push('a', 'b', 'a', 'b')
-  for (let i = 0; i < 300; i++) {
+  for (let i = 0; i < 400; i++) {
     for (const client of clients) client.drain()
-    await move(100, 0)
+    await members.move(1)
   }
-  assert.ok(members.steps.size <= 4, 'one feed is left for each key and member')
+  assert.ok(members.watchCount <= 8, 'one feed is left for each user, key and member')
   for (const client of clients) {
     assert.deepEqual([client.failures, client.asked], [[], []])
     client.check(-1n)
     client.call.onCancel()
   }
-  await move(100, 0)
-  assert.deepEqual([members.steps.size, feeds.watcherCount, clock.timers], [0, 0, 0])
+  await members.move(60)
+  assert.deepEqual([members.streams.size, members.feeds.watcherCount, members.clock.timers], [0, 0, 0])
 }
 
 t.test('every watcher gets exactly its events, and progress never passes one', async (t) => {
   for (const seed of seedsToRun(8)) await t.resolves(run(seed), `seed ${seed}`)
 })
 
-t.test('progress is not reported behind an event that another feed has brought', async (t) => {
+t.test('watchers of distinct keys share one stream', async (t) => {
   const members = new Members()
-  const client = new Client(members, new WatchFeeds(members as unknown as Upstream, new HandClock(), noMetrics), 'ann')
-  const step = async (pos: number): Promise<void> => {
-    const one = [...members.steps].at(pos)!
-    members.steps.delete(one)
-    one(false)
-    await new Promise(setImmediate)
+  const clients = [new Client(members, 'ann'), new Client(members, 'ann')]
+  for (let i = 0; i < 2000; i++) clients[i % 2]!.watch(`key ${i}`)
+  await members.move(30)
+  t.same([members.streams.size, members.watchCount, clients.map(({ asked }) => asked.length)], [1, 2000, [0, 0]])
+})
+
+t.test('watchers of one key get events and start again in slices, with one request', async (t) => {
+  const members = new Members()
+  const client = new Client(members, 'ann')
+  const count = 5 * PROXY_LIMITS.watchersPerTurn
+  for (let i = 0; i < count; i++) client.watch('a')
+  while (client.asked.length > 0) await members.move(1)
+  const perTurn: number[] = []
+  let served = 0
+  client.send = () => ++served > 0
+  const add = members.feeds.add.bind(members.feeds)
+  members.feeds.add = (watcher) => void (served++, add(watcher))
+  members.keys.push('a')
+  members.created = 0
+  for (const stream of members.streams) stream.isBroken = true
+  for (let i = 0; i < 40; i++, served = 0) {
+    await members.move(1)
+    perTurn.push(served)
   }
-  for (const key of 'ab') {
-    client.asked.push(message(WatchCreateRequest, { key: Buffer.from(key) }))
-    client.call.onMessage(message(WatchRequest, { createRequest: client.asked[0] }))
-    await step(-1)
-  }
-  const sent: unknown[] = []
-  client.send = ({ watchId, header, events }) => sent.push(`${watchId} at ${header?.revision}: ${events.length}`) > 0
-  client.call.onMessage(message(WatchRequest, { progressRequest: {} }))
-  await step(0)
+  t.same([members.created, perTurn.reduce((a, b) => a + b)], [1, 2 * count])
+  // One `move` can span the end of a turn and the next one.
+  t.ok(Math.max(...perTurn) <= 2 * PROXY_LIMITS.watchersPerTurn)
+})
+
+t.test('only tokens of one user share a watch, and its cancellation reaches no other user', async (t) => {
+  const members = new Members()
+  for (const token of ['ann1', 'ann2']) members.feeds.onLogin(token, 'ann')
+  members.feeds.onLogin('bob', 'bob')
+  const clients = ['ann1', 'ann2', 'bob', 'ann'].map((token) => new Client(members, token))
+  for (const client of clients) client.watch('a')
+  await members.move(60)
+  t.same(
+    [...members.streams].map(({ token }) => token),
+    ['ann1', 'bob', 'ann'],
+  )
+  const [anns] = members.streams
+  anns!.news.push(anns!.response({ canceled: true, cancelReason: errors.permissionDenied.message }))
+  await members.move(60)
+  t.same(
+    clients.map(({ watchers }) => watchers.size),
+    [0, 1, 1, 1],
+  )
+  t.same(
+    [...members.streams].map(({ token }) => token),
+    ['bob', 'ann', 'ann2'],
+    'the other token is checked again',
+  )
+})
+
+t.test('a watcher that starts in the future blocks no progress of other clients', async (t) => {
+  const members = new Members()
+  const [early, other] = [new Client(members, 'ann'), new Client(members, 'ann')]
+  early.watch('a', { startRevision: 100 })
+  other.watch('b', { startRevision: 2 })
+  for (const client of [early, other]) client.askProgress()
+  await members.move(30)
+  t.same([early.reports, other.reports], [[], ['-1 at 1']])
+})
+
+t.test('a late progress response does not cover a newer watch', async (t) => {
+  const members = new Members()
   members.keys.push('b')
-  await step(0)
-  await step(-1)
-  t.same(sent, ['1 at 2: 2', '0 at 1: 0', '1 at 2: 0'])
+  const [first, second] = [new Client(members, 'ann'), new Client(members, 'ann')]
+  first.watch('a')
+  await members.move(5)
+  const [stream] = members.streams
+  first.askProgress()
+  await members.move(1, () => false)
+  second.watch('b', { startRevision: 1 })
+  second.askProgress()
+  await members.move(2, () => false)
+  // The member handles both requests, confirms the watch first, and has not read its history yet.
+  const steps = [true, true, false, false, true]
+  await members.move(1, () => steps.shift() ?? false)
+  await members.move(15, () => false)
+  stream!.delivered.push(...stream!.news.splice(0))
+  await members.move(1, () => false)
+  t.same([first.reports, second.reports], [['-1 at 2'], []])
+  await members.move(30)
+  t.same([second.watchers.get(0n)?.got, second.reports], [[2, 2], ['-1 at 2']])
+})
+
+t.test('progress is not reported behind an event that has passed it', async (t) => {
+  const members = new Members()
+  const client = new Client(members, 'ann')
+  client.watch('a')
+  client.watch('b')
+  await members.move(5)
+  // The second watcher falls behind, and continues on another stream.
+  client.bufferedBytes = Infinity
+  members.keys.push('b')
+  await members.move(5)
+  client.drain()
+  await members.move(5)
+  const [live, behind] = members.streams
+  client.askProgress()
+  await members.move(1, () => false)
+  live!.step(() => true)
+  await members.move(1, () => false)
+  members.keys.push('b')
+  behind!.step(() => true)
+  await members.move(30)
+  t.same(client.reports, ['0 at 2', '1 at 3'])
 })

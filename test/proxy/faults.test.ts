@@ -74,7 +74,9 @@ t.test("no user gets another's data", async (t) => {
     PATIENT,
   )
   const [anns, roots] = [await client.watch('ann', {}, ann), await client.watch('ann', {}, root)]
-  t.equal(await metric(SHARING), 1, 'users who both may watch share')
+  t.equal(await metric(SHARING), 0, 'users share no watch')
+  await client.watch('ann', {}, await login('ann'))
+  await waitFor("one watch for ann's tokens", async () => (await metric(SHARING)) === 1, PATIENT)
   for (const [as, refusal] of [
     [bob, /permission denied/],
     [{ metadata: { authorization: bob.metadata.token } }, /permission denied/],
@@ -143,7 +145,7 @@ t.test('the proxy follows the members of a cluster', async (t) => {
   t.equal(await client.get('k', SERIALIZABLE), 'v')
 })
 
-t.test('ordered reads never go back', async (t) => {
+t.test('ordered reads never go back, nor behind a write', async (t) => {
   const workbench = new Workbench(t)
   // Two clusters stand for a member that is ahead and one that stays behind.
   const [ahead, behind] = await Promise.all([workbench.start('quorate'), workbench.start('quorate')])
@@ -152,6 +154,14 @@ t.test('ordered reads never go back', async (t) => {
   await waitFor('the newer value', () => client.get('k'), PATIENT)
   for (const key of 'abcd') {
     t.equal((await client.call<RangeResponse>('KV/Range', { key: b(key), ...SERIALIZABLE })).header.revision, '2')
+  }
+  // Members take turns, so one of two writes goes to the one that is ahead.
+  const written = Math.max(await client.put('w', '1'), await client.put('w', '2'))
+  for (const key of 'wwab') {
+    t.equal(
+      (await client.call<RangeResponse>('KV/Range', { key: b(key), ...SERIALIZABLE })).header.revision,
+      String(written),
+    )
   }
   await ahead.kill()
   await t.rejects(client.get('e', SERIALIZABLE), /no cluster members have a revision higher/)

@@ -5,6 +5,7 @@ import { example } from '../docs/examples.js'
 import { HEALTHY, Machine, missingMachines } from '../docs/machine.js'
 import { OwnNetwork, missingOwnNetwork } from '../support/own-network.js'
 import { freePort } from '../support/ports.js'
+import { HttpProxy } from '../support/proxy.js'
 import { serverCommand } from '../support/server.js'
 import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
@@ -60,6 +61,16 @@ t.test('TLS is checked on both sides', { skip: missingOpenssl }, async (t) => {
     const { child } = await spawnProxy(workbench, member.url, flags, 'quorate')
     t.match([(await child.exited).code, child.stderr], [1, reason])
   }
+})
+
+t.test('members are reached through the HTTP proxy of the environment', async (t) => {
+  const workbench = new Workbench(t)
+  const [member, tunnels] = [await workbench.start('quorate'), await HttpProxy.start(workbench)]
+  const target = `db.test:${member.clientPort}`
+  const { child, endpoint } = await spawnProxy(workbench, target, [], 'quorate', { HTTPS_PROXY: tunnels.url() })
+  await logged(child, 'started gRPC proxy')
+  t.equal(await workbench.own(new Caller(endpoint)).put('k', 'v'), 2)
+  t.equal(tunnels.requests[0], `CONNECT ${target}`)
 })
 
 t.test('SRV records name the endpoints', { skip: missingOwnNetwork() }, async (t) => {

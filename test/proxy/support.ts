@@ -37,12 +37,19 @@ export interface StartedProxy {
   readonly metric: (name: string, page?: string) => Promise<number>
 }
 
-export async function spawnProxy(workbench: Workbench, endpoints: string, flags: readonly string[], kind: ServerKind) {
+export async function spawnProxy(
+  workbench: Workbench,
+  endpoints: string,
+  flags: readonly string[],
+  kind: ServerKind,
+  env?: Record<string, string>,
+) {
   const endpoint = `127.0.0.1:${await freePort()}`
   const [program, first] = serverCommand(kind, '3.7')
   const own = [`--listen-addr=${endpoint}`, `--advertise-client-url=${endpoint}`, `--endpoints=${endpoints}`]
   const child = workbench.spawn(program, [...first, 'grpc-proxy', 'start', ...own, ...flags], {
     cwd: workbench.folder(),
+    ...(env && { env }),
   })
   return { child, endpoint }
 }

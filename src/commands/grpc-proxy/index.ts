@@ -2,11 +2,12 @@
 
 import { hostname } from 'node:os'
 import { Invoker } from '../../calls/index.js'
-import { GrpcLink } from '../../client/index.js'
 import { quote } from '../../config/index.js'
 import type { Logger } from '../../env/index.js'
 import {
   EARLY_LOGGING,
+  boundYoungGeneration,
+  keepYoungObjectsYoung,
   loopDelay,
   notifyReady,
   onStopSignal,
@@ -18,7 +19,7 @@ import {
 } from '../../host/index.js'
 import { GrpcMetrics, MetricsRegistry, type Respond, addProcessMetrics } from '../../http/index.js'
 import { errors } from '../../proto/index.js'
-import { GrpcProxy, PROXY_LIMITS, type ProxyOptions } from '../../proxy/index.js'
+import { GrpcProxy, LargeResponses, PROXY_LIMITS, type ProxyOptions, Upstream } from '../../proxy/index.js'
 import {
   type GrpcServer,
   type ListenSpec,
@@ -26,11 +27,13 @@ import {
   type TlsSettings,
   createGrpcServer,
   listenSpecOf,
+  memberLinks,
 } from '../../transport/index.js'
 import type { FlagValues } from '../cli/flags.js'
 import { CommandFailed, type Subcommand, runGroup } from '../cli/run.js'
 import { discoverEndpoints } from '../gateway/discover.js'
 import { FLAGS, flagProblem, hostAndPort, listOf, timerMsOf } from './flags.js'
+import { PING_TIMEOUT_MS, keepaliveOf, tunnelTo, urlOf } from './members.js'
 import { proxyPages } from './pages.js'
 import { listenTls, memberTls, ownTls } from './tls.js'
 
@@ -39,10 +42,8 @@ const GRACE_MS = 5000
 /** Share of the open files that clients may take. */
 const CLIENT_SHARE = 0.9
 const OPEN_FILES_DEFAULT = 20_000
-/** Values of Go's client for flags that are 0 or too low. */
+/** Value of Go's client for a flag that is 0. */
 const SEND_BYTES_DEFAULT = 2 * 1024 * 1024
-const PING_MS_MIN = 10_000
-const PING_TIMEOUT_MS = 20_000
 const STREAMS_MAX = 2 ** 32 - 1
 
 const start: Subcommand = { usage: '[flags]', summary: 'start the gRPC proxy', flags: FLAGS, run }
@@ -53,19 +54,25 @@ export const grpcProxy = (args: readonly string[]): Promise<number> => runGroup(
 async function run(flags: FlagValues): Promise<void> {
   const problem = flagProblem(flags)
   if (problem !== undefined) throw new CommandFailed(problem)
+  keepYoungObjectsYoung()
+  boundYoungGeneration()
   const logger = openLogger({ ...EARLY_LOGGING, level: flags.isOn('debug') ? 'debug' : 'info' })
   const address = hostAndPort(flags.text('listen-addr'))!
   const toMembers = memberTls(flags, logger)
   const tls = await listenTls(flags, address.host, logger)
   const metrics = new MetricsRegistry(new Map())
-  const settings = channelSettings(flags)
+  const linkTo = memberLinks(clock, PROXY_LIMITS.windowBytes)
+  const keepalive = keepaliveOf(flags)
   const proxy = new GrpcProxy({
     ...behaviourOf(flags),
     clock,
     logger,
     metrics,
     endpoints: await endpointsOf(flags, logger),
-    linkTo: (endpoint) => new GrpcLink({ clock, endpoint, tls: toMembers, user: undefined, settings }),
+    linkTo(endpoint) {
+      const url = urlOf(endpoint, toMembers.isWanted)
+      return linkTo({ endpoint, url, tls: toMembers.settings, tunnel: tunnelTo(url), keepalive })
+    },
   })
   const connectionsMax = Math.floor((openFileLimit() ?? OPEN_FILES_DEFAULT) * CLIENT_SHARE)
   const common = { tls, clock, logger, connectionsMax }
@@ -85,8 +92,10 @@ async function run(flags: FlagValues): Promise<void> {
     await metricsPort.open()
     const bound = port.listeners[0]!.address
     logger.info('listening for gRPC proxy client requests', { address: bound })
-    const endpoint = bound.replace(/^(\[::\]|0\.0\.0\.0):/, '127.0.0.1:')
-    const self = new GrpcLink({ clock, endpoint, tls: tls && ownTls(tls), user: undefined })
+    const self = ownUpstream(logger, (endpoint) =>
+      linkTo({ endpoint, url: urlOf(endpoint, tls !== undefined), tls: tls && ownTls(tls) }),
+    )
+    self.links.use([bound.replace(/^(\[::\]|0\.0\.0\.0):/, '127.0.0.1:')])
     const http = proxyPages({ upstream: proxy.upstream, metrics, memberTls: toMembers, self })
     const observer = new GrpcMetrics(metrics, [], false)
     port.serve({
@@ -112,6 +121,7 @@ function behaviourOf(flags: FlagValues): Omit<ProxyOptions, 'clock' | 'logger' |
     namespace: new TextEncoder().encode(flags.text('namespace')),
     leasingPrefix: new TextEncoder().encode(flags.text('experimental-leasing-prefix')),
     sendBytesMax: Math.max(0, flags.count('max-send-bytes')) || SEND_BYTES_DEFAULT,
+    receiveBytesMax: Math.max(0, flags.count('max-recv-bytes')) || Infinity,
     syncMs: timerMsOf(flags, 'endpoints-auto-sync-interval'),
     registration: address === '' ? undefined : { hostName: hostname(), address, prefix, ttlSeconds },
     isOrdered: flags.isOn('experimental-serializable-ordering'),
@@ -119,15 +129,10 @@ function behaviourOf(flags: FlagValues): Omit<ProxyOptions, 'clock' | 'logger' |
   }
 }
 
-/** Options of grpc-js, in which -1 means none. */
-function channelSettings(flags: FlagValues): Record<string, number> {
-  const pingMs = timerMsOf(flags, 'dial-keepalive-time')
-  return {
-    'grpc.keepalive_time_ms': pingMs === 0 ? -1 : Math.max(pingMs, PING_MS_MIN),
-    'grpc.keepalive_timeout_ms': timerMsOf(flags, 'dial-keepalive-timeout') || PING_TIMEOUT_MS,
-    'grpc.keepalive_permit_without_calls': Number(flags.isOn('permit-without-stream')),
-    'grpc.max_receive_message_length': Math.max(0, flags.count('max-recv-bytes')) || -1,
-  }
+/** Returns the upstream for the proxy's health check of itself. */
+function ownUpstream(logger: Logger, linkTo: ProxyOptions['linkTo']): Upstream {
+  const limits = { sendBytesMax: Infinity, receiveBytesMax: Infinity }
+  return new Upstream({ ...limits, clock, logger, linkTo, namespace: new Uint8Array() }, new LargeResponses(clock))
 }
 
 const serverOf = (flags: FlagValues, invoker: Invoker, http: Respond): GrpcServer =>

@@ -1,6 +1,5 @@
 // HTTP pages of the proxy: health and metrics of the cluster, and below `/proxy/` its own.
 
-import { type ClientTls, type Link, parseEndpoint } from '../../client/index.js'
 import {
   type MetricsRegistry,
   type Respond,
@@ -13,15 +12,17 @@ import {
   sendGuessed,
 } from '../../http/index.js'
 import { bytesOfText, errors, etcdserverpb } from '../../proto/index.js'
-import type { GrpcProxy } from '../../proxy/index.js'
-import { fetchPage } from '../../transport/index.js'
+import type { Upstream } from '../../proxy/index.js'
+import { fetchPage, peerRequestOptions } from '../../transport/index.js'
+import { urlOf } from './members.js'
+import type { MemberTls } from './tls.js'
 
 export interface PageParts {
-  readonly upstream: GrpcProxy['upstream']
+  readonly upstream: Upstream
   readonly metrics: MetricsRegistry
-  readonly memberTls: ClientTls | undefined
-  /** Link to the proxy's own listener. */
-  readonly self: Link
+  readonly memberTls: MemberTls
+  /** Calls to the proxy's own listener. */
+  readonly self: Upstream
 }
 
 const { KVService, RangeRequest, WatchCreateRequest, WatchRequest, WatchService } = etcdserverpb
@@ -39,7 +40,7 @@ export function proxyPages(parts: PageParts): Respond {
   const { range } = KVService.methods
   const cluster = () => readProblem((signal) => upstream.ask(KVService, range, READ, { headers: {}, signal }))
   const own = async () =>
-    (await readProblem((signal) => self.unary(KVService, range, READ, { headers: {}, signal }))) || watchProblem(self)
+    (await readProblem((signal) => self.ask(KVService, range, READ, { headers: {}, signal }))) || watchProblem(self)
   const pages = new Map<string, Respond>([
     ['/health', healthPage(cluster)],
     ['/proxy/health', healthPage(own)],
@@ -70,8 +71,11 @@ async function readProblem(read: (signal: AbortSignal) => Promise<unknown>): Pro
   }
 }
 
-async function watchProblem(self: Link): Promise<string> {
-  const responses = self.stream(WatchService, WatchService.methods.watch, WATCH, { headers: {}, timeoutMs: WATCH_MS })
+async function watchProblem(self: Upstream): Promise<string> {
+  const responses = self.stream(WatchService, WatchService.methods.watch, WATCH, {
+    headers: {},
+    signal: AbortSignal.timeout(WATCH_MS),
+  })
   try {
     await responses.next()
     await responses.return()
@@ -83,16 +87,11 @@ async function watchProblem(self: Link): Promise<string> {
 
 /** Sends the metrics of the first endpoint that answers. */
 async function memberMetrics({ upstream, memberTls }: PageParts, response: Parameters<Respond>[1]): Promise<void> {
-  const { ca, cert, key, skipVerify } = (await memberTls?.again?.()) ?? {}
-  for (const endpoint of upstream.endpoints) {
-    const { target, fileName, secure = memberTls !== undefined } = parseEndpoint(endpoint)
-    const url = `${fileName === undefined ? 'http' : 'unix'}${secure ? 's' : ''}://${target.replace(/^unix:/, '')}`
-    const page = await fetchPage(url, '/metrics', METRICS_MS, {
-      ca,
-      cert,
-      key,
-      rejectUnauthorized: skipVerify !== true,
-    }).catch(() => undefined)
+  for (const endpoint of upstream.links.endpoints) {
+    const url = urlOf(endpoint, memberTls.isWanted)
+    const page = await fetchPage(url, '/metrics', METRICS_MS, peerRequestOptions(memberTls.settings)).catch(
+      () => undefined,
+    )
     if (page?.status === 200) return send(response, 200, { 'Content-Type': 'text/plain; version=0.0.4' }, page.body)
   }
   sendError(response, 500, 'Internal server error')

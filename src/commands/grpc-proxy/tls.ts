@@ -2,11 +2,12 @@
 
 import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
-import type { ClientTls } from '../../client/index.js'
+import { DEFAULT_CIPHERS } from 'node:tls'
 import type { Logger } from '../../env/index.js'
 import { systemClock } from '../../host/index.js'
 import {
   type OnReplaced,
+  type PeerDialTls,
   type TlsMaterial,
   type TlsSettings,
   authorityFile,
@@ -42,29 +43,45 @@ export async function listenTls(flags: FlagValues, host: string, logger: Logger)
   }
 }
 
-/** Returns undefined if no flag asks for TLS. @throws Error when files cannot be used */
-export function memberTls(flags: FlagValues, logger: Logger): ClientTls | undefined {
+export interface MemberTls {
+  readonly settings: PeerDialTls
+  /** True when a flag asks for TLS: endpoints without a scheme then use it. */
+  readonly isWanted: boolean
+}
+
+/** @throws Error when files cannot be used */
+export function memberTls(flags: FlagValues, logger: Logger): MemberTls {
   const [caFile, certFile, keyFile] = [flags.text('cacert'), flags.text('cert'), flags.text('key')]
   const skipVerify = flags.isOn('insecure-skip-tls-verify')
-  if (caFile + certFile + keyFile === '' && !skipVerify) return undefined
   if (skipVerify) logger.warn('certificates of members are not verified (--insecure-skip-tls-verify)')
   const authorities = caFile === '' ? undefined : authorityFile(caFile, logging(logger))
   const pair = certFile + keyFile === '' ? undefined : nameless(pairOf(certFile, keyFile, logger), certFile, logger)
-  return renewed(() => ({
-    ...buffersOf(pair?.()),
-    ca: authorities && Buffer.from(authorities().join('\n')),
-    skipVerify,
-  }))
+  // A common name is refused at the start, not at the first connection.
+  pair?.()
+  return {
+    settings: dialing(pair, authorities, !skipVerify),
+    isWanted: caFile + certFile + keyFile !== '' || skipVerify,
+  }
 }
 
 /** TLS for the proxy's health check of itself, which sends nothing secret and so accepts any certificate. */
-export const ownTls = ({ material }: TlsSettings): ClientTls =>
-  renewed(() => ({ ...buffersOf(material()), skipVerify: true }))
+export const ownTls = ({ material }: TlsSettings): PeerDialTls => dialing(material, undefined, false)
 
-const renewed = (now: () => ClientTls): ClientTls => ({ ...now(), again: async () => now() })
-
-const buffersOf = (pair: TlsMaterial | undefined) =>
-  pair && { cert: Buffer.from(pair.cert), key: Buffer.from(pair.key) }
+const dialing = (
+  material: PeerDialTls['material'],
+  authorities: PeerDialTls['authorities'],
+  verifyServer: boolean,
+): PeerDialTls => ({
+  material,
+  authorities,
+  verifyServer,
+  serverName: undefined,
+  minVersion: 'TLSv1.2',
+  maxVersion: 'TLSv1.3',
+  ciphers: DEFAULT_CIPHERS,
+  allowedCommonNames: [],
+  allowedHostnames: [],
+})
 
 function pairOf(certFile: string, keyFile: string, logger: Logger): () => TlsMaterial {
   if (certFile !== '' && keyFile !== '') return tlsFiles(certFile, keyFile, logging(logger))
