@@ -14,8 +14,6 @@ export interface GrpcLinkOptions {
   readonly tls: ClientTls | undefined
   readonly user: User | undefined
   readonly onEvent?: ((event: ClientEvent) => void) | undefined
-  /** Channel options of gRPC that replace the defaults. */
-  readonly settings?: Readonly<Record<string, number>>
 }
 
 const SETTINGS = {
@@ -49,7 +47,7 @@ export class GrpcLink implements Link {
       endpoint,
       credentials,
       user,
-      settings: { ...SETTINGS, ...options.settings },
+      settings: SETTINGS,
     })
     if (onEvent !== undefined) this.#report(onEvent)
   }
