@@ -44,8 +44,9 @@ export const rangeRequest = (key, end, limit = 0) =>
 export const singleRangeRequest = (key, serializable) =>
   Buffer.concat([bytesField(1, key), ...(serializable ? [intField(7, 1)] : [])])
 
-/** Keys [key, end) of the newest revision. */
-export const watchCreateRequest = (key, end) => bytesField(1, Buffer.concat([bytesField(1, key), bytesField(2, end)]))
+/** Keys [key, end), by default from the newest revision on. */
+export const watchCreateRequest = (key, end, from = 0) =>
+  bytesField(1, Buffer.concat([bytesField(1, key), bytesField(2, end), ...(from > 0 ? [intField(3, from)] : [])]))
 
 export const leaseGrantRequest = (id, ttlSeconds) => Buffer.concat([intField(1, ttlSeconds), intField(2, id)])
 

@@ -1,0 +1,263 @@
+// `npm run bench -- --proxy`: the gRPC proxies of etcd 3.7 and quorate in turn, each in front of one member of etcd 3.7.
+//
+// Every row of every round gets a fresh member and proxy. Figures are medians; CPU and memory are those of the proxy.
+// Memory is the part that is not backed by files. A "!" marks figures that miss their target.
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { connect, createServer } from 'node:net'
+import { cpus } from 'node:os'
+import { setTimeout as delay } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import { Child } from '../dist-test/test/support/child.js'
+import { freePort } from '../dist-test/test/support/ports.js'
+import { findTool, missingTool } from '../scripts/tools.mjs'
+import { BenchServer, rangeMethod } from './support/bench-server.mjs'
+import { payloadOf, runLoad } from './support/grpc-load.mjs'
+import { LoadConnection, targetOf } from './support/load-connection.mjs'
+import { cpuSecondsOf } from './support/measured-child.mjs'
+import { RawClient, RawMethod } from './support/raw-client.mjs'
+import { putRequest, rangeRequest, watchCreateRequest } from './support/requests.mjs'
+
+const PUT = new RawMethod('/etcdserverpb.KV/Put')
+const QUORATE = fileURLToPath(new URL('../bin/quorate.js', import.meta.url))
+const WAIT_MS = 200_000
+const WARMUP_SECONDS = 4
+const VALUE = Buffer.from('changed value')
+const NO_END = Buffer.alloc(0)
+
+/** `target` is the highest ratio of quorate's figures to etcd's. */
+const ROWS = [
+  { name: 'member restarts under 50,000 watchers of one key', target: 1, run: restart },
+  { name: '2,000 watchers of distinct keys', target: 1, run: distinctKeys },
+  { name: '6 MB at a round trip of 20 ms', target: 1, run: farList },
+  { name: 'put, 100 clients', target: 0.5, run: (scene) => calls(scene, 'Put', 'put:16:256') },
+  { name: 'get, 100 clients', target: 0.5, run: (scene) => calls(scene, 'Range', 'range:16') },
+  { name: 'new watch, 100 clients', target: 0.5, run: newWatches },
+]
+
+/** Prints the table, and returns the exit code. */
+export async function compareProxies({ contenders, rounds, seconds, words }) {
+  const missing = missingTool('etcd 3.7')
+  const rows = ROWS.filter(({ name }) => words.some((word) => name.includes(word)))
+  if (missing !== undefined || rows.length === 0) {
+    console.error(missing ?? `no row is called so: ${ROWS.map(({ name }) => name).join('; ')}`)
+    return 1
+  }
+  console.log(`${rounds} rounds, ${cpus().length} x ${cpus()[0]?.model}, Node.js ${process.version}\n`)
+  console.log(`| row | figure | ${contenders.join(' | ')} | ratio |\n|${' --- |'.repeat(contenders.length + 3)}`)
+  for (const { name, target, run } of rows) {
+    const results = contenders.map(() => [])
+    for (let round = 0; round < rounds; round++) {
+      for (const [i, kind] of contenders.entries()) {
+        const scene = new Scene(kind, seconds)
+        try {
+          await scene.member.start()
+          results[i].push(await run(scene))
+        } finally {
+          await scene.close()
+        }
+      }
+    }
+    for (const figure of Object.keys(results[0][0])) {
+      const medians = results.map((all) => all.map((one) => one[figure]).sort((a, b) => a - b)[rounds >> 1])
+      const ratio = medians[1] / medians[0]
+      const verdict = medians.length < 2 ? '' : `${ratio.toFixed(2)}${ratio > target ? ' !' : ''}`
+      console.log(
+        `| ${name} | ${figure} | ${medians.map((value) => Number(value.toPrecision(3))).join(' | ')} | ${verdict} |`,
+      )
+    }
+  }
+  return 0
+}
+
+class Scene {
+  member = new BenchServer('etcd', { etcd: findTool('etcd', '3.7') })
+  /** Everything else that has to be closed. */
+  opened = []
+  /** Watchers of all clients that are confirmed, and their events. */
+  created = 0
+  events = 0
+  /** Revision from which watchers start again. */
+  resumeAt = 0
+  #kind
+  #proxy
+
+  constructor(kind, seconds) {
+    this.#kind = kind
+    this.seconds = seconds
+  }
+
+  /** Resolves with a client of the proxy when that has passed a read on. */
+  async startProxy(memberPort = this.member.port) {
+    this.port = await freePort()
+    const [command, ...first] = this.#kind === 'etcd' ? [findTool('etcd', '3.7')] : [process.execPath, QUORATE]
+    const flags = [
+      `--listen-addr=127.0.0.1:${this.port}`,
+      '--advertise-client-url=',
+      `--endpoints=127.0.0.1:${memberPort}`,
+    ]
+    this.#proxy = new Child(command, [...first, 'grpc-proxy', 'start', ...flags])
+    let client
+    await until(async () => (client = await this.client(this.port).catch(() => undefined)))
+    await client.call(rangeMethod, rangeRequest(Buffer.from('a'), Buffer.from('b')))
+    return client
+  }
+
+  async client(port) {
+    const client = await RawClient.open(port)
+    this.opened.push(client)
+    return client
+  }
+
+  /**
+   * Resolves with a function that creates a watcher, on a connection and stream of its own. etcd's proxy ends a stream
+   * when it is busy; the watchers are then created again, as a client would.
+   */
+  async watchStream(onCreated) {
+    const keys = []
+    let [id, created, events] = [undefined, 0, 0]
+    const send = (key, startRevision) => {
+      const request = watchCreateRequest(Buffer.from(key), NO_END, startRevision)
+      if (id === undefined) id = connection.openStream('/etcdserverpb.Watch/Watch', request)
+      else connection.send(id, request)
+    }
+    const connection = new LoadConnection(targetOf(this.port), {
+      onMessage: (_, bytes, start, end) => {
+        if (bytes.subarray(start, end).includes(VALUE)) return void (events++, this.events++)
+        created++
+        this.created++
+        onCreated?.()
+      },
+      onEnd: () => {
+        this.created -= created
+        this.events -= events
+        ;[id, created, events] = [undefined, 0, 0]
+        for (const key of keys) send(key, this.resumeAt)
+      },
+      onReset: () => undefined,
+    })
+    this.opened.push(connection)
+    await connection.open()
+    return (key) => send(keys[keys.push(key) - 1], 0)
+  }
+
+  cpuSeconds() {
+    return cpuSecondsOf(this.#proxy.pid)
+  }
+
+  ownMib() {
+    return Number(/^RssAnon:\s+(\d+)/m.exec(readFileSync(`/proc/${this.#proxy.pid}/status`, 'utf8'))[1]) / 1024
+  }
+
+  /** Returns the number of Watch streams that the member has got since its start. */
+  async streams() {
+    return Number(/^grpc_server_started_total\{.*"Watch".*\} (.*)/m.exec(await this.member.metrics())[1])
+  }
+
+  async close() {
+    for (const each of this.opened) each.close()
+    this.#proxy?.signal('SIGKILL')
+    await this.#proxy?.exited
+    await this.member.close()
+  }
+}
+
+async function until(isDone) {
+  for (const endMs = performance.now() + WAIT_MS; !(await isDone()); await delay(5)) {
+    if (performance.now() > endMs) throw new Error(`not done within ${WAIT_MS} ms`)
+  }
+}
+
+/** The time runs from the member's first response until every watcher has the next event. */
+async function restart(scene) {
+  const count = 50_000
+  await scene.startProxy()
+  for (let i = 0; i < 100; i++) {
+    const watch = await scene.watchStream()
+    for (let j = 0; j < count / 100; j++) watch('config')
+  }
+  await until(() => scene.created === count)
+  await scene.member.stop('SIGKILL')
+  await scene.member.start()
+  const startedMs = performance.now()
+  scene.resumeAt = 2
+  await (await scene.client(scene.member.port)).call(PUT, putRequest(Buffer.from('config'), VALUE))
+  let peakMib = 0
+  await until(() => {
+    peakMib = Math.max(peakMib, scene.ownMib())
+    return scene.events >= count
+  })
+  return { seconds: (performance.now() - startedMs) / 1000, MiB: peakMib, streams: await scene.streams() }
+}
+
+async function distinctKeys(scene) {
+  await scene.startProxy()
+  const watch = await scene.watchStream()
+  for (let i = 0; i < 2000; i++) watch(`service/${i}`)
+  await until(() => scene.created === 2000)
+  return { streams: await scene.streams() }
+}
+
+async function farList(scene) {
+  const direct = await scene.client(scene.member.port)
+  for (let i = 0; i < 600; i++) await direct.call(PUT, putRequest(Buffer.from(`big/${i}`), Buffer.alloc(10_000)))
+  const relay = createServer({ noDelay: true }, (near) => {
+    const far = connect({ port: scene.member.port, host: '127.0.0.1', noDelay: true })
+    for (const [from, to] of [
+      [near, far],
+      [far, near],
+    ]) {
+      from.on('data', (bytes) => setTimeout(() => to.write(bytes), 10))
+      from.on('error', () => undefined).on('close', () => to.destroy())
+    }
+  })
+  scene.opened.push(relay)
+  await once(relay.listen(0, '127.0.0.1'), 'listening')
+  const client = await scene.startProxy(relay.address().port)
+  const times = []
+  for (let i = 0; i < 9; i++) {
+    const startedMs = performance.now()
+    await client.call(rangeMethod, rangeRequest(Buffer.from('big/'), Buffer.from('big0')), true)
+    times.push(performance.now() - startedMs)
+  }
+  return { 'ms, first': times[0], 'ms, later': times.slice(1).sort((a, b) => a - b)[4] }
+}
+
+async function calls(scene, method, payload) {
+  const client = await scene.startProxy()
+  const [put, load] = [payloadOf('put:16:256'), payloadOf(payload)]
+  await Promise.all(Array.from({ length: 1000 }, (_, i) => client.call(PUT, put(i))))
+  let cpuSeconds = 0
+  const run = await runLoad({
+    targets: [targetOf(scene.port)],
+    connections: 100,
+    calls: 100,
+    path: `/etcdserverpb.KV/${method}`,
+    payload: (i) => load(i % 1000),
+    seconds: scene.seconds,
+    warmupSeconds: WARMUP_SECONDS,
+    probe: { begin: () => (cpuSeconds = scene.cpuSeconds()), end: () => ({ used: scene.cpuSeconds() - cpuSeconds }) },
+  })
+  if (run.errors > 0) throw new Error(`${run.errors} calls failed`)
+  return { 'CPU us': (run.used * 1e6) / run.calls }
+}
+
+/** Each client creates a watcher of a new key when its last one is confirmed. The first half warms the proxy up. */
+async function newWatches(scene) {
+  const half = 10_000
+  await scene.startProxy()
+  let [sent, allowed] = [0, 0]
+  const clients = []
+  for (let i = 0; i < 100; i++) {
+    const next = () => sent < allowed && watch(`service/${sent++}`)
+    const watch = await scene.watchStream(next)
+    clients.push(next)
+  }
+  let cpuSeconds
+  for (allowed of [half, 2 * half]) {
+    cpuSeconds = scene.cpuSeconds()
+    for (const next of clients) next()
+    await until(() => scene.created === allowed)
+  }
+  return { 'CPU us': ((scene.cpuSeconds() - cpuSeconds) * 1e6) / half }
+}
