@@ -15,13 +15,15 @@
 //   --only "a|b"       only rows whose names contain one of the words
 //   --cold             measures the start and first writes of fresh servers (support/cold.mjs), with one and three members
 //                      unless `--members` is given
-//   --proxy            loads each contender through its own `grpc-proxy`; CPU and memory are those of the proxies
+//   --proxy            compares the two `grpc-proxy` commands in front of etcd 3.7 (proxy.mjs)
+//   --through-proxy    loads each contender through its own `grpc-proxy`; CPU and memory are those of the proxies
 //   --node-flags=F     Node.js flags for our server, for example "--max-semi-space-size=32"
 //   --server-flags=F   our server's own flags, for example "--backend-batch-interval=500ms"
 import { writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { parseArgs } from 'node:util'
 import { missingTool } from '../scripts/tools.mjs'
+import { compareProxies } from './proxy.mjs'
 import { BenchCluster } from './support/bench-cluster.mjs'
 import { printCold, runCold } from './support/cold.mjs'
 import { makeCertificate } from './support/certificate.mjs'
@@ -45,6 +47,7 @@ const { values: options } = parseArgs({
     'server-flags': { type: 'string' },
     list: { type: 'boolean', default: false },
     proxy: { type: 'boolean', default: false },
+    'through-proxy': { type: 'boolean', default: false },
     cold: { type: 'boolean', default: false },
   },
 })
@@ -58,6 +61,7 @@ const serverFlags = wordsOf(options['server-flags'])
 const contenders = options.contender === undefined ? ['etcd', 'quorate'] : [options.contender]
 if (!contenders.every((name) => ['etcd', 'quorate'].includes(name))) fail(`--contender is etcd or quorate`)
 if (![1, 3, 5, 7].includes(members)) fail('--members is 1, 3, 5 or 7')
+if (options.proxy) process.exit(await compareProxies({ contenders, rounds, seconds, words }))
 if (options.cold) {
   const missing = contenders.includes('etcd') ? missingTool('etcd 3.7') : undefined
   if (missing !== undefined) fail(missing)
@@ -71,7 +75,7 @@ const groups = (members === 1 ? singleGroups(options.list ? {} : makeCertificate
     warming: group.rows.find(({ name }) => name === (group.warmedBy ?? group.rows[0].name)),
     rows: group.rows.filter(({ name }) => words.some((word) => name.includes(word))),
   }))
-  .filter(({ rows, tls }) => rows.length > 0 && !(options.proxy && tls !== undefined))
+  .filter(({ rows, tls }) => rows.length > 0 && !(options['through-proxy'] && tls !== undefined))
 const rows = groups.flatMap((group) => group.rows)
 if (options.list) {
   for (const { name, target, note } of rows)
@@ -137,7 +141,7 @@ async function runGroup(group, contender, round) {
   const own = contender === 'quorate' ? serverFlags : []
   const cluster = new BenchCluster(contender, {
     ...group.tls,
-    proxy: options.proxy,
+    proxy: options['through-proxy'],
     members,
     nodeFlags,
     flags: [...(group.tls?.flags ?? []), ...own],
