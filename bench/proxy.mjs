@@ -21,7 +21,8 @@ import { putRequest, rangeRequest, watchCreateRequest } from './support/requests
 const PUT = new RawMethod('/etcdserverpb.KV/Put')
 const QUORATE = fileURLToPath(new URL('../bin/quorate.js', import.meta.url))
 const WAIT_MS = 200_000
-const WARMUP_SECONDS = 4
+/** By count, since V8 compiles by the number of calls. */
+const WARMUP_CALLS = 30_000
 const VALUE = Buffer.from('changed value')
 const NO_END = Buffer.alloc(0)
 
@@ -215,12 +216,12 @@ async function farList(scene) {
   await once(relay.listen(0, '127.0.0.1'), 'listening')
   const client = await scene.startProxy(relay.address().port)
   const times = []
-  for (let i = 0; i < 9; i++) {
+  for (let i = 0; i < 30; i++) {
     const startedMs = performance.now()
     await client.call(rangeMethod, rangeRequest(Buffer.from('big/'), Buffer.from('big0')), true)
     times.push(performance.now() - startedMs)
   }
-  return { 'ms, first': times[0], 'ms, later': times.slice(1).sort((a, b) => a - b)[4] }
+  return { 'ms, first': times[0], 'ms, later': times.slice(1).sort((a, b) => a - b)[14] }
 }
 
 async function calls(scene, method, payload) {
@@ -228,15 +229,19 @@ async function calls(scene, method, payload) {
   const [put, load] = [payloadOf('put:16:256'), payloadOf(payload)]
   await Promise.all(Array.from({ length: 1000 }, (_, i) => client.call(PUT, put(i))))
   let cpuSeconds = 0
+  let started = 0
   const run = await runLoad({
     targets: [targetOf(scene.port)],
     connections: 100,
     calls: 100,
     path: `/etcdserverpb.KV/${method}`,
-    payload: (i) => load(i % 1000),
+    payload: (i) => load((started = i) % 1000),
     seconds: scene.seconds,
-    warmupSeconds: WARMUP_SECONDS,
-    probe: { begin: () => (cpuSeconds = scene.cpuSeconds()), end: () => ({ used: scene.cpuSeconds() - cpuSeconds }) },
+    warmupSeconds: 0,
+    probe: {
+      begin: () => until(() => started >= WARMUP_CALLS).then(() => (cpuSeconds = scene.cpuSeconds())),
+      end: () => ({ used: scene.cpuSeconds() - cpuSeconds }),
+    },
   })
   if (run.errors > 0) throw new Error(`${run.errors} calls failed`)
   return { 'CPU us': (run.used * 1e6) / run.calls }

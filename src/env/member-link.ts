@@ -24,7 +24,7 @@ export interface MemberCall {
   /** Stops the member after one more flow-control window, until `release`. */
   hold(): void
   release(): void
-  /** Adds to the flow-control window. Allowed once a response has begun. */
+  /** Adds to the flow-control window. It has no effect while the call waits for a stream. */
   widen(addedBytes: number): void
   /** Idempotent. */
   cancel(): void

@@ -73,11 +73,11 @@ class Scene implements ExchangeContext {
     this.links.use(['a', 'b'])
   }
 
-  start({ isRepeatable = true, wholeBytesMax = 0 } = {}): UnaryExchange {
+  start({ isRepeatable = true, isList = false, wholeBytesMax = 0 } = {}): UnaryExchange {
     const note = (outcome: Scene['outcomes'][number]): void => void this.outcomes.push(outcome)
     const exchange = new UnaryExchange(
       this,
-      { path: '', isRepeatable },
+      { path: '', isRepeatable, isList },
       PIECE,
       {},
       { wholeBytesMax, onResponse: note, onFailure: note },
@@ -157,6 +157,27 @@ t.test('a large response gets its window at once, and is held back while its cli
   t.ok(heldBytes <= readAheadBytes + 2 * windowBytes)
   for (const response of scene.outcomes) (response as LargeResponse).close()
   t.same([call.isCanceled, scene.clock.timers], [false, 0])
+})
+
+t.test('a few lists get their window with the request, and give it back', async (t) => {
+  const scene = new Scene()
+  const lists = Array.from({ length: 3 }, () => scene.start({ isList: true }))
+  t.same(
+    scene.sent.map((call) => call.windowBytes > 6e6),
+    [true, true, false],
+  )
+  for (const list of lists) list.cancel()
+  t.equal(scene.clock.timers, 0)
+})
+
+t.test('a response gets a wider window when memory becomes free', async (t) => {
+  const scene = new Scene()
+  const other = scene.large.counted(new Uint8Array(responseBytes / 2)) as LargeResponse
+  const call = scene.read(responseBytes)
+  t.equal(call.windowBytes, windowBytes)
+  other.close()
+  pull(scene.outcomes[0])
+  t.equal(call.windowBytes, windowBytes + readAheadBytes)
 })
 
 t.test('unread responses are bounded together, and are given up when there are many', async (t) => {

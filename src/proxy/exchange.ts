@@ -30,6 +30,8 @@ export interface Route {
   readonly path: string
   /** True for a method that changes nothing. */
   readonly isRepeatable: boolean
+  /** True if the response may well be large: it then needs no round trip to get its window. */
+  readonly isList?: boolean
 }
 
 /** Receives the outcome of a call: one method is called once, unless the call is canceled. */
@@ -68,6 +70,8 @@ export class UnaryExchange implements ResponseListener, LinkWaiter {
   #response: Uint8Array | LargeResponse | undefined = undefined
   /** Memory for a large response that is gathered. */
   #share: Share | undefined = undefined
+  /** Memory for a window that was widened with the request. */
+  #advance: Share | undefined = undefined
 
   constructor(context: ExchangeContext, route: Route, request: Uint8Array, headers: CallHeaders, outcome: Outcome) {
     this.#context = context
@@ -117,9 +121,10 @@ export class UnaryExchange implements ResponseListener, LinkWaiter {
       }
       return void large.wait((this.#share = { sizeBytes, onGranted }))
     }
-    const spareBytes = large.spareBytes(sizeBytes)
+    const advanceBytes = Math.min(this.#advance?.sizeBytes ?? 0, sizeBytes)
+    const spareBytes = large.spareBytes(Math.min(sizeBytes, PROXY_LIMITS.readAheadBytes) - advanceBytes)
     call.widen(spareBytes)
-    const response = (this.#response = new LargeResponse(large, sizeBytes, spareBytes, call))
+    const response = (this.#response = new LargeResponse(large, sizeBytes, advanceBytes + spareBytes, call))
     this.#settle()!.onResponse(response)
     return (piece) => response.push(piece)
   }
@@ -140,11 +145,15 @@ export class UnaryExchange implements ResponseListener, LinkWaiter {
   }
 
   #send(): void {
-    const { links, receiveBytesMax } = this.#context
+    const { links, large, receiveBytesMax } = this.#context
     const link = (this.#link = links.next(this.#tried))
     if (link === undefined) return links.wait(this)
     this.#call = link.call(this.#route.path, this.#headers, receiveBytesMax, this)
     this.#call.write(this.#request, true)
+    const sizeBytes = this.#route.isList === true ? large.advanceBytes : 0
+    if (sizeBytes === 0) return
+    large.add((this.#advance = { sizeBytes }))
+    this.#call.widen(sizeBytes)
   }
 
   #refuse(status: Status): void {
@@ -165,6 +174,7 @@ export class UnaryExchange implements ResponseListener, LinkWaiter {
 
   #giveBack(): void {
     if (this.#share !== undefined) this.#context.large.remove(this.#share)
-    this.#share = undefined
+    if (this.#advance !== undefined) this.#context.large.remove(this.#advance)
+    this.#share = this.#advance = undefined
   }
 }

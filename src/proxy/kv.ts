@@ -28,6 +28,7 @@ const NO_GREATER_REVISION =
   'etcdclient: no cluster members have a revision higher than the previously received revision'
 
 const RANGE = routeOf(KVService, methods.range)
+const LIST: Route = { ...RANGE, isList: true }
 
 export interface KvParts {
   readonly upstream: Upstream
@@ -102,12 +103,13 @@ export class KvProxy {
     } else cache.forget(token, request)
     const keep = request.serializable ? cache.reserve(token, request) : undefined
     if (this.#isVerbatim) {
-      if (keep === undefined) return this.#pass(RANGE, methods.range, request, new Passed(call, 0, undefined))
+      const route = request.rangeEnd.length > 0 ? LIST : RANGE
+      if (keep === undefined) return this.#pass(route, methods.range, request, new Passed(call, 0, undefined))
       const onEnd = (bytes: Uint8Array | undefined): void => {
         const revision = bytes && revisionIn(bytes)
         if (revision !== undefined) keep({ revision, bytes: copyBytes(bytes!) })
       }
-      return this.#pass(RANGE, methods.range, request, new Passed(call, PROXY_LIMITS.cacheEntryBytes, onEnd))
+      return this.#pass(route, methods.range, request, new Passed(call, PROXY_LIMITS.cacheEntryBytes, onEnd))
     }
     relayUnary(call, async (origin) => {
       const response =
@@ -231,7 +233,7 @@ class Passed implements Outcome {
 
   start(upstream: Upstream, route: Route, request: Uint8Array): void {
     const exchange = new UnaryExchange(upstream, route, request, headersOf(this.#call), this)
-    if (route === RANGE) this.#large = upstream.large
+    if (route.path === RANGE.path) this.#large = upstream.large
     this.#call.onCancel(() => {
       exchange.cancel()
       this.#onEnd?.(undefined)

@@ -17,7 +17,7 @@ import {
 import { PROXY_LIMITS } from './limits.js'
 
 const PULL_BYTES = 128 * 1024
-/** Time after which a pull is answered without bytes: the member may be waiting for the pull of another response. */
+/** Time after which a pull is answered with few bytes or none: the member may be waiting for the pull of another response. */
 const PULL_MS = 20
 const CHECK_MS = 1000
 const UNREAD: Status = { code: Code.resourceExhausted, message: 'grpc-proxy: the response was not read in time' }
@@ -52,6 +52,11 @@ export class LargeResponses {
     // Half of the budget is left to responses that cannot do without.
     const freeBytes = this.#waiting.size > 0 ? 0 : PROXY_LIMITS.responseBytes / 2 - this.#grantedBytes
     return Math.max(0, Math.min(wantedBytes, PROXY_LIMITS.readAheadBytes, freeBytes))
+  }
+
+  /** Returns the bytes by which a window may grow before the size of its response is known: only for a few at a time. */
+  get advanceBytes(): number {
+    return this.#grantedBytes < PROXY_LIMITS.readAheadBytes ? this.spareBytes(PROXY_LIMITS.readAheadBytes / 2) : 0
   }
 
   /** Counts a share at once. */
@@ -140,7 +145,8 @@ export class LargeResponse implements MessageSource {
     for (let pos = 0; pos < piece.length; pos += PULL_BYTES) this.#pieces.push(piece.subarray(pos, pos + PULL_BYTES))
     this.#heldBytes += piece.length
     this.#missingBytes -= piece.length
-    this.#answer()
+    // Each answer costs a write.
+    if (this.#heldBytes >= PULL_BYTES || this.#missingBytes === 0) this.#answer()
     if (this.#heldBytes > PULL_BYTES) this.#call?.hold()
   }
 
@@ -151,6 +157,7 @@ export class LargeResponse implements MessageSource {
 
   pull(sink: MessageSink): void {
     const { clock } = this.#budget
+    this.#widen()
     this.#sink = sink
     this.#pulledMs = clock.monotonicMs()
     if (this.#heldBytes > 0 || this.#failure !== undefined) this.#answer()
@@ -160,6 +167,17 @@ export class LargeResponse implements MessageSource {
   close(): void {
     this.#sink = undefined
     this.#abandon(UNREAD)
+  }
+
+  /** Gives the response a wider window if there was no memory for it at its start. */
+  #widen(): void {
+    if (this.#share.sizeBytes > 0 || this.#failure !== undefined) return
+    const spareBytes = this.#budget.spareBytes(this.#missingBytes)
+    if (spareBytes === 0) return
+    this.#budget.remove(this.#share)
+    this.#share.sizeBytes = spareBytes
+    this.#budget.add(this.#share)
+    this.#call?.widen(spareBytes)
   }
 
   #abandon(status: Status): void {

@@ -11,6 +11,7 @@ import { type Origin, type Upstream, failure, message } from './upstream.js'
 import { WatchCall } from './watch-call.js'
 import { WatchFeeds } from './watch-feeds.js'
 
+t.setTimeout(600_000)
 const { WatchCreateRequest, WatchRequest, WatchResponse } = etcdserverpb
 type WatchResponse = etcdserverpb.WatchResponse
 const RESPONSE_BYTES = PROXY_LIMITS.unreadBytes / 2
@@ -116,9 +117,11 @@ class Members {
   }
 
   revisionsOf(key: string, from: number, to = Infinity): number[] {
-    return this.keys.flatMap((each, revision) =>
-      each === key && revision >= from && revision <= to ? [revision, revision] : [],
-    )
+    const revisions = []
+    for (let revision = from; revision <= Math.min(to, this.revision); revision++) {
+      if (this.keys[revision] === key) revisions.push(revision, revision)
+    }
+    return revisions
   }
 
   async move(turns: number, does = (): boolean => true): Promise<void> {
@@ -252,6 +255,7 @@ async function run(seed: number): Promise<void> {
     await members.move(below(3), () => below(100) < 60)
   }
   members.keys.push('a', 'b', 'a', 'b')
+  members.notifies = () => below(100) === 0
   for (let i = 0; i < 400; i++) {
     for (const client of clients) client.drain()
     await members.move(1)

@@ -11,7 +11,7 @@ import { isLost, isRefusal } from './exchange.js'
 import { PROXY_LIMITS } from './limits.js'
 import { statusFor } from './relay.js'
 import { type Upstream, message, rest } from './upstream.js'
-import { Feed, NO_WATCH, type Watcher } from './watcher.js'
+import { Feed, type FeedLane, NO_WATCH, type Watcher } from './watcher.js'
 
 const { WatchRequest, WatchResponseCodec, WatchService } = etcdserverpb
 type WatchResponse = etcdserverpb.WatchResponse
@@ -40,7 +40,7 @@ const LINGER_MS = 1000
 /** Time after which a progress request is repeated: members ignore it while any watch of the stream is behind. */
 const PROGRESS_MS = 200
 
-export class Lane {
+export class Lane implements FeedLane {
   readonly name: string
   readonly headers: CallHeaders
   readonly #owner: LaneOwner

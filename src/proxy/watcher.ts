@@ -3,7 +3,6 @@
 import { type Key, bytesOfKey, keyOf } from '../base/index.js'
 import type { CallHeaders, Status } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
-import type { Lane } from './watch-lane.js'
 
 type CreateRequest = etcdserverpb.WatchCreateRequest
 type WatchResponse = etcdserverpb.WatchResponse
@@ -59,8 +58,17 @@ export class Watcher {
   }
 }
 
+/** A lane, as its feeds see it. */
+export interface FeedLane {
+  readonly headers: CallHeaders
+  reopen(feed: Feed): void
+  cancel(feed: Feed): void
+  askProgress(watcher: Watcher): void
+  forget(watcher: Watcher): boolean
+}
+
 export class Feed {
-  readonly lane: Lane
+  readonly lane: FeedLane
   readonly spec: string
   readonly watchers = new Set<Watcher>()
   /** The member's id for it; undefined until it is accepted. */
@@ -81,7 +89,7 @@ export class Feed {
   name = ''
   fragments: WatchResponse[] | undefined = undefined
 
-  constructor(lane: Lane, spec: string, from: number) {
+  constructor(lane: FeedLane, spec: string, from: number) {
     this.lane = lane
     this.spec = spec
     this.from = from
