@@ -103,9 +103,11 @@ t.test("no user gets another's data", async (t) => {
   )
   await waitFor('health', async () => (await fetch(`http://${endpoint}/proxy/health`)).ok, PATIENT)
 
-  await client.get('ann', SERIALIZABLE, ann)
-  await client.call('Auth/UserRevokeRole', { name: 'ann', role: 'ann' }, root)
-  await t.rejects(client.get('ann', SERIALIZABLE, ann), /permission denied/)
+  await client.get('bob', SERIALIZABLE, bob)
+  await client.call('Auth/UserRevokeRole', { name: 'bob', role: 'bob' }, root)
+  await t.rejects(client.get('bob', SERIALIZABLE, bob), /permission denied/)
+  // A new password ends the tokens of a user, but not the watches.
+  await client.call('Auth/UserChangePassword', { name: 'ann', password: 'q' }, root)
   await member.kill()
   await member.restart()
   await t.rejects(anns.next(), /UNAVAILABLE.*cannot resume a watch/, 'each watcher is judged again')
