@@ -38,6 +38,10 @@ export class NamespaceLinks implements Links {
     return this.life.closed
   }
 
+  get renewals(): Links['renewals'] {
+    return this.#outer.renewals
+  }
+
   get followers(): Set<Follower> {
     return this.#outer.followers
   }
