@@ -2,7 +2,7 @@
 
 import type { ConnectOptions, EtcdClient, TestHooks } from './client/api.js'
 import { connectWith, tieTo } from './client/index.js'
-import { nodeFileSystem, stayAwake, systemClock, systemRandom } from './host/index.js'
+import { lookupAddresses, nodeFileSystem, stayAwake, systemClock, systemRandom } from './host/index.js'
 
 export * from './client/api.js'
 
@@ -12,7 +12,10 @@ export * from './client/api.js'
  */
 export function connect(options: ConnectOptions): Promise<EtcdClient> {
   const readFile = (path: string): Promise<Uint8Array> => nodeFileSystem().readFile(path)
-  return connectWith({ clock: systemClock, random: systemRandom, stayAwake, readFile }, options)
+  return connectWith(
+    { clock: systemClock, random: systemRandom, stayAwake, readFile, lookup: lookupAddresses },
+    options,
+  )
 }
 
 /**

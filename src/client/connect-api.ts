@@ -28,7 +28,7 @@ export type ClientEvent =
   /** `discoverMembers` has found other endpoints. */
   | { readonly type: 'members'; readonly endpoints: readonly string[] }
 
-/** One call with all its attempts. A watch is a call for each of its streams. */
+/** One call with all its attempts. A watch is a call for each of its streams, and so are the renewals of all leases. */
 export interface Call {
   /** gRPC's names, for example `etcdserverpb.KV` and `Range`. */
   readonly service: string
@@ -41,14 +41,18 @@ export interface Call {
 export type CallHook = <T>(call: Call, run: () => Promise<T>) => Promise<T>
 
 export interface ConnectOptions {
-  /** `http://`, `https://` or `unix://` URLs, or host and port. When one is lost, the next one is used. */
+  /**
+   * `http://`, `https://` or `unix://` URLs, or host and port. When one is lost, the next one is used. Each address behind
+   * a name is an endpoint of its own.
+   */
   readonly endpoints: string | readonly string[]
   /**
    * Takes further endpoints from the cluster's member list, now and whenever it changes, and begins with any of them, so
    * that clients spread over the members. For members whose advertised URLs can be reached from here. Default: false.
    */
   readonly discoverMembers?: boolean | undefined
-  readonly user?: { readonly name: string; readonly password: string } | undefined
+  /** A function as password runs before each login, so that the password can change while the client runs. */
+  readonly user?: { readonly name: string; readonly password: string | (() => string | Promise<string>) } | undefined
   readonly tls?: TlsOptions | undefined
   /** Timeout in milliseconds of a call with all its attempts, and of the first connection. Default: 10,000. */
   readonly timeoutMs?: number | undefined

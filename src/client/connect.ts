@@ -2,15 +2,17 @@
 
 import { X509Certificate } from 'node:crypto'
 import { unknownOption } from '../base/index.js'
-import type { Clock, Random } from '../env/index.js'
+import type { Clock, Random, Timer } from '../env/index.js'
+import { Addresses } from './addresses.js'
 import type { ConnectOptions, EtcdClient, TlsOptions } from './api.js'
 import type { ClientTls } from './endpoint.js'
 import { LinkedClient } from './etcd-client.js'
 import { GrpcLink } from './grpc-link.js'
-import type { Link } from './link.js'
+import { type Link, NotSent } from './link.js'
 import { ServerLinks } from './links.js'
 import { MemberList } from './member-list.js'
 import { CONNECT_OPTIONS, checked } from './options.js'
+import type { User } from './user-channel.js'
 
 const TIMEOUT_MS = 10_000
 
@@ -19,13 +21,15 @@ export interface ClientEnvironment {
   readonly clock: Clock
   readonly stayAwake: () => () => void
   readonly random: Random
+  /** Returns all addresses of a host. */
+  readonly lookup: (host: string) => Promise<readonly string[]>
 }
 
 /** Resolves when a server has answered and accepted the user. @throws EtcdError, TypeError */
 export async function connectWith(env: ClientEnvironment, options: ConnectOptions): Promise<EtcdClient> {
   checked(options, CONNECT_OPTIONS)
-  const { user, timeoutMs = TIMEOUT_MS, onEvent, onCall, discoverMembers = false } = options
-  if (user !== undefined) checkNames(user, { name: true, password: true })
+  const { timeoutMs = TIMEOUT_MS, onEvent, onCall, discoverMembers = false } = options
+  const user = options.user && userOf(options.user, env, timeoutMs)
   const given = typeof options.endpoints === 'string' ? options.endpoints.split(',') : options.endpoints
   // Callers in JavaScript may omit it.
   const endpoints = (given as typeof given | undefined)?.map((endpoint) => endpoint.trim()) ?? []
@@ -33,11 +37,13 @@ export async function connectWith(env: ClientEnvironment, options: ConnectOption
     throw new TypeError('a client needs an endpoint, for example http://127.0.0.1:2379')
   }
   const tls = options.tls && (await tlsOf(options.tls, env))
-  const linkTo = (endpoint: string): Link => new GrpcLink({ clock: env.clock, endpoint, tls, user, onEvent })
-  const links = new ServerLinks({ ...env, links: endpoints.map(linkTo), timeoutMs, onEvent, onCall })
+  const linkTo = (endpoint: string, address?: string): Link =>
+    new GrpcLink({ clock: env.clock, endpoint, address, tls, user, onEvent })
+  const links = new ServerLinks({ ...env, links: endpoints.map((each) => linkTo(each)), timeoutMs, onEvent, onCall })
   const client = new LinkedClient(links)
   const untilMs = env.clock.monotonicMs() + timeoutMs
   try {
+    await new Addresses({ links, lookup: env.lookup, linkTo }).follow(timeoutMs)
     await client.probe()
     if (discoverMembers) {
       const leftMs = Math.max(0, untilMs - env.clock.monotonicMs())
@@ -47,6 +53,39 @@ export async function connectWith(env: ClientEnvironment, options: ConnectOption
   } catch (error) {
     await client.close()
     throw error
+  }
+}
+
+/** Other fields of `given` are ignored: it may be a record of the program. @throws TypeError */
+const userOf = (given: NonNullable<ConnectOptions['user']>, env: ClientEnvironment, timeoutMs: number): User => {
+  const { name, password } = given
+  if (typeof name !== 'string' || !['string', 'function'].includes(typeof password)) {
+    checkNames(given, { name: true, password: true })
+    throw new TypeError('a user has a name and a password')
+  }
+  return { name, password: typeof password === 'string' ? password : () => passwordFrom(password, env, timeoutMs) }
+}
+
+/** A failure counts as a lost connection, so that watches and leases outlast an outage of the secret store. */
+const passwordFrom = async (
+  get: () => string | Promise<string>,
+  { clock, stayAwake }: ClientEnvironment,
+  timeoutMs: number,
+): Promise<string> => {
+  const sleep = stayAwake()
+  let timer: Timer | undefined
+  try {
+    const late = new Promise<never>((_, reject) => {
+      timer = clock.after(timeoutMs, () => reject(new Error(`no result within ${timeoutMs} ms`)))
+    })
+    const password: unknown = await Promise.race([get(), late])
+    if (typeof password !== 'string') throw new TypeError('its result is not a string')
+    return password
+  } catch (error) {
+    throw new NotSent(`the password function failed: ${error instanceof Error ? error.message : String(error)}`)
+  } finally {
+    timer?.cancel()
+    sleep()
   }
 }
 

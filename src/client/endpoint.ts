@@ -34,4 +34,13 @@ export const parseEndpoint = (text: string): Endpoint => {
   return { target: withoutPath(rest), secure: kind === 'https' }
 }
 
+/** Undefined for a socket file, and for a target in gRPC's own notation. The default port is gRPC's. */
+export const hostOf = ({
+  target,
+  fileName,
+}: Endpoint): { readonly host: string; readonly port: string } | undefined => {
+  const [, host, port = '443'] = /^([\w.-]+)(?::(\d+))?$/.exec(target) ?? []
+  return host === undefined || fileName !== undefined ? undefined : { host, port }
+}
+
 const withoutPath = (rest: string): string => rest.replace(/\/.*$/, '')

@@ -11,6 +11,8 @@ import { type User, UserChannel, callFailure } from './user-channel.js'
 export interface GrpcLinkOptions {
   readonly clock: Pick<Clock, 'wallMs'>
   readonly endpoint: string
+  /** IP address to dial in place of the endpoint's host. */
+  readonly address?: string | undefined
   readonly tls: ClientTls | undefined
   readonly user: User | undefined
   readonly onEvent?: ((event: ClientEvent) => void) | undefined
@@ -19,6 +21,7 @@ export interface GrpcLinkOptions {
 const SETTINGS = {
   'grpc.initial_reconnect_backoff_ms': 100,
   'grpc.max_reconnect_backoff_ms': 2000,
+  'grpc.dns_min_time_between_resolutions_ms': 1000,
   // Detects a server that has vanished, even while a watch is idle.
   'grpc.keepalive_time_ms': 10_000,
   'grpc.keepalive_timeout_ms': 5_000,
@@ -45,6 +48,7 @@ export class GrpcLink implements Link {
     this.#channel = new UserChannel({
       clock,
       endpoint,
+      address: options.address,
       credentials,
       user,
       settings: SETTINGS,
@@ -83,7 +87,7 @@ export class GrpcLink implements Link {
     request: Req,
     options: LinkOptions,
   ): Promise<Res> {
-    await this.#connected(options)
+    if (!this.connect()) await this.#connected(options)
     try {
       return await this.#channel.unary(service.name, method, request, options)
     } catch (error) {
@@ -116,6 +120,7 @@ export class GrpcLink implements Link {
     const deadline = this.#options.clock.wallMs() + Math.min(connectMs, timeoutMs)
     for (;;) {
       const state = channel.getConnectivityState(true)
+      if (state === connectivityState.SHUTDOWN) throw new NotSent(`${this.#options.endpoint} is no longer in use`)
       if (state !== connectivityState.IDLE && state !== connectivityState.CONNECTING) return
       const late = await new Promise<Error | undefined>((resolve) =>
         channel.watchConnectivityState(state, deadline, resolve),

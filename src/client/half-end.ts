@@ -6,9 +6,15 @@
 
 import type { EventEmitter } from 'node:events'
 
+/** Node's `Http2Session`. */
+export interface Session {
+  ref(): void
+  unref(): void
+}
+
 /** grpc-js' `Http2SubchannelCall`. */
 interface InnermostCall {
-  readonly http2Stream: EventEmitter
+  readonly http2Stream: EventEmitter & { readonly session?: Session | undefined }
   /** Null: no status has come. */
   readonly finalStatus: object | null
 }
@@ -28,6 +34,9 @@ export const onHalfEnd = (call: object, onEnd: () => void): boolean => {
   })
   return innermost !== undefined
 }
+
+/** Returns the connection of a call that has received its metadata. grpc-js has no option to `unref` a call. */
+export const sessionOf = (call: object): Session | undefined => innermostOf(call, DEPTH_MAX)?.http2Stream.session
 
 const innermostOf = (call: unknown, depthMax: number): InnermostCall | undefined => {
   if (typeof call !== 'object' || call === null || depthMax === 0) return undefined

@@ -14,10 +14,10 @@ import {
 } from './api.js'
 import { dataOf, withJson } from './data.js'
 import type { Links } from './links.js'
+import type { Renewed } from './renewals.js'
 import { unlessAborted } from './signals.js'
 
 const RETRY_MS = 500
-const PAUSE_MS = 50
 const NOT_FOUND = 'etcdserver: requested lease not found'
 const { LeaseService } = etcdserverpb
 
@@ -31,8 +31,9 @@ export class KeptLease implements Lease {
   readonly #over = new AbortController()
   /** Time at which the lease expires unless it is renewed. */
   #untilMs = 0
+  /** Undefined while nothing refers to the lease. */
   #timer: Timer | undefined
-  /** Failure of the last renewal. */
+  /** Refusal of the last renewal. */
   #problem: unknown
 
   private constructor(
@@ -66,7 +67,7 @@ export class KeptLease implements Lease {
       repeatable: true,
     })
     const lease = new KeptLease(links, granted, holders, keepAlive)
-    lease.#renewed(startMs, granted.ttl)
+    lease.#renewed({ ttl: granted.ttl, sentMs: startMs })
     return lease
   }
 
@@ -80,8 +81,16 @@ export class KeptLease implements Lease {
 
   async renew({ signal, timeoutMs = this.#links.timeoutMs }: CallOptions = {}): Promise<void> {
     this.signal.throwIfAborted()
-    const startMs = this.#links.clock.monotonicMs()
-    this.#renewed(startMs, await this.#links.within({ signal, timeoutMs }, (over) => this.#askAgain(over!)))
+    const links = this.#links
+    const renewed = await links.life.run(() =>
+      links.within({ signal, timeoutMs }, (over) => {
+        over!.throwIfAborted()
+        const nowMs = links.clock.monotonicMs()
+        const untilMs = Math.min(nowMs + timeoutMs, this.#untilMs > nowMs ? this.#untilMs : Infinity)
+        return unlessAborted(links.renewals.renew(this.id as LeaseId, untilMs, over!), over!)
+      }),
+    )
+    this.#renewed(renewed)
     this.signal.throwIfAborted()
   }
 
@@ -97,80 +106,66 @@ export class KeptLease implements Lease {
   /** Checks whether the lease still exists. Does nothing without keep-alive. */
   async check(): Promise<void> {
     if (!this.#keepAlive || this.signal.aborted) return
-    this.#timer?.cancel()
-    const { clock } = this.#links
-    const startMs = clock.monotonicMs()
-    const leftMs = this.#untilMs - startMs
-    if (leftMs <= 0)
-      return this.#end(this.#problem ?? new EtcdError('DEADLINE_EXCEEDED', 'the lease was renewed too late'))
-    const timeoutMs = Math.min(leftMs, Math.max(1000, (this.ttl * 1000) / 3))
+    const { clock, renewals } = this.#links
+    const leftMs = this.#untilMs - clock.monotonicMs()
+    if (leftMs <= 0) return this.#expire()
+    this.#after(leftMs, this.#expire)
     try {
-      const parts = { signal: this.signal, timeoutMs }
-      this.#renewed(startMs, await this.#links.within(parts, (over) => this.#ask(over!)))
+      this.#renewed(await renewals.renew(this.id as LeaseId, this.#untilMs, this.signal))
     } catch (error) {
+      if (this.signal.aborted) return
       this.#problem = error
-      if (!this.signal.aborted) this.#renewIn(Math.max(0, Math.min(RETRY_MS, this.#untilMs - clock.monotonicMs())))
+      this.#after(Math.min(RETRY_MS, this.#untilMs - clock.monotonicMs()), this.#check)
     }
   }
 
-  #renewed(startMs: number, ttl: number): void {
+  #renewed({ ttl, sentMs }: Renewed): void {
     if (this.signal.aborted) return
     if (ttl <= 0) return this.#end(new EtcdError('NOT_FOUND', NOT_FOUND))
-    this.#untilMs = startMs + ttl * 1000
+    const { clock, closed, renewals } = this.#links
+    this.#untilMs = Math.max(this.#untilMs, sentMs + ttl * 1000)
     this.#problem = undefined
-    for (const holder of this.#holders) holder.add(this)
-    this.#links.closed.addEventListener('abort', this.#onClosed)
-    if (this.#links.closed.aborted) return this.#onClosed()
-    if (this.#keepAlive) return this.#renewIn((ttl * 1000) / 3)
-    this.#timer?.cancel()
-    this.#timer = this.#links.clock.after(ttl * 1000, this.#forget)
-  }
-
-  #renewIn(ms: number): void {
-    this.#timer?.cancel()
-    this.#timer = this.#links.clock.after(ms, () => void this.check())
-  }
-
-  /** Like `#ask`, but retries on the next server when one is lost. */
-  async #askAgain(over: AbortSignal): Promise<number> {
-    for (;;) {
-      try {
-        return await this.#ask(over)
-      } catch (error) {
-        over.throwIfAborted()
-        if (!(error instanceof EtcdError && error.code === 'UNAVAILABLE')) throw error
-      }
-      await this.#links.pause(PAUSE_MS, over)
+    if (closed.aborted) return this.#onClosed()
+    if (this.#timer === undefined) {
+      for (const holder of this.#holders) holder.add(this)
+      renewals.hold(this)
+      closed.addEventListener('abort', this.#onClosed)
     }
+    if (this.#keepAlive) this.#after(this.#untilMs - (ttl * 2000) / 3 - clock.monotonicMs(), this.#check)
+    else this.#after(ttl * 1000, this.#forget)
   }
 
-  /** Returns the remaining seconds; 0 if the lease has ended. */
-  #ask(over: AbortSignal): Promise<number> {
-    const request = new etcdserverpb.LeaseKeepAliveRequest()
-    request.id = this.id as LeaseId
-    const answers = this.#links.stream(LeaseService, LeaseService.methods.leaseKeepAlive, request, over)
-    return unlessAborted(firstTtl(answers), over)
+  #after(ms: number, callback: () => void): void {
+    this.#timer?.cancel()
+    this.#timer = this.#links.clock.after(Math.max(0, ms), callback)
   }
+
+  readonly #check = (): void => void this.check()
+
+  readonly #expire = (): void =>
+    this.#end(
+      this.#problem ??
+        this.#links.renewals.problem ??
+        new EtcdError('DEADLINE_EXCEEDED', 'the lease was renewed too late'),
+    )
 
   readonly #onClosed = (): void => this.#end(this.#links.closed.reason)
 
   #end(reason: unknown): void {
     if (this.signal.aborted) return
-    this.#forget()
+    // The renewals drop those of aborted leases, and then close the stream if this was the last one.
     this.#over.abort(reason)
+    this.#forget()
   }
 
   /** Nothing refers to the lease any more, unless it is renewed. */
   readonly #forget = (): void => {
     this.#timer?.cancel()
+    this.#timer = undefined
+    this.#links.renewals.release(this)
     this.#links.closed.removeEventListener('abort', this.#onClosed)
     for (const holder of this.#holders) holder.delete(this)
   }
-}
-
-const firstTtl = async (answers: AsyncIterable<etcdserverpb.LeaseKeepAliveResponse>): Promise<number> => {
-  for await (const { ttl } of answers) return ttl
-  throw new EtcdError('UNAVAILABLE', 'the server ended the renewal')
 }
 
 /** Succeeds if the lease has already ended. */

@@ -23,6 +23,10 @@ export interface LinkOptions {
   readonly connectMs?: number | undefined
   /** Metadata of the request. */
   readonly headers: Readonly<Record<string, string>>
+  /** Runs when the response of a unary call begins to arrive, if the link can tell. */
+  readonly onBegin?: (() => void) | undefined
+  /** A background stream does not keep the process alive. */
+  readonly isBackground?: boolean | undefined
 }
 
 /** Calls fail with `EtcdError` or `NotSent`. They neither modify nor retain the requests. */

@@ -1,8 +1,10 @@
 // A client's way to its servers, and the client's lifetime: what is under way when it closes still gets its answers.
 
 import type { Clock } from '../env/index.js'
+import { etcdserverpb } from '../proto/index.js'
 import { type CallHook, EtcdError } from './api.js'
 import type { MethodOf, ServiceName } from './link.js'
+import { Renewals } from './renewals.js'
 import { Servers, type ServersOptions } from './servers.js'
 import { pause, shared, untilFirstOf } from './signals.js'
 
@@ -29,6 +31,7 @@ export interface Links {
   /** Aborts when the client closes. */
   readonly closed: AbortSignal
   readonly life: Lifetime
+  readonly renewals: Renewals
   readonly followers: Set<Follower>
   /** Keys of locks and elections that share a lease with others, with their prefix. */
   readonly places: Set<string>
@@ -42,10 +45,10 @@ export interface Links {
     options?: AskOptions,
   ): Promise<Res>
   /**
-   * Makes a single attempt; the caller knows how to continue. A bidirectional stream without a first response in time
-   * fails with UNAVAILABLE.
-   * `onOpen` receives a function that sends further requests.
-   * @throws EtcdError
+   * Makes a single attempt; the caller knows how to continue. A bidirectional stream fails with UNAVAILABLE when its first
+   * response is late, or when its server hangs. `onOpen` receives a function that sends further requests. A background
+   * stream does not keep the process alive.
+   * @throws EtcdError, or the reason of the signal
    */
   stream<Req, Res>(
     service: ServiceName,
@@ -53,6 +56,7 @@ export interface Links {
     request: Req,
     signal: AbortSignal,
     onOpen?: (send: (request: Req) => void) => void,
+    isBackground?: boolean,
   ): AsyncGenerator<Res, void, void>
   /** Runs `run` with a signal that also aborts after `timeoutMs`, if it is given. @throws RangeError */
   within<T>(
@@ -148,6 +152,7 @@ export class ServerLinks implements Links {
   readonly #onCall: CallHook
   readonly life = new Lifetime()
   readonly servers: Servers
+  readonly renewals: Renewals
   readonly followers = new Set<Follower>()
   readonly places = new Set<string>()
   readonly prefix = NO_PREFIX
@@ -155,7 +160,17 @@ export class ServerLinks implements Links {
   constructor(options: ServerLinksOptions) {
     this.#options = options
     this.#onCall = options.onCall ?? PLAIN
-    this.servers = new Servers(options)
+    const servers = (this.servers = new Servers(options))
+    const { LeaseService } = etcdserverpb
+    const method = LeaseService.methods.leaseKeepAlive
+    this.renewals = new Renewals({
+      clock: options.clock,
+      servers,
+      open: (link, request, signal, onOpen) =>
+        this.#hooked(LeaseService, method, signal, (headers) =>
+          servers.streamAt(link, LeaseService, method, request, { signal, headers, onOpen, isBackground: true }),
+        ),
+    })
   }
 
   get clock(): ServerLinksOptions['clock'] {
@@ -207,19 +222,32 @@ export class ServerLinks implements Links {
     }
   }
 
-  async *stream<Req, Res>(
+  stream<Req, Res>(
     service: ServiceName,
     method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req,
     signal: AbortSignal,
     onOpen?: (send: (request: Req) => void) => void,
+    isBackground = false,
+  ): AsyncGenerator<Res, void, void> {
+    return this.#hooked(service, method, signal, (headers) =>
+      this.servers.stream(service, method, request, { signal, headers, onOpen, isBackground }),
+    )
+  }
+
+  /** Runs a stream within the hook. */
+  async *#hooked<Res>(
+    service: ServiceName,
+    method: { readonly name: string },
+    signal: AbortSignal,
+    open: (headers: Record<string, string>) => AsyncGenerator<Res, void, void>,
   ): AsyncGenerator<Res, void, void> {
     this.closed.throwIfAborted()
     signal.throwIfAborted()
     const headers = {}
     const end = await this.#began({ service: service.name, method: method.name, headers })
     try {
-      yield* this.servers.stream(service, method, request, signal, headers, onOpen)
+      yield* open(headers)
       end()
     } catch (error) {
       end(error as Error)
@@ -255,6 +283,7 @@ export class ServerLinks implements Links {
   async close(): Promise<void> {
     if (this.closed.aborted) return
     await this.life.end(this.clock, this.timeoutMs)
+    this.renewals.close(this.closed.reason)
     this.servers.close()
   }
 }

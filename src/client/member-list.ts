@@ -35,8 +35,6 @@ export interface MemberListParts {
 
 export class MemberList {
   readonly #parts: MemberListParts
-  /** Endpoints of the caller. */
-  readonly #given: readonly Link[]
   /** Links to members, by endpoint. */
   #found = new Map<string, Link>()
   #lookedMs = 0
@@ -45,7 +43,6 @@ export class MemberList {
 
   constructor(parts: MemberListParts) {
     this.#parts = parts
-    this.#given = parts.links.servers.links
   }
 
   /**
@@ -54,9 +51,9 @@ export class MemberList {
    */
   async follow(limitMs: number): Promise<void> {
     const { links } = this.#parts
-    links.servers.onLost = () => {
+    links.servers.onLost.add(() => {
       if (!this.#isLooking && links.clock.monotonicMs() - this.#lookedMs > PAUSE_MS) this.#lookIn(0)
-    }
+    })
     links.closed.addEventListener('abort', () => this.#timer?.cancel())
     await new Promise<void>((resolve, reject) => {
       const late = links.clock.after(Math.min(FIRST_MS, limitMs), resolve)
@@ -120,19 +117,21 @@ export class MemberList {
       for (const link of found.values()) if (!links.servers.links.includes(link)) link.close()
       return
     }
-    const isSame = found.size === this.#found.size && [...found.keys()].every((endpoint) => this.#found.has(endpoint))
+    const isSame =
+      found.size === this.#found.size && [...found].every(([endpoint, link]) => this.#found.get(endpoint) === link)
     if (isSame) return
     const isFirst = this.#found.size === 0
     this.#found = found
     const own = [...found.values()]
-    links.servers.replace([...new Set([...own, ...this.#given])])
+    links.servers.replace({ found: own })
     if (isFirst) links.servers.prefer(own[random.below(own.length)]!)
     onEvent?.({ type: 'members', endpoints: [...found.keys()].sort() })
   }
 
   #known(endpoint: string): Link | undefined {
     const { target } = parseEndpoint(endpoint)
-    return this.#found.get(endpoint) ?? this.#given.find((link) => parseEndpoint(link.endpoint).target === target)
+    const { given } = this.#parts.links.servers
+    return given.find((link) => parseEndpoint(link.endpoint).target === target) ?? this.#found.get(endpoint)
   }
 
   async #grantProof(): Promise<LeaseId> {

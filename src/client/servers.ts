@@ -4,18 +4,21 @@
 // server cannot have executed them. Every other call fails with UNAVAILABLE, and may have happened.
 //
 // A server that hangs refuses nothing. After `ATTEMPT_MS` without a response, later calls use the next server, and a
-// repeatable call is also sent there; the first response counts. The slow attempt is not canceled, so that a large read
-// that takes longer still completes.
+// repeatable call is also sent there; the first response counts, and the other attempts are canceled. A read of many keys
+// may be slow because it is large, so it stays where it is as long as that server answers probes (`probes.ts`). Streams
+// leave a server that fails a probe.
 
-import type { Clock } from '../env/index.js'
+import type { Clock, Timer } from '../env/index.js'
+import { etcdserverpb } from '../proto/index.js'
 import { type ClientEvent, EtcdError } from './api.js'
 import { type Link, type MethodOf, NotSent, type ServiceName } from './link.js'
-import { pause, shared, unlessAborted } from './signals.js'
+import { ATTEMPT_MS, Patience, Probes } from './probes.js'
+import { pause, shared } from './signals.js'
 
-const ATTEMPT_MS = 400
 /** Time in which a server that gave no answer is asked only when all others are lost. */
 const REST_MS = 10_000
-const FIRST_ANSWER_MS_MAX = 8_000
+/** A read of more keys than this may be large. */
+const FEW_KEYS = 10
 const PAUSE_MS_MIN = 25
 const PAUSE_MS_MAX = 500
 /** The server returns this error before it executes the request. */
@@ -25,6 +28,9 @@ const LEARNER = 'etcdserver: rpc not supported for learner'
 /** Makes a member without a leader refuse the call, so that another one can be used. */
 const REQUIRE_LEADER = { hasleader: 'true' }
 const ANY_MEMBER = {}
+const NO_ANSWER = 'no answer yet'
+/** Reason with which a stream is canceled after its last read. Nobody sees it. */
+const ENDED = Symbol('ended')
 
 export interface ServersOptions {
   readonly links: readonly Link[]
@@ -47,40 +53,71 @@ export interface Attempts {
   readonly closed: AbortSignal
 }
 
+export interface StreamOptions<Req> {
+  readonly signal: AbortSignal
+  /** Added to the metadata of the request. */
+  readonly headers: Readonly<Record<string, string>>
+  readonly onOpen: ((send: (request: Req) => void) => void) | undefined
+  readonly isBackground: boolean
+}
+
 /** The end of one attempt. */
-type Outcome<Res> = { readonly link: Link; readonly attempt: Promise<unknown> } & (
+type Outcome<Res> = { readonly link: Link; readonly attempt: Promise<Outcome<Res>> } & (
   { readonly answer: Res } | { readonly error: unknown }
 )
 
+type Named = { readonly name: string }
+
 export class Servers {
   readonly #options: ServersOptions
+  readonly #probes: Probes
+  /** Wait for the first response on a stream. */
+  readonly #patience = new Patience()
+  /** Links to the caller's endpoints, and to the members that were discovered. */
+  #sources: { readonly given: readonly Link[]; readonly found: readonly Link[] }
   #links: readonly Link[]
   #inUse: Link
   /** For each link that gave no answer: when it may be asked again. */
-  readonly #restUntilMs = new Map<Link, number>()
-  /** Time for the first answer on a stream. Grows when nobody keeps to it: the way may be long. */
-  #firstAnswerMs = ATTEMPT_MS
+  readonly #restUntilMs = new WeakMap<Link, number>()
   /** Called when the server in use is lost. */
-  onLost: (() => void) | undefined
+  readonly onLost = new Set<() => void>()
 
   constructor(options: ServersOptions) {
     this.#options = options
+    this.#sources = { given: options.links, found: [] }
     this.#links = options.links
     this.#inUse = options.links[0]!
+    this.#probes = new Probes({
+      clock: options.clock,
+      hasChoice: () => this.#links.length > 1,
+      onSilent: (link) => this.#rest(link),
+    })
   }
 
   get links(): readonly Link[] {
     return this.#links
   }
 
-  /** Uses other links, beginning with the first one. Those that are left out are closed: their calls still end. */
-  replace(links: readonly Link[]): void {
+  get given(): readonly Link[] {
+    return this.#sources.given
+  }
+
+  get inUse(): Link {
+    return this.#inUse
+  }
+
+  /** Uses other links. Those that are left out are closed: their calls still end, and their streams move. */
+  replace(sources: { readonly given: readonly Link[] } | { readonly found: readonly Link[] }): void {
     const old = this.#links
-    this.#links = links
+    this.#sources = { ...this.#sources, ...sources }
+    const links = (this.#links = [...new Set([...this.#sources.found, ...this.#sources.given])])
     if (!links.includes(this.#inUse)) this.#inUse = links[0]!
     for (const link of old) {
-      if (links.includes(link)) continue
-      this.#restUntilMs.delete(link)
+      if (links.includes(link)) {
+        this.#probes.schedule(link)
+        continue
+      }
+      this.#probes.moveStreams(link, `${link.endpoint} is no longer in use`)
       link.close()
     }
   }
@@ -94,78 +131,117 @@ export class Servers {
     service: ServiceName,
     method: MethodOf<Req, Res, 'unary'>,
     request: Req,
-    { signal, repeatable, local, timeoutMs, closed, ...given }: Attempts,
+    { signal, repeatable, local, timeoutMs, closed, headers: given }: Attempts,
   ): Promise<Res> {
     const { clock } = this.#options
     const untilMs = clock.monotonicMs() + timeoutMs
     shared(signal)
-    const headers = { ...given.headers, ...(local ? ANY_MEMBER : REQUIRE_LEADER) }
-    const send = (link: Link): Promise<Outcome<Res>> => {
-      const connectMs = this.#links.length > 1 ? ATTEMPT_MS : undefined
-      const options = { signal, timeoutMs: untilMs - clock.monotonicMs(), connectMs, headers }
+    const headers = { ...given, ...(local ? ANY_MEMBER : REQUIRE_LEADER) }
+    const isLarge = repeatable && mayBeLarge(request)
+    /** Attempts without an outcome, with the means to cancel those that may get a rival. */
+    const open = new Map<Promise<Outcome<Res>>, AbortController | undefined>()
+    const send = (link: Link): void => {
+      const hasChoice = this.#links.length > 1
+      const own = hasChoice && repeatable ? new AbortController() : undefined
+      const health = this.#probes.of(link)
+      let receiving = 0
+      const onBegin = (): void => {
+        if (receiving === 0) health.receiving += ++receiving
+      }
+      const options = {
+        signal: own?.signal ?? signal,
+        timeoutMs: untilMs - clock.monotonicMs(),
+        connectMs: hasChoice ? ATTEMPT_MS : undefined,
+        headers,
+        onBegin: isLarge ? onBegin : undefined,
+      }
       const attempt: Promise<Outcome<Res>> = link.unary(service, method, request, options).then(
-        (answer) => ({ link, attempt, answer }),
-        (error: unknown) => ({ link, attempt, error }),
+        (answer) => {
+          health.receiving -= receiving
+          if (!local) health.isHeard = true
+          return { link, attempt, answer }
+        },
+        (error: unknown) => {
+          health.receiving -= receiving
+          return { link, attempt, error }
+        },
       )
-      return attempt
+      open.set(attempt, own)
     }
-    const retry = (link: Link, error: Error): void => this.#retry(link, service, method, error)
-    const open = new Set<Promise<Outcome<Res>>>()
     /** Links that will never lead anywhere. */
-    const useless = new Set<Link>()
-    for (let attempt = 0; ; attempt++) {
-      signal?.throwIfAborted()
-      const link = this.#inUse
-      open.add(send(link))
-      const isLast = !repeatable || attempt + 1 >= this.#links.length
-      const outcome = await this.#firstOf(open, link, attempt, isLast, signal)
-      if (outcome === undefined) {
-        retry(link, new EtcdError('UNAVAILABLE', 'no answer yet'))
-        continue
+    let useless: readonly Link[] = []
+    try {
+      for (let attempt = 0; ; attempt++) {
+        signal?.throwIfAborted()
+        const link = this.#inUse
+        send(link)
+        const isLast = !repeatable || attempt + 1 >= this.#links.length
+        const outcome = await this.#firstOf([...open.keys()], link, attempt, isLast, isLarge, signal)
+        if (outcome === undefined) {
+          this.#retry(link, service, method, new EtcdError('UNAVAILABLE', NO_ANSWER))
+          continue
+        }
+        open.delete(outcome.attempt)
+        if ('answer' in outcome) return outcome.answer
+        const { error } = outcome
+        const reason = this.#lost(outcome.link, error)
+        const isRefused = reason?.message === LEARNER || (reason?.message === NO_LEADER && !local)
+        const mayRepeat = repeatable || error instanceof NotSent || isRefused
+        const pauseMs = pauseAfter(attempt, this.#links.length)
+        if (error instanceof NotSent && error.isLasting) useless = [...useless, outcome.link]
+        const isHopeless = this.#links.every((each) => useless.includes(each))
+        if (reason === undefined || isHopeless || !mayRepeat || clock.monotonicMs() + pauseMs >= untilMs) {
+          throw reason ?? error
+        }
+        if (pauseMs > 0 && closed.aborted) throw closed.reason
+        this.#retry(outcome.link, service, method, reason)
+        if (pauseMs > 0) await pause(this.#options, pauseMs, closed, signal)
       }
-      if ('answer' in outcome) return outcome.answer
-      open.delete(outcome.attempt as Promise<Outcome<Res>>)
-      const { error } = outcome
-      const reason = this.#lost(outcome.link, error)
-      const isRefused = reason?.message === LEARNER || (reason?.message === NO_LEADER && !local)
-      const isUndone = error instanceof NotSent || isRefused
-      const pauseMs = pauseAfter(attempt, this.#links.length)
-      if (error instanceof NotSent && error.isLasting) useless.add(outcome.link)
-      const isHopeless = this.#links.every((each) => useless.has(each))
-      if (reason === undefined || isHopeless || !(repeatable || isUndone) || clock.monotonicMs() + pauseMs >= untilMs) {
-        throw reason ?? error
-      }
-      if (pauseMs > 0 && closed.aborted) throw closed.reason
-      retry(outcome.link, reason)
-      if (pauseMs > 0) await pause(this.#options, pauseMs, closed, signal)
+    } finally {
+      for (const loser of open.values()) loser?.abort()
     }
   }
 
   /** Undefined: no answer yet, and it is time to ask another server too. */
-  async #firstOf<T>(
-    open: ReadonlySet<Promise<T>>,
+  #firstOf<T>(
+    open: readonly Promise<T>[],
     link: Link,
     attempt: number,
     isLast: boolean,
+    isLarge: boolean,
     signal: AbortSignal | undefined,
   ): Promise<T | undefined> {
-    const { clock } = this.#options
-    const first = open.size === 1 ? [...open][0]! : Promise.race(open)
-    try {
-      if (this.#links.length === 1) return await (signal === undefined ? first : unlessAborted(first, signal))
-      let onLate: () => void
-      const late = new Promise<undefined>((resolve) => (onLate = () => resolve(undefined)))
-      const timer = clock.after(ATTEMPT_MS * 2 ** Math.min(attempt, 4), () => {
-        this.#leaveAlone(link)
-        if (!isLast) onLate()
-      })
-      const either = Promise.race([first, late])
-      return await (signal === undefined ? either : unlessAborted(either, signal)).finally(() => timer.cancel())
-    } catch (error) {
-      // Another server may be quicker.
-      this.#lost(link, error)
-      throw error
-    }
+    if (this.#links.length === 1 && open.length === 1 && signal === undefined) return open[0]!
+    return new Promise((resolve, reject) => {
+      let timer: Timer | undefined
+      let isOver = false
+      const end = (outcome: T | undefined): void => {
+        isOver = true
+        timer?.cancel()
+        signal?.removeEventListener('abort', onAbort)
+        resolve(outcome)
+      }
+      const onAbort = (): void => {
+        reject(signal!.reason as Error)
+        end(undefined)
+        // Another server may be quicker.
+        this.#lost(link, signal!.reason)
+      }
+      const wait = (): void => {
+        timer = this.#options.clock.after(ATTEMPT_MS * 2 ** Math.min(attempt, 4), () => void onLate())
+      }
+      const onLate = async (): Promise<void> => {
+        const isBusy = isLarge && (await this.#probes.isAlive(link))
+        if (isOver) return
+        if (isBusy) return wait()
+        this.leaveAlone(link)
+        if (!isLast) end(undefined)
+      }
+      for (const each of open) void each.then(end)
+      if (signal?.aborted === true) return onAbort()
+      signal?.addEventListener('abort', onAbort)
+      if (this.#links.length > 1) wait()
+    })
   }
 
   /** See `Links.stream`. */
@@ -173,51 +249,93 @@ export class Servers {
     service: ServiceName,
     method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req,
-    signal: AbortSignal,
-    given: Readonly<Record<string, string>>,
-    onOpen?: (send: (request: Req) => void) => void,
+    options: StreamOptions<Req>,
   ): AsyncGenerator<Res, void, void> {
+    const { clock } = this.#options
+    const { signal } = options
     const link = this.#inUse
-    const answers = link.stream(service, method, request, { signal, headers: { ...given, ...REQUIRE_LEADER } }, onOpen)
+    const health = this.#probes.of(link)
+    const over = new AbortController()
+    let failRead: ((reason: unknown) => void) | undefined
+    let timer: Timer | undefined
+    /** Ends the stream at once, also while nobody reads it or while the link still connects. */
+    const end = (reason: unknown): void => {
+      timer?.cancel()
+      unguard?.()
+      signal.removeEventListener('abort', onAbort)
+      failRead?.(reason)
+      over.abort(reason)
+    }
+    const onAbort = (): void => end(signal.reason)
+    const move = (error: EtcdError): void => {
+      end(error)
+      this.#retry(link, service, method, error)
+    }
+    signal.throwIfAborted()
+    // The owner of a bidirectional stream knows how to continue on another one.
+    const unguard = method.kind === 'bidi_stream' ? this.#probes.guard(link, move) : undefined
+    shared(signal).addEventListener('abort', onAbort)
+    const [startMs, limitMs] = [clock.monotonicMs(), this.#patience.ms]
+    if (unguard !== undefined && this.#links.length > 1) {
+      timer = clock.after(limitMs, () => {
+        this.#patience.missed(limitMs)
+        move(new EtcdError('UNAVAILABLE', `no answer within ${limitMs} ms`))
+        this.leaveAlone(link)
+      })
+    }
+    const answers = this.streamAt(link, service, method, request, { ...options, signal: over.signal })
     try {
-      if (this.#links.length > 1 && method.kind === 'bidi_stream') {
-        const first = await this.#inTime(answers.next(), link)
-        if (first.done === true) return
-        yield first.value
+      for (;;) {
+        over.signal.throwIfAborted()
+        const next = await new Promise<IteratorResult<Res, void>>((resolve, reject) => {
+          failRead = reject
+          answers.next().then(resolve, reject)
+        })
+        if (next.done === true) return
+        if (timer !== undefined) this.#patience.answered(clock.monotonicMs() - startMs)
+        timer?.cancel()
+        timer = undefined
+        health.isHeard = true
+        yield next.value
       }
-      yield* answers
-    } catch (error) {
-      const reason = this.#lost(link, error)
-      // Watches and renewals of leases go on with another stream.
-      if (reason !== undefined && method.kind === 'bidi_stream' && !signal.aborted) {
-        this.#retry(link, service, method, reason)
-      }
-      throw reason ?? error
     } finally {
+      end(ENDED)
       answers.return().catch(() => undefined)
     }
   }
 
-  async #inTime<T>(first: Promise<T>, link: Link): Promise<T> {
-    const limitMs = this.#firstAnswerMs
-    const late = new AbortController()
-    const timer = this.#options.clock.after(limitMs, () => {
-      this.#leaveAlone(link)
-      this.#firstAnswerMs = Math.min(FIRST_ANSWER_MS_MAX, limitMs * 2)
-      late.abort(new EtcdError('UNAVAILABLE', `no answer within ${limitMs} ms`))
-    })
+  /** Opens a stream that stays at `link` until it fails. @throws EtcdError */
+  async *streamAt<Req, Res>(
+    link: Link,
+    service: ServiceName,
+    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    request: Req,
+    { signal, headers, onOpen, isBackground }: StreamOptions<Req>,
+  ): AsyncGenerator<Res, void, void> {
     try {
-      return await unlessAborted(first, late.signal)
-    } finally {
-      timer.cancel()
+      const options = { signal, headers: { ...headers, ...REQUIRE_LEADER }, isBackground }
+      yield* link.stream(service, method, request, options, onOpen)
+    } catch (error) {
+      signal.throwIfAborted()
+      const reason = this.#lost(link, error)
+      // Watches and renewals of leases go on with another stream.
+      if (reason !== undefined && method.kind === 'bidi_stream') this.#retry(link, service, method, reason)
+      throw reason ?? error
     }
   }
 
+  /** Reports that a response on a stream of `streamAt` is overdue. */
+  onLate(link: Link, service: ServiceName, method: Named): void {
+    this.leaveAlone(link)
+    this.#retry(link, service, method, new EtcdError('UNAVAILABLE', NO_ANSWER))
+  }
+
   close(): void {
+    this.#probes.close()
     for (const link of this.#links) link.close()
   }
 
-  #retry({ endpoint }: Link, service: ServiceName, method: { readonly name: string }, error: Error): void {
+  #retry({ endpoint }: Link, service: ServiceName, method: Named, error: Error): void {
     this.#options.onEvent?.({ type: 'retry', endpoint, service: service.name, method: method.name, error })
   }
 
@@ -229,16 +347,25 @@ export class Servers {
     const reason = error instanceof NotSent ? error.reason : error
     if (!(reason instanceof EtcdError)) return undefined
     if (reason.message === LEARNER && this.#links.length > 1) {
-      this.#leaveAlone(link)
+      this.leaveAlone(link)
       return new EtcdError('UNAVAILABLE', LEARNER)
     }
     const isLost = reason.code === 'UNAVAILABLE'
     // After a timeout the server may still be available, but another one may be faster.
-    if (isLost || reason.code === 'DEADLINE_EXCEEDED') this.#moveFrom(link)
+    if (isLost || reason.code === 'DEADLINE_EXCEEDED') {
+      this.#moveFrom(link)
+      this.#probes.suspect(link)
+    }
     return isLost ? reason : undefined
   }
 
-  #leaveAlone(link: Link): void {
+  /** Uses the other servers for a while. */
+  leaveAlone(link: Link): void {
+    this.#rest(link)
+    this.#probes.suspect(link)
+  }
+
+  #rest(link: Link): void {
     this.#restUntilMs.set(link, this.#options.clock.monotonicMs() + REST_MS)
     this.#moveFrom(link)
   }
@@ -252,10 +379,20 @@ export class Servers {
     const at = links.indexOf(link)
     const others = [...links.slice(at + 1), ...links.slice(0, at)]
     this.#inUse = others.reduce((best, other) => (restOf(other) < restOf(best) ? other : best), others[0] ?? link)
-    this.onLost?.()
+    for (const listener of this.onLost) listener()
   }
 }
 
+const mayBeLarge = (request: unknown): boolean => {
+  if (request instanceof etcdserverpb.RangeRequest) {
+    return request.rangeEnd.length > 0 && !(request.limit > 0 && request.limit <= FEW_KEYS)
+  }
+  if (!(request instanceof etcdserverpb.TxnRequest)) return false
+  return [request.success, request.failure].some(
+    (all) => all.length > FEW_KEYS || all.some((each) => mayBeLarge(each.requestRange ?? each.requestTxn)),
+  )
+}
+
 /** There is no pause until every server was tried. */
-const pauseAfter = (attempt: number, links: number): number =>
+export const pauseAfter = (attempt: number, links: number): number =>
   attempt + 1 < links ? 0 : Math.min(PAUSE_MS_MAX, PAUSE_MS_MIN * 2 ** Math.min(10, attempt + 1 - links))

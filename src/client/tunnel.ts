@@ -6,7 +6,7 @@
 
 import type { ChannelCredentials } from '@grpc/grpc-js'
 import { connectingBy, fixed } from './credentials.js'
-import type { Endpoint } from './endpoint.js'
+import { type Endpoint, hostOf } from './endpoint.js'
 import { proxyFor } from './proxy.js'
 
 type SecureConnector = ReturnType<ChannelCredentials['_createSecureConnector']>
@@ -24,8 +24,24 @@ const ANSWER_MS = 20_000
 const HEAD_BYTES_MAX = 65_536
 const DIRECT = { 'grpc.enable_http_proxy': 0 }
 
-export const wayTo = ({ target, fileName }: Endpoint, credentials: ChannelCredentials): Way => {
-  const proxy = fileName === undefined ? proxyFor(`https://${target}`) : undefined
+/** Undefined: the endpoint is dialed directly. */
+export const proxyOf = ({ target, fileName }: Endpoint): URL | undefined =>
+  fileName === undefined ? proxyFor(`https://${target}`) : undefined
+
+/** `address` is dialed in place of the endpoint's host, which stays the name for TLS and in requests. */
+export const wayTo = (endpoint: Endpoint, credentials: ChannelCredentials, address?: string): Way => {
+  const { target } = endpoint
+  if (address !== undefined) {
+    const port = hostOf(endpoint)?.port
+    return {
+      target: address.includes(':') ? `ipv6:[${address}]:${port}` : `ipv4:${address}:${port}`,
+      credentials: connectingBy(credentials, (_, ...others) =>
+        credentials._createSecureConnector({ scheme: 'dns', path: target }, ...others),
+      ),
+      settings: { ...DIRECT, 'grpc.default_authority': target },
+    }
+  }
+  const proxy = proxyOf(endpoint)
   if (proxy === undefined) return { target, credentials, settings: DIRECT }
   return {
     target: `${proxy.hostname}:${proxy.port || (proxy.protocol === 'https:' ? 443 : 80)}`,

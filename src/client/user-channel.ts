@@ -2,10 +2,12 @@
 //
 // A token becomes invalid when it expires, when the server restarts, or when users change. The server refuses it before
 // it executes the call, so the call is repeated with a new token. A stream is repeated only before its first response.
+// The server refuses a watch within its stream, by a first response that cancels it.
 
 import {
   type ChannelCredentials,
   type ClientDuplexStream,
+  type ClientReadableStream,
   Client as Channel,
   Metadata,
   type ServiceError,
@@ -14,12 +16,13 @@ import {
 import type { Clock, Codec, Method } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import type { Endpoint } from './endpoint.js'
-import { onHalfEnd } from './half-end.js'
+import { type Session, onHalfEnd, sessionOf } from './half-end.js'
 import { wayTo } from './tunnel.js'
 
 export interface User {
   readonly name: string
-  readonly password: string
+  /** A function runs before each login. */
+  readonly password: string | (() => Promise<string>)
 }
 
 /** Method of a generated service. */
@@ -35,11 +38,17 @@ export interface ChannelCall {
   /** Default: no timeout. */
   readonly timeoutMs?: number | undefined
   readonly headers?: Readonly<Record<string, string>> | undefined
+  /** Runs when the response of a unary call begins to arrive. */
+  readonly onBegin?: (() => void) | undefined
+  /** A background stream does not keep the process alive. */
+  readonly isBackground?: boolean | undefined
 }
 
 export interface UserChannelOptions {
   readonly clock: Pick<Clock, 'wallMs'>
   readonly endpoint: Endpoint
+  /** IP address to dial in place of the endpoint's host. */
+  readonly address?: string | undefined
   readonly credentials: ChannelCredentials
   /** Undefined connects without authentication. */
   readonly user: User | undefined
@@ -48,12 +57,17 @@ export interface UserChannelOptions {
 }
 
 const LOGIN_MS = 10_000
+const INVALID_TOKEN = 'etcdserver: invalid auth token'
 /** Errors that require a new login. The last one is for a client that connected while authentication was disabled. */
 const TOKEN_REFUSED = new Set([
-  'etcdserver: invalid auth token',
+  INVALID_TOKEN,
   'etcdserver: revision of auth store is old',
   'etcdserver: user name is empty',
 ])
+/** etcd 3.4 and early versions of 3.5 refuse a watch with this error also for an invalid token. */
+const DENIED = 'etcdserver: permission denied'
+/** Flow-control window of the connection and of each stream. HTTP/2's 64 KiB would cost a round trip for each 64 KiB. */
+const WINDOW_BYTES = 4 * 1024 * 1024
 const AUTH_IS_OFF = 'authentication is not enabled'
 
 /** Returns the error of the server or the connection; undefined for errors of another kind. */
@@ -68,15 +82,21 @@ export class UserChannel {
   /** Undefined before the first login and after the token was refused. Empty without authentication. */
   #token: string | undefined
   #loggingIn: Promise<string> | undefined
+  /** Open calls that keep the process alive. */
+  #foreground = 0
+  /** Connections of the open background streams. grpc-js holds the process for every open call, so this class decides. */
+  readonly #background = new Map<object, Session>()
 
-  constructor({ clock, endpoint, credentials, user, settings }: UserChannelOptions) {
+  constructor({ clock, endpoint, address, credentials, user, settings }: UserChannelOptions) {
     this.#clock = clock
     this.#user = user
-    const way = wayTo(endpoint, credentials)
+    this.#token = user === undefined ? '' : undefined
+    const way = wayTo(endpoint, credentials, address)
     this.channel = new Channel(way.target, way.credentials, {
       ...way.settings,
       'grpc.max_receive_message_length': -1,
       'grpc.enable_channelz': 0,
+      'grpc-node.flow_control_window': WINDOW_BYTES,
       ...(endpoint.fileName !== undefined && { 'grpc.ssl_target_name_override': endpoint.fileName }),
       ...settings,
     })
@@ -94,7 +114,7 @@ export class UserChannel {
     request: Req,
     call: ChannelCall = {},
   ): Promise<Res> {
-    const token = await this.login(call.timeoutMs)
+    const token = this.#token ?? (await this.login(call.timeoutMs))
     try {
       return await this.#send(service, method, request, call, token)
     } catch (error) {
@@ -128,6 +148,7 @@ export class UserChannel {
       const token = await this.login(call.timeoutMs)
       call.signal?.throwIfAborted()
       const answers = this.#open(service, method, request, call, token)
+      this.#count(answers, call)
       const cancel = (): void => answers.cancel()
       call.signal?.addEventListener('abort', cancel)
       let isAnswered = false
@@ -146,6 +167,7 @@ export class UserChannel {
       }
       try {
         for await (const answer of answers) {
+          if (!isAnswered && this.#user !== undefined) refuseWatch(answer, attempt)
           isAnswered = true
           yield answer as Res
         }
@@ -155,7 +177,10 @@ export class UserChannel {
           const details = 'the stream ended without a status'
           throw Object.assign(error as ServiceError, { code: status.UNAVAILABLE, details })
         }
-        if (!this.#isRefused(error, token) || isAnswered || attempt > 0) throw error
+        if (!this.#isRefused(error, token) || isAnswered) throw error
+        if (attempt === 0) continue
+        // Users have changed again since the login. The owner of a long stream tries again later.
+        throw method.kind === 'bidi_stream' ? failureOf(status.UNAVAILABLE, (error as ServiceError).details) : error
       } finally {
         call.signal?.removeEventListener('abort', cancel)
         cancel()
@@ -165,6 +190,31 @@ export class UserChannel {
 
   close(): void {
     this.channel.close()
+  }
+
+  /** Lets the process exit while only background streams are open. */
+  #count(stream: ClientReadableStream<unknown>, { isBackground = false }: ChannelCall): void {
+    if (!isBackground) {
+      this.#hold(1)
+      stream.once('status', () => this.#hold(-1))
+      return
+    }
+    stream.once('metadata', () => {
+      const session = sessionOf(stream)
+      if (session === undefined) return
+      this.#background.set(stream, session)
+      if (this.#foreground === 0) session.unref()
+    })
+    stream.once('status', () => this.#background.delete(stream))
+  }
+
+  #hold(change: 1 | -1): void {
+    this.#foreground += change
+    if (this.#foreground !== (change === 1 ? 1 : 0)) return
+    for (const session of this.#background.values()) {
+      if (change === 1) session.ref()
+      else session.unref()
+    }
   }
 
   /** Whether the server has refused the token; the next call then logs in again. */
@@ -185,7 +235,8 @@ export class UserChannel {
 
   async #authenticate(user: User, timeoutMs: number): Promise<string> {
     const { AuthService, AuthenticateRequest } = etcdserverpb
-    const request = Object.assign(new AuthenticateRequest(), user)
+    const password = typeof user.password === 'string' ? user.password : await user.password()
+    const request = Object.assign(new AuthenticateRequest(), { name: user.name, password })
     try {
       const { name, methods } = AuthService
       return (await this.#send(name, methods.authenticate, request, { timeoutMs }, '')).token
@@ -196,6 +247,7 @@ export class UserChannel {
     }
   }
 
+  /** Uses the channel's own calls: `makeUnaryRequest` adds a stack trace, an emitter and interceptors to each. */
   #send<Req, Res>(
     service: string,
     method: ChannelMethod<Req, Res>,
@@ -207,33 +259,44 @@ export class UserChannel {
     return new Promise((resolve, reject) => {
       // A call that was canceled during the login has sent nothing.
       signal?.throwIfAborted()
-      const cancel = (): void => sent.cancel()
-      const sent = this.channel.makeUnaryRequest(
-        `/${service}/${method.name}`,
-        encoderOf(method.request),
-        decoderOf(method.response),
-        request,
-        metadataOf(call, token),
-        this.#deadline(call),
-        (error, response) => {
+      const [bytes, metadata] = [encode(method.request, request), metadataOf(call, token)]
+      const { deadline = Infinity } = this.#deadline(call)
+      const sent = this.channel.getChannel().createCall(`/${service}/${method.name}`, deadline, null, null, null)
+      const cancel = (): void => sent.cancelWithStatus(status.CANCELLED, 'Cancelled on client')
+      let received: Buffer | undefined
+      this.#hold(1)
+      sent.start(metadata, {
+        onReceiveMetadata: () => call.onBegin?.(),
+        onReceiveMessage: (message: Buffer) => void (received = message),
+        onReceiveStatus: ({ code, details, metadata: trailers }) => {
+          this.#hold(-1)
           signal?.removeEventListener('abort', cancel)
-          if (error === null) resolve(response!)
-          else reject(error)
+          if (code !== status.OK) return reject(failureOf(code, details, trailers))
+          if (received === undefined) return reject(failureOf(status.UNIMPLEMENTED, 'No message received'))
+          try {
+            resolve(decode(method.response, received))
+          } catch (error) {
+            reject(failureOf(status.INTERNAL, `Response message parsing error: ${(error as Error).message}`))
+          }
         },
-      )
+      })
+      sent.startRead()
+      sent.sendMessageWithContext({}, bytes)
+      sent.halfClose()
       signal?.addEventListener('abort', cancel)
     })
   }
 
   #open<Req, Res>(service: string, method: ChannelMethod<Req, Res>, request: Req, call: ChannelCall, token: string) {
     const path = `/${service}/${method.name}`
-    const [encode, decode] = [encoderOf(method.request), decoderOf(method.response)]
+    const encoder = (message: Req): Buffer => encode(method.request, message)
+    const decoder = (bytes: Buffer): Res => decode(method.response, bytes)
     const [metadata, options] = [metadataOf(call, token), this.#deadline(call)]
     if (method.kind === 'server_stream') {
-      return this.channel.makeServerStreamRequest(path, encode, decode, request, metadata, options)
+      return this.channel.makeServerStreamRequest(path, encoder, decoder, request, metadata, options)
     }
     // Keep the request side open, since etcd's proxy ends a watch when it closes.
-    const stream = this.channel.makeBidiStreamRequest(path, encode, decode, metadata, options)
+    const stream = this.channel.makeBidiStreamRequest(path, encoder, decoder, metadata, options)
     stream.write(request)
     return stream
   }
@@ -250,15 +313,24 @@ const metadataOf = ({ headers = {} }: ChannelCall, token: string): Metadata => {
   return metadata
 }
 
-const encoderOf =
-  <T>(codec: Codec<T>) =>
-  (message: T): Buffer => {
-    const bytes = codec.encode(message)
-    return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-  }
+/** The same error as grpc-js makes of a status. */
+const failureOf = (code: status, details: string, metadata = new Metadata()): ServiceError =>
+  Object.assign(new Error(`${code} ${status[code]}: ${details}`), { code, details, metadata })
+
+/** @throws ServiceError for a response that cancels a watch because of the token */
+const refuseWatch = (response: unknown, attempt: number): void => {
+  if (!(response instanceof etcdserverpb.WatchResponse && response.canceled)) return
+  const { cancelReason } = response
+  const reason = [...TOKEN_REFUSED].find((text) => cancelReason.endsWith(text))
+  if (reason !== undefined) throw failureOf(status.UNAUTHENTICATED, reason)
+  if (attempt === 0 && cancelReason.endsWith(DENIED)) throw failureOf(status.UNAUTHENTICATED, INVALID_TOKEN)
+}
+
+const encode = <T>(codec: Codec<T>, message: T): Buffer => {
+  const bytes = codec.encode(message)
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+}
 
 /** Decodes into a `Uint8Array`, not a `Buffer`, like a server in the same process. */
-const decoderOf =
-  <T>(codec: Codec<T>) =>
-  (bytes: Buffer): T =>
-    codec.decode(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length), 0, bytes.length)
+const decode = <T>(codec: Codec<T>, bytes: Buffer): T =>
+  codec.decode(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length), 0, bytes.length)

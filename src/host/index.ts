@@ -3,7 +3,7 @@ export { nodeFileSystem } from './file-system.js'
 export { type FolderState, type Folders, giveToOwner, nodeFolders } from './folders.js'
 
 export { defaultHost, goArch, goOs, openFileCount, openFileLimit, processorCounts } from './machine.js'
-export { lookupHost, systemResolver } from './lookup.js'
+export { lookupAddresses, lookupHost, systemResolver } from './lookup.js'
 export { processMemory } from './memory.js'
 export { loopDelay } from './loop-delay.js'
 export { LogOutputFailed } from './log-outputs.js'

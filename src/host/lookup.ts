@@ -10,7 +10,7 @@ export const systemResolver: Resolver = {
 /** Returns the first address of a host. Rejects with the messages of Go's resolver. */
 export const lookupHost = async (hostname: string): Promise<string> => (await lookupAddresses(hostname))[0]!
 
-async function lookupAddresses(hostname: string): Promise<string[]> {
+export async function lookupAddresses(hostname: string): Promise<string[]> {
   const found = await lookup(hostname, { all: true }).catch((error: unknown) => {
     const { code, message } = error as NodeJS.ErrnoException
     throw new Error(`lookup ${hostname}: ${code === 'ENOTFOUND' ? NOBODY : message}`, { cause: error })

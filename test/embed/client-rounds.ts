@@ -98,7 +98,8 @@ const clock: typeof systemClock = {
 
 const open = (endpoints: string): Promise<EtcdClient> => {
   const readFile = (path: string): Promise<Uint8Array> => nodeFileSystem().readFile(path)
-  return connectWith({ clock, random: systemRandom, stayAwake, readFile }, { endpoints, discoverMembers: true })
+  const lookup = (): Promise<string[]> => Promise.resolve([])
+  return connectWith({ clock, random: systemRandom, stayAwake, readFile, lookup }, { endpoints, discoverMembers: true })
 }
 
 const bench = new Workbench()

@@ -1,0 +1,98 @@
+// Makes each address behind a name an endpoint of its own. gRPC would stay with the first one that accepts connections,
+// also when its member hangs.
+//
+// A name with at most one address of each IP version counts as one server, and gRPC resolves it. So does a name behind a
+// proxy, which only the proxy may be able to resolve.
+
+import type { Clock, Timer } from '../env/index.js'
+import { hostOf, parseEndpoint } from './endpoint.js'
+import type { Link } from './link.js'
+import type { ServerLinks } from './links.js'
+import { addressOf } from './proxy.js'
+import { proxyOf } from './tunnel.js'
+
+const INTERVAL_MS = 30_000
+/** Shortest time between two lookups: a lost server causes one too. */
+const PAUSE_MS = 1_000
+/** Time that a new client gives the first lookup. */
+const FIRST_MS = 1_000
+/** Addresses of one name; the others are ignored. */
+const ADDRESSES_MAX = 32
+
+export interface AddressesOptions {
+  readonly links: ServerLinks
+  readonly lookup: (host: string) => Promise<readonly string[]>
+  readonly linkTo: (endpoint: string, address: string | undefined) => Link
+}
+
+/** One endpoint of the caller. */
+interface Name {
+  readonly endpoint: string
+  /** Undefined: there is nothing to look up. */
+  readonly host: string | undefined
+  /** By address; undefined is the key of the link that dials the name. */
+  links: Map<string | undefined, Link>
+  isLooking: boolean
+}
+
+export class Addresses {
+  readonly #options: AddressesOptions
+  readonly #clock: Pick<Clock, 'monotonicMs' | 'after'>
+  readonly #names: readonly Name[]
+  #lookedMs = 0
+  #timer: Timer | undefined
+
+  constructor(options: AddressesOptions) {
+    this.#options = options
+    this.#clock = options.links.clock
+    this.#names = options.links.servers.given.map((link) => ({
+      endpoint: link.endpoint,
+      host: nameIn(link.endpoint),
+      links: new Map([[undefined, link]]),
+      isLooking: false,
+    }))
+  }
+
+  /** Resolves after the first lookups, or after a second or `limitMs`. Repeats them until the client closes. */
+  async follow(limitMs: number): Promise<void> {
+    if (this.#names.every(({ host }) => host === undefined)) return
+    const { links } = this.#options
+    links.servers.onLost.add(() => this.#lookIn(Math.max(0, this.#lookedMs + PAUSE_MS - this.#clock.monotonicMs())))
+    links.closed.addEventListener('abort', () => this.#timer?.cancel())
+    const done = new AbortController()
+    void this.#look().then(() => done.abort())
+    await links.pause(Math.min(FIRST_MS, limitMs), done.signal)
+  }
+
+  #lookIn(ms: number): void {
+    this.#timer?.cancel()
+    if (!this.#options.links.closed.aborted) this.#timer = this.#clock.after(ms, () => void this.#look())
+  }
+
+  async #look(): Promise<void> {
+    this.#lookedMs = this.#clock.monotonicMs()
+    this.#lookIn(INTERVAL_MS)
+    await Promise.all(this.#names.map((name) => this.#resolve(name)))
+  }
+
+  async #resolve(name: Name): Promise<void> {
+    const { links, lookup, linkTo } = this.#options
+    if (name.host === undefined || name.isLooking) return
+    name.isLooking = true
+    // The known addresses stay while DNS fails. Without any, the calls report the failure.
+    const found = await lookup(name.host).catch(() => [])
+    name.isLooking = false
+    if (found.length === 0 || links.closed.aborted) return
+    const addresses = [...new Set(found)].slice(0, ADDRESSES_MAX)
+    const versions = new Set(addresses.map((address) => address.includes(':')))
+    const keys = addresses.length === versions.size && name.links.has(undefined) ? [undefined] : addresses
+    name.links = new Map(keys.map((address) => [address, name.links.get(address) ?? linkTo(name.endpoint, address)]))
+    links.servers.replace({ given: this.#names.flatMap((each) => [...each.links.values()]) })
+  }
+}
+
+const nameIn = (text: string): string | undefined => {
+  const endpoint = parseEndpoint(text)
+  const host = hostOf(endpoint)?.host
+  return host === undefined || addressOf(host) !== undefined || proxyOf(endpoint) !== undefined ? undefined : host
+}

@@ -1,0 +1,181 @@
+// Tells a member that hangs from one that is busy with a large request, and moves the streams away from the former.
+//
+// A probe is a linearizable `MemberList`: it is small, needs no permissions, and gets a response only from a member that
+// reaches the leader and applies entries. Pings of HTTP/2 would not do, since a proxy or a stalled member answers them.
+// A member is probed when a call to it is late or fails, and while its streams are quiet.
+
+import type { Clock, Timer } from '../env/index.js'
+import { etcdserverpb } from '../proto/index.js'
+import { EtcdError } from './api.js'
+import { type Link, NotSent } from './link.js'
+
+/** Shortest wait for a response before another member is tried. */
+export const ATTEMPT_MS = 400
+const PATIENCE_MS_MAX = 8_000
+/** A member with streams is probed after one whole interval without a response. */
+const QUIET_MS = 1_000
+/** Longest wait for a probe that is queued behind a large response, or behind a stall of this process. */
+const QUEUED_MS = 5_000
+/** A timer that is later than this shows a stall of this process: the response may be unread. */
+const STALL_MS = 100
+const { ClusterService, MemberListRequest } = etcdserverpb
+
+/** Wait for a response. It doubles with each miss, since the round trip may be long, and shrinks with quick responses. */
+export class Patience {
+  #ms = ATTEMPT_MS
+
+  get ms(): number {
+    return this.#ms
+  }
+
+  /** Misses of the same `limitMs` count once. */
+  missed(limitMs: number): void {
+    this.#ms = Math.min(PATIENCE_MS_MAX, Math.max(this.#ms, 2 * limitMs))
+  }
+
+  answered(tookMs: number): void {
+    this.#ms = Math.min(this.#ms, Math.max(ATTEMPT_MS, 4 * tookMs))
+  }
+}
+
+/** Ends a stream with the error, after which its owner opens another one. */
+export type Move = (error: EtcdError) => void
+
+/** Observations of one member. */
+export class Health {
+  readonly streams = new Set<Move>()
+  /** Whether a response has arrived since the last interval or probe began. */
+  isHeard = false
+  /** Large responses that have begun to arrive. */
+  receiving = 0
+  probe: Promise<boolean> | undefined
+  timer: Timer | undefined
+}
+
+export interface ProbesOptions {
+  readonly clock: Pick<Clock, 'monotonicMs' | 'after'>
+  /** Whether there is another member to move to. */
+  readonly hasChoice: () => boolean
+  /** Runs before the streams of the member are moved. */
+  readonly onSilent: (link: Link) => void
+}
+
+export class Probes {
+  readonly #options: ProbesOptions
+  readonly #patience = new Patience()
+  readonly #healths = new WeakMap<Link, Health>()
+  /** Cancels the probes in flight. */
+  readonly #cancels = new Set<() => void>()
+
+  constructor(options: ProbesOptions) {
+    this.#options = options
+  }
+
+  of(link: Link): Health {
+    let health = this.#healths.get(link)
+    if (health === undefined) this.#healths.set(link, (health = new Health()))
+    return health
+  }
+
+  /** Registers a stream until the returned function is called. */
+  guard(link: Link, move: Move): () => void {
+    const health = this.of(link)
+    health.streams.add(move)
+    this.schedule(link)
+    return () => {
+      health.streams.delete(move)
+      if (health.streams.size > 0) return
+      health.timer?.cancel()
+      health.timer = undefined
+    }
+  }
+
+  /** Starts the periodic check of a member, if it has streams that could move. */
+  schedule(link: Link): void {
+    const health = this.of(link)
+    if (health.timer !== undefined || health.streams.size === 0 || !this.#options.hasChoice()) return
+    health.timer = this.#options.clock.after(QUIET_MS, () => {
+      health.timer = undefined
+      // Only a probe shrinks the wait again.
+      if (!health.isHeard || this.#patience.ms > ATTEMPT_MS) this.suspect(link)
+      if (health.probe === undefined) health.isHeard = false
+      this.schedule(link)
+    })
+  }
+
+  /** Probes a member if it has streams that could move. */
+  suspect(link: Link): void {
+    if (this.of(link).streams.size > 0 && this.#options.hasChoice()) void this.isAlive(link)
+  }
+
+  /** Probes a member, once for all concurrent callers. */
+  isAlive(link: Link): Promise<boolean> {
+    const health = this.of(link)
+    return (health.probe ??= this.#probe(link, health).then((isAlive) => {
+      health.probe = undefined
+      if (isAlive) return true
+      this.#options.onSilent(link)
+      this.moveStreams(link, `no response from ${link.endpoint}`)
+      return false
+    }))
+  }
+
+  moveStreams(link: Link, reason: string): void {
+    for (const move of [...this.of(link).streams]) move(new EtcdError('UNAVAILABLE', reason))
+  }
+
+  close(): void {
+    for (const cancel of this.#cancels) cancel()
+  }
+
+  #probe(link: Link, health: Health): Promise<boolean> {
+    const { clock } = this.#options
+    const [startMs, limitMs] = [clock.monotonicMs(), this.#patience.ms]
+    const over = new AbortController()
+    health.isHeard = false
+    return new Promise((resolve) => {
+      const end = (isAlive: boolean): void => {
+        this.#cancels.delete(cancel)
+        timer.cancel()
+        resolve(isAlive)
+      }
+      const cancel = (isAlive = true): void => {
+        end(isAlive)
+        over.abort()
+      }
+      const wait = (): Timer => {
+        const dueMs = clock.monotonicMs() + limitMs
+        return clock.after(limitMs, () => {
+          if (health.isHeard) return cancel()
+          const nowMs = clock.monotonicMs()
+          const isQueued = health.receiving > 0 || nowMs - dueMs > STALL_MS
+          if (isQueued && nowMs - startMs < QUEUED_MS) return void (timer = wait())
+          this.#patience.missed(limitMs)
+          cancel(false)
+        })
+      }
+      let timer = wait()
+      this.#cancels.add(cancel)
+      void responds(link, over.signal).then((isAlive) => {
+        if (over.signal.aborted) return
+        if (isAlive) {
+          health.isHeard = true
+          this.#patience.answered(clock.monotonicMs() - startMs)
+        }
+        end(isAlive)
+      })
+    })
+  }
+}
+
+/** A refusal is a response too. */
+const responds = async (link: Link, signal: AbortSignal): Promise<boolean> => {
+  const request = Object.assign(new MemberListRequest(), { linearizable: true })
+  try {
+    await link.unary(ClusterService, ClusterService.methods.memberList, request, { signal, headers: {} })
+    return true
+  } catch (error) {
+    if (error instanceof NotSent) return false
+    return !(error instanceof EtcdError && (error.code === 'UNAVAILABLE' || error.code === 'DEADLINE_EXCEEDED'))
+  }
+}
