@@ -11,7 +11,7 @@ import { GrpcLink } from './grpc-link.js'
 import { type Link, NotSent } from './link.js'
 import { ServerLinks } from './links.js'
 import { MemberList } from './member-list.js'
-import { CONNECT_OPTIONS, checked } from './options.js'
+import { checkConnectOptions } from './options.js'
 import type { User } from './user-channel.js'
 
 const TIMEOUT_MS = 10_000
@@ -27,7 +27,7 @@ export interface ClientEnvironment {
 
 /** Resolves when a server has answered and accepted the user. @throws EtcdError, TypeError */
 export async function connectWith(env: ClientEnvironment, options: ConnectOptions): Promise<EtcdClient> {
-  checked(options, CONNECT_OPTIONS)
+  checkConnectOptions(options)
   const { timeoutMs = TIMEOUT_MS, onEvent, onCall, discoverMembers = false } = options
   const user = options.user && userOf(options.user, env, timeoutMs)
   const given = typeof options.endpoints === 'string' ? options.endpoints.split(',') : options.endpoints

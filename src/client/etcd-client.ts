@@ -57,7 +57,7 @@ import {
   putResult,
   rangeRequest,
 } from './requests.js'
-import { OPTIONS_OF, checkLease, checkRevision, checked } from './options.js'
+import { OPTIONS_OF, checkLease, checkRevision, checked, checkedClose } from './options.js'
 import { elect, leaderOf, lock, observe, tryLock } from './turn.js'
 import { txnOf } from './txn.js'
 import { Watcher } from './watch.js'
@@ -121,8 +121,9 @@ export class LinkedClient implements EtcdClient {
     return this.put(key, jsonOf(value), options)
   }
 
-  async put(key: Data, value: Data, options?: PutOptions): Promise<PutResult> {
-    const request = putRequest(key, value, checked(options, OPTIONS_OF.put))
+  async put(key: Data, value: Data, given?: PutOptions): Promise<PutResult> {
+    const options = checked(given, OPTIONS_OF.put)
+    const request = putRequest(key, value, options)
     return putResult(await this.#links.ask(KVService, KVService.methods.put, request, options))
   }
 
@@ -130,8 +131,9 @@ export class LinkedClient implements EtcdClient {
     return this.#delete(one(key), options)
   }
 
-  async deletePrefix(prefix: Data, options?: DeletePrefixOptions): Promise<DeleteResult> {
-    const request = deleteRequest(deletedPrefix(prefix, checked(options, OPTIONS_OF.deletePrefix)), options)
+  async deletePrefix(prefix: Data, given?: DeletePrefixOptions): Promise<DeleteResult> {
+    const options = checked(given, OPTIONS_OF.deletePrefix)
+    const request = deleteRequest(deletedPrefix(prefix, options), options)
     return deleteResult(await this.#links.ask(KVService, KVService.methods.deleteRange, request, options))
   }
 
@@ -207,9 +209,9 @@ export class LinkedClient implements EtcdClient {
     return new LinkedClient(new NamespaceLinks(this.#links, bytesOf(prefix)), this.#leases)
   }
 
-  async compact(revision: number, options?: CallOptions): Promise<void> {
+  async compact(revision: number, given?: CallOptions): Promise<void> {
     checkRevision(revision)
-    checked(options, OPTIONS_OF.call)
+    const options = checked(given, OPTIONS_OF.call)
     const request = new etcdserverpb.CompactionRequest()
     request.revision = revision
     await Promise.all([...this.#links.followers].map((follower) => follower.catchUp(revision)))
@@ -217,7 +219,7 @@ export class LinkedClient implements EtcdClient {
   }
 
   async close(options?: CloseOptions): Promise<void> {
-    const { revokeLeases = false } = checked(options, OPTIONS_OF.close) ?? {}
+    const { revokeLeases = false } = checkedClose(options)
     // Leases that cannot be revoked expire.
     if (revokeLeases) await Promise.allSettled([...this.#leases[0]].map((lease) => lease.revoke()))
     await this.#links.close()
@@ -266,8 +268,9 @@ export class LinkedClient implements EtcdClient {
     })
   }
 
-  async #delete(keys: KeyRange, options: DeleteOptions = {}): Promise<DeleteResult> {
-    const request = deleteRequest(keys, checked(options, OPTIONS_OF.delete))
+  async #delete(keys: KeyRange, given: DeleteOptions | undefined): Promise<DeleteResult> {
+    const options = checked(given, OPTIONS_OF.delete)
+    const request = deleteRequest(keys, options)
     return deleteResult(await this.#links.ask(KVService, KVService.methods.deleteRange, request, options))
   }
 }

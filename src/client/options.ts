@@ -1,4 +1,6 @@
 // Checks options of calls. TypeScript finds most mistakes; an unknown name or NaN would silently mean something else.
+//
+// A call ignores the options of other calls, since programs share one object between calls and TypeScript allows that.
 
 import { unknownOption } from '../base/index.js'
 import type {
@@ -27,6 +29,11 @@ interface Kind {
 
 const FLAG: Kind = { words: 'true or false', holds: (value) => typeof value === 'boolean' }
 const INTEGER: Kind = { words: 'a whole number', holds: Number.isSafeInteger }
+/** A fraction below 1 would become 0, which means no limit. */
+const LIMIT: Kind = {
+  words: 'a number of keys',
+  holds: (value) => Number.isInteger(value) || (typeof value === 'number' && value >= 1),
+}
 const REVISION: Kind = { words: 'a revision', holds: (value) => Number.isSafeInteger(value) && Number(value) >= 0 }
 const MILLISECONDS: Kind = {
   words: '0 or more milliseconds',
@@ -60,7 +67,7 @@ const CALL: Kinds<CallOptions> = { signal: SIGNAL, timeoutMs: MILLISECONDS }
 const GET_PARTS = { revision: REVISION, serializable: FLAG }
 const LIST_PARTS = {
   ...GET_PARTS,
-  limit: INTEGER,
+  limit: LIMIT,
   keysOnly: FLAG,
   sortBy: oneOf('key', 'version', 'createRevision', 'modRevision', 'value'),
   descending: FLAG,
@@ -95,7 +102,7 @@ export const OPTIONS_OF = {
   addMember: { ...CALL, isLearner: FLAG },
 } as const
 
-export const CONNECT_OPTIONS: Kinds<ConnectOptions> = {
+const CONNECT_OPTIONS: Kinds<ConnectOptions> = {
   // Their parts are checked by `connect`.
   ...{ endpoints: ANYTHING, user: ANYTHING, tls: ANYTHING },
   ...{ timeoutMs: MILLISECONDS, discoverMembers: FLAG, onEvent: FUNCTION, onCall: FUNCTION },
@@ -117,24 +124,57 @@ const CONDITION: Kinds<Condition> = {
 
 const COMPARED = { version: INTEGER, createRevision: INTEGER, modRevision: INTEGER, lease: LEASE }
 
-/** Gives `options` back. @throws TypeError, RangeError that name the option */
+const OF_ANY_CALL: ReadonlySet<string> = new Set(Object.values(OPTIONS_OF).flatMap((kinds) => Object.keys(kinds)))
+/** A pair that was read, or an event, may serve as a condition, or be spread into an operation. */
+const OF_PAIRS: ReadonlySet<string> = new Set([...Object.keys(CONDITION), 'keyBytes', 'valueBytes', 'type', 'previous'])
+const OF_ANY_OPERATION: ReadonlySet<string> = new Set([...OF_ANY_CALL, ...OF_PAIRS])
+const NONE: ReadonlySet<string> = new Set()
+
+/** Returns the options without those of other calls. @throws TypeError, RangeError that name the option */
 export const checked = <T extends object | undefined>(options: T, kinds: Readonly<Record<string, Kind>>): T => {
-  // JavaScript may give null, or something else than options.
-  if (options === undefined || (options as unknown) === null) return options
+  const given: unknown = options
+  if (given === undefined) return options
+  // A method that is the callback of `map` or `forEach` gets an index or a key here.
+  const isIndex = typeof given === 'number' || typeof given === 'string' || given instanceof Uint8Array
+  const isId = typeof given === 'bigint' && !('lease' in kinds)
+  if (given === null || isIndex || isId) return Object.create(null) as T
+  if (typeof given !== 'object') throw new TypeError(`options are an object, not a ${typeof given}`)
+  if (checkFields(given, kinds, OF_ANY_CALL)) return options
+  const fields = given as Readonly<Record<string, unknown>>
+  return Object.fromEntries(Object.keys(kinds).flatMap((name) => (name in given ? [[name, fields[name]]] : []))) as T
+}
+
+/** `close` is often a listener, which gets the name of a signal, an event or an error. */
+export const checkedClose = (given: unknown): CloseOptions => {
+  if (typeof given !== 'object' || given === null) return {}
+  // Object literals of another realm, as under Jest, have another `Object.prototype`.
+  const isLiteral = Object.getPrototypeOf(Object.getPrototypeOf(given) ?? Object.prototype) === null
+  return isLiteral || 'revokeLeases' in given ? checked(given, OPTIONS_OF.close) : {}
+}
+
+export const checkConnectOptions = (options: ConnectOptions): void => {
   if (typeof options !== 'object') throw new TypeError(`options are an object, not ${JSON.stringify(options)}`)
-  for (const [name, value] of Object.entries(options)) {
-    if (!Object.hasOwn(kinds, name)) throw unknownOption(name, Object.keys(kinds))
-    if (value !== undefined) checkValue(name, value, kinds[name]!)
-  }
-  return options
+  checkFields(options, CONNECT_OPTIONS, NONE)
 }
 
 export const checkOperation = (operation: Operation): void => {
   const kind = Object.keys(PARTS_OF).find((name) => name in operation)
-  if (kind !== undefined) checked(operation, PARTS_OF[kind]!)
+  if (kind !== undefined) checkFields(operation, PARTS_OF[kind]!, OF_ANY_OPERATION)
 }
 
-export const checkCondition = (condition: Condition): void => void checked(condition, CONDITION)
+export const checkCondition = (condition: Condition): void => void checkFields(condition, CONDITION, OF_PAIRS)
+
+/** Returns false if a field was ignored. */
+const checkFields = (given: object, kinds: Readonly<Record<string, Kind>>, ignored: ReadonlySet<string>): boolean => {
+  let areAllUsed = true
+  for (const [name, value] of Object.entries(given)) {
+    if (Object.hasOwn(kinds, name)) {
+      if (value !== undefined) checkValue(name, value, kinds[name]!)
+    } else if (ignored.has(name)) areAllUsed = false
+    else throw unknownOption(name, Object.keys(kinds))
+  }
+  return areAllUsed
+}
 
 /** Checks the value on the other side of a comparison. */
 export const checkCompared = (name: keyof typeof COMPARED, value: unknown): void =>

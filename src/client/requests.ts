@@ -39,7 +39,8 @@ export const rangeRequest = (keys: KeyRange, options: ListOptions = {}): etcdser
   const request = Object.assign(new etcdserverpb.RangeRequest(), keys)
   request.revision = options.revision ?? 0
   request.serializable = options.serializable ?? false
-  request.limit = options.limit ?? 0
+  const { limit = 0 } = options
+  request.limit = Math.abs(limit) > Number.MAX_SAFE_INTEGER ? 0 : Math.floor(limit)
   request.keysOnly = options.keysOnly ?? false
   const { sortBy = 'key', descending = false } = options
   request.sortTarget = TARGETS[sortBy]

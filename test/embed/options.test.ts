@@ -1,4 +1,5 @@
 // Every call refuses options that do not exist, and values that would silently mean something else, by the name of the option.
+// It ignores the options of other calls.
 import t from 'tap'
 import { type Condition, type Operation, connect, startEtcd } from '#src/index.js'
 
@@ -76,6 +77,10 @@ t.test('options', async (t) => {
     t.equal(await problemOf(options), '', `${name} takes all of its options`)
     const none = Object.fromEntries(Object.keys(options).map((option) => [option, undefined]))
     t.equal(await problemOf(none), '', `${name} takes undefined for none`)
+    const foreign = Object.entries({ timeoutMs: 5000, pageSize: NaN, isLearner: 'x', keys: 1 })
+    const shared = { ...Object.fromEntries(foreign), ...options }
+    t.equal(await problemOf(shared), '', `${name} ignores the options of other calls`)
+    if (name !== 'txn') for (const index of [0, 'key']) t.equal(await problemOf(index), '', `${name} as a callback`)
     if (name === 'observe') continue
     t.match(await problemOf({ ...options, leese: 1 }), /^there is no option leese/, `${name} refuses others`)
     for (const option of Object.keys(options)) {
@@ -99,7 +104,11 @@ t.test('options', async (t) => {
   await t.rejects(txn({ if: { key: 'a', version: { '>': 1.5 } } }), /^version: 1.5 is not/)
   await t.rejects(txn({ if: { key: 'a', lease: 3 } }), /^lease: 3 is not/)
   await t.rejects(txn({ if: { key: 'a', modrevision: 3 } }), /no option modrevision; did you mean modRevision/)
-  await t.rejects(txn({ then: { put: 'a', value: '1', ttl: 3 } }), /no option ttl/)
+  await t.rejects(txn({ then: { put: 'a', value: '1', expires: 3 } }), /no option expires/)
+  await t.rejects(txn({ if: { key: 'a', exists: true, revision: 3 } }), /no option revision/)
+  await t.rejects(client.put('a', '1', 5n as never), /options are an object, not a bigint/)
+  await t.rejects(client.get('a', (() => undefined) as never), /options are an object, not a function/)
+  await t.rejects(client.getAll('a', { limit: 0.5 }), /^limit: 0.5 is not/)
   await t.rejects(txn({ then: { get: 'a', revision: NaN } }), /^revision: NaN is not/)
   await t.rejects(client.lock('l', { lease: 5n } as never), /^lease: 5 is not a lease of a client/)
   await t.rejects(client.compact(NaN), /^revision: NaN is not/)
