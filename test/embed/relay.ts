@@ -14,7 +14,9 @@ export interface Relay {
   close(): void
 }
 
-export const relayTo = async (endpoint: string): Promise<Relay> => {
+export const relayTo = (endpoint: string): Promise<Relay> => relayAt('127.0.0.1', 0, endpoint)
+
+export const relayAt = async (host: string, port: number, endpoint: string): Promise<Relay> => {
   let target = new URL(endpoint)
   const sockets = new Set<Socket>()
   const cut = (): void => {
@@ -38,7 +40,7 @@ export const relayTo = async (endpoint: string): Promise<Relay> => {
       socket.pipe(other)
     }
   })
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+  await new Promise<void>((resolve) => server.listen(port, host, resolve))
   const close = (): void => {
     server.close()
     cut()
@@ -52,5 +54,5 @@ export const relayTo = async (endpoint: string): Promise<Relay> => {
     cut()
   }
   const lead = (other: string): void => void (target = new URL(other))
-  return { endpoint: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, cut, lead, hang, heal, close }
+  return { endpoint: `http://${host}:${(server.address() as AddressInfo).port}`, cut, lead, hang, heal, close }
 }
