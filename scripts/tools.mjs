@@ -1,6 +1,6 @@
 // Finds the tools that tests compare with: scripts/reference-etcd.sh puts etcd, etcdctl and etcdutl into .reference/<version>/,
 // scripts/h2spec.sh puts h2spec into .reference/h2spec/, scripts/kubernetes.sh kube-apiserver, helm and what a node needs, scripts/moto.sh moto_server,
-// scripts/operator-tools.sh Prometheus, Patroni and etcd's alert rules into folders of their names.
+// scripts/operator-tools.sh Prometheus, Patroni and etcd's alert rules, scripts/runtimes.sh Bun, Deno and pnpm into folders of their names.
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
@@ -14,9 +14,12 @@ const DEFAULT_VERSION = '3.5'
 
 /** Scripts that bring other tools into folders of .reference/ named after them. */
 const SCRIPTS = {
+  bun: 'scripts/runtimes.sh',
+  deno: 'scripts/runtimes.sh',
   h2spec: 'scripts/h2spec.sh',
   helm: 'scripts/kubernetes.sh',
   'kube-apiserver': 'scripts/kubernetes.sh',
+  pnpm: 'scripts/runtimes.sh',
   prometheus: 'scripts/operator-tools.sh',
   moto_server: 'scripts/moto.sh',
 }

@@ -29,7 +29,7 @@ const AWS_PACKAGES = /^@(aws-sdk|smithy)\//
  * - With `isLate` some modules of Node.js wait until something of them is used.
  * - A CommonJS package behind `import()`, or as an entry point, gets its exports by name, as Node.js gives them; esbuild has only `default`.
  * - The code of classic-level is inside, its native part stays where it was installed. They must be of one version, so package.json
- *   names it exactly.
+ *   names it exactly. It is in `bundleDependencies`, since pnpm fails on the install script of a plain dependency.
  */
 export const packages = (root, outside, isLate = false) => ({
   name: 'packages',

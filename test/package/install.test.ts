@@ -7,7 +7,7 @@ import { example } from '../docs/examples.js'
 import { cleanEnvironment } from '../support/child.js'
 import { etcdctl } from '../support/etcdctl.js'
 import { freePort } from '../support/ports.js'
-import { missing, repositoryRoot } from '../support/repository.js'
+import { missing, mustFindTool, repositoryRoot } from '../support/repository.js'
 import { READY_LINE } from '../support/server.js'
 import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
@@ -51,6 +51,17 @@ t.test('packed from the sources and installed without scripts, `etcd` serves etc
   const packed = npm(sources, 'pack', '--silent')
   t.equal(packed.status, 0, packed.stderr)
   const archive = packed.stdout.trim()
+
+  await t.test('pnpm, which refuses install scripts of dependencies, adds it', { skip: missing('pnpm') }, async (t) => {
+    const cwd = workbench.folder()
+    writeFileSync(join(cwd, 'package.json'), '{ "private": true }')
+    const args = ['add', join(sources, archive), '--store-dir', join(cwd, 'store')]
+    const options = { cwd, encoding: 'utf8', env: npmEnvironment, timeout: NPM_TIMEOUT_MS } as const
+    const { status, stdout, stderr } = spawnSync(mustFindTool('pnpm'), args, options)
+    t.equal(status, 0, stdout + stderr)
+    const program = "require('quorate').startEtcd({ dataDir: 'data' }).then((etcd) => etcd.close())"
+    t.match(spawnSync(process.execPath, ['-e', program], options), { status: 0, stderr: /^$/ })
+  })
 
   const folder = workbench.folder()
   writeFileSync(join(folder, 'package.json'), '{ "private": true }')

@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# Installs Bun, Deno or pnpm from its makers' npm package into .reference/NAME/. The suite package runs the client with the first two,
+# and installs the packages with the last.
+#   scripts/runtimes.sh bun
+# Exits 1, naming the reason, where it cannot; those tests are then skipped by name.
+set -euo pipefail
+name=${1:?usage: scripts/runtimes.sh bun|deno|pnpm}
+case $name in
+  bun) version=1.4.4 ;;
+  deno) version=2.9.6 ;;
+  pnpm) version=12.26.0 ;;
+  *) echo "runtimes: $name is not one of bun, deno and pnpm" >&2; exit 1 ;;
+esac
+dir=$(cd "$(dirname "$0")/.." && pwd)/.reference/$name
+if [ ! -x "$dir/$name" ]; then
+  mkdir -p "$dir"
+  echo '{ "private": true }' >"$dir/package.json"
+  npm install --prefix "$dir" --ignore-scripts --no-save --no-audit --no-fund --silent "$name@$version" ||
+    { echo "$name: npm install failed" >&2; exit 1; }
+  # The program is in an optional package for this platform. There may be several, for other processors or C libraries.
+  while read -r program; do
+    if "$program" --version >/dev/null 2>&1; then
+      ln -sf "${program#"$dir"/}" "$dir/$name"
+      break
+    fi
+  done < <(find "$dir"/node_modules/@* -type f -name "$name" | sort)
+  [ -x "$dir/$name" ] || { echo "$name: no program for $(uname -sm)" >&2; exit 1; }
+fi
+"$dir/$name" --version
