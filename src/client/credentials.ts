@@ -54,7 +54,8 @@ const connectorOf = (secure: ChannelCredentials, parts: ConnectorParts): Connect
   const connector = secure._createSecureConnector(...parts)
   const { connectionOptions } = connector as { connectionOptions?: { servername?: string } }
   if (connectionOptions !== undefined && addressOf(connectionOptions.servername ?? '') !== undefined) {
-    connectionOptions.servername = ''
+    // Deno cannot take an empty name.
+    delete connectionOptions.servername
   }
   return connector
 }
