@@ -1,4 +1,4 @@
-// The client as a package of its own, in bundle/client/: the whole of it in one small file, for `import` and for `require`, which
+// The client as a package of its own, in bundle/client/: the whole of it in one file, for `import` and for `require`, which
 // other bundlers can take in again. `quorate/client` is the same folder; `npm pack ./bundle/client` makes the package.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -97,9 +97,8 @@ export async function clientPackage(root, common) {
     ...common,
     entryPoints: [{ in: `src/${ENTRY}.ts`, out: 'index' }],
     sourcemap: false,
-    minify: true,
-    // Node.js shows the line of an uncaught error.
-    lineLimit: 160,
+    // Node.js prints the line of an uncaught error, and stack traces need names. A program's own bundler can minify it.
+    minify: false,
     define: timeDefines,
     plugins: [onlyClient],
   }
@@ -112,12 +111,21 @@ export async function clientPackage(root, common) {
     ['index.js', module.outputFiles[0].contents],
     ['index.cjs', script.outputFiles[0].contents],
     ['package.json', `${JSON.stringify(manifest(root), null, 2)}\n`],
-    ['README.md', readFileSync(join(root, 'docs/client.md'), 'utf8').replaceAll("quorate/client'", "quorate-client'")],
+    ['README.md', page(root, 'client.md')],
+    ['from-etcd3.md', page(root, 'from-etcd3.md')],
     ['LICENSE', readFileSync(join(root, 'LICENSE'))],
     ['THIRD-PARTY-LICENSES.txt', licencesOf(root, Object.keys(module.metafile.inputs))],
     ...[...types, ...commonJsTypes(types)].map(([name, text]) => [`types/${name}`, text]),
   ])
   return new Map([...files].map(([name, contents]) => [join('client', name), contents]))
+}
+
+/** A page of the manual, with the package's own name, and without references to pages that the package lacks. */
+function page(root, name) {
+  return readFileSync(join(root, 'docs', name), 'utf8')
+    .replaceAll(/(?<=from '|\| `)quorate\/client/g, NAME)
+    .replaceAll('`docs/from-etcd3.md`', '[from-etcd3.md](from-etcd3.md)')
+    .replaceAll(/`(?:docs\/)?([\w-]+)\.md`/g, 'the page "$1" in the manual of the package `quorate`')
 }
 
 function manifest(root) {

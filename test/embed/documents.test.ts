@@ -63,6 +63,14 @@ t.test('the page has examples for every runner', async (t) => {
 const hasRunners = existsSync(join(INSTALLED, 'quorate'))
 const isOfNpm = (text: string): boolean => /from '(vitest|@jest)|^beforeAll/m.test(text)
 
+/** Installs the client's own package below `folder`, and returns the folder from which it is found. */
+const withClient = (folder: string): string => {
+  const inner = join(folder, 'program')
+  mkdirSync(join(inner, 'node_modules'), { recursive: true })
+  symlinkSync(join(repositoryRoot, 'bundle/client'), join(inner, 'node_modules/quorate-client'))
+  return inner
+}
+
 /** A new folder where this package is installed, and `others` of its own packages or those of the runners. */
 const folderWithPackage = (t: Test, others: 'runners' | readonly string[]): string => {
   const folder = new Workbench(t).folder()
@@ -87,7 +95,8 @@ for (const compiler of ['typescript', 'typescript-native']) {
     // The runners' packages have no `etcd3`.
     const isKnown = (text: string): boolean => (hasRunners ? !text.includes("from 'etcd3'") : !isOfNpm(text))
     const texts = scripts.filter(isKnown)
-    for (const [i, text] of texts.entries()) writeFileSync(join(folder, `example-${i + 1}.mts`), text)
+    const inner = withClient(folder)
+    for (const [i, text] of texts.entries()) writeFileSync(join(inner, `example-${i + 1}.mts`), text)
     const tsc = join(repositoryRoot, 'node_modules', compiler, 'bin/tsc')
     const { stdout } = await run(process.execPath, [tsc, '--noEmit'], { cwd: folder, timeout: TIMEOUT_MS }).catch(
       (error: { stdout: string }) => error,
@@ -100,7 +109,7 @@ for (const [i, text] of [...scripts, ...released].entries()) {
   const { name, file, command } = RUNNERS.find(({ uses }) => uses.test(text))!
   const skip = isOfNpm(text) && !hasRunners && `${name} is missing (scripts/test-runners.sh gets it)`
   t.test(`example ${i + 1} runs with ${name}`, { skip, buffered: true }, async (t) => {
-    const folder = folderWithPackage(t, isOfNpm(text) ? 'runners' : ['etcd3'])
+    const folder = isOfNpm(text) ? folderWithPackage(t, 'runners') : withClient(folderWithPackage(t, ['etcd3']))
     const etcd = text.includes(USUAL) ? await startEtcd() : undefined
     t.teardown(() => etcd?.close())
     writeFileSync(join(folder, file), text.replaceAll(USUAL, etcd?.endpoint.replace('http://', '') ?? USUAL))

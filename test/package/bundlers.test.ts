@@ -5,13 +5,15 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
 import { type Etcd, startEtcd } from '#src/index.js'
-import { example } from '../docs/examples.js'
+import { example, examplesOf } from '../docs/examples.js'
 import { cleanEnvironment } from '../support/child.js'
 import { repositoryRoot } from '../support/repository.js'
 import { Workbench } from '../support/workbench.js'
 
 const run = promisify(execFile)
-const SIZE_MAX = 300_000
+/** For a minified program. webpack takes the package as it is, since its minifier is slow. */
+const SIZE_MAX = 330_000
+const UNMINIFIED_SIZE_MAX = 800_000
 const TIMEOUT_MS = 60_000
 /** Installed by scripts/test-runners.sh. */
 const INSTALLED = join(repositoryRoot, '.reference/test-runners/node_modules')
@@ -86,7 +88,7 @@ t.test('bundlers', async (t) => {
       cpSync(join(folder, output), join(alone, output))
       t.equal(await node(alone, output, etcd.endpoint), PRINTED)
       const { size } = statSync(join(alone, output))
-      t.ok(size < SIZE_MAX, `${size} bytes`)
+      t.ok(size < (name === 'webpack' ? UNMINIFIED_SIZE_MAX : SIZE_MAX), `${size} bytes`)
     })
   }
 
@@ -100,6 +102,19 @@ t.test('bundlers', async (t) => {
       writeFileSync(join(folder, file), text.replace('quorate/client', 'quorate-client'))
       t.equal(await node(folder, file, etcd.endpoint), PRINTED, file)
     }
+    const first = examplesOf('docs/client.md', 'js')[0]!
+    writeFileSync(join(folder, 'first.mjs'), first.replace('127.0.0.1:2379', etcd.endpoint))
+    t.equal(await node(folder, 'first.mjs'), 'hello\n', 'the first example of the manual needs only what it installs')
+
+    for (const [file, load] of [
+      ['uncaught.mjs', "import { connect } from 'quorate-client'"],
+      ['uncaught.cjs', "const { connect } = require('quorate-client')"],
+    ] as const) {
+      const call = "connect({ endpoints: process.argv[2] }).then((client) => client.put('a', '1', { lease: 5n }))"
+      writeFileSync(join(folder, file), `${load}\n${call}`)
+      const stderr = await node(folder, file, etcd.endpoint).catch((error: { stderr: string }) => error.stderr)
+      t.match(stderr, /^.*\n.* new EtcdError\(.*\n *\^\n[^]*requested lease not found[^]*LinkedClient\.put/, file)
+    }
   })
 })
 
@@ -112,7 +127,17 @@ const packed = async (t: Test, folder: string): Promise<void> => {
   mkdirSync(join(folder, 'node_modules'))
   cpSync(join(folder, 'package'), join(folder, 'node_modules/quorate-client'), { recursive: true })
   const files = readdirSync(join(folder, 'package')).sort()
-  t.same(files, ['LICENSE', 'README.md', 'THIRD-PARTY-LICENSES.txt', 'index.cjs', 'index.js', 'package.json', 'types'])
+  const pages = ['README.md', 'from-etcd3.md']
+  t.same(
+    files,
+    [...pages, 'LICENSE', 'THIRD-PARTY-LICENSES.txt', 'index.cjs', 'index.js', 'package.json', 'types'].sort(),
+  )
+  for (const page of pages) {
+    const text = readFileSync(join(folder, 'package', page), 'utf8')
+    const absent = (text.match(/[\w/-]+\.md\b/g) ?? []).filter((name) => !files.includes(name))
+    t.same(absent, [], `${page} refers only to pages of the package`)
+    t.notMatch(text, /from 'quorate\/client'/)
+  }
   const manifest = JSON.parse(readFileSync(join(folder, 'package/package.json'), 'utf8')) as Record<string, unknown>
   t.notOk('dependencies' in manifest)
 }
