@@ -1,0 +1,112 @@
+// CPU of the client process for each get, put and lease renewal, beside npm `etcd3`. Run after a build:
+//
+//   node bench/client.mjs [--calls 20000] [--runs 3] [--concurrency 1,64] [--endpoints 1]
+//
+// Each run is a process of its own against one member, and the clients take turns. With --endpoints 3 this client gets
+// the member's address three times, so that it arms its timers for hung members.
+import { execFile } from 'node:child_process'
+import { cpus } from 'node:os'
+import { fileURLToPath } from 'node:url'
+import { parseArgs, promisify } from 'node:util'
+
+const { values: options } = parseArgs({
+  options: {
+    calls: { type: 'string', default: '20000' },
+    runs: { type: 'string', default: '3' },
+    concurrency: { type: 'string', default: '1,64' },
+    endpoints: { type: 'string', default: '1' },
+    child: { type: 'string' },
+  },
+})
+for (const name of ['calls', 'runs', 'concurrency', 'endpoints']) {
+  if (!/^[1-9]\d*(,[1-9]\d*)*$/.test(options[name])) throw new RangeError(`--${name} takes positive whole numbers`)
+}
+
+const VALUE = 'x'.repeat(100)
+const TTL_S = 600
+const OPERATIONS = ['get', 'put', 'renewal']
+
+/** Each returns the operations of one worker, which has a lease of its own. */
+const CLIENTS = {
+  etcd3: async (target) => {
+    const { Etcd3 } = await import('etcd3')
+    const client = new Etcd3({ hosts: target })
+    return async (key) => {
+      const lease = client.lease(TTL_S, { autoKeepAlive: false })
+      const ID = await lease.grant()
+      // Its automatic renewals write to a stream that stays open; `keepaliveOnce` would open one each time.
+      const stream = await client.leaseClient.leaseKeepAlive()
+      let onResponse
+      stream.on('data', () => onResponse())
+      return {
+        get: () => client.get(key).string(),
+        put: () => client.put(key).value(VALUE).exec(),
+        renewal: () => new Promise((resolve) => ((onResponse = resolve), stream.write({ ID }))),
+      }
+    }
+  },
+  quorate: async (target) => {
+    const { connect } = await import('../bundle/client/index.js')
+    const client = await connect({ endpoints: Array(Number(options.endpoints)).fill(target) })
+    return async (key) => {
+      const lease = await client.lease(TTL_S)
+      // `check` is what the timer of a lease calls.
+      return { get: () => client.get(key), put: () => client.put(key, VALUE), renewal: () => lease.check() }
+    }
+  },
+}
+
+if (options.child === undefined) await compare()
+else await measure(JSON.parse(options.child))
+
+async function measure({ name, target, concurrency }) {
+  // Automatic renewals do not keep a process alive.
+  setInterval(() => undefined, 1000)
+  const workerOf = await CLIENTS[name](target)
+  const workers = await Promise.all(Array.from({ length: concurrency }, (_, i) => workerOf(`bench/${i}`)))
+  await Promise.all(workers.map(({ put }) => put()))
+  const repeat = (operation, calls) =>
+    Promise.all(
+      workers.map(async (worker) => {
+        while (calls-- > 0) await worker[operation]()
+      }),
+    )
+  const calls = Number(options.calls)
+  const micros = {}
+  for (const operation of OPERATIONS) {
+    await repeat(operation, calls / 2)
+    const before = process.cpuUsage()
+    await repeat(operation, calls)
+    const { user, system } = process.cpuUsage(before)
+    micros[operation] = (user + system) / calls
+  }
+  process.stdout.write(JSON.stringify(micros), () => process.exit(0))
+}
+
+async function compare() {
+  const { BenchServer } = await import('./support/bench-server.mjs')
+  const server = new BenchServer('quorate', { flags: ['--unsafe-no-fsync'] })
+  const median = (values) => values.toSorted((a, b) => a - b)[values.length >> 1]
+  console.log(`Node ${process.version}, ${cpus()[0]?.model}; us of client CPU per call, median of ${options.runs} runs`)
+  console.log(['call', 'concurrent', 'etcd3', 'quorate', 'ratio'].map((text) => text.padStart(11)).join(''))
+  try {
+    await server.start()
+    for (const concurrency of options.concurrency.split(',').map(Number)) {
+      const results = { etcd3: [], quorate: [] }
+      for (let run = 0; run < Number(options.runs); run++) {
+        for (const name of Object.keys(CLIENTS)) {
+          const child = JSON.stringify({ name, target: `127.0.0.1:${server.target.port}`, concurrency })
+          const args = [fileURLToPath(import.meta.url), ...process.argv.slice(2), '--child', child]
+          results[name].push(JSON.parse((await promisify(execFile)(process.execPath, args)).stdout))
+        }
+      }
+      for (const operation of OPERATIONS) {
+        const [theirs, ours] = Object.values(results).map((runs) => median(runs.map((micros) => micros[operation])))
+        const cells = [operation, String(concurrency), theirs.toFixed(1), ours.toFixed(1), (ours / theirs).toFixed(2)]
+        console.log(cells.map((text) => text.padStart(11)).join(''))
+      }
+    }
+  } finally {
+    await server.close()
+  }
+}
