@@ -3,8 +3,10 @@
 //
 // Another grpc-js may have other fields. Then nothing is detected, and a watch goes on after the server was silent for too
 // long. The test of this file fails in that case.
+//
+// `sessionOf` and `writerOf` use the same lookup, so that only this file knows those fields.
 
-import type { EventEmitter } from 'node:events'
+import type { Writable } from 'node:stream'
 
 /** Node's `Http2Session`. */
 export interface Session {
@@ -14,7 +16,7 @@ export interface Session {
 
 /** grpc-js' `Http2SubchannelCall`. */
 interface InnermostCall {
-  readonly http2Stream: EventEmitter & { readonly session?: Session | undefined }
+  readonly http2Stream: Writable & { readonly session?: Session | undefined }
   /** Null: no status has come. */
   readonly finalStatus: object | null
 }
@@ -37,6 +39,23 @@ export const onHalfEnd = (call: object, onEnd: () => void): boolean => {
 
 /** Returns the connection of a call that has received its metadata. grpc-js has no option to `unref` a call. */
 export const sessionOf = (call: object): Session | undefined => innermostOf(call, DEPTH_MAX)?.http2Stream.session
+
+/**
+ * Returns a function that writes messages straight to the HTTP/2 stream of a call that has received its metadata. grpc-js
+ * sends a message only after the one before has left, which costs a system call for each.
+ */
+export const writerOf = (call: object): ((message: Uint8Array) => void) | undefined => {
+  const stream = innermostOf(call, DEPTH_MAX)?.http2Stream
+  if (stream === undefined) return undefined
+  return (message) => {
+    // gRPC's frame: a flag for compression, and the length.
+    const frame = Buffer.allocUnsafe(5 + message.length)
+    frame[0] = 0
+    frame.writeUInt32BE(message.length, 1)
+    frame.set(message, 5)
+    if (stream.writable) stream.write(frame)
+  }
+}
 
 const innermostOf = (call: unknown, depthMax: number): InnermostCall | undefined => {
   if (typeof call !== 'object' || call === null || depthMax === 0) return undefined

@@ -16,7 +16,7 @@ import {
 import type { Clock, Codec, Method } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import type { Endpoint } from './endpoint.js'
-import { type Session, onHalfEnd, sessionOf } from './half-end.js'
+import { type Session, onHalfEnd, sessionOf, writerOf } from './half-end.js'
 import { wayTo } from './tunnel.js'
 
 export interface User {
@@ -154,7 +154,9 @@ export class UserChannel {
       let isAnswered = false
       let isHalfEnded = false
       if (method.kind === 'bidi_stream') {
+        let write: ((message: Uint8Array) => void) | undefined
         answers.once('metadata', () => {
+          write = writerOf(answers)
           onHalfEnd(answers, () => {
             isHalfEnded = true
             cancel()
@@ -162,7 +164,9 @@ export class UserChannel {
         })
         const requests = answers as ClientDuplexStream<Req, Res>
         onOpen?.((more) => {
-          if (requests.writable) requests.write(more)
+          // Requests keep their order: none overtakes those that grpc-js still holds.
+          if (write !== undefined && requests.writableLength === 0) write(method.request.encode(more))
+          else if (requests.writable) requests.write(more)
         })
       }
       try {

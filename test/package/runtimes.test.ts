@@ -22,6 +22,7 @@ await watch.ready
 const lease = await client.lease(60)
 await client.put('a', 'one', { lease })
 await lease.renew()
+await lease.renew()
 const event = await watch.next()
 const map = await client.follow('a')
 const lock = await client.lock('job')
