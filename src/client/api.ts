@@ -302,4 +302,6 @@ export interface EtcdClient extends AsyncDisposable {
   readonly cluster: ClusterApi
   /** Ends watches; calls under way still get their answers. Leases are no longer renewed and expire. */
   close(options?: CloseOptions): Promise<void>
+  /** Lets `close` be a listener of any event. */
+  close(): Promise<void>
 }
