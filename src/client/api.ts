@@ -303,5 +303,6 @@ export interface EtcdClient extends AsyncDisposable {
   /** Ends watches; calls under way still get their answers. Leases are no longer renewed and expire. */
   close(options?: CloseOptions): Promise<void>
   /** Lets `close` be a listener of any event. */
+  // eslint-disable-next-line @typescript-eslint/unified-signatures -- an `Event` does not fit the optional parameter
   close(): Promise<void>
 }
