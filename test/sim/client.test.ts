@@ -1,0 +1,32 @@
+// The client under faults of every message, member and history (client/world.ts). `SEEDS=100000` makes a long run.
+import t from 'tap'
+import { seedsToRun } from '#src/base/testing.js'
+import { sweep } from './client/sweep.js'
+
+/** Cases that the fixed seeds must reach, so that a change cannot make the simulation harmless. */
+const REACHED = [
+  'locks held',
+  'locks that failed',
+  'holders without a key',
+  'changes of maps',
+  'watches ended by a compaction',
+  'watches ended by a restore',
+  'restores with the same id',
+  'commits: success',
+  'commits: unknown',
+  'authentication is enabled',
+  'one follower hangs',
+  'the store is idle',
+]
+
+t.setTimeout(0)
+const seeds = seedsToRun(150, 50)
+const { violations, counts, unequal } = (await sweep([{ seeds }]))[0]!
+t.same(violations.slice(0, 10), [], `${seeds.length} seeds without a violation`)
+t.same(unequal, [], 'a seed repeats its run')
+t.same(
+  REACHED.filter((name) => !counts.has(name)),
+  [],
+  'the runs reach every case',
+)
+t.comment([...counts].map(([name, count]) => `${name} ${count}`).join(', '))

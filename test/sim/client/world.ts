@@ -1,0 +1,210 @@
+// One run of the client simulation: three real clients with their programs, over simulated links, against three real
+// members. One seed determines everything. Most runs have one kind of program only, which keeps them cheap.
+//
+//   1. Faults. Mutual exclusion and the reads of commits are checked at every change of the store.
+//   2. The faults end. Free locks must be obtained, views must equal the store, and no commit has happened twice.
+//   3. In some runs one follower hangs, which must cost no lease and delay no map. In others the store is idle.
+//   4. The programs end. No key, watcher, stream or timer may be left.
+
+import { seededRandom } from '#src/base/testing.js'
+import { type Link, LinkedClient, ServerLinks } from '#src/client/index.js'
+import { MEMBER } from '#src/env/index.js'
+import type { EtcdClient } from '#src/index.js'
+import { ProcessClock, Timeline } from './clock.js'
+import { Cluster, ELECTION_MS, NAMES } from './cluster.js'
+import { Committers } from './committers.js'
+import { Holders, QUEUES } from './holders.js'
+import { Network, SimLink } from './link.js'
+import { loggedIn } from './login.js'
+import { Operator, USER } from './operator.js'
+import { Planned, type Scene } from './scene.js'
+import { Truth } from './truth.js'
+import { CONFIG, Viewer } from './viewers.js'
+
+const FAULTS_MS = 5_000
+/** Time to recover from the faults. A stream that went silent takes 20 s to notice. */
+const RECOVERY_MS = 60_000
+const RUN_MS_MAX = 900_000
+/** Time for a message without a fault, with a wide margin. */
+const MOMENT_MS = 1_000
+const CLIENTS = 2
+/** A viewer has a map, a watch and an observer. */
+const WATCHERS_PER_VIEWER = 3
+
+/** Replaces the links of a client by faulty ones. */
+export type Mistake = (links: readonly Link[]) => readonly Link[]
+
+export class World {
+  readonly truth = new Truth()
+  readonly timeline = new Timeline()
+  readonly #over = new AbortController()
+  readonly #scene: Scene
+  readonly #cluster: Cluster
+  readonly #network: Network
+  /** Clock of the programs' clients. */
+  readonly #clock = new ProcessClock(this.timeline)
+  readonly #admin: EtcdClient
+  readonly #clients: readonly EtcdClient[]
+  readonly #viewers: readonly Viewer[]
+
+  constructor(seed: number, mistake: Mistake = (links) => links) {
+    const { timeline, truth } = this
+    const random = seededRandom(seed)
+    const programs = random.weighted<Scene['programs']>([
+      [9, ['locks']],
+      [6, ['views']],
+      [4, ['commits']],
+      [1, ['locks', 'views', 'commits']],
+    ])
+    this.#scene = { timeline, truth, programs, random: random.fork(), over: this.#over.signal }
+    this.#cluster = new Cluster(timeline, random.fork(), truth)
+    const network = (this.#network = new Network(timeline, this.#cluster, random.fork()))
+    const direct = NAMES.map((_, at) => new SimLink(network, at, MEMBER))
+    this.#admin = clientOver(direct, new ProcessClock(timeline))
+    this.#clients = Array.from({ length: CLIENTS }, () => {
+      const first = random.below(NAMES.length)
+      const links = NAMES.map((_, i) => loggedIn(new SimLink(network, (first + i) % NAMES.length), USER))
+      return clientOver(mistake(links), this.#clock)
+    })
+    this.#viewers = programs.includes('views') ? this.#clients.map((client) => new Viewer(this.#scene, client)) : []
+  }
+
+  /** Never rejects: failures are violations. */
+  async run(): Promise<void> {
+    const onFailure = (error: unknown): void => {
+      if (!(error instanceof Planned)) this.truth.violate(`an error is not handled: ${String(error)}`)
+    }
+    process.on('unhandledRejection', onFailure)
+    await this.timeline.run(this.#play(), RUN_MS_MAX).catch(onFailure)
+    // Node.js reports unhandled rejections when the ticks have ended.
+    await new Promise((resolve) => setImmediate(resolve))
+    process.off('unhandledRejection', onFailure)
+  }
+
+  async #play(): Promise<void> {
+    const { timeline, truth } = this
+    const scene = this.#scene
+    const [holders, committers] = [new Holders(scene), new Committers(scene)]
+    const operator = new Operator(scene, this.#cluster, this.#admin, holders)
+    await operator.setUp()
+
+    this.#network.faultPercent = scene.random.pick([0, 5, 10, 20])
+    for (const viewer of this.#viewers) viewer.start()
+    const [hasLocks, hasCommits] = [scene.programs.includes('locks'), scene.programs.includes('commits')]
+    const programs = Promise.all([
+      ...(hasLocks ? this.#clients.map((client) => holders.run(client)) : []),
+      ...(hasCommits ? this.#clients.map((client) => committers.run(client)) : []),
+    ])
+    timeline.after(FAULTS_MS, () => this.#over.abort())
+    await operator.run(FAULTS_MS)
+    this.#network.faultPercent = 0
+    await programs
+    await timeline.until(() => timeline.nowMs > this.#network.busyUntilMs + MOMENT_MS, RECOVERY_MS)
+    await this.#membersAgree()
+
+    await operator.removeRestoredLocks()
+    await (hasLocks ? this.#checkFreeLocks() : this.#checkViews())
+    committers.check()
+    if (truth.violations.size > 0) return
+    if (scene.random.chance(10)) await this.#hangOneFollower()
+    if (this.#viewers.length > 0 && scene.random.chance(10)) await this.#idle()
+    await this.#checkRemains()
+  }
+
+  async #membersAgree(): Promise<void> {
+    const { nodes } = this.#cluster
+    const agree = (): boolean =>
+      this.#cluster.followers.length === nodes.length - 1 &&
+      nodes.every(({ member }) => member.leader === nodes[0]!.member.leader && member.revision === this.truth.revision)
+    if (!(await this.timeline.until(agree, RECOVERY_MS))) throw new Error('the members do not recover')
+  }
+
+  /** The shared leases still live, so a forgotten key would block its queue. */
+  async #checkFreeLocks(): Promise<void> {
+    const { truth } = this
+    const client = this.#scene.random.pick(this.#clients)
+    const take = (name: string): Promise<unknown> =>
+      client.elect(name, 'last', { ttl: 30, timeoutMs: RECOVERY_MS }).then(
+        async (leadership) => {
+          if (name === QUEUES[0]) await this.#checkViews()
+          await leadership.resign()
+        },
+        async (error: unknown) => {
+          truth.violate(`a free lock is not obtained: ${String(error)}`)
+          await this.#checkViews()
+        },
+      )
+    await Promise.all(QUEUES.map(take))
+  }
+
+  async #checkViews(): Promise<void> {
+    await this.#eventually(() => this.#viewers.map((viewer) => viewer.difference()).find(Boolean))
+  }
+
+  /** The earlier faults must not have made a client slow to leave it. */
+  async #hangOneFollower(): Promise<void> {
+    const { timeline, truth } = this
+    truth.count('one follower hangs')
+    if (this.#scene.random.chance(50)) await this.#pauseCluster()
+    await timeline.sleep(2 * ELECTION_MS)
+    await this.#membersAgree()
+    const leases = await Promise.all(this.#clients.map((client) => client.lease(5)))
+    await timeline.sleep(this.#scene.random.below(2000))
+    this.#cluster.hang(this.#scene.random.pick(this.#cluster.followers))
+    await Promise.all([timeline.sleep(7_000), this.#viewers.length > 0 && this.#checkMapsMove()])
+    if (leases.some(({ signal }) => signal.aborted)) truth.violate('a hung follower costs a lease')
+    this.#cluster.heal()
+    await this.#membersAgree()
+  }
+
+  /** Makes renewals miss their responses. */
+  async #pauseCluster(): Promise<void> {
+    const leases = await Promise.all(this.#clients.map((client) => client.lease(9)))
+    for (const node of this.#cluster.nodes) this.#cluster.hang(node)
+    await this.timeline.sleep(8_000)
+    this.#cluster.heal()
+    await this.#membersAgree()
+    await Promise.allSettled(leases.map((lease) => lease.revoke()))
+  }
+
+  /** A map must show a change soon after a read of the same client has. */
+  async #checkMapsMove(): Promise<void> {
+    const { timeline, truth } = this
+    // The operator's client leaves the hung member by a read.
+    await this.#admin.get('any')
+    const key = `${CONFIG}during the hang`
+    await this.#admin.put(key, '')
+    await Promise.all(this.#clients.map((client) => client.get(key)))
+    if (!(await timeline.until(() => this.#viewers.every(({ map }) => map!.has(key)), 3_000))) {
+      truth.violate('a hung follower delays a map')
+    }
+  }
+
+  async #idle(): Promise<void> {
+    this.truth.count('the store is idle')
+    await this.timeline.sleep(25_000)
+    const expected = this.#viewers.length * WATCHERS_PER_VIEWER
+    const excess = (): string | undefined =>
+      this.#cluster.watcherCount > expected ? `watchers multiply: ${this.#cluster.watcherCount}` : undefined
+    await this.#eventually(excess, MOMENT_MS)
+  }
+
+  async #checkRemains(): Promise<void> {
+    const left = (what: string, count: number): string | undefined =>
+      count > 0 ? `${what} are left: ${count}` : undefined
+    await this.#eventually(() => left('keys', this.truth.below('queue/').length))
+    for (const viewer of this.#viewers) viewer.close()
+    await this.#eventually(() => left('watchers', this.#cluster.watcherCount), MOMENT_MS)
+    await Promise.all(this.#clients.map((client) => client.close()))
+    await this.#eventually(() => left('streams', this.#network.streams.size), MOMENT_MS)
+    await this.#eventually(() => left('timers', this.#clock.timers), MOMENT_MS)
+  }
+
+  /** Reports the problem that is still there after `limitMs`. */
+  async #eventually(problem: () => string | undefined, limitMs = RECOVERY_MS): Promise<void> {
+    if (!(await this.timeline.until(() => problem() === undefined, limitMs))) this.truth.violate(problem()!)
+  }
+}
+
+const clientOver = (links: readonly Link[], clock: ProcessClock): EtcdClient =>
+  new LinkedClient(new ServerLinks({ links, clock, stayAwake: () => () => undefined, timeoutMs: 10_000 }))
