@@ -180,7 +180,8 @@ export interface WatchEvent extends KeyValue {
 
 /**
  * Reports every change once and in order, even when connections are lost. The loop ends with `break` or `close`. It
- * fails with OUT_OF_RANGE and `compactRevision` if changes were compacted before they were reported.
+ * fails with OUT_OF_RANGE and `compactRevision` if changes were compacted before they were reported, and with DATA_LOSS
+ * if the cluster was restored from an older snapshot or replaced.
  */
 export interface Watch extends AsyncDisposable {
   /** Resolves when the server has created the watch, with the first revision that it will report. */
@@ -199,14 +200,20 @@ export interface Watch extends AsyncDisposable {
 export interface FollowOptions extends CallOptions {
   /**
    * Called for each change after the first reading, when the map has all changes of its revision. A change that was
-   * compacted before it came is left out if a later one follows.
+   * compacted before it came is left out if a later one follows. An error that it throws becomes an unhandled
+   * rejection, and the map goes on.
    */
   readonly onChange?: ((change: WatchEvent) => void) | undefined
 }
 
-/** The keys with a prefix, as they are now. */
+/**
+ * The keys with a prefix, as they are now. A key that is not valid UTF-8 is found by its bytes; in its name, each byte from
+ * 0x80 on is the character 0xDC00 + byte.
+ */
 export interface LiveMap extends ReadonlyMap<string, KeyValue>, AsyncDisposable {
-  /** Revision of the store that the map shows. */
+  get(key: Data): KeyValue | undefined
+  has(key: Data): boolean
+  /** Revision of the store that the map shows. It goes back after a restore. */
   readonly revision: number
   /** Aborts with the reason when the map is closed, or can no longer be kept up to date. */
   readonly signal: AbortSignal
@@ -257,7 +264,8 @@ export interface EtcdClient extends AsyncDisposable {
   ): Promise<TxnResult<Then, Else>>
   /**
    * Runs `change`, and writes its changes in one transaction if nothing that it has read changed meanwhile. Otherwise it
-   * runs again, so it must have no other effects.
+   * runs again, so it must have no other effects. The changes are written at most once; if the response is lost, the
+   * call may fail with "the outcome of the commit is unknown".
    */
   atomically<T>(change: (store: Atomic) => Promise<T> | T, options?: CallOptions): Promise<T>
   watch(key: Data, options?: WatchOptions): Watch

@@ -43,6 +43,7 @@ import { authOf } from './auth.js'
 import { clusterOf } from './cluster.js'
 import { type KeyRange, bytesOf, jsonIn, jsonOf, keyAfter, leaseOf, one, prefixOf, rangeOf } from './data.js'
 import { follow } from './follow.js'
+import { leaderOf, observe } from './leader.js'
 import { KeptLease, leaseIds, leaseStatus, revokeLease } from './lease.js'
 import type { MethodOf, ServiceName } from './link.js'
 import type { AskOptions, Links } from './links.js'
@@ -58,7 +59,7 @@ import {
   rangeRequest,
 } from './requests.js'
 import { OPTIONS_OF, checkLease, checkRevision, checked, checkedClose } from './options.js'
-import { elect, leaderOf, lock, observe, tryLock } from './turn.js'
+import { elect, lock, tryLock } from './turn.js'
 import { txnOf } from './txn.js'
 import { Watcher } from './watch.js'
 
@@ -166,7 +167,7 @@ export class LinkedClient implements EtcdClient {
   }
 
   follow(prefix: Data, options?: FollowOptions): Promise<LiveMap> {
-    return follow(this, this.#links, prefix, options)
+    return follow(this.#links, prefix, options)
   }
 
   async lease(ttl: number, options: LeaseOptions = {}): Promise<Lease> {
@@ -198,11 +199,11 @@ export class LinkedClient implements EtcdClient {
   }
 
   async leader(name: string, options?: CallOptions): Promise<KeyValue | undefined> {
-    return (await leaderOf(this, name, checked(options, OPTIONS_OF.call))).leader
+    return (await leaderOf(this.#links, name, checked(options, OPTIONS_OF.call))).leader
   }
 
   observe(name: string, options?: Pick<CallOptions, 'signal'>): AsyncGenerator<KeyValue, void, void> {
-    return observe(this, name, options)
+    return observe(this.#links, name, options)
   }
 
   namespace(prefix: Data): EtcdClient {

@@ -1,41 +1,42 @@
 // Map of all keys with a prefix. It is read once, and then changed by a watch from the next revision on. When the watch
-// has lost changes to a compaction, the map is read again, and the differences are reported as changes.
+// has lost its history to a compaction or a restore, the map is read again, and the differences are reported as changes.
 
-import {
-  type Data,
-  type EtcdClient,
-  EtcdError,
-  type FollowOptions,
-  type KeyValue,
-  type LiveMap,
-  type Watch,
-  type WatchEvent,
-} from './api.js'
-import { withJson } from './data.js'
+import { isUtf8 } from 'node:buffer'
+import { etcdserverpb } from '../proto/index.js'
+import { type Data, EtcdError, type FollowOptions, type KeyValue, type LiveMap, type WatchEvent } from './api.js'
+import { type KeyRange, keyAfter, prefixOf, textOf, withJson } from './data.js'
+import { type Position, checkHistory, isHistoryLost, positionOf } from './history.js'
 import type { Links } from './links.js'
 import { OPTIONS_OF, checked } from './options.js'
+import { keyValuesIn, rangeRequest } from './requests.js'
+import { persist } from './retry.js'
 import { shared } from './signals.js'
+import { Watcher } from './watch.js'
 
-const PAUSE_MS = 500
-const LOST: ReadonlySet<string> = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED'])
-
-const isCompacted = (error: unknown): boolean => error instanceof EtcdError && error.code === 'OUT_OF_RANGE'
+const PAGE_SIZE = 1000
+const ESCAPED_BYTE = 0xdc00
 
 /** Resolves when the map is complete. */
-export const follow = async (
-  client: EtcdClient,
-  links: Links,
-  prefix: Data,
-  options: FollowOptions = {},
-): Promise<LiveMap> => {
+export const follow = async (links: Links, prefix: Data, options: FollowOptions = {}): Promise<LiveMap> => {
   const { signal, timeoutMs = links.timeoutMs, onChange } = checked(options, OPTIONS_OF.follow)
-  const first = await links.within({ signal, timeoutMs }, (over) => read(client, prefix, over))
-  return new Followed(client, links, prefix, first, signal, onChange)
+  const keys = prefixOf(prefix)
+  const first = await links.within({ signal, timeoutMs }, (over) => read(links, keys, over))
+  return new Followed(links, keys, first, signal, onChange)
 }
 
 interface Reading {
-  readonly revision: number
+  readonly position: Position
   readonly pairs: Map<string, KeyValue>
+}
+
+/**
+ * Name of a key in the map: its text. Decoding would give many binary keys the same text, so their bytes from 0x80 on become
+ * lone surrogates, which no valid UTF-8 decodes to.
+ */
+const nameOf = (key: Data): string => {
+  if (!(key instanceof Uint8Array)) return key
+  if (isUtf8(key)) return textOf(key)
+  return Array.from(key, (byte) => String.fromCharCode(byte < 0x80 ? byte : ESCAPED_BYTE + byte)).join('')
 }
 
 /** With bytes of its own: those of the response would keep all of it in memory. */
@@ -43,23 +44,35 @@ const owned = (pair: KeyValue): KeyValue =>
   withJson({ ...pair, keyBytes: new Uint8Array(pair.keyBytes), valueBytes: new Uint8Array(pair.valueBytes) })
 
 /** All pairs as of one revision, however many there are. */
-const read = async (client: EtcdClient, prefix: Data, signal: AbortSignal | undefined): Promise<Reading> => {
+const read = async (links: Links, keys: KeyRange, signal: AbortSignal | undefined): Promise<Reading> => {
   for (;;) {
-    const { revision } = await client.getPrefix(prefix, { limit: 1, keysOnly: true, signal })
     try {
-      const pairs = new Map<string, KeyValue>()
-      for await (const pair of client.scan(prefix, { revision, signal })) pairs.set(pair.key, owned(pair))
-      return { revision, pairs }
+      return await readPages(links, keys, signal)
     } catch (error) {
-      if (!isCompacted(error)) throw error
+      if (!isHistoryLost(error)) throw error
     }
   }
 }
 
+const readPages = async (links: Links, keys: KeyRange, signal: AbortSignal | undefined): Promise<Reading> => {
+  const { KVService } = etcdserverpb
+  const pairs = new Map<string, KeyValue>()
+  let position: Position | undefined
+  for (let { key } = keys; ;) {
+    const request = rangeRequest({ ...keys, key }, { revision: position?.revision, limit: PAGE_SIZE })
+    const response = await links.ask(KVService, KVService.methods.range, request, { signal, repeatable: true })
+    position ??= positionOf(response)
+    checkHistory(position, positionOf(response))
+    const page = keyValuesIn(response)
+    for (const pair of page) pairs.set(nameOf(pair.keyBytes), owned(pair))
+    if (!response.more) return { position, pairs }
+    key = keyAfter(page.at(-1)!.keyBytes)
+  }
+}
+
 class Followed implements LiveMap {
-  readonly #client: EtcdClient
   readonly #links: Links
-  readonly #prefix: Data
+  readonly #keys: KeyRange
   /** Signals that end the map: that of the client, and the caller's. */
   readonly #outer: readonly AbortSignal[]
   readonly #onChange: ((change: WatchEvent) => void) | undefined
@@ -68,23 +81,21 @@ class Followed implements LiveMap {
   #revision: number
 
   constructor(
-    client: EtcdClient,
     links: Links,
-    prefix: Data,
-    { pairs, revision }: Reading,
+    keys: KeyRange,
+    { pairs, position }: Reading,
     signal: AbortSignal | undefined,
     onChange: ((change: WatchEvent) => void) | undefined,
   ) {
-    this.#client = client
     this.#links = links
-    this.#prefix = prefix
+    this.#keys = keys
     this.#outer = signal === undefined ? [links.closed] : [signal, links.closed]
     this.#onChange = onChange
     this.#pairs = pairs
-    this.#revision = revision
+    this.#revision = position.revision
     for (const each of this.#outer) shared(each).addEventListener('abort', this.#onAbort)
     this.#onAbort()
-    void this.#run(this.#watch())
+    this.#run(position).catch((error: unknown) => this.#end(error))
   }
 
   get revision(): number {
@@ -99,12 +110,12 @@ class Followed implements LiveMap {
     return this.#pairs.size
   }
 
-  get(key: string): KeyValue | undefined {
-    return this.#pairs.get(key)
+  get(key: Data): KeyValue | undefined {
+    return this.#pairs.get(nameOf(key))
   }
 
-  has(key: string): boolean {
-    return this.#pairs.has(key)
+  has(key: Data): boolean {
+    return this.#pairs.has(nameOf(key))
   }
 
   keys(): MapIterator<string> {
@@ -145,56 +156,32 @@ class Followed implements LiveMap {
     if (!this.signal.aborted) this.#over.abort(reason)
   }
 
-  #watch(): Watch {
-    return this.#client.watchPrefix(this.#prefix, { from: this.#revision + 1, signal: this.signal })
-  }
-
-  /** An error of `onChange` is the program's, and ends the process like that of any listener. */
-  async #run(first: Watch): Promise<void> {
-    let watch = first
-    for (;;) {
-      const problem = await this.#take(watch)
-      if (this.signal.aborted) return
-      if (!isCompacted(problem)) return this.#end(problem)
-      const reading = await this.#readAgain()
-      if (reading === undefined) return
-      this.#apply(reading.revision, differences(this.#pairs, reading))
-      watch = this.#watch()
+  /** Alternates between watching and reading. @throws the reason why the map cannot be kept current */
+  async #run(first: Position): Promise<never> {
+    const { signal } = this
+    for (let after = first; ;) {
+      try {
+        await this.#watch(after)
+      } catch (error) {
+        if (!isHistoryLost(error)) throw error
+      }
+      const reading = await persist(this.#links, { signal }, () => read(this.#links, this.#keys, signal))
+      signal.throwIfAborted()
+      after = reading.position
+      this.#apply(after.revision, differences(this.#pairs, reading))
     }
   }
 
-  /** Applies changes until the watch ends. Returns the reason. */
-  async #take(watch: Watch): Promise<unknown> {
+  /** Applies changes until the watch ends. */
+  async #watch(after: Position): Promise<void> {
+    const watch = new Watcher(this.#links, this.#keys, { signal: this.signal }, { after })
     let changes: WatchEvent[] = []
-    for (;;) {
-      let next: IteratorResult<WatchEvent, undefined>
-      try {
-        next = await watch.next()
-      } catch (error) {
-        return error
-      }
-      if (next.done === true) return this.#links.closed.reason
-      changes.push(next.value)
-      // Those of one revision count together.
-      if (watch.revision < next.value.modRevision) continue
+    for await (const change of watch) {
+      changes.push(change)
+      // The changes of one revision take effect together.
+      if (watch.revision < change.modRevision) continue
       this.#apply(watch.revision, changes)
       changes = []
-    }
-  }
-
-  /** Undefined if the map was closed, or cannot be read any more. */
-  async #readAgain(): Promise<Reading | undefined> {
-    for (;;) {
-      try {
-        return await read(this.#client, this.#prefix, this.signal)
-      } catch (error) {
-        if (this.signal.aborted) return undefined
-        if (!(error instanceof EtcdError && LOST.has(error.code))) {
-          this.#end(error)
-          return undefined
-        }
-      }
-      await this.#links.pause(PAUSE_MS, this.signal)
     }
   }
 
@@ -202,26 +189,39 @@ class Followed implements LiveMap {
     this.#revision = revision
     const whole = changes.map((change) => {
       const { type, previous: _, ...pair } = change
-      const previous = this.#pairs.get(change.key)
-      if (type === 'delete') this.#pairs.delete(change.key)
-      else this.#pairs.set(change.key, owned(pair))
+      const name = nameOf(change.keyBytes)
+      const previous = this.#pairs.get(name)
+      if (type === 'delete') this.#pairs.delete(name)
+      else this.#pairs.set(name, owned(pair))
       return withJson({ ...change, previous })
     })
-    if (this.#onChange === undefined) return
-    for (const change of whole) if (!this.signal.aborted) this.#onChange(change)
+    for (const change of whole) if (!this.signal.aborted) void this.#report(change)
+  }
+
+  /** An error of `onChange` is the program's: it becomes an unhandled rejection, and the map goes on. */
+  async #report(change: WatchEvent): Promise<void> {
+    this.#onChange?.(change)
   }
 }
 
-const differences = (before: ReadonlyMap<string, KeyValue>, { revision, pairs }: Reading): WatchEvent[] => {
-  const gone = [...before.values()].filter(({ key }) => !pairs.has(key))
-  const changed = [...pairs.values()].filter(({ key, modRevision }) => before.get(key)?.modRevision !== modRevision)
+/** After a restore, the same revision may have written something else. */
+const isSame = (a: KeyValue | undefined, b: KeyValue): boolean =>
+  a?.modRevision === b.modRevision &&
+  a.createRevision === b.createRevision &&
+  a.version === b.version &&
+  a.lease === b.lease &&
+  Buffer.compare(a.valueBytes, b.valueBytes) === 0
+
+const differences = (before: ReadonlyMap<string, KeyValue>, { position, pairs }: Reading): WatchEvent[] => {
+  const gone = [...before].filter(([name]) => !pairs.has(name))
+  const changed = [...pairs].filter(([name, pair]) => !isSame(before.get(name), pair))
   return [
-    ...gone.map(({ key, keyBytes }): WatchEvent => {
+    ...gone.map(([, { key, keyBytes }]): WatchEvent => {
       const nothing = { value: '', valueBytes: new Uint8Array(), createRevision: 0, version: 0, lease: 0n }
-      return { type: 'delete', key, keyBytes, ...nothing, modRevision: revision, previous: undefined }
+      return { type: 'delete', key, keyBytes, ...nothing, modRevision: position.revision, previous: undefined }
     }),
     ...changed
-      .sort((a, b) => a.modRevision - b.modRevision)
-      .map((pair): WatchEvent => ({ type: 'put', ...pair, previous: undefined })),
+      .sort(([, a], [, b]) => a.modRevision - b.modRevision)
+      .map(([, pair]): WatchEvent => ({ type: 'put', ...pair, previous: undefined })),
   ]
 }

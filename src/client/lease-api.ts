@@ -48,8 +48,9 @@ export interface Lock extends AsyncDisposable {
    * under the lock.
    */
   readonly revision: number
-  /** Aborts when the lock is released or lost. */
+  /** Aborts when the lock is released, its lease is lost, or its key is deleted. */
   readonly signal: AbortSignal
+  /** Idempotent. If it fails, the client goes on releasing the lock in the background. */
   release(): Promise<void>
 }
 
@@ -61,5 +62,6 @@ export interface Leadership extends AsyncDisposable {
   readonly signal: AbortSignal
   /** Changes the value that `leader` returns. */
   proclaim(value: Data): Promise<void>
+  /** Like `release` of a lock. */
   resign(): Promise<void>
 }

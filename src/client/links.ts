@@ -4,6 +4,7 @@ import type { Clock } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import { type CallHook, EtcdError } from './api.js'
 import type { MethodOf, ServiceName } from './link.js'
+import { QueueKeys } from './queue-key.js'
 import { Renewals } from './renewals.js'
 import { Servers, type ServersOptions } from './servers.js'
 import { pause, shared, untilFirstOf } from './signals.js'
@@ -33,8 +34,7 @@ export interface Links {
   readonly life: Lifetime
   readonly renewals: Renewals
   readonly followers: Set<Follower>
-  /** Keys of locks and elections that share a lease with others, with their prefix. */
-  readonly places: Set<string>
+  readonly queueKeys: QueueKeys
   /** Beginning of all keys, which callers do not see; empty for none. */
   readonly prefix: Uint8Array
   /** @throws EtcdError, or the reason of the signal */
@@ -154,7 +154,7 @@ export class ServerLinks implements Links {
   readonly servers: Servers
   readonly renewals: Renewals
   readonly followers = new Set<Follower>()
-  readonly places = new Set<string>()
+  readonly queueKeys: QueueKeys = new QueueKeys(this)
   readonly prefix = NO_PREFIX
 
   constructor(options: ServerLinksOptions) {

@@ -46,8 +46,8 @@ export class NamespaceLinks implements Links {
     return this.#outer.followers
   }
 
-  get places(): Set<string> {
-    return this.#outer.places
+  get queueKeys(): Links['queueKeys'] {
+    return this.#outer.queueKeys
   }
 
   ask<Req, Res>(
@@ -67,9 +67,10 @@ export class NamespaceLinks implements Links {
     request: Req,
     signal: AbortSignal,
     onOpen?: (send: (request: Req) => void) => void,
+    isBackground?: boolean,
   ): AsyncGenerator<Res, void, void> {
     this.closed.throwIfAborted()
-    const answers = this.#outer.stream(service, method, prefixed(request, this.#own), signal, onOpen)
+    const answers = this.#outer.stream(service, method, prefixed(request, this.#own), signal, onOpen, isBackground)
     for await (const answer of answers) yield within(answer, this.#own)
   }
 

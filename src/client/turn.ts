@@ -1,53 +1,54 @@
-// Place in a queue, on which locks and elections are based. They use the same keys as etcd's other clients.
+// Turn in a queue, on which locks and elections are based. They use the same keys as etcd's other clients.
 //
 // Each participant has a key below `name/` with its own lease. The oldest key has its turn; each of the others waits
 // until the one before it is deleted. The key of a participant that has crashed is deleted with its lease.
+//
+//   joining -> waiting -> holding -> ended
+//
+// Any state leads to `ended`: the caller gives up or releases, the lease or the key is lost, or the client closes. The
+// signal aborts first, and then the key is withdrawn (`queue-key.ts`).
 
 import { hexId } from '../base/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import {
-  type CallOptions,
   type Data,
   type EtcdClient,
   EtcdError,
   type KeyValue,
-  type KeyValues,
   type Leadership,
   type Lease,
   type Lock,
   type TurnOptions,
 } from './api.js'
-import { rangeOf, textOf } from './data.js'
+import { bytesOf, one, prefixOf } from './data.js'
+import { type Position, checkHistory, positionOf } from './history.js'
+import { checkQueued, leaderOf } from './leader.js'
 import type { Links } from './links.js'
 import { OPTIONS_OF, checked } from './options.js'
-import { keyValuesIn, putRequest, rangeRequest } from './requests.js'
-import { shared, untilFirstOf } from './signals.js'
+import { OwnKey, type QueueKey } from './queue-key.js'
+import { comparesOf, keyValueIn, operationOf } from './requests.js'
+import { type Persistence, hasCode, persist } from './retry.js'
+import { shared, unlessAborted, untilFirstOf } from './signals.js'
+import { Watcher } from './watch.js'
 
+const { KVService, TxnRequest } = etcdserverpb
 const TTL_S = 10
+/** Time for the first request to join, after which the next member gets one. It doubles with each attempt. */
+const JOIN_MS = 1_000
+/** Time for which a call that fails waits for the withdrawal of its key. */
 const LEAVE_MS = 1_000
-const LEAVES_MAX = 5
 
-/** Place that its holder leaves by `end`. `signal` aborts when the place is lost or left. */
-interface Place {
-  readonly key: string
-  readonly lease: Lease
-  readonly signal: AbortSignal
-  /** `revision` is the one of the key, if it is known. */
-  end(revision?: number, options?: CallOptions): Promise<void>
+/** Claim to a turn. One that does not wait joins only an empty queue. */
+interface Claim {
+  readonly name: string
+  readonly value: Data
+  readonly waits: boolean
 }
 
-interface Turn extends Place {
-  readonly revision: number
-}
-
-export const lock = async (
-  client: EtcdClient,
-  links: Links,
-  name: string,
-  options: TurnOptions = {},
-): Promise<Lock> => {
-  const { timeoutMs = links.timeoutMs, ...others } = checked(options, OPTIONS_OF.turn)
-  return lockOf(await takeTurn(client, links, name, '', { ...others, timeoutMs }))
+export const lock = async (client: EtcdClient, links: Links, name: string, given: TurnOptions = {}): Promise<Lock> => {
+  const { timeoutMs = links.timeoutMs, signal, ...options } = checked(given, OPTIONS_OF.turn)
+  const claim = { name, value: '', waits: true }
+  return lockOf((await links.within({ signal, timeoutMs }, (over) => takeTurn(client, links, claim, options, over)))!)
 }
 
 /** Undefined if somebody else holds the lock or waits for it. */
@@ -55,22 +56,20 @@ export const tryLock = async (
   client: EtcdClient,
   links: Links,
   name: string,
-  options: TurnOptions = {},
+  given: TurnOptions = {},
 ): Promise<Lock | undefined> => {
-  const { timeoutMs = links.timeoutMs, signal: given } = checked(options, OPTIONS_OF.turn)
-  return links.within({ signal: given, timeoutMs }, async (over) => {
+  const { timeoutMs = links.timeoutMs, signal, ...options } = checked(given, OPTIONS_OF.turn)
+  return links.within({ signal, timeoutMs }, async (over) => {
     // Most attempts end here, and need no lease.
-    if ((await leaderOf(client, name, { signal: over })).leader !== undefined) return undefined
-    const turn = await withPlace(client, links, name, options, over, async (place, signal) => {
-      const revision = await joinEmpty(client, links, name, place, signal)
-      return revision === undefined ? undefined : { ...place, revision }
-    })
+    if ((await leaderOf(links, name, { signal: over })).leader !== undefined) return undefined
+    const turn = await takeTurn(client, links, { name, value: '', waits: false }, options, over)
     return turn && lockOf(turn)
   })
 }
 
-const lockOf = ({ key, revision, signal, end }: Turn): Lock => {
-  const release = (): Promise<void> => end(revision)
+const lockOf = (turn: Turn): Lock => {
+  const { key, revision, signal } = turn
+  const release = (): Promise<void> => turn.release()
   return { key, revision, signal, release, [Symbol.asyncDispose]: release }
 }
 
@@ -79,11 +78,13 @@ export const elect = async (
   links: Links,
   name: string,
   value: Data,
-  options: TurnOptions = {},
+  given: TurnOptions = {},
 ): Promise<Leadership> => {
-  const turn = await takeTurn(client, links, name, value, checked(options, OPTIONS_OF.turn))
-  const { key, revision, lease, signal, end } = turn
-  const resign = (): Promise<void> => end(revision)
+  const options = checked(given, OPTIONS_OF.turn)
+  const claim = { name, value: bytesOf(value), waits: true }
+  const turn = (await links.within(options, (over) => takeTurn(client, links, claim, options, over)))!
+  const { key, revision, lease, signal } = turn
+  const resign = (): Promise<void> => turn.release()
   const proclaim = async (next: Data): Promise<void> => {
     const { ok } = await client.txn().if({ key, createRevision: revision }).then({ put: key, value: next, lease })
     if (!ok) throw new EtcdError('FAILED_PRECONDITION', 'election: not leader')
@@ -91,206 +92,209 @@ export const elect = async (
   return { key, revision, signal, proclaim, resign, [Symbol.asyncDispose]: resign }
 }
 
-/** Joins the queue, and leaves it after a failure or when the caller gives up. */
-const takeTurn = (client: EtcdClient, links: Links, name: string, value: Data, options: TurnOptions): Promise<Turn> =>
-  links.within(options, (over) =>
-    withPlace(client, links, name, options, over, async (place, signal) => {
-      const { key, lease } = place
-      const revision = await join(client, key, value, lease, signal)
-      for (;;) {
-        const previous = await newestBefore(links, `${name}/`, revision, signal)
-        if (previous.length === 0) break
-        checkPlace(previous[0]!, name)
-        await isGone(client, previous[0]!.keyBytes, previous.revision + 1, signal)
-      }
-      // The key may have been deleted manually.
-      const own = await client.get(key, { signal })
-      if (own?.createRevision !== revision) throw new EtcdError('NOT_FOUND', `${key} is gone`)
-      return { ...place, revision }
-    }),
-  )
-
-/** Runs `take` with a place, and ends the place if that fails or gives nothing. */
-async function withPlace<T>(
+/** Undefined only for a claim that does not wait. `over` limits the wait, not the turn. */
+async function takeTurn(
   client: EtcdClient,
   links: Links,
-  name: string,
+  claim: Claim,
   { ttl, lease: session }: TurnOptions,
   over: AbortSignal | undefined,
-  take: (place: Place, signal: AbortSignal) => Promise<T>,
-): Promise<T> {
+): Promise<Turn | undefined> {
   if (session !== undefined && ttl !== undefined) throw new TypeError('ttl is that of the lease, if there is one')
   const lease = session ?? (await client.lease(ttl ?? TTL_S, { signal: over }))
-  const key = `${name}/${hexId(lease.id)}`
-  const place = session === undefined ? ownPlace(key, lease) : placeOfSession(client, links, key, lease)
-  let taken: T | undefined
+  const turn = new Turn(links, claim, lease, session === undefined)
   try {
-    taken = await untilFirstOf(over === undefined ? [place.signal] : [place.signal, over], (signal) => {
-      signal.throwIfAborted()
-      return take(place, signal)
-    })
-    return taken
-  } finally {
-    // If no server can be reached, the lease expires by itself.
-    if (taken === undefined) await place.end(undefined, { timeoutMs: LEAVE_MS }).catch(() => undefined)
-  }
-}
-
-/** The place goes with its lease. */
-const ownPlace = (key: string, lease: Lease): Place => ({
-  key,
-  lease,
-  signal: lease.signal,
-  end: (_, options) => lease.revoke(options),
-})
-
-/**
- * The key is deleted, since the lease serves others too. The server would give a second lock of one lease the same key,
- * and so two holders. @throws EtcdError
- */
-const placeOfSession = (client: EtcdClient, links: Links, key: string, lease: Lease): Place => {
-  const whole = `${textOf(links.prefix)}${key}`
-  if (links.places.has(whole)) {
-    throw new EtcdError('FAILED_PRECONDITION', `the lease already has or awaits its turn: ${key}`)
-  }
-  links.places.add(whole)
-  const over = new AbortController()
-  const onLost = (): void => {
-    links.places.delete(whole)
-    shared(lease.signal).removeEventListener('abort', onLost)
-    over.abort(lease.signal.reason)
-  }
-  shared(lease.signal).addEventListener('abort', onLost)
-  if (lease.signal.aborted) onLost()
-  const end = async (revision?: number, options?: CallOptions): Promise<void> => {
-    lease.signal.removeEventListener('abort', onLost)
-    over.abort(new EtcdError('CANCELLED', 'the turn has ended'))
-    if (!links.places.has(whole)) return
-    await leave(client, key, revision, options)
-    links.places.delete(whole)
-  }
-  return { key, lease, signal: over.signal, end }
-}
-
-/** Repeated if the outcome is unknown. The condition spares the key of a later turn. */
-const leave = async (client: EtcdClient, key: string, revision?: number, options?: CallOptions): Promise<void> => {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      const createRevision = revision ?? (await client.get(key, options))?.createRevision
-      if (createRevision === undefined) return
-      await client.txn({ ...options, if: [{ key, createRevision }], then: [{ delete: key }] })
-      return
-    } catch (error) {
-      if (!(error instanceof EtcdError && error.code === 'UNAVAILABLE') || attempt === LEAVES_MAX) throw error
-    }
-  }
-}
-
-/** Creates the key if the queue is empty. Undefined if it is not. */
-async function joinEmpty(
-  client: EtcdClient,
-  links: Links,
-  name: string,
-  { key, lease }: Place,
-  signal: AbortSignal,
-): Promise<number | undefined> {
-  const { Compare, CompareResult, CompareTarget, KVService, RequestOp, TxnRequest } = etcdserverpb
-  const isEmpty = { target: CompareTarget.CREATE, result: CompareResult.EQUAL, createRevision: 0 }
-  const request = Object.assign(new TxnRequest(), {
-    compare: [Object.assign(new Compare(), rangeOf(`${name}/`), isEmpty)],
-    success: [Object.assign(new RequestOp(), { requestPut: putRequest(key, '', { lease }) })],
-  })
-  for (;;) {
-    try {
-      const { succeeded, header } = await links.ask(KVService, KVService.methods.txn, request, { signal })
-      if (succeeded) return header?.revision ?? 0
-      // An attempt of unknown outcome may have created it.
-      const { leader } = await leaderOf(client, name, { signal })
-      return leader?.key === key ? leader.createRevision : undefined
-    } catch (error) {
-      if (!(error instanceof EtcdError && error.code === 'UNAVAILABLE') || signal.aborted) throw error
-    }
-  }
-}
-
-/** Every place in a queue goes with its lease: a key without one would never go. @throws EtcdError */
-const checkPlace = ({ key, lease }: KeyValue, name: string): void => {
-  if (lease !== 0n) return
-  throw new EtcdError(
-    'FAILED_PRECONDITION',
-    `the key ${key} is in the way: all keys below ${name}/ wait for the lock or election ${name}`,
-  )
-}
-
-/** Repeated if the outcome is unknown. The condition keeps the key from being created twice. */
-async function join(client: EtcdClient, key: string, value: Data, lease: Lease, signal: AbortSignal): Promise<number> {
-  for (;;) {
-    try {
-      const { ok, revision, results } = await client
-        .txn({ signal })
-        .if({ key, exists: false })
-        .then({ put: key, value, lease })
-        .else({ get: key })
-      return ok ? revision : (results[0]?.createRevision ?? 0)
-    } catch (error) {
-      if (!(error instanceof EtcdError && error.code === 'UNAVAILABLE') || signal.aborted) throw error
-    }
-  }
-}
-
-async function newestBefore(links: Links, prefix: string, revision: number, signal: AbortSignal): Promise<KeyValues> {
-  const { KVService } = etcdserverpb
-  const request = rangeRequest(rangeOf(prefix), { sortBy: 'createRevision', descending: true, limit: 1 })
-  request.maxCreateRevision = revision - 1
-  return keyValuesIn(await links.ask(KVService, KVService.methods.range, request, { signal, repeatable: true }))
-}
-
-async function isGone(client: EtcdClient, key: Data, from: number, signal: AbortSignal): Promise<void> {
-  try {
-    for await (const { type } of client.watch(key, { from, signal })) if (type === 'delete') return
+    if (await turn.take(over)) return turn
   } catch (error) {
-    // The history was compacted; read the queue again.
-    if (!(error instanceof EtcdError && error.code === 'OUT_OF_RANGE')) throw error
+    await turn.giveUp()
+    throw error
   }
+  await turn.giveUp()
+  return undefined
 }
 
-/** Returns the oldest key, which belongs to the leader. */
-export const leaderOf = async (
-  client: EtcdClient,
-  name: string,
-  options?: CallOptions,
-): Promise<{ readonly leader: KeyValue | undefined; readonly revision: number }> => {
-  const found = await client.getAll(`${name}/`, { ...options, sortBy: 'createRevision', limit: 1 })
-  if (found[0] !== undefined) checkPlace(found[0], name)
-  return { leader: found[0], revision: found.revision }
-}
+type State = 'joining' | 'waiting' | 'holding' | 'ended'
 
-export async function* observe(
-  client: EtcdClient,
-  name: string,
-  options: Pick<CallOptions, 'signal'> = {},
-): AsyncGenerator<KeyValue, void, void> {
-  const { signal } = checked(options, OPTIONS_OF.signal)
-  let told: KeyValue | undefined
-  for (;;) {
-    const { leader, revision } = await leaderOf(client, name, { signal })
-    // The next leader has often written its value before the last one's `proclaim`.
-    const isNew = leader?.createRevision !== told?.createRevision || leader?.modRevision !== told?.modRevision
-    if (leader !== undefined && isNew) yield (told = leader)
-    // Other candidates do not change the leader, so watch only the leader's key.
-    const options = { from: revision + 1, signal }
-    const watch = leader === undefined ? client.watchAll(`${name}/`, options) : client.watch(leader.keyBytes, options)
-    let isClosed = true
+class Turn {
+  readonly key: string
+  readonly lease: Lease
+  /** Create revision of the key; 0 while the turn is joining. */
+  revision = 0
+  readonly #links: Links
+  readonly #claim: Claim
+  readonly #over = new AbortController()
+  #state: State = 'joining'
+  /** Undefined until a key on a shared lease is reserved. */
+  #queueKey: QueueKey | undefined
+
+  constructor(links: Links, claim: Claim, lease: Lease, ownsLease: boolean) {
+    this.key = `${claim.name}/${hexId(lease.id)}`
+    this.lease = lease
+    this.#links = links
+    this.#claim = claim
+    if (ownsLease) this.#queueKey = new OwnKey(links, lease)
+    for (const signal of this.#ends) shared(signal).addEventListener('abort', this.#onAbort)
+    this.#onAbort()
+  }
+
+  /** Aborts in the state `ended`. */
+  get signal(): AbortSignal {
+    return this.#over.signal
+  }
+
+  get #ends(): readonly AbortSignal[] {
+    return [this.lease.signal, this.#links.closed]
+  }
+
+  /** Resolves with true in the state `holding`, and with false if a claim that does not wait would have to. */
+  take(over: AbortSignal | undefined): Promise<boolean> {
+    return untilFirstOf(over === undefined ? [this.signal] : [this.signal, over], async (signal) => {
+      const joined = await this.#join(signal)
+      if (joined === undefined) return false
+      this.#enter('waiting', signal)
+      const first = await this.#wait(joined, signal)
+      if (first === undefined) return false
+      this.#enter('holding', signal)
+      this.#hold(first).catch((error: unknown) => this.#lose(error))
+      return true
+    })
+  }
+
+  /** Ends the turn, and resolves when its key is gone. Idempotent. */
+  async release(): Promise<void> {
+    this.#end(new EtcdError('CANCELLED', 'the turn has ended'))
+    await this.#queueKey?.withdraw()
+  }
+
+  /** Like `release`, but leaves a slow withdrawal to the background. */
+  async giveUp(): Promise<void> {
+    const released = this.release()
+    await this.#links.within({ timeoutMs: LEAVE_MS }, (late) => unlessAborted(released, late!)).catch(() => undefined)
+  }
+
+  /** @throws the reason of the signal, which includes the end of the turn */
+  #enter(state: 'waiting' | 'holding', signal: AbortSignal): void {
+    signal.throwIfAborted()
+    this.#state = state
+  }
+
+  #end(reason: unknown): void {
+    if (this.#state === 'ended') return
+    this.#state = 'ended'
+    for (const signal of this.#ends) signal.removeEventListener('abort', this.#onAbort)
+    this.#over.abort(reason)
+  }
+
+  /** Ends the turn without its caller. Before `holding`, the failure of `take` leads to the withdrawal. */
+  #lose(reason: unknown): void {
+    const wasHolding = this.#state === 'holding'
+    this.#end(reason)
+    // A lease that has ended takes the key with it.
+    if (wasHolding && !this.lease.signal.aborted) this.release().catch(() => undefined)
+  }
+
+  readonly #onAbort = (): void => {
+    const aborted = this.#ends.find((signal) => signal.aborted)
+    if (aborted !== undefined) this.#lose(aborted.reason)
+  }
+
+  /** Creates the key. Undefined if a claim that does not wait finds the queue taken. */
+  async #join(signal: AbortSignal): Promise<Position | undefined> {
+    const [links, { key, lease }] = [this.#links, this]
+    const request = this.#joinRequest()
+    for (;;) {
+      const queueKey = (this.#queueKey ??= await links.queueKeys.reserve(links.prefix, key, lease, signal))
+      // Each attempt is a call of its own, since the key must learn of every one that gets no response.
+      const response = await persist(links, { signal }, (failures) =>
+        links
+          .ask(KVService, KVService.methods.txn, request, { signal, timeoutMs: JOIN_MS * 2 ** Math.min(failures, 4) })
+          .catch((error: unknown) => {
+            if (!hasCode(error, 'NOT_FOUND') && !hasCode(error, 'PERMISSION_DENIED')) queueKey.mayBeCreated()
+            throw error
+          }),
+      )
+      const position = positionOf(response)
+      // An earlier attempt may have created the key.
+      const found = response.succeeded ? undefined : keyValueIn(response.responses[0]!.responseRange!)
+      if (!response.succeeded && found === undefined) return undefined
+      this.revision = found?.createRevision ?? position.revision
+      queueKey.created(this.revision)
+      const isOwn = found === undefined || Buffer.compare(found.valueBytes, bytesOf(this.#claim.value)) === 0
+      if (isOwn || queueKey instanceof OwnKey) return position
+      // The key is from an earlier campaign of the lease, and has its value.
+      await persist(links, { signal }, () => unlessAborted(queueKey.withdraw(), signal))
+      this.#queueKey = undefined
+    }
+  }
+
+  #joinRequest(): etcdserverpb.TxnRequest {
+    const { key, lease } = this
+    const { name, value, waits } = this.#claim
+    const request = new TxnRequest()
+    request.compare = comparesOf({ key, exists: false })
+    if (!waits) Object.assign(request.compare[0]!, prefixOf(`${name}/`))
+    request.success = [operationOf({ put: key, value, lease })]
+    request.failure = [operationOf({ get: key })]
+    return request
+  }
+
+  /** Resolves with a read in which the key is the oldest. Undefined if the claim does not wait for that. */
+  async #wait(joined: Position, signal: AbortSignal): Promise<Position | undefined> {
+    for (;;) {
+      const { position, previous } = await this.#look(joined, { signal })
+      if (previous === undefined) return position
+      if (!this.#claim.waits) return undefined
+      checkQueued(previous, this.#claim.name)
+      await this.#untilDeleted(previous.keyBytes, position, { signal })
+    }
+  }
+
+  /** Follows the key. @throws the reason why the turn is lost */
+  async #hold(first: Position): Promise<never> {
+    const persistence = { signal: this.signal, isBackground: true }
+    for (let position = first; ; { position } = await this.#look(position, persistence)) {
+      if (await this.#untilDeleted(this.key, position, persistence)) throw this.#gone()
+    }
+  }
+
+  /** Reads the own key and the one before it, as of one revision. @throws EtcdError if the own key is gone */
+  async #look(
+    known: Position,
+    persistence: Persistence,
+  ): Promise<{ position: Position; previous: KeyValue | undefined }> {
+    const before = operationOf({
+      getPrefix: `${this.#claim.name}/`,
+      sortBy: 'createRevision',
+      descending: true,
+      limit: 1,
+    })
+    before.requestRange!.maxCreateRevision = this.revision - 1
+    const request = new TxnRequest()
+    request.compare = comparesOf({ key: this.key, createRevision: this.revision })
+    request.success = [before]
+    const options = { signal: persistence.signal, repeatable: true }
+    const response = await persist(this.#links, persistence, () =>
+      this.#links.ask(KVService, KVService.methods.txn, request, options),
+    )
+    const position = positionOf(response)
+    checkHistory(known, position)
+    if (!response.succeeded) throw this.#gone()
+    return { position, previous: keyValueIn(response.responses[0]!.responseRange!) }
+  }
+
+  /** Returns false if a compaction may have hidden the deletion. */
+  async #untilDeleted(key: Data, after: Position, { signal, isBackground = false }: Persistence): Promise<boolean> {
     try {
-      for await (const { type, previous: _, ...found } of watch) {
-        isClosed = leader !== undefined && type === 'put'
-        if (!isClosed) break
-        yield (told = found)
+      for await (const _ of new Watcher(this.#links, one(key), { signal, only: 'delete' }, { after, isBackground })) {
+        return true
       }
     } catch (error) {
-      if (!(error instanceof EtcdError && error.code === 'OUT_OF_RANGE')) throw error
-      isClosed = false
+      if (!hasCode(error, 'OUT_OF_RANGE')) throw error
     }
-    if (isClosed) return
+    return false
+  }
+
+  #gone(): EtcdError {
+    return new EtcdError('NOT_FOUND', `${this.key} is gone`)
   }
 }

@@ -1,8 +1,17 @@
 // Watch that resumes on the next server when a connection is lost.
 //
-// Each watch has its own stream, so that a slow loop does not delay others. The server sends all events of a revision
-// in one response, so the watch resumes after the last delivered revision. Progress notifications without events
-// advance it too. A quiet watch requests them, so that it survives a compaction, and notices a stream that is dead.
+//   disconnected -> creating -> streaming -> ended
+//        ^_____________|____________|  the stream is lost or silent, or its token is refused
+//
+// Any state leads to `ended`: the watch is closed, the server would always refuse it, or its history is gone. Only the
+// reader drives the transitions, so a slow loop holds back its own stream and no other.
+//
+// Invariant: a watch has at most one stream. `#enter` cancels that of the state which it leaves.
+//
+// The server sends all events of a revision in one response, so the watch resumes after the last delivered revision.
+// Progress notifications without events advance it too. A quiet watch requests them, so that it survives a compaction, and
+// notices a stream that is dead. Servers send none before the store has reached the watch's first revision, so on an idle
+// store a watch replaces its stream from time to time.
 //
 // Proxies end long streams in many ways. Every end counts as a lost connection unless the same request would always be
 // refused.
@@ -10,14 +19,14 @@
 import { Code } from '../env/index.js'
 import { etcdserverpb, mvccpb } from '../proto/index.js'
 import { type ErrorCode, EtcdError, type Watch, type WatchEvent, type WatchOptions } from './api.js'
-import { type KeyRange, keyValueOf, withJson } from './data.js'
+import { type KeyRange, keyValueOf, one, withJson } from './data.js'
+import { NO_POSITION, type Position, checkCluster, checkHistory, positionOf } from './history.js'
 import { errorOf } from './link.js'
 import type { Follower, Links } from './links.js'
 import { rangeRequest } from './requests.js'
+import { backOff, isTransient } from './retry.js'
 import { shared, unlessAborted } from './signals.js'
 
-const PAUSE_MS = 50
-const PAUSE_MS_MAX = 2000
 /** Without news for so long, a watch asks how far the store is. */
 const QUIET_MS = 5_000
 /** Time for the answer. Servers give none while they still have events to send. */
@@ -26,6 +35,7 @@ const CATCH_UP_MS = 50
 const CATCH_UP_ATTEMPTS = 6
 const FINAL: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'ALREADY_EXISTS',
+  'DATA_LOSS',
   'FAILED_PRECONDITION',
   'INVALID_ARGUMENT',
   'NOT_FOUND',
@@ -35,40 +45,67 @@ const FINAL: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'UNIMPLEMENTED',
 ])
 const COMPACTED = 'etcdserver: mvcc: required revision has been compacted'
+/** Reasons that a new login may remove. etcd 3.4 reports every refused token as a denied permission. */
+const NEEDS_LOGIN = /invalid auth token|revision of auth store is old|user name is empty|permission denied/
+/** Reason with which a watch cancels its calls. Only the hook `onCall` sees it. */
+const LEFT = new EtcdError('CANCELLED', 'the watch has left the stream')
 const DONE: IteratorReturnResult<undefined> = { done: true, value: undefined }
 
-type Answers = AsyncGenerator<etcdserverpb.WatchResponse, void, void>
+/** Settings of the watches that the client makes for itself. */
+export interface Inner {
+  /** Read after which the watch begins, in place of `from`. */
+  readonly after?: Position
+  /** A background watch does not keep the process alive. */
+  readonly isBackground?: boolean
+}
+
+interface Stream {
+  readonly responses: AsyncGenerator<etcdserverpb.WatchResponse, void, void>
+  /** Cancels the call. `responses.return()` would first wait for a pending read. */
+  readonly cancel: AbortController
+  /** Sends another request; undefined until the stream is open. */
+  send: ((request: etcdserverpb.WatchRequest) => void) | undefined
+}
+
+type State =
+  | { readonly name: 'disconnected' | 'ended'; readonly stream?: undefined }
+  | { readonly name: 'creating' | 'streaming'; readonly stream: Stream }
+
+const DISCONNECTED: State = { name: 'disconnected' }
+const ENDED: State = { name: 'ended' }
 
 export class Watcher implements Watch, Follower {
   readonly ready: Promise<number>
   readonly #links: Links
   readonly #keys: KeyRange
   readonly #options: WatchOptions
+  readonly #isBackground: boolean
+  /** Aborts in the state `ended`. */
   readonly #over = new AbortController()
+  #state = DISCONNECTED
   /** First revision that was not delivered; 0 if not known yet. */
   #from: number
-  #answers: Answers | undefined
-  /** Sends another request on the stream. */
-  #send: ((request: etcdserverpb.WatchRequest) => void) | undefined
+  /** Newest revision that the watch relies on. `#from` does not tell, since a caller may start in the future. */
+  #known: Position
   #onMoved: (() => void) | undefined
   #events: WatchEvent[] = []
   #at = 0
-  /** The server has ended the watch itself. */
-  #isRefused = false
   /** Failures since the last response. */
   #failures = 0
   /** Serializes the reads in the order of the calls. */
   #last: Promise<unknown>
 
-  constructor(links: Links, keys: KeyRange, options: WatchOptions = {}) {
+  constructor(links: Links, keys: KeyRange, options: WatchOptions = {}, { after, isBackground = false }: Inner = {}) {
     this.#links = links
     this.#keys = keys
     this.#options = options
-    this.#from = options.from ?? 0
+    this.#isBackground = isBackground
+    this.#from = after === undefined ? (options.from ?? 0) : after.revision + 1
+    this.#known = after ?? NO_POSITION
     links.followers.add(this)
-    links.closed.addEventListener('abort', this.#onAbort)
-    shared(options.signal)?.addEventListener('abort', this.#onAbort)
-    if (links.closed.aborted || options.signal?.aborted === true) this.#onAbort()
+    links.closed.addEventListener('abort', this.#end)
+    shared(options.signal)?.addEventListener('abort', this.#end)
+    if (links.closed.aborted || options.signal?.aborted === true) this.#end()
     const opened = this.#open()
     this.#last = opened
     this.ready = opened.then((isOpen) => {
@@ -134,6 +171,12 @@ export class Watcher implements Watch, Follower {
     this.#onMoved = undefined
   }
 
+  /** Returns false if the watch was closed before the server created it. */
+  async #open(): Promise<boolean> {
+    while (this.#state.name !== 'streaming') if (!(await this.#step())) return false
+    return true
+  }
+
   async #read(): Promise<IteratorResult<WatchEvent, undefined>> {
     for (;;) {
       const event = this.#events[this.#at]
@@ -141,73 +184,55 @@ export class Watcher implements Watch, Follower {
         this.#at++
         return { done: false, value: event }
       }
-      if (!(await this.#receive())) return DONE
+      if (!(await this.#step())) return DONE
     }
+  }
+
+  #enter(state: State): void {
+    const { name, stream } = this.#state
+    if (name === 'ended') return
+    this.#state = state
+    if (stream === undefined || stream === state.stream) return
+    stream.cancel.abort(LEFT)
+    stream.responses.return().catch(() => undefined)
   }
 
   /**
-   * Receives the next response, from a new stream if necessary. Returns false if the watch was closed. @throws the
-   * error that ends the watch
+   * Handles the next response, from a new stream if necessary. Returns false if the watch was closed.
+   * @throws the error that ends the watch, or the reason of the caller's signal
    */
-  async #receive(): Promise<boolean> {
+  async #step(): Promise<boolean> {
     const { signal } = this.#over
+    let failure: { readonly error: unknown; readonly isFinal: boolean } | undefined
     try {
-      if (signal.aborted) return this.#closed()
-      this.#answers ??= this.#request()
-      const answer = await this.#next(this.#answers)
-      if (signal.aborted) return this.#closed()
-      if (answer.done === true) throw new EtcdError('UNAVAILABLE', 'the server ended the watch')
-      await this.#take(answer.value)
-      this.#failures = 0
-    } catch (error) {
-      this.#answers = undefined
-      if (signal.aborted) return this.#closed()
-      if (this.#isRefused || !(error instanceof EtcdError) || FINAL.has(error.code)) {
-        this.#end()
-        throw error
+      if (this.#state.name === 'disconnected') this.#enter({ name: 'creating', stream: this.#connect() })
+      const { stream } = this.#state
+      if (stream !== undefined) {
+        const response = await this.#receive(stream)
+        if (response.canceled) failure = await this.#onRefused(response)
+        else await this.#onResponse(stream, response)
       }
-      await this.#links.pause(Math.min(PAUSE_MS_MAX, PAUSE_MS * 2 ** Math.min(10, this.#failures++)), signal)
-    }
-    return true
-  }
-
-  async #next(answers: Answers): Promise<IteratorResult<etcdserverpb.WatchResponse, void>> {
-    const { clock } = this.#links
-    const silent = new AbortController()
-    const awaited = answers.next()
-    let timer = clock.after(QUIET_MS, () => {
-      this.#askProgress()
-      timer = clock.after(SILENT_MS, () => silent.abort(new EtcdError('UNAVAILABLE', 'the server is silent')))
-    })
-    try {
-      return await unlessAborted(awaited, silent.signal)
     } catch (error) {
-      answers.return().catch(() => undefined)
-      throw error
-    } finally {
-      timer.cancel()
+      failure = { error, isFinal: !isTransient(error) && (!(error instanceof EtcdError) || FINAL.has(error.code)) }
     }
-  }
-
-  #askProgress(): void {
-    const { WatchRequest, WatchProgressRequest } = etcdserverpb
-    this.#send?.(Object.assign(new WatchRequest(), { progressRequest: new WatchProgressRequest() }))
-  }
-
-  /** Returns false if the watch was closed. @throws the reason of the caller's signal if it has aborted */
-  #closed(): false {
-    const { signal } = this.#options
-    if (signal?.aborted === true) throw signal.reason
-    return false
-  }
-
-  /** Opens a stream. Returns false if the watch was closed before. */
-  async #open(): Promise<boolean> {
-    while (this.#answers === undefined || this.#from === 0) if (!(await this.#receive())) return false
+    if (signal.aborted) {
+      this.#options.signal?.throwIfAborted()
+      return false
+    }
+    if (failure === undefined) {
+      this.#failures = 0
+      return true
+    }
+    if (failure.isFinal) {
+      this.#end()
+      throw failure.error
+    }
+    this.#enter(DISCONNECTED)
+    await backOff(this.#links, this.#failures++, { signal, isBackground: this.#isBackground })
     return true
   }
 
-  #request(): Answers {
+  #connect(): Stream {
     const { WatchService, WatchRequest, WatchCreateRequest } = etcdserverpb
     const create = Object.assign(new WatchCreateRequest(), this.#keys)
     create.startRevision = this.#from
@@ -216,51 +241,89 @@ export class Watcher implements Watch, Follower {
     if (this.#options.only !== undefined) create.filters = [filterOf(this.#options.only)]
     const request = new WatchRequest()
     request.createRequest = create
-    const { methods } = WatchService
-    this.#send = undefined
-    return this.#links.stream(WatchService, methods.watch, request, this.#over.signal, (send) => (this.#send = send))
+    const cancel = new AbortController()
+    const onOpen = (send: Stream['send']): void => void (stream.send = send)
+    const method = WatchService.methods.watch
+    const responses = this.#links.stream(WatchService, method, request, cancel.signal, onOpen, this.#isBackground)
+    const stream: Stream = { responses, cancel, send: undefined }
+    return stream
   }
 
-  async #take(response: etcdserverpb.WatchResponse): Promise<void> {
-    if (response.canceled) return this.#refused(response)
-    const revision = response.header?.revision ?? 0
-    if (response.created) {
-      if (this.#from === 0) this.#from = revision + 1
-      return
+  /** @throws EtcdError when the stream ends or stays silent */
+  async #receive({ responses, cancel }: Stream): Promise<etcdserverpb.WatchResponse> {
+    const { clock } = this.#links
+    let timer = clock.after(QUIET_MS, () => {
+      this.#askProgress()
+      timer = clock.after(SILENT_MS, () => cancel.abort(new EtcdError('UNAVAILABLE', 'the server is silent')))
+    })
+    try {
+      const next = await unlessAborted(responses.next(), cancel.signal)
+      if (next.done === true) throw new EtcdError('UNAVAILABLE', 'the server ended the watch')
+      return next.value
+    } finally {
+      timer.cancel()
     }
-    this.#events = response.events.map(eventOf)
-    this.#at = 0
-    // A progress notification means that all events up to its revision were sent.
-    const last = this.#events.at(-1)?.modRevision ?? revision
-    this.#from = Math.max(this.#from, last + 1)
+  }
+
+  #askProgress(): void {
+    const { WatchRequest, WatchProgressRequest } = etcdserverpb
+    this.#state.stream?.send?.(Object.assign(new WatchRequest(), { progressRequest: new WatchProgressRequest() }))
+  }
+
+  /** @throws EtcdError DATA_LOSS after a restore */
+  async #onResponse(stream: Stream, response: etcdserverpb.WatchResponse): Promise<void> {
+    const position = positionOf(response)
+    checkCluster(this.#known, position)
+    // The member may only lag behind the previous one.
+    if (response.events.length === 0 && position.revision < this.#known.revision) {
+      checkHistory(this.#known, await this.#readPosition(one(this.#keys.key)))
+    }
+    if (this.#state.stream !== stream) return
+    let reached: number
+    if (response.created) {
+      this.#enter({ name: 'streaming', stream })
+      if (this.#from === 0) this.#from = position.revision + 1
+      // A proxy that confirms a watch itself may name a revision that does not exist yet.
+      reached = position.clusterId === 0n ? 0 : Math.min(position.revision, this.#from - 1)
+    } else {
+      this.#events = response.events.map(eventOf)
+      this.#at = 0
+      // A progress notification means that all events up to its revision were sent.
+      reached = this.#events.at(-1)?.modRevision ?? position.revision
+      this.#from = Math.max(this.#from, reached + 1)
+    }
+    const { clusterId, revision } = this.#known
+    this.#known = { clusterId: clusterId || position.clusterId, revision: Math.max(revision, reached) }
     this.#onMoved?.()
   }
 
-  async #refused({ compactRevision, cancelReason }: etcdserverpb.WatchResponse): Promise<void> {
+  /** @throws EtcdError after a compaction or a restore, and if the keys may not be read */
+  async #onRefused(response: etcdserverpb.WatchResponse): Promise<{ error: EtcdError; isFinal: boolean }> {
+    const { compactRevision, cancelReason } = response
+    checkCluster(this.#known, positionOf(response))
     if (compactRevision > 0 || cancelReason === COMPACTED) {
       throw new EtcdError('OUT_OF_RANGE', COMPACTED, compactRevision)
     }
-    const [, name, text] = /code = (\w+) desc = (.*)$/s.exec(cancelReason) ?? []
-    // This call logs in again if the token was refused, or fails with the usual form of the refusal.
-    const { KVService } = etcdserverpb
-    const request = rangeRequest(this.#keys, { limit: 1, keysOnly: true })
-    await this.#links.ask(KVService, KVService.methods.range, request, {
-      signal: this.#over.signal,
-      repeatable: true,
-    })
-    if (name === 'Unauthenticated') throw new EtcdError('UNAVAILABLE', cancelReason)
-    this.#isRefused = true
-    throw errorOf(Code.unknown, text ?? (cancelReason || 'the server canceled the watch'))
+    // This read logs in again if the token was refused, or fails with the usual form of the refusal.
+    await this.#readPosition(this.#keys)
+    const text = /code = \w+ desc = (.*)$/s.exec(cancelReason)?.[1] ?? cancelReason
+    const isFinal = !NEEDS_LOGIN.test(text) && !cancelReason.includes('code = Unauthenticated')
+    return { error: errorOf(Code.unknown, text || 'the server canceled the watch'), isFinal }
   }
 
-  readonly #onAbort = (): void => this.#end()
+  async #readPosition(keys: KeyRange): Promise<Position> {
+    const { KVService } = etcdserverpb
+    const request = rangeRequest(keys, { limit: 1, keysOnly: true })
+    const options = { signal: this.#over.signal, repeatable: true }
+    return positionOf(await this.#links.ask(KVService, KVService.methods.range, request, options))
+  }
 
-  #end(): void {
+  readonly #end = (): void => {
     this.#links.followers.delete(this)
-    this.#links.closed.removeEventListener('abort', this.#onAbort)
-    this.#options.signal?.removeEventListener('abort', this.#onAbort)
-    this.#over.abort()
-    this.#answers?.return().catch(() => undefined)
+    this.#links.closed.removeEventListener('abort', this.#end)
+    this.#options.signal?.removeEventListener('abort', this.#end)
+    this.#over.abort(LEFT)
+    this.#enter(ENDED)
     this.#from = this.revision + 1
     this.#events = []
   }

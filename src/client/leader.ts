@@ -1,0 +1,63 @@
+// Reads and observes the head of a queue (`turn.ts`): the holder of a lock, or the leader of an election.
+
+import { etcdserverpb } from '../proto/index.js'
+import { type CallOptions, EtcdError, type KeyValue } from './api.js'
+import { one, prefixOf } from './data.js'
+import { type Position, isHistoryLost, positionOf } from './history.js'
+import type { Links } from './links.js'
+import { OPTIONS_OF, checked } from './options.js'
+import { keyValueIn, rangeRequest } from './requests.js'
+import { persist } from './retry.js'
+import { Watcher } from './watch.js'
+
+/** Every key of a queue has a lease. One without would block the queue for ever. @throws EtcdError */
+export const checkQueued = ({ key, lease }: KeyValue, name: string): void => {
+  if (lease !== 0n) return
+  throw new EtcdError(
+    'FAILED_PRECONDITION',
+    `the key ${key} is in the way: all keys below ${name}/ wait for the lock or election ${name}`,
+  )
+}
+
+/** Returns the oldest key, which belongs to the leader. */
+export const leaderOf = async (
+  links: Links,
+  name: string,
+  { signal, timeoutMs }: CallOptions = {},
+): Promise<{ readonly leader: KeyValue | undefined; readonly position: Position }> => {
+  const { KVService } = etcdserverpb
+  const request = rangeRequest(prefixOf(`${name}/`), { sortBy: 'createRevision', limit: 1 })
+  const response = await links.ask(KVService, KVService.methods.range, request, { signal, timeoutMs, repeatable: true })
+  const leader = keyValueIn(response)
+  if (leader !== undefined) checkQueued(leader, name)
+  return { leader, position: positionOf(response) }
+}
+
+export async function* observe(
+  links: Links,
+  name: string,
+  options: Pick<CallOptions, 'signal'> = {},
+): AsyncGenerator<KeyValue, void, void> {
+  const { signal } = checked(options, OPTIONS_OF.signal)
+  let told: KeyValue | undefined
+  for (;;) {
+    const { leader, position } = await persist(links, { signal }, () => leaderOf(links, name, { signal }))
+    // The next leader has often written its value before the last one's `proclaim`.
+    const isNew = leader?.key !== told?.key || leader?.modRevision !== told?.modRevision
+    if (leader !== undefined && isNew) yield (told = leader)
+    // Other candidates do not change the leader, so watch only the leader's key.
+    const keys = leader === undefined ? prefixOf(`${name}/`) : one(leader.keyBytes)
+    let isClosed = true
+    try {
+      for await (const { type, previous: _, ...found } of new Watcher(links, keys, { signal }, { after: position })) {
+        isClosed = leader !== undefined && type === 'put'
+        if (!isClosed) break
+        yield (told = found)
+      }
+    } catch (error) {
+      if (!isHistoryLost(error)) throw error
+      isClosed = false
+    }
+    if (isClosed) return
+  }
+}

@@ -1,0 +1,225 @@
+// Key of a turn in its queue (`turn.ts`), and its withdrawal.
+//
+// A key with a lease of its own is withdrawn by revoking the lease, which also refuses every request that is still on its way.
+// A key on a shared lease has to be deleted, and later turns of that lease have the same key:
+//
+//   in use -> withdrawing -> gone
+//     ^         |     ^
+//     |         |     |  timer
+//     |         v     |
+//     |       failed, or suspect
+//     |____________________|  next turn
+//
+// `failed`: the key may exist, and no server could be reached. `suspect`: the key is deleted, but a request to create it got
+// no response, and may still arrive. Nothing can refuse that request without leaving a key of its own, so the client looks
+// for the key again, at growing intervals.
+//
+// Invariant: a deletion names one revision of the key, and no turn starts before that revision is known to be gone. So a
+// deletion that arrives late never hits a later turn.
+
+import type { Timer } from '../env/index.js'
+import { etcdserverpb } from '../proto/index.js'
+import { EtcdError, type Lease } from './api.js'
+import type { MethodOf, ServiceName } from './link.js'
+import { comparesOf, keyValueIn, operationOf } from './requests.js'
+import { type Pausing, persist } from './retry.js'
+import { shared, unlessAborted } from './signals.js'
+
+const PAUSE_MS = 250
+const RETRY_MS_MAX = 2_000
+const LOOK_MS_MAX = 30_000
+/** Time for which a request without a response is expected to arrive. */
+const SUSPECT_MS = 3_600_000
+
+/** The part of `Links` that withdrawals need. */
+interface Links extends Pausing {
+  ask<Req, Res>(
+    service: ServiceName,
+    method: MethodOf<Req, Res, 'unary'>,
+    request: Req,
+    options: { readonly repeatable: boolean },
+  ): Promise<Res>
+}
+
+export interface QueueKey {
+  /** Notes that the key exists with this create revision. */
+  created(revision: number): void
+  /** Notes that a request to create the key has failed. */
+  mayBeCreated(): void
+  /** Resolves when the key is gone. After a failure the withdrawal goes on in the background. */
+  withdraw(): Promise<void>
+}
+
+const pauseAfter = (times: number, maxMs: number): number => Math.min(maxMs, PAUSE_MS * 2 ** Math.min(times, 10))
+
+/** Key that is the only purpose of its lease. */
+export class OwnKey implements QueueKey {
+  readonly #links: Links
+  readonly #lease: Lease
+  #revoked: Promise<void> | undefined
+  #failures = 0
+
+  constructor(links: Links, lease: Lease) {
+    this.#links = links
+    this.#lease = lease
+  }
+
+  created(): void {}
+
+  mayBeCreated(): void {}
+
+  withdraw(): Promise<void> {
+    return (this.#revoked ??= this.#lease.revoke().catch((error: unknown) => {
+      this.#revoked = undefined
+      const { clock, closed } = this.#links
+      // Later than that, the lease has expired by itself.
+      const isWorthIt = this.#failures * RETRY_MS_MAX < this.#lease.ttl * 1000
+      const retry = (): void => void this.withdraw().catch(() => undefined)
+      if (isWorthIt && !closed.aborted) clock.after(pauseAfter(this.#failures++, RETRY_MS_MAX), retry)
+      throw error
+    }))
+  }
+}
+
+type State =
+  | { readonly name: 'in use' | 'gone' }
+  | { readonly name: 'withdrawing'; readonly done: Promise<void> }
+  | { readonly name: 'failed' | 'suspect'; readonly timer: Timer }
+
+class SharedKey {
+  readonly #links: Links
+  readonly #key: Uint8Array
+  /** Signals after which the lease ends, and the key with it. */
+  readonly #ends: readonly AbortSignal[]
+  readonly #onGone: () => void
+  #state: State = { name: 'in use' }
+  /** Create revision to delete; undefined if the key is not known to exist. */
+  #revision: number | undefined
+  #suspectUntilMs = -Infinity
+  /** Withdrawals since the last turn. */
+  #rounds = 0
+  /** Number of turns whose key is known to be gone. */
+  #withdrawnTurns = 0
+
+  constructor(links: Links, key: Uint8Array, lease: Lease, onGone: () => void) {
+    this.#links = links
+    this.#key = key
+    this.#ends = [shared(lease.signal), links.closed]
+    this.#onGone = onGone
+    for (const signal of this.#ends) signal.addEventListener('abort', this.#forget)
+  }
+
+  get state(): State['name'] {
+    return this.#state.name
+  }
+
+  /** Starts a turn. The handle does nothing once that turn's key is gone. */
+  use(): QueueKey {
+    this.#enter({ name: 'in use' })
+    this.#rounds = 0
+    const turn = this.#withdrawnTurns
+    return {
+      created: (revision) => void (this.#revision = revision),
+      mayBeCreated: () => void (this.#suspectUntilMs = this.#links.clock.monotonicMs() + SUSPECT_MS),
+      withdraw: async () => (turn === this.#withdrawnTurns ? this.withdraw() : undefined),
+    }
+  }
+
+  async withdraw(): Promise<void> {
+    if (this.#state.name === 'gone') return
+    if (this.#state.name === 'withdrawing') return this.#state.done
+    const done = this.#delete().then(
+      () => {
+        this.#withdrawnTurns++
+        if (this.#isSuspect) this.#wait('suspect', LOOK_MS_MAX)
+        else this.#forget()
+      },
+      (error: unknown) => {
+        this.#wait('failed', RETRY_MS_MAX)
+        throw error
+      },
+    )
+    this.#enter({ name: 'withdrawing', done })
+    return done
+  }
+
+  get #isSuspect(): boolean {
+    return this.#links.clock.monotonicMs() < this.#suspectUntilMs
+  }
+
+  #enter(state: State): void {
+    if ('timer' in this.#state) this.#state.timer.cancel()
+    this.#state = state
+  }
+
+  #wait(name: 'failed' | 'suspect', maxMs: number): void {
+    if (this.#state.name === 'gone') return
+    const again = (): void => void this.withdraw().catch(() => undefined)
+    this.#enter({ name, timer: this.#links.clock.after(pauseAfter(this.#rounds++, maxMs), again) })
+  }
+
+  async #delete(): Promise<void> {
+    const { KVService, TxnRequest } = etcdserverpb
+    const key = this.#key
+    const isSuspect = this.#suspectUntilMs > -Infinity
+    if (this.#revision === undefined && !isSuspect) return
+    do {
+      const request = new TxnRequest()
+      const read = [operationOf({ get: key })]
+      if (this.#revision === undefined) request.success = read
+      else {
+        request.compare = comparesOf({ key, createRevision: this.#revision })
+        request.success = [operationOf({ delete: key })]
+        request.failure = read
+      }
+      const { responses } = await this.#links.ask(KVService, KVService.methods.txn, request, { repeatable: true })
+      const found = responses[0]?.responseRange
+      // Another revision is this client's only if a request of its own may have created it.
+      this.#revision = isSuspect && found !== undefined ? keyValueIn(found)?.createRevision : undefined
+    } while (this.#revision !== undefined)
+  }
+
+  readonly #forget = (): void => {
+    if (this.#state.name === 'gone') return
+    for (const signal of this.#ends) signal.removeEventListener('abort', this.#forget)
+    this.#enter({ name: 'gone' })
+    this.#onGone()
+  }
+}
+
+/** Keys on shared leases, of a client and all its namespaces. Withdrawals go on when a namespace is closed. */
+export class QueueKeys {
+  readonly #links: Links
+  /** By key, with one character for each byte. */
+  readonly #keys = new Map<string, SharedKey>()
+
+  constructor(links: Links) {
+    this.#links = links
+  }
+
+  /**
+   * Reserves a key for one turn, as soon as the previous turn's is withdrawn. `signal` must abort with the lease.
+   * @throws EtcdError if the key is in use: a second turn of one lease would have the same key, and so be a second holder
+   */
+  async reserve(prefix: Uint8Array, key: string, lease: Lease, signal: AbortSignal): Promise<QueueKey> {
+    const whole = Buffer.concat([prefix, Buffer.from(key)])
+    const name = whole.toString('latin1')
+    for (;;) {
+      signal.throwIfAborted()
+      this.#links.closed.throwIfAborted()
+      const known = this.#keys.get(name)
+      if (known === undefined) {
+        const fresh = new SharedKey(this.#links, whole, lease, () => this.#keys.delete(name))
+        this.#keys.set(name, fresh)
+        return fresh.use()
+      }
+      if (known.state === 'suspect') return known.use()
+      if (known.state === 'in use') {
+        throw new EtcdError('FAILED_PRECONDITION', `the lease already has or awaits its turn: ${key}`)
+      }
+      await persist(this.#links, { signal }, async () => {
+        if (known.state === 'withdrawing' || known.state === 'failed') await unlessAborted(known.withdraw(), signal)
+      })
+    }
+  }
+}
