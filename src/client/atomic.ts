@@ -4,20 +4,31 @@
 // All reads are as of the revision of the first one. The condition for a list has two parts: no key of the range is
 // newer, and each key found is still there.
 //
-// Every written key must also be unchanged. So a commit of unknown outcome can be sent again: if the first one has
-// happened, the second one cannot.
+// A commit takes effect at most once. One of unknown outcome is sent again only if it writes a key that the run has found:
+// that key never gets its old revision back, so only one of the two commits can succeed. A missing key gives no such
+// guarantee, since another client may delete it again.
 
 import { etcdserverpb } from '../proto/index.js'
 import type { Atomic, CallOptions, Data, EtcdClient, KeyValue, KeyValues, Operation, PutOptions } from './api.js'
-import { EtcdError } from './api.js'
+import { type ErrorCode, EtcdError } from './api.js'
 import { type KeyRange, bytesOf, jsonIn, jsonOf, keyAfter, prefixOf, textOf, withJson } from './data.js'
 import type { Links } from './links.js'
 import { OPTIONS_OF, checked } from './options.js'
-import { comparesOf } from './requests.js'
+import { comparesOf, operationOf } from './requests.js'
+import { backOff, hasCode, isTransient } from './retry.js'
 import { unlessAborted } from './signals.js'
-import { sendTxn } from './txn.js'
+import { guardedTxn } from './guarded-txn.js'
 
 const PAUSE_MS_MAX = 64
+/** Errors with which a server refuses a request without executing it. */
+const REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+  'FAILED_PRECONDITION',
+  'INVALID_ARGUMENT',
+  'NOT_FOUND',
+  'PERMISSION_DENIED',
+  'RESOURCE_EXHAUSTED',
+  'UNAUTHENTICATED',
+])
 
 type Write = Extract<Operation, { readonly put: Data } | { readonly delete: Data }>
 
@@ -38,11 +49,11 @@ export class Transactions {
   async run<T>(change: (store: Atomic) => Promise<T> | T, options: CallOptions = {}): Promise<T> {
     const { signal, timeoutMs = this.#links.timeoutMs } = checked(options, OPTIONS_OF.call)
     return this.#links.within({ signal, timeoutMs }, async (over) => {
-      const first = await this.#attempt(change, over)
+      const first = await this.#attempt(change, over, signal)
       if (first.isDone) return first.result
       return this.#inLine(first.line, over, async () => {
         for (let attempt = 0; ; attempt++) {
-          const next = await this.#attempt(change, over)
+          const next = await this.#attempt(change, over, signal)
           if (next.isDone) return next.result
           // Another client is quicker.
           await this.#links.pause(Math.min(PAUSE_MS_MAX, 2 ** Math.min(attempt, 10)), over)
@@ -54,20 +65,22 @@ export class Transactions {
   async #attempt<T>(
     change: (store: Atomic) => Promise<T> | T,
     over: AbortSignal | undefined,
+    given: AbortSignal | undefined,
   ): Promise<{ readonly isDone: true; readonly result: T } | { readonly isDone: false; readonly line: string }> {
     over?.throwIfAborted()
     const run = new Run(this.#client, this.#links, over)
+    let result: T
     try {
-      const result = await change(run)
-      if (await run.commit()) return { isDone: true, result }
+      result = await change(run)
     } catch (error) {
       over?.throwIfAborted()
       // The revision was compacted between two reads.
-      if (!(error instanceof EtcdError && error.code === 'OUT_OF_RANGE')) throw error
+      if (hasCode(error, 'OUT_OF_RANGE')) return { isDone: false, line: run.firstKey }
+      throw error
     } finally {
       run.isOver = true
     }
-    return { isDone: false, line: run.firstKey }
+    return (await run.commit(given)) ? { isDone: true, result } : { isDone: false, line: run.firstKey }
   }
 
   /** After a conflict, runs of one client go one by one: together, each would disturb all others. */
@@ -158,24 +171,45 @@ class Run implements Atomic {
     this.#writes.set(nameOf(bytes), { delete: bytes })
   }
 
-  /** Returns false after a conflict. Reads alone need no transaction: they are of one revision. */
-  async commit(): Promise<boolean> {
-    this.isOver = true
-    const writes = [...this.#writes.values()]
-    if (writes.length === 0) return true
+  /**
+   * Returns false after a conflict. Reads alone need no transaction: they are of one revision.
+   * @throws EtcdError that tells whether the outcome is unknown, or the reason of the caller's signal `given`
+   */
+  async commit(given: AbortSignal | undefined): Promise<boolean> {
+    if (this.#writes.size === 0) return true
     const revision = await this.#revision
     const compares = revision === undefined ? [] : this.#compares(revision)
+    const request = guardedTxn(compares, [...this.#writes.values()].map(operationOf))
+    const isRepeatable = [...this.#writes.keys()].some((name) => this.#pairs.get(name) !== undefined)
+    const signal = this.#signal
+    signal?.throwIfAborted()
+    this.#links.closed.throwIfAborted()
+    /** Failure of the first attempt that may have taken effect. */
     let lost: EtcdError | undefined
-    for (;;) {
+    for (let failures = 0; ; failures++) {
       try {
-        const { ok } = await sendTxn(this.#links, { signal: this.#signal }, compares, writes)
-        if (!ok && lost !== undefined) throw lost
-        return ok
+        if (await this.#send(request)) return true
+        if (lost === undefined) return false
+        // The conflict may be with the lost commit itself.
+        break
       } catch (error) {
-        if (error === lost || !(error instanceof EtcdError && error.code === 'UNAVAILABLE')) throw error
-        if (compares.length === 0 || this.#signal?.aborted === true) throw error
+        given?.throwIfAborted()
+        if (!(error instanceof EtcdError) || (lost === undefined && REFUSALS.has(error.code))) throw error
         lost ??= error
+        if (!isRepeatable || !isTransient(error) || signal?.aborted === true) break
       }
+      if (failures > 0) await backOff(this.#links, failures - 1, { signal })
+    }
+    throw new EtcdError(lost.code, `the outcome of the commit is unknown: ${lost.message}`)
+  }
+
+  async #send(request: etcdserverpb.TxnRequest): Promise<boolean> {
+    const { KVService } = etcdserverpb
+    try {
+      return (await this.#links.ask(KVService, KVService.methods.txn, request, { signal: this.#signal })).succeeded
+    } catch (error) {
+      if (hasCode(error, 'OUT_OF_RANGE')) return false
+      throw error
     }
   }
 

@@ -57,7 +57,7 @@ class Sentence {
   }
 }
 
-export const sendTxn = async (
+const sendTxn = async (
   links: Links,
   { signal, timeoutMs }: CallOptions,
   compare: etcdserverpb.Compare[],
