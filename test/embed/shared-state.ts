@@ -81,6 +81,34 @@ export const sharedState = (t: Test, subject: Subject): void => {
     }
   })
 
+  t.test('a list may have more keys than a transaction has comparisons', async (t) => {
+    const big = client.namespace('big/')
+    const puts = Array.from({ length: 300 }, (_, i) => ({ put: `list/${i}`, value: '' }))
+    while (puts.length > 0) await big.txn({ then: puts.splice(0, 100) })
+    const disturbances = [() => big.delete('list/99'), () => big.put('list/150', '2'), () => big.put('list/new', '')]
+    let runs = 0
+    await big.atomically(async (store) => {
+      const { length } = await store.getPrefix('list/')
+      await disturbances[runs++]?.()
+      store.put('size', String(length))
+    })
+    t.equal(runs, 4)
+    t.match(await big.get('size'), { value: '300', version: 1 })
+    await client.deletePrefix('big/')
+  })
+
+  t.test('a map keeps binary keys apart', async (t) => {
+    const [first, second] = [Buffer.from('bin/\xfe', 'latin1'), Buffer.from('bin/\xff', 'latin1')]
+    await client.put(first, '1')
+    await client.put('bin/\ufffd', 'text')
+    await using map = await client.follow('bin/')
+    const { revision } = await client.put(second, '2')
+    await until(() => map.revision >= revision)
+    t.same(valuesIn(map), { 'bin/\udcfe': '1', 'bin/\udcff': '2', 'bin/\ufffd': 'text' })
+    t.same([map.get(first)?.value, map.get(second)?.value, map.has(Buffer.from('bin/\ufffd'))], ['1', '2', true])
+    await client.deletePrefix('bin/')
+  })
+
   t.test(
     'a followed prefix is complete at once and stays current, through lost connections and compactions',
     async (t) => {
@@ -143,6 +171,39 @@ export const sharedState = (t: Test, subject: Subject): void => {
     t.ok(again.signal.aborted && second.signal.aborted && leader.signal.aborted)
     await second.release()
     t.equal(await client.count('shared/'), 0)
+  })
+
+  t.test('a second release spares the next turn of the lease', async (t) => {
+    await using lease = await client.lease(60)
+    const first = await client.lock('twice', { lease })
+    await first.release()
+    const second = await client.lock('twice', { lease })
+    await first.release()
+    await t.rejects(client.lock('twice', { lease }), { code: 'FAILED_PRECONDITION', message: /already/ })
+    t.equal((await client.leader('twice'))?.createRevision, second.revision)
+    await second.release()
+    t.equal(await client.count('twice/'), 0)
+  })
+
+  t.test('a leadership ends when its key is deleted', async (t) => {
+    await using lease = await client.lease(60)
+    for (const options of [{}, { lease }]) {
+      const leadership = await client.elect('deposed', 'me', options)
+      await client.delete(leadership.key)
+      await until(() => leadership.signal.aborted)
+      t.match(leadership.signal.reason, { code: 'NOT_FOUND', message: `${leadership.key} is gone` })
+      await leadership.resign()
+    }
+    t.notOk(lease.signal.aborted)
+  })
+
+  t.test('closing a namespace frees its locks on a lease that lives on', async (t) => {
+    await using lease = await client.lease(60)
+    const inner = client.namespace('closing/')
+    const lock = await inner.lock('job', { lease })
+    await inner.close()
+    t.ok(lock.signal.aborted)
+    await (await client.lock('closing/job')).release()
   })
 
   t.test('a lock is tried', async (t) => {
