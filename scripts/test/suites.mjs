@@ -50,6 +50,8 @@ const OWN_PROCESS = {
 }
 /** Files of test/ that `npm test` runs beside the unit tests: they take seconds and need no other program. */
 const SMOKE = ['architecture/', 'chaos/check/', 'deploy/', 'docs/coverage', 'smoke/', 'support/', 'upgrade/stored-data']
+/** Simulations that `npm test` runs too. */
+const QUICK_SIMULATIONS = ['sim/client.test']
 
 /** Property, simulation, crash and chaos tests of test/. They search for rare failures, so a timeout too is a finding. */
 const SEARCHING = [
@@ -90,7 +92,8 @@ const isOneOf = (names) => (file) =>
 export const isAlone = isOneOf(ALONE)
 export const isLong = isOneOf(LONG)
 export const isShared = (file) => file.suite === 'unit' && !isOneOf(Object.keys(OWN_PROCESS))(file)
-export const isQuick = (file) => file.suite === 'unit' || (isOneOf(SMOKE)(file) && !isLong(file))
+export const isQuick = (file) =>
+  file.suite === 'unit' || isOneOf(QUICK_SIMULATIONS)(file) || (isOneOf(SMOKE)(file) && !isLong(file))
 export const isRepeatable = (file) =>
   file.suite !== 'unit' && !SEARCHING_WORDS.test(file.name) && !isOneOf(SEARCHING)(file)
 
