@@ -20,13 +20,12 @@ import { unlessAborted } from './signals.js'
 import { guardedTxn } from './guarded-txn.js'
 
 const PAUSE_MS_MAX = 64
-/** Errors with which a server refuses a request without executing it. */
+/** Errors of a request that was not executed. RESOURCE_EXHAUSTED is none: the write that exceeds the quota is applied. */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'FAILED_PRECONDITION',
   'INVALID_ARGUMENT',
   'NOT_FOUND',
   'PERMISSION_DENIED',
-  'RESOURCE_EXHAUSTED',
   'UNAUTHENTICATED',
 ])
 
