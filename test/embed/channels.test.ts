@@ -118,13 +118,14 @@ t.test('6 MB take few round trips, for the client and for the archiver', async (
   }
 })
 
-t.test('the stream of renewals does not keep the process alive, but calls beside it do', async (t) => {
+t.test('renewals and held locks do not keep the process alive, but calls beside them do', async (t) => {
   const etcd = new Workbench(t).own(await startEtcd())
   const program = `
     import { connect } from '${pathToFileURL(join(repositoryRoot, 'bundle/client/index.js')).href}'
     const client = await connect({ endpoints: '${etcd.endpoint}', timeoutMs: ${timeoutMs} })
     const lease = await client.lease(600)
     await lease.renew()
+    await client.namespace('app/').lock('held')
     await client.put('a', '1')
     const watch = client.watch('a')
     await watch.ready

@@ -127,8 +127,8 @@ const count = async (): Promise<Left> => ({
   leases: (await client.leases()).length,
 })
 
-const isNoMore = (left: Left, before: Left): boolean =>
-  left.timers <= before.timers &&
+const isNoMore = (left: Left, before: Left, moreTimers = 0): boolean =>
+  left.timers <= before.timers + moreTimers &&
   left.sockets <= before.sockets &&
   left.watchers <= before.watchers &&
   left.leases <= before.leases
@@ -199,8 +199,8 @@ for (let pass = 1; pass <= PASSES; pass++) {
   // Everything at once, while the server is away.
   await Promise.all([...chosen.map(([name, kind]) => run(name, kind)), restart()])
   if (pass !== WARM_PASSES && pass !== PASSES) continue
-  // Leases that nobody revokes take their time.
-  await waitFor('end of what was opened', async () => isNoMore((left = await count()), atFirst), {
+  // Leases that nobody revokes take their time. The session keeps a timer for each lock whose request got no response.
+  await waitFor('end of what was opened', async () => isNoMore((left = await count()), atFirst, TOGETHER), {
     ...{ timeoutMs: SETTLE_MS, intervalMs: 100 },
     detail: () => JSON.stringify({ atFirst, left }),
   })
@@ -210,6 +210,13 @@ for (let pass = 1; pass <= PASSES; pass++) {
   await settle()
   snapshots.push(writeHeapSnapshot(join(bench.folder(), 'heap.json')))
 }
+await shared.session.revoke()
+// The first count had one lease too.
+await client.lease(600)
+await waitFor('end of the timers of the session', async () => isNoMore((left = await count()), atFirst), {
+  timeoutMs: SETTLE_MS,
+  detail: () => JSON.stringify({ atFirst, left }),
+})
 await client.close()
 const heaps = snapshots.map(objectBytes)
 await bench.close()
