@@ -41,6 +41,8 @@ export interface Node {
 export class Cluster {
   /** Empty while the cluster is down. */
   nodes: readonly Node[] = []
+  /** Only the operator can connect. */
+  isCutOff = false
   readonly #timeline: Timeline
   readonly #random: SeededRandom
   readonly #truth: Truth
@@ -106,7 +108,14 @@ export class Cluster {
     node.clock.hang()
   }
 
+  /** Breaks the connections of all clients. */
+  cutOff(): void {
+    this.isCutOff = true
+    for (const { calls } of this.nodes) for (const breakCall of calls) breakCall()
+  }
+
   heal(): void {
+    this.isCutOff = false
     this.#hub.rejoinAll()
     for (const { clock } of this.nodes) clock.resume()
   }

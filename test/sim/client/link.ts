@@ -210,7 +210,8 @@ export class SimLink implements Link {
 
   #connect({ signal }: LinkOptions): Node {
     signal?.throwIfAborted()
-    const node = this.#network.cluster.nodes[this.#at]
+    const { nodes, isCutOff } = this.#network.cluster
+    const node = isCutOff && this.#caller === undefined ? undefined : nodes[this.#at]
     if (node === undefined) throw new NotSent(`no connection to ${this.endpoint}`)
     return node
   }

@@ -103,6 +103,16 @@ export class Operator {
       'a member is isolated': lasting(() => cluster.isolate(random.pick(cluster.nodes))),
       'all members hang': lasting(() => cluster.nodes.forEach((node) => cluster.hang(node))),
       'history is compacted': () => void client.compact(truth.revision).catch(ignore),
+      'history is compacted during an outage': async () => {
+        cluster.cutOff()
+        for (let i = 0; i < 2; i++) {
+          this.#write().catch(ignore)
+          await timeline.sleep(50 + random.below(300))
+        }
+        client.compact(truth.revision).catch(ignore)
+        await timeline.sleep(50)
+        cluster.heal()
+      },
       'the key of a lock is deleted': () => {
         const queued = truth.below('queue/')
         if (queued.length === 0) return
