@@ -78,10 +78,10 @@ export class ProcessClock implements Clock {
     this.#timeline = timeline
   }
 
-  /** Runs `work` now, or when the process continues. */
+  /** Runs `work` now, or after all that was held while the process hung. */
   run(work: () => void): void {
-    if (this.#state === 'running') work()
-    else if (this.#state === 'hung') this.#held.push(work)
+    if (this.#state === 'running' && this.#held.length === 0) work()
+    else if (this.#state !== 'ended') this.#held.push(work)
   }
 
   hang(): void {
@@ -91,7 +91,16 @@ export class ProcessClock implements Clock {
   resume(): void {
     if (this.#state !== 'hung') return
     this.#state = 'running'
-    for (const work of this.#held.splice(0)) this.soon(work)
+    this.#runHeld()
+  }
+
+  #runHeld(): void {
+    this.#timeline.after(0, () => {
+      if (this.#state !== 'running') return
+      const work = this.#held.shift()
+      if (this.#held.length > 0) this.#runHeld()
+      work?.()
+    })
   }
 
   end(): void {

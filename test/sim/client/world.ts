@@ -107,7 +107,7 @@ export class World {
     committers.check()
     if (truth.violations.size > 0) return
     if (scene.random.chance(10)) await this.#hangOneFollower()
-    if (this.#viewers.length > 0 && scene.random.chance(10)) await this.#idle()
+    if (this.#viewers.length > 0 && scene.random.chance(20)) await this.#idle()
     await this.#checkRemains()
   }
 
