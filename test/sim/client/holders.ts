@@ -40,7 +40,10 @@ export class Holders {
     const step = async (): Promise<void> => {
       try {
         if (session?.signal.aborted !== false) session = await client.lease(scene.random.pick([5, 30, 30]))
-        await this.#takeAndRelease(client, session)
+        const name = scene.random.pick(QUEUES)
+        // Taking the same lock again at once meets the late requests of the previous turn.
+        do await this.#takeAndRelease(client, name, session)
+        while (scene.random.chance(50) && !scene.over.aborted)
       } catch (error) {
         scene.truth.count('locks that failed')
         checkError(scene, 'a lock', error, EXPECTED)
@@ -49,10 +52,9 @@ export class Holders {
     await Promise.all([repeat(scene, 600, step), repeat(scene, 600, step)])
   }
 
-  async #takeAndRelease(client: EtcdClient, session: Lease): Promise<void> {
+  async #takeAndRelease(client: EtcdClient, name: string, session: Lease): Promise<void> {
     const { random, timeline, truth } = this.#scene
     const { epoch } = truth
-    const name = random.pick(QUEUES)
     const lock = await this.#take(client, name, session)
     if (lock === undefined) return
     const holder = { name, lock, epoch }
