@@ -2,9 +2,8 @@
 
 import { pipeline } from 'node:stream/promises'
 import { type Query, asciiJson, lineText, matches, readLogs } from '../audit/index.js'
-import { type Key, keyOf, quote, unescapeKey } from '../base/index.js'
+import { type Key, keyOf, parseMoment, quote, unescapeKey } from '../base/index.js'
 import { parseDuration } from '../config/index.js'
-import { parseMoment } from './backup/time-text.js'
 import { fileError } from './cli/file-error.js'
 import type { FlagValues } from './cli/flags.js'
 import { CommandFailed, Exit, type Subcommand, runGroup } from './cli/run.js'

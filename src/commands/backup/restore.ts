@@ -9,6 +9,7 @@ import {
   stoppableSource,
   type Target,
 } from '../../backup/index.js'
+import { parseMoment } from '../../base/index.js'
 import { nodeFileSystem, openLogger, systemClock } from '../../host/index.js'
 import { bumpedState, partsOfFile, restoreState, saveSnapshot, type StoredState } from '../../offline/index.js'
 import { planSnapshotFile } from '../../storage/index.js'
@@ -20,7 +21,6 @@ import { Progress } from '../cli/progress.js'
 import { CommandFailed, Exit, type Subcommand } from '../cli/run.js'
 import { FROM_FLAG, openSource } from './place.js'
 import { summaryOf } from './restore-summary.js'
-import { parseMoment } from './time-text.js'
 
 const text = (name: string, help: string): Flag => ({ name, kind: 'string', value: '', help })
 
