@@ -1,6 +1,6 @@
 // Builds the server's configuration from the checked settings.
 
-import { formatDuration, formatMs } from '../base/index.js'
+import { formatDuration, formatMs, parseMoment } from '../base/index.js'
 import { join } from 'node:path'
 import { auditConfig } from './audit-config.js'
 import { discoveryConfig } from './discovery-config.js'
@@ -105,6 +105,7 @@ export const buildConfig = (parts: ConfigParts, lines: LogLine[]): ServerConfig 
     etcdDatabaseMs: etcdDatabaseMs(settings)!,
     restoreFrom: settings.get('quorate-restore-from'),
     restoreMaxAgeMs: settings.get('quorate-restore-max-age') / MILLISECOND_NS,
+    restoreToTimeMs: parseMoment(settings.get('quorate-restore-to-time')),
     rootPasswordFile: settings.get('quorate-root-password-file'),
     backendBatchIntervalMs: timerMs(settings.get('backend-batch-interval') || BACKEND_BATCH_INTERVAL_NS),
     backendBatchLimit: Math.max(1, settings.get('backend-batch-limit') || 10_000),

@@ -240,6 +240,11 @@ t.test('checks state, gates and timing as for flags', async (t) => {
   t.equal(mustRun({ file: `${restore}/x\ninitial-cluster-state: auto` }).config.restoreFrom, '/x')
   t.equal(mustRun({ argv: ['--quorate-restore-max-age=90m'] }).config.restoreMaxAgeMs, 5_400_000)
   t.match(errorOf({ argv: ['--quorate-restore-max-age=-1s'] }), 'must not be negative')
+  const toTime = ['--quorate-restore-to-time=2026-01-31T19:00:00+01:00', '--quorate-restore-from=/x']
+  t.equal(mustRun({ argv: toTime }).config.restoreToTimeMs, Date.UTC(2026, 0, 31, 18))
+  t.match(errorOf({ argv: toTime.slice(0, 1) }), 'needs --quorate-restore-from')
+  t.match(errorOf({ argv: [...toTime, '--quorate-restore-max-age=1h'] }), 'contradicts')
+  t.match(errorOf({ argv: [...toTime, '--quorate-restore-to-time=2026-01-31T19:00:00'] }), 'a time with a zone')
   const needsAuto = '--quorate-restore-from needs --initial-cluster-state=auto, or a new cluster of one member'
   t.equal(errorOf({ file: `${restore}/x\ninitial-cluster-state: existing` }), needsAuto)
   t.equal(errorOf({ file: `${restore}/x\ninitial-cluster: a=http://a:1,b=http://b:1` }), needsAuto)

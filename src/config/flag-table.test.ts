@@ -45,6 +45,7 @@ const OWN = [
   'quorate-memory-limit',
   'quorate-restore-from',
   'quorate-restore-max-age',
+  'quorate-restore-to-time',
 ]
 
 const IGNORED =

@@ -81,6 +81,12 @@ export const quorateFlags = {
     WORKS,
     'Wait instead of restoring an archive whose archiver stopped longer ago than this. 0 disables it.',
   ),
+  'quorate-restore-to-time': row(
+    'string',
+    '',
+    WORKS,
+    'Restore the archive as of this time, such as 2026-01-31T18:00:00Z, instead of its newest state.',
+  ),
   'quorate-encryption-keys': row(
     'string',
     '',

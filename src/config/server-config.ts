@@ -184,6 +184,8 @@ export interface ServerConfig {
   readonly restoreFrom: string
   /** Age above which that archive is not restored; 0 is no limit. */
   readonly restoreMaxAgeMs: number
+  /** Point in time to restore, in milliseconds since 1970; undefined for the newest state. */
+  readonly restoreToTimeMs: number | undefined
   /** Path of the key file; empty for no encryption at rest. */
   readonly encryptionKeys: string
   /** Greatest age of `member/snap/db`; 0: no such file. */

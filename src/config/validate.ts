@@ -1,6 +1,6 @@
 // Rules that combine several flags, in etcd's order and words. The first broken rule is reported.
 
-import { formatDuration } from '../base/index.js'
+import { formatDuration, parseMoment } from '../base/index.js'
 import { DEFAULT_CLUSTER } from './default-cluster.js'
 import { auditRule } from './audit-config.js'
 import { etcdDatabaseRule } from './etcd-database.js'
@@ -119,6 +119,14 @@ const expectationRule = (settings: Settings): string | undefined => {
 const restoreRule = (settings: Settings): string | undefined => {
   const from = settings.get('quorate-restore-from')
   if (settings.get('quorate-restore-max-age') < 0) return '--quorate-restore-max-age must not be negative'
+  const time = settings.get('quorate-restore-to-time')
+  if (time !== '') {
+    if (parseMoment(time) === undefined)
+      return `--quorate-restore-to-time is ${quote(time)}, but must be a time with a zone, such as 2026-01-31T18:00:00Z`
+    if (from === '') return '--quorate-restore-to-time needs --quorate-restore-from'
+    if (settings.get('quorate-restore-max-age') > 0)
+      return '--quorate-restore-to-time contradicts --quorate-restore-max-age'
+  }
   if (from === '') return undefined
   if (/^\w+:\/\//.test(from) && !/^s3:\/\/[\w.-]+(?:\/[^/]+)*\/?$/.test(from)) {
     return `--quorate-restore-from is ${quote(from)}, but must be a folder or s3://bucket/prefix`

@@ -236,6 +236,8 @@ export interface FlagOptions {
   readonly quorateRestoreFrom?: string | undefined
   /** Wait instead of restoring an archive whose archiver stopped longer ago than this. 0 disables it. Default: `0s`. */
   readonly quorateRestoreMaxAge?: number | string | undefined
+  /** Restore the archive as of this time, such as 2026-01-31T18:00:00Z, instead of its newest state. */
+  readonly quorateRestoreToTime?: string | undefined
   /** Encrypt the data directory with the keys in this file, which is read again when it changes. */
   readonly quorateEncryptionKeys?: string | undefined
   /** Keep etcd's file member/snap/db at most this old, such as 5m. 0s removes it; auto keeps it while a rollback to etcd is possible. Default: `auto`. */
