@@ -1,6 +1,6 @@
 // Dependencies of a server on the process that runs it.
 
-import type { LookupHost } from '../config/index.js'
+import type { LookupHost, ServerConfig } from '../config/index.js'
 import type { MemberId } from '../base/index.js'
 import type {
   BackendFolders,
@@ -42,14 +42,13 @@ export interface Archives {
    */
   contentOf(from: string): Promise<string>
   /**
-   * Saves the newest state as a snapshot file, with a revision above all that clients can have seen. Returns the
-   * archived revision. `keyFile` is empty without encryption. `checkEnd` gets the time up to which the archive is
+   * Saves the state that `source` names as a snapshot file, with a revision above all that clients can have seen.
+   * Returns the archived revision. `checkEnd` gets the time up to which the archive is
    * complete, before anything is written, and may throw.
    * @throws Error if a part that it needs is missing or damaged
    */
-  saveNewest(
-    from: string,
-    keyFile: string,
+  saveState(
+    source: Pick<ServerConfig, 'restoreFrom' | 'restoreToTimeMs' | 'encryptionKeys'>,
     path: string,
     env: Pick<ServerEnvironment, 'fs' | 'logger'>,
     checkEnd: (endMs: number) => void,

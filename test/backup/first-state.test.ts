@@ -7,6 +7,7 @@ import type { ClusterMember } from '../support/cluster.js'
 import type { GrpcClient } from '../support/grpc-client.js'
 import type { RangeResponse } from '../support/messages.js'
 import { BUCKET, ObjectStorage, missingObjectStorage } from '../support/object-storage.js'
+import { quorateCommand } from '../support/quorate-command.js'
 import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 import { Archivers } from './archivers.js'
@@ -101,6 +102,36 @@ t.test('the same with object storage', { skip: missingObjectStorage() }, async (
   t.teardown(() => void (process.env = before))
   process.env = { ...before, ...storage.environment(workbench.folder()) }
   await story(t, workbench, `s3://${BUCKET}/first`)
+})
+
+t.test('--quorate-restore-to-time restores that point in time, and never another', async (t) => {
+  const workbench = new Workbench(t)
+  const [folder, empty] = [workbench.folder(), workbench.folder()]
+  const [one] = (await workbench.startCluster({ kind: 'quorate', size: 1 })).members as [ClusterMember]
+  const archivers = await startArchiver(workbench, one, folder)
+  const revision = await put(one.client, 'k', 'good')
+  const isArchived = async (): Promise<boolean> =>
+    (await quorateCommand(workbench, ['backup', 'list', `--from=${folder}`, '-w', 'json'])).stdout.includes(
+      `"lastRevision":${revision}`,
+    )
+  await waitFor('the change in the archive', isArchived, { timeoutMs: 60_000 })
+  const timeMs = Date.now()
+  await waitFor('a later time', () => Date.now() > timeMs)
+  await put(one.client, 'k', 'bad')
+  await archivers.stop()
+
+  const restore = async (from: string, ms: number): Promise<void> => {
+    await loseAll([one])
+    one.launch({ extra: [`--quorate-restore-from=${from}`, `--quorate-restore-to-time=${new Date(ms).toISOString()}`] })
+  }
+  await restore(empty, timeMs)
+  await logged(one, /is empty, so it has no state of/)
+  await restore(folder, timeMs - 3_600_000)
+  await logged(one, /the archive cannot be read/)
+  await restore(folder, timeMs)
+  await one.ready()
+  t.equal(await get(one.client, 'k'), 'good')
+  t.ok((await put(one.client, 'after', 'v')) > revision + 1e9)
 })
 
 t.test('one member waits for an archive that is missing or damaged, and begins when it is whole', async (t) => {

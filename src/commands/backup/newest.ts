@@ -1,4 +1,4 @@
-// The newest state of an archive, with which a new cluster begins (--quorate-restore-from).
+// The state of an archive with which a new cluster begins (--quorate-restore-from): the newest, or that of a given time.
 
 import { createHash } from 'node:crypto'
 import { Archive, type ArchiveStore, archiveNameIn, findLostEnd, openMoment, SealedStore } from '../../backup/index.js'
@@ -24,24 +24,29 @@ export const newestStates: Archives = {
       for (const name of await store.listOthers()) texts.push(`${name}\n`)
       return texts.length === 0 ? '' : createHash('sha256').update(texts.sort().join('')).digest('hex')
     }),
-  saveNewest: (from, keyFile, path, { fs, logger }, checkEnd) =>
+  saveState: (
+    { restoreFrom: from, restoreToTimeMs: timeMs, encryptionKeys: keyFile },
+    path,
+    { fs, logger },
+    checkEnd,
+  ) =>
     withStore(from, async (store) => {
       await checkNames(store)
       const archive = await Archive.open(new SealedStore(store, await keysIn(keyFile)))
-      const lostEnd = await findLostEnd(archive)
-      if (lostEnd !== undefined) {
-        throw new Error(`${lostEnd}; replace the file, or truncate it at that byte to restore without them`)
-      }
+      if (timeMs === undefined) await checkLastLog(archive)
       const moment = await openMoment({
         archive,
-        target: { kind: 'newest' },
+        target: timeMs === undefined ? { kind: 'newest' } : { kind: 'time', timeMs },
         bumpRevision: BUMP,
         onDamage: (error) => logger.warn('damaged snapshot, taking an older one', { error }),
       })
       try {
+        // Only a time that reaches the last readable change can depend on those after it.
+        const isEnd = timeMs !== undefined && moment.revision === (await archive.reachOf(moment.span)).revision
+        if (isEnd) await checkLastLog(archive)
         const { timeMs: endMs } = await archive.endOf(moment.span)
         checkEnd(endMs)
-        for (const { id, fulls, logs } of archive.spans) {
+        for (const { id, fulls, logs } of timeMs === undefined ? archive.spans : []) {
           if (fulls.length > 0 || logs.every(({ timeMs }) => timeMs < endMs)) continue
           logger.warn('later changes cannot be restored: their span has no full snapshot', { span: id })
         }
@@ -52,6 +57,13 @@ export const newestStates: Archives = {
         await moment.close()
       }
     }),
+}
+
+const checkLastLog = async (archive: Archive): Promise<void> => {
+  const lostEnd = await findLostEnd(archive)
+  if (lostEnd !== undefined) {
+    throw new Error(`${lostEnd}; replace the file, or truncate it at that byte to restore without them`)
+  }
 }
 
 /** Other files beside a complete archive do no harm. @throws if a copy is in progress, or there are only other files */

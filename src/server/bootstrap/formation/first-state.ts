@@ -86,10 +86,12 @@ export class FirstState {
   async #read(): Promise<void> {
     const { clock } = this.#env
     const { journal } = this.#parts
-    const { restoreFrom: from, encryptionKeys } = this.#config
+    const { restoreFrom: from, restoreToTimeMs } = this.#config
     const content = await this.#contentOf()
     const stillUntilMs = clock.monotonicMs() + STILL_MS
     if (content === '') {
+      if (restoreToTimeMs !== undefined)
+        throw new ArchiveRefused(`${from} is empty, so it has no state of ${timeText(restoreToTimeMs)}`)
       await this.#mustStay(content, stillUntilMs)
       await this.forget()
       journal.did('the archive is empty: a new cluster begins without data', { from })
@@ -99,7 +101,7 @@ export class FirstState {
       // The age is taken before the archive is read, which may take minutes.
       const nowMs = clock.wallMs()
       let endMs = nowMs
-      const revision = await archives.saveNewest(from, encryptionKeys, this.#path, this.#env, (timeMs) => {
+      const revision = await archives.saveState(this.#config, this.#path, this.#env, (timeMs) => {
         endMs = timeMs
         this.#checkAge(endMs, nowMs)
       })
@@ -107,7 +109,9 @@ export class FirstState {
       if (ageMs > LIVE_AGE_MS) await this.#mustStay(content, stillUntilMs)
       this.#state = `revision ${revision} of an archive, SHA-256 ${await this.#digest()}`
       const age = formatMs(Math.round(ageMs / 1000) * 1000)
-      journal.did('read the newest state of the archive', { from, revision, 'complete-until': timeText(endMs), age })
+      const fields = { from, revision, 'complete-until': timeText(endMs), age }
+      if (restoreToTimeMs === undefined) journal.did('read the newest state of the archive', fields)
+      else journal.did('read an earlier state of the archive', { ...fields, time: timeText(restoreToTimeMs) })
     }
     this.#content = content
   }
@@ -152,7 +156,8 @@ export class FirstState {
       serverVersion: SERVER_VERSION,
       onProgress,
     })
-    journal.did('restored the newest state of the archive', { from: this.#config.restoreFrom, state: this.#state })
+    const which = this.#config.restoreToTimeMs === undefined ? 'the newest' : 'an earlier'
+    journal.did(`restored ${which} state of the archive`, { from: this.#config.restoreFrom, state: this.#state })
   }
 
   /** Removes the file, which only a member without data needs. */
