@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { createServer, type Server } from 'node:http'
 import { Archiver } from '../../backup/index.js'
 import { Client } from '../../client/index.js'
-import { type Parsed, splitHostPort } from '../../config/index.js'
+import { splitHostPort } from '../../config/index.js'
 import { followKeyFile } from '../../encryption/index.js'
 import { EARLY_LOGGING, nodeFileSystem, onStopSignal, openLogger, systemClock } from '../../host/index.js'
 import { metricsPage, MetricsRegistry } from '../../http/index.js'
@@ -97,8 +97,12 @@ const atLeast = (flags: FlagValues, name: string, leastMs: number): number => {
 const servePage = async (flags: FlagValues, metrics: MetricsRegistry): Promise<Server | undefined> => {
   const address = flags.text('metrics-listen')
   if (address === '') return undefined
-  const split = splitHostPort(address) as Parsed<{ host: string; port: string }>
+  const split = splitHostPort(address)
   if (!split.ok) throw new CommandFailed(`--metrics-listen: ${split.error}`, Exit.badArguments)
+  const { hostname, port } = split.value
+  if (!/^\d{1,5}$/.test(port) || Number(port) > 65_535) {
+    throw new CommandFailed(`--metrics-listen: address ${address}: invalid port`, Exit.badArguments)
+  }
   const respond = metricsPage(metrics)
   const server = createServer((request, response) => {
     if (request.url?.split('?')[0] === '/metrics') respond(request, response)
@@ -106,7 +110,7 @@ const servePage = async (flags: FlagValues, metrics: MetricsRegistry): Promise<S
   })
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject)
-    server.listen(Number(split.value.port), split.value.host, resolve)
+    server.listen(Number(port), hostname, resolve)
   })
   return server
 }
