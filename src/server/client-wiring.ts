@@ -5,7 +5,7 @@ import { type Invoker, LocalChannel } from '../calls/index.js'
 import { FIGURES_EVERY_MS, RecentFigures, createClientHandler } from '../http/index.js'
 import type { Member } from '../member/index.js'
 import { createGrpcServer } from '../transport/index.js'
-import { openFirstAccounts } from './first-accounts.js'
+import { openFirstAccounts, readRootPassword } from './first-accounts.js'
 import { LateGateway } from './gateway-wiring.js'
 import { addServerGauges } from './gauges.js'
 import { createInvoker } from './invoker-wiring.js'
@@ -14,6 +14,7 @@ import type { MemberWiring } from './member-wiring.js'
 import { meterClients } from './memory-wiring.js'
 import { clientPages } from './pages.js'
 import { grpcOptions, serveHttp } from './ports.js'
+import { watchRootPassword } from './root-password.js'
 import type { StartContext } from './start-context.js'
 
 /** Returns the way to all services for code in the same process; undefined if the member was removed meanwhile. */
@@ -34,6 +35,9 @@ export async function serveClients(
     const parts = { member, clock, accounts: member.parts.accounts, channel, journal }
     await untilAborted(env.signal, openFirstAccounts(parts, rootPassword))
     if (member.isClosing) return undefined
+    const read = (): Promise<string> => readRootPassword(env.fs, config.rootPasswordFile)
+    const { hasher } = member.parts.login!
+    resources.defer(watchRootPassword({ ...parts, hasher, read, logger, metrics: env.metrics }))
   }
   const gateway = createGateway(context, invoker, member)
   const figures = recordFigures(context)

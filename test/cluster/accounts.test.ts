@@ -111,6 +111,32 @@ t.test('--quorate-root-password-file: a new cluster has the user root before it 
   t.equal((await first.client.attempt('KV/Range', { key: Buffer.from('a') })).ok, true, 'switched off, it stays off')
 })
 
+t.test(
+  '--quorate-root-password-file: a member reports a file with another password until it is corrected',
+  async (t) => {
+    const workbench = new Workbench(t)
+    const path = join(workbench.folder(), 'password')
+    writeFileSync(path, 'root')
+    const flags = ['--bcrypt-cost=4', `--quorate-root-password-file=${path}`]
+    const [member] = (await workbench.startCluster({ kind: 'quorate', size: 1, flags })).members as [ClusterMember]
+    await member.terminate()
+    writeFileSync(path, 'generated anew')
+    await member.start()
+    const page = async (name: string): Promise<string> => (await fetch(member.clientUrl + name)).text()
+    const mismatch = (value: number): Promise<boolean> => {
+      const has = async () => (await page('/metrics')).includes(`\nquorate_root_password_mismatch ${value}\n`)
+      return waitFor(`a mismatch of ${value}`, has, { timeoutMs: 60_000, intervalMs: 100 })
+    }
+    await mismatch(1)
+    const logged = /"level":"error".*--quorate-root-password-file does not match the password of root/
+    await waitFor('the error', () => logged.test(member.log), { timeoutMs: 60_000 })
+    t.match(await page('/quorate/journal'), 'does not match')
+    writeFileSync(path, 'root')
+    await mismatch(0)
+    t.notMatch(await page('/quorate/journal'), 'does not match')
+  },
+)
+
 t.test('--quorate-root-password-file: a cluster with users keeps them', async (t) => {
   const workbench = new Workbench(t)
   const path = join(workbench.folder(), 'password')
