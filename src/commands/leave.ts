@@ -7,6 +7,7 @@ import type { Command } from './command.js'
 import { CONNECTION_FLAGS, connectionOf } from './cli/connection.js'
 import type { FlagValues } from './cli/flags.js'
 import { plainText } from './cli/format.js'
+import { journalAt } from './cli/journal-page.js'
 import { type Answer, askAt, membersOf, reasonOf, statusOf } from './cli/members.js'
 import { type OwnServer, ownServer } from './cli/own-server.js'
 import { CommandFailed, Exit, type Subcommand, runSubcommand } from './cli/run.js'
@@ -14,7 +15,7 @@ import { SERVICE_ACCOUNT, reasonToStay } from './cli/stateful-set.js'
 
 const { ClusterService, MaintenanceService } = etcdserverpb
 
-/** Limit for the question to Kubernetes. */
+/** Limit for the request to Kubernetes, unless --dial-timeout is longer. */
 const KUBERNETES_MS = 5_000
 /** Limit of one attempt to hand over the leadership, or to leave. Consensus drops a change while another is under way. */
 const ATTEMPT_MS = 3_000
@@ -50,8 +51,10 @@ export const leaveCommand = (serviceAccount = SERVICE_ACCOUNT): Subcommand => ({
   run: async (flags, args) => {
     if (args.length > 0) throw new CommandFailed('leave takes no arguments', Exit.badArguments)
     const endMs = performance.now() + (flags.durationMs('command-timeout') || Infinity)
-    if (flags.isOn('if-scaled-down')) {
-      const timeoutMs = Math.min(KUBERNETES_MS, endMs - performance.now())
+    const isHook = flags.isOn('if-scaled-down')
+    if (isHook) {
+      const limitMs = Math.max(KUBERNETES_MS, flags.durationMs('dial-timeout'))
+      const timeoutMs = Math.floor(Math.min(limitMs, endMs - performance.now()))
       const reason = await reasonToStay({ env: process.env, serviceAccount, timeoutMs })
       if (reason !== undefined) {
         process.stdout.write(`The member stays: ${reason}\n`)
@@ -61,7 +64,8 @@ export const leaveCommand = (serviceAccount = SERVICE_ACCOUNT): Subcommand => ({
     const servers = await serversOf(flags)
     // gRPC sends the host name in TLS even for an IP address, for which Node.js would print a warning.
     process.noDeprecation = true
-    const departure = new Departure(servers, endMs)
+    // The pod of a hook ends whether or not its member has left, so giving up early would only cost the quorum.
+    const departure = new Departure(servers, endMs, isHook ? Infinity : UNSETTLED_MS)
     try {
       process.stdout.write(`${await departure.run()}\n`)
     } catch (error) {
@@ -87,13 +91,15 @@ const serversOf = async (flags: FlagValues): Promise<OwnServer> => {
 class Departure {
   readonly #servers: OwnServer
   readonly #endMs: number
+  readonly #unsettledMs: number
   #client: Client | undefined
   #self = new etcdserverpb.Member()
   /** The other members that vote. */
   #others: readonly etcdserverpb.Member[] = []
 
-  /** `endMs`: when to give up, in the time of `performance.now`. */
-  constructor(servers: OwnServer, endMs: number) {
+  /** `endMs`: when to give up, in the time of `performance.now`. `unsettledMs`: how long to retry in an unhealthy cluster. */
+  constructor(servers: OwnServer, endMs: number, unsettledMs: number) {
+    this.#unsettledMs = unsettledMs
     this.#servers = servers
     this.#endMs = endMs
   }
@@ -166,7 +172,8 @@ class Departure {
         if (details === 'etcdserver: member not found') return
         if (details === 'etcdserver: unhealthy cluster') {
           refusedMs = Math.min(refusedMs, performance.now())
-          if (performance.now() - refusedMs > UNSETTLED_MS) throw await this.#unhealthy()
+          const isOver = performance.now() - refusedMs > this.#unsettledMs || this.#leftMs() <= 2 * PAUSE_MS
+          if (isOver) throw await this.#unhealthy()
         } else if (!isPassing(error)) throw error
         // The answer may be lost, and the server has ended since.
         else if (await this.#isGone()) return
@@ -193,6 +200,11 @@ class Departure {
     const timeoutMs = Math.min(LOGIN_MS, this.#leftMs())
     const asked = this.#others.map(async ({ clientUrls }) => {
       const options = { ...this.#servers.others, dialTimeoutMs: timeoutMs }
+      if (this.#servers.isAnonymous === true) {
+        // The member list needs a user. The journal has a link to each other member.
+        const pages = await Promise.all(clientUrls.map((url) => journalAt(url, options.tls, timeoutMs)))
+        if (pages.some((page) => page?.links?.every(({ id }) => id !== hexId(this.#self.id)))) return
+      }
       const answer = await askAt(clientUrls, options, (client) => membersOf(client, timeoutMs, true))
       if (answer.kind === 'failed' || answer.value.some(({ id }) => id === this.#self.id)) throw new Error('not known')
     })

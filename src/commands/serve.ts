@@ -32,6 +32,7 @@ import {
 import { MetricsRegistry, addProcessMetrics } from '../http/index.js'
 import { MemoryBudget, Server, startFailure } from '../server/index.js'
 import { loadServerConfig } from './cli/server-config.js'
+import { outliveLeave } from './leave-hook.js'
 
 /** Used if the system does not report how many files a process may open. */
 const OPEN_FILES_DEFAULT = 20_000
@@ -80,7 +81,9 @@ async function run({ config, lines }: RunOutcome): Promise<void> {
     openFilesMax: openFileLimit() ?? OPEN_FILES_DEFAULT,
     onFatal,
     // As in etcd, a removed member exits successfully.
-    onRemoved: () => void server.close().finally(() => process.exit(0)),
+    onRemoved: () => void server.close().finally(() => outliveLeave().then(() => process.exit(0))),
+    // A member that left takes this path too when no other member confirms the cause in time.
+    beforeRejoin: outliveLeave,
   })
   onStopSignal(logger, () => server.close())
   try {

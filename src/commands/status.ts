@@ -7,7 +7,7 @@ import type { Command } from './command.js'
 import { CONNECTION_FLAGS, connectionOf } from './cli/connection.js'
 import type { FlagValues } from './cli/flags.js'
 import { plainText } from './cli/format.js'
-import { type MemberPage, journalAt } from './cli/journal-page.js'
+import { type MemberPage, isHealthyAt, journalAt } from './cli/journal-page.js'
 import { askAt, membersOf, statusOf } from './cli/members.js'
 import { ownServer } from './cli/own-server.js'
 import { CommandFailed, Exit, type Subcommand, runSubcommand } from './cli/run.js'
@@ -54,6 +54,8 @@ interface Look {
   /** False if the member refuses to tell. */
   readonly isSilent: boolean
   readonly journal: MemberPage | undefined
+  /** Result of /health, for a member that was sent no password and therefore gives no status. */
+  readonly isHealthy?: boolean
 }
 
 class Survey {
@@ -62,16 +64,18 @@ class Survey {
   readonly #options: Omit<ClientOptions, 'endpoint'>
   /** For members of the list that none of the endpoints is. */
   readonly #others: Omit<ClientOptions, 'endpoint'>
+  readonly #isAnonymous: boolean
   readonly #timeoutMs: number
 
   constructor(flags: FlagValues, connection: Omit<ClientOptions, 'endpoint'>) {
     const given = flags.text('endpoints').split(',')
     const endpoints = given.map((endpoint) => endpoint.trim()).filter((endpoint) => endpoint !== '')
-    const { own, others } = ownServer(connection, flags)
+    const { own, others, isAnonymous = false } = ownServer(connection, flags)
     const isGiven = endpoints.length > 0
     this.#endpoints = isGiven ? [...new Set(endpoints)] : [own.endpoint]
     this.#options = isGiven ? connection : own
     this.#others = isGiven ? connection : others
+    this.#isAnonymous = !isGiven && isAnonymous
     this.#timeoutMs = flags.durationMs('command-timeout') || Infinity
   }
 
@@ -109,7 +113,7 @@ class Survey {
     const links = journal?.id === state.id ? journal.links : undefined
     const read = () =>
       askAt([endpoint!], isGiven ? this.#options : this.#others, (client) => membersOf(client, this.#timeoutMs, true))
-    const isAsked = links === undefined && state.role === 'voter' && state.health === 'ok'
+    const isAsked = links === undefined && state.role === 'voter' && state.health === 'ok' && endpoint !== undefined
     return {
       ...{ id: state.id, name: state.name || state.id, peerUrls: member.peerUrls.map(plainText), links },
       ...{ isVoter: !member.isLearner, isLeader: state.role === 'leader', lag: state.lag ?? 0 },
@@ -145,7 +149,12 @@ class Survey {
     if (answer.kind === 'ok')
       return { status: answer.value, endpoint: answer.endpoint, reason: '', isSilent: false, journal }
     const isOther = answer.reason.startsWith('another member')
-    return { ...{ status: undefined, endpoint: undefined }, ...answer, journal: isOther ? undefined : journal }
+    const failed = { status: undefined, endpoint: undefined, ...answer, journal: isOther ? undefined : journal }
+    if (id === undefined || !this.#isAnonymous || !answer.reason.includes('user name is empty')) return failed
+    if (journal !== undefined && journal.id !== hexId(id))
+      return { ...failed, reason: 'another member answers at its client URL', journal: undefined }
+    const checks = await Promise.all(endpoints.map((endpoint) => isHealthyAt(endpoint, options.tls, this.#timeoutMs)))
+    return { ...failed, reason: 'its health check fails', isHealthy: checks.includes(true) }
   }
 }
 
@@ -161,6 +170,10 @@ const stateOf = (member: etcdserverpb.Member, look: Look, all: readonly Look[]):
   const { status, endpoint = member.clientUrls[0] ?? '', reason } = look
   const base = { id: hexId(member.id), name: plainText(member.name), endpoint: plainText(endpoint), ...journalOf(look) }
   const role = member.isLearner ? 'learner' : 'voter'
+  if (look.isHealthy === true) {
+    const isLeader = all.some((other) => other.status?.leader === member.id)
+    return { ...base, role: isLeader ? 'leader' : role, health: 'ok', problem: '' }
+  }
   if (status === undefined) {
     const isNew = member.name === ''
     return {

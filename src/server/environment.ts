@@ -85,4 +85,6 @@ export interface ServerEnvironment {
    * successfully.
    */
   readonly onRemoved: () => void
+  /** Delays `onFatal` of a removed member that has closed and should rejoin at its next start. Never rejects. */
+  readonly beforeRejoin?: () => Promise<void>
 }

@@ -225,7 +225,10 @@ export class MemberWiring {
     if (this.#owner.isClosing) return
     const how = hasServed ? 'by the other members' : 'before it served'
     const error = new Error(`this member was removed from its cluster ${how}; the next start joins it anew`)
-    void this.#owner.close().finally(() => env.onFatal(error))
+    void this.#owner
+      .close()
+      .finally(env.beforeRejoin)
+      .finally(() => env.onFatal(error))
   }
 
   /** Ends the process. If acknowledged log entries were lost, prepares a rebuild first. */

@@ -10,6 +10,7 @@ import type { ClusterMember } from '../support/cluster.js'
 import type { MemberListResponse } from '../support/messages.js'
 import { quorateCommand } from '../support/quorate-command.js'
 import { startSecureCluster } from '../support/secure-cluster.js'
+import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 
 t.setTimeout(5 * 60_000)
@@ -90,13 +91,14 @@ t.test('the member of a pod leaves once its StatefulSet is scaled down', { skip:
   writeFileSync(lab.path('token'), 'secret')
   writeFileSync(lab.path('namespace'), 'default')
   let replicas = 2
-  const kubernetes = createServer({ cert: lab.read('api.crt'), key: lab.read('api.key') }, (_, response) =>
-    response.end(JSON.stringify({ spec: { replicas } })),
-  )
+  let slownessMs = 0
+  const kubernetes = createServer({ cert: lab.read('api.crt'), key: lab.read('api.key') }, (_, response) => {
+    setTimeout(() => response.end(JSON.stringify({ spec: { replicas } })), slownessMs)
+  })
   await new Promise<void>((resolve) => kubernetes.listen(0, '127.0.0.1', resolve))
   workbench.own(kubernetes)
-  const cluster = await workbench.startCluster({ size: 2 })
-  const [m1, m2] = cluster.members as [ClusterMember, ClusterMember]
+  const cluster = await workbench.startCluster({ size: 3 })
+  const [m1, m2, m3] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
   const env = {
     KUBERNETES_SERVICE_HOST: '127.0.0.1',
     KUBERNETES_SERVICE_PORT: String((kubernetes.address() as AddressInfo).port),
@@ -106,13 +108,20 @@ t.test('the member of a pod leaves once its StatefulSet is scaled down', { skip:
   t.teardown(() => {
     for (const name of Object.keys(env)) Reflect.deleteProperty(process.env, name)
   })
+  const flags = ['--if-scaled-down', '--dial-timeout=60s', '--command-timeout=200s']
   const preStop = (): Promise<number> =>
-    runSubcommand('quorate leave', leaveCommand(lab.folder), ['--if-scaled-down', `--endpoints=${m2.endpoint}`])
+    runSubcommand('quorate leave', leaveCommand(lab.folder), [...flags, `--endpoints=${m2.endpoint}`])
   t.equal(await preStop(), 0)
-  t.same(await namesAt(m1), ['m1', 'm2'], 'a pod that restarts stays')
+  t.same(await namesAt(m1), ['m1', 'm2', 'm3'], 'a pod that restarts stays')
+  // The hook outlasts a slow API server (5 s by default) and an unhealthy cluster (7 s, four attempts a second).
   replicas = 1
-  t.equal(await preStop(), 0)
-  t.same(await namesAt(m1), ['m1'])
+  slownessMs = 5_500
+  await m3.kill()
+  const leaving = preStop()
+  await waitFor('refusals', () => m2.log.split('rejecting member remove').length > 32, { timeoutMs: 90_000 })
+  await m3.start()
+  t.equal(await leaving, 0)
+  t.same(await namesAt(m3), ['m1', 'm3'])
   t.match(await m2.exited, { code: 0 })
 })
 

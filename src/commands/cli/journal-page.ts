@@ -16,13 +16,27 @@ export const journalAt = async (
   tls: ClientOptions['tls'],
   timeoutMs: number,
 ): Promise<MemberPage | undefined> => {
+  const value = await jsonAt(endpoint, '/quorate/journal', tls, timeoutMs)
+  return value === undefined ? undefined : pageOf(value)
+}
+
+/** Tells whether the member has a leader and serves reads, which needs no user. Alarms do not count. Never rejects. */
+export const isHealthyAt = async (endpoint: string, tls: ClientOptions['tls'], timeoutMs: number): Promise<boolean> =>
+  recordOf(await jsonAt(endpoint, '/health?exclude=NOSPACE&exclude=CORRUPT', tls, timeoutMs))['health'] === 'true'
+
+const jsonAt = async (
+  endpoint: string,
+  path: string,
+  tls: ClientOptions['tls'],
+  timeoutMs: number,
+): Promise<unknown> => {
   const base = /^https?:\/\//.test(endpoint) ? endpoint : `${tls === undefined ? 'http' : 'https'}://${endpoint}`
   if (/^unixs?:/i.test(endpoint) || !URL.canParse(base)) return undefined
   const { ca, cert, key, skipVerify } = tls ?? {}
   const options = { ca, cert, key, rejectUnauthorized: skipVerify !== true }
   try {
-    const { status, body } = await fetchPage(base, '/quorate/journal', timeoutMs, options)
-    return status === 200 ? pageOf(JSON.parse(body)) : undefined
+    const { status, body } = await fetchPage(base, path, timeoutMs, options)
+    return status === 200 ? JSON.parse(body) : undefined
   } catch {
     return undefined
   }

@@ -14,6 +14,8 @@ export interface OwnServer {
   readonly own: ClientOptions
   /** Connection to the other members. */
   readonly others: Connection
+  /** True if `others` lacks the user, because no CA can verify them. They then only serve their HTTP endpoints. */
+  readonly isAnonymous?: boolean
 }
 
 /**
@@ -34,5 +36,6 @@ export const ownServer = (connection: Connection, flags: FlagValues, env: Enviro
     others: authority
       ? { ...connection, tls: { ...ownPair(env), ca: readFileSync(authority) } }
       : { ...connection, tls: unchecked, user: undefined },
+    isAnonymous: !authority && connection.user !== undefined,
   }
 }

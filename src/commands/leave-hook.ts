@@ -1,0 +1,29 @@
+// Keeps a removed member's container alive while `quorate leave` runs in it. The end of process 1 kills all other processes
+// of a container, and Kubernetes reports a killed preStop hook as FailedPreStopHook although the member has left.
+
+import { readFile, readdir } from 'node:fs/promises'
+import { setTimeout as delay } from 'node:timers/promises'
+
+const POLL_MS = 100
+/** Longer than the hook of the chart may take. */
+const WAIT_MS_MAX = 120_000
+/** Time for the container engine to collect the command's exit code. The kubelet's SIGTERM ends it early. */
+const LINGER_MS = 1_000
+/** A command line of /proc: the program under any of its names, with `leave` as its first argument. */
+const LEAVE = /(?:^|[/\0])(?:quorate|etcd)(?:\.js)?\0leave\0/
+
+/** Resolves when no `quorate leave` runs beside process 1, and at once in any other process. Never rejects. */
+export const outliveLeave = async (): Promise<void> => {
+  if (process.pid !== 1 || !(await isLeaveRunning())) return
+  const endMs = performance.now() + WAIT_MS_MAX
+  while (performance.now() < endMs && (await isLeaveRunning())) await delay(POLL_MS)
+  await delay(LINGER_MS)
+}
+
+const isLeaveRunning = async (): Promise<boolean> => {
+  for (const name of await readdir('/proc').catch(() => [])) {
+    // A process may end between the two reads.
+    if (/^\d+$/.test(name) && LEAVE.test(await readFile(`/proc/${name}/cmdline`, 'latin1').catch(() => ''))) return true
+  }
+  return false
+}
