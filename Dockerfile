@@ -4,6 +4,10 @@
 #   docker build --build-arg NODE_IMAGE=registry.example/node:24-bookworm-slim ...
 ARG NODE_IMAGE=node:24-bookworm-slim
 ARG SYSTEM_IMAGE=debian:bookworm-slim
+# etcd's own image, for etcdctl and etcdutl.
+ARG ETCD_IMAGE=gcr.io/etcd-development/etcd:v3.7.1
+
+FROM ${ETCD_IMAGE} AS etcd
 
 # The packed product in /opt/quorate, laid out like /usr/local: commands in bin/, the package with the dependencies that
 # package-lock.json names in lib/node_modules/.
@@ -18,9 +22,14 @@ WORKDIR /opt/quorate/lib/node_modules/quorate
 RUN cp /src/package-lock.json . \
   && npm ci --omit=dev --ignore-scripts --no-audit --no-fund \
   && npm rebuild --global --prefix /opt/quorate --ignore-scripts quorate
+# Node.js 26 links libatomic (Debian's libatomic1), which its image has and the system's lacks.
+RUN mkdir /opt/libraries \
+  && for file in /usr/lib/*/libatomic.so.1; do [ ! -e "$file" ] || install -D -m 0644 "$file" "/opt/libraries$file"; done
 
-# Debian, Node.js without its package manager, the product.
+# Debian, etcd's tools, Node.js without its package manager, the product.
 FROM ${SYSTEM_IMAGE}
+COPY --from=etcd /usr/local/bin/etcdctl /usr/local/bin/etcdutl /usr/local/bin/
+COPY --from=build /opt/libraries /
 COPY --from=build /usr/local/bin/node /usr/local/bin/node
 COPY --from=build /opt/quorate /usr/local
 # Compiled code beside the server's script serves every user from the first start on, also on a read-only file system.

@@ -1,11 +1,12 @@
 #!/bin/sh
-# Makes one image of this machine's own files that stands in for the Dockerfile's base images where those cannot be pulled:
-# Node.js with npm, a shell and the programs that the Dockerfile runs, with the libraries that these link.
-#   base-image.sh NODE TAG...       NODE is the Node.js binary that goes in; the engine is the one that `docker` talks to
+# Makes images of this machine's own files that stand in for the Dockerfile's base images where those cannot be pulled:
+#   Node.js' image   Node.js with npm, a shell and the programs that the Dockerfile runs, with the libraries that these link
+#   Debian's image   the same without Node.js, npm and libatomic, which Debian's slim image does not have
+#   etcd's image     etcdctl and etcdutl
+#   base-image.sh NODE ETCDCTL ETCDUTL       paths of the programs; the engine is the one that `docker` talks to
 set -eu
-node=$1
-shift
-tags=$*
+node=$1 etcdctl=$2 etcdutl=$3
+dockerfile=$(dirname "$0")/../../Dockerfile
 root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 
@@ -19,7 +20,7 @@ npm=$(dirname "$(dirname "$(readlink -f "$(command -v npm)")")")
 cp -R "$npm" "$root/usr/local/lib/node_modules/npm"
 ln -s ../lib/node_modules/npm/bin/npm-cli.js "$root/usr/local/bin/npm"
 
-set -- "$node"
+set -- "$node" "$etcdctl" "$etcdutl"
 for program in sh env cat chmod cp dirname id install ln ls mkdir mv readlink rm sleep tail tar gzip \
   groupadd nologin useradd; do
   path=$(PATH="$PATH:/usr/sbin:/sbin" command -v "$program")
@@ -44,5 +45,12 @@ if [ -f "$root/etc/ssl/certs/ca-certificates.crt" ]; then
   echo 'cafile=/etc/ssl/certs/ca-certificates.crt' >"$root/usr/local/etc/npmrc"
 fi
 
-image=$(tar -C "$root" -c . | docker import --change 'ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin' -)
-for tag in $tags; do docker tag "$image" "$tag"; done
+# import ARGUMENT PATH: makes the default image of a build argument.
+import() {
+  tar -C "$root" -c "$2" | docker import --change 'ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin' - "$(sed -n "s/^ARG $1=//p" "$dockerfile")"
+}
+import NODE_IMAGE .
+rm -rf "$root"/usr/local/bin/* "$root/usr/local/lib/node_modules" "$root"/usr/lib/*/libatomic.so*
+import SYSTEM_IMAGE .
+cp -L "$etcdctl" "$etcdutl" "$root/usr/local/bin/"
+import ETCD_IMAGE ./usr/local/bin

@@ -6,7 +6,7 @@ import t, { type Test } from 'tap'
 import { example } from '../docs/examples.js'
 import { HEALTHY } from '../docs/machine.js'
 import { type CommandResult, etcdctl } from '../support/etcdctl.js'
-import { repositoryRoot } from '../support/repository.js'
+import { mustFindTool, repositoryRoot } from '../support/repository.js'
 import { delay, waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 import { Engine } from './engine.js'
@@ -36,7 +36,7 @@ async function story(engine: Engine): Promise<void> {
   const stateOf = async (service: Service): Promise<string> =>
     project.inspect(service, 'print .State.Status " " .State.ExitCode')
 
-  if (engine.isOwn) standIn(engine, 'node:24-bookworm-slim', 'debian:bookworm-slim')
+  if (engine.isOwn) standIn(engine)
 
   await step('docs/containers.md: one member', async (t) => {
     if (engine.isOwn) await engine.docker('network', 'create', project.lone)
@@ -91,6 +91,15 @@ async function story(engine: Engine): Promise<void> {
     await put('etcd1', 'first')
     const { stdout: read } = await must(etcdctl(project.endpoint('etcd3'), ['get', 'first', '--print-value-only']))
     t.equal(read, 'first\n')
+  })
+
+  await step('etcdctl and etcdutl run in the container', async (t) => {
+    const inside = async (...args: readonly string[]): Promise<string> =>
+      engine.docker('exec', await project.container('etcd1'), ...args)
+    t.comment(`note: the image runs Node.js ${await inside('node', '--version')}`)
+    t.equal(await inside('etcdctl', 'get', 'first', '--print-value-only'), 'first')
+    await inside('etcdctl', 'snapshot', 'save', '/tmp/snapshot.db')
+    t.match(await inside('etcdutl', 'snapshot', 'status', '/tmp/snapshot.db', '-w', 'json'), '"totalKey"')
   })
 
   await step('a killed member comes back with what it missed', async (t) => {
@@ -177,9 +186,10 @@ interface Image {
 }
 
 /** The engine started here cannot pull images, since it has no network access. */
-function standIn(engine: Engine, ...tags: readonly string[]): void {
+function standIn(engine: Engine): void {
   const script = join(repositoryRoot, 'test/containers/base-image.sh')
-  const { status, stderr } = spawnSync(script, [process.execPath, ...tags], { env: engine.env, encoding: 'utf8' })
+  const programs = [process.env['IMAGE_NODE'] ?? process.execPath, mustFindTool('etcdctl'), mustFindTool('etcdutl')]
+  const { status, stderr } = spawnSync(script, programs, { env: engine.env, encoding: 'utf8' })
   if (status !== 0) throw new Error(`no stand-in for the base images: ${stderr}`)
 }
 
