@@ -22,6 +22,18 @@ metadata:
   labels:
     app.kubernetes.io/name: etcd
 ---
+# Source: quorate/templates/bootstrap.yaml
+# Number of members that bootstrap a cluster; later ones join. It is not part of the pod template, so that scaling restarts no member.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: etcd-bootstrap
+  labels:
+    app.kubernetes.io/name: etcd
+data:
+  initial-members: "3"
+
+---
 # Source: quorate/templates/access.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -74,6 +86,7 @@ metadata:
   labels:
     app.kubernetes.io/name: etcd
 spec:
+  type: ClusterIP
   selector:
     app.kubernetes.io/name: etcd
   ports:
@@ -87,6 +100,10 @@ metadata:
   name: etcd
   labels:
     app.kubernetes.io/name: etcd
+  # For the checks of the next upgrade.
+  annotations:
+    quorate/chart: quorate
+    quorate/pod-template: "b07af395489e775021fca23cf80c4541e3cf0e6293c7e5fb8f19e5073108fadd"
 spec:
   serviceName: etcd
   replicas: 3
@@ -106,11 +123,11 @@ spec:
       # Leaving may take a while, for example when others leave too.
       terminationGracePeriodSeconds: 120
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
         fsGroup: 1000
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 1000
+        runAsNonRoot: true
+        runAsUser: 1000
         seccompProfile:
           type: RuntimeDefault
       affinity:
@@ -150,8 +167,7 @@ spec:
               etcd-4=http://etcd-4.etcd.$(POD_NAMESPACE).svc.cluster.local:2380,\
               etcd-5=http://etcd-5.etcd.$(POD_NAMESPACE).svc.cluster.local:2380,\
               etcd-6=http://etcd-6.etcd.$(POD_NAMESPACE).svc.cluster.local:2380"
-            # At most 3, so that a cluster of 3 grows to 5 and 7 without restarts.
-            - --quorate-expect=3
+            - --quorate-expect=$(INITIAL_MEMBERS)
             - --initial-cluster-state=auto
             # Where more than three vote: for members that were scaled away and could not leave.
             - --quorate-remove-after=1h
@@ -164,6 +180,8 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - name: POD_NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            - name: INITIAL_MEMBERS
+              valueFrom: { configMapKeyRef: { name: etcd-bootstrap, key: initial-members } }
             # Variables instead of flags, since `quorate leave`, `status` and `health` in the same container look here.
             - { name: ETCD_LISTEN_CLIENT_URLS, value: "http://0.0.0.0:2379" }
           lifecycle:
@@ -191,9 +209,10 @@ spec:
             failureThreshold: 3
           securityContext:
             allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
             capabilities:
-              drop: [ALL]
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
           resources:
             requests:
               cpu: 250m

@@ -4,7 +4,7 @@ import { example } from '../docs/examples.js'
 /** Sets of values for the chart, by the name of what they ask for. */
 export const VALUES: Readonly<Record<string, object>> = {
   defaults: {},
-  'the example of docs/containers.md': parse(example('docs/containers.md', 'image:')) as object,
+  'the example of docs/kubernetes.md': parse(example('docs/kubernetes.md', 'image:')) as object,
   'certificates of its own authority, and accounts': {
     replicaCount: 5,
     auth: {
@@ -13,10 +13,35 @@ export const VALUES: Readonly<Record<string, object>> = {
       peer: { secureTransport: true },
     },
   },
-  'certificates of cert-manager': {
-    auth: { client: { secureTransport: true }, peer: { secureTransport: true } },
-    certManager: { enabled: true, issuerRef: { name: 'authority', kind: 'ClusterIssuer' } },
+  'certificates of cert-manager': parse(example('docs/kubernetes.md', 'certManager:')) as object,
+  'files, flags and network': {
+    global: { imagePullSecrets: ['mirror', { name: 'other' }] },
+    image: { digest: `sha256:${'a'.repeat(64)}`, pullSecrets: ['mirror'] },
+    auth: { token: { type: 'jwt', privateKey: { existingSecret: 'given' } } },
+    encryption: { existingSecret: 'given' },
+    extraArgs: ['--max-txn-ops=1024'],
+    extraVolumes: [{ name: 'audit', emptyDir: {} }],
+    extraVolumeMounts: [{ name: 'audit', mountPath: '/audit' }],
+    podSecurityContext: { runAsUser: 4242, fsGroup: null },
+    containerSecurityContext: { enabled: false },
+    service: { type: 'LoadBalancer', annotations: { scope: 'internal' } },
+    networkPolicy: {
+      enabled: true,
+      allowExternal: false,
+      ingressNSMatchLabels: { team: 'a' },
+      extraIngress: [{ ports: [{ port: 9000 }] }],
+    },
+    persistentVolumeClaimRetentionPolicy: { enabled: true, whenScaled: 'Delete' },
+    backup: {
+      to: 's3://backups/etcd',
+      ca: { existingSecret: 'given' },
+      extraArgs: ['--sync-interval=1s'],
+      extraVolumes: [{ name: 'more', emptyDir: {} }],
+      extraVolumeMounts: [{ name: 'more', mountPath: '/more' }],
+    },
+    restore: { toTime: '2026-01-31T18:00:00Z' },
   },
+  'a forced new cluster': { replicaCount: 0, forceNewClusterFrom: 'etcd-2', initialClusterState: 'join' },
   'given secrets': {
     auth: {
       rbac: { create: true, existingSecret: 'given', existingSecretPasswordKey: 'password' },

@@ -29,6 +29,7 @@ export interface PodSpec {
 export interface Manifest {
   readonly kind: string
   readonly metadata: Named & { readonly annotations?: Environment }
+  readonly data?: Environment
   readonly spec: {
     readonly containers?: readonly Container[]
     readonly terminationGracePeriodSeconds?: number
@@ -85,9 +86,10 @@ export const checkMembers = (t: Test, all: readonly Manifest[]): ServerConfig =>
   const container = set?.spec.template?.spec.containers[0]
   const [program, ...args] = container?.command ?? []
   t.equal(program, 'etcd')
+  const initialMembers = all.find(({ kind }) => kind === 'ConfigMap')?.data?.['initial-members']
   const configs = Array.from({ length: PLACES }, (_, i) => {
     const pod = `${set?.metadata.name}-${i}`
-    const fields: Environment = { POD_NAME: pod, POD_NAMESPACE: 'store' }
+    const fields: Environment = { POD_NAME: pod, POD_NAMESPACE: 'store', INITIAL_MEMBERS: initialMembers ?? '' }
     const variables = new Map(container?.env?.map(({ name, value }) => [name, value ?? fields[name] ?? '']))
     const filled = args.map((arg) => arg.replace(/\$\((\w+)\)/g, (all, name: string) => variables.get(name) ?? all))
     const config = accepted(t, pod, filled, Object.fromEntries(variables))

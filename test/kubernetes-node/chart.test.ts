@@ -1,207 +1,170 @@
-// The Helm chart on a real Kubernetes whose own store is quorate. Nobody types a `member` command.
-import { spawnSync } from 'node:child_process'
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+// The Helm chart on a real Kubernetes whose own store is quorate, with generated secrets. Nobody types a `member` command.
+import { randomBytes } from 'node:crypto'
 import t, { type Test } from 'tap'
 import { parse } from 'yaml'
-import type { ConnectOptions } from '#src/connect.js'
+import { CertificateLab } from '#src/transport/tls/testing-certificates.js'
 import { example } from '../docs/examples.js'
-import { mustFindTool, repositoryRoot } from '../support/repository.js'
-import { waitFor } from '../support/wait.js'
+import { mustFindTool } from '../support/repository.js'
 import { Workbench } from '../support/workbench.js'
-import { buildPackage, cannotBuild } from '../upgrade/build-release.js'
 import { KubernetesNode } from './node.js'
-import type { Written } from './writer.js'
+import { Release, startWriting } from './release.js'
 
-const CHART = join(repositoryRoot, 'deploy/helm/quorate')
-const WRITER = join(import.meta.dirname, 'writer.js')
-/** Release that running clusters have, and its image on the node. */
-const RELEASE = 'aa2450f'
-const RELEASE_IMAGE = 'registry.example/quorate:release'
 /** Address of the node, where its pods find the object storage. */
-const STORAGE = 'http://10.0.0.11:5000'
-const ROLLOUT = ['--timeout=240s']
+const STORAGE = 'https://10.0.0.11:5000'
 
-t.setTimeout(20 * 60_000)
+t.setTimeout(30 * 60_000)
 const workbench = new Workbench(t)
 const node = await KubernetesNode.start(workbench)
 await node.addVolumes(20)
 
-/** Writes until `done` is called, which tells whether every acknowledged key is there. */
-const startWriting = async (t: Test, options: ConnectOptions): Promise<{ done(): Promise<void> }> => {
-  const child = node.spawn(process.execPath, WRITER, JSON.stringify(options))
-  await waitFor('writer', () => child.stdout.includes('writing') || !child.running, {
-    timeoutMs: 60_000,
-    detail: () => child.stderr,
-  })
-  return {
-    done: async () => {
-      child.endInput()
-      await child.exited
-      const written = JSON.parse(
-        child.stdout.split('\n')[1] || `{ "error": ${JSON.stringify(child.stderr)} }`,
-      ) as Written
-      t.comment(JSON.stringify({ ...written, missing: written.missing?.length }))
-      t.same(written.missing, [], 'no acknowledged write is lost')
-      t.ok(written.count > 100)
-    },
-  }
+/** After a failure the later steps cannot run. */
+const step = async (name: string, run: (t: Test) => Promise<void>): Promise<void> => {
+  if (!t.passing()) return
+  await t.test(name, run)
+  if (!t.passing()) t.comment(await release.describe())
 }
-
-t.test(
-  'members of the last release go on with the manifest of today, and with the chart',
-  { skip: cannotBuild(RELEASE) },
-  async (t) => {
-    const folder = workbench.folder()
-    buildPackage(RELEASE, folder)
-    await node.addImage(RELEASE_IMAGE, folder)
-    const file = ['show', `${RELEASE}:deploy/kubernetes/statefulset.yaml`]
-    const before = spawnSync('git', file, { cwd: repositoryRoot, encoding: 'utf8' }).stdout
-    await node.kubectl('create', 'namespace', 'old')
-    await node.apply('old', before.replace(/image: .*/, `image: ${RELEASE_IMAGE}`))
-    const rollout = (): Promise<string> =>
-      node.kubectl('rollout', 'status', 'statefulset/etcd', '-n', 'old', ...ROLLOUT)
-    await rollout()
-    const writing = await startWriting(t, { endpoints: 'http://etcd-client.old:2379' })
-    await node.kubectl('apply', '-n', 'old', '-f', join(repositoryRoot, 'deploy/kubernetes/statefulset.yaml'))
-    await rollout()
-    await node.run(
-      mustFindTool('helm'),
-      'upgrade',
-      '--install',
-      'etcd',
-      CHART,
-      '-n',
-      'old',
-      '--take-ownership',
-      '--force-conflicts',
-    )
-    await rollout()
-    await writing.done()
-    await node.kubectl('delete', 'namespace', 'old', '--wait=false')
+const wanted = parse(example('docs/kubernetes.md', 'image:')) as { auth: object; backup: object }
+const release = await Release.prepare(node, 'store', workbench.folder(), {
+  ...wanted,
+  auth: { ...wanted.auth, token: { type: 'jwt', privateKey: { existingSecret: 'files' } } },
+  encryption: { existingSecret: 'files' },
+  // A user that the image does not know, as OpenShift assigns it.
+  podSecurityContext: { runAsUser: 1_000_650_000, runAsGroup: 0, fsGroup: 1_000_650_000 },
+  extraArgs: ['--quorate-audit-output=/audit/audit.log'],
+  extraVolumes: [{ name: 'audit', emptyDir: {} }],
+  extraVolumeMounts: [{ name: 'audit', mountPath: '/audit' }],
+  service: { type: 'NodePort' },
+  networkPolicy: { enabled: true },
+  backup: {
+    ...wanted.backup,
+    ca: { existingSecret: 'files' },
+    extraEnvVars: [
+      { name: 'AWS_ENDPOINT_URL', value: STORAGE },
+      { name: 'AWS_REGION', value: 'us-east-1' },
+    ],
   },
-)
+})
+const get = (key: string): Promise<string> => release.etcdctl(`get ${key} --print-value-only`)
+const put = async (key: string): Promise<number> =>
+  (JSON.parse(await release.etcdctl(`put ${key} x -w json`)) as { header: { revision: number } }).header.revision
+const putAndArchive = async (key: string): Promise<number> => {
+  const revision = await put(key)
+  const list = 'quorate backup list --from s3://my-backups/etcd --quorate-encryption-keys /etc/etcd/encryption/keys'
+  const isThere = (text: string): boolean => new RegExp(`:${revision}\\b`).test(text.replaceAll(' ', ''))
+  await release.until(`kubectl exec deployment/etcd-backup -- ${list} -w json`, isThere)
+  return revision
+}
+const lose = (...pods: readonly string[]): Promise<string> =>
+  release.sh(`kubectl delete ${pods.map((pod) => `pvc/data-${pod}`).join(' ')} --wait=false
+    kubectl delete pod ${pods.join(' ')} --force --grace-period=0`)
 
-t.test('a cluster grows, shrinks, heals, and comes back from its backup', async (t) => {
-  const folder = workbench.folder()
+await step('installs with encryption, JWT, a private CA of the bucket, and any user', async (t) => {
+  const lab = workbench.own(new CertificateLab())
   const { port, hostname } = new URL(STORAGE)
-  node.spawn(mustFindTool('moto_server'), '-H', hostname, '-p', port)
-  const makeBucket = `await fetch('${STORAGE}/my-backups', { method: 'PUT' })`
-  const isMade = () =>
-    node.run(process.execPath, '--input-type=module', '--eval', makeBucket).then(
-      () => true,
-      () => false,
-    )
-  await waitFor('bucket', isMade, { timeoutMs: 60_000, intervalMs: 500 })
-  await node.kubectl('create', 'namespace', 'store')
-  await node.kubectl('config', 'set-context', '--current', '--namespace=store')
-  const wanted = parse(example('docs/containers.md', 'image:')) as { auth: object; backup: object }
-  const values = {
-    ...wanted,
-    auth: { ...wanted.auth, rbac: { create: true, rootPassword: 'secret' } },
-    resources: { requests: { cpu: '50m', memory: '128Mi' } },
-    backup: {
-      ...wanted.backup,
-      extraEnvVars: [
-        { name: 'AWS_ENDPOINT_URL', value: STORAGE },
-        { name: 'AWS_REGION', value: 'us-east-1' },
-      ],
-    },
-  }
-  writeFileSync(join(folder, 'values.yaml'), JSON.stringify(values))
-  symlinkSync(join(repositoryRoot, 'deploy'), join(folder, 'deploy'))
-  await node.run('sh', '-e', '-c', `cd ${folder}\n${example('docs/containers.md', 'kubectl create secret')}`)
-  const kubectl = node.kubectl.bind(node)
-  const rollout = (): Promise<string> => kubectl('rollout', 'status', 'statefulset/etcd', ...ROLLOUT)
-  await rollout()
+  lab.authority('ca')
+  lab.certificate('ca', 's3', { names: `IP:${hostname}` })
+  const [ca, cert, key] = [lab.path('ca.crt'), lab.path('s3.crt'), lab.path('s3.key')]
+  node.spawn(mustFindTool('moto_server'), '-H', hostname, '-p', port, '-c', cert, '-k', key)
+  const makeBucket = `fetch('${STORAGE}/my-backups', { method: 'PUT' })`
+  await release.until(`NODE_EXTRA_CA_CERTS=${ca} ${process.execPath} --eval "${makeBucket}"`)
+  await release.sh(`openssl genrsa -out jwt-token.pem 2048
+    kubectl create secret generic files --from-file=jwt-token.pem --from-file=${ca} \\
+      --from-literal='keys=first: ${randomBytes(32).toString('base64')}'`)
+  // The members may be ready before they have applied each other's client URLs.
+  const [install = '', status] = example('docs/kubernetes.md', 'kubectl create secret').split(/^(?=kubectl exec)/m)
+  await release.sh(install)
+  t.match(await release.until(status!), /\bhealthy/)
+  await release.hasMembers(3)
+  t.match(await release.sh('kubectl logs etcd-0'), /encryption keys in use/)
+  await release.etcdctl('snapshot save /audit/snapshot.db')
+  t.match(await release.sh('kubectl exec etcd-0 -- etcdutl snapshot status /audit/snapshot.db -w json'), /totalKey/)
+  await put('first')
+  t.match(await release.until('kubectl exec etcd-0 -- cat /audit/audit.log', (text) => /first/.test(text)), /root/)
+})
 
-  mkdirSync(join(folder, 'tls'))
-  const secret = JSON.parse(await kubectl('get', 'secret', 'etcd-client-tls', '-o', 'json')) as {
-    data: Record<string, string>
+await step('scales to 5, 3, 1 and 3 without a restart and without a failed hook', async (t) => {
+  const writing = await startWriting(t, node, await release.connection())
+  const life = await release.lifeOf('etcd-0')
+  await release.sh(
+    example('docs/kubernetes.md', 'helm upgrade etcd deploy/helm/quorate --reuse-values --set replicaCount=5'),
+  )
+  await release.rollout()
+  await release.hasMembers(5)
+  await t.rejects(release.upgrade('--set replicaCount=3 --set podLabels.a=b'), /restarts the others/)
+  for (const count of [3, 1, 3]) {
+    await release.until(`helm upgrade etcd deploy/helm/quorate --reuse-values --set replicaCount=${count}`)
+    await release.hasMembers(count)
   }
-  for (const [name, text] of Object.entries(secret.data)) writeFileSync(join(folder, 'tls', name), text, 'base64')
-  const [caFile, certFile, keyFile] = ['ca.crt', 'tls.crt', 'tls.key'].map((name) => join(folder, 'tls', name))
-  const options: ConnectOptions = {
-    endpoints: 'https://etcd-client.store:2379',
-    user: { name: 'root', password: 'secret' },
-    tls: { caFile, certFile, keyFile },
-  }
-  /** Runs an expression with a client of the cluster. */
-  const ask = async <T>(expression: string): Promise<T> => {
-    const code = `const { connect } = await import(${JSON.stringify(join(repositoryRoot, 'dist/connect.js'))})
-      const client = await connect(${JSON.stringify(options)})
-      console.log(JSON.stringify(await ${expression}))
-      await client.close()`
-    return JSON.parse(await node.run(process.execPath, '--input-type=module', '--eval', code)) as T
-  }
-  const members = (): Promise<string[]> =>
-    ask<string[]>(
-      `(await client.cluster.members()).map((member) => member.name + (member.isLearner ? ' learns' : '')).sort()`,
-    )
-  const have = async (names: readonly string[]): Promise<void> => {
-    let last: string[] = []
-    const isSo = async () => {
-      // A busy machine may take longer than a client waits.
-      last = await members().catch((error: unknown) => [String(error)])
-      return last.join() === names.join()
-    }
-    await waitFor(`members ${names.join()}`, isSo, { timeoutMs: 120_000, intervalMs: 500, detail: () => last.join() })
-    t.pass(`members ${names.join()}`)
-  }
-  const three = ['etcd-0', 'etcd-1', 'etcd-2']
-  await have(three)
-
-  const writing = await startWriting(t, options)
-  await kubectl('scale', 'statefulset/etcd', '--replicas=5')
-  await rollout()
-  await have([...three, 'etcd-3', 'etcd-4'])
-  await kubectl('scale', 'statefulset/etcd', '--replicas=3')
-  await kubectl('wait', '--for=delete', 'pod/etcd-3', 'pod/etcd-4', ...ROLLOUT)
-  await have(three)
-
-  await kubectl('delete', 'pvc/data-etcd-2', 'pod/etcd-2')
-  await rollout()
-  await kubectl('delete', 'pod/etcd-0', '--force', '--grace-period=0')
-  await rollout()
-  await have(three)
+  await release.rollout()
   await writing.done()
+  t.equal(await release.lifeOf('etcd-0'), life)
+  t.equal(await release.sh('kubectl get events --field-selector reason=FailedPreStopHook --no-headers'), '')
+})
 
-  const last = await ask<number>(`(await client.put('last', 'x')).revision`)
-  const inside = [
-    'exec',
-    'deployment/etcd-backup',
-    '--',
-    'quorate',
-    'backup',
-    'list',
-    '--from',
-    's3://my-backups/etcd',
-    '-w',
-    'json',
-  ]
-  // The command fails until the first full snapshot is there.
-  const isSaved = (): Promise<boolean> =>
-    kubectl(...inside).then(
-      (text) => text.includes(String(last)),
-      () => false,
-    )
-  await waitFor('backup of the last write', isSaved, { timeoutMs: 60_000, intervalMs: 500 })
-  await kubectl(
-    'delete',
-    'pvc/data-etcd-0',
-    'pvc/data-etcd-1',
-    'pvc/data-etcd-2',
-    'pod/etcd-0',
-    'pod/etcd-1',
-    'pod/etcd-2',
-    '--force',
-    '--grace-period=0',
+await step('grows the volumes while the pods run', async (t) => {
+  const life = await release.lifeOf('etcd-2')
+  await t.rejects(release.upgrade('--set persistence.size=16Gi'), /Grow the volumes/)
+  await release.sh(example('docs/kubernetes.md', 'for claim in'))
+  await release.rollout()
+  t.equal(await release.sh("kubectl get pvc data-etcd-2 -o jsonpath='{.spec.resources.requests.storage}'"), '16Gi')
+  t.equal(await release.lifeOf('etcd-2'), life)
+})
+
+await step('replaces the member of a lost node, and survives a killed pod', async (t) => {
+  const writing = await startWriting(t, node, await release.connection())
+  await release.sh(example('docs/kubernetes.md', 'kubectl delete pvc data-etcd-2'))
+  await release.until('kubectl exec etcd-2 -- quorate status')
+  await release.sh('kubectl delete pod etcd-0 --force --grace-period=0')
+  await release.hasMembers(3)
+  await release.rollout()
+  await writing.done()
+})
+
+await step('changes the password', async (t) => {
+  await t.rejects(release.upgrade('--set auth.rbac.rootPassword=second'), /Change the password/)
+  await release.sh(`PASSWORD=second\n${example('docs/kubernetes.md', 'echo "$PASSWORD"')}`)
+  t.same(await release.secret('etcd'), { 'etcd-root-password': 'second' })
+  await putAndArchive('second')
+  t.notMatch(await release.until('kubectl exec etcd-0 -- quorate status'), /does not match/)
+})
+
+await step('restores the backup by itself when all volumes are lost', async (t) => {
+  const last = await putAndArchive('last')
+  await lose('etcd-0', 'etcd-1', 'etcd-2')
+  await release.hasMembers(3)
+  await release.rollout()
+  t.equal(await get('last'), 'x')
+  t.ok((await put('next')) > last + 1, 'revisions only grow')
+})
+
+let time = ''
+await step('comes back from a lost majority', async (t) => {
+  await putAndArchive('kept')
+  time = new Date().toISOString()
+  await release.etcdctl('get kept', (text) => text !== '', 'etcd-2')
+  await lose('etcd-0', 'etcd-1')
+  await release.sh(
+    example('docs/kubernetes.md', 'helm upgrade etcd deploy/helm/quorate --reuse-values --set replicaCount=0'),
   )
-  await rollout()
-  await have(three)
-  const found = await ask<{ value: string; revision: number }>(
-    `client.get('last').then(async ({ value }) => ({ value, revision: (await client.put('next', '')).revision }))`,
+  t.equal(await release.etcdctl('get kept --print-value-only', undefined, 'etcd-2'), 'x')
+  await release.sh(
+    example('docs/kubernetes.md', 'helm upgrade etcd deploy/helm/quorate --reuse-values --set forceNewClusterFrom='),
   )
-  t.equal(found.value, 'x', 'the data is back, and so are the accounts')
-  t.ok(found.revision > last + 1, 'revisions only grow')
+  await release.hasMembers(3)
+  t.equal(await get('kept'), 'x')
+})
+
+await step('restores a point in time, asks for its password, and reports a wrong one', async (t) => {
+  await putAndArchive('later')
+  await release.sh('kubectl delete secret etcd')
+  const restore = `TIME=${time}\n${example('docs/kubernetes.md', 'helm uninstall')}`
+  await t.rejects(release.sh(restore), /the archive s3:\S+ which a new cluster restores, may hold a password/)
+  await release.sh(`helm install etcd deploy/helm/quorate -f values.yaml --set restore.toTime=${time} \\
+    --set auth.rbac.rootPassword=wrong`)
+  await release.rollout()
+  const mismatch = (text: string): boolean => text.includes('does not match the password of root')
+  await release.until('kubectl logs etcd-0', mismatch)
+  await release.until('kubectl exec etcd-0 -- quorate status || true', mismatch)
+  const asRoot = 'kubectl exec etcd-0 -- env ETCDCTL_PASSWORD=second etcdctl get --print-value-only'
+  t.same([await release.until(`${asRoot} kept`), await release.until(`${asRoot} later`)], ['x', ''])
 })

@@ -64,6 +64,23 @@ export class ApiServer {
     return server
   }
 
+  /** Returns the path of a file with which Helm reaches this server, and no other. */
+  writeKubeconfig(folder: string): string {
+    const cluster = {
+      server: `https://127.0.0.1:${this.#port}`,
+      'certificate-authority-data': this.#ca.toString('base64'),
+    }
+    const config = {
+      clusters: [{ name: 'test', cluster }],
+      users: [{ name: 'test', user: { token: TOKEN } }],
+      contexts: [{ name: 'test', context: { cluster: 'test', user: 'test' } }],
+      'current-context': 'test',
+    }
+    const path = join(folder, 'kubeconfig')
+    writeFileSync(path, JSON.stringify(config), { mode: 0o600 })
+    return path
+  }
+
   async stop(): Promise<void> {
     await this.#child.kill()
   }

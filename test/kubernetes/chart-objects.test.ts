@@ -1,11 +1,10 @@
 // Shows every object that the Helm chart renders to Kubernetes' API server, which checks fields, names and values without keeping it.
-import { spawnSync } from 'node:child_process'
-import { join } from 'node:path'
 import t from 'tap'
 import { parseAllDocuments } from 'yaml'
 import { CertificateLab } from '#src/transport/tls/testing-certificates.js'
 import { VALUES } from '../deploy/chart-values.js'
-import { missing, mustFindTool, repositoryRoot } from '../support/repository.js'
+import { CHART, helm } from '../deploy/helm.js'
+import { missing } from '../support/repository.js'
 import { Workbench } from '../support/workbench.js'
 import { ApiServer } from './api-server.js'
 
@@ -36,10 +35,17 @@ t.test(
       const { body } = await api.call<{ resources: { name: string; kind: string }[] }>('GET', group)
       return `${group}/namespaces/default/${body.resources.find((resource) => resource.kind === kind)?.name}`
     }
-    const chart = join(repositoryRoot, 'deploy/helm/quorate')
+    const kubeconfig = api.writeKubeconfig(workbench.folder())
     for (const [name, values] of Object.entries(VALUES)) {
-      const args = ['template', 'etcd', chart, '--namespace', 'default', '--values', '-']
-      const { stdout } = spawnSync(mustFindTool('helm'), args, { encoding: 'utf8', input: JSON.stringify(values) })
+      const args = [
+        'template',
+        'etcd',
+        CHART,
+        '--namespace=default',
+        '--dry-run=server',
+        '--set=auth.rbac.generatePassword=true',
+      ]
+      const { stdout } = helm(args, values, kubeconfig)
       const all = parseAllDocuments(stdout).map((document) => document.toJS() as Rendered)
       t.ok(all.length > 5, name)
       for (const object of all.filter(({ apiVersion }) => !FOREIGN.test(apiVersion))) {

@@ -1,18 +1,31 @@
 # Values of the chart. Where Bitnami's chart for etcd has a value for the same thing, it has the same name here.
 
-# Members. `kubectl scale` changes the number too. At most 7; an even number bears no more failures than the one below it.
+# Members. At most 7; an even number tolerates no more failures than the one below it.
 replicaCount: 3
 # auto bootstraps a cluster when no member has data. join never does, and never restores a backup: set it after the first start.
 initialClusterState: auto
+# Pod whose data becomes the cluster after a lost majority, such as etcd-2. Only with replicaCount: 0; docs/kubernetes.md has the steps.
+forceNewClusterFrom: ''
+# Refuses upgrades that would cost the quorum, the data or the password. false skips these checks.
+upgradeChecks: true
+
+# A parent chart sets these for all its dependencies.
+global:
+  imageRegistry: '' # replaces image.registry
+  imagePullSecrets: []
+  compatibility:
+    openshift:
+      adaptSecurityContext: auto # leaves user and groups to OpenShift: auto (where its API is found), force, disabled
 
 image:
   registry: registry.example
   repository: quorate
   tag: '' # default: the version of the chart
+  digest: '' # sha256:..., replaces the tag
   pullPolicy: IfNotPresent
   pullSecrets: [] # names
 
-# Name of all objects; default: the name of the release. Several clusters of a namespace have several names.
+# Name of all objects; default: the name of the release, and RELEASE-quorate in a subchart. Several clusters of a namespace have several names.
 fullnameOverride: ''
 # Domain of the Kubernetes cluster.
 clusterDomain: cluster.local
@@ -21,9 +34,16 @@ auth:
   rbac:
     # Creates the user root and switches authentication on, in a cluster without users. A cluster with users keeps them and their passwords.
     create: false
-    rootPassword: '' # default: a random one, in the secret NAME, key etcd-root-password
+    rootPassword: '' # default: a random one, in the secret NAME, which outlives the release
+    # A random password is refused where volumes or an archive may hold another one. true confirms that they hold none.
+    generatePassword: false
     existingSecret: '' # a secret of yours instead
     existingSecretPasswordKey: etcd-root-password
+  token:
+    type: simple # or jwt, which needs a key
+    privateKey: { existingSecret: '', filename: jwt-token.pem }
+    signMethod: RS256
+    ttl: 10m
   # The client port.
   client:
     secureTransport: false
@@ -51,6 +71,14 @@ persistence:
   storageClass: '' # default: the cluster's
   accessModes: [ReadWriteOnce]
   size: 8Gi
+# Retain or Delete. By default claims outlive their pods and the release.
+persistentVolumeClaimRetentionPolicy:
+  enabled: false
+  whenScaled: Retain
+  whenDeleted: Retain
+
+# Encryption at rest of members and archive: a secret with the key file of docs/encryption.md. It cannot be switched off again.
+encryption: { existingSecret: '', filename: keys }
 
 # A member sizes its caches from limits.memory, else from the node's memory. A limit of 512Mi holds 600,000 keys of 4 KiB.
 resources:
@@ -58,8 +86,39 @@ resources:
 
 # Each flag of the server has a variable, for example { name: ETCD_QUOTA_BACKEND_BYTES, value: '8589934592' }.
 extraEnvVars: []
+extraArgs: [] # flags of the server, for example --max-txn-ops=1024
+extraVolumes: []
+extraVolumeMounts: []
 autoCompactionMode: periodic
 autoCompactionRetention: 1h
+
+# The service NAME-client.
+service:
+  type: ClusterIP
+  annotations: {}
+
+# Lets only members reach the peer port. The metrics port stays open, and egress is not restricted.
+networkPolicy:
+  enabled: false
+  allowExternal: true # false: only pods with the label NAME-client: "true" and those below reach the client port
+  ingressNSMatchLabels: {} # namespaces with clients
+  ingressNSPodMatchLabels: {} # pods in those namespaces; default: all
+  extraIngress: []
+
+# Both also apply to the archiver. Any field of Kubernetes may be added, and null removes one.
+podSecurityContext:
+  enabled: true
+  runAsNonRoot: true
+  runAsUser: 1000
+  runAsGroup: 1000
+  fsGroup: 1000
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+containerSecurityContext:
+  enabled: true
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
 
 serviceAccount:
   annotations: {} # for example the role that may use the bucket
@@ -93,6 +152,10 @@ backup:
   to: '' # s3://bucket/prefix
   existingSecret: '' # its keys are variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
   extraEnvVars: [] # for example AWS_REGION
+  ca: { existingSecret: '', filename: ca.crt } # a private CA of the object storage
+  extraArgs: [] # flags of `quorate backup run`
+  extraVolumes: []
+  extraVolumeMounts: []
   fullEvery: 24h
   keep: 168h
   resources:
@@ -102,3 +165,4 @@ restore:
   # When no member has data, the cluster begins with the newest state of an archive.
   enabled: true
   from: '' # default: backup.to
+  toTime: '' # a point in time instead of the newest state, such as '2026-01-31T18:00:00Z'. Remove it after the restore

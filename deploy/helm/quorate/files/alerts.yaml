@@ -1,12 +1,12 @@
-# etcd's alerts, with the names, limits and severities that its mixin has, and alerts of the backup. The chart puts labels of this cluster
-# in the place of $MEMBERS and $BACKUP.
+# Alerts with the names, thresholds and severities of etcd's mixin (contrib/mixin/alerts), then quorate's own. The chart replaces $MEMBERS and
+# $BACKUP by labels of this cluster, and leaves etcdBackup* out if it runs no archiver.
 - alert: etcdMembersDown
   expr: |
     count by (namespace, job) (up{$MEMBERS} == 0)
       or
     count by (namespace, job) (sum by (namespace, job, To) (rate(etcd_network_peer_sent_failures_total{$MEMBERS}[2m])) > 0.01)
-  for: 10m
-  labels: { severity: critical }
+  for: 20m
+  labels: { severity: warning }
   annotations: { summary: '{{ $value }} members of {{ $labels.job }} do not answer.' }
 - alert: etcdInsufficientMembers
   expr: 2 * sum by (namespace, job) (up{$MEMBERS}) <= count by (namespace, job) (up{$MEMBERS})
@@ -26,14 +26,14 @@
     { summary: '{{ $labels.job }} had {{ $value }} elections in 15 minutes: slow disks, slow links or too little CPU.' }
 - alert: etcdHighNumberOfFailedGRPCRequests
   expr: |
-    100 * sum by (namespace, job, instance, grpc_service, grpc_method) (rate(grpc_server_handled_total{$MEMBERS, grpc_code!="OK"}[5m]))
+    100 * sum by (namespace, job, instance, grpc_service, grpc_method) (rate(grpc_server_handled_total{$MEMBERS, grpc_code=~"Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded"}[5m]))
       / sum by (namespace, job, instance, grpc_service, grpc_method) (rate(grpc_server_handled_total{$MEMBERS}[5m])) > 1
   for: 10m
   labels: { severity: warning }
   annotations: { summary: '{{ $value }} % of {{ $labels.grpc_method }} fail on {{ $labels.instance }}.' }
 - alert: etcdHighNumberOfFailedGRPCRequests
   expr: |
-    100 * sum by (namespace, job, instance, grpc_service, grpc_method) (rate(grpc_server_handled_total{$MEMBERS, grpc_code!="OK"}[5m]))
+    100 * sum by (namespace, job, instance, grpc_service, grpc_method) (rate(grpc_server_handled_total{$MEMBERS, grpc_code=~"Unknown|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss|DeadlineExceeded"}[5m]))
       / sum by (namespace, job, instance, grpc_service, grpc_method) (rate(grpc_server_handled_total{$MEMBERS}[5m])) > 5
   for: 5m
   labels: { severity: critical }
@@ -41,7 +41,7 @@
 - alert: etcdGRPCRequestsSlow
   expr: |
     histogram_quantile(0.99, sum by (namespace, job, instance, grpc_service, grpc_method, le) (
-      rate(grpc_server_handling_seconds_bucket{$MEMBERS, grpc_type="unary"}[5m]))) > 0.15
+      rate(grpc_server_handling_seconds_bucket{$MEMBERS, grpc_type="unary", grpc_method!="Defragment"}[5m]))) > 0.15
   for: 10m
   labels: { severity: critical }
   annotations: { summary: '{{ $labels.grpc_method }} takes {{ $value }} s on {{ $labels.instance }}.' }
@@ -70,16 +70,42 @@
   for: 10m
   labels: { severity: warning }
   annotations: { summary: 'A commit to the store takes {{ $value }} s on {{ $labels.instance }}.' }
-- alert: etcdBackendQuotaLowSpace
-  expr: etcd_mvcc_db_total_size_in_bytes{$MEMBERS} / etcd_server_quota_backend_bytes{$MEMBERS} > 0.95
+- alert: etcdDatabaseQuotaLowSpace
+  expr: |
+    last_over_time(etcd_mvcc_db_total_size_in_bytes{$MEMBERS}[5m])
+      > 0.95 * last_over_time(etcd_server_quota_backend_bytes{$MEMBERS}[5m])
   for: 10m
   labels: { severity: critical }
   annotations: { summary: 'The store of {{ $labels.instance }} is nearly full: writes are refused beyond the quota.' }
 - alert: etcdExcessiveDatabaseGrowth
-  expr: delta(etcd_mvcc_db_total_size_in_bytes{$MEMBERS}[4h]) / etcd_server_quota_backend_bytes{$MEMBERS} > 0.5
+  expr: predict_linear(etcd_mvcc_db_total_size_in_bytes{$MEMBERS}[4h], 14400) > etcd_server_quota_backend_bytes{$MEMBERS}
   for: 10m
   labels: { severity: warning }
-  annotations: { summary: 'The store of {{ $labels.instance }} took half of its quota in four hours.' }
+  annotations: { summary: 'The store of {{ $labels.instance }} will reach its quota within four hours.' }
+- alert: etcdDatabaseHighFragmentationRatio
+  expr: |
+    2 * last_over_time(etcd_mvcc_db_total_size_in_use_in_bytes{$MEMBERS}[5m]) < last_over_time(etcd_mvcc_db_total_size_in_bytes{$MEMBERS}[5m])
+      and etcd_mvcc_db_total_size_in_use_in_bytes{$MEMBERS} > 100 * 1024 * 1024
+  for: 10m
+  labels: { severity: warning }
+  annotations: { summary: 'More than half of the store of {{ $labels.instance }} is unused: run etcdctl defrag.' }
+# Every rule above needs a series. Pods that are gone or pending have none, not even `up`.
+- alert: etcdMembersAbsent
+  expr: absent(up{$MEMBERS})
+  for: 5m
+  labels: { severity: critical }
+  annotations: { summary: 'Prometheus finds no member of {{ $labels.job }}.' }
+- alert: etcdRootPasswordMismatch
+  expr: quorate_root_password_mismatch{$MEMBERS} == 1
+  for: 10m
+  labels: { severity: critical }
+  annotations:
+    { summary: 'The secret of {{ $labels.job }} does not hold the password of root: backups and scaling down fail.' }
+- alert: etcdBackupDown
+  expr: max by (namespace, job) (up{$BACKUP}) == 0 or absent(up{$BACKUP})
+  for: 5m
+  labels: { severity: critical }
+  annotations: { summary: 'No archiver of {{ $labels.job }} runs: changes are not backed up.' }
 - alert: etcdBackupBehind
   expr: quorate_backup_lag_seconds{$BACKUP} > 60
   for: 5m

@@ -1,5 +1,47 @@
+{{/* True in a dependency of another chart. */}}
+{{- define "quorate.isSubchart" -}}
+{{ if contains "/charts/" .Template.BasePath }}true{{ end }}
+{{- end }}
+
+{{/*
+Looks at Kubernetes once, and leaves in .quorate:
+  isOnline  false in `helm template`, where every lookup is empty
+  sets      the StatefulSets of members that this release has
+  name      name of all objects. A subchart that was installed under the bare name of the release keeps that name, and so its volumes
+  live      the StatefulSet of that name, or an empty dict
+*/}}
+{{- define "quorate.survey" -}}
+{{- if not (hasKey . "quorate") }}
+{{- $all := lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}
+{{- $isSubchart := include "quorate.isSubchart" . }}
+{{- $name := $isSubchart | empty | ternary .Release.Name (printf "%s-%s" .Release.Name (.Chart.Name | lower | replace "_" "-")) }}
+{{- $sets := list }}
+{{- range $all.items }}
+{{- $annotations := .metadata.annotations | default dict }}
+{{- $isOfRelease := eq (get $annotations "meta.helm.sh/release-name") $.Release.Name }}
+{{- $isOfChart := has (get $annotations "quorate/chart") (list "" $.Chart.Name) }}
+{{- if and $isOfRelease $isOfChart (include "quorate.flagOf" (list . "quorate-expect")) }}
+{{- $sets = append $sets . }}
+{{- if eq .metadata.name $.Release.Name }}{{ $name = .metadata.name }}{{ end }}
+{{- end }}
+{{- end }}
+{{- $name = .Values.fullnameOverride | default $name }}
+{{- $live := dict }}
+{{- range $all.items }}{{ if eq .metadata.name $name }}{{ $live = . }}{{ end }}{{ end }}
+{{- $_ := set . "quorate" (dict "isOnline" (not (empty $all)) "sets" $sets "name" $name "live" $live) }}
+{{- end }}
+{{- end }}
+
+{{/* Value of a flag in the members' command, empty without it: (list STATEFULSET FLAG) */}}
+{{- define "quorate.flagOf" -}}
+{{- $prefix := printf "--%s=" (index . 1) }}
+{{- range ((((index . 0).spec).template).spec).containers }}
+{{- range .command }}{{ if hasPrefix $prefix . }}{{ trimPrefix $prefix . }}{{ end }}{{ end }}
+{{- end }}
+{{- end }}
+
 {{- define "quorate.name" -}}
-{{ .Values.fullnameOverride | default .Release.Name }}
+{{ include "quorate.survey" . }}{{ .quorate.name }}
 {{- end }}
 
 {{/* Selects the members. A StatefulSet never changes its selector. */}}
@@ -8,7 +50,8 @@ app.kubernetes.io/name: {{ include "quorate.name" . }}
 {{- end }}
 
 {{- define "quorate.image" -}}
-{{ with .Values.image }}{{ with .registry }}{{ . }}/{{ end }}{{ .repository }}:{{ .tag | default $.Chart.AppVersion }}{{ end }}
+{{- with (.Values.global).imageRegistry | default .Values.image.registry }}{{ . }}/{{ end }}
+{{- with .Values.image }}{{ .repository }}{{ if .digest }}@{{ .digest }}{{ else }}:{{ .tag | default $.Chart.AppVersion }}{{ end }}{{ end }}
 {{- end }}
 
 {{/*
@@ -67,19 +110,63 @@ envFrom:
 {{- with .Values.restore }}{{ if .enabled }}{{ .from | default $.Values.backup.to }}{{ end }}{{ end }}
 {{- end }}
 
+{{/* Flag, variable, mounts and volumes for files that members and the archiver both read. */}}
+{{- define "quorate.encryptionFlag" -}}
+{{- with .Values.encryption }}{{ if .existingSecret }}--quorate-encryption-keys=/etc/etcd/encryption/{{ .filename | default "keys" }}{{ end }}{{ end }}
+{{- end }}
+
+{{- define "quorate.bucketCaVariable" -}}
+{{- with .Values.backup.ca }}{{ if .existingSecret }}{ name: AWS_CA_BUNDLE, value: /etc/etcd/bucket-ca/{{ .filename | default "ca.crt" }} }{{ end }}{{ end }}
+{{- end }}
+
+{{/* Mounts and volumes of secrets, from a dict of volume names and secret names. A volume NAME or NAME-tls is mounted at /etc/etcd/NAME. */}}
+{{- define "quorate.secretMounts" -}}
+{{- range $volume, $secret := . }}{{ if $secret }}
+- { name: {{ $volume }}, mountPath: /etc/etcd/{{ trimSuffix "-tls" $volume }}, readOnly: true }
+{{- end }}{{ end }}
+{{- end }}
+
+{{- define "quorate.secretVolumes" -}}
+{{- range $volume, $secret := . }}{{ if $secret }}
+- { name: {{ $volume }}, secret: { secretName: {{ quote $secret }} } }
+{{- end }}{{ end }}
+{{- end }}
+
+{{/* Variables with the certificate for etcdctl and the program's commands. */}}
+{{- define "quorate.certificateVariables" -}}
+{{- with .Values.auth.client -}}
+- { name: ETCDCTL_CACERT, value: /etc/etcd/client/{{ .caFilename }} }
+- { name: ETCDCTL_CERT, value: /etc/etcd/client/{{ .certFilename }} }
+- { name: ETCDCTL_KEY, value: /etc/etcd/client/{{ .certKeyFilename }} }
+{{- end }}
+{{- end }}
+
+{{- define "quorate.pullSecrets" -}}
+{{- $secrets := list }}
+{{- range concat ((.Values.global).imagePullSecrets | default list) (.Values.image.pullSecrets | default list) }}
+{{- $secrets = append $secrets (kindIs "map" . | ternary . (dict "name" .)) }}
+{{- end }}
+{{- with uniq $secrets }}imagePullSecrets: {{ toJson . }}{{ end }}
+{{- end }}
+
+{{/* Security context from values: (list . CONTEXT). OpenShift assigns user and groups itself, and refuses pods that name others. */}}
+{{- define "quorate.securityContext" -}}
+{{- $root := index . 0 }}
+{{- $context := index . 1 }}
+{{- $adapt := ((($root.Values.global).compatibility).openshift).adaptSecurityContext | default "auto" }}
+{{- if or (eq $adapt "force") (and (eq $adapt "auto") ($root.Capabilities.APIVersions.Has "security.openshift.io/v1")) }}
+{{- $context = omit $context "runAsUser" "runAsGroup" "fsGroup" }}
+{{- end }}
+{{- dig "enabled" true $context | ternary (omit $context "enabled") dict | toYaml }}
+{{- end }}
+
+{{/* The defaults here repeat those of values.yaml, which `helm upgrade --reuse-values` from an earlier chart does not see. */}}
 {{- define "quorate.podSecurity" -}}
-runAsNonRoot: true
-runAsUser: 1000
-runAsGroup: 1000
-fsGroup: 1000
-fsGroupChangePolicy: OnRootMismatch
-seccompProfile:
-  type: RuntimeDefault
+{{- $default := fromYaml "{ runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000, fsGroupChangePolicy: OnRootMismatch, seccompProfile: { type: RuntimeDefault } }" }}
+{{- include "quorate.securityContext" (list . (.Values.podSecurityContext | default $default)) }}
 {{- end }}
 
 {{- define "quorate.containerSecurity" -}}
-allowPrivilegeEscalation: false
-readOnlyRootFilesystem: true
-capabilities:
-  drop: [ALL]
+{{- $default := fromYaml "{ allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: { drop: [ALL] } }" }}
+{{- include "quorate.securityContext" (list . (.Values.containerSecurityContext | default $default)) }}
 {{- end }}

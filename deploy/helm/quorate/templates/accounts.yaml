@@ -1,13 +1,41 @@
-{{- if and .Values.auth.rbac.create (not .Values.auth.rbac.existingSecret) }}
+{{- $rbac := .Values.auth.rbac }}
+{{- if and $rbac.create (not $rbac.existingSecret) }}
 {{- $name := include "quorate.name" . }}
-{{- $key := .Values.auth.rbac.existingSecretPasswordKey }}
-{{- /* A random password is made once. */}}
-{{- $existing := (lookup "v1" "Secret" .Release.Namespace $name | default dict).data | default dict }}
+{{- $key := $rbac.existingSecretPasswordKey }}
+{{- $live := .quorate.live }}
+{{- $kept := get ((lookup "v1" "Secret" .Release.Namespace $name).data | default dict) $key }}
+{{- $password := $rbac.rootPassword | default "" | b64enc | default $kept }}
+{{- $remedy := "Give the password of root in auth.rbac.existingSecret or auth.rbac.rootPassword" }}
+{{- if and $kept (ne $password $kept) (dig "upgradeChecks" true (merge dict .Values)) }}
+{{- fail (printf "auth.rbac.rootPassword differs from the password in the secret %s, and a new value does not change the password in the data. See \"Change the password\" in docs/kubernetes.md" $name) }}
+{{- end }}
+{{- if not $password }}
+{{- if not .quorate.isOnline }}
+{{- fail (printf "this rendering cannot see the cluster (helm template, Argo CD), so it would generate another password each time. %s. For a preview use --dry-run=server" $remedy) }}
+{{- end }}
+{{- /* Data that may have a password already. Members that run without one get their first. */}}
+{{- $data := "" }}
+{{- if $live }}
+{{- if include "quorate.flagOf" (list $live "quorate-root-password-file") }}{{ $data = printf "the StatefulSet %s" $name }}{{ end }}
+{{- else }}
+{{- with include "quorate.restoreFrom" . }}{{ $data = printf "the archive %s, which a new cluster restores," . }}{{ end }}
+{{- range until 7 }}
+{{- with lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name .) }}{{ $data = printf "the volume %s" .metadata.name }}{{ end }}
+{{- end }}
+{{- end }}
+{{- if and $data (not $rbac.generatePassword) }}
+{{- fail (printf "%s may hold a password, and a generated one would not match it. %s. If there is none yet, as at the first installation, add --set auth.rbac.generatePassword=true" $data $remedy) }}
+{{- end }}
+{{- $password = randAlphaNum 24 | b64enc }}
+{{- end }}
 apiVersion: v1
 kind: Secret
 metadata:
   name: {{ $name }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
+  # Volumes and backups keep the password after `helm uninstall`, so the secret does too.
+  annotations:
+    helm.sh/resource-policy: keep
 data:
-  {{ $key }}: {{ if .Values.auth.rbac.rootPassword }}{{ b64enc .Values.auth.rbac.rootPassword }}{{ else }}{{ index $existing $key | default (randAlphaNum 24 | b64enc) }}{{ end }}
+  {{ $key }}: {{ quote $password }}
 {{- end }}

@@ -1,6 +1,10 @@
 {{- if .Values.backup.to }}
 {{- $name := printf "%s-backup" (include "quorate.name" .) }}
 {{- $client := .Values.auth.client }}
+{{- $secrets := dict
+  "client-tls" (and $client.secureTransport (include "quorate.certificateSecret" (list . $client)))
+  "encryption" (.Values.encryption).existingSecret
+  "bucket-ca" (.Values.backup.ca).existingSecret }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -30,12 +34,7 @@ spec:
       serviceAccountName: {{ include "quorate.name" . }}
       enableServiceLinks: false
       securityContext: {{- include "quorate.podSecurity" . | nindent 8 }}
-      {{- with .Values.image.pullSecrets }}
-      imagePullSecrets:
-        {{- range . }}
-        - { name: {{ . }} }
-        {{- end }}
-      {{- end }}
+      {{- with include "quorate.pullSecrets" . }}{{ . | nindent 6 }}{{ end }}
       {{- with .Values.nodeSelector }}
       nodeSelector: {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -55,13 +54,16 @@ spec:
             - --full-every={{ .Values.backup.fullEvery }}
             - --keep={{ .Values.backup.keep }}
             - --metrics-listen=0.0.0.0:2381
+            {{- with include "quorate.encryptionFlag" . }}
+            - {{ . }}
+            {{- end }}
+            {{- with .Values.backup.extraArgs }}{{ toYaml . | nindent 12 }}{{ end }}
           env:
             # A full snapshot lies here on its way up.
             - { name: TMPDIR, value: /var/tmp }
-            {{- if $client.secureTransport }}
-            - { name: ETCDCTL_CACERT, value: /etc/etcd/client/{{ $client.caFilename }} }
-            - { name: ETCDCTL_CERT, value: /etc/etcd/client/{{ $client.certFilename }} }
-            - { name: ETCDCTL_KEY, value: /etc/etcd/client/{{ $client.certKeyFilename }} }
+            {{- if $client.secureTransport }}{{ include "quorate.certificateVariables" . | nindent 12 }}{{ end }}
+            {{- with include "quorate.bucketCaVariable" . }}
+            - {{ . }}
             {{- end }}
             {{- with include "quorate.userVariables" . }}{{ . | trim | nindent 12 }}{{ end }}
             {{- with .Values.backup.extraEnvVars }}{{ toYaml . | nindent 12 }}{{ end }}
@@ -72,13 +74,10 @@ spec:
           resources: {{- toYaml .Values.backup.resources | nindent 12 }}
           volumeMounts:
             - { name: temporary, mountPath: /var/tmp }
-            {{- if $client.secureTransport }}
-            - { name: client-tls, mountPath: /etc/etcd/client, readOnly: true }
-            {{- end }}
+            {{- with include "quorate.secretMounts" $secrets }}{{ . | trim | nindent 12 }}{{ end }}
+            {{- with .Values.backup.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - { name: temporary, emptyDir: {} }
-        {{- if $client.secureTransport }}
-        - name: client-tls
-          secret: { secretName: {{ include "quorate.certificateSecret" (list . $client) }} }
-        {{- end }}
+        {{- with include "quorate.secretVolumes" $secrets }}{{ . | trim | nindent 8 }}{{ end }}
+        {{- with .Values.backup.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
 {{- end }}

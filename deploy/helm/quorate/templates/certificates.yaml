@@ -21,7 +21,10 @@ spec:
 ---
 {{- end }}
 {{- else }}
-{{- /* What exists is kept: helm template cannot see it and makes new ones each time. */}}
+{{- if not .quorate.isOnline }}
+{{- fail "this rendering cannot see the cluster (helm template, Argo CD), so it would generate another CA each time. Set certManager.enabled, or existingSecret under auth.client and auth.peer. For a preview use --dry-run=server" }}
+{{- end }}
+{{- /* What exists is kept. */}}
 {{- $members := lookup "v1" "Secret" .Release.Namespace (printf "%s-tls" $name) }}
 {{- $clients := lookup "v1" "Secret" .Release.Namespace (printf "%s-client-tls" $name) }}
 {{- $data := dict }}
@@ -41,6 +44,8 @@ kind: Secret
 metadata:
   name: {{ $name }}-{{ $suffix }}
   labels: {{- include "quorate.labels" $ | nindent 4 }}
+  # Clients keep trusting this CA when the release is installed again.
+  annotations: { helm.sh/resource-policy: keep }
 type: kubernetes.io/tls
 data: {{- toYaml $files | nindent 2 }}
 ---

@@ -27,5 +27,7 @@ spec:
       rules:
         {{- $members := printf "namespace=%q, job=%q" .Release.Namespace $name }}
         {{- $backup := printf "namespace=%q, job=%q" .Release.Namespace (printf "%s-backup" $name) }}
-        {{- .Files.Get "files/alerts.yaml" | replace "$MEMBERS" $members | replace "$BACKUP" $backup | trim | nindent 8 }}
+        {{- range .Files.Get "files/alerts.yaml" | replace "$MEMBERS" $members | replace "$BACKUP" $backup | fromYamlArray }}
+        {{- if or $.Values.backup.to (not (hasPrefix "etcdBackup" .alert)) }}{{ list . | toYaml | nindent 8 }}{{ end }}
+        {{- end }}
 {{- end }}

@@ -19,7 +19,11 @@ kind: Service
 metadata:
   name: {{ include "quorate.name" . }}-client
   labels: {{- include "quorate.labels" . | nindent 4 }}
+  {{- with (.Values.service).annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
 spec:
+  type: {{ (.Values.service).type | default "ClusterIP" }}
   selector: {{- include "quorate.labels" . | nindent 4 }}
   ports:
     - { name: client, port: 2379 }

@@ -1,0 +1,142 @@
+{{/* Refuses values that contradict each other, or would harm any cluster. */}}
+{{- define "quorate.checkValues" -}}
+{{- $name := include "quorate.name" . }}
+{{- $isStopped := eq (int .Values.replicaCount) 0 }}
+{{- if gt (len $name) 52 }}
+{{- fail (printf "the name %s is longer than the 52 characters that a StatefulSet may have: set fullnameOverride" $name) }}
+{{- end }}
+{{- with .Values.persistentVolumeClaimRetentionPolicy }}
+{{- if and .enabled (eq (get . "whenScaled") "Delete") $isStopped }}
+{{- fail "replicaCount=0 with persistentVolumeClaimRetentionPolicy.whenScaled=Delete would delete all data: set whenScaled=Retain" }}
+{{- end }}
+{{- end }}
+{{- with .Values.forceNewClusterFrom }}
+{{- if not (regexMatch (printf "^%s-[0-6]$" (regexQuoteMeta $name)) .) }}
+{{- fail (printf "forceNewClusterFrom is %q, but must name a pod from %s-0 to %s-6" . $name $name) }}
+{{- end }}
+{{- if not $isStopped }}
+{{- fail "forceNewClusterFrom needs replicaCount=0. See \"A lost majority\" in docs/kubernetes.md" }}
+{{- end }}
+{{- if semverCompare "<1.27.0-0" $.Capabilities.KubeVersion.Version }}
+{{- fail "forceNewClusterFrom needs Kubernetes 1.27, which can start a StatefulSet at any ordinal" }}
+{{- end }}
+{{- end }}
+{{- range .Values.extraArgs }}
+{{- $flag := regexReplaceAll "^-+([^=]*).*" . "${1}" }}
+{{- if eq $flag "force-new-cluster" }}
+{{- fail "--force-new-cluster in extraArgs would make a cluster of each member: use forceNewClusterFrom" }}
+{{- end }}
+{{- if has $flag (list "name" "data-dir" "initial-cluster" "initial-cluster-token" "initial-advertise-peer-urls" "quorate-expect") }}
+{{- fail (printf "extraArgs must not set --%s: members find their data and each other by the chart's value" $flag) }}
+{{- end }}
+{{- end }}
+{{- if and (eq ((.Values.auth.token).type | default "") "jwt") (not ((.Values.auth.token).privateKey).existingSecret) }}
+{{- fail "auth.token.type=jwt needs auth.token.privateKey.existingSecret" }}
+{{- end }}
+{{- if and .Values.restore.toTime (not (include "quorate.restoreFrom" .)) }}
+{{- fail "restore.toTime needs restore.enabled, and an archive in restore.from or backup.to" }}
+{{- end }}
+{{- end }}
+
+{{/* Refuses changes that would harm the installed cluster: (list . POD-TEMPLATE CHECKSUM). `helm template` sees none. */}}
+{{- define "quorate.checkUpgrade" -}}
+{{- $root := index . 0 }}
+{{- $live := $root.quorate.live }}
+{{- $problem := "" }}
+{{- if $live }}
+{{- $problem = or (include "quorate.volumeProblem" $root) (include "quorate.flagProblem" .) (include "quorate.scaleProblem" .) }}
+{{- else }}
+{{- range $root.quorate.sets }}
+{{- /* Without the annotation it may belong to another alias of this chart. */}}
+{{- if or (hasKey .metadata.annotations "quorate/chart") (not (include "quorate.isSubchart" $root)) }}
+{{- $problem = printf "the name would change from %s to %s, which replaces the cluster by an empty one: set fullnameOverride=%s" .metadata.name $root.quorate.name .metadata.name }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- with $problem }}{{ fail (printf "%s. (upgradeChecks=false skips this check.)" .) }}{{ end }}
+{{- end }}
+
+{{- define "quorate.volumeProblem" -}}
+{{- $wanted := .Values.persistence }}
+{{- $claim := (.quorate.live.spec.volumeClaimTemplates | default (list dict) | first).spec }}
+{{- if ne $wanted.enabled (not (empty $claim)) -}}
+persistence.enabled cannot change: a StatefulSet keeps its volumes
+{{- else if $claim }}
+{{- $size := $claim.resources.requests.storage }}
+{{- if ne (include "quorate.bytes" $size) (include "quorate.bytes" $wanted.size) -}}
+persistence.size is {{ $size }} in the StatefulSet, which cannot change it. See "Grow the volumes" in docs/kubernetes.md
+{{- else if or (ne (get $claim "storageClassName") ($wanted.storageClass | default "")) (ne (toJson $claim.accessModes) (toJson $wanted.accessModes)) -}}
+persistence.storageClass and persistence.accessModes cannot change: a StatefulSet keeps its volumes
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Bytes of a quantity. The API server rewrites quantities: 1024Mi comes back as 1Gi. */}}
+{{- define "quorate.bytes" -}}
+{{- $unit := regexFind "[A-Za-z]*$" . }}
+{{- $units := dict "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 "m" 0.001 }}
+{{- mulf (trimSuffix $unit .) (get $units $unit | default 1) | ceil | int64 }}
+{{- end }}
+
+{{- define "quorate.flagProblem" -}}
+{{- $live := (index . 0).quorate.live }}
+{{- $next := dict "spec" (dict "template" (index . 1)) }}
+{{- $before := include "quorate.flagOf" (list $live "initial-advertise-peer-urls") }}
+{{- $after := include "quorate.flagOf" (list $next "initial-advertise-peer-urls") }}
+{{- $dropped := list }}
+{{- range list "quorate-encryption-keys" "quorate-root-password-file" }}
+{{- if and (include "quorate.flagOf" (list $live .)) (not (include "quorate.flagOf" (list $next .))) }}{{ $dropped = append $dropped . }}{{ end }}
+{{- end }}
+{{- if ne (hasPrefix "https:" $before) (hasPrefix "https:" $after) -}}
+auth.peer.secureTransport cannot change: restarted members would not reach the others
+{{- else if and (ne $before $after) ($live.status).readyReplicas (include "quorate.flagOf" (list $live "quorate-expect")) -}}
+clusterDomain cannot change while the cluster serves: restarted members would not reach the others
+{{- else if has "quorate-encryption-keys" $dropped -}}
+encryption.existingSecret cannot be removed: members cannot read their data without the keys
+{{- else if has "quorate-root-password-file" $dropped -}}
+auth.rbac.create=false does not disable authentication, but takes the password from backups and scaling down: run `etcdctl auth disable` first, then skip this check
+{{- end }}
+{{- end }}
+
+{{/* Members leave only while the others have a quorum, so those that stay must keep running. */}}
+{{- define "quorate.scaleProblem" -}}
+{{- $root := index . 0 }}
+{{- $live := $root.quorate.live }}
+{{- $status := $live.status | default dict }}
+{{- $before := int $live.spec.replicas }}
+{{- $after := int $root.Values.replicaCount }}
+{{- $start := int ($live.spec.ordinals).start }}
+{{- $isForced := include "quorate.flagOf" (list $live "force-new-cluster") }}
+{{- if $root.Values.forceNewClusterFrom }}
+{{- if and (not $isForced) (or $before $status.replicas) -}}
+forceNewClusterFrom needs all members stopped: upgrade with replicaCount=0 alone, and wait until the pods are gone
+{{- end }}
+{{- else if and $isForced $after (ge $start $after) -}}
+only {{ $root.quorate.name }}-{{ $start }} has the data: replicaCount must be at least {{ add1 $start }} until the others have joined
+{{- else if and $after (lt $after $before) }}
+{{- if ne (index . 2) (get ($live.metadata.annotations | default dict) "quorate/pod-template") -}}
+this upgrade scales down from {{ $before }} to {{ $after }} members and restarts the others, which can lose the quorum: upgrade with replicaCount={{ $before }} first, then scale down
+{{- else if ne (get $status "currentRevision") (get $status "updateRevision") -}}
+members are still being restarted, and scaling down now can lose the quorum: wait for `kubectl rollout status statefulset/{{ $root.quorate.name }}`
+{{- else }}
+{{- /* A pod that is not ready cannot leave, and still counts as a member afterwards. */}}
+{{- $members := $after }}
+{{- $serving := 0 }}
+{{- $unready := list }}
+{{- range $i := until $before }}
+{{- $pod := printf "%s-%d" $root.quorate.name $i }}
+{{- $isReady := false }}
+{{- range ((lookup "v1" "Pod" $root.Release.Namespace $pod).status).conditions }}
+{{- if and (eq .type "Ready") (eq .status "True") }}{{ $isReady = true }}{{ end }}
+{{- end }}
+{{- if not $isReady }}
+{{- $unready = append $unready $pod }}
+{{- if ge $i $after }}{{ $members = add1 $members }}{{ end }}
+{{- else if lt $i $after }}{{ $serving = add1 $serving }}{{ end }}
+{{- end }}
+{{- if le (mul 2 $serving) $members -}}
+scaling down to {{ $after }} would leave no quorum while these pods are not ready: {{ join ", " $unready }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
