@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
 # Brings what operators run beside etcd into .reference/:
 #   prometheus   the server
+#   promtool     its tool that tests alert rules
 #   patroni      the Python package; it needs Debian's python3-etcd, python3-psycopg2 and others, and PostgreSQL
 #   mixin        etcd's own alert rules and dashboard (contrib/mixin of its source) as alerts.json and dashboard.json
-# The first two are unpacked from Debian's packages, since an installation would start services.
-#   scripts/operator-tools.sh [prometheus|patroni|mixin]...      default: all
+# The first three are unpacked from Debian's packages, since an installation would start services.
+#   scripts/operator-tools.sh [prometheus|promtool|patroni|mixin]...      default: all
 # Ends at the first that cannot be had; suites that need it are then skipped by name.
 set -euo pipefail
 scripts=$(cd "$(dirname "$0")" && pwd)
@@ -15,6 +16,7 @@ trap 'rm -rf "$work"' EXIT
 
 # Unpacks a package of this machine's own release into $work/PACKAGE.
 unpack() {
+  [ ! -d "$work/$1" ] || return 0
   (cd "$work" && apt-get -qq -o APT::Sandbox::User=root download "$1")
   dpkg -x "$work/$1"_*.deb "$work/$1"
 }
@@ -23,9 +25,9 @@ fetch() {
   local dir=$root/$1
   [ ! -d "$dir" ] || return 0
   case $1 in
-    prometheus)
+    prometheus | promtool)
       unpack prometheus
-      mkdir -p "$work/new" && cp "$work/prometheus/usr/bin/prometheus" "$work/new/"
+      mkdir -p "$work/new" && cp "$work/prometheus/usr/bin/$1" "$work/new/"
       ;;
     patroni)
       unpack patroni
@@ -47,6 +49,6 @@ fetch() {
   mkdir -p "$root" && mv "$work/new" "$dir"
 }
 
-[ $# -gt 0 ] || set -- prometheus patroni mixin
+[ $# -gt 0 ] || set -- prometheus promtool patroni mixin
 command -v apt-get >/dev/null || { echo "operator-tools: apt-get is missing" >&2; exit 1; }
 for tool in "$@"; do fetch "$tool"; done

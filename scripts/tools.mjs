@@ -21,6 +21,7 @@ const SCRIPTS = {
   'kube-apiserver': 'scripts/kubernetes.sh',
   pnpm: 'scripts/runtimes.sh',
   prometheus: 'scripts/operator-tools.sh',
+  promtool: 'scripts/operator-tools.sh',
   moto_server: 'scripts/moto.sh',
 }
 

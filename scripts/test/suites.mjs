@@ -9,7 +9,7 @@ export const root = join(dirname(fileURLToPath(import.meta.url)), '../..')
 /** Programs that all tests of these files need; suites end with a slash. Others say it themselves (`missing` in test/support/). */
 const NEEDS = {
   'conformance/': ['etcd', 'etcdctl'],
-  'containers/': ['container engine', 'etcdctl'],
+  'containers/': ['container engine', 'etcdctl', 'etcdutl'],
   'cluster/discovery': ['etcd', 'etcdctl'],
   'cluster/lost-majority': ['etcd', 'etcdctl', 'etcdutl'],
   'cluster/refusals': ['etcd', 'etcdctl'],
@@ -18,8 +18,9 @@ const NEEDS = {
   'differential/': ['etcd'],
   'http2/': ['h2spec'],
   'kubernetes/api-server': ['kube-apiserver', 'etcdctl'],
-  'kubernetes/chart-objects': ['kube-apiserver', 'helm'],
-  'kubernetes-node/': ['kubernetes node', 'helm', 'moto_server'],
+  'kubernetes/chart-': ['kube-apiserver', 'helm'],
+  'kubernetes-node/': ['kubernetes node', 'helm', 'moto_server', 'etcdctl 3.7', 'openssl'],
+  'monitoring/alerts': ['promtool', 'helm'],
   'monitoring/': ['prometheus', 'mixin'],
   'patroni/': ['patroni', 'initdb'],
 }
