@@ -10,7 +10,7 @@ import { plainText } from './cli/format.js'
 import { journalAt } from './cli/journal-page.js'
 import { type Answer, askAt, membersOf, reasonOf, statusOf } from './cli/members.js'
 import { type OwnServer, ownServer } from './cli/own-server.js'
-import { CommandFailed, Exit, type Subcommand, runSubcommand } from './cli/run.js'
+import { CommandFailed, Exit, type Subcommand, exitWith, runSubcommand } from './cli/run.js'
 import { SERVICE_ACCOUNT, reasonToStay } from './cli/stateful-set.js'
 
 const { ClusterService, MaintenanceService } = etcdserverpb
@@ -78,7 +78,7 @@ export const leaveCommand = (serviceAccount = SERVICE_ACCOUNT): Subcommand => ({
   },
 })
 
-export const leave: Command = (words) => runSubcommand('quorate leave', leaveCommand(), words)
+export const leave: Command = (words) => runSubcommand('quorate leave', leaveCommand(), words).then(exitWith)
 
 const serversOf = async (flags: FlagValues): Promise<OwnServer> => {
   const connection = await connectionOf(flags)

@@ -10,7 +10,7 @@ import { plainText } from './cli/format.js'
 import { type MemberPage, isHealthyAt, journalAt } from './cli/journal-page.js'
 import { askAt, membersOf, statusOf } from './cli/members.js'
 import { ownServer } from './cli/own-server.js'
-import { CommandFailed, Exit, type Subcommand, runSubcommand } from './cli/run.js'
+import { CommandFailed, Exit, type Subcommand, exitWith, runSubcommand } from './cli/run.js'
 import { LinkMap, type LinkedMember } from './cli/status-links.js'
 import { type ClusterState, type MemberState, statusText } from './cli/status-text.js'
 
@@ -43,7 +43,7 @@ const command: Subcommand = {
   },
 }
 
-export const status: Command = (words) => runSubcommand('quorate status', command, words)
+export const status: Command = (words) => runSubcommand('quorate status', command, words).then(exitWith)
 
 interface Look {
   readonly status: etcdserverpb.StatusResponse | undefined

@@ -1,6 +1,8 @@
 // `quorate status` and `quorate leave` in a member's own container, where they only have its variables and die with it.
 import { spawnSync } from 'node:child_process'
+import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
+import { createServer } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
 import { CertificateLab, missingOpenssl } from '#src/transport/tls/testing-certificates.js'
@@ -47,6 +49,16 @@ t.test('with TLS and authentication, whether or not a variable names the CA', { 
   const isDown = async (): Promise<boolean> =>
     /^ {2}m2 +voter +down /m.test((await inside(m1, 'status', {}, [])).stdout)
   await t.resolves(waitFor('m2 as down', isDown, { timeoutMs: 120_000 }))
+})
+
+t.test('both end although a connection never completes, as to the address of a deleted pod', async (t) => {
+  const workbench = new Workbench(t)
+  const silent = workbench.own(createServer((socket) => socket.on('error', () => undefined).resume()))
+  const port = await freePort()
+  await once(silent.listen(port, '127.0.0.1'), 'listening')
+  const flags = [`--endpoints=https://127.0.0.1:${port}`, '--dial-timeout=200ms', '--command-timeout=200ms']
+  for (const command of ['leave', 'status'])
+    t.match(await quorateCommand(workbench, [command, ...flags]), { code: 1, stderr: /^Error: / }, command)
 })
 
 t.test('a removed member that is process 1 ends after `quorate leave`', { skip: noNamespace }, async (t) => {

@@ -66,6 +66,15 @@ export const runSubcommand = async (
   }
 }
 
+/**
+ * Ends the process with `code` once its output is written. `@grpc/grpc-js` leaves the socket of an unfinished connection open
+ * when its channel closes, so an unreachable member would keep a finished command alive for minutes.
+ */
+export const exitWith = async (code: number): Promise<never> => {
+  for (const stream of [process.stdout, process.stderr]) await new Promise((resolve) => stream.write('', resolve))
+  process.exit(code)
+}
+
 /** Chooses among several; without a name, tells which there are. */
 export const runGroup = async (
   name: string,
