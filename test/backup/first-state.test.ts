@@ -134,6 +134,21 @@ t.test('--quorate-restore-to-time restores that point in time, and never another
   t.ok((await put(one.client, 'after', 'v')) > revision + 1e9)
 })
 
+t.test('users that changed while no archiver ran are restored', async (t) => {
+  const workbench = new Workbench(t)
+  const folder = workbench.folder()
+  const [one] = (await workbench.startCluster({ kind: 'quorate', size: 1 })).members as [ClusterMember]
+  await one.client.call('Auth/UserAdd', { name: 'ann', password: 'a' })
+  await (await startArchiver(workbench, one, folder)).stop()
+  await one.client.call('Auth/UserAdd', { name: 'bob', password: 'b' })
+  const archivers = await startArchiver(workbench, one, folder)
+  await archivers.stop()
+  t.notMatch(archivers.log, 'cannot read the users')
+  await loseAll([one])
+  await one.start({ extra: [`--quorate-restore-from=${folder}`] })
+  t.same((await one.client.call<{ users: string[] }>('Auth/UserList')).users, ['ann', 'bob'])
+})
+
 t.test('one member waits for an archive that is missing or damaged, and begins when it is whole', async (t) => {
   const workbench = new Workbench(t)
   const folder = join(workbench.folder(), 'archive')

@@ -9,7 +9,7 @@ import { etcdserverpb } from '../../proto/index.js'
 import { type ByteSource, EtcdDatabase, openSnapshot } from '../../storage/index.js'
 import { fullName, spansOf } from '../names.js'
 import { revisionOf } from '../snapshot-revision.js'
-import type { ArchiveStore } from '../store.js'
+import type { ArchiveReader, ArchiveStore } from '../store.js'
 import type { ArchiverMetrics } from './metrics.js'
 import type { Position } from './session.js'
 import { pause } from './wait.js'
@@ -17,6 +17,8 @@ import { pause } from './wait.js'
 const LOOK_EVERY_MS = 500
 /** Shortest interval between two snapshots that are taken only for changed users or roles. */
 const ACCOUNTS_PAUSE_MS = 600_000
+/** Revision of the users and roles in a cluster that never had any. */
+const UNUSED_ACCOUNTS = 1
 /** File names have a resolution of one second. */
 const NAME_STEP_MS = 1_000
 const RETRY_MIN_MS = 1_000
@@ -59,7 +61,8 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
     if (signal.aborted) return
     const current = position()
     const newAccounts = options.accounts()
-    accounts ??= newAccounts
+    if (current !== undefined && newAccounts !== undefined)
+      accounts ??= await archivedAccounts(options, current.span, newAccounts)
     const isOutdated = newAccounts !== accounts && clock.monotonicMs() >= takenMs + ACCOUNTS_PAUSE_MS
     if (current === undefined || (current.span === span && !isOutdated && !isDue(options, dueMs))) continue
     try {
@@ -82,6 +85,28 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
       await pause(clock, retryMs, signal)
       retryMs = Math.min(RETRY_MAX_MS, retryMs * 2)
     }
+  }
+}
+
+/**
+ * Returns the revision of the users and roles in the newest snapshot of a span, or `live` if that needs no reading. They may
+ * have changed while no archiver ran: a new password of its own user always restarts it.
+ */
+const archivedAccounts = async ({ store, logger }: FullsOptions, spanId: string, live: number): Promise<number> => {
+  if (live <= UNUSED_ACCOUNTS) return live
+  let file: ArchiveReader | undefined
+  try {
+    const span = spansOf(await store.list()).find(({ id }) => id === spanId)
+    const newest = span?.fulls.at(-1)
+    if (newest === undefined) return live
+    file = await store.open(newest.name)
+    const database = await EtcdDatabase.open((await openSnapshot(file, true)).database)
+    return (await database.auth()).revision
+  } catch (error) {
+    logger.warn('backup: cannot read the users of the newest full snapshot, taking another', { error })
+    return 0
+  } finally {
+    await file?.close().catch(() => undefined)
   }
 }
 
