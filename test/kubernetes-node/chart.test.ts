@@ -20,8 +20,10 @@ await node.addVolumes(20)
 /** After a failure the later steps cannot run. */
 const step = async (name: string, run: (t: Test) => Promise<void>): Promise<void> => {
   if (!t.passing()) return
-  await t.test(name, run)
-  if (!t.passing()) t.comment(await release.describe())
+  await t.test(name, async (t) => {
+    await run(t).catch((error: unknown) => t.error(error))
+    if (!t.passing()) t.comment(await release.describe())
+  })
 }
 const wanted = parse(example('docs/kubernetes.md', 'image:')) as { auth: object; backup: object }
 const release = await Release.prepare(node, 'store', workbench.folder(), {
@@ -124,7 +126,7 @@ await step('changes the password', async (t) => {
   await t.rejects(release.upgrade('--set auth.rbac.rootPassword=second'), /Change the password/)
   await release.sh(`PASSWORD=second\n${example('docs/kubernetes.md', 'echo "$PASSWORD"')}`)
   t.same(await release.secret('etcd'), { 'etcd-root-password': 'second' })
-  await putAndArchive('second')
+  await release.until('kubectl logs deployment/etcd-backup', (text) => text.includes('saved a full snapshot'))
   t.notMatch(await release.until('kubectl exec etcd-0 -- quorate status'), /does not match/)
 })
 
