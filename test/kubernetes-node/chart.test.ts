@@ -1,5 +1,4 @@
 // The Helm chart on a real Kubernetes whose own store is quorate, with generated secrets. Nobody types a `member` command.
-import { randomBytes } from 'node:crypto'
 import t, { type Test } from 'tap'
 import { parse } from 'yaml'
 import { CertificateLab } from '#src/transport/tls/testing-certificates.js'
@@ -71,7 +70,7 @@ await step('installs with encryption, JWT, a private CA of the bucket, and any u
   await release.until(`NODE_EXTRA_CA_CERTS=${ca} ${process.execPath} --eval "${makeBucket}"`)
   await release.sh(`openssl genrsa -out jwt-token.pem 2048
     kubectl create secret generic files --from-file=jwt-token.pem --from-file=${ca} \\
-      --from-literal='keys=first: ${randomBytes(32).toString('base64')}'`)
+      --from-literal="keys=first: $(openssl rand -base64 32)"`)
   // The members may be ready before they have applied each other's client URLs.
   const [install = '', status] = example('docs/kubernetes.md', 'kubectl create secret').split(/^(?=kubectl exec)/m)
   await release.sh(install)

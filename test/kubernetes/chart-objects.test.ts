@@ -37,14 +37,9 @@ t.test(
     }
     const kubeconfig = api.writeKubeconfig(workbench.folder())
     for (const [name, values] of Object.entries(VALUES)) {
-      const args = [
-        'template',
-        'etcd',
-        CHART,
-        '--namespace=default',
-        '--dry-run=server',
-        '--set=auth.rbac.generatePassword=true',
-      ]
+      // Secrets are only generated beside a server, where Helm refuses the kinds of operators that it lacks.
+      const mode = 'certManager' in values || 'metrics' in values ? 'client' : 'server'
+      const args = ['template', 'etcd', CHART, `--dry-run=${mode}`, '--set=auth.rbac.generatePassword=true']
       const { stdout } = helm(args, values, kubeconfig)
       const all = parseAllDocuments(stdout).map((document) => document.toJS() as Rendered)
       t.ok(all.length > 5, name)
