@@ -3,6 +3,7 @@
 import { BLOCK_BYTES, type BlockPool, type LentBytes, putVarint } from '../base/index.js'
 import { CHUNK_BYTES } from './chunk.js'
 import { CorruptStore } from './corrupt-store.js'
+import { SHARING_PAIR_BYTES_MAX } from './page-list.js'
 import { fieldBytes } from './pair-batch.js'
 import type { RangeRead } from './range-read.js'
 import type { Steps } from './slices.js'
@@ -55,7 +56,7 @@ export class PairEncoder {
       this.#write(blocks, offsets[i]!, bytes, start, end)
     })
     this.#blocks = blocks
-    const wastesRows = batch.rowsRead * CHUNK_BYTES > 2 * sizeBytes && sizeBytes < (batch.length * CHUNK_BYTES) / 2
+    const wastesRows = batch.rowsRead * CHUNK_BYTES > 2 * sizeBytes && sizeBytes < batch.length * SHARING_PAIR_BYTES_MAX
     if (wastesRows) this.wantedBytes = WINDOW_BYTES_MAX
     else if (batch.hasFetched) this.wantedBytes = Math.min(windowBytes * WINDOW_GROWTH, WINDOW_BYTES_MAX)
     else this.wantedBytes = batch.rowsRead > 0 ? windowBytes : BLOCK_BYTES
