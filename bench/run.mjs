@@ -78,8 +78,7 @@ const groups = (members === 1 ? singleGroups(options.list ? {} : makeCertificate
   .filter(({ rows, tls }) => rows.length > 0 && !(options['through-proxy'] && tls !== undefined))
 const rows = groups.flatMap((group) => group.rows)
 if (options.list) {
-  for (const { name, target, note } of rows)
-    console.log(`${name}${target > 0 ? `  (goal ${target})` : ''}${note ? `  (${note})` : ''}`)
+  for (const { name, target } of rows) console.log(`${name}${target > 0 ? `  (goal ${target})` : ''}`)
   process.exit(0)
 }
 if (rows.length === 0) fail(`no row is called so; --list names them`)
@@ -130,10 +129,8 @@ async function runColdRounds(sizes) {
   }
 }
 
-/** Rows that a contender does not support, or that fail, are listed at the end. */
+/** Rows that fail are listed at the end. */
 async function runGroup(group, contender, round) {
-  const todo = group.rows.filter(({ only }) => only === undefined || only === contender)
-  if (todo.length === 0) return
   if (group.tls?.missing !== undefined) {
     failures.add(`${group.name}: ${group.tls.missing}`)
     return
@@ -164,7 +161,7 @@ async function runGroup(group, contender, round) {
       failures.add(`warm-up of ${group.name}, ${contender}: ${error.message}`)
       return
     }
-    for (const row of todo) {
+    for (const row of group.rows) {
       try {
         await runRow(row, cluster, contender, round)
       } catch (error) {

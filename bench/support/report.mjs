@@ -8,7 +8,7 @@ export function tableOf(rows, results) {
       const of = (contender) => summary(results.filter((r) => r.row === row.name && r.contender === contender))
       const [etcd, quorate] = [of('etcd'), of('quorate')]
       const ratio = etcd && quorate ? Number((quorate.rate / etcd.rate).toFixed(2)) : undefined
-      return { row: row.name, target: row.target, ratio, etcd, quorate, note: row.note }
+      return { row: row.name, target: row.target, ratio, etcd, quorate }
     })
 }
 
@@ -59,7 +59,6 @@ const COLUMNS = [
   ['loop p99.9 / max ms', ({ quorate }) => `${fixed(quorate?.loopP999Ms, 1)} / ${fixed(quorate?.loopMaxMs, 1)}`],
   ['load %', pair('loadShare', 0, 100)],
   ['spread %', pair('spread', 0, 100)],
-  ['', ({ note }) => note ?? ''],
 ]
 
 /** Columns with two figures show etcd / quorate. */

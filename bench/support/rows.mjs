@@ -1,6 +1,6 @@
 // The rows of the bench. A group is a fresh server with what its rows need; a row is one kind of load on it.
 //
-// `target` is the least ratio to etcd that we want. `only` names the contender that a row exists for, `note` says why.
+// `target` is the least ratio to etcd that we want.
 // `warmedBy` names the row whose load a group's server gets first; without it that is the first one.
 import { randomBytes } from 'node:crypto'
 import { GrpcClient } from '../../dist-test/test/support/grpc-client.js'
