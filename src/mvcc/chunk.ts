@@ -59,6 +59,8 @@ export class ChunkView {
   readonly bytes: Uint8Array
   readonly count: number
   readonly #dataStart: number
+  /** Kept here, since reading it from the row costs a cache miss in every search. */
+  readonly #firstMain: number
 
   /** @throws CorruptStore when the row does not have the layout above. */
   constructor(bytes: Uint8Array) {
@@ -68,6 +70,7 @@ export class ChunkView {
     this.#dataStart = HEADER_BYTES + ENTRY_BYTES * count
     if (count === 0 || this.#dataStart > bytes.length || this.end(count - 1) !== bytes.length)
       throw new CorruptStore(`malformed chunk row of ${bytes.length} bytes`)
+    this.#firstMain = this.main(0)
   }
 
   /** Checks what the constructor skips for speed: offsets and revisions must ascend. @throws CorruptStore */
@@ -127,7 +130,7 @@ export class ChunkView {
   /** Returns the position of exactly (main, sub), or -1. */
   find(main: number, sub: number): number {
     // A chunk has no gaps while each revision has one change and no compaction has removed any.
-    const guess = main - this.main(0)
+    const guess = main - this.#firstMain
     if (guess >= 0 && guess < this.count && this.main(guess) === main && this.sub(guess) === sub) return guess
     const i = this.seek(main, sub)
     return i < this.count && this.main(i) === main && this.sub(i) === sub ? i : -1
