@@ -309,8 +309,7 @@ export interface EtcdClient extends AsyncDisposable {
   /** Members, their status, and snapshots of the store. */
   readonly cluster: ClusterApi
   /** Ends watches; calls under way still get their answers. Leases are no longer renewed and expire. */
-  close(options?: CloseOptions): Promise<void>
-  /** Lets `close` be a listener of any event. */
-  // eslint-disable-next-line @typescript-eslint/unified-signatures -- an `Event` does not fit the optional parameter
+  close(options?: CloseOptions): Promise<void> // eslint-disable-line @typescript-eslint/unified-signatures -- see the next one
+  /** Lets `close` be a listener of any event: an `Event` does not fit the optional parameter. */
   close(): Promise<void>
 }
