@@ -222,7 +222,9 @@ export const everyday = (t: Test, subject: Subject): void => {
       await ann.put('own', '1')
       await t.rejects(ann.get('public/a'), { code: 'PERMISSION_DENIED' })
       await root.put('public/a', '3')
-      t.match(await eventsOf(watch, 1), [{ value: '3' }])
+      // etcd checks the permission of a watch only when it is created.
+      if (subject.isEtcd) t.match(await eventsOf(watch, 1), [{ value: '3' }])
+      else await t.rejects(eventsOf(watch, 1), { code: 'PERMISSION_DENIED' })
     } finally {
       await root.auth.disable()
       for (const each of clients) await each.close()

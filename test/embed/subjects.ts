@@ -16,6 +16,8 @@ import { relayTo } from './relay.js'
 
 export interface Subject {
   readonly client: EtcdClient
+  /** Whether the servers are real etcd, for the deliberate differences. */
+  readonly isEtcd?: true
   /** Opens another client, by URL, which the caller closes. */
   login(user: NonNullable<ConnectOptions['user']>): Promise<EtcdClient>
   /** Closes the client's connections, without stopping the servers. */
@@ -82,6 +84,7 @@ const realEtcd = async (t: Test): Promise<Subject> => {
       t,
       cluster.members.map(({ clientUrl }) => clientUrl),
     )),
+    isEtcd: true,
     killLeader,
   }
 }
