@@ -27,15 +27,17 @@ const generators = [
   "MemberExpression[object.property.name='env']:matches([property.name=/SEED/], [property.value=/SEED/])",
 ].map((selector) => ({ selector, message: 'Use seededRandom, runSeed or seedsToRun of src/base/testing.ts.' }))
 const shellFiles = [
-  'src/audit/{file-sink,socket-sink,read-files,log-files}.ts',
+  'src/telemetry/audit/{file-sink,socket-sink,read-files,log-files}.ts',
   'src/host/**',
-  'src/storage/**',
-  'src/transport/**',
-  'src/http/**',
-  'src/gateway/**',
-  'src/commands/**',
-  'src/launch/**',
-  'src/ui/**',
+  'src/storage/!(encryption)/**',
+  'src/storage/*.ts',
+  'src/telemetry/metrics/**',
+  'src/net/**',
+  'src/api/http/**',
+  'src/api/json/**',
+  'src/tools/cli/**',
+  'src/tools/launch/**',
+  'src/api/ui/**',
   'src/main.ts',
 ]
 const shellModules = [
@@ -55,7 +57,7 @@ export default tseslint.config(
     extends: [tseslint.configs.recommendedTypeChecked, tseslint.configs.strict],
     languageOptions: {
       parserOptions: {
-        project: ['./tsconfig.json', './src/ui/tsconfig.json', './test/tsconfig.json'],
+        project: ['./tsconfig.json', './src/api/ui/tsconfig.json', './test/tsconfig.json'],
         tsconfigRootDir: import.meta.dirname,
       },
     },

@@ -5,7 +5,7 @@
 import { execFile, execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { parseArgs, promisify } from 'node:util'
-import { CertificateLab } from '../dist/transport/tls/testing-certificates.js'
+import { CertificateLab } from '../dist/net/tls/testing-certificates.js'
 import { ApiServer } from '../dist-test/test/kubernetes/api-server.js'
 import { waitFor } from '../dist-test/test/support/wait.js'
 import { Workbench } from '../dist-test/test/support/workbench.js'

@@ -1,7 +1,7 @@
 // Cost of the lessor with many leases. Run after a build: node bench/lease.mjs
 import { cpus } from 'node:os'
 import { performance } from 'node:perf_hooks'
-import { Lessor } from '#src/lease/index.js'
+import { Lessor } from '#src/core/lease/index.js'
 import { noMetrics } from '#src/env/index.js'
 
 const LEASES = 100_000

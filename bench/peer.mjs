@@ -4,8 +4,8 @@
 //   npm run build && node bench/peer.mjs [seconds per case]
 //
 // CPU is that of all three members together, per append and its acknowledgement.
-import { connected, entries, join, message, startMember } from '../dist/transport/peer/testing.js'
-import { BatchWriter } from '../dist/transport/peer/frames.js'
+import { connected, entries, join, message, startMember } from '../dist/net/peer/testing.js'
+import { BatchWriter } from '../dist/net/peer/frames.js'
 import { raftpb } from '../dist/proto/index.js'
 
 const seconds = Number(process.argv[2] ?? 2)

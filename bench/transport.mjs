@@ -31,8 +31,8 @@ async function serve(kind) {
 const ANSWER = Buffer.alloc(24, 'r')
 
 async function serveOurs() {
-  const { ServicePort, createGrpcServer, listenSpecs } = await import('../dist/transport/index.js')
-  const { Invoker } = await import('../dist/calls/index.js')
+  const { ServicePort, createGrpcServer, listenSpecs } = await import('../dist/net/index.js')
+  const { Invoker } = await import('../dist/api/invoker/index.js')
   const { silentLogger, unaryMethod } = await import('../dist/env/index.js')
   const { systemClock } = await import('../dist/host/index.js')
   const bytes = { decode: (chunk, start, end) => chunk.subarray(start, end), encode: (message) => message }

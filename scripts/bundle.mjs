@@ -56,7 +56,7 @@ async function bundle() {
     logLevel: 'warning',
   }
   const [server, forPrograms, ...results] = await Promise.all([
-    script(root, options, outside, 'src/commands/serve.ts', 'server'),
+    script(root, options, outside, 'src/tools/cli/serve.ts', 'server'),
     library(root, options, outside),
     build({
       ...options,

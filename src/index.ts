@@ -1,3 +1,3 @@
 // The package `quorate`: runs etcd inside other programs.
 export * from './connect.js'
-export * from './embed/index.js'
+export * from './server/embed/index.js'

@@ -1,6 +1,6 @@
 // The program `etcd`, also called `quorate`: the server, or the subcommand that the first argument names.
-import { runCommand } from './commands/index.js'
-import { nameSources, platformProblem, useCompiledCode } from './launch/index.js'
+import { runCommand } from './tools/cli/index.js'
+import { nameSources, platformProblem, useCompiledCode } from './tools/launch/index.js'
 
 nameSources()
 useCompiledCode()

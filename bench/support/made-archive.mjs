@@ -1,12 +1,12 @@
 // An archive as an archiver writes it when events come one by one, made without a server: a million of them take seconds instead of a day.
 import { randomBytes } from 'node:crypto'
 import { keyOf, NO_LEASE } from '../../dist/base/index.js'
-import { FolderStore } from '../../dist/backup/index.js'
-import { fullName, logName } from '../../dist/backup/names.js'
-import { encodeRecord, encodeStart, RecordKind } from '../../dist/backup/records.js'
+import { FolderStore } from '../../dist/backup/archive/index.js'
+import { fullName, logName } from '../../dist/backup/archive/names.js'
+import { encodeRecord, encodeStart, RecordKind } from '../../dist/backup/archive/records.js'
 import { BUCKETS } from '../../dist/env/index.js'
 import { nodeFileSystem } from '../../dist/host/index.js'
-import { bucketOf } from '../../dist/offline/index.js'
+import { bucketOf } from '../../dist/backup/snapshot/index.js'
 import { encodeKeyValue, etcdserverpb, mvccpb } from '../../dist/proto/index.js'
 import { encodeRevisionKey, planSnapshotFile } from '../../dist/storage/index.js'
 

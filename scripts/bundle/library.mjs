@@ -15,7 +15,7 @@ export async function library(root, options, outside) {
       ...common,
       // Old versions of Node.js have to read the file to refuse it.
       target: 'node12',
-      entryPoints: [{ in: 'src/launch/library.ts', out: 'index' }],
+      entryPoints: [{ in: 'src/tools/launch/library.ts', out: 'index' }],
       outExtension: { '.js': '.cjs' },
     }),
   ])

@@ -1,4 +1,4 @@
-// Tables that turn positions in the bundle into those of the sources; src/launch/source-names.ts reads them and has their format.
+// Tables that turn positions in the bundle into those of the sources; src/tools/launch/source-names.ts reads them and has their format.
 import { decode } from '@jridgewell/sourcemap-codec'
 
 const COLUMN_MAX = 0xfff

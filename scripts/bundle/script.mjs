@@ -1,5 +1,5 @@
 // Builds the server and the library as scripts: one CommonJS file each, whose compiled code can be cached
-// (src/launch/cached-script.ts). Large parts that few need stay in ES modules of their own.
+// (src/tools/launch/cached-script.ts). Large parts that few need stay in ES modules of their own.
 import { join, relative } from 'node:path'
 import { build } from 'esbuild'
 import { packages } from './packages.mjs'
@@ -10,7 +10,7 @@ import { packages } from './packages.mjs'
  */
 export const PARTS = new Map([
   ...['asn1js', 'jose', 'pkijs', 'ws'].map((name) => [name, name]),
-  ['./src/commands/backup/newest.js', 'newest'],
+  ['./src/tools/cli/backup/newest.js', 'newest'],
 ])
 
 /** Creates the URL of the file on first use, because `URL` is slow to load. */
@@ -52,11 +52,11 @@ const parts = (root) => ({
   },
 })
 
-/** Makes the program take src/commands/serve.ts from server.cjs. */
+/** Makes the program take src/tools/cli/serve.ts from server.cjs. */
 export const serverFromScript = {
   name: 'server-from-script',
   setup({ onLoad }) {
-    onLoad({ filter: /src.commands.serve\.ts$/ }, () => ({
+    onLoad({ filter: /src.tools.cli.serve\.ts$/ }, () => ({
       contents: `import { fileURLToPath } from 'node:url'
 import { loadScript } from '../launch/index.js'
 export const { serve } = loadScript(fileURLToPath(new URL('server.cjs', import.meta.url)), 'whole').exports`,

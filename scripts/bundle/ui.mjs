@@ -6,10 +6,10 @@ import { Marked } from 'marked'
 
 /** By name below the folder of the bundle. */
 export async function statusPage(root) {
-  const folder = join(root, 'src/ui')
+  const folder = join(root, 'src/api/ui')
   const { outputFiles } = await build({
     absWorkingDir: root,
-    entryPoints: ['src/ui/page.ts', 'src/ui/page.css'],
+    entryPoints: ['src/api/ui/page.ts', 'src/api/ui/page.css'],
     outdir: 'bundle/ui',
     bundle: true,
     minify: true,

@@ -39,7 +39,7 @@ export interface RowSource {
    */
   scan(bucket: Bucket, lo: Uint8Array, hi: Uint8Array | undefined, sliceBytes?: number): AsyncIterable<BackendSlice>
   /**
-   * Yields the outline (mvcc/outline.ts) of each row of the bucket `key`, in key order, without reading the rows.
+   * Yields the outline (core/mvcc/outline.ts) of each row of the bucket `key`, in key order, without reading the rows.
    * Absent where none are stored.
    */
   outlines?(): AsyncIterable<readonly Uint8Array[]>

@@ -1,7 +1,7 @@
 // Identification of callers, logins, and passwords in the log.
 import t from 'tap'
-import { type ApplyOutcome, RowBuffer } from '../apply/index.js'
-import { Accounts, type Checked, type Grant, PasswordRefused, addUser, enableAuth, grantRole } from '../auth/index.js'
+import { type ApplyOutcome, RowBuffer } from '../core/apply/index.js'
+import { Accounts, type Checked, type Grant, PasswordRefused, addUser, enableAuth, grantRole } from '../core/auth/index.js'
 import { ANONYMOUS, type Call, type Caller, type Status, UNKNOWN, silentLogger } from '../env/index.js'
 import { authpb, errors, etcdserverpb, quoratepeer } from '../proto/index.js'
 import { AccountCalls } from './accounts.js'

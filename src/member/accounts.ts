@@ -2,7 +2,7 @@
 // the log.
 
 import { createHash } from 'node:crypto'
-import type { ApplyOutcome } from '../apply/index.js'
+import type { ApplyOutcome } from '../core/apply/index.js'
 import {
   type Accounts,
   FIRST_REVISION,
@@ -10,7 +10,7 @@ import {
   hasWiderPermission,
   keepsWiderPermission,
   reordersPermissions,
-} from '../auth/index.js'
+} from '../core/auth/index.js'
 import { ANONYMOUS, type Call, type Caller, type Clock, type Logger, type Status, UNKNOWN } from '../env/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import type { AccountApi, MemberApi } from './api.js'

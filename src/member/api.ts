@@ -4,9 +4,9 @@
 // called exactly once, possibly before the call that took it returns, and also after its client has gone.
 
 import type { Index, Key, LeaseId, MemberId, Term } from '../base/index.js'
-import type { ApplyOutcome } from '../apply/index.js'
+import type { ApplyOutcome } from '../core/apply/index.js'
 import type { Call, Caller, Status } from '../env/index.js'
-import type { WatchSink } from '../mvcc/index.js'
+import type { WatchSink } from '../core/mvcc/index.js'
 import type { etcdserverpb, raftpb } from '../proto/index.js'
 
 /** Observes applied entries. Runs for every write, so both calls must be cheap. */

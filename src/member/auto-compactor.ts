@@ -2,7 +2,7 @@
 // server/etcdserver/api/v3compactor). Runs on the leader only.
 
 import type { Clock, Logger, Timer } from '../env/index.js'
-import type { Store } from '../mvcc/index.js'
+import type { Store } from '../core/mvcc/index.js'
 import { errors } from '../proto/index.js'
 import type { Leadership } from './consensus/leadership.js'
 import type { Proposer } from './inflight/proposer.js'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { AlarmSet } from '../apply/index.js'
+import { AlarmSet } from '../core/apply/index.js'
 import type { MemberId } from '../base/index.js'
 import { HandClock } from '../env/testing.js'
 import { errors, etcdserverpb } from '../proto/index.js'

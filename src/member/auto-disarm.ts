@@ -6,10 +6,10 @@
 // member full and leave the others as full, but without an alarm: they raise theirs too, and the cluster takes writes
 // again when the last member has room. Otherwise the next write would bring the alarm back.
 
-import type { AlarmSet, Membership } from '../apply/index.js'
+import type { AlarmSet, Membership } from '../core/apply/index.js'
 import { type MemberId, hexId } from '../base/index.js'
 import type { Clock, Journal, Logger } from '../env/index.js'
-import type { Store } from '../mvcc/index.js'
+import type { Store } from '../core/mvcc/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import { type PeriodicWork, repeat } from './auto-compactor.js'
 import type { Proposer } from './inflight/proposer.js'

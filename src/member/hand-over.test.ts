@@ -4,9 +4,9 @@ import { seededRandom } from '../base/testing.js'
 import { MEMBER } from '../env/index.js'
 import t from 'tap'
 import { NO_INDEX, NO_TERM, keyOf } from '../base/index.js'
-import { MemoryBackend } from '../mvcc/testing.js'
+import { MemoryBackend } from '../core/mvcc/testing.js'
 import { errors, etcdserverpb, raftpb } from '../proto/index.js'
-import { peerQueryService } from '../rpc/index.js'
+import { peerQueryService } from '../api/grpc/index.js'
 import { type ClusterNode, SimCluster, type SimWorld } from './testing-cluster.js'
 
 const WORLD: SimWorld = {

@@ -19,8 +19,8 @@ export type {
   SnapshotBlob,
   WatchRequests,
 } from './api.js'
-export type { ApplyOutcome } from '../apply/index.js'
-export type { WatchSink } from '../mvcc/index.js'
+export type { ApplyOutcome } from '../core/apply/index.js'
+export type { WatchSink } from '../core/mvcc/index.js'
 export { type KindDurations, RequestDurations, kindOf } from './inflight/request-durations.js'
 export type { LongBarrier } from './inflight/read-barrier.js'
 export type { SnapshotParts } from './snapshot/transfers.js'

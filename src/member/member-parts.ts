@@ -2,8 +2,8 @@
 
 import type { WatchOptions } from './watch-pump.js'
 import type { SnapshotParts } from './snapshot/transfers.js'
-import type { AlarmSet, AppliedPoint, Membership, RowBuffer } from '../apply/index.js'
-import type { Accounts, HashNow, PasswordHasher, TokenKeeper } from '../auth/index.js'
+import type { AlarmSet, AppliedPoint, Membership, RowBuffer } from '../core/apply/index.js'
+import type { Accounts, HashNow, PasswordHasher, TokenKeeper } from '../core/auth/index.js'
 import type {
   Backend,
   BusyPoll,
@@ -16,8 +16,8 @@ import type {
   Random,
   Status,
 } from '../env/index.js'
-import type { Lessor } from '../lease/index.js'
-import type { Steps, Store } from '../mvcc/index.js'
+import type { Lessor } from '../core/lease/index.js'
+import type { Steps, Store } from '../core/mvcc/index.js'
 import type { etcdserverpb, raftpb } from '../proto/index.js'
 import type { ApplyObserver } from './api.js'
 import type { LogMemory } from './consensus/start-node.js'

@@ -1,10 +1,10 @@
 // A whole member with log and backend in memory: errors for clients, start and shutdown.
 import t from 'tap'
-import { addUser, enableAuth, grantRole } from '../auth/index.js'
+import { addUser, enableAuth, grantRole } from '../core/auth/index.js'
 import { EMPTY_BYTES as NOTHING, type MemberId } from '../base/index.js'
 import { seededRandom } from '../base/testing.js'
 import { MEMBER, noMetrics } from '../env/index.js'
-import { MemoryBackend } from '../mvcc/testing.js'
+import { MemoryBackend } from '../core/mvcc/testing.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import { startLog } from './state/bootstrap.js'
 import { loadState } from './state/load-state.js'

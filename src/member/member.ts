@@ -1,12 +1,12 @@
 // The running member: opens and closes its parts, takes calls and runs periodic work. Effects of the log are in
 // replica.ts. Services and endpoints use only the member, none of its parts.
 
-import { type AppliedPoint, type ApplyOutcome, NEWEST_RELEASE, type StateMachine } from '../apply/index.js'
+import { type AppliedPoint, type ApplyOutcome, NEWEST_RELEASE, type StateMachine } from '../core/apply/index.js'
 import { type ClusterId, type Index, type MemberId, NO_MEMBER, type Term } from '../base/index.js'
 import { type Caller, Code, MEMBER, type SnapshotReceipt, type Status, type Timer, noJournal } from '../env/index.js'
 import { bodyOf, costOf, errors, etcdserverpb, type raftpb, requestKindOf } from '../proto/index.js'
-import { SliceRunner, type Steps, type WatchSink } from '../mvcc/index.js'
-import type { PeerStatus } from '../raft/index.js'
+import { SliceRunner, type Steps, type WatchSink } from '../core/mvcc/index.js'
+import type { PeerStatus } from '../core/raft/index.js'
 import { AccountCalls } from './accounts.js'
 import type {
   HashKvAnswer,

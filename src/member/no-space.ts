@@ -1,6 +1,6 @@
 // This member's NOSPACE alarm, raised through the log when its store exceeds its quota or its disk is low.
 
-import type { AlarmSet, ApplyOutcome } from '../apply/index.js'
+import type { AlarmSet, ApplyOutcome } from '../core/apply/index.js'
 import type { MemberId } from '../base/index.js'
 import type { LogFields, Logger } from '../env/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'

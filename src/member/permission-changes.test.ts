@@ -1,6 +1,6 @@
 // Effects of changed permissions beyond etcd's: a narrowed one is gone, and so are the watchers that needed it.
 import t from 'tap'
-import { RowBuffer } from '../apply/index.js'
+import { RowBuffer } from '../core/apply/index.js'
 import {
   Accounts,
   Permissions,
@@ -14,12 +14,12 @@ import {
   grantRole,
   revokePermission,
   revokeRole,
-} from '../auth/index.js'
+} from '../core/auth/index.js'
 import { EMPTY_BYTES, NO_LEASE } from '../base/index.js'
 import { seededRandom } from '../base/testing.js'
 import { MEMBER, silentLogger } from '../env/index.js'
 import { HandClock } from '../env/testing.js'
-import { MemoryBackend, key, openStore, value } from '../mvcc/testing.js'
+import { MemoryBackend, key, openStore, value } from '../core/mvcc/testing.js'
 import { authpb, errors, etcdserverpb as pb } from '../proto/index.js'
 import { AccountCalls } from './accounts.js'
 import { CheckedWatches, WatchPump } from './watch-pump.js'

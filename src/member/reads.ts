@@ -8,10 +8,10 @@ import {
   choosePathSteps,
   headerAt,
   rangeQuery,
-} from '../apply/index.js'
-import type { Permissions } from '../auth/index.js'
+} from '../core/apply/index.js'
+import type { Permissions } from '../core/auth/index.js'
 import type { Caller, Clock, LabelledMetrics, Status } from '../env/index.js'
-import type { RangeQuery, Steps, Store } from '../mvcc/index.js'
+import type { RangeQuery, Steps, Store } from '../core/mvcc/index.js'
 import { closeResponse, errors, etcdserverpb } from '../proto/index.js'
 import type { ResultWaiter } from './api.js'
 import { RangeDurations } from './inflight/request-durations.js'

@@ -23,7 +23,7 @@ import {
   type StateMachineListener,
   confStateJson,
   confStateOf,
-} from '../apply/index.js'
+} from '../core/apply/index.js'
 import { EMPTY_BYTES, type Index, type MemberId, NO_INDEX, NO_MEMBER, type Term, hexId } from '../base/index.js'
 import { type LogSnapshot, noJournal } from '../env/index.js'
 import type { raftpb } from '../proto/index.js'

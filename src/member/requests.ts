@@ -1,7 +1,7 @@
 // Requests proposed by the member itself.
 
 import { type LeaseId, type MemberId, NO_MEMBER } from '../base/index.js'
-import type { LeaseCheckpoint } from '../lease/index.js'
+import type { LeaseCheckpoint } from '../core/lease/index.js'
 import { etcdserverpb, membershippb } from '../proto/index.js'
 
 const { InternalRaftRequest } = etcdserverpb

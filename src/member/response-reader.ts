@@ -5,7 +5,7 @@
 //   answered    the waiter has the response; a failure goes to whoever pulls its pairs
 //   ended       view and memory are released: all pairs are in the response or closed, or it has failed
 
-import type { ResponseRead } from '../apply/index.js'
+import type { ResponseRead } from '../core/apply/index.js'
 import { BLOCK_BYTES, bytesOfKey, EMPTY_BYTES } from '../base/index.js'
 import type { Clock, MessageSink, Status } from '../env/index.js'
 import {
@@ -17,7 +17,7 @@ import {
   type Steps,
   type Store,
   type ViewHolder,
-} from '../mvcc/index.js'
+} from '../core/mvcc/index.js'
 import { attachPairs, errors, etcdserverpb, type LazyPairs, pairTagOf } from '../proto/index.js'
 import type { ResultWaiter } from './api.js'
 import type { LargeRead, ReadBudget } from './read-budget.js'

@@ -7,7 +7,7 @@
 // While any member has NOSPACE, writes that add data are refused before the proposal. Otherwise clients that retry would
 // fill the log of that member with refused entries. Applying an entry never depends on the disk.
 
-import type { AlarmSet, Membership } from '../apply/index.js'
+import type { AlarmSet, Membership } from '../core/apply/index.js'
 import type { Clock, Logger, Timer } from '../env/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import type { Proposer, Throttle } from './inflight/proposer.js'

@@ -17,7 +17,7 @@ import {
   noMetrics,
 } from '../env/index.js'
 import type { UnaryCall } from '../env/index.js'
-import { Restore } from '../mvcc/index.js'
+import { Restore } from '../core/mvcc/index.js'
 import type { raftpb } from '../proto/index.js'
 import { type FirstStart, startLog } from './state/bootstrap.js'
 import { type LoadOptions, type LoadedState, loadState } from './state/load-state.js'

@@ -4,9 +4,9 @@
 // before it gets the next revision, or else when they have been unchanged for a tick. The delay lets watchers survive a
 // permission that is revoked and granted in one batch (accounts.ts).
 
-import { type Accounts, type Permissions, singleKey } from '../auth/index.js'
+import { type Accounts, type Permissions, singleKey } from '../core/auth/index.js'
 import type { Caller, Clock, Random, Status, Timer } from '../env/index.js'
-import { type HubStream, OPEN_END, type Store, WatchHub, type WatchPermission, type WatchSink } from '../mvcc/index.js'
+import { type HubStream, OPEN_END, type Store, WatchHub, type WatchPermission, type WatchSink } from '../core/mvcc/index.js'
 import { errors, type etcdserverpb } from '../proto/index.js'
 import type { WatchRequests } from './api.js'
 

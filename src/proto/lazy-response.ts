@@ -1,6 +1,6 @@
 // Responses of the KV service whose pairs are not in memory. Lazy pairs are attached to the message in place of `kvs`,
 // `prevKvs` or `prevKv`, at any depth of a transaction. Their number and size are known; their bytes are pulled as the
-// client reads (rpc/lazy-codecs.ts). The generated codecs do not see them.
+// client reads (api/grpc/lazy-codecs.ts). The generated codecs do not see them.
 
 import { type LentBytes, putVarint, varintSize } from '../base/index.js'
 import type { ClientError } from './error-catalogue.js'

@@ -1,7 +1,7 @@
 // Handles ports that the configuration left to the system.
 
-import { type ServerConfig, parseListenUrl } from '../config/index.js'
-import type { ServicePort } from '../transport/index.js'
+import { type ServerConfig, parseListenUrl } from './config/index.js'
+import type { ServicePort } from '../net/index.js'
 
 /** Replaces port 0 in the advertised URLs by the bound ports, in the order of the listen URLs. */
 export function withBoundPorts(config: ServerConfig, { listeners }: ServicePort): ServerConfig {

@@ -1,10 +1,11 @@
 // The last stage of a start: serves the clients of a running member.
 
 import { untilAborted } from '../base/index.js'
-import { type Invoker, LocalChannel } from '../calls/index.js'
-import { FIGURES_EVERY_MS, RecentFigures, createClientHandler } from '../http/index.js'
+import { type Invoker, LocalChannel } from '../api/invoker/index.js'
+import { createClientHandler } from '../api/http/index.js'
+import { FIGURES_EVERY_MS, RecentFigures } from '../telemetry/metrics/index.js'
 import type { Member } from '../member/index.js'
-import { createGrpcServer } from '../transport/index.js'
+import { createGrpcServer } from '../net/index.js'
 import { openFirstAccounts, readRootPassword } from './first-accounts.js'
 import { LateGateway } from './gateway-wiring.js'
 import { addServerGauges } from './gauges.js'

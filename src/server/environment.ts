@@ -1,6 +1,6 @@
 // Dependencies of a server on the process that runs it.
 
-import type { LookupHost, ServerConfig } from '../config/index.js'
+import type { LookupHost, ServerConfig } from './config/index.js'
 import type { MemberId } from '../base/index.js'
 import type {
   BackendFolders,
@@ -15,8 +15,8 @@ import type {
   Service,
 } from '../env/index.js'
 import type { Folders } from '../host/index.js'
-import type { MetricsRegistry } from '../http/index.js'
-import type { PeerNetworkOptions, RaftNetwork } from '../transport/index.js'
+import type { MetricsRegistry } from '../telemetry/metrics/index.js'
+import type { PeerNetworkOptions, RaftNetwork } from '../net/index.js'
 import type { MemoryBudget } from './memory-budget.js'
 import type { MachineFacts } from './start-report.js'
 

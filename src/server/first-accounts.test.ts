@@ -1,6 +1,6 @@
 import t from 'tap'
 import { openFirstAccounts } from './first-accounts.js'
-import { CallFailed } from '../calls/index.js'
+import { CallFailed } from '../api/invoker/index.js'
 import { HandClock } from '../env/testing.js'
 import { errors } from '../proto/index.js'
 

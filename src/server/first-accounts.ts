@@ -1,7 +1,7 @@
 // Accounts of a new cluster (`--quorate-root-password-file`): the user root, and authentication, before clients are served.
 
-import { type Accounts, FIRST_REVISION, ROOT } from '../auth/index.js'
-import { CallFailed, type LocalChannel, type MethodDescriptor } from '../calls/index.js'
+import { type Accounts, FIRST_REVISION, ROOT } from '../core/auth/index.js'
+import { CallFailed, type LocalChannel, type MethodDescriptor } from '../api/invoker/index.js'
 import { type Call, type Clock, type FileSystem, type Journal, MEMBER, type Status } from '../env/index.js'
 import type { Member } from '../member/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'

@@ -1,10 +1,10 @@
 // Sets up the JSON gateway of the client port. It is loaded by its first request, as most servers never get one.
 
 import type { Logger } from '../env/index.js'
-import type { Gateway, GatewayOptions } from '../gateway/index.js'
-import { type RespondAt, sendError } from '../http/index.js'
+import type { Gateway, GatewayOptions } from '../api/json/index.js'
+import { type RespondAt, sendError } from '../api/http/index.js'
 import { errors } from '../proto/index.js'
-import { addressOf, commonNameOf } from '../transport/index.js'
+import { addressOf, commonNameOf } from '../net/index.js'
 
 export interface GatewayWiring extends Pick<
   GatewayOptions,
@@ -57,7 +57,7 @@ export class LateGateway {
   }
 
   async #load(): Promise<Gateway> {
-    const { GATEWAY_LIMITS, Gateway } = await import('../gateway/index.js')
+    const { GATEWAY_LIMITS, Gateway } = await import('../api/json/index.js')
     const { clock, invoker, receiveBytesMax } = this.#wiring
     const partialRequestBytes = Math.min(
       this.#wiring.partialRequestBytes ?? Infinity,

@@ -1,8 +1,8 @@
 // Metrics whose values are read from the running parts at each collection.
 
 import { hexId } from '../base/index.js'
-import { SERVER_VERSION, type ServerConfig } from '../config/index.js'
-import { addServerFacts, type MetricsRegistry } from '../http/index.js'
+import { SERVER_VERSION, type ServerConfig } from './config/index.js'
+import { addServerFacts, type MetricsRegistry } from '../telemetry/metrics/index.js'
 import type { Member } from '../member/index.js'
 import { etcdserverpb } from '../proto/index.js'
 

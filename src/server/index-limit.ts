@@ -6,7 +6,7 @@
 
 import { type Key, keyOf } from '../base/index.js'
 import { Code, type LabelledMetrics, type Logger, type Status } from '../env/index.js'
-import { DELETED_KEY_BYTES, type IndexSize, type Steps, rangeEnd } from '../mvcc/index.js'
+import { DELETED_KEY_BYTES, type IndexSize, type Steps, rangeEnd } from '../core/mvcc/index.js'
 import type { etcdserverpb } from '../proto/index.js'
 import { mib } from './memory-budget.js'
 

@@ -1,17 +1,17 @@
 // Puts the services of a member behind the gate, the metrics, the logs and the traces of calls.
 
-import type { Audit } from '../audit/index.js'
-import { Invoker, LocalChannel } from '../calls/index.js'
-import { type ServerConfig, parsePeerUrls } from '../config/index.js'
+import type { Audit } from '../telemetry/audit/index.js'
+import { Invoker, LocalChannel } from '../api/invoker/index.js'
+import { type ServerConfig, parsePeerUrls } from './config/index.js'
 import type { Call, CallObserver, Caller, Counter, Service } from '../env/index.js'
-import { GrpcMetrics, STANDARD_METHODS } from '../http/index.js'
+import { GrpcMetrics, STANDARD_METHODS } from '../telemetry/metrics/index.js'
 import type { Member } from '../member/index.js'
-import { type HealthState, RequestGate, coordinationServices, createServices } from '../rpc/index.js'
-import type { Tracing } from '../tracing/index.js'
+import { type HealthState, RequestGate, coordinationServices, createServices } from '../api/grpc/index.js'
+import type { Tracing } from '../telemetry/tracing/index.js'
 import type { ServerEnvironment } from './environment.js'
-import { RequestLog } from './request-log.js'
+import { RequestLog } from '../telemetry/request-log/index.js'
 import type { Resources } from './resources.js'
-import type { TraceLines } from './trace-lines.js'
+import type { TraceLines } from '../telemetry/request-log/index.js'
 
 export interface InvokerParts {
   readonly member: Member

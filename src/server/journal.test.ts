@@ -1,7 +1,7 @@
 import t from 'tap'
 import { silentLogger } from '../env/index.js'
 import { HandClock } from '../env/testing.js'
-import { MetricsRegistry } from '../http/index.js'
+import { MetricsRegistry } from '../telemetry/metrics/index.js'
 import { LoggedJournal } from './journal.js'
 
 const setUp = () => {

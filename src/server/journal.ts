@@ -3,7 +3,7 @@
 
 import { hexId } from '../base/index.js'
 import type { Clock, Counter, Journal, LogFields, Logger } from '../env/index.js'
-import type { MetricsRegistry } from '../http/index.js'
+import type { MetricsRegistry } from '../telemetry/metrics/index.js'
 
 const STEPS_MAX = 100
 const WAITS_MAX = 100

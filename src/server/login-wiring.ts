@@ -2,8 +2,8 @@
 
 import { createRequire } from 'node:module'
 import type { ServerEnvironment } from './environment.js'
-import { BcryptHasher, SimpleTokens, type TokenKeeper, noTokens, openJwtTokens, storedHash } from '../auth/index.js'
-import type { ServerConfig } from '../config/index.js'
+import { BcryptHasher, SimpleTokens, type TokenKeeper, noTokens, openJwtTokens, storedHash } from '../core/auth/index.js'
+import type { ServerConfig } from './config/index.js'
 import type { LoginParts } from '../member/index.js'
 
 type LoginConfig = Pick<ServerConfig, 'authToken' | 'authTokenTtlSeconds' | 'bcryptCost' | 'tls'>

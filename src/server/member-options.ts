@@ -1,4 +1,4 @@
-import { type GateName, SERVER_VERSION, type ServerConfig } from '../config/index.js'
+import { type GateName, SERVER_VERSION, type ServerConfig } from './config/index.js'
 import type { MemberOptions } from '../member/index.js'
 import type { Shares } from './memory-budget.js'
 

@@ -2,7 +2,7 @@
 
 import { untilAborted } from '../base/index.js'
 import { exponentialBuckets } from '../env/index.js'
-import { createPeerHandler } from '../http/index.js'
+import { createPeerHandler } from '../api/http/index.js'
 import {
   DataInconsistent,
   type LoadedState,
@@ -12,12 +12,12 @@ import {
   SnapshotSpace,
   type VersionMark,
 } from '../member/index.js'
-import type { KeptDatabase } from '../migration/index.js'
-import { EntriesLost } from '../raft/index.js'
-import { HealthState, peerQueryService } from '../rpc/index.js'
+import type { KeptDatabase } from './import/index.js'
+import { EntriesLost } from '../core/raft/index.js'
+import { HealthState, peerQueryService } from '../api/grpc/index.js'
 import { encodeV2Store, planSnapshotFile } from '../storage/index.js'
-import type { RaftNetwork } from '../transport/index.js'
-import { ApplyWatch } from './apply-watch.js'
+import type { RaftNetwork } from '../net/index.js'
+import { ApplyWatch } from '../telemetry/request-log/index.js'
 import { snapshotLoader } from './bootstrap/open-data.js'
 import { findsCluster } from './bootstrap/plan.js'
 import type { Bootstrapped } from './bootstrap/wiring.js'
@@ -36,7 +36,7 @@ import {
   receiverOf,
 } from './peer-wiring.js'
 import type { StartContext } from './start-context.js'
-import { TraceLines } from './trace-lines.js'
+import { TraceLines } from '../telemetry/request-log/index.js'
 import { openEtcdDatabase } from './way-back.js'
 
 /** Time for the response to a member that has reported different data, before this one closes. */

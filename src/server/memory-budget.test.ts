@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { ProcessMemory } from '../env/index.js'
-import { MetricsRegistry } from '../http/index.js'
+import { MetricsRegistry } from '../telemetry/metrics/index.js'
 import { type BudgetConfig, MemoryBudget } from './memory-budget.js'
 
 const MIB = 2 ** 20

@@ -7,9 +7,9 @@
 // Rejected: one pool that all holders draw from. A burst of one kind would starve the others, and no operator could
 // calculate how many keys fit.
 
-import { MEMORY_BYTES_MIN, type ServerConfig } from '../config/index.js'
+import { MEMORY_BYTES_MIN, type ServerConfig } from './config/index.js'
 import type { ProcessMemory } from '../env/index.js'
-import type { MetricsRegistry } from '../http/index.js'
+import type { MetricsRegistry } from '../telemetry/metrics/index.js'
 
 const MIB = 1024 * 1024
 /** Node.js, compiled code, V8's young generation, and dead buffers between two collections. */

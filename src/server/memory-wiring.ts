@@ -1,9 +1,9 @@
 // Connects the memory budget with the parts of a running member.
 
-import { MEMORY_BYTES_MIN } from '../config/index.js'
+import { MEMORY_BYTES_MIN } from './config/index.js'
 import type { Member, MemberParts } from '../member/index.js'
-import type { Store } from '../mvcc/index.js'
-import type { GrpcServer, RaftNetwork } from '../transport/index.js'
+import type { Store } from '../core/mvcc/index.js'
+import type { GrpcServer, RaftNetwork } from '../net/index.js'
 import type { Disk } from './disk/disk.js'
 import type { ServerEnvironment } from './environment.js'
 import type { LateGateway } from './gateway-wiring.js'

@@ -1,8 +1,8 @@
 import t from 'tap'
-import { UNKNOWN_PLATFORM, loadConfig } from '../config/index.js'
+import { UNKNOWN_PLATFORM, loadConfig } from './config/index.js'
 import { Code, type Status, noJournal } from '../env/index.js'
 import { HandClock } from '../env/testing.js'
-import type { LinkReport, Occupant } from '../transport/index.js'
+import type { LinkReport, Occupant } from '../net/index.js'
 import { type AddressFacts, OwnAddress, STEADY_MS, decide, keepOwnAddress } from './own-address.js'
 
 const [OLD, NEW, ASIDE] = ['http://old:2380', 'http://new:2380', 'http://new:02380']

@@ -5,10 +5,10 @@
 // ones. It does so at most once in a process, and never after somebody else has changed its URLs: an operator who
 // announces a move with `etcdctl member update` is not overruled.
 
-import { type ServerConfig, urlTexts } from '../config/index.js'
+import { type ServerConfig, urlTexts } from './config/index.js'
 import type { Clock, Journal, Status, Timer } from '../env/index.js'
 import type { Member } from '../member/index.js'
-import type { LinkReport, LinkSurvey, Occupant, RaftNetwork } from '../transport/index.js'
+import type { LinkReport, LinkSurvey, Occupant, RaftNetwork } from '../net/index.js'
 import { findsCluster } from './bootstrap/plan.js'
 
 const TASK = 'update its peer URLs'

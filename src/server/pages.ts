@@ -1,19 +1,11 @@
 // Connects the HTTP pages to the running server.
 
 import { formatMs, hexId } from '../base/index.js'
-import { SERVER_VERSION, type ServerConfig } from '../config/index.js'
+import { SERVER_VERSION, type ServerConfig } from './config/index.js'
 import { type Clock, type Logger, MEMBER, type Status } from '../env/index.js'
 import { openFileLimit } from '../host/index.js'
-import {
-  type AccessOptions,
-  type ClientHttpDeps,
-  type HealthSource,
-  type MonitoringDeps,
-  type PeerHttpDeps,
-  type RecentFigures,
-  type RespondAt,
-  type VersionSource,
-} from '../http/index.js'
+import { type AccessOptions, type ClientHttpDeps, type HealthSource, type MonitoringDeps, type PeerHttpDeps, type RespondAt, type VersionSource } from '../api/http/index.js'
+import { type RecentFigures } from '../telemetry/metrics/index.js'
 import type { Member } from '../member/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import { alarmName } from './gauges.js'

@@ -1,15 +1,15 @@
 // Sets up the peer port, which serves the links between members, their queries, and plain HTTP pages.
 
 import type { ServerEnvironment } from './environment.js'
-import { FIRST_REVISION } from '../auth/index.js'
+import { FIRST_REVISION } from '../core/auth/index.js'
 import { type MemberId, hexId } from '../base/index.js'
-import { Invoker } from '../calls/index.js'
-import type { ServerConfig } from '../config/index.js'
-import { SERVER_VERSION, urlTexts } from '../config/index.js'
+import { Invoker } from '../api/invoker/index.js'
+import type { ServerConfig } from './config/index.js'
+import { SERVER_VERSION, urlTexts } from './config/index.js'
 import { Code, MEMBER, type PeerReceiver, type Service, type Status, streamMethod } from '../env/index.js'
 import type { LoadedState, Member, Started } from '../member/index.js'
 import { errors, quoratepeer, type raftpb } from '../proto/index.js'
-import { peerQueryService } from '../rpc/index.js'
+import { peerQueryService } from '../api/grpc/index.js'
 import {
   type GrpcServer,
   type KnownEntries,
@@ -24,8 +24,8 @@ import {
   guardedQueries,
   peerFrameBytes,
   peerRequestOptions,
-} from '../transport/index.js'
-import type { Tracing } from '../tracing/index.js'
+} from '../net/index.js'
+import type { Tracing } from '../telemetry/tracing/index.js'
 import type { FetchPage } from './bootstrap/existing-cluster.js'
 import { MIN_CLUSTER_VERSION } from './bootstrap/new-member.js'
 import { findsCluster } from './bootstrap/plan.js'

@@ -1,8 +1,8 @@
 // The ports of a server. They are bound before the data directory changes, so that a taken port costs nothing, and their
 // connections wait until something serves them.
 
-import { Invoker } from '../calls/index.js'
-import type { ListenUrl, ServerConfig } from '../config/index.js'
+import { Invoker } from '../api/invoker/index.js'
+import type { ListenUrl, ServerConfig } from './config/index.js'
 import { errors } from '../proto/index.js'
 import {
   type GrpcServerOptions,
@@ -12,7 +12,7 @@ import {
   type TlsSettings,
   createGrpcServer,
   listenSpecs,
-} from '../transport/index.js'
+} from '../net/index.js'
 import { connectionsMaxOf } from './connections-max.js'
 import type { ServerEnvironment } from './environment.js'
 import { GRPC_OVERHEAD_BYTES } from './member-options.js'

@@ -1,7 +1,7 @@
 // Compares --quorate-root-password-file with the password of root. The file only sets the password of a cluster without users,
 // so old volumes, a restored archive or `user passwd` leave a file with which nobody can log in.
 
-import { type Accounts, type PasswordHasher, ROOT } from '../auth/index.js'
+import { type Accounts, type PasswordHasher, ROOT } from '../core/auth/index.js'
 import type { Clock, Journal, Logger, Metrics } from '../env/index.js'
 
 export const CHECK_EVERY_MS = 5_000

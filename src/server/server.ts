@@ -1,11 +1,11 @@
 // A server with its configuration: opens all parts in order and closes them in reverse. Apart from main.ts this is the
 // only folder that knows all others.
 
-import { FIRST_REVISION } from '../auth/index.js'
+import { FIRST_REVISION } from '../core/auth/index.js'
 import { type MemberId, hexId } from '../base/index.js'
-import type { LocalChannel } from '../calls/index.js'
-import { type ServerConfig, urlTexts } from '../config/index.js'
-import { type HealthSource, type MonitoringDeps, createMetricsHandler } from '../http/index.js'
+import type { LocalChannel } from '../api/invoker/index.js'
+import { type ServerConfig, urlTexts } from './config/index.js'
+import { type HealthSource, type MonitoringDeps, createMetricsHandler } from '../api/http/index.js'
 import { openAudit } from './audit-wiring.js'
 import { bootstrapMember, findMembers, openDataDir } from './bootstrap/wiring.js'
 import { serveClients } from './client-wiring.js'

@@ -1,10 +1,10 @@
 // Parts of a server that exist before its member, and that each later stage of the start builds on.
 
-import type { Audit } from '../audit/index.js'
-import type { ServerConfig } from '../config/index.js'
-import type { MonitoringDeps } from '../http/index.js'
-import type { Tracing } from '../tracing/index.js'
-import type { PeerDialTls } from '../transport/index.js'
+import type { Audit } from '../telemetry/audit/index.js'
+import type { ServerConfig } from './config/index.js'
+import type { MonitoringDeps } from '../api/http/index.js'
+import type { Tracing } from '../telemetry/tracing/index.js'
+import type { PeerDialTls } from '../net/index.js'
 import type { DataDir } from './bootstrap/data-dir.js'
 import type { ServerEnvironment } from './environment.js'
 import type { LoggedJournal } from './journal.js'

@@ -2,7 +2,7 @@
 
 import { FileLocked, KeyRefused, type LogFields } from '../env/index.js'
 import { VersionTooLow } from '../member/index.js'
-import { ImportRefused } from '../migration/index.js'
+import { ImportRefused } from './import/index.js'
 import { BboltCorrupt, WalCorrupt } from '../storage/index.js'
 
 /** The start fails with a log line of this message and these fields. */

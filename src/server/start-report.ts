@@ -1,10 +1,10 @@
 // Log lines of the server's start and stop, in etcd's words and order, for which scripts and test frameworks wait.
 
 import { hexId, formatMs } from '../base/index.js'
-import { SERVER_VERSION, type ServerConfig, urlTexts } from '../config/index.js'
+import { SERVER_VERSION, type ServerConfig, urlTexts } from './config/index.js'
 import type { Clock, Logger } from '../env/index.js'
 import type { Member, Started } from '../member/index.js'
-import type { ServicePort } from '../transport/index.js'
+import type { ServicePort } from '../net/index.js'
 
 /** Properties of the machine for the start line. */
 export interface MachineFacts {

@@ -13,7 +13,7 @@ import {
   indexSize,
   nextKey,
   outlinesOf,
-} from '../mvcc/index.js'
+} from '../core/mvcc/index.js'
 import { type MemoryBudget, NODE_BYTES, mib } from './memory-budget.js'
 import { StartFailed } from './start-failed.js'
 

@@ -1,7 +1,7 @@
 // Sets up TLS of the ports from the flags: selects the files, checks them, and logs them.
 
 import { join } from 'node:path'
-import { HTTP2_SUITES, type ListenUrl, type ServerConfig, type TlsFiles, isTls } from '../config/index.js'
+import { HTTP2_SUITES, type ListenUrl, type ServerConfig, type TlsFiles, isTls } from './config/index.js'
 import type { Clock, Logger } from '../env/index.js'
 import {
   type PeerDialTls,
@@ -14,7 +14,7 @@ import {
   suitesFit,
   systemNames,
   tlsFiles,
-} from '../transport/index.js'
+} from '../net/index.js'
 import { StartFailed } from './start-failed.js'
 
 export interface TlsParts {

@@ -1,9 +1,9 @@
 // Decides whether a member keeps etcd's database in its data directory, and how current (`--quorate-etcd-database`).
 
-import { SERVER_VERSION, type ServerConfig } from '../config/index.js'
+import { SERVER_VERSION, type ServerConfig } from './config/index.js'
 import type { Backend, FileSystem, PeerNetwork } from '../env/index.js'
 import { type LoadedState, type Started, isLowerVersion } from '../member/index.js'
-import { type DatabaseWish, KeptDatabase } from '../migration/index.js'
+import { type DatabaseWish, KeptDatabase } from './import/index.js'
 import type { ServerEnvironment } from './environment.js'
 
 /** A new cluster has a lower version until all members have reported theirs. */

@@ -4,10 +4,10 @@
 import { join, relative } from 'node:path'
 import ts from 'typescript'
 import t from 'tap'
-import { type ServerConfig, UNKNOWN_PLATFORM, loadConfig } from '#src/config/index.js'
-import { GATE_SPECS } from '#src/config/feature-gates.js'
-import type { Effect, Kind } from '#src/config/flag-row.js'
-import { FLAG_NAMES, type FlagName, rowOf } from '#src/config/flag-table.js'
+import { type ServerConfig, UNKNOWN_PLATFORM, loadConfig } from '#src/server/config/index.js'
+import { GATE_SPECS } from '#src/server/config/feature-gates.js'
+import type { Effect, Kind } from '#src/server/config/flag-row.js'
+import { FLAG_NAMES, type FlagName, rowOf } from '#src/server/config/flag-table.js'
 import { repositoryRoot } from '../support/repository.js'
 
 /** Valid values other than the defaults, by type of the flag. */
@@ -88,14 +88,14 @@ const differences = (a: unknown, b: unknown, path: readonly string[] = []): stri
   return [...names].flatMap((name) => differences(new Map(left).get(name), right.get(name), [...path, name]))
 }
 
-const SETTINGS = join(repositoryRoot, 'src/config/server-config.ts')
+const SETTINGS = join(repositoryRoot, 'src/server/config/server-config.ts')
 
 /** Returns the properties declared in `server-config.ts`, and a search for those that some folders of src/ read. */
 const findSettings = (): {
   readonly declared: ReadonlySet<string>
   /** Properties of option records that no code reads, as `Record.property`. */
   readonly unreadOptions: readonly string[]
-  readonly readIn: (isSearched: (folder: string) => boolean) => ReadonlySet<string>
+  readonly readIn: (isSearched: (path: string) => boolean) => ReadonlySet<string>
 } => {
   const file = ts.readConfigFile(join(repositoryRoot, 'tsconfig.json'), (path) => ts.sys.readFile(path))
   const { fileNames, options } = ts.parseJsonConfigFileContent(file.config, ts.sys, repositoryRoot)
@@ -126,8 +126,8 @@ const findSettings = (): {
   const readIn = (isSearched: (folder: string) => boolean): ReadonlySet<string> => {
     const read = new Set<string>()
     for (const source of program.getSourceFiles()) {
-      const [top, folder = ''] = relative(repositoryRoot, source.fileName).split('/')
-      if (top === 'src' && isSearched(folder)) visit(source, read)
+      const path = relative(join(repositoryRoot, 'src'), source.fileName)
+      if (!path.startsWith('..') && isSearched(path)) visit(source, read)
     }
     return read
   }
@@ -150,7 +150,7 @@ const unreadOptions = (program: ts.Program): string[] => {
   }
   const own = join(repositoryRoot, 'src/')
   // Generated from the flag table, and read through it.
-  const generated = join(own, 'embed/flag-options.ts')
+  const generated = join(own, 'server/embed/flag-options.ts')
   for (const { fileName } of program.getSourceFiles()) {
     if (fileName.startsWith(own) && fileName !== generated) visit(program.getSourceFile(fileName)!)
   }
@@ -158,7 +158,7 @@ const unreadOptions = (program: ts.Program): string[] => {
 }
 
 const { declared, readIn, unreadOptions: unreadByAll } = findSettings()
-const read = readIn((folder) => folder !== 'config')
+const read = readIn((path) => !path.startsWith('server/config/'))
 const initial = configOf([])
 
 /** Records that are passed on whole, to code with its own types. */
@@ -177,7 +177,7 @@ t.test('the search distinguishes settings that are read from others', async (t) 
   t.ok(declared.size > 70)
   t.ok(read.has('walDir') && read.has('certFile') && read.has('maxLearners'))
   // The wiring passes settings on under other names; equal property names elsewhere do not count.
-  const others = readIn((folder) => !['config', 'server', 'commands', 'embed'].includes(folder))
+  const others = readIn((path) => !/^(server|tools\/cli)\//.test(path))
   t.same([...others], [])
 })
 

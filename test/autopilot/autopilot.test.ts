@@ -3,7 +3,7 @@
 import t from 'tap'
 import { runSeed, seededRandom } from '#src/base/testing.js'
 import { connect } from '#src/index.js'
-import { CertificateLab, missingOpenssl } from '#src/transport/tls/testing-certificates.js'
+import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
 import { Programs } from '../client-chaos/programs.js'
 import { delay } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'

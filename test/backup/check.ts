@@ -1,7 +1,7 @@
 // Compares a state restored from an archive with the model.
 
 import type { Test } from 'tap'
-import { type Archive, openMoment, type Target } from '#src/backup/index.js'
+import { type Archive, openMoment, type Target } from '#src/backup/archive/index.js'
 import type { Model } from './model.js'
 import { readState, stateText } from './state.js'
 

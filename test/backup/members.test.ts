@@ -1,7 +1,7 @@
 // An archiver that was given one member continues when every member has been replaced.
 
 import t from 'tap'
-import { Archive, FolderStore, listSpans, type SpanRange } from '#src/backup/index.js'
+import { Archive, FolderStore, listSpans, type SpanRange } from '#src/backup/archive/index.js'
 import { seededRandom } from '#src/base/testing.js'
 import { nodeFileSystem } from '#src/host/index.js'
 import { waitFor } from '../support/wait.js'

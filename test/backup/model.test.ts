@@ -8,7 +8,7 @@ import { cpSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
-import { Archive, FolderStore, listSpans, openMoment, type Target, verifyArchive } from '#src/backup/index.js'
+import { Archive, FolderStore, listSpans, openMoment, type Target, verifyArchive } from '#src/backup/archive/index.js'
 import { runSeed, seededRandom, type SeededRandom } from '#src/base/testing.js'
 import { nodeFileSystem } from '#src/host/index.js'
 import { GrpcClient } from '../support/grpc-client.js'

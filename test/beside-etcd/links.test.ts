@@ -1,7 +1,7 @@
 // A member of quorate in live clusters of real etcd: it joins two others, and each of the three leads while clients go on. The leader of
 // quorate is killed and comes back, with 3.7 also one of etcd. Members of 3.7 use mutual TLS with allowed names.
 import t from 'tap'
-import { CertificateLab, missingOpenssl } from '#src/transport/tls/testing-certificates.js'
+import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
 import type { Cluster, ClusterMember } from '../support/cluster.js'
 import { type ReferenceVersion, missingReference } from '../support/reference-etcd.js'
 import { startSecureCluster } from '../support/secure-cluster.js'

@@ -1,7 +1,7 @@
 // An etcd member whose listed peer URL leads nowhere works, because it dials the others. It has to go on working while the
 // members are replaced by quorate, in either order, and `quorate status` has to show it.
 import t from 'tap'
-import type { ClusterState } from '#src/commands/cli/status-text.js'
+import type { ClusterState } from '#src/tools/cli/common/status-text.js'
 import type { ClusterMember } from '../support/cluster.js'
 import { freePort } from '../support/ports.js'
 import { quorateCommand } from '../support/quorate-command.js'

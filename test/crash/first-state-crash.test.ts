@@ -7,8 +7,8 @@ import { BUCKETS, type Backend, silentLogger } from '#src/env/index.js'
 import { quickClock } from '#src/env/testing.js'
 import { type FirstStart, startLog } from '#src/member/index.js'
 import { appliedIndexOf, catchUpStore, openNewest } from '#src/member/snapshot/stores.js'
-import { restoreMember } from '#src/migration/index.js'
-import { placesIn } from '#src/migration/testing.js'
+import { restoreMember } from '#src/server/import/index.js'
+import { placesIn } from '#src/server/import/testing.js'
 import { encodeKeyValue } from '#src/proto/index.js'
 import {
   type Row,

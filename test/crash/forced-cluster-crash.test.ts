@@ -1,13 +1,13 @@
 // --force-new-cluster on a disk that loses unsynced data: after a crash at any step the cluster is either the old one
 // or this member alone, and using the flag again completes the change.
 import t from 'tap'
-import { Membership, RowBuffer, replayMembership } from '#src/apply/index.js'
+import { Membership, RowBuffer, replayMembership } from '#src/core/apply/index.js'
 import { type ClusterId, type MemberId, index, term } from '#src/base/index.js'
 import { seededRandom, seedsToRun } from '#src/base/testing.js'
 import { type LogEntry, type RecoveredLog, silentLogger } from '#src/env/index.js'
 import { forceNewCluster, withoutUnfinished } from '#src/member/index.js'
 import { encodeMemberJson, etcdserverpb, raftpb } from '#src/proto/index.js'
-import { committedByChange } from '#src/raft/log.js'
+import { committedByChange } from '#src/core/raft/log.js'
 import { createWal, openWal } from '#src/storage/index.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 

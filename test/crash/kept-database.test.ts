@@ -3,7 +3,7 @@ import t from 'tap'
 import { index, term } from '#src/base/index.js'
 import type { FileSystem } from '#src/env/index.js'
 import { leaveDatabase } from '#src/member/index.js'
-import { LOG_BYTES, RESERVE_BYTES } from '#src/migration/kept-database.js'
+import { LOG_BYTES, RESERVE_BYTES } from '#src/server/import/kept-database.js'
 import { planPlainFile } from '#src/storage/index.js'
 import { DATABASE, Disk, INTERVAL_MS, KeepingMember, PLACES, settled } from './kept-member.js'
 

@@ -15,8 +15,8 @@ import {
 } from '#src/member/snapshot/stores.js'
 import { appliedRows } from '#src/member/snapshot/testing.js'
 import { LogLines } from '#src/member/testing.js'
-import { type DatabaseWish, KeptDatabase } from '#src/migration/index.js'
-import { IDS, WAL_OPTIONS, placesIn } from '#src/migration/testing.js'
+import { type DatabaseWish, KeptDatabase } from '#src/server/import/index.js'
+import { IDS, WAL_OPTIONS, placesIn } from '#src/server/import/testing.js'
 import { walpb } from '#src/proto/index.js'
 import {
   EtcdDatabase,

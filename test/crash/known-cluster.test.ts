@@ -3,7 +3,7 @@
 import t from 'tap'
 import { type ClusterId, type MemberId, NO_MEMBER, hexId } from '#src/base/index.js'
 import { seededRandom } from '#src/base/testing.js'
-import { loadConfig } from '#src/config/index.js'
+import { loadConfig } from '#src/server/config/index.js'
 import { HandClock } from '#src/env/testing.js'
 import { computeClusterId, computeMemberId } from '#src/proto/index.js'
 import type { FetchPage } from '#src/server/bootstrap/existing-cluster.js'

@@ -4,11 +4,11 @@
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#src/base/testing.js'
 import { silentLogger } from '#src/env/index.js'
-import { restoreSnapshot } from '#src/offline/index.js'
+import { restoreSnapshot } from '#src/backup/snapshot/index.js'
 import { EtcdDatabase, fileSource, hasWal, planSnapshotFile, readWal } from '#src/storage/index.js'
 import { SimFileSystem } from '../support/sim-file-system.js'
 import { databaseBuckets } from '#src/member/snapshot/index.js'
-import { MemoryBackend, commit, key, openStore, value } from '#src/mvcc/testing.js'
+import { MemoryBackend, commit, key, openStore, value } from '#src/core/mvcc/testing.js'
 import { quickClock } from '#src/env/testing.js'
 import { NO_LEASE } from '#src/base/index.js'
 

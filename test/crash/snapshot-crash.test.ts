@@ -7,7 +7,7 @@ import { type Backend, type BackendFolders, type BackendRow, BUCKETS, silentLogg
 import { appliedIndexOf, catchUpStore, discard, openNewest, otherFolder } from '#src/member/snapshot/stores.js'
 import { SnapshotReceiver } from '#src/member/snapshot/receiver.js'
 import { appliedRows, chunksOf, snapshotMessageAt } from '#src/member/snapshot/testing.js'
-import { MemoryBackend } from '#src/mvcc/testing.js'
+import { MemoryBackend } from '#src/core/mvcc/testing.js'
 import { quickClock } from '#src/env/testing.js'
 import { createWal, openWal } from '#src/storage/index.js'
 import { Installation } from '#src/member/snapshot/installation.js'

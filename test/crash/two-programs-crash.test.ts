@@ -11,7 +11,7 @@ import { quickClock } from '#src/env/testing.js'
 import { leaveDatabase } from '#src/member/index.js'
 import { appliedIndexOf, catchUpStore, logStartMax, openNewest } from '#src/member/snapshot/stores.js'
 import { appliedRows } from '#src/member/snapshot/testing.js'
-import { IDS, WAL_OPTIONS, databaseOf, metaRows, placesIn, writeDirectory } from '#src/migration/testing.js'
+import { IDS, WAL_OPTIONS, databaseOf, metaRows, placesIn, writeDirectory } from '#src/server/import/testing.js'
 import {
   EtcdDatabase,
   type Wal,

@@ -1,5 +1,5 @@
 // Predicts the audit lines of a history from its requests and responses, with a model of the keys and their leases.
-import type { AuditLine } from '#src/audit/index.js'
+import type { AuditLine } from '#src/telemetry/audit/index.js'
 import type { Outcome } from '../support/grpc-client.js'
 import type { Operation } from './operation.js'
 

@@ -12,7 +12,7 @@
 //   HashKV after       both keep the hash that a compaction computed, and after Compact(0) take it for that of revision 0, which asks
 //   Compact(0)         for the newest. Ours is right. Not generated.
 //   delete, then put   A transaction can delete a key by an open-ended range and put it again. etcd takes it, and does harm later
-//   in one revision    (src/rpc/txn-conflicts.ts); we refuse it. Not generated.
+//   in one revision    (src/api/grpc/txn-conflicts.ts); we refuse it. Not generated.
 //   hash_revision      3.5 does not send it. 3.7 gives the revision that was hashed.
 import { status } from '@grpc/grpc-js'
 import { CallFailure, type Outcome } from '../support/grpc-client.js'

@@ -8,7 +8,7 @@ const TOO_MANY_OPERATIONS = 129
 
 /**
  * An open-ended delete escapes etcd's overlap check, and a later put of a deleted key does harm there
- * (src/rpc/txn-conflicts.ts). So one transaction has open-ended deletes or puts, never both.
+ * (src/api/grpc/txn-conflicts.ts). So one transaction has open-ended deletes or puts, never both.
  */
 interface Style {
   readonly openEnds: boolean

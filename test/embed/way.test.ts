@@ -10,7 +10,7 @@ import {
 import type { AddressInfo } from 'node:net'
 import t from 'tap'
 import { type ClientEvent, type ConnectOptions, type Etcd, type EtcdClient, connect, startEtcd } from '#src/index.js'
-import { CertificateLab, missingOpenssl } from '#src/transport/tls/testing-certificates.js'
+import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
 import { type Relay, relayTo } from './relay.js'
 import { eventsOf, pause } from './subjects.js'
 

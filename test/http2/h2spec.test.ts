@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process'
 import t from 'tap'
 import { mustFindTool } from '../support/repository.js'
 import { systemClock } from '#src/host/index.js'
-import { serveBare } from '#src/transport/http2/testing.js'
+import { serveBare } from '#src/net/http2/testing.js'
 
 const H2SPEC = mustFindTool('h2spec', 'h2spec')
 

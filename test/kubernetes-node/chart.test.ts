@@ -1,7 +1,7 @@
 // The Helm chart on a real Kubernetes whose own store is quorate, with generated secrets. Nobody types a `member` command.
 import t, { type Test } from 'tap'
 import { parse } from 'yaml'
-import { CertificateLab } from '#src/transport/tls/testing-certificates.js'
+import { CertificateLab } from '#src/net/tls/testing-certificates.js'
 import { example } from '../docs/examples.js'
 import { mustFindTool } from '../support/repository.js'
 import { Workbench } from '../support/workbench.js'

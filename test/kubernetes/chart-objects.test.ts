@@ -1,7 +1,7 @@
 // Shows every object that the Helm chart renders to Kubernetes' API server, which checks fields, names and values without keeping it.
 import t from 'tap'
 import { parseAllDocuments } from 'yaml'
-import { CertificateLab } from '#src/transport/tls/testing-certificates.js'
+import { CertificateLab } from '#src/net/tls/testing-certificates.js'
 import { VALUES } from '../deploy/chart-values.js'
 import { CHART, helm } from '../deploy/helm.js'
 import { missing } from '../support/repository.js'

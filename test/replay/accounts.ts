@@ -1,6 +1,6 @@
 // Random changes of users, roles and permissions, and the users in whose name requests are in the log.
-import { account } from '#src/apply/testing.js'
-import { ROOT } from '#src/auth/index.js'
+import { account } from '#src/core/apply/testing.js'
+import { ROOT } from '#src/core/auth/index.js'
 import type { SeededRandom } from '#src/base/testing.js'
 import type { LoadedState } from '#src/member/index.js'
 import { etcdserverpb } from '#src/proto/index.js'

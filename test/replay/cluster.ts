@@ -1,5 +1,5 @@
 // Random changes of the membership and the cluster version, and alarms.
-import { request } from '#src/apply/testing.js'
+import { request } from '#src/core/apply/testing.js'
 import { type MemberId, hexId, memberId } from '#src/base/index.js'
 import type { SeededRandom } from '#src/base/testing.js'
 import type { LoadedState } from '#src/member/index.js'

@@ -1,5 +1,5 @@
 // Random logs. What comes next depends on the state so far, so that most requests have an effect.
-import { account } from '#src/apply/testing.js'
+import { account } from '#src/core/apply/testing.js'
 import type { SeededRandom } from '#src/base/testing.js'
 import { etcdserverpb } from '#src/proto/index.js'
 import type { ReferenceVersion } from '../support/reference-etcd.js'

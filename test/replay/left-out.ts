@@ -1,6 +1,6 @@
 // Requests that are kept out of the logs, each with its reason: real etcd does not agree with itself about them, or they
 // end it.
-import { ROOT } from '#src/auth/index.js'
+import { ROOT } from '#src/core/auth/index.js'
 import { keyOf } from '#src/base/index.js'
 import { decodeMemberJson, etcdserverpb, raftpb } from '#src/proto/index.js'
 import type { ReferenceVersion } from '../support/reference-etcd.js'

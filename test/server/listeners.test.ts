@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, readdirSync, readlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { SUBCOMMANDS } from '#src/commands/index.js'
+import { SUBCOMMANDS } from '#src/tools/cli/index.js'
 import { freePort } from '../support/ports.js'
 import { quorateCommand } from '../support/quorate-command.js'
 import { serverCommand } from '../support/server.js'

@@ -1,7 +1,7 @@
 // Values of /metrics after a known history, and the documented list of metrics that stay at zero.
 import { get } from 'node:http'
 import t from 'tap'
-import { unfedReason } from '#src/http/index.js'
+import { unfedReason } from '#src/telemetry/metrics/index.js'
 import { GrpcClient } from '../support/grpc-client.js'
 import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'

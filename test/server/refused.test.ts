@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from 'n
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
-import { SUBCOMMANDS } from '#src/commands/index.js'
+import { SUBCOMMANDS } from '#src/tools/cli/index.js'
 import type { Exit } from '../support/child.js'
 import { freePort } from '../support/ports.js'
 import { repositoryRoot } from '../support/repository.js'

@@ -4,9 +4,9 @@ import { seededRandom } from '#src/base/testing.js'
 import { MEMBER } from '#src/env/index.js'
 import type { MemberOptions } from '#src/member/index.js'
 import { type ClusterNode, SimCluster } from '#src/member/testing-cluster.js'
-import { MemoryBackend } from '#src/mvcc/testing.js'
+import { MemoryBackend } from '#src/core/mvcc/testing.js'
 import { etcdserverpb } from '#src/proto/index.js'
-import { peerQueryService } from '#src/rpc/index.js'
+import { peerQueryService } from '#src/api/grpc/index.js'
 
 const WAY_MS = 0.25
 const HANDLING_MS = 0.02

@@ -1,18 +1,18 @@
 // Three members in one process. One of them stands in the middle of a large entry while it is read, committed, compacted,
 // killed, deposed or overtaken by a snapshot. Nobody may ever see a part of that entry.
 import t, { type Test } from 'tap'
-import { StateMachine } from '#src/apply/index.js'
-import { make, op, request, stateOf } from '#src/apply/testing.js'
+import { StateMachine } from '#src/core/apply/index.js'
+import { make, op, request, stateOf } from '#src/core/apply/testing.js'
 import type { LeaseId } from '#src/base/index.js'
 import { type SeededRandom, seededRandom, seedsToRun } from '#src/base/testing.js'
 import { MEMBER } from '#src/env/index.js'
 import { quickClock } from '#src/env/testing.js'
 import { type ClusterNode, SimCluster } from '#src/member/testing-cluster.js'
 import { Told } from '#src/member/testing.js'
-import type { Steps } from '#src/mvcc/index.js'
-import { MemoryBackend } from '#src/mvcc/testing.js'
+import type { Steps } from '#src/core/mvcc/index.js'
+import { MemoryBackend } from '#src/core/mvcc/testing.js'
 import { etcdserverpb } from '#src/proto/index.js'
-import { peerQueryService } from '#src/rpc/index.js'
+import { peerQueryService } from '#src/api/grpc/index.js'
 import { SimFileSystem } from '../support/sim-file-system.js'
 import { SimFolders } from '../support/sim-folders.js'
 

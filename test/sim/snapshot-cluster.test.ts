@@ -1,14 +1,14 @@
 // Three members in one process, one of which is cut off for so long that it needs a snapshot.
 import t, { type Test } from 'tap'
-import { stateOf } from '#src/apply/testing.js'
+import { stateOf } from '#src/core/apply/testing.js'
 import { seededRandom } from '#src/base/testing.js'
 import { MEMBER, noMetrics } from '#src/env/index.js'
 import { etcdserverpb, membershippb } from '#src/proto/index.js'
-import { MemoryBackend } from '#src/mvcc/testing.js'
+import { MemoryBackend } from '#src/core/mvcc/testing.js'
 import { quickClock } from '#src/env/testing.js'
 import { type ClusterNode, SimCluster, type SimWorld } from '#src/member/testing-cluster.js'
 import { Told } from '#src/member/testing.js'
-import { peerQueryService } from '#src/rpc/index.js'
+import { peerQueryService } from '#src/api/grpc/index.js'
 import { SimFolders } from '../support/sim-folders.js'
 import { SimFileSystem } from '../support/sim-file-system.js'
 

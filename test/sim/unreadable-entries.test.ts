@@ -3,7 +3,7 @@
 import t from 'tap'
 import { index } from '#src/base/index.js'
 import { seededRandom } from '#src/base/testing.js'
-import { RawNode } from '#src/raft/index.js'
+import { RawNode } from '#src/core/raft/index.js'
 import type { WorldHooks } from './raft/world.js'
 import { simulate } from './raft/simulate.js'
 

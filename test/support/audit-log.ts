@@ -1,6 +1,6 @@
 // Reads the audit file of a server, without the product's reader.
 import { readFileSync } from 'node:fs'
-import type { AuditLine } from '#src/audit/index.js'
+import type { AuditLine } from '#src/telemetry/audit/index.js'
 import { waitFor } from './wait.js'
 
 /** Parses all complete lines. @throws for a damaged one */

@@ -1,7 +1,7 @@
 // Runs the first steps of a start, those on the data directory alone, with stores that are not in its file system.
 import { EMPTY_BYTES, equalBytes } from '#src/base/index.js'
 import { type BackendFolders, type FileSystem, type StoreFolder, silentLogger } from '#src/env/index.js'
-import type { EtcdDirectory } from '#src/migration/index.js'
+import type { EtcdDirectory } from '#src/server/import/index.js'
 import { type DiskParts, runDiskStep } from '#src/server/bootstrap/disk-steps.js'
 import { type DiskStep, type Intent, nextStep } from '#src/server/bootstrap/plan.js'
 import { surveyDirectory } from '#src/server/bootstrap/survey.js'

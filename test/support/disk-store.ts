@@ -1,7 +1,7 @@
 // Opens the store of a stopped server.
 import { type Backend, silentLogger } from '#src/env/index.js'
 import { nodeFileSystem, systemClock } from '#src/host/index.js'
-import { outlineOf } from '#src/mvcc/index.js'
+import { outlineOf } from '#src/core/mvcc/index.js'
 import { openDiskStore } from '#src/storage/index.js'
 
 export const openStoreIn = (folder: string, { syncWrites = true, fs = nodeFileSystem() } = {}): Promise<Backend> =>

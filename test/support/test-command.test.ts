@@ -51,7 +51,7 @@ const run = (files: Record<string, readonly [first: string, second?: string]>, e
 
 t.test('a failure counts, and so does a timeout of a unit, property, simulation, crash or chaos test', async (t) => {
   const files = {
-    'dist/raft/log': [withTap("await wait.within('commit', 1, new Promise(() => {}))")],
+    'dist/core/raft/log': [withTap("await wait.within('commit', 1, new Promise(() => {}))")],
     'server/wrong': [FAILS],
     'server/wrong-and-late': [`${FAILS}; ${TIMES_OUT}`],
     'server/killed': ['process.exit(3)'],

@@ -1,11 +1,11 @@
 // Figures that the page computes from /metrics.
 import t from 'tap'
 import { seededRandom } from '#src/base/testing.js'
-import { MetricsRegistry, RecentFigures } from '#src/http/index.js'
-import { figuresBetween } from '#src/ui/figures.js'
-import { momentsOf } from '#src/ui/history.js'
-import { latencyBetween } from '#src/ui/latency.js'
-import { MetricsText } from '#src/ui/metrics-text.js'
+import { MetricsRegistry, RecentFigures } from '#src/telemetry/metrics/index.js'
+import { figuresBetween } from '#src/api/ui/figures.js'
+import { momentsOf } from '#src/api/ui/history.js'
+import { latencyBetween } from '#src/api/ui/latency.js'
+import { MetricsText } from '#src/api/ui/metrics-text.js'
 
 const BOUNDS = [0.001, 0.01, 0.1, 1]
 /** Characters that the text format must escape, or that a simple parser could take for the end of a label or a line. */

@@ -1,8 +1,8 @@
 // Broken links on the status page, from the members' pages /quorate/journal.
 import t from 'tap'
-import { journalOf } from '#src/ui/journal.js'
-import type { Picture } from '#src/ui/picture.js'
-import { problemsOf } from '#src/ui/problems.js'
+import { journalOf } from '#src/api/ui/journal.js'
+import type { Picture } from '#src/api/ui/picture.js'
+import { problemsOf } from '#src/api/ui/problems.js'
 
 t.test('names broken links, but not those to a member that does not answer', async (t) => {
   const link = (id: string, works: boolean, dialError: string) => ({ id, urls: [`http://${id}`], works, dialError })

@@ -1,8 +1,8 @@
 // The status page in a real browser: one cluster, whose first member serves it, under load, with a lost member, unusual
 // names and accounts.
 import t from 'tap'
-import { MANUAL } from '#src/ui/problems.js'
-import { CertificateLab, missingOpenssl } from '#src/transport/tls/testing-certificates.js'
+import { MANUAL } from '#src/api/ui/problems.js'
+import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
 import { Browser, missingBrowser } from '../support/browser.js'
 import type { ClusterMember } from '../support/cluster.js'
 import { waitFor } from '../support/wait.js'

@@ -50,7 +50,7 @@ const declare = (commit: string, folder: string): Map<string, string> => {
   const archive = join(folder, 'sources.tar')
   spawnSync(
     'git',
-    ['archive', '-o', archive, commit, 'src/index.ts', 'src/client', 'src/embed', ...connectOf(commit)],
+    ['archive', '-o', archive, commit, 'src/index.ts', 'src/client', 'src/server/embed', ...connectOf(commit)],
     { cwd: repositoryRoot },
   )
   spawnSync('tar', ['-x', '-f', archive], { cwd: folder })

@@ -1,7 +1,7 @@
 // Times for which other members have been away, and the removal of members that were away for longer than
 // `--quorate-remove-after`.
 
-import type { Membership } from '../../apply/index.js'
+import type { Membership } from '../../core/apply/index.js'
 import { type MemberId, hexId } from '../../base/index.js'
 import type { Clock, Journal, Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'

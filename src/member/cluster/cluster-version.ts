@@ -1,7 +1,7 @@
 // The cluster version, and the storage version with which this member marks its own store (etcd
 // server/etcdserver/version/monitor.go).
 
-import type { Membership, RowBuffer } from '../../apply/index.js'
+import type { Membership, RowBuffer } from '../../core/apply/index.js'
 import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
 import type { Backend, Clock, Logger, Status, Timer } from '../../env/index.js'
 import type { Leadership } from '../consensus/leadership.js'

@@ -1,9 +1,9 @@
 // Cluster duties of a member: membership changes, calls to the leader, cluster version, leadership transfer, corruption checks, removal.
 
-import type { ConfigDecision, Membership, RowBuffer } from '../../apply/index.js'
+import type { ConfigDecision, Membership, RowBuffer } from '../../core/apply/index.js'
 import { type ClusterId, type MemberId, NO_MEMBER, type Term } from '../../base/index.js'
 import type { Backend, Clock, Journal, LabelledMetrics, Logger, PeerNetwork, Status } from '../../env/index.js'
-import type { Store } from '../../mvcc/index.js'
+import type { Store } from '../../core/mvcc/index.js'
 import { errors, raftpb } from '../../proto/index.js'
 import type { ClusterApi, JoinRequest, MemberAddOutcome, MembersOutcome, Replacement } from '../api.js'
 import type { Leadership } from '../consensus/leadership.js'

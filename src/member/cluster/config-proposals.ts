@@ -1,7 +1,7 @@
 // Configuration changes on their way through the log. They are rare, so they are not batched. Like other proposals they
 // wait for a leader, time out with a cause, and are answered with the result of applying them.
 
-import type { ConfigDecision } from '../../apply/index.js'
+import type { ConfigDecision } from '../../core/apply/index.js'
 import { NO_MEMBER, NO_TERM, type Term } from '../../base/index.js'
 import type { Clock, Status } from '../../env/index.js'
 import { type MemberRecord, errors, raftpb } from '../../proto/index.js'

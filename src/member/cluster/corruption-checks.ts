@@ -1,9 +1,9 @@
 // Compares the hashes of members' keys to detect corrupt data (etcd server/etcdserver/corrupt.go).
 
-import type { Membership } from '../../apply/index.js'
+import type { Membership } from '../../core/apply/index.js'
 import { type MemberId, NO_MEMBER, formatMs, hexId } from '../../base/index.js'
 import type { Clock, Logger, Timer } from '../../env/index.js'
-import type { HashKvResult, Store } from '../../mvcc/index.js'
+import type { HashKvResult, Store } from '../../core/mvcc/index.js'
 import { errors } from '../../proto/index.js'
 import type { Leadership } from '../consensus/leadership.js'
 import type { Proposer } from '../inflight/proposer.js'

@@ -2,7 +2,7 @@
 // (etcd server/etcdserver/version/downgrade.go, monitor.go). The effects of a downgrade, a lower cluster version and
 // the mark of the store, are in cluster-version.ts.
 
-import type { Membership } from '../../apply/index.js'
+import type { Membership } from '../../core/apply/index.js'
 import type { MemberId } from '../../base/index.js'
 import type { Clock, Logger, Status, Timer } from '../../env/index.js'
 import { errors } from '../../proto/index.js'

@@ -1,7 +1,7 @@
 // Members of etcd in this cluster. While there are some, this server does without its own ways that they cannot take
 // part in: rebuilding members, and comparing the hashes of compactions unless the operator asks for it.
 
-import type { Membership } from '../../apply/index.js'
+import type { Membership } from '../../core/apply/index.js'
 import { type MemberId, hexId } from '../../base/index.js'
 import type { Logger, PeerNetwork } from '../../env/index.js'
 

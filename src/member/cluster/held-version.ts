@@ -4,7 +4,7 @@
 // Invariant: the mark names a version, and counts only while the cluster has that one. So raising the cluster ends the
 // hold on every member, also on those that were down or take their state from a snapshot.
 
-import type { Membership } from '../../apply/index.js'
+import type { Membership } from '../../core/apply/index.js'
 import type { Logger } from '../../env/index.js'
 import { isLowerVersion, shortVersion } from './version-rules.js'
 

@@ -4,7 +4,7 @@
 // Invariant: a member asks under one id until it is a voter, and a removed id is never used again. A repeated request,
 // here or on the next leader, therefore finds the member or adds the same one, never a second.
 
-import { type Membership, sharesUrl } from '../../apply/index.js'
+import { type Membership, sharesUrl } from '../../core/apply/index.js'
 import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
 import { type Clock, Code, type Journal, type Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'

@@ -1,7 +1,7 @@
 // Transfers the leadership to another member, at an operator's request or before this member stops (etcd
 // server/etcdserver/server.go).
 
-import type { Membership } from '../../apply/index.js'
+import type { Membership } from '../../core/apply/index.js'
 import { type MemberId, NO_MEMBER, formatMs, hexId } from '../../base/index.js'
 import type { Clock, Logger, Status } from '../../env/index.js'
 import { errors } from '../../proto/index.js'

@@ -2,7 +2,7 @@
 // knows a learner's progress (etcd server/etcdserver/server.go).
 
 import type { AppliedWaits } from '../inflight/applied-waits.js'
-import type { Membership } from '../../apply/index.js'
+import type { Membership } from '../../core/apply/index.js'
 import { type Index, type MemberId, hexId } from '../../base/index.js'
 import type { Clock, Counter, Logger, Status } from '../../env/index.js'
 import {

@@ -1,7 +1,7 @@
 // Membership changes that no operator decides: a member lost its data, joins by itself, or was away for too long. The
 // leader makes one at a time, after it has proved that it leads.
 
-import type { Membership } from '../../apply/index.js'
+import type { Membership } from '../../core/apply/index.js'
 import type { MemberId } from '../../base/index.js'
 import { type Clock, Code, type Logger, type Status } from '../../env/index.js'
 import { type MemberRecord, encodeMemberJson, errors, raftpb } from '../../proto/index.js'

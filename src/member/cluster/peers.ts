@@ -1,6 +1,6 @@
 // Connects a member to its peers, and shortens its first election time-out after a restart.
 
-import type { Membership } from '../../apply/index.js'
+import type { Membership } from '../../core/apply/index.js'
 import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import type { Clock, PeerEndpoint, PeerNetwork, Timer } from '../../env/index.js'
 import type { Started } from '../state/bootstrap.js'

@@ -1,7 +1,7 @@
 // Publishes the member's name and client URLs through the log on every start (etcd server/etcdserver/server.go).
 
 import { type ClusterId, type MemberId, formatMs, hexId } from '../../base/index.js'
-import type { Membership } from '../../apply/index.js'
+import type { Membership } from '../../core/apply/index.js'
 import type { Clock, Logger } from '../../env/index.js'
 import type { Proposer } from '../inflight/proposer.js'
 import { publishRequest } from '../requests.js'

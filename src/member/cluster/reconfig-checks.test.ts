@@ -1,5 +1,5 @@
 import t from 'tap'
-import { Membership, RowBuffer } from '../../apply/index.js'
+import { Membership, RowBuffer } from '../../core/apply/index.js'
 import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import { silentLogger } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'

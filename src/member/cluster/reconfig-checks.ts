@@ -1,7 +1,7 @@
 // Checks of --strict-reconfig-check, made before a membership change is proposed, so that no single change costs the
 // cluster its quorum (etcd server/etcdserver/server.go). Connections are those of the member that received the call.
 
-import type { Membership } from '../../apply/index.js'
+import type { Membership } from '../../core/apply/index.js'
 import { type MemberId, hexId } from '../../base/index.js'
 import type { Logger, Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'

@@ -2,7 +2,7 @@
 // diverge. The first account and every downgrade therefore wait until every member has reported support. Once accounts
 // exist, this has been checked.
 
-import type { Membership } from '../../apply/index.js'
+import type { Membership } from '../../core/apply/index.js'
 import type { MemberId } from '../../base/index.js'
 import type { PeerNetwork, Status } from '../../env/index.js'
 import { errors, quoratepeer } from '../../proto/index.js'

@@ -4,7 +4,7 @@
 // Invariant: the new id is derived from the old one, and a removed id is never used again. A repeated request, here or
 // on the next leader, therefore finds the new member or adds the same one, never a second.
 
-import type { Membership } from '../../apply/index.js'
+import type { Membership } from '../../core/apply/index.js'
 import { type MemberId, hexId } from '../../base/index.js'
 import type { Logger, Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'

@@ -1,6 +1,6 @@
 // A leader for tests of the changes that it makes by itself. Its changes are applied at once.
 
-import { Membership } from '../../apply/index.js'
+import { Membership } from '../../core/apply/index.js'
 import type { MemberId } from '../../base/index.js'
 import type { Journal } from '../../env/index.js'
 import { HandClock } from '../../env/testing.js'

@@ -1,10 +1,10 @@
 // Applies committed entries in order, in slices. Small entries are applied within the call that brings them. A large one
 // continues in later turns, and the entries after it wait here; consensus bounds their size.
 
-import type { StateMachine } from '../../apply/index.js'
+import type { StateMachine } from '../../core/apply/index.js'
 import { RingQueue } from '../../base/index.js'
 import type { Clock } from '../../env/index.js'
-import { SliceRunner, type Steps } from '../../mvcc/index.js'
+import { SliceRunner, type Steps } from '../../core/mvcc/index.js'
 import type { raftpb } from '../../proto/index.js'
 
 export interface ApplierListener {

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import { silentLogger } from '../../env/index.js'
-import { Membership, RowBuffer } from '../../apply/index.js'
+import { Membership, RowBuffer } from '../../core/apply/index.js'
 import { errors } from '../../proto/index.js'
 import { EtcdMembers } from '../cluster/etcd-members.js'
 import { HeldVersion } from '../cluster/held-version.js'

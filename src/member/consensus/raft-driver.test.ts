@@ -1,7 +1,7 @@
 import t from 'tap'
 import { type MemberId, NO_INDEX, NO_TERM, index, term } from '../../base/index.js'
 import { raftpb } from '../../proto/index.js'
-import { DEFAULT_LIMITS, RawNode } from '../../raft/index.js'
+import { DEFAULT_LIMITS, RawNode } from '../../core/raft/index.js'
 import { HeartbeatGaps } from './heartbeat-gaps.js'
 import { RaftDriver } from './raft-driver.js'
 import { LogLines, MemoryLog, SilentNetwork } from '../testing.js'

@@ -4,7 +4,7 @@
 import type { Index, MemberId, Term } from '../../base/index.js'
 import type { Clock, LogSnapshot, LogStorage, Logger, Timer } from '../../env/index.js'
 import { raftpb } from '../../proto/index.js'
-import type { Acceptance, AppendJob, RawNode, Ready } from '../../raft/index.js'
+import type { Acceptance, AppendJob, RawNode, Ready } from '../../core/raft/index.js'
 import { CommitTimes } from './commit-times.js'
 import type { HeartbeatGaps } from './heartbeat-gaps.js'
 

@@ -1,9 +1,9 @@
 // Creates consensus and the retention of its log from the recovered log and backend.
 
-import { type AppliedPoint, type Membership, confStateOf } from '../../apply/index.js'
+import { type AppliedPoint, type Membership, confStateOf } from '../../core/apply/index.js'
 import { NO_INDEX, NO_TERM } from '../../base/index.js'
 import type { Random } from '../../env/index.js'
-import { DEFAULT_LIMITS, RawNode, type RaftConfig } from '../../raft/index.js'
+import { DEFAULT_LIMITS, RawNode, type RaftConfig } from '../../core/raft/index.js'
 import { type Started, recoveredCommit } from '../state/bootstrap.js'
 import { LogRetention } from './log-retention.js'
 

@@ -1,6 +1,6 @@
 // Short waits until everything committed so far is applied.
 
-import type { StateMachine } from '../../apply/index.js'
+import type { StateMachine } from '../../core/apply/index.js'
 import { type Index, RingQueue } from '../../base/index.js'
 import type { Clock } from '../../env/index.js'
 import { errors } from '../../proto/index.js'

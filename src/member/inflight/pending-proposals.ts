@@ -2,7 +2,7 @@
 // accepted by consensus.
 
 import type { KindDurations } from './request-durations.js'
-import type { ApplyOutcome } from '../../apply/index.js'
+import type { ApplyOutcome } from '../../core/apply/index.js'
 import { NO_TERM, RingQueue, type Term } from '../../base/index.js'
 import type { Status } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
@@ -47,7 +47,7 @@ class Pending {
  * Ids ascend and all proposals have the same time-out, so order of arrival, order of ids and order of expiry are the
  * same. One queue therefore serves as the table of ids, and one periodic check of its head replaces a timer per
  * proposal. Results mostly arrive in order too, so a lookup tries the head first. (A Map would be rebuilt every
- * thousand proposals, see transport/http2/stream-table.ts.)
+ * thousand proposals, see net/http2/stream-table.ts.)
  *
  * A proposal abandoned before consensus accepts it is dropped and never applied. One that was lost with its leader is
  * proposed again, but never one that may be in the log: see `onTermStart`.

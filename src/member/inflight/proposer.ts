@@ -1,8 +1,8 @@
 // Puts requests into the log: checks and encodes them, proposes one batch per turn, and passes the results to their
 // waiters.
 
-import type { ApplyOutcome } from '../../apply/index.js'
-import { type Accounts, ROOT } from '../../auth/index.js'
+import type { ApplyOutcome } from '../../core/apply/index.js'
+import { type Accounts, ROOT } from '../../core/auth/index.js'
 import { NO_MEMBER, type Term } from '../../base/index.js'
 import { type Caller, type Clock, MEMBER, type Status } from '../../env/index.js'
 import { costOf, errors, etcdserverpb } from '../../proto/index.js'

@@ -4,8 +4,8 @@
 // A proposal that adds data waits only while a compaction is under way, and only near the quota. Even there writers may
 // use a part of the room that is left: a store that is nearly full of live data does not stop them for each compaction.
 
-import type { AlarmSet, Membership } from '../../apply/index.js'
-import type { Store } from '../../mvcc/index.js'
+import type { AlarmSet, Membership } from '../../core/apply/index.js'
+import type { Store } from '../../core/mvcc/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 
 /** Shares of the quota from which compactions hurry, and from which writers may have to wait. */

@@ -1,7 +1,7 @@
 // Reads the ranges and previous values of a write's response. Only the member where a client waits has such a waiter, so
 // other members and replays of the log read nothing.
 
-import { type AppliedResponse, type ApplyOutcome, succeeded } from '../../apply/index.js'
+import { type AppliedResponse, type ApplyOutcome, succeeded } from '../../core/apply/index.js'
 import type { Status } from '../../env/index.js'
 import type { etcdserverpb } from '../../proto/index.js'
 import type { ProposalWaiter, ResultWaiter } from '../api.js'

@@ -2,7 +2,7 @@
 
 import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import type { Status } from '../../env/index.js'
-import type { Membership } from '../../apply/index.js'
+import type { Membership } from '../../core/apply/index.js'
 import { errors } from '../../proto/index.js'
 import type { Leadership } from '../consensus/leadership.js'
 import { type LinkActivity, countConnectedSince, isConnectedSince, quorumOf } from '../cluster/connectivity.js'

@@ -19,10 +19,10 @@ import {
   headerAt,
   rangeQuery,
   refused,
-} from '../../apply/index.js'
-import { type Accounts, type Permissions, isPending, isTurnedAround, rangeOf } from '../../auth/index.js'
+} from '../../core/apply/index.js'
+import { type Accounts, type Permissions, isPending, isTurnedAround, rangeOf } from '../../core/auth/index.js'
 import type { Caller, Status } from '../../env/index.js'
-import type { SliceRunner, Store } from '../../mvcc/index.js'
+import type { SliceRunner, Store } from '../../core/mvcc/index.js'
 import { type AccessVisitor, closeResponse, costOf, errors, etcdserverpb, requestKindOf } from '../../proto/index.js'
 import type { ProposalWaiter, ReadWaiter } from '../api.js'
 import type { Reads } from '../reads.js'

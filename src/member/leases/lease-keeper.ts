@@ -3,7 +3,7 @@
 
 import type { LeaseId } from '../../base/index.js'
 import { type Clock, MEMBER, type Timer } from '../../env/index.js'
-import { CHECKPOINTS_PER_ENTRY, EXPIRED_SCAN_MS, type Lessor } from '../../lease/index.js'
+import { CHECKPOINTS_PER_ENTRY, EXPIRED_SCAN_MS, type Lessor } from '../../core/lease/index.js'
 import type { ProposalWaiter } from '../api.js'
 import type { Leadership } from '../consensus/leadership.js'
 import type { Proposer } from '../inflight/proposer.js'

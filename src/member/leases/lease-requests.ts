@@ -2,10 +2,10 @@
 // members forward the calls to it.
 
 import { type LeaseId, leaseId } from '../../base/index.js'
-import { type KeyVerdict, type Permissions, isPending } from '../../auth/index.js'
+import { type KeyVerdict, type Permissions, isPending } from '../../core/auth/index.js'
 import { type Caller, type Clock, MEMBER, type Status } from '../../env/index.js'
-import type { Lessor } from '../../lease/index.js'
-import { SliceRunner, type Steps } from '../../mvcc/index.js'
+import type { Lessor } from '../../core/lease/index.js'
+import { SliceRunner, type Steps } from '../../core/mvcc/index.js'
 import { errors, etcdserverpb, quoratepeer } from '../../proto/index.js'
 import type { LeaseApi, LeaseTimeToLive, MemberApi, ReadWaiter, ResultWaiter } from '../api.js'
 import { type LeaderAnswer, type LeaderCalls, answered, refusedWith } from '../cluster/leader-calls.js'

@@ -1,7 +1,7 @@
 // The content of an arriving snapshot on its way into a store: rows as they come (row-stream.ts), or etcd's database file, which is
 // kept as a file until it is whole, because its trees begin anywhere.
 
-import type { AppliedPoint } from '../../apply/index.js'
+import type { AppliedPoint } from '../../core/apply/index.js'
 import type { ClusterId } from '../../base/index.js'
 import type { BackendView } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'

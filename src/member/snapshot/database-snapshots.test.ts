@@ -1,7 +1,7 @@
 import t from 'tap'
 import { type LeaseId, type MemberId, index, term } from '../../base/index.js'
 import { type BackendView, silentLogger } from '../../env/index.js'
-import { MemoryBackend, commit, key, openStore, value } from '../../mvcc/testing.js'
+import { MemoryBackend, commit, key, openStore, value } from '../../core/mvcc/testing.js'
 import { errors } from '../../proto/index.js'
 import type { SnapshotBlob } from '../api.js'
 import type { Capture } from '../state/backend-committer.js'

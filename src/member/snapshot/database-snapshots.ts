@@ -14,7 +14,7 @@ import {
   type RowSource,
   type Status,
 } from '../../env/index.js'
-import { LOST_PUTS_KEY, measureRevisions, outlinesOf, scanRevisions } from '../../mvcc/index.js'
+import { LOST_PUTS_KEY, measureRevisions, outlinesOf, scanRevisions } from '../../core/mvcc/index.js'
 import { errors } from '../../proto/index.js'
 import type { SnapshotBlob } from '../api.js'
 import type { BackendCommitter } from '../state/backend-committer.js'

@@ -2,7 +2,7 @@
 // takes over this member's data directory.
 
 import type { DatabaseFile, PlanDatabaseFile, RowSource } from '../../env/index.js'
-import { outlinesOf } from '../../mvcc/index.js'
+import { outlinesOf } from '../../core/mvcc/index.js'
 import { databaseBuckets } from './database-snapshots.js'
 
 export interface EtcdFile {

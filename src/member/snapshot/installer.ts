@@ -2,11 +2,11 @@
 // and exchanges everything in one turn. Reads continue throughout; those running at the exchange finish on the old
 // state.
 
-import type { AlarmSet, AppliedPoint, Membership, RowBuffer } from '../../apply/index.js'
-import type { Accounts } from '../../auth/index.js'
+import type { AlarmSet, AppliedPoint, Membership, RowBuffer } from '../../core/apply/index.js'
+import type { Accounts } from '../../core/auth/index.js'
 import type { BackendFolders, Logger, StoreFolder } from '../../env/index.js'
-import type { Lessor } from '../../lease/index.js'
-import type { Store } from '../../mvcc/index.js'
+import type { Lessor } from '../../core/lease/index.js'
+import type { Store } from '../../core/mvcc/index.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
 import type { LoadedState } from '../state/load-state.js'
 import type { Installation } from './installation.js'

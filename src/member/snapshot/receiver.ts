@@ -1,7 +1,7 @@
 // Receives a snapshot of another member into a store in the unused place. The store waits there until the log begins
 // with the snapshot.
 
-import type { AppliedPoint } from '../../apply/index.js'
+import type { AppliedPoint } from '../../core/apply/index.js'
 import type { ClusterId } from '../../base/index.js'
 import type { Backend, BackendFolders, Logger, SnapshotReceipt, StoreFolder } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'

@@ -1,7 +1,7 @@
 // Sends snapshots to members that need entries no longer in the log. One is prepared when consensus first requests it,
 // serves all members that need one, and is streamed row by row; as pages of a database file to members that run etcd.
 
-import { type Membership, confStateJson, confStateOf } from '../../apply/index.js'
+import { type Membership, confStateJson, confStateOf } from '../../core/apply/index.js'
 import type { ClusterId, MemberId } from '../../base/index.js'
 import { hexId } from '../../base/index.js'
 import type { BackendView, Clock, Logger, PeerNetwork, PlanDatabaseFile, Timer } from '../../env/index.js'

@@ -5,10 +5,10 @@
 // The key index is built at the same time. Reading all rows again at the end would occupy all cores, which other
 // members may share.
 
-import { type AppliedPoint, CONSISTENT_INDEX } from '../../apply/index.js'
+import { type AppliedPoint, CONSISTENT_INDEX } from '../../core/apply/index.js'
 import type { ClusterId } from '../../base/index.js'
 import type { Backend, BackendFolders, BackendRow, BackendSlice, Bucket, Logger, StoreFolder } from '../../env/index.js'
-import { Restore } from '../../mvcc/index.js'
+import { Restore } from '../../core/mvcc/index.js'
 import { MalformedRows, RowStreamReader } from './row-stream.js'
 import { type OpenStore, RECEIVED_INDEX, discard, isSamePoint, receivedPointOf } from './stores.js'
 

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { index, term } from '../../base/index.js'
 import { type Backend, type BackendRow, silentLogger, StoreDamaged, type StoreFolder } from '../../env/index.js'
-import { MemoryBackend } from '../../mvcc/testing.js'
+import { MemoryBackend } from '../../core/mvcc/testing.js'
 import { appliedIndexOf, catchUpStore, logStartMax, openNewest, RECEIVED_INDEX } from './stores.js'
 import { appliedRows, MemoryFolders } from './testing.js'
 

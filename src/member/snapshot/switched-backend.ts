@@ -8,7 +8,7 @@ import {
   type Bucket,
   fetchRow,
 } from '../../env/index.js'
-import { outlinesOf } from '../../mvcc/index.js'
+import { outlinesOf } from '../../core/mvcc/index.js'
 
 /** A backend and the number of its running reads and writes. */
 class Usage {

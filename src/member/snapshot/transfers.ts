@@ -4,7 +4,7 @@ import { SnapshotSender } from './sender.js'
 import { Installation } from './installation.js'
 import { type ReceiverOptions, SnapshotReceiver } from './receiver.js'
 import { type MemberState, SnapshotInstaller } from './installer.js'
-import type { AppliedPoint } from '../../apply/index.js'
+import type { AppliedPoint } from '../../core/apply/index.js'
 import type { ClusterId } from '../../base/index.js'
 import type {
   BackendFolders,

@@ -1,8 +1,8 @@
 import t from 'tap'
 import { type Index, type LeaseId, type Term, keyOf } from '../../base/index.js'
-import { RowBuffer, readAppliedPoint } from '../../apply/index.js'
+import { RowBuffer, readAppliedPoint } from '../../core/apply/index.js'
 import type { BackendRow, BackendView } from '../../env/index.js'
-import { MemoryBackend, openStore } from '../../mvcc/testing.js'
+import { MemoryBackend, openStore } from '../../core/mvcc/testing.js'
 import { BackendCommitter, CommitFailed } from './backend-committer.js'
 import { HandClock } from '../../env/testing.js'
 

@@ -1,9 +1,9 @@
 // Writes applied changes to the backend, one atomic batch at a time, when enough changes or enough time have
 // accumulated. Writes are durable through the log and wait for none of this; the backend only shortens recovery.
 
-import { type AppliedPoint, type RowBuffer, type StateMachine, collectBatch } from '../../apply/index.js'
+import { type AppliedPoint, type RowBuffer, type StateMachine, collectBatch } from '../../core/apply/index.js'
 import type { Backend, BackendView, Clock, Histogram, LogSnapshot, Random, Timer } from '../../env/index.js'
-import type { Store } from '../../mvcc/index.js'
+import type { Store } from '../../core/mvcc/index.js'
 
 export interface CommitPacing {
   /** Longest time that applied changes stay in memory only, milliseconds (--backend-batch-interval). */

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { Membership, RowBuffer } from '../../apply/index.js'
+import { Membership, RowBuffer } from '../../core/apply/index.js'
 import { type ClusterId, EMPTY_BYTES, type MemberId, index, term } from '../../base/index.js'
 import { type LogEntry, silentLogger } from '../../env/index.js'
 import { encodeMemberJson, raftpb } from '../../proto/index.js'

@@ -1,7 +1,7 @@
 // Recovery from a lost majority (--force-new-cluster): one member continues alone with its data. Changes that remove
 // all others are added to its log as committed entries, so that later starts find a cluster of one.
 
-import { Membership, RowBuffer, replayMembership } from '../../apply/index.js'
+import { Membership, RowBuffer, replayMembership } from '../../core/apply/index.js'
 import { EMPTY_BYTES, type Index, type MemberId, type Term, hexId, index, term } from '../../base/index.js'
 import { type LogEntry, type LogHardState, type Logger, silentLogger } from '../../env/index.js'
 import { type MemberRecord, encodeMemberJson, raftpb } from '../../proto/index.js'

@@ -2,7 +2,7 @@
 
 import type { Clock, Histogram, Metrics } from '../../env/index.js'
 import { exponentialBuckets } from '../../env/index.js'
-import { type Store, hashBackend } from '../../mvcc/index.js'
+import { type Store, hashBackend } from '../../core/mvcc/index.js'
 import { errors } from '../../proto/index.js'
 import type { HashKvAnswer } from '../api.js'
 import type { BackendCommitter } from './backend-committer.js'

@@ -1,10 +1,10 @@
 // Writes a store as etcd's database into the data directory, so that etcd can start as this member: the log has etcd's
 // format already. The file gets its name when it is durable; an older one stays until then.
 
-import { CONSISTENT_INDEX } from '../../apply/index.js'
+import { CONSISTENT_INDEX } from '../../core/apply/index.js'
 import { compareBytes } from '../../base/index.js'
 import type { BackendSlice, FileHandle, FileSystem, PlanDatabaseFile, RowSource } from '../../env/index.js'
-import { outlinesOf } from '../../mvcc/index.js'
+import { outlinesOf } from '../../core/mvcc/index.js'
 import { SLICE_BYTES } from '../snapshot/database-snapshots.js'
 import { planEtcdFile } from '../snapshot/etcd-file.js'
 import { RECEIVED_INDEX } from '../snapshot/stores.js'

@@ -1,11 +1,11 @@
 // Loads the state machine from the backend, at the backend's applied index.
 
-import { AlarmSet, type AppliedPoint, Membership, RowBuffer, readAppliedPoint } from '../../apply/index.js'
-import { Accounts } from '../../auth/index.js'
+import { AlarmSet, type AppliedPoint, Membership, RowBuffer, readAppliedPoint } from '../../core/apply/index.js'
+import { Accounts } from '../../core/auth/index.js'
 import { EMPTY_BYTES, NO_INDEX, NO_TERM } from '../../base/index.js'
 import type { Backend, BackendSlice, Bucket, Clock, Logger, Metrics } from '../../env/index.js'
-import { CHECKPOINT_INTERVAL_MS, Lessor } from '../../lease/index.js'
-import { type CompactionObserver, type Restore, Store, type StoreOptions } from '../../mvcc/index.js'
+import { CHECKPOINT_INTERVAL_MS, Lessor } from '../../core/lease/index.js'
+import { type CompactionObserver, type Restore, Store, type StoreOptions } from '../../core/mvcc/index.js'
 
 export interface LoadedState {
   readonly applied: AppliedPoint

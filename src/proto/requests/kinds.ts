@@ -1,5 +1,5 @@
 // Properties of each kind of request, in one table: cost for the quota, required permissions, text in log lines, and
-// span. A new write needs a row here, a call in rpc/ and its effect in apply/state-machine.ts.
+// span. A new write needs a row here, a call in rpc/ and its effect in core/apply/state-machine.ts.
 //
 // A request without a row needs root, so new ones are closed by default.
 

@@ -1,7 +1,7 @@
 import { chmodSync, mkdirSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
-import { type ServerConfig, loadConfig } from '../../config/index.js'
+import { type ServerConfig, loadConfig } from '../config/index.js'
 import { nodeFileSystem, nodeFolders } from '../../host/index.js'
 import { temporaryFolder } from '../../host/testing.js'
 import { identifyDataDir, prepareDataDir } from './directory-checks.js'

@@ -1,6 +1,6 @@
 // Identifies the data directory and checks that it is writable, before anything in it is opened.
 
-import type { ServerConfig } from '../../config/index.js'
+import type { ServerConfig } from '../config/index.js'
 import type { FileSystem, Logger } from '../../env/index.js'
 import type { Folders } from '../../host/index.js'
 import { hasWal, isEncrypted } from '../../storage/index.js'

@@ -1,8 +1,8 @@
 // A member's data directory on a disk. docs/architecture.md lists its files.
 
 import { type Index, formatMs } from '../../base/index.js'
-import type { ServerConfig } from '../../config/index.js'
-import type { MemberEncryption } from '../../encryption/index.js'
+import type { ServerConfig } from '../config/index.js'
+import type { MemberEncryption } from '../../storage/encryption/index.js'
 import {
   type Backend,
   type BackendFolders,
@@ -12,8 +12,8 @@ import {
   exponentialBuckets,
 } from '../../env/index.js'
 import type { DatabaseReceipt, IndexBuilder, VersionMark } from '../../member/index.js'
-import { ReceivedDatabase } from '../../migration/index.js'
-import { outlineOf } from '../../mvcc/index.js'
+import { ReceivedDatabase } from '../import/index.js'
+import { outlineOf } from '../../core/mvcc/index.js'
 import {
   BackendLocked,
   type DiskStoreOptions,
@@ -90,7 +90,7 @@ export class DiskDataDir implements DataDir {
   static async open(config: ServerConfig, env: DiskEnvironment, options: DiskOptions): Promise<DiskDataDir> {
     const space = new DiskSpace(config, env)
     if (config.encryptionKeys === '') return new DiskDataDir(config, env, options, space, undefined)
-    const { MemberEncryption } = await import('../../encryption/index.js')
+    const { MemberEncryption } = await import('../../storage/encryption/index.js')
     const { clock, logger, metrics } = env
     const parts = { clock, fs: space.fs, logger, metrics, onProgress: options.onProgress }
     const encryption = await MemberEncryption.open(config.encryptionKeys, config, parts)

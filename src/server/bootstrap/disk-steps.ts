@@ -1,8 +1,8 @@
 // Carries out the steps of a start that work on the data directory alone, and tells what each of them needs. Every step is
 // durable when it resolves, and leaves a directory from which the plan goes on after a crash at any write.
 
-import { SERVER_VERSION } from '../../config/index.js'
-import type { MemberEncryption } from '../../encryption/index.js'
+import { SERVER_VERSION } from '../config/index.js'
+import type { MemberEncryption } from '../../storage/encryption/index.js'
 import { type FileSystem, STORE_FOLDERS } from '../../env/index.js'
 import { type LogReaches, appliedIndexOf, openNewest } from '../../member/index.js'
 import {
@@ -13,7 +13,7 @@ import {
   measureDatabase,
   sourceOf,
   takeLogAlong,
-} from '../../migration/index.js'
+} from '../import/index.js'
 import { finishSealing, hasWal, removeKeyring, storeBytesOf, withSource } from '../../storage/index.js'
 import type { DiskStep, Step } from './plan.js'
 import { FIRST_STATE_FILE } from './formation/first-state.js'

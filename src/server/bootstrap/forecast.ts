@@ -1,7 +1,7 @@
 // Foretells the steps of the next start, for `quorate verify --plan`. It surveys once, and assumes that each step succeeds.
 
 import { NO_INDEX, NO_MEMBER, clusterId } from '../../base/index.js'
-import type { ServerConfig } from '../../config/index.js'
+import type { ServerConfig } from '../config/index.js'
 import type { FirstStart } from '../../member/index.js'
 import { NO_VOLUME, openLevelCopy } from '../../storage/index.js'
 import { DiskDataDir, type DiskEnvironment } from './disk-data-dir.js'

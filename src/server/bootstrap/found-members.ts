@@ -2,11 +2,11 @@
 // loaded only when it is needed.
 
 import type { MemberId } from '../../base/index.js'
-import { type ServerConfig, clusterText, duplicateUrl, parseCluster, quote, urlTexts } from '../../config/index.js'
-import type { RegistryAccess, RegistryView } from '../../discovery/index.js'
+import { type ServerConfig, clusterText, duplicateUrl, parseCluster, quote, urlTexts } from '../config/index.js'
+import type { RegistryAccess, RegistryView } from '../discovery/index.js'
 import type { Clock, Logger, Resolver } from '../../env/index.js'
 import { initialMembers } from '../../member/index.js'
-import { type PeerDialTls, opensslCiphers, peerCredentials, authorityFile, tlsFiles } from '../../transport/index.js'
+import { type PeerDialTls, opensslCiphers, peerCredentials, authorityFile, tlsFiles } from '../../net/index.js'
 import { DiscoveryFailed } from '../start-failed.js'
 
 export interface MembersFromDns {
@@ -53,7 +53,7 @@ export async function membersFromDns(
   const certified = domain === '' || tls.peer.trustedCaFile !== '' ? undefined : domain
   // Differs: etcd forgets the domain after the first start, and the members can no longer connect to each other.
   if (hasLog || domain === '') return { config, peerNames: { serverName: undefined, otherName: certified } }
-  const { clusterFromSrv } = await import('../../discovery/index.js')
+  const { clusterFromSrv } = await import('../discovery/index.js')
   const query = { domain, serviceName, ownName: name, advertised: advertisePeerUrls }
   try {
     const text = await clusterFromSrv(query, resolver, logger)
@@ -85,7 +85,7 @@ export async function registeredMembers(
   const { name, advertisePeerUrls, discovery, initialCluster } = config
   const { token, endpoints } = discovery
   parts.logger.info('Bootstrapping cluster using v3 discovery.')
-  const { joinThroughRegistry } = await import('../../discovery/index.js')
+  const { joinThroughRegistry } = await import('../discovery/index.js')
   const request = { token, memberId, record: clusterText(initialCluster) }
   const text = await joinThroughRegistry(request, accessTo(discovery), parts).catch((cause: unknown) => {
     throw new DiscoveryFailed(cause, { 'discovery-token': token, 'discovery-endpoints': endpoints })
@@ -107,7 +107,7 @@ export async function openRegistry(config: ServerConfig, clock: Clock): Promise<
     [...initialCluster].map(([name, urls]) => ({ name, peerUrls: urlTexts(urls) })),
     initialClusterToken,
   )
-  const { viewRegistry } = await import('../../discovery/index.js')
+  const { viewRegistry } = await import('../discovery/index.js')
   const request = { token: discovery.token, memberId: own!.id, record: clusterText(initialCluster) }
   return viewRegistry(request, accessTo(discovery), clock)
 }

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { hexId } from '../../base/index.js'
-import { type ServerConfig, loadConfig } from '../../config/index.js'
+import { type ServerConfig, loadConfig } from '../config/index.js'
 import { initialMembers } from '../../member/index.js'
 import { computeClusterId } from '../../proto/index.js'
 import type { FetchPage } from './existing-cluster.js'

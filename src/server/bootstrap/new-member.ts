@@ -10,7 +10,7 @@ import {
   parseListenUrl,
   urlInequality,
   urlTexts,
-} from '../../config/index.js'
+} from '../config/index.js'
 import type { Clock, Logger } from '../../env/index.js'
 import { type FirstStart, type InitialMember, initialMembers } from '../../member/index.js'
 import { type MemberRecord, computeClusterId } from '../../proto/index.js'

@@ -1,7 +1,7 @@
 // The last step of a start: opens the store and the log, and loads the member's state from them.
 
 import { dirname } from 'node:path'
-import type { ServerConfig } from '../../config/index.js'
+import type { ServerConfig } from '../config/index.js'
 import { type LabelledMetrics, STORE_FOLDERS, StoreDamaged, exponentialBuckets, noMetrics } from '../../env/index.js'
 import {
   type FirstStart,
@@ -20,7 +20,7 @@ import {
   startLog,
   withoutUnfinished,
 } from '../../member/index.js'
-import type { CompactionObserver } from '../../mvcc/index.js'
+import type { CompactionObserver } from '../../core/mvcc/index.js'
 import type { ServerEnvironment } from '../environment.js'
 import type { Resources } from '../resources.js'
 import type { StartReport } from '../start-report.js'

@@ -1,10 +1,10 @@
 // Chooses the next step of a start (docs/design/0023). Pure: flags, a survey and what earlier steps learnt go in, one step
 // comes out. The rules are tried in the order of `RULES`, and the first that applies wins.
 
-import type { ServerConfig } from '../../config/index.js'
+import type { ServerConfig } from '../config/index.js'
 import { KeyRefused, StoreDamaged } from '../../env/index.js'
 import type { FirstStart } from '../../member/index.js'
-import { ImportRefused } from '../../migration/index.js'
+import { ImportRefused } from '../import/index.js'
 import type { RebuildRecord } from './replace/record.js'
 import type { Survey } from './survey.js'
 

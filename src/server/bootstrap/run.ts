@@ -2,10 +2,10 @@
 // (docs/design/0023).
 
 import { untilAborted } from '../../base/index.js'
-import { type ServerConfig, humanBytes } from '../../config/index.js'
+import { type ServerConfig, humanBytes } from '../config/index.js'
 import { StoreDamaged, isDiskFull } from '../../env/index.js'
 import { type FirstStart, SnapshotLost } from '../../member/index.js'
-import { CorruptStore } from '../../mvcc/index.js'
+import { CorruptStore } from '../../core/mvcc/index.js'
 import { WalCorrupt } from '../../storage/index.js'
 import type { ServerEnvironment } from '../environment.js'
 import type { Resources } from '../resources.js'

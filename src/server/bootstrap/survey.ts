@@ -1,6 +1,6 @@
 // Describes a data directory for the plan of a start (docs/design/0023). Changes no data, and decides nothing.
 
-import { type AppliedPoint, readAppliedPoint } from '../../apply/index.js'
+import { type AppliedPoint, readAppliedPoint } from '../../core/apply/index.js'
 import type { Index } from '../../base/index.js'
 import {
   FileLocked,
@@ -11,8 +11,8 @@ import {
   type StoreFolder,
 } from '../../env/index.js'
 import { receivedPointOf } from '../../member/index.js'
-import { type DatabaseSurvey, type EtcdDirectory, Original, surveyDatabase } from '../../migration/index.js'
-import { CorruptStore } from '../../mvcc/index.js'
+import { type DatabaseSurvey, type EtcdDirectory, Original, surveyDatabase } from '../import/index.js'
+import { CorruptStore } from '../../core/mvcc/index.js'
 import { type StoreSurvey, type StoreVolume, WalCorrupt, hasWal, isEncrypted, surveyLog } from '../../storage/index.js'
 import { type RebuildRecord, readRecord } from './replace/record.js'
 

@@ -1,10 +1,10 @@
 // Connects the start of a member with the server around it: its data directory, DNS, and the other members.
 
 import { untilAborted } from '../../base/index.js'
-import type { ServerConfig } from '../../config/index.js'
+import type { ServerConfig } from '../config/index.js'
 import { KeyRefused } from '../../env/index.js'
-import { type Respond, createWaitingHandler, notFound, route } from '../../http/index.js'
-import { askPeer } from '../../transport/index.js'
+import { type Respond, createWaitingHandler, notFound, route } from '../../api/http/index.js'
+import { askPeer } from '../../net/index.js'
 import { withBoundPorts } from '../bound-ports.js'
 import type { ServerEnvironment } from '../environment.js'
 import { accessTo } from '../pages.js'

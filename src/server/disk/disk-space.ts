@@ -1,6 +1,6 @@
 // The disks of a data directory and of its log, and writes that fall back on their reserves.
 
-import { type ServerConfig, humanBytes } from '../../config/index.js'
+import { type ServerConfig, humanBytes } from '../config/index.js'
 import {
   type Backend,
   type FileHandle,

@@ -1,7 +1,7 @@
 // Raft snapshot files in member/snap: `<term, 16 hex>-<index, 16 hex>.snap`.
 //
 // A checkpoint is such a file with the ending `.checkpoint`, and without a record in the log. etcd ignores it, and
-// starts from an older snapshot that its database contains (migration/kept-database.ts).
+// starts from an older snapshot that its database contains (server/import/kept-database.ts).
 
 import { type FileSystem, type Logger, type LogSnapshot, isSealed, sealerFor } from '../../env/index.js'
 import { MalformedRecord, WalCorrupt } from '../wal/errors.js'

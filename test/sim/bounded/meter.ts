@@ -4,7 +4,7 @@
 //   bytes   bytes copied into typed arrays
 //   reads   blocking reads of rows
 import type { HandClock } from '#src/env/testing.js'
-import { KeyRecord } from '#src/mvcc/key-record.js'
+import { KeyRecord } from '#src/core/mvcc/key-record.js'
 
 export interface Work {
   items: number

@@ -1,11 +1,11 @@
 // One member with a large store on a slow disk, and the huge requests that clients can send it.
-import { type CompareFields, make, op, request, txnRequest } from '#src/apply/testing.js'
+import { type CompareFields, make, op, request, txnRequest } from '#src/core/apply/testing.js'
 import type { LeaseId } from '#src/base/index.js'
 import { type SeededRandom, seededRandom } from '#src/base/testing.js'
 import { MEMBER } from '#src/env/index.js'
 import { type ClusterNode, SimCluster } from '#src/member/testing-cluster.js'
 import { etcdserverpb as pb } from '#src/proto/index.js'
-import { HealthState, createServices, peerQueryService } from '#src/rpc/index.js'
+import { HealthState, createServices, peerQueryService } from '#src/api/grpc/index.js'
 import { type OpenStream, SimClient } from './client.js'
 import { Meter } from './meter.js'
 import { SlowDisk } from './slow-disk.js'

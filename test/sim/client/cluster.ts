@@ -1,16 +1,16 @@
 // Three real members with their services, in memory and on simulated time. Only the disk, the peer links, the
 // signatures of tokens and the hashes of passwords are replaced.
 
-import type { TokenKeeper } from '#src/auth/index.js'
+import type { TokenKeeper } from '#src/core/auth/index.js'
 import { EMPTY_BYTES } from '#src/base/index.js'
 import type { SeededRandom } from '#src/base/testing.js'
-import { Invoker, LocalChannel } from '#src/calls/index.js'
-import { Hub } from '#src/embed/hub.js'
+import { Invoker, LocalChannel } from '#src/api/invoker/index.js'
+import { Hub } from '#src/server/embed/hub.js'
 import { type BackendRow, type Bucket, noMetrics, silentLogger } from '#src/env/index.js'
 import { type LoginParts, Member, loadState, startLog } from '#src/member/index.js'
 import { CLUSTER_OPTIONS } from '#src/member/testing-cluster.js'
 import { MemoryLogProvider, planTextFile } from '#src/member/testing.js'
-import { HealthState, RequestGate, createServices, peerQueryService } from '#src/rpc/index.js'
+import { HealthState, RequestGate, createServices, peerQueryService } from '#src/api/grpc/index.js'
 import { MemoryDisk } from '#src/storage/index.js'
 import { VolatileBackend } from '#src/storage/memory/volatile-backend.js'
 import { ProcessClock, type Timeline } from './clock.js'

@@ -1,6 +1,6 @@
 // History of the store as the members apply it, and the violations that a run has found. Programs compare their view with it.
 
-import type { Change } from '#src/mvcc/change.js'
+import type { Change } from '#src/core/mvcc/change.js'
 import { mvccpb } from '#src/proto/index.js'
 
 export interface Written {

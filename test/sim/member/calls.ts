@@ -1,6 +1,6 @@
 // Calls of a simulated member's clients, and the check of their responses against the log.
-import { Model } from '#src/apply/testing-model.js'
-import type { Plain } from '#src/apply/testing.js'
+import { Model } from '#src/core/apply/testing-model.js'
+import type { Plain } from '#src/core/apply/testing.js'
 import type { LogEntry } from '#src/env/index.js'
 import { errors, etcdserverpb, raftpb } from '#src/proto/index.js'
 

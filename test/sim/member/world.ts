@@ -1,9 +1,9 @@
 // One member in a simulated machine: real consensus, log and state machine on a disk that loses unsynced data, a
 // backend that loses its last batch, and a clock that jumps from event to event. Clients send calls, the machine stops
 // at random moments, and every response is checked against the log.
-import { RequestGenerator } from '#src/apply/testing-generator.js'
-import { Model } from '#src/apply/testing-model.js'
-import { MIN_TTL_SECONDS, type Plain, TestMachine, plain, plainResponse, stateOf } from '#src/apply/testing.js'
+import { RequestGenerator } from '#src/core/apply/testing-generator.js'
+import { Model } from '#src/core/apply/testing-model.js'
+import { MIN_TTL_SECONDS, type Plain, TestMachine, plain, plainResponse, stateOf } from '#src/core/apply/testing.js'
 import type { LeaseId } from '#src/base/index.js'
 import { seededRandom, type SeededRandom } from '#src/base/testing.js'
 import {
@@ -19,8 +19,8 @@ import {
 import { CommitFailed, Member, type MemberParts, loadState, startLog } from '#src/member/index.js'
 import { SilentNetwork } from '#src/member/testing.js'
 import { HandClock, quickClock } from '#src/env/testing.js'
-import type { Store } from '#src/mvcc/index.js'
-import { MemoryBackend, sweep } from '#src/mvcc/testing.js'
+import type { Store } from '#src/core/mvcc/index.js'
+import { MemoryBackend, sweep } from '#src/core/mvcc/testing.js'
 import { etcdserverpb } from '#src/proto/index.js'
 import { checkRecovered } from '#src/server/bootstrap/open-data.js'
 import { createWal, encodeV2Store, hasWal, openWal, planSnapshotFile } from '#src/storage/index.js'

@@ -2,7 +2,7 @@
 // lost one again, so one that came back would happen twice.
 
 import type { Term } from '#src/base/index.js'
-import type { Entry } from '#src/raft/pb.js'
+import type { Entry } from '#src/core/raft/pb.js'
 import { Violation } from './oracle.js'
 
 export class BoundProposals {

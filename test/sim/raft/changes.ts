@@ -3,9 +3,9 @@
 import { index as toIndex, memberId } from '#src/base/index.js'
 import type { MemberId, Term } from '#src/base/index.js'
 import type { SeededRandom } from '#src/base/testing.js'
-import { encodeConfChange } from '#src/raft/index.js'
-import { ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, Entry } from '#src/raft/pb.js'
-import type { ConfState } from '#src/raft/pb.js'
+import { encodeConfChange } from '#src/core/raft/index.js'
+import { ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, Entry } from '#src/core/raft/pb.js'
+import type { ConfState } from '#src/core/raft/pb.js'
 
 /** The first entries of a cluster, which add its members, committed in term 1 before any member runs. */
 export const bootstrapEntries = (voters: readonly MemberId[], learners: readonly MemberId[]): Entry[] =>

@@ -2,8 +2,8 @@
 
 import { index as toIndex } from '#src/base/index.js'
 import type { Index, MemberId } from '#src/base/index.js'
-import { EntryType, MessageType } from '#src/raft/pb.js'
-import type { Entry, Message } from '#src/raft/pb.js'
+import { EntryType, MessageType } from '#src/core/raft/pb.js'
+import type { Entry, Message } from '#src/core/raft/pb.js'
 import { allOf } from './member.js'
 import type { SimMember } from './member.js'
 import { direction } from './network.js'

@@ -2,8 +2,8 @@
 
 import type { MemberId } from '#src/base/index.js'
 import type { SeededRandom } from '#src/base/testing.js'
-import { MessageType } from '#src/raft/pb.js'
-import type { Message } from '#src/raft/pb.js'
+import { MessageType } from '#src/core/raft/pb.js'
+import type { Message } from '#src/core/raft/pb.js'
 
 /** Maximum of messages in a lane; beyond it the newest are lost. */
 const LANE_LIMIT = 120

@@ -4,10 +4,10 @@
 // what the file contains: they only begin with the same. A member that finds a cluster never reads the archive.
 
 import { formatMs } from '../../../base/index.js'
-import { SERVER_VERSION, type ServerConfig } from '../../../config/index.js'
+import { SERVER_VERSION, type ServerConfig } from '../../config/index.js'
 import type { BackendFolders, Journal } from '../../../env/index.js'
 import type { FirstStart } from '../../../member/index.js'
-import { restoreMember } from '../../../migration/index.js'
+import { restoreMember } from '../../import/index.js'
 import type { ServerEnvironment } from '../../environment.js'
 import { UNREAD } from './beginning.js'
 

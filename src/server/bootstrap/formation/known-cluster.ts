@@ -6,9 +6,9 @@
 //   with a log     belong; keep once the cluster has had a leader; follow while the member runs
 
 import { type MemberId, hexId } from '../../../base/index.js'
-import { type ServerConfig, urlTexts } from '../../../config/index.js'
+import { type ServerConfig, urlTexts } from '../../config/index.js'
 import type { Timer } from '../../../env/index.js'
-import { type Respond, onlyGet, sendError, sendJson } from '../../../http/index.js'
+import { type Respond, onlyGet, sendError, sendJson } from '../../../api/http/index.js'
 import type { ClusterFacts, Member, Started } from '../../../member/index.js'
 import { computeClusterId, computeMemberId } from '../../../proto/index.js'
 import type { ServerEnvironment } from '../../environment.js'

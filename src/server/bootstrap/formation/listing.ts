@@ -7,9 +7,9 @@ import {
   parseCluster,
   quote,
   urlTexts,
-} from '../../../config/index.js'
+} from '../../config/index.js'
 import { silentLogger } from '../../../env/index.js'
-import type { RegistryView } from '../../../discovery/index.js'
+import type { RegistryView } from '../../discovery/index.js'
 import type { ServerEnvironment } from '../../environment.js'
 import { membersFromDns, openRegistry } from '../found-members.js'
 import { patientLookup } from '../new-member.js'

@@ -2,9 +2,9 @@
 // what beginning.ts decides, and tells the others about this member.
 
 import { hexId } from '../../../base/index.js'
-import type { ServerConfig } from '../../../config/index.js'
+import type { ServerConfig } from '../../config/index.js'
 import type { Journal } from '../../../env/index.js'
-import { type Respond, onlyGet, sendError, sendJson } from '../../../http/index.js'
+import { type Respond, onlyGet, sendError, sendJson } from '../../../api/http/index.js'
 import type { FirstStart, Member, Started } from '../../../member/index.js'
 import type { ServerEnvironment } from '../../environment.js'
 import { type ExistingCluster, type FetchPage, clusterWithId } from '../existing-cluster.js'

@@ -1,6 +1,6 @@
 import t from 'tap'
 import type { ClusterId, MemberId } from '../../../base/index.js'
-import { type ServerConfig, parseListenUrl } from '../../../config/index.js'
+import { type ServerConfig, parseListenUrl } from '../../config/index.js'
 import { Code, PeerUnavailable, type Status } from '../../../env/index.js'
 import { HandClock } from '../../../env/testing.js'
 import { queryStatus } from '../../../member/index.js'

@@ -2,11 +2,11 @@
 // describes the stages.
 
 import { type MemberId, NO_MEMBER, hexId } from '../../../base/index.js'
-import { type ServerConfig, urlTexts } from '../../../config/index.js'
+import { type ServerConfig, urlTexts } from '../../config/index.js'
 import { Code, type Journal, type PeerEndpoint, PeerUnavailable, type Random } from '../../../env/index.js'
 import { readQueryStatus } from '../../../member/index.js'
 import { computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
-import { isRemovalReport } from '../../../transport/index.js'
+import { isRemovalReport } from '../../../net/index.js'
 import { type ExistingCluster, clusterWithId } from '../existing-cluster.js'
 import type { RebuildRecord } from './record.js'
 import { type AskPeer, MEMBERS_LIMIT_MS, type ReplaceParts, urlsBeside } from './replace.js'

@@ -1,7 +1,7 @@
 // Sets the data of a replaced member aside: it is kept once next to its place if the disk also has room for the rebuilt
 // data.
 
-import type { ServerConfig } from '../../../config/index.js'
+import type { ServerConfig } from '../../config/index.js'
 import { type FileSystem, type Logger, STORE_FOLDERS } from '../../../env/index.js'
 import type { Folders } from '../../../host/index.js'
 

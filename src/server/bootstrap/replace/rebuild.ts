@@ -2,7 +2,7 @@
 // record.ts describes the stages, and ../plan.ts chooses among the steps of a start.
 
 import { NO_MEMBER, hexId, untilAborted } from '../../../base/index.js'
-import type { ServerConfig } from '../../../config/index.js'
+import type { ServerConfig } from '../../config/index.js'
 import type { Member } from '../../../member/index.js'
 import { errors } from '../../../proto/index.js'
 import type { ServerEnvironment } from '../../environment.js'

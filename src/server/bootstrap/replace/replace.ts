@@ -2,7 +2,7 @@
 
 import type { ClusterId, MemberId } from '../../../base/index.js'
 import { hexId } from '../../../base/index.js'
-import { type ServerConfig, urlTexts } from '../../../config/index.js'
+import { type ServerConfig, urlTexts } from '../../config/index.js'
 import {
   type Clock,
   Code,
@@ -14,7 +14,7 @@ import {
 import { quorumOf, readQueryStatus } from '../../../member/index.js'
 import { computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
 import { surveyLog } from '../../../storage/index.js'
-import { isRemovalReport } from '../../../transport/index.js'
+import { isRemovalReport } from '../../../net/index.js'
 import { type FetchPage, clusterFrom, clusterWithId } from '../existing-cluster.js'
 import { recordedClusterId } from '../formation/cluster-record.js'
 import type { RebuildReason, RebuildRecord } from './record.js'

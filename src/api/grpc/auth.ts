@@ -1,0 +1,88 @@
+// etcdserverpb.Auth: users, roles and permissions. Every call goes through the log, even reads (as in etcd).
+
+import { type Caller, type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
+import type { MemberApi } from '../../member/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import { ProposalAnswer, completeResponse } from './answers.js'
+import { unmappedError } from './error-catalogue.js'
+import { checkGrant } from './validate.js'
+
+const { AuthService, InternalRaftRequest } = etcdserverpb
+const { methods } = AuthService
+
+interface Headed {
+  header: etcdserverpb.ResponseHeader | undefined
+}
+
+export function authService(member: MemberApi): Service {
+  /** Puts a request into its field of the log entry. */
+  const submit =
+    <Req, Res extends Headed>(fieldOf: (request: Req) => Partial<etcdserverpb.InternalRaftRequest>) =>
+    (request: Req, call: UnaryCall<Res>, caller: Caller): void => {
+      const answer = new ProposalAnswer(member, call)
+      const proposal = Object.assign(new InternalRaftRequest(), fieldOf(request))
+      member.accounts.submit(proposal, caller).then(
+        (outcome) => answer.onApplied(outcome),
+        (error: unknown) => call.fail(unmappedError(error)),
+      )
+    }
+  const grantPermission = submit((authRoleGrantPermission: etcdserverpb.AuthRoleGrantPermissionRequest) => ({
+    authRoleGrantPermission,
+  }))
+  return {
+    name: AuthService.name,
+    methods: [
+      unaryMethod({ ...methods.authEnable, handle: submit((authEnable) => ({ authEnable })) }),
+      unaryMethod({ ...methods.authDisable, handle: submit((authDisable) => ({ authDisable })) }),
+      unaryMethod({ ...methods.authStatus, handle: submit((authStatus) => ({ authStatus })) }),
+      unaryMethod({
+        ...methods.authenticate,
+        // Its client may still send the token that it comes to replace.
+        isPublic: true,
+        handle: (request, call) => authenticate(member, request, call),
+      }),
+      unaryMethod({ ...methods.userAdd, handle: submit((authUserAdd) => ({ authUserAdd })) }),
+      unaryMethod({ ...methods.userGet, handle: submit((authUserGet) => ({ authUserGet })) }),
+      unaryMethod({ ...methods.userList, handle: submit((authUserList) => ({ authUserList })) }),
+      unaryMethod({ ...methods.userDelete, handle: submit((authUserDelete) => ({ authUserDelete })) }),
+      unaryMethod({
+        ...methods.userChangePassword,
+        handle: submit((authUserChangePassword) => ({ authUserChangePassword })),
+      }),
+      unaryMethod({ ...methods.userGrantRole, handle: submit((authUserGrantRole) => ({ authUserGrantRole })) }),
+      unaryMethod({ ...methods.userRevokeRole, handle: submit((authUserRevokeRole) => ({ authUserRevokeRole })) }),
+      unaryMethod({ ...methods.roleAdd, handle: submit((authRoleAdd) => ({ authRoleAdd })) }),
+      unaryMethod({ ...methods.roleGet, handle: submit((authRoleGet) => ({ authRoleGet })) }),
+      unaryMethod({ ...methods.roleList, handle: submit((authRoleList) => ({ authRoleList })) }),
+      unaryMethod({ ...methods.roleDelete, handle: submit((authRoleDelete) => ({ authRoleDelete })) }),
+      unaryMethod({
+        ...methods.roleGrantPermission,
+        handle: (request, call, caller) => {
+          const refusal = checkGrant(request)
+          if (refusal === undefined) grantPermission(request, call, caller)
+          else call.fail(refusal)
+        },
+      }),
+      unaryMethod({
+        ...methods.roleRevokePermission,
+        handle: submit((authRoleRevokePermission) => ({ authRoleRevokePermission })),
+      }),
+    ],
+  }
+}
+
+function authenticate(
+  member: MemberApi,
+  { name, password }: etcdserverpb.AuthenticateRequest,
+  call: UnaryCall<etcdserverpb.AuthenticateResponse>,
+): void {
+  const gaveUp = new AbortController()
+  call.onCancel(() => gaveUp.abort())
+  member.accounts.authenticate(name, password, gaveUp.signal).then(
+    (answer) => {
+      if ('code' in answer) call.fail(answer)
+      else call.respond(completeResponse(member, answer))
+    },
+    (error: unknown) => call.fail(unmappedError(error)),
+  )
+}

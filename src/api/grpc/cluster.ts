@@ -1,0 +1,121 @@
+// etcdserverpb.Cluster: lists and changes the members.
+
+import { type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
+import { type MemberApi, type MembersOutcome, tokenOf } from '../../member/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import { checked } from './answers.js'
+import { errors, unmappedError } from './error-catalogue.js'
+
+const { ClusterService, MemberAddResponse, MemberListResponse } = etcdserverpb
+const { MemberPromoteResponse, MemberRemoveResponse, MemberUpdateResponse } = etcdserverpb
+const { methods } = ClusterService
+
+export interface ClusterServiceOptions {
+  readonly member: MemberApi
+  /** Returns valid URLs in canonical form, sorted; undefined when one is invalid, or there is none. */
+  readonly parsePeerUrls: (texts: readonly string[]) => readonly string[] | undefined
+}
+
+export function clusterService({ member, parsePeerUrls }: ClusterServiceOptions): Service {
+  const listChecked = checked(
+    member,
+    (_: etcdserverpb.MemberListRequest, call: UnaryCall<etcdserverpb.MemberListResponse>) => list(member, call),
+  )
+  const updateChecked = checked(
+    member,
+    ({ id, peerUrls }: etcdserverpb.MemberUpdateRequest, call: UnaryCall<etcdserverpb.MemberUpdateResponse>) =>
+      answer(member, member.cluster.update(id, peerUrls), new MemberUpdateResponse(), call),
+  )
+  return {
+    name: ClusterService.name,
+    methods: [
+      unaryMethod({
+        ...methods.memberAdd,
+        handle: (request, call, caller) => {
+          const peerUrls = parsePeerUrls(request.peerUrls)
+          if (peerUrls === undefined) return call.fail(errors.memberBadUrls)
+          const refusal = member.check(request, caller)
+          if (refusal !== undefined) return call.fail(refusal)
+          add(member, peerUrls, request.isLearner, call)
+        },
+      }),
+      unaryMethod({
+        ...methods.memberRemove,
+        handle: checked(member, ({ id }, call) =>
+          answer(member, member.cluster.remove(id), new MemberRemoveResponse(), call),
+        ),
+      }),
+      unaryMethod({
+        ...methods.memberUpdate,
+        // Differs: etcd logs any text, and each of its members that applies it then ends, at every restart again.
+        handle: (request, call, caller) =>
+          parsePeerUrls(request.peerUrls) === undefined
+            ? call.fail(errors.memberBadUrls)
+            : updateChecked(request, call, caller),
+      }),
+      unaryMethod({
+        ...methods.memberList,
+        handle: (request, call, caller) => {
+          const answerNow = (): void => listChecked(request, call, caller)
+          if (!request.linearizable) return answerNow()
+          member.readBarrier({ onReady: answerNow, onFailed: (status) => call.fail(status) })
+        },
+      }),
+      unaryMethod({
+        ...methods.memberPromote,
+        handle: checked(member, ({ id }, call) =>
+          answer(member, member.cluster.promote(id, tokenOf(call)), new MemberPromoteResponse(), call),
+        ),
+      }),
+    ],
+  }
+}
+
+interface ListsMembers {
+  header: etcdserverpb.ResponseHeader | undefined
+  members: etcdserverpb.Member[]
+}
+
+function list(member: MemberApi, call: UnaryCall<etcdserverpb.MemberListResponse>): void {
+  call.respond(complete(member, new MemberListResponse(), member.members()))
+}
+
+function add(
+  member: MemberApi,
+  peerUrls: readonly string[],
+  isLearner: boolean,
+  call: UnaryCall<etcdserverpb.MemberAddResponse>,
+): void {
+  member.cluster.add(peerUrls, isLearner).then(
+    (outcome) => {
+      if (outcome.kind === 'refused') return call.fail(outcome.status)
+      const response = new MemberAddResponse()
+      response.member = outcome.member
+      call.respond(complete(member, response, outcome.members))
+    },
+    (error: unknown) => call.fail(unmappedError(error)),
+  )
+}
+
+/** Fills in `response`, which is owned, and sends it when the change is done. */
+function answer<Res extends ListsMembers>(
+  member: MemberApi,
+  change: Promise<MembersOutcome>,
+  response: Res,
+  call: UnaryCall<Res>,
+): void {
+  change.then(
+    (outcome) => {
+      if (outcome.kind === 'refused') call.fail(outcome.status)
+      else call.respond(complete(member, response, outcome.members))
+    },
+    (error: unknown) => call.fail(unmappedError(error)),
+  )
+}
+
+/** Membership has no revision: this service leaves the field out (as in etcd). */
+function complete<Res extends ListsMembers>(member: MemberApi, response: Res, members: etcdserverpb.Member[]): Res {
+  response.header = member.header(0)
+  response.members = members.sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0))
+  return response
+}

@@ -1,0 +1,123 @@
+// v3electionpb.Election: the candidates of an election form a queue of keys (turn-queue.ts). The owner of the oldest
+// key is the leader, and the key's value is its announcement.
+
+import { CallFailed, type LocalChannel } from '../invoker/index.js'
+import { equalBytes } from '../../base/index.js'
+import { type Service, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
+import { errors, valueOf, v3electionpb } from '../../proto/index.js'
+import { InnerCalls, answerWith } from './inner-calls.js'
+import { Observation } from './observe.js'
+import { createdAt, deletion, oldestIn, onlyIf, put, queueOf } from './queue-requests.js'
+import { Participant, type Place, type TurnQueueOptions, openSession } from './turn-queue.js'
+
+const { CampaignResponse, ElectionService, LeaderKey, LeaderResponse } = v3electionpb
+const { ProclaimResponse, ResignResponse } = v3electionpb
+const { methods } = ElectionService
+
+export function electionService(options: TurnQueueOptions): Service {
+  const { channel } = options
+  return {
+    name: ElectionService.name,
+    methods: [
+      unaryMethod({
+        ...methods.campaign,
+        endless: true,
+        handle: (request, call) => answerWith(call, (signal) => campaign(options, request, call, signal)),
+      }),
+      unaryMethod({
+        ...methods.proclaim,
+        handle: (request, call) => answerWith(call, () => proclaim(new InnerCalls(channel, call), request)),
+      }),
+      unaryMethod({
+        ...methods.leader,
+        handle: (request, call) => answerWith(call, (signal) => leader(channel, request, call, signal)),
+      }),
+      streamMethod({ ...methods.observe, endless: true, open: (call) => new Observation(channel, call) }),
+      unaryMethod({
+        ...methods.resign,
+        handle: (request, call) => answerWith(call, () => resign(new InnerCalls(channel, call), request)),
+      }),
+    ],
+  }
+}
+
+/** The response has the header of the candidacy, however late the candidate is elected (as in etcd). */
+async function campaign(
+  options: TurnQueueOptions,
+  { name, lease, value }: v3electionpb.CampaignRequest,
+  call: UnaryCall<v3electionpb.CampaignResponse>,
+  signal: AbortSignal,
+): Promise<v3electionpb.CampaignResponse> {
+  const participant = new Participant(options, call, name, signal)
+  const place = await participant.takeTurn(lease, value, async (entered) => {
+    if (entered.found === undefined || equalBytes(valueOf(entered.found), value)) return
+    await announce(participant.calls, leaderKeyOf(participant, entered), value)
+  })
+  // Differs: etcd elects a candidate whose key was deleted during the wait.
+  if (place === undefined) throw new CallFailed(errors.electionNotLeader)
+  const response = new CampaignResponse()
+  response.header = place.header
+  response.leader = leaderKeyOf(participant, place)
+  return response
+}
+
+function leaderKeyOf({ name }: Participant, place: Place): v3electionpb.LeaderKey {
+  const leaderKey = new LeaderKey()
+  leaderKey.name = name
+  leaderKey.key = place.key
+  leaderKey.rev = place.createRevision
+  leaderKey.lease = place.session.lease
+  return leaderKey
+}
+
+async function proclaim(
+  calls: InnerCalls,
+  { leader: leaderKey, value }: v3electionpb.ProclaimRequest,
+): Promise<v3electionpb.ProclaimResponse> {
+  const response = new ProclaimResponse()
+  response.header = await announce(calls, await withLease(calls, leaderKey), value)
+  return response
+}
+
+/** @throws CallFailed when the key does not belong to the elected leader. */
+async function announce(
+  calls: InnerCalls,
+  { key, rev, lease }: v3electionpb.LeaderKey,
+  value: Uint8Array,
+): Promise<v3electionpb.ProclaimResponse['header']> {
+  const { succeeded, header } = await calls.txn(onlyIf(createdAt(key, rev), put(key, value, lease)))
+  if (!succeeded) throw new CallFailed(errors.electionNotLeader)
+  return header
+}
+
+/** Resigning a lost leadership is a no-op; only the revision in the response shows it. */
+async function resign(calls: InnerCalls, request: v3electionpb.ResignRequest): Promise<v3electionpb.ResignResponse> {
+  const { key, rev } = await withLease(calls, request.leader)
+  const response = new ResignResponse()
+  response.header = (await calls.txn(onlyIf(createdAt(key, rev), deletion(key)))).header
+  return response
+}
+
+/** Grants a lease for a leader key without one, even where it is not needed (as in etcd). */
+async function withLease(
+  calls: InnerCalls,
+  leaderKey: v3electionpb.LeaderKey | undefined,
+): Promise<v3electionpb.LeaderKey> {
+  if (leaderKey === undefined) throw new CallFailed(errors.missingLeaderKey)
+  leaderKey.lease = (await openSession(calls, leaderKey.lease)).lease
+  return leaderKey
+}
+
+async function leader(
+  channel: LocalChannel,
+  { name }: v3electionpb.LeaderRequest,
+  call: UnaryCall<v3electionpb.LeaderResponse>,
+  signal: AbortSignal,
+): Promise<v3electionpb.LeaderResponse> {
+  const { header, kvs } = await new InnerCalls(channel, call).range(oldestIn(queueOf(name)), signal)
+  if (kvs[0] === undefined) throw new CallFailed(errors.electionNoLeader)
+  const response = new LeaderResponse()
+  response.header = header
+  response.kv = kvs[0]
+  return response
+}

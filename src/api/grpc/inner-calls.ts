@@ -1,0 +1,96 @@
+// Calls of one service to KV, Watch and Lease, on behalf of its own client and through the same gate.
+//
+// Reads and watchers end when the client disconnects (`signal`). Writes are always awaited, since their effect must be
+// known.
+
+import type { LeaseId } from '../../base/index.js'
+import { CallFailed, type LocalChannel } from '../invoker/index.js'
+import { type Call, Code, type Status, type UnaryCall } from '../../env/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import { errors, unmappedError } from './error-catalogue.js'
+
+const { DeleteRangeRequest, KVService, LeaseGrantRequest, LeaseService } = etcdserverpb
+const { WatchRequest, WatchService } = etcdserverpb
+
+/** All methods throw `CallFailed`. Requests are given away, responses are owned. */
+export class InnerCalls {
+  readonly #channel: LocalChannel
+  readonly #origin: Call
+
+  constructor(channel: LocalChannel, origin: Call) {
+    this.#channel = channel
+    this.#origin = origin
+  }
+
+  /** Retries when a leader change interrupted the read, as clients of etcd do. */
+  async range(request: etcdserverpb.RangeRequest, signal: AbortSignal): Promise<etcdserverpb.RangeResponse> {
+    for (;;) {
+      try {
+        return await this.#channel.unary(KVService, KVService.methods.range, request, { origin: this.#origin, signal })
+      } catch (error) {
+        if (!(error instanceof CallFailed) || error.status !== errors.leaderChanged) throw error
+      }
+    }
+  }
+
+  txn(request: etcdserverpb.TxnRequest): Promise<etcdserverpb.TxnResponse> {
+    return this.#channel.unary(KVService, KVService.methods.txn, request, { origin: this.#origin })
+  }
+
+  delete(key: Uint8Array): Promise<etcdserverpb.DeleteRangeResponse> {
+    const request = new DeleteRangeRequest()
+    request.key = key
+    return this.#channel.unary(KVService, KVService.methods.deleteRange, request, { origin: this.#origin })
+  }
+
+  async grant(ttlSeconds: number): Promise<LeaseId> {
+    const request = new LeaseGrantRequest()
+    request.ttl = ttlSeconds
+    const { leaseGrant } = LeaseService.methods
+    return (await this.#channel.unary(LeaseService, leaseGrant, request, { origin: this.#origin })).id
+  }
+
+  /** Yields the responses that have events. Ends when a compaction has cancelled the watcher. */
+  async *watch(
+    create: etcdserverpb.WatchCreateRequest,
+    signal: AbortSignal,
+  ): AsyncGenerator<etcdserverpb.WatchResponse, void, void> {
+    const request = new WatchRequest()
+    request.createRequest = create
+    const options = { origin: this.#origin, signal }
+    for await (const response of this.#channel.messages(WatchService, WatchService.methods.watch, request, options)) {
+      if (response.compactRevision !== 0) return
+      if (response.canceled) throw new CallFailed({ code: Code.unknown, message: response.cancelReason })
+      if (response.events.length > 0) yield response
+    }
+  }
+}
+
+/**
+ * Responds to a call with the result of `work`. `signal` aborts when the client disconnects; `work` then cleans up
+ * after itself.
+ */
+export function answerWith<Res>(call: UnaryCall<Res>, work: (signal: AbortSignal) => Promise<Res>): void {
+  const gone = new AbortController()
+  call.onCancel(() => gone.abort())
+  work(gone.signal).then(
+    (response) => call.respond(response),
+    (error: unknown) => call.fail(statusOf(error)),
+  )
+}
+
+/** @throws CallFailed when the client has disconnected. */
+export function mustBeThere(signal: AbortSignal): void {
+  if (signal.aborted) throw new CallFailed(errors.contextCanceled)
+}
+
+/**
+ * Returns the status of an inner failure: its text, but UNKNOWN as code (as in etcd, whose services use a client for
+ * these calls).
+ */
+export function statusOf(error: unknown): Status {
+  if (!(error instanceof CallFailed)) return unmappedError(error)
+  const { code, message } = error.status
+  const isKept = code === Code.canceled || code === Code.deadlineExceeded || code === Code.unknown
+  return isKept ? error.status : { code: Code.unknown, message }
+}

@@ -1,0 +1,157 @@
+// etcdserverpb.KV: reads, writes, transactions and compaction.
+
+import {
+  type Caller,
+  type Clock,
+  type Service,
+  type Status,
+  type UnaryCall,
+  streamMethod,
+  unaryMethod,
+} from '../../env/index.js'
+import type { MemberApi, ApplyOutcome, ProposalWaiter } from '../../member/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import { ProposalAnswer, ReadCall, failForSpace } from './answers.js'
+import { lazyCodec } from './lazy-codecs.js'
+import { RangeStream } from './range-stream.js'
+import { checkDeleteRange, checkPut, checkRange, checkTxn, isReadOnly, isSerializable } from './validate.js'
+
+export interface KvOptions {
+  readonly member: MemberApi
+  readonly clock: Clock
+  /** Value of `--max-txn-ops`. */
+  readonly txnOpsMax: number
+  /** Value of `--max-request-bytes`, which determines the size of chunks in a streamed range. */
+  readonly requestBytesMax: number
+}
+
+const { InternalRaftRequest, KVService } = etcdserverpb
+const { methods } = KVService
+
+export function kvService(options: KvOptions): Service {
+  const { member } = options
+  return {
+    name: KVService.name,
+    methods: [
+      unaryMethod({
+        ...methods.range,
+        response: lazyCodec(methods.range.response),
+        handle: (request, call, caller) => range(member, request, call, caller),
+      }),
+      streamMethod({
+        ...methods.rangeStream,
+        response: lazyCodec(methods.rangeStream.response),
+        open: (call, caller) => new RangeStream(options, call, caller),
+      }),
+      unaryMethod({ ...methods.put, handle: (request, call, caller) => put(member, request, call, caller) }),
+      unaryMethod({
+        ...methods.deleteRange,
+        response: lazyCodec(methods.deleteRange.response),
+        handle: (request, call, caller) => deleteRange(member, request, call, caller),
+      }),
+      unaryMethod({
+        ...methods.txn,
+        response: lazyCodec(methods.txn.response),
+        handle: (request, call, caller) => txn(options, request, call, caller),
+      }),
+      unaryMethod({ ...methods.compact, handle: (request, call, caller) => compact(member, request, call, caller) }),
+    ],
+  }
+}
+
+function range(
+  member: MemberApi,
+  request: etcdserverpb.RangeRequest,
+  call: UnaryCall<etcdserverpb.RangeResponse>,
+  caller: Caller,
+): void {
+  const refusal = checkRange(request)
+  if (refusal !== undefined) return call.fail(refusal)
+  new RangeCall(member, request, call, caller).start(request.serializable)
+}
+
+class RangeCall extends ReadCall<etcdserverpb.RangeRequest, etcdserverpb.RangeResponse> {
+  protected override read(): void {
+    this.member.range(this.request, this.caller, this)
+  }
+}
+
+function put(
+  member: MemberApi,
+  request: etcdserverpb.PutRequest,
+  call: UnaryCall<etcdserverpb.PutResponse>,
+  caller: Caller,
+): void {
+  const proposal = new InternalRaftRequest()
+  proposal.put = request
+  // Checked before validation: a full store refuses even invalid requests with "no space".
+  if (!member.hasRoomFor(proposal)) return failForSpace(member, call)
+  const refusal = checkPut(request)
+  if (refusal !== undefined) return call.fail(refusal)
+  member.propose(proposal, caller, new ProposalAnswer(member, call))
+}
+
+function deleteRange(
+  member: MemberApi,
+  request: etcdserverpb.DeleteRangeRequest,
+  call: UnaryCall<etcdserverpb.DeleteRangeResponse>,
+  caller: Caller,
+): void {
+  const refusal = checkDeleteRange(request)
+  if (refusal !== undefined) return call.fail(refusal)
+  const proposal = new InternalRaftRequest()
+  proposal.deleteRange = request
+  member.propose(proposal, caller, new ProposalAnswer(member, call))
+}
+
+function txn(
+  { member, txnOpsMax }: KvOptions,
+  request: etcdserverpb.TxnRequest,
+  call: UnaryCall<etcdserverpb.TxnResponse>,
+  caller: Caller,
+): void {
+  const proposal = new InternalRaftRequest()
+  proposal.txn = request
+  if (!member.hasRoomFor(proposal)) return failForSpace(member, call)
+  const refusal = checkTxn(request, txnOpsMax)
+  if (refusal !== undefined) return call.fail(refusal)
+  if (!isReadOnly(request)) return member.propose(proposal, caller, new ProposalAnswer(member, call))
+  // Compares need no read barrier: such a transaction runs on local, possibly stale state (as in etcd).
+  new ReadTxnCall(member, request, call, caller).start(isSerializable(request))
+}
+
+class ReadTxnCall extends ReadCall<etcdserverpb.TxnRequest, etcdserverpb.TxnResponse> {
+  protected override read(): void {
+    this.member.executeReadTxn(this.request, this.caller, this)
+  }
+}
+
+function compact(
+  member: MemberApi,
+  request: etcdserverpb.CompactionRequest,
+  call: UnaryCall<etcdserverpb.CompactionResponse>,
+  caller: Caller,
+): void {
+  const proposal = new InternalRaftRequest()
+  proposal.compaction = request
+  const answer = new ProposalAnswer(member, call)
+  member.propose(proposal, caller, request.physical ? new AfterSweep(answer) : answer)
+}
+
+/** Responds when old revisions are removed, even with a refusal: another removal may be running then. */
+class AfterSweep implements ProposalWaiter {
+  readonly #answer: ProposalWaiter
+
+  constructor(answer: ProposalWaiter) {
+    this.#answer = answer
+  }
+
+  onApplied(outcome: ApplyOutcome): void {
+    if (outcome.swept === undefined) this.#answer.onApplied(outcome)
+    else void outcome.swept.then(() => this.#answer.onApplied(outcome))
+  }
+
+  onFailed(status: Status): void {
+    this.#answer.onFailed(status)
+  }
+}

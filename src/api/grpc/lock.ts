@@ -1,0 +1,48 @@
+// v3lockpb.Lock: a lock is a queue of keys (turn-queue.ts), and the owner of the oldest key holds it.
+
+import { type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
+import { CallFailed } from '../invoker/index.js'
+import { errors, v3lockpb } from '../../proto/index.js'
+import { InnerCalls, answerWith } from './inner-calls.js'
+import { Participant, type TurnQueueOptions } from './turn-queue.js'
+
+const { LockResponse, LockService, UnlockResponse } = v3lockpb
+const { methods } = LockService
+
+export function lockService(options: TurnQueueOptions): Service {
+  return {
+    name: LockService.name,
+    methods: [
+      unaryMethod({
+        ...methods.lock,
+        endless: true,
+        handle: (request, call) => answerWith(call, (signal) => lock(options, request, call, signal)),
+      }),
+      unaryMethod({
+        ...methods.unlock,
+        handle: ({ key }, call) =>
+          answerWith(call, async () => {
+            const response = new UnlockResponse()
+            response.header = (await new InnerCalls(options.channel, call).delete(key)).header
+            return response
+          }),
+      }),
+    ],
+  }
+}
+
+async function lock(
+  options: TurnQueueOptions,
+  { name, lease }: v3lockpb.LockRequest,
+  call: UnaryCall<v3lockpb.LockResponse>,
+  signal: AbortSignal,
+): Promise<v3lockpb.LockResponse> {
+  const place = await new Participant(options, call, name, signal).takeTurn(lease, NO_VALUE)
+  if (place === undefined) throw new CallFailed(errors.sessionExpired)
+  const response = new LockResponse()
+  response.key = place.key
+  response.header = place.turnHeader
+  return response
+}
+
+const NO_VALUE = new Uint8Array(0)

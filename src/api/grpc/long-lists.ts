@@ -1,0 +1,69 @@
+// Responses whose last field is a list of any length. The encodings of a message's parts, one after the other, are the
+// encoding of the whole: so the list is measured in slices, and encoded slice by slice as the client reads.
+
+import type { Clock, Codec, MessageSink, MessageSource, UnaryCall } from '../../env/index.js'
+
+/** A slice has at most this many items, and ends at about this size. */
+const SLICE_ITEMS = 2048
+const SLICE_BYTES = 128 * 1024
+
+export interface ListField<Response, Item> {
+  readonly codec: Codec<Response>
+  /** Returns a response with default values. */
+  create(): Response
+  set(response: Response, items: readonly Item[]): void
+  /** Approximate size of an item. */
+  bytesOf(item: Item): number
+}
+
+export class LongLists<Response extends object, Item> {
+  /** Codec for the method that responds through this object. */
+  readonly codec: Codec<Response>
+  readonly #field: ListField<Response, Item>
+  readonly #clock: Pick<Clock, 'yieldTurn'>
+  readonly #sources = new WeakMap<Response, MessageSource>()
+
+  constructor(field: ListField<Response, Item>, clock: Pick<Clock, 'yieldTurn'>) {
+    this.#field = field
+    this.#clock = clock
+    this.codec = { ...field.codec, source: (response) => this.#sources.get(response) }
+  }
+
+  /** Responds with `response` and `items` as its list; at once when they are one slice. */
+  respond(call: UnaryCall<Response>, response: Response, items: readonly Item[]): void {
+    if (this.#sliceEnd(items, 0) < items.length) return void this.#respondLater(call, response, items)
+    this.#field.set(response, items)
+    call.respond(response)
+  }
+
+  async #respondLater(call: UnaryCall<Response>, response: Response, items: readonly Item[]): Promise<void> {
+    let sizeBytes = 0
+    for (const { length } of this.#pieces(response, items)) {
+      sizeBytes += length
+      await this.#clock.yieldTurn()
+      if (call.canceled) break
+    }
+    const pieces = this.#pieces(response, items)
+    const pull = (sink: MessageSink): void => sink.onPieces([pieces.next().value!])
+    this.#sources.set(response, { sizeBytes, pull, close: () => void pieces.return() })
+    call.respond(response)
+  }
+
+  *#pieces(response: Response, items: readonly Item[]): Generator<Uint8Array, void> {
+    const field = this.#field
+    yield field.codec.encode(response)
+    for (let from = 0, to; from < items.length; from = to) {
+      to = this.#sliceEnd(items, from)
+      const part = field.create()
+      field.set(part, items.slice(from, to))
+      yield field.codec.encode(part)
+    }
+  }
+
+  #sliceEnd(items: readonly Item[], from: number): number {
+    const limit = Math.min(items.length, from + SLICE_ITEMS)
+    let to = from
+    for (let bytes = 0; to < limit && bytes < SLICE_BYTES; to++) bytes += this.#field.bytesOf(items[to]!)
+    return to
+  }
+}

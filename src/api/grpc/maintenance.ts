@@ -1,0 +1,168 @@
+// etcdserverpb.Maintenance: alarms, status, hashes, defragmentation, snapshots, leadership, downgrades.
+
+import { type MemberId, NO_MEMBER } from '../../base/index.js'
+import { type Service, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
+import type { DowngradeOutcome, MemberApi, MemberStatus } from '../../member/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import { ProposalAnswer, checked } from './answers.js'
+import { errors, unmappedError } from './error-catalogue.js'
+import { SnapshotStream } from './snapshot-stream.js'
+import { checkAlarm } from './validate.js'
+
+const { AlarmType, DowngradeAction, InternalRaftRequest, MaintenanceService } = etcdserverpb
+const { methods } = MaintenanceService
+
+export function maintenanceService(member: MemberApi): Service {
+  return {
+    name: MaintenanceService.name,
+    methods: [
+      unaryMethod({
+        ...methods.alarm,
+        // Even listing alarms goes through the log (as in etcd), so it needs a quorum.
+        handle: (request, call, caller) => {
+          const refusal = checkAlarm(request)
+          if (refusal !== undefined) return call.fail(refusal)
+          const proposal = new InternalRaftRequest()
+          proposal.alarm = request
+          member.propose(proposal, caller, new ProposalAnswer(member, call))
+        },
+      }),
+      unaryMethod({ ...methods.status, handle: checked(member, (_, call) => call.respond(statusResponse(member))) }),
+      unaryMethod({ ...methods.defragment, handle: checked(member, (_, call) => defragment(member, call)) }),
+      unaryMethod({ ...methods.hash, handle: checked(member, (_, call) => hash(member, call)) }),
+      unaryMethod({
+        ...methods.hashKv,
+        handle: checked(member, ({ revision }, call) => hashKv(member, revision, call)),
+      }),
+      streamMethod({
+        ...methods.snapshot,
+        kind: 'server_stream',
+        open: (call, caller) => new SnapshotStream(member, call, caller),
+      }),
+      unaryMethod({
+        ...methods.moveLeader,
+        handle: checked(member, ({ targetId }, call) => moveLeader(member, targetId, call)),
+      }),
+      unaryMethod({
+        ...methods.downgrade,
+        handle: checked(member, (request, call) => downgrade(member, request, call)),
+      }),
+    ],
+  }
+}
+
+/** The quota when 0 is configured. */
+const DEFAULT_QUOTA_BYTES = 2 * 1024 ** 3
+/** etcdctl divides by the size of the database. */
+const DB_SIZE_MIN_BYTES = 1
+
+export function statusResponse(member: MemberApi): etcdserverpb.StatusResponse {
+  const status = member.status()
+  const response = new etcdserverpb.StatusResponse()
+  response.header = member.header()
+  response.version = status.version
+  response.dbSize = Math.max(status.dbSizeBytes, DB_SIZE_MIN_BYTES)
+  response.dbSizeInUse = status.dbSizeInUseBytes
+  response.leader = member.leader
+  response.raftIndex = status.committedIndex
+  response.raftAppliedIndex = status.appliedIndex
+  response.raftTerm = status.term
+  response.errors = statusErrors(member, status)
+  response.isLearner = member.isLearner
+  response.storageVersion = status.storageVersion
+  response.dbSizeQuota = status.quotaBytes === 0 ? DEFAULT_QUOTA_BYTES : status.quotaBytes
+  response.downgradeInfo = new etcdserverpb.DowngradeInfo()
+  response.downgradeInfo.enabled = status.downgradeTarget !== undefined
+  response.downgradeInfo.targetVersion = status.downgradeTarget ?? ''
+  return response
+}
+
+function statusErrors(member: MemberApi, { alarms }: MemberStatus): string[] {
+  const found = member.leader === NO_MEMBER ? [errors.noLeader.message] : []
+  for (const { memberId, alarm } of alarms) found.push(`memberID:${memberId} alarm:${alarmName(alarm)}`)
+  return found
+}
+
+const alarmName = (alarm: number): string =>
+  Object.entries(AlarmType).find(([, value]) => value === alarm)?.[0] ?? String(alarm)
+
+function defragment(member: MemberApi, call: UnaryCall<etcdserverpb.DefragmentResponse>): void {
+  member.defragment().then(
+    // etcd sends an empty message without header.
+    () => call.respond(new etcdserverpb.DefragmentResponse()),
+    (error: unknown) => call.fail(unmappedError(error)),
+  )
+}
+
+function hash(member: MemberApi, call: UnaryCall<etcdserverpb.HashResponse>): void {
+  member.hash().then(
+    (value) => {
+      const response = new etcdserverpb.HashResponse()
+      response.header = member.header()
+      response.hash = value
+      call.respond(response)
+    },
+    (error: unknown) => call.fail(unmappedError(error)),
+  )
+}
+
+function hashKv(member: MemberApi, revision: number, call: UnaryCall<etcdserverpb.HashKVResponse>): void {
+  member.hashKv(revision).then(
+    (outcome) => {
+      if (outcome.kind === 'refused') return call.fail(outcome.status)
+      const response = new etcdserverpb.HashKVResponse()
+      response.header = member.header(outcome.revision)
+      response.hash = outcome.hash
+      response.compactRevision = outcome.compactRevision
+      response.hashRevision = outcome.hashRevision
+      call.respond(response)
+    },
+    (error: unknown) => call.fail(unmappedError(error)),
+  )
+}
+
+/** etcd sends an empty message without header. */
+function moveLeader(member: MemberApi, target: MemberId, call: UnaryCall<etcdserverpb.MoveLeaderResponse>): void {
+  const gone = new AbortController()
+  call.onCancel(() => gone.abort())
+  member.cluster.moveLeader(target, gone.signal).then(
+    (refusal) => (refusal === undefined ? call.respond(new etcdserverpb.MoveLeaderResponse()) : call.fail(refusal)),
+    (error: unknown) => call.fail(unmappedError(error)),
+  )
+}
+
+function downgrade(
+  member: MemberApi,
+  request: etcdserverpb.DowngradeRequest,
+  call: UnaryCall<etcdserverpb.DowngradeResponse>,
+): void {
+  const answer = answerDowngrade(member, request)
+  if (answer === undefined) return call.fail(errors.unknownMethod)
+  answer.then(
+    (outcome) => {
+      if (outcome.kind === 'refused') return call.fail(outcome.status)
+      const response = new etcdserverpb.DowngradeResponse()
+      response.header = member.header()
+      response.version = outcome.version
+      call.respond(response)
+    },
+    (error: unknown) => call.fail(unmappedError(error)),
+  )
+}
+
+/** Returns undefined for an unknown action. */
+function answerDowngrade(
+  { cluster: { downgrades } }: MemberApi,
+  { action, version }: etcdserverpb.DowngradeRequest,
+): Promise<DowngradeOutcome> | undefined {
+  switch (action) {
+    case DowngradeAction.VALIDATE:
+      return downgrades.validate(version)
+    case DowngradeAction.ENABLE:
+      return downgrades.enable(version)
+    case DowngradeAction.CANCEL:
+      return downgrades.cancel()
+    default:
+      return undefined
+  }
+}

@@ -1,0 +1,107 @@
+// v3electionpb.Election.Observe: streams the announcements of leaders. The first message is that of the current leader;
+// nothing is sent while there is none. A slow reader may miss announcements, but never the newest one.
+
+import type { LocalChannel } from '../invoker/index.js'
+import type { StreamCall, StreamHandler } from '../../env/index.js'
+import { etcdserverpb, keyBytesOf, modRevisionOf, mvccpb, v3electionpb } from '../../proto/index.js'
+import { InnerCalls } from './inner-calls.js'
+import { type Queue, oldestIn, queueOf } from './queue-requests.js'
+import { isDeletion } from './turn-queue.js'
+
+const { LeaderResponse } = v3electionpb
+
+export class Observation implements StreamHandler<v3electionpb.LeaderRequest> {
+  readonly #calls: InnerCalls
+  readonly #call: StreamCall<v3electionpb.LeaderResponse>
+  readonly #gone = new AbortController()
+  #onDrain: (() => void) | undefined
+
+  constructor(channel: LocalChannel, call: StreamCall<v3electionpb.LeaderResponse>) {
+    this.#calls = new InnerCalls(channel, call)
+    this.#call = call
+  }
+
+  onMessage({ name }: v3electionpb.LeaderRequest): void {
+    const end = (): void => this.#call.end()
+    // Any inner failure ends the stream with OK: clients then observe again (as in etcd).
+    this.#observe(queueOf(name)).then(end, end)
+  }
+
+  onHalfClose(): void {
+    // The only request has already arrived; announcements continue.
+  }
+
+  onCancel(): void {
+    this.#gone.abort()
+    this.onDrain()
+  }
+
+  onDrain(): void {
+    this.#onDrain?.()
+    this.#onDrain = undefined
+  }
+
+  /** Returns when the stream cannot continue. */
+  async #observe(queue: Queue): Promise<void> {
+    const { signal } = this.#gone
+    while (!signal.aborted) {
+      const { header, kvs } = await this.#calls.range(oldestIn(queue), signal)
+      const first = kvs[0] === undefined ? await this.#firstPut(queue, revisionOf(header)) : { header, kv: kvs[0] }
+      if (first === undefined) return
+      await this.#send(first.header, first.kv)
+      if (!(await this.#follow(keyBytesOf(first.kv), revisionOf(first.header)))) return
+    }
+  }
+
+  /**
+   * Returns the first announcement after `revision`, as if it had been read at its own revision. Undefined when it was
+   * missed.
+   */
+  async #firstPut(queue: Queue, revision: number): Promise<Announcement | undefined> {
+    const create = watchAfter(revision, queue.prefix)
+    create.rangeEnd = queue.end
+    create.filters = [etcdserverpb.FilterType.NODELETE]
+    for await (const { header, events } of this.#calls.watch(create, this.#gone.signal)) {
+      const kv = events[0] && mvccpb.EventCodec.decode(events[0]).kv
+      if (kv === undefined || header === undefined) continue
+      header.revision = modRevisionOf(kv)
+      return { header, kv }
+    }
+    return undefined
+  }
+
+  /** Sends every new value of the leader's key. True when the key was deleted, false when its history is compacted. */
+  async #follow(key: Uint8Array, revision: number): Promise<boolean> {
+    for await (const { header, events } of this.#calls.watch(watchAfter(revision, key), this.#gone.signal)) {
+      for (const event of events) {
+        if (isDeletion(event)) return true
+        const { kv } = mvccpb.EventCodec.decode(event)
+        if (kv !== undefined) await this.#send(header, kv)
+      }
+    }
+    return false
+  }
+
+  /** Sends a message, and resolves when the client accepts more. */
+  async #send(header: etcdserverpb.ResponseHeader | undefined, kv: Uint8Array): Promise<void> {
+    const response = new LeaderResponse()
+    response.header = header
+    response.kv = kv
+    if (this.#call.send(response)) return
+    await new Promise<void>((resolve) => (this.#onDrain = resolve))
+  }
+}
+
+interface Announcement {
+  readonly header: etcdserverpb.ResponseHeader | undefined
+  readonly kv: Uint8Array
+}
+
+const revisionOf = (header: etcdserverpb.ResponseHeader | undefined): number => header?.revision ?? 0
+
+function watchAfter(revision: number, key: Uint8Array): etcdserverpb.WatchCreateRequest {
+  const create = new etcdserverpb.WatchCreateRequest()
+  create.key = key
+  create.startRevision = revision + 1
+  return create
+}

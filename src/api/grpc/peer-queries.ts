@@ -1,0 +1,150 @@
+// quoratepeer.Query: queries from other members of the cluster. Never served to clients, since it has no access checks.
+
+import { bytesOfKey } from '../../base/index.js'
+import { type Service, type Status, type UnaryCall, unaryMethod } from '../../env/index.js'
+import { type JoinRequest, type MemberApi, queryStatus } from '../../member/index.js'
+import { errors, quoratepeer } from '../../proto/index.js'
+import { unmappedError } from './error-catalogue.js'
+
+const { QueryService } = quoratepeer
+const { methods } = QueryService
+
+/** Queries for the leader are answered only by the leader: no request is forwarded twice. */
+export function peerQueryService(member: MemberApi): Service {
+  return {
+    name: QueryService.name,
+    methods: [
+      unaryMethod({
+        ...methods.leaseRenew,
+        handle: ({ id }, call) => {
+          const respond = (status: Status | undefined, ttl: number): void => {
+            const response = new quoratepeer.LeaseRenewResponse()
+            response.status = queryStatus(status)
+            response.ttl = ttl
+            call.respond(response)
+          }
+          member.leases.renewHere(id, {
+            onResult: (ttl) => respond(undefined, ttl),
+            onFailed: (status) => respond(status, 0),
+          })
+        },
+      }),
+      unaryMethod({ ...methods.leaseTimeToLive, handle: (request, call) => timeToLive(member, request, call) }),
+      unaryMethod({
+        ...methods.version,
+        handle: (_request, call) => {
+          const response = new quoratepeer.VersionResponse()
+          response.status = queryStatus(undefined)
+          response.server = member.cluster.standsFor
+          response.supported = member.status().version
+          response.cluster = member.clusterVersion ?? ''
+          response.hasAccounts = true
+          response.hasDowngrades = true
+          call.respond(response)
+        },
+      }),
+      unaryMethod({ ...methods.promoteMember, handle: (request, call) => promote(member, request, call) }),
+      unaryMethod({ ...methods.hashKv, handle: (request, call) => hashKv(member, request, call) }),
+      unaryMethod({ ...methods.replaceMember, handle: (request, call) => replaceMember(member, request, call) }),
+      unaryMethod({ ...methods.joinMember, handle: (request, call) => joinMember(member, request, call) }),
+      unaryMethod({
+        ...methods.rebuild,
+        handle: (_request, call) => {
+          member.cluster.rebuildHere().then(
+            (refusal) => {
+              const response = new quoratepeer.RebuildResponse()
+              response.status = queryStatus(refusal)
+              call.respond(response)
+            },
+            (error: unknown) => call.fail(unmappedError(error)),
+          )
+        },
+      }),
+    ],
+  }
+}
+
+function timeToLive(
+  member: MemberApi,
+  { id, keys: withKeys }: quoratepeer.LeaseTimeToLiveRequest,
+  call: UnaryCall<quoratepeer.LeaseTimeToLiveResponse>,
+): void {
+  const response = new quoratepeer.LeaseTimeToLiveResponse()
+  member.leases.timeToLiveHere(id, withKeys, {
+    onResult: ({ ttl, grantedTtl, keys }) => {
+      response.status = queryStatus(undefined)
+      response.ttl = ttl
+      response.grantedTtl = grantedTtl
+      response.keys = keys.map(bytesOfKey)
+      call.respond(response)
+    },
+    onFailed: (status) => {
+      response.status = queryStatus(status)
+      call.respond(response)
+    },
+  })
+}
+
+function promote(
+  member: MemberApi,
+  { id }: quoratepeer.PromoteMemberRequest,
+  call: UnaryCall<quoratepeer.PromoteMemberResponse>,
+): void {
+  member.cluster.promoteHere(id).then(
+    (outcome) => {
+      const response = new quoratepeer.PromoteMemberResponse()
+      response.status = queryStatus(outcome.kind === 'ok' ? undefined : outcome.status, errors.memberNotFound)
+      if (outcome.kind === 'ok') response.members = outcome.members
+      call.respond(response)
+    },
+    (error: unknown) => call.fail(unmappedError(error)),
+  )
+}
+
+function hashKv(
+  member: MemberApi,
+  { revision }: quoratepeer.HashKVRequest,
+  call: UnaryCall<quoratepeer.HashKVResponse>,
+): void {
+  member.hashKv(revision).then(
+    (outcome) => {
+      const response = new quoratepeer.HashKVResponse()
+      response.status = queryStatus(outcome.kind === 'ok' ? undefined : outcome.status)
+      if (outcome.kind === 'ok') {
+        response.hash = outcome.wholeHash ?? outcome.hash
+        response.compactRevision = outcome.compactRevision
+        response.hashRevision = outcome.hashRevision
+        response.revision = outcome.revision
+      }
+      call.respond(response)
+    },
+    (error: unknown) => call.fail(unmappedError(error)),
+  )
+}
+
+function replaceMember(
+  member: MemberApi,
+  { oldId, newId, peerUrls }: quoratepeer.ReplaceMemberRequest,
+  call: UnaryCall<quoratepeer.ReplaceMemberResponse>,
+): void {
+  member.cluster.replaceHere({ oldId, newId, peerUrls }).then(
+    (refusal) => {
+      const response = new quoratepeer.ReplaceMemberResponse()
+      response.status = queryStatus(refusal, errors.memberNotFound)
+      call.respond(response)
+    },
+    (error: unknown) => call.fail(unmappedError(error)),
+  )
+}
+
+function joinMember(member: MemberApi, request: JoinRequest, call: UnaryCall<quoratepeer.JoinMemberResponse>): void {
+  member.cluster.joinHere(request).then(
+    (outcome) => {
+      const response = new quoratepeer.JoinMemberResponse()
+      response.status = queryStatus(outcome.kind === 'ok' ? undefined : outcome.status, errors.memberNotFound)
+      if (outcome.kind === 'ok') response.members = outcome.members
+      call.respond(response)
+    },
+    (error: unknown) => call.fail(unmappedError(error)),
+  )
+}

@@ -1,0 +1,219 @@
+// Streams a range in chunks, all of one revision. The messages together equal the response of Range: pairs in key
+// order, and header, count and more only in the last message.
+//
+// Each chunk is a range of its own, which is requested when the transport has room for it. Every read
+// checks the revision again, so a compaction beyond it ends the stream.
+//
+// Only key order can be continued from chunk to chunk. With another order the range is one read, like that of Range,
+// whose pairs are cut into chunks. Differs: etcd sorts each chunk separately, which repeats some keys and omits others.
+
+import {
+  type Caller,
+  type CancelCause,
+  type Clock,
+  MEMBER,
+  type Status,
+  type StreamCall,
+  type StreamHandler,
+} from '../../env/index.js'
+import type { MemberApi, ResultWaiter } from '../../member/index.js'
+import { closeResponse, encodedSize, etcdserverpb, keyBytesOf, lazyPairsOf, pairCount } from '../../proto/index.js'
+import { completeResponse } from './answers.js'
+import { RangeParts } from './range-parts.js'
+import { checkRangeStream } from './validate.js'
+
+export interface RangeStreamOptions {
+  readonly member: MemberApi
+  readonly clock: Clock
+  /** Chunks should have between half and twice this size. */
+  readonly requestBytesMax: number
+}
+
+const FIRST_CHUNK_KEYS = 10
+
+export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
+  readonly #options: RangeStreamOptions
+  readonly #call: StreamCall<etcdserverpb.RangeStreamResponse>
+  #caller: Caller
+  #chunks: RangeChunks | undefined
+  /** Remaining parts of a range in another order than by key. */
+  #parts: RangeParts | undefined
+  #waitsForDrain = false
+  #over = false
+
+  constructor(options: RangeStreamOptions, call: StreamCall<etcdserverpb.RangeStreamResponse>, caller: Caller) {
+    this.#options = options
+    this.#call = call
+    this.#caller = caller
+  }
+
+  get peer(): string {
+    return this.#call.peer
+  }
+
+  get canceled(): boolean {
+    return this.#over
+  }
+
+  onMessage(request: etcdserverpb.RangeRequest, caller = this.#caller): void {
+    this.#caller = caller
+    const refusal = checkRangeStream(request)
+    if (refusal !== undefined) {
+      this.#call.fail(refusal)
+      return
+    }
+    const isInKeyOrder = request.sortTarget === etcdserverpb.SortTarget.KEY
+    if (isInKeyOrder) this.#chunks = new RangeChunks(request, this.#options.requestBytesMax)
+    const start = (): void => (isInKeyOrder ? this.#next() : this.#readAll(request))
+    if (request.serializable) start()
+    else this.#options.member.readBarrier({ onReady: start, onFailed: (status) => this.#fail(status) })
+  }
+
+  onHalfClose(): void {
+    // The only request has already arrived; responses continue.
+  }
+
+  onCancel(_cause: CancelCause): void {
+    this.#over = true
+    this.#parts?.close()
+  }
+
+  onDrain(): void {
+    if (!this.#waitsForDrain) return
+    this.#waitsForDrain = false
+    this.#next()
+  }
+
+  #readAll(request: etcdserverpb.RangeRequest): void {
+    if (this.#over) return
+    const waiter = this.#waiter((response) => {
+      this.#parts = new RangeParts(response, this.#options.requestBytesMax, {
+        onPart: (part, isLast) => this.#send(part, isLast),
+        onPause: () => this.#options.clock.soon(() => this.#next()),
+        onFailed: (status) => this.#fail(status),
+      })
+      this.#next()
+    })
+    this.#options.member.range(request, this.#caller, waiter)
+  }
+
+  #next(): void {
+    if (this.#over) return
+    const chunks = this.#chunks
+    if (chunks === undefined) return this.#parts?.next()
+    const waiter = this.#waiter((response) => this.#sendChunk(chunks, response))
+    this.#options.member.range(chunks.nextRequest(), this.#caller, waiter, !chunks.counted)
+  }
+
+  #waiter(onResult: (response: etcdserverpb.RangeResponse) => void): ResultWaiter<etcdserverpb.RangeResponse> {
+    return {
+      call: this,
+      onResult: (response) => (this.#over ? closeResponse(response) : onResult(response)),
+      onFailed: (status) => this.#fail(status),
+    }
+  }
+
+  #sendChunk(chunks: RangeChunks, read: etcdserverpb.RangeResponse): void {
+    // The permission was checked for the whole range with the first chunk; later changes of the accounts do not affect
+    // the rest.
+    this.#caller = MEMBER
+    this.#send(chunks.take(read), chunks.done)
+  }
+
+  #send(response: etcdserverpb.RangeResponse, isLast: boolean): void {
+    if (isLast) completeResponse(this.#options.member, response)
+    const message = new etcdserverpb.RangeStreamResponse()
+    message.rangeResponse = response
+    const mayGoOn = this.#call.send(message)
+    if (isLast) {
+      this.#over = true
+      this.#call.end()
+    } else if (mayGoOn) this.#options.clock.soon(() => this.#next())
+    else this.#waitsForDrain = true
+  }
+
+  #fail(status: Status): void {
+    if (this.#over) return
+    this.#over = true
+    this.#call.fail(status)
+  }
+}
+
+/** Splits a range in key order into chunks of adaptive size. Call `nextRequest` and `take` alternately until `done`. */
+export class RangeChunks {
+  readonly #request: etcdserverpb.RangeRequest
+  readonly #targetBytes: number
+  /** Number of keys still to send; Infinity without limit. */
+  #left: number
+  #chunkKeys: number
+  /** Revision and count of the first chunk, for the last message. */
+  #storeRevision = 0
+  #count = 0
+  #started = false
+  #done = false
+
+  /** `request` is given away. */
+  constructor(request: etcdserverpb.RangeRequest, targetBytes: number) {
+    this.#request = copyRange(request)
+    this.#targetBytes = targetBytes
+    this.#left = request.limit > 0 ? request.limit : Number.POSITIVE_INFINITY
+    // A negative limit requests everything in one message (as in etcd).
+    this.#chunkKeys = request.limit < 0 ? Number.POSITIVE_INFINITY : Math.min(FIRST_CHUNK_KEYS, this.#left)
+  }
+
+  get done(): boolean {
+    return this.#done
+  }
+
+  /** True once the first chunk has returned the total count, so that later ones need not count again. */
+  get counted(): boolean {
+    return this.#started
+  }
+
+  nextRequest(): etcdserverpb.RangeRequest {
+    const request = copyRange(this.#request)
+    request.limit = Number.isFinite(this.#chunkKeys) ? this.#chunkKeys : 0
+    return request
+  }
+
+  /** Converts a chunk, which is given away, to the message to send. */
+  take(read: etcdserverpb.RangeResponse): etcdserverpb.RangeResponse {
+    if (!this.#started) {
+      this.#started = true
+      this.#storeRevision = read.header?.revision ?? 0
+      this.#count = read.count
+      if (this.#request.revision <= 0) this.#request.revision = this.#storeRevision
+    }
+    this.#left -= pairCount(read)
+    this.#done = !read.more || this.#left <= 0 || this.#request.countOnly
+    if (this.#done) {
+      read.header = new etcdserverpb.ResponseHeader()
+      read.header.revision = this.#storeRevision
+      read.count = this.#count
+    } else {
+      read.header = undefined
+      read.more = false
+      read.count = 0
+      this.#request.key = keyAfter(lazyPairsOf(read)?.lastKey ?? keyBytesOf(read.kvs.at(-1)!))
+      this.#chunkKeys = Math.min(nextChunkKeys(this.#chunkKeys, encodedSize(read), this.#targetBytes), this.#left)
+    }
+    return read
+  }
+}
+
+/** Doubles small chunks and halves large ones; at least one key. */
+export function nextChunkKeys(keys: number, sizeBytes: number, targetBytes: number): number {
+  if (sizeBytes < targetBytes / 2) return keys * 2
+  if (sizeBytes > targetBytes * 2) return Math.max(1, Math.floor(keys / 2))
+  return keys
+}
+
+/** Returns the smallest key greater than `key`. */
+function keyAfter(key: Uint8Array): Uint8Array {
+  const after = new Uint8Array(key.length + 1)
+  after.set(key)
+  return after
+}
+
+const copyRange = (request: etcdserverpb.RangeRequest): etcdserverpb.RangeRequest =>
+  Object.assign(new etcdserverpb.RangeRequest(), request)

@@ -1,0 +1,99 @@
+// Checks of every call before it reaches a service, in etcd's order: capability, learner, API version, leader.
+
+import { NO_MEMBER } from '../../base/index.js'
+import type { CallGate, CallMetadata, Clock, GatedStream, MethodInfo, Status, Timer } from '../../env/index.js'
+import type { MemberApi } from '../../member/index.js'
+import { errors } from './error-catalogue.js'
+import { isRead, learnerRefusal } from './learner-calls.js'
+
+export interface RequestGateOptions {
+  readonly member: MemberApi
+  readonly clock: Clock
+  /** Interval for checking streams that require a leader. */
+  readonly electionTimeoutMs: number
+  /** Counts calls by the API version that the client sends, `unknown` without one. */
+  readonly onClientRequest?: ((kind: 'unary' | 'stream', clientApiVersion: string) => void) | undefined
+}
+
+const API_VERSION = 'client-api-version'
+const REQUIRE_LEADER = 'hasleader'
+/** Number of consecutive checks without a leader after which streams that require one are ended. */
+const LEADERLESS_LOOKS_MAX = 3
+/** Replacement for bytes in metadata that are not UTF-8. */
+const REPLACEMENT = '\uFFFD'
+
+export class RequestGate implements CallGate {
+  readonly #options: RequestGateOptions
+  /** Open streams that require a leader. */
+  readonly #streams = new Set<GatedStream>()
+  /** Open streams that end when this read replica lags beyond its bound. */
+  readonly #readers = new Set<GatedStream>()
+  #leaderlessLooks = 0
+  #timer: Timer | undefined
+
+  constructor(options: RequestGateOptions) {
+    this.#options = options
+  }
+
+  /** Number of open streams that require a leader. */
+  get watchedCount(): number {
+    return this.#streams.size
+  }
+
+  open(): void {
+    this.#timer ??= this.#options.clock.every(this.#options.electionTimeoutMs, () => this.#look())
+  }
+
+  close(): void {
+    this.#timer?.cancel()
+    this.#timer = undefined
+    this.#streams.clear()
+    this.#readers.clear()
+  }
+
+  unary(method: MethodInfo, request: unknown, metadata: CallMetadata): Status | undefined {
+    return this.#check('unary', metadata, method, request)
+  }
+
+  openStream(method: MethodInfo, metadata: CallMetadata, stream: GatedStream): Status | undefined {
+    const refusal = this.#check('stream', metadata, method, undefined)
+    if (refusal !== undefined) return refusal
+    if (metadata.get(REQUIRE_LEADER) === 'true') this.#streams.add(stream)
+    if (this.#options.member.isReadReplica && isRead(method)) this.#readers.add(stream)
+    return undefined
+  }
+
+  closeStream(stream: GatedStream): void {
+    this.#streams.delete(stream)
+    this.#readers.delete(stream)
+  }
+
+  #check(kind: 'unary' | 'stream', metadata: CallMetadata, method: MethodInfo, request: unknown): Status | undefined {
+    const { member } = this.#options
+    if (!member.isCapable) return errors.notCapable
+    const refusal = member.isLearner ? learnerRefusal(member, method, request) : undefined
+    const lacksLeader = member.leader === NO_MEMBER && metadata.get(REQUIRE_LEADER) === 'true'
+    // etcd's client retries a refusal for the lag in silence; it passes on only "no leader".
+    if (refusal !== undefined) return lacksLeader && refusal === member.lagRefusal ? errors.noLeader : refusal
+    const version = metadata.get(API_VERSION)
+    if (version?.includes(REPLACEMENT) === true) return errors.invalidClientApiVersion
+    this.#options.onClientRequest?.(kind, version ?? 'unknown')
+    return lacksLeader ? errors.noLeader : undefined
+  }
+
+  /** Reopening streams costs clients much more than a refused call, so a short time without leader is tolerated. */
+  #look(): void {
+    const { lagRefusal, leader } = this.#options.member
+    if (lagRefusal !== undefined) {
+      for (const stream of [...this.#readers])
+        stream.abort(leader === NO_MEMBER && this.#streams.has(stream) ? errors.noLeader : lagRefusal)
+    }
+    if (leader !== NO_MEMBER) {
+      this.#leaderlessLooks = 0
+      return
+    }
+    if (++this.#leaderlessLooks < LEADERLESS_LOOKS_MAX) return
+    for (const stream of [...this.#streams]) stream.abort(errors.noLeader)
+    this.#streams.clear()
+  }
+}

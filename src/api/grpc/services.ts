@@ -1,0 +1,44 @@
+// Creates all services of the client port, as tables for a transport.
+
+import type { LocalChannel } from '../invoker/index.js'
+import type { Clock, Service } from '../../env/index.js'
+import type { MemberApi } from '../../member/index.js'
+import { authService } from './auth.js'
+import { type ClusterServiceOptions, clusterService } from './cluster.js'
+import { electionService } from './election.js'
+import { type HealthState, healthService } from './health.js'
+import { KeysInUse } from './keys-in-use.js'
+import { type KvOptions, kvService } from './kv.js'
+import { leaseService } from './lease.js'
+import { lockService } from './lock.js'
+import { maintenanceService } from './maintenance.js'
+import { watchService } from './watch.js'
+import { Withdrawals } from './withdrawals.js'
+
+export interface ServicesOptions extends KvOptions, ClusterServiceOptions {
+  readonly health: HealthState
+}
+
+export const createServices = (options: ServicesOptions): readonly Service[] => [
+  kvService(options),
+  watchService(options.member),
+  leaseService(options.member, options.clock),
+  clusterService(options),
+  maintenanceService(options.member),
+  authService(options.member),
+  healthService(options.health),
+]
+
+export interface CoordinationOptions {
+  readonly member: Pick<MemberApi, 'revision'>
+  readonly clock: Clock
+  /** Calls the services of `createServices`. */
+  readonly channel: LocalChannel
+}
+
+/** Creates the services that are built on other services: Lock and Election. */
+export function coordinationServices({ member, clock, channel }: CoordinationOptions): readonly Service[] {
+  const keysInUse = new KeysInUse(new Withdrawals(channel, clock))
+  const options = { channel, clock, keysInUse, revision: () => member.revision }
+  return [lockService(options), electionService(options)]
+}

@@ -1,0 +1,65 @@
+import t from 'tap'
+import { MEMBER } from '../../env/index.js'
+import { SnapshotEnded } from '../../member/index.js'
+import { errors, etcdserverpb } from '../../proto/index.js'
+import { SnapshotStream } from './snapshot-stream.js'
+import { FakeMember, StreamProbe, bytes } from './testing.js'
+
+const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
+
+const start = (blobs: (Uint8Array | Error)[], room = Infinity) => {
+  const member = new FakeMember()
+  member.blobs = blobs
+  const call = new StreamProbe<etcdserverpb.SnapshotResponse>()
+  call.room = room
+  const stream = new SnapshotStream(member, call, MEMBER)
+  stream.onMessage(new etcdserverpb.SnapshotRequest())
+  stream.onHalfClose()
+  return { member, call, stream }
+}
+
+t.test('refuses a snapshot without the permission', async (t) => {
+  const member = new FakeMember()
+  member.refusal = errors.permissionDenied
+  member.blobs = [bytes('secret')]
+  const call = new StreamProbe<etcdserverpb.SnapshotResponse>()
+  new SnapshotStream(member, call, MEMBER).onMessage(new etcdserverpb.SnapshotRequest())
+  await settled()
+  t.same([call.sent, call.status], [[], errors.permissionDenied])
+})
+
+t.test('each blob is a message without a header', async (t) => {
+  const { call } = start([bytes('one'), bytes('two')])
+  await settled()
+  t.same(
+    call.sent.map(({ header, remainingBytes, blob, version }) => [header, remainingBytes, String(blob), version]),
+    [
+      [undefined, 1, 'one', '3.7.0'],
+      [undefined, 0, 'two', '3.7.0'],
+    ],
+  )
+  t.same([call.ended, call.status], [true, undefined])
+})
+
+t.test('waits for a client that does not read, and stops the member when a client disconnects', async (t) => {
+  const { member, call, stream } = start([bytes('1'), bytes('2'), bytes('3')], 1)
+  await settled()
+  t.equal(call.sent.length, 1)
+  call.room = 1
+  stream.onDrain()
+  await settled()
+  t.equal(call.sent.length, 2)
+  stream.onCancel('canceled')
+  t.equal(member.snapshotSignal?.aborted, true)
+  await settled()
+  t.equal(call.sent.length, 2)
+  t.equal(call.ended, false, 'there is nobody to tell')
+})
+
+t.test('returns errors of the catalogue unchanged, others by their text', async (t) => {
+  const refused = start([bytes('1'), new SnapshotEnded(errors.leaderChanged)])
+  const broken = start([new Error('disk on fire')])
+  await settled()
+  t.equal(refused.call.status, errors.leaderChanged)
+  t.match(broken.call.status, { code: 2, message: 'disk on fire' })
+})

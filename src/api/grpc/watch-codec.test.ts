@@ -1,0 +1,42 @@
+import t from 'tap'
+import { seededRandom, seedsToRun } from '../../base/testing.js'
+import type { MessageSource } from '../../env/index.js'
+import { etcdserverpb as pb } from '../../proto/index.js'
+import { watchCodec } from './watch.js'
+
+function pullAll(source: MessageSource): Uint8Array[][] {
+  const pulls: Uint8Array[][] = []
+  for (let left = source.sizeBytes; left > 0; left -= Buffer.concat(pulls.at(-1)!).length)
+    source.pull({ onPieces: (pieces) => pulls.push([...pieces]), onFailure: t.error })
+  return pulls
+}
+
+t.test('watch responses of any size have the bytes of the generated codec', async (t) => {
+  for (const seed of seedsToRun(40)) {
+    const { below, chance, pick } = seededRandom(seed)
+    const [count, bytesMax] = pick([
+      [3, 200],
+      [3, 5000],
+      [3000, 300],
+      [10, 200_000],
+    ] as const)
+    const response = Object.assign(new pb.WatchResponse(), {
+      header: Object.assign(new pb.ResponseHeader(), { revision: below(1e6) }),
+      watchId: BigInt(below(3)),
+      created: chance(50),
+      canceled: chance(50),
+      compactRevision: below(2),
+      cancelReason: pick(['', 'why']),
+      fragment: chance(50),
+      events: Array.from({ length: below(count + 1) }, (_, i) => Buffer.alloc(below(bytesMax), i)),
+    })
+    const expected = Buffer.from(pb.WatchResponseCodec.encode(response))
+    const source = watchCodec.source!(response)
+    const pulls = source === undefined ? [[watchCodec.encode(response)]] : pullAll(source)
+    t.ok(expected.equals(Buffer.concat(pulls.flat())), `seed ${seed}`)
+    t.ok(
+      pulls.every((pieces) => Buffer.concat(pieces).length < 512 * 1024),
+      'no call handles a large response whole',
+    )
+  }
+})

@@ -1,0 +1,85 @@
+// etcdserverpb.Watch: one stream of watchers per call. Connects the transport with the member's watch hub.
+
+import {
+  type Caller,
+  type CancelCause,
+  type Codec,
+  type MessageSource,
+  PieceSource,
+  type Service,
+  type StreamCall,
+  type StreamHandler,
+  streamMethod,
+} from '../../env/index.js'
+import type { MemberApi, WatchRequests, WatchSink } from '../../member/index.js'
+import { SharedWatchResponse, WatchAnswerCodec, etcdserverpb, eventFieldBytes, watchPieces } from '../../proto/index.js'
+import { errors } from './error-catalogue.js'
+
+const { WatchService } = etcdserverpb
+
+/** A response with more bytes of events is sent in pieces: a copy of it would take too long for one turn. */
+const COPIED_BYTES_MAX = 256 * 1024
+
+export const watchCodec: Codec<etcdserverpb.WatchResponse & { source?: MessageSource }> = {
+  ...WatchAnswerCodec,
+  source(response) {
+    // The responses of large revisions bring their source (core/mvcc/watch/large-response.ts).
+    if (response.source !== undefined) return response.source
+    if (response instanceof SharedWatchResponse || eventFieldBytes(response.events) <= COPIED_BYTES_MAX)
+      return undefined
+    return new PieceSource(watchPieces(response))
+  },
+}
+
+export function watchService(member: MemberApi): Service {
+  return {
+    name: WatchService.name,
+    methods: [
+      streamMethod({
+        ...WatchService.methods.watch,
+        response: watchCodec,
+        endless: true,
+        open: (call, caller) => new WatchCall(member, call, caller),
+      }),
+    ],
+  }
+}
+
+class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, WatchSink {
+  readonly #call: StreamCall<etcdserverpb.WatchResponse>
+  readonly #watchers: WatchRequests
+
+  constructor(member: MemberApi, call: StreamCall<etcdserverpb.WatchResponse>, caller: Caller) {
+    this.#call = call
+    this.#watchers = member.openWatch(this, caller)
+  }
+
+  onMessage(request: etcdserverpb.WatchRequest, caller?: Caller): void {
+    this.#watchers.onRequest(request, caller)
+  }
+
+  onHalfClose(): void {
+    // A client that creates no more watchers still needs the events of the existing ones.
+  }
+
+  onCancel(_cause: CancelCause): void {
+    this.#watchers.close()
+  }
+
+  onDrain(): void {
+    this.#watchers.drained()
+  }
+
+  send(response: etcdserverpb.WatchResponse): boolean {
+    return this.#call.send(response)
+  }
+
+  get bufferedBytes(): number {
+    return this.#call.bufferedBytes
+  }
+
+  onOverflow(): void {
+    this.#call.fail(errors.tooManyRequests)
+    this.#watchers.close()
+  }
+}

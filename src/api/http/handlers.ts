@@ -1,0 +1,145 @@
+// HTTP handlers of the client port and of --listen-metrics-urls.
+
+import type { Logger } from '../../env/index.js'
+import { type AccessOptions, withAccess } from './access.js'
+import { type HealthSource, healthPaths } from './health.js'
+import { metricsPage } from './metrics-page.js'
+import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
+import {
+  type Respond,
+  type RespondAt,
+  goJson,
+  notFound,
+  onlyGet,
+  redirect,
+  route,
+  send,
+  sendError,
+  sendJson,
+  targetOf,
+} from './respond.js'
+import type { StatusPageOptions } from './status-page.js'
+
+export interface VersionSource {
+  /** `major.minor.patch`; clients parse it. */
+  server(): string
+  /** Undefined until the cluster version is decided. */
+  cluster(): string | undefined
+  storage(): string | undefined
+}
+
+export interface MonitoringDeps {
+  readonly health: HealthSource
+  readonly metrics: MetricsRegistry
+  readonly logger: Logger
+  /** Content of /quorate/journal. */
+  readonly journal: () => object
+  /** Limit of each read behind the health pages. */
+  readonly requestTimeoutMs: number
+}
+
+export interface ClientHttpDeps extends MonitoringDeps {
+  readonly versions: VersionSource
+  readonly access: AccessOptions
+  readonly debugVars: () => DebugVars
+  /** Handles everything under `/v3/`; undefined without a gateway. */
+  readonly gateway: RespondAt | undefined
+  /** Undefined disables the page under `/ui`. */
+  readonly statusPage: StatusPageOptions | undefined
+}
+
+export const GATEWAY_PREFIX = '/v3/'
+
+/** Content of /debug/vars. */
+export interface DebugVars {
+  readonly commandLine: readonly string[]
+  readonly fileDescriptorLimit: number
+  /** With the names of `process.memoryUsage`. */
+  readonly memory: Readonly<Record<string, number>>
+  /** State of consensus; identifiers as hex text. */
+  readonly raft: Readonly<Record<string, unknown>>
+}
+
+/** Loaded with the first request. */
+const lateStatusPage = (options: StatusPageOptions): RespondAt => {
+  let loading: Promise<RespondAt> | undefined
+  return (request, response, path) => {
+    loading ??= import('./status-page.js').then(({ openStatusPage }) => openStatusPage(options))
+    loading.then(
+      (page) => page(request, response, path),
+      (error: unknown) => {
+        options.logger.error('the status page cannot be loaded', { error })
+        sendError(response, 500, 'Internal Server Error')
+      },
+    )
+  }
+}
+
+/** Creates the listener for plain HTTP on the client port. */
+export const createClientHandler = (deps: ClientHttpDeps): Respond => {
+  const paths = monitoringPaths(deps)
+  paths.set('/version', onlyGet(versionPage(deps.versions)))
+  paths.set('/debug/vars', onlyGet(varsPage(deps.debugVars)))
+  const { gateway, statusPage } = deps
+  const ui = statusPage === undefined ? undefined : lateStatusPage(statusPage)
+  const answer = route(paths, (request, response) => {
+    const path = targetOf(request)?.path
+    if (gateway !== undefined && path?.startsWith(GATEWAY_PREFIX) === true) gateway(request, response, path)
+    else if (gateway !== undefined && `${path}/` === GATEWAY_PREFIX) redirect(request, response, GATEWAY_PREFIX)
+    else if (ui !== undefined && (path === '/ui' || path?.startsWith('/ui/') === true)) ui(request, response, path)
+    else notFound(request, response)
+  })
+  const checked = withAccess(deps.access, answer)
+  return (request, response) => {
+    // Old clients use the API under this name.
+    if (request.url?.startsWith('/v3beta/') === true)
+      request.url = GATEWAY_PREFIX + request.url.slice('/v3beta/'.length)
+    checked(request, response)
+  }
+}
+
+/** Creates the listener for `--listen-metrics-urls`: monitoring only, open to every host and origin. */
+export const createMetricsHandler = (deps: MonitoringDeps): Respond => route(monitoringPaths(deps), notFound)
+
+/** Creates the listener for the client port of a member that does not serve yet: monitoring, and 503 for the rest. */
+export const createWaitingHandler = (deps: MonitoringDeps, access: AccessOptions): Respond =>
+  withAccess(
+    access,
+    route(monitoringPaths(deps), (_request, response) => sendError(response, 503, 'the member is starting')),
+  )
+
+const monitoringPaths = (deps: MonitoringDeps): Map<string, Respond> => {
+  const { health, metrics, logger, journal, requestTimeoutMs } = deps
+  const paths = healthPaths({ source: health, metrics, logger, requestTimeoutMs })
+  paths.set('/metrics', metricsPage(metrics))
+  paths.set(
+    '/quorate/journal',
+    onlyGet((_request, response) => sendJson(response, goJson(journal()), { 'Cache-Control': 'no-store' })),
+  )
+  return paths
+}
+
+export const versionPage =
+  (versions: VersionSource): Respond =>
+  (_request, response) => {
+    const page = {
+      etcdserver: versions.server(),
+      etcdcluster: versions.cluster() ?? 'not_decided',
+      storage: versions.storage() ?? 'unknown',
+    }
+    sendJson(response, goJson(page))
+  }
+
+const varsPage =
+  (read: () => DebugVars): Respond =>
+  (_request, response) => {
+    const { commandLine, fileDescriptorLimit, memory, raft } = read()
+    const vars = {
+      cmdline: commandLine,
+      file_descriptor_limit: fileDescriptorLimit,
+      memstats: memory,
+      'raft.status': raft,
+    }
+    const lines = Object.entries(vars).map(([name, value]) => `"${name}": ${goJson(value)}`)
+    send(response, 200, { 'Content-Type': 'application/json; charset=utf-8' }, `{\n${lines.join(',\n')}\n}\n`)
+  }

@@ -1,0 +1,195 @@
+// /health, /livez and /readyz, for load balancers and orchestrators.
+
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Counter, Gauge, Logger } from '../../env/index.js'
+import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
+import { type Respond, goJson, onlyGet, sendError, sendGuessed, sendText, targetOf } from './respond.js'
+
+/** The member, as seen by the health checks. Failed reads reject; the client gets the error's message. */
+export interface HealthSource {
+  /** Returns the types of all active alarms, of any member: `NOSPACE`, `CORRUPT`, or another name. */
+  alarms(): readonly string[]
+  leaderKnown(): boolean
+  isLearner(): boolean
+  /** Returns why clients are refused even though the member can read; undefined while they are served. */
+  refusal(): string | undefined
+  /** Reads one key from the local state. */
+  serializableRead(): Promise<void>
+  /** Reads one key as of now. */
+  linearizableRead(): Promise<void>
+}
+
+export interface HealthOptions {
+  readonly source: HealthSource
+  readonly metrics: MetricsRegistry
+  readonly logger: Logger
+  /** Limit of each read. */
+  readonly requestTimeoutMs: number
+}
+
+/** Returns the handlers of all paths. */
+export const healthPaths = (options: HealthOptions): Map<string, Respond> => {
+  const checks = new Checks(options)
+  const paths = new Map<string, Respond>([['/health', onlyGet(health(options))]])
+  for (const type of ['livez', 'readyz'] as const) {
+    const names = type === 'livez' ? LIVEZ : READYZ
+    paths.set(`/${type}`, onlyGet(checks.endpoint(type, names, true)))
+    for (const name of names) paths.set(`/${type}/${name}`, onlyGet(checks.endpoint(type, [name], false)))
+  }
+  return paths
+}
+
+/** Alarms that the response names; there are no others so far. */
+const ALARMS = new Set(['NOSPACE', 'CORRUPT'])
+
+const health = ({ source, metrics, logger, requestTimeoutMs }: HealthOptions): Respond => {
+  const successes = metrics.counter('etcd_server_health_success', '')
+  const failures = metrics.counter('etcd_server_health_failures', '')
+  const reasonOf = async (request: IncomingMessage): Promise<string> => {
+    const query = targetOf(request)?.query
+    const excluded = new Set(query?.getAll('exclude') ?? [])
+    const alarm = source.alarms().find((kind) => !excluded.has(kind))
+    if (alarm !== undefined) return `ALARM ${ALARMS.has(alarm) ? alarm : 'UNKNOWN'}`
+    const serializable = query?.get('serializable') === 'true'
+    if (!serializable && !source.leaderKnown()) return 'RAFT NO LEADER'
+    try {
+      // Liveness probes ask for the serializable read, which must pass during a long start.
+      const read = serializable ? source.serializableRead() : forClients(source, source.linearizableRead())
+      await inTime(read, requestTimeoutMs, 'context deadline exceeded')
+      return ''
+    } catch (error) {
+      return `RANGE ERROR:${textOf(error)}`
+    }
+  }
+  return (request, response) => {
+    const work = reasonOf(request).then((reason) => {
+      const body = goJson({ health: reason === '' ? 'true' : 'false', reason })
+      if (reason === '') {
+        successes.inc()
+        logger.debug('/health OK', { 'status-code': 200 })
+        sendGuessed(response, body)
+        return
+      }
+      failures.inc()
+      logger.warn('/health error', { output: body, 'status-code': 503 })
+      sendError(response, 503, body)
+    })
+    answerFailure(work, response)
+  }
+}
+
+const LIVEZ = ['serializable_read'] as const
+const READYZ = ['data_corruption', 'serializable_read', 'linearizable_read', 'non_learner'] as const
+type CheckName = (typeof READYZ)[number]
+
+class Checks {
+  readonly #source: HealthSource
+  readonly #logger: Logger
+  readonly #limitMs: number
+  readonly #results: (...labels: string[]) => Gauge
+  readonly #runs: (...labels: string[]) => Counter
+
+  constructor({ source, logger, metrics, requestTimeoutMs }: HealthOptions) {
+    this.#source = source
+    this.#logger = logger
+    this.#limitMs = requestTimeoutMs
+    this.#results = metrics.gauges('etcd_server_healthcheck', '', ['type', 'name'])
+    this.#runs = metrics.counters('etcd_server_healthchecks_total', '', ['type', 'name', 'status'])
+  }
+
+  /** `root` is the page of all checks, from which some can be excluded. */
+  endpoint(type: 'livez' | 'readyz', names: readonly CheckName[], root: boolean): Respond {
+    const path = root ? `/${type}` : `/${type}/${names.join()}`
+    return (request, response) => {
+      const query = targetOf(request)?.query
+      const excluded = new Set(root ? query?.getAll('exclude') : [])
+      for (const name of excluded) {
+        if (names.some((known) => known === name)) continue
+        this.#logger.warn('some health checks cannot be excluded', { path, 'missing-health-checks': name })
+      }
+      const chosen = names.filter((name) => !excluded.has(name))
+      const work = this.#run(type, chosen).then(({ ok, details }) => {
+        if (!ok) {
+          this.#logger.error('Health check error', { path, reason: details, 'status-code': 503 })
+          sendError(response, 503, details)
+          return
+        }
+        this.#logger.debug('Health check OK', { path, reason: details, 'status-code': 200 })
+        sendText(response, query?.has('verbose') === true ? `${details}ok\n` : 'ok\n')
+      })
+      answerFailure(work, response)
+    }
+  }
+
+  async #run(type: string, names: readonly CheckName[]): Promise<{ readonly ok: boolean; readonly details: string }> {
+    let ok = true
+    let details = ''
+    // Together: one limit for the page.
+    const errors = await Promise.all(names.map((name) => this.#check(type, name)))
+    for (const [i, name] of names.entries()) {
+      const error = errors[i]
+      if (error !== undefined) ok = false
+      details += error === undefined ? `[+]${name} ok\n` : `[-]${name} failed: ${error}\n`
+      this.#results(type, name).set(error === undefined ? 1 : 0)
+      this.#runs(type, name, error === undefined ? 'success' : 'error').inc()
+    }
+    return { ok, details }
+  }
+
+  /** Returns the error, or undefined. */
+  async #check(type: string, name: CheckName): Promise<string | undefined> {
+    const source = this.#source
+    try {
+      switch (name) {
+        case 'data_corruption':
+          return source.alarms().includes('CORRUPT') ? 'alarm activated: CORRUPT' : undefined
+        case 'serializable_read':
+          await this.#inTime(
+            type === 'livez' ? source.serializableRead() : forClients(source, source.serializableRead()),
+          )
+          return undefined
+        case 'linearizable_read':
+          await this.#inTime(forClients(source, source.linearizableRead()))
+          return undefined
+        case 'non_learner':
+          return source.isLearner() ? 'not supported for learner' : undefined
+      }
+    } catch (error) {
+      return textOf(error)
+    }
+  }
+
+  /** Differs: etcd lets these reads wait for as long as the client does. */
+  #inTime(read: Promise<void>): Promise<void> {
+    return inTime(read, this.#limitMs, 'etcdserver: request timed out')
+  }
+}
+
+/** Fails a read that a client could not make. */
+const forClients = async (source: HealthSource, read: Promise<void>): Promise<void> => {
+  await read
+  const refusal = source.refusal()
+  if (refusal !== undefined) throw new Error(refusal)
+}
+
+const textOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
+
+/** Rejects with `late` after `limitMs`, whatever the member waits for: readers before this one, a leader, its disk. */
+export const inTime = async <T>(answer: Promise<T>, limitMs: number, late: string): Promise<T> => {
+  let timer: NodeJS.Timeout | undefined
+  const limit = new Promise<never>((_resolve, reject) => {
+    timer = setTimeout(() => reject(new Error(late)), limitMs).unref()
+  })
+  try {
+    return await Promise.race([answer, limit])
+  } finally {
+    clearTimeout(timer)
+  }
+}
+
+/** Responds even after a bug in a check, so that the client does not wait. */
+const answerFailure = (work: Promise<void>, response: ServerResponse): void => {
+  work.catch((error: unknown) => {
+    sendError(response, 500, textOf(error))
+  })
+}

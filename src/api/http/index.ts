@@ -1,0 +1,25 @@
+export { type AccessOptions } from './access.js'
+export {
+  type ClientHttpDeps,
+  type DebugVars,
+  type MonitoringDeps,
+  type VersionSource,
+  createClientHandler,
+  createMetricsHandler,
+  createWaitingHandler,
+} from './handlers.js'
+export { type HealthSource } from './health.js'
+export { metricsPage } from './metrics-page.js'
+export { type PeerHttpDeps, createPeerHandler } from './peer-handler.js'
+export {
+  type Respond,
+  type RespondAt,
+  notFound,
+  onlyGet,
+  route,
+  send,
+  sendError,
+  sendGuessed,
+  sendJson,
+} from './respond.js'
+export type { StatusPageOptions } from './status-page.js'

@@ -1,0 +1,238 @@
+// Plain HTTP on the peer port: the questions that members of etcd ask each other (etcd
+// server/etcdserver/api/etcdhttp/peer.go, server/lease/leasehttp/http.go, server/etcdserver/corrupt.go).
+
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { type LeaseId, type MemberId, bytesOfKey, hexId, memberId } from '../../base/index.js'
+import type { Logger, Status } from '../../env/index.js'
+import type { HashKvAnswer, MemberApi, MembersOutcome } from '../../member/index.js'
+import { type MemberRecord, encodeMemberJson, errors, etcdserverpb, leasepb } from '../../proto/index.js'
+import { type VersionSource, versionPage } from './handlers.js'
+import { inTime } from './health.js'
+import {
+  type Headers,
+  type Respond,
+  type RespondAt,
+  goJson,
+  notFound,
+  onlyGet,
+  route,
+  send,
+  sendError,
+  sendJson,
+  targetOf,
+} from './respond.js'
+
+export interface PeerHttpDeps {
+  readonly versions: VersionSource
+  readonly member: Pick<MemberApi, 'accounts' | 'check' | 'clusterId' | 'hashKv'> & {
+    readonly leases: Pick<MemberApi['leases'], 'renewHere' | 'timeToLiveHere'>
+    readonly cluster: Pick<MemberApi['cluster'], 'promoteHere'>
+  }
+  /** In any order. */
+  readonly members: () => readonly MemberRecord[]
+  /** Whether a downgrade is under way, by everything that was acknowledged so far. */
+  readonly isDowngrading: () => Promise<boolean>
+  /** Limit of `isDowngrading`. */
+  readonly requestTimeoutMs: number
+  readonly logger: Logger
+  /** Pages of the peer protocol by exact path. */
+  readonly pages?: ReadonlyMap<string, Respond>
+}
+
+const PROMOTE = '/members/promote/'
+/** Limit of request bodies, which hold one id. */
+const BODY_BYTES_MAX = 64 * 1024
+/** Limit of checking the token of a client. */
+const TOKEN_WAIT_MS = 1000
+const PROTOBUF: Headers = { 'Content-Type': 'application/protobuf' }
+const JSON_TYPE: Headers = { 'Content-Type': 'application/json' }
+
+/** Creates the listener for plain HTTP on the peer port. */
+export const createPeerHandler = (deps: PeerHttpDeps): Respond => {
+  const { member } = deps
+  const ofCluster: Headers = { 'X-Etcd-Cluster-ID': hexId(member.clusterId) }
+  const members: Respond = (_request, response) => sendJson(response, listOf(deps.members()), ofCluster)
+  const downgrade: Respond = (_request, response) => {
+    inTime(deps.isDowngrading(), deps.requestTimeoutMs, 'context deadline exceeded').then(
+      (enabled) => send(response, 200, { ...ofCluster, 'Content-Type': 'text/plain' }, String(enabled)),
+      ({ message }: Error) => sendError(response, 500, `failed linearized read: ${message}`, ofCluster),
+    )
+  }
+  const paths = new Map<string, Respond>([
+    ['/version', onlyGet(versionPage(deps.versions))],
+    ['/members', onlyGet(members)],
+    ['/members/hashkv', onlyGet(hashKv(deps, ofCluster))],
+    ['/downgrade/enabled', onlyGet(downgrade)],
+    ['/leases', onlyPost(renew(deps))],
+    ['/leases/internal', onlyPost(timeToLive(deps))],
+    ...(deps.pages ?? []),
+  ])
+  const promoting = promote(deps, ofCluster)
+  return route(paths, (request, response) => {
+    const path = targetOf(request)?.path ?? ''
+    if (path.startsWith(PROMOTE)) promoting(request, response, path.slice(PROMOTE.length))
+    else notFound(request, response)
+  })
+}
+
+/** Ascending by id, as etcd sorts them. */
+const listOf = (members: readonly MemberRecord[]): string => {
+  const sorted = [...members].sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0))
+  return `[${sorted.map(encodeMemberJson).join(',')}]\n`
+}
+
+/** Only the leader may answer 404, because clients then give up the keys of the lease. `renewHere` takes care of that. */
+const renew = ({ member }: PeerHttpDeps): Respond => {
+  const decode = (bytes: Buffer): LeaseId => etcdserverpb.LeaseKeepAliveRequestCodec.decode(bytes).id
+  return withBody(decode, (id, _request, response) => {
+    member.leases.renewHere(id, {
+      onResult: (ttl) => {
+        if (ttl <= 0) return sendError(response, 404, 'lease not found')
+        const answer = Object.assign(new etcdserverpb.LeaseKeepAliveResponse(), { id, ttl })
+        send(response, 200, PROTOBUF, etcdserverpb.LeaseKeepAliveResponseCodec.encode(answer))
+      },
+      onFailed: (status) => sendLeaseError(response, 400, status),
+    })
+  })
+}
+
+const timeToLive = ({ member }: PeerHttpDeps): Respond => {
+  const decode = (bytes: Buffer): etcdserverpb.LeaseTimeToLiveRequest => {
+    const { leaseTimeToLiveRequest: asked } = leasepb.LeaseInternalRequestCodec.decode(bytes)
+    // Differs: etcd ends the connection.
+    if (asked === undefined) throw new Error('no request')
+    return asked
+  }
+  return withBody(decode, ({ id, keys: withKeys }, _request, response) => {
+    member.leases.timeToLiveHere(id, withKeys, {
+      onResult: ({ ttl, grantedTtl, keys }) => {
+        if (grantedTtl === 0) return sendError(response, 404, 'lease not found')
+        const header = new etcdserverpb.ResponseHeader()
+        const found = { header, id, ttl, grantedTtl, keys: keys.map(bytesOfKey) }
+        const answer = new leasepb.LeaseInternalResponse()
+        answer.leaseTimeToLiveResponse = Object.assign(new etcdserverpb.LeaseTimeToLiveResponse(), found)
+        send(response, 200, PROTOBUF, leasepb.LeaseInternalResponseCodec.encode(answer))
+      },
+      onFailed: (status) => sendLeaseError(response, 500, status),
+    })
+  })
+}
+
+/** `code` is that of a member that does not lead; callers ask again in all these cases. */
+const sendLeaseError = (response: ServerResponse, code: number, status: Status): void => {
+  if (status === errors.timeoutWaitAppliedIndex || status === errors.timeout) {
+    sendError(response, 408, 'waiting for node to catch up its applied index has timed out')
+  } else sendError(response, code, status === errors.leaderChanged ? errors.notPrimaryLessor.message : status.message)
+}
+
+const hashKv = ({ member, logger }: PeerHttpDeps, ofCluster: Headers): Respond => {
+  const answer = withBody(revisionOf, (revision, _request, response) => {
+    member.hashKv(revision).then(
+      (outcome) => {
+        if (outcome.kind === 'ok') return sendJson(response, hashJson(outcome), ofCluster)
+        const error = outcome.status.message.replace(/^etcdserver: /, '')
+        logger.warn('failed to get hashKV', { 'requested-revision': revision, error })
+        sendError(response, 400, error)
+      },
+      (error: unknown) => sendError(response, 500, String(error)),
+    )
+  })
+  return (request, response) => {
+    const cluster = request.headers['x-etcd-cluster-id'] ?? ''
+    if (cluster === '' || cluster === ofCluster['X-Etcd-Cluster-ID']) answer(request, response)
+    else sendError(response, 412, 'cluster ID mismatch')
+  }
+}
+
+/** Reads `{"revision":3}`; 0 is the newest. */
+const revisionOf = (bytes: Buffer): number => {
+  const request: unknown = JSON.parse(bytes.toString())
+  const isObject = typeof request === 'object' && !Array.isArray(request)
+  const revision: unknown = isObject && request !== null && 'revision' in request ? (request.revision ?? 0) : 0
+  if (!isObject || !Number.isInteger(revision)) throw new Error('no revision')
+  return revision as number
+}
+
+/** Like Go, leaves out zeros. */
+const hashJson = ({ hash, compactRevision, hashRevision, revision }: HashKvAnswer & { kind: 'ok' }): string => {
+  const given = (value: number): number | undefined => (value === 0 ? undefined : value)
+  const fields = { hash: given(hash), compact_revision: given(compactRevision), hash_revision: given(hashRevision) }
+  return goJson({ header: { revision: given(revision) }, ...fields })
+}
+
+/** The id is decimal, and the last part of the path. Never forwarded: the asking member finds the next leader. */
+const promote =
+  ({ member, logger }: PeerHttpDeps, ofCluster: Headers): RespondAt =>
+  (request, response, digits) => {
+    if (request.method !== 'POST') return sendError(response, 405, 'Method Not Allowed', { Allow: 'POST' })
+    const id = /^\d{1,20}$/.test(digits) ? BigInt(digits) : 1n << 64n
+    if (id >> 64n !== 0n) return sendError(response, 404, `member ${digits} not found in cluster`, ofCluster)
+    const fail = (error: string): void => {
+      logger.warn('failed to promote a member', { 'member-id': hexId(id), error })
+      const [code, text] = PROMOTE_ERRORS.get(error) ?? []
+      if (code !== undefined && text !== undefined) return sendError(response, code, text, ofCluster)
+      send(response, 500, { ...ofCluster, ...JSON_TYPE }, '{"message":"Internal Server Error"}')
+    }
+    promoteAs(member, memberId(id), request).then(
+      (outcome) => {
+        if (outcome.kind === 'ok') sendJson(response, listOf(outcome.members), ofCluster)
+        else fail(outcome.status.message)
+      },
+      (error: unknown) => fail(String(error)),
+    )
+  }
+
+/** Checks the rights of the client behind the request, whose token the other member passes on. */
+async function promoteAs(
+  member: PeerHttpDeps['member'],
+  id: MemberId,
+  { headers, socket }: IncomingMessage,
+): Promise<MembersOutcome> {
+  const metadata = { get: (name: string) => (name === 'authorization' ? headers.authorization : undefined) }
+  const call = { metadata, peer: socket.remoteAddress ?? '', deadlineMs: undefined }
+  const caller =
+    member.accounts.callerNow(call) ?? (await member.accounts.callerLater(call, AbortSignal.timeout(TOKEN_WAIT_MS)))
+  const refusal = member.check(new etcdserverpb.MemberPromoteRequest(), caller)
+  return refusal === undefined ? member.cluster.promoteHere(id) : { kind: 'refused', status: refusal }
+}
+
+const PROMOTE_ERRORS: ReadonlyMap<string, readonly [code: number, text: string]> = new Map([
+  [errors.memberNotFound.message, [404, 'membership: ID not found']],
+  [errors.memberNotLearner.message, [412, 'membership: can only promote a learner member']],
+  [errors.learnerNotReady.message, [412, errors.learnerNotReady.message]],
+])
+
+/** Like etcd's pages of leases, does not name the allowed method. */
+const onlyPost =
+  (answer: Respond): Respond =>
+  (request, response) => {
+    if (request.method === 'POST') answer(request, response)
+    else sendError(response, 405, 'Method Not Allowed')
+  }
+
+/** Reads and decodes the body first; `decode` throws for a malformed one. */
+const withBody =
+  <T>(
+    decode: (bytes: Buffer) => T,
+    answer: (body: T, request: IncomingMessage, response: ServerResponse) => void,
+  ): Respond =>
+  (request, response) => {
+    const parts: Buffer[] = []
+    let bytes = 0
+    request.on('data', (part: Buffer) => {
+      bytes += part.length
+      if (bytes <= BODY_BYTES_MAX) parts.push(part)
+      // Close the connection: the rest of the body would be taken for the next request.
+      else sendError(response, 413, 'request body too large', { Connection: 'close' })
+    })
+    request.on('end', () => {
+      if (bytes > BODY_BYTES_MAX) return
+      let body: T
+      try {
+        body = decode(Buffer.concat(parts))
+      } catch {
+        return sendError(response, 400, 'error unmarshalling request')
+      }
+      answer(body, request, response)
+    })
+  }

@@ -1,0 +1,81 @@
+// Serves the status page and its manual: files that `scripts/bundle/ui.mjs` builds from src/api/ui and docs/. The page is
+// an ordinary client and gets all data from /metrics and the JSON gateway, so it needs no access checks of its own.
+
+import { existsSync } from 'node:fs'
+import { readFile, readdir } from 'node:fs/promises'
+import { extname } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import type { Logger } from '../../env/index.js'
+import type { RecentFigures } from '../../telemetry/metrics/index.js'
+import { type RespondAt, notFound, send, sendError } from './respond.js'
+
+export interface StatusPageOptions {
+  readonly logger: Logger
+  /** Client URLs of all members: the page may connect to these only. */
+  readonly clientUrls: () => readonly string[]
+  readonly recentFigures: RecentFigures
+}
+
+const HISTORY = '/ui/history.json'
+/** Content type by file extension; pages have none in their path. */
+const TYPES: Readonly<Record<string, string>> = {
+  '.js': 'text/javascript',
+  '.css': 'text/css',
+  '.json': 'application/json',
+}
+
+/** Next to the bundled program, or relative to the compiled sources. */
+const FOLDERS = ['ui/', '../../../bundle/ui/'].map((path) => fileURLToPath(new URL(path, import.meta.url)))
+
+export async function openStatusPage({ clientUrls, recentFigures }: StatusPageOptions): Promise<RespondAt> {
+  const folder = FOLDERS.find((path) => existsSync(`${path}page.html`))
+  if (folder === undefined) throw new Error(`${FOLDERS[0]} has no page.html`)
+  const names = (await readdir(folder, { recursive: true })).filter((name) => name.includes('.'))
+  const files = new Map(
+    await Promise.all(names.map(async (name) => [pathOf(name), await readFile(folder + name)] as const)),
+  )
+  return (request, response, path) => {
+    const body = path === HISTORY ? JSON.stringify(recentFigures) : files.get(path)
+    if (path === '/ui/') send(response, 307, { Location: '../ui' }, '')
+    else if (body === undefined) notFound(request, response)
+    else if (request.method !== 'GET' && request.method !== 'HEAD')
+      sendError(response, 405, 'Method Not Allowed', { Allow: 'GET, HEAD' })
+    else {
+      const headers = {
+        'Content-Type': `${TYPES[extname(path)] ?? 'text/html'}; charset=utf-8`,
+        'Content-Security-Policy': policyFor(clientUrls()),
+        'X-Content-Type-Options': 'nosniff',
+        'Referrer-Policy': 'no-referrer',
+        'Cache-Control': 'no-cache',
+      }
+      send(response, 200, headers, body)
+    }
+  }
+}
+
+/** Returns the URL path of a file: `page.html` is the status page, `manual/limits.html` a page of the manual. */
+const pathOf = (name: string): string =>
+  name === 'page.html' ? '/ui' : `/ui/${name.replaceAll('\\', '/').replace(/\.html$/, '')}`
+
+/** Content security policy: scripts and styles of the page, and connections to the members. */
+export function policyFor(clientUrls: readonly string[]): string {
+  const members = [...new Set(clientUrls.flatMap((url) => sourceOf(url) ?? []))]
+  return [
+    "default-src 'none'",
+    "script-src 'self'",
+    "style-src 'self'",
+    `connect-src ${["'self'", ...members].join(' ')}`,
+    "base-uri 'none'",
+    "form-action 'none'",
+    "frame-ancestors 'none'",
+    "require-trusted-types-for 'script'",
+  ].join('; ')
+}
+
+/** Returns undefined for URLs that no browser reaches, and for names that would end the directive. */
+function sourceOf(url: string): string | undefined {
+  const [, scheme, host, port = ''] = /^(https?):\/\/(\[[\da-f:.]+\]|[\w.-]+)(:\d+)?\/?$/i.exec(url) ?? []
+  if (scheme === undefined || host === undefined) return undefined
+  // Policies cannot express IPv6 addresses.
+  return `${scheme}://${host.startsWith('[') ? '*' : host}${port}`
+}

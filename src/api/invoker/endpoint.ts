@@ -1,0 +1,46 @@
+// Maps the paths of all methods to their handlers.
+
+import { invariant } from '../../base/index.js'
+import type {
+  AnswerWatcher,
+  Method,
+  MethodInfo,
+  RequestWatcher,
+  Service,
+  StreamMethod,
+  UnaryMethod,
+} from '../../env/index.js'
+
+interface EndpointOf<M extends Method> {
+  readonly method: M
+  readonly info: MethodInfo
+  /** Nobody looks at who calls. */
+  readonly isPublic: boolean
+  /** Returns the watcher to notify of a request's answer; calls may share one. */
+  readonly watch: ((request: unknown) => AnswerWatcher) | undefined
+}
+
+export type UnaryEndpoint = EndpointOf<UnaryMethod<unknown, unknown>>
+export type StreamEndpoint = EndpointOf<StreamMethod<unknown, unknown>>
+export type Endpoint = UnaryEndpoint | StreamEndpoint
+
+export const isUnary = (endpoint: Endpoint): endpoint is UnaryEndpoint => endpoint.method.kind === 'unary'
+
+/** Keys are `/service/method`. */
+export function endpointsOf(
+  services: readonly Service[],
+  requests: RequestWatcher | undefined,
+): ReadonlyMap<string, Endpoint> {
+  const endpoints = new Map<string, Endpoint>()
+  for (const service of services) {
+    for (const method of service.methods) {
+      const path = `/${service.name}/${method.name}`
+      const info: MethodInfo = Object.freeze({ service: service.name, method: method.name, kind: method.kind })
+      invariant(!endpoints.has(path), '% is registered twice', path)
+      const isPublic = method.isPublic === true
+      if (method.kind === 'unary') endpoints.set(path, { method, info, isPublic, watch: requests?.watch(info) })
+      else endpoints.set(path, { method, info, isPublic, watch: undefined })
+    }
+  }
+  return endpoints
+}

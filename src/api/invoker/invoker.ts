@@ -1,0 +1,209 @@
+// The only way to call a service. The gRPC transport and every other source of calls is an adapter around an `Invoker`,
+// so that gate, caller, metrics and request log are the same for all of them.
+//
+// An adapter decodes a request, creates the object that the service answers (`InvokedUnary`, `InvokedStream`), and
+// calls `invoke` or `open`. It then reports the progress to the invoker: `received` and `sent` for messages, `answered`
+// when the service has answered a unary call, and `ended` or `closed` once for every call. It reports a call
+// that it refuses before it has such an object with `refused`.
+
+import {
+  ANONYMOUS,
+  type AnswerWatcher,
+  type Call,
+  type CallGate,
+  type CallObserver,
+  type Caller,
+  type Clock,
+  type Code,
+  type GatedStream,
+  type MethodInfo,
+  type RequestWatcher,
+  type Service,
+  type Status,
+  type StreamCall,
+  type StreamHandler,
+  type UnaryCall,
+  type WatchedCall,
+} from '../../env/index.js'
+import { type Endpoint, type StreamEndpoint, type UnaryEndpoint, endpointsOf } from './endpoint.js'
+import { IdentifiedStream } from './identified-stream.js'
+import { SliceQueue } from './slice-queue.js'
+
+/** `startedMs` of a call that has not reached a service. */
+export const NOT_STARTED = -1
+
+/** State of the invoker within the adapter's call object, which saves an object per call. */
+interface Invoked {
+  /**
+   * Time at which the service was called, on the clock's monotonic scale; `NOT_STARTED` at first. Set by the invoker.
+   */
+  startedMs: number
+  /** The caller if the adapter knows it; otherwise the invoker identifies it. */
+  readonly caller?: Caller | undefined
+  /** State of an invoker that audits the call. */
+  trail?: unknown
+  /** Ends the call because its deadline has passed. */
+  onDeadline(): void
+}
+
+export interface InvokedUnary extends UnaryCall<unknown>, WatchedCall, Invoked {
+  startedMs: number
+  /** Set and cleared by the invoker; undefined at first. */
+  watcher: AnswerWatcher | undefined
+}
+
+export interface InvokedStream extends StreamCall<unknown>, GatedStream, Invoked {}
+
+export interface InvokerOptions {
+  readonly services: readonly Service[]
+  readonly clock: Clock
+  readonly gate?: CallGate | undefined
+  readonly observer?: CallObserver | undefined
+  readonly requests?: RequestWatcher | undefined
+  /**
+   * Identifies the caller; without it every caller is anonymous. Returns undefined if that takes time; `identifyLater`
+   * then does it.
+   */
+  readonly identify?: ((call: Call) => Caller | undefined) | undefined
+  /** Never rejects. Its result is ignored after `gaveUp` has aborted. */
+  readonly identifyLater?: ((call: Call, gaveUp: AbortSignal) => Promise<Caller>) | undefined
+}
+
+export class Invoker {
+  /** Shared by the calls from inside the process, for their large responses. */
+  readonly slices: SliceQueue
+  readonly #endpoints: ReadonlyMap<string, Endpoint>
+  readonly #services: ReadonlySet<string>
+  readonly #clock: Clock
+  readonly #gate: CallGate | undefined
+  readonly #observer: CallObserver | undefined
+  readonly #identify: (call: Call) => Caller | undefined
+  readonly #identifyLater: ((call: Call, gaveUp: AbortSignal) => Promise<Caller>) | undefined
+
+  constructor(options: InvokerOptions) {
+    this.#endpoints = endpointsOf(options.services, options.requests)
+    this.#services = new Set(options.services.map(({ name }) => name))
+    this.#clock = options.clock
+    this.slices = new SliceQueue(options.clock)
+    this.#gate = options.gate
+    this.#observer = options.observer
+    this.#identify = options.identify ?? (() => ANONYMOUS)
+    this.#identifyLater = options.identifyLater
+  }
+
+  /** `path`: `/service/method`. */
+  find(path: string): Endpoint | undefined {
+    return this.#endpoints.get(path)
+  }
+
+  hasService(name: string): boolean {
+    return this.#services.has(name)
+  }
+
+  /**
+   * Passes the request to the service, or fails the call with the reason for the refusal. `sizeBytes`: size of the
+   * encoded request.
+   */
+  invoke(endpoint: UnaryEndpoint, request: unknown, sizeBytes: number, call: InvokedUnary): void {
+    const refusal = this.#gate?.unary(endpoint.info, request, call.metadata)
+    if (refusal !== undefined) {
+      call.fail(refusal)
+      return
+    }
+    const caller = this.#callerNow(endpoint, call)
+    if (caller !== undefined) return this.#handle(endpoint, request, sizeBytes, call, caller)
+    // The caller is not known yet, so the call has to keep its request for the watcher.
+    call.watcher = endpoint.watch?.(request)
+    const gaveUp = new AbortController()
+    call.onCancel(() => gaveUp.abort())
+    void this.#callerLater(call, gaveUp.signal).then((found) => {
+      if (!call.canceled) this.#handle(endpoint, request, sizeBytes, call, found)
+    })
+  }
+
+  #handle(endpoint: UnaryEndpoint, request: unknown, sizeBytes: number, call: InvokedUnary, caller: Caller): void {
+    if (!this.#start(endpoint, call)) return
+    this.#observer?.received(endpoint.info, sizeBytes)
+    call.watcher ??= endpoint.watch?.(request)
+    endpoint.method.handle(request, call, caller)
+  }
+
+  /** Undefined: it takes a while, and `#callerLater` tells. */
+  #callerNow({ isPublic }: Endpoint, call: Invoked & Call): Caller | undefined {
+    return call.caller ?? (isPublic ? ANONYMOUS : this.#identify(call))
+  }
+
+  #callerLater(call: Call, gaveUp: AbortSignal): Promise<Caller> {
+    return this.#identifyLater?.(call, gaveUp) ?? Promise.resolve(ANONYMOUS)
+  }
+
+  /** Opens the service's handler of a stream. Returns undefined if the call was refused and has ended. */
+  open(endpoint: StreamEndpoint, call: InvokedStream): StreamHandler<unknown> | undefined {
+    const refusal = this.#gate?.openStream(endpoint.info, call.metadata, call)
+    if (refusal !== undefined) {
+      call.fail(refusal)
+      return undefined
+    }
+    const open = (caller: Caller): StreamHandler<unknown> | undefined =>
+      this.#start(endpoint, call) ? endpoint.method.open(call, caller) : undefined
+    if (this.#identifyLater === undefined || endpoint.isPublic)
+      return open(this.#callerNow(endpoint, call) ?? ANONYMOUS)
+    const stream = new IdentifiedStream({
+      callerNow: () => this.#callerNow(endpoint, call),
+      callerLater: (gaveUp) => this.#callerLater(call, gaveUp),
+      open,
+      fail: (status) => call.fail(status),
+    })
+    return stream.isOver ? undefined : stream
+  }
+
+  /** Reports a message received on an open stream. */
+  received(endpoint: Endpoint, sizeBytes: number): void {
+    this.#observer?.received(endpoint.info, sizeBytes)
+  }
+
+  sent(endpoint: Endpoint, sizeBytes: number): void {
+    this.#observer?.sent(endpoint.info, sizeBytes)
+  }
+
+  /**
+   * Reports the answer of the service, whether or not the client is still connected. `response` is undefined if the
+   * call failed with `status`.
+   */
+  answered(call: InvokedUnary, response: unknown, status: Status | undefined): void {
+    const { watcher } = call
+    if (watcher === undefined) return
+    call.watcher = undefined
+    watcher.answered(call, response, status)
+  }
+
+  /** Reports the end of a unary call, whatever the reason; refused calls too. */
+  ended({ info }: UnaryEndpoint, { startedMs }: InvokedUnary, { code }: Status): void {
+    this.#handled(info, startedMs, code)
+  }
+
+  /** Like `ended`, for a stream. */
+  closed({ info }: StreamEndpoint, call: InvokedStream, { code }: Status): void {
+    this.#gate?.closeStream(call)
+    this.#handled(info, call.startedMs, code)
+  }
+
+  /** Reports a call that its adapter refused for its headers or its encoding. */
+  refused(_endpoint: Endpoint, _call: Call, _status: Status): void {
+    // Metrics leave these calls out, as etcd's do. The audit log overrides this.
+  }
+
+  #handled(info: MethodInfo, startedMs: number, code: Code): void {
+    if (startedMs === NOT_STARTED) return
+    this.#observer?.handled(info, code, (this.#clock.monotonicMs() - startedMs) / 1000)
+  }
+
+  /** Counts the call from here on. Returns false if its deadline has passed, which ends it. */
+  #start({ info }: Endpoint, call: Invoked & Call): boolean {
+    call.startedMs = this.#clock.monotonicMs()
+    this.#observer?.started(info)
+    if (call.deadlineMs === undefined || call.startedMs < call.deadlineMs) return true
+    call.onDeadline()
+    return false
+  }
+}

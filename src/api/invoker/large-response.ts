@@ -1,0 +1,127 @@
+// Passes a large response to a receiver inside the process: pulled and decoded in slices, no faster than it is taken.
+
+import { Code, type Codec, type MessageSource, PieceSource, type Status } from '../../env/index.js'
+import { PART_BYTES, PartDecoder, PartJoiner, type PartReceiver } from './part-decoder.js'
+import type { SliceQueue, Sliced } from './slice-queue.js'
+import { type PullListener, SourceReader } from './source-reader.js'
+
+/** Takes a large response part by part, in place of the whole message. */
+export interface LargeReceiver extends PartReceiver {
+  /** Called after each slice but the last. */
+  onSliceEnd(): void
+  /** Called after the last part; never for a response that failed or was abandoned. */
+  onComplete(): void
+}
+
+export interface LargeOwner {
+  /** True while no slice may run; `resume` follows. */
+  readonly isPaused: boolean
+  /** Called once, unless the response was closed before. Without `failure` the receiver is to be completed. */
+  onLargeEnd(receiver: LargeReceiver, failure: Status | undefined): void
+}
+
+const MALFORMED: Status = { code: Code.internal, message: 'response is malformed' }
+
+/**
+ * Returns a response as bytes, or as a source, which the caller owns; with `prefersParts` every large one as a source.
+ * Services answer with views of reused memory and in forms made for encoding; the decoded copy has neither.
+ */
+export function encodingOf(codec: Codec<unknown>, message: unknown, prefersParts: boolean): Uint8Array | MessageSource {
+  const source = codec.source?.(message)
+  if (source !== undefined) return source
+  const bytes = codec.encode(message)
+  return prefersParts && bytes.length > PART_BYTES ? new PieceSource([bytes]) : bytes
+}
+
+export const sizeOf = (encoding: Uint8Array | MessageSource): number =>
+  encoding instanceof Uint8Array ? encoding.length : encoding.sizeBytes
+
+/** Collects the whole message for `onMessage`. */
+export class WholeReceiver extends PartJoiner implements LargeReceiver {
+  readonly #onMessage: (message: unknown) => void
+
+  constructor(codec: Codec<unknown>, onMessage: (message: unknown) => void) {
+    super(codec)
+    this.#onMessage = onMessage
+  }
+
+  onSliceEnd(): void {
+    // The parts are joined as they come.
+  }
+
+  onComplete(): void {
+    this.#onMessage(this.message)
+  }
+}
+
+export class LargeResponse implements Sliced, PullListener {
+  readonly #reader: SourceReader
+  readonly #decoder: PartDecoder
+  readonly #receiver: LargeReceiver
+  readonly #slices: SliceQueue
+  readonly #owner: LargeOwner
+  #isDue = false
+  #isClosed = false
+
+  /** Owns `source`. Nothing happens before `resume`. */
+  constructor(
+    source: MessageSource,
+    codec: Codec<unknown>,
+    receiver: LargeReceiver,
+    slices: SliceQueue,
+    owner: LargeOwner,
+  ) {
+    this.#reader = new SourceReader(source, this)
+    this.#decoder = new PartDecoder(codec, receiver)
+    this.#receiver = receiver
+    this.#slices = slices
+    this.#owner = owner
+  }
+
+  resume(): void {
+    if (this.#isDue || this.#isClosed) return
+    this.#isDue = true
+    this.#slices.add(this)
+  }
+
+  /** Abandons the response. Idempotent. */
+  close(): void {
+    this.#isClosed = true
+    this.#reader.close()
+  }
+
+  runSlice(): number {
+    this.#isDue = false
+    const reader = this.#reader
+    if (this.#isClosed || this.#owner.isPaused || reader.isPulling) return 0
+    const { readyBytes, leftBytes } = reader
+    const sizeBytes = Math.min(this.#decoder.wantedBytes, leftBytes)
+    if (readyBytes < sizeBytes) return reader.pull()
+    try {
+      this.#decoder.push(sizeBytes, (out, pos) => reader.take(sizeBytes, out, pos))
+    } catch (error) {
+      if (!(error instanceof Error && error.name === 'MalformedMessage')) throw error
+      this.#end(MALFORMED)
+      return sizeBytes
+    }
+    if (reader.leftBytes === 0) this.#end(this.#decoder.isComplete ? undefined : MALFORMED)
+    else {
+      this.#receiver.onSliceEnd()
+      this.resume()
+    }
+    return sizeBytes
+  }
+
+  onPulled(): void {
+    this.resume()
+  }
+
+  onPullFailed(status: Status): void {
+    this.#end(status)
+  }
+
+  #end(failure: Status | undefined): void {
+    this.close()
+    this.#owner.onLargeEnd(this.#receiver, failure)
+  }
+}

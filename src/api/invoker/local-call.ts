@@ -1,0 +1,117 @@
+// Common part of calls from inside the process: their origin, cancellation and deadline.
+
+import type { Call, CallMetadata, CancelCause, Caller, Clock, Status, Timer } from '../../env/index.js'
+import { Code } from '../../env/index.js'
+import { NOT_STARTED } from './invoker.js'
+
+/** Longest delay of a timer; later deadlines need several. */
+const TIMER_MS_MAX = 2 ** 31 - 1
+
+export const OK: Status = { code: Code.ok, message: '' }
+export const CANCELED: Status = { code: Code.canceled, message: 'context canceled' }
+const DEADLINE: Status = { code: Code.deadlineExceeded, message: 'context deadline exceeded' }
+
+export interface LocalCallOptions {
+  /**
+   * Call on whose behalf this one is made. Its metadata identifies the caller at the time of each request. Its end does
+   * not end this call; use `signal` for that.
+   */
+  readonly origin: Call
+  /** Replaces the caller of `origin`. */
+  readonly caller?: Caller | undefined
+  /** Cancels the call. */
+  readonly signal?: AbortSignal | undefined
+  /** On the clock's monotonic scale. */
+  readonly deadlineMs?: number | undefined
+}
+
+/** A call ended with a status other than OK. */
+export class CallFailed extends Error {
+  override readonly name = 'CallFailed'
+  readonly status: Status
+
+  constructor(status: Status) {
+    super(status.message)
+    this.status = status
+  }
+}
+
+export abstract class LocalCall implements Call {
+  /** Set by the invoker. */
+  startedMs = NOT_STARTED
+  trail: unknown = undefined
+  readonly caller: Caller | undefined
+  readonly deadlineMs: number | undefined
+  readonly #origin: Call
+  readonly #signal: AbortSignal | undefined
+  readonly #clock: Clock
+  #timer: Timer | undefined
+  #isEnded = false
+
+  constructor(clock: Clock, { origin, caller, signal, deadlineMs }: LocalCallOptions) {
+    this.#clock = clock
+    this.#origin = origin
+    this.#signal = signal
+    this.caller = caller
+    this.deadlineMs = deadlineMs
+  }
+
+  get metadata(): CallMetadata {
+    return this.#origin.metadata
+  }
+
+  get peer(): string {
+    return this.#origin.peer
+  }
+
+  get commonName(): string | undefined {
+    return this.#origin.commonName
+  }
+
+  get via(): Call['via'] {
+    return this.#origin.via ?? 'process'
+  }
+
+  get isEnded(): boolean {
+    return this.#isEnded
+  }
+
+  onDeadline(): void {
+    this.cut('deadline', DEADLINE)
+  }
+
+  /** Ends the call from outside the service. Idempotent. */
+  abstract cut(cause: CancelCause, status: Status): void
+
+  /** Starts to observe signal and deadline. Returns false if the call was canceled before it began. */
+  protected follow(): boolean {
+    if (this.#signal?.aborted === true) {
+      this.#onAbort()
+      return false
+    }
+    this.#signal?.addEventListener('abort', this.#onAbort)
+    if (this.deadlineMs !== undefined) this.#await(this.deadlineMs)
+    return true
+  }
+
+  /** Marks the call as ended. Returns false if it had ended before. */
+  protected settle(): boolean {
+    if (this.#isEnded) return false
+    this.#isEnded = true
+    this.#signal?.removeEventListener('abort', this.#onAbort)
+    this.#timer?.cancel()
+    return true
+  }
+
+  #await(deadlineMs: number): void {
+    const leftMs = deadlineMs - this.#clock.monotonicMs()
+    // The invoker handles deadlines that have already passed.
+    if (leftMs <= 0) return
+    this.#timer = this.#clock.after(Math.min(leftMs, TIMER_MS_MAX), () => {
+      if (this.#clock.monotonicMs() >= deadlineMs) this.onDeadline()
+      else this.#await(deadlineMs)
+    })
+  }
+
+  readonly #onAbort = (): void => this.cut('canceled', CANCELED)
+}

@@ -1,0 +1,100 @@
+// Calls services from code of the same process: an adapter around an `Invoker`, like the gRPC transport. The generated
+// method descriptors determine the types of the messages.
+
+import { type Clock, Code, type Codec, type Method } from '../../env/index.js'
+import { isUnary } from './endpoint.js'
+import type { Invoker } from './invoker.js'
+import { CallFailed, type LocalCallOptions } from './local-call.js'
+import { type LocalRequests, LocalStream, type StreamReceiver } from './local-stream.js'
+import { LocalUnary } from './local-unary.js'
+import { MessageReader } from './message-reader.js'
+
+interface ServiceName {
+  readonly name: string
+}
+
+/** Method of a generated service. */
+export interface MethodDescriptor<Req, Res, Kind extends Method['kind'] = Method['kind']> {
+  readonly name: string
+  readonly kind: Kind
+  readonly request: Codec<Req>
+  readonly response: Codec<Res>
+}
+
+export class LocalChannel {
+  readonly #invoker: Invoker
+  readonly #clock: Clock
+
+  constructor(invoker: Invoker, clock: Clock) {
+    this.#invoker = invoker
+    this.#clock = clock
+  }
+
+  /**
+   * Resolves with the response, which the caller owns. Takes ownership of `request`. @throws CallFailed with any status
+   * other than OK
+   */
+  unary<Req, Res>(
+    service: ServiceName,
+    method: MethodDescriptor<Req, Res, 'unary'>,
+    request: Req,
+    options: LocalCallOptions,
+  ): Promise<Res> {
+    const endpoint = this.#invoker.find(`/${service.name}/${method.name}`)
+    return new Promise((resolve, reject) => {
+      if (endpoint === undefined || !isUnary(endpoint)) return reject(notServed(service, method))
+      new LocalUnary(this.#invoker, endpoint, this.#clock, options, {
+        // The method determines the type of the response.
+        resolve: (response) => resolve(response as Res),
+        reject,
+      }).start(request)
+    })
+  }
+
+  /**
+   * Opens a stream; `receiver` gets its first event after this call has returned. @throws CallFailed when no service
+   * implements `method`
+   */
+  stream<Req, Res>(
+    service: ServiceName,
+    method: MethodDescriptor<Req, Res, 'server_stream' | 'bidi_stream'>,
+    receiver: StreamReceiver<Res>,
+    options: LocalCallOptions,
+  ): LocalRequests<Req> {
+    const endpoint = this.#invoker.find(`/${service.name}/${method.name}`)
+    if (endpoint === undefined || isUnary(endpoint)) throw notServed(service, method)
+    const stream = new LocalStream(this.#invoker, endpoint, this.#clock, options, {
+      // The method determines the type, as above.
+      onMessage: (message) => receiver.onMessage(message as Res),
+      onEnd: (status) => receiver.onEnd(status),
+    })
+    stream.open()
+    return stream
+  }
+
+  /**
+   * Iterates over the responses to one request. Leaving the loop cancels the stream. `onOpen` receives a function that
+   * sends further requests. @throws CallFailed unless the status is OK
+   */
+  async *messages<Req, Res>(
+    service: ServiceName,
+    method: MethodDescriptor<Req, Res, 'server_stream' | 'bidi_stream'>,
+    request: Req,
+    options: LocalCallOptions,
+    onOpen?: (send: (request: Req) => void) => void,
+  ): AsyncGenerator<Res, void, void> {
+    const reader = new MessageReader<Res>()
+    const stream = this.stream(service, method, reader, options)
+    reader.begin(stream)
+    try {
+      stream.request(request)
+      onOpen?.((more) => stream.request(more))
+      for (let next = await reader.next(); next !== undefined; next = await reader.next()) yield next
+    } finally {
+      stream.cancel()
+    }
+  }
+}
+
+const notServed = (service: ServiceName, method: { readonly name: string }): CallFailed =>
+  new CallFailed({ code: Code.unimplemented, message: `unknown method ${method.name} for service ${service.name}` })

@@ -1,0 +1,238 @@
+// Stream from inside the process. Messages reach the receiver after the service's callback has returned, so that
+// neither side runs within the other's call.
+//
+// Back-pressure: while a receiver pauses, messages wait here in encoded form. Above `HIGH_WATER_BYTES` the service is
+// told to stop, and to continue when all of them were taken. A stream that its service has ended stays open for deadline
+// and signal until its large messages are delivered.
+
+import { RingQueue } from '../../base/index.js'
+import type { CancelCause, Clock, MessageSource, Status, StreamHandler } from '../../env/index.js'
+import type { StreamEndpoint } from './endpoint.js'
+import type { InvokedStream, Invoker } from './invoker.js'
+import {
+  type LargeOwner,
+  type LargeReceiver,
+  LargeResponse,
+  WholeReceiver,
+  encodingOf,
+  sizeOf,
+} from './large-response.js'
+import { CANCELED, LocalCall, type LocalCallOptions, OK } from './local-call.js'
+
+/** The same as for a connection. */
+const HIGH_WATER_BYTES = 1024 * 1024
+
+export interface StreamReceiver<Res> {
+  /** Called in order; the receiver owns the message. */
+  onMessage(message: Res): void
+  /** Returns the receiver of the next message, a large one, in place of `onMessage`. `onEnd` may interrupt it. */
+  receiveLarge?(): LargeReceiver
+  /**
+   * Called once after the last message, unless the receiver itself canceled the stream. `code` is 0 for a successful
+   * end.
+   */
+  onEnd(status: Status): void
+}
+
+/** Client side of a stream. */
+export interface LocalRequests<Req> {
+  /** Takes ownership of `message`. */
+  request(message: Req): void
+  /** Ends the requests; responses continue. */
+  halfClose(): void
+  /** Stops the delivery until `resume`. */
+  pause(): void
+  resume(): void
+  /** Ends the stream without any further event, `onEnd` included. Idempotent. */
+  cancel(): void
+}
+
+export class LocalStream extends LocalCall implements InvokedStream, LocalRequests<unknown>, LargeOwner {
+  readonly #invoker: Invoker
+  readonly #endpoint: StreamEndpoint
+  readonly #clock: Clock
+  /** Undefined after the end of the delivery. */
+  #receiver: StreamReceiver<unknown> | undefined
+  readonly #waiting = new RingQueue<Uint8Array | MessageSource>(4)
+  /** Delivers the first waiting message, if that is a source. */
+  #large: LargeResponse | undefined
+  #sourceCount = 0
+  /** Status of the service, while it waits for the sources. */
+  #lastStatus: Status | undefined
+  #handler: StreamHandler<unknown> | undefined
+  #bufferedBytes = 0
+  #isPaused = false
+  #isDue = false
+  /** `send` has returned false. */
+  #isBlocked = false
+  /** Status of the ended stream; reported after the waiting messages. */
+  #end: Status | undefined
+
+  constructor(
+    invoker: Invoker,
+    endpoint: StreamEndpoint,
+    clock: Clock,
+    options: LocalCallOptions,
+    receiver: StreamReceiver<unknown>,
+  ) {
+    super(clock, options)
+    this.#invoker = invoker
+    this.#endpoint = endpoint
+    this.#clock = clock
+    this.#receiver = receiver
+  }
+
+  get bufferedBytes(): number {
+    return this.#bufferedBytes
+  }
+
+  get isPaused(): boolean {
+    return this.#isPaused
+  }
+
+  /** Call it once. */
+  open(): void {
+    if (!this.follow()) return
+    const handler = this.#invoker.open(this.#endpoint, this)
+    if (!this.#isOver) this.#handler = handler
+  }
+
+  /** `sizeBytes`: size in which the client sent the message, if there is a client. */
+  request(message: unknown, sizeBytes = 0): void {
+    if (this.#isOver) return
+    this.#invoker.received(this.#endpoint, sizeBytes)
+    this.#handler?.onMessage(message)
+  }
+
+  send(message: unknown): boolean {
+    const { response } = this.#endpoint.method
+    if (this.#isOver) {
+      response.source?.(message)?.close()
+      return true
+    }
+    const encoding = encodingOf(response, message, this.#receiver?.receiveLarge !== undefined)
+    this.#invoker.sent(this.#endpoint, sizeOf(encoding))
+    this.#waiting.push(encoding)
+    this.#bufferedBytes += sizeOf(encoding)
+    if (!(encoding instanceof Uint8Array)) this.#sourceCount++
+    this.#schedule()
+    this.#isBlocked ||= this.#bufferedBytes > HIGH_WATER_BYTES
+    return !this.#isBlocked
+  }
+
+  end(): void {
+    this.fail(OK)
+  }
+
+  fail(status: Status): void {
+    if (this.#isOver) return
+    this.#handler = undefined
+    if (this.#sourceCount > 0) this.#lastStatus = status
+    else this.#finish(status)
+  }
+
+  abort(status: Status): void {
+    this.cut('canceled', status)
+  }
+
+  override cut(cause: CancelCause, status: Status): void {
+    const handler = this.#handler
+    this.#dropSources()
+    if (this.#finish(status)) handler?.onCancel(cause)
+  }
+
+  halfClose(): void {
+    this.#handler?.onHalfClose()
+  }
+
+  pause(): void {
+    this.#isPaused = true
+  }
+
+  resume(): void {
+    this.#isPaused = false
+    this.#schedule()
+  }
+
+  cancel(): void {
+    this.#receiver = undefined
+    this.cut('canceled', CANCELED)
+    this.#waiting.clear()
+  }
+
+  onLargeEnd(receiver: LargeReceiver, failure: Status | undefined): void {
+    if (failure !== undefined) return this.cut('canceled', failure)
+    this.#large = undefined
+    this.#bufferedBytes -= sizeOf(this.#waiting.shift()!)
+    if (--this.#sourceCount === 0 && this.#lastStatus !== undefined) this.#finish(this.#lastStatus)
+    receiver.onComplete()
+    this.#schedule()
+  }
+
+  /** True once the service can send nothing more. */
+  get #isOver(): boolean {
+    return this.isEnded || this.#lastStatus !== undefined
+  }
+
+  /** Closes all sources, and drops the first one with everything behind it. */
+  #dropSources(): void {
+    if (this.#sourceCount === 0) return
+    const large = this.#large
+    this.#large = undefined
+    this.#sourceCount = 0
+    let isKept = true
+    for (const [i, item] of this.#waiting.drain().entries()) {
+      isKept &&= item instanceof Uint8Array
+      if (isKept) this.#waiting.push(item)
+      else this.#bufferedBytes -= sizeOf(item)
+      if (!(item instanceof Uint8Array)) (i === 0 ? (large ?? item) : item).close()
+    }
+  }
+
+  #finish(status: Status): boolean {
+    if (!this.settle()) return false
+    this.#handler = undefined
+    this.#end = status
+    this.#invoker.closed(this.#endpoint, this, status)
+    this.#schedule()
+    return true
+  }
+
+  #schedule(): void {
+    if (this.#isDue || this.#isPaused) return
+    this.#isDue = true
+    this.#clock.afterCallback(this.#deliver)
+  }
+
+  readonly #deliver = (): void => {
+    this.#isDue = false
+    const { response } = this.#endpoint.method
+    while (!this.#isPaused) {
+      const bytes = this.#waiting.peek()
+      if (bytes === undefined) break
+      if (!(bytes instanceof Uint8Array)) return this.#deliverLarge(bytes)
+      this.#waiting.shift()
+      this.#bufferedBytes -= bytes.length
+      this.#receiver?.onMessage(response.decode(bytes, 0, bytes.length))
+    }
+    if (this.#isPaused) return
+    if (this.#end !== undefined) {
+      const status = this.#end
+      this.#end = undefined
+      this.#receiver?.onEnd(status)
+    } else if (this.#isBlocked) {
+      this.#isBlocked = false
+      this.#handler?.onDrain()
+    }
+  }
+
+  #deliverLarge(source: MessageSource): void {
+    if (this.#large === undefined) {
+      const { response } = this.#endpoint.method
+      const receiver =
+        this.#receiver?.receiveLarge?.() ?? new WholeReceiver(response, (whole) => this.#receiver?.onMessage(whole))
+      this.#large = new LargeResponse(source, response, receiver, this.#invoker.slices, this)
+    }
+    this.#large.resume()
+  }
+}

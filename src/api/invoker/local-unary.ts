@@ -1,0 +1,123 @@
+// Unary call from inside the process.
+
+import type { AnswerWatcher, CancelCause, Clock, Status } from '../../env/index.js'
+import type { UnaryEndpoint } from './endpoint.js'
+import type { InvokedUnary, Invoker } from './invoker.js'
+import {
+  type LargeOwner,
+  type LargeReceiver,
+  LargeResponse,
+  WholeReceiver,
+  encodingOf,
+  sizeOf,
+} from './large-response.js'
+import { CallFailed, LocalCall, type LocalCallOptions, OK } from './local-call.js'
+
+/** Receives the result once, possibly before `start` returns. */
+export interface Outcome {
+  /** The receiver owns `response`. */
+  resolve(response: unknown): void
+  /** Returns the receiver of a large response, in place of `resolve`. `reject` may still follow. */
+  receiveLarge?(): LargeReceiver
+  reject(failure: CallFailed): void
+}
+
+export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
+  /** Set by the invoker. */
+  watcher: AnswerWatcher | undefined = undefined
+  isPaused = false
+  readonly #invoker: Invoker
+  readonly #endpoint: UnaryEndpoint
+  readonly #outcome: Outcome
+  /** The call ends only after its large response has arrived. */
+  #large: LargeResponse | undefined = undefined
+  #request: unknown = undefined
+  #cancelListener: ((cause: CancelCause) => void) | undefined = undefined
+
+  constructor(invoker: Invoker, endpoint: UnaryEndpoint, clock: Clock, options: LocalCallOptions, outcome: Outcome) {
+    super(clock, options)
+    this.#invoker = invoker
+    this.#endpoint = endpoint
+    this.#outcome = outcome
+  }
+
+  get canceled(): boolean {
+    return this.isEnded
+  }
+
+  /**
+   * Call it once. Takes ownership of `request`. `sizeBytes`: size in which the client sent it, if there is a client.
+   */
+  start(request: unknown, sizeBytes = 0): void {
+    if (!this.follow()) return
+    this.#request = request
+    this.#invoker.invoke(this.#endpoint, request, sizeBytes, this)
+  }
+
+  respond(message: unknown): void {
+    if (this.isEnded || this.#large !== undefined) this.#endpoint.method.response.source?.(message)?.close()
+    else this.#deliver(message)
+    this.#invoker.answered(this, message, undefined)
+  }
+
+  fail(status: Status): void {
+    if (this.#large === undefined) this.#finish(status)
+    this.#invoker.answered(this, undefined, status)
+  }
+
+  /** Stops the delivery of a large response until `resume`. */
+  pause(): void {
+    this.isPaused = true
+  }
+
+  resume(): void {
+    this.isPaused = false
+    this.#large?.resume()
+  }
+
+  onLargeEnd(receiver: LargeReceiver, failure: Status | undefined): void {
+    if (failure !== undefined) this.#finish(failure)
+    else if (this.#succeed()) receiver.onComplete()
+  }
+
+  onCancel(listener: (cause: CancelCause) => void): void {
+    this.#cancelListener = listener
+  }
+
+  override cut(cause: CancelCause, status: Status): void {
+    if (this.#finish(status) && this.#large === undefined) this.#cancelListener?.(cause)
+  }
+
+  decodeRequest(): unknown {
+    return this.#request
+  }
+
+  #deliver(message: unknown): void {
+    const { response } = this.#endpoint.method
+    const outcome = this.#outcome
+    const encoding = encodingOf(response, message, outcome.receiveLarge !== undefined)
+    this.#invoker.sent(this.#endpoint, sizeOf(encoding))
+    if (encoding instanceof Uint8Array) {
+      this.#succeed()
+      outcome.resolve(response.decode(encoding, 0, encoding.length))
+      return
+    }
+    const receiver = outcome.receiveLarge?.() ?? new WholeReceiver(response, (whole) => outcome.resolve(whole))
+    this.#large = new LargeResponse(encoding, response, receiver, this.#invoker.slices, this)
+    this.#large.resume()
+  }
+
+  #succeed(): boolean {
+    if (!this.settle()) return false
+    this.#invoker.ended(this.#endpoint, this, OK)
+    return true
+  }
+
+  #finish(status: Status): boolean {
+    if (!this.settle()) return false
+    this.#large?.close()
+    this.#invoker.ended(this.#endpoint, this, status)
+    this.#outcome.reject(new CallFailed(status))
+    return true
+  }
+}

@@ -1,0 +1,156 @@
+// The JSON gateway: converts HTTP requests under /v3/ to calls of the gRPC services.
+
+import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
+import type { Invoker } from '../invoker/index.js'
+import type { Call, Clock, Status } from '../../env/index.js'
+import { type GatewayRoute, gatewayRoutes } from '../../proto/json/index.js'
+import { type ErrorForm, errorFormFor, failureJson, routingFailures } from './failures.js'
+import { HttpOutlet } from './http-outlet.js'
+import { InOrder } from './in-order.js'
+import { type CallSetup, type Held, JsonCall } from './json-call.js'
+import { GATEWAY_LIMITS } from './limits.js'
+import { HttpOrigin, deadlineOf } from './origin.js'
+import type { Outlet } from './outlet.js'
+import { Websockets, asksForWebsocket } from './websockets.js'
+
+export interface GatewayOptions {
+  readonly invoker: Invoker
+  readonly clock: Clock
+  /** Maximum size of a request in gRPC's encoding. */
+  readonly receiveBytesMax: number
+  /** Replaces `GATEWAY_LIMITS.partialRequestBytes`. */
+  readonly partialRequestBytes?: number | undefined
+  /** Status of endless calls when the server stops. */
+  readonly stoppedStatus: Status
+  /** Returns address and port of a client, for logs. */
+  readonly peerOf: (socket: IncomingMessage['socket']) => string
+  /** Returns the common name of a client's verified certificate, for logs. */
+  readonly commonNameOf?: (socket: IncomingMessage['socket']) => string | undefined
+}
+
+/** Everything about a request except its body. */
+interface Target {
+  readonly path: string
+  readonly method: string | undefined
+  readonly headers: IncomingHttpHeaders
+  readonly origin: Call
+  readonly errorForm: ErrorForm
+}
+
+export class Gateway {
+  readonly #options: GatewayOptions
+  readonly #routes: ReadonlyMap<string, GatewayRoute>
+  readonly #held: Held
+  readonly #inOrder = new InOrder(GATEWAY_LIMITS.pipelinedRequests)
+  readonly #websockets: Websockets
+  /** Calls in progress. */
+  readonly #calls = new Set<JsonCall>()
+  #isStopping = false
+
+  constructor(options: GatewayOptions) {
+    this.#options = options
+    this.#held = { partialBytes: 0, partialBytesMax: options.partialRequestBytes ?? GATEWAY_LIMITS.partialRequestBytes }
+    this.#routes = new Map(gatewayRoutes.map((route) => [route.path, route]))
+    this.#websockets = new Websockets(options.clock, options.receiveBytesMax * GATEWAY_LIMITS.jsonFactor)
+  }
+
+  /** Bytes of incomplete requests. */
+  get partialBytes(): number {
+    return this.#held.partialBytes
+  }
+
+  /** Bytes of responses that wait for their clients' sockets. Visits every call. */
+  get queuedBytes(): number {
+    let sizeBytes = 0
+    for (const { queuedBytes } of this.#calls) sizeBytes += queuedBytes
+    return sizeBytes
+  }
+
+  /** Handles a request; `path` is its decoded path. */
+  respond(request: IncomingMessage, response: ServerResponse, path: string): void {
+    this.#inOrder.run(request, response, () => {
+      // Without the code for websockets no response is possible.
+      if (asksForWebsocket(request)) this.#talk(request, response, path).catch(() => request.socket.destroy())
+      else this.#answer(request, response, path)
+    })
+  }
+
+  /** Ends the calls that would last until their clients leave; others continue. */
+  close(): void {
+    this.#isStopping = true
+    for (const call of this.#calls) if (call.isEndless) call.refuse(this.#options.stoppedStatus)
+  }
+
+  #answer(request: IncomingMessage, response: ServerResponse, path: string): void {
+    const { headers, method, socket } = request
+    const outlet = new HttpOutlet(response, this.#options.clock, () => call?.drained())
+    const errorForm = errorFormFor(headers['user-agent'])
+    const target = { path, method, headers, origin: this.#originOf(headers, socket), errorForm }
+    const call = this.#open(target, outlet, request)
+    let unseenBytes = 0
+    request.on('data', (chunk: Buffer) => {
+      if (call !== undefined && !call.isFull) call.push(chunk)
+      else {
+        unseenBytes += chunk.length
+        if (unseenBytes > GATEWAY_LIMITS.trailingBytes) socket.destroy()
+      }
+    })
+    request.on('end', () => call?.end())
+    response.on('close', () => this.#over(call))
+  }
+
+  async #talk(request: IncomingMessage, response: ServerResponse, path: string): Promise<void> {
+    const socket = await this.#websockets.accept(request, response)
+    if (socket === undefined) return
+    const origin = this.#originOf({ ...socket.headers, 'user-agent': request.headers['user-agent'] }, request.socket)
+    const target = { path, method: 'POST', headers: socket.headers, origin, errorForm: '3.7' } as const
+    const call = this.#open(target, socket, socket)
+    socket.listen({
+      onText: (text) => call?.push(text),
+      onDrain: () => call?.drained(),
+      onClose: () => this.#over(call),
+    })
+  }
+
+  #originOf(headers: IncomingHttpHeaders, socket: IncomingMessage['socket']): Call {
+    const { peerOf, commonNameOf } = this.#options
+    return new HttpOrigin(headers, peerOf(socket), () => commonNameOf?.(socket))
+  }
+
+  /** Returns undefined after it refused the call. */
+  #open(target: Target, outlet: Outlet, source: CallSetup['source']): JsonCall | undefined {
+    const { invoker, clock, receiveBytesMax, stoppedStatus } = this.#options
+    const { errorForm, headers, origin } = target
+    const refuse = (status: Status): undefined => {
+      if (endpoint !== undefined) invoker.refused(endpoint, origin, status)
+      outlet.fail(status, failureJson(status, errorForm))
+      return undefined
+    }
+    const route = this.#routes.get(target.path)
+    const endpoint = route === undefined ? undefined : invoker.find(`/${route.service}/${route.method}`)
+    if (route === undefined || endpoint === undefined) return refuse(routingFailures.notFound)
+    if (target.method !== 'POST') return refuse(routingFailures.wrongMethod)
+    const deadlineMs = deadlineOf(headerOf(headers, 'grpc-timeout'), clock)
+    if (typeof deadlineMs === 'object') return refuse(deadlineMs)
+    const call = new JsonCall({
+      ...{ invoker, clock, receiveBytesMax, held: this.#held },
+      ...{ route, endpoint, outlet, source, errorForm },
+      options: { origin, deadlineMs },
+    })
+    this.#calls.add(call)
+    if (this.#isStopping && call.isEndless) call.refuse(stoppedStatus)
+    return call
+  }
+
+  /** Called when the response is complete, or the client has disconnected. */
+  #over(call: JsonCall | undefined): void {
+    if (call === undefined) return
+    this.#calls.delete(call)
+    call.gone()
+  }
+}
+
+const headerOf = (headers: IncomingHttpHeaders, name: string): string | undefined => {
+  const value = headers[name]
+  return Array.isArray(value) ? value[0] : value
+}

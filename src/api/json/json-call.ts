@@ -1,0 +1,184 @@
+// One JSON call: reads requests from the received text and converts them to those of gRPC clients, which take the same
+// path from there.
+
+import { CallFailed } from '../invoker/index.js'
+import { Code, type Status } from '../../env/index.js'
+import { EMPTY_OBJECT, JsonReader, JsonRefused, type JsonValue } from '../../proto/json/index.js'
+import { failureJson } from './failures.js'
+import { type Invocation, type InvocationSetup, invocationOf } from './invocation.js'
+import { GATEWAY_LIMITS } from './limits.js'
+
+/** Memory used by all calls of a gateway. */
+export interface Held {
+  /** Bytes of incomplete requests. */
+  partialBytes: number
+  readonly partialBytesMax: number
+}
+
+export interface CallSetup extends Omit<InvocationSetup, 'onBlocked'> {
+  /** Maximum size of a request in gRPC's encoding. */
+  readonly receiveBytesMax: number
+  readonly held: Held
+  /** The client's input, paused while the client reads no responses. */
+  readonly source: { pause(): unknown; resume(): unknown }
+}
+
+export class JsonCall {
+  readonly #setup: CallSetup
+  readonly #reader: JsonReader
+  /** Maximum size of one request in JSON. */
+  readonly #valueBytesMax: number
+  /** The call takes a single request; the rest of the body is ignored. */
+  readonly #isSingle: boolean
+  /** For a unary call undefined until its request is complete. */
+  #invocation: Invocation | undefined
+  #partialBytes = 0
+  /** True while the client reads no responses. */
+  #isBlocked = false
+  /** True when the client sends no more. */
+  #isEnded = false
+  #isFull = false
+
+  constructor(setup: CallSetup) {
+    this.#setup = setup
+    this.#isSingle = setup.endpoint.method.kind !== 'bidi_stream'
+    this.#valueBytesMax = setup.receiveBytesMax * GATEWAY_LIMITS.jsonFactor
+    this.#reader = new JsonReader({ maxBytes: this.#valueBytesMax, maxDepth: GATEWAY_LIMITS.depth })
+    if (!this.#isSingle) this.#invocation = this.#invoke()
+  }
+
+  /** A stopping server does not wait for such a call. */
+  get isEndless(): boolean {
+    return this.#setup.endpoint.method.endless === true
+  }
+
+  get queuedBytes(): number {
+    return this.#setup.outlet.queuedBytes
+  }
+
+  /** True when no more requests are accepted: further input can be dropped. */
+  get isFull(): boolean {
+    return this.#isFull
+  }
+
+  /** Reads a chunk, which is borrowed. */
+  push(chunk: Uint8Array): void {
+    if (this.#isFull) return
+    this.#reader.push(chunk)
+    this.#read(chunk.length)
+  }
+
+  /** Called at the end of the client's input. */
+  end(): void {
+    if (this.#isFull) return
+    this.#isEnded = true
+    this.#reader.end()
+    this.#read(0)
+  }
+
+  /** Called when the client reads responses again. */
+  drained(): void {
+    if (!this.#isBlocked) return
+    this.#isBlocked = false
+    this.#invocation?.resume()
+    this.#read(0)
+    if (!this.#isBlocked) this.#setup.source.resume()
+  }
+
+  /** Called when the client has disconnected. Idempotent. */
+  gone(): void {
+    this.#dropRequests()
+    this.#invocation?.cancel()
+  }
+
+  /** Ends the call and sends the reason to the client. */
+  refuse(status: Status): void {
+    this.#dropRequests()
+    if (this.#invocation !== undefined) return this.#invocation.cut('shutdown', status)
+    const { invoker, endpoint, options, outlet, errorForm } = this.#setup
+    invoker.refused(endpoint, options.origin, status)
+    outlet.fail(status, failureJson(status, errorForm))
+  }
+
+  #invoke(): Invocation {
+    const onBlocked = (): void => {
+      this.#isBlocked = true
+      this.#setup.source.pause()
+    }
+    return invocationOf({ ...this.#setup, onBlocked })
+  }
+
+  #read(arrivedBytes: number): void {
+    try {
+      // The reader holds at most one request, however much white space arrived with it.
+      this.#countPartial(Math.min(this.#partialBytes + arrivedBytes, this.#valueBytesMax))
+      // Stop reading from a client that sends requests without reading the responses.
+      while (!this.#isFull && !this.#isBlocked) {
+        const value = this.#reader.next()
+        if (value !== undefined) this.#take(value)
+        else {
+          if (this.#isEnded) this.#takeEnd()
+          break
+        }
+      }
+    } catch (error) {
+      const status = refusalOf(error)
+      if (status === undefined) throw error
+      this.refuse(status)
+    }
+  }
+
+  #take(value: JsonValue): void {
+    const { endpoint, receiveBytesMax, route } = this.#setup
+    const { request } = endpoint.method
+    const bytes = request.encode(route.request.fromJson(value))
+    if (bytes.length > receiveBytesMax) throw tooLarge(bytes.length, receiveBytesMax)
+    const message = request.decode(bytes, 0, bytes.length)
+    if (this.#isSingle) this.#dropRequests()
+    else this.#countPartial(Math.max(0, this.#partialBytes - value.bytes.length))
+    this.#invocation ??= this.#invoke()
+    this.#invocation.request(message, bytes.length)
+    if (this.#isSingle) this.#invocation.halfClose()
+  }
+
+  #takeEnd(): void {
+    if (this.#isSingle) {
+      this.#take(EMPTY_OBJECT)
+      return
+    }
+    this.#dropRequests()
+    this.#invocation?.halfClose()
+  }
+
+  #dropRequests(): void {
+    this.#isFull = true
+    this.#countPartial(0)
+  }
+
+  /** @throws CallFailed when all calls together hold too many bytes. */
+  #countPartial(sizeBytes: number): void {
+    const { held } = this.#setup
+    const addedBytes = sizeBytes - this.#partialBytes
+    this.#partialBytes = sizeBytes
+    held.partialBytes += addedBytes
+    if (addedBytes > 0 && held.partialBytes > held.partialBytesMax) throw new CallFailed(TOO_MANY_PARTIAL)
+  }
+}
+
+const TOO_MANY_PARTIAL: Status = { code: Code.resourceExhausted, message: 'grpc: too many incomplete requests' }
+
+const tooLarge = (sizeBytes: number, maxBytes: number): CallFailed =>
+  new CallFailed({
+    code: Code.resourceExhausted,
+    message: `grpc: received message larger than max (${sizeBytes} vs. ${maxBytes})`,
+  })
+
+/** Returns the status for an invalid request. Undefined: the error is a bug of ours. */
+function refusalOf(error: unknown): Status | undefined {
+  if (error instanceof CallFailed) return error.status
+  if (error instanceof JsonRefused) {
+    return { code: error.isTooLarge ? Code.resourceExhausted : Code.invalidArgument, message: error.message }
+  }
+  const isMalformed = error instanceof Error && error.name === 'MalformedMessage'
+  return isMalformed ? { code: Code.invalidArgument, message: error.message } : undefined
+}

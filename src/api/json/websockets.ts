@@ -1,0 +1,158 @@
+// Websockets for the gateway, which behave like etcd's websocket proxy: each text message is a request or a response in
+// JSON, on any path. A token comes as `Sec-WebSocket-Protocol: Bearer, <token>` or in the cookie `token`, which
+// browsers can send.
+
+import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
+import type { WebSocket, WebSocketServer } from 'ws'
+import type { Clock } from '../../env/index.js'
+import { GATEWAY_LIMITS } from './limits.js'
+import type { Outlet } from './outlet.js'
+
+const NOTHING = Buffer.alloc(0)
+const LINE_END = Buffer.from('\n')
+const BEARER = 'Bearer'
+const NORMAL_CLOSURE = 1000
+
+/** Node.js marks requests that offer an upgrade to another protocol. */
+export const asksForWebsocket = (request: IncomingMessage): boolean =>
+  (request as { readonly upgrade?: unknown }).upgrade === true
+
+interface SocketListener {
+  /** Called for each message, followed by a line break; borrowed. */
+  onText(text: Uint8Array): void
+  /** Called when another message may follow, after `part` or `message` returned false. */
+  onDrain(): void
+  /** Called once, in every case. */
+  onClose(): void
+}
+
+export class Websockets {
+  readonly #clock: Clock
+  readonly #messageBytesMax: number
+  #server: WebSocketServer | undefined
+
+  constructor(clock: Clock, messageBytesMax: number) {
+    this.#clock = clock
+    this.#messageBytesMax = messageBytesMax
+  }
+
+  /**
+   * Takes over the connection of `response`. Undefined when the request was no valid websocket offer and was answered,
+   * or when the client has disconnected.
+   */
+  async accept(request: IncomingMessage, response: ServerResponse): Promise<JsonSocket | undefined> {
+    this.#server ??= await this.#createServer()
+    const server = this.#server
+    const { socket } = request
+    response.detachSocket(socket)
+    return new Promise((resolve) => {
+      socket.once('close', () => resolve(undefined))
+      server.handleUpgrade(request, socket, NOTHING, (websocket) =>
+        resolve(new JsonSocket(websocket, headersOf(request), this.#clock)),
+      )
+    })
+  }
+
+  async #createServer(): Promise<WebSocketServer> {
+    const { WebSocketServer } = await import('ws')
+    return new WebSocketServer({
+      noServer: true,
+      clientTracking: false,
+      maxPayload: this.#messageBytesMax,
+      handleProtocols: (protocols) => protocols.has(BEARER) && BEARER,
+    })
+  }
+}
+
+/** Builds the headers of the call: from the offer only the token is used. */
+function headersOf({ headers }: IncomingMessage): IncomingHttpHeaders {
+  const cookie = /(?:^|;\s*)token=([^;]*)/.exec(headers.cookie ?? '')?.[1]
+  const token = cookie ?? /^Bearer\s*,\s*(.*)$/.exec(headers['sec-websocket-protocol'] ?? '')?.[1]
+  return token === undefined ? {} : { authorization: `${BEARER} ${token.trim()}` }
+}
+
+export class JsonSocket implements Outlet {
+  readonly headers: IncomingHttpHeaders
+  readonly #socket: WebSocket
+  readonly #clock: Clock
+  #listener: SocketListener | undefined
+  /** True between the fragments of one message. */
+  #isWithinText = false
+
+  constructor(socket: WebSocket, headers: IncomingHttpHeaders, clock: Clock) {
+    this.#socket = socket
+    this.headers = headers
+    this.#clock = clock
+    // Paused until there is a listener.
+    socket.pause()
+  }
+
+  listen(listener: SocketListener): void {
+    const socket = this.#socket
+    this.#listener = listener
+    socket.on('message', (data: Buffer) => {
+      listener.onText(data)
+      listener.onText(LINE_END)
+    })
+    // 'close' follows.
+    socket.on('error', () => undefined)
+    socket.on('close', () => listener.onClose())
+    socket.resume()
+  }
+
+  pause(): void {
+    this.#socket.pause()
+  }
+
+  resume(): void {
+    this.#socket.resume()
+  }
+
+  get queuedBytes(): number {
+    return this.#socket.bufferedAmount
+  }
+
+  part(json: string): boolean {
+    return this.#sendPaced(json, false)
+  }
+
+  answer(json: string): void {
+    this.#send(json, true, () => this.end())
+  }
+
+  message(json: string): boolean {
+    return this.#sendPaced(json, true)
+  }
+
+  fail(_status: unknown, json: string): void {
+    if (this.#isWithinText) this.#socket.terminate()
+    else this.answer(json)
+  }
+
+  end(): void {
+    this.#socket.close(NORMAL_CLOSURE)
+  }
+
+  /** False when the client has to read first. */
+  #sendPaced(text: string, isLast: boolean): boolean {
+    const socket = this.#socket
+    if (socket.readyState !== socket.OPEN) return true
+    this.#send(text, isLast, () => {
+      if (!isBlocked) return
+      isBlocked = false
+      this.#listener?.onDrain()
+    })
+    let isBlocked = socket.bufferedAmount > GATEWAY_LIMITS.pieceBytes
+    return !isBlocked
+  }
+
+  /** `done` is called in a later turn, in every case. */
+  #send(text: string, isLast: boolean, done: () => void): void {
+    this.#isWithinText = !isLast
+    const timer = this.#clock.after(GATEWAY_LIMITS.stalledWriteMs, () => this.#socket.terminate())
+    this.#socket.send(text, { fin: isLast }, () => {
+      timer.cancel()
+      done()
+    })
+  }
+}

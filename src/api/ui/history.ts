@@ -1,0 +1,44 @@
+// The last hour as recorded by the member, for the time before the page was opened, or while it was hidden.
+
+import { fetchText } from './gateway.js'
+import { latencyBetween } from './latency.js'
+
+export interface Moment {
+  readonly atMs: number
+  readonly requestsPerSecond: number
+  /** Undefined without observations. */
+  readonly answerSeconds: number | undefined
+  readonly syncSeconds: number | undefined
+}
+
+/** Format of `ui/history.json`, which `src/telemetry/metrics/recent-figures.ts` writes. */
+interface History {
+  readonly bounds: Counts
+  readonly points: readonly (Counts & { readonly atMs: number })[]
+}
+
+interface Counts {
+  readonly requests: readonly number[]
+  readonly logSync: readonly number[]
+}
+
+export async function fetchHistory(): Promise<readonly Moment[]> {
+  return momentsOf(JSON.parse(await fetchText('ui/history.json')) as History)
+}
+
+export function momentsOf({ bounds, points }: History): readonly Moment[] {
+  return points.slice(1).map((later, i) => {
+    const earlier = points[i] ?? later
+    const between = (name: keyof Counts) => {
+      const histogram = (counts: readonly number[]) => ({ bounds: [...bounds[name], Infinity], counts })
+      return latencyBetween(histogram(earlier[name]), histogram(later[name]))
+    }
+    const requests = between('requests')
+    return {
+      atMs: later.atMs,
+      requestsPerSecond: (requests.count * 1000) / (later.atMs - earlier.atMs),
+      answerSeconds: requests.p99?.seconds,
+      syncSeconds: between('logSync').p99?.seconds,
+    }
+  })
+}

@@ -1,0 +1,151 @@
+// Archive as readers see it. Reads each log at most once, when it is first needed.
+
+import { KeyRefused } from '../../env/index.js'
+import { type LogScan, type Mark, readMarks, scanLog } from './log-scan.js'
+import { type FullFile, type LogFile, type Span, spansOf } from './names.js'
+import { openAhead } from './open-ahead.js'
+import { isDamage, readRecords } from './records.js'
+import type { ArchiveSource } from './store.js'
+
+/** End of a span. */
+export interface SpanEnd {
+  readonly revision: number
+  readonly timeMs: number
+}
+
+/** End of a span, as far as the keys show it. */
+export interface SpanReach extends SpanEnd {
+  /** Set if a key for the newest logs is missing. The revision is then Infinity. */
+  readonly refusal?: KeyRefused
+}
+
+export class Archive {
+  readonly store: ArchiveSource
+  /** Ascending by start time. */
+  readonly spans: readonly Span[]
+  readonly #scans = new Map<string, LogScan>()
+
+  private constructor(store: ArchiveSource, spans: readonly Span[]) {
+    this.store = store
+    this.spans = spans
+  }
+
+  static async open(store: ArchiveSource): Promise<Archive> {
+    return new Archive(store, spansOf(await store.list()))
+  }
+
+  /** Returns the same files without the scans so far, which take memory. */
+  fresh(): Archive {
+    return new Archive(this.store, this.spans)
+  }
+
+  async scan(log: LogFile): Promise<LogScan> {
+    return (await this.scanAll([log]))[0]!
+  }
+
+  /** Scans the logs in order and opens a few ahead. */
+  async scanAll(logs: readonly LogFile[]): Promise<LogScan[]> {
+    const unknown = logs.filter(({ name }) => !this.#scans.has(name))
+    for await (const { file, reader } of openAhead(this.store, unknown)) {
+      this.#scans.set(file.name, await scanLog(reader))
+    }
+    return logs.map(({ name }) => this.#scans.get(name)!)
+  }
+
+  async endOf(span: Span): Promise<SpanEnd> {
+    let revision = span.fulls.at(-1)?.revision ?? 0
+    let timeMs = span.fulls.at(-1)?.timeMs ?? 0
+    for (const { runs, lastMs = 0 } of await this.scanAll(this.logsUntil(span, Infinity))) {
+      revision = Math.max(revision, runs.at(-1)?.to ?? 0)
+      timeMs = Math.max(timeMs, lastMs)
+    }
+    return { revision, timeMs }
+  }
+
+  /** Like `endOf`, also without the keys: the times of records are not encrypted. */
+  async reachOf(span: Span): Promise<SpanReach> {
+    try {
+      return await this.endOf(span)
+    } catch (refusal) {
+      if (!(refusal instanceof KeyRefused)) throw refusal
+      let timeMs = span.fulls.at(-1)?.timeMs ?? 0
+      for await (const { reader } of openAhead(this.store, this.logsUntil(span, Infinity))) {
+        const { unseal: _, ...stored } = reader
+        let lastMs = 0
+        for await (const items of readRecords(stored))
+          for (const item of items) if (!isDamage(item)) lastMs = item.timeMs
+        timeMs = Math.max(timeMs, lastMs)
+      }
+      return { revision: Infinity, timeMs, refusal }
+    }
+  }
+
+  /** Newest revision that the log's archiver knew of at `timeMs`; undefined before its first mark. */
+  async revisionAt(log: LogFile, timeMs: number): Promise<number | undefined> {
+    const { firstMark, lastMark } = await this.scan(log)
+    if (firstMark === undefined || firstMark.timeMs > timeMs) return undefined
+    if (lastMark!.timeMs <= timeMs) return lastMark!.revision
+    let { revision } = firstMark
+    for await (const mark of this.#marks(log)) {
+      if (mark.timeMs > timeMs) break
+      revision = mark.revision
+    }
+    return revision
+  }
+
+  /** Time at which the log's archiver first knew of the revision or of a later one; undefined if it never did. */
+  async timeOf(log: LogFile, revision: number): Promise<number | undefined> {
+    const { firstMark, lastMark } = await this.scan(log)
+    if (lastMark === undefined || lastMark.revision < revision) return undefined
+    if (firstMark!.revision >= revision) return firstMark!.timeMs
+    for await (const mark of this.#marks(log)) if (mark.revision >= revision) return mark.timeMs
+    return lastMark.timeMs
+  }
+
+  /**
+   * Logs with the newest events up to the moment. Revisions decide which log began last, since the clock may have been
+   * set back.
+   */
+  logsUntil({ logs }: Span, momentMs: number): readonly LogFile[] {
+    const begun = logs.filter(({ timeMs }) => timeMs <= momentMs)
+    const newest = begun.filter(({ after }) => after === begun.at(-1)!.after)
+    return begun.filter(({ timeMs }) => timeMs >= earliestMs(newest) - this.#openMs)
+  }
+
+  /**
+   * Logs that may hold events after the snapshot, by archiver. The logs of one archiver follow each other without a
+   * gap.
+   */
+  logsBehind({ logs }: Span, { revision, timeMs: fullMs }: FullFile): readonly (readonly LogFile[])[] {
+    // The clock may have been ahead when the snapshot was named.
+    const sinceMs = Math.min(fullMs, earliestMs(logs.filter(({ after }) => after >= revision))) - this.#openMs
+    return logsByWriter(logs.filter(({ timeMs }) => timeMs >= sinceMs))
+  }
+
+  /** Age at which no log gets events any more: twice the store's limit, since archivers may have different clocks. */
+  get #openMs(): number {
+    return 2 * this.store.logAgeMaxMs
+  }
+
+  async *#marks({ name }: LogFile): AsyncGenerator<Mark, void, undefined> {
+    const reader = await this.store.open(name)
+    try {
+      for await (const marks of readMarks(reader)) yield* marks
+    } finally {
+      await reader.close()
+    }
+  }
+}
+
+export const logsByWriter = (logs: readonly LogFile[]): readonly (readonly LogFile[])[] => {
+  const writers = new Map<string, LogFile[]>()
+  for (const log of logs) {
+    const known = writers.get(log.writer)
+    if (known === undefined) writers.set(log.writer, [log])
+    else known.push(log)
+  }
+  return [...writers.values()]
+}
+
+const earliestMs = (logs: readonly LogFile[]): number =>
+  logs.reduce((earliest, { timeMs }) => Math.min(earliest, timeMs), Infinity)

@@ -1,0 +1,273 @@
+// Archives a cluster continuously and survives failures of both the cluster and the store.
+//
+//   following   a watch through one member; when it ends, through the next one
+//   gap         the archive cannot be continued: a new span begins at the cluster's current revision, with a full snapshot
+//
+// A span whose newest state needs a key that the archiver no longer has counts as a gap.
+//
+// Full snapshots and the removal of old files run beside the watch and only need its position.
+
+import type { Client } from '../../../client/index.js'
+import type { Clock, Logger, Metrics } from '../../../env/index.js'
+import type { ArchiveStore } from '../store.js'
+import { ClockJump } from './clock-jump.js'
+import { Endpoints, EndpointTurn } from './endpoints.js'
+import { takeFulls } from './fulls.js'
+import { KeyCheck } from './key-check.js'
+import { Lag } from './lag.js'
+import { LeasePoll } from './lease-poll.js'
+import { LogWriter } from './log-writer.js'
+import { type ArchiverMetrics, archiverMetrics } from './metrics.js'
+import { prune } from './prune.js'
+import { type Resumed, resume } from './resume.js'
+import { follow, Gap, type Position } from './session.js'
+import { pause } from './wait.js'
+
+export interface ArchiverOptions {
+  readonly store: ArchiveStore
+  /** True if the store encrypts what it writes. */
+  readonly encrypts: boolean
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly metrics: Metrics
+  /** Eight hexadecimal digits, new for each run. */
+  readonly writer: string
+  readonly newSpan: () => string
+  readonly endpoints: readonly string[]
+  readonly connect: (endpoint: string) => Promise<Client>
+  readonly fullEveryMs: number
+  /** 0 keeps everything. */
+  readonly keepMs: number
+  readonly syncIntervalMs: number
+  readonly leaseIntervalMs: number
+}
+
+const RETRY_MIN_MS = 100
+const RETRY_MAX_MS = 5_000
+/** A session that lasted this long resets the backoff. */
+const GOOD_MS = 10_000
+const REPORT_EVERY_MS = 60_000
+/** Longest wait for a slow or hanging store at shutdown. */
+const STOP_MAX_MS = 5_000
+
+export class Archiver {
+  readonly #options: ArchiverOptions
+  readonly #stopping = new AbortController()
+  readonly #endpoints: Endpoints
+  readonly #metrics: ArchiverMetrics
+  readonly #lag: Lag
+  readonly #log: LogWriter
+  readonly #clockJump: ClockJump
+  readonly #keyCheck: KeyCheck | undefined
+  /** Span that must not be continued, and the reason. */
+  #locked: { readonly span: string; readonly reason: string } | undefined
+  /** Ends the session, but not the archiver. */
+  #session = new AbortController()
+  #position: Position | undefined
+  /** Revision of the users and roles. */
+  #accounts: number | undefined
+  #running: Promise<unknown> | undefined
+  #closed: Promise<void> | undefined
+
+  constructor(options: ArchiverOptions) {
+    const { store, clock, logger, metrics, writer, syncIntervalMs, endpoints } = options
+    this.#options = options
+    this.#endpoints = new Endpoints(endpoints)
+    this.#metrics = archiverMetrics(metrics)
+    this.#clockJump = new ClockJump(clock)
+    this.#lag = new Lag(clock.wallMs())
+    const onDurable = (revision: number): void => {
+      this.#lag.durable(revision)
+      this.#metrics.revision.set(revision)
+    }
+    const { signal } = this.#stopping
+    this.#log = new LogWriter({
+      store,
+      clock,
+      logger,
+      metrics: this.#metrics,
+      writer,
+      syncIntervalMs,
+      signal,
+      onDurable,
+    })
+    const onLocked = (span: string, reason: string): void => {
+      this.#locked = { span, reason }
+      if (this.#position?.span === span) this.#session.abort()
+    }
+    this.#keyCheck = options.encrypts ? new KeyCheck({ store, clock, logger, metrics, signal, onLocked }) : undefined
+    metrics.gaugeFrom(
+      'quorate_backup_lag_seconds',
+      'Time of changes that are not in the archive yet.',
+      () => this.#lag.behindMs(clock.wallMs()) / 1000,
+    )
+    metrics.gaugeFrom(
+      'quorate_backup_lag_revisions',
+      'Revisions of the cluster that are not in the archive yet.',
+      () => this.#lag.revisions,
+    )
+  }
+
+  /** Reads the end of the archive and continues from there. @throws when the archive cannot be read */
+  async open(): Promise<void> {
+    const resumed = await resume(this.#options.store, this.#options.encrypts)
+    const checks = this.#keyCheck?.run(() => (this.#position ?? resumed.position)?.span)
+    this.#running = Promise.all([this.#follow(resumed), this.#takeFulls(), this.#report(), checks])
+  }
+
+  /** Call it when the store has got other keys. */
+  noteKeys(isAnyGone: boolean): void {
+    this.#keyCheck?.noteKeys(isAnyGone)
+  }
+
+  /** Writes the received events, waiting a few seconds for the store at most. Idempotent. */
+  close(): Promise<void> {
+    return (this.#closed ??= this.#close())
+  }
+
+  async #close(): Promise<void> {
+    this.#stopping.abort()
+    this.#session.abort()
+    const ended = this.#end().then(() => true)
+    const { clock, logger, store } = this.#options
+    const late = new AbortController()
+    const isEnded = await Promise.race([ended, pause(clock, STOP_MAX_MS, late.signal).then(() => false)])
+    late.abort()
+    if (!isEnded) {
+      // A later failure concerns nobody: the archiver has stopped.
+      ended.catch(() => undefined)
+      logger.warn('backup: the store does not answer, stopping without it', { place: store.place })
+    }
+    const missing = this.#log.missing
+    if (missing === undefined) return
+    logger.warn('backup: the last changes are not stored; the next run asks the cluster for them', {
+      place: store.place,
+      'stored-revision': missing.after,
+      'received-revision': missing.to,
+    })
+  }
+
+  async #end(): Promise<void> {
+    await this.#running
+    await this.#log.close()
+  }
+
+  async #follow({ position, gap, leases: known }: Resumed): Promise<void> {
+    const { clock, logger, leaseIntervalMs, newSpan, connect } = this.#options
+    const { signal } = this.#stopping
+    const leases = new LeasePoll(clock, this.#log, known)
+    const turn = new EndpointTurn(this.#endpoints)
+    let retryMs = RETRY_MIN_MS
+    let isSame = false
+    let isFollowing = false
+    let endpoint = ''
+    const isLocked = (): boolean => position !== undefined && position.span === this.#locked?.span
+    if (position !== undefined) this.#lag.restart(position.revisions.complete)
+    if (gap !== undefined) this.#tellGap(gap)
+    while (!signal.aborted) {
+      if (!isSame) endpoint = turn.next()
+      isSame = false
+      const startedMs = clock.monotonicMs()
+      let client: Client | undefined
+      try {
+        client = await connect(endpoint)
+        if (signal.aborted) return
+        this.#session = new AbortController()
+        if (isLocked()) throw new Gap(this.#locked!.reason)
+        await follow({
+          client,
+          clock,
+          logger,
+          metrics: this.#metrics,
+          endpoints: this.#endpoints,
+          log: this.#log,
+          leases,
+          lag: this.#lag,
+          leaseIntervalMs,
+          position,
+          newSpan,
+          signal: this.#session.signal,
+          onPosition: (reached) => {
+            const { span, revisions } = reached
+            logger.info('backup: following', { endpoint, span, revision: revisions.complete })
+            position = this.#position = reached
+            isFollowing = true
+            if (isLocked()) this.#session.abort()
+          },
+          onAccounts: (revision) => (this.#accounts = revision),
+        })
+        if (isLocked()) throw new Gap(this.#locked!.reason)
+      } catch (error) {
+        if (signal.aborted) return
+        if (error instanceof Gap || isLocked()) {
+          this.#tellGap(error instanceof Gap ? error.message : this.#locked!.reason)
+          position = this.#position = undefined
+          isSame = true
+          await pause(clock, RETRY_MIN_MS, signal)
+          continue
+        }
+        const message = isFollowing
+          ? 'backup: lost the cluster, trying the next member'
+          : 'backup: cannot follow the cluster, trying again'
+        logger.warn(message, { endpoint, error })
+        isFollowing = false
+      } finally {
+        client?.close()
+      }
+      retryMs = clock.monotonicMs() - startedMs > GOOD_MS ? RETRY_MIN_MS : Math.min(RETRY_MAX_MS, retryMs * 2)
+      await pause(clock, retryMs, signal)
+    }
+  }
+
+  #tellGap(reason: string): void {
+    this.#metrics.gaps.inc()
+    this.#options.logger.warn('backup: gap in the archive, closing it with a full snapshot', { reason })
+  }
+
+  #takeFulls(): Promise<void> {
+    const { store, clock, logger, fullEveryMs, connect } = this.#options
+    const turn = new EndpointTurn(this.#endpoints)
+    return takeFulls({
+      store,
+      clock,
+      logger,
+      metrics: this.#metrics,
+      everyMs: fullEveryMs,
+      connect: () => connect(turn.next()),
+      position: () => this.#position,
+      storedSpan: () => this.#log.storedSpan,
+      accounts: () => this.#accounts,
+      prune: () => this.#prune(),
+      onSaved: () => this.#keyCheck?.noteFull(),
+      signal: this.#stopping.signal,
+    })
+  }
+
+  async #prune(): Promise<void> {
+    const { store, clock, logger, keepMs } = this.#options
+    if (keepMs === 0) return
+    if (this.#clockJump.isFresh()) {
+      logger.warn('backup: the clock was set ahead; old files stay until the next full snapshot')
+      return
+    }
+    try {
+      await prune({ store, logger, nowMs: clock.wallMs(), keepMs, currentSpan: this.#position?.span })
+    } catch (error) {
+      logger.warn('backup: cannot remove old files', { place: store.place, error })
+    }
+  }
+
+  async #report(): Promise<void> {
+    const { clock, logger, store } = this.#options
+    for (;;) {
+      await pause(clock, REPORT_EVERY_MS, this.#stopping.signal)
+      if (this.#stopping.signal.aborted) return
+      logger.info('backup: archive', {
+        place: store.place,
+        revision: this.#position?.revisions.complete ?? 0,
+        'lag-revisions': this.#lag.revisions,
+        'lag-seconds': Math.round(this.#lag.behindMs(clock.wallMs())) / 1000,
+      })
+    }
+  }
+}

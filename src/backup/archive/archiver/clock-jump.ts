@@ -1,0 +1,31 @@
+// Detects a clock that was set ahead, which makes every file look old.
+
+import type { Clock } from '../../../env/index.js'
+
+const JUMP_MS = 3_600_000
+
+export class ClockJump {
+  readonly #clock: Clock
+  #aheadMs: number
+  #isHeld = false
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+    this.#aheadMs = this.#offsetMs()
+  }
+
+  /**
+   * Whether the wall clock advanced an hour more than the monotonic clock since the last call. Never true twice in a
+   * row: a machine that sleeps every night shows the same jump.
+   */
+  isFresh(): boolean {
+    const beforeMs = this.#aheadMs
+    this.#aheadMs = this.#offsetMs()
+    this.#isHeld = !this.#isHeld && this.#aheadMs - beforeMs > JUMP_MS
+    return this.#isHeld
+  }
+
+  #offsetMs(): number {
+    return this.#clock.wallMs() - this.#clock.monotonicMs()
+  }
+}

@@ -1,0 +1,187 @@
+// Takes full snapshots: at the start of each span, then periodically, and after changes of users or roles, which a
+// watch does not report.
+
+import { hexId } from '../../../base/index.js'
+import type { Client } from '../../../client/index.js'
+import type { Clock, Logger } from '../../../env/index.js'
+import { checkedBlobs } from '../../snapshot/index.js'
+import { etcdserverpb } from '../../../proto/index.js'
+import { type ByteSource, EtcdDatabase, openSnapshot } from '../../../storage/index.js'
+import { fullName, spansOf } from '../names.js'
+import { revisionOf } from '../snapshot-revision.js'
+import type { ArchiveReader, ArchiveStore } from '../store.js'
+import type { ArchiverMetrics } from './metrics.js'
+import type { Position } from './session.js'
+import { pause } from './wait.js'
+
+const LOOK_EVERY_MS = 500
+/** Shortest interval between two snapshots that are taken only for changed users or roles. */
+const ACCOUNTS_PAUSE_MS = 600_000
+/** Revision of the users and roles in a cluster that never had any. */
+const UNUSED_ACCOUNTS = 1
+/** File names have a resolution of one second. */
+const NAME_STEP_MS = 1_000
+const RETRY_MIN_MS = 1_000
+const RETRY_MAX_MS = 60_000
+const CALL_TIMEOUT_MS = 5_000
+const REACHED_WITHIN_MS = 60_000
+const REACHED_LOOK_MS = 20
+
+export interface FullsOptions {
+  readonly store: ArchiveStore
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly metrics: ArchiverMetrics
+  readonly everyMs: number
+  /** Opens a separate connection, so that a broken watch does not interrupt the snapshot. `takeFulls` closes it. */
+  readonly connect: () => Promise<Client>
+  /** Position of the watch; undefined before it runs. */
+  readonly position: () => Position | undefined
+  /** Span of the newest log in the store. */
+  readonly storedSpan: () => string | undefined
+  /** Revision of the users and roles; undefined until a member has reported it. */
+  readonly accounts: () => number | undefined
+  /** Frees space before each snapshot. */
+  readonly prune: () => Promise<void>
+  readonly onSaved: () => void
+  readonly signal: AbortSignal
+}
+
+/** Resolves when `signal` aborts. */
+export const takeFulls = async (options: FullsOptions): Promise<void> => {
+  const { clock, logger, metrics, position, signal, prune, store } = options
+  let retryMs = RETRY_MIN_MS
+  let span = ''
+  let dueMs = 0
+  let takenMs = -Infinity
+  /** Revision of the users and roles in the newest snapshot. */
+  let accounts: number | undefined
+  for (;;) {
+    await pause(clock, LOOK_EVERY_MS, signal)
+    if (signal.aborted) return
+    const current = position()
+    const newAccounts = options.accounts()
+    if (current !== undefined && newAccounts !== undefined)
+      accounts ??= await archivedAccounts(options, current.span, newAccounts)
+    const isOutdated = newAccounts !== accounts && clock.monotonicMs() >= takenMs + ACCOUNTS_PAUSE_MS
+    if (current === undefined || (current.span === span && !isOutdated && !isDue(options, dueMs))) continue
+    try {
+      span = current.span
+      // Another archiver may have taken a snapshot.
+      dueMs = isOutdated ? 0 : await nextFullMs(options, span)
+      if (!isDue(options, dueMs)) continue
+      await prune()
+      const name = await takeFull(options, current)
+      accounts = newAccounts
+      takenMs = clock.monotonicMs()
+      metrics.fullTime.set(Math.floor(clock.wallMs() / 1000))
+      logger.info('backup: saved a full snapshot', { file: `${store.place}/${name}` })
+      options.onSaved()
+      retryMs = RETRY_MIN_MS
+    } catch (error) {
+      if (signal.aborted) return
+      metrics.fullErrors.inc()
+      logger.error('backup: no full snapshot, trying again', { error, 'retry-in': `${retryMs / 1000}s` })
+      await pause(clock, retryMs, signal)
+      retryMs = Math.min(RETRY_MAX_MS, retryMs * 2)
+    }
+  }
+}
+
+/**
+ * Returns the revision of the users and roles in the newest snapshot of a span, or `live` if that needs no reading. They may
+ * have changed while no archiver ran: a new password of its own user always restarts it.
+ */
+const archivedAccounts = async ({ store, logger }: FullsOptions, spanId: string, live: number): Promise<number> => {
+  if (live <= UNUSED_ACCOUNTS) return live
+  let file: ArchiveReader | undefined
+  try {
+    const span = spansOf(await store.list()).find(({ id }) => id === spanId)
+    const newest = span?.fulls.at(-1)
+    if (newest === undefined) return live
+    file = await store.open(newest.name)
+    const database = await EtcdDatabase.open((await openSnapshot(file, true)).database)
+    return (await database.auth()).revision
+  } catch (error) {
+    logger.warn('backup: cannot read the users of the newest full snapshot, taking another', { error })
+    return 0
+  } finally {
+    await file?.close().catch(() => undefined)
+  }
+}
+
+/** Also true if the due time is further away than the interval: the clock was set back. */
+const isDue = ({ clock, everyMs }: FullsOptions, dueMs: number): boolean => {
+  const waitMs = dueMs - clock.wallMs()
+  return waitMs <= 0 || waitMs > everyMs + NAME_STEP_MS
+}
+
+const nextFullMs = async ({ store, clock, everyMs }: FullsOptions, spanId: string): Promise<number> => {
+  const span = spansOf(await store.list()).find(({ id }) => id === spanId)
+  // Snapshots from the future were taken while the clock was wrong.
+  const times = (span?.fulls ?? []).map(({ timeMs }) => timeMs).filter((ms) => ms <= clock.wallMs() + NAME_STEP_MS)
+  const newest = Math.max(0, ...times)
+  return newest === 0 ? 0 : newest + everyMs
+}
+
+const takeFull = async (options: FullsOptions, current: Position): Promise<string> => {
+  const { store, clock, connect } = options
+  const known = current.revisions.complete
+  const client = await connect()
+  try {
+    await checkCluster(client, current, options.signal)
+    const { name, methods } = etcdserverpb.MaintenanceService
+    const parts = client.stream(name, methods.snapshot, new etcdserverpb.SnapshotRequest(), Infinity, options.signal)
+    const nameOf = async (content: ByteSource): Promise<string> => {
+      const revision = await contentRevision(content)
+      if (revision < known) throw new Error(`the snapshot is of revision ${revision}, the archive knows ${known}`)
+      await reached(options, current, revision)
+      return fullName(revision, clock.wallMs(), current.span)
+    }
+    return await store.save(blobsOf(parts), nameOf, options.signal)
+  } finally {
+    client.close()
+  }
+}
+
+/**
+ * Checks the cluster id with a linearizable read, after which the member has applied everything that the archive holds.
+ */
+const checkCluster = async (client: Client, { cluster }: Position, signal: AbortSignal): Promise<void> => {
+  const { name, methods } = etcdserverpb.KVService
+  const request = new etcdserverpb.RangeRequest()
+  request.key = Buffer.from([0])
+  request.keysOnly = true
+  const { header } = await client.unary(name, methods.range, request, CALL_TIMEOUT_MS, signal)
+  if (hexId(header?.clusterId ?? 0n) !== cluster) throw new Error('the member belongs to another cluster now')
+}
+
+async function* blobsOf(
+  parts: AsyncIterable<etcdserverpb.SnapshotResponse>,
+): AsyncGenerator<Uint8Array, void, undefined> {
+  for await (const { blob } of checkedBlobs(parts)) yield blob
+}
+
+const contentRevision = async (content: ByteSource): Promise<number> => {
+  const { database } = await openSnapshot(content, true)
+  return revisionOf(await EtcdDatabase.open(database))
+}
+
+/**
+ * Waits until the log is in the store and reaches beyond the snapshot. Otherwise the next archiver could not continue
+ * it, and there would be a gap before it.
+ */
+const reached = async (
+  { clock, position, storedSpan, signal }: FullsOptions,
+  current: Position,
+  revision: number,
+): Promise<void> => {
+  const deadlineMs = clock.monotonicMs() + REACHED_WITHIN_MS
+  const isReached = (): boolean => storedSpan() === current.span && current.revisions.complete >= revision
+  while (!isReached()) {
+    if (signal.aborted || position()?.span !== current.span || clock.monotonicMs() > deadlineMs) break
+    await pause(clock, REACHED_LOOK_MS, signal)
+  }
+  if (position()?.span === current.span && isReached()) return
+  throw new Error(`the log did not come to revision ${revision} of the snapshot`)
+}

@@ -1,0 +1,148 @@
+// Finds the points in time that the archiver's keys no longer restore: at its start, after a change of the keys, and after
+// each full snapshot, before which old files were removed.
+//
+// The unit is the interval from one full snapshot to the next. The newest interval is read as a restore would read it.
+// So are all others after the removal of a key; otherwise only their snapshot and the logs at both ends are.
+
+import { type Clock, type Gauge, KeyRefused, type Logger, type Metrics } from '../../../env/index.js'
+import { Archive } from '../archive.js'
+import { NotInArchive, cover, findMoment, isoTime } from '../moment.js'
+import type { FullFile, Span } from '../names.js'
+import { stoppableSource } from '../stoppable-source.js'
+import type { ArchiveSource } from '../store.js'
+import { pause } from './wait.js'
+
+const LOOK_EVERY_MS = 200
+const RETRY_MS = 10_000
+/** The first bytes of a snapshot name its key. */
+const HEAD_BYTES = 1024
+
+export interface KeyCheckOptions {
+  readonly store: ArchiveSource
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly metrics: Metrics
+  readonly signal: AbortSignal
+  /** Called when the newest state of the span that is being written cannot be restored. */
+  readonly onLocked: (span: string, reason: string) => void
+}
+
+interface LockedTime {
+  readonly fromMs: number
+  toMs: number
+  readonly reason: string
+}
+
+export class KeyCheck {
+  readonly #options: KeyCheckOptions
+  readonly #store: ArchiveSource
+  readonly #from: Gauge
+  readonly #until: Gauge
+  /** Refusals by the name of an interval's snapshot, for the present keys; undefined for one that they open. */
+  #verdicts = new Map<string, string | undefined>()
+  #isDue = true
+  #isThorough = false
+  /** The locked times that were logged last, as JSON. */
+  #reported = '[]'
+
+  constructor(options: KeyCheckOptions) {
+    this.#options = options
+    this.#store = stoppableSource(options.store, options.signal)
+    const gauge = (end: string, help: string): Gauge =>
+      options.metrics.gauge(`quorate_backup_missing_key_${end}_timestamp_seconds`, `${help}, since 1970; 0 for none.`)
+    this.#from = gauge('from', 'First point in time that needs a key which is not in the key file')
+    this.#until = gauge('until', 'Last point in time that needs a key which is not in the key file')
+  }
+
+  noteKeys(isAnyGone: boolean): void {
+    this.#verdicts = new Map()
+    this.#isThorough = isAnyGone || (this.#isDue && this.#isThorough) || this.#reported !== '[]'
+    this.#isDue = true
+  }
+
+  noteFull(): void {
+    this.#isDue = true
+  }
+
+  /** Resolves when the signal aborts. `current` returns the span that is being written. */
+  async run(current: () => string | undefined): Promise<void> {
+    const { clock, logger, signal, store } = this.#options
+    for (;;) {
+      await pause(clock, LOOK_EVERY_MS, signal)
+      if (signal.aborted) return
+      if (!this.#isDue) continue
+      this.#isDue = false
+      try {
+        this.#report(await this.#check(current()))
+      } catch (error) {
+        if (signal.aborted) return
+        this.#isDue = true
+        logger.warn('backup: cannot check the keys of the archive, trying again', { place: store.place, error })
+        await pause(clock, RETRY_MS, signal)
+      }
+    }
+  }
+
+  async #check(currentId: string | undefined): Promise<LockedTime[]> {
+    const [known, isThorough] = [this.#verdicts, this.#isThorough]
+    const archive = await Archive.open(this.#store)
+    const current = archive.spans.find(({ id }) => id === currentId)
+    const newest = current && (await refusalOf(archive, current, current.fulls.at(-1), undefined, true))
+    if (newest !== undefined) this.#options.onLocked(currentId!, newest)
+    const verdicts = new Map<string, string | undefined>()
+    const locked: LockedTime[] = []
+    for (const span of archive.spans) {
+      for (const [i, full] of span.fulls.entries()) {
+        const next = span.fulls[i + 1]
+        const isGrowing = span === current && next === undefined
+        let reason = isGrowing ? newest : known.get(full.name)
+        if (!isGrowing && !known.has(full.name)) reason = await refusalOf(archive.fresh(), span, full, next, isThorough)
+        if (!isGrowing) verdicts.set(full.name, reason)
+        if (reason === undefined) continue
+        const toMs = next?.timeMs ?? (await archive.reachOf(span)).timeMs
+        const last = locked.at(-1)
+        if (last?.toMs === full.timeMs) last.toMs = toMs
+        else locked.push({ fromMs: full.timeMs, toMs, reason })
+      }
+    }
+    if (this.#verdicts === known) this.#verdicts = verdicts
+    return locked
+  }
+
+  #report(locked: readonly LockedTime[]): void {
+    const { logger } = this.#options
+    this.#from.set(locked.length === 0 ? 0 : Math.floor(Math.min(...locked.map(({ fromMs }) => fromMs)) / 1000))
+    this.#until.set(Math.ceil(Math.max(0, ...locked.map(({ toMs }) => toMs)) / 1000))
+    const text = JSON.stringify(locked)
+    if (text === this.#reported) return
+    this.#reported = text
+    if (locked.length === 0) logger.info('backup: the key file opens the whole archive again')
+    for (const { fromMs, toMs, reason } of locked) {
+      const fields = { from: isoTime(fromMs), until: isoTime(toMs), reason }
+      logger.warn('backup: these points in time cannot be restored without a key that is not in the key file', fields)
+    }
+  }
+}
+
+/** Names a missing key that a restore between `full` and `next`, or the end of the span, needs. */
+async function refusalOf(
+  archive: Archive,
+  span: Span,
+  full: FullFile | undefined,
+  next: FullFile | undefined,
+  isThorough: boolean,
+): Promise<string | undefined> {
+  try {
+    if (full !== undefined) await (await archive.store.open(full.name, HEAD_BYTES)).close()
+    await archive.scanAll(archive.logsUntil(span, next?.timeMs ?? Infinity))
+    if (full === undefined) return undefined
+    const last = next === undefined ? (await archive.endOf(span)).revision : Math.max(full.revision, next.revision - 1)
+    const revision = isThorough ? last : full.revision
+    await findMoment(archive, { kind: 'revision', revision }, span.id)
+    await cover(archive, span, full, revision)
+  } catch (error) {
+    if (error instanceof KeyRefused) return error.message
+    if (!(error instanceof NotInArchive)) throw error
+  }
+  return undefined
+}

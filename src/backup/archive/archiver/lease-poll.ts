@@ -1,0 +1,70 @@
+// Records which leases exist and the TTL that each was granted.
+
+import { type LeaseId } from '../../../base/index.js'
+import type { Client } from '../../../client/index.js'
+import type { Clock } from '../../../env/index.js'
+import { etcdserverpb } from '../../../proto/index.js'
+import { encodeLeases } from '../lease-log.js'
+import { encodeRecord, RecordKind } from '../records.js'
+import type { LogWriter } from './log-writer.js'
+
+/** Concurrent requests. Each lease costs one request, once. */
+const LANES = 16
+
+export class LeasePoll {
+  readonly #clock: Clock
+  readonly #log: LogWriter
+  readonly #known: Map<LeaseId, number>
+  /** Undefined if the next listing has to be complete. */
+  #listedMs: number | undefined
+
+  /** `known`: leases in the archive, whose TTLs need not be requested again. */
+  constructor(clock: Clock, log: LogWriter, known: ReadonlyMap<LeaseId, number>) {
+    this.#clock = clock
+    this.#log = log
+    this.#known = new Map(known)
+  }
+
+  has(id: LeaseId): boolean {
+    return this.#known.has(id)
+  }
+
+  /** Makes the next listing complete, as the log now belongs to another span. */
+  restart(): void {
+    this.#listedMs = undefined
+  }
+
+  /** Writes the changes since the last call. @throws the errors of the calls */
+  async list(client: Client, timeoutMs: number, signal: AbortSignal): Promise<void> {
+    const { name, methods } = etcdserverpb.LeaseService
+    const askedMs = this.#clock.wallMs()
+    const request = new etcdserverpb.LeaseLeasesRequest()
+    const { leases } = await client.unary(name, methods.leaseLeases, request, timeoutMs, signal)
+    const listed = new Set(leases.map(({ id }) => id))
+    const changes = new Map<LeaseId, number>()
+    for (const id of this.#known.keys()) if (!listed.has(id)) changes.set(id, 0)
+    const unknown = [...listed].filter((id) => !this.#known.has(id))
+    const ask = async (): Promise<void> => {
+      for (let id = unknown.pop(); id !== undefined; id = unknown.pop()) {
+        const question = new etcdserverpb.LeaseTimeToLiveRequest()
+        question.id = id
+        const { grantedTtl } = await client.unary(name, methods.leaseTimeToLive, question, timeoutMs, signal)
+        // 0: the lease has ended since the listing.
+        if (grantedTtl > 0) changes.set(id, grantedTtl)
+      }
+    }
+    await Promise.all(Array.from({ length: LANES }, ask))
+    for (const [id, ttl] of changes) {
+      if (ttl === 0) this.#known.delete(id)
+      else this.#known.set(id, ttl)
+    }
+    const previousMs = this.#listedMs
+    this.#listedMs = askedMs
+    this.#log.setLeases(new Map(this.#known), askedMs)
+    const isWhole = previousMs === undefined
+    if (!isWhole && changes.size === 0) return
+    const kind = isWhole ? RecordKind.leases : RecordKind.leaseChanges
+    const payload = encodeLeases(previousMs ?? 0, isWhole ? this.#known : changes)
+    await this.#log.note(encodeRecord(kind, this.#clock.wallMs(), payload))
+  }
+}

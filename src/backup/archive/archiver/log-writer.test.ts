@@ -1,0 +1,141 @@
+import t, { type Test } from 'tap'
+import { keyOf, NO_LEASE } from '../../../base/index.js'
+import { type Clock, type FileSystem, noMetrics, silentLogger } from '../../../env/index.js'
+import { nodeFileSystem, systemClock } from '../../../host/index.js'
+import { temporaryFolder } from '../../../host/testing.js'
+import { encodeKeyValue, etcdserverpb, mvccpb } from '../../../proto/index.js'
+import { Archive } from '../archive.js'
+import { FolderStore } from '../folder-store.js'
+import { LogWriter } from './log-writer.js'
+import { archiverMetrics } from './metrics.js'
+
+/** Fires every timer in the next turn. */
+const quickClock: Clock = { ...systemClock, after: (_delayMs, callback) => systemClock.after(0, callback) }
+
+/** Disk that can become full: half of a write arrives before it fails. */
+const fillable = (): { fs: FileSystem; isFull: boolean; failures: number } => {
+  const real = nodeFileSystem()
+  const disk = {
+    isFull: false,
+    failures: 0,
+    fs: {
+      ...real,
+      open: async (path: string, how: 'create' | 'edit' | 'read') => {
+        const file = await real.open(path, how)
+        return {
+          write: file.write.bind(file),
+          read: file.read.bind(file),
+          readNow: file.readNow.bind(file),
+          syncData: file.syncData.bind(file),
+          truncate: file.truncate.bind(file),
+          preallocate: file.preallocate.bind(file),
+          sizeBytes: file.sizeBytes.bind(file),
+          linkCount: file.linkCount.bind(file),
+          close: file.close.bind(file),
+          writeDurably: async (bytes: Uint8Array, position: number) => {
+            if (!disk.isFull) return file.writeDurably(bytes, position)
+            disk.failures++
+            await file.write(bytes.subarray(0, bytes.length >> 1), position)
+            throw Object.assign(new Error('no space left on device'), { code: 'ENOSPC' })
+          },
+        }
+      },
+    },
+  }
+  return disk
+}
+
+const eventsOf = (revision: number, valueBytes: number): Uint8Array => {
+  const event = new mvccpb.Event()
+  event.kv = encodeKeyValue(keyOf(Buffer.from('k')), 2, revision, revision - 1, Buffer.alloc(valueBytes), NO_LEASE)
+  const response = new etcdserverpb.WatchResponse()
+  response.events = [mvccpb.EventCodec.encode(event)]
+  return etcdserverpb.WatchResponseCodec.encode(response)
+}
+
+const setUp = (t: Test, logBytesMax: number) => {
+  const path = temporaryFolder(t)
+  const disk = fillable()
+  const store = new FolderStore({ fs: disk.fs, path, logBytesMax })
+  const durable = { revision: 0 }
+  const stopping = new AbortController()
+  const log = new LogWriter({
+    store,
+    clock: quickClock,
+    logger: silentLogger,
+    metrics: archiverMetrics(noMetrics),
+    writer: '0000000a',
+    syncIntervalMs: 1,
+    signal: stopping.signal,
+    onDurable: (revision) => (durable.revision = revision),
+  })
+  return { disk, store, log, durable, stop: () => stopping.abort() }
+}
+
+const until = async (holds: () => boolean): Promise<void> => {
+  while (!holds()) await systemClock.yieldTurn()
+}
+
+t.test('a full disk delays the log and loses nothing', async (t) => {
+  const { disk, store, log, durable } = setUp(t, 10_000)
+  await log.begin({ span: '0000000b', cluster: 'c', after: 1 })
+  for (let revision = 2; revision <= 50; revision++) {
+    if (revision === 20) {
+      await until(() => durable.revision === 19)
+      disk.isFull = true
+    }
+    if (revision === 40) {
+      await until(() => disk.failures > 3)
+      t.equal(durable.revision, 19, 'what is not written does not count')
+      disk.isFull = false
+    }
+    await log.events(eventsOf(revision, 1000), revision, revision, true)
+  }
+  await until(() => durable.revision === 50)
+  await log.close()
+  const [span] = (await Archive.open(store)).spans
+  t.ok(span!.logs.length > 2, 'logs of the size that the store wants')
+  let after = 1
+  for (const file of span!.logs) {
+    const { runs, damages } = await (await Archive.open(store)).scan(file)
+    t.same(damages, [])
+    t.match(runs, [{ after }])
+    after = runs[0]!.to
+  }
+  t.equal(after, 50)
+})
+
+t.test('adding waits while too much is unwritten, unless the archiver stops', async (t) => {
+  const { disk, store, log, stop } = setUp(t, 1e9)
+  await log.begin({ span: '0000000b', cluster: 'c', after: 1 })
+  await until(() => log.storedSpan === '0000000b')
+  disk.isFull = true
+  let added = 0
+  const adding = (async () => {
+    for (let revision = 2; revision < 100; revision++) {
+      await log.events(eventsOf(revision, 1_000_000), revision, revision, true)
+      added++
+    }
+  })()
+  await until(() => disk.failures > 3)
+  t.ok(added < 40, `${added} MB were taken`)
+  t.equal(log.missing?.after, 1)
+  stop()
+  await adding
+  await until(() => log.missing?.to === 99)
+  await log.close()
+  // Events after lost ones would look like a history with a hole.
+  disk.isFull = false
+  await log.begin({ span: '0000000b', cluster: 'c', after: 99 })
+  await log.events(eventsOf(100, 10), 100, 100, true)
+  await log.close()
+  const [span] = (await Archive.open(store)).spans
+  t.equal(span!.logs.length, 1)
+  const { runs, damages } = await (await Archive.open(store)).scan(span!.logs[0]!)
+  t.match(runs, [{ after: 1 }])
+  t.ok(runs[0]!.to < 99, `up to ${runs[0]!.to}: what the last write has left`)
+  t.ok(
+    damages.every(({ isCut }) => isCut),
+    'nothing but the end is missing',
+  )
+})

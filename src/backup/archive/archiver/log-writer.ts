@@ -1,0 +1,260 @@
+// Writes records to the logs of one archiver. Records that arrive during an append, or within the interval between two
+// appends, are appended together.
+
+import { concatBytes, type LeaseId } from '../../../base/index.js'
+import type { Clock, Logger } from '../../../env/index.js'
+import { encodeLeases } from '../lease-log.js'
+import { logName } from '../names.js'
+import { encodeRecord, encodeStart, RecordKind } from '../records.js'
+import type { ArchiveStore, ArchiveWriter } from '../store.js'
+import type { ArchiverMetrics } from './metrics.js'
+import { pause } from './wait.js'
+
+/** Adding a record waits while more than this is unwritten. */
+const PENDING_BYTES_MAX = 32 * 1024 * 1024
+/** With this much pending, the append does not wait for the interval to end. */
+const APPEND_BYTES = 4 * 1024 * 1024
+const RETRY_MS = 1000
+/** Shortest interval between two log lines about the same failure. */
+const COMPLAIN_EVERY_MS = 30_000
+
+export interface LogWriterOptions {
+  readonly store: ArchiveStore
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly metrics: ArchiverMetrics
+  readonly writer: string
+  /** Interval between two appends, each of which makes its records durable. */
+  readonly syncIntervalMs: number
+  /**
+   * After the abort nothing waits for the store: changes that cannot be written are requested from the cluster again
+   * after the next start.
+   */
+  readonly signal: AbortSignal
+  /** Called when everything up to `revision` is durable. */
+  onDurable(revision: number): void
+}
+
+/** Point in a history after which the following records belong. */
+interface Place {
+  readonly span: string
+  readonly cluster: string
+  readonly after: number
+}
+
+interface Pending {
+  readonly bytes: Uint8Array
+  /** Set for a record with which a watch starts. Another span gets a new log. */
+  readonly place: Place | undefined
+  /** Revision up to which the log is complete with this record. */
+  readonly complete: number
+  /** Whether the log may end after this record. False between two fragments of one revision. */
+  readonly isWhole: boolean
+}
+
+interface OpenLog {
+  readonly place: Place
+  readonly writer: ArchiveWriter
+  readonly sinceMs: number
+  sizeBytes: number
+}
+
+export class LogWriter {
+  readonly #options: LogWriterOptions
+  #pending: Pending[] = []
+  #pendingBytes = 0
+  #log: OpenLog | undefined
+  #complete = 0
+  #leases: ReadonlyMap<LeaseId, number> | undefined
+  #leasesMs = 0
+  /** Whether the log may end after the last written record. */
+  #isWhole = true
+  #written = 0
+  #storedSpan: string | undefined
+  /** Start of the latest watch that began with nothing left to write. */
+  #begunAfter = 0
+  /** The archiver has stopped before the store took all records. */
+  #isGivenUp = false
+  #running: Promise<void> | undefined
+  /** Resolvers of the calls that wait for room. */
+  #waiting: (() => void)[] = []
+  #complainedMs = -Infinity
+
+  constructor(options: LogWriterOptions) {
+    this.#options = options
+    options.signal.addEventListener('abort', () => this.#wake())
+  }
+
+  /** Starts a watch from the revision after `after`. */
+  begin(place: Place): Promise<void> {
+    this.#complete = place.after
+    // Everything up to `after` is in the archive or was lost earlier.
+    if (this.#pending.length === 0 && this.#running === undefined) this.#begunAfter = place.after
+    return this.#add(this.#startRecord(place), { place, isWhole: true })
+  }
+
+  /**
+   * Adds a watch response as the server sent it and resolves when there is room for more. `complete`: revision up to
+   * which the log is complete with it.
+   */
+  events(response: Uint8Array, timeMs: number, complete: number, isWhole: boolean): Promise<void> {
+    this.#complete = complete
+    return this.#add(encodeRecord(RecordKind.events, timeMs, response), { isWhole })
+  }
+
+  /** Adds a record of another kind. */
+  note(record: Uint8Array): Promise<void> {
+    return this.#add(record, { isWhole: undefined })
+  }
+
+  /** Sets the leases with which each further log starts; frozen. */
+  setLeases(leases: ReadonlyMap<LeaseId, number>, listedMs: number): void {
+    this.#leases = leases
+    this.#leasesMs = listedMs
+  }
+
+  /** Revisions `(after, to]` that were received and are not durable yet; undefined if there are none. */
+  get missing(): { readonly after: number; readonly to: number } | undefined {
+    const after = Math.max(this.#written, this.#begunAfter)
+    return this.#complete > after ? { after, to: this.#complete } : undefined
+  }
+
+  /** Span of the newest log in the store. */
+  get storedSpan(): string | undefined {
+    return this.#storedSpan
+  }
+
+  /** Call it after `signal` has aborted and the last record was added. */
+  async close(): Promise<void> {
+    await this.#running
+    await this.#log?.writer.close()
+    this.#log = undefined
+  }
+
+  #startRecord({ cluster, after }: Place): Uint8Array {
+    return encodeRecord(RecordKind.start, this.#options.clock.wallMs(), encodeStart({ format: 1, cluster, after }))
+  }
+
+  async #add(bytes: Uint8Array, how: { place?: Place; isWhole: boolean | undefined }): Promise<void> {
+    if (this.#isGivenUp) return
+    const isWhole = how.isWhole ?? this.#pending.at(-1)?.isWhole ?? this.#isWhole
+    this.#pending.push({ bytes, place: how.place, complete: this.#complete, isWhole })
+    this.#pendingBytes += bytes.length
+    this.#running ??= this.#run()
+    while (this.#pendingBytes > PENDING_BYTES_MAX && !this.#options.signal.aborted) {
+      await new Promise<void>((resolve) => this.#waiting.push(resolve))
+    }
+  }
+
+  async #run(): Promise<void> {
+    try {
+      await this.#writePending()
+    } finally {
+      // Reset in the same turn as the last check for pending records, so that none is left behind.
+      this.#running = undefined
+    }
+  }
+
+  async #writePending(): Promise<void> {
+    const { clock, syncIntervalMs, metrics, onDurable, store, signal } = this.#options
+    const pauseMs = Math.max(syncIntervalMs, store.appendPauseMs)
+    while (this.#pending.length > 0) {
+      // The start of the first log is written at once, because full snapshots wait for it.
+      if (this.#log !== undefined && this.#pendingBytes < APPEND_BYTES) await pause(clock, pauseMs, signal)
+      const batch = this.#nextBatch()
+      const bytes = concatBytes(batch.map((record) => record.bytes))
+      const last = batch.at(-1)!
+      if (last.complete > this.#written && batch[0]!.place === undefined) await this.#renewLog()
+      const isWritten = await this.#append(bytes, batch[0]!.place)
+      this.#pendingBytes -= bytes.length
+      this.#wake()
+      if (!isWritten) {
+        // Records after lost ones would look like a history with a hole.
+        this.#isGivenUp = true
+        this.#pending = []
+        return
+      }
+      metrics.bytes.inc(bytes.length)
+      this.#isWhole = last.isWhole
+      this.#written = last.complete
+      onDurable(last.complete)
+    }
+  }
+
+  #wake(): void {
+    for (const resolve of this.#waiting.splice(0)) resolve()
+  }
+
+  /** Pending records up to the start of the next log. */
+  #nextBatch(): Pending[] {
+    const span = this.#pending[0]!.place?.span ?? this.#log?.place.span
+    const end = this.#pending.findIndex(({ place }, i) => i > 0 && place !== undefined && place.span !== span)
+    return this.#pending.splice(0, end < 0 ? this.#pending.length : end)
+  }
+
+  /** Retries until the bytes are durable. Returns false if the archiver stops before that. */
+  async #append(bytes: Uint8Array, place: Place | undefined): Promise<boolean> {
+    const { clock, logger, metrics, store, signal } = this.#options
+    for (;;) {
+      const isLast = signal.aborted
+      try {
+        const log = await this.#logFor(place)
+        await log.writer.append(bytes)
+        log.sizeBytes += bytes.length
+        this.#storedSpan = log.place.span
+        if (this.#complainedMs > -Infinity) logger.info('backup: writing again', { place: store.place })
+        this.#complainedMs = -Infinity
+        return true
+      } catch (error) {
+        metrics.writeErrors.inc()
+        if (clock.monotonicMs() - this.#complainedMs >= COMPLAIN_EVERY_MS) {
+          this.#complainedMs = clock.monotonicMs()
+          logger.error('backup: cannot write, trying again', { place: store.place, error })
+        }
+        if (isLast) return false
+        await pause(clock, RETRY_MS, signal)
+      }
+    }
+  }
+
+  /** Returns the open log, or a new one if the records belong to another span. */
+  async #logFor(place: Place | undefined): Promise<OpenLog> {
+    const open = this.#log
+    if (open !== undefined && (place === undefined || place.span === open.place.span)) return open
+    if (place === undefined) throw new RangeError('records before the first watch')
+    if (open !== undefined) {
+      await open.writer.close()
+      this.#log = undefined
+    }
+    return this.#openLog(place)
+  }
+
+  async #openLog(place: Place): Promise<OpenLog> {
+    const { store, clock, writer } = this.#options
+    const sinceMs = clock.wallMs()
+    const file = await store.create(logName(place.after, sinceMs, place.span, writer))
+    this.#log = { place, writer: file, sinceMs, sizeBytes: 0 }
+    return this.#log
+  }
+
+  /**
+   * Starts a new log when the current one is large or old enough. This happens before events are written, not after, so
+   * that no log holds events much younger than the time in its name, by which readers look for them.
+   */
+  async #renewLog(): Promise<void> {
+    const { store, clock } = this.#options
+    const log = this.#log
+    if (log === undefined || !this.#isWhole) return
+    const ageMs = clock.wallMs() - log.sinceMs
+    // A negative age means that the clock was set back, and the name would be from the future.
+    if (log.sizeBytes < store.logBytesMax && ageMs >= 0 && ageMs < store.logAgeMaxMs) return
+    const place = { ...log.place, after: this.#written }
+    const first = [this.#startRecord(place)]
+    if (this.#leases !== undefined) {
+      first.push(encodeRecord(RecordKind.leases, this.#leasesMs, encodeLeases(this.#leasesMs, this.#leases)))
+    }
+    await log.writer.close()
+    this.#log = undefined
+    await this.#append(concatBytes(first), place)
+  }
+}

@@ -1,0 +1,72 @@
+// Removes old files and keeps every moment within `keepMs` restorable.
+
+import { KeyRefused, type Logger } from '../../../env/index.js'
+import { Archive, logsByWriter } from '../archive.js'
+import type { Span } from '../names.js'
+import type { ArchiveStore } from '../store.js'
+
+export interface PruneOptions {
+  readonly store: ArchiveStore
+  readonly logger: Logger
+  readonly nowMs: number
+  readonly keepMs: number
+  /** Span that is being written; it is kept regardless of its age. */
+  readonly currentSpan: string | undefined
+}
+
+/** Resolves with the names of the removed files. */
+export const prune = async ({ store, logger, nowMs, keepMs, currentSpan }: PruneOptions): Promise<string[]> => {
+  const archive = await Archive.open(store)
+  const oldestMs = nowMs - keepMs
+  const removed: string[] = []
+  for (const span of archive.spans) removed.push(...(await outdated(archive, span, oldestMs, span.id === currentSpan)))
+  // Remove snapshots first: a snapshot without its log would look like a restorable moment.
+  removed.sort()
+  for (const name of removed) await store.remove(name)
+  if (removed.length > 0) logger.info('backup: removed old files', { files: removed.length, place: store.place })
+  return removed
+}
+
+const outdated = async (archive: Archive, span: Span, oldestMs: number, isCurrent: boolean): Promise<string[]> => {
+  // A finished span that ended before `oldestMs` is removed as a whole.
+  if (!isCurrent && newestNameMs(span) < oldestMs && (await archive.reachOf(span)).timeMs < oldestMs) {
+    return [...span.fulls, ...span.logs].map(({ name }) => name)
+  }
+  const first = span.fulls.findLast(({ timeMs }) => timeMs <= oldestMs)
+  if (first === undefined) return []
+  const names = span.fulls.slice(0, span.fulls.indexOf(first)).map(({ name }) => name)
+  for (const logs of logsByWriter(span.logs)) {
+    for (const [i, log] of logs.entries()) {
+      const next = logs[i + 1]
+      if (log.after >= first.revision) break
+      // The last log of an archiver may still grow.
+      if (next !== undefined && next.after <= first.revision) names.push(log.name)
+      else if (
+        next === undefined &&
+        log.timeMs < oldestMs &&
+        (await isBefore(archive, log, first.revision, oldestMs))
+      ) {
+        names.push(log.name)
+      }
+    }
+  }
+  return names
+}
+
+const newestNameMs = ({ fulls, logs }: Span): number => Math.max(...[...fulls, ...logs].map(({ timeMs }) => timeMs))
+
+const isBefore = async (
+  archive: Archive,
+  log: Span['logs'][number],
+  revision: number,
+  oldestMs: number,
+): Promise<boolean> => {
+  try {
+    const { runs, lastMs = 0 } = await archive.scan(log)
+    return lastMs < oldestMs && (runs.at(-1)?.to ?? 0) <= revision
+  } catch (error) {
+    // The log stays until its span is removed.
+    if (error instanceof KeyRefused) return false
+    throw error
+  }
+}

@@ -1,0 +1,66 @@
+// Finds the position at which an archiver continues: the end of the archive, whichever archiver wrote it.
+
+import type { LeaseId } from '../../../base/index.js'
+import { KeyRefused } from '../../../env/index.js'
+import { Archive } from '../archive.js'
+import { applyListing } from '../lease-log.js'
+import type { LogScan } from '../log-scan.js'
+import { cover, NotInArchive } from '../moment.js'
+import type { Span } from '../names.js'
+import { Revisions } from '../revisions.js'
+import type { ArchiveStore } from '../store.js'
+import type { Position } from './session.js'
+
+export interface Resumed {
+  /** Undefined if the archive is empty or cannot be continued. */
+  readonly position: Position | undefined
+  /** Reason why the archive cannot be continued. */
+  readonly gap: string | undefined
+  readonly leases: ReadonlyMap<LeaseId, number>
+}
+
+/**
+ * Reads the logs since the newest snapshot. If some of them are lost, or their key is, the archive needs a new snapshot at
+ * once.
+ * @throws KeyRefused unless the archiver `encrypts`: an encrypted archive is never continued in plain
+ */
+export const resume = async (store: ArchiveStore, encrypts: boolean): Promise<Resumed> => {
+  const archive = await Archive.open(store)
+  let newest: { readonly span: Span; readonly scan: LogScan; readonly to: number } | undefined
+  let newestMs = -1
+  let gap: string | undefined
+  for (const span of archive.spans) {
+    const { timeMs, refusal } = await archive.reachOf(span)
+    if (refusal !== undefined && !encrypts) throw refusal
+    if (timeMs < newestMs) continue
+    if (refusal !== undefined) {
+      ;[newest, newestMs, gap] = [undefined, timeMs, refusal.message]
+      continue
+    }
+    let best: typeof newest
+    for (const scan of await archive.scanAll(archive.logsUntil(span, Infinity))) {
+      const to = scan.runs.at(-1)?.to
+      if (to === undefined || scan.cluster === undefined) continue
+      // At equal revisions prefer the log with events, which can be compared with the cluster's.
+      if (best === undefined || to > best.to || (to === best.to && best.scan.digest === undefined)) {
+        best = { span, scan, to }
+      }
+    }
+    if (best === undefined) continue
+    newest = best
+    newestMs = timeMs
+  }
+  const leases = new Map<LeaseId, number>()
+  if (newest === undefined) return { position: undefined, gap, leases }
+  const { span, scan, to } = newest
+  const full = span.fulls.at(-1)
+  try {
+    if (full !== undefined) await cover(archive, span, full, to)
+  } catch (error) {
+    if (!(error instanceof NotInArchive || (encrypts && error instanceof KeyRefused))) throw error
+    return { position: undefined, gap: error.message, leases }
+  }
+  for (const listing of scan.listings) applyListing(leases, listing)
+  const revisions = new Revisions(to, scan.digest)
+  return { position: { span: span.id, cluster: scan.cluster!, revisions }, gap: undefined, leases }
+}

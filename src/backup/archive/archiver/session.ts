@@ -1,0 +1,282 @@
+// Follows a cluster through one member until the connection ends.
+
+import { setMaxListeners } from 'node:events'
+import { hexId, NO_LEASE } from '../../../base/index.js'
+import { type Client, isUnimplemented } from '../../../client/index.js'
+import type { Clock, Logger } from '../../../env/index.js'
+import { etcdserverpb, leaseOf } from '../../../proto/index.js'
+import { encodeRecord, encodeSeen, RecordKind } from '../records.js'
+import { type KeyChange, Revisions } from '../revisions.js'
+import type { Endpoints } from './endpoints.js'
+import type { Lag } from './lag.js'
+import type { LeasePoll } from './lease-poll.js'
+import type { LogWriter } from './log-writer.js'
+import type { ArchiverMetrics } from './metrics.js'
+import { pause } from './wait.js'
+
+const CALL_TIMEOUT_MS = 5_000
+const HEAD_EVERY_MS = 1_000
+const MEMBERS_EVERY_MS = 5_000
+/** Interval at which the log confirms that it is complete while there are no events. */
+const SEEN_EVERY_MS = 10_000
+/** A watch that lags behind the cluster and delivers nothing for this long is abandoned. */
+const SILENT_MAX_MS = 15_000
+/** Shortest pause between two listings of leases. */
+const LEASES_PAUSE_MS = 200
+
+/** Point in a history that the archive has reached. */
+export interface Position {
+  readonly span: string
+  readonly cluster: string
+  readonly revisions: Revisions
+}
+
+/** The archive cannot be continued from its position; the message says why. */
+export class Gap extends Error {
+  override readonly name = 'Gap'
+}
+
+export interface SessionOptions {
+  readonly client: Client
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly metrics: ArchiverMetrics
+  readonly endpoints: Endpoints
+  readonly log: LogWriter
+  readonly leases: LeasePoll
+  readonly lag: Lag
+  readonly leaseIntervalMs: number
+  /** Undefined starts a new span at the cluster's current revision. */
+  readonly position: Position | undefined
+  readonly newSpan: () => string
+  readonly signal: AbortSignal
+  /** Called when the watch runs. */
+  onPosition(position: Position): void
+  /** Called with the revision of the users and roles. */
+  onAccounts(revision: number): void
+}
+
+/** Watch response with its raw bytes, which are stored as they came. */
+interface WatchAnswer {
+  readonly bytes: Uint8Array
+  readonly response: etcdserverpb.WatchResponse
+}
+
+const RAW_WATCH = {
+  name: etcdserverpb.WatchService.methods.watch.name,
+  kind: etcdserverpb.WatchService.methods.watch.kind,
+  request: etcdserverpb.WatchRequestCodec,
+  response: {
+    decode: (bytes: Uint8Array): WatchAnswer => ({ bytes, response: etcdserverpb.WatchResponseCodec.decode(bytes) }),
+    encode: ({ bytes }: WatchAnswer) => bytes,
+  },
+}
+
+/** Resolves when `signal` aborts. @throws Gap, or the error that ended the connection */
+export const follow = async (options: SessionOptions): Promise<void> => {
+  const session = new Session(options)
+  await session.run()
+}
+
+class Session {
+  readonly #options: SessionOptions
+  /** Aborts all parts of the session. */
+  readonly #ended = new AbortController()
+  #failure: Error | undefined
+  #revisions: Revisions
+  #lastMs: number
+  #isWriting = false
+  /** Aborts the pause between two listings of leases. */
+  #leasePause = new AbortController()
+  /** Settles when the log has started or the session has ended. */
+  readonly #begun: Promise<void>
+  #onBegun: () => void = () => undefined
+
+  constructor(options: SessionOptions) {
+    this.#options = options
+    this.#revisions = options.position?.revisions ?? new Revisions(0)
+    this.#lastMs = options.clock.monotonicMs()
+    // Each call under way adds a listener.
+    setMaxListeners(0, this.#ended.signal)
+    this.#begun = new Promise((resolve) => (this.#onBegun = resolve))
+  }
+
+  async run(): Promise<void> {
+    const { signal } = this.#options
+    const end = (): void => this.#end(undefined)
+    signal.addEventListener('abort', end)
+    try {
+      const position = await this.#enter()
+      const parts = [this.#watch(position), this.#askHead(), this.#askMembers(), this.#listLeases()]
+      await Promise.all(parts.map((part) => part.catch((error: unknown) => this.#end(error))))
+      if (this.#failure !== undefined) throw this.#failure
+    } finally {
+      signal.removeEventListener('abort', end)
+    }
+  }
+
+  #end(error: unknown): void {
+    if (this.#ended.signal.aborted) return
+    if (error !== undefined) {
+      this.#failure = error instanceof Error ? error : new Error('the session failed', { cause: error })
+    }
+    this.#ended.abort()
+    this.#leasePause.abort()
+    this.#onBegun()
+  }
+
+  /** Compares the cluster with the position. */
+  async #enter(): Promise<Position> {
+    const { position, newSpan, lag, leases } = this.#options
+    const { cluster, revision } = await this.#readHead()
+    if (position === undefined) {
+      lag.restart(revision)
+      leases.restart()
+      this.#revisions = new Revisions(revision)
+      return { span: newSpan(), cluster, revisions: this.#revisions }
+    }
+    const { complete } = position.revisions
+    if (position.cluster !== cluster) {
+      throw new Gap(`the endpoints belong to cluster ${cluster}, the archive to cluster ${position.cluster}`)
+    }
+    if (revision < complete) {
+      throw new Gap(`the cluster is at revision ${revision}, behind the archive's ${complete}: it was restored`)
+    }
+    position.revisions.restart()
+    return position
+  }
+
+  async #readHead(): Promise<{ cluster: string; revision: number }> {
+    const { client, clock, lag } = this.#options
+    const { name, methods } = etcdserverpb.KVService
+    // A single key, existing or not: the server would count a range.
+    const request = new etcdserverpb.RangeRequest()
+    request.key = Buffer.from([0])
+    request.keysOnly = true
+    const askedMs = clock.wallMs()
+    const { header } = await client.unary(name, methods.range, request, CALL_TIMEOUT_MS, this.#ended.signal)
+    const revision = header?.revision ?? 0
+    lag.head(revision, askedMs)
+    return { cluster: hexId(header?.clusterId ?? 0n), revision }
+  }
+
+  async #watch(position: Position): Promise<void> {
+    const { client, log, onPosition } = this.#options
+    const { revisions, cluster, span } = position
+    const create = new etcdserverpb.WatchCreateRequest()
+    create.key = Buffer.from([0])
+    create.rangeEnd = Buffer.from([0])
+    // The newest revision is sent again, which shows whether the history is still the same.
+    create.startRevision = revisions.complete
+    create.progressNotify = true
+    create.fragment = true
+    const request = new etcdserverpb.WatchRequest()
+    request.createRequest = create
+    // Without it, a member that has lost the leader would stay silent.
+    const headers = { hasleader: 'true' }
+    const { name } = etcdserverpb.WatchService
+    const answers = client.stream(name, RAW_WATCH, request, Infinity, this.#ended.signal, headers)
+    for await (const { bytes, response } of answers) {
+      this.#lastMs = this.#options.clock.monotonicMs()
+      if (response.canceled) throw refusal(response)
+      if (response.created) {
+        await log.begin({ span, cluster, after: revisions.complete })
+        onPosition(position)
+        this.#onBegun()
+      } else if (response.events.length > 0) await this.#take(bytes, response)
+    }
+    throw new Error('the server ended the watch')
+  }
+
+  async #take(bytes: Uint8Array, { events, fragment }: etcdserverpb.WatchResponse): Promise<void> {
+    const { log, metrics, clock } = this.#options
+    const before = this.#revisions.complete
+    const joined = this.#revisions.take(events, fragment, (changes) => this.#look(changes))
+    if (joined === 'gap') throw new Gap(`events behind revision ${this.#revisions.complete} are missing`)
+    if (joined === 'other-history') throw new Gap(`revision ${before} of the cluster is not that of the archive`)
+    const { complete } = this.#revisions
+    // The response only repeated events that are already archived.
+    if (complete === before && !fragment) return
+    this.#isWriting = true
+    await log.events(bytes, clock.wallMs(), complete, !fragment)
+    this.#isWriting = false
+    metrics.events.inc(events.length)
+  }
+
+  /** Requests the TTLs of new leases at once, as they may be short. */
+  #look(changes: readonly KeyChange[]): void {
+    for (const { keyValue } of changes) {
+      const lease = leaseOf(keyValue)
+      if (lease !== NO_LEASE && !this.#options.leases.has(lease)) this.#leasePause.abort()
+    }
+  }
+
+  async #askHead(): Promise<void> {
+    const { clock, log } = this.#options
+    await this.#begun
+    let seenMs = clock.monotonicMs()
+    for (;;) {
+      await pause(clock, HEAD_EVERY_MS, this.#ended.signal)
+      if (this.#ended.signal.aborted) return
+      const wallMs = clock.wallMs()
+      const { revision } = await this.#readHead()
+      const nowMs = clock.monotonicMs()
+      const { complete } = this.#revisions
+      if (revision > complete && !this.#isWriting && nowMs - this.#lastMs > SILENT_MAX_MS) {
+        throw new Error(`the watch is silent at revision ${complete}, the cluster is at ${revision}`)
+      }
+      if (revision > complete || nowMs - Math.max(seenMs, this.#lastMs) < SEEN_EVERY_MS) continue
+      seenMs = nowMs
+      await log.note(encodeRecord(RecordKind.seen, wallMs, encodeSeen(complete)))
+    }
+  }
+
+  async #askMembers(): Promise<void> {
+    const { client, clock, logger, endpoints } = this.#options
+    const { name, methods } = etcdserverpb.ClusterService
+    while (!this.#ended.signal.aborted) {
+      const { members } = await client.unary(
+        name,
+        methods.memberList,
+        new etcdserverpb.MemberListRequest(),
+        CALL_TIMEOUT_MS,
+        this.#ended.signal,
+      )
+      // Learners do not serve the requests that are needed here.
+      const urls = members.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls)
+      if (endpoints.learn(urls.sort())) logger.info('backup: members', { endpoints: urls })
+      await this.#askAccounts()
+      await pause(clock, MEMBERS_EVERY_MS, this.#ended.signal)
+    }
+  }
+
+  async #askAccounts(): Promise<void> {
+    const { client, onAccounts } = this.#options
+    const { name, methods } = etcdserverpb.AuthService
+    const request = new etcdserverpb.AuthStatusRequest()
+    try {
+      onAccounts(
+        (await client.unary(name, methods.authStatus, request, CALL_TIMEOUT_MS, this.#ended.signal)).authRevision,
+      )
+    } catch (error) {
+      // etcd 3.4 does not implement the call.
+      if (!isUnimplemented(error)) throw error
+    }
+  }
+
+  async #listLeases(): Promise<void> {
+    const { client, clock, leases, leaseIntervalMs } = this.#options
+    await this.#begun
+    while (!this.#ended.signal.aborted) {
+      this.#leasePause = new AbortController()
+      await leases.list(client, CALL_TIMEOUT_MS, this.#ended.signal)
+      await pause(clock, LEASES_PAUSE_MS, this.#ended.signal)
+      await pause(clock, Math.max(0, leaseIntervalMs - LEASES_PAUSE_MS), this.#leasePause.signal)
+    }
+  }
+}
+
+const refusal = ({ compactRevision, cancelReason }: etcdserverpb.WatchResponse): Error =>
+  compactRevision > 0
+    ? new Gap(`the cluster has compacted its history up to revision ${compactRevision}`)
+    : new Error(`the server refused the watch: ${cancelReason}`)

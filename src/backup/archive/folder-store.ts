@@ -1,0 +1,179 @@
+// Archive in a folder.
+
+import { writeBatched } from '../../base/index.js'
+import { type FileHandle, FileLocked, type FileSystem } from '../../env/index.js'
+import { type ByteSource, fileSource } from '../../storage/index.js'
+import { isArchiveName } from './names.js'
+import type { ArchiveReader, ArchiveStore, ArchiveWriter } from './store.js'
+
+const LOG_BYTES_MAX = 64 * 1024 * 1024
+const LOG_AGE_MAX_MS = 3_600_000
+/** Unfinished snapshots: `.ID.part`. */
+const PART = /^\..+\.part$/
+
+const LOST_AND_FOUND = 'lost+found'
+
+const FULL = ['ENOSPC', 'EDQUOT']
+
+export interface FolderOptions {
+  readonly fs: FileSystem
+  readonly path: string
+  /** Id of this archiver, unique among those that write to the folder. */
+  readonly writer?: string
+  readonly logBytesMax?: number
+  readonly logAgeMaxMs?: number
+}
+
+export class FolderStore implements ArchiveStore {
+  readonly place: string
+  readonly logBytesMax: number
+  readonly logAgeMaxMs: number
+  readonly appendPauseMs = 0
+  readonly aheadBytesMax = 0
+  readonly #fs: FileSystem
+  readonly #writer: string
+  #parts = 0
+
+  constructor({
+    fs,
+    path,
+    writer = 'reader',
+    logBytesMax = LOG_BYTES_MAX,
+    logAgeMaxMs = LOG_AGE_MAX_MS,
+  }: FolderOptions) {
+    this.#fs = fs
+    this.#writer = writer
+    this.place = path
+    this.logBytesMax = logBytesMax
+    this.logAgeMaxMs = logAgeMaxMs
+  }
+
+  /**
+   * Prepares the folder for writing: creates it and removes unfinished snapshots of archivers that no longer run.
+   * @throws when the folder can never be written to. A full disk is tolerated.
+   */
+  async prepare(): Promise<void> {
+    await this.#fs.makeDirectory(this.place)
+    await this.#tryToWrite()
+    for (const name of await this.#fs.list(this.place)) {
+      if (!PART.test(name)) continue
+      const path = this.#pathOf(name)
+      try {
+        const lock = await this.#fs.lock(path)
+        await this.#fs.remove(path)
+        await lock.release()
+      } catch (error) {
+        // Another archiver is writing it.
+        if (!(error instanceof FileLocked) && !isMissing(error)) throw error
+      }
+    }
+  }
+
+  async #tryToWrite(): Promise<void> {
+    const path = this.#pathOf(`.${this.#writer}-try.part`)
+    try {
+      const file = await this.#fs.open(path, 'create')
+      await file.close()
+      await this.#fs.remove(path)
+    } catch (error) {
+      if (!FULL.includes((error as NodeJS.ErrnoException).code ?? '')) throw error
+    }
+  }
+
+  async list(): Promise<{ name: string; sizeBytes: number }[]> {
+    const names = (await this.#fs.list(this.place)).filter(isArchiveName)
+    const files: { name: string; sizeBytes: number }[] = []
+    for (const name of names) {
+      try {
+        const file = await this.#fs.open(this.#pathOf(name), 'read')
+        files.push({ name, sizeBytes: await file.sizeBytes().finally(() => file.close()) })
+      } catch (error) {
+        // Another archiver has removed the file because of its age.
+        if (!isMissing(error)) throw error
+      }
+    }
+    return files
+  }
+
+  /** Lists entries that are not files of an archive. The `lost+found` of a new volume does not count. */
+  async listOthers(): Promise<string[]> {
+    const names = (await this.#fs.list(this.place)).filter((name) => !isArchiveName(name))
+    if (!names.includes(LOST_AND_FOUND)) return names
+    const found = await this.#fs.list(this.#pathOf(LOST_AND_FOUND)).catch((error: unknown) => {
+      // Usually only root may read it.
+      if ((error as NodeJS.ErrnoException).code === 'EACCES') return []
+      throw error
+    })
+    return found.length > 0 ? names : names.filter((name) => name !== LOST_AND_FOUND)
+  }
+
+  async open(name: string): Promise<ArchiveReader> {
+    const path = this.#pathOf(name)
+    const file = await this.#fs.open(path, 'read')
+    return { ...(await fileSource(path, file)), close: () => file.close() }
+  }
+
+  async create(name: string): Promise<ArchiveWriter> {
+    const file = await this.#fs.open(this.#pathOf(name), 'create')
+    try {
+      await this.#fs.syncDirectory(this.place)
+    } catch (error) {
+      await file.close()
+      await this.#fs.remove(this.#pathOf(name))
+      throw error
+    }
+    return new FolderWriter(file)
+  }
+
+  async save(chunks: AsyncIterable<Uint8Array>, nameOf: (content: ByteSource) => Promise<string>): Promise<string> {
+    const part = this.#pathOf(`.${this.#writer}-${this.#parts++}.part`)
+    const file = await this.#fs.open(part, 'create')
+    try {
+      const lock = await this.#fs.lock(part)
+      try {
+        await writeBatched(file, chunks)
+        await file.syncData()
+        const name = await nameOf(await fileSource(part, file))
+        await this.#fs.rename(part, this.#pathOf(name))
+        await this.#fs.syncDirectory(this.place)
+        return name
+      } finally {
+        await lock.release()
+      }
+    } catch (error) {
+      await this.#fs.remove(part)
+      throw error
+    } finally {
+      await file.close()
+    }
+  }
+
+  async remove(name: string): Promise<void> {
+    await this.#fs.remove(this.#pathOf(name))
+  }
+
+  #pathOf(name: string): string {
+    return `${this.place}/${name}`
+  }
+}
+
+class FolderWriter implements ArchiveWriter {
+  readonly #file: FileHandle
+  #end = 0
+
+  constructor(file: FileHandle) {
+    this.#file = file
+  }
+
+  async append(bytes: Uint8Array): Promise<void> {
+    // End of the last successful append; a failed one may have left a part behind it.
+    await this.#file.writeDurably(bytes, this.#end)
+    this.#end += bytes.length
+  }
+
+  close(): Promise<void> {
+    return this.#file.close()
+  }
+}
+
+const isMissing = (error: unknown): boolean => (error as NodeJS.ErrnoException).code === 'ENOENT'

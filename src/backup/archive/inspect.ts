@@ -1,0 +1,112 @@
+// Lists and verifies the contents of an archive.
+
+import type { KeyRefused } from '../../env/index.js'
+import type { Archive } from './archive.js'
+import { cover, NotInArchive } from './moment.js'
+import type { FullFile, LogFile, Span } from './names.js'
+import { openFull } from './restore.js'
+
+/** Logs that are read before the first of them is reported. */
+const LOGS_AHEAD = 32
+
+/** Range of revisions and times, each of which can be restored. */
+export interface SpanRange {
+  readonly span: string
+  readonly firstRevision: number
+  readonly lastRevision: number
+  readonly firstMs: number
+  readonly lastMs: number
+  readonly fulls: number
+  readonly sizeBytes: number
+}
+
+export interface ArchiveFinding {
+  /** File name, or `span ID`. */
+  readonly part: string
+  readonly facts: Readonly<Record<string, number | string>>
+  readonly problem: string | undefined
+}
+
+/** Oldest first. Reads only the newest logs. Leaves out the spans for which it calls `onRefusal`. */
+export const listSpans = async (
+  archive: Archive,
+  onRefusal: (span: string, refusal: KeyRefused) => void = () => undefined,
+): Promise<SpanRange[]> => {
+  const ranges: SpanRange[] = []
+  for (const span of archive.spans) {
+    const [first] = span.fulls
+    if (first === undefined) continue
+    const { revision, timeMs, refusal } = await archive.reachOf(span)
+    if (refusal !== undefined) {
+      onRefusal(span.id, refusal)
+      continue
+    }
+    ranges.push({
+      span: span.id,
+      firstRevision: first.revision,
+      lastRevision: revision,
+      firstMs: first.timeMs,
+      lastMs: timeMs,
+      fulls: span.fulls.length,
+      sizeBytes: [...span.fulls, ...span.logs].reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+    })
+  }
+  return ranges
+}
+
+/**
+ * Reads every byte. A log that ends in the middle of a record, as a killed archiver leaves it, is sound if no events
+ * are missing after it.
+ */
+export async function* verifyArchive(archive: Archive): AsyncGenerator<ArchiveFinding, void, undefined> {
+  for (const span of archive.spans) {
+    for (const full of span.fulls) yield await examine(full.name, () => factsOfFull(archive, full))
+    for (let at = 0; at < span.logs.length; at += LOGS_AHEAD) {
+      const logs = span.logs.slice(at, at + LOGS_AHEAD)
+      // After a failure each log is read alone, so that the finding names it.
+      await archive.scanAll(logs).catch(() => undefined)
+      for (const log of logs) yield await examine(log.name, () => factsOfLog(archive, log))
+    }
+    if (span.fulls.length > 0) yield await examine(`span ${span.id}`, () => factsOfSpan(archive, span))
+  }
+}
+
+const examine = async (part: string, read: () => Promise<ArchiveFinding['facts']>): Promise<ArchiveFinding> => {
+  try {
+    return { part, facts: await read(), problem: undefined }
+  } catch (error) {
+    return { part, facts: {}, problem: error instanceof Error ? error.message : String(error) }
+  }
+}
+
+const factsOfFull = async ({ store }: Archive, full: FullFile): Promise<ArchiveFinding['facts']> => {
+  const file = await store.open(full.name)
+  try {
+    const database = await openFull(full, file)
+    await database.file.check(() => undefined)
+    let rows = 0
+    for await (const slice of database.revisions()) rows += slice.length
+    return { revision: full.revision, rows }
+  } finally {
+    await file.close()
+  }
+}
+
+const factsOfLog = async (archive: Archive, log: LogFile): Promise<ArchiveFinding['facts']> => {
+  const { runs, damages, events } = await archive.scan(log)
+  const problems = damages.filter(({ isCut }) => !isCut)
+  if (problems.length > 0) {
+    const places = problems.map(({ position, sizeBytes }) => `${sizeBytes} bytes from byte ${position} on`)
+    throw new NotInArchive(`damaged: ${places.join(', ')}`)
+  }
+  const cut = damages[0]?.sizeBytes
+  const facts = { after: runs[0]?.after ?? log.after, to: runs.at(-1)?.to ?? log.after, events }
+  return cut === undefined ? facts : { ...facts, 'cut off': cut }
+}
+
+const factsOfSpan = async (archive: Archive, span: Span): Promise<ArchiveFinding['facts']> => {
+  const { revision } = await archive.endOf(span)
+  const first = span.fulls[0]!
+  await cover(archive, span, first, revision)
+  return { from: first.revision, to: revision }
+}

@@ -1,0 +1,174 @@
+// Scans a log for its runs of revisions, the times at which they arrived, and damage.
+
+import { EMPTY_BYTES } from '../../base/index.js'
+import { etcdserverpb, MalformedMessage, modRevisionOf, mvccpb } from '../../proto/index.js'
+import { decodeLeases, type LeaseListing } from './lease-log.js'
+import { decodeStart, isDamage, type LogItem, type LogSource, readRecords, RecordKind, type Damage } from './records.js'
+import { type KeyChange, Revisions } from './revisions.js'
+
+/** Revisions `(after, to]` without a gap. */
+export interface Run {
+  readonly after: number
+  to: number
+  /** Position of the record at which reading starts. */
+  readonly position: number
+}
+
+/** At `timeMs` every revision up to `revision` was known. */
+export interface Mark {
+  readonly timeMs: number
+  readonly revision: number
+}
+
+export interface LogScan {
+  readonly runs: readonly Run[]
+  /** First and last mark. There may be one for each event; `readMarks` returns those in between. */
+  readonly firstMark: Mark | undefined
+  readonly lastMark: Mark | undefined
+  readonly listings: readonly LeaseListing[]
+  readonly damages: readonly Damage[]
+  readonly events: number
+  readonly cluster: string | undefined
+  /** Checksum of the events of the last complete revision. */
+  readonly digest: number | undefined
+  readonly firstMs: number | undefined
+  readonly lastMs: number | undefined
+}
+
+/** Scans the whole log and skips unreadable parts. */
+export const scanLog = async (source: LogSource): Promise<LogScan> => {
+  const scanner = new LogScanner()
+  for await (const items of readRecords(source)) for (const item of items) scanner.take(item)
+  return scanner
+}
+
+/** Marks in ascending order of both time and revision. The clock of an archiver may go back, its marks do not. */
+export async function* readMarks(source: LogSource): AsyncGenerator<readonly Mark[], void, undefined> {
+  let marks: Mark[] = []
+  const scanner = new LogScanner((mark) => marks.push(mark))
+  for await (const items of readRecords(source)) {
+    for (const item of items) scanner.take(item)
+    yield marks
+    marks = []
+  }
+}
+
+/** Changes of the revisions `(after, to]` of a run, in slices, oldest first. */
+export async function* readRun(
+  source: LogSource,
+  { position }: Run,
+  after: number,
+  to: number,
+): AsyncGenerator<readonly KeyChange[], void, undefined> {
+  const scanner = new LogScanner()
+  let reached = after
+  for await (const items of readRecords(source, position)) {
+    const slice: KeyChange[] = []
+    const take = (changes: readonly KeyChange[]): void => {
+      if (changes[0]!.main !== reached + 1 || reached >= to) return
+      reached++
+      for (const change of changes) slice.push(change)
+    }
+    for (const item of items) scanner.take(item, take)
+    if (slice.length > 0) yield slice
+    if (reached >= to) return
+  }
+  throw new Error(`${source.path}: ends at revision ${reached}, and had more when it was read before`)
+}
+
+class LogScanner implements LogScan {
+  readonly runs: Run[] = []
+  firstMark: Mark | undefined
+  lastMark: Mark | undefined
+  readonly listings: LeaseListing[] = []
+  readonly damages: Damage[] = []
+  events = 0
+  cluster: string | undefined
+  firstMs: number | undefined
+  lastMs: number | undefined
+  readonly #onMark: ((mark: Mark) => void) | undefined
+  #revisions: Revisions | undefined
+
+  constructor(onMark?: (mark: Mark) => void) {
+    this.#onMark = onMark
+  }
+
+  get digest(): number | undefined {
+    return this.#revisions?.digest
+  }
+
+  take(item: LogItem, done?: (changes: readonly KeyChange[]) => void): void {
+    if (isDamage(item)) {
+      this.damages.push(item)
+      // The lost record may have held events, even the first part of the revision that continues after it.
+      if (item.kind === undefined || item.kind === RecordKind.events || item.kind === RecordKind.start) {
+        this.#revisions = undefined
+      }
+      return
+    }
+    const { kind, timeMs, payload, position } = item
+    this.firstMs ??= timeMs
+    this.lastMs = timeMs
+    try {
+      switch (kind) {
+        case RecordKind.start:
+          this.#start(item.payload, position, timeMs)
+          break
+        case RecordKind.events:
+          this.#take(payload, position, timeMs, done)
+          break
+        case RecordKind.seen:
+          if (this.#revisions !== undefined) this.#mark(timeMs, this.#revisions.complete)
+          break
+        case RecordKind.leases:
+        case RecordKind.leaseChanges: {
+          const listing = decodeLeases(payload, timeMs, kind === RecordKind.leases)
+          if (listing === undefined) throw new MalformedMessage('no list of leases')
+          this.listings.push(listing)
+        }
+      }
+    } catch (error) {
+      if (!(error instanceof MalformedMessage)) throw error
+      this.damages.push({ position, sizeBytes: payload.length, kind, isCut: false })
+      this.#revisions = undefined
+    }
+  }
+
+  #start(payload: Uint8Array, position: number, timeMs: number): void {
+    const start = decodeStart(payload)
+    if (start === undefined) throw new MalformedMessage('no beginning of a log')
+    this.cluster = start.cluster
+    const { complete } = this.#revisions ?? {}
+    if (complete === start.after) this.#revisions!.restart()
+    else {
+      this.#revisions = new Revisions(start.after)
+      this.runs.push({ after: start.after, to: start.after, position })
+    }
+    this.#mark(timeMs, start.after)
+  }
+
+  #take(payload: Uint8Array, position: number, timeMs: number, done?: (changes: readonly KeyChange[]) => void): void {
+    const { events, fragment } = etcdserverpb.WatchResponseCodec.decode(payload)
+    this.events += events.length
+    const [first] = events
+    if (first === undefined) return
+    if (this.#revisions === undefined) {
+      // After damage this revision may lack its beginning; later ones are complete.
+      const after = modRevisionOf(mvccpb.EventCodec.decode(first).kv ?? EMPTY_BYTES)
+      this.#revisions = new Revisions(after)
+      this.runs.push({ after, to: after, position })
+    }
+    const joined = this.#revisions.take(events, fragment, done)
+    this.runs.at(-1)!.to = this.#revisions.complete
+    this.#mark(timeMs, this.#revisions.complete)
+    if (joined !== 'ok') throw new MalformedMessage(`revisions do not follow each other: ${joined}`)
+  }
+
+  #mark(timeMs: number, revision: number): void {
+    const last = this.lastMark
+    const mark = { timeMs: Math.max(timeMs, last?.timeMs ?? 0), revision: Math.max(revision, last?.revision ?? 0) }
+    this.firstMark ??= mark
+    this.lastMark = mark
+    this.#onMark?.(mark)
+  }
+}

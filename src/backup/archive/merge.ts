@@ -1,0 +1,226 @@
+// Builds the state of one revision: the rows of a full snapshot, followed by a row for each later change, which is how
+// etcd itself stores them.
+//
+// The first pass reads all rows and keeps the name and position of each existing key in memory, never a value. It
+// decides which rows are written. A small history is written completely, so that watches can resume from any revision
+// since the last compaction of the snapshot. Otherwise only the last row of each key is written, as after a compaction
+// at that revision.
+
+import { type LeaseId, NO_LEASE } from '../../base/index.js'
+import { type BackendSlice, type DatabaseBucket } from '../../env/index.js'
+import { bucketOf, KeyTable, type StoredState, storedState, withRows } from '../snapshot/index.js'
+import { encodeTombstone, KeyValueView, leasepb } from '../../proto/index.js'
+import { decodeRevisionRow, encodeMetaRows, encodeRevisionKey, type EtcdDatabase, type Row } from '../../storage/index.js'
+import type { LeaseTtls } from './lease-log.js'
+import type { KeyChange } from './revisions.js'
+
+/** Prefix of all keys of Kubernetes. */
+const KUBERNETES = Buffer.from('/registry/')
+/** TTL of a lease that ended before its TTL was requested. */
+const UNKNOWN_TTL_SECONDS = 60
+/** Default for the largest history that is kept, in bytes of its rows. */
+export const HISTORY_BYTES_MAX = 256 * 1024 * 1024
+/**
+ * More revisions than the clients of a restored cluster can have seen after the moment. The value is the one in etcd's
+ * manual.
+ */
+const KUBERNETES_BUMP = 1_000_000_000
+
+export interface MergeSource {
+  readonly database: EtcdDatabase
+  /** Changes after the database's revision, up to `revision`. Each call returns the same ones. */
+  changes(): AsyncIterable<readonly KeyChange[]>
+  readonly revision: number
+  /** Leases that existed at the moment, with or without keys; undefined takes those of the database. */
+  readonly leases: LeaseTtls | undefined
+  /** TTL in seconds of a lease that a key names; undefined if unknown. */
+  ttlOf(id: LeaseId): number | undefined
+  /** A history with more bytes is compacted. */
+  readonly historyBytesMax: number
+  /**
+   * Amount by which the revision will be raised, which compacts the history. Undefined raises it only for a store of
+   * Kubernetes.
+   */
+  readonly bumpRevision: number | undefined
+}
+
+export interface MergedState extends StoredState {
+  /** Whether reads and watches of earlier revisions are refused. */
+  readonly isCompacted: boolean
+  readonly isKubernetes: boolean
+  /** Amount by which the writer of the state still has to raise the revision. */
+  readonly bumpRevision: number
+  readonly keys: number
+  readonly leases: number
+  /** Number of leases with keys whose TTL is unknown and was set to a minute. */
+  readonly guessedLeases: number
+}
+
+export const mergeState = async (source: MergeSource): Promise<MergedState> => {
+  const { database, revision, historyBytesMax } = source
+  const base = await storedState(database)
+  const index = new LiveRows(revision)
+  for await (const rows of keyRows(source)) for (const row of rows) index.add(row)
+  const { keys, isKubernetes } = index
+  const bumpRevision = source.bumpRevision ?? (isKubernetes ? KUBERNETES_BUMP : 0)
+  const isCompacted = bumpRevision > 0 || index.sizeBytes > historyBytesMax
+  const written = isCompacted ? index.written() : undefined
+  const stored = new Map<LeaseId, number>()
+  for await (const slice of database.leases()) for (const { id, ttl } of slice) stored.set(id, ttl)
+  const leases = new Map(source.leases ?? stored)
+  let guessedLeases = 0
+  for (const id of index.attachedLeases()) {
+    if (leases.has(id)) continue
+    const ttl = source.ttlOf(id) ?? stored.get(id)
+    if (ttl === undefined) guessedLeases++
+    leases.set(id, ttl ?? UNKNOWN_TTL_SECONDS)
+  }
+  const buckets = base.buckets.map((bucket): DatabaseBucket => {
+    if (bucket.name === 'key') return { name: 'key', rows: () => chosen(keyRows(source), written) }
+    if (bucket.name === 'lease') return bucketOf('lease', leaseRows(leases))
+    return bucket.name === 'meta' && isCompacted ? withRows(bucket, compactedAt(revision)) : bucket
+  })
+  return { buckets, revision, isCompacted, isKubernetes, bumpRevision, keys, leases: leases.size, guessedLeases }
+}
+
+/** Rows of the bucket `key` with the whole history. */
+async function* keyRows({ database, changes }: MergeSource): AsyncGenerator<BackendSlice, void, undefined> {
+  yield* database.file.bucket('key')?.scan() ?? []
+  for await (const slice of changes()) yield slice.map(rowOf)
+}
+
+const view = new KeyValueView()
+
+const rowOf = ({ main, sub, isDelete, keyValue }: KeyChange): Row => ({
+  key: encodeRevisionKey(main, sub, isDelete),
+  value: isDelete ? encodeTombstone(view.load(keyValue).key()) : keyValue,
+})
+
+async function* chosen(
+  slices: AsyncIterable<BackendSlice>,
+  written: RowSet | undefined,
+): AsyncGenerator<BackendSlice, void, undefined> {
+  let position = 0
+  for await (const slice of slices) {
+    const rows = written === undefined ? slice : slice.filter((_, i) => written.has(position + i))
+    position += slice.length
+    if (rows.length > 0) yield rows
+  }
+}
+
+const compactedAt = (revision: number): Row[] =>
+  encodeMetaRows({
+    consistentIndex: undefined,
+    term: undefined,
+    confState: undefined,
+    scheduledCompactRevision: revision,
+    finishedCompactRevision: revision,
+    storageVersion: undefined,
+  })
+
+/** Each lease starts with its full TTL again, as after an election. */
+const leaseRows = (leases: LeaseTtls): Row[] =>
+  [...leases]
+    .map(([id, ttl]) => {
+      const lease = new leasepb.Lease()
+      lease.id = id
+      lease.ttl = ttl
+      const key = Buffer.alloc(8)
+      key.writeBigInt64BE(id)
+      return { key, value: leasepb.LeaseCodec.encode(lease) }
+    })
+    .sort((a, b) => Buffer.compare(a.key, b.key))
+
+/** Bit set of row positions. */
+class RowSet {
+  readonly #bits: Uint8Array
+
+  constructor(size: number) {
+    this.#bits = new Uint8Array(Math.ceil(size / 8))
+  }
+
+  add(position: number): void {
+    this.#bits[Math.floor(position / 8)]! |= 1 << (position % 8)
+  }
+
+  has(position: number): boolean {
+    return (this.#bits[Math.floor(position / 8)]! & (1 << (position % 8))) !== 0
+  }
+}
+
+/** Finds the last row of each existing key. */
+class LiveRows {
+  sizeBytes = 0
+  readonly #revision: number
+  /** Maps each key to the position of its last row and, as tag, the index of its lease in `#leases` plus 1, or 0. */
+  readonly #last = new KeyTable()
+  readonly #leases: LeaseId[] = []
+  readonly #leasePlaces = new Map<LeaseId, number>()
+  #kubernetesKeys = 0
+  /**
+   * Rows of the newest revision without a key or with a deleted one. They preserve the revision and report deletions to
+   * watches.
+   */
+  readonly #kept: number[] = []
+  #rows = 0
+
+  constructor(revision: number) {
+    this.#revision = revision
+  }
+
+  get keys(): number {
+    return this.#last.size
+  }
+
+  get isKubernetes(): boolean {
+    return this.#kubernetesKeys > 0
+  }
+
+  /** Leases of existing keys. */
+  attachedLeases(): Set<LeaseId> {
+    const attached = new Set<LeaseId>()
+    this.#last.forEach((_position, place) => {
+      if (place > 0) attached.add(this.#leases[place - 1]!)
+    })
+    return attached
+  }
+
+  /** @throws MalformedRow MalformedMessage */
+  add(row: Row): void {
+    const { main, tombstone, keyValue } = decodeRevisionRow(row)
+    const position = this.#rows++
+    this.sizeBytes += row.key.length + row.value.length
+    if (main === this.#revision && (tombstone || keyValue.length === 0)) this.#kept.push(position)
+    if (keyValue.length === 0) return
+    const { bytes, keyStart, keyEnd, lease } = view.load(keyValue)
+    const isKubernetes = startsWith(bytes, keyStart, keyEnd, KUBERNETES)
+    if (tombstone) {
+      if (this.#last.delete(bytes, keyStart, keyEnd) && isKubernetes) this.#kubernetesKeys--
+    } else if (!this.#last.set(bytes, keyStart, keyEnd, position, this.#placeOf(lease)) && isKubernetes) {
+      this.#kubernetesKeys++
+    }
+  }
+
+  written(): RowSet {
+    const set = new RowSet(this.#rows)
+    this.#last.forEach((position) => set.add(position))
+    for (const position of this.#kept) set.add(position)
+    return set
+  }
+
+  #placeOf(lease: LeaseId): number {
+    if (lease === NO_LEASE) return 0
+    let place = this.#leasePlaces.get(lease)
+    if (place === undefined) {
+      place = this.#leases.push(lease)
+      this.#leasePlaces.set(lease, place)
+    }
+    return place
+  }
+}
+
+const startsWith = (bytes: Uint8Array, start: number, end: number, prefix: Uint8Array): boolean => {
+  if (end - start < prefix.length) return false
+  for (let i = 0; i < prefix.length; i++) if (bytes[start + i] !== prefix[i]) return false
+  return true
+}

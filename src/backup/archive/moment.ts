@@ -1,0 +1,170 @@
+// Finds the requested moment and the files that hold it.
+
+import type { LeaseId } from '../../base/index.js'
+import type { Archive } from './archive.js'
+import { type LeaseTtls, leasesAt, ttlOf } from './lease-log.js'
+import type { Run } from './log-scan.js'
+import type { FullFile, LogFile, Span } from './names.js'
+
+export type Target =
+  | { readonly kind: 'newest' }
+  | { readonly kind: 'revision'; readonly revision: number }
+  | { readonly kind: 'time'; readonly timeMs: number }
+
+/** Changes of the revisions `(after, to]` in one log. */
+export interface Piece {
+  readonly log: LogFile
+  readonly run: Run
+  readonly after: number
+  readonly to: number
+}
+
+export interface Moment {
+  readonly span: Span
+  readonly revision: number
+  /** Time at which an archiver first knew of the revision. */
+  readonly seenMs: number | undefined
+  /** Snapshots to start from, the best one first. */
+  readonly bases: readonly FullFile[]
+  /** Leases at the moment; undefined without an earlier listing. */
+  readonly leases: LeaseTtls | undefined
+  ttlOf(id: LeaseId): number | undefined
+}
+
+/** The archive does not hold the requested moment. The message says what it holds instead. */
+export class NotInArchive extends Error {
+  override readonly name = 'NotInArchive'
+}
+
+/** `spanId` limits the search to one span. @throws NotInArchive */
+export const findMoment = async (archive: Archive, target: Target, spanId?: string): Promise<Moment> => {
+  const span = await chooseSpan(archive, target, spanId)
+  const first = span.fulls[0]!.revision
+  const revision = await revisionOf(archive, span, target)
+  if (revision < first) {
+    throw new NotInArchive(`${archive.store.place}: the first revision that can be restored there is ${first}`)
+  }
+  const bases = span.fulls.filter((full) => full.revision <= revision).reverse()
+  const logs = logsAround(archive, span, bases[0]!, revision)
+  const seenMs = await seenAt(archive, logs, revision)
+  const listings = (await archive.scanAll(logs)).flatMap(({ listings }) => listings).sort((a, b) => a.timeMs - b.timeMs)
+  const momentMs = target.kind === 'time' ? target.timeMs : target.kind === 'newest' ? Infinity : (seenMs ?? 0)
+  return {
+    span,
+    revision,
+    seenMs,
+    bases,
+    leases: leasesAt(listings, momentMs),
+    ttlOf: (id) => ttlOf(listings, id, momentMs),
+  }
+}
+
+/**
+ * Parts of the logs that together hold every change after the snapshot up to `to` exactly once, whichever archiver
+ * wrote them.
+ * @throws NotInArchive with the missing revisions and the damaged places
+ */
+export const cover = async (archive: Archive, span: Span, full: FullFile, to: number): Promise<Piece[]> => {
+  const after = full.revision
+  const logs = archive.logsBehind(span, full).flatMap((files) => logsBetween(files, after, to))
+  const runs: { readonly log: LogFile; readonly run: Run }[] = []
+  for (const [i, scan] of (await archive.scanAll(logs)).entries()) {
+    for (const run of scan.runs) runs.push({ log: logs[i]!, run })
+  }
+  const pieces: Piece[] = []
+  for (let at = after; at < to; at = pieces.at(-1)!.to) {
+    let best: (typeof runs)[number] | undefined
+    for (const found of runs) {
+      const { run } = found
+      if (run.after <= at && run.to > at && run.to > (best?.run.to ?? 0)) best = found
+    }
+    if (best === undefined) throw new NotInArchive(await missing(archive, logs, runs, at, to))
+    pieces.push({ ...best, after: at, to: Math.min(to, best.run.to) })
+  }
+  return pieces
+}
+
+const missing = async (
+  archive: Archive,
+  logs: readonly LogFile[],
+  runs: readonly { readonly run: Run }[],
+  at: number,
+  to: number,
+): Promise<string> => {
+  const next = Math.min(to, ...runs.flatMap(({ run }) => (run.after > at ? [run.after] : [])))
+  const damaged: string[] = []
+  for (const log of logs) {
+    for (const { position } of (await archive.scan(log)).damages) damaged.push(`${log.name} at byte ${position}`)
+  }
+  const why = damaged.length === 0 ? '' : `; unreadable: ${damaged.join(', ')}`
+  return `${archive.store.place}: revisions ${at + 1} to ${next} are missing${why}`
+}
+
+/** Logs of one archiver that may hold `(after, to]`. */
+const logsBetween = (logs: readonly LogFile[], after: number, to: number): readonly LogFile[] => {
+  const last = logs.findLast((log) => log.after <= after)
+  return logs.filter((log) => log.after < to && log.after >= (last?.after ?? 0))
+}
+
+/**
+ * Logs between the snapshot and `to`, and the next log of each archiver, which lists the leases that were granted at
+ * the end.
+ */
+const logsAround = (archive: Archive, span: Span, full: FullFile, to: number): LogFile[] =>
+  archive.logsBehind(span, full).flatMap((logs) => {
+    const wanted = [...logsBetween(logs, full.revision, to)]
+    if (wanted.length === 0) wanted.push(...logs.filter((log) => log.after <= to).slice(-1))
+    const next = logs[logs.indexOf(wanted.at(-1)!) + 1]
+    return next === undefined ? wanted : [...wanted, next]
+  })
+
+const chooseSpan = async (archive: Archive, target: Target, spanId: string | undefined): Promise<Span> => {
+  const { place } = archive.store
+  const spans = archive.spans.filter(({ id, fulls }) => fulls.length > 0 && (spanId ?? id) === id)
+  if (spans.length === 0) {
+    throw new NotInArchive(spanId === undefined ? `${place}: no full snapshot` : `${place}: no span ${spanId}`)
+  }
+  const all: { readonly span: Span; readonly revision: number; readonly timeMs: number }[] = []
+  // A span whose key is missing takes part, so that it is refused rather than replaced by an older one.
+  for (const span of spans) all.push({ span, ...(await archive.reachOf(span)) })
+  const fitting = all.filter(({ span, revision }) => {
+    const [first] = span.fulls
+    if (target.kind === 'revision') return first!.revision <= target.revision && target.revision <= revision
+    return target.kind === 'newest' || first!.timeMs <= target.timeMs
+  })
+  // Prefer the span that ends last; for a time in a gap, the one that ends closest before it.
+  const best = fitting.reduce<(typeof all)[number] | undefined>((best, one) => {
+    if (best === undefined) return one
+    if (target.kind !== 'time') return one.timeMs > best.timeMs ? one : best
+    return Math.min(one.timeMs, target.timeMs) >= Math.min(best.timeMs, target.timeMs) ? one : best
+  }, undefined)
+  if (best === undefined)
+    throw new NotInArchive(`${place}: not in the archive, which has ${all.map(rangeOf).join('; ')}`)
+  return best.span
+}
+
+const rangeOf = ({ span, revision, timeMs }: { span: Span; revision: number; timeMs: number }): string => {
+  const [first] = span.fulls
+  const last = revision === Infinity ? 'one whose key is missing' : revision
+  return `revisions ${first!.revision} to ${last}, ${isoTime(first!.timeMs)} to ${isoTime(timeMs)}`
+}
+
+export const isoTime = (timeMs: number): string => new Date(timeMs).toISOString()
+
+const revisionOf = async (archive: Archive, span: Span, target: Target): Promise<number> => {
+  if (target.kind === 'revision') return target.revision
+  if (target.kind === 'newest') return (await archive.endOf(span)).revision
+  let revision = 0
+  const logs = archive.logsUntil(span, target.timeMs)
+  await archive.scanAll(logs)
+  for (const log of logs) {
+    revision = Math.max(revision, (await archive.revisionAt(log, target.timeMs)) ?? 0)
+  }
+  return revision
+}
+
+const seenAt = async (archive: Archive, logs: readonly LogFile[], revision: number): Promise<number | undefined> => {
+  let seenMs = Infinity
+  for (const log of logs) seenMs = Math.min(seenMs, (await archive.timeOf(log, revision)) ?? Infinity)
+  return seenMs === Infinity ? undefined : seenMs
+}

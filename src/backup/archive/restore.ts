@@ -1,0 +1,86 @@
+// Opens a moment of an archive as a state that can be written to a data directory.
+
+import { type Moment, cover, findMoment, NotInArchive, type Piece, type Target } from './moment.js'
+import type { Archive } from './archive.js'
+import { readRun } from './log-scan.js'
+import { HISTORY_BYTES_MAX, type MergedState, mergeState } from './merge.js'
+import type { FullFile } from './names.js'
+import type { KeyChange } from './revisions.js'
+import { revisionOf } from './snapshot-revision.js'
+import type { ArchiveReader } from './store.js'
+import { openAhead } from './open-ahead.js'
+import { BboltCorrupt, EtcdDatabase, openSnapshot } from '../../storage/index.js'
+
+export interface OpenMoment extends Moment {
+  /** Snapshot on which the state is based. */
+  readonly base: FullFile
+  readonly state: MergedState
+  close(): Promise<void>
+}
+
+export interface OpenMomentOptions {
+  readonly archive: Archive
+  readonly target: Target
+  readonly span?: string | undefined
+  readonly historyBytesMax?: number
+  /** See `MergeSource`. */
+  readonly bumpRevision: number | undefined
+  /** Called for a damaged file that another one can replace. */
+  onDamage(error: Error): void
+}
+
+/**
+ * Falls back to older snapshots if one is damaged. The state reads the archive's files until it is closed.
+ * @throws NotInArchive, or the error of the last snapshot
+ */
+export const openMoment = async (options: OpenMomentOptions): Promise<OpenMoment> => {
+  const { archive, target, span, onDamage } = options
+  const moment = await findMoment(archive, target, span)
+  for (const [i, base] of moment.bases.entries()) {
+    const pieces = await cover(archive, moment.span, base, moment.revision)
+    const file = await archive.store.open(base.name)
+    try {
+      const state = await stateFrom(options, moment, base, file, pieces)
+      return { ...moment, base, state, close: () => file.close() }
+    } catch (error) {
+      await file.close()
+      if (!(error instanceof BboltCorrupt) || i === moment.bases.length - 1) throw error
+      onDamage(error)
+    }
+  }
+  throw new NotInArchive(`${archive.store.place}: no full snapshot`)
+}
+
+const stateFrom = async (
+  { archive, bumpRevision, historyBytesMax = HISTORY_BYTES_MAX }: OpenMomentOptions,
+  { revision, leases, ttlOf }: Moment,
+  base: FullFile,
+  file: ArchiveReader,
+  pieces: readonly Piece[],
+): Promise<MergedState> => {
+  const database = await openFull(base, file)
+  const changes = (): AsyncIterable<readonly KeyChange[]> => changesOf(archive, pieces)
+  return mergeState({ database, changes, revision, leases, ttlOf, historyBytesMax, bumpRevision })
+}
+
+/** Reads the whole file once. @throws BboltCorrupt */
+export const openFull = async (full: FullFile, file: ArchiveReader): Promise<EtcdDatabase> => {
+  const { database: bytes, checksum } = await openSnapshot(file)
+  if (checksum !== 'good') throw new BboltCorrupt(file.path, 'the end', 'the SHA-256 there is not that of the file')
+  const database = await EtcdDatabase.open(bytes)
+  const revision = await revisionOf(database)
+  if (revision !== full.revision)
+    throw new BboltCorrupt(file.path, 'its name', `the content is of revision ${revision}`)
+  return database
+}
+
+async function* changesOf(
+  { store }: Archive,
+  pieces: readonly Piece[],
+): AsyncGenerator<readonly KeyChange[], void, undefined> {
+  const files = pieces.map((piece) => ({ ...piece.log, piece }))
+  for await (const { file, reader } of openAhead(store, files)) {
+    const { run, after, to } = file.piece
+    yield* readRun(reader, run, after, to)
+  }
+}

@@ -1,0 +1,226 @@
+// Objects below one prefix of a bucket. The client repeats requests that failed for a temporary reason (throttling,
+// timeouts, 5xx) three times with growing pauses.
+
+import {
+  AbortMultipartUploadCommand,
+  CompleteMultipartUploadCommand,
+  type CompletedPart,
+  CreateMultipartUploadCommand,
+  DeleteObjectCommand,
+  GetObjectCommand,
+  HeadObjectCommand,
+  ListMultipartUploadsCommand,
+  ListObjectsV2Command,
+  type MultipartUpload,
+  PutObjectCommand,
+  type S3Client,
+  UploadPartCommand,
+} from '@aws-sdk/client-s3'
+import type { ByteSource } from '../../../storage/index.js'
+import type { ArchiveFile } from '../store.js'
+import { hasStatus, plainError } from './errors.js'
+
+const READ_BYTES = 8 * 1024 * 1024
+/** Larger objects are uploaded in parts of at least this size. */
+const PART_BYTES = 16 * 1024 * 1024
+const PARTS_MAX = 10_000
+/** Attempts to read one block when answers break off. */
+const READ_ATTEMPTS = 5
+
+export interface BucketOptions {
+  readonly client: S3Client
+  readonly bucket: string
+  /** Without slashes around it; may be empty. */
+  readonly prefix: string
+  readonly partBytes?: number
+}
+
+export class S3Bucket {
+  readonly url: string
+  readonly #client: S3Client
+  readonly #bucket: string
+  readonly #prefix: string
+  readonly #partBytes: number
+
+  constructor({ client, bucket, prefix, partBytes = PART_BYTES }: BucketOptions) {
+    this.#client = client
+    this.#bucket = bucket
+    this.#prefix = prefix === '' ? '' : `${prefix}/`
+    this.#partBytes = partBytes
+    this.url = `s3://${bucket}${prefix === '' ? '' : `/${prefix}`}`
+  }
+
+  /** Lists objects directly below the prefix, and further prefixes with a slash at their end. */
+  async list(): Promise<ArchiveFile[]> {
+    const files: ArchiveFile[] = []
+    let from: string | undefined
+    do {
+      const page = await this.#ask('list the bucket', () =>
+        this.#client.send(
+          new ListObjectsV2Command({
+            Bucket: this.#bucket,
+            Prefix: this.#prefix,
+            Delimiter: '/',
+            ContinuationToken: from,
+          }),
+        ),
+      )
+      for (const { Key = '', Size = 0 } of page.Contents ?? []) {
+        files.push({ name: Key.slice(this.#prefix.length), sizeBytes: Size })
+      }
+      for (const { Prefix = '' } of page.CommonPrefixes ?? []) {
+        files.push({ name: Prefix.slice(this.#prefix.length), sizeBytes: 0 })
+      }
+      from = page.IsTruncated === true ? page.NextContinuationToken : undefined
+    } while (from !== undefined)
+    return files
+  }
+
+  async has(name: string): Promise<boolean> {
+    try {
+      await this.#client.send(new HeadObjectCommand(this.#keyOf(name)))
+      return true
+    } catch (error) {
+      if (hasStatus(error, 404)) return false
+      throw plainError(`${this.url}/${name}`, 'read objects', error)
+    }
+  }
+
+  /**
+   * Reads the object up to the size that it has at the first block. It may grow meanwhile, but its existing bytes must
+   * not change.
+   */
+  async *read(name: string): AsyncGenerator<Uint8Array, void, undefined> {
+    let position = 0
+    let sizeBytes = Infinity
+    while (position < sizeBytes) {
+      const block = await this.#readBlock(name, position)
+      if (sizeBytes === Infinity) sizeBytes = block.sizeBytes
+      yield block.bytes
+      position += block.bytes.length
+    }
+  }
+
+  /** Stores the object as a whole or not at all. */
+  async put(name: string, bytes: Uint8Array, signal?: AbortSignal): Promise<void> {
+    const command = new PutObjectCommand({ ...this.#keyOf(name), Body: bytes })
+    await this.#ask('write objects', () => this.#client.send(command, abortedBy(signal)))
+  }
+
+  /** Like `put`, for large objects. */
+  async upload(name: string, content: ByteSource, signal?: AbortSignal): Promise<void> {
+    const { sizeBytes } = content
+    if (sizeBytes <= this.#partBytes) return this.put(name, await content.read(0, sizeBytes), signal)
+    const key = this.#keyOf(name)
+    const stop = abortedBy(signal)
+    await this.#ask('write objects', async () => {
+      const { UploadId } = await this.#client.send(new CreateMultipartUploadCommand(key), stop)
+      try {
+        const partBytes = Math.max(this.#partBytes, Math.ceil(sizeBytes / PARTS_MAX))
+        const parts: CompletedPart[] = []
+        for (let position = 0; position < sizeBytes; position += partBytes) {
+          const PartNumber = parts.length + 1
+          const Body = await content.read(position, partBytes)
+          const part = await this.#client.send(new UploadPartCommand({ ...key, UploadId, PartNumber, Body }), stop)
+          parts.push({ PartNumber, ETag: part.ETag, ChecksumCRC32: part.ChecksumCRC32 })
+        }
+        const MultipartUpload = { Parts: parts }
+        await this.#client.send(new CompleteMultipartUploadCommand({ ...key, UploadId, MultipartUpload }), stop)
+      } catch (error) {
+        await this.#abort(key.Key, UploadId)
+        throw error
+      }
+    })
+  }
+
+  /** Aborts uploads that were started before `beforeMs` and never finished. */
+  async endUploads(beforeMs: number, isOurs: (name: string) => boolean): Promise<void> {
+    for (const { Key = '', UploadId, Initiated } of await this.#uploads()) {
+      const isOld = Initiated !== undefined && Initiated.getTime() < beforeMs
+      if (isOld && isOurs(Key.slice(this.#prefix.length))) await this.#abort(Key, UploadId)
+    }
+  }
+
+  /** Lists the names of unfinished uploads, as far as the store tells them. */
+  async listUploads(): Promise<string[]> {
+    return (await this.#uploads()).map(({ Key = '' }) => Key.slice(this.#prefix.length))
+  }
+
+  /** Tells whether the prefix is the key of an object with content. */
+  async isObject(): Promise<boolean> {
+    if (this.#prefix === '') return false
+    try {
+      const command = new HeadObjectCommand({ Bucket: this.#bucket, Key: this.#prefix.slice(0, -1) })
+      return ((await this.#client.send(command)).ContentLength ?? 0) > 0
+    } catch (error) {
+      // Permissions may cover only the keys below the prefix.
+      if (hasStatus(error, 403, 404)) return false
+      throw plainError(this.url, 'read objects', error)
+    }
+  }
+
+  async #uploads(): Promise<MultipartUpload[]> {
+    const command = new ListMultipartUploadsCommand({ Bucket: this.#bucket, Prefix: this.#prefix })
+    try {
+      return (await this.#client.send(command)).Uploads ?? []
+    } catch (error) {
+      // Not every store implements this, and not every user is allowed to do it.
+      if (hasStatus(error, 400, 403, 405, 501)) return []
+      throw plainError(this.url, 'list uploads', error)
+    }
+  }
+
+  /** Succeeds if the object does not exist. */
+  async remove(name: string): Promise<void> {
+    await this.#ask('delete objects', () => this.#client.send(new DeleteObjectCommand(this.#keyOf(name))))
+  }
+
+  close(): void {
+    this.#client.destroy()
+  }
+
+  async #readBlock(name: string, position: number): Promise<{ bytes: Uint8Array; sizeBytes: number }> {
+    const Range = `bytes=${position}-${position + READ_BYTES - 1}`
+    for (let attempt = 1; ; attempt++) {
+      let isAnswered = false
+      try {
+        const { Body, ContentRange } = await this.#client.send(new GetObjectCommand({ ...this.#keyOf(name), Range }))
+        isAnswered = true
+        const bytes = (await Body?.transformToByteArray()) ?? new Uint8Array(0)
+        // An answer without a range holds the whole object.
+        const sizeBytes = ContentRange === undefined ? bytes.length : Number(ContentRange.split('/')[1])
+        if (bytes.length === 0 && sizeBytes > 0) throw new Error('an empty answer')
+        return { bytes, sizeBytes }
+      } catch (error) {
+        // An empty object has no valid range.
+        if (position === 0 && hasStatus(error, 416)) return { bytes: new Uint8Array(0), sizeBytes: 0 }
+        // The client does not repeat a request whose answer breaks off after the headers.
+        if (!isAnswered || attempt === READ_ATTEMPTS) throw plainError(`${this.url}/${name}`, 'read objects', error)
+      }
+    }
+  }
+
+  async #abort(Key: string, UploadId: string | undefined): Promise<void> {
+    try {
+      await this.#client.send(new AbortMultipartUploadCommand({ Bucket: this.#bucket, Key, UploadId }))
+    } catch {
+      // The error of the upload matters more; the next archiver aborts the upload.
+    }
+  }
+
+  #keyOf(name: string): { Bucket: string; Key: string } {
+    return { Bucket: this.#bucket, Key: this.#prefix + name }
+  }
+
+  async #ask<T>(right: string, send: () => Promise<T>): Promise<T> {
+    try {
+      return await send()
+    } catch (error) {
+      const checksums = await this.#client.config.requestChecksumCalculation()
+      throw plainError(this.url, right, error, right === 'write objects' && checksums === 'WHEN_SUPPORTED')
+    }
+  }
+}
+
+const abortedBy = (signal: AbortSignal | undefined): { abortSignal?: AbortSignal } =>
+  signal === undefined ? {} : { abortSignal: signal }

@@ -1,0 +1,171 @@
+// Archive in a bucket. Objects cannot be appended to, so each append stores the whole log again, and logs are short.
+
+import { concatBytes, EMPTY_BYTES, writeBatched } from '../../../base/index.js'
+import type { FileHandle, FileSystem } from '../../../env/index.js'
+import { type ByteSource, fileSource, memorySource } from '../../../storage/index.js'
+import { isArchiveName } from '../names.js'
+import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from '../store.js'
+import type { S3Bucket } from './bucket.js'
+
+const LOG_BYTES_MAX = 1024 * 1024
+const LOG_AGE_MAX_MS = 300_000
+/** Log age limit of folders, whose archives may have been copied into the bucket. */
+const ANY_LOG_AGE_MAX_MS = 3_600_000
+const APPEND_PAUSE_MS = 1_000
+/** Uploads older than this are abandoned. */
+const UPLOAD_MAX_MS = 86_400_000
+const MEMORY_BYTES_MAX = 16 * 1024 * 1024
+/** Eight logs, or as many as fit. */
+const AHEAD_BYTES_MAX = 8 * LOG_BYTES_MAX
+
+export interface S3Options {
+  readonly bucket: S3Bucket
+  readonly fs: FileSystem
+  /** Holds full snapshots during uploads and downloads. They are removed when the process ends, however it ends. */
+  readonly temporaryFolder: string
+  /** Id of this process. */
+  readonly id: string
+  readonly isWriter: boolean
+  /** Larger files are read through a temporary file. */
+  readonly memoryBytesMax?: number
+}
+
+export class S3Store implements ArchiveStore {
+  readonly place: string
+  readonly logBytesMax = LOG_BYTES_MAX
+  readonly logAgeMaxMs: number
+  readonly appendPauseMs = APPEND_PAUSE_MS
+  readonly aheadBytesMax = AHEAD_BYTES_MAX
+  readonly #bucket: S3Bucket
+  readonly #fs: FileSystem
+  readonly #temporary: string
+  readonly #memoryBytesMax: number
+  #files = 0
+
+  constructor({ bucket, fs, temporaryFolder, id, isWriter, memoryBytesMax = MEMORY_BYTES_MAX }: S3Options) {
+    this.#bucket = bucket
+    this.#fs = fs
+    this.#temporary = `${temporaryFolder}/quorate-backup-${id}`
+    this.place = bucket.url
+    this.#memoryBytesMax = memoryBytesMax
+    this.logAgeMaxMs = isWriter ? LOG_AGE_MAX_MS : ANY_LOG_AGE_MAX_MS
+  }
+
+  /** Prepares the bucket for writing: aborts unfinished uploads of archivers that no longer run. */
+  prepare(nowMs: number): Promise<void> {
+    return this.#bucket.endUploads(nowMs - UPLOAD_MAX_MS, isArchiveName)
+  }
+
+  async list(): Promise<ArchiveFile[]> {
+    return (await this.#bucket.list()).filter(({ name }) => isArchiveName(name))
+  }
+
+  /**
+   * Lists objects and prefixes that are not files of an archive; below an empty prefix, unfinished uploads. The markers
+   * that consoles create for directories have an empty name and do not count.
+   * @throws if the prefix is itself an object
+   */
+  async listOthers(): Promise<string[]> {
+    const names = (await this.#bucket.list()).map(({ name }) => name).filter((name) => name !== '')
+    if (names.length > 0) return names.filter((name) => !isArchiveName(name))
+    if (await this.#bucket.isObject()) throw new Error(`${this.place} is an object, not the prefix of an archive`)
+    return (await this.#bucket.listUploads()).map((name) => `${name} (unfinished upload)`)
+  }
+
+  async open(name: string, bytesMax = Infinity): Promise<ArchiveReader> {
+    const path = `${this.place}/${name}`
+    const blocks: Uint8Array[] = []
+    let sizeBytes = 0
+    let file: FileHandle | undefined
+    try {
+      for await (const block of this.#bucket.read(name)) {
+        if (file === undefined && sizeBytes + block.length >= bytesMax) {
+          blocks.push(block.subarray(0, bytesMax - sizeBytes))
+          break
+        }
+        if (file === undefined && sizeBytes + block.length > this.#memoryBytesMax) {
+          file = await this.#openTemporary()
+          await this.#write(file, concatBytes(blocks.splice(0)), 0)
+        }
+        if (file === undefined) blocks.push(block)
+        else await this.#write(file, block, sizeBytes)
+        sizeBytes += block.length
+      }
+      if (file === undefined) return { ...memorySource(path, concatBytes(blocks)), close: async () => undefined }
+      const opened = file
+      return { ...(await fileSource(path, opened)), close: () => opened.close() }
+    } catch (error) {
+      await file?.close()
+      throw error
+    }
+  }
+
+  async create(name: string): Promise<ArchiveWriter> {
+    if (await this.#bucket.has(name)) throw new Error(`${this.place}/${name}: exists already`)
+    return new ObjectWriter(this.#bucket, name)
+  }
+
+  async save(
+    chunks: AsyncIterable<Uint8Array>,
+    nameOf: (content: ByteSource) => Promise<string>,
+    signal?: AbortSignal,
+  ): Promise<string> {
+    const file = await this.#openTemporary()
+    try {
+      await writeBatched({ write: (bytes, position) => this.#write(file, bytes, position) }, chunks)
+      const content = await fileSource('the snapshot', file)
+      const name = await nameOf(content)
+      await this.#bucket.upload(name, content, signal)
+      return name
+    } finally {
+      await file.close()
+    }
+  }
+
+  remove(name: string): Promise<void> {
+    return this.#bucket.remove(name)
+  }
+
+  close(): void {
+    this.#bucket.close()
+  }
+
+  async #write(file: FileHandle, bytes: Uint8Array, position: number): Promise<void> {
+    try {
+      await file.write(bytes, position)
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
+      const folder = this.#temporary.replace(/\/[^/]*$/, '')
+      throw new Error(`${folder} has no room for a full snapshot; TMPDIR names another folder`, { cause: error })
+    }
+  }
+
+  /** The file is unlinked as soon as it is open. */
+  async #openTemporary(): Promise<FileHandle> {
+    const path = `${this.#temporary}-${this.#files++}`
+    const file = await this.#fs.open(path, 'create')
+    await this.#fs.remove(path)
+    return file
+  }
+}
+
+class ObjectWriter implements ArchiveWriter {
+  readonly #bucket: S3Bucket
+  readonly #name: string
+  #content: Uint8Array = EMPTY_BYTES
+
+  constructor(bucket: S3Bucket, name: string) {
+    this.#bucket = bucket
+    this.#name = name
+  }
+
+  async append(bytes: Uint8Array): Promise<void> {
+    const content = concatBytes([this.#content, bytes])
+    await this.#bucket.put(this.#name, content)
+    this.#content = content
+  }
+
+  async close(): Promise<void> {
+    this.#content = EMPTY_BYTES
+  }
+}

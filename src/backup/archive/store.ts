@@ -1,0 +1,60 @@
+// Storage of an archive. Files are written once: full snapshots as a whole, logs by appending until they are closed.
+
+import type { ByteSource } from '../../storage/index.js'
+import type { LogSource } from './records.js'
+
+export interface ArchiveFile {
+  readonly name: string
+  readonly sizeBytes: number
+}
+
+export interface ArchiveReader extends LogSource {
+  close(): Promise<void>
+}
+
+/** Log that is being written. Appends must not overlap. */
+export interface ArchiveWriter {
+  /**
+   * Resolves when the bytes are durable. A failed append leaves nothing that counts, and the caller repeats it with the
+   * same bytes.
+   */
+  append(bytes: Uint8Array): Promise<void>
+  /** Releases resources. It never fails because of a full disk, since no bytes are left to write. */
+  close(): Promise<void>
+}
+
+/** Read access to an archive. */
+export interface ArchiveSource {
+  /** Folder or URL for messages. */
+  readonly place: string
+  /** Age at which a log is closed and the next one started. */
+  readonly logAgeMaxMs: number
+  /** Total size of the files that may be opened ahead of reading; 0 if opening is fast. */
+  readonly aheadBytesMax: number
+  /** Lists complete files, and logs with their current sizes. */
+  list(): Promise<readonly ArchiveFile[]>
+  /** Opens a file; a log that still grows keeps the size that it has now. It may seem to end after `bytesMax`. */
+  open(name: string, bytesMax?: number): Promise<ArchiveReader>
+}
+
+export interface ArchiveStore extends ArchiveSource {
+  /** Size at which a log is closed and the next one started; small for stores that cannot append. */
+  readonly logBytesMax: number
+  /** Shortest time between two appends if each one costs a request; 0 leaves it to the archiver's setting. */
+  readonly appendPauseMs: number
+  /** @throws when the name exists */
+  create(name: string): Promise<ArchiveWriter>
+  /**
+   * Stores the bytes, as a whole or not at all, under the name that `nameOf` derives from them. Never touches other
+   * names of the archive. Resolves with the name when the file is durable. `signal` may abort it.
+   */
+  save(
+    chunks: AsyncIterable<Uint8Array>,
+    nameOf: (content: ByteSource) => Promise<string>,
+    signal?: AbortSignal,
+  ): Promise<string>
+  /** Succeeds if the file does not exist. */
+  remove(name: string): Promise<void>
+  /** Ends the connections to a remote store. */
+  close?(): void
+}

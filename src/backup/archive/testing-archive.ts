@@ -1,0 +1,68 @@
+// Archives in memory for unit tests: logs whose revision r arrives at hour r, and snapshots without content.
+
+import { concatBytes, EMPTY_BYTES, keyOf, NO_LEASE } from '../../base/index.js'
+import { encodeKeyValue, etcdserverpb, mvccpb } from '../../proto/index.js'
+import { memorySource } from '../../storage/index.js'
+import { fullName, logName } from './names.js'
+import { encodeRecord, encodeStart, RecordKind } from './records.js'
+import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from './store.js'
+
+export const HOUR_MS = 3_600_000
+const START_MS = 1_000 * HOUR_MS
+
+export const timeOf = (revision: number): number => START_MS + revision * HOUR_MS
+
+export class TestingArchive implements ArchiveStore {
+  readonly place = 'memory'
+  readonly logBytesMax = 1e6
+  readonly logAgeMaxMs = HOUR_MS
+  readonly appendPauseMs = 0
+  readonly aheadBytesMax = 0
+  readonly #files = new Map<string, Uint8Array>()
+
+  full(span: string, revision: number, timeMs = timeOf(revision)): void {
+    this.#files.set(fullName(revision, timeMs, span), EMPTY_BYTES)
+  }
+
+  /** `shiftMs` delays the log. */
+  log(span: string, writer: string, after: number, to: number, shiftMs = 0): void {
+    const at = (revision: number): number => timeOf(revision) + shiftMs
+    const records = [encodeRecord(RecordKind.start, at(after), encodeStart({ format: 1, cluster: 'c', after }))]
+    for (let revision = after + 1; revision <= to; revision++) {
+      const event = new mvccpb.Event()
+      event.kv = encodeKeyValue(keyOf(Buffer.from('k')), 2, revision, 1, Buffer.from('v'), NO_LEASE)
+      const response = new etcdserverpb.WatchResponse()
+      response.events = [mvccpb.EventCodec.encode(event)]
+      records.push(encodeRecord(RecordKind.events, at(revision), etcdserverpb.WatchResponseCodec.encode(response)))
+    }
+    this.#files.set(logName(after, at(after), span, writer), concatBytes(records))
+  }
+
+  /** Replaces the content of the newest log of a writer. */
+  change(writer: string, change: (bytes: Buffer) => Uint8Array): void {
+    const name = [...this.#files.keys()].findLast((name) => name.endsWith(`${writer}.events`))!
+    this.#files.set(name, change(Buffer.from(this.#files.get(name)!)))
+  }
+
+  async list(): Promise<ArchiveFile[]> {
+    return [...this.#files].map(([name, { length }]) => ({ name, sizeBytes: length }))
+  }
+
+  async open(name: string): Promise<ArchiveReader> {
+    const bytes = this.#files.get(name)
+    if (bytes === undefined) throw new Error(`${name}: no such file`)
+    return { ...memorySource(name, bytes), close: async () => undefined }
+  }
+
+  create(): Promise<ArchiveWriter> {
+    return Promise.reject(new Error('read only'))
+  }
+
+  save(): Promise<string> {
+    return Promise.reject(new Error('read only'))
+  }
+
+  async remove(name: string): Promise<void> {
+    this.#files.delete(name)
+  }
+}

@@ -1,0 +1,68 @@
+// Writes etcd's database into the data directory of a stopped member. The stores are only read: the release that wrote
+// them must still open them.
+
+import { NO_INDEX } from '../../base/index.js'
+import { type Backend, type Clock, type FileSystem, type RowSource, silentLogger } from '../../env/index.js'
+import {
+  type DatabaseWrite,
+  type LeftDatabase,
+  SnapshotLost,
+  appliedIndexOf,
+  asCompleted,
+  isSamePoint,
+  leaveDatabase,
+  receivedPointOf,
+} from '../../member/index.js'
+import { outlineOf } from '../../core/mvcc/index.js'
+import { hasWal, isEncrypted, levelFolders, openDiskStore, planPlainFile, readWal } from '../../storage/index.js'
+
+export interface LeaveParts extends Pick<DatabaseWrite, 'fs' | 'freeBytes'> {
+  readonly clock: Clock
+}
+
+/**
+ * The server must be stopped. Durable when it resolves.
+ * @throws Error without a store, a log or space; BackendLocked and FileLocked while a server runs; SnapshotLost
+ */
+export async function leaveDatabaseIn(parts: LeaveParts, dataDir: string, walDir: string): Promise<LeftDatabase> {
+  const { fs, clock } = parts
+  const [memberDir, snapDir] = [`${dataDir}/member`, `${dataDir}/member/snap`]
+  if (await isEncrypted(fs, memberDir)) {
+    throw new Error(
+      `${memberDir} is encrypted, so etcd cannot take it over: replace the member, or restore a snapshot of it`,
+    )
+  }
+  const open = (path: string): Promise<Backend> =>
+    openDiskStore(path, { fs, clock, logger: silentLogger, outlineOf, keepsFormat: true })
+  const folders = await levelFolders(fs, memberDir, open).list()
+  if (folders.length === 0) throw new Error(`${memberDir}: no store of quorate`)
+  if (!(await hasWal(fs, walDir))) throw new Error(`${walDir}: no log`)
+  const stores: Backend[] = []
+  try {
+    for (const folder of folders) stores.push(await open(`${memberDir}/${folder}`))
+    // A running etcd has locked its database, and would go on writing to the replaced file.
+    if (await fs.exists(`${snapDir}/db`)) await (await fs.lock(`${snapDir}/db`)).release()
+    const rows = await stateForLog(fs, stores, walDir, snapDir)
+    if (rows === undefined) throw new Error(`${memberDir}: the store is empty`)
+    return await leaveDatabase({ ...parts, planFile: planPlainFile }, snapDir, rows)
+  } finally {
+    for (const store of stores) await store.close()
+  }
+}
+
+/** Returns a state that contains the snapshot from which etcd starts; undefined for an empty one. @throws SnapshotLost */
+async function stateForLog(
+  fs: FileSystem,
+  stores: readonly Backend[],
+  walDir: string,
+  snapDir: string,
+): Promise<RowSource | undefined> {
+  const newest = stores.reduce((a, b) => (appliedIndexOf(b) > appliedIndexOf(a) ? b : a))
+  const applied = appliedIndexOf(newest)
+  const { snapshot } = await readWal(fs, walDir, snapDir, { logger: silentLogger })
+  if (snapshot === undefined || snapshot.index <= applied) return applied === NO_INDEX ? undefined : newest
+  // The member was killed while it installed the snapshot of a leader.
+  const received = stores.find((store) => isSamePoint(snapshot, receivedPointOf(store)))
+  if (received === undefined) throw new SnapshotLost(applied, snapshot.index)
+  return asCompleted(received)
+}

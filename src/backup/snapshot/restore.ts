@@ -1,0 +1,217 @@
+// A data directory of etcd from a snapshot: the database, and a log that begins with the members of a new cluster.
+//
+//   member.part/snap/db       the snapshot's rows with the new membership
+//   member.part/snap/*.snap, member.part/wal     the log, which says that the database holds its first entries
+//   member                    all of it, by one rename
+//
+// With a log directory of its own, in which the log is made in `restore.part`, the last step has three parts: `member` with the database still
+// called `db.part`, the log's one segment, then the database's name. Without a log a server sees an empty directory; one that meets a log whose snapshot has no database refuses to start.
+
+import { dirname } from 'node:path'
+import { type ClusterId, hexId } from '../../base/index.js'
+import { Keyring, type SecretKey, sealedFileSystem } from '../../storage/encryption/index.js'
+import type { Clock, FileHandle, FileSystem, LogProvider, Logger } from '../../env/index.js'
+import { type InitialMember, createRestoredLog, initialMembers } from '../../member/index.js'
+import type { MemberRecord } from '../../proto/index.js'
+import {
+  type ByteSource,
+  createWal,
+  encodeV2Store,
+  EtcdDatabase,
+  fileSource,
+  hasWal,
+  openSnapshot,
+  planDatabase,
+  writeDatabase,
+} from '../../storage/index.js'
+import { restoredState, type StoredState, storedState } from './restored-database.js'
+import { WrongChecksum, orProblemOf } from './snapshot-status.js'
+
+/** Data directory to create. */
+export interface RestoreTarget {
+  readonly fs: FileSystem
+  readonly clock: Clock
+  readonly logger: Logger
+  /** Must be missing or empty. */
+  readonly dataDir: string
+  /** Undefined: below `dataDir`. Otherwise missing or empty; a volume may be mounted there. */
+  readonly walDir: string | undefined
+  readonly name: string
+  readonly initial: readonly InitialMember[]
+  readonly token: string
+  readonly bumpRevision: number
+  /** With keys, the directory is encrypted from its first byte. */
+  readonly keys?: readonly SecretKey[]
+  /** Size of a log segment; tests use less than etcd's 64,000,000. */
+  readonly segmentBytes?: number
+  readonly onProgress?: ((step: 'reading' | 'writing', share: number) => void) | undefined
+}
+
+export interface RestoreOptions extends RestoreTarget {
+  readonly path: string
+  /** Accepts a database whose checksum is missing or wrong. */
+  readonly skipHashCheck: boolean
+}
+
+/** The restore was refused before it wrote anything. */
+export class RestoreRefused extends Error {
+  override readonly name = 'RestoreRefused'
+}
+
+const PART = 'member.part'
+const WAL_PART = 'restore.part'
+/** Belongs to the volume that is mounted there. */
+const LOST_AND_FOUND = 'lost+found'
+const CHUNK_BYTES = 1024 * 1024
+
+/** Like `restoreState`, from a snapshot file. @throws WrongChecksum too */
+export const restoreSnapshot = async (options: RestoreOptions): Promise<void> => {
+  const { fs, path } = options
+  const file = await fs.open(path, 'read')
+  try {
+    const source = await fileSource(path, file)
+    await orProblemOf(source, () => restoreState(options, () => readSnapshot(options, source)))
+  } finally {
+    await file.close()
+  }
+}
+
+/**
+ * Resolves when a server can start from the directory. A failed restore removes what it wrote; a killed one leaves
+ * nothing that a server takes for data. `open` is called after the directories were found to be free.
+ * @throws RestoreRefused BboltCorrupt BootstrapFailed
+ */
+export const restoreState = async (options: RestoreTarget, open: () => Promise<StoredState>): Promise<void> => {
+  const { fs, dataDir, walDir, keys = [] } = options
+  await checkPlaces(options)
+  const members = initialMembers(options.initial, options.token)
+  const part = `${dataDir}/${PART}`
+  const walPart = walDir === undefined ? `${part}/wal` : `${walDir}/${WAL_PART}`
+  const database = walDir === undefined ? 'db' : 'db.part'
+  const isNewWalDir = walDir !== undefined && !(await fs.exists(walDir))
+  const made = [part, isNewWalDir ? walDir : walPart]
+  try {
+    for (const path of [part, walPart]) await fs.removeTree(path)
+    await fs.makeDirectory(`${part}/snap`)
+    const target =
+      keys.length === 0 ? options : { ...options, fs: sealedFileSystem(fs, await Keyring.create(fs, part, keys)) }
+    await writeRestored(target, await open(), members, `${part}/snap/${database}`)
+    await fs.makeDirectory(dirname(walPart))
+    await makeLog(target, walPart, `${part}/snap`)
+    await fs.syncDirectory(`${part}/snap`)
+    const memberDir = `${dataDir}/member`
+    made.push(memberDir)
+    await putInPlace(fs, part, memberDir)
+    if (walDir === undefined) return
+    const [segment = ''] = (await fs.list(walPart)).filter((name) => name.endsWith('.wal'))
+    made.push(`${walDir}/${segment}`)
+    await putInPlace(fs, `${walPart}/${segment}`, `${walDir}/${segment}`)
+    await fs.removeTree(walPart)
+    await putInPlace(fs, `${memberDir}/snap/${database}`, `${memberDir}/snap/db`)
+  } catch (error) {
+    for (const path of made.reverse()) await fs.removeTree(path).catch(() => undefined)
+    throw error
+  }
+}
+
+const checkPlaces = async ({ fs, dataDir, walDir }: RestoreTarget): Promise<void> => {
+  const names = await fs.list(dataDir).catch(() => ['unreadable'])
+  // A killed restore may have left this directory; it is replaced.
+  if (names.some((name) => name !== PART)) {
+    throw new RestoreRefused(`data-dir ${JSON.stringify(dataDir)} not empty or could not be read`)
+  }
+  if (walDir === undefined) return
+  const others = await fs.list(walDir).catch(() => ['unreadable'])
+  if (others.some((name) => name !== WAL_PART && name !== LOST_AND_FOUND)) {
+    throw new RestoreRefused(`wal-dir ${JSON.stringify(walDir)} exists`)
+  }
+}
+
+const readSnapshot = async (
+  { skipHashCheck, onProgress }: RestoreOptions,
+  source: ByteSource,
+): Promise<StoredState> => {
+  let read = 0
+  const counted: ByteSource = {
+    ...source,
+    read: (position, length) => {
+      read += length
+      // The snapshot is read once for the checksum and once to count rows. Later reads belong to the writing step.
+      onProgress?.('reading', Math.min(1, read / source.sizeBytes / (skipHashCheck ? 1 : 2)))
+      return source.read(position, length)
+    },
+  }
+  const { database, checksum } = await openSnapshot(counted, skipHashCheck)
+  if (checksum === 'absent' && !skipHashCheck) {
+    throw new WrongChecksum('snapshot missing hash but --skip-hash-check=false')
+  }
+  if (checksum === 'wrong') throw new WrongChecksum(`${source.path}: the SHA-256 at the end is not that of the file`)
+  return storedState(await EtcdDatabase.open(database))
+}
+
+const writeRestored = async (
+  { fs, logger, bumpRevision, onProgress }: RestoreTarget,
+  state: StoredState,
+  members: readonly MemberRecord[],
+  target: string,
+): Promise<void> => {
+  const { buckets, revision } = restoredState(state, { members, bumpRevision })
+  const plan = await planDatabase(buckets)
+  if (bumpRevision > 0) {
+    const bumped = { 'latest-revision': state.revision, 'new-latest-revision': revision }
+    logger.info('bumping latest revision', { ...bumped, 'bump-amount': bumpRevision })
+  }
+  const output = await fs.open(target, 'create')
+  try {
+    await writeAll(output, writeDatabase(plan, buckets, CHUNK_BYTES), (written) =>
+      onProgress?.('writing', written / plan.sizeBytes),
+    )
+  } finally {
+    await output.close()
+  }
+}
+
+const writeAll = async (
+  file: FileHandle,
+  chunks: AsyncIterable<Uint8Array>,
+  onWritten: (bytes: number) => void,
+): Promise<void> => {
+  let position = 0
+  for await (const chunk of chunks) {
+    await file.write(chunk, position)
+    position += chunk.length
+    onWritten(position)
+  }
+  await file.syncData()
+}
+
+/** Writes the log of a new cluster of these members: one snapshot, which the database already includes. */
+const makeLog = async (
+  { fs, clock, logger, name, initial, token, segmentBytes }: RestoreTarget,
+  walDir: string,
+  snapDir: string,
+): Promise<void> => {
+  const provider: LogProvider = {
+    exists: () => hasWal(fs, walDir),
+    create: (ids) => createWal(fs, walDir, snapDir, ids, { clock, logger, ...(segmentBytes && { segmentBytes }) }),
+    open: () => Promise.reject(new RestoreRefused(`${walDir}: a log is there already`)),
+  }
+  const start = { kind: 'new', initial, ownName: name, token } as const
+  const { clusterId, members } = await createRestoredLog(provider, start, (members) =>
+    encodeV2Store({ members, removed: [], clusterVersion: undefined }),
+  )
+  logMembers(logger, clusterId, members)
+}
+
+const logMembers = (logger: Logger, clusterId: ClusterId, members: readonly MemberRecord[]): void => {
+  for (const { id, peerUrls } of members) {
+    const added = { 'added-peer-id': hexId(id), 'added-peer-peer-urls': peerUrls }
+    logger.info('added member', { 'cluster-id': hexId(clusterId), ...added })
+  }
+}
+
+/** Renames durably. */
+const putInPlace = async (fs: FileSystem, from: string, to: string): Promise<void> => {
+  await fs.rename(from, to)
+  await fs.syncDirectory(dirname(to))
+}

@@ -1,0 +1,127 @@
+// Rows of a restored member: those of a snapshot with the membership of the new cluster. Its log starts again, and so
+// does the applied index.
+
+import { compareBytes, EMPTY_BYTES, index, term } from '../../base/index.js'
+import { BUCKETS, type DatabaseBucket } from '../../env/index.js'
+import type { MemberRecord } from '../../proto/index.js'
+import {
+  encodeMemberRow,
+  encodeMetaRows,
+  encodeRevisionKey,
+  type EtcdDatabase,
+  type EtcdMeta,
+  type Row,
+} from '../../storage/index.js'
+
+/** Contents of an etcd database, read from a file or assembled. */
+export interface StoredState {
+  /** In byte order of the names. */
+  readonly buckets: readonly DatabaseBucket[]
+  /** Revision of the last row in `key`; 0 without rows. */
+  readonly revision: number
+}
+
+export interface RestoredState {
+  readonly members: readonly MemberRecord[]
+  /**
+   * Raises the newest revision by this amount and compacts everything before, so that clients with caches from after
+   * the snapshot notice the restore. 0 changes nothing.
+   */
+  readonly bumpRevision: number
+}
+
+const NO_META: EtcdMeta = {
+  consistentIndex: undefined,
+  term: undefined,
+  confState: undefined,
+  scheduledCompactRevision: undefined,
+  finishedCompactRevision: undefined,
+  storageVersion: undefined,
+}
+
+/**
+ * Adds empty buckets where an older version of etcd did not write them, and keeps those that only later versions know.
+ */
+export const storedState = async (database: EtcdDatabase): Promise<StoredState> => {
+  const names = new Set<string>([...BUCKETS, ...database.file.buckets().map(({ name }) => name)])
+  const buckets = [...names].sort().map((name): DatabaseBucket => {
+    const bucket: DatabaseBucket = { name, rows: () => storedRows(database, name) }
+    return name === 'key' ? { ...bucket, measure: (row) => measureRevisions(database, row) } : bucket
+  })
+  return { buckets, revision: (await database.lastRevision())?.main ?? 0 }
+}
+
+export const restoredState = (state: StoredState, { members, bumpRevision }: RestoredState): StoredState => {
+  const meta = encodeMetaRows({ ...NO_META, consistentIndex: index(members.length), term: term(1) })
+  const { buckets, revision } = bumpedState(state, bumpRevision)
+  return {
+    revision,
+    buckets: buckets.map((bucket) => {
+      if (bucket.name === 'members') return bucketOf('members', members.map(encodeMemberRow).sort(byKey))
+      if (bucket.name === 'members_removed') return bucketOf('members_removed', [])
+      return bucket.name === 'meta' ? withRows(bucket, meta) : bucket
+    }),
+  }
+}
+
+/** Adds a row without a key that only raises the revision, and schedules a compaction up to it for the first start. */
+export const bumpedState = (state: StoredState, by: number): StoredState => {
+  if (by === 0) return state
+  const revision = state.revision + by
+  const added: Row = { key: encodeRevisionKey(revision, 0, false), value: EMPTY_BYTES }
+  const meta = encodeMetaRows({ ...NO_META, scheduledCompactRevision: revision })
+  const buckets = state.buckets.map((bucket) => {
+    if (bucket.name === 'key') return withLastRow(bucket, added)
+    return bucket.name === 'meta' ? withRows(bucket, meta) : bucket
+  })
+  return { buckets, revision }
+}
+
+/** Replaces rows with the same keys by `changed` and inserts the others in order. For small buckets. */
+export const withRows = ({ name, rows }: DatabaseBucket, changed: readonly Row[]): DatabaseBucket => ({
+  name,
+  rows: async function* () {
+    const all = [...changed]
+    for await (const slice of rows()) {
+      all.push(...slice.filter(({ key }) => !changed.some((row) => compareBytes(row.key, key) === 0)))
+    }
+    yield all.sort(byKey)
+  },
+})
+
+export const bucketOf = (name: string, rows: readonly Row[]): DatabaseBucket => ({
+  name,
+  rows: async function* () {
+    yield rows
+  },
+})
+
+const withLastRow = ({ name, rows, measure }: DatabaseBucket, last: Row): DatabaseBucket => ({
+  name,
+  ...(measure !== undefined && {
+    measure: async (row: (keyBytes: number, valueBytes: number) => void) => {
+      await measure(row)
+      row(last.key.length, last.value.length)
+    },
+  }),
+  rows: async function* () {
+    yield* rows()
+    yield [last]
+  },
+})
+
+async function* storedRows(database: EtcdDatabase, name: string): AsyncGenerator<readonly Row[], void, undefined> {
+  yield* database.file.bucket(name)?.scan() ?? []
+}
+
+/** Reads the rows as revisions, which also validates them. */
+const measureRevisions = async (
+  database: EtcdDatabase,
+  row: (keyBytes: number, valueBytes: number) => void,
+): Promise<void> => {
+  for await (const rows of database.revisions()) {
+    for (const { tombstone, keyValue } of rows) row(tombstone ? 18 : 17, keyValue.length)
+  }
+}
+
+const byKey = (a: Row, b: Row): number => compareBytes(a.key, b.key)

@@ -1,0 +1,102 @@
+// Applies the entries of the raft log that a salvaged store has not got yet, with the state machine of a member.
+
+import { NO_TOKENS, StateMachine, collectBatch, confStateJson, confStateOf } from '../../../core/apply/index.js'
+import { EMPTY_BYTES, keyOf } from '../../../base/index.js'
+import { type Clock, type RecoveredLog, noMetrics, silentLogger } from '../../../env/index.js'
+import { type LoadedState, loadState } from '../../../member/index.js'
+import { FINISHED_COMPACT_KEY, SCHEDULED_COMPACT_KEY, type Store, finish, nextKey, rangeEnd } from '../../../core/mvcc/index.js'
+import { etcdserverpb, type raftpb } from '../../../proto/index.js'
+import { partsOf } from './requests.js'
+import type { SalvagedRows } from './salvaged-rows.js'
+
+export interface Replayed {
+  /** For lookups in the newest state. */
+  readonly store: Pick<Store, 'lookup' | 'revision' | 'compactRevision'>
+  /** Entries with requests that were not applied. */
+  readonly unapplied: readonly raftpb.Entry[]
+  /** Sentences about changes that may be missing. */
+  readonly doubts: readonly string[]
+}
+
+/**
+ * Writes the result to `rows`. `log` must have every entry after their applied index. Compactions are only scheduled, since
+ * their rewritten chunks would fill the memory; the restored member finishes them.
+ */
+export async function replay(
+  rows: SalvagedRows,
+  log: RecoveredLog<raftpb.Entry> | undefined,
+  clock: Clock,
+): Promise<Replayed> {
+  const state = await loadIdle(rows, clock)
+  const { store, membership } = state
+  const resumeCompactions = store.pinHistory(-Infinity)
+  const doubts = new Set<string>()
+  const hashNow = (): Uint8Array => {
+    doubts.add('a password that was set through etcd 3.4 in the last entries of the log must be set again')
+    return EMPTY_BYTES
+  }
+  const machine = new StateMachine(
+    { ...state, tokens: NO_TOKENS, hashNow, logger: silentLogger, quotaBytes: Infinity, now: () => 0 },
+    state.applied,
+    {
+      onResult: () => undefined,
+      onTermStart: () => undefined,
+      onConfigChange: () => confStateJson(confStateOf(membership)),
+    },
+  )
+  const comparesLost = ({ target, key, rangeEnd: end }: etcdserverpb.Compare): boolean =>
+    target === etcdserverpb.CompareTarget.VALUE &&
+    finish(store.view().everyValueSteps(keyOf(key), rangeEnd(end) ?? nextKey(keyOf(key)), (kv) => !rows.isLost(kv))) ===
+      false
+  const obstacleTo = (entry: raftpb.Entry): string | undefined => {
+    // A lone voter commits an entry by writing it, and notes that only later.
+    const isCommitted = entry.index <= log!.hardState.commit || confStateOf(membership).voters.length === 1
+    if (!isCommitted) return 'is not known to be committed'
+    return partsOf(entry)?.compares.some(comparesLost) === true ? 'compares a lost value' : undefined
+  }
+  let unapplied: raftpb.Entry[] = []
+  try {
+    for (const entry of log?.entries ?? []) {
+      if (entry.index <= machine.appliedIndex) continue
+      const obstacle = obstacleTo(entry)
+      if (obstacle === undefined) {
+        machine.applyAll([entry])
+        continue
+      }
+      unapplied = log!.entries.filter((later) => later.index >= entry.index && partsOf(later) !== undefined)
+      if (unapplied.length > 0)
+        doubts.add(`entry ${entry.index} of the log ${obstacle}: it and all later ones are left out`)
+      break
+    }
+    await rows.write(collectBatch(machine, store, state.rows).rows)
+  } finally {
+    const closing = store.close()
+    resumeCompactions()
+    await closing
+  }
+  return { store, unapplied, doubts: [...doubts] }
+}
+
+/** Loads the state without resuming an interrupted compaction. */
+async function loadIdle(rows: SalvagedRows, clock: Clock): Promise<LoadedState> {
+  const key = Buffer.from(FINISHED_COMPACT_KEY)
+  const finished = rows.get('meta', key)
+  await rows.write([{ bucket: 'meta', key, value: rows.get('meta', Buffer.from(SCHEDULED_COMPACT_KEY)) ?? finished }])
+  const state = await loadState(rows, {
+    clock,
+    logger: silentLogger,
+    metrics: noMetrics,
+    learnersMax: Infinity,
+    leaseMinTtlSeconds: 0,
+    leaseCheckpoints: false,
+    expiredRetryMs: 0,
+    compactionBatchLimit: 1000,
+    compactionSleepMs: 0,
+    onRows: () => undefined,
+    onFatal: (error) => {
+      throw error
+    },
+  })
+  await rows.write([{ bucket: 'meta', key, value: finished }])
+  return state
+}

@@ -1,0 +1,27 @@
+// The parts of a logged request that concern a salvage, in all branches of its transactions.
+
+import { decodeLogged, type etcdserverpb, isLegacyRequest, raftpb } from '../../../proto/index.js'
+
+export interface RequestParts {
+  readonly compares: etcdserverpb.Compare[]
+  readonly puts: etcdserverpb.PutRequest[]
+  readonly deletes: etcdserverpb.DeleteRangeRequest[]
+}
+
+/** Returns undefined for an entry that holds no request. */
+export function partsOf({ type, data }: raftpb.Entry): RequestParts | undefined {
+  if (type !== raftpb.EntryType.EntryNormal || data.length === 0 || isLegacyRequest(data)) return undefined
+  const request = decodeLogged(data)
+  const parts: RequestParts = { compares: [], puts: [], deletes: [] }
+  const add = ({ requestPut, requestDeleteRange, requestTxn }: Operation): void => {
+    if (requestPut !== undefined) parts.puts.push(requestPut)
+    if (requestDeleteRange !== undefined) parts.deletes.push(requestDeleteRange)
+    if (requestTxn === undefined) return
+    for (const compare of requestTxn.compare) parts.compares.push(compare)
+    for (const op of [...requestTxn.success, ...requestTxn.failure]) add(op)
+  }
+  add({ requestPut: request.put, requestDeleteRange: request.deleteRange, requestTxn: request.txn })
+  return parts
+}
+
+type Operation = Pick<etcdserverpb.RequestOp, 'requestPut' | 'requestDeleteRange' | 'requestTxn'>

@@ -1,0 +1,217 @@
+// Saves what is readable in a corrupt data directory as a snapshot, and lists what is lost. Changes no file in it.
+//
+//   read     checks every record of the store; a corrupt one is repaired, or its values are marked as lost
+//   replay   applies the rest of the log. A log that still has its first entry replaces a corrupt store as a whole.
+//   list     names the keys with marked values
+//   write    a key whose newest value is lost gets a tombstone at that revision, so that no older value comes back
+//
+// Memory holds the key index and the end of the log, as in a member, and one value file.
+
+import { type AppliedPoint, readAppliedPoint } from '../../../core/apply/index.js'
+import { type Index, type Key, NO_INDEX, NO_TERM, keyOf } from '../../../base/index.js'
+import { Keyring, type SecretKey, sealedFileSystem } from '../../../storage/encryption/index.js'
+import {
+  type Backend,
+  type Clock,
+  type DatabaseBucket,
+  type FileSystem,
+  type RecoveredLog,
+  STORE_FOLDERS,
+} from '../../../env/index.js'
+import { asCompleted, databaseBuckets, receivedPointOf } from '../../../member/index.js'
+import { mainOf, outlineOf, scanRevisions } from '../../../core/mvcc/index.js'
+import { encodeTombstone, keyOfKeyValue, type raftpb } from '../../../proto/index.js'
+import {
+  type Row,
+  SalvagedStore,
+  encodeRevisionKey,
+  planSnapshotFile,
+  salvageLog,
+  visitEntries,
+} from '../../../storage/index.js'
+import { partsOfFile, saveSnapshot } from '../save.js'
+import { type Replayed, replay } from './replay.js'
+import { partsOf } from './requests.js'
+import { type Corruption, SalvagedRows } from './salvaged-rows.js'
+
+export interface SalvageOptions {
+  readonly fs: FileSystem
+  readonly clock: Clock
+  readonly dataDir: string
+  readonly walDir: string
+  readonly keys: readonly SecretKey[]
+  /** The snapshot to write. It is never encrypted. */
+  readonly path: string
+  readonly onFinding: (finding: SalvageFinding) => void
+}
+
+export type SalvageFinding =
+  | Corruption
+  /** The value of a revision is lost. `lost`: the key's newest, so the key is deleted. `history`: an earlier one. */
+  | { readonly kind: 'lost' | 'history'; readonly revision: number; readonly key: Key }
+  /** Revisions of which nothing is known. */
+  | { readonly kind: 'missing'; readonly from: number; readonly to: number }
+  /** An entry that was left out may have changed this key, or the range up to `end`. */
+  | { readonly kind: 'unapplied'; readonly index: Index; readonly key: Key; readonly end: Key | undefined }
+
+export interface Salvaged {
+  readonly revision: number
+  readonly sizeBytes: number
+  /** Number of findings of each kind. */
+  readonly lost: number
+  readonly history: number
+  /** Sentences about losses that the findings cannot list in full. */
+  readonly doubts: readonly string[]
+}
+
+interface State {
+  readonly rows: SalvagedRows
+  readonly log: RecoveredLog<raftpb.Entry> | undefined
+  readonly corruptions: readonly Corruption[]
+  readonly doubts: readonly string[]
+}
+
+const NO_POINT: AppliedPoint = { index: NO_INDEX, term: NO_TERM }
+const ANY_KEY = 'any key may be missing or have an older value, and deleted keys may be back'
+
+/** @throws KeyRefused, FileLocked while the member runs, Error if nothing is readable */
+export async function salvageDataDir(options: SalvageOptions): Promise<Salvaged> {
+  const { dataDir, walDir, keys, clock } = options
+  const memberDir = `${dataDir}/member`
+  const keyring = await Keyring.read(options.fs, memberDir, keys)
+  const fs = keyring === undefined ? options.fs : sealedFileSystem(options.fs, keyring)
+  const segment = (await fs.list(walDir)).findLast((name) => name.endsWith('.wal'))
+  const lock = segment === undefined ? undefined : await fs.lock(`${walDir}/${segment}`)
+  const stores: SalvagedStore[] = []
+  try {
+    for (const folder of STORE_FOLDERS.map((name) => `${memberDir}/${name}`)) {
+      if (await fs.exists(folder)) stores.push(await SalvagedStore.open(folder, { fs, clock, outlineOf }))
+    }
+    const state = await readState({ ...options, fs }, stores)
+    const replayed = await replay(state.rows, state.log, clock)
+    const counts = await listLosses(state, replayed, options.onFinding)
+    const buckets = databaseBuckets(state.rows).map((bucket) =>
+      bucket.name === 'key' ? withoutLost(state.rows, replayed) : bucket,
+    )
+    const { sizeBytes } = await saveSnapshot(options.fs, options.path, partsOfFile(await planSnapshotFile(buckets)))
+    return { revision: replayed.store.revision, sizeBytes, ...counts, doubts: [...state.doubts, ...replayed.doubts] }
+  } finally {
+    for (const store of stores) await store.close()
+    await lock?.release()
+  }
+}
+
+async function readState(options: SalvageOptions, stores: readonly SalvagedStore[]): Promise<State> {
+  const { fs, dataDir, walDir } = options
+  const snapDir = `${dataDir}/member/snap`
+  // A received store holds a committed state too. One without its catalogue is the last choice, but for an empty one.
+  const rankOf = ({ others }: SalvagedStore): number => (others instanceof Error ? 0.5 : pointOf(others).index)
+  const store = [...stores].sort((a, b) => rankOf(b) - rankOf(a))[0]
+  const state = store && (await readStore(options, store))
+  if (state?.doubts.length === 0 && state.corruptions.every(({ kind }) => kind === 'repaired')) return state
+  const { log, corruption } = await salvageLog(fs, walDir, snapDir, NO_INDEX)
+  const applied = store === undefined || store.others instanceof Error ? NO_INDEX : pointOf(store.others).index
+  if (log !== undefined && corruption === undefined && continues(log, NO_POINT) && log.entries.length >= applied) {
+    const where = `${dataDir}/member: the store, from the whole log`
+    const hardState = { ...log.hardState, commit: Math.max(log.hardState.commit, applied) as Index }
+    return {
+      rows: new SalvagedRows(),
+      log: { ...log, hardState },
+      corruptions: [{ kind: 'repaired', where }],
+      doubts: [],
+    }
+  }
+  if (state === undefined) throw new Error(`${dataDir}/member: no store of quorate`)
+  return state
+}
+
+async function readStore({ fs, dataDir, walDir }: SalvageOptions, store: SalvagedStore): Promise<State> {
+  const { others } = store
+  const rows = new SalvagedRows()
+  const corruptions = await rows.takeRevisions(store.rows(), (visit) =>
+    visitEntries(fs, walDir, (entry) => partsOf(entry)?.puts.forEach(visit)),
+  )
+  if (others instanceof Error) {
+    const doubts = [
+      `${others.message}: leases, users, roles and the last writes are lost, and authentication is off; ${ANY_KEY}`,
+    ]
+    return { rows, log: undefined, corruptions, doubts }
+  }
+  const doubts = corruptions.some(({ kind }) => kind === 'unknown')
+    ? [`records are lost together with their index, so their keys are unknown: ${ANY_KEY}`]
+    : []
+  await rows.takeOthers(receivedPointOf(others) === undefined ? others : asCompleted(others))
+  const point = pointOf(others)
+  const { log, corruption } = await salvageLog(fs, walDir, `${dataDir}/member/snap`, point.index)
+  const isContinued = log !== undefined && continues(log, point)
+  if (corruption !== undefined || !isContinued) {
+    const cause = corruption?.message ?? `${walDir} does not continue the store, which ends with entry ${point.index}`
+    doubts.push(`${cause}: the last writes may be missing, and their keys are unknown`)
+  }
+  return { rows, log: isContinued ? log : undefined, corruptions, doubts }
+}
+
+const pointOf = (store: Backend): AppliedPoint =>
+  readAppliedPoint((key) => store.get('meta', key)) ?? receivedPointOf(store) ?? NO_POINT
+
+/** Tells whether the log has the entry at `point`, or begins right after it. */
+function continues({ snapshot, entries }: RecoveredLog<raftpb.Entry>, point: AppliedPoint): boolean {
+  const start = snapshot ?? NO_POINT
+  const there = point.index === start.index ? start : entries[point.index - start.index - 1]
+  return there?.index === point.index && (there.term === point.term || point.term === NO_TERM)
+}
+
+async function listLosses(
+  { rows, corruptions }: State,
+  { store, unapplied }: Replayed,
+  report: (finding: SalvageFinding) => void,
+): Promise<Pick<Salvaged, 'lost' | 'history'>> {
+  const counts = { lost: 0, history: 0 }
+  let last: Corruption | undefined
+  for (const one of corruptions) {
+    if (one.where !== last?.where || one.kind !== last.kind) report(one)
+    last = one
+  }
+  const hasUnknown = corruptions.some(({ kind }) => kind === 'unknown')
+  // Every revision after the last compaction has a row.
+  let expected = Math.max(store.compactRevision, 1) + 1
+  for await (const slice of scanRevisions(rows)) {
+    for (const row of slice) {
+      const revision = mainOf(row.key, 0)
+      if (hasUnknown && revision > expected) report({ kind: 'missing', from: expected, to: revision - 1 })
+      expected = Math.max(expected, revision + 1)
+      if (!rows.isLost(row.value)) continue
+      const kind = tombstoneKeyFor(row, store) === undefined ? 'history' : 'lost'
+      counts[kind]++
+      report({ kind, revision, key: keyOfKeyValue(row.value) })
+    }
+  }
+  for (const entry of unapplied) {
+    const { puts, deletes } = partsOf(entry)!
+    for (const { key, rangeEnd } of [...puts.map(({ key }) => ({ key, rangeEnd: undefined })), ...deletes]) {
+      const end = rangeEnd === undefined || rangeEnd.length === 0 ? undefined : keyOf(rangeEnd)
+      report({ kind: 'unapplied', index: entry.index, key: keyOf(key), end })
+    }
+  }
+  return counts
+}
+
+/** Returns the row key of a tombstone in place of a put that is the newest change of its key; otherwise undefined. */
+function tombstoneKeyFor({ key, value }: Row, store: Replayed['store']): Uint8Array | undefined {
+  const newest = store.lookup(keyOfKeyValue(value))
+  const isNewest = newest !== undefined && Buffer.compare(encodeRevisionKey(newest.mod, newest.sub, false), key) === 0
+  return isNewest ? encodeRevisionKey(newest.mod, newest.sub, true) : undefined
+}
+
+const withoutLost = (rows: SalvagedRows, { store }: Replayed): DatabaseBucket => ({
+  name: 'key',
+  rows: async function* () {
+    for await (const slice of scanRevisions(rows)) {
+      yield slice.flatMap((row) => {
+        if (!rows.isLost(row.value)) return row
+        const key = tombstoneKeyFor(row, store)
+        return key === undefined ? [] : { key, value: encodeTombstone(keyOfKeyValue(row.value)) }
+      })
+    }
+  },
+})

@@ -1,0 +1,94 @@
+// Saves a snapshot from a server to a file, which gets its name only when it is complete.
+
+import { createHash } from 'node:crypto'
+import { dirname } from 'node:path'
+import { equalBytes, writeBatched } from '../../base/index.js'
+import type { DatabaseFile, FileSystem } from '../../env/index.js'
+import { WrongChecksum } from './snapshot-status.js'
+
+const HASH_BYTES = 32
+const SECTOR_BYTES = 512
+
+/** Message of the server's snapshot stream. */
+export interface SnapshotPart {
+  readonly blob: Uint8Array
+  readonly remainingBytes: number
+  readonly version: string
+}
+
+export interface SavedFile {
+  readonly sizeBytes: number
+  /** Storage version of the server; empty before 3.6. */
+  readonly version: string
+}
+
+/** Yields a file that is made here as a server would send it. */
+export async function* partsOfFile({ sizeBytes, chunks }: DatabaseFile): AsyncGenerator<SnapshotPart, void, undefined> {
+  let remainingBytes = sizeBytes
+  for await (const blob of chunks()) {
+    remainingBytes = Math.max(0, remainingBytes - blob.length)
+    yield { blob, remainingBytes, version: '' }
+  }
+}
+
+/**
+ * Passes the blobs on and fails at the end unless the last 32 bytes are the SHA-256 of those before.
+ * @throws WrongChecksum
+ */
+export async function* checkedBlobs(parts: AsyncIterable<SnapshotPart>): AsyncGenerator<SnapshotPart, void, undefined> {
+  const hash = createHash('sha256')
+  let held: Uint8Array = new Uint8Array(0)
+  let sizeBytes = 0
+  for await (const part of parts) {
+    sizeBytes += part.blob.length
+    // The last bytes are the hash, regardless of message boundaries.
+    const known = Buffer.concat([held, part.blob])
+    const cut = Math.max(0, known.length - HASH_BYTES)
+    hash.update(known.subarray(0, cut))
+    held = known.subarray(cut)
+    yield part
+  }
+  if (sizeBytes % SECTOR_BYTES !== HASH_BYTES) {
+    throw new WrongChecksum(`sha256 checksum not found [bytes: ${sizeBytes}]`)
+  }
+  if (!equalBytes(hash.digest(), held)) throw new WrongChecksum('the snapshot was damaged on its way')
+}
+
+/**
+ * Writes `path`.part, syncs it and renames it. On failure it removes the part and keeps an older file at `path`.
+ * @throws WrongChecksum when the last 32 bytes are not the SHA-256 of those before
+ */
+export const saveSnapshot = async (
+  fs: FileSystem,
+  path: string,
+  parts: AsyncIterable<SnapshotPart>,
+  onProgress?: (share: number) => void,
+): Promise<SavedFile> => {
+  const part = `${path}.part`
+  await fs.remove(part)
+  const file = await fs.open(part, 'create')
+  try {
+    let position = 0
+    let version = ''
+    const blobs = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
+      for await (const { blob, remainingBytes, version: told } of checkedBlobs(parts)) {
+        yield blob
+        position += blob.length
+        version ||= told
+        onProgress?.(position / (position + remainingBytes))
+      }
+    }
+    try {
+      await writeBatched(file, blobs())
+      await file.syncData()
+    } finally {
+      await file.close()
+    }
+    await fs.rename(part, path)
+    await fs.syncDirectory(dirname(path))
+    return { sizeBytes: position, version }
+  } catch (error) {
+    await fs.remove(part)
+    throw error
+  }
+}

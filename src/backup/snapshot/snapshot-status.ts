@@ -1,0 +1,67 @@
+// Status of a snapshot file, with the same hash and numbers as etcdutl's `snapshot status` from 3.6 on.
+
+import { crc32c } from '@node-rs/crc32'
+import { KeyValueView } from '../../proto/index.js'
+import { BboltCorrupt, type ByteSource, EtcdDatabase, openSnapshot, snapshotProblem } from '../../storage/index.js'
+import { KeyTable } from './key-table.js'
+
+export interface SnapshotStatus {
+  /** CRC-32C over names, keys and values of all buckets. */
+  readonly hash: number
+  /** Revision of the newest row; 0 without rows. */
+  readonly revision: number
+  /** Number of keys that exist at that revision. */
+  readonly totalKey: number
+  /** Size of all pages that were ever used, in bytes. */
+  readonly totalSize: number
+  /** Storage version; empty before 3.6. */
+  readonly version: string
+  /** False: a copy of a database, which has none. */
+  readonly hasChecksum: boolean
+}
+
+/** The SHA-256 of a snapshot is wrong, or missing where it is required. */
+export class WrongChecksum extends Error {
+  override readonly name = 'WrongChecksum'
+}
+
+/** Runs `read`. Where that fails because the file is no whole snapshot, the error says so. @throws WrongChecksum, those of `read` */
+export const orProblemOf = async <T>(source: ByteSource, read: () => Promise<T>): Promise<T> => {
+  try {
+    return await read()
+  } catch (error) {
+    const isOfContent = error instanceof WrongChecksum || error instanceof BboltCorrupt
+    const problem = isOfContent ? await snapshotProblem(source) : undefined
+    throw problem === undefined ? error : new WrongChecksum(`${source.path}: ${problem}`, { cause: error })
+  }
+}
+
+/** Reads the whole file and checks every page. @throws BboltCorrupt WrongChecksum */
+export const snapshotStatus = (source: ByteSource): Promise<SnapshotStatus> =>
+  orProblemOf(source, () => statusOf(source))
+
+const statusOf = async (source: ByteSource): Promise<SnapshotStatus> => {
+  const { database: bytes, checksum } = await openSnapshot(source)
+  if (checksum === 'wrong') throw new WrongChecksum(`${source.path}: the SHA-256 at the end is not that of the file`)
+  // As a restore, which takes neither a part of the checksum nor anything behind it.
+  const problem = await snapshotProblem(source)
+  if (problem !== undefined) throw new WrongChecksum(problem)
+  const database = await EtcdDatabase.open(bytes)
+  let hash = 0
+  await database.file.check((data) => (hash = crc32c(data, hash)))
+  const live = new KeyTable()
+  const keyValue = new KeyValueView()
+  let revision = 0
+  for await (const rows of database.revisions()) {
+    for (const row of rows) {
+      // A row that only raises the revision counts as an empty key, as in etcdutl.
+      const { bytes, keyStart, keyEnd } = keyValue.load(row.keyValue)
+      if (row.tombstone) live.delete(bytes, keyStart, keyEnd)
+      else live.set(bytes, keyStart, keyEnd, 0, 0)
+      revision = row.main
+    }
+  }
+  const { storageVersion = '' } = await database.meta()
+  const [totalKey, totalSize] = [live.size, database.file.sizeBytes]
+  return { hash, revision, totalKey, totalSize, version: storageVersion, hasChecksum: checksum !== 'absent' }
+}

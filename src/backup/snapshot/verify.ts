@@ -1,0 +1,224 @@
+// Verifies a data directory, ours or etcd's, and reports its contents and problems.
+
+import { crc32c } from '@node-rs/crc32'
+import { hexId } from '../../base/index.js'
+import type { Backend, Clock, FileSystem, Logger, StoreFolder } from '../../env/index.js'
+import { Keyring, type SecretKey, sealedFileSystem } from '../../storage/encryption/index.js'
+import { noMetrics, silentLogger } from '../../env/index.js'
+import { loadState } from '../../member/index.js'
+import { outlineOf } from '../../core/mvcc/index.js'
+import {
+  EtcdDatabase,
+  fileSource,
+  levelFolders,
+  listSnapFiles,
+  openDiskStore,
+  readSnapFile,
+  readWal,
+} from '../../storage/index.js'
+
+export interface VerifyOptions {
+  readonly fs: FileSystem
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly dataDir: string
+  readonly walDir: string | undefined
+  readonly keys?: readonly SecretKey[]
+}
+
+/** Result for one part of a data directory: its contents or its problem. */
+export interface Finding {
+  readonly part: string
+  readonly facts: Readonly<Record<string, number | string>>
+  readonly problem: string | undefined
+}
+
+/** The parts of one data directory. */
+export interface VerifiedDir {
+  readonly dataDir: string
+  readonly findings: readonly Finding[]
+}
+
+/**
+ * Those whose logs reach furthest, as consensus judges it: by the term of the last entry, then by its index. Directories with problems do not
+ * take part. @throws Error when the logs are of different clusters.
+ */
+export const furthestLogs = (dirs: readonly VerifiedDir[]): readonly string[] => {
+  const logs = dirs
+    .filter(({ findings }) => findings.every(({ problem }) => problem === undefined))
+    .map(({ dataDir, findings }) => ({ dataDir, log: findings.find(({ part }) => part === 'log')!.facts }))
+  if (new Set(logs.map(({ log }) => log['cluster'])).size > 1)
+    throw new Error('these are members of different clusters')
+  const compare = (a: Finding['facts'], b: Finding['facts']): number =>
+    Number(a['lastTerm']) - Number(b['lastTerm']) || Number(a['last']) - Number(b['last'])
+  return logs.filter(({ log }) => logs.every((other) => compare(log, other.log) >= 0)).map(({ dataDir }) => dataDir)
+}
+
+interface LogRange {
+  readonly first: number
+  readonly last: number
+}
+
+/**
+ * The server must be stopped: locked parts are problems. Changes nothing except for what LevelDB cleans up when it
+ * opens a store, and a missing or damaged index. The store's index is built in memory, as a server does it.
+ * @throws KeyRefused: without its key, a directory must not count as a damaged one
+ */
+export const verifyDataDir = async (options: VerifyOptions): Promise<readonly Finding[]> => {
+  const keyring = await Keyring.read(options.fs, `${options.dataDir}/member`, options.keys ?? [])
+  if (keyring === undefined) return verifyParts(options)
+  const facts = { keys: keyring.keyIds.join(' '), converted: keyring.isConverted ? 'yes' : 'not yet' }
+  const findings = await verifyParts({ ...options, fs: sealedFileSystem(options.fs, keyring) })
+  return [...findings, { part: 'encryption', facts, problem: undefined }]
+}
+
+const verifyParts = async (options: VerifyOptions): Promise<readonly Finding[]> => {
+  const { fs, dataDir } = options
+  const memberDir = `${dataDir}/member`
+  const walDir = options.walDir ?? `${memberDir}/wal`
+  const findings: Finding[] = []
+  let log: LogRange | undefined
+  findings.push(
+    await examine('log', async () => {
+      const read = await readLog(options, walDir, `${memberDir}/snap`)
+      log = read.range
+      return read.facts
+    }),
+  )
+  for (const { name } of await listSnapFiles(fs, `${memberDir}/snap`)) {
+    const path = `${memberDir}/snap/${name}`
+    findings.push(
+      await examine(`snap/${name}`, async () => {
+        const { index, term } = await readSnapFile(fs, path)
+        return { index, term }
+      }),
+    )
+  }
+  const folders = levelFolders(fs, memberDir, (path) => openStore(options, path))
+  const stores = await folders.list()
+  const states: Finding[] = []
+  for (const folder of stores) states.push(await examine(folder, () => readStore(options, folder, log)))
+  const path = `${memberDir}/snap/db`
+  if (await fs.exists(path)) states.push(await examine('snap/db', () => readDatabase(fs, path, log)))
+  if (states.length === 0) {
+    findings.push({ part: 'store', facts: {}, problem: `${memberDir}: neither a store nor a database` })
+  }
+  return [...findings, ...withReach(states, log)]
+}
+
+/** One state has to reach the log. After a change between etcd and quorate, that of the other program is an old one. */
+const withReach = (states: readonly Finding[], log: LogRange | undefined): readonly Finding[] => {
+  const isBehind = ({ facts }: Finding): boolean => log !== undefined && Number(facts['index']) < log.first
+  if (states.some((state) => state.problem === undefined && !isBehind(state))) return states
+  return states.map((state) => {
+    if (state.problem !== undefined) return state
+    const problem = `holds everything up to index ${state.facts['index']}, but the log starts at ${log!.first}`
+    return { part: state.part, facts: {}, problem }
+  })
+}
+
+const examine = async (part: string, read: () => Promise<Finding['facts']>): Promise<Finding> => {
+  try {
+    return { part, facts: await read(), problem: undefined }
+  } catch (error) {
+    return { part, facts: {}, problem: error instanceof Error ? error.message : String(error) }
+  }
+}
+
+const readLog = async (
+  { fs }: VerifyOptions,
+  walDir: string,
+  snapDir: string,
+): Promise<{ readonly range: LogRange; readonly facts: Finding['facts'] }> => {
+  const segments = (await fs.list(walDir)).filter((name) => name.endsWith('.wal'))
+  if (segments.length === 0) throw new Error(`${walDir}: no log`)
+  const lock = await fs.lock(`${walDir}/${segments.at(-1)!}`)
+  try {
+    // Leave a broken snapshot file in place; it has its own finding.
+    const reading: FileSystem = { ...fs, rename: async () => undefined }
+    const { clusterId, snapshot, entries, hardState } = await readWal(reading, walDir, snapDir, {
+      logger: silentLogger,
+    })
+    const first = snapshot?.index ?? 0
+    const last = entries.at(-1)?.index ?? first
+    const facts = {
+      ...{ segments: segments.length, snapshot: first, last, commit: hardState.commit, term: hardState.term },
+      ...{ lastTerm: entries.at(-1)?.term ?? snapshot?.term ?? 0, cluster: hexId(clusterId) },
+    }
+    return { range: { first, last }, facts }
+  } finally {
+    await lock.release()
+  }
+}
+
+/** The contradiction means that the log or the state was replaced without the other. */
+const checkApplied = (applied: number, log: LogRange | undefined): void => {
+  if (log !== undefined && applied > log.last)
+    throw new Error(`holds everything up to index ${applied}, but the log ends at ${log.last}`)
+}
+
+const openStore = ({ fs, clock, logger }: VerifyOptions, path: string): Promise<Backend> =>
+  openDiskStore(path, { fs, clock, logger, outlineOf, keepsFormat: true })
+
+const readStore = async (
+  options: VerifyOptions,
+  folder: StoreFolder,
+  log: LogRange | undefined,
+): Promise<Finding['facts']> => {
+  const { clock, dataDir } = options
+  const backend = await openStore(options, `${dataDir}/member/${folder}`)
+  try {
+    let failure: Error | undefined
+    const state = await loadState(backend, {
+      clock,
+      logger: silentLogger,
+      metrics: noMetrics,
+      learnersMax: 1,
+      leaseMinTtlSeconds: 0,
+      leaseCheckpoints: false,
+      expiredRetryMs: 0,
+      compactionBatchLimit: 1000,
+      compactionSleepMs: 0,
+      onRows: () => undefined,
+      onFatal: (error) => (failure = error),
+    })
+    const { store, applied, membership } = state
+    try {
+      const outcome = await store.hashKv(0)
+      if (failure !== undefined) throw failure
+      if (outcome.kind !== 'ok') throw new Error(`no hash: ${outcome.kind}`)
+      checkApplied(applied.index, log)
+      const { hash, compactRevision } = outcome
+      const facts = { index: applied.index, revision: store.revision, compactRevision, keys: store.indexedKeys }
+      return { ...facts, members: membership.size, hashKv: hash }
+    } finally {
+      await store.close()
+    }
+  } finally {
+    await backend.close()
+  }
+}
+
+const readDatabase = async (fs: FileSystem, path: string, log: LogRange | undefined): Promise<Finding['facts']> => {
+  const file = await fs.open(path, 'read')
+  try {
+    const database = await EtcdDatabase.open(await fileSource(path, file))
+    let hash = 0
+    await database.file.check((data) => (hash = crc32c(data, hash)))
+    let rows = 0
+    let revision = 0
+    for await (const slice of database.revisions()) {
+      rows += slice.length
+      revision = slice.at(-1)?.main ?? revision
+    }
+    for await (const _ of database.leases());
+    await Promise.all([database.alarms(), database.removedMembers(), database.cluster(), database.auth()])
+    const members = await database.members()
+    const { consistentIndex = 0 } = await database.meta()
+    // etcd writes its database after the log, and a snapshot of the log only after the database.
+    checkApplied(consistentIndex, log)
+    return { index: consistentIndex, revision, rows, members: members.length, hash }
+  } finally {
+    await file.close()
+  }
+}

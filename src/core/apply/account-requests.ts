@@ -1,0 +1,172 @@
+// Applies the requests of etcdserverpb.Auth in the log.
+
+import {
+  type Accounts,
+  type Grant,
+  type HashNow,
+  type TokenKeeper,
+  ROOT,
+  addRole,
+  addUser,
+  changePassword,
+  deleteRole,
+  deleteUser,
+  disableAuth,
+  enableAuth,
+  grantPermission,
+  grantRole,
+  revokePermission,
+  revokeRole,
+} from '../auth/index.js'
+import { EMPTY_BYTES, type Index } from '../../base/index.js'
+import type { Logger, Status } from '../../env/index.js'
+import { authpb, errors, etcdserverpb } from '../../proto/index.js'
+import { applyLogged } from './account-log.js'
+import { type ApplyOutcome, type AppliedResponse, refused, succeeded } from './outcome.js'
+import { headerAt } from './txn.js'
+
+/** Receives logins and changes of accounts. It has no effect on the replicated state. */
+export type TokenListener = Pick<TokenKeeper, 'assign' | 'applied' | 'forgetUser' | 'forgetAll'>
+
+export const NO_TOKENS: TokenListener = {
+  assign: () => undefined,
+  applied: () => undefined,
+  forgetUser: () => undefined,
+  forgetAll: () => undefined,
+}
+
+export interface AccountRequestsParts {
+  readonly accounts: Accounts
+  readonly tokens: TokenListener
+  readonly hashNow: HashNow
+  readonly logger: Logger
+  /** Revision of the store, which responses contain. */
+  readonly revision: () => number
+}
+
+export class AccountRequests {
+  readonly #parts: AccountRequestsParts
+
+  constructor(parts: AccountRequestsParts) {
+    this.#parts = parts
+  }
+
+  /**
+   * Applies the message of `request` that concerns accounts; undefined when there is none. The permission is already
+   * checked.
+   */
+  apply(request: etcdserverpb.InternalRaftRequest, index: Index): ApplyOutcome | undefined {
+    if (request.authenticate !== undefined) return this.#authenticate(request.authenticate, index)
+    const change = () => this.#changeUser(request) ?? this.#changeRole(request) ?? this.#switch(request)
+    return this.#read(request) ?? applyLogged(request, this.#parts, change)
+  }
+
+  #switch({ authEnable, authDisable }: etcdserverpb.InternalRaftRequest): ApplyOutcome | undefined {
+    const { accounts, tokens } = this.#parts
+    if (authEnable !== undefined) return this.#done(enableAuth(accounts), new etcdserverpb.AuthEnableResponse())
+    if (authDisable === undefined) return undefined
+    disableAuth(accounts)
+    tokens.forgetAll()
+    return this.#done(undefined, new etcdserverpb.AuthDisableResponse())
+  }
+
+  #changeUser(request: etcdserverpb.InternalRaftRequest): ApplyOutcome | undefined {
+    const { accounts, tokens, hashNow } = this.#parts
+    const { authUserAdd, authUserDelete, authUserChangePassword, authUserGrantRole, authUserRevokeRole } = request
+    if (authUserAdd !== undefined) {
+      return this.#done(addUser(accounts, authUserAdd, hashNow), new etcdserverpb.AuthUserAddResponse())
+    }
+    if (authUserDelete !== undefined) {
+      const refusal = deleteUser(accounts, authUserDelete.name)
+      if (refusal === undefined) tokens.forgetUser(authUserDelete.name)
+      return this.#done(refusal, new etcdserverpb.AuthUserDeleteResponse())
+    }
+    if (authUserChangePassword !== undefined) {
+      const refusal = changePassword(accounts, authUserChangePassword, hashNow)
+      if (refusal === undefined) tokens.forgetUser(authUserChangePassword.name)
+      return this.#done(refusal, new etcdserverpb.AuthUserChangePasswordResponse())
+    }
+    if (authUserGrantRole !== undefined) {
+      return this.#done(grantRole(accounts, authUserGrantRole), new etcdserverpb.AuthUserGrantRoleResponse())
+    }
+    if (authUserRevokeRole === undefined) return undefined
+    return this.#done(revokeRole(accounts, authUserRevokeRole), new etcdserverpb.AuthUserRevokeRoleResponse())
+  }
+
+  #changeRole(request: etcdserverpb.InternalRaftRequest): ApplyOutcome | undefined {
+    const { accounts } = this.#parts
+    const { authRoleAdd, authRoleDelete, authRoleGrantPermission, authRoleRevokePermission } = request
+    if (authRoleAdd !== undefined) {
+      return this.#done(addRole(accounts, authRoleAdd.name), new etcdserverpb.AuthRoleAddResponse())
+    }
+    if (authRoleDelete !== undefined) {
+      return this.#done(deleteRole(accounts, authRoleDelete.role), new etcdserverpb.AuthRoleDeleteResponse())
+    }
+    if (authRoleGrantPermission !== undefined) {
+      const response = new etcdserverpb.AuthRoleGrantPermissionResponse()
+      return this.#done(grantPermission(accounts, authRoleGrantPermission), response)
+    }
+    if (authRoleRevokePermission === undefined) return undefined
+    const response = new etcdserverpb.AuthRoleRevokePermissionResponse()
+    return this.#done(revokePermission(accounts, authRoleRevokePermission), response)
+  }
+
+  #read(request: etcdserverpb.InternalRaftRequest): ApplyOutcome | undefined {
+    const { accounts } = this.#parts
+    if (request.authStatus !== undefined) {
+      const response = new etcdserverpb.AuthStatusResponse()
+      response.enabled = accounts.enabled
+      response.authRevision = accounts.revision
+      return this.#done(undefined, response)
+    }
+    if (request.authUserList !== undefined) {
+      const response = new etcdserverpb.AuthUserListResponse()
+      response.users = accounts.userNames()
+      return this.#done(undefined, response)
+    }
+    if (request.authRoleList !== undefined) {
+      const response = new etcdserverpb.AuthRoleListResponse()
+      response.roles = accounts.roleNames()
+      return this.#done(undefined, response)
+    }
+    if (request.authUserGet !== undefined) {
+      const user = accounts.user(request.authUserGet.name)
+      const response = new etcdserverpb.AuthUserGetResponse()
+      response.roles = [...(user?.roles ?? [])]
+      return this.#done(user === undefined ? errors.userNotFound : undefined, response)
+    }
+    if (request.authRoleGet === undefined) return undefined
+    const role = accounts.role(request.authRoleGet.role)
+    const response = new etcdserverpb.AuthRoleGetResponse()
+    response.perm = request.authRoleGet.role === ROOT ? [everything()] : [...(role?.keyPermission ?? [])]
+    return this.#done(role === undefined ? errors.roleNotFound : undefined, response)
+  }
+
+  /** The member that got the call has compared the password, and also checks for changes since then. */
+  #authenticate({ name, simpleToken }: etcdserverpb.InternalAuthenticateRequest, index: Index): ApplyOutcome {
+    const { accounts, tokens, revision } = this.#parts
+    if (!accounts.enabled) return refused(errors.authNotEnabled)
+    const user = accounts.user(name)
+    if (user === undefined || user.options?.noPassword === true) return refused(errors.authFailed)
+    const grant: Grant = { user: name, authRevision: accounts.revision, prefix: simpleToken, index }
+    tokens.assign(grant)
+    const response = new etcdserverpb.AuthenticateResponse()
+    response.header = headerAt(revision())
+    return { response, status: undefined, swept: undefined, grant }
+  }
+
+  #done(refusal: Status | undefined, response: AppliedResponse): ApplyOutcome {
+    if (refusal !== undefined) return refused(refusal)
+    response.header = headerAt(this.#parts.revision())
+    return succeeded(response)
+  }
+}
+
+/** Returns the permission shown for the role root, whatever was granted to it. */
+function everything(): authpb.Permission {
+  const permission = new authpb.Permission()
+  permission.permType = authpb.PermissionType.READWRITE
+  permission.key = EMPTY_BYTES
+  permission.rangeEnd = new Uint8Array([0])
+  return permission
+}

@@ -1,0 +1,114 @@
+// Evaluates the compares of a transaction. All of them, nested ones included, use the state before the transaction.
+
+import { EMPTY_BYTES, NO_LEASE, compareBytes, keyOf } from '../../base/index.js'
+import { type KeyState, type RevisionView, type Steps, nextKey } from '../mvcc/index.js'
+import { etcdserverpb, leaseOf, valueOf } from '../../proto/index.js'
+import { spanOf } from './read-view.js'
+
+const { CompareResult: Result, CompareTarget: Target } = etcdserverpb
+
+/** The chosen branch of the transaction, and the paths of the nested ones in it, in order. */
+export interface TxnPath {
+  readonly succeeded: boolean
+  readonly nested: readonly TxnPath[]
+}
+
+/**
+ * Chooses the branches at the revision of `view`. Compares of one key's revisions or version, the usual ones, never
+ * pause.
+ */
+export function* choosePathSteps(view: RevisionView, txn: etcdserverpb.TxnRequest): Steps<TxnPath> {
+  let succeeded = true
+  for (const compare of txn.compare) {
+    succeeded = holdsNow(view, compare) ?? (yield* holdsSteps(view, compare))
+    if (!succeeded) break
+  }
+  const nested: TxnPath[] = []
+  for (const op of succeeded ? txn.success : txn.failure) {
+    if (op.requestTxn === undefined) continue
+    nested.push(yield* choosePathSteps(view, op.requestTxn))
+    yield
+  }
+  return { succeeded, nested }
+}
+
+/** Evaluates one compare. A range must satisfy it for every key; without any key it counts as one missing key. */
+export function* holdsSteps(view: RevisionView, compare: etcdserverpb.Compare): Steps<boolean> {
+  const { key, end = nextKey(key) } = spanOf(compare.key, compare.rangeEnd)
+  const verdict = needsValue(compare)
+    ? yield* view.everyValueSteps(key, end, (kv) => holdsForValue(compare, kv))
+    : yield* view.everyStateSteps(key, end, (state) => holdsForState(compare, state))
+  return verdict ?? holdsWithoutKey(compare)
+}
+
+/** Returns undefined for a compare that needs `holdsSteps`. */
+function holdsNow(view: RevisionView, compare: etcdserverpb.Compare): boolean | undefined {
+  if (compare.rangeEnd.length > 0 || needsValue(compare)) return undefined
+  const state = view.lookup(keyOf(compare.key))
+  return state === undefined ? holdsWithoutKey(compare) : holdsForState(compare, state)
+}
+
+/** Only values and leases are not in the index. */
+const needsValue = ({ target }: etcdserverpb.Compare): boolean => target === Target.VALUE || target === Target.LEASE
+
+function holdsForState(compare: etcdserverpb.Compare, state: KeyState): boolean {
+  const given = numberOf(compare)
+  return judge(compare, sign(numberIn(state, compare.target) ?? given, given))
+}
+
+function holdsForValue(compare: etcdserverpb.Compare, kv: Uint8Array): boolean {
+  if (compare.target === Target.LEASE) return judge(compare, sign(leaseOf(kv), numberOf(compare)))
+  return judge(compare, compareBytes(valueOf(kv), compare.value ?? EMPTY_BYTES))
+}
+
+/** The value of a missing key satisfies no operator, not even "not equal". */
+const holdsWithoutKey = (compare: etcdserverpb.Compare): boolean =>
+  compare.target !== Target.VALUE && judge(compare, sign(0, numberOf(compare)))
+
+/** Returns undefined for an unknown target, which compares as equal. */
+const numberIn = (state: KeyState, target: number): number | undefined => {
+  switch (target) {
+    case Target.VERSION:
+      return state.version
+    case Target.CREATE:
+      return state.create
+    case Target.MOD:
+      return state.mod
+    default:
+      return undefined
+  }
+}
+
+/** Returns the given number; 0 when the union is empty or has another type than the target. */
+function numberOf(compare: etcdserverpb.Compare): number | bigint {
+  switch (compare.target) {
+    case Target.VERSION:
+      return compare.version ?? 0
+    case Target.CREATE:
+      return compare.createRevision ?? 0
+    case Target.MOD:
+      return compare.modRevision ?? 0
+    case Target.LEASE:
+      return compare.lease ?? NO_LEASE
+    default:
+      return 0
+  }
+}
+
+/** An unknown operator is satisfied. */
+function judge(compare: etcdserverpb.Compare, difference: number): boolean {
+  switch (compare.result) {
+    case Result.EQUAL:
+      return difference === 0
+    case Result.NOT_EQUAL:
+      return difference !== 0
+    case Result.GREATER:
+      return difference > 0
+    case Result.LESS:
+      return difference < 0
+    default:
+      return true
+  }
+}
+
+const sign = (stored: number | bigint, given: number | bigint): number => (stored < given ? -1 : stored > given ? 1 : 0)

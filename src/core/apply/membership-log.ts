@@ -1,0 +1,36 @@
+// Replays only the changes of the membership in log entries, starting from the membership of an earlier entry.
+
+import type { LogEntry, Logger } from '../../env/index.js'
+import { decodeLogged, type etcdserverpb, isLegacyRequest, raftpb } from '../../proto/index.js'
+import { ConfigChanges } from './config-changes.js'
+import { applyLegacyRequest } from './legacy.js'
+import type { Membership } from './membership.js'
+
+/** Applies the parts of `entries` that concern members or the cluster version. */
+export function replayMembership(membership: Membership, entries: readonly LogEntry[], logger: Logger): void {
+  const changes = new ConfigChanges(membership, logger)
+  for (const { type, data } of entries) {
+    if (type === raftpb.EntryType.EntryConfChange) changes.decide(raftpb.ConfChangeCodec.decode(data, 0, data.length))
+    else if (isLegacyRequest(data)) applyLegacyRequest(data, membership)
+    else applyClusterRequest(decodeLogged(data), membership)
+  }
+}
+
+/** Applies a request about a member's attributes, the cluster version or a downgrade; false for any other. */
+export function applyClusterRequest(request: etcdserverpb.InternalRaftRequest, membership: Membership): boolean {
+  const { clusterVersionSet, clusterMemberAttrSet, downgradeInfoSet } = request
+  if (clusterVersionSet !== undefined) {
+    membership.setClusterVersion(clusterVersionSet.ver)
+    return true
+  }
+  if (clusterMemberAttrSet !== undefined) {
+    const { memberId, memberAttributes } = clusterMemberAttrSet
+    membership.setAttributes(memberId, memberAttributes?.name ?? '', memberAttributes?.clientUrls ?? [])
+    return true
+  }
+  if (downgradeInfoSet !== undefined) {
+    membership.setDowngrade(downgradeInfoSet.enabled ? downgradeInfoSet.ver : undefined)
+    return true
+  }
+  return false
+}

@@ -1,0 +1,204 @@
+// The members of the cluster as of the applied log. Every rule here depends only on replicated state, so that each
+// member accepts and refuses the same changes (etcd's server/etcdserver/api/membership/cluster.go).
+
+import { type MemberId, hexId } from '../../base/index.js'
+import type { RowSink, Status } from '../../env/index.js'
+import {
+  type MemberRecord,
+  decodeDowngradeJson,
+  decodeMemberJson,
+  encodeDowngradeJson,
+  encodeMemberJson,
+  errors,
+  memberKeyBytes,
+} from '../../proto/index.js'
+
+const REMOVED = Buffer.from('removed')
+const CLUSTER_VERSION = Buffer.from('clusterVersion')
+const DOWNGRADE = Buffer.from('downgrade')
+
+/** Minor version of the etcd 3 that this server stands for. */
+export const NEWEST_RELEASE = 7
+
+export class Membership {
+  readonly #sink: RowSink
+  readonly learnersMax: number
+  #members = new Map<MemberId, MemberRecord>()
+  #removed = new Set<MemberId>()
+  #clusterVersion: string | undefined
+  #downgradeTarget: string | undefined
+  #release = NEWEST_RELEASE
+
+  constructor(sink: RowSink, learnersMax: number) {
+    this.#sink = sink
+    this.learnersMax = learnersMax
+  }
+
+  loadMember(value: Uint8Array): void {
+    const { isPromote: _, ...member } = decodeMemberJson(Buffer.from(value).toString())
+    this.#members.set(member.id, member)
+  }
+
+  loadRemoved(key: Uint8Array): void {
+    this.#removed.add(BigInt(`0x${Buffer.from(key).toString()}`) as MemberId)
+  }
+
+  loadClusterRow(key: Uint8Array, value: Uint8Array): void {
+    if (CLUSTER_VERSION.equals(key)) this.#clusterVersion = Buffer.from(value).toString()
+    if (DOWNGRADE.equals(key)) this.#downgradeTarget = decodeDowngradeJson(Buffer.from(value).toString())
+    this.#noteRelease()
+  }
+
+  /** `major.minor.0`; undefined until the leader has decided it. */
+  get clusterVersion(): string | undefined {
+    return this.#clusterVersion
+  }
+
+  /** Target version of a downgrade in progress, `major.minor.0`; undefined when there is none. */
+  get downgradeTarget(): string | undefined {
+    return this.#downgradeTarget
+  }
+
+  /**
+   * Minor version of the etcd 3 whose members apply entries like this cluster does: releases differ in some transactions
+   * (state-machine.ts). `NEWEST_RELEASE` until the version is decided. A downgrade begins with members of the newer
+   * release.
+   */
+  get release(): number {
+    return this.#release
+  }
+
+  /** Number of voters and learners. */
+  get size(): number {
+    return this.#members.size
+  }
+
+  /** Returns the members, ascending by id as an unsigned number. */
+  members(): MemberRecord[] {
+    return [...this.#members.values()].sort((a, b) => (a.id < b.id ? -1 : 1))
+  }
+
+  removedIds(): MemberId[] {
+    return [...this.#removed]
+  }
+
+  get(id: MemberId): MemberRecord | undefined {
+    return this.#members.get(id)
+  }
+
+  isRemoved(id: MemberId): boolean {
+    return this.#removed.has(id)
+  }
+
+  /** Returns undefined when the member may be added, after removing `without`. */
+  checkAdd(member: MemberRecord, without?: MemberId): Status | undefined {
+    if (this.#removed.has(member.id)) return errors.memberNotFound
+    if (this.#members.has(member.id)) return errors.memberExists
+    const others = this.members().filter(({ id }) => id !== without)
+    if (others.some(({ peerUrls }) => sharesUrl(peerUrls, member.peerUrls))) return errors.peerUrlsExist
+    const learners = others.filter(({ isLearner }) => isLearner).length
+    return member.isLearner && learners >= this.learnersMax ? errors.tooManyLearners : undefined
+  }
+
+  checkPromote(id: MemberId): Status | undefined {
+    const member = this.#known(id)
+    if (member === undefined) return errors.memberNotFound
+    return member.isLearner ? undefined : errors.memberNotLearner
+  }
+
+  checkUpdate(member: MemberRecord): Status | undefined {
+    if (this.#known(member.id) === undefined) return errors.memberNotFound
+    return this.#usesPeerUrl(member) ? errors.peerUrlsExist : undefined
+  }
+
+  /** Differs: with strict checks off, etcd allows removing the last voter, and panics then. */
+  checkRemove(id: MemberId): Status | undefined {
+    if (this.#known(id) === undefined) return errors.memberNotFound
+    return this.members().every((m) => m.isLearner || m.id === id) ? errors.notEnoughStarted : undefined
+  }
+
+  add(member: MemberRecord): void {
+    this.#store(member)
+  }
+
+  promote(id: MemberId): void {
+    const member = this.#members.get(id)
+    if (member !== undefined) this.#store({ ...member, isLearner: false })
+  }
+
+  updatePeerUrls(id: MemberId, peerUrls: readonly string[]): void {
+    const member = this.#members.get(id)
+    if (member !== undefined) this.#store({ ...member, peerUrls })
+  }
+
+  /** Removes a member for good: its id is remembered and cannot return. */
+  remove(id: MemberId): void {
+    this.#members.delete(id)
+    this.#removed.add(id)
+    this.#sink.delete('members', memberKeyBytes(id))
+    this.#sink.put('members_removed', memberKeyBytes(id), REMOVED)
+  }
+
+  /** Sets attributes; ignored for a removed or unknown member. Differs: etcd panics for an unknown one. */
+  setAttributes(id: MemberId, name: string, clientUrls: readonly string[]): void {
+    const member = this.#members.get(id)
+    if (member !== undefined) this.#store({ ...member, name, clientUrls })
+  }
+
+  setClusterVersion(version: string): void {
+    this.#clusterVersion = version
+    this.#noteRelease()
+    this.#sink.put('cluster', CLUSTER_VERSION, Buffer.from(version))
+  }
+
+  /** Starts a downgrade; undefined ends it. */
+  setDowngrade(target: string | undefined): void {
+    this.#downgradeTarget = target
+    this.#noteRelease()
+    this.#sink.put('cluster', DOWNGRADE, Buffer.from(encodeDowngradeJson(target)))
+  }
+
+  /** Describes the members for logs. */
+  describe(): string {
+    return this.members()
+      .map((member) => `${hexId(member.id)}=${member.peerUrls.join(',')}`)
+      .join(' ')
+  }
+
+  /** Takes over the state of `next`, which must not be used afterwards. */
+  adopt(next: Membership): void {
+    this.#members = next.#members
+    this.#removed = next.#removed
+    this.#clusterVersion = next.#clusterVersion
+    this.#downgradeTarget = next.#downgradeTarget
+    this.#release = next.#release
+  }
+
+  #noteRelease(): void {
+    // A new cluster has version 3.0 until all of its members answer.
+    const decided = minorOf(this.#clusterVersion) || NEWEST_RELEASE
+    const left = this.#downgradeTarget === undefined ? 0 : minorOf(this.#downgradeTarget) + 1
+    this.#release = Math.min(Math.max(decided, left), NEWEST_RELEASE)
+  }
+
+  #known(id: MemberId): MemberRecord | undefined {
+    return this.#removed.has(id) ? undefined : this.#members.get(id)
+  }
+
+  #usesPeerUrl(member: MemberRecord): boolean {
+    for (const other of this.#members.values()) {
+      if (other.id !== member.id && sharesUrl(other.peerUrls, member.peerUrls)) return true
+    }
+    return false
+  }
+
+  #store(member: MemberRecord): void {
+    this.#members.set(member.id, member)
+    this.#sink.put('members', memberKeyBytes(member.id), Buffer.from(encodeMemberJson(member)))
+  }
+}
+
+const minorOf = (version: string | undefined): number => Number(version?.split('.')[1] ?? 0)
+
+export const sharesUrl = (some: readonly string[], others: readonly string[]): boolean =>
+  some.some((url) => others.includes(url))

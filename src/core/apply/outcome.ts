@@ -1,0 +1,39 @@
+import type { Grant } from '../auth/index.js'
+import type { Status } from '../../env/index.js'
+import type { RangeQuery } from '../mvcc/index.js'
+import type { etcdserverpb } from '../../proto/index.js'
+
+/** Any answer that an applied request can have. The header holds the revision that it has to name; the service completes the rest. */
+export interface AppliedResponse {
+  header: etcdserverpb.ResponseHeader | undefined
+}
+
+/**
+ * A part of a response that is read from the store after its entry is applied: `kvs`, `count` and `more` of a range,
+ * `prevKvs` of a deletion, or `prevKv` of a put. `query` names its revision.
+ */
+export interface ResponseRead {
+  readonly query: RangeQuery
+  readonly into: etcdserverpb.RangeResponse | etcdserverpb.DeleteRangeResponse | etcdserverpb.PutResponse
+}
+
+/** Result of applying one entry, for its proposer on this member. */
+export interface ApplyOutcome {
+  /** Undefined when `status` is set, and for entries without a response (member attributes, versions). */
+  readonly response: AppliedResponse | undefined
+  readonly status: Status | undefined
+  /** Only for compactions: settles when the old revisions are removed. */
+  readonly swept: Promise<void> | undefined
+  /** Only for Authenticate: the data for the token, which the response does not have yet. */
+  readonly grant?: Grant
+  /** Parts of `response` that are still missing. Their reads must begin in this turn, which pins their revisions. */
+  readonly reads?: readonly ResponseRead[]
+}
+
+export const succeeded = (response: AppliedResponse | undefined, swept?: Promise<void>): ApplyOutcome => ({
+  response,
+  status: undefined,
+  swept,
+})
+
+export const refused = (status: Status, swept?: Promise<void>): ApplyOutcome => ({ response: undefined, status, swept })

@@ -1,0 +1,387 @@
+// The replicated state machine: applies committed entries in order and exactly once, and produces responses and backend
+// rows. Deterministic: the same entries give the same state on every member, whatever its clock, load or size.
+//
+// An entry whose work grows with the data, or needs a value from the disk, is applied in steps. Between its steps:
+//
+// - `applied` and the store's revision are those before the entry, so reads and watches see nothing of it;
+// - no other entry is applied, so its checks and compares stay true;
+// - `isMidEntry` is true, and the backend must commit nothing: after a crash the whole entry is replayed.
+
+import { type Accounts, type HashNow, type KeyVerdict, Permissions, callerOf, isPending } from '../auth/index.js'
+import { type Index, type Term, invariant } from '../../base/index.js'
+import type { Logger, Status } from '../../env/index.js'
+import type { Lessor } from '../lease/index.js'
+import { type Steps, type Store, finish } from '../mvcc/index.js'
+import {
+  MalformedMessage,
+  type RequestKind,
+  bodyOf,
+  decodeLogged,
+  errors,
+  etcdserverpb,
+  isLegacyRequest,
+  raftpb,
+  readDeepRequest,
+  requestKindOf,
+} from '../../proto/index.js'
+import { AccountRequests, type TokenListener } from './account-requests.js'
+import type { AlarmSet } from './alarms.js'
+import { type AppliedPoint, CONF_STATE, type RowBuffer } from './applied-point.js'
+import { holdsSteps } from './compare.js'
+import { ConfigChanges, type ConfigDecision } from './config-changes.js'
+import { applyLegacyRequest } from './legacy.js'
+import type { Membership } from './membership.js'
+import { applyClusterRequest } from './membership-log.js'
+import { type ApplyOutcome, refused, succeeded } from './outcome.js'
+import { TxnExecutor, headerAt, withoutRanges } from './txn.js'
+
+export interface StateMachineListener {
+  /**
+   * Called with the result of every request that has an id, whoever proposed it. `errors.noSpace` without an active
+   * NOSPACE alarm means that the store has exceeded this member's quota: the member raises the alarm, then responds.
+   */
+  onResult(requestId: bigint, outcome: ApplyOutcome): void
+  /**
+   * Called with the decision on a committed configuration change: consensus applies an accepted one and ignores a
+   * rejected one. Returns the JSON of the new ConfState, which becomes part of the same batch.
+   */
+  onConfigChange(change: raftpb.ConfChange, decision: ConfigDecision): string
+  /** Called for an empty entry, the first one of a leader's term. */
+  onTermStart(term: Term): void
+}
+
+export interface StateMachineParts {
+  readonly store: Store
+  readonly lessor: Lessor
+  readonly alarms: AlarmSet
+  readonly membership: Membership
+  readonly accounts: Accounts
+  readonly tokens: TokenListener
+  readonly hashNow: HashNow
+  readonly rows: RowBuffer
+  readonly logger: Logger
+  /** In bytes; Infinity disables the quota. */
+  readonly quotaBytes: number
+  /** Returns monotonic milliseconds, for the deadlines of leases on the primary; no effect on replicated state. */
+  readonly now: () => number
+}
+
+export class StateMachine {
+  readonly #parts: StateMachineParts
+  readonly #listener: StateMachineListener
+  readonly #executor: TxnExecutor
+  readonly #config: ConfigChanges
+  readonly #accounts: AccountRequests
+  /** Permissions as of the applied state. */
+  readonly permissions: Permissions
+  #appliedIndex: Index
+  #appliedTerm: Term
+  #isMidEntry = false
+
+  constructor(parts: StateMachineParts, start: AppliedPoint, listener: StateMachineListener) {
+    this.#parts = parts
+    this.#listener = listener
+    this.#executor = new TxnExecutor(parts.store, parts.lessor)
+    this.#config = new ConfigChanges(parts.membership, parts.logger)
+    this.#accounts = new AccountRequests({ ...parts, revision: () => parts.store.revision })
+    this.permissions = new Permissions(parts.accounts, parts.lessor, () => parts.membership.release)
+    this.#appliedIndex = start.index
+    this.#appliedTerm = start.term
+  }
+
+  get applied(): AppliedPoint {
+    return { index: this.#appliedIndex, term: this.#appliedTerm }
+  }
+
+  /** Same as `applied.index`, without creating an object: needed for each request. */
+  get appliedIndex(): Index {
+    return this.#appliedIndex
+  }
+
+  get appliedTerm(): Term {
+    return this.#appliedTerm
+  }
+
+  /** True while an entry is partly applied. */
+  get isMidEntry(): boolean {
+    return this.#isMidEntry
+  }
+
+  /** Continues after `point`, when the parts have taken over the state of a snapshot. */
+  adopt(point: AppliedPoint): void {
+    invariant(!this.#isMidEntry, 'no snapshot is installed within an entry')
+    invariant(point.index >= this.#appliedIndex, 'a snapshot never goes back')
+    this.#appliedIndex = point.index
+    this.#appliedTerm = point.term
+    this.#parts.tokens.applied(point.index)
+  }
+
+  /**
+   * Applies an entry, or begins to and returns the remaining steps, which must end before the next call. An entry at or
+   * below the applied index changes nothing; a gap is a broken invariant.
+   */
+  apply(entry: raftpb.Entry): Steps<void> | undefined {
+    invariant(!this.#isMidEntry, 'one entry at a time')
+    if (entry.index <= this.#appliedIndex) return undefined
+    if (entry.index !== this.#appliedIndex + 1) {
+      throw new Error(`entry ${entry.index} does not follow applied index ${this.#appliedIndex}`)
+    }
+    this.#isMidEntry = true
+    const work = this.#begin(entry)
+    const first = work?.next()
+    return work === undefined || first?.done !== false ? undefined : rest(work, first.value)
+  }
+
+  /** Applies entries without a pause, on a store whose reads never wait for a disk. */
+  applyAll(entries: readonly raftpb.Entry[]): void {
+    for (const entry of entries) {
+      const steps = this.apply(entry)
+      if (steps !== undefined) finish(steps)
+    }
+  }
+
+  /** Called in the turn of the entry's last change, before any listener hears of its result. */
+  #enter({ index, term }: raftpb.Entry): void {
+    this.#isMidEntry = false
+    this.#appliedIndex = index
+    this.#appliedTerm = term
+  }
+
+  #begin(entry: raftpb.Entry): Steps<void> | undefined {
+    const { type, data } = entry
+    if (type === raftpb.EntryType.EntryNormal && data.length > 0 && !isLegacyRequest(data)) {
+      return this.#applyRequest(entry)
+    }
+    this.#enter(entry)
+    this.#applyOther(entry)
+    this.#parts.tokens.applied(entry.index)
+    return undefined
+  }
+
+  #applyOther(entry: raftpb.Entry): void {
+    switch (entry.type) {
+      case raftpb.EntryType.EntryNormal:
+        if (entry.data.length === 0) this.#listener.onTermStart(entry.term)
+        else applyLegacyRequest(entry.data, this.#parts.membership)
+        return
+      case raftpb.EntryType.EntryConfChange: {
+        const change = raftpb.ConfChangeCodec.decode(entry.data, 0, entry.data.length)
+        const decision = this.#config.decide(change)
+        const confState = this.#listener.onConfigChange(change, decision)
+        this.#parts.rows.put('meta', CONF_STATE, Buffer.from(confState))
+        return
+      }
+      default:
+        throw new Error(`entry ${entry.index} has type ${entry.type}, which etcd never logs`)
+    }
+  }
+
+  #applyRequest(entry: raftpb.Entry): Steps<void> | undefined {
+    let request: etcdserverpb.InternalRaftRequest
+    try {
+      request = etcdserverpb.InternalRaftRequestCodec.decode(entry.data, 0, entry.data.length)
+    } catch (error) {
+      if (!(error instanceof MalformedMessage)) throw error
+      return this.#deepSteps(entry)
+    }
+    const { put } = request
+    if (put === undefined || put.prevKv || put.ignoreValue) return this.#requestSteps(entry, request, request.txn)
+    // The most frequent request, without the cost of steps.
+    const refusal = this.#checkAlarms(request, put, PUT) ?? this.#checkCaller(request.header, put, PUT)
+    if (isPending(refusal)) return this.#requestSteps(entry, request, undefined)
+    const hasRoom = this.#hasRoom(put, PUT)
+    this.#report(entry, request, refusal === undefined ? this.#executor.put(put) : refused(refusal), hasRoom)
+    return undefined
+  }
+
+  *#deepSteps(entry: raftpb.Entry): Steps<void> {
+    const view = this.#parts.store.view()
+    const verdicts: boolean[] = []
+    for (const compare of decodeLogged(entry.data).txn!.compare) verdicts.push(yield* holdsSteps(view, compare))
+    const { request, chosen } = readDeepRequest(entry.data, (position) => verdicts[position]!)
+    yield* this.#requestSteps(entry, request, chosen)
+  }
+
+  /**
+   * Checks alarms, the caller's permission and the quota, in this order, then runs the operation (etcd's
+   * server/etcdserver/apply/uber_applier.go). A request that does not write to the store only needs the permission.
+   * `txn` is what runs of `request.txn`.
+   */
+  *#requestSteps(
+    entry: raftpb.Entry,
+    request: etcdserverpb.InternalRaftRequest,
+    txn: etcdserverpb.TxnRequest | undefined,
+  ): Steps<void> {
+    const body = bodyOf(request)
+    if (body === undefined) return this.#report(entry, request, succeeded(undefined), true)
+    const kind = requestKindOf(body)
+    const alarm = this.#checkAlarms(request, body, kind)
+    if (alarm !== undefined) return this.#report(entry, request, refused(alarm), true)
+    const hasRoom = this.#hasRoom(body, kind)
+    if (txn !== undefined) return this.#report(entry, request, yield* this.#txnSteps(request, txn), hasRoom)
+    const check = this.#checkCaller(request.header, body, kind)
+    const refusal = isPending(check) ? yield* check : check
+    const outcome = refusal === undefined ? yield* this.#performSteps(request, entry.index) : refused(refusal)
+    this.#report(entry, request, outcome, hasRoom)
+  }
+
+  /**
+   * Sizes differ between members, so a write without room is kept. Only the response reports the error, and the alarm
+   * stops the next write.
+   */
+  #report(
+    entry: raftpb.Entry,
+    request: etcdserverpb.InternalRaftRequest,
+    outcome: ApplyOutcome,
+    hasRoom: boolean,
+  ): void {
+    this.#enter(entry)
+    const id = request.id !== 0n ? request.id : (request.header?.id ?? 0n)
+    if (id !== 0n)
+      this.#listener.onResult(id, hasRoom || outcome.status !== undefined ? outcome : refused(errors.noSpace))
+    this.#parts.tokens.applied(entry.index)
+  }
+
+  #checkAlarms(request: etcdserverpb.InternalRaftRequest, body: object, kind: RequestKind): Status | undefined {
+    const { alarms } = this.#parts
+    if (kind.isWrite !== true) return undefined
+    if (alarms.has(etcdserverpb.AlarmType.CORRUPT)) return errors.corrupt
+    const isFull = alarms.has(etcdserverpb.AlarmType.NOSPACE) && (kind.costBytes?.(body) ?? 0) > 0
+    return isFull && !this.#fitsFullStore(request.txn) ? errors.noSpace : undefined
+  }
+
+  #hasRoom(body: object, kind: RequestKind): boolean {
+    const cost = kind.isWrite === true ? (kind.costBytes?.(body) ?? 0) : 0
+    return cost === 0 || this.#parts.store.allocatedBytes + cost < this.#parts.quotaBytes
+  }
+
+  /**
+   * Before 3.7 the ranges in a transaction's own lists, not those in nested ones, never stop its writes: etcd leaves them
+   * out on every member but the one whose client waits (server/etcdserver/server.go, `removeNeedlessRangeReqs`). Here
+   * that member looks at them before it proposes (member/inflight/txn-ranges.ts).
+   */
+  *#txnSteps(request: etcdserverpb.InternalRaftRequest, txn: etcdserverpb.TxnRequest): Steps<ApplyOutcome> {
+    const all = request.txn!
+    const outcome = yield* this.#tryTxnSteps(request.header, all, txn)
+    if (outcome.status === undefined || this.#parts.membership.release >= 7) return outcome
+    const { revision } = this.#parts.store
+    yield* this.#tryTxnSteps(request.header, withoutRanges(all), withoutRanges(txn))
+    // A client must not take this for a refusal when something was written.
+    return this.#parts.store.revision === revision ? outcome : refused(errors.timeout)
+  }
+
+  /** `all` has every branch, for rights; `txn` runs. */
+  *#tryTxnSteps(
+    header: etcdserverpb.RequestHeader | undefined,
+    all: etcdserverpb.TxnRequest,
+    txn: etcdserverpb.TxnRequest,
+  ): Steps<ApplyOutcome> {
+    const check = this.#checkCaller(header, all, TXN)
+    const refusal = isPending(check) ? yield* check : check
+    return refusal === undefined ? yield* this.#executor.txnSteps(txn) : refused(refusal)
+  }
+
+  /** Before 3.6 etcd overlooks the puts of nested transactions (server/etcdserver/quota.go, `costTxn`). */
+  #fitsFullStore(txn: etcdserverpb.TxnRequest | undefined): boolean {
+    if (txn === undefined || this.#parts.membership.release >= 6) return false
+    const isPut = (op: etcdserverpb.RequestOp): boolean => op.requestPut !== undefined
+    return !txn.success.some(isPut) && !txn.failure.some(isPut)
+  }
+
+  /** Costs only a branch while authentication is off. */
+  #checkCaller(header: etcdserverpb.RequestHeader | undefined, body: object, kind: RequestKind): KeyVerdict {
+    if (!this.#parts.accounts.enabled) return undefined
+    const caller = callerOf(header)
+    if (kind.judge === 'appliers') return this.permissions.checkNeed(caller, body)
+    return kind.isWrite === true ? this.permissions.beginKeyCheck(caller, body) : undefined
+  }
+
+  *#performSteps(request: etcdserverpb.InternalRaftRequest, index: Index): Steps<ApplyOutcome> {
+    if (request.put !== undefined) return yield* this.#executor.putSteps(request.put)
+    if (request.deleteRange !== undefined) return yield* this.#executor.deleteSteps(request.deleteRange)
+    if (request.compaction !== undefined) return this.#compact(request.compaction)
+    if (request.leaseGrant !== undefined) return this.#grant(request.leaseGrant)
+    if (request.leaseRevoke !== undefined) return yield* this.#revokeSteps(request.leaseRevoke)
+    if (request.leaseCheckpoint !== undefined) return this.#checkpoint(request.leaseCheckpoint)
+    if (request.alarm !== undefined) return this.#alarm(request.alarm)
+    if (applyClusterRequest(request, this.#parts.membership)) return succeeded(undefined)
+    // The rest are reads, which old versions of etcd logged.
+    return this.#accounts.apply(request, index) ?? succeeded(undefined)
+  }
+
+  #compact(request: etcdserverpb.CompactionRequest): ApplyOutcome {
+    const outcome = this.#parts.store.compact(request.revision)
+    switch (outcome.kind) {
+      case 'compacted':
+        return refused(errors.compacted, outcome.swept)
+      case 'future':
+        return refused(errors.futureRevision)
+      case 'ok': {
+        const response = new etcdserverpb.CompactionResponse()
+        response.header = headerAt(this.#parts.store.revision)
+        return succeeded(response, outcome.swept)
+      }
+    }
+  }
+
+  #grant(request: etcdserverpb.LeaseGrantRequest): ApplyOutcome {
+    const { lessor, rows, now } = this.#parts
+    const granted = lessor.grant(request.id, request.ttl, now(), rows)
+    switch (granted.kind) {
+      case 'exists':
+        return refused(errors.leaseExists)
+      case 'ttl-too-large':
+        return refused(errors.leaseTtlTooLarge)
+      case 'no-id':
+        return refused(errors.leaseNotFound)
+      case 'ok': {
+        const response = new etcdserverpb.LeaseGrantResponse()
+        response.id = request.id
+        response.ttl = granted.ttlSeconds
+        response.header = headerAt(this.#parts.store.revision)
+        return succeeded(response)
+      }
+    }
+  }
+
+  /** The lease exists, and can be renewed, until its keys are gone for everybody. */
+  *#revokeSteps({ id }: etcdserverpb.LeaseRevokeRequest): Steps<ApplyOutcome> {
+    const { lessor, rows, store } = this.#parts
+    if (!lessor.has(id)) return refused(errors.leaseNotFound)
+    yield* this.#executor.deleteLeasedSteps(id)
+    lessor.revoke(id, rows)
+    const response = new etcdserverpb.LeaseRevokeResponse()
+    response.header = headerAt(store.revision)
+    return succeeded(response)
+  }
+
+  #checkpoint(request: etcdserverpb.LeaseCheckpointRequest): ApplyOutcome {
+    const { lessor, rows, now } = this.#parts
+    for (const { id, remainingTtl } of request.checkpoints) lessor.applyCheckpoint(id, remainingTtl, now(), rows)
+    return succeeded(new etcdserverpb.LeaseCheckpointResponse())
+  }
+
+  #alarm(request: etcdserverpb.AlarmRequest): ApplyOutcome {
+    const { alarms, store } = this.#parts
+    const { AlarmAction: Action, AlarmResponse } = etcdserverpb
+    const response = new AlarmResponse()
+    response.header = headerAt(store.revision)
+    if (request.action === Action.GET) {
+      response.alarms = alarms.list(request.alarm)
+    } else if (request.action === Action.ACTIVATE || request.action === Action.DEACTIVATE) {
+      const change = request.action === Action.ACTIVATE ? 'activate' : 'deactivate'
+      const alarm = alarms[change](request.memberId, request.alarm)
+      if (alarm !== undefined) response.alarms = [alarm]
+    }
+    return succeeded(response)
+  }
+}
+
+const PUT = requestKindOf(new etcdserverpb.PutRequest())
+const TXN = requestKindOf(new etcdserverpb.TxnRequest())
+
+/** Continues steps whose first one has run and yielded `first`. */
+function* rest(steps: Steps<void>, first: Promise<unknown> | undefined): Steps<void> {
+  yield first
+  yield* steps
+}

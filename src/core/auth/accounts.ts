@@ -1,0 +1,135 @@
+// Users and roles as of the applied log: the content of the buckets `auth`, `authUsers` and `authRoles`, in etcd's
+// format.
+
+import { compareBytes, copyBytes } from '../../base/index.js'
+import type { RowSink } from '../../env/index.js'
+import { authpb, bytesOfText, textOf } from '../../proto/index.js'
+
+/** The role with all permissions, and the user who must have it while authentication is on. */
+export const ROOT = 'root'
+
+const ENABLED = Buffer.from('authEnabled')
+const REVISION = Buffer.from('authRevision')
+/** Auth revision of a store that never had a user. */
+export const FIRST_REVISION = 1
+
+export class Accounts {
+  readonly #sink: RowSink
+  #users = new Map<string, authpb.User>()
+  #roles = new Map<string, authpb.Role>()
+  #enabled = false
+  #revision = FIRST_REVISION
+  /** Counts all changes of users, roles and `enabled`. */
+  #changes = 0
+
+  constructor(sink: RowSink) {
+    this.#sink = sink
+  }
+
+  /** Loads a row of the bucket `auth`. */
+  load(key: Uint8Array, value: Uint8Array): void {
+    if (ENABLED.equals(key)) this.#enabled = value.length === 1 && value[0] === 1
+    else if (REVISION.equals(key))
+      this.#revision = Math.max(FIRST_REVISION, Number(Buffer.from(value).readBigUInt64BE()))
+  }
+
+  /** Loads the value of a row of the bucket `authUsers`; borrowed. @throws MalformedMessage */
+  loadUser(value: Uint8Array): void {
+    const user = authpb.UserCodec.decode(copyBytes(value))
+    this.#users.set(textOf(user.name), user)
+  }
+
+  /** Like `loadUser`, for the bucket `authRoles`. */
+  loadRole(value: Uint8Array): void {
+    const role = authpb.RoleCodec.decode(copyBytes(value))
+    this.#roles.set(textOf(role.name), role)
+  }
+
+  /** True when authentication is on. */
+  get enabled(): boolean {
+    return this.#enabled
+  }
+
+  /** Auth revision, raised by changes; a caller who was checked at an older one has to be checked again. */
+  get revision(): number {
+    return this.#revision
+  }
+
+  get changes(): number {
+    return this.#changes
+  }
+
+  /** Frozen. */
+  user(name: string): authpb.User | undefined {
+    return this.#users.get(name)
+  }
+
+  /** Frozen. */
+  role(name: string): authpb.Role | undefined {
+    return this.#roles.get(name)
+  }
+
+  /** In byte order. */
+  userNames(): string[] {
+    return inByteOrder(this.#users.keys())
+  }
+
+  roleNames(): string[] {
+    return inByteOrder(this.#roles.keys())
+  }
+
+  isRoot(name: string): boolean {
+    return this.#users.get(name)?.roles.includes(ROOT) === true
+  }
+
+  /** Stores a user, which becomes frozen and must have memory of its own. */
+  putUser(user: authpb.User): void {
+    this.#changes++
+    this.#users.set(textOf(user.name), user)
+    this.#sink.put('authUsers', user.name, authpb.UserCodec.encode(user))
+  }
+
+  deleteUser(name: string): void {
+    this.#changes++
+    this.#users.delete(name)
+    this.#sink.delete('authUsers', bytesOfText(name))
+  }
+
+  /** Stores a role, which becomes frozen and must have memory of its own. */
+  putRole(role: authpb.Role): void {
+    this.#changes++
+    this.#roles.set(textOf(role.name), role)
+    this.#sink.put('authRoles', role.name, authpb.RoleCodec.encode(role))
+  }
+
+  deleteRole(name: string): void {
+    this.#changes++
+    this.#roles.delete(name)
+    this.#sink.delete('authRoles', bytesOfText(name))
+  }
+
+  setEnabled(enabled: boolean): void {
+    this.#changes++
+    this.#enabled = enabled
+    this.#sink.put('auth', ENABLED, Buffer.from([enabled ? 1 : 0]))
+  }
+
+  raiseRevision(): void {
+    this.#revision++
+    const value = Buffer.alloc(8)
+    value.writeBigUInt64BE(BigInt(this.#revision))
+    this.#sink.put('auth', REVISION, value)
+  }
+
+  /** Takes over the state of `next`, which must not be used afterwards. */
+  adopt(next: Accounts): void {
+    this.#changes++
+    this.#users = next.#users
+    this.#roles = next.#roles
+    this.#enabled = next.#enabled
+    this.#revision = next.#revision
+  }
+}
+
+export const inByteOrder = (names: Iterable<string>): string[] =>
+  [...names].sort((a, b) => compareBytes(bytesOfText(a), bytesOfText(b)))

@@ -1,0 +1,66 @@
+// Ranges of keys in requests and permissions, and unions of them.
+
+import { type Key, keyOf } from '../../base/index.js'
+import { type KeyRange, RangeTree } from './range-tree.js'
+
+/** Sorts after every key: no byte has this code unit. */
+const OPEN_END = '\u0100' as Key
+
+/**
+ * Returns the range of a request or permission: an empty end for a single key, one zero byte for the open end. An empty
+ * key, which old versions of etcd stored, is behind all others there.
+ */
+export function rangeOf(keyBytes: Uint8Array, end: Uint8Array): KeyRange {
+  const key = keyOf(keyBytes)
+  const lo = key === '' ? OPEN_END : key
+  if (end.length === 0) return { lo, hi: `${key}\0` as Key }
+  return { lo, hi: end.length === 1 && end[0] === 0 ? OPEN_END : keyOf(end) }
+}
+
+export const singleKey = (key: Key): KeyRange => ({ lo: key, hi: `${key}\0` as Key })
+
+export const isTurnedAround = ({ lo, hi }: KeyRange): boolean => hi <= lo
+
+/** The union of ranges. Adjacent ones are merged: rights to `[a, b)` and `[b, c)` give a right to `[a, c)`. */
+export class KeyRangeUnion {
+  readonly #granted: readonly KeyRange[]
+  readonly #ordersEnds: boolean
+  /** Ascending; undefined when a granted range is turned around. Invariant: they neither overlap nor touch. */
+  readonly #merged: readonly KeyRange[] | undefined
+  /** Built at the first question that `#merged` cannot answer. */
+  #tree: RangeTree | undefined
+
+  /** `granted` is frozen. Its order, and `ordersEnds` of `RangeTree`, matter for ranges that are turned around. */
+  constructor(granted: readonly KeyRange[], ordersEnds = true) {
+    this.#granted = granted
+    this.#ordersEnds = ordersEnds
+    this.#merged = granted.some(isTurnedAround) ? undefined : merged(granted)
+  }
+
+  /** Tells whether the union contains every possible key of `range`; for one that is turned around, whether etcd says so. */
+  covers(range: KeyRange): boolean {
+    const ranges = this.#merged
+    if (ranges === undefined || isTurnedAround(range))
+      return (this.#tree ??= new RangeTree(this.#granted, this.#ordersEnds)).covers(range)
+    const { lo, hi } = range
+    let from = 0
+    let to = ranges.length
+    while (from < to) {
+      const middle = (from + to) >> 1
+      if (ranges[middle]!.lo <= lo) from = middle + 1
+      else to = middle
+    }
+    const candidate = ranges[from - 1]
+    return candidate !== undefined && hi <= candidate.hi
+  }
+}
+
+function merged(ranges: readonly KeyRange[]): KeyRange[] {
+  const joined: { lo: Key; hi: Key }[] = []
+  for (const { lo, hi } of [...ranges].sort((a, b) => (a.lo < b.lo ? -1 : a.lo > b.lo ? 1 : 0))) {
+    const last = joined.at(-1)
+    if (last === undefined || last.hi < lo) joined.push({ lo, hi })
+    else if (last.hi < hi) last.hi = hi
+  }
+  return joined
+}

@@ -1,0 +1,96 @@
+import t from 'tap'
+import { seededRandom } from '../../base/testing.js'
+import { errors } from '../../proto/index.js'
+import { BcryptHasher, HASHES_RUNNING_MAX, HASHES_WAITING_MAX } from './passwords.js'
+import { PasswordRefused } from './tokens/api.js'
+
+const text = (hash: Uint8Array): string => Buffer.from(hash).toString()
+const refusalOf = (work: Promise<unknown>): Promise<unknown> =>
+  work.catch((error: unknown) => (error instanceof PasswordRefused ? error.status : error))
+const bytes = (hash: string): Uint8Array => Buffer.from(hash)
+
+/** Hashes from the database of an etcd 3.5.30. */
+const GO_HASHES = [
+  ['', '$2a$04$J2YkyQhfEkSG1OJx469jQuDZpLEydSFpsZa1.4ODP0gt5XP8V/MZO'],
+  ['a\0b', '$2a$04$O3YbBzsmpzjKZefyUA.YWuBGkKHsbxsYvqO26LUVwmkq/l7FrC3ay'],
+  ['secret', '$2a$04$ScCqOkj9HfCCMlL4SRNc1OE4.Iq/ftKkn0Q16j2ZF.G3O03.Ovyuy'],
+  ['a'.repeat(72), '$2a$04$TSNE4q.PoLTrZhIhcPBoHehgVdVSA0ZYrM4OctTHwfYHwMlOlwZhu'],
+  ['pässwörd ✓', '$2a$04$otF80F1m0elewNnLQOhC3eNsyDVqUZUDOrrSDhqc8d5qM8DffnRt2'],
+] as const
+
+t.test("a hash has etcd's format, and matches only its password", async (t) => {
+  const hasher = new BcryptHasher(4)
+  for (const password of ['secret', '', 'pässwörd ✓', 'a\0b', 'x'.repeat(72)]) {
+    const hash = await hasher.hash(password)
+    t.match(text(hash), /^\$2a\$04\$.{53}$/)
+    t.notSame(hash, await hasher.hash(password), 'salted')
+    t.equal(await hasher.matches(password, hash), true)
+    t.equal(await hasher.matches(`!${password}`, hash), false)
+  }
+})
+
+t.test('matches hashes created by etcd 3.5', async (t) => {
+  const hasher = new BcryptHasher(4)
+  for (const [password, hash] of GO_HASHES) {
+    t.equal(await hasher.matches(password, bytes(hash)), true, JSON.stringify(password))
+    t.equal(await hasher.matches(`${password.slice(1)}x`, bytes(hash)), false)
+  }
+})
+
+t.test('a password beyond 72 bytes gets no hash, but matches by its first 72 bytes', async (t) => {
+  const hasher = new BcryptHasher(4)
+  t.equal(await refusalOf(hasher.hash('x'.repeat(73))), errors.passwordTooLong)
+  t.equal(await refusalOf(hasher.hash('ä'.repeat(37))), errors.passwordTooLong, 'bytes count')
+  t.equal(await hasher.matches('x'.repeat(100), await hasher.hash('x'.repeat(72))), true)
+})
+
+t.test('an unknown user takes as much time as a wrong password, at any current cost', async (t) => {
+  const old = await new BcryptHasher(10).hash('right')
+  const hasher = new BcryptHasher(4)
+  /** Returns processor time, which includes the hashing threads and does not depend on the load of the machine. */
+  const timed = async (hash: Uint8Array | undefined): Promise<number> => {
+    const before = process.cpuUsage()
+    t.equal(await hasher.matches('wrong', hash), false)
+    const { user, system } = process.cpuUsage(before)
+    return user + system
+  }
+  await timed(old)
+  const shortest = { known: Number.POSITIVE_INFINITY, unknown: Number.POSITIVE_INFINITY, damaged: Infinity }
+  for (let i = 0; i < 4; i++) {
+    shortest.known = Math.min(shortest.known, await timed(old))
+    shortest.unknown = Math.min(shortest.unknown, await timed(undefined))
+    shortest.damaged = Math.min(shortest.damaged, await timed(bytes('no hash')))
+  }
+  // A cost of 4 would take a sixty-fourth of the time, a refused hash none.
+  t.ok(shortest.unknown > shortest.known / 4, JSON.stringify(shortest))
+  t.ok(shortest.damaged > shortest.known / 4, JSON.stringify(shortest))
+})
+
+t.test('runs a few at a time, queues others, and refuses beyond the limit', async (t) => {
+  const hasher = new BcryptHasher(4)
+  const hash = await hasher.hash('x')
+  const all = Array.from({ length: HASHES_RUNNING_MAX + HASHES_WAITING_MAX }, () => hasher.matches('x', hash))
+  t.equal(await refusalOf(hasher.matches('x', hash)), errors.tooManyRequests)
+  t.ok((await Promise.all(all)).every((isMatch) => isMatch))
+  t.equal(await hasher.matches('x', hash), true, 'places were given back')
+})
+
+t.test('skips the work for callers who have given up', async (t) => {
+  const hasher = new BcryptHasher(4)
+  const hash = await hasher.hash('x')
+  t.equal(await hasher.matches('x', hash, AbortSignal.abort()), false)
+})
+
+t.test('damaged hashes match nothing and cause no error', async (t) => {
+  const hasher = new BcryptHasher(4)
+  const hash = text(await hasher.hash('x'))
+  const digits = './ABCabc019$\0\xff'
+  const { below } = seededRandom()
+  for (let i = 0; i < 300; i++) {
+    const place = below(hash.length)
+    const damaged = hash.slice(0, place) + digits[below(digits.length)]! + hash.slice(place + 1 + below(2))
+    // Hashes with a higher cost are valid, but too slow for the test.
+    if (damaged === hash || !damaged.startsWith('$2a$04')) continue
+    if (!t.equal(await hasher.matches('x', Buffer.from(damaged, 'latin1')), false, damaged)) return
+  }
+})

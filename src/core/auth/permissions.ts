@@ -1,0 +1,244 @@
+// Checks whether a caller may make a request. As in etcd, requests in the log are checked when they are applied, so
+// that every member decides alike, and reads after their barrier, in the turn that reads the state.
+
+import type { Caller, Status } from '../../env/index.js'
+import type { Key, LeaseId } from '../../base/index.js'
+import { type AccessVisitor, type Right, authpb, errors, etcdserverpb, needOf, requestKindOf } from '../../proto/index.js'
+import type { Accounts } from './accounts.js'
+import { KeyRangeUnion, rangeOf, singleKey } from './key-ranges.js'
+import type { KeyRange } from './range-tree.js'
+
+const { PermissionType } = authpb
+
+/** The minor version of etcd 3 since which permissions with the same key are ordered by their ends (see `RangeTree`). */
+const FIRST_ORDERING_ENDS = 7
+
+/** Keys of leases that are checked per step. */
+const LEASE_KEYS_STEP = 256
+
+export interface LeaseKeys {
+  /** Returns no keys for an unknown lease. */
+  keysOf(id: LeaseId): Iterable<Key>
+  ids(): Iterable<LeaseId>
+}
+
+type PendingVerdict = Generator<undefined, Status | undefined, undefined>
+
+/** A refusal, undefined for none, or steps that return one of the two after they have gone through large leases. */
+export type KeyVerdict = Status | undefined | PendingVerdict
+
+export const isPending = (verdict: KeyVerdict): verdict is PendingVerdict => verdict !== undefined && 'next' in verdict
+
+export class Permissions {
+  readonly #accounts: Accounts
+  readonly #leases: LeaseKeys
+  readonly #release: () => number
+  /** Rights by user, as of `#changes` changes of the accounts and for `#ordersEnds`. */
+  readonly #rights = new Map<string, Rights>()
+  #changes = -1
+  #ordersEnds = true
+
+  /** `release` returns the minor version of the etcd 3 whose members judge alike. */
+  constructor(accounts: Accounts, leases: LeaseKeys, release: () => number) {
+    this.#accounts = accounts
+    this.#leases = leases
+    this.#release = release
+  }
+
+  /**
+   * Returns undefined when the caller may make the request and access all of its keys. Never pauses, so requests that
+   * name a lease need `beginCheck`.
+   */
+  check(caller: Caller, request: object): Status | undefined {
+    if (!this.#accounts.enabled) return undefined
+    return this.checkNeed(caller, request) ?? this.checkKeys(caller, request)
+  }
+
+  /** Like `check`, in steps where leases have many keys. */
+  beginCheck(caller: Caller, request: object): KeyVerdict {
+    return this.checkNeed(caller, request) ?? this.beginKeyCheck(caller, request)
+  }
+
+  /** Like `check`, without the keys. */
+  checkNeed(caller: Caller, request: object): Status | undefined {
+    if (!this.#accounts.enabled || caller.kind === 'member') return undefined
+    if (caller.kind === 'unknown') return errors.invalidAuthToken
+    const need = needOf(request)
+    if (need === 'nothing') return undefined
+    if (need === 'user') return caller.kind === 'user' ? undefined : errors.userNameEmpty
+    const refusal = this.#checkRoot(nameOf(caller))
+    return refusal !== undefined && need === 'own' && this.#isOwn(nameOf(caller), request) ? undefined : refusal
+  }
+
+  /** Like `check`, only for the keys. */
+  checkKeys(caller: Caller, request: object): Status | undefined {
+    const verdict = this.beginKeyCheck(caller, request)
+    if (!isPending(verdict)) return verdict
+    for (;;) {
+      const step = verdict.next()
+      if (step.done === true) return step.value
+    }
+  }
+
+  /** Like `beginCheck`, only for the keys. `leases` are the applied ones by default. */
+  beginKeyCheck(caller: Caller, request: object, leases = this.#leases): KeyVerdict {
+    if (!this.#accounts.enabled || caller.kind === 'member') return undefined
+    const check = new KeyCheck(this.#accounts, leases, caller, (name) => this.#rightsOf(name))
+    requestKindOf(request).visitKeys?.(request, check)
+    return check.refusal ?? (check.isComplete ? undefined : check.restSteps())
+  }
+
+  /**
+   * As `check`, for reads that do not go through the log: their caller must have been checked against the accounts of now. A newer
+   * revision is that of another history, or of a leader that this member lags behind (etcd's `doSerialize`).
+   */
+  checkRead(caller: Caller, request: object): Status | undefined {
+    if (!this.#accounts.enabled) return undefined
+    const isOther = caller.kind === 'user' && caller.authRevision !== this.#accounts.revision
+    return this.check(caller, request) ?? (isOther ? errors.authRevisionOld : undefined)
+  }
+
+  /** Checks a user who was identified earlier against the users and roles of now. */
+  checkReader(name: string, range: KeyRange): Status | undefined {
+    const accounts = this.#accounts
+    if (!accounts.enabled || accounts.isRoot(name)) return undefined
+    return accounts.user(name) !== undefined && this.#rightsOf(name).read.covers(range)
+      ? undefined
+      : errors.permissionDenied
+  }
+
+  /** The caller's auth revision does not matter here, as in etcd: root can repair accounts while others change them. */
+  #checkRoot(name: string): Status | undefined {
+    if (name === '') return errors.userNameEmpty
+    if (this.#accounts.user(name) === undefined) return errors.userNotFound
+    return this.#accounts.isRoot(name) ? undefined : errors.permissionDenied
+  }
+
+  #isOwn(name: string, request: object): boolean {
+    if (request instanceof etcdserverpb.AuthUserGetRequest) return request.name === name
+    if (request instanceof etcdserverpb.AuthRoleGetRequest) {
+      return this.#accounts.user(name)?.roles.includes(request.role) === true
+    }
+    return false
+  }
+
+  #rightsOf(name: string): Rights {
+    const ordersEnds = this.#release() >= FIRST_ORDERING_ENDS
+    if (this.#changes !== this.#accounts.changes || this.#ordersEnds !== ordersEnds) {
+      this.#rights.clear()
+      this.#ordersEnds = ordersEnds
+      this.#changes = this.#accounts.changes
+    }
+    let rights = this.#rights.get(name)
+    if (rights === undefined) {
+      rights = unitedRights(this.#accounts, name, ordersEnds)
+      this.#rights.set(name, rights)
+    }
+    return rights
+  }
+}
+
+/** Returns the caller of a request from the log. */
+export const callerOf = (header: etcdserverpb.RequestHeader | undefined): Caller =>
+  header === undefined || header.authRevision === 0
+    ? { kind: 'anonymous' }
+    : { kind: 'user', name: header.username, authRevision: header.authRevision }
+
+const nameOf = (caller: Caller): string => (caller.kind === 'user' ? caller.name : '')
+
+type Rights = Readonly<Record<Right, KeyRangeUnion>>
+
+/** Returns the combined rights of a user's roles; missing roles allow nothing. */
+function unitedRights(accounts: Accounts, name: string, ordersEnds: boolean): Rights {
+  const ranges: Record<Right, KeyRange[]> = { read: [], write: [] }
+  for (const role of accounts.user(name)?.roles ?? []) {
+    for (const { permType, key, rangeEnd } of accounts.role(role)?.keyPermission ?? []) {
+      const range = rangeOf(key, rangeEnd)
+      if (permType === PermissionType.READ || permType === PermissionType.READWRITE) ranges.read.push(range)
+      if (permType === PermissionType.WRITE || permType === PermissionType.READWRITE) ranges.write.push(range)
+    }
+  }
+  return { read: new KeyRangeUnion(ranges.read, ordersEnds), write: new KeyRangeUnion(ranges.write, ordersEnds) }
+}
+
+class KeyCheck implements AccessVisitor {
+  readonly #accounts: Accounts
+  readonly #leases: LeaseKeys
+  readonly #caller: Caller
+  readonly #rightsOf: (name: string) => Rights
+  /** Rights of the caller, looked up for the first key. */
+  #rights: Rights | 'all' | undefined
+  /** Leases that are left to `restSteps`. The order does not matter: all failures of one check have the same status. */
+  #rest: { readonly right: Right; readonly ids: Iterable<LeaseId> }[] | undefined
+  #visited = 0
+  refusal: Status | undefined
+
+  constructor(accounts: Accounts, leases: LeaseKeys, caller: Caller, rightsOf: (name: string) => Rights) {
+    this.#accounts = accounts
+    this.#leases = leases
+    this.#caller = caller
+    this.#rightsOf = rightsOf
+  }
+
+  range(right: Right, key: Uint8Array, rangeEnd: Uint8Array): boolean {
+    return this.#covers(right, rangeOf(key, rangeEnd))
+  }
+
+  lease(right: Right, id: LeaseId): boolean {
+    if (!this.#looksAtLeases()) return true
+    for (const key of this.#leases.keysOf(id)) {
+      if (++this.#visited > LEASE_KEYS_STEP) return this.#postpone(right, [id])
+      if (!this.#covers(right, singleKey(key))) return false
+    }
+    return true
+  }
+
+  leases(right: Right): boolean {
+    return !this.#looksAtLeases() || this.#postpone(right, this.#leases.ids())
+  }
+
+  get isComplete(): boolean {
+    return this.#rest === undefined
+  }
+
+  *restSteps(): PendingVerdict {
+    for (const { right, ids } of this.#rest ?? []) {
+      for (const id of ids) {
+        for (const key of this.#leases.keysOf(id)) {
+          if (!this.#covers(right, singleKey(key))) return this.refusal
+          if (++this.#visited % LEASE_KEYS_STEP === 0) yield
+        }
+        if (++this.#visited % LEASE_KEYS_STEP === 0) yield
+      }
+    }
+    return undefined
+  }
+
+  #postpone(right: Right, ids: Iterable<LeaseId>): true {
+    ;(this.#rest ??= []).push({ right, ids })
+    return true
+  }
+
+  #covers(right: Right, range: KeyRange): boolean {
+    this.#rights ??= this.#identify()
+    if (this.#rights === undefined) return false
+    if (this.#rights === 'all' || this.#rights[right].covers(range)) return true
+    this.refusal = errors.permissionDenied
+    return false
+  }
+
+  /** Root may use every lease, whatever auth revision it was checked at. */
+  #looksAtLeases(): boolean {
+    return this.#caller.kind !== 'user' || !this.#accounts.isRoot(this.#caller.name)
+  }
+
+  #identify(): Rights | 'all' | undefined {
+    const caller = this.#caller
+    if (caller.kind === 'unknown') this.refusal = errors.invalidAuthToken
+    else if (caller.kind !== 'user' || caller.authRevision === 0) this.refusal = errors.userNameEmpty
+    else if (caller.authRevision < this.#accounts.revision) this.refusal = errors.authRevisionOld
+    else if (this.#accounts.user(caller.name) === undefined) this.refusal = errors.permissionDenied
+    else return this.#accounts.isRoot(caller.name) ? 'all' : this.#rightsOf(caller.name)
+    return undefined
+  }
+}

@@ -1,0 +1,71 @@
+// Interface of tokens and passwords.
+//
+// `Authenticate` works as follows: the member that gets the call compares the password, then proposes the request
+// without it, with `prefix()` as `simple_token`. Every member that applies the entry calls `assign`; the first member
+// responds with the result of `issue`.
+
+import type { ClientError } from '../../../proto/index.js'
+
+/** The user of a token, and the auth revision for checking its requests. */
+export interface Checked {
+  readonly name: string
+  readonly authRevision: number
+}
+
+/** An applied `Authenticate` entry. */
+export interface Grant {
+  readonly user: string
+  /** Auth revision when the entry was applied. */
+  readonly authRevision: number
+  /** `simple_token` of the entry. */
+  readonly prefix: string
+  /** Index of the log entry. */
+  readonly index: number
+}
+
+export interface TokenKeeper {
+  /**
+   * Returns the part of a token that goes through the log, so that all members agree on it. Empty when there is none.
+   */
+  prefix(): string
+  /** Called on every member when it applies the entry, before `applied` is called with its index. */
+  assign(grant: Grant): void
+  /** Returns the token of an assigned grant, or an error for the client. */
+  issue(grant: Grant): Promise<string | ClientError>
+  /** Reports that the state machine has reached `index`. Calls may skip indexes. */
+  applied(index: number): void
+  /**
+   * Returns the user of a token; undefined means `invalid auth token`. `token` is the metadata value without `Bearer `.
+   * Returns a promise only for a new token: a simple one whose entry is not applied here yet, or a JWT at its first
+   * use. The wait ends with undefined when `gaveUp` aborts; callers that may leave must pass it.
+   */
+  check(token: string, gaveUp?: AbortSignal): Checked | undefined | Promise<Checked | undefined>
+  /** Called when a user was deleted or has a new password. */
+  forgetUser(name: string): void
+  /** Called when authentication was disabled. */
+  forgetAll(): void
+  /** Ends timers and waits. Idempotent. */
+  close(): void
+}
+
+export interface PasswordHasher {
+  /** Returns a bcrypt hash as stored in `authpb.User`. @throws PasswordRefused */
+  hash(password: string): Promise<Uint8Array>
+  /**
+   * Compares a password. For an unknown user `hash` is undefined: the result is false and takes as long as for a wrong
+   * password. False at once when `gaveUp` aborted while the call was queued.
+   * @throws PasswordRefused
+   */
+  matches(password: string, hash: Uint8Array | undefined, gaveUp?: AbortSignal): Promise<boolean>
+}
+
+/** Thrown with the client's error: the password is too long, or too many calls are waiting. */
+export class PasswordRefused extends Error {
+  override readonly name = 'PasswordRefused'
+  readonly status: ClientError
+
+  constructor(status: ClientError) {
+    super(status.message)
+    this.status = status
+  }
+}

@@ -1,0 +1,186 @@
+// Signed tokens (JWT): any member with the key can verify them without shared state. They end only by expiry.
+
+import type { Clock, Logger, Timer } from '../../../env/index.js'
+import { type ClientError, errors } from '../../../proto/index.js'
+import type { Checked, Grant, TokenKeeper } from './api.js'
+import { type JwtKeys, isSignMethod, jwtKeys } from './jwt-keys.js'
+import { RememberedTokens } from './remembered-tokens.js'
+
+export interface JwtOptions {
+  /** Value of `alg` in a token. */
+  readonly signMethod: string
+  /** Paths; empty when not given. */
+  readonly publicKeyFile: string
+  readonly privateKeyFile: string
+  /** With zero or less every token is expired from the start, as in etcd. */
+  readonly ttlMs: number
+}
+
+export interface JwtSeams {
+  readonly clock: Pick<Clock, 'wallMs' | 'every'>
+  readonly logger: Pick<Logger, 'info' | 'warn' | 'error'>
+  readonly readFile: (path: string) => Promise<Uint8Array>
+}
+
+/** Interval for reading the key files again. */
+export const KEY_CHECK_MS = 5_000
+
+type Jose = Pick<typeof import('jose'), 'SignJWT' | 'jwtVerify'>
+
+interface KeyFiles {
+  readonly publicFile: Uint8Array
+  readonly privateFile: Uint8Array
+}
+
+/** Reads the keys and watches their files. @throws Error with etcd's text when the options cannot work. */
+export async function openJwtTokens(options: JwtOptions, seams: JwtSeams): Promise<TokenKeeper> {
+  try {
+    const files = await readOptions(options, seams)
+    const keys = jwtKeys(options.signMethod, files.privateFile, files.publicFile)
+    // Imported here: only few servers need it, and it takes a tenth of a second.
+    return new JwtTokens(options, seams, await import('jose'), files, keys)
+  } catch (error) {
+    seams.logger.warn('failed to create token provider', { error })
+    throw error
+  }
+}
+
+async function readOptions(options: JwtOptions, seams: JwtSeams): Promise<KeyFiles> {
+  try {
+    const files = await readKeyFiles(options, seams)
+    if (isSignMethod(options.signMethod)) return files
+    throw new Error('auth: invalid auth signature method')
+  } catch (error) {
+    seams.logger.error('problem loading JWT options', { error })
+    throw new Error('auth: invalid auth options', { cause: error })
+  }
+}
+
+class JwtTokens implements TokenKeeper {
+  readonly #options: JwtOptions
+  readonly #seams: JwtSeams
+  readonly #jose: Jose
+  readonly #timer: Timer
+  #files: KeyFiles
+  /** Replaced together with the cached tokens, so that tokens of an old key are verified again. */
+  #keys: JwtKeys
+  #remembered = new RememberedTokens()
+  /** Tokens being verified for the first time; concurrent calls share the result. */
+  readonly #checks = new Map<string, Promise<Checked | undefined>>()
+  #isReading = false
+  /** Result of the last attempt to read the files, to log each problem once. */
+  #problem = ''
+
+  constructor(options: JwtOptions, seams: JwtSeams, jose: Jose, files: KeyFiles, keys: JwtKeys) {
+    this.#options = options
+    this.#seams = seams
+    this.#jose = jose
+    this.#files = files
+    this.#keys = keys
+    this.#timer = seams.clock.every(KEY_CHECK_MS, () => void this.#readAgain())
+  }
+
+  prefix(): string {
+    return ''
+  }
+
+  assign(): void {
+    // Other members need no knowledge of a signed token.
+  }
+
+  async issue({ user, authRevision }: Grant): Promise<string | ClientError> {
+    const { signing } = this.#keys
+    if (signing === undefined) return errors.tokenVerifyOnly
+    const { signMethod, ttlMs } = this.#options
+    const exp = Math.floor((this.#seams.clock.wallMs() + ttlMs) / 1000)
+    try {
+      return await new this.#jose.SignJWT({ exp, revision: authRevision, username: user })
+        .setProtectedHeader({ alg: signMethod, typ: 'JWT' })
+        .sign(signing)
+    } catch (error) {
+      // An elliptic curve that does not fit the method: etcd, too, detects it only here.
+      this.#seams.logger.warn('failed to sign a JWT token', { 'user-name': user, error })
+      return errors.tokenKeyInvalid
+    }
+  }
+
+  applied(): void {
+    // No token waits for an entry.
+  }
+
+  check(token: string): Checked | undefined | Promise<Checked | undefined> {
+    const remembered = this.#remembered.find(token, this.#seams.clock.wallMs())
+    if (remembered !== undefined) return remembered
+    const running = this.#checks.get(token)
+    if (running !== undefined) return running
+    const check = this.#verify(token).finally(() => this.#checks.delete(token))
+    this.#checks.set(token, check)
+    return check
+  }
+
+  forgetUser(): void {
+    // A deleted user has no permissions; etcd keeps signed tokens valid too.
+  }
+
+  forgetAll(): void {
+    // Signed tokens stay valid: once authentication is on again they work if their auth revision is still current.
+  }
+
+  close(): void {
+    this.#timer.cancel()
+  }
+
+  async #verify(token: string): Promise<Checked | undefined> {
+    const remembered = this.#remembered
+    try {
+      const { payload } = await this.#jose.jwtVerify(token, this.#keys.verifying, {
+        algorithms: [this.#options.signMethod],
+        currentDate: new Date(this.#seams.clock.wallMs()),
+      })
+      const { username, revision, exp } = payload
+      if (typeof username !== 'string') throw new Error('failed to obtain user claims from jwt token')
+      if (typeof revision !== 'number' || !(revision >= 0 && revision < 2 ** 64)) {
+        throw new Error('failed to obtain revision claims from jwt token')
+      }
+      const checked = { name: username, authRevision: Math.trunc(revision) }
+      remembered.add(token, checked, exp === undefined ? Number.POSITIVE_INFINITY : exp * 1000)
+      return checked
+    } catch (error) {
+      this.#seams.logger.warn('failed to parse a JWT token', { error })
+      return undefined
+    }
+  }
+
+  /** Unusable files change nothing: they may be half written. */
+  async #readAgain(): Promise<void> {
+    if (this.#isReading) return
+    this.#isReading = true
+    const { logger } = this.#seams
+    try {
+      const files = await readKeyFiles(this.#options, this.#seams)
+      this.#problem = ''
+      if (isEqual(files, this.#files)) return
+      this.#files = files
+      this.#keys = jwtKeys(this.#options.signMethod, files.privateFile, files.publicFile)
+      this.#remembered = new RememberedTokens()
+      this.#checks.clear()
+      logger.info('loaded changed keys of JWT tokens')
+    } catch (error) {
+      const problem = String(error)
+      if (problem === this.#problem) return
+      this.#problem = problem
+      logger.warn('failed to load changed keys of JWT tokens; the former ones stay in use', { error })
+    } finally {
+      this.#isReading = false
+    }
+  }
+}
+
+async function readKeyFiles(options: JwtOptions, { readFile }: JwtSeams): Promise<KeyFiles> {
+  const read = async (path: string): Promise<Uint8Array> => (path === '' ? new Uint8Array(0) : readFile(path))
+  const publicFile = await read(options.publicKeyFile)
+  return { publicFile, privateFile: await read(options.privateKeyFile) }
+}
+
+const isEqual = (a: KeyFiles, b: KeyFiles): boolean =>
+  Buffer.compare(a.publicFile, b.publicFile) === 0 && Buffer.compare(a.privateFile, b.privateFile) === 0

@@ -1,0 +1,15 @@
+// `--auth-token=` without a type: no tokens are issued, and only certificates identify users.
+
+import { errors } from '../../../proto/index.js'
+import type { TokenKeeper } from './api.js'
+
+export const noTokens: TokenKeeper = {
+  prefix: () => '',
+  assign: () => undefined,
+  issue: () => Promise.resolve(errors.authFailed),
+  applied: () => undefined,
+  check: () => undefined,
+  forgetUser: () => undefined,
+  forgetAll: () => undefined,
+  close: () => undefined,
+}

@@ -1,0 +1,211 @@
+// Random tokens that every member knows because they are derived from the log: 16 letters, a dot, an index. Members of etcd
+// take the index before the login's entry, ours that of the entry itself, so a token is valid with either. They are kept only
+// in memory, for a time after their last use on this member.
+
+import type { Clock, Random } from '../../../env/index.js'
+import type { Checked, Grant, TokenKeeper } from './api.js'
+import { IndexWaits } from './index-waits.js'
+
+export interface SimpleTokensOptions {
+  readonly clock: Pick<Clock, 'monotonicMs'>
+  readonly random: Random
+  /** Life after the last use; 0 means the default of 300. */
+  readonly ttlSeconds: number
+  /** Returns the current auth revision: simple tokens survive changes of the accounts. */
+  readonly authRevision: () => number
+  /** Default: `SIMPLE_TOKENS_MAX`. */
+  readonly tokensMax?: number
+  /** Default: `TOKEN_WAITS_MAX`. */
+  readonly waitsMax?: number
+}
+
+/** Beyond it the least recently used token is evicted, approximately. */
+export const SIMPLE_TOKENS_MAX = 100_000
+/** Maximum of requests that wait for their token's entry; more are refused. */
+export const TOKEN_WAITS_MAX = 10_000
+
+const LETTERS = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ'
+const PREFIX_LENGTH = 16
+const TTL_DEFAULT_SECONDS = 300
+/**
+ * Number of tokens checked for each new one: more than one, so that expired tokens are removed faster than new ones
+ * arrive.
+ */
+const LOOKS = 4
+
+/** Shared by all tokens of a user, so that all of them can be revoked in one step. */
+interface Owner {
+  /** Result of every check until the auth revision changes. */
+  checked: Checked
+  isForgotten: boolean
+  tokens: number
+}
+
+interface Entry {
+  readonly owner: Owner
+  usedMs: number
+  /** `usedMs` when the entry got its current position in the map. */
+  placedMs: number
+}
+
+export class SimpleTokens implements TokenKeeper {
+  readonly #options: SimpleTokensOptions
+  readonly #ttlMs: number
+  readonly #tokensMax: number
+  /**
+   * Ordered by position, oldest first. May still contain expired entries and those of revoked owners, which are
+   * ignored.
+   */
+  readonly #entries = new Map<string, Entry>()
+  readonly #owners = new Map<string, Owner>()
+  readonly #waits: IndexWaits
+
+  constructor(options: SimpleTokensOptions) {
+    this.#options = options
+    this.#ttlMs = (options.ttlSeconds === 0 ? TTL_DEFAULT_SECONDS : options.ttlSeconds) * 1000
+    this.#tokensMax = options.tokensMax ?? SIMPLE_TOKENS_MAX
+    this.#waits = new IndexWaits(options.waitsMax ?? TOKEN_WAITS_MAX)
+  }
+
+  /** Number of tokens in memory, including expired ones. */
+  get size(): number {
+    return this.#entries.size
+  }
+
+  prefix(): string {
+    let prefix = ''
+    for (let i = 0; i < PREFIX_LENGTH; i++) prefix += LETTERS[this.#options.random.below(LETTERS.length)]!
+    return prefix
+  }
+
+  assign(grant: Grant): void {
+    const nowMs = this.#options.clock.monotonicMs()
+    this.#makeRoom(nowMs)
+    const token = textOf(grant)
+    this.#drop(token)
+    const owner = this.#ownerOf(grant.user)
+    owner.tokens++
+    this.#entries.set(token, { owner, usedMs: nowMs, placedMs: nowMs })
+  }
+
+  issue(grant: Grant): Promise<string> {
+    return Promise.resolve(textOf(grant))
+  }
+
+  applied(index: number): void {
+    this.#waits.applied(index)
+  }
+
+  check(token: string, gaveUp?: AbortSignal): Checked | undefined | Promise<Checked | undefined> {
+    const entry = this.#entries.get(token)
+    if (entry !== undefined) return this.#use(entry)
+    const index = indexOf(token)
+    if (index === undefined) return undefined
+    const named = this.#rename(token, index)
+    if (named !== undefined) return this.#use(named)
+    return index < this.#waits.appliedIndex ? undefined : this.#checkLater(token, index, gaveUp)
+  }
+
+  forgetUser(name: string): void {
+    const owner = this.#owners.get(name)
+    if (owner === undefined) return
+    owner.isForgotten = true
+    this.#owners.delete(name)
+  }
+
+  forgetAll(): void {
+    this.#entries.clear()
+    this.#owners.clear()
+  }
+
+  close(): void {
+    this.#waits.close()
+    this.forgetAll()
+  }
+
+  #use(entry: Entry): Checked | undefined {
+    const { owner } = entry
+    const nowMs = this.#options.clock.monotonicMs()
+    if (owner.isForgotten || nowMs - entry.usedMs > this.#ttlMs) return undefined
+    entry.usedMs = nowMs
+    const authRevision = this.#options.authRevision()
+    if (owner.checked.authRevision !== authRevision) owner.checked = { name: owner.checked.name, authRevision }
+    return owner.checked
+  }
+
+  /** Finds the entry of a token with etcd's index. It is kept under that from then on, so that the next check is fast. */
+  #rename(token: string, index: number): Entry | undefined {
+    const prefix = token.slice(0, token.indexOf('.'))
+    const known = textOf({ prefix, index: index + 1 })
+    const entry = this.#entries.get(known)
+    if (entry === undefined || token !== textOf({ prefix, index })) return undefined
+    this.#entries.delete(known)
+    this.#entries.set(token, entry)
+    return entry
+  }
+
+  /** The login's entry is the one at `index`, or the next one. */
+  async #checkLater(token: string, index: number, gaveUp: AbortSignal | undefined): Promise<Checked | undefined> {
+    for (const place of [index, index + 1]) {
+      if (place > this.#waits.appliedIndex && !(await this.#waits.wait(place, gaveUp))) return undefined
+      const entry = this.#entries.get(token) ?? this.#rename(token, index)
+      if (entry !== undefined) return this.#use(entry)
+    }
+    return undefined
+  }
+
+  #ownerOf(name: string): Owner {
+    const known = this.#owners.get(name)
+    if (known !== undefined) return known
+    const owner = { checked: { name, authRevision: this.#options.authRevision() }, isForgotten: false, tokens: 0 }
+    this.#owners.set(name, owner)
+    return owner
+  }
+
+  /**
+   * Checks the oldest entries: removes expired ones and moves those in use to the end. If none was removed and the map
+   * is full, evicts one.
+   */
+  #makeRoom(nowMs: number): void {
+    let idlest: string | undefined
+    let idlestMs = Number.POSITIVE_INFINITY
+    let looks = 0
+    for (const [token, entry] of this.#entries) {
+      if (looks++ === LOOKS) break
+      if (entry.owner.isForgotten || nowMs - entry.usedMs > this.#ttlMs) {
+        this.#drop(token)
+        continue
+      }
+      if (entry.usedMs < idlestMs) {
+        idlestMs = entry.usedMs
+        idlest = token
+      }
+      if (entry.usedMs === entry.placedMs) break
+      entry.placedMs = entry.usedMs
+      this.#entries.delete(token)
+      this.#entries.set(token, entry)
+    }
+    if (this.#entries.size >= this.#tokensMax && idlest !== undefined) this.#drop(idlest)
+  }
+
+  #drop(token: string): void {
+    const entry = this.#entries.get(token)
+    if (entry === undefined) return
+    this.#entries.delete(token)
+    const { owner } = entry
+    owner.tokens--
+    if (owner.tokens === 0 && !owner.isForgotten) this.#owners.delete(owner.checked.name)
+  }
+}
+
+const textOf = ({ prefix, index }: Pick<Grant, 'prefix' | 'index'>): string => `${prefix}.${index}`
+
+const UINT64_MAX = 2n ** 64n - 1n
+
+/** Returns the index in a token; undefined when it has another format. Rounded beyond 2^53, which no log reaches. */
+function indexOf(token: string): number | undefined {
+  const digits = /^[^.]*\.(\d+)$/.exec(token)?.[1]
+  if (digits === undefined) return undefined
+  const significant = digits.replace(/^0+(?=\d)/, '')
+  return significant.length > 20 || BigInt(significant) > UINT64_MAX ? undefined : Number(significant)
+}

@@ -1,0 +1,47 @@
+import t from 'tap'
+import { runSeed, seededRandom } from '../../base/testing.js'
+import { Alarm, DeadlineHeap } from './deadline-heap.js'
+
+t.test('returns alarms by time, then by order, after any mix of sets and deletes', async (t) => {
+  const seed = runSeed()
+  const random = seededRandom(seed)
+  for (let round = 0; round < 30; round++) {
+    const heap = new DeadlineHeap<number>()
+    const alarms = Array.from({ length: 60 }, (_, i) => new Alarm(i, i))
+    if (round % 3 === 0) {
+      // Cleared alarms keep their slots, and must not be taken for the ones that are there now.
+      alarms.forEach((alarm, i) => heap.set(alarm, i >> 1))
+      heap.clear()
+    }
+    const held = new Set<Alarm<number>>()
+    for (let i = 0; i < 400; i++) {
+      const alarm = alarms[random.below(alarms.length)]!
+      if (random.below(4) === 0) {
+        heap.delete(alarm)
+        held.delete(alarm)
+      } else {
+        heap.set(alarm, random.below(40))
+        held.add(alarm)
+      }
+    }
+    const want = [...held].sort((a, b) => a.timeMs - b.timeMs || a.order - b.order).map(({ owner }) => owner)
+    const got: number[] = []
+    for (let alarm = heap.peek(); alarm !== undefined; alarm = heap.peek()) {
+      got.push(alarm.owner)
+      heap.delete(alarm)
+    }
+    t.same(got, want, `seed ${seed}, round ${round}`)
+    t.equal(heap.size, 0)
+  }
+})
+
+t.test('clear removes every alarm', async (t) => {
+  const heap = new DeadlineHeap<string>()
+  const alarm = new Alarm('a', 0)
+  heap.set(alarm, 5)
+  heap.clear()
+  heap.delete(alarm)
+  t.equal(heap.peek(), undefined)
+  heap.set(alarm, 6)
+  t.equal(heap.peek()?.timeMs, 6)
+})

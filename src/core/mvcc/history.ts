@@ -1,0 +1,123 @@
+// Reads changes in revision order, and their previous values, for watchers and the audit log. Never waits for the disk.
+
+import { copyBytes } from '../../base/index.js'
+import { encodeDeletion, KeyValueView } from '../../proto/index.js'
+import { Change } from './change.js'
+import type { Chunk } from './chunk-directory.js'
+import type { ChunkView } from './chunk.js'
+import type { KeyIndex } from './key-index.js'
+import { KeyState } from './key-record.js'
+import type { RevisionLog } from './revision-log.js'
+import { awaitSteps, type SliceRunner, type Steps } from './slices.js'
+import type { ChangedKey, HistoryReader } from './watch/index.js'
+
+/** Size of changes at which a slice ends, and of the rows that are fetched together. */
+const SLICE_BYTES = 512 * 1024
+const FETCH_ROWS_MAX = 16
+
+/** A row, and the chunk that followed it when it was read. */
+interface Row {
+  readonly view: ChunkView
+  readonly next: Chunk | undefined
+}
+
+/**
+ * Reads changes from (`from`, `sub`) to the end of revision `to`. Changes that a compaction removes first are skipped
+ * silently: the caller checks the compact revision between slices.
+ */
+export class LogReader implements HistoryReader {
+  readonly #log: RevisionLog
+  readonly #runner: SliceRunner
+  readonly #to: number
+  readonly #kv = new KeyValueView()
+  #main: number
+  #sub: number
+  /** Consecutive rows from the position on, which were fetched. */
+  #fetched: Row[] = []
+
+  /** Fetches go through `runner`, for which the store waits before its backend closes. */
+  constructor(log: RevisionLog, runner: SliceRunner, from: number, sub: number, to: number) {
+    this.#log = log
+    this.#runner = runner
+    this.#main = from
+    this.#sub = sub
+    this.#to = to
+  }
+
+  next(limit: number): readonly Change[] | Promise<void> | undefined {
+    const changes: Change[] = []
+    const log = this.#log
+    log.pack()
+    for (let bytes = 0; this.#main <= this.#to && changes.length < limit && bytes < SLICE_BYTES;) {
+      let row = this.#fetched[0]
+      if (row === undefined) {
+        const pos = Math.max(0, log.placeOf(this.#main, this.#sub) - 1)
+        const chunk = log.chunkAt(pos)
+        if (chunk === undefined) break
+        const view = log.tryView(chunk, false)
+        if (view === undefined) return changes.length > 0 ? changes : this.#runner.runAsync(this.#fetchSteps(pos))
+        row = { view, next: log.chunkAt(pos + 1) }
+      }
+      bytes += this.#read(row, changes, limit)
+    }
+    return changes.length === 0 ? undefined : changes
+  }
+
+  /** Appends changes of one row, moves the position behind them, and returns their size. */
+  #read({ view, next }: Row, changes: Change[], limit: number): number {
+    const from = view.seek(this.#main, this.#sub)
+    const end = Math.min(view.seek(this.#to + 1, 0), from + limit - changes.length)
+    if (end < view.count) {
+      this.#main = view.main(end)
+      this.#sub = view.sub(end)
+    } else {
+      this.#main = next?.main ?? Infinity
+      this.#sub = next?.sub ?? 0
+      this.#fetched.shift()
+    }
+    if (from >= end) return 0
+    // Changes outlive the turn and rows do not, so the changes of one row share a copy.
+    const first = view.start(from)
+    const copy = copyBytes(view.bytes.subarray(first, view.end(end - 1)))
+    for (let i = from; i < end; i++) {
+      const [start, stop, main, sub] = [view.valueStart(i) - first, view.end(i) - first, view.main(i), view.sub(i)]
+      const kv = this.#kv.load(copy, start, stop)
+      const key = kv.key()
+      if (view.tombstone(i)) changes.push(new Change(key, 'delete', main, sub, encodeDeletion(key, main), 0))
+      else changes.push(new Change(key, 'put', main, sub, copy.subarray(start, stop), kv.createRevision))
+    }
+    return copy.length
+  }
+
+  *#fetchSteps(pos: number): Steps<void> {
+    const rows: Promise<Row>[] = []
+    let chunk = this.#log.chunkAt(pos)
+    for (let bytes = 0; chunk !== undefined && bytes < SLICE_BYTES && rows.length < FETCH_ROWS_MAX;) {
+      if (rows.length > 0 && (chunk.view !== undefined || chunk.main > this.#to)) break
+      const next = this.#log.chunkAt(pos + rows.length + 1)
+      rows.push(this.#log.fetch(chunk).then((view) => ({ view, next })))
+      bytes += chunk.rowBytes
+      chunk = next
+    }
+    this.#fetched = yield* awaitSteps(Promise.all(rows))
+  }
+}
+
+/** Reads the KeyValues that the keys of `changes` had before their revisions. */
+export function* previousSteps(
+  index: KeyIndex,
+  log: RevisionLog,
+  changes: readonly ChangedKey[],
+): Steps<(Uint8Array | undefined)[]> {
+  const states = changes.map(({ key, main }) => {
+    const state = new KeyState()
+    return index.lookup(key, main - 1, state) ? state : undefined
+  })
+  const found = states.filter((state) => state !== undefined)
+  const kvs = yield* log.readSteps(
+    found.map(({ mod }) => mod),
+    found.map(({ sub }) => sub),
+    false,
+  )
+  return states.map((state) => state && kvs.shift())
+}

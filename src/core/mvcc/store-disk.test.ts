@@ -1,0 +1,72 @@
+// Compares a store on disk with one in memory over the same history, through restarts.
+import { join } from 'node:path'
+import t from 'tap'
+import { leaseId, NO_LEASE } from '../../base/index.js'
+import { seededRandom } from '../../base/testing.js'
+import { type Backend, silentLogger } from '../../env/index.js'
+import { nodeFileSystem, systemClock } from '../../host/index.js'
+import { temporaryFolder } from '../../host/testing.js'
+import { openDiskStore } from '../../storage/index.js'
+import { quickClock } from '../../env/testing.js'
+import { hashBackend } from './backend-hash.js'
+import { OPEN_END } from './key-index.js'
+import { outlineOf } from './outline.js'
+import { RangeQuery } from './range.js'
+import type { Store } from './store.js'
+import { deleteRange, commit, key, MemoryBackend, openStore, sweep, rangeOf } from './testing.js'
+
+const ROUNDS = 6
+
+/** Runs one round of writes, commits and a compaction, which depends only on `round`. */
+const play = async (store: Store, backend: Backend, round: number): Promise<void> => {
+  const random = seededRandom(round)
+  for (let i = 0; i < 1500; i++) {
+    const txn = store.beginWrite()
+    for (let n = random.below(3); n >= 0; n--) {
+      const name = key(`k${random.below(400)}`)
+      if (random.below(5) > 0) {
+        const size = random.below(random.below(200) === 0 ? 50_000 : 400)
+        txn.put(
+          name,
+          Buffer.alloc(size, random.below(256)),
+          random.below(3) === 0 ? leaseId(random.uint64()) : NO_LEASE,
+        )
+      } else deleteRange(txn, name, random.below(20) === 0 ? key(`${name}5`) : undefined)
+    }
+    txn.end()
+    if (i % 100 === 0) await commit(store, backend)
+  }
+  if (round % 2 === 1) await sweep(store, backend, store.compact(store.revision - random.below(500)).swept)
+  await commit(store, backend)
+}
+
+t.test('a store on disk is the same after every restart', async (t) => {
+  const path = join(temporaryFolder(t), 'store')
+  const memory = new MemoryBackend()
+  let expected = await openStore(memory)
+  for (let round = 0; round < ROUNDS; round++) {
+    const backend = await openDiskStore(path, {
+      fs: nodeFileSystem(),
+      clock: systemClock,
+      logger: silentLogger,
+      outlineOf,
+      syncWrites: false,
+      fileBytes: 200_000,
+    })
+    const store = await openStore(backend, { cacheBytes: 200_000 })
+    await play(store, backend, round)
+    if (round % 3 === 1) await backend.reclaim()
+    await play(expected, memory, round)
+    const all = new RangeQuery(key('\0'), OPEN_END)
+    t.same(rangeOf(store, all), rangeOf(expected, all), `round ${round}: all keys`)
+    t.same([store.revision, store.compactRevision], [expected.revision, expected.compactRevision])
+    t.same(await store.hashKv(0), await expected.hashKv(0))
+    t.equal(await hashBackend(backend, quickClock()), await hashBackend(memory, quickClock()))
+    t.ok(store.cachedBytes <= 200_000)
+    await store.close()
+    await backend.close()
+    // Hashes of compactions are lost at a restart, so restart the expected store too.
+    await expected.close()
+    expected = await openStore(memory)
+  }
+})

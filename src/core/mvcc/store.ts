@@ -1,0 +1,498 @@
+// The store: index, revisions and their rows in the backend. Writes are synchronous and in memory; their rows reach the
+// backend when the owner commits (`collectRows`, Backend.write, `flushed`).
+
+import { invariant, type Key } from '../../base/index.js'
+import type { Backend, Bucket, Clock, RowSink } from '../../env/index.js'
+import { BackgroundRunner } from './background.js'
+import { BlockingReads } from './blocking-reads.js'
+import type { Change } from './change.js'
+import { type CompactionObserver, Compactor, FINISHED_COMPACT_KEY, SCHEDULED_COMPACT_KEY } from './compaction.js'
+import { CorruptStore } from './corrupt-store.js'
+import { CompactionHashes, type HashKvResult, hashKvSteps } from './hash.js'
+import { LogReader, previousSteps } from './history.js'
+import { KeyIndex } from './key-index.js'
+import { KeyState } from './key-record.js'
+import { LOST_PUTS_KEY } from './lost-puts.js'
+import { COMPACTION_GRACE_MS, PinnedView, SNAPSHOT_GRACE_MS, type ViewHolder } from './pinned-view.js'
+import { type RangeQuery, type RangeResult, tryGet } from './range.js'
+import { ReadPins } from './read-pins.js'
+import { type OnLeasedKey, Restore, type RestoreOptions } from './restore.js'
+import { mainOf, REVISION_KEY_BYTES } from './revision-key.js'
+import { RevisionLog } from './revision-log.js'
+import { RevisionView } from './revision-view.js'
+import { SliceRunner, type Steps } from './slices.js'
+import { type ChangedKey, COLD, type WatchSource } from './watch/index.js'
+import { WriteTxn } from './write-txn.js'
+
+export interface StoreOptions extends RestoreOptions {
+  readonly clock: Clock
+  /** Revisions between two pauses of a compaction that keeps up with the writers. Default 1000. */
+  readonly compactionBatchLimit?: number
+  /** Length of such a pause. Default 10. */
+  readonly compactionSleepMs?: number
+  /** Called for each live key with a lease during `open`. */
+  readonly onLeasedKey?: OnLeasedKey
+  /** Called when rows of background work wait to be committed. */
+  readonly onRows?: () => void
+  readonly compactions?: CompactionObserver
+  /** Called when background work failed: the rows contradict each other, or there is a bug. The process must stop. */
+  readonly onFailure: (error: unknown) => void
+}
+
+/** Counters since the store was opened. */
+export interface StoreCounts {
+  /** Single operations, also inside transactions; comparisons and lookups of previous values count as ranges. */
+  readonly puts: number
+  readonly deletes: number
+  readonly ranges: number
+  /** Transactions of more than one operation. */
+  readonly txns: number
+  /** Bytes of keys and values put. */
+  readonly putBytes: number
+  /** Revisions that compactions removed. */
+  readonly compactedRevisions: number
+}
+
+export interface StoreListener {
+  /**
+   * Called for the transaction that made `revision`, before `WriteTxn.end` returns. `changes` is frozen and not empty,
+   * or undefined when they were too many to keep: read the revision from history.
+   */
+  onTxn(revision: number, changes: readonly Change[] | undefined): void
+}
+
+export type CompactOutcome = {
+  /**
+   * ok: the compact revision has moved. compacted: the request is not above the compact revision. future: it is above
+   * the newest.
+   */
+  readonly kind: 'ok' | 'compacted' | 'future'
+  /**
+   * Resolves when everything that compactions requested so far remove is gone from the backend, or when the store
+   * closes.
+   */
+  readonly swept: Promise<void>
+}
+
+export type HashKvOutcome =
+  | ({ readonly kind: 'ok'; readonly currentRevision: number } & HashKvResult)
+  | { readonly kind: 'compacted' }
+  | { readonly kind: 'future' }
+
+const COMPACTION_BATCH_LIMIT = 1000
+const COMPACTION_SLEEP_MS = 10
+/** Size of etcd's empty database, so that sizes mean the same to operators and quota rules. */
+const EMPTY_IN_USE_BYTES = 16 * 1024
+const EMPTY_ALLOCATED_BYTES = 20 * 1024
+const PAGE_BYTES = 4096
+
+interface OpenedParts {
+  readonly backend: Backend
+  readonly index: KeyIndex
+  readonly log: RevisionLog
+  readonly runner: SliceRunner
+  readonly revision: number
+  readonly scheduled: number
+  readonly finished: number
+}
+
+export class Store implements WatchSource {
+  // The state that `adopt` replaces; work in progress keeps the state it began with.
+  #backend: Backend
+  #index: KeyIndex
+  #log: RevisionLog
+  #runner: SliceRunner
+  #compactor: Compactor
+  #pins = new ReadPins()
+  #hashes = new CompactionHashes()
+  /** Runs HashKV, which holds back later compactions. */
+  readonly #hashing: BackgroundRunner
+  readonly #clock: Clock
+  /** Views that are not released, of replaced states too. */
+  readonly #views = new Set<PinnedView>()
+  readonly #found = new KeyState()
+  readonly #listeners: StoreListener[] = []
+  readonly #counts = { puts: 0, deletes: 0, ranges: 0, txns: 0, putBytes: 0 }
+  #revision: number
+  #compactRevision: number
+  #txn: WriteTxn | undefined
+  /** Highest size of all rows since space was last reclaimed. */
+  #rowBytesMax: number
+  #closed = false
+  /** Revisions removed by the compactors of replaced states. */
+  #removedBefore = 0
+
+  private constructor(parts: OpenedParts, options: StoreOptions) {
+    this.#hashing = new BackgroundRunner(options.clock, () => this.isCompacting)
+    this.#backend = parts.backend
+    this.#clock = options.clock
+    this.#index = parts.index
+    this.#log = parts.log
+    this.#runner = parts.runner
+    this.#revision = parts.revision
+    this.#compactRevision = parts.finished
+    this.#rowBytesMax = parts.log.rowBytes
+    this.#compactor = new Compactor(
+      {
+        index: parts.index,
+        log: parts.log,
+        pins: this.#pins,
+        hashes: this.#hashes,
+        backend: parts.backend,
+        clock: options.clock,
+        logger: options.logger,
+        batchLimit: options.compactionBatchLimit ?? COMPACTION_BATCH_LIMIT,
+        sleepMs: options.compactionSleepMs ?? COMPACTION_SLEEP_MS,
+        onRows: options.onRows ?? (() => undefined),
+        observer: options.compactions,
+        onFailure: options.onFailure,
+      },
+      parts.scheduled,
+      parts.finished,
+    )
+  }
+
+  /**
+   * Builds the index from the backend's rows, in slices, and resumes an interrupted compaction. `restored` has already
+   * seen all rows of the backend; the store takes it over. The caller keeps the backend.
+   * @throws CorruptStore when the rows contradict each other.
+   */
+  static async open(backend: Backend, options: StoreOptions, restored?: Restore): Promise<Store> {
+    const restore = restored ?? new Restore(backend, options)
+    if (restored === undefined) await restore.scan()
+    const { index, log } = restore
+    if (backend.fetch !== undefined) log.blocking = new BlockingReads(options.clock)
+    const runner = new SliceRunner(options.clock, options.onFailure)
+    const finished = compactionRow(backend, FINISHED_COMPACT_KEY)
+    const scheduled = compactionRow(backend, SCHEDULED_COMPACT_KEY)
+    index.lost.load(backend.get('meta', LOST_PUTS_KEY))
+    // Earlier releases did not note what their last compaction lost.
+    if (index.lost.compact(finished)) log.queueRow('meta', LOST_PUTS_KEY, index.lost.encode())
+    await runner.runAsync(restore.fillSteps(options.onLeasedKey ?? (() => undefined)))
+    const revision = Math.max(1, restore.lastMain, finished, scheduled)
+    const store = new Store({ backend, index, log, runner, revision, scheduled, finished }, options)
+    if (scheduled > finished) void store.#beginCompaction(scheduled)
+    return store
+  }
+
+  /** Newest revision; 1 for a fresh store. */
+  get revision(): number {
+    return this.#revision
+  }
+
+  /** Reads below this revision are refused; -1 when the store was never compacted. */
+  get compactRevision(): number {
+    return this.#compactRevision
+  }
+
+  get isClosed(): boolean {
+    return this.#closed
+  }
+
+  get counts(): StoreCounts {
+    return { ...this.#counts, compactedRevisions: this.#removedBefore + this.#compactor.removed }
+  }
+
+  /** Counts reads for responses. */
+  noteRanges(count: number): void {
+    this.#counts.ranges += count
+  }
+
+  /** Counts a read-only transaction of more than one operation. */
+  noteReadTxn(): void {
+    this.#counts.txns++
+  }
+
+  /** Number of keys in the index, including those deleted since the last compaction. */
+  get indexedKeys(): number {
+    return this.#index.size
+  }
+
+  /** Number of keys that exist at the newest revision. */
+  get liveKeys(): number {
+    return this.#index.records.liveCount
+  }
+
+  // Transactions
+
+  /** Opens the only write transaction; it may stay open across turns, while reads go on. */
+  beginWrite(): WriteTxn {
+    invariant(this.#txn === undefined, 'one write transaction at a time')
+    invariant(!this.#closed, 'the store is open')
+    this.#txn = new WriteTxn(this.#index, this.#log, this.#revision, this.#finishTxn)
+    return this.#txn
+  }
+
+  /** Ends the open transaction; `revision` is new when it changed something. */
+  readonly #finishTxn = (revision: number, changes: readonly Change[] | undefined): void => {
+    this.#count(this.#txn)
+    this.#txn = undefined
+    if (revision === this.#revision) return
+    this.#revision = revision
+    this.#noteSize()
+    for (const listener of this.#listeners) listener.onTxn(revision, changes)
+  }
+
+  /** Calls `listener` for every later transaction that changed something. */
+  onCommit(listener: StoreListener): void {
+    this.#listeners.push(listener)
+  }
+
+  // Reads
+
+  tryPrevious({ key, main }: ChangedKey): Uint8Array | undefined | typeof COLD {
+    if (!this.#index.lookup(key, main - 1, this.#found)) return undefined
+    return this.#log.tryBorrow(this.#found.mod, this.#found.sub) ?? COLD
+  }
+
+  fetchPrevious(changes: readonly ChangedKey[]): Promise<(Uint8Array | undefined)[]> {
+    return this.#runner.runAsync(previousSteps(this.#index, this.#log, changes))
+  }
+
+  pinHistory(revision: number): () => void {
+    const pins = this.#pins
+    pins.pin(revision)
+    return () => pins.unpin(revision)
+  }
+
+  /** Runs `steps` in rotation with the store's reads; `close` waits for them. */
+  runSliced<T>(steps: Steps<T>): Promise<T> {
+    return this.#runner.runAsync(steps)
+  }
+
+  /** Returns a view of the newest revision. */
+  view(): RevisionView {
+    return new RevisionView(this.#index, this.#log, this.#revision, this.#counts)
+  }
+
+  /** Returns the state of a live key. Owned. */
+  lookup(key: Key): KeyState | undefined {
+    const state = new KeyState()
+    this.#counts.ranges++
+    return this.#index.lookup(key, this.#revision, state) ? state : undefined
+  }
+
+  /** Reads a single key at a readable revision. Undefined for other queries, and when the value is cold: use `pin`. */
+  tryGet(query: RangeQuery): RangeResult | undefined {
+    invariant(!this.#closed, 'the store is open')
+    return tryGet(this.#index, this.#log, query, query.revision > 0 ? query.revision : this.#revision)
+  }
+
+  /** Returns a view of the revisions from `oldest`, which is readable, to the newest. The holder releases it. */
+  pin(oldest: number, holder: ViewHolder): PinnedView {
+    invariant(!this.#closed && oldest >= this.#compactRevision, 'a pinned revision is readable')
+    const { index, log, runner, pins } = this.#state()
+    const parts = { index, log, runner, pins, clock: this.#clock, counts: this.#counts, views: this.#views }
+    return new PinnedView(parts, this.#revision, this.#compactRevision, oldest, holder)
+  }
+
+  history(from: number, to: number, sub = 0): LogReader {
+    return new LogReader(this.#log, this.#runner, from, sub, to)
+  }
+
+  // Compaction and hashes
+
+  /** Moves the compact revision at once, and removes older revisions in the background. */
+  compact(revision: number): CompactOutcome {
+    invariant(this.#txn === undefined && !this.#closed, 'no compaction within a transaction')
+    if (revision <= this.#compactRevision) return { kind: 'compacted', swept: this.#compactor.idle() }
+    if (revision > this.#revision) return { kind: 'future', swept: this.#compactor.idle() }
+    return { kind: 'ok', swept: this.#beginCompaction(revision) }
+  }
+
+  #beginCompaction(revision: number): Promise<void> {
+    const previous = this.#compactRevision
+    this.#compactRevision = revision
+    for (const view of this.#views) if (view.oldest < revision) view.revokeAfter(COMPACTION_GRACE_MS, 'compaction')
+    return this.#compactor.schedule(revision, previous)
+  }
+
+  /**
+   * Rewrites all chunks that hold removed revisions, in slices. Resolves when the backend has the new rows; the owner
+   * commits meanwhile, as for a compaction.
+   * @throws Error when the disk has no room, or the store is closed or replaced first
+   */
+  defragment(): Promise<void> {
+    return this.#compactor.defragment()
+  }
+
+  /** True while a compaction runs or waits. */
+  get isCompacting(): boolean {
+    return this.#compactor.isBusy
+  }
+
+  /** Bytes written since the current compaction began. */
+  get bytesAddedWhileCompacting(): number {
+    return this.#compactor.addedBytes
+  }
+
+  /** Has the current compaction run without pauses, because space is short. */
+  hurryCompaction(): void {
+    this.#compactor.hurry()
+  }
+
+  /** Resolves when the compactions requested so far have ended in memory, or when the store closes. */
+  compacted(): Promise<void> {
+    return this.#compactor.finished(this.#compactRevision)
+  }
+
+  /** Returns etcd's HashKV at a revision, 0 for the newest. Sliced. */
+  async hashKv(revision: number): Promise<HashKvOutcome> {
+    const state = this.#state()
+    const known = revision === 0 ? undefined : this.#hashes.find(revision)
+    if (known !== undefined) return { kind: 'ok', currentRevision: this.#revision, ...known }
+    if (revision > 0 && revision < this.#compactRevision) return { kind: 'compacted' }
+    if (revision > this.#revision) return { kind: 'future' }
+    const currentRevision = this.#revision
+    const compactRevision = this.#compactRevision
+    const at = revision === 0 ? currentRevision : revision
+    // Make later compactions wait: with this compact revision, every row above it counts.
+    state.pins.pin(compactRevision)
+    try {
+      const steps = hashKvSteps({ ...state, backend: this.#backend }, at, compactRevision)
+      return { kind: 'ok', currentRevision, ...(await this.#hashing.run(steps)) }
+    } finally {
+      state.pins.unpin(compactRevision)
+    }
+  }
+
+  /** Returns the hashes of finished compactions, highest revision first. */
+  compactionHashes(): readonly HashKvResult[] {
+    return this.#hashes.list()
+  }
+
+  // Commits
+
+  /**
+   * Passes all rows not collected yet to `sink`, for one atomic batch; batches are written in this order. Pass the
+   * returned token to `flushed` once the backend has the batch; until then the rows stay in memory.
+   */
+  collectRows(sink: RowSink): number {
+    invariant(this.#txn === undefined, 'no commit within a transaction')
+    const token = this.#log.collect(sink)
+    this.#noteSize()
+    return token
+  }
+
+  flushed(token: number): void {
+    this.#log.flushed(token)
+    this.#compactor.flushed(token)
+  }
+
+  /** Bytes that wait for `collectRows`. */
+  get pendingBytes(): number {
+    return this.#log.pendingBytes
+  }
+
+  /** Revisions that wait for `collectRows`. */
+  get pendingRevisions(): number {
+    return this.#log.tailRevisions
+  }
+
+  /** Tells whether `collectRows` would return any row. */
+  get hasPendingRows(): boolean {
+    return this.#log.tailRevisions > 0 || this.#log.queuedRows > 0
+  }
+
+  /** Bytes of rows returned by `collectRows` that the backend does not have yet. */
+  get writingBytes(): number {
+    return this.#log.writingBytes
+  }
+
+  /** Bytes of rows in the read cache. */
+  get cachedBytes(): number {
+    return this.#log.cachedBytes
+  }
+
+  /** Bytes of values read ahead for a list that is read page by page. */
+  get aheadBytes(): number {
+    return this.#log.pageLists.heldBytes
+  }
+
+  // Sizes
+
+  /** Size of the live revisions in whole pages, as etcd counts them. */
+  get inUseBytes(): number {
+    return EMPTY_IN_USE_BYTES + wholePages(this.#log.rowBytes - this.#log.deadBytes)
+  }
+
+  /** `inUseBytes` with the removed revisions that chunks still hold. */
+  get storedBytes(): number {
+    return EMPTY_IN_USE_BYTES + wholePages(this.#log.rowBytes)
+  }
+
+  /** Highest value of `storedBytes` since space was last reclaimed: the size that etcd's file would have. */
+  get allocatedBytes(): number {
+    return EMPTY_ALLOCATED_BYTES + wholePages(this.#rowBytesMax)
+  }
+
+  /** Reports that the backend returned the space of deleted rows to the file system. */
+  noteReclaimed(): void {
+    this.#rowBytesMax = this.#log.rowBytes
+  }
+
+  /**
+   * Takes over the state of `next`, a later state of the same history, from a snapshot; `next` must not be used
+   * afterwards. Happens within this turn; rows not collected yet are dropped. Reads in progress finish on the old
+   * state, or are revoked; the promise resolves when they have ended, and when the old backend is no longer used.
+   */
+  async adopt(next: Store): Promise<void> {
+    invariant(this.#txn === undefined && next.#txn === undefined, 'no exchange within a transaction')
+    invariant(next.#revision >= this.#revision, 'a snapshot never goes back')
+    const before = this.#state()
+    this.#removedBefore += before.compactor.removed
+    this.#backend = next.#backend
+    this.#index = next.#index
+    this.#log = next.#log
+    this.#runner = next.#runner
+    this.#compactor = next.#compactor
+    this.#pins = next.#pins
+    this.#hashes = next.#hashes
+    this.#revision = next.#revision
+    this.#compactRevision = next.#compactRevision
+    this.#rowBytesMax = next.#rowBytesMax
+    next.#closed = true
+    for (const view of this.#views) view.revokeAfter(SNAPSHOT_GRACE_MS, 'snapshot')
+    await before.compactor.stop()
+    await before.pins.releasedBelow(Infinity)
+    await before.runner.idle()
+  }
+
+  /** Ends background work at its next pause and revokes all views. The backend stays open. */
+  async close(): Promise<void> {
+    this.#closed = true
+    for (const view of this.#views) view.revoke('close')
+    await this.#compactor.stop()
+    await this.#hashing.idle()
+    await this.#runner.idle()
+  }
+
+  #state() {
+    const [index, log, runner, compactor, pins] = [this.#index, this.#log, this.#runner, this.#compactor, this.#pins]
+    return { index, log, runner, compactor, pins }
+  }
+
+  #count(txn: WriteTxn | undefined): void {
+    if (txn === undefined) return
+    const counts = this.#counts
+    counts.puts += txn.puts
+    counts.putBytes += txn.putBytes
+    counts.deletes += txn.deletes
+    if (txn.puts + txn.deletes + txn.reads > 1) counts.txns++
+  }
+
+  #noteSize(): void {
+    this.#rowBytesMax = Math.max(this.#rowBytesMax, this.#log.rowBytes)
+  }
+}
+
+const wholePages = (bytes: number): number => Math.ceil(bytes / PAGE_BYTES) * PAGE_BYTES
+
+/** Returns the revision in a row of `meta` about compactions, -1 without the row. @throws CorruptStore */
+const compactionRow = (backend: Backend, name: string): number => {
+  const bucket: Bucket = 'meta'
+  const row = backend.get(bucket, Buffer.from(name))
+  if (row === undefined) return -1
+  if (row.length !== REVISION_KEY_BYTES) throw new CorruptStore(`malformed row ${name}`)
+  return mainOf(row, 0)
+}

@@ -1,0 +1,91 @@
+// Encoding of events. Each event is encoded once for all its watchers.
+//
+//   mvccpb.Event    08 01            type = DELETE; absent for PUT
+//                   12 len KeyValue  kv
+//                   1a len KeyValue  prev_kv; absent when there is none
+
+import { invariant, putVarint, varintSize } from '../../../base/index.js'
+import { createRevisionOf } from '../../../proto/index.js'
+import type { RetainedHistory } from './retained-history.js'
+import { type Change, COLD } from './source.js'
+
+const TAG_TYPE = 0x08
+const TYPE_DELETE = 1
+const TAG_KV = 0x12
+const TAG_PREV_KV = 0x1a
+
+/** Encodes an mvccpb.Event from encoded KeyValues; owned. */
+export const encodeEvent = (kind: 'put' | 'delete', kv: Uint8Array, prevKv: Uint8Array | undefined): Uint8Array => {
+  const prevSize = prevKv === undefined ? 0 : 1 + varintSize(prevKv.length) + prevKv.length
+  const bytes = new Uint8Array((kind === 'delete' ? 2 : 0) + 1 + varintSize(kv.length) + kv.length + prevSize)
+  let at = 0
+  if (kind === 'delete') {
+    bytes[at++] = TAG_TYPE
+    bytes[at++] = TYPE_DELETE
+  }
+  bytes[at++] = TAG_KV
+  at = putVarint(bytes, at, kv.length)
+  bytes.set(kv, at)
+  at += kv.length
+  if (prevKv !== undefined) {
+    bytes[at++] = TAG_PREV_KV
+    at = putVarint(bytes, at, prevKv.length)
+    bytes.set(prevKv, at)
+  }
+  return bytes
+}
+
+/** One change with its encoded forms, which are created on demand. */
+export class SharedEvent {
+  readonly change: Change
+  #plain: Uint8Array | undefined = undefined
+  #withPrev: Uint8Array | undefined = undefined
+  #plainList: Uint8Array[] | undefined = undefined
+  #withPrevList: Uint8Array[] | undefined = undefined
+
+  constructor(change: Change) {
+    this.change = change
+  }
+
+  get lacksPrevious(): boolean {
+    return this.#withPrev === undefined
+  }
+
+  /** Looks up the previous value; false when it is cold. A compacted one is left out, as in etcd. */
+  loadPrevious(history: RetainedHistory): boolean {
+    if (this.#withPrev !== undefined) return true
+    const { change } = this
+    const previous = this.#isCreation || change.main <= history.floor ? undefined : history.source.tryPrevious(change)
+    if (previous === COLD) return false
+    this.setPrevious(previous)
+    return true
+  }
+
+  setPrevious(previous: Uint8Array | undefined): void {
+    const { kind, kv } = this.change
+    this.#withPrev = previous === undefined || this.#isCreation ? this.#encodePlain() : encodeEvent(kind, kv, previous)
+  }
+
+  /** Returns the encoded event; frozen. With `prevKv`, the previous value must be loaded or set. */
+  bytes(prevKv: boolean): Uint8Array {
+    if (!prevKv) return this.#encodePlain()
+    invariant(this.#withPrev !== undefined, 'the previous value is loaded')
+    return this.#withPrev
+  }
+
+  /** Returns a list with only this event, frozen, so that watchers of one change share the list as well. */
+  list(prevKv: boolean): Uint8Array[] {
+    if (prevKv) return (this.#withPrevList ??= [this.bytes(true)])
+    return (this.#plainList ??= [this.bytes(false)])
+  }
+
+  #encodePlain(): Uint8Array {
+    return (this.#plain ??= encodeEvent(this.change.kind, this.change.kv, undefined))
+  }
+
+  /** A key created in this revision has no previous state, even if an earlier generation ended in the same revision. */
+  get #isCreation(): boolean {
+    const { kind, main, kv } = this.change
+    return kind === 'put' && createRevisionOf(kv) === main
+  }
+}

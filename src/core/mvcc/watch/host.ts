@@ -1,0 +1,22 @@
+// The registry (registry.ts), as the parts that it owns see it.
+
+import type { etcdserverpb } from '../../../proto/index.js'
+import type { Backlog } from './backlog.js'
+import type { Chores } from './chores.js'
+import type { RetainedHistory } from './retained-history.js'
+import type { Watcher } from './watcher.js'
+
+export interface Host {
+  /** Newest published revision. */
+  readonly revision: number
+  /** Revision up to which the synced watchers have received their events. */
+  readonly sentRevision: number
+  readonly fragmentBytes: number
+  readonly history: RetainedHistory
+  readonly backlog: Backlog
+  readonly chores: Chores
+  /** Returns the header with this revision; frozen. */
+  headerAt(revision: number): etcdserverpb.ResponseHeader
+  /** Moves a watcher that is in no collection into the one that fits its next revision. */
+  place(watcher: Watcher): void
+}

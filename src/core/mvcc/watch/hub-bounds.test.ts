@@ -1,0 +1,205 @@
+// No call of the hub does work that grows with a revision or with the number of watchers, and backlogs stay bounded.
+import t from 'tap'
+import type { etcdserverpb } from '../../../proto/index.js'
+import { LargeWatchResponse } from './large-response.js'
+import type { WatchHubLimits } from './hub.js'
+import { Bench, type Client } from './testing-bench.js'
+import { bytes, del, type Operation, put, readEvent } from './testing.js'
+
+const UNITS = 100
+/** Changes and previous values read, events encoded for a watcher, responses sent and watchers moved in one call. */
+const WORK_MAX = 2000
+const MANY = 5000
+
+const names = (count: number): string[] => Array.from({ length: count }, (_, i) => `k${String(i).padStart(5, '0')}`)
+
+class Meter extends Bench {
+  readonly clients: Client[] = []
+  mostWork = 0
+  mostBacklogBytes = 0
+  #sent = 0
+
+  constructor(limits: Partial<WatchHubLimits> = {}) {
+    super({ liveUnits: UNITS, choreUnits: UNITS, passWatchers: 64, revisionEvents: 128, ...limits })
+  }
+
+  /** Opens a stream with `count` watchers, and takes their created responses. */
+  watchers(count: number, fields: (i: number) => Parameters<Client['watch']>[0], markBytes?: number): Client {
+    const client = this.open(markBytes)
+    for (let i = 0; i < count; i++) client.watch(fields(i)).read()
+    const send = client.sink.send.bind(client.sink)
+    client.sink.send = (response) => {
+      this.#sent += 1 + response.events.length / 10
+      return send(response)
+    }
+    this.clients.push(client)
+    return client
+  }
+
+  measure<T>(call: () => T): T {
+    const { hub, source } = this
+    const before = [source.visits, this.#sent, hub.watcherCount, hub.behindCount]
+    const result = call()
+    const after = [source.visits, this.#sent, hub.watcherCount, hub.behindCount]
+    this.mostWork = Math.max(this.mostWork, ...after.map((value, i) => Math.abs(value - before[i]!)))
+    this.mostBacklogBytes = Math.max(this.mostBacklogBytes, hub.backlogBytes)
+    return result
+  }
+
+  write(operations: Operation[], value?: Uint8Array): void {
+    const changes = this.source.commit(operations, value)
+    this.measure(() => this.hub.publish(this.source.revision, changes.length > 1024 ? undefined : changes))
+  }
+
+  /** Runs the hub until it is idle, and returns the responses that `readers` took meanwhile. */
+  async finish(readers = this.clients): Promise<etcdserverpb.WatchResponse[][]> {
+    const taken = readers.map((): etcdserverpb.WatchResponse[] => [])
+    for (let isBusy = true; isBusy;) {
+      const work = this.work
+      isBusy = this.measure(() => this.hub.catchUp(UNITS))
+      readers.forEach(({ sink, stream }, i) => {
+        const responses = this.measure(() => sink.read())
+        for (const response of responses) taken[i]!.push(response)
+        if (!sink.full) this.measure(() => stream.drained())
+        isBusy ||= responses.length > 0 || (sink.isPulling && sink.failure === undefined)
+      })
+      for (const complete of this.source.fetches.splice(0)) {
+        complete()
+        for (let i = 0; i < 8; i++) await Promise.resolve()
+      }
+      isBusy ||= this.work > work
+    }
+    return taken
+  }
+}
+
+const ALL = { on: 'k', end: 'l' }
+const few = names(200)
+
+for (const [title, backlogBytes] of [
+  ['that is kept', 1 << 26],
+  ['that is read again', 1 << 16],
+] as const) {
+  t.test(`a huge revision ${title} arrives whole, with cold previous values and a compaction behind it`, async (t) => {
+    const meter = new Meter({ backlogBytes })
+    meter.write(names(MANY).map(put))
+    meter.watchers(2, () => ALL, 1000)
+    meter.watchers(1, () => ({ ...ALL, prevKv: true }))
+    meter.watchers(1, () => ({ ...ALL, fragment: true }))
+    meter.watchers(200, (i) => ({ on: few[i]!, prevKv: true }))
+    meter.source.isCold = () => true
+    meter.write(names(MANY).map(del))
+    meter.write([put('other')])
+    meter.source.compactRevision = 4
+    const [plain, previous, fragments, single] = await meter.finish()
+    t.same(
+      [...plain!, ...previous!].map(({ events }) => events.length),
+      [MANY, MANY, MANY],
+    )
+    t.ok(previous![0]!.events.every((event) => readEvent(event).prevKv !== undefined))
+    t.same(fragments!.flatMap(({ events }) => events.map((event) => readEvent(event).key)).join(), names(MANY).join())
+    t.equal(
+      fragments!.findIndex(({ fragment }) => !fragment),
+      fragments!.length - 1,
+    )
+    t.equal(single!.filter(({ events }) => readEvent(events[0]!).prevKv !== undefined).length, 200)
+    t.ok(meter.mostWork < WORK_MAX, `${meter.mostWork} in one call`)
+    t.same(meter.source.pins, [])
+    meter.hub.tick(0)
+    t.equal(meter.hub.backlogBytes, 0)
+  })
+}
+
+t.test('watchers with equal events share the reading of a huge revision', async (t) => {
+  const meter = new Meter()
+  const client = meter.watchers(300, () => ALL, 1000)
+  meter.write(names(MANY).map(put))
+  await meter.finish([])
+  t.equal(client.sink.responses.filter((response) => response instanceof LargeWatchResponse).length, 300)
+  t.ok(meter.source.visits <= 2 * MANY, `${meter.source.visits} changes were read`)
+  t.ok(meter.hub.backlogBytes < 40 * MANY, 'and its bytes')
+})
+
+t.test('a client that stops reading delays a compaction for a bounded time', async (t) => {
+  const meter = new Meter({ backlogBytes: 1 << 16, holdMs: 1000 })
+  const client = meter.watchers(1, () => ALL)
+  meter.write(names(MANY).map(put))
+  meter.write([put('other')])
+  await meter.finish([])
+  meter.hub.tick(5000)
+  meter.source.compactRevision = 3
+  for (const nowMs of [5100, 6000]) meter.hub.tick(nowMs)
+  t.same(meter.source.pins, [1])
+  meter.hub.tick(6100)
+  t.same(meter.source.pins, [])
+  t.same(await meter.finish(), [[]])
+  t.match(client.sink.failure, { message: /compacted while it was sent/ })
+})
+
+t.test('small revisions reach very many watchers in slices, and progress waits for them', async (t) => {
+  const meter = new Meter()
+  const client = meter.watchers(MANY, () => ({ on: 'a' }))
+  meter.watchers(300, () => ALL)
+  meter.write([put('a')])
+  meter.write(names(100).map(put))
+  meter.measure(() => client.stream.requestProgress())
+  const [one, hundred] = await meter.finish()
+  t.same([one!.length, one!.at(-1)!.watchId, one!.at(-1)!.header!.revision], [MANY + 1, -1n, 3])
+  t.equal(hundred!.filter(({ events }) => events.length === 100).length, 300)
+  t.ok(meter.mostWork < WORK_MAX, `${meter.mostWork} in one call`)
+})
+
+t.test('many revisions of one turn share its allowance', async (t) => {
+  const meter = new Meter()
+  meter.watchers(50, () => ({ on: 'a' }))
+  meter.measure(() => names(200).forEach(() => meter.commit(put('a'))))
+  const [responses] = await meter.finish()
+  t.equal(responses!.flatMap(({ events }) => events).length, 50 * 200)
+  t.ok(meter.mostWork < WORK_MAX, `${meter.mostWork} in one call`)
+})
+
+t.test('notices, snapshots and compactions reach very many watchers in slices', async (t) => {
+  const meter = new Meter({ passWatchers: 512 })
+  meter.watchers(2 * MANY, () => ({ on: 'a', progressNotify: true }))
+  meter.measure(() => meter.hub.tick(1000))
+  t.equal((await meter.finish())[0]!.length, 2 * MANY)
+  for (let i = 0; i < 3; i++) meter.source.commit([put('a')])
+  meter.source.compactRevision = 4
+  meter.source = meter.source.replaced()
+  meter.measure(() => meter.hub.restored(meter.source))
+  t.equal((await meter.finish())[0]!.filter(({ compactRevision }) => compactRevision === 4).length, 2 * MANY)
+  t.ok(meter.mostWork < WORK_MAX, `${meter.mostWork} in one call`)
+})
+
+t.test('streams are closed in slices, and receive nothing meanwhile', async (t) => {
+  const meter = new Meter()
+  meter.watchers(MANY, () => ({ on: 'a' }))
+  for (let i = 0; i < 500; i++) meter.watchers(10, () => ({ on: 'a' }))
+  meter.measure(() => meter.clients.forEach(({ stream }) => stream.close()))
+  meter.write([put('a')])
+  await meter.finish([])
+  t.ok(meter.clients.every(({ sink }) => sink.responses.length === 0))
+  t.same([meter.hub.watcherCount, meter.hub.streamCount, meter.hub.behindCount], [0, 0, 0])
+  t.ok(meter.mostWork < WORK_MAX, `${meter.mostWork} in one call`)
+})
+
+t.test('clients that read nothing share one limit, and starve nobody', async (t) => {
+  const limitBytes = 1 << 20
+  const meter = new Meter({ backlogBytes: limitBytes })
+  for (let i = 0; i < 20; i++) meter.watchers(1, () => ALL, 1 << 20)
+  const reader = meter.watchers(1, () => ALL, 1 << 20)
+  let received = 0
+  for (const name of names(200)) {
+    meter.write([put(name)], bytes('v'.repeat(10_000)))
+    received += (await meter.finish([reader]))[0]!.flatMap(({ events }) => events).length
+  }
+  t.equal(received, 200)
+  const buffered = meter.clients.reduce((sum, { sink }) => sum + sink.bufferedBytes, 0)
+  t.ok(buffered < 1.5 * limitBytes, `${buffered} bytes wait`)
+  const late = meter.clients.slice(0, 20)
+  const first = late.flatMap(({ sink }) => sink.read())
+  meter.hub.tick(0)
+  const rest = (await meter.finish(late)).flat()
+  t.equal([...first, ...rest].flatMap(({ events }) => events).length, 20 * 200, 'they lose nothing')
+  t.ok(meter.mostBacklogBytes < 3 * limitBytes, `at most ${meter.mostBacklogBytes} bytes`)
+})

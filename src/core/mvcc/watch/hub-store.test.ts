@@ -1,0 +1,170 @@
+// Tests the hub on the real store: unwritten rows, history read back from chunks, compactions.
+import t from 'tap'
+import { type Key, NO_LEASE } from '../../../base/index.js'
+import { seededRandom, seedsToRun } from '../../../base/testing.js'
+import { HandClock } from '../../../env/testing.js'
+import { MemoryBackend, commit, openStore, sweep } from '../testing.js'
+import { coldBackend } from '../testing-cold.js'
+import { finish } from '../slices.js'
+import type { Store } from '../store.js'
+import { WatchHub } from './hub.js'
+import type { Change } from './source.js'
+import { bytes, createRequest, eventText, headerFor, key, TestSink } from './testing.js'
+
+const hubOver = (store: Store): WatchHub => {
+  const hub = new WatchHub(store, {
+    random: { below: () => 0, uint64: () => 0n },
+    header: headerFor,
+    onWork: () => undefined,
+    fragmentBytes: 1 << 20,
+    progressIntervalMs: 600_000,
+    limits: { passRevisions: 50, batchRevisions: 7 },
+  })
+  store.onCommit({
+    onTxn: (revision, changes) => {
+      hub.publish(revision, changes)
+    },
+  })
+  return hub
+}
+
+const eventsOf = (sink: TestSink): string[] => sink.read().flatMap(({ events }) => events.map(eventText))
+
+const catchUp = (hub: WatchHub): void => {
+  while (hub.catchUp(50)) continue
+}
+
+t.test('delivers a tombstone at the compact revision', async (t) => {
+  const backend = new MemoryBackend()
+  const store = await openStore(backend)
+  const hub = hubOver(store)
+  const write = (change: (txn: ReturnType<Store['beginWrite']>) => void): void => {
+    const txn = store.beginWrite()
+    change(txn)
+    txn.end()
+  }
+  write((txn) => txn.put(key('a'), bytes('1'), NO_LEASE))
+  write((txn) => txn.deleteKey(key('a')))
+  write((txn) => txn.put(key('a'), bytes('2'), NO_LEASE))
+  await sweep(store, backend, store.compact(3).swept)
+  const sink = new TestSink()
+  hub.openStream(sink, 0).create(createRequest({ on: 'a', startRevision: 3, prevKv: true }))
+  catchUp(hub)
+  t.same(eventsOf(sink), ['delete a@3', 'put a@4'])
+  await store.close()
+})
+
+t.test('watchers from any revision receive the changes of the transactions', async (t) => {
+  for (const seed of seedsToRun(12)) {
+    const random = seededRandom(seed)
+    const backend = new MemoryBackend()
+    const store = await openStore(backend)
+    const hub = hubOver(store)
+    const log: Change[] = []
+    store.onCommit({ onTxn: (_, changes) => void log.push(...changes!) })
+    /** Revision of a key's live value at a given revision, computed from the log alone. */
+    const liveAt = (name: Key, revision: number): number | undefined => {
+      const last = log.findLast((change) => change.key === name && change.main <= revision)
+      return last?.kind === 'put' ? last.main : undefined
+    }
+    const watchers: { sink: TestSink; from: number; prevKv: boolean; got: string[] }[] = []
+    const name = (): Key => key(`k${random.below(12)}`)
+    for (let step = 0; step < 250; step++) {
+      const dice = random.below(100)
+      if (dice < 60) {
+        const txn = store.beginWrite()
+        const used = new Set<Key>()
+        for (let i = 1 + random.below(3); i > 0; i--) {
+          const chosen = name()
+          if (used.has(chosen)) continue
+          used.add(chosen)
+          if (random.below(4) === 0) txn.deleteKey(chosen)
+          else txn.put(chosen, bytes('v'.repeat(random.below(300))), NO_LEASE)
+        }
+        txn.end()
+      } else if (dice < 70) hub.catchUp(1 + random.below(30))
+      else if (dice < 80) await commit(store, backend)
+      else if (dice < 82) {
+        catchUp(hub)
+        const { swept } = store.compact(store.revision - random.below(5))
+        await sweep(store, backend, swept)
+      } else if (dice < 90) {
+        const sink = new TestSink()
+        const low = Math.max(2, store.compactRevision)
+        const from = low + random.below(Math.max(1, store.revision - low + 3))
+        const prevKv = random.below(3) === 0
+        hub.openStream(sink, 0).create(createRequest({ on: 'k', end: 'l', startRevision: from, prevKv }))
+        watchers.push({ sink, from, prevKv, got: [] })
+      }
+      for (const watcher of watchers) watcher.got.push(...eventsOf(watcher.sink))
+    }
+    catchUp(hub)
+    for (const watcher of watchers) {
+      watcher.got.push(...eventsOf(watcher.sink))
+      const wanted = log.filter(({ main }) => main >= watcher.from)
+      const plain = wanted.map(({ kind, key: changed, main }) => `${kind} ${changed}@${main}`)
+      t.same(
+        watcher.got.map((text) => text.split('<')[0]),
+        plain,
+        `seed ${seed}, from ${watcher.from}`,
+      )
+      watcher.got.forEach((text, i) => {
+        const before = text.split('<')[1]
+        const { key: changed, main } = wanted[i]!
+        if (before !== undefined) t.equal(Number(before), liveAt(changed, main - 1), `seed ${seed}: ${text}`)
+        else if (watcher.prevKv && main - 1 >= store.compactRevision) {
+          t.equal(liveAt(changed, main - 1), undefined, `seed ${seed}: ${text} lacks its previous state`)
+        }
+      })
+    }
+    t.ok(watchers.length > 5)
+    await store.close()
+  }
+})
+
+t.test('reads cold rows asynchronously, shows no open transaction, and outlasts a compaction', async (t) => {
+  const rows = new MemoryBackend()
+  const names = Array.from({ length: 3000 }, (_, i) => `k${1000 + i}`)
+  const filled = await openStore(rows)
+  const filling = filled.beginWrite()
+  for (const name of names) filling.put(key(name), bytes('v'.repeat(100)), NO_LEASE)
+  filling.end()
+  await commit(filled, rows)
+  await filled.close()
+
+  const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
+  const clock = new HandClock({ turns: 'process', isQuick: true })
+  const disk = coldBackend(rows, turn)
+  let blockingReads = 0
+  const get: typeof disk.get = (...args) => {
+    if (args[0] === 'key') blockingReads++
+    clock.skip(1000)
+    return rows.get(...args)
+  }
+  const store = await openStore({ ...disk, get }, { clock, cacheBytes: 0 })
+  const hub = hubOver(store)
+  const [live, behind] = [new TestSink(), new TestSink()]
+  const eventsUntil = async (sink: TestSink): Promise<string> => {
+    for (let events = eventsOf(sink); ; events = eventsOf(sink)) {
+      if (events.length > 0) return events.join()
+      hub.catchUp(500)
+      await turn()
+    }
+  }
+  hub.openStream(live, 0).create(createRequest({ on: 'k', end: 'l', prevKv: true }))
+  const deleting = store.beginWrite()
+  finish(deleting.deleteSteps(key('k'), key('l'), () => undefined))
+  hub.openStream(behind, 0).create(createRequest({ on: 'k', end: 'l', startRevision: 2 }))
+  t.ok((await eventsUntil(behind)) === names.map((name) => `put ${name}@2`).join())
+  t.same([hub.behindCount, eventsOf(live), eventsOf(behind)], [0, [], []])
+
+  deleting.end()
+  const putting = store.beginWrite()
+  putting.put(key('other'), bytes('v'), NO_LEASE)
+  const swept = sweep(store, disk, store.compact(putting.end()).swept)
+  t.ok((await eventsUntil(live)) === names.map((name) => `delete ${name}@3<2`).join())
+  t.ok(blockingReads <= 1, `${blockingReads} blocking reads`)
+  while (hub.catchUp(500) || hub.behindCount > 0) await turn()
+  await swept
+  await store.close()
+})

@@ -1,0 +1,201 @@
+// The watch hub: takes every committed transaction from apply and sends each watcher its events, live or from history.
+//
+// It never blocks and owns no timer. Its owner calls `publish` for each new revision, `tick` for the progress
+// notices, and after `onWork` calls `catchUp` in a loop that yields between its calls.
+// No call does work that grows with the number of watchers or the size of a revision (chores.ts).
+
+import { invariant } from '../../../base/index.js'
+import type { Random } from '../../../env/index.js'
+import { DEFAULT_CATCH_UP_LIMITS } from './catch-up.js'
+import type { WatchPermission, WatchRecheck } from './create.js'
+import { type Chore, UNITS_PER_EVENT } from './chores.js'
+import { FanOut } from './fan-out.js'
+import type { etcdserverpb } from '../../../proto/index.js'
+import { type RegistryLimits, WatcherRegistry } from './registry.js'
+import type { Change, WatchSource } from './source.js'
+import { HubStream, type WatchSink } from './stream.js'
+
+export type WatchHubLimits = RegistryLimits
+
+export const DEFAULT_WATCH_LIMITS: WatchHubLimits = {
+  ...DEFAULT_CATCH_UP_LIMITS,
+  watchersMax: 1_000_000,
+  controlWhileFullMax: 65_536,
+  backlogBytes: 256 << 20,
+  holdMs: 10_000,
+  liveUnits: 4096,
+  choreUnits: 2048,
+}
+
+export interface WatchHubOptions {
+  readonly random: Random
+  /** Returns the response header of this member with the given revision. The result is frozen. */
+  readonly header: (revision: number) => etcdserverpb.ResponseHeader
+  /**
+   * Called when `catchUp` has work, also from within calls of the hub and its streams, and repeatedly while work is
+   * waiting; must only schedule it.
+   */
+  readonly onWork: () => void
+  /** Called for the watchers of users after `permissionsChanged`. */
+  readonly recheck?: WatchRecheck
+  /** Responses above this encoded size are split for watchers that ask for it: max-request-bytes + 524288. */
+  readonly fragmentBytes: number
+  /** Period of progress notices; at least 100 ms. Each stream adds less than a tenth at random. */
+  readonly progressIntervalMs: number
+  /** Overrides of `DEFAULT_WATCH_LIMITS`. */
+  readonly limits?: Partial<WatchHubLimits>
+}
+
+const MIN_PROGRESS_INTERVAL_MS = 100
+const JITTER_STEPS = 1 << 20
+/** Cost of the first check of a user, which unites the permissions of the user's roles. */
+const UNITS_PER_USER = 20
+
+export class WatchHub {
+  readonly #registry: WatcherRegistry
+  readonly #random: Random
+  readonly #progressIntervalMs: number
+  readonly #fanOut: FanOut
+  #isTicking = false
+  #isConfirming = false
+
+  constructor(source: WatchSource, options: WatchHubOptions) {
+    this.#random = options.random
+    this.#progressIntervalMs = Math.max(MIN_PROGRESS_INTERVAL_MS, options.progressIntervalMs)
+    this.#registry = new WatcherRegistry(source, { ...options, limits: { ...DEFAULT_WATCH_LIMITS, ...options.limits } })
+    this.#fanOut = new FanOut(this.#registry, options.onWork)
+  }
+
+  /** Newest published revision, which created, cancel and progress responses carry. */
+  get revision(): number {
+    return this.#registry.revision
+  }
+
+  get streamCount(): number {
+    return this.#registry.streams.size
+  }
+
+  /** Number of watchers of all streams (`etcd_debugging_mvcc_watcher_total`). */
+  get watcherCount(): number {
+    return this.#registry.watcherCount
+  }
+
+  /** Number of watchers that still read history (`etcd_debugging_mvcc_slow_watcher_total`). */
+  get behindCount(): number {
+    let count = this.#registry.catchUp.size + this.#registry.large.size
+    for (const stream of this.#registry.streams) count += stream.parked.size
+    return count
+  }
+
+  /** Number of events passed to streams since the start, once per watcher (`etcd_debugging_mvcc_events_total`). */
+  get eventsSent(): number {
+    return this.#registry.eventsSent
+  }
+
+  /** Bytes that wait for clients, in all streams and in the hub. */
+  get backlogBytes(): number {
+    return this.#registry.backlog.bytes
+  }
+
+  /** Opens a stream for one Watch call. `nowMs` is monotonic and starts the timer of its progress notices. */
+  openStream(sink: WatchSink, nowMs: number, permission?: WatchPermission): HubStream {
+    const jitterMs = (this.#progressIntervalMs / 10) * (this.#random.below(JITTER_STEPS) / JITTER_STEPS)
+    const stream = new HubStream(this.#registry, sink, permission, nowMs, this.#progressIntervalMs + jitterMs)
+    this.#registry.streams.add(stream)
+    return stream
+  }
+
+  /**
+   * Sends the changes of one committed transaction to their watchers, now or in later turns: all of revision
+   * `revision`, ordered by sub revision, at least one. They become frozen; undefined has them read from history. Call
+   * it in the turn that ended the transaction, for every revision in order, when the source already shows it.
+   */
+  publish(revision: number, changes: readonly Change[] | undefined): void {
+    const registry = this.#registry
+    invariant(revision === registry.revision + 1, 'revisions are published one by one')
+    invariant(revision <= registry.history.source.revision, 'a published revision can be read')
+    registry.revision = revision
+    this.#fanOut.advance(changes)
+  }
+
+  /**
+   * Continues the fan-out, the catch-up and the other chores for about `budget` units each; 1000 units take one to two
+   * milliseconds. True while more work is ready: call it again after a yield.
+   * @throws the error of a failed fetch.
+   */
+  catchUp(budget: number): boolean {
+    const { chores, catchUp, throttled } = this.#registry
+    this.#fanOut.chores.run(budget)
+    catchUp.step(budget)
+    chores.run(budget)
+    for (const [stream, turns] of throttled) {
+      if (turns > 1) throttled.set(stream, turns - 1)
+      else throttled.delete(stream)
+      stream.refresh()
+    }
+    return this.#fanOut.chores.hasWork || catchUp.hasWork || chores.hasWork || throttled.size > 0
+  }
+
+  /** Sends the progress notices that are due, recounts the backlog and ends old holds. Call it every 100 ms. */
+  tick(nowMs: number): void {
+    this.#registry.history.tick(nowMs)
+    if (this.#isTicking) return
+    this.#isTicking = true
+    this.#registry.chores.start(this.#tickStreams(nowMs))
+  }
+
+  /**
+   * Continues on `source`, after a snapshot with a later state of the same history replaced the store. Streams stay
+   * open, and every watcher continues from history; watchers whose history the snapshot no longer holds are cancelled
+   * like after a compaction. The old source is not used any more.
+   */
+  restored(source: WatchSource): void {
+    const registry = this.#registry
+    invariant(source.revision >= registry.revision, 'a snapshot never goes back')
+    registry.revision = source.revision
+    registry.history.replace(source)
+    this.#fanOut.restored()
+  }
+
+  /**
+   * Cancels the watchers whose permission is gone: in later turns, or in place of their next event if that comes first.
+   */
+  permissionsChanged(): void {
+    this.#registry.permissionEpoch++
+    if (this.#isConfirming) return
+    this.#isConfirming = true
+    this.#registry.chores.queue(this.#confirmWatchers())
+  }
+
+  /** Frees everything; the owner ends the calls. */
+  close(): void {
+    this.#registry.history.close()
+    for (const stream of this.#registry.streams) stream.close()
+  }
+
+  *#confirmWatchers(): Chore {
+    const registry = this.#registry
+    let user: string | undefined
+    for (let epoch = -1; epoch !== registry.permissionEpoch;) {
+      epoch = registry.permissionEpoch
+      for (const stream of registry.streams) {
+        for (const watcher of stream.watchers) {
+          const cost = watcher.user === user ? 1 : UNITS_PER_USER
+          user = watcher.user
+          yield stream.confirm(watcher) ? cost : cost + 2
+        }
+        yield UNITS_PER_EVENT
+      }
+    }
+    this.#isConfirming = false
+  }
+
+  *#tickStreams(nowMs: number): Chore {
+    for (const stream of this.#registry.streams) {
+      stream.refresh()
+      if (stream.takeDue(nowMs)) yield* stream.sendNotices()
+      yield UNITS_PER_EVENT
+    }
+    this.#isTicking = false
+  }
+}

@@ -1,0 +1,227 @@
+// The responses of a large revision (large-revisions.ts), produced as fast as their clients read them.
+
+import { Code, type MessageSink, type MessageSource, type Status } from '../../../env/index.js'
+import { etcdserverpb } from '../../../proto/index.js'
+import { type Chore, UNITS_PER_BYTE } from './chores.js'
+import { EventReader } from './event-reader.js'
+import { FRAGMENT_FLAG_BYTES, eventSize, frameEvents } from './fragments.js'
+import type { Host } from './host.js'
+import type { Hold } from './retained-history.js'
+import type { Change } from './source.js'
+import type { Watcher } from './watcher.js'
+
+/** Size of the events of one pull. */
+const BLOCK_BYTES = 128 * 1024
+/** Estimated memory of a reader: its changes, rows and previous values. */
+const READER_BYTES = 1024 * 1024
+/** Clients watch again after this code, and then learn of the compaction. */
+const OVERTAKEN: Status = { code: Code.unavailable, message: 'quorate: revision was compacted while it was sent' }
+
+/** A response whose events only its source has; `events` is empty. */
+export class LargeWatchResponse extends etcdserverpb.WatchResponse {
+  readonly source: MessageSource
+
+  constructor(source: MessageSource) {
+    super()
+    this.source = source
+  }
+}
+
+/** The events of one response. */
+export class Part {
+  /** Sub revision of the first event. */
+  readonly sub: number
+  count = 0
+  sizeBytes = 0
+  /** The encoded events, while they are kept. */
+  blocks: Uint8Array[] = []
+
+  constructor(sub: number) {
+    this.sub = sub
+  }
+}
+
+/** The events of one revision for watchers like `model`. Freed when its creator and all responses have released it. */
+export class LargeEvents {
+  readonly host: Host
+  readonly model: Watcher
+  readonly revision: number
+  readonly parts: Part[] = []
+  readonly #partBytes: number
+  readonly #hadPrevious: boolean
+  /** Set when the events are not kept: responses read them again. */
+  #hold: Hold | undefined
+  #keptBytes = 0
+  /** Events that are in no block yet. */
+  #loose: Uint8Array[] = []
+  #looseBytes = 0
+  #users = 1
+
+  /** The events of a part stay below `partBytes`, unless it has only one. */
+  constructor(host: Host, model: Watcher, revision: number, partBytes: number) {
+    this.host = host
+    this.model = model
+    this.revision = revision
+    this.#partBytes = partBytes
+    this.#hadPrevious = host.history.floor < revision
+  }
+
+  get isKept(): boolean {
+    return this.#hold === undefined
+  }
+
+  /** True when reading the events again may give others than were measured. */
+  get isOvertaken(): boolean {
+    const { floor } = this.host.history
+    return floor > this.revision || (floor === this.revision && this.model.prevKv && this.#hadPrevious)
+  }
+
+  add(sub: number, event: Uint8Array): void {
+    const sizeBytes = eventSize(event)
+    let part = this.parts.at(-1)
+    if (part === undefined || FRAGMENT_FLAG_BYTES + part.sizeBytes + sizeBytes >= this.#partBytes) {
+      this.end()
+      this.parts.push((part = new Part(sub)))
+    }
+    part.count++
+    part.sizeBytes += sizeBytes
+    if (!this.isKept) return
+    const { backlog, history } = this.host
+    // Half of the limit stays for other responses.
+    if (backlog.bytes + sizeBytes > backlog.bytesMax / 2) {
+      this.#hold = history.hold(this.revision - 1)
+      return this.#drop()
+    }
+    backlog.bytes += sizeBytes
+    this.#keptBytes += sizeBytes
+    this.#loose.push(event)
+    this.#looseBytes += sizeBytes
+    if (this.#looseBytes >= BLOCK_BYTES) this.end()
+  }
+
+  /** Ends the current block, and returns its size. */
+  end(): number {
+    const sizeBytes = this.#looseBytes
+    if (sizeBytes > 0) this.parts.at(-1)!.blocks.push(frameEvents(this.#loose))
+    this.#loose = []
+    this.#looseBytes = 0
+    return sizeBytes
+  }
+
+  retain(): void {
+    this.#users++
+  }
+
+  release(): void {
+    if (--this.#users > 0) return
+    this.host.history.release(this.#hold)
+    this.#drop()
+  }
+
+  #drop(): void {
+    this.host.backlog.bytes -= this.#keptBytes
+    this.#keptBytes = this.#looseBytes = 0
+    this.#loose = []
+    for (const part of this.parts) part.blocks = []
+  }
+}
+
+/** Returns the response with one part of `events`. It must be sent: the transport closes its source. */
+export function largeResponse(
+  header: etcdserverpb.ResponseHeader,
+  watcher: Watcher,
+  events: LargeEvents,
+  part: Part,
+): LargeWatchResponse {
+  const fields = new etcdserverpb.WatchResponse()
+  fields.header = header
+  fields.watchId = watcher.id
+  fields.fragment = part !== events.parts.at(-1)
+  const source = new PartSource(etcdserverpb.WatchResponseCodec.encode(fields), watcher, events, part)
+  return Object.assign(new LargeWatchResponse(source), fields)
+}
+
+class PartSource implements MessageSource {
+  readonly sizeBytes: number
+  readonly #watcher: Watcher
+  readonly #events: LargeEvents
+  readonly #part: Part
+  /** The fields before the events, until the first pull. */
+  #head: Uint8Array | undefined
+  #leftBytes: number
+  #nextBlock = 0
+  #reader: EventReader | undefined
+  #closed = false
+
+  constructor(head: Uint8Array, watcher: Watcher, events: LargeEvents, part: Part) {
+    this.sizeBytes = this.#leftBytes = head.length + part.sizeBytes
+    this.#head = head
+    this.#watcher = watcher
+    this.#events = events
+    this.#part = part
+    events.retain()
+    watcher.stream.largeCount++
+    watcher.stream.unpulledBytes += this.sizeBytes
+  }
+
+  pull(sink: MessageSink): void {
+    if (this.#events.isKept) this.#deliver(sink, this.#part.blocks[this.#nextBlock++]!)
+    else this.#events.host.chores.start(this.#read(sink))
+  }
+
+  close(): void {
+    this.#closed = true
+    this.#watcher.stream.largeCount--
+    this.#watcher.stream.unpulledBytes -= this.#leftBytes
+    if (this.#reader !== undefined) this.#events.host.backlog.bytes -= READER_BYTES
+    this.#reader = undefined
+    this.#events.release()
+  }
+
+  *#read(sink: MessageSink): Chore {
+    const { model } = this.#events
+    const wantedBytes = this.#leftBytes - (this.#head?.length ?? 0)
+    const events: Uint8Array[] = []
+    let sizeBytes = 0
+    while (!this.#closed && sizeBytes < Math.min(wantedBytes, BLOCK_BYTES)) {
+      const event = this.#events.isOvertaken ? undefined : (this.#reader ??= this.#open()).next()
+      if (event instanceof Promise) {
+        yield event
+        continue
+      }
+      if (event === undefined) return sink.onFailure(OVERTAKEN)
+      let cost = 1 + event.change.kv.length * UNITS_PER_BYTE
+      if (this.#wants(event.change)) {
+        const encoded = event.bytes(model.prevKv)
+        events.push(encoded)
+        sizeBytes += eventSize(encoded)
+        cost += (model.prevKv ? 1 : 0) + encoded.length * UNITS_PER_BYTE
+      }
+      yield cost
+    }
+    if (this.#closed) return
+    if (sizeBytes > wantedBytes) sink.onFailure(OVERTAKEN)
+    else this.#deliver(sink, frameEvents(events))
+  }
+
+  #open(): EventReader {
+    const { host, model, revision } = this.#events
+    host.backlog.bytes += READER_BYTES
+    const needsPrevious = (change: Change): boolean => model.prevKv && this.#wants(change)
+    return new EventReader(host.history, revision, this.#part.sub, revision, needsPrevious)
+  }
+
+  #wants({ key, kind }: Change): boolean {
+    const { lo, hi, single } = this.#watcher.range
+    return this.#watcher.wants(kind) && (single ? key === lo : key >= lo && (hi === undefined || key < hi))
+  }
+
+  #deliver(sink: MessageSink, block: Uint8Array): void {
+    const pieces = this.#head === undefined ? [block] : [this.#head, block]
+    const sizeBytes = block.length + (this.#head?.length ?? 0)
+    this.#head = undefined
+    this.#leftBytes -= sizeBytes
+    this.#watcher.stream.unpulledBytes -= sizeBytes
+    sink.onPieces(pieces)
+  }
+}

@@ -1,0 +1,179 @@
+// All watchers of a hub. Each is in the collection that its state names; the transitions are:
+//
+//            register                  full stream, cold previous value
+//   closed ------------> synced  ------------------------------------------> queued or parked
+//      |                   ^ end of pass, nothing missing                       |
+//      | register          |                      turn comes                    |
+//      +----> queued <-> passing <----------------------------------------------+
+//                |         |         stream full: parked; stream drained: queued
+//                +---------+-------> compacted, when history was removed before it was read
+//
+// A synced or passing watcher whose next revision is a large one waits in state `large`, and is then placed again.
+
+import { invariant } from '../../../base/index.js'
+import { Backlog } from './backlog.js'
+import { CatchUp, type CatchUpHost, type CatchUpLimits } from './catch-up.js'
+import { type Chore, Chores, UNITS_PER_EVENT } from './chores.js'
+import type { WatchRecheck } from './create.js'
+import { LargeRevisions } from './large-revisions.js'
+import { RetainedHistory } from './retained-history.js'
+import type { etcdserverpb } from '../../../proto/index.js'
+import type { WatchSource } from './source.js'
+import type { HubStream, StreamHost } from './stream.js'
+import { type Watcher, WatcherGroup, WatcherState } from './watcher.js'
+
+export interface RegistryOptions {
+  readonly header: (revision: number) => etcdserverpb.ResponseHeader
+  readonly onWork: () => void
+  readonly recheck?: WatchRecheck
+  readonly fragmentBytes: number
+  readonly limits: RegistryLimits
+}
+
+export interface RegistryLimits extends CatchUpLimits {
+  /** Maximum of watchers in all streams; further creates are refused. */
+  readonly watchersMax: number
+  /** Maximum of queued answers to requests on a stream whose client reads nothing; beyond it the stream is ended. */
+  readonly controlWhileFullMax: number
+  /** Limit of the backlog (backlog.ts). */
+  readonly backlogBytes: number
+  /** Longest time for which delayed watchers keep a compaction from removing their events. */
+  readonly holdMs: number
+  /** Work (chores.ts) that `publish` may do in one turn. */
+  readonly liveUnits: number
+  /** Work that requests, closing streams and ticks may do in one turn before it is left to `catchUp`. */
+  readonly choreUnits: number
+}
+
+export class WatcherRegistry implements StreamHost, CatchUpHost {
+  readonly synced = new WatcherGroup()
+  readonly streams = new Set<HubStream>()
+  readonly awaitingProgress = new Set<HubStream>()
+  readonly throttled = new Map<HubStream, number>()
+  readonly limits: RegistryLimits
+  readonly fragmentBytes: number
+  readonly headerAt: (revision: number) => etcdserverpb.ResponseHeader
+  readonly onWork: () => void
+  readonly recheck: WatchRecheck | undefined
+  readonly history: RetainedHistory
+  readonly backlog: Backlog
+  readonly chores: Chores
+  readonly catchUp: CatchUp
+  readonly large: LargeRevisions
+  revision: number
+  sentRevision: number
+  watcherCount = 0
+  eventsSent = 0
+  permissionEpoch = 0
+
+  constructor(source: WatchSource, { limits, fragmentBytes, header, onWork, recheck }: RegistryOptions) {
+    this.limits = limits
+    this.fragmentBytes = fragmentBytes
+    this.headerAt = header
+    this.onWork = onWork
+    this.recheck = recheck
+    this.revision = this.sentRevision = source.revision
+    this.history = new RetainedHistory(source, limits.holdMs)
+    this.backlog = new Backlog(limits.backlogBytes)
+    this.chores = new Chores(limits.choreUnits, onWork)
+    this.catchUp = new CatchUp(this)
+    this.large = new LargeRevisions(this)
+  }
+
+  register(watcher: Watcher): void {
+    this.watcherCount++
+    this.place(watcher)
+  }
+
+  /** A watcher that was never registered is left alone. */
+  unregister(watcher: Watcher): void {
+    if (watcher.state === WatcherState.closed) return
+    this.watcherCount--
+    switch (watcher.state) {
+      case WatcherState.synced:
+        this.#leaveSynced(watcher, 0)
+        break
+      case WatcherState.queued:
+      case WatcherState.passing:
+        this.catchUp.delete(watcher)
+        break
+      case WatcherState.parked:
+        watcher.stream.parked.delete(watcher)
+        break
+      case WatcherState.large:
+        this.large.delete(watcher)
+        break
+      case WatcherState.compacted:
+        break
+    }
+    this.#setHold(watcher, false)
+    watcher.state = WatcherState.closed
+  }
+
+  /** Makes a synced watcher that may have missed a transaction continue from history at `revision`. */
+  fallBehind(watcher: Watcher, revision: number): void {
+    this.#leaveSynced(watcher, revision)
+    this.place(watcher)
+  }
+
+  /** Like `fallBehind`, when the hub may be the cause: the watcher's history is held. */
+  delay(watcher: Watcher, revision: number): void {
+    this.fallBehind(watcher, revision)
+    this.#setHold(watcher, true)
+  }
+
+  /** Makes a synced watcher wait for the large revision `revision`. */
+  sendLarge(watcher: Watcher, revision: number): void {
+    this.#leaveSynced(watcher, revision)
+    this.#setHold(watcher, true)
+    this.large.add(watcher)
+  }
+
+  place(watcher: Watcher): void {
+    const isSynced = watcher.nextRevision > this.revision
+    if (watcher.hold !== undefined) this.#setHold(watcher, !isSynced && watcher.hold.count > 0)
+    if (isSynced) {
+      watcher.state = WatcherState.synced
+      watcher.stream.syncedCount++
+      this.synced.add(watcher)
+      return
+    }
+    this.catchUp.add(watcher)
+    if (watcher.state === WatcherState.queued) this.onWork()
+  }
+
+  /** Cancels a watcher that is in no collection. */
+  cancelCompacted(watcher: Watcher): void {
+    watcher.state = WatcherState.compacted
+    this.#setHold(watcher, false)
+    watcher.stream.sendCompacted(watcher, this.history.source.compactRevision)
+  }
+
+  /** Lets the parked watchers of a stream catch up again. */
+  onDrained(stream: HubStream): void {
+    if (stream.parked.size > 0) this.chores.start(this.#unpark(stream))
+  }
+
+  *#unpark(stream: HubStream): Chore {
+    for (const watcher of stream.parked) {
+      if (stream.full) return
+      stream.parked.delete(watcher)
+      this.place(watcher)
+      yield 2 * UNITS_PER_EVENT
+    }
+  }
+
+  #leaveSynced(watcher: Watcher, nextRevision: number): void {
+    invariant(watcher.state === WatcherState.synced, 'only a synced watcher falls behind')
+    this.synced.delete(watcher)
+    watcher.stream.syncedCount--
+    watcher.nextRevision = Math.max(watcher.nextRevision, nextRevision)
+  }
+
+  /** Holds what the watcher needs from now on, or nothing. */
+  #setHold(watcher: Watcher, isHeld: boolean): void {
+    const before = watcher.hold
+    watcher.hold = isHeld ? this.history.hold(watcher.nextRevision - 1) : undefined
+    this.history.release(before)
+  }
+}

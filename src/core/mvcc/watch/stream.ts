@@ -1,0 +1,382 @@
+// One Watch call: its watchers, their ids, and its responses.
+
+import { invariant } from '../../../base/index.js'
+import { SMALL_BYTES } from './backlog.js'
+import { type Chore, UNITS_PER_EVENT } from './chores.js'
+import { CANCEL_REASON, checkCreate, goErrorText, type WatchPermission, type WatchRecheck } from './create.js'
+import { frameSize, splitEvents } from './fragments.js'
+import { type SharedWatchResponse, etcdserverpb } from '../../../proto/index.js'
+import type { Host } from './host.js'
+import { type EventStream, Watcher, WatcherState } from './watcher.js'
+
+/** Receiver of a stream's responses. */
+export interface WatchSink {
+  /**
+   * Queues one response, in order; never loses one while the stream is open. The record is frozen, since streams may
+   * share it. False: the response is accepted, but the client is behind; `HubStream.drained` is called when it has
+   * caught up.
+   */
+  send(response: etcdserverpb.WatchResponse): boolean
+  /** Size of the responses that the client has not taken yet. */
+  readonly bufferedBytes: number
+  /**
+   * Called when the client sends requests but reads no responses. The owner fails the stream with `resourceExhausted`
+   * and closes it.
+   */
+  onOverflow(): void
+}
+
+/** The hub, as a stream sees it. */
+export interface StreamHost extends Host {
+  readonly limits: { readonly watchersMax: number; readonly controlWhileFullMax: number }
+  readonly watcherCount: number
+  eventsSent: number
+  /** Rises when permissions have changed. */
+  readonly permissionEpoch: number
+  readonly recheck: WatchRecheck | undefined
+  readonly streams: Set<HubStream>
+  /** Streams with a progress request that waits for the fan-out. */
+  readonly awaitingProgress: Set<HubStream>
+  /** Streams that the backlog has just throttled, with the number of turns in which they are looked at again. */
+  readonly throttled: Map<HubStream, number>
+  register(watcher: Watcher): void
+  unregister(watcher: Watcher): void
+  onDrained(stream: HubStream): void
+  onWork(): void
+}
+
+const NO_WATCH = -1n
+/** Turns after which a client that keeps up has taken its responses. A sink reports that only if it was full. */
+const THROTTLED_TURNS = 3
+
+export class HubStream implements EventStream {
+  readonly parked = new Set<Watcher>()
+  syncedCount = 0
+  unpulledBytes = 0
+  largeCount = 0
+  readonly #host: StreamHost
+  readonly #sink: WatchSink
+  readonly #permission: WatchPermission | undefined
+  readonly #progressPeriodMs: number
+  readonly #watchers = new Map<bigint, Watcher>()
+  /** Watchers whose start was in the future when it was last checked. */
+  #early: Set<Watcher> | undefined
+  #nextId = 0n
+  #nextProgressMs: number
+  /** Number of progress requests that are neither answered nor dropped yet. */
+  #progressRequests = 0
+  /** Highest revision of a header that was sent. Clients resume from a progress notice, so none may be lower. */
+  #headerRevision = 0
+  /** Share of the backlog. */
+  #heldBytes = 0
+  #isThrottled = false
+  #full = false
+  #closed = false
+  /** Number of control responses queued since the stream became full. */
+  #controlWhileFull = 0
+
+  /** Called by `WatchHub.openStream`. */
+  constructor(
+    host: StreamHost,
+    sink: WatchSink,
+    permission: WatchPermission | undefined,
+    nowMs: number,
+    progressPeriodMs: number,
+  ) {
+    this.#host = host
+    this.#sink = sink
+    this.#permission = permission
+    this.#progressPeriodMs = progressPeriodMs
+    this.#nextProgressMs = nowMs + progressPeriodMs
+  }
+
+  get full(): boolean {
+    return this.#full || this.#isThrottled || this.#closed
+  }
+
+  get watchers(): Iterable<Watcher> {
+    return this.#watchers.values()
+  }
+
+  get closed(): boolean {
+    return this.#closed
+  }
+
+  /** Number of watchers with an id on this stream, including those cancelled by compaction. */
+  get watcherCount(): number {
+    return this.#watchers.size
+  }
+
+  /** Handles one request; requests of unknown kinds are ignored. `user` has sent it. */
+  onRequest(request: etcdserverpb.WatchRequest, user?: string): void {
+    if (request.createRequest !== undefined) this.create(request.createRequest, user)
+    else if (request.cancelRequest !== undefined) this.cancel(request.cancelRequest.watchId)
+    else if (request.progressRequest !== undefined) this.requestProgress()
+  }
+
+  /**
+   * Answers with a created response, which also carries a refusal. Its header has the revision of the registration:
+   * with `start_revision` 0 the first event has a higher one, and none is missed.
+   */
+  create(request: etcdserverpb.WatchCreateRequest, user?: string): void {
+    if (this.#closed) return
+    const range = checkCreate(request, this.#permission)
+    if (typeof range === 'string') {
+      this.#refuse(range)
+      return
+    }
+    if (request.watchId !== 0n && this.#watchers.has(request.watchId)) {
+      this.#refuse(CANCEL_REASON.duplicateId)
+      return
+    }
+    if (this.#host.watcherCount >= this.#host.limits.watchersMax) {
+      this.#refuse(CANCEL_REASON.tooManyWatchers)
+      return
+    }
+    const id = request.watchId === 0n ? this.#mintId() : request.watchId
+    const { revision } = this.#host
+    const { startRevision, prevKv, progressNotify, fragment, filters } = request
+    const watcher = new Watcher(this, id, range, startRevision === 0 ? revision + 1 : startRevision, {
+      startRevision,
+      prevKv,
+      progressNotify,
+      fragment,
+      noPut: filters.includes(etcdserverpb.FilterType.NOPUT),
+      noDelete: filters.includes(etcdserverpb.FilterType.NODELETE),
+    })
+    watcher.user = user
+    watcher.permissionEpoch = this.#host.permissionEpoch
+    this.#watchers.set(id, watcher)
+    if (startRevision > revision) (this.#early ??= new Set()).add(watcher)
+    const response = this.#response(id, revision)
+    response.created = true
+    this.#sendControl(response)
+    // Sending may have closed the stream.
+    if (!this.#closed) this.#host.register(watcher)
+  }
+
+  /** Answers only if the id is known; afterwards no response carries the id until it is used again. */
+  cancel(watchId: bigint): void {
+    const watcher = this.#watchers.get(watchId)
+    if (watcher !== undefined && !this.#closed) this.#sendControl(this.#remove(watcher, ''))
+  }
+
+  /** Cancels a watcher whose permission is gone, and returns false for it. Checks once for each change of permissions. */
+  confirm(watcher: Watcher): boolean {
+    const host = this.#host
+    if (watcher.permissionEpoch === host.permissionEpoch) return true
+    watcher.permissionEpoch = host.permissionEpoch
+    if (watcher.user === undefined || watcher.state === WatcherState.compacted) return true
+    const denied = host.recheck?.(watcher.user, watcher.range)
+    if (denied === undefined) return true
+    // The limit of control responses does not apply: there is at most one of these for each watcher.
+    this.#send(this.#remove(watcher, goErrorText(denied)))
+    return false
+  }
+
+  /** Removes a watcher, and returns the response that tells its client. */
+  #remove(watcher: Watcher, reason: string): etcdserverpb.WatchResponse {
+    this.#watchers.delete(watcher.id)
+    this.#early?.delete(watcher)
+    this.#host.unregister(watcher)
+    const response = this.#response(watcher.id, this.#host.revision)
+    response.canceled = true
+    response.cancelReason = reason
+    return response
+  }
+
+  /**
+   * Answers for the whole stream (id -1) if every watcher has received everything up to now; otherwise there is no
+   * answer at all.
+   */
+  requestProgress(): void {
+    // The answer must cover every write that the client may know of.
+    this.#headerRevision = this.#host.revision
+    if (this.#progressRequests++ === 0) this.#host.chores.start(this.answerProgress())
+  }
+
+  /** Answers the progress requests, or makes them wait for the fan-out, which calls this again. */
+  *answerProgress(): Chore {
+    const host = this.#host
+    for (const watcher of this.#early ?? []) {
+      if (watcher.startRevision > host.revision) break
+      this.#early!.delete(watcher)
+      this.#headerRevision = Math.max(this.#headerRevision, watcher.startRevision)
+      yield UNITS_PER_EVENT
+    }
+    while (this.#progressRequests > 0) {
+      const { size } = this.#watchers
+      if (this.#closed || this.#full || size === 0 || this.syncedCount < size || (this.#early?.size ?? 0) > 0) break
+      if (!this.#mayTellProgress) {
+        host.awaitingProgress.add(this)
+        return yield UNITS_PER_EVENT
+      }
+      this.#progressRequests--
+      this.#send(this.#response(NO_WATCH, host.sentRevision))
+      if (this.#progressRequests > 0) yield 1
+    }
+    this.#progressRequests = 0
+    host.awaitingProgress.delete(this)
+    yield 1
+  }
+
+  /** Called when the sink has room again after `send` returned false. */
+  drained(): void {
+    if (!this.#full || this.#closed) return
+    this.#full = false
+    this.#controlWhileFull = 0
+    this.#isThrottled = this.#countHeld()
+    this.#host.onDrained(this)
+  }
+
+  /** Looks at the sink's buffer again, and ends the throttling if there is room. */
+  refresh(): void {
+    if (this.#heldBytes === 0 || this.#countHeld() || !this.#isThrottled) return
+    this.#isThrottled = false
+    this.#host.onDrained(this)
+  }
+
+  /** Frees all watchers, many of them in later turns; idempotent. Nothing is sent afterwards. */
+  close(): void {
+    if (this.#closed) return
+    this.#closed = true
+    this.#countHeld()
+    this.#host.chores.start(this.#unregisterAll())
+  }
+
+  /** Tells whether periodic notices are due, and if so sets the time of the next ones. */
+  takeDue(nowMs: number): boolean {
+    if (nowMs < this.#nextProgressMs) return false
+    const missed = Math.floor((nowMs - this.#nextProgressMs) / this.#progressPeriodMs)
+    this.#nextProgressMs += (missed + 1) * this.#progressPeriodMs
+    return true
+  }
+
+  *sendNotices(): Chore {
+    for (const watcher of this.#watchers.values()) {
+      const revision = this.#host.sentRevision
+      const isCovered = watcher.state === WatcherState.synced && watcher.startRevision <= revision
+      const isDue = watcher.progressNotify && !watcher.gotEvents && isCovered && this.#mayTellProgress
+      watcher.gotEvents = false
+      if (isDue) this.#send(this.#response(watcher.id, revision))
+      yield isDue ? 1 : UNITS_PER_EVENT
+    }
+  }
+
+  /** Sends one response, for the hub and its catch-up; `events` become frozen. */
+  sendEvents(watcher: Watcher, header: etcdserverpb.ResponseHeader, events: Uint8Array[]): void {
+    invariant(watcher.state !== WatcherState.closed, 'events only go to an open watcher')
+    if (!this.confirm(watcher)) return
+    watcher.gotEvents = true
+    this.#host.eventsSent += events.length
+    if (!watcher.fragment) {
+      this.#sendPiece(watcher.id, header, events, false)
+      return
+    }
+    const pieces = splitEvents(events, frameSize(header, watcher.id), this.#host.fragmentBytes)
+    const last = pieces.length - 1
+    // Send all fragments in one turn: nothing may come between them.
+    for (let i = 0; i <= last; i++) this.#sendPiece(watcher.id, header, pieces[i]!, i < last)
+  }
+
+  /** Like `sendEvents`, for a response that other streams send too. */
+  sendShared(watcher: Watcher, response: SharedWatchResponse): void {
+    invariant(watcher.state !== WatcherState.closed, 'events only go to an open watcher')
+    if (!this.confirm(watcher)) return
+    watcher.gotEvents = true
+    this.#host.eventsSent += response.events.length
+    this.#send(response)
+  }
+
+  /** Sends a response with `count` events of a large revision. The stream must be open. */
+  sendLarge(watcher: Watcher, response: etcdserverpb.WatchResponse, count: number): void {
+    watcher.gotEvents = true
+    this.#host.eventsSent += count
+    this.#send(response)
+  }
+
+  sendCompacted(watcher: Watcher, compactRevision: number): void {
+    const response = this.#response(watcher.id, 0)
+    response.canceled = true
+    response.compactRevision = compactRevision
+    this.#send(response)
+  }
+
+  #sendPiece(watchId: bigint, header: etcdserverpb.ResponseHeader, events: Uint8Array[], fragment: boolean): void {
+    const response = new etcdserverpb.WatchResponse()
+    response.header = header
+    response.watchId = watchId
+    response.fragment = fragment
+    response.events = events
+    this.#send(response)
+  }
+
+  #refuse(reason: string): void {
+    const response = this.#response(NO_WATCH, this.#host.revision)
+    response.created = true
+    response.canceled = true
+    response.cancelReason = reason
+    this.#sendControl(response)
+  }
+
+  #response(watchId: bigint, revision: number): etcdserverpb.WatchResponse {
+    const response = new etcdserverpb.WatchResponse()
+    response.header = this.#host.headerAt(revision)
+    response.watchId = watchId
+    return response
+  }
+
+  /**
+   * Sends an answer to a request even while the stream is full, up to a limit: unlike events, it cannot be created
+   * again from history.
+   */
+  #sendControl(response: etcdserverpb.WatchResponse): void {
+    if (this.#closed) return
+    this.#send(response)
+    if (!this.#full) return
+    this.#controlWhileFull++
+    if (this.#controlWhileFull > this.#host.limits.controlWhileFullMax) {
+      this.close()
+      this.#sink.onOverflow()
+    }
+  }
+
+  #send(response: etcdserverpb.WatchResponse): void {
+    if (this.#closed) return
+    this.#headerRevision = Math.max(this.#headerRevision, response.header!.revision)
+    if (!this.#sink.send(response)) this.#full = true
+    if (!this.#countHeld() || this.#isThrottled) return
+    this.#isThrottled = true
+    this.#host.throttled.set(this, THROTTLED_TURNS)
+    this.#host.onWork()
+  }
+
+  /** Updates the stream's share of the backlog; true when it must not grow. */
+  #countHeld(): boolean {
+    const { backlog } = this.#host
+    const heldBytes = this.#closed ? 0 : Math.max(0, this.#sink.bufferedBytes - this.unpulledBytes)
+    backlog.bytes += heldBytes - this.#heldBytes
+    this.#heldBytes = heldBytes
+    return heldBytes > SMALL_BYTES && backlog.isFull
+  }
+
+  /** True when a progress notice for the synced watchers may be sent now. */
+  get #mayTellProgress(): boolean {
+    return !this.#full && this.#host.sentRevision >= this.#headerRevision
+  }
+
+  *#unregisterAll(): Chore {
+    for (const watcher of this.#watchers.values()) {
+      this.#host.unregister(watcher)
+      yield 1
+    }
+    this.#watchers.clear()
+    this.#host.streams.delete(this)
+  }
+
+  /** Returns the next unused id of a counter that only grows. */
+  #mintId(): bigint {
+    while (this.#watchers.has(this.#nextId)) this.#nextId++
+    return this.#nextId++
+  }
+}

@@ -1,0 +1,151 @@
+// One write transaction: all changes of one applied entry, under one main revision.
+
+import { invariant, type Key, type LeaseId } from '../../base/index.js'
+import { encodeDeletion, encodeKeyValue, encodeTombstone, leaseBytesOf } from '../../proto/index.js'
+import { Change } from './change.js'
+import { type KeyIndex, OPEN_END } from './key-index.js'
+import { type KeyRecord, KeyState } from './key-record.js'
+import type { RevisionLog } from './revision-log.js'
+import type { Steps } from './slices.js'
+
+/** Shared, never written to. */
+const NO_CHANGES: Change[] = []
+/** Listeners read a revision with more changes than this from the history. */
+const KEPT_CHANGES_MAX = 1024
+/** A step of a deletion ends after this many index records, or after keys of this size. */
+const DELETE_STEP = 128
+const DELETE_STEP_BYTES = 64 * 1024
+
+/**
+ * A write transaction is never undone: the caller has checked everything before the first change. It may stay open across
+ * turns. Its changes are in the index and the log at once, but under a revision that no reader is given before `end`.
+ */
+export class WriteTxn {
+  /** The store's revision when the transaction began. */
+  readonly beginRevision: number
+  readonly #index: KeyIndex
+  readonly #log: RevisionLog
+  readonly #onEnd: (revision: number, changes: readonly Change[] | undefined) => void
+  #changes: Change[] | undefined = NO_CHANGES
+  #changeCount = 0
+  /** Number of operations so far, for the metrics. */
+  puts = 0
+  putBytes = 0
+  deletes = 0
+  reads = 0
+  #ended = false
+
+  /** Called by the store, which `onEnd` reports to. */
+  constructor(
+    index: KeyIndex,
+    log: RevisionLog,
+    beginRevision: number,
+    onEnd: (revision: number, changes: readonly Change[] | undefined) => void,
+  ) {
+    this.#index = index
+    this.#log = log
+    this.beginRevision = beginRevision
+    this.#onEnd = onEnd
+  }
+
+  /** Revision that the transaction's reads see: one above `beginRevision` after its first change. */
+  get revision(): number {
+    return this.#changeCount === 0 ? this.beginRevision : this.beginRevision + 1
+  }
+
+  /** Number of changes so far, which is the sub revision of the next one. */
+  get changeCount(): number {
+    return this.#changeCount
+  }
+
+  /** Writes a key; `value` is copied. */
+  put(key: Key, value: Uint8Array, lease: LeaseId): void {
+    invariant(!this.#ended, 'put after the end of the transaction')
+    this.puts++
+    this.putBytes += key.length + value.length
+    const main = this.beginRevision + 1
+    const sub = this.#changeCount++
+    const record = this.#index.put(key, main, sub)
+    const { create, version } = record
+    const kv = encodeKeyValue(key, create, main, version, value, lease)
+    record.setSizes(kv.length, leaseBytesOf(lease))
+    this.#log.append(main, sub, false, kv)
+    if (this.#keepsChanges()) this.#note(new Change(key, 'put', main, sub, kv, create))
+  }
+
+  /** Deletes a key; false when it does not exist. */
+  deleteKey(key: Key): boolean {
+    invariant(!this.#ended, 'delete after the end of the transaction')
+    this.deletes++
+    const record = this.#index.get(key)
+    if (record?.live !== true) return false
+    this.#delete(record)
+    return true
+  }
+
+  /** Deletes the key (`end` undefined) or every key of [key, end), ascending; returns their number. */
+  *deleteSteps(key: Key, end: Key | undefined, onDeleted: (key: Key) => void): Steps<number> {
+    if (end === undefined) {
+      if (!this.deleteKey(key)) return 0
+      onDeleted(key)
+      return 1
+    }
+    invariant(!this.#ended, 'delete after the end of the transaction')
+    this.deletes++
+    const before = this.#changeCount
+    let bytes = 0
+    let skipped: Key | undefined
+    const visit = (record: KeyRecord): void => {
+      if (!record.live) return
+      const name = record.key
+      if (bytes >= DELETE_STEP_BYTES) return void (skipped ??= name)
+      bytes += name.length
+      this.#delete(record)
+      onDeleted(name)
+    }
+    for (let from: Key | undefined = key; from !== undefined && (end === OPEN_END || from < end);) {
+      bytes = 0
+      skipped = undefined
+      const next = this.#index.walk(from, end, DELETE_STEP, visit)
+      from = skipped ?? next
+      yield
+    }
+    return this.#changeCount - before
+  }
+
+  /** Returns the live KeyValue, with the transaction's own changes; frozen. */
+  *kvSteps(key: Key): Steps<Uint8Array | undefined> {
+    const state = new KeyState()
+    if (!this.#index.lookup(key, this.revision, state)) return undefined
+    return (yield* this.#log.readSteps([state.mod], [state.sub]))[0]
+  }
+
+  /** Ends the transaction and makes its changes visible. Returns the revision of the store. */
+  end(): number {
+    invariant(!this.#ended, 'transaction ended twice')
+    this.#ended = true
+    const { revision } = this
+    this.#onEnd(revision, this.#changes)
+    return revision
+  }
+
+  #delete(record: KeyRecord): void {
+    const { key } = record
+    const main = this.beginRevision + 1
+    const sub = this.#changeCount++
+    this.#index.tombstone(record, main, sub)
+    this.#log.append(main, sub, true, encodeTombstone(key))
+    if (this.#keepsChanges()) this.#note(new Change(key, 'delete', main, sub, encodeDeletion(key, main), 0))
+  }
+
+  #keepsChanges(): boolean {
+    if (this.#changeCount > KEPT_CHANGES_MAX) this.#changes = undefined
+    return this.#changes !== undefined
+  }
+
+  /** Most transactions have a single change, and an array that grows allocates room for seventeen. */
+  #note(change: Change): void {
+    if (this.#changes === NO_CHANGES) this.#changes = [change]
+    else this.#changes?.push(change)
+  }
+}

@@ -1,0 +1,100 @@
+// The configuration over which elections and commits are counted, as an immutable value, and its form on disk
+// (ConfState).
+
+import { invariant, NO_MEMBER } from '../../base/index.js'
+import type { MemberId } from '../../base/index.js'
+import { ConfState } from './pb.js'
+
+/** Read-only view of etcd's ConfState. */
+export interface ConfStateView {
+  readonly voters: readonly MemberId[]
+  readonly learners: readonly MemberId[]
+  readonly votersOutgoing: readonly MemberId[]
+  readonly learnersNext: readonly MemberId[]
+  readonly autoLeave: boolean
+}
+
+/**
+ * All lists ascend. Invariants: voters and outgoing never meet learners; `learnersNext` are outgoing voters that become
+ * learners when the joint configuration is left; outside a joint configuration `outgoing` and `learnersNext` are empty and
+ * `autoLeave` is false.
+ */
+export interface Configuration {
+  readonly voters: readonly MemberId[]
+  /** The voters of the configuration being left; empty outside a joint configuration. */
+  readonly outgoing: readonly MemberId[]
+  readonly learners: readonly MemberId[]
+  readonly learnersNext: readonly MemberId[]
+  /** The leader leaves the joint configuration on its own once it is applied. */
+  readonly autoLeave: boolean
+}
+
+export const EMPTY_CONFIGURATION: Configuration = {
+  voters: [],
+  outgoing: [],
+  learners: [],
+  learnersNext: [],
+  autoLeave: false,
+}
+
+export const isJoint = (members: Configuration): boolean => members.outgoing.length > 0
+
+export const isVoter = (members: Configuration, id: MemberId): boolean =>
+  members.voters.includes(id) || members.outgoing.includes(id)
+
+/** Returns all members, each once, ascending. */
+export const allMembers = (members: Configuration): MemberId[] =>
+  ascending(new Set([...members.voters, ...members.outgoing, ...members.learners]))
+
+/** Returns the voters of both halves, each once, ascending. */
+export const allVoters = (members: Configuration): MemberId[] =>
+  ascending(new Set([...members.voters, ...members.outgoing]))
+
+/** @throws InvariantViolation when the state contradicts itself. */
+export const configurationOf = (state: ConfStateView): Configuration => checked(draftOf(state))
+
+export const confStateOf = (members: Configuration): ConfState => {
+  const state = new ConfState()
+  state.voters = [...members.voters]
+  state.learners = [...members.learners]
+  state.votersOutgoing = [...members.outgoing]
+  state.learnersNext = [...members.learnersNext]
+  state.autoLeave = members.autoLeave
+  return state
+}
+
+/** Returns `members` after checking the invariants above. @throws InvariantViolation */
+export const checked = (members: Configuration): Configuration => {
+  const error = contradiction(members)
+  invariant(error === undefined, 'membership: %', error)
+  return members
+}
+
+/** Names the error in a configuration from outside; undefined when it is sound. */
+export const configurationError = (state: ConfStateView): string | undefined =>
+  state.voters.length === 0 ? 'no voters' : contradiction(draftOf(state))
+
+const draftOf = (state: ConfStateView): Configuration => ({
+  voters: ascending(state.voters),
+  outgoing: ascending(state.votersOutgoing),
+  learners: ascending(state.learners),
+  learnersNext: ascending(state.learnersNext),
+  autoLeave: state.autoLeave,
+})
+
+const contradiction = (members: Configuration): string | undefined => {
+  const { voters, outgoing, learners, learnersNext } = members
+  for (const ids of [voters, outgoing, learners, learnersNext]) {
+    if (new Set(ids).size !== ids.length) return 'a member is named twice'
+    if (ids.includes(NO_MEMBER)) return 'member 0 is named'
+  }
+  if (learners.some((id) => isVoter(members, id))) return 'a learner is a voter'
+  if (learnersNext.some((id) => !outgoing.includes(id) || voters.includes(id)))
+    return 'a future learner is no leaving voter'
+  if (!isJoint(members) && (learnersNext.length > 0 || members.autoLeave))
+    return 'joint state outside a joint configuration'
+  return undefined
+}
+
+/** Returns a sorted copy; ids compare as unsigned integers and duplicates stay. */
+export const ascending = (ids: Iterable<MemberId>): MemberId[] => [...ids].sort((a, b) => (a < b ? -1 : a > b ? 1 : 0))

@@ -1,0 +1,444 @@
+// RawNode: the interface of raft for the member's loop.
+//
+//   tick(), step(message), propose(list), ...      events in
+//   while hasReady(): ready()                      what to send, write and apply, as plain data
+//   onAppended(job)                                the job is on stable storage: its promises may leave now
+//   onApplied(index)                               the state machine holds these entries
+//
+// Writes are always asynchronous: `ready` may be called again while earlier append jobs are on their way to the disk.
+// Jobs become durable in the order in which they were handed out (one sync may cover many). Messages that promise
+// nothing about this write leave at once, in `messages`: heartbeats, reads and a leader's appends.
+
+import { invariant, InvariantViolation, NO_MEMBER, NO_TERM } from '../../base/index.js'
+import type { Index, MemberId, Term } from '../../base/index.js'
+import type { LogHardState } from '../../env/index.js'
+import { asV2 } from './config-change.js'
+import { campaign, onOwnVoteDurable, tickElection } from './candidate.js'
+import { encodeConfChange } from './conf-change-entry.js'
+import { entryBytes } from './entry-bytes.js'
+import { forwardToLeader } from './follower.js'
+import {
+  maybeLeaveJoint,
+  onMembersChanged,
+  onOwnAppendDurable,
+  onSnapshotReported,
+  onUnreachable,
+  proposeAsLeader,
+  readAsLeader,
+  startTransfer,
+  tickLeader,
+} from './leader.js'
+import type { StableMark } from './log.js'
+import { confStateOf } from './configuration.js'
+import { Entry, EntryType, HardState, Message, MessageType } from './pb.js'
+import type { ConfChange, ConfChangeV2, ConfState, Snapshot } from './pb.js'
+import { Raft } from './raft.js'
+import type { Payload } from './raft.js'
+import type { ReadState } from './read-index.js'
+import { feedBehind, feedNext } from './replica-feed.js'
+import { flushReplication } from './replication.js'
+import type { RaftConfig, RaftState } from './settings.js'
+import { statusOf } from './status.js'
+import type { RaftStatus } from './status.js'
+import { step } from './step.js'
+import type { Role } from './trace.js'
+
+/**
+ * `dropped`: the proposal will never commit. `accepted`: it may commit or be lost on the way; only applying it tells.
+ */
+export type Acceptance = 'accepted' | 'dropped'
+
+export interface SoftState {
+  /** NO_MEMBER while unknown. */
+  readonly leader: MemberId
+  readonly role: Role
+}
+
+/** One write: the snapshot first, then the entries, then the hard state, durable in that order. Frozen. */
+export interface AppendJob {
+  readonly hardState: HardState | undefined
+  /** Replaces the whole log; `entries` follow it. */
+  readonly snapshot: Snapshot | undefined
+  /** Consecutive. They replace everything that storage holds from the first one's index on. */
+  readonly entries: readonly Entry[]
+  /** False when only the commit index moved, which a crash may lose. */
+  readonly mustSync: boolean
+  /** Messages that depend on this and all earlier jobs being durable; returned by `onAppended`. */
+  readonly messagesAfterAppend: readonly Message[]
+  /** Internal to the node. */
+  readonly sequence: number
+  readonly mark: StableMark
+  readonly ownVoteTerm: Term
+}
+
+export interface Ready {
+  /** Present when it changed. */
+  readonly softState: SoftState | undefined
+  /** Present when term, vote or commit index changed; the append job carries the same value. */
+  readonly hardState: HardState | undefined
+  /** Reads that may be served once the state machine has applied their `index`. */
+  readonly readStates: readonly ReadState[]
+  /** Messages to send at once, in this order per receiver. Any of them may be lost. */
+  readonly messages: readonly Message[]
+  readonly append: AppendJob | undefined
+  /**
+   * Committed and durable entries, next in order; each call returns the following ones. Report each configuration
+   * change with `applyConfChange` (unless the application refuses it), and all entries with `onApplied`.
+   */
+  readonly committedEntries: readonly Entry[]
+}
+
+export class RawNode {
+  protected readonly raft: Raft
+  #lastSoftState: SoftState
+  #lastHardState: HardState
+  #nextJob = 0
+  #nextDurableJob = 0
+
+  /**
+   * Starts as a follower of the recovered term.
+   * @throws InvariantViolation when configuration or state contradict themselves, for example a commit index beyond the log.
+   */
+  constructor(config: RaftConfig, state: RaftState) {
+    this.raft = new Raft(config, state)
+    this.#lastSoftState = this.#softState()
+    // Keeps the hard state as it is on disk: a term known only from the entries still has to be written.
+    this.#lastHardState = hardStateOf(state.hardState)
+  }
+
+  // --- Events ---
+
+  /** Advances the logical clock by one tick. */
+  tick(): void {
+    if (this.raft.role === 'leader') tickLeader(this.raft)
+    else tickElection(this.raft)
+  }
+
+  /**
+   * Handles a message of another member; malformed, foreign and outdated ones are ignored. `message` is frozen from
+   * here on.
+   */
+  step(message: Message): void {
+    step(this.raft, message)
+  }
+
+  /** Starts an election, if this node may campaign. */
+  campaign(): void {
+    campaign(this.raft, 'election')
+  }
+
+  /** Proposes all of `data` in one append, in order, or forwards it. The bytes are frozen from here on. */
+  propose(data: readonly Uint8Array[]): Acceptance {
+    if (data.length === 0) return 'accepted'
+    return this.#propose(data.map((bytes) => ({ type: EntryType.EntryNormal, data: bytes })))
+  }
+
+  /**
+   * Proposes a configuration change. It takes the place of an ordinary empty entry, silently, while an earlier change
+   * is not applied yet.
+   */
+  proposeConfChange(change: ConfChange | ConfChangeV2): Acceptance {
+    return this.#propose([encodeConfChange(change)])
+  }
+
+  /**
+   * Asks for an index at which a linearizable read may be served; `context` is returned with it. The request may be
+   * lost.
+   */
+  readIndex(context: Uint8Array): Acceptance {
+    const { raft } = this
+    if (raft.role === 'leader') {
+      readAsLeader(raft, { from: raft.id, askedIn: raft.term, context })
+      return 'accepted'
+    }
+    const entry = new Entry()
+    entry.data = context
+    return this.#forward(MessageType.MsgReadIndex, raft.id, [entry])
+  }
+
+  /** Asks the leader to transfer leadership to `target`; ignored unless `target` is another voter. */
+  transferLeader(target: MemberId): void {
+    if (this.raft.role === 'leader') startTransfer(this.raft, target)
+    else this.#forward(MessageType.MsgTransferLeader, target, [])
+  }
+
+  /** Makes a follower forget its leader, so that it grants votes which its lease would refuse. */
+  forgetLeader(): void {
+    if (this.raft.role === 'follower') this.raft.leader = NO_MEMBER
+  }
+
+  /** Reports that the transport could not deliver to `id`. */
+  reportUnreachable(id: MemberId): void {
+    const peer = this.raft.peers.get(id)
+    if (this.raft.role === 'leader' && peer !== undefined) onUnreachable(peer)
+  }
+
+  /**
+   * Reports the end of a snapshot transfer. Must be called once for each snapshot message, or the follower may stay cut
+   * off.
+   */
+  reportSnapshot(id: MemberId, ok: boolean): void {
+    const peer = this.raft.peers.get(id)
+    if (this.raft.role === 'leader' && peer !== undefined) onSnapshotReported(peer, ok)
+  }
+
+  /** Narrows the window of appends to `id` if the others commit without it and it has entries to catch up on. */
+  slowDown(id: MemberId): void {
+    const peer = this.raft.peers.get(id)
+    if (peer?.state === 'replicate' && peer.next <= this.raft.log.committed) peer.inflights.narrow()
+  }
+
+  /** True while appends to read replicas wait for `feedReplica` or the next heartbeat. */
+  get hasUnfedReplicas(): boolean {
+    return this.raft.unfed.size > 0
+  }
+
+  /** Releases the appends to the read replica that has waited longest. */
+  feedReplica(): void {
+    feedNext(this.raft)
+  }
+
+  // --- Work to do ---
+
+  hasReady(): boolean {
+    const { raft } = this
+    return (
+      raft.outbox.length > 0 ||
+      raft.outboxAfterAppend.length > 0 ||
+      raft.heartbeatWanted ||
+      raft.appendsWanted ||
+      raft.readStates.length > 0 ||
+      raft.log.hasUnwritten ||
+      raft.log.hasCommittedToApply ||
+      this.#hardStateChanged() ||
+      raft.role !== this.#lastSoftState.role ||
+      raft.leader !== this.#lastSoftState.leader
+    )
+  }
+
+  /** Returns all work to do; nothing is returned twice. */
+  ready(): Ready {
+    const { raft } = this
+    flushReplication(raft)
+    const softState = this.#takeSoftState()
+    const hardStateBefore = this.#lastHardState
+    const hardState = this.#takeHardState()
+    const readStates = raft.readStates
+    raft.readStates = []
+    const messages = raft.outbox
+    raft.outbox = []
+
+    let append: AppendJob | undefined = undefined
+    const mustWait = raft.outboxAfterAppend.length > 0 && this.#nextDurableJob < this.#nextJob
+    if (hardState !== undefined || raft.log.hasUnwritten || mustWait) {
+      append = this.#takeAppendJob(hardState, hardStateBefore)
+    } else if (raft.outboxAfterAppend.length > 0) {
+      // The entries that these messages acknowledge are durable already.
+      messages.push(...raft.outboxAfterAppend)
+      raft.outboxAfterAppend = []
+    }
+    return { softState, hardState, readStates, messages, append, committedEntries: raft.log.takeCommitted() }
+  }
+
+  #takeAppendJob(hardState: HardState | undefined, before: HardState): AppendJob {
+    const { raft } = this
+    const { snapshot, entries } = raft.log.takeUnwritten()
+    const voteOrTermChanged =
+      hardState !== undefined && (hardState.term !== before.term || hardState.vote !== before.vote)
+    const messagesAfterAppend = raft.outboxAfterAppend
+    raft.outboxAfterAppend = []
+    const ownVoteTerm = raft.ownVoteTerm
+    raft.ownVoteTerm = NO_TERM
+    return {
+      hardState,
+      snapshot,
+      entries,
+      mustSync: entries.length > 0 || snapshot !== undefined || voteOrTermChanged,
+      messagesAfterAppend,
+      sequence: this.#nextJob++,
+      mark: raft.log.stableMark(),
+      ownVoteTerm,
+    }
+  }
+
+  /**
+   * Reports that `job` and all jobs before it are on stable storage. Returns the messages that waited for it, to be
+   * sent now.
+   * @throws InvariantViolation when jobs are reported out of order.
+   */
+  onAppended(job: AppendJob): readonly Message[] {
+    const { raft } = this
+    invariant(
+      job.sequence === this.#nextDurableJob,
+      'append job % is reported before %',
+      job.sequence,
+      this.#nextDurableJob,
+    )
+    this.#nextDurableJob++
+    if (job.snapshot !== undefined) raft.log.onSnapshotStable(job.snapshot.metadata!.index)
+    raft.log.onStable(job.mark)
+    onOwnAppendDurable(raft)
+    if (job.ownVoteTerm !== NO_TERM) onOwnVoteDurable(raft, job.ownVoteTerm)
+    return job.messagesAfterAppend
+  }
+
+  /** Reports that the state machine has applied everything up to `index`, configuration changes included. */
+  onApplied(index: Index): void {
+    this.raft.onApplied(index)
+    maybeLeaveJoint(this.raft)
+  }
+
+  /**
+   * Applies the committed configuration change of the entry at `index`. Call it on every member for the same changes,
+   * in order, before `onApplied` covers the entry; leave out a change that the application refuses. Returns the
+   * configuration as of that entry, for the application to save with it; a snapshot accepted meanwhile may already have
+   * replaced it here.
+   * @throws InvariantViolation when the configuration cannot take the change: ask `confChangeError` first.
+   */
+  applyConfChange(change: ConfChange | ConfChangeV2, index: Index): ConfState {
+    const { raft } = this
+    const outcome = raft.changeAt(index, asV2(change))
+    if (outcome.kind === 'invalid') throw new InvariantViolation(`committed configuration change: ${outcome.reason}`)
+    if (raft.setMembersAt(index, outcome.members) && raft.role === 'leader') onMembersChanged(raft)
+    return confStateOf(outcome.members)
+  }
+
+  /** Tells why the configuration before the entry at `index` cannot take `change`; undefined when it can. */
+  confChangeError(change: ConfChange | ConfChangeV2, index: Index): string | undefined {
+    const outcome = this.raft.changeAt(index, asV2(change))
+    return outcome.kind === 'invalid' ? outcome.reason : undefined
+  }
+
+  /**
+   * Drops log entries up to `index` from memory, at most up to the applied index. Followers that lag behind `index`
+   * need a snapshot.
+   */
+  compact(index: Index): void {
+    if (feedBehind(this.raft, index)) flushReplication(this.raft)
+    this.raft.log.compact(index)
+  }
+
+  // --- State ---
+
+  get id(): MemberId {
+    return this.raft.id
+  }
+
+  get term(): Term {
+    return this.raft.term
+  }
+
+  get role(): Role {
+    return this.raft.role
+  }
+
+  /** NO_MEMBER while unknown. */
+  get leader(): MemberId {
+    return this.raft.leader
+  }
+
+  /** Size of the entries in memory. */
+  get logBytes(): number {
+    return this.raft.log.bytes
+  }
+
+  get committed(): Index {
+    return this.raft.log.committed
+  }
+
+  get applied(): Index {
+    return this.raft.log.applied
+  }
+
+  /**
+   * The term to which proposals made now are bound: those that are not applied before the first entry of a later term never will be.
+   * NO_TERM when nobody can promise that.
+   */
+  get proposalTerm(): Term {
+    return this.raft.role === 'leader' || this.raft.leaderBindsProposals ? this.raft.term : NO_TERM
+  }
+
+  /** Returns the term of the entry at `index`; undefined when it is compacted or not there yet. */
+  termAt(index: Index): Term | undefined {
+    return this.raft.log.term(index)
+  }
+
+  confState(): ConfState {
+    return confStateOf(this.raft.members)
+  }
+
+  status(): RaftStatus {
+    return statusOf(this.raft)
+  }
+
+  // --- Internals ---
+
+  #propose(payloads: readonly Payload[]): Acceptance {
+    if (this.raft.role === 'leader') return proposeAsLeader(this.raft, payloads) === undefined ? 'accepted' : 'dropped'
+    let outcome: Acceptance = 'accepted'
+    for (const entries of chunksOf(payloads, this.raft.config.maxSizePerMessageBytes)) {
+      outcome = this.#forward(MessageType.MsgProp, this.raft.id, entries)
+    }
+    return outcome
+  }
+
+  #forward(type: MessageType, from: MemberId, entries: Entry[]): Acceptance {
+    if (this.raft.role !== 'follower') return 'dropped'
+    const message = new Message()
+    message.type = type
+    message.from = from
+    if (type === MessageType.MsgReadIndex) message.logTerm = this.raft.term
+    else if (type === MessageType.MsgProp) message.logTerm = this.proposalTerm
+    message.entries = entries
+    return forwardToLeader(this.raft, message) ? 'accepted' : 'dropped'
+  }
+
+  #softState(): SoftState {
+    return { leader: this.raft.leader, role: this.raft.role }
+  }
+
+  #takeSoftState(): SoftState | undefined {
+    const state = this.#softState()
+    if (state.leader === this.#lastSoftState.leader && state.role === this.#lastSoftState.role) return undefined
+    this.#lastSoftState = state
+    return state
+  }
+
+  #hardStateChanged(): boolean {
+    const { raft } = this
+    const last = this.#lastHardState
+    return raft.term !== last.term || raft.vote !== last.vote || raft.log.committed !== last.commit
+  }
+
+  #takeHardState(): HardState | undefined {
+    if (!this.#hardStateChanged()) return undefined
+    this.#lastHardState = this.raft.hardState
+    return this.#lastHardState
+  }
+}
+
+const hardStateOf = ({ term, vote, commit }: LogHardState): HardState => {
+  const state = new HardState()
+  state.term = term
+  state.vote = vote
+  state.commit = commit
+  return state
+}
+
+/** Splits proposals into entries without index, in messages of limited size. */
+const chunksOf = (payloads: readonly Payload[], maxBytes: number): Entry[][] => {
+  const chunks: Entry[][] = []
+  let bytes = Infinity
+  for (const { type, data } of payloads) {
+    const entry = new Entry()
+    entry.type = type
+    entry.data = data
+    bytes += entryBytes(entry)
+    if (bytes > maxBytes) {
+      chunks.push([])
+      bytes = entryBytes(entry)
+    }
+    chunks[chunks.length - 1]!.push(entry)
+  }
+  return chunks
+}

@@ -1,0 +1,55 @@
+// Appends to read replicas, which no commit waits for. The leader holds them back and feeds one replica at a time, so
+// that the number of its messages follows neither the number of writes nor that of replicas (docs/replicas.md).
+//
+// Holding an append only delays a message, which consensus allows at any time. A replica is fed
+//   - when the owner calls `feedNext`, and with each regular heartbeat,
+//   - when it asks for a read index,
+//   - before entries that it needs leave the log,
+//   - while a configuration change is under way, which may be its removal,
+// and then without a pause until it was sent the whole log.
+//
+// Rejected: one append in flight per replica. With a single client that is still a message per write and replica.
+
+import { type Index, index as toIndex } from '../../base/index.js'
+import { type Progress, WantsAppend } from './progress.js'
+import type { Raft } from './raft.js'
+
+/** `rejectHint` of a read replica's heartbeat responses. Leaders of etcd and of earlier releases ignore it. */
+export const READ_REPLICA = toIndex(1)
+
+/** Holds back the append that `replica` wants, unless it is due. True when it is held. */
+export const maybeHold = (raft: Raft, replica: Progress): boolean => {
+  if (replica.isFeeding || replica.state !== 'replicate' || raft.pendingConfIndex > raft.log.applied) return false
+  raft.unfed.add(replica)
+  return true
+}
+
+/** Feeds the replica that has waited longest. */
+export const feedNext = (raft: Raft): void => {
+  const [first] = raft.unfed
+  if (first !== undefined) feed(raft, first)
+}
+
+export const feedAll = (raft: Raft): void => {
+  for (const replica of raft.unfed) feed(raft, replica)
+}
+
+/** Feeds the replicas that were not sent the entry at `index`. False when there are none. */
+export const feedBehind = (raft: Raft, index: Index): boolean => {
+  const before = raft.unfed.size
+  for (const replica of raft.unfed) if (replica.next <= index) feed(raft, replica)
+  return raft.unfed.size < before
+}
+
+/** Sends the entries and the commit index that a read at `replica` will wait for. */
+export const feedReader = (raft: Raft, replica: Progress): void => {
+  if (replica.canRaiseCommit(raft.log.committed)) raft.wantAppend(replica, WantsAppend.always)
+  feed(raft, replica)
+}
+
+const feed = (raft: Raft, replica: Progress): void => {
+  raft.unfed.delete(replica)
+  if (replica.wantsAppend === WantsAppend.no) return
+  replica.isFeeding = true
+  raft.appendsWanted = true
+}

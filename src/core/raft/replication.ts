@@ -1,0 +1,103 @@
+// Messages that a leader sends on its own: appends, snapshots and heartbeats.
+
+import { EMPTY_BYTES, NO_INDEX, index as toIndex } from '../../base/index.js'
+import type { Index, MemberId } from '../../base/index.js'
+import { MessageType } from './pb.js'
+import type { Entry } from './pb.js'
+import { WantsAppend } from './progress.js'
+import type { Progress } from './progress.js'
+import type { Raft } from './raft.js'
+import { encodePosition } from './read-index.js'
+import { maybeHold } from './replica-feed.js'
+
+/**
+ * `rejectHint` of a leader's appends and heartbeats, which have no other use for it: this leader takes a forwarded proposal only in the
+ * term that the proposal names. A proposal that was forwarded in an earlier term and is not in the log before the first entry of a later
+ * one will then never be there, and may be made again. Differs: etcd's leaders take proposals of any age, and so did release 0.1.0.
+ */
+export const BINDS_PROPOSALS = toIndex(1)
+
+/** Sends the heartbeats and appends that were requested since the last flush. */
+export const flushReplication = (raft: Raft): void => {
+  if (raft.heartbeatWanted) {
+    raft.heartbeatWanted = false
+    sendHeartbeats(raft)
+    raft.isRegularHeartbeat = false
+  }
+  if (!raft.appendsWanted) return
+  raft.appendsWanted = false
+  for (const [id, peer] of raft.peers) {
+    if (peer.wantsAppend === WantsAppend.no || (peer.isReadReplica && maybeHold(raft, peer))) continue
+    let more = maybeSendAppend(raft, id, peer, peer.wantsAppend === WantsAppend.always)
+    peer.wantsAppend = WantsAppend.no
+    while (more) more = maybeSendAppend(raft, id, peer, false)
+    peer.isFeeding &&= peer.next <= raft.log.lastIndex
+  }
+}
+
+/**
+ * Sends each peer a heartbeat with the newest read that waits for a quorum, and with the commit index, at most up to
+ * the peer's match.
+ */
+const sendHeartbeats = (raft: Raft): void => {
+  const newestRead = raft.reads.newest
+  const context = newestRead === 0 ? EMPTY_BYTES : encodePosition(newestRead)
+  for (const [id, peer] of raft.peers) {
+    if (id === raft.id || (peer.isReadReplica && !raft.isRegularHeartbeat)) continue
+    const message = raft.newMessage(MessageType.MsgHeartbeat, id)
+    message.commit = toIndex(Math.min(peer.match, raft.log.committed))
+    message.context = context
+    message.rejectHint = BINDS_PROPOSALS
+    raft.send(message)
+  }
+}
+
+/** Sends one append or snapshot, if flow control allows. False when nothing was sent, or nothing more can be. */
+const maybeSendAppend = (raft: Raft, to: MemberId, peer: Progress, evenEmpty: boolean): boolean => {
+  if (peer.isPaused) return false
+  const prev = toIndex(peer.next - 1)
+  const prevTerm = raft.log.term(prev)
+  const floor = prev < raft.log.applied ? (raft.config.unreadableIndex?.(to) ?? NO_INDEX) : NO_INDEX
+  if (prevTerm === undefined || prev < floor) return maybeSendSnapshot(raft, to, peer, floor)
+  const entries = entriesFor(raft, peer)
+  if (entries.length === 0 && !evenEmpty) return false
+
+  const message = raft.newMessage(MessageType.MsgApp, to)
+  message.index = prev
+  message.logTerm = prevTerm
+  message.entries = entries
+  message.commit = raft.log.committed
+  message.rejectHint = BINDS_PROPOSALS
+  raft.send(message)
+  peer.sent(entries.length, payloadBytes(entries))
+  peer.sentCommit(raft.log.committed)
+  if (peer.state === 'replicate' && peer.paused) raft.trace({ kind: 'windowFull', to })
+  return true
+}
+
+/**
+ * Returns the next entries for a peer, none while its window is full: an empty append may still tell it the commit
+ * index.
+ */
+const entriesFor = (raft: Raft, peer: Progress): Entry[] => {
+  if (peer.state === 'replicate' && peer.inflights.full) return []
+  const end: Index = toIndex(raft.log.lastIndex + 1)
+  return peer.next >= end ? [] : raft.log.slice(peer.next, end, raft.config.maxSizePerMessageBytes)
+}
+
+/** Sends a snapshot if the peer is active and storage has one that reaches into the log, and to `floor`. */
+const maybeSendSnapshot = (raft: Raft, to: MemberId, peer: Progress, floor: Index): false => {
+  if (!peer.recentActive) return false
+  const snapshot = raft.config.snapshotSource(floor)
+  const at = snapshot?.metadata?.index
+  if (snapshot === undefined || at === undefined) return false
+  if (at < Math.max(raft.log.firstIndex - 1, floor) || at > raft.log.applied) return false
+  const message = raft.newMessage(MessageType.MsgSnap, to)
+  message.snapshot = snapshot
+  peer.becomeSnapshot(at)
+  raft.send(message)
+  raft.trace({ kind: 'snapshotSent', to, index: at })
+  return false
+}
+
+const payloadBytes = (entries: readonly Entry[]): number => entries.reduce((sum, { data }) => sum + data.length, 0)

@@ -1,0 +1,52 @@
+// Interface between the listeners, a gRPC server and its owner.
+
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
+import type { Invoker } from '../api/invoker/index.js'
+import type { Clock, Status } from '../env/index.js'
+
+export interface GrpcServerOptions {
+  /** Dispatches calls to the registered services. */
+  readonly invoker: Invoker
+  readonly clock: Clock
+  /** Largest request message in bytes, after decompression. */
+  readonly receiveBytesMax: number
+  /** Bytes of incomplete requests on all connections together. Beyond: as for the limit of one connection. */
+  readonly partialRequestBytes?: number | undefined
+  /** Pulled bytes of large responses on all connections together. Beyond: only connections that hold none may pull. */
+  readonly sendQueueBytes?: number | undefined
+  /** Maximum of open calls per connection, 1..2^32-1. */
+  readonly concurrentStreamsMax: number
+  /** Time without any frame after which the server pings a connection; 0 disables it. */
+  readonly keepaliveTimeMs: number
+  /** Time after which an unanswered ping closes the connection. */
+  readonly keepaliveTimeoutMs: number
+  /** Minimum interval between pings of a client on a plain connection; 0 or less means five minutes. */
+  readonly keepaliveMinTimeMs: number
+  /** Status of endless streams when the server stops. */
+  readonly stoppedStatus: Status
+  /** Handles HTTP/2 requests other than gRPC, on TLS connections only. Without it they are refused with 415. */
+  readonly http?: RequestListener | undefined
+}
+
+/**
+ * Handles HTTP/1.1 requests, and HTTP/2 requests in Node's compatible form (without `connection` and
+ * `transfer-encoding` headers).
+ */
+export type RequestListener = (request: IncomingMessage, response: ServerResponse) => void
+
+export interface GrpcServer {
+  /** Takes ownership of `socket`; the preface was recognised and is still unread. */
+  accept(socket: Socket): void
+  readonly connectionCount: number
+  readonly openCallCount: number
+  /** Bytes of responses in memory that wait for their clients. Visits every connection. */
+  readonly queuedBytes: number
+  /** Bytes of requests that are incomplete, or wait to start. */
+  readonly partialBytes: number
+  /**
+   * Sends GOAWAY to all clients, ends endless streams at once, lets other calls finish for at most `graceMs`, then
+   * closes the connections. Resolves when every connection is closed. Idempotent: the first call's limit applies.
+   */
+  close(graceMs: number): Promise<void>
+}

@@ -1,0 +1,291 @@
+// Base of unary and stream calls: end, deadline and decoding.
+//
+// A call ends for its service first. It stays open for deadline, shutdown and metrics until its sources are sent.
+
+import { type Endpoint, type Invoker, NOT_STARTED, type SliceQueue, type Sliced } from '../../api/invoker/index.js'
+import {
+  type Call,
+  type CallMetadata,
+  type CancelCause,
+  type Clock,
+  Code,
+  type Codec,
+  type Method,
+  type Status,
+} from '../../env/index.js'
+import { grpcText } from './grpc-text.js'
+import { ErrorCode, type Http2Stream, type Request, type StreamReader } from '../http2/index.js'
+import { ANSWER_FIELDS, failureFields, trailersOf } from './answers.js'
+import { Deadline, type DeadlineOwner, type Deadlines } from './deadlines.js'
+import { MESSAGE_HEAD_BYTES, isStatus, unpack } from './framing.js'
+import { GRPC_LIMITS } from './limits.js'
+
+/** State shared by all calls of a server. */
+export interface ServerContext {
+  readonly clock: Clock
+  readonly invoker: Invoker
+  readonly receiveBytesMax: number
+  readonly deadlines: Deadlines
+  readonly slices: SliceQueue
+  readonly partialBytesMax: number
+  /** Sum of the connections' `partialBytes`. */
+  partialBytes: number
+  openCalls: number
+}
+
+/** State shared by all calls of a connection. */
+export interface ConnectionContext {
+  readonly server: ServerContext
+  /** Bytes of incomplete requests held in memory. */
+  partialBytes: number
+  /** Calls that wait until the client has read more of the earlier responses, oldest first. */
+  readonly waiting: Set<Sliced>
+  /** True while a new call that may have a large response has to join `waiting`. */
+  readonly isFull: boolean
+  /** Returns the metadata of a request; requests with equal header blocks share it. */
+  metadataOf(request: Request): CallMetadata
+}
+
+/** A decoded request, with its bytes after removing framing and compression. */
+export interface Received {
+  readonly message: unknown
+  readonly bytes: Uint8Array
+  readonly start: number
+  readonly end: number
+}
+
+const OK: Status = { code: Code.ok, message: '' }
+const RESET: Status = { code: Code.canceled, message: 'context canceled' }
+const MALFORMED: unique symbol = Symbol('malformed')
+
+export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
+  readonly #stream: Http2Stream
+  readonly #request: Request
+  readonly #endpoint: Endpoint
+  readonly #context: ConnectionContext
+  /** Set by the invoker. */
+  startedMs = NOT_STARTED
+  trail: unknown = undefined
+  #deadline: Deadline | undefined = undefined
+  #hasAnswered = false
+  #isEnded = false
+  /** Status that follows the sources of an ended call. */
+  #lastStatus: Status | undefined = undefined
+  #heldBytes = 0
+
+  /** True for streams without a natural end: a stopping server does not wait for them. */
+  abstract readonly isEndless: boolean
+
+  /** `deadlineMs` is on the clock's monotonic scale. */
+  constructor(
+    stream: Http2Stream,
+    request: Request,
+    endpoint: Endpoint,
+    context: ConnectionContext,
+    deadlineMs: number,
+  ) {
+    this.#stream = stream
+    this.#request = request
+    this.#endpoint = endpoint
+    this.#context = context
+    context.server.openCalls++
+    if (deadlineMs !== Number.POSITIVE_INFINITY) {
+      this.#deadline = new Deadline(deadlineMs, this)
+      context.server.deadlines.add(this.#deadline)
+    }
+  }
+
+  get metadata(): CallMetadata {
+    return this.#context.metadataOf(this.#request)
+  }
+
+  get peer(): string {
+    return this.#stream.owner.peer
+  }
+
+  get commonName(): string | undefined {
+    return this.#stream.owner.commonName
+  }
+
+  get deadlineMs(): number | undefined {
+    return this.#deadline?.atMs
+  }
+
+  get isEnded(): boolean {
+    return this.#isEnded
+  }
+
+  abstract onData(bytes: Buffer, start: number, end: number): void
+  abstract onEnd(): void
+  /** Tells the service that the call ended for another reason than its response. */
+  protected abstract notify(cause: CancelCause): void
+  /** Reports the end of the call to the invoker. */
+  protected abstract reportEnd(status: Status): void
+
+  onTaken(): void {
+    if (this.#lastStatus !== undefined && !this.#stream.hasSources) this.#close(this.#lastStatus)
+  }
+
+  onReset(lost: boolean): void {
+    const wasEnded = this.#isEnded
+    if (wasEnded && this.#lastStatus === undefined) return
+    this.#settle(RESET)
+    if (!wasEnded) this.notify(lost ? 'transport' : 'canceled')
+  }
+
+  onSourceFailed(status: Status): void {
+    this.cut('canceled', status)
+  }
+
+  onDeadline(): void {
+    this.cut('deadline', grpcText.deadline)
+  }
+
+  onShutdown(status: Status): void {
+    this.cut('shutdown', status)
+  }
+
+  protected get stream(): Http2Stream {
+    return this.#stream
+  }
+
+  protected get connection(): ConnectionContext {
+    return this.#context
+  }
+
+  protected get server(): ServerContext {
+    return this.#context.server
+  }
+
+  /**
+   * Updates the number of bytes that the call holds of incomplete messages. False when that exceeds a
+   * limit, which ends the call.
+   */
+  protected countHeld(sizeBytes: number): boolean {
+    const context = this.#context
+    const { server } = context
+    const addedBytes = sizeBytes - this.#heldBytes
+    this.#heldBytes = sizeBytes
+    context.partialBytes += addedBytes
+    server.partialBytes += addedBytes
+    if (addedBytes <= 0) return true
+    if (context.partialBytes <= GRPC_LIMITS.partialRequestBytes && server.partialBytes <= server.partialBytesMax)
+      return true
+    this.cut('canceled', grpcText.tooManyPartial)
+    return false
+  }
+
+  /** Decodes a request message; undefined when it is invalid, which ends the call with the reason. */
+  protected decode(
+    method: Method,
+    flag: number,
+    bytes: Uint8Array,
+    start: number,
+    end: number,
+    malformed: Status,
+  ): Received | undefined {
+    if (flag !== 0) {
+      const plain = unpack(flag, this.#request.grpcEncoding, bytes, start, end, this.server.receiveBytesMax)
+      if (isStatus(plain)) {
+        this.cut('canceled', plain)
+        return undefined
+      }
+      bytes = plain
+      start = 0
+      end = plain.length
+    }
+    const message = decodeOr(method, bytes, start, end)
+    if (message !== MALFORMED) return { message, bytes, start, end }
+    this.cut('canceled', malformed)
+    return undefined
+  }
+
+  /** Sends one message, preceded by the headers if they were not sent yet. After the end it only releases the message. */
+  protected sendMessage(message: unknown, codec: Codec<unknown>): void {
+    const source = codec.source?.(message)
+    if (this.#isEnded) source?.close()
+    else if (source === undefined) {
+      const bytes = codec.encode(message)
+      this.#writeHead(bytes.length)
+      this.#stream.write(HEAD, bytes)
+    } else if (source.sizeBytes > GRPC_LIMITS.sendBytes) {
+      source.close()
+      this.cut('canceled', grpcText.tooLargeToSend(source.sizeBytes, GRPC_LIMITS.sendBytes))
+    } else {
+      this.#writeHead(source.sizeBytes)
+      this.#stream.writeSource(HEAD, source)
+    }
+  }
+
+  #writeHead(sizeBytes: number): void {
+    this.server.invoker.sent(this.#endpoint, sizeBytes)
+    if (!this.#hasAnswered) {
+      this.#hasAnswered = true
+      this.#stream.respond(ANSWER_FIELDS, false)
+    }
+    HEAD[1] = sizeBytes >>> 24
+    HEAD[2] = sizeBytes >>> 16
+    HEAD[3] = sizeBytes >>> 8
+    HEAD[4] = sizeBytes
+  }
+
+  protected finishOk(): void {
+    this.finish(OK)
+  }
+
+  /** Ends the call with the service's status. False when it was already over. */
+  protected finish(status: Status): boolean {
+    if (this.#isEnded) return false
+    this.#isEnded = true
+    if (this.#stream.hasSources) this.#lastStatus = status
+    else this.#close(status)
+    return true
+  }
+
+  /** Ends the call for any other reason. A message that was sent in part is never followed by a status. */
+  protected cut(cause: CancelCause, status: Status): void {
+    const wasEnded = this.#isEnded
+    if (wasEnded && this.#lastStatus === undefined) return
+    if (!this.#stream.dropSources())
+      this.#stream.reset(cause === 'deadline' ? ErrorCode.cancel : ErrorCode.internalError)
+    this.#close(status)
+    if (!wasEnded) this.notify(cause)
+  }
+
+  #close(status: Status): void {
+    this.#settle(status)
+    if (this.#hasAnswered) this.#stream.end(trailersOf(status))
+    else if (status.code !== Code.ok) this.#refuse(failureFields(status))
+    else {
+      this.#stream.respond(ANSWER_FIELDS, false)
+      this.#stream.end(trailersOf(status))
+    }
+  }
+
+  #refuse(fields: ReturnType<typeof failureFields>): void {
+    this.#stream.reader = undefined
+    this.#stream.respond(fields, true)
+  }
+
+  #settle(status: Status): void {
+    this.#isEnded = true
+    this.#lastStatus = undefined
+    const { server } = this.#context
+    server.openCalls--
+    if (this.#deadline !== undefined) server.deadlines.remove(this.#deadline)
+    if (this.#heldBytes > 0) this.countHeld(0)
+    this.reportEnd(status)
+  }
+}
+
+/** Reused, since streams copy it. The flag stays 0: responses are not compressed. */
+const HEAD = new Uint8Array(MESSAGE_HEAD_BYTES)
+
+function decodeOr(method: Method, bytes: Uint8Array, start: number, end: number): unknown {
+  try {
+    return method.request.decode(bytes, start, end)
+  } catch (error) {
+    if (error instanceof Error && error.name === 'MalformedMessage') return MALFORMED
+    throw error
+  }
+}

@@ -1,0 +1,205 @@
+// A client's gRPC connection: admits calls, enforces the ping policy, and pings silent clients.
+
+import type { Socket } from 'node:net'
+import { TLSSocket } from 'node:tls'
+import { type Sliced, isUnary } from '../../api/invoker/index.js'
+import type { CallMetadata, Status, Timer } from '../../env/index.js'
+import type { GrpcServerOptions } from '../grpc-server.js'
+import { admit } from './admission.js'
+import { grpcText } from './grpc-text.js'
+import { type ConnectionOwner, Http2Connection, type Http2Stream, type Request, type Turns } from '../http2/index.js'
+import { PingPolicy } from './ping-policy.js'
+import { failureFields } from './answers.js'
+import { BaseCall, type ConnectionContext, type ServerContext } from './call.js'
+import { isKnownEncoding } from './framing.js'
+import type { HttpBridge } from './http-bridge.js'
+import { FieldMetadata } from './metadata.js'
+import { StreamRpc } from './stream-call.js'
+import { UnaryRpc } from './unary-call.js'
+
+export interface ConnectionSetup {
+  readonly socket: Socket
+  readonly options: GrpcServerOptions
+  readonly turns: Turns
+  readonly server: ServerContext
+  readonly http: HttpBridge | undefined
+  /** Called when the connection is closed and all its calls have ended. */
+  readonly onClosed: (connection: GrpcConnection) => void
+}
+
+const NO_METADATA = new FieldMetadata([])
+
+export class GrpcConnection implements ConnectionOwner, ConnectionContext, Sliced {
+  readonly server: ServerContext
+  partialBytes = 0
+  readonly waiting = new Set<Sliced>()
+  readonly #setup: ConnectionSetup
+  readonly #http2: Http2Connection
+  /** Undefined on TLS, where etcd serves gRPC without this policy. */
+  readonly #pings: PingPolicy | undefined
+  readonly #http: HttpBridge | undefined
+  #sliceDue = false
+  #keepalive: Timer | undefined
+  /** Metadata of the last request that needed it: most calls repeat its header block. */
+  #metadata = NO_METADATA
+
+  constructor(setup: ConnectionSetup) {
+    const { socket, options } = setup
+    this.#setup = setup
+    this.server = setup.server
+    const secure = socket instanceof TLSSocket
+    this.#pings = secure ? undefined : new PingPolicy(options.keepaliveMinTimeMs)
+    this.#http = secure ? setup.http : undefined
+    this.#http2 = new Http2Connection({
+      socket,
+      clock: options.clock,
+      turns: setup.turns,
+      owner: this,
+      concurrentStreamsMax: options.concurrentStreamsMax,
+    })
+  }
+
+  /** See `Http2Connection.queuedBytes`. */
+  get queuedBytes(): number {
+    return this.#http2.queuedBytes
+  }
+
+  get isFull(): boolean {
+    return this.#http2.isFull
+  }
+
+  onWritten(): void {
+    if (this.waiting.size === 0 || this.#sliceDue || this.isFull) return
+    this.#sliceDue = true
+    this.server.slices.add(this)
+  }
+
+  /** Starts the oldest waiting call; one in each turn, so that its response can count before the next one starts. */
+  runSlice(): number {
+    this.#sliceDue = false
+    const [call] = this.waiting
+    if (call === undefined || this.isFull) return 0
+    this.waiting.delete(call)
+    call.runSlice()
+    this.onWritten()
+    return Number.POSITIVE_INFINITY
+  }
+
+  metadataOf(request: Request): CallMetadata {
+    if (request.fields !== this.#metadata.fields) this.#metadata = new FieldMetadata(request.fields)
+    return this.#metadata
+  }
+
+  open(): void {
+    this.#http2.open()
+    if (this.#setup.options.keepaliveTimeMs > 0) this.#watchSilence(this.#setup.options.keepaliveTimeMs)
+  }
+
+  /** See `Http2Connection.check`. */
+  check(nowMs: number): void {
+    this.#http2.check(nowMs)
+  }
+
+  leave(): void {
+    this.#http2.leave()
+  }
+
+  destroy(): void {
+    this.#http2.destroy()
+  }
+
+  /** Returns the calls without a complete response. */
+  calls(): BaseCall[] {
+    const calls: BaseCall[] = []
+    for (const { reader } of this.#http2.streams) if (reader instanceof BaseCall) calls.push(reader)
+    return calls
+  }
+
+  onRequest(stream: Http2Stream, request: Request): void {
+    if (!request.isGrpc && this.#http !== undefined) {
+      this.#http.serve(stream, request)
+      return
+    }
+    const timeoutMs = admit(request)
+    if (typeof timeoutMs !== 'number') {
+      this.#refuse(stream, request, timeoutMs.httpStatus, timeoutMs.status)
+      return
+    }
+    const deadlineMs = timeoutMs === Number.POSITIVE_INFINITY ? timeoutMs : this.server.clock.monotonicMs() + timeoutMs
+    const endpoint = this.server.invoker.find(request.path)
+    if (endpoint === undefined) this.#refuse(stream, request, 200, this.#unknown(request.path))
+    else if (!isKnownEncoding(request.grpcEncoding)) {
+      this.#refuse(stream, request, 200, grpcText.noDecompressor(request.grpcEncoding ?? ''))
+    } else if (isUnary(endpoint)) {
+      stream.reader = new UnaryRpc(stream, request, endpoint, this, deadlineMs)
+    } else {
+      const call = new StreamRpc(stream, request, endpoint, this, deadlineMs)
+      stream.reader = call
+      call.open()
+    }
+  }
+
+  onPing(connection: Http2Connection): string | undefined {
+    const pings = this.#pings
+    if (pings === undefined) return undefined
+    if (connection.hasSent) pings.onSent()
+    connection.hasSent = false
+    return pings.onPing(this.server.clock.monotonicMs(), connection.streams.size) ? TOO_MANY_PINGS : undefined
+  }
+
+  onClosed(): void {
+    this.#keepalive?.cancel()
+    this.#setup.onClosed(this)
+  }
+
+  /** Ends a request before it becomes a call. */
+  #refuse(stream: Http2Stream, request: Request, httpStatus: number, status: Status): void {
+    const { invoker } = this.server
+    const endpoint = invoker.find(request.path)
+    if (endpoint !== undefined) {
+      const { peer, commonName } = stream.owner
+      invoker.refused(endpoint, { metadata: this.metadataOf(request), peer, commonName, deadlineMs: undefined }, status)
+    }
+    stream.respond(failureFields(status, httpStatus), true)
+  }
+
+  #unknown(path: string): Status {
+    const name = path.slice(1)
+    const slash = name.lastIndexOf('/')
+    if (!path.startsWith('/') || slash === -1) return grpcText.malformedMethod(path)
+    const service = name.slice(0, slash)
+    return this.server.invoker.hasService(service)
+      ? grpcText.unknownMethod(service, name.slice(slash + 1))
+      : grpcText.unknownService(service)
+  }
+
+  /** Checks again when the silence may have lasted too long; then the client has to answer a ping. */
+  #watchSilence(afterMs: number): void {
+    const { clock } = this.server
+    const { keepaliveTimeMs } = this.#setup.options
+    this.#keepalive = clock.after(Math.min(afterMs, TIMER_MAX_MS), () => {
+      const leftMs = this.#http2.lastReceivedMs + keepaliveTimeMs - clock.monotonicMs()
+      if (leftMs > 0) this.#watchSilence(leftMs)
+      else this.#askForLife()
+    })
+  }
+
+  #askForLife(): void {
+    if (this.#http2.isLeaving) return
+    const { clock } = this.server
+    const { keepaliveTimeMs, keepaliveTimeoutMs } = this.#setup.options
+    const askedMs = clock.monotonicMs()
+    this.#http2.ping(() => {
+      this.#keepalive?.cancel()
+      this.#watchSilence(keepaliveTimeMs)
+    })
+    this.#keepalive = clock.after(Math.min(keepaliveTimeoutMs, TIMER_MAX_MS), () => {
+      // Any received frame counts, not only the acknowledgement.
+      if (this.#http2.lastReceivedMs > askedMs) this.#watchSilence(keepaliveTimeMs)
+      else this.#http2.destroy()
+    })
+  }
+}
+
+const TOO_MANY_PINGS = 'too_many_pings'
+const TIMER_MAX_MS = 2 ** 31 - 1

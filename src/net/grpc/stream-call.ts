@@ -1,0 +1,199 @@
+// A call with a stream of responses, and often of requests.
+
+import type { InvokedStream, Sliced, StreamEndpoint } from '../../api/invoker/index.js'
+import type { CancelCause, Status, StreamHandler, StreamMethod } from '../../env/index.js'
+import { grpcText } from './grpc-text.js'
+import type { Http2Stream, Request } from '../http2/index.js'
+import { BaseCall, type ConnectionContext } from './call.js'
+import { MessageReader } from './framing.js'
+import { GRPC_LIMITS } from './limits.js'
+
+const UNREAD_PIECES_MAX = 1024
+
+export class StreamRpc extends BaseCall implements InvokedStream, Sliced {
+  readonly #endpoint: StreamEndpoint
+  readonly #method: StreamMethod<unknown, unknown>
+  readonly #reader: MessageReader
+  #handler: StreamHandler<unknown> | undefined = undefined
+  /** `send` has returned false. */
+  #isBlocked = false
+  /** Received bytes that stay unread while the client does not read responses. */
+  readonly #unread: Buffer[] = []
+  #unreadBytes = 0
+  #isReceived = false
+  #isEndedByClient = false
+  #isReading = false
+  /** True while the reader's current message, which is compressed, waits for its slice. */
+  #isInflating = false
+  #isHalfClosed = false
+
+  constructor(
+    stream: Http2Stream,
+    request: Request,
+    endpoint: StreamEndpoint,
+    context: ConnectionContext,
+    deadlineMs: number,
+  ) {
+    super(stream, request, endpoint, context, deadlineMs)
+    this.#endpoint = endpoint
+    this.#method = endpoint.method
+    this.#reader = new MessageReader(context.server.receiveBytesMax)
+  }
+
+  get isEndless(): boolean {
+    return this.#method.endless === true
+  }
+
+  get bufferedBytes(): number {
+    return this.stream.queuedBytes
+  }
+
+  /** Calls the service. Called once, after the stream has its reader. */
+  open(): void {
+    const handler = this.server.invoker.open(this.#endpoint, this)
+    if (!this.isEnded) this.#handler = handler
+  }
+
+  abort(status: Status): void {
+    this.cut('canceled', status)
+  }
+
+  send(message: unknown): boolean {
+    this.sendMessage(message, this.#method.response)
+    if (this.isEnded || this.stream.queuedBytes <= GRPC_LIMITS.highWaterBytes) return true
+    this.#isBlocked = true
+    return false
+  }
+
+  end(): void {
+    if (this.isEnded) return
+    this.finishOk()
+    this.#leave()
+  }
+
+  fail(status: Status): void {
+    if (this.finish(status)) this.#leave()
+  }
+
+  onData(bytes: Buffer, start: number, end: number): void {
+    if (this.isEnded) return
+    if (this.#isPaused || this.#isReading) this.#keep(Buffer.from(bytes.subarray(start, end)))
+    else this.#read(bytes, start, end)
+  }
+
+  onEnd(): void {
+    this.#isEndedByClient = true
+    if (this.#unread.length > 0 || this.#isInflating) return
+    // Some clients end their side just before they cancel: wait a turn, so that only the reset counts.
+    this.server.clock.soon(() => this.#endRequests())
+  }
+
+  override onTaken(): void {
+    super.onTaken()
+    if (!this.#isBlocked || this.isEnded || this.stream.queuedBytes > GRPC_LIMITS.lowWaterBytes) return
+    this.#isBlocked = false
+    this.#handler?.onDrain()
+    this.#readOn()
+  }
+
+  /** Inflates one request: a chunk can hold dozens of the largest size. */
+  runSlice(): number {
+    if (this.isEnded) return 0
+    this.#isReading = true
+    const sizeBytes = this.#onMessage()
+    this.#isReading = this.#isInflating = false
+    this.#readOn()
+    return sizeBytes
+  }
+
+  protected override reportEnd(status: Status): void {
+    this.server.invoker.closed(this.#endpoint, this, status)
+  }
+
+  protected override notify(cause: CancelCause): void {
+    const handler = this.#handler
+    this.#leave()
+    handler?.onCancel(cause)
+  }
+
+  /** True while the client sends requests without reading their responses: it is not read either. Also while a request waits for its slice. */
+  get #isPaused(): boolean {
+    return this.#isInflating || (this.#isBlocked && this.#method.kind === 'bidi_stream')
+  }
+
+  #read(bytes: Buffer, start: number, end: number): void {
+    const reader = this.#reader
+    this.#isReading = true
+    while (start < end && !this.isEnded) {
+      if (this.#isPaused) {
+        this.#keepFirst(bytes.subarray(start, end))
+        break
+      }
+      if (!reader.next(bytes, start, end)) break
+      start = reader.pos
+      this.#isInflating = reader.flag !== 0
+      if (this.#isInflating) this.server.slices.add(this)
+      else this.#onMessage()
+    }
+    this.#isReading = false
+    if (this.isEnded) return
+    if (reader.problem !== undefined) this.cut('canceled', reader.problem)
+    else this.countHeld(reader.heldBytes + this.#unreadBytes)
+  }
+
+  /** Reads held requests while the client reads the responses. */
+  #readOn(): void {
+    if (this.#isReading) return
+    while (!this.isEnded && !this.#isPaused) {
+      const bytes = this.#unread.shift()
+      if (bytes === undefined) break
+      this.#unreadBytes -= bytes.length
+      this.#read(bytes, 0, bytes.length)
+    }
+    if (this.isEnded || this.#isPaused) return
+    this.stream.release()
+    if (this.#isEndedByClient) this.#endRequests()
+  }
+
+  /** Keeps a copy: the received piece shares memory with others that are no longer needed. */
+  #keep(bytes: Buffer): void {
+    this.#unread.push(bytes)
+    // Many small pieces would cost more than their bytes.
+    if (this.#unread.length >= UNREAD_PIECES_MAX) this.#unread.splice(0, UNREAD_PIECES_MAX, Buffer.concat(this.#unread))
+    this.#unreadBytes += bytes.length
+    this.stream.hold()
+    this.countHeld(this.#reader.heldBytes + this.#unreadBytes)
+  }
+
+  #keepFirst(bytes: Buffer): void {
+    this.#unread.unshift(bytes)
+    this.#unreadBytes += bytes.length
+    this.stream.hold()
+  }
+
+  /** Handles the reader's current message. Returns its size without compression, or an upper bound. */
+  #onMessage(): number {
+    if (this.#isReceived && this.#method.kind === 'server_stream') return 0
+    const { flag, bytes, start, end } = this.#reader
+    const decoded = this.decode(this.#method, flag, bytes, start, end, grpcText.malformedMessage)
+    if (decoded === undefined) return this.server.receiveBytesMax
+    this.#isReceived = true
+    this.server.invoker.received(this.#endpoint, decoded.end - decoded.start)
+    this.#handler?.onMessage(decoded.message)
+    return decoded.end - decoded.start
+  }
+
+  #endRequests(): void {
+    if (this.isEnded || this.#isHalfClosed) return
+    this.#isHalfClosed = true
+    if (this.#reader.isPartial) this.cut('canceled', grpcText.cutMessage)
+    else if (!this.#isReceived && this.#method.kind === 'server_stream') this.cut('canceled', grpcText.missingRequest)
+    else this.#handler?.onHalfClose()
+  }
+
+  #leave(): void {
+    this.#handler = undefined
+    this.#unread.length = 0
+    this.#unreadBytes = 0
+  }
+}

@@ -1,0 +1,141 @@
+// A call with one request and one response.
+
+import type { InvokedUnary, Sliced, UnaryEndpoint } from '../../api/invoker/index.js'
+import type { AnswerWatcher, CancelCause, Status } from '../../env/index.js'
+import { grpcText } from './grpc-text.js'
+import type { Http2Stream, Request } from '../http2/index.js'
+import { readUint32 } from '../http2/protocol.js'
+import { BaseCall, type ConnectionContext } from './call.js'
+import { MESSAGE_HEAD_BYTES, MessageReader } from './framing.js'
+
+const NO_BYTES = new Uint8Array(0)
+
+export class UnaryRpc extends BaseCall implements InvokedUnary, Sliced {
+  /** Set by the invoker. It may read the request until it has been told of the response. */
+  watcher: AnswerWatcher | undefined = undefined
+  readonly #endpoint: UnaryEndpoint
+  /** Only used for a request that arrives in pieces. */
+  #reader: MessageReader | undefined = undefined
+  #isReceived = false
+  /** The request is kept in `#bytes[#start, #end)` while there is a watcher, or while the call waits to start. */
+  #bytes: Uint8Array = NO_BYTES
+  #start = 0
+  #end = 0
+  /** Flag of a request that waits. */
+  #flag = 0
+  #cancelListener: ((cause: CancelCause) => void) | undefined = undefined
+
+  constructor(
+    stream: Http2Stream,
+    request: Request,
+    endpoint: UnaryEndpoint,
+    context: ConnectionContext,
+    deadlineMs: number,
+  ) {
+    super(stream, request, endpoint, context, deadlineMs)
+    this.#endpoint = endpoint
+    stream.isAdmitted = endpoint.method.response.source !== undefined
+  }
+
+  get isEndless(): boolean {
+    return this.#endpoint.method.endless === true
+  }
+
+  get canceled(): boolean {
+    return this.isEnded
+  }
+
+  respond(message: unknown): void {
+    this.sendMessage(message, this.#endpoint.method.response)
+    this.finishOk()
+    this.#tellAnswered(message, undefined)
+  }
+
+  fail(status: Status): void {
+    this.finish(status)
+    this.#tellAnswered(undefined, status)
+  }
+
+  decodeRequest(): unknown {
+    return this.#endpoint.method.request.decode(this.#bytes, this.#start, this.#end)
+  }
+
+  onCancel(listener: (cause: CancelCause) => void): void {
+    this.#cancelListener = listener
+  }
+
+  onData(bytes: Buffer, start: number, end: number): void {
+    if (this.isEnded || this.#isReceived) return
+    const bodyStart = start + MESSAGE_HEAD_BYTES
+    if (this.#reader === undefined && bodyStart <= end) {
+      const sizeBytes = readUint32(bytes, start + 1)
+      if (sizeBytes <= this.server.receiveBytesMax && bodyStart + sizeBytes <= end) {
+        this.#onMessage(bytes[start]!, bytes, bodyStart, bodyStart + sizeBytes)
+        return
+      }
+    }
+    const reader = (this.#reader ??= new MessageReader(this.server.receiveBytesMax))
+    if (reader.next(bytes, start, end)) {
+      this.countHeld(0)
+      this.#reader = undefined
+      this.#onMessage(reader.flag, reader.bytes, reader.start, reader.end)
+    } else if (reader.problem !== undefined) this.finish(reader.problem)
+    else this.countHeld(reader.heldBytes)
+  }
+
+  onEnd(): void {
+    if (this.#isReceived || this.isEnded) return
+    this.finish(this.#reader === undefined ? grpcText.missingRequest : grpcText.cutMessage)
+  }
+
+  /** Starts a call that had to wait. */
+  runSlice(): number {
+    if (this.isEnded) return 0
+    const bytes = this.#bytes
+    this.#bytes = NO_BYTES
+    this.countHeld(0)
+    return this.#invoke(this.#flag, bytes, 0, bytes.length)
+  }
+
+  protected override reportEnd(status: Status): void {
+    if (this.connection.waiting.size > 0) this.connection.waiting.delete(this)
+    this.server.invoker.ended(this.#endpoint, this, status)
+  }
+
+  protected override notify(cause: CancelCause): void {
+    this.#cancelListener?.(cause)
+  }
+
+  #onMessage(flag: number, bytes: Uint8Array, start: number, end: number): void {
+    this.#isReceived = true
+    const mustWait = this.stream.isAdmitted && this.connection.isFull
+    if (flag === 0 && !mustWait) {
+      this.#invoke(flag, bytes, start, end)
+      return
+    }
+    if (!this.countHeld(end - start)) return
+    this.#flag = flag
+    // A copy, since a view would keep its whole chunk.
+    this.#bytes = new Uint8Array(bytes.subarray(start, end))
+    // One chunk can hold dozens of compressed requests of the largest size, so they are inflated in slices.
+    if (mustWait) this.connection.waiting.add(this)
+    else this.server.slices.add(this)
+  }
+
+  /** Returns the size of the request without compression, or an upper bound. */
+  #invoke(flag: number, bytes: Uint8Array, start: number, end: number): number {
+    const received = this.decode(this.#endpoint.method, flag, bytes, start, end, grpcText.malformedRequest)
+    if (received === undefined) return this.server.receiveBytesMax
+    this.#bytes = received.bytes
+    this.#start = received.start
+    this.#end = received.end
+    this.server.invoker.invoke(this.#endpoint, received.message, received.end - received.start, this)
+    if (this.watcher === undefined) this.#bytes = NO_BYTES
+    return received.end - received.start
+  }
+
+  #tellAnswered(response: unknown, status: Status | undefined): void {
+    this.server.invoker.answered(this, response, status)
+    this.#bytes = NO_BYTES
+  }
+}

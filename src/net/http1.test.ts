@@ -1,0 +1,132 @@
+import { readFileSync } from 'node:fs'
+import { type Socket, connect, createServer } from 'node:net'
+import { join } from 'node:path'
+import t, { type Test } from 'tap'
+import { HttpServer } from './http1.js'
+import { HandClock } from '../env/testing.js'
+import { RequestText } from './request-text.js'
+import { realClock } from './testing.js'
+
+/** Bytes of one connection, and the answers that Go's net/http gave to them: status and body of each. Made with Go 1.26. */
+const CASES = readFileSync(join(import.meta.dirname, '../../src/net/testdata/go-requests.jsonl'), 'utf8')
+  .trimEnd()
+  .split('\n')
+  .map((line) => JSON.parse(line) as [sent: string, answers: string[]])
+
+/** Answers `METHOD URL host body|` when the whole request is there. */
+async function serve(t: Test, clock = realClock): Promise<number> {
+  const http = new HttpServer({
+    clock,
+    headerTimeoutMs: 5000,
+    listener: (request, response) => {
+      let body = ''
+      request.setEncoding('latin1')
+      request.on('data', (text: string) => (body += text))
+      request.on('error', () => undefined)
+      request.on('end', () => {
+        const text = `${request.method} ${request.url} ${request.headers.host ?? ''} ${body}|`
+        response.writeHead(200, { 'content-length': text.length })
+        response.end(text, 'latin1')
+      })
+    },
+  })
+  const sockets = new Set<Socket>()
+  const server = createServer({ allowHalfOpen: true }, (socket) => {
+    sockets.add(socket)
+    socket.on('error', () => undefined) // as the listener does
+    http.accept(socket)
+  })
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+  t.teardown(() => {
+    for (const socket of sockets) socket.destroy()
+    server.close()
+  })
+  const address = server.address()
+  return typeof address === 'object' && address !== null ? address.port : 0
+}
+
+const exchange = (port: number, pieces: readonly Buffer[]): Promise<string> =>
+  new Promise((resolve, reject) => {
+    let text = ''
+    const socket = connect({ port, host: '127.0.0.1', allowHalfOpen: true, noDelay: true })
+    const silence = setTimeout(() => {
+      socket.destroy()
+      reject(new Error(`no end after ${JSON.stringify(text)}`))
+    }, 20_000)
+    socket.on('data', (chunk: Buffer) => (text += chunk.toString('latin1')))
+    socket.on('error', () => undefined)
+    socket.on('end', () => socket.end())
+    socket.on('close', () => {
+      clearTimeout(silence)
+      resolve(text)
+    })
+    for (const piece of pieces) socket.write(piece)
+    socket.end()
+  })
+
+const answersIn = (text: string): string[] =>
+  [...text.matchAll(/HTTP\/1\.[01] (\d+)[^]*?\r\n\r\n([^]*?)(?=HTTP\/1\.[01] \d|$)/g)].map(
+    ([, status, body]) => `${status} ${body}`,
+  )
+
+const piecesOf = (text: string, length: number): Buffer[] => {
+  const bytes = Buffer.from(text, 'latin1')
+  return Array.from({ length: Math.ceil(bytes.length / length) }, (_, i) =>
+    bytes.subarray(i * length, (i + 1) * length),
+  )
+}
+
+t.test('requests are served and refused as in Go, however their lines end', async (t) => {
+  const port = await serve(t)
+  for (const [sent, answers] of CASES) {
+    t.same(answersIn(await exchange(port, piecesOf(sent, 65_536))), answers, JSON.stringify(sent))
+  }
+})
+
+t.test('where a request is cut into packets makes no difference', (t) => {
+  for (const [sent] of CASES) {
+    const whole = new RequestText()
+    const expected = whole.push(Buffer.from(sent, 'latin1')).toString('latin1')
+    for (const length of [1, 2, 7]) {
+      const text = new RequestText()
+      let parsed = ''
+      for (const piece of piecesOf(sent, length)) parsed += text.push(piece).toString('latin1')
+      t.equal(parsed, expected, JSON.stringify(sent))
+      t.equal(text.refusal?.status, whole.refusal?.status)
+    }
+  }
+  t.end()
+})
+
+t.test('a head that never ends is given up after the header timeout, on a used connection too', async (t) => {
+  const clock = new HandClock({ turns: 'process' })
+  const port = await serve(t, clock)
+  const socket = connect(port, '127.0.0.1')
+  t.teardown(() => socket.destroy())
+  let text = ''
+  const heard = (wanted: RegExp): Promise<void> =>
+    new Promise((resolve) => {
+      const look = (chunk: Buffer): void => {
+        text += chunk.toString('latin1')
+        if (!wanted.test(text)) return
+        socket.removeListener('data', look)
+        resolve()
+      }
+      socket.on('data', look)
+    })
+  const [first, second] = [heard(/\|$/), 'GET /b HTTP/1.1\nHost: h\n\nGET /c HTTP/1.1\nHo']
+  socket.write('GET /a HTTP/1.1\nHost: h\n\n')
+  await first
+  const next = heard(/\/b h \|$/)
+  socket.write(second)
+  await next
+  const last = heard(/408 Request Timeout$/)
+  clock.tick(5000)
+  await last
+})
+
+t.test('a head has a bound', async (t) => {
+  const port = await serve(t)
+  const long = `GET /a HTTP/1.1\nHost: h\na: ${'b'.repeat(70_000)}\n\n`
+  t.match(await exchange(port, piecesOf(long, 65_536)), /^(?:HTTP\/1.1 431 |$)/)
+})

@@ -1,0 +1,452 @@
+// One HTTP/2 connection, the server's side (RFC 9113): owns the socket and the streams, and writes output once per
+// turn: small messages at its end, large ones in slices that all connections share. receiver.ts parses frames, sender.ts creates them, and requests go to the owner.
+
+import type { Socket } from 'node:net'
+import type { Sliced } from '../../api/invoker/index.js'
+import type { Clock } from '../../env/index.js'
+import type { PreparedField } from '../hpack/index.js'
+import { addressOf } from '../remote.js'
+import { HTTP2_PREFACE } from '../sniff.js'
+import { verifiedCommonName } from '../tls/tls-settings.js'
+import { StreamEnd } from './closed-streams.js'
+import { ControlFrames } from './control-frames.js'
+import { HTTP2_LIMITS } from './limits.js'
+import { Output, type Turns } from './output.js'
+import { ErrorCode, INITIAL_WINDOW_BYTES, STREAM_ID_MAX } from './protocol.js'
+import type { ChunkReader } from './read-turns.js'
+import { Receiver, type ReceiverHost } from './receiver.js'
+import type { Request } from './request.js'
+import { Sender, type SenderOwner } from './sender.js'
+import { settingsFrame } from './settings.js'
+import { StreamTable } from './stream-table.js'
+import { Http2Stream, type SourceWriter, type StreamOwner } from './stream.js'
+
+export interface ConnectionOwner {
+  /** Called for a new request; the owner sets the stream's reader unless it ends the stream at once. */
+  onRequest(stream: Http2Stream, request: Request): void
+  /**
+   * Called for a PING of the client, which is already answered. A returned text ends the connection
+   * (ENHANCE_YOUR_CALM).
+   */
+  onPing(connection: Http2Connection): string | undefined
+  /** Called after output was written or dropped, so that `isFull` may have become false. */
+  onWritten?(): void
+  /** Called once, when the socket is closed and every stream has been told. */
+  onClosed(connection: Http2Connection): void
+}
+
+export interface ConnectionOptions {
+  /** Owned. */
+  readonly socket: Socket
+  readonly clock: Clock
+  readonly turns: Turns
+  readonly owner: ConnectionOwner
+  /** Maximum of open streams, 1..2^32-1. */
+  readonly concurrentStreamsMax: number
+}
+
+/** Purpose of a PING, which its acknowledgement returns. */
+const PingMark = { none: 0, keepalive: 1, goAway: 2 } as const
+type PingMark = (typeof PingMark)[keyof typeof PingMark]
+
+export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, ChunkReader, Sliced {
+  /** Address and port of the client. */
+  readonly peer: string
+  readonly streams = new StreamTable()
+  readonly sender: Sender
+  readonly control: ControlFrames
+  /** Time on the clock's monotonic scale. */
+  lastReceivedMs: number
+  /** True when HEADERS or DATA were sent since the owner last cleared it. */
+  hasSent = false
+
+  readonly #socket: Socket
+  /** Set by the first request for it. */
+  #commonName: { readonly value: string | undefined } | undefined
+  readonly #clock: Clock
+  readonly #turns: Turns
+  readonly #owner: ConnectionOwner
+  readonly #output: Output
+  readonly #receiver: Receiver
+  /** Bytes received that wait for their turn to be read. */
+  #unreadBytes = 0
+  #prefaceBytes = 0
+  #turnDue = false
+  #sliceDue = false
+  /** Streams of a failed or lost connection whose readers have not been told yet. */
+  #lost: Http2Stream[] = []
+  #isPaused = false
+  /** Streams with a complete response whose client has not ended its side. */
+  #unended: Http2Stream[] = []
+  #awaitedPong: PingMark = PingMark.none
+  #onPong: (() => void) | undefined
+  /** No new streams are accepted; the socket closes after the last one. */
+  #isLeaving = false
+  /** No more frames are read; the socket closes once everything is written. */
+  #isEnding = false
+  #isClosed = false
+
+  constructor(options: ConnectionOptions) {
+    const { socket, clock } = options
+    this.#socket = socket
+    this.#clock = clock
+    this.#turns = options.turns
+    this.#owner = options.owner
+    this.peer = addressOf(socket)
+    this.lastReceivedMs = clock.monotonicMs()
+    this.#output = new Output(socket, options.turns, clock, () => this.#onOutputTaken())
+    this.control = new ControlFrames(this.#output, () => this.onQueued())
+    this.sender = new Sender(this.#output, this, options.turns.pulled)
+    this.sender.reservedBytes = HTTP2_LIMITS.reservedWindowBytes
+    this.#receiver = new Receiver(this, clock, options.concurrentStreamsMax)
+    this.control.raw(settingsFrame(options.concurrentStreamsMax))
+    this.control.windowUpdate(0, HTTP2_LIMITS.connectionWindowBytes - INITIAL_WINDOW_BYTES)
+  }
+
+  /** Starts reading. */
+  open(): void {
+    const socket = this.#socket
+    socket.on('error', nothing) // 'close' follows
+    socket.on('close', () => this.#onSocketClosed())
+    // A half-closed connection is useless in HTTP/2: the client no longer reads responses.
+    socket.on('end', () => socket.destroy())
+    this.#turns.arrivals.listen(socket, (chunk) => this.#onArrived(chunk))
+    if (socket.destroyed) this.#clock.soon(() => this.#onSocketClosed())
+  }
+
+  get commonName(): string | undefined {
+    this.#commonName ??= { value: verifiedCommonName(this.#socket) }
+    return this.#commonName.value
+  }
+
+  get isLeaving(): boolean {
+    return this.#isLeaving || this.#isEnding
+  }
+
+  get sources(): SourceWriter {
+    return this.sender
+  }
+
+  /** Bytes of responses in memory that the socket has not taken. */
+  get queuedBytes(): number {
+    return this.sender.queuedBytes + this.#output.heldBytes
+  }
+
+  /** True while calls that may have large responses have to wait. */
+  get isFull(): boolean {
+    return this.sender.isFull(this.streams)
+  }
+
+  /** Closes a connection that has been silent or stalled for too long. Called every `checkPeriodMs`. */
+  check(nowMs: number): void {
+    const stalled = this.#output.stalledMs(nowMs) > HTTP2_LIMITS.stalledWriteMs
+    if (stalled || this.#receiver.isOverdue(nowMs)) this.destroy()
+    else {
+      this.control.releaseProbe(nowMs)
+      this.#checkWindows()
+    }
+  }
+
+  /** Ends the waiting for windows that a client does not open. */
+  #checkWindows(): void {
+    const { sender } = this
+    const checks = ++sender.checksWithoutCredit
+    // A client may return credit only once its whole window is used; such a client gets no reserve.
+    if (checks > 1 && sender.isHeldByReserve) {
+      sender.reservedBytes = 0
+      this.onQueued()
+    }
+    if (!sender.hasSources) return
+    // Other connections may have released their pulled bytes.
+    if (sender.canPull) this.onQueued()
+    const checksMax = HTTP2_LIMITS.stalledWriteMs / HTTP2_LIMITS.checkPeriodMs
+    for (const stream of [...this.streams]) {
+      if (stream.queue === undefined || stream.queue.lazyCount === 0 || ++stream.queue.idleChecks <= checksMax) continue
+      if (stream.sendWindow > 0 && (sender.window > 0 || checks <= checksMax)) continue
+      const { reader } = stream
+      stream.reset(ErrorCode.internalError)
+      reader?.onReset(true)
+    }
+  }
+
+  /** Sends a PING; `onPong` is called with its acknowledgement. */
+  ping(onPong: () => void): void {
+    this.#sendPing(PingMark.keepalive, onPong)
+  }
+
+  /**
+   * Shuts down gracefully (RFC 9113, 6.8): the client opens no new streams once it has seen GOAWAY, open ones finish,
+   * then the socket closes.
+   */
+  leave(): void {
+    if (this.#isLeaving || this.#isEnding) return
+    this.#isLeaving = true
+    this.control.goAway(STREAM_ID_MAX, ErrorCode.noError, '')
+    const settle = (): void => {
+      timer.cancel()
+      if (this.#isEnding || this.#isClosed) return
+      this.#receiver.streamIdLimit = this.#receiver.lastStreamId
+      this.control.goAway(this.#receiver.lastStreamId, ErrorCode.noError, '')
+    }
+    const timer = this.#clock.after(HTTP2_LIMITS.goAwayProbeMs, settle)
+    this.#sendPing(PingMark.goAway, settle)
+  }
+
+  /** Closes the connection at once and tells its streams. */
+  destroy(): void {
+    this.#socket.destroy()
+  }
+
+  // ---- calls of streams
+
+  writeHeaders(stream: Http2Stream, fields: readonly PreparedField[], end: boolean): void {
+    this.sender.writeHeaders(stream, fields, end)
+    this.#onSent()
+  }
+
+  writeBody(stream: Http2Stream, prefix: Uint8Array, bytes: Uint8Array): void {
+    this.sender.writeBody(stream, prefix, bytes)
+    this.#onSent()
+  }
+
+  endStream(stream: Http2Stream, trailers: readonly PreparedField[] | undefined): void {
+    stream.reader = undefined
+    this.sender.endStream(stream, trailers)
+    this.#onSent()
+  }
+
+  resetStream(stream: Http2Stream, code: ErrorCode): void {
+    this.control.rstStream(stream.id, code)
+    this.closeStream(stream, StreamEnd.resetByUs)
+  }
+
+  giveCredit(stream: Http2Stream): void {
+    if (stream.isEndedByPeer || stream.owedBytes < HTTP2_LIMITS.streamWindowBytes / 4) return
+    this.control.windowUpdate(stream.id, stream.owedBytes)
+    stream.receiveWindow += stream.owedBytes
+    stream.owedBytes = 0
+  }
+
+  // ---- calls of the sender
+
+  onQueued(): void {
+    if (this.#turnDue || this.#isClosed) return
+    this.#turnDue = true
+    this.#turns.add(this)
+  }
+
+  onStreamEnded(stream: Http2Stream): void {
+    if (stream.isEndedByPeer) this.closeStream(stream, StreamEnd.ended)
+    else {
+      this.#unended.push(stream)
+      this.onQueued()
+    }
+  }
+
+  #onSent(): void {
+    this.hasSent = true
+    this.#receiver.onSent()
+    this.onQueued()
+  }
+
+  // ---- calls of the receiver
+
+  openStream(id: number, request: Request, ended: boolean): void {
+    const stream = new Http2Stream(id, this, this.sender.streamWindow, request.contentLength, ended)
+    this.streams.add(stream)
+    this.#owner.onRequest(stream, request)
+    if (ended) stream.reader?.onEnd()
+  }
+
+  closeStream(stream: Http2Stream, end: StreamEnd): void {
+    stream.isClosed = true
+    stream.reader = undefined
+    if (stream.queuedBytes > 0) {
+      this.sender.drop(stream)
+      this.onQueued()
+    }
+    this.streams.delete(stream)
+    this.#receiver.remember(stream.id, end)
+    if (this.#isLeaving) this.onQueued()
+  }
+
+  onPing(): string | undefined {
+    return this.#owner.onPing(this)
+  }
+
+  onPong(mark: number): void {
+    if (mark !== this.#awaitedPong || mark === PingMark.none) return
+    const onPong = this.#onPong
+    this.#awaitedPong = PingMark.none
+    this.#onPong = undefined
+    onPong?.()
+  }
+
+  onPeerLeaving(): void {
+    // The client opens no more streams; the connection ends with the last one.
+    this.#isLeaving = true
+    this.#receiver.streamIdLimit = Math.min(this.#receiver.streamIdLimit, this.#receiver.lastStreamId)
+    this.onQueued()
+  }
+
+  onFailure(code: ErrorCode, text: string): void {
+    this.#isEnding = true
+    this.control.goAway(this.#receiver.lastStreamId, code, text)
+    // The client no longer reads responses.
+    this.#loseStreams()
+    this.#clock.after(HTTP2_LIMITS.lingerMs, () => this.#socket.destroy())
+  }
+
+  // ---- turns
+
+  onTurnEnd(): void {
+    if (this.control.isHoldingProbe && !this.#isEnding) this.control.releaseProbe(this.#clock.monotonicMs())
+    this.#turnDue = false
+    if (this.#isClosed) return
+    this.#resetUnended()
+    this.sender.endTurn()
+    this.sender.pullSmall()
+    this.#flush(false, HTTP2_LIMITS.turnBytes)
+    this.#afterWriting()
+  }
+
+  /** Pulls one source and writes a slice of the large messages. */
+  runSlice(): number {
+    this.#sliceDue = false
+    if (this.#isClosed) return 0
+    const pulledBytes = this.sender.pull()
+    // Behind a blocked socket the buffer stays free for small messages.
+    const writtenBytes = this.#output.isBlocked ? 0 : this.#flush(true, HTTP2_LIMITS.sliceBytes)
+    this.#afterWriting()
+    return Math.max(pulledBytes, writtenBytes)
+  }
+
+  /** Every write to a TLS socket ends here, and mostly nothing has waited for it. */
+  #onOutputTaken(): void {
+    const { sender } = this
+    if (this.#output.heldBytes > 0 || sender.canPump || this.#isPaused || this.isLeaving) this.onQueued()
+  }
+
+  #afterWriting(): void {
+    const { sender } = this
+    const { isBlocked } = this.#output
+    if (this.#unended.length > 0 || (sender.canPumpSmall && !isBlocked)) this.onQueued()
+    if (!this.#sliceDue && (sender.canPull || (sender.canPumpLarge && !isBlocked))) {
+      this.#sliceDue = true
+      this.#turns.slices.add(this)
+    }
+    this.#owner.onWritten?.()
+    this.#balanceReading()
+    const isLeft = this.#isLeaving && this.streams.size === 0 && this.#receiver.streamIdLimit !== STREAM_ID_MAX
+    if (this.#isEnding || isLeft) this.#endSocket()
+  }
+
+  /**
+   * Resets streams whose response is complete while the client is still sending the request: the rest is not needed.
+   */
+  #resetUnended(): void {
+    if (this.#unended.length === 0) return
+    const streams = this.#unended
+    this.#unended = []
+    for (const stream of streams) stream.reset(ErrorCode.noError)
+  }
+
+  /** Returns the number of bytes written. */
+  #flush(withLarge: boolean, maxBytes: number): number {
+    const { sender } = this
+    let writtenBytes = 0
+    do {
+      if (sender.pump(withLarge)) {
+        this.hasSent = true
+        this.#receiver.onSent()
+      }
+      const sizeBytes = this.#output.flush()
+      writtenBytes += sizeBytes
+      if (sizeBytes === 0 || this.#output.isBlocked) break
+    } while ((withLarge ? sender.canPump : sender.canPumpSmall) && writtenBytes < maxBytes)
+    return writtenBytes
+  }
+
+  /** Pauses the socket while too much input waits to be read, or too much output to be sent. */
+  #balanceReading(): void {
+    const { heldBytes } = this.#output
+    const { outputBytes, unreadBytes } = HTTP2_LIMITS
+    if (!this.#isPaused && (heldBytes > outputBytes || this.#unreadBytes > unreadBytes)) {
+      this.#isPaused = true
+      this.#socket.pause()
+    } else if (this.#isPaused && heldBytes < outputBytes / 2 && this.#unreadBytes < unreadBytes / 2) {
+      this.#isPaused = false
+      this.#socket.resume()
+    }
+  }
+
+  #endSocket(): void {
+    this.#isEnding = true
+    this.#receiver.stop()
+    if (this.#output.heldBytes > 0 || this.#socket.writableEnded) return
+    if (this.#isPaused) this.#socket.resume()
+    this.#socket.end()
+    this.#clock.after(HTTP2_LIMITS.lingerMs, () => this.#socket.destroy())
+  }
+
+  // ---- the socket
+
+  #onArrived(chunk: Buffer): void {
+    this.#unreadBytes += chunk.length
+    this.#turns.reading.add(this, chunk)
+    if (this.#unreadBytes > 0) this.#balanceReading()
+  }
+
+  /** Owned. */
+  readChunk(chunk: Buffer): void {
+    this.#unreadBytes -= chunk.length
+    if (this.#isEnding || this.#isClosed) return
+    if (this.#isPaused) this.#balanceReading()
+    this.lastReceivedMs = this.#clock.monotonicMs()
+    let pos = 0
+    while (this.#prefaceBytes < HTTP2_PREFACE.length && pos < chunk.length) {
+      if (chunk[pos++] === HTTP2_PREFACE[this.#prefaceBytes++]) continue
+      this.#receiver.stop()
+      this.onFailure(ErrorCode.protocolError, 'bad preface')
+      return
+    }
+    this.#receiver.read(chunk, pos, this.lastReceivedMs)
+  }
+
+  #onSocketClosed(): void {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    this.#isEnding = true
+    this.#receiver.stop()
+    this.#output.close()
+    this.#onPong = undefined
+    this.#loseStreams()
+  }
+
+  /** Closes all streams. Their readers are told in slices; after the last one, the owner is told of a closed socket. */
+  #loseStreams(): void {
+    if (this.#lost.length > 0) return
+    this.#lost = this.streams.clear()
+    for (const stream of this.#lost) stream.isClosed = true
+    this.#tellLost()
+  }
+
+  #tellLost(): void {
+    for (const stream of this.#lost.splice(-HTTP2_LIMITS.lostStreamsPerSlice)) {
+      const { reader } = stream
+      stream.reader = undefined
+      this.sender.drop(stream)
+      reader?.onReset(true)
+    }
+    if (this.#lost.length > 0) this.#turns.slices.add({ runSlice: () => (this.#tellLost(), Number.POSITIVE_INFINITY) })
+    else if (this.#isClosed) this.#owner.onClosed(this)
+  }
+
+  #sendPing(mark: PingMark, onPong: () => void): void {
+    this.#awaitedPong = mark
+    this.#onPong = onPong
+    this.control.ping(mark)
+  }
+}
+
+const nothing = (): void => undefined

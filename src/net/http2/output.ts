@@ -1,0 +1,241 @@
+// Buffered output of connections: frames gather in a buffer and leave with one write, at the end of the turn or of the
+// callback.
+
+import type { Socket } from 'node:net'
+import { RingQueue } from '../../base/index.js'
+import { SliceQueue } from '../../api/invoker/index.js'
+import type { Clock } from '../../env/index.js'
+import { Arrivals } from './arrivals.js'
+import { HTTP2_LIMITS } from './limits.js'
+import { ReadTurns } from './read-turns.js'
+
+/** Size of an output buffer, which limits most writes. */
+export const CHUNK_BYTES = 64 * 1024
+/**
+ * If the last turn had at most this many connections with output, the next output is not held back until the end of the
+ * turn.
+ */
+const FEW_CONNECTIONS = 4
+/** With less free space than this a buffer counts as full. */
+export const ROOM_BYTES_MIN = 1024
+const SLOW_FOR_MS = 1000
+/** Placeholder for a buffer that returned to the pool before its write was reported. */
+const RETURNED = Buffer.alloc(0)
+
+/** Bytes that were pulled from sources and wait for their clients, on all connections. */
+export interface PulledTotal {
+  sizeBytes: number
+  readonly maxBytes: number
+}
+
+interface TurnMember {
+  onTurnEnd(): void
+}
+
+/**
+ * Shared by the connections of a server: flushes their output once per turn, lends them buffers and lets them read in
+ * turn.
+ */
+export class Turns {
+  readonly reading: ReadTurns
+  /** Work on large messages, which follows the output of small ones. */
+  readonly slices: SliceQueue
+  readonly pulled: PulledTotal
+  readonly arrivals = new Arrivals()
+  readonly #clock: Clock
+  readonly #pool: Buffer[] = []
+  #members: TurnMember[] = []
+  #spare: TurnMember[] = []
+  #isEnding = false
+  /** Number of connections in the last turn. */
+  #lastCount = 0
+  readonly #run = (): void => this.#endTurn()
+
+  constructor(clock: Clock, pulledBytesMax = Number.POSITIVE_INFINITY) {
+    this.pulled = { sizeBytes: 0, maxBytes: pulledBytesMax }
+    this.#clock = clock
+    this.reading = new ReadTurns(clock)
+    this.slices = new SliceQueue(clock)
+  }
+
+  /**
+   * Calls `onTurnEnd` once, after everything that arrives in this turn was read; when few connections have output,
+   * already after the current callback. Call it once per turn.
+   */
+  add(member: TurnMember): void {
+    if (this.#members.length === 0) this.#schedule()
+    this.#members.push(member)
+  }
+
+  #schedule(): void {
+    if (this.#isEnding || this.#lastCount > FEW_CONNECTIONS) this.#clock.soon(this.#run)
+    else this.#clock.afterCallback(this.#run)
+  }
+
+  take(): Buffer {
+    return this.#pool.pop() ?? Buffer.allocUnsafeSlow(CHUNK_BYTES)
+  }
+
+  give(chunk: Buffer): void {
+    if (this.#pool.length < HTTP2_LIMITS.pooledBuffers) this.#pool.push(chunk)
+  }
+
+  #endTurn(): void {
+    const members = this.#members
+    this.#members = this.#spare
+    this.#isEnding = true
+    this.#lastCount = members.length
+    const endMs = this.#clock.monotonicMs() + HTTP2_LIMITS.writeTurnMs
+    let done = 0
+    while (done < members.length) {
+      members[done++]!.onTurnEnd()
+      if (this.#clock.monotonicMs() >= endMs) break
+    }
+    if (done < members.length) this.#putOff(members.slice(done))
+    this.#isEnding = false
+    members.length = 0
+    this.#spare = members
+  }
+
+  /** Moves members that exceeded the write budget to the front of the next turn. */
+  #putOff(members: readonly TurnMember[]): void {
+    if (this.#members.length === 0) this.#schedule()
+    this.#members.unshift(...members)
+  }
+}
+
+/** Output of one connection. Writers call `reserve`, then fill `chunk` at the returned position. */
+export class Output {
+  readonly #socket: Socket
+  readonly #turns: Turns
+  readonly #clock: Clock
+  readonly #onProgress: () => void
+  /** The buffer being filled; undefined while there is no output. */
+  #chunk: Buffer | undefined
+  #length = 0
+  /** Full buffers that wait for the write before them. */
+  readonly #waiting = new RingQueue<{ readonly chunk: Buffer; readonly sizeBytes: number }>(4)
+  readonly #isSecure: boolean
+  /** True while the client is taken for slow, see `slowWriteMs`. */
+  #isSlow = false
+  #slowUntilMs = 0
+  /** Buffers of writes that were not reported yet, in order. */
+  readonly #written = new RingQueue<Buffer>(4)
+  /** Size of the write that the socket did not take at once; 0 when there is none. */
+  #inFlightBytes = 0
+  #inFlightSinceMs = 0
+  #closed = false
+  readonly #report = (): void => this.#onWritten()
+
+  /** `onProgress` is called when a delayed write has completed. */
+  constructor(socket: Socket, turns: Turns, clock: Clock, onProgress: () => void) {
+    this.#socket = socket
+    this.#turns = turns
+    this.#clock = clock
+    this.#onProgress = onProgress
+    this.#isSecure = 'encrypted' in socket
+  }
+
+  /** Bytes that the socket has not taken yet. */
+  get heldBytes(): number {
+    return this.#length + this.#inFlightBytes + this.#waiting.length * CHUNK_BYTES
+  }
+
+  /** True while the socket is behind: new output has to wait. */
+  get isBlocked(): boolean {
+    return this.#inFlightBytes > 0 && (!this.#isSecure || this.#isSlow || this.heldBytes >= HTTP2_LIMITS.aheadBytes)
+  }
+
+  /** Free bytes in the current buffer. */
+  get roomBytes(): number {
+    return CHUNK_BYTES - this.#length
+  }
+
+  /** The buffer that `reserve` returned a position of. */
+  get chunk(): Buffer {
+    return this.#chunk!
+  }
+
+  /** Makes room for `sizeBytes` (at most `CHUNK_BYTES`) at the returned position of `chunk`, and counts them as written. */
+  reserve(sizeBytes: number): number {
+    if (this.#chunk === undefined) this.#chunk = this.#turns.take()
+    else if (this.#length + sizeBytes > CHUNK_BYTES) {
+      this.#seal()
+      this.#chunk = this.#turns.take()
+    }
+    const pos = this.#length
+    this.#length = pos + sizeBytes
+    return pos
+  }
+
+  /** Returns the last `sizeBytes` of the reserved space. */
+  unreserve(sizeBytes: number): void {
+    this.#length -= sizeBytes
+  }
+
+  /**
+   * Writes the gathered output and returns the number of bytes. Behind a write in flight only a full buffer is queued,
+   * unless the socket is behind.
+   */
+  flush(): number {
+    const sizeBytes = this.#length
+    if (sizeBytes === 0 || (this.#inFlightBytes > 0 && (this.roomBytes >= ROOM_BYTES_MIN || this.isBlocked))) return 0
+    this.#seal()
+    this.#chunk = undefined
+    return sizeBytes
+  }
+
+  /** Returns how long the current write has been waiting for the socket; 0 when there is none. */
+  stalledMs(nowMs: number): number {
+    return this.#inFlightBytes > 0 ? nowMs - this.#inFlightSinceMs : 0
+  }
+
+  /** Stops all further writes. */
+  close(): void {
+    this.#closed = true
+    this.#waiting.clear()
+    this.#chunk = undefined
+    this.#length = 0
+  }
+
+  #seal(): void {
+    const chunk = this.#chunk!
+    const sizeBytes = this.#length
+    this.#length = 0
+    if (this.#inFlightBytes === 0) this.#write(chunk, sizeBytes)
+    else this.#waiting.push({ chunk, sizeBytes })
+  }
+
+  #write(chunk: Buffer, sizeBytes: number): void {
+    if (this.#closed) return
+    this.#socket.write(sizeBytes === chunk.length ? chunk : chunk.subarray(0, sizeBytes), this.#report)
+    // The system has taken the bytes already, though the write is reported later.
+    if (this.#socket.writableLength === 0) {
+      this.#turns.give(chunk)
+      this.#written.push(RETURNED)
+      return
+    }
+    this.#written.push(chunk)
+    this.#inFlightBytes = sizeBytes
+    this.#inFlightSinceMs = this.#clock.monotonicMs()
+  }
+
+  #onWritten(): void {
+    const chunk = this.#written.shift()
+    if (chunk === RETURNED || chunk === undefined || this.#closed) return
+    this.#turns.give(chunk)
+    this.#inFlightBytes = 0
+    const nowMs = this.#clock.monotonicMs()
+    if (nowMs - this.#inFlightSinceMs > HTTP2_LIMITS.slowWriteMs) this.#slowUntilMs = nowMs + SLOW_FOR_MS
+    this.#isSlow = nowMs < this.#slowUntilMs
+    // Invariant: buffers wait only behind a write in flight.
+    while (this.#inFlightBytes === 0 && this.#waiting.length > 0) {
+      const next = this.#waiting.shift()!
+      this.#write(next.chunk, next.sizeBytes)
+    }
+    this.#onProgress()
+  }
+}
+
+/** Above this much output messages are queued at their streams instead: fair turns need a short queue at the socket. */
+export const DIRECT_OUTPUT_BYTES = HTTP2_LIMITS.outputBytes / 4

@@ -1,0 +1,106 @@
+// Body bytes of one stream that wait to be sent: pieces in memory and sources, in order.
+
+import { type LentBytes, RingQueue } from '../../base/index.js'
+import { SourceReader } from '../../api/invoker/index.js'
+import { HTTP2_LIMITS } from './limits.js'
+
+/** A small source is pulled whatever others hold, so it counts like bytes in memory from the start. */
+export const isSmall = (source: SourceReader): boolean => source.sizeBytes <= HTTP2_LIMITS.smallBytes
+const isHeld = (source: SourceReader): boolean => source.isInMemory || isSmall(source)
+
+export class SendQueue {
+  /** All bytes, those that sources have yet to produce included. */
+  sizeBytes = 0
+  /** Bytes of pieces, and of sources that are small or in memory as a whole. */
+  heldBytes = 0
+  sourceCount = 0
+  /** Sources that are not in memory. Each holds a revision of the store. */
+  lazyCount = 0
+  /** The sender's last readings of `sourceCount`, `heldBytes` and `pulledBytes`, which its totals contain. */
+  countedSources = 0
+  countedHeldBytes = 0
+  countedPulledBytes = 0
+  /** Number of the connection's checks since bytes were last taken. */
+  idleChecks = 0
+  readonly #items = new RingQueue<LentBytes | SourceReader>(4)
+  /** Bytes of the first piece that are already sent. */
+  #offset = 0
+
+  /** The source that is next to be sent; only it is pulled. */
+  get source(): SourceReader | undefined {
+    const first = this.#items.peek()
+    return first instanceof SourceReader ? first : undefined
+  }
+
+  /** Bytes that were produced by a pull and are not sent yet. */
+  get pulledBytes(): number {
+    const { source } = this
+    return source === undefined || isHeld(source) ? 0 : source.readyBytes
+  }
+
+  /** True when a part of a source's message was taken, but not all of it. */
+  get isWithinSource(): boolean {
+    const { source } = this
+    return source !== undefined && source.leftBytes < source.sizeBytes
+  }
+
+  push(item: LentBytes | SourceReader): void {
+    this.#items.push(item)
+    const isSource = item instanceof SourceReader
+    const sizeBytes = isSource ? item.sizeBytes : item.length
+    this.sizeBytes += sizeBytes
+    if (!isSource || isHeld(item)) this.heldBytes += sizeBytes
+    if (isSource) this.sourceCount++
+    if (isSource && !item.isInMemory) this.lazyCount++
+  }
+
+  /** Returns how many bytes `take` can copy now, at most `maxBytes`. */
+  readyBytes(maxBytes: number): number {
+    if (this.sourceCount === 0) return Math.min(this.sizeBytes, maxBytes)
+    let sizeBytes = -this.#offset
+    for (let i = 0; sizeBytes < maxBytes; i++) {
+      const item = this.#items.at(i)
+      if (item instanceof SourceReader) return Math.min(sizeBytes + item.readyBytes, maxBytes)
+      sizeBytes += item.length
+    }
+    return maxBytes
+  }
+
+  /** Copies the next `sizeBytes`, which are ready, to `out` at `pos`. */
+  take(sizeBytes: number, out: Uint8Array, pos: number): void {
+    this.sizeBytes -= sizeBytes
+    this.idleChecks = 0
+    for (const end = pos + sizeBytes; pos < end;) {
+      const item = this.#items.peek()!
+      if (item instanceof SourceReader) {
+        item.take(end - pos, out, pos)
+        if (isHeld(item)) this.heldBytes -= end - pos
+        if (item.leftBytes > 0) return
+        this.#items.shift()
+        this.sourceCount--
+        if (!item.isInMemory) this.lazyCount--
+        return
+      }
+      const taken = Math.min(end - pos, item.length - this.#offset)
+      out.set(item.subarray(this.#offset, this.#offset + taken), pos)
+      pos += taken
+      this.heldBytes -= taken
+      this.#offset += taken
+      if (this.#offset < item.length) continue
+      this.#items.shift()
+      this.#offset = 0
+      item.release?.()
+    }
+  }
+
+  /** Closes all sources, and drops the first one with everything behind it. */
+  dropSources(): void {
+    if (this.sourceCount === 0) return
+    const items = this.#items.drain()
+    const first = items.findIndex((item) => item instanceof SourceReader)
+    this.sizeBytes = this.heldBytes = -this.#offset
+    this.sourceCount = this.lazyCount = 0
+    for (const item of items.slice(0, first)) this.push(item)
+    for (const item of items) if (item instanceof SourceReader) item.close()
+  }
+}

@@ -1,0 +1,382 @@
+// The sending half of a connection: flow control, frames, and the count of the bytes that wait.
+
+import { SourceReader } from '../../api/invoker/index.js'
+import type { MessageSource } from '../../env/index.js'
+import { HpackEncoder, type PreparedField } from '../hpack/index.js'
+import { HTTP2_LIMITS } from './limits.js'
+import { CHUNK_BYTES, DIRECT_OUTPUT_BYTES, type Output, type PulledTotal, ROOM_BYTES_MIN } from './output.js'
+import {
+  FRAME_BYTES_MIN,
+  FRAME_HEAD_BYTES,
+  Flag,
+  FrameType,
+  INITIAL_WINDOW_BYTES,
+  WINDOW_BYTES_MAX,
+  writeFrameHead,
+} from './protocol.js'
+import { SendOrder } from './send-order.js'
+import { SendQueue, isSmall } from './send-queue.js'
+import type { Http2Stream, SourceWriter } from './stream.js'
+
+/**
+ * Maximum size of frames sent, whatever the peer accepts: a frame has to fit into a buffer, and others wait behind it.
+ */
+const OUR_FRAME_BYTES_MAX = CHUNK_BYTES / 2
+
+export interface SenderOwner {
+  /** Called when bytes were queued, so that the turn's output is flushed. */
+  onQueued(): void
+  /** Called when our last frame of the stream was written. */
+  onStreamEnded(stream: Http2Stream): void
+}
+
+export class Sender implements SourceWriter {
+  /** Part of the connection's window that large messages leave to small ones. */
+  reservedBytes = 0
+  /** Number of the connection's checks since its last credit. */
+  checksWithoutCredit = 0
+  readonly #output: Output
+  readonly #owner: SenderOwner
+  readonly #total: PulledTotal
+  readonly #encoder = new HpackEncoder()
+  readonly #order = new SendOrder()
+  #window = INITIAL_WINDOW_BYTES
+  #streamWindow = INITIAL_WINDOW_BYTES
+  #frameBytes = FRAME_BYTES_MIN
+  /** Totals of the streams' queues, see `SendQueue`; `#admittedBytes` is the part of `#heldBytes` at admitted streams. */
+  #heldBytes = 0
+  #admittedBytes = 0
+  #pulledBytes = 0
+  #sourceCount = 0
+  /** Unanswered pulls of large sources. */
+  #pulls = 0
+  /**
+   * Body bytes written directly to the output in this turn: a socket that takes everything at once must not get
+   * everything at once.
+   */
+  #directBytes = 0
+  /** The stream that holds the most bytes, as of the last search. */
+  #largest: Http2Stream | undefined
+
+  constructor(output: Output, owner: SenderOwner, total: PulledTotal = { sizeBytes: 0, maxBytes: Infinity }) {
+    this.#total = total
+    this.#output = output
+    this.#owner = owner
+  }
+
+  /** Initial window of a new stream. */
+  get streamWindow(): number {
+    return this.#streamWindow
+  }
+
+  get hasSources(): boolean {
+    return this.#sourceCount > 0
+  }
+
+  /** The connection's window. */
+  get window(): number {
+    return this.#window
+  }
+
+  /** True when only `reservedBytes` keeps a large message from being sent. */
+  get isHeldByReserve(): boolean {
+    return this.#order.hasLarge && this.#window > 0 && this.#window <= this.reservedBytes
+  }
+
+  /** Bytes in memory that are queued at all streams. */
+  get queuedBytes(): number {
+    return this.#heldBytes + this.#pulledBytes
+  }
+
+  /**
+   * True when too many response bytes wait for the client. The largest response does not count: one long list must not
+   * block other calls on the connection. Searches `streams` only when the largest one has ended.
+   */
+  isFull(streams: Iterable<Http2Stream>): boolean {
+    if (this.#heldBytes <= HTTP2_LIMITS.queuedBytes) return false
+    if (heldAt(this.#largest) === 0) for (const stream of streams) this.#noteHeld(stream)
+    return this.#heldBytes - heldAt(this.#largest) > HTTP2_LIMITS.queuedBytes
+  }
+
+  /** Like `isFull`, without the bytes of admitted streams. */
+  holdsTooMuch(streams: Iterable<Http2Stream>): boolean {
+    return this.#heldBytes - this.#admittedBytes > HTTP2_LIMITS.queuedBytes && this.isFull(streams)
+  }
+
+  onHeaderTableSize(maxBytes: number): void {
+    this.#encoder.onTableSize(maxBytes)
+  }
+
+  onMaxFrameSize(sizeBytes: number): void {
+    this.#frameBytes = Math.min(sizeBytes, OUR_FRAME_BYTES_MAX)
+  }
+
+  /**
+   * Applies the peer's SETTINGS_INITIAL_WINDOW_SIZE to the windows of all open streams. False when one of them became
+   * too large.
+   */
+  onInitialWindow(windowBytes: number, streams: Iterable<Http2Stream>): boolean {
+    const change = windowBytes - this.#streamWindow
+    this.#streamWindow = windowBytes
+    for (const stream of streams) {
+      stream.sendWindow += change
+      if (stream.sendWindow > WINDOW_BYTES_MAX) return false
+      this.#makeReady(stream)
+    }
+    return true
+  }
+
+  /** Applies a WINDOW_UPDATE for the connection. False when the window became too large. */
+  onConnectionCredit(bytes: number): boolean {
+    this.#window += bytes
+    this.checksWithoutCredit = 0
+    if (this.#order.hasSmall || this.#order.hasLarge) this.#owner.onQueued()
+    return this.#window <= WINDOW_BYTES_MAX
+  }
+
+  /** Applies a WINDOW_UPDATE for a stream. False when the window became too large. */
+  onStreamCredit(stream: Http2Stream, bytes: number): boolean {
+    stream.sendWindow += bytes
+    if (stream.sendWindow > WINDOW_BYTES_MAX) return false
+    this.#makeReady(stream)
+    return true
+  }
+
+  writeHeaders(stream: Http2Stream, fields: readonly PreparedField[], end: boolean): void {
+    const bound = this.#encoder.bound(fields)
+    const flags = Flag.endHeaders | (end ? Flag.endStream : 0)
+    if (bound > FRAME_BYTES_MIN) this.#writeLongHeaders(stream.id, fields, bound, end)
+    else {
+      const pos = this.#output.reserve(FRAME_HEAD_BYTES + bound)
+      const { chunk } = this.#output
+      const start = pos + FRAME_HEAD_BYTES
+      const blockEnd = this.#encoder.encode(fields, chunk, start)
+      writeFrameHead(chunk, pos, blockEnd - start, FrameType.headers, flags, stream.id)
+      this.#output.unreserve(start + bound - blockEnd)
+    }
+    if (end) this.#finish(stream)
+  }
+
+  /** Writes body bytes to the output where windows and fairness allow, otherwise to the stream's queue. */
+  writeBody(stream: Http2Stream, prefix: Uint8Array, bytes: Uint8Array): void {
+    const sizeBytes = prefix.length + bytes.length
+    if (
+      stream.queuedBytes === 0 &&
+      !this.#order.hasSmall &&
+      sizeBytes <= this.#frameBytes &&
+      sizeBytes <= stream.sendWindow &&
+      sizeBytes <= this.#window &&
+      this.#directBytes < HTTP2_LIMITS.turnBytes &&
+      this.#output.heldBytes < DIRECT_OUTPUT_BYTES
+    ) {
+      if (sizeBytes === 0) return
+      const pos = this.#output.reserve(FRAME_HEAD_BYTES + sizeBytes)
+      const { chunk } = this.#output
+      writeFrameHead(chunk, pos, sizeBytes, FrameType.data, 0, stream.id)
+      const start = pos + FRAME_HEAD_BYTES
+      for (let i = 0; i < prefix.length; i++) chunk[start + i] = prefix[i]!
+      chunk.set(bytes, start + prefix.length)
+      stream.sendWindow -= sizeBytes
+      this.#window -= sizeBytes
+      this.#directBytes += sizeBytes
+      return
+    }
+    const queue = (stream.queue ??= new SendQueue())
+    if (prefix.length > 0) queue.push(Uint8Array.from(prefix))
+    if (bytes.length > 0) queue.push(bytes)
+    this.#count(stream, queue)
+    this.#makeReady(stream)
+  }
+
+  writeSource(stream: Http2Stream, prefix: Uint8Array, source: MessageSource): void {
+    const queue = (stream.queue ??= new SendQueue())
+    const onPulled = (): void => {
+      if (!isSmall(reader)) this.#pulls--
+      this.#count(stream, queue)
+      this.#order.add(stream)
+      this.#owner.onQueued()
+    }
+    const reader: SourceReader = new SourceReader(
+      source,
+      {
+        onPulled,
+        onPullFailed: (status) => {
+          if (!isSmall(reader)) this.#pulls--
+          this.#owner.onQueued()
+          stream.reader?.onSourceFailed?.(status)
+        },
+      },
+      Uint8Array.from(prefix),
+    )
+    queue.push(reader)
+    this.#count(stream, queue)
+    this.#makeReady(stream)
+  }
+
+  dropSources(stream: Http2Stream): void {
+    const { queue } = stream
+    if (queue === undefined || queue.sourceCount === 0) return
+    if (queue.source?.isPulling === true && !isSmall(queue.source)) this.#pulls--
+    queue.dropSources()
+    this.#count(stream, queue)
+    this.#owner.onQueued()
+  }
+
+  endStream(stream: Http2Stream, trailers: readonly PreparedField[] | undefined): void {
+    stream.isEnding = true
+    stream.trailers = trailers
+    if (stream.queuedBytes === 0) this.#writeEnd(stream)
+  }
+
+  /** Drops the queued bytes of a stream, and closes its sources. */
+  drop(stream: Http2Stream): void {
+    const { queue } = stream
+    if (queue === undefined) return
+    this.dropSources(stream)
+    stream.queue = undefined
+    queue.heldBytes = 0
+    this.#count(stream, queue)
+  }
+
+  endTurn(): void {
+    this.#order.onSmallSent(this.#directBytes)
+    this.#directBytes = 0
+  }
+
+  /**
+   * Moves queued bytes into the output, one frame per stream and round, until the current buffer is full. Large messages
+   * follow the small ones if `withLarge`, otherwise they get only their guaranteed share. True when bytes were moved.
+   */
+  pump(withLarge = true): boolean {
+    const order = this.#order
+    let moved = false
+    while (this.#window > 0 && this.#output.roomBytes >= ROOM_BYTES_MIN) {
+      const isLarge = this.canPumpLarge && (order.isLargeOverdue || (withLarge && !order.hasSmall))
+      const stream = isLarge ? order.nextLarge() : order.nextSmall()
+      if (stream === undefined) break
+      const sizeBytes = this.#sendQueued(stream, isLarge ? this.#window - this.reservedBytes : this.#window)
+      if (!isLarge) order.onSmallSent(sizeBytes)
+      moved ||= sizeBytes > 0
+    }
+    return moved
+  }
+
+  /** True when `pump` could move bytes of small messages. */
+  get canPumpSmall(): boolean {
+    return this.#order.hasSmall && this.#window > 0
+  }
+
+  get canPumpLarge(): boolean {
+    return this.#order.hasLarge && this.#window > this.reservedBytes
+  }
+
+  /** True when `pump` could move bytes. */
+  get canPump(): boolean {
+    return this.canPumpSmall || this.canPumpLarge
+  }
+
+  get canPull(): boolean {
+    if (!this.#order.wantsPull || this.#pulls >= HTTP2_LIMITS.pulls) return false
+    // Clients that do not read must not stop the others.
+    if (this.#total.sizeBytes >= this.#total.maxBytes) return this.#pulledBytes === 0 && this.#pulls === 0
+    return this.#pulledBytes < HTTP2_LIMITS.pulledBytes
+  }
+
+  /** Pulls the next large source, if one may be pulled. Returns the cost, as `SourceReader.pull` does. */
+  pull(): number {
+    return this.canPull ? this.#pull(this.#order.nextStarved()!) : 0
+  }
+
+  /** Pulls a bounded number of small sources. */
+  pullSmall(): void {
+    for (let i = 0; i < HTTP2_LIMITS.pulls && this.#order.hasUrgent; i++) this.#pull(this.#order.nextUrgent()!)
+    if (this.#order.hasUrgent) this.#owner.onQueued()
+  }
+
+  #pull(stream: Http2Stream): number {
+    const source = stream.queue?.source
+    if (source === undefined || stream.isClosed || stream.sendWindow <= 0) return 0
+    if (!isSmall(source)) this.#pulls++
+    return source.pull()
+  }
+
+  /** Writes one frame of at most `windowBytes`, and returns the size of its data. */
+  #sendQueued(stream: Http2Stream, windowBytes: number): number {
+    const { queue } = stream
+    if (queue === undefined || stream.isClosed || stream.sendWindow <= 0) return 0
+    const roomBytes = this.#output.roomBytes - FRAME_HEAD_BYTES
+    const sizeBytes = queue.readyBytes(Math.min(stream.sendWindow, windowBytes, this.#frameBytes, roomBytes))
+    if (sizeBytes === 0) {
+      this.#makeReady(stream)
+      return 0
+    }
+    stream.sendWindow -= sizeBytes
+    this.#window -= sizeBytes
+    const isLast = stream.isEnding && queue.sizeBytes === sizeBytes
+    const endsHere = isLast && stream.trailers === undefined
+    const pos = this.#output.reserve(FRAME_HEAD_BYTES + sizeBytes)
+    const { chunk } = this.#output
+    writeFrameHead(chunk, pos, sizeBytes, FrameType.data, endsHere ? Flag.endStream : 0, stream.id)
+    queue.take(sizeBytes, chunk, pos + FRAME_HEAD_BYTES)
+    this.#count(stream, queue)
+    if (endsHere) this.#finish(stream)
+    else if (isLast) this.#writeEnd(stream)
+    else this.#makeReady(stream)
+    stream.reader?.onTaken(sizeBytes)
+    return sizeBytes
+  }
+
+  #writeEnd(stream: Http2Stream): void {
+    if (stream.trailers !== undefined) {
+      this.writeHeaders(stream, stream.trailers, true)
+      return
+    }
+    const pos = this.#output.reserve(FRAME_HEAD_BYTES)
+    writeFrameHead(this.#output.chunk, pos, 0, FrameType.data, Flag.endStream, stream.id)
+    this.#finish(stream)
+  }
+
+  #finish(stream: Http2Stream): void {
+    stream.isEnding = true
+    stream.isEnded = true
+    this.#owner.onStreamEnded(stream)
+  }
+
+  /** Brings the totals up to date after a change of `queue`. */
+  #count(stream: Http2Stream, queue: SendQueue): void {
+    const { heldBytes, pulledBytes, sourceCount } = queue
+    this.#heldBytes += heldBytes - queue.countedHeldBytes
+    if (stream.isAdmitted) this.#admittedBytes += heldBytes - queue.countedHeldBytes
+    this.#pulledBytes += pulledBytes - queue.countedPulledBytes
+    this.#sourceCount += sourceCount - queue.countedSources
+    queue.countedSources = sourceCount
+    this.#total.sizeBytes += pulledBytes - queue.countedPulledBytes
+    queue.countedHeldBytes = heldBytes
+    queue.countedPulledBytes = pulledBytes
+    this.#noteHeld(stream)
+  }
+
+  #noteHeld(stream: Http2Stream): void {
+    if (heldAt(stream) > heldAt(this.#largest)) this.#largest = stream
+  }
+
+  #makeReady(stream: Http2Stream): void {
+    if (this.#order.add(stream)) this.#owner.onQueued()
+  }
+
+  #writeLongHeaders(id: number, fields: readonly PreparedField[], bound: number, end: boolean): void {
+    const block = Buffer.allocUnsafe(bound)
+    const length = this.#encoder.encode(fields, block, 0)
+    for (let start = 0; start < length; start += FRAME_BYTES_MIN) {
+      const sizeBytes = Math.min(FRAME_BYTES_MIN, length - start)
+      const pos = this.#output.reserve(FRAME_HEAD_BYTES + sizeBytes)
+      const last = start + sizeBytes === length ? Flag.endHeaders : 0
+      const type = start === 0 ? FrameType.headers : FrameType.continuation
+      const flags = last | (start === 0 && end ? Flag.endStream : 0)
+      writeFrameHead(this.#output.chunk, pos, sizeBytes, type, flags, id)
+      this.#output.chunk.set(block.subarray(start, start + sizeBytes), pos + FRAME_HEAD_BYTES)
+    }
+  }
+}
+
+const heldAt = (stream: Http2Stream | undefined): number => stream?.queue?.heldBytes ?? 0

@@ -1,0 +1,363 @@
+// Builds the server's configuration from the checked settings.
+
+import { formatDuration, formatMs, parseMoment } from '../../base/index.js'
+import { join } from 'node:path'
+import { auditConfig } from './audit-config.js'
+import { discoveryConfig } from './discovery-config.js'
+import { HOUR_NS, MILLISECOND_NS, MINUTE_NS, SECOND_NS } from './duration.js'
+import { etcdDatabaseMs } from './etcd-database.js'
+import { formatGates, resolveGates } from './feature-gates.js'
+import { memoryLimitBytes } from './memory-limit.js'
+import { type LogLine, line } from './outcome.js'
+import type { Retention } from './retention.js'
+import type { AuthTokenConfig, LoggingConfig, ServerConfig, TlsConfig, TlsFiles } from './server-config.js'
+import type { Settings } from './settings.js'
+import { type ListenUrl, canonicalHost, isIp, urlTexts } from './urls.js'
+
+export const DEFAULT_QUOTA_BYTES = 2 * 1024 ** 3
+const LARGE_QUOTA_BYTES = 8 * 1024 ** 3
+const RECOMMENDED_REQUEST_BYTES = 10 * 1024 * 1024
+/**
+ * Each commit syncs and delays the syncs of the log, so fewer are better. Only the time of a restart depends on them.
+ */
+const BACKEND_BATCH_INTERVAL_NS = 2000 * MILLISECOND_NS
+const PROGRESS_NOTIFY_MIN_NS = 100 * MILLISECOND_NS
+const BCRYPT_COSTS = { min: 4, max: 31, initial: 10 }
+
+export interface ConfigParts {
+  readonly settings: Settings
+  readonly logging: LoggingConfig
+  readonly authToken: AuthTokenConfig
+  readonly cluster: ReadonlyMap<string, readonly ListenUrl[]>
+  readonly retention: Retention
+}
+
+/** Adds the log lines about the values to `lines`. */
+export const buildConfig = (parts: ConfigParts, lines: LogLine[]): ServerConfig => {
+  const { settings, logging, authToken, cluster, retention } = parts
+  const name = settings.get('name')
+  const dataDir = dataDirOf(settings, lines)
+  const memberDir = join(dataDir, 'member')
+  const walDirGiven = settings.get('wal-dir')
+  const heartbeatMs = settings.get('heartbeat-interval')
+  const electionTicks = Math.floor(settings.get('election-timeout') / heartbeatMs)
+  const electionMs = electionTicks * heartbeatMs
+  const advertisePeerUrls = settings.get('initial-advertise-peer-urls')
+  const discovery = discoveryConfig(settings)
+  const isRegistered = discovery.endpoints.length > 0
+  const initialCluster = isRegistered ? new Map([[name, advertisePeerUrls]]) : cluster
+  const quotaConfiguredBytes = settings.get('quota-backend-bytes')
+  const maxRequestBytes = settings.get('max-request-bytes')
+  if (maxRequestBytes > RECOMMENDED_REQUEST_BYTES) {
+    lines.push(
+      line('warn', 'exceeded recommended request limit', {
+        'max-request-bytes': maxRequestBytes,
+        'max-request-size': humanBytes(maxRequestBytes),
+        'recommended-request-bytes': RECOMMENDED_REQUEST_BYTES,
+        'recommended-request-size': humanBytes(RECOMMENDED_REQUEST_BYTES),
+      }),
+    )
+  }
+  const config: Omit<ServerConfig, 'startFields'> = {
+    name,
+    dataDir,
+    memberDir,
+    walDir: walDirGiven === '' ? join(memberDir, 'wal') : walDirGiven,
+    snapDir: join(memberDir, 'snap'),
+    unsafeNoFsync: settings.get('unsafe-no-fsync'),
+    heartbeatMs,
+    electionMs,
+    electionTicks,
+    initialElectionTickAdvance: settings.get('initial-election-tick-advance'),
+    preVote: settings.get('pre-vote'),
+    snapshotCount: orDefault(settings, 'snapshot-count', 10_000, lines),
+    snapshotCatchUpEntries: orDefault(settings, 'snapshot-catchup-entries', 5_000, lines),
+    maxSnapshots: settings.get('max-snapshots'),
+    maxWals: settings.get('max-wals'),
+    requestTimeoutMs: 5_000 + 2 * electionMs,
+    peerDialTimeoutMs: 1_000 + electionMs,
+    peerReadTimeoutMs: settings.get('raft-read-timeout') / MILLISECOND_NS,
+    peerWriteTimeoutMs: settings.get('raft-write-timeout') / MILLISECOND_NS,
+    peerLocalAddress: peerLocalAddress(settings, lines),
+    minLeaseTtlSeconds: Math.ceil((Math.floor((3 * electionTicks) / 2) * heartbeatMs) / 1000),
+    listenPeerUrls: settings.get('listen-peer-urls'),
+    listenClientUrls: settings.get('listen-client-urls'),
+    listenClientHttpUrls: settings.get('listen-client-http-urls'),
+    listenMetricsUrls: settings.get('listen-metrics-urls'),
+    advertisePeerUrls,
+    arePeerUrlsGiven: settings.isSet('initial-advertise-peer-urls'),
+    advertiseClientUrls: settings.get('advertise-client-urls'),
+    socketReusePort: settings.get('socket-reuse-port'),
+    initialCluster,
+    initialClusterState: clusterState(settings.get('initial-cluster-state')),
+    foundersExpected: settings.get('quorate-expect'),
+    initialClusterToken: isRegistered ? discovery.token : settings.get('initial-cluster-token'),
+    discovery,
+    forceNewCluster: settings.get('force-new-cluster'),
+    strictReconfigCheck: settings.get('strict-reconfig-check'),
+    maxLearners: settings.get('max-learners'),
+    selfHealing: settings.get('quorate-self-healing'),
+    removeAfterMs: settings.get('quorate-remove-after') / MILLISECOND_NS,
+    readReplica: settings.get('quorate-learner-reads')
+      ? { lagMaxMs: settings.get('quorate-learner-max-lag') / MILLISECOND_NS || Infinity }
+      : undefined,
+    encryptionKeys: settings.get('quorate-encryption-keys'),
+    etcdDatabaseMs: etcdDatabaseMs(settings)!,
+    restoreFrom: settings.get('quorate-restore-from'),
+    restoreMaxAgeMs: settings.get('quorate-restore-max-age') / MILLISECOND_NS,
+    restoreToTimeMs: parseMoment(settings.get('quorate-restore-to-time')),
+    rootPasswordFile: settings.get('quorate-root-password-file'),
+    backendBatchIntervalMs: timerMs(settings.get('backend-batch-interval') || BACKEND_BATCH_INTERVAL_NS),
+    backendBatchLimit: Math.max(1, settings.get('backend-batch-limit') || 10_000),
+    quotaConfiguredBytes,
+    quotaBytes: quotaBytesOf(quotaConfiguredBytes),
+    autoDisarm: settings.get('quorate-auto-disarm'),
+    memoryLimitBytes: memoryLimitBytes(settings),
+    maxTxnOps: settings.get('max-txn-ops'),
+    maxRequestBytes,
+    maxConcurrentStreams: settings.get('max-concurrent-streams'),
+    ...keepalive(settings),
+    enableGrpcGateway: settings.get('enable-grpc-gateway'),
+    enableUi: settings.get('enable-ui'),
+    corsOrigins: settings.get('cors'),
+    hostWhitelist: settings.get('host-whitelist'),
+    extensiveMetrics: settings.get('metrics') === 'extensive',
+    tls: tlsConfig(settings),
+    authToken,
+    bcryptCost: bcryptCost(settings.get('bcrypt-cost'), lines),
+    authTokenTtlSeconds: settings.get('auth-token-ttl'),
+    compaction: retention.policy,
+    compactionBatchLimit: settings.get('compaction-batch-limit') || 1000,
+    compactionSleepMs: timerMs(settings.get('compaction-sleep-interval') || 10 * MILLISECOND_NS),
+    watchProgressNotifyMs: watchProgressNotifyNs(settings, lines) / MILLISECOND_NS,
+    warningApplyMs: settings.get('warning-apply-duration') / MILLISECOND_NS,
+    warningUnaryMs: (settings.get('warning-unary-request-duration') || 300 * MILLISECOND_NS) / MILLISECOND_NS,
+    corruptCheckMs: settings.get('corrupt-check-time') / MILLISECOND_NS,
+    compactHashCheckMs: settings.get('compact-hash-check-time') / MILLISECOND_NS,
+    downgradeCheckMs: settings.get('downgrade-check-time') / MILLISECOND_NS,
+    gates: resolveGates(settings.get('feature-gates')),
+    logging,
+    audit: auditConfig(settings),
+    tracing: {
+      enabled: settings.get('enable-distributed-tracing'),
+      address: settings.get('distributed-tracing-address'),
+      serviceName: settings.get('distributed-tracing-service-name'),
+      instanceId: settings.get('distributed-tracing-instance-id'),
+      samplesPerMillion: settings.get('distributed-tracing-sampling-rate'),
+    },
+  }
+  return { ...config, startFields: startFields(config, settings, retention) }
+}
+
+const clusterState = (text: string): ServerConfig['initialClusterState'] =>
+  text === 'existing' || text === 'auto' || text === 'join' ? text : 'new'
+
+/** Converts to a delay that timers support: at least 0, at most 24 days. */
+const timerMs = (nanoseconds: number): number => Math.min(2 ** 31 - 1, Math.max(0, nanoseconds / MILLISECOND_NS))
+
+/** With the gate `SetMemberLocalAddr`: the first advertised IP address that other machines can reach. */
+const peerLocalAddress = (settings: Settings, lines: LogLine[]): string | undefined => {
+  const gates = resolveGates(settings.get('feature-gates'))
+  if (!gates.some(({ name, enabled }) => name === 'SetMemberLocalAddr' && enabled)) return undefined
+  const urls = settings.get('initial-advertise-peer-urls')
+  const fields = { 'advertise-peer-urls': urlTexts(urls) }
+  lines.push(line('info', 'searching for a suitable member local address in AdvertisePeerURLs', fields))
+  const found = urls.find(({ hostname }) => isIp(hostname) && !NO_SOURCES.test(canonicalHost(hostname)))
+  if (found === undefined) {
+    const text = 'unable to set a member local address due to lack of suitable local addresses'
+    lines.push(line('warn', text, fields))
+    return undefined
+  }
+  lines.push(line('info', 'setting member local address', { LocalAddr: found.hostname }))
+  return found.hostname
+}
+
+/** Loopback and unspecified addresses. */
+const NO_SOURCES = /^(?:127\..*|0\.0\.0\.0|\[?::1?\]?)$/
+
+const dataDirOf = (settings: Settings, lines: LogLine[]): string => {
+  const given = settings.get('data-dir')
+  if (given !== '') return given
+  const dataDir = `${settings.get('name')}.etcd`
+  lines.push(line('warn', "'data-dir' was empty; using default", { 'data-dir': dataDir }))
+  return dataDir
+}
+
+const orDefault = (
+  settings: Settings,
+  flag: 'snapshot-count' | 'snapshot-catchup-entries',
+  initial: number,
+  lines: LogLine[],
+): number => {
+  const given = settings.get(flag)
+  if (given !== 0) return given
+  lines.push(line('info', `updating ${flag} to default`, { [`given-${flag}`]: 0, [`updated-${flag}`]: initial }))
+  return initial
+}
+
+/** etcd uses the defaults of its gRPC library: 5 minutes, and 2 h with 20 s unless both values are positive. */
+const keepalive = (
+  settings: Settings,
+): Pick<ServerConfig, 'grpcKeepaliveMinTimeMs' | 'grpcKeepaliveIntervalMs' | 'grpcKeepaliveTimeoutMs'> => {
+  const minTime = settings.get('grpc-keepalive-min-time')
+  const [interval, timeout] = [settings.get('grpc-keepalive-interval'), settings.get('grpc-keepalive-timeout')]
+  const both = interval > 0 && timeout > 0
+  return {
+    grpcKeepaliveMinTimeMs: (minTime > 0 ? minTime : 5 * MINUTE_NS) / MILLISECOND_NS,
+    grpcKeepaliveIntervalMs: (both ? interval : 2 * HOUR_NS) / MILLISECOND_NS,
+    grpcKeepaliveTimeoutMs: (both ? timeout : 20 * SECOND_NS) / MILLISECOND_NS,
+  }
+}
+
+const watchProgressNotifyNs = (settings: Settings, lines: LogLine[]): number => {
+  const given = settings.get('watch-progress-notify-interval')
+  if (given === 0) return 10 * MINUTE_NS
+  if (given >= PROGRESS_NOTIFY_MIN_NS) return given
+  const text = 'adjusting watch progress notify interval to minimum period'
+  const fields = { 'min-watch-progress-notify-interval': formatDuration(PROGRESS_NOTIFY_MIN_NS) }
+  lines.push(line('warn', text, fields))
+  return PROGRESS_NOTIFY_MIN_NS
+}
+
+const bcryptCost = (given: number, lines: LogLine[]): number => {
+  const { min, max, initial } = BCRYPT_COSTS
+  if (given >= min && given <= max) return given
+  lines.push(
+    line('warn', 'use default bcrypt cost instead of the invalid given cost', {
+      'min-cost': min,
+      'max-cost': max,
+      'default-cost': initial,
+      'given-cost': given,
+    }),
+  )
+  return initial
+}
+
+const quotaBytesOf = (configured: number): number | undefined =>
+  configured < 0 ? undefined : configured === 0 ? DEFAULT_QUOTA_BYTES : configured
+
+/** Log lines about the quota, which etcd writes when its backend is open. */
+export const quotaLines = (configured: number): LogLine[] => {
+  const common = { 'quota-name': 'v3-applier' }
+  if (configured < 0) {
+    return [line('info', 'disabled backend quota', { ...common, 'quota-size-bytes': configured })]
+  }
+  const bytes = quotaBytesOf(configured) ?? 0
+  const fields = { ...common, 'quota-size-bytes': bytes, 'quota-size': humanBytes(bytes) }
+  if (configured === 0) return [line('info', 'enabled backend quota with default value', fields)]
+  const enabled = line('info', 'enabled backend quota', fields)
+  if (configured <= LARGE_QUOTA_BYTES) return [enabled]
+  const maximum = {
+    'quota-maximum-size-bytes': LARGE_QUOTA_BYTES,
+    'quota-maximum-size': humanBytes(LARGE_QUOTA_BYTES),
+  }
+  return [line('warn', 'quota exceeds the maximum value', { ...fields, ...maximum }), enabled]
+}
+
+const tlsConfig = (settings: Settings): TlsConfig => ({
+  client: clientFiles(settings),
+  peer: peerFiles(settings),
+  cipherSuites: settings.get('cipher-suites'),
+  minVersion: settings.get('tls-min-version') === 'TLS1.3' ? 'TLSv1.3' : 'TLSv1.2',
+  maxVersion: settings.get('tls-max-version') === 'TLS1.2' ? 'TLSv1.2' : 'TLSv1.3',
+  selfSignedValidityYears: settings.get('self-signed-cert-validity'),
+})
+
+const clientFiles = (settings: Settings): TlsFiles => ({
+  certFile: settings.get('cert-file'),
+  keyFile: settings.get('key-file'),
+  clientCertFile: settings.get('client-cert-file'),
+  clientKeyFile: settings.get('client-key-file'),
+  trustedCaFile: settings.get('trusted-ca-file'),
+  crlFile: settings.get('client-crl-file'),
+  clientCertRequired: settings.get('client-cert-auth') || settings.get('trusted-ca-file') !== '',
+  clientCertAuth: settings.get('client-cert-auth'),
+  allowedCommonNames: settings.clientCommonNames,
+  allowedHostnames: settings.get('client-cert-allowed-hostname'),
+  autoTls: settings.get('auto-tls'),
+  skipSanVerification: true,
+})
+
+const peerFiles = (settings: Settings): TlsFiles => ({
+  certFile: settings.get('peer-cert-file'),
+  keyFile: settings.get('peer-key-file'),
+  clientCertFile: settings.get('peer-client-cert-file'),
+  clientKeyFile: settings.get('peer-client-key-file'),
+  trustedCaFile: settings.get('peer-trusted-ca-file'),
+  crlFile: settings.get('peer-crl-file'),
+  clientCertRequired: settings.get('peer-client-cert-auth') || settings.get('peer-trusted-ca-file') !== '',
+  clientCertAuth: settings.get('peer-client-cert-auth'),
+  allowedCommonNames: settings.get('peer-cert-allowed-cn'),
+  allowedHostnames: settings.get('peer-cert-allowed-hostname'),
+  autoTls: settings.get('peer-auto-tls'),
+  skipSanVerification: settings.get('peer-skip-client-san-verification'),
+})
+
+const startFields = (
+  config: Omit<ServerConfig, 'startFields'>,
+  settings: Settings,
+  retention: Retention,
+): Readonly<Record<string, unknown>> => ({
+  name: config.name,
+  'data-dir': config.dataDir,
+  'wal-dir': config.walDir,
+  'wal-dir-dedicated': settings.get('wal-dir'),
+  'member-dir': config.memberDir,
+  'force-new-cluster': config.forceNewCluster,
+  'heartbeat-interval': formatMs(config.heartbeatMs),
+  'election-timeout': formatMs(config.electionMs),
+  'initial-election-tick-advance': config.initialElectionTickAdvance,
+  'snapshot-count': config.snapshotCount,
+  'max-wals': config.maxWals,
+  'max-snapshots': config.maxSnapshots,
+  'snapshot-catchup-entries': config.snapshotCatchUpEntries,
+  'initial-advertise-peer-urls': urlTexts(config.advertisePeerUrls),
+  'listen-peer-urls': urlTexts(config.listenPeerUrls),
+  'advertise-client-urls': urlTexts(config.advertiseClientUrls),
+  'listen-client-urls': urlTexts(config.listenClientUrls),
+  'listen-metrics-urls': urlTexts(config.listenMetricsUrls),
+  'local-address': config.peerLocalAddress ?? '',
+  cors: config.corsOrigins,
+  'host-whitelist': config.hostWhitelist,
+  'initial-cluster': settings.get('initial-cluster'),
+  'initial-cluster-state': config.initialClusterState,
+  'initial-cluster-token': config.initialClusterToken,
+  'quota-backend-bytes': config.quotaConfiguredBytes === 0 ? DEFAULT_QUOTA_BYTES : config.quotaConfiguredBytes,
+  'max-request-bytes': config.maxRequestBytes,
+  'max-concurrent-streams': config.maxConcurrentStreams,
+  'pre-vote': config.preVote,
+  'feature-gates': formatGates(settings.get('feature-gates')),
+  'initial-corrupt-check': false,
+  'corrupt-check-time-interval': formatMs(config.corruptCheckMs),
+  'compact-check-time-interval': formatMs(config.compactHashCheckMs),
+  'auto-compaction-mode': settings.get('auto-compaction-mode'),
+  'auto-compaction-retention': formatDuration(retention.raw),
+  'auto-compaction-interval': formatDuration(retention.raw),
+  'discovery-token': config.discovery.token,
+  'discovery-endpoints': config.discovery.endpoints.join(','),
+  'discovery-dial-timeout': formatDuration(settings.get('discovery-dial-timeout')),
+  'discovery-request-timeout': formatDuration(settings.get('discovery-request-timeout')),
+  'discovery-keepalive-time': formatDuration(settings.get('discovery-keepalive-time')),
+  'discovery-keepalive-timeout': formatDuration(settings.get('discovery-keepalive-timeout')),
+  'discovery-insecure-transport': settings.get('discovery-insecure-transport'),
+  'discovery-insecure-skip-tls-verify': settings.get('discovery-insecure-skip-tls-verify'),
+  'discovery-cert': settings.get('discovery-cert'),
+  'discovery-key': settings.get('discovery-key'),
+  'discovery-cacert': settings.get('discovery-cacert'),
+  'discovery-user': settings.get('discovery-user').replace(/:.*$/s, ''),
+  'downgrade-check-interval': formatMs(config.downgradeCheckMs),
+  'max-learners': config.maxLearners,
+  'v2-deprecation': 'write-only',
+})
+
+/** Formats sizes as etcd's logs do: decimal units, one fractional digit below ten. */
+export const humanBytes = (bytes: number): string => {
+  const units = ['B', 'kB', 'MB', 'GB', 'TB', 'PB', 'EB']
+  if (bytes < 10) return `${bytes} B`
+  const power = Math.min(units.length - 1, Math.floor(Math.log10(bytes) / 3))
+  const value = Math.floor((bytes / 1000 ** power) * 10 + 0.5) / 10
+  if (value < 10) return `${value.toFixed(1)} ${units[power]}`
+  const whole = Math.floor(value)
+  const up = value - whole > 0.5 || (value - whole === 0.5 && whole % 2 === 1) // half to even, as Go prints
+  return `${up ? whole + 1 : whole} ${units[power]}`
+}

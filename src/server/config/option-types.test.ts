@@ -1,0 +1,42 @@
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { argumentsOf, optionTypes } from './option-types.js'
+
+t.test('src/server/embed/flag-options.ts has an option for every flag', async (t) => {
+  const path = join(import.meta.dirname, '../../../src/server/embed/flag-options.ts')
+  if (process.env['UPDATE'] === '1') {
+    writeFileSync(path, optionTypes())
+    return
+  }
+  t.equal(readFileSync(path, 'utf8'), optionTypes(), 'UPDATE=1 rewrites it')
+})
+
+t.test('options become arguments', async (t) => {
+  const options = {
+    name: 'a b',
+    listenClientUrls: ['http://127.0.0.1:1', 'http://127.0.0.1:2'],
+    quotaBackendBytes: 1e9,
+    autoCompactionRetention: '5m',
+    corruptCheckTime: 1500,
+    preVote: false,
+    featureGates: { CompactHashCheck: true, LeaseCheckpoint: false },
+    walDir: undefined,
+  }
+  t.same(argumentsOf(options), [
+    '--name=a b',
+    '--listen-client-urls=http://127.0.0.1:1,http://127.0.0.1:2',
+    '--quota-backend-bytes=1000000000',
+    '--auto-compaction-retention=5m',
+    '--corrupt-check-time=1500ms',
+    '--pre-vote=false',
+    '--feature-gates=CompactHashCheck=true,LeaseCheckpoint=false',
+  ])
+  t.throws(
+    () => argumentsOf({ lisenClientUrls: '' }),
+    new TypeError('there is no option lisenClientUrls; did you mean listenClientUrls?'),
+  )
+  t.throws(() => argumentsOf({ loger: 1 }, ['logger']), new TypeError('there is no option loger; did you mean logger?'))
+  t.throws(() => argumentsOf({ configFile: 'a' }), new TypeError('there is no option configFile'))
+  t.throws(() => argumentsOf({ name: null }), new TypeError('the option name cannot be null'))
+})

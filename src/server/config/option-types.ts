@@ -1,0 +1,79 @@
+// Generates the interface `FlagOptions`, which offers the flags as options of a program, with their help texts.
+
+import { unknownOption } from '../../base/index.js'
+import type { Row } from './flag-row.js'
+import { FLAG_GROUPS, type FlagName, isFlagName, rowOf } from './flag-table.js'
+
+/** Groups with a replacement in the API, or that only make sense for a separate process. */
+const LEFT_OUT: ReadonlySet<string> = new Set(['Logging', 'Command', 'Deprecated', 'Removed', 'Ignored'])
+
+export const optionName = (flag: string): string => flag.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase())
+
+const OPTIONS: ReadonlyMap<string, FlagName> = new Map(
+  FLAG_GROUPS.filter(({ title }) => !LEFT_OUT.has(title))
+    .flatMap(({ flags }) => Object.keys(flags).filter(isFlagName))
+    .map((flag) => [optionName(flag), flag]),
+)
+
+/** Returns the source file. */
+export const optionTypes = (): string => {
+  const fields = [...OPTIONS].map(([name, flag]) => {
+    const row = rowOf(flag)
+    const initial = row.initial === '' ? '' : ` Default: \`${row.initial}\`.`
+    return `  /** ${row.help}${initial} */\n  readonly ${name}?: ${typeOf(row)} | undefined\n`
+  })
+  return `// Written by \`UPDATE=1 node dist/server/config/option-types.test.js\` from the table of flags.
+
+/** etcd's flags by their names. Durations are numbers of milliseconds, or texts as \`5m\`. */
+export interface FlagOptions {
+${fields.join('')}}
+`
+}
+
+const typeOf = ({ kind, choices }: Row): string => {
+  switch (kind) {
+    case 'bool':
+      return 'boolean'
+    case 'int':
+    case 'int64':
+    case 'uint':
+    case 'uint32':
+    case 'uint64':
+      return 'number'
+    case 'duration':
+    case 'size':
+      return 'number | string'
+    case 'urls':
+    case 'origins':
+    case 'set':
+    case 'list':
+      return 'string | readonly string[]'
+    case 'gates':
+      return 'Readonly<Record<string, boolean>>'
+    default:
+      return choices === undefined ? 'string' : choices.map((choice) => `'${choice}'`).join(' | ')
+  }
+}
+
+/**
+ * Converts options to command-line arguments. `others` are the names of options that the caller handles itself.
+ * @throws TypeError for unknown names and values of other types
+ */
+export const argumentsOf = (options: Readonly<Record<string, unknown>>, others: readonly string[] = []): string[] =>
+  Object.entries(options).flatMap(([name, value]) => {
+    const flag = OPTIONS.get(name)
+    if (flag === undefined) throw unknownOption(name, [...OPTIONS.keys(), ...others])
+    if (value === undefined) return []
+    return [`--${flag}=${textOf(name, rowOf(flag), value)}`]
+  })
+
+const textOf = (name: string, { kind }: Row, value: unknown): string => {
+  if (kind === 'gates' && typeof value === 'object' && value !== null)
+    return Object.entries(value)
+      .map(([gate, isOn]) => `${gate}=${isOn}`)
+      .join(',')
+  if (kind === 'duration' && typeof value === 'number') return `${value}ms`
+  if (Array.isArray(value)) return value.join(',')
+  if (typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean') return String(value)
+  throw new TypeError(`the option ${name} cannot be ${value === null ? 'null' : `of type ${typeof value}`}`)
+}

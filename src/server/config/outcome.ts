@@ -1,0 +1,51 @@
+// Outcome of loading the configuration.
+
+import type { LogFields } from '../../env/index.js'
+import type { LoggingConfig, ServerConfig } from './server-config.js'
+
+/** Log line to write as soon as its logger exists. */
+export interface LogLine {
+  readonly level: 'debug' | 'info' | 'warn' | 'error' | 'panic' | 'fatal'
+  readonly message: string
+  readonly fields: LogFields
+}
+
+/** Start the server. */
+export interface RunOutcome {
+  readonly kind: 'run'
+  readonly config: ServerConfig
+  /** Lines for standard error in JSON, regardless of the log flags. */
+  readonly earlyLines: readonly LogLine[]
+  /** Lines for the configured logger, in order and before all others. */
+  readonly lines: readonly LogLine[]
+}
+
+/** Write the given outputs in the order of the fields, and exit. */
+export interface ExitOutcome {
+  readonly kind: 'exit'
+  readonly code: number
+  readonly earlyLines: readonly LogLine[]
+  /** Logger for `lines`; undefined uses standard error in JSON. */
+  readonly logging: LoggingConfig | undefined
+  readonly lines: readonly LogLine[]
+  readonly stderr: string
+  readonly stdout: string
+}
+
+export type ConfigOutcome = RunOutcome | ExitOutcome
+
+export const line = (level: LogLine['level'], message: string, fields: LogFields = {}): LogLine => ({
+  level,
+  message,
+  fields,
+})
+
+export const exit = (code: number, what: Partial<Omit<ExitOutcome, 'kind' | 'code'>>): ExitOutcome => ({
+  kind: 'exit',
+  code,
+  earlyLines: what.earlyLines ?? [],
+  logging: what.logging,
+  lines: what.lines ?? [],
+  stderr: what.stderr ?? '',
+  stdout: what.stdout ?? '',
+})

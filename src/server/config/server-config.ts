@@ -1,0 +1,253 @@
+// Typed, immutable configuration of the server. All of its values were checked.
+
+import type { Key } from '../../base/index.js'
+import type { FeatureGate } from './feature-gates.js'
+import type { ListenUrl } from './urls.js'
+
+/** Kind of the tokens that authenticate users. */
+export type AuthTokenConfig =
+  /** Users get no tokens. */
+  | { readonly kind: 'none' }
+  | { readonly kind: 'simple' }
+  | {
+      readonly kind: 'jwt'
+      /** As given; checked when the tokens are set up, after the files were read. */
+      readonly signMethod: string
+      /** Paths; empty if not given. */
+      readonly publicKeyFile: string
+      readonly privateKeyFile: string
+      readonly ttlMs: number
+    }
+
+export interface AuditConfig {
+  readonly output:
+    | { readonly file: string; readonly rotation: LogRotation }
+    | { readonly socket: { readonly path: string } | { readonly host: string; readonly port: number } }
+  readonly kinds: readonly string[]
+  /** Empty for all keys. */
+  readonly prefixes: readonly Key[]
+  readonly readPercent: number
+  readonly bufferBytes: number
+}
+
+export interface TlsFiles {
+  /** Paths; empty if not given. */
+  readonly certFile: string
+  readonly keyFile: string
+  /** Certificate for outgoing connections, if it is another one. */
+  readonly clientCertFile: string
+  readonly clientKeyFile: string
+  readonly trustedCaFile: string
+  readonly crlFile: string
+  /** Client certificates are required, explicitly or because a file of authorities is given. */
+  readonly clientCertRequired: boolean
+  /** `--client-cert-auth`: the common name of the certificate is the user. */
+  readonly clientCertAuth: boolean
+  readonly allowedCommonNames: readonly string[]
+  readonly allowedHostnames: readonly string[]
+  readonly autoTls: boolean
+  readonly skipSanVerification: boolean
+}
+
+export interface TlsConfig {
+  readonly client: TlsFiles
+  readonly peer: TlsFiles
+  /** Go's names in the order given; empty leaves the choice to the runtime. */
+  readonly cipherSuites: readonly string[]
+  readonly minVersion: 'TLSv1.2' | 'TLSv1.3'
+  readonly maxVersion: 'TLSv1.2' | 'TLSv1.3'
+  readonly selfSignedValidityYears: number
+}
+
+export type CompactionPolicy =
+  | { readonly mode: 'off' }
+  /** Keeps the history of the last `periodMs`. */
+  | { readonly mode: 'periodic'; readonly periodMs: number }
+  | { readonly mode: 'revision'; readonly revisions: number }
+
+/** Discovery of a new cluster's members. Without `srvDomain` and `endpoints`, the flags list them. */
+export interface DiscoveryConfig {
+  /** Domain of the SRV records that describe the members. */
+  readonly srvDomain: string
+  readonly srvName: string
+  /** Endpoints of the cluster that serves as registry, in which the token identifies the new cluster. */
+  readonly endpoints: readonly string[]
+  readonly token: string
+  readonly dialTimeoutMs: number
+  readonly requestTimeoutMs: number
+  /** 0 sends no pings. */
+  readonly keepaliveTimeMs: number
+  readonly keepaliveTimeoutMs: number
+  readonly insecureTransport: boolean
+  readonly skipVerify: boolean
+  /** Paths; empty if not given. */
+  readonly certFile: string
+  readonly keyFile: string
+  readonly caFile: string
+  readonly user: { readonly name: string; readonly password: string } | undefined
+}
+
+export interface LogRotation {
+  readonly maxSizeBytes: number
+  /** 0 for no limit. */
+  readonly maxAgeDays: number
+  /** 0 for no limit. */
+  readonly maxBackups: number
+  /** Uses local time instead of UTC in the names of rotated files. */
+  readonly localTime: boolean
+  readonly compress: boolean
+}
+
+export interface LoggingConfig {
+  readonly level: 'debug' | 'info' | 'warn' | 'error' | 'dpanic' | 'panic' | 'fatal'
+  readonly format: 'json' | 'console'
+  /** `stderr`, `stdout` or paths; empty discards the log. */
+  readonly outputs: readonly string[]
+  /** Set only if exactly one of the outputs is a file. */
+  readonly rotation: LogRotation | undefined
+}
+
+export interface TracingConfig {
+  readonly enabled: boolean
+  /** Target of the collector for gRPC. */
+  readonly address: string
+  readonly serviceName: string
+  /** Empty for none. */
+  readonly instanceId: string
+  /** Sampling rate of traces that start here. For other traces the client has decided. */
+  readonly samplesPerMillion: number
+}
+
+export interface ServerConfig {
+  readonly name: string
+  readonly dataDir: string
+  /** `<dataDir>/member` */
+  readonly memberDir: string
+  readonly walDir: string
+  readonly snapDir: string
+  readonly unsafeNoFsync: boolean
+
+  readonly heartbeatMs: number
+  readonly electionMs: number
+  /** Heartbeats per election timeout, at least 5. */
+  readonly electionTicks: number
+  readonly initialElectionTickAdvance: boolean
+  readonly preVote: boolean
+  readonly snapshotCount: number
+  readonly snapshotCatchUpEntries: number
+  /** 0 keeps all. */
+  readonly maxSnapshots: number
+  /** 0 keeps all. */
+  readonly maxWals: number
+
+  /** Timeout of a request through consensus: 5 s and two election timeouts. */
+  readonly requestTimeoutMs: number
+  readonly peerDialTimeoutMs: number
+  readonly peerReadTimeoutMs: number
+  readonly peerWriteTimeoutMs: number
+  /** Local IP address of connections to other members; undefined leaves it to the system. */
+  readonly peerLocalAddress: string | undefined
+  /** Smallest TTL that is granted; at least 1. */
+  readonly minLeaseTtlSeconds: number
+
+  readonly listenPeerUrls: readonly ListenUrl[]
+  /** Serve gRPC, and HTTP/1.1 if `listenClientHttpUrls` is empty. */
+  readonly listenClientUrls: readonly ListenUrl[]
+  readonly listenClientHttpUrls: readonly ListenUrl[]
+  readonly listenMetricsUrls: readonly ListenUrl[]
+  readonly advertisePeerUrls: readonly ListenUrl[]
+  /** False when --initial-advertise-peer-urls has its default, or the host's address in its place. */
+  readonly arePeerUrlsGiven: boolean
+  readonly advertiseClientUrls: readonly ListenUrl[]
+  readonly socketReusePort: boolean
+
+  /**
+   * Peer URLs by member name, as in `--initial-cluster`. With a registry it only has this member; with SRV records it
+   * is empty until they are read.
+   */
+  readonly initialCluster: ReadonlyMap<string, readonly ListenUrl[]>
+  readonly initialClusterState: 'new' | 'existing' | 'auto' | 'join'
+  /** Number of members that begin a cluster in the state `auto`; 0: all that are listed. */
+  readonly foundersExpected: number
+  /** With a registry, its token. */
+  readonly initialClusterToken: string
+  readonly discovery: DiscoveryConfig
+  readonly forceNewCluster: boolean
+  readonly strictReconfigCheck: boolean
+  readonly maxLearners: number
+  readonly selfHealing: boolean
+  /** Time after which the leader removes an absent member; 0: never. */
+  readonly removeAfterMs: number
+  /** Undefined unless this member serves reads as a learner. `lagMaxMs` is Infinity without a bound. */
+  readonly readReplica: { readonly lagMaxMs: number } | undefined
+  /** Folder or URL of the archive that a new cluster begins with; empty for none. */
+  readonly restoreFrom: string
+  /** Age above which that archive is not restored; 0 is no limit. */
+  readonly restoreMaxAgeMs: number
+  /** Point in time to restore, in milliseconds since 1970; undefined for the newest state. */
+  readonly restoreToTimeMs: number | undefined
+  /** Path of the key file; empty for no encryption at rest. */
+  readonly encryptionKeys: string
+  /** Greatest age of `member/snap/db`; 0: no such file. */
+  readonly etcdDatabaseMs: number | 'auto'
+  /** Path; empty for no accounts. */
+  readonly rootPasswordFile: string
+
+  /** Longest time between two commits of the store. */
+  readonly backendBatchIntervalMs: number
+  /** Number of operations that start a commit of the store at once, at least 1. */
+  readonly backendBatchLimit: number
+
+  /** As given: 0 is the default, a negative value means no limit. */
+  readonly quotaConfiguredBytes: number
+  /** Size of the store in bytes beyond which writes are refused; undefined for no limit. */
+  readonly quotaBytes: number | undefined
+  /** Ends the NOSPACE alarm once there is room again. */
+  readonly autoDisarm: boolean
+  /** Undefined: the limit of the process. */
+  readonly memoryLimitBytes: number | undefined
+  readonly maxTxnOps: number
+  /** Limit of an encoded raft request; the gRPC receive limit is 512 KiB higher. */
+  readonly maxRequestBytes: number
+  readonly maxConcurrentStreams: number
+  readonly grpcKeepaliveMinTimeMs: number
+  readonly grpcKeepaliveIntervalMs: number
+  readonly grpcKeepaliveTimeoutMs: number
+  readonly enableGrpcGateway: boolean
+  /** Serves a status page under /ui. */
+  readonly enableUi: boolean
+
+  /** `['*']` allows all. */
+  readonly corsOrigins: readonly string[]
+  /** `['*']` allows all. */
+  readonly hostWhitelist: readonly string[]
+  readonly extensiveMetrics: boolean
+  readonly tls: TlsConfig
+
+  readonly authToken: AuthTokenConfig
+  /** 4 to 31. */
+  readonly bcryptCost: number
+  /** Lifetime of simple tokens after their last use; 0 is the default. */
+  readonly authTokenTtlSeconds: number
+
+  readonly compaction: CompactionPolicy
+  /** Number of revisions per slice of a compaction. */
+  readonly compactionBatchLimit: number
+  readonly compactionSleepMs: number
+  readonly watchProgressNotifyMs: number
+  readonly warningApplyMs: number
+  readonly warningUnaryMs: number
+  /** 0 disables the check. */
+  readonly corruptCheckMs: number
+  readonly compactHashCheckMs: number
+  /** 0 disables the check. */
+  readonly downgradeCheckMs: number
+
+  readonly gates: readonly FeatureGate[]
+  readonly logging: LoggingConfig
+  /** Undefined without an audit log. */
+  readonly audit: AuditConfig | undefined
+  readonly tracing: TracingConfig
+  /** Fields of the line `starting an etcd server` that are derived from flags, in order. */
+  readonly startFields: Readonly<Record<string, unknown>>
+}

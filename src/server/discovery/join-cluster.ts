@@ -1,0 +1,204 @@
+// Lets the members of a new cluster find each other in a registry, like etcd's
+// server/etcdserver/api/v3discovery/discovery.go: each one registers its peer URLs and waits until as many members have
+// registered as the cluster is to have.
+
+import { formatMs } from '../../base/index.js'
+import type { MemberId } from '../../base/index.js'
+import { parseCluster } from '../config/index.js'
+import type { Clock, LogFields, Logger } from '../../env/index.js'
+import { MemberList, memberKey, membersPrefix, parseSize, sizeKey } from './member-list.js'
+import type { Registry, RegistryEntry } from './registry.js'
+
+export interface JoinRequest {
+  /** Identifies the new cluster. */
+  readonly token: string
+  readonly memberId: MemberId
+  /** `name=url,name=url` of this member. */
+  readonly record: string
+}
+
+export interface JoinParts {
+  readonly registry: Registry
+  readonly clock: Clock
+  readonly logger: Logger
+}
+
+/** Contents of a registry, as a member finds them that does not wait for the others. */
+export interface Registered {
+  /** Number of members that the cluster begins with. They are the first ones of the list. */
+  readonly size: number
+  /** `name=url,name=url` of each member, in the order of registration. */
+  readonly records: readonly string[]
+}
+
+/**
+ * Registers this member if it is not, also when the cluster is full: later members find it by its entry.
+ * @throws Error if the registry does not answer or has no valid size
+ */
+export async function registerAndList(request: JoinRequest, registry: Registry): Promise<Registered> {
+  const size = sizeIn(await registry.read(sizeKey(request.token)))
+  const [prefix, ownKey] = [membersPrefix(request.token), memberKey(request.token, request.memberId)]
+  let { entries } = await registry.list(prefix)
+  if (!entries.some(({ key }) => key === ownKey)) {
+    await registry.write(ownKey, request.record)
+    entries = (await registry.list(prefix)).entries
+  }
+  const members = new MemberList()
+  for (const entry of entries) members.add(entry)
+  return { size, records: members.records }
+}
+
+/** @throws JoinRefused */
+function sizeIn(text: string | undefined): number {
+  if (text === undefined) throw new JoinRefused('discovery: size key not found')
+  const size = parseSize(text)
+  if (size === undefined) throw new JoinRefused('discovery: size key is bad')
+  return size
+}
+
+/** The registry does not admit this member to the cluster. The message is etcd's. */
+export class JoinRefused extends Error {
+  override readonly name = 'JoinRefused'
+}
+
+/** Retries wait 2, 4, 8 ... seconds, up to 2 to this power. */
+const BACKOFF_POWER_MAX = 8
+
+/**
+ * Returns the members in the form of `--initial-cluster`. Waits for them and for the registry without limit. @throws
+ * JoinRefused
+ */
+export async function joinCluster(request: JoinRequest, parts: JoinParts): Promise<string> {
+  const cluster = await new Joining(request, parts).run()
+  if (!parseCluster(cluster).ok) throw new JoinRefused('discovery: invalid peer URL')
+  return cluster
+}
+
+class Joining {
+  readonly #request: JoinRequest
+  readonly #parts: JoinParts
+  readonly #ownKey: string
+  readonly #prefix: string
+  #failures = 0
+
+  constructor(request: JoinRequest, parts: JoinParts) {
+    this.#request = request
+    this.#parts = parts
+    this.#ownKey = memberKey(request.token, request.memberId)
+    this.#prefix = membersPrefix(request.token)
+  }
+
+  async run(): Promise<string> {
+    await this.#patiently('cluster status check', () => this.#look())
+    await this.#patiently('register member itself', () => this.#register())
+    const { size, members, revision } = await this.#patiently('cluster status check', () => this.#look())
+    if (members.length < size) await this.#await(size, members, revision)
+    return members.text(size)
+  }
+
+  /** @throws JoinRefused when other members have taken all places */
+  async #look(): Promise<{ size: number; members: MemberList; revision: number }> {
+    const size = await this.#size()
+    const members = new MemberList()
+    const revision = await this.#refresh(members)
+    const own = members.positionOf(this.#ownKey)
+    if ((own < 0 ? members.length : own) >= size) throw new JoinRefused('discovery: cluster is full')
+    return { size, members, revision }
+  }
+
+  async #size(): Promise<number> {
+    const key = sizeKey(this.#request.token)
+    const text = await this.#asked(
+      this.#parts.registry.read(key),
+      'failed to get cluster size from discovery service',
+      { clusterSizeKey: key },
+    )
+    return sizeIn(text)
+  }
+
+  /** Adds new members to the list. Returns the revision at which it was read. */
+  async #refresh(members: MemberList): Promise<number> {
+    const { entries, revision } = await this.#asked(
+      this.#parts.registry.list(this.#prefix),
+      'failed to get cluster members from discovery service',
+      { membersKeyPrefix: this.#prefix },
+    )
+    const added = entries.filter(({ key }) => members.positionOf(key) < 0)
+    this.#add(members, added)
+    return revision
+  }
+
+  async #register(): Promise<void> {
+    const { registry, logger } = this.#parts
+    const { record } = this.#request
+    const memberKey = this.#ownKey
+    await this.#asked(registry.write(memberKey, record), 'failed to register members itself to the discovery service', {
+      memberKey,
+    })
+    logger.info('register member itself successfully', { memberKey, memberInfo: record })
+  }
+
+  /** Waits until the list has `size` members. */
+  async #await(size: number, members: MemberList, listedAt: number): Promise<void> {
+    const { registry, logger } = this.#parts
+    const counts = (): LogFields => ({ clusterSize: size, 'found-peers': members.length })
+    logger.info('waiting for peers from discovery service', counts())
+    let revision = listedAt
+    while (members.length < size) {
+      try {
+        for await (const entries of registry.changes(this.#prefix, revision + 1)) {
+          this.#add(members, entries)
+          if (members.length >= size) break
+        }
+      } catch (error) {
+        // The connection was lost, or the history since then was compacted; the current entries replace it.
+        logger.warn('failed to wait for peers from discovery service', { error })
+        await this.#pause('wait for peers')
+        revision = await this.#patiently('cluster status check', () => this.#refresh(members))
+      }
+    }
+    logger.info('found all needed peers from discovery service', counts())
+  }
+
+  #add(members: MemberList, entries: readonly RegistryEntry[]): void {
+    const { logger } = this.#parts
+    for (const entry of entries) {
+      const fields = { memberKey: entry.key, memberInfo: entry.value }
+      const problem = members.add(entry)
+      if (problem === undefined) logger.info('found peer from discovery service', fields)
+      else logger.warn(problem, fields)
+    }
+  }
+
+  /** Logs a failure and passes it on. */
+  async #asked<T>(answer: Promise<T>, message: string, fields: LogFields): Promise<T> {
+    try {
+      return await answer
+    } catch (error) {
+      this.#parts.logger.warn(message, { ...fields, error })
+      throw error
+    }
+  }
+
+  /** Retries until the registry answers. A refusal is final. */
+  async #patiently<T>(step: string, run: () => Promise<T>): Promise<T> {
+    for (;;) {
+      try {
+        const result = await run()
+        this.#failures = 0
+        return result
+      } catch (error) {
+        if (error instanceof JoinRefused) throw error
+        await this.#pause(step)
+      }
+    }
+  }
+
+  async #pause(reason: string): Promise<void> {
+    const { clock, logger } = this.#parts
+    this.#failures++
+    const backoffMs = 1000 * 2 ** Math.min(this.#failures, BACKOFF_POWER_MAX)
+    logger.warn('retry connecting to discovery service', { reason, backoff: formatMs(backoffMs) })
+    await new Promise<void>((resolve) => clock.after(backoffMs, resolve))
+  }
+}

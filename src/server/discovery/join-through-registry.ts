@@ -1,0 +1,134 @@
+// Opens the registry that the flags configure and joins a new cluster through it.
+
+import { posix } from 'node:path'
+import type { ChannelCredentials } from '@grpc/grpc-js'
+import { Client, parseEndpoint } from '../../client/index.js'
+import { splitHostPort } from '../config/index.js'
+import type { Clock, LogFields, Logger } from '../../env/index.js'
+import { type JoinRequest, type Registered, joinCluster, registerAndList } from './join-cluster.js'
+import { RemoteRegistry } from './registry.js'
+
+type HostCredentials = (host: string) => ChannelCredentials
+
+export interface RegistryAccess {
+  readonly endpoints: readonly string[]
+  /** Timeout of logging in. */
+  readonly dialTimeoutMs: number
+  readonly requestTimeoutMs: number
+  readonly keepaliveTimeMs: number
+  readonly keepaliveTimeoutMs: number
+  /** Whether endpoints without a scheme use TLS. */
+  readonly isSecure: boolean
+  /** Returns the TLS credentials for a host. @throws Error when the files cannot be used */
+  readonly openTls: () => HostCredentials
+  /** Undefined connects without authentication. */
+  readonly user: { readonly name: string; readonly password: string } | undefined
+}
+
+/**
+ * Returns the members in the form of `--initial-cluster`. @throws Error with etcd's message when this member cannot
+ * join
+ */
+export async function joinThroughRegistry(
+  request: JoinRequest,
+  access: RegistryAccess,
+  parts: { readonly clock: Clock; readonly logger: Logger },
+): Promise<string> {
+  try {
+    return await join(request, access, parts)
+  } catch (error) {
+    throw new Error(`failed to join discovery cluster (${error instanceof Error ? error.message : String(error)})`, {
+      cause: error,
+    })
+  }
+}
+
+async function join(
+  request: JoinRequest,
+  access: RegistryAccess,
+  { clock, logger: outer }: { readonly clock: Clock; readonly logger: Logger },
+): Promise<string> {
+  const { endpoints, dialTimeoutMs, user } = access
+  const registry = openRegistry(access, clock)
+  // A failed login is not retried. Without a user, `joinCluster` waits for the registry.
+  if (user !== undefined) await registry.open(dialTimeoutMs)
+  const logger = withFields(outer, {
+    'discovery-token': request.token,
+    'discovery-endpoints': endpoints.join(','),
+  })
+  try {
+    const cluster = await joinCluster(request, { registry, clock, logger })
+    logger.info('discovery joined cluster successfully', { cluster })
+    return cluster
+  } catch (error) {
+    logger.error('discovery failed to join cluster', { cluster: '', error })
+    throw error
+  } finally {
+    registry.close()
+  }
+}
+
+/** Registry for a member that looks into it again and again. */
+export interface RegistryView {
+  /** Registers this member if it is not. @throws Error if the registry does not answer or has no valid size */
+  read(): Promise<Registered>
+  close(): void
+}
+
+/** @throws Error when the TLS files cannot be used */
+export function viewRegistry(request: JoinRequest, access: RegistryAccess, clock: Clock): RegistryView {
+  const registry = openRegistry(access, clock)
+  return { read: () => registerAndList(request, registry), close: () => registry.close() }
+}
+
+/** Connects with the first call. @throws Error when the TLS files cannot be used */
+function openRegistry(access: RegistryAccess, clock: Clock): RemoteRegistry {
+  const { endpoints, requestTimeoutMs } = access
+  const credentials = access.openTls()
+  return new RemoteRegistry({
+    clock,
+    endpoints,
+    requestTimeoutMs,
+    connect: (endpoint, timeoutMs) => connect(endpoint, timeoutMs, access, credentials, clock),
+  })
+}
+
+const connect = (
+  endpoint: string,
+  timeoutMs: number,
+  access: RegistryAccess,
+  credentials: HostCredentials,
+  clock: Clock,
+): Promise<Client> => {
+  const { target, secure = access.isSecure } = parseEndpoint(endpoint)
+  return Client.connect({
+    clock,
+    endpoint,
+    credentials: secure ? credentials(hostOf(target)) : undefined,
+    user: access.user,
+    dialTimeoutMs: timeoutMs,
+    keepaliveTimeMs: access.keepaliveTimeMs,
+    keepaliveTimeoutMs: access.keepaliveTimeoutMs,
+  })
+}
+
+/** Name that the certificate has to contain; for a socket, the name of its file. */
+const hostOf = (target: string): string => {
+  if (target.startsWith('unix:')) return posix.basename(target)
+  const address = splitHostPort(target)
+  return address.ok ? address.value.hostname : target
+}
+
+const withFields = (logger: Logger, common: LogFields): Logger => {
+  const write =
+    (level: 'debug' | 'info' | 'warn' | 'error') =>
+    (message: string, fields?: LogFields): void =>
+      logger[level](message, { ...common, ...fields })
+  return {
+    debugEnabled: logger.debugEnabled,
+    debug: write('debug'),
+    info: write('info'),
+    warn: write('warn'),
+    error: write('error'),
+  }
+}

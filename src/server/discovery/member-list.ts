@@ -1,0 +1,54 @@
+// Registry keys of a new cluster and the members that they describe:
+//
+//   /_etcd/registry/<token>/_config/size          number of members, written by the operator
+//   /_etcd/registry/<token>/members/<member id>   name=url,name=url of a member, written by itself
+
+import { posix } from 'node:path'
+import { type MemberId, hexId } from '../../base/index.js'
+import type { RegistryEntry } from './registry.js'
+
+const ROOT = '/_etcd/registry'
+
+/** Joins tokens like paths, as etcd does, so that `..` in a token means the same for all members. */
+export const sizeKey = (token: string): string => posix.join(ROOT, token, '_config/size')
+export const membersPrefix = (token: string): string => posix.join(ROOT, token, 'members')
+export const memberKey = (token: string, id: MemberId): string => posix.join(membersPrefix(token), hexId(id))
+
+/** Returns undefined for an invalid number of members. */
+export const parseSize = (text: string): number | undefined => {
+  const size = /^\+?\d+$/.test(text) ? Number(text) : 0
+  return size > 0 && size < 2 ** 63 ? size : undefined
+}
+
+/** Members in the order of their registration. The first ones form the cluster. */
+export class MemberList {
+  readonly #members: RegistryEntry[] = []
+
+  get length(): number {
+    return this.#members.length
+  }
+
+  /** Index of the member; -1 if it is not registered. */
+  positionOf(key: string): number {
+    return this.#members.findIndex((member) => member.key === key)
+  }
+
+  /** Adds a member. Returns etcd's message if the entry is invalid and was skipped. */
+  add(entry: RegistryEntry): string | undefined {
+    if (!entry.value.includes('=')) return 'invalid peer info returned from discovery service'
+    if (this.positionOf(entry.key) >= 0) return 'found duplicate peer from discovery service'
+    this.#members.push(entry)
+    this.#members.sort((a, b) => a.createRevision - b.createRevision)
+    return undefined
+  }
+
+  /** `name=url,name=url` of each member. */
+  get records(): string[] {
+    return this.#members.map(({ value }) => value)
+  }
+
+  /** The first `size` members in the form of `--initial-cluster`. */
+  text(size: number): string {
+    return this.records.slice(0, size).join(',')
+  }
+}

@@ -1,0 +1,115 @@
+// Types for programs that embed etcd. They are separate from the implementation, so that they can be read and shipped
+// alone.
+
+import type { EtcdClient } from '../../client/api.js'
+import type { FlagOptions } from './flag-options.js'
+
+/** A line that the program `etcd` would write to its log. */
+export interface LogLine {
+  readonly level: 'debug' | 'info' | 'warn' | 'error' | 'panic' | 'fatal'
+  readonly message: string
+  readonly fields: Readonly<Record<string, unknown>>
+}
+
+export interface EtcdOptions extends FlagOptions {
+  /**
+   * Data directory, in which a later start, or the program `etcd`, finds the data. The default `:memory:` stores
+   * nothing on disk.
+   */
+  readonly dataDir?: string | undefined
+  /** Port on 127.0.0.1 for clients. Default: a free one. */
+  readonly port?: number | undefined
+  /** In place of `port`. Default: `http://127.0.0.1:0`, a free port. `unix:///path/to/socket` needs no port. */
+  readonly listenClientUrls?: string | readonly string[] | undefined
+  /** Default: none, as there are no other members. */
+  readonly listenPeerUrls?: string | readonly string[] | undefined
+  /** Receives the log. Default: no log. */
+  readonly logger?: ((line: LogLine) => void) | undefined
+  /** Closes the server when it aborts; a start in progress fails. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** Clock of the embedded servers. */
+export interface TestClock {
+  /** Advances the clock: leases expire, elections start, and intervals pass. */
+  advance(ms: number): Promise<void>
+}
+
+/**
+ * Keys and values as text. Bytes that are not valid UTF-8 are written as `base64:` and their base64 form, as is text
+ * that starts with `base64:`.
+ */
+export type Fixture = Readonly<Record<string, string>>
+
+export interface Faults {
+  /** Breaks all watches, as lost connections do. Clients resume them. */
+  dropWatches(): void
+  /** Refuses writes with RESOURCE_EXHAUSTED, as etcd does beyond its quota, until it is called with false. */
+  noSpace(isFull?: boolean): Promise<void>
+  /** Delays every write to the log and to the store; 0 ends the delay. Only for `:memory:`. */
+  slowDisk(delayMs: number): void
+}
+
+/** Control of one embedded server or of a cluster, for programs and tests. */
+export interface Embedded extends AsyncDisposable {
+  /** Client without a connection. It has all permissions, whatever users exist. */
+  readonly client: EtcdClient
+  readonly clock: TestClock
+  readonly faults: Faults
+  /** Restores the state after the start, except for the revision: no keys, history, leases, users, roles or faults. */
+  reset(): Promise<void>
+  /** Puts every pair of the fixture. */
+  load(fixture: Fixture): Promise<void>
+  /** Returns all keys, or those with the prefix, in a form that JSON can represent. */
+  dump(prefix?: string): Promise<Record<string, string>>
+  /** Resolves when all resources are released. Idempotent. */
+  close(): Promise<void>
+}
+
+export interface Etcd extends Embedded {
+  /** Client URL, for example `http://127.0.0.1:41733`. */
+  readonly endpoint: string
+  readonly endpoints: readonly string[]
+}
+
+/** Options as for one member, without those that follow from the number of members. */
+export type ClusterOptions = Omit<
+  EtcdOptions,
+  | 'name'
+  | 'port'
+  | 'listenClientUrls'
+  | 'advertiseClientUrls'
+  | 'listenPeerUrls'
+  | 'initialAdvertisePeerUrls'
+  | 'initialCluster'
+  | 'initialClusterState'
+>
+
+export interface ClusterMember {
+  readonly name: string
+  readonly endpoint: string
+  readonly isLeader: boolean
+  readonly isRunning: boolean
+  /** Stops the member gracefully, as a signal does: a leader transfers its leadership first. */
+  stop(): Promise<void>
+  /** Stops the member without a leadership transfer; the others have to detect it. */
+  kill(): Promise<void>
+  /** Starts the member again with its data, at the same endpoint. */
+  start(): Promise<void>
+  /** Cuts the links to all other members. Clients still reach the member. */
+  isolate(): void
+  /** Restores the links. */
+  rejoin(): void
+}
+
+export interface EtcdCluster extends Embedded {
+  readonly members: readonly ClusterMember[]
+  readonly endpoints: readonly string[]
+  /** Waits for a leader and returns it. */
+  leader(): Promise<ClusterMember>
+}
+
+/** The server refuses the value of an option. The message is etcd's. */
+export class OptionRefused extends Error {
+  override readonly name = 'OptionRefused'
+}

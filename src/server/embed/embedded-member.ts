@@ -1,0 +1,172 @@
+// A member in this process, which can be stopped or killed and started again with its data.
+
+import type { MemberId } from '../../base/index.js'
+import type { LocalChannel } from '../../api/invoker/index.js'
+import { type ServerConfig, parseListenUrl, urlTexts } from '../config/index.js'
+import { type BusyPoll, type Clock, type LogFields, type Logger, silentLogger } from '../../env/index.js'
+import {
+  goArch,
+  goOs,
+  lookupHost,
+  nodeFileSystem,
+  nodeFolders,
+  openFileLimit,
+  processMemory,
+  processorCounts,
+  stayAwake,
+  systemRandom,
+  systemResolver,
+  unsyncedFileSystem,
+} from '../../host/index.js'
+import { MetricsRegistry } from '../../telemetry/metrics/index.js'
+import { MemoryBudget, Server, type ProcessPeers, type StateStorage } from '../index.js'
+import type { EtcdOptions } from './api.js'
+import { WatchStreams } from './watch-streams.js'
+
+const OPEN_FILES_DEFAULT = 1024
+/** Part of the process's memory for its members by default. The rest belongs to the embedding program. */
+const SERVERS_SHARE = 0.5
+/** The event loop belongs to the embedding program, so the server must not busy-poll it. */
+const NO_BUSY_POLL: BusyPoll = { begin: () => undefined, end: () => undefined }
+
+export interface EmbeddedParts {
+  readonly clock: Clock
+  readonly logger: EtcdOptions['logger']
+  /** Undefined stores files in the data directory. */
+  readonly storage: StateStorage | undefined
+  readonly peers: ProcessPeers | undefined
+  /** Number of members that are started together and share the memory. */
+  readonly members: number
+}
+
+export class EmbeddedMember {
+  readonly #parts: EmbeddedParts
+  #config: ServerConfig
+  #server: Server | undefined
+  #started: Promise<void> | undefined
+  readonly #watches = new WatchStreams()
+
+  constructor(config: ServerConfig, parts: EmbeddedParts) {
+    this.#config = config
+    this.#parts = parts
+  }
+
+  get name(): string {
+    return this.#config.name
+  }
+
+  get electionMs(): number {
+    return this.#config.electionMs
+  }
+
+  /** Client URLs, which stay the same while the member is stopped. */
+  get clientUrls(): readonly string[] {
+    return urlTexts(this.#config.advertiseClientUrls)
+  }
+
+  get isRunning(): boolean {
+    return this.#server !== undefined
+  }
+
+  get id(): MemberId | undefined {
+    return this.#server?.memberId
+  }
+
+  get isLeader(): boolean {
+    return this.#server?.isLeader ?? false
+  }
+
+  /** Undefined while the member is stopped. */
+  get channel(): LocalChannel | undefined {
+    return this.#server?.channel
+  }
+
+  dropWatches(): void {
+    this.#watches.cut()
+  }
+
+  /** Resolves when clients are served. Idempotent. */
+  start(signal?: AbortSignal): Promise<void> {
+    this.#started ??= this.#start(signal)
+    return this.#started
+  }
+
+  async #start(signal: AbortSignal | undefined): Promise<void> {
+    const { clock, storage, peers } = this.#parts
+    const logger = this.#parts.logger === undefined ? silentLogger : loggerTo(this.#parts.logger)
+    const files = nodeFileSystem()
+    const server = new Server(this.#config, {
+      clock,
+      random: systemRandom,
+      busyPoll: NO_BUSY_POLL,
+      fs: this.#config.unsafeNoFsync ? unsyncedFileSystem(files) : files,
+      folders: nodeFolders,
+      lookup: lookupHost,
+      resolver: systemResolver,
+      machine: { nodeVersion: process.version, os: goOs(), arch: goArch(), processors: processorCounts() },
+      memory: new MemoryBudget(this.#config, processMemory(SERVERS_SHARE / this.#parts.members)),
+      logger,
+      metrics: new MetricsRegistry(),
+      openFilesMax: openFileLimit() ?? OPEN_FILES_DEFAULT,
+      onFatal: (error) => {
+        logger.error('the server cannot go on', { error })
+        void this.stop()
+      },
+      onRemoved: () => void this.stop(),
+      signal,
+      outerGate: (gate) => this.#watches.inFrontOf(gate),
+      ...(storage && { storage }),
+      ...(peers && { peers }),
+    })
+    this.#server = server
+    try {
+      await server.open()
+    } catch (error) {
+      if (this.#server === server) this.#server = this.#started = undefined
+      throw signal?.aborted === true ? error : withReasons(error)
+    }
+    this.#config = withPortsOf(this.#config, server)
+  }
+
+  /** Ends calls under way as the program `etcd` does when it stops. Idempotent. */
+  async stop(): Promise<void> {
+    const server = this.#server
+    this.#server = this.#started = undefined
+    // The server's timers do not keep the process alive, and the program may wait for nothing else.
+    const sleep = stayAwake()
+    // The server ends the watches of connections, but not those from this process.
+    this.#watches.cut()
+    await server?.close()
+    sleep()
+  }
+}
+
+/** With the reasons that the log has beside the message: they name files and addresses. */
+const withReasons = (error: unknown): unknown => {
+  if (!(error instanceof Error)) return error
+  const { fields } = error as { readonly fields?: LogFields }
+  let { message } = error
+  for (const reason of [fields?.['error'], error.cause]) {
+    const text = reason instanceof Error ? reason.message : reason
+    if (typeof text === 'string' && !message.includes(text)) message += `: ${text}`
+  }
+  if (message === error.message) return error
+  const whole = new Error(message, { cause: error })
+  whole.name = error.name
+  return whole
+}
+
+/** Keeps ports that the system chose for the next start. */
+const withPortsOf = (config: ServerConfig, { clientUrls }: Server): ServerConfig => {
+  if (urlTexts(config.listenClientUrls).join() !== urlTexts(config.advertiseClientUrls).join()) return config
+  const urls = clientUrls.map(parseListenUrl).flatMap((url) => (url.ok ? [url.value] : []))
+  return { ...config, listenClientUrls: urls, advertiseClientUrls: urls }
+}
+
+const loggerTo = (target: NonNullable<EtcdOptions['logger']>): Logger => {
+  const at =
+    (level: 'debug' | 'info' | 'warn' | 'error') =>
+    (message: string, fields: LogFields = {}): void =>
+      target({ level, message, fields })
+  return { debugEnabled: false, debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') }
+}

@@ -1,0 +1,227 @@
+// Links between the members of one process. Messages are delivered in the next turn, unless a test has cut the link.
+
+import type { MemberId } from '../../base/index.js'
+import {
+  type Clock,
+  MEMBER,
+  type PeerEndpoint,
+  type PeerReceiver,
+  PeerUnavailable,
+  type QueryMethod,
+  type Service,
+  type UnaryCall,
+} from '../../env/index.js'
+import type { quoratepeer, raftpb } from '../../proto/index.js'
+import type { ProcessPeers } from '../index.js'
+import type { PeerNetworkOptions, RaftNetwork } from '../../net/index.js'
+
+type OnTraced = PeerNetworkOptions['onTraced']
+
+export class Hub implements ProcessPeers {
+  readonly #clock: Clock
+  /** Ends of the open members. */
+  readonly #ends = new Map<MemberId, HubEnd>()
+  readonly #queries = new Map<MemberId, Service>()
+  /** Members whose links are all cut. */
+  readonly #isolated = new Set<MemberId>()
+  readonly #onOpened: (openMembers: number) => void
+
+  constructor(clock: Clock, onOpened: (openMembers: number) => void) {
+    this.#clock = clock
+    this.#onOpened = onOpened
+  }
+
+  connect(id: MemberId, onTraced?: OnTraced): RaftNetwork {
+    return new HubEnd(this, this.#clock, id, onTraced)
+  }
+
+  answer(id: MemberId, queries: Service): void {
+    this.#queries.set(id, queries)
+  }
+
+  isolate(id: MemberId): void {
+    this.#isolated.add(id)
+    this.#refresh()
+  }
+
+  rejoin(id: MemberId): void {
+    this.#isolated.delete(id)
+    this.#refresh()
+  }
+
+  rejoinAll(): void {
+    this.#isolated.clear()
+    this.#refresh()
+  }
+
+  opened(id: MemberId, end: HubEnd): void {
+    this.#ends.set(id, end)
+    this.#refresh()
+    this.#onOpened(this.#ends.size)
+  }
+
+  closed(id: MemberId, end: HubEnd): void {
+    if (this.#ends.get(id) !== end) return
+    this.#ends.delete(id)
+    this.#refresh()
+  }
+
+  /** Returns the other end, or undefined if it is closed or either member is isolated. */
+  reach(from: MemberId, to: MemberId): HubEnd | undefined {
+    return this.#isolated.has(from) || this.#isolated.has(to) || !this.#ends.has(from) ? undefined : this.#ends.get(to)
+  }
+
+  queriesOf(id: MemberId): Service | undefined {
+    return this.#queries.get(id)
+  }
+
+  #refresh(): void {
+    for (const end of this.#ends.values()) end.refresh()
+  }
+}
+
+class HubEnd implements RaftNetwork {
+  readonly services: readonly Service[] = []
+  readonly #hub: Hub
+  readonly #clock: Clock
+  readonly #id: MemberId
+  readonly #onTraced: OnTraced
+  readonly #since = new Map<MemberId, number>()
+  #peers: readonly PeerEndpoint[] = []
+  #receiver: PeerReceiver<raftpb.Message> | undefined
+  /** Messages received in this turn. */
+  #inbox: raftpb.Message[] = []
+
+  constructor(hub: Hub, clock: Clock, id: MemberId, onTraced: OnTraced) {
+    this.#hub = hub
+    this.#clock = clock
+    this.#id = id
+    this.#onTraced = onTraced
+  }
+
+  open(receiver: PeerReceiver<raftpb.Message>): void {
+    this.#receiver = receiver
+    this.#hub.opened(this.#id, this)
+  }
+
+  send(messages: readonly raftpb.Message[]): void {
+    for (const message of messages) {
+      if (this.#peers.some(({ id }) => id === message.to)) this.#hub.reach(this.#id, message.to)?.take(message)
+    }
+  }
+
+  sendTraced(request: quoratepeer.TracedRequest): void {
+    for (const { id } of this.#peers) if (id !== this.#id) this.#hub.reach(this.#id, id)?.hear(request)
+  }
+
+  hear(request: quoratepeer.TracedRequest): void {
+    this.#onTraced?.(request)
+  }
+
+  take(message: raftpb.Message): void {
+    this.#inbox.push(message)
+    if (this.#inbox.length > 1) return
+    this.#clock.soon(() => {
+      const messages = this.#inbox
+      this.#inbox = []
+      // Drop messages whose link was cut in the meantime.
+      this.#receiver?.onMessages(messages.filter(({ from }) => this.#hub.reach(from, this.#id) === this))
+    })
+  }
+
+  setPeers(peers: readonly PeerEndpoint[]): void {
+    this.#peers = peers
+    this.refresh()
+  }
+
+  activeSinceMs(id: MemberId): number | undefined {
+    return this.#since.get(id)
+  }
+
+  isEtcd(): boolean {
+    return false
+  }
+
+  /** Updates which members are reachable. */
+  refresh(): void {
+    const up = new Set(this.#peers.map(({ id }) => id).filter((id) => this.#hub.reach(this.#id, id) !== undefined))
+    for (const id of this.#since.keys()) {
+      if (up.has(id)) continue
+      this.#since.delete(id)
+      this.#receiver?.onUnreachable(id)
+    }
+    for (const id of up) if (!this.#since.has(id)) this.#since.set(id, this.#clock.monotonicMs())
+  }
+
+  async sendSnapshot(
+    message: raftpb.Message,
+    chunks: AsyncIterable<Uint8Array>,
+    signal: AbortSignal,
+  ): Promise<boolean> {
+    const isUp = (): boolean => !signal.aborted && this.#hub.reach(this.#id, message.to) !== undefined
+    const receipt = isUp()
+      ? await this.#hub
+          .reach(this.#id, message.to)
+          ?.beginSnapshot(message)
+          .catch(() => undefined)
+      : undefined
+    if (receipt === undefined) {
+      await chunks[Symbol.asyncIterator]().return?.()
+      return false
+    }
+    try {
+      for await (const chunk of chunks) {
+        if (!isUp()) throw new PeerUnavailable('the link was cut')
+        await receipt.write(chunk)
+        await this.#clock.yieldTurn()
+      }
+      await receipt.finish()
+      return true
+    } catch {
+      await receipt.abort().catch(() => undefined)
+      return false
+    }
+  }
+
+  beginSnapshot(message: raftpb.Message): ReturnType<PeerReceiver<raftpb.Message>['beginSnapshot']> {
+    return this.#receiver === undefined ? Promise.resolve(undefined) : this.#receiver.beginSnapshot(message)
+  }
+
+  async query<Req, Res>(to: MemberId, method: QueryMethod<Req, Res>, request: Req, timeoutMs: number): Promise<Res> {
+    const service = this.#hub.reach(this.#id, to) === undefined ? undefined : this.#hub.queriesOf(to)
+    const served = service?.methods.find(({ name }) => name === method.name)
+    if (served?.kind !== 'unary') throw new PeerUnavailable(`member ${to.toString(16)} cannot be asked`)
+    const sent = method.request.encode(request)
+    const answer = await new Promise<unknown>((resolve, reject) => {
+      const timer = this.#clock.after(timeoutMs, () => {
+        call.canceled = true
+        cancel?.('deadline')
+        reject(new PeerUnavailable('no answer in time'))
+      })
+      let cancel: Parameters<UnaryCall<unknown>['onCancel']>[0] | undefined
+      const call = {
+        metadata: { get: () => undefined },
+        peer: this.#id.toString(16),
+        deadlineMs: undefined,
+        canceled: false,
+        respond: (message: unknown) => {
+          timer.cancel()
+          resolve(message)
+        },
+        fail: ({ message }: { message: string }) => {
+          timer.cancel()
+          reject(new PeerUnavailable(message))
+        },
+        onCancel: (listener: typeof cancel) => (cancel = listener),
+      }
+      served.handle(served.request.decode(sent, 0, sent.length), call, MEMBER)
+    })
+    const bytes = served.response.encode(answer)
+    return method.response.decode(bytes, 0, bytes.length)
+  }
+
+  async close(): Promise<void> {
+    this.#hub.closed(this.#id, this)
+    this.#receiver = undefined
+  }
+}

@@ -1,0 +1,63 @@
+// Link to a member in this process, without a socket.
+//
+// The program that started a server has all permissions: its calls are made as a member, whatever users exist.
+
+import type { LocalChannel, LocalCallOptions } from '../../api/invoker/index.js'
+import { CallFailed } from '../../api/invoker/index.js'
+import { type Link, type LinkOptions, type MethodOf, NotSent, type ServiceName, errorOf } from '../../client/index.js'
+import { MEMBER } from '../../env/index.js'
+
+export class LocalLink implements Link {
+  readonly endpoint = 'this process'
+  readonly #channel: () => LocalChannel | undefined
+
+  /** `channel` returns undefined while the member is stopped. */
+  constructor(channel: () => LocalChannel | undefined) {
+    this.#channel = channel
+  }
+
+  /** Ignores `timeoutMs`, since the server limits the time of each request itself. */
+  async unary<Req, Res>(
+    service: ServiceName,
+    method: MethodOf<Req, Res, 'unary'>,
+    request: Req,
+    options: LinkOptions,
+  ): Promise<Res> {
+    try {
+      return await this.#running().unary(service, method, request, callOptions(options))
+    } catch (error) {
+      throw failureOf(error)
+    }
+  }
+
+  async *stream<Req, Res>(
+    service: ServiceName,
+    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    request: Req,
+    options: LinkOptions,
+    onOpen?: (send: (request: Req) => void) => void,
+  ): AsyncGenerator<Res, void, void> {
+    try {
+      yield* this.#running().messages(service, method, request, callOptions(options), onOpen)
+    } catch (error) {
+      throw failureOf(error)
+    }
+  }
+
+  close(): void {}
+
+  #running(): LocalChannel {
+    const channel = this.#channel()
+    if (channel === undefined) throw new NotSent('the member is not running')
+    return channel
+  }
+}
+
+const callOptions = ({ headers, signal }: LinkOptions): LocalCallOptions => ({
+  origin: { metadata: { get: (name) => headers[name] }, peer: 'process', deadlineMs: undefined },
+  caller: MEMBER,
+  signal,
+})
+
+const failureOf = (error: unknown): unknown =>
+  error instanceof CallFailed ? errorOf(error.status.code, error.status.message) : error

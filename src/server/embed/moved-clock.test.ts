@@ -1,0 +1,32 @@
+import t from 'tap'
+import { systemClock } from '../../host/index.js'
+import { MovedClock } from './moved-clock.js'
+
+t.test('timers that become due fire in order and once, and the others move closer', async (t) => {
+  const clock = new MovedClock(systemClock)
+  const told: string[] = []
+  const beforeMs = clock.monotonicMs()
+  clock.after(3_600_000, () => told.push('hour'))
+  clock.after(70_000, () => told.push('minute'))
+  const gone = clock.after(10, () => told.push('cancelled'))
+  const beat = clock.every(25_000, () => told.push('beat'))
+  gone.cancel()
+  await clock.advance(71_000)
+  t.same(told, ['beat', 'minute'], 'an interval that was missed is no burst')
+  t.ok(clock.monotonicMs() - beforeMs >= 71_000)
+  await clock.advance(3_600_000)
+  t.same(told, ['beat', 'minute', 'beat', 'hour'])
+  beat.cancel()
+  await clock.advance(3_600_000)
+  t.equal(told.length, 4)
+})
+
+t.test('time also passes on its own', async (t) => {
+  const clock = new MovedClock(systemClock)
+  await clock.advance(100_000)
+  const wallMs = clock.wallMs()
+  const keepsAlive = setInterval(() => undefined, 1000)
+  await new Promise<void>((resolve) => clock.after(5, resolve))
+  clearInterval(keepsAlive)
+  t.ok(clock.wallMs() > wallMs)
+})

@@ -1,0 +1,119 @@
+// System clock that a test can advance, so that leases expire and elections start without waiting.
+
+import type { Clock, Timer } from '../../env/index.js'
+
+/** Half a heartbeat. All steps together cover the slowest usual election. */
+const STEP_MS = 50
+const STEPS = 200
+/** Enough turns for a message, its answer, and the effects of the answer. */
+const STEP_TURNS = 4
+
+class MovedTimer implements Timer {
+  readonly dueMs: number
+  readonly #callback: () => void
+  readonly #onOver: (timer: MovedTimer) => void
+  #real: Timer
+
+  constructor(clock: Clock, delayMs: number, dueMs: number, callback: () => void, onOver: (timer: MovedTimer) => void) {
+    this.dueMs = dueMs
+    this.#callback = callback
+    this.#onOver = onOver
+    this.#real = clock.after(delayMs, () => this.fire())
+  }
+
+  fire(): void {
+    this.cancel()
+    this.#callback()
+  }
+
+  /** Fires after `delayMs` from now, because the clock has advanced. */
+  nearer(clock: Clock, delayMs: number): void {
+    this.#real.cancel()
+    this.#real = clock.after(delayMs, () => this.fire())
+  }
+
+  cancel(): void {
+    this.#real.cancel()
+    this.#onOver(this)
+  }
+}
+
+export class MovedClock implements Clock {
+  readonly #clock: Clock
+  readonly #timers = new Set<MovedTimer>()
+  #aheadMs = 0
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /**
+   * Advances the clock and resolves when everything due by then has started. The first seconds pass in steps with time
+   * for messages in between: members whose clocks jump together would elect nobody.
+   * @throws RangeError
+   */
+  async advance(ms: number): Promise<void> {
+    if (!(ms >= 0 && ms < Infinity)) throw new RangeError('a clock is put forward by 0 or more milliseconds')
+    let leftMs = ms
+    for (let step = 0; step < STEPS && leftMs > 0; step++) {
+      const stepMs = Math.min(STEP_MS, leftMs)
+      this.#jump(stepMs)
+      leftMs -= stepMs
+      for (let turn = 0; turn < STEP_TURNS; turn++) await this.#clock.yieldTurn()
+    }
+    this.#jump(leftMs)
+    await this.#clock.yieldTurn()
+  }
+
+  #jump(ms: number): void {
+    this.#aheadMs += ms
+    const nowMs = this.monotonicMs()
+    for (const timer of [...this.#timers].sort((a, b) => a.dueMs - b.dueMs)) {
+      // An earlier timer may have cancelled this one.
+      if (!this.#timers.has(timer)) continue
+      if (timer.dueMs <= nowMs) timer.fire()
+      else timer.nearer(this.#clock, timer.dueMs - nowMs)
+    }
+  }
+
+  monotonicMs(): number {
+    return this.#clock.monotonicMs() + this.#aheadMs
+  }
+
+  skippedMs(): number {
+    return this.#aheadMs
+  }
+
+  wallMs(): number {
+    return this.#clock.wallMs() + this.#aheadMs
+  }
+
+  after(delayMs: number, callback: () => void): Timer {
+    const onOver = (over: MovedTimer): void => void this.#timers.delete(over)
+    const timer = new MovedTimer(this.#clock, delayMs, this.monotonicMs() + delayMs, callback, onOver)
+    this.#timers.add(timer)
+    return timer
+  }
+
+  every(periodMs: number, callback: () => void): Timer {
+    let timer: Timer
+    const fire = (): void => {
+      timer = this.after(periodMs, fire)
+      callback()
+    }
+    timer = this.after(periodMs, fire)
+    return { cancel: () => timer.cancel() }
+  }
+
+  soon(callback: () => void): void {
+    this.#clock.soon(callback)
+  }
+
+  afterCallback(callback: () => void): void {
+    this.#clock.afterCallback(callback)
+  }
+
+  yieldTurn(): Promise<void> {
+    return this.#clock.yieldTurn()
+  }
+}

@@ -1,0 +1,61 @@
+// Builds the configuration of an embedded member from its options, with the same checks as for flags.
+
+import {
+  type ConfigOutcome,
+  type ServerConfig,
+  UNKNOWN_PLATFORM,
+  argumentsOf,
+  loadConfig,
+  optionName,
+} from '../config/index.js'
+import { goArch, goOs } from '../../host/index.js'
+import { type EtcdOptions, OptionRefused } from './api.js'
+
+export const MEMORY = ':memory:'
+const PORT_MAX = 65_535
+
+/** @throws OptionRefused, TypeError, RangeError */
+export const configOf = ({ logger, signal: _, port, ...flags }: EtcdOptions): ServerConfig => {
+  const listenClientUrls = flags.listenClientUrls ?? `http://127.0.0.1:${portOf(port)}`
+  if (port !== undefined && flags.listenClientUrls !== undefined) {
+    throw new TypeError('port and listenClientUrls exclude each other')
+  }
+  const advertiseClientUrls = flags.advertiseClientUrls ?? listenClientUrls
+  const given = { ...flags, advertiseClientUrls, listenClientUrls }
+  const platform = { ...UNKNOWN_PLATFORM, nodeVersion: process.version, os: goOs(), arch: goArch() }
+  const outcome = loadConfig(argumentsOf(given, ['logger', 'signal', 'port']), {}, noFile, platform)
+  if (outcome.kind === 'exit') throw new OptionRefused(withOption(reasonOf(outcome), flags))
+  for (const { level, message, fields } of outcome.lines) logger?.({ level, message, fields })
+  const { config } = outcome
+  return flags.listenPeerUrls === undefined ? { ...config, listenPeerUrls: [] } : config
+}
+
+const portOf = (port = 0): number => {
+  if (Number.isInteger(port) && port >= 0 && port <= PORT_MAX) return port
+  throw new RangeError(`port: ${port} is not a port`)
+}
+
+const noFile = (): never => {
+  throw new Error('options are no file')
+}
+
+/** Behind the first line of `stderr` stands how the program is used. */
+const reasonOf = ({ lines, stderr }: Extract<ConfigOutcome, { kind: 'exit' }>): string => {
+  const last = lines.at(-1)
+  const error = last?.fields['error']
+  return typeof error === 'string' ? error : (last?.message ?? stderr.split('\n', 1)[0]!)
+}
+
+/** A wrong value, as Go's flag package puts it: `invalid value "x" for flag -max-txn-ops: parse error`. */
+const WRONG_VALUE = /^(invalid (?:boolean )?value "(?:[^"\\]|\\.)*" for )(?:flag )?-([a-z0-9-]+)(?=: )/
+
+/** Some of etcd's messages name a value, not whose it is. */
+const withOption = (message: string, options: Readonly<Record<string, unknown>>): string => {
+  if (WRONG_VALUE.test(message)) {
+    return message.replace(WRONG_VALUE, (_, start: string, flag: string) => `${start}option ${optionName(flag)}`)
+  }
+  if (message.includes('--')) return message
+  const hasValue = (value: unknown): boolean => message.includes(JSON.stringify(String(value)))
+  const [name] = Object.entries(options).find(([, value]) => [value].flat().some(hasValue)) ?? []
+  return name === undefined ? message : `${name}: ${message}`
+}

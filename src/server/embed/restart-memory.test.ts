@@ -1,0 +1,38 @@
+import t from 'tap'
+import type { RecoveredLog } from '../../env/index.js'
+import { systemClock } from '../../host/index.js'
+import { MemoryDisk, MemoryLogs, MemoryStores } from '../../storage/index.js'
+import { EmbeddedMember } from './embedded-member.js'
+import { MovedClock } from './moved-clock.js'
+import { configOf } from './options.js'
+import { toolsOf } from './tools.js'
+
+void t.test('the log that a start replays stays short over restarts, and is released', async (t) => {
+  const clock = new MovedClock(systemClock)
+  const disk = new MemoryDisk(clock)
+  const logs = new MemoryLogs(disk)
+  const starts: { readonly bytes: number; readonly recovered: RecoveredLog }[] = []
+  const open = logs.open.bind(logs)
+  logs.open = async () => {
+    const opened = await open()
+    const { recovered } = opened
+    starts.push({ bytes: recovered.entries.reduce((sum, { data }) => sum + data.length, 0), recovered })
+    return opened
+  }
+  // With this limit 14 MB of log trigger a snapshot.
+  const member = new EmbeddedMember(configOf({ quorateMemoryLimit: '192Mi' }), {
+    ...{ clock, logger: undefined, peers: undefined, members: 1 },
+    storage: { stores: new MemoryStores(disk), log: logs },
+  })
+  const tools = toolsOf({ members: [member], clock, disk, stop: () => member.stop() })
+  t.teardown(tools.close)
+  for (let run = 0; run < 2; run++) {
+    await member.start()
+    for (let i = 0; i < 10; i++) await tools.client.put('key', new Uint8Array(1e6))
+    await member.stop()
+  }
+  await member.start()
+  t.ok(starts[0]!.bytes > 1e7, 'the first run leaves its entries')
+  t.ok(starts[1]!.bytes < 1e7, `the second one counts them too: ${starts[1]!.bytes} bytes are left`)
+  t.equal(starts[1]!.recovered.entries.length, 0, 'the running member does not hold the list')
+})

@@ -1,0 +1,65 @@
+// Common part of an embedded server and an embedded cluster.
+
+import { LinkedClient, ServerLinks } from '../../client/index.js'
+import { stayAwake, systemClock } from '../../host/index.js'
+import { type MemoryDisk } from '../../storage/index.js'
+import type { Embedded } from './api.js'
+import type { EmbeddedMember } from './embedded-member.js'
+import { dump, load } from './fixtures.js'
+import { LocalLink } from './local-link.js'
+import type { MovedClock } from './moved-clock.js'
+import { reset, setNoSpace } from './reset.js'
+
+/** The same as for clients that connect by URL. */
+const TIMEOUT_MS = 10_000
+
+export interface ToolParts {
+  readonly members: readonly EmbeddedMember[]
+  readonly clock: MovedClock
+  /** Undefined for a real disk. */
+  readonly disk: MemoryDisk | undefined
+  readonly stop: () => Promise<void>
+}
+
+export function toolsOf({ members, clock, disk, stop }: ToolParts): Embedded {
+  // The client uses real time: advancing the clock only affects the servers.
+  const links = members.map((member) => new LocalLink(() => member.channel))
+  const client = new LinkedClient(new ServerLinks({ links, clock: systemClock, stayAwake, timeoutMs: TIMEOUT_MS }))
+  const slowDisk = (delayMs: number): void => {
+    if (disk === undefined) throw new Error('only the log and the store in memory can be slowed down')
+    if (!(delayMs >= 0)) throw new RangeError('a delay is 0 or more milliseconds')
+    disk.delayMs = delayMs
+  }
+  const close = async (): Promise<void> => {
+    await client.close()
+    await stop()
+  }
+  return {
+    client,
+    clock: {
+      advance: async (ms) => {
+        await clock.advance(ms)
+        await client.renewLeases()
+      },
+    },
+    faults: {
+      dropWatches: () => {
+        for (const member of members) member.dropWatches()
+      },
+      noSpace: async (isFull = true) => {
+        const id = members.find(({ isRunning }) => isRunning)?.id
+        if (id === undefined) throw new Error('no member is running')
+        await setNoSpace(client, id, isFull)
+      },
+      slowDisk,
+    },
+    reset: async () => {
+      if (disk !== undefined) disk.delayMs = 0
+      await reset(client)
+    },
+    load: (fixture) => load(client, fixture),
+    dump: (prefix) => dump(client, prefix),
+    close,
+    [Symbol.asyncDispose]: close,
+  }
+}

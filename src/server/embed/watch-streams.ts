@@ -1,0 +1,30 @@
+// Open watch streams of a member, which a test can break as a lost connection does.
+
+import { type CallGate, type CallMetadata, Code, type GatedStream, type MethodInfo, type Status } from '../../env/index.js'
+
+const WATCH = 'etcdserverpb.Watch'
+const LOST: Status = { code: Code.unavailable, message: 'transport is closing' }
+
+export class WatchStreams {
+  /** Open watch streams; other streams are not kept. */
+  readonly #open = new Set<GatedStream>()
+
+  inFrontOf(gate: CallGate): CallGate {
+    return {
+      unary: (method, request, metadata) => gate.unary(method, request, metadata),
+      openStream: (method: MethodInfo, metadata: CallMetadata, stream: GatedStream) => {
+        const refusal = gate.openStream(method, metadata, stream)
+        if (refusal === undefined && method.service === WATCH) this.#open.add(stream)
+        return refusal
+      },
+      closeStream: (stream) => {
+        this.#open.delete(stream)
+        gate.closeStream(stream)
+      },
+    }
+  }
+
+  cut(): void {
+    for (const stream of [...this.#open]) stream.abort(LOST)
+  }
+}

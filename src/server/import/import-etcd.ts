@@ -1,0 +1,198 @@
+// Turns the database that etcd wrote, or its `snapshot restore`, into a store. The log stays where it is, and its entries
+// after the database's applied index are replayed as at every start.
+//
+//   build     the store, like one of a received snapshot: it does not count yet
+//   keep      copies of the log, then the database, in a directory of their own (original.ts)
+//   complete  the store counts
+//
+// A crash before the database is kept leaves etcd's directory as it was, and the next start begins anew. After a later
+// one, the next start finishes the import.
+//
+// A database that is newer than a store becomes a store beside the old one, and nothing is kept: completing the store is
+// the step that decides.
+
+import type { AppliedPoint } from '../../core/apply/index.js'
+import { type Index, NO_INDEX, NO_TERM } from '../../base/index.js'
+import type { BackendFolders, Clock, FileLock, FileSystem, Logger, RecoveredLog, StoreFolder } from '../../env/index.js'
+import {
+  type IndexBuilder,
+  type OpenStore,
+  buildStore,
+  completeStore,
+  isLowerVersion,
+  receivedPointOf,
+} from '../../member/index.js'
+import { EtcdDatabase, readWal, receivedDatabaseName, withSource } from '../../storage/index.js'
+import { readPoint } from './database-survey.js'
+import { membershipAt } from './etcd-membership.js'
+import { type EtcdDirectory, Original } from './original.js'
+import { ImportRefused } from './refused.js'
+import { StoreRows } from './store-rows.js'
+
+export type { EtcdDirectory } from './original.js'
+
+export interface ImportParts {
+  readonly fs: FileSystem
+  readonly folders: BackendFolders
+  readonly logger: Logger
+  readonly clock: Pick<Clock, 'monotonicMs'>
+  /** Default: no memory limit. */
+  readonly indexes?: IndexBuilder
+  readonly learnersMax: number
+  /** `major.minor.patch` of this server. */
+  readonly serverVersion: string
+  /** Called often while the import goes on. */
+  readonly onProgress: () => void
+}
+
+const PROGRESS_MS = 5000
+
+export interface ImportPlan {
+  /** Folder of the store that the database is newer than. Undefined if no store counts: all are removed. */
+  readonly replaces: StoreFolder | undefined
+  /** Whether the database stays in its place, so that etcd can start on the directory at any moment. */
+  readonly keepsDatabase: boolean
+}
+
+/**
+ * Gives the space back when it fails.
+ * @throws ImportRefused, BboltCorrupt, WalCorrupt; FileLocked when an etcd runs on the directory
+ */
+export async function importEtcd(
+  directory: EtcdDirectory,
+  { replaces, keepsDatabase }: ImportPlan,
+  parts: ImportParts,
+): Promise<void> {
+  const { fs, folders, logger } = parts
+  const original = new Original(fs, directory)
+  const path = original.database
+  const segments = (await fs.list(directory.walDir)).filter((name) => name.endsWith('.wal'))
+  const locks: FileLock[] = []
+  try {
+    for (const file of [path, ...segments.map((name) => `${directory.walDir}/${name}`)]) locks.push(await fs.lock(file))
+    const store = await build(directory, path, replaces, parts)
+    try {
+      // The applied index of the new store is the higher one, so it counts from here on.
+      if (replaces !== undefined) await completeStore(folders, store)
+    } finally {
+      await store.backend.close()
+    }
+    if (replaces !== undefined) await folders.remove(replaces)
+    else {
+      await original.take(keepsDatabase).catch(async (error: unknown) => {
+        if (await original.giveUp()) await folders.remove(store.folder)
+        throw error
+      })
+    }
+  } finally {
+    for (const lock of locks) await lock.release()
+  }
+  if (replaces === undefined) await finishImport(directory, keepsDatabase, parts)
+  logger.info('imported the data of etcd', { path })
+}
+
+/** Returns the path of the file that an import reads: the database, or a newer one that etcd has received. */
+export async function sourceOf(fs: FileSystem, { snapDir }: EtcdDirectory): Promise<string> {
+  const path = `${snapDir}/db`
+  const received = (await fs.list(snapDir)).findLast((name) => name.endsWith('.snap.db'))
+  const isNewer = received !== undefined && Number.parseInt(received, 16) > (await appliedIn(fs, path))
+  return isNewer ? `${snapDir}/${received}` : path
+}
+
+async function appliedIn(fs: FileSystem, path: string): Promise<Index> {
+  const point = await readPoint(fs, path)
+  return typeof point === 'string' ? NO_INDEX : point.index
+}
+
+/** Builds a store that does not count yet, beside the one in the folder `old`. The caller closes its backend. */
+async function build(
+  directory: EtcdDirectory,
+  path: string,
+  old: StoreFolder | undefined,
+  parts: ImportParts,
+): Promise<OpenStore> {
+  const { fs, logger } = parts
+  const log = await readWal(fs, directory.walDir, directory.snapDir, { logger })
+  const appliedThere = await appliedIn(fs, path)
+  const first = log.snapshot?.index ?? NO_INDEX
+  const isBehind = first > appliedThere
+  const source = isBehind ? `${directory.snapDir}/${receivedDatabaseName(first)}` : path
+  if (isBehind && !(await fs.exists(source))) {
+    throw new ImportRefused(
+      `the log begins after entry ${first}, but ${path} ends at entry ${appliedThere}, and ${source} is missing`,
+    )
+  }
+  return withSource(fs, source, async (file) => {
+    const database = await EtcdDatabase.open(file)
+    const applied = pointIn(log, (await database.meta()).consistentIndex ?? NO_INDEX, source)
+    const membership = await membershipAt(applied.index, log, database, parts.learnersMax)
+    if (membership === undefined) {
+      throw new ImportRefused(`neither ${source} nor the log says which members the cluster has`)
+    }
+    const { clusterVersion } = membership
+    if (clusterVersion !== undefined && isLowerVersion(parts.serverVersion, clusterVersion)) {
+      throw new ImportRefused(
+        `the cluster is at version ${clusterVersion}, which is newer than this server, ${parts.serverVersion}`,
+      )
+    }
+    // Read all users and roles, so that damage is found before the store is built.
+    await database.auth()
+    const revision = await database.lastRevision()
+    logger.info('importing the data of etcd', {
+      path: source,
+      'size-bytes': database.file.sizeBytes,
+      'consistent-index': applied.index,
+      revision: revision?.main ?? 1,
+    })
+    const rows = new StoreRows(database, membership, applied, logProgress(revision?.main ?? 1, parts))
+    for (const folder of await parts.folders.list()) if (folder !== old) await parts.folders.remove(folder)
+    const header = { clusterId: log.clusterId, ...applied }
+    return buildStore(parts, old === 'store' ? 'store.next' : 'store', rows, header)
+  })
+}
+
+/** Logs the progress, for operators of large databases. */
+export function logProgress(last: number, { clock, logger, onProgress }: ImportParts): (main: number) => void {
+  let toldMs = clock.monotonicMs()
+  return (main) => {
+    onProgress()
+    if (clock.monotonicMs() - toldMs < PROGRESS_MS) return
+    toldMs = clock.monotonicMs()
+    logger.info('still importing the data of etcd', { revision: main, 'last-revision': last })
+  }
+}
+
+/**
+ * Returns the position of the applied entry according to the log. @throws ImportRefused when it is missing there: log
+ * and database belong to different members.
+ */
+function pointIn({ snapshot, entries }: RecoveredLog, index: Index, path: string): AppliedPoint {
+  const first = snapshot?.index ?? NO_INDEX
+  if (index === first) return { index, term: snapshot?.term ?? NO_TERM }
+  const entry = entries[index - first - 1]
+  if (entry !== undefined) return { index, term: entry.term }
+  const last = entries.at(-1)?.index ?? first
+  throw new ImportRefused(
+    `${path} contains everything up to entry ${index}, but the log holds entries ${first} to ${last}`,
+  )
+}
+
+/** Completes the store of an import whose originals are kept. */
+export async function finishImport(
+  directory: EtcdDirectory,
+  keepsDatabase: boolean,
+  { fs, folders, logger }: ImportParts,
+): Promise<void> {
+  for (const folder of await folders.list()) {
+    const store: OpenStore = { folder, backend: await folders.open(folder) }
+    try {
+      if (receivedPointOf(store.backend) !== undefined) await completeStore(folders, store)
+    } finally {
+      await store.backend.close()
+    }
+  }
+  const path = await new Original(fs, directory).keep(keepsDatabase)
+  logger.info('kept the files of etcd as they were', { path })
+  // Such an etcd would rejoin under the same id, having forgotten its votes and acknowledged entries.
+  logger.warn('do not start etcd on the kept files while other members of the cluster go on', { path })
+}

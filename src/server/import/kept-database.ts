@@ -1,0 +1,491 @@
+// Keeps etcd's database, member/snap/db, current or absent, and the log such that etcd can start with it
+// (docs/design/0024-etcd-database-file.md).
+//
+// etcd starts from the last snapshot record of the log. It needs a database that contains that snapshot, as `db` or as
+// `INDEX.snap.db`, and all later entries (etcd's server/storage/backend.go, RecoverSnapshotBackend).
+//
+// Invariant: while the file is kept, no snapshot record is ahead of it, and no segment after the last record is
+// released. The member reaches its log through this class, which orders the steps:
+//
+//   own snapshot        becomes a checkpoint, which etcd ignores
+//   refresh             write the file, rename it, record its snapshot, release the log before it
+//   received snapshot   write INDEX.snap.db, let the log begin with the snapshot, rename the file
+//   removal             remove the file, record the last checkpoint, release the log before it
+//
+// Rejected: a refresh for each snapshot. A large store would be written without a pause.
+
+import type { AppliedPoint } from '../../core/apply/index.js'
+import { type Index, NO_INDEX, formatMs, index as toIndex } from '../../base/index.js'
+import type {
+  Backend,
+  Clock,
+  FileSystem,
+  LogEntry,
+  LogSnapshot,
+  LogStorage,
+  Logger,
+  RecoveredLog,
+  RowSource,
+  Timer,
+} from '../../env/index.js'
+import { type Member, type Started, appliedIndexOf, asCompleted, leaveDatabase } from '../../member/index.js'
+import {
+  BboltCorrupt,
+  EtcdDatabase,
+  SEGMENT_BYTES,
+  planPlainFile,
+  receivedDatabaseName,
+  withSource,
+} from '../../storage/index.js'
+
+const MIB = 1024 * 1024
+/** Longest time between two checks whether the file is wanted and due. */
+const TICK_MS = 1000
+/** The default interval writes 1 MiB a second on average, within these bounds. */
+const INTERVAL_MS = { perMib: 1000, min: 30_000, max: 3_600_000 }
+/** Space that a refresh leaves to the log and the store. */
+export const RESERVE_BYTES = 4 * SEGMENT_BYTES
+/** Log after the file that starts a refresh early, unless half of the file is more. */
+export const LOG_BYTES = 128 * MIB
+/** Multiple of that log at which refreshes have lost the race, and the file is removed. */
+const LOG_LIMIT_FACTOR = 4
+/** Size of an entry's record without its data, about. */
+const RECORD_BYTES = 40
+/** Failed refreshes in a row, one a tick, after which the file is removed. */
+const ATTEMPTS = 3
+/** A write works for this long in one event-loop iteration. */
+const TURN_MS = 0.5
+/** Pause of a refresh after each such iteration. */
+const REST_MS = 1
+
+export interface DatabaseWish {
+  readonly keep: boolean
+  /** For the log. */
+  readonly reason: string
+}
+
+export interface KeptDatabaseParts {
+  readonly fs: FileSystem
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly freeBytes: (path: string) => Promise<number>
+  readonly snapDir: string
+  readonly walDir: string
+  readonly backend: Backend
+  /** Greatest age of the file; undefined: by its size. */
+  readonly intervalMs: number | undefined
+  /** Reports whether the file is wanted now; undefined leaves that as it is. */
+  readonly wish: () => Promise<DatabaseWish | undefined>
+}
+
+export type KeptMember = Pick<Member, 'applied' | 'capture' | 'snapshotLog'>
+
+interface DatabaseFile {
+  readonly index: Index
+  /** Last time at which the member was known to have no newer state; monotonic. */
+  currentMs: number
+  /** Value of `#logBytes` when the file had that state. */
+  readonly logBytes: number
+}
+
+/** Life: `open`, `start`, `stop` while the member still runs, `close` after the member and before its store. */
+export class KeptDatabase {
+  /** The log for the member. It is closed by `close`, not by the member. */
+  readonly log: LogStorage
+  readonly #parts: KeptDatabaseParts
+  readonly #log: LogStorage
+  readonly #path: string
+  #member: KeptMember | undefined
+  #timer: Timer | undefined
+  #wish: DatabaseWish = { keep: false, reason: '' }
+  #file: DatabaseFile | undefined
+  /** The file of a snapshot with which the log does not begin yet. */
+  #received: DatabaseFile | undefined
+  /** The newest snapshot of the member that has no record. */
+  #checkpoint: LogSnapshot | undefined
+  /** Index of the last snapshot record; a lower bound after a start from a checkpoint. */
+  #recorded: Index
+  /** Index of the last record that this process has made durable; the log before it may be released. */
+  #released: Index = NO_INDEX
+  /** Bytes appended to the log since the start, now and at the start of the last refresh. */
+  #logBytes = 0
+  #refreshLogBytes = 0
+  /** Size of the last file, also after its removal. */
+  #sizeBytes = 0
+  #failures = 0
+  /** Time before which no refresh starts; monotonic. */
+  #retryMs = -Infinity
+  /** Duration of the last refresh. */
+  #tookMs = 0
+  /** Set when the file was behind the store at the start, so that its age is unknown. */
+  #isOverdue = false
+  /** Set from the decision to refresh until its end. */
+  #refresh: AbortController | undefined
+  readonly #stopping = new AbortController()
+  /** The last change of the files; they run one at a time. Never rejects. */
+  #queue: Promise<void> = Promise.resolve()
+  #ticking: Promise<void> | undefined
+  #closing: Promise<void> | undefined
+
+  private constructor(parts: KeptDatabaseParts, log: LogStorage, { snapshot, isCheckpoint }: RecoveredLog) {
+    this.#parts = parts
+    this.#log = log
+    this.#path = `${parts.snapDir}/db`
+    this.#checkpoint = isCheckpoint && snapshot
+    this.#recorded = isCheckpoint || snapshot === undefined ? NO_INDEX : snapshot.index
+    this.log = {
+      append: (hardState, entries) => {
+        this.#count(entries)
+        return log.append(hardState, entries)
+      },
+      saveSnapshot: (snapshot) => this.#saveSnapshot(snapshot),
+      install: (snapshot, hardState, entries) => {
+        this.#refresh?.abort()
+        this.#recorded = snapshot.index
+        this.#count(entries)
+        const installed = log.install(snapshot, hardState, entries)
+        return installed.then(() => this.#inOrder(() => this.#adopt(snapshot.index)))
+      },
+      release: (index) => log.release(toIndex(Math.min(index, this.#released))),
+      purge: (maxSegments, maxSnapshots) => log.purge(maxSegments, maxSnapshots),
+      close: async () => undefined,
+    }
+  }
+
+  /** Takes over an open log before anything is written to it, and removes a file that is unwanted or too old for it. */
+  static async open(parts: KeptDatabaseParts, started: Pick<Started, 'log' | 'recovered'>): Promise<KeptDatabase> {
+    const database = new KeptDatabase(parts, started.log, started.recovered)
+    try {
+      await database.#open(started.recovered)
+    } catch (error) {
+      await started.log.close()
+      throw error
+    }
+    return database
+  }
+
+  /** Time since the file had the member's newest state; Infinity without a file. */
+  get ageMs(): number {
+    const file = this.#file
+    if (file === undefined) return Infinity
+    return this.#hasChanged() ? this.#parts.clock.monotonicMs() - file.currentMs : 0
+  }
+
+  /** Starts the refreshes. */
+  start(member: KeptMember): void {
+    const { clock, intervalMs = Infinity, logger } = this.#parts
+    const tickMs = Math.min(TICK_MS, intervalMs / 4)
+    const tick = (): void => {
+      this.#ticking ??= this.#tick(tickMs)
+        .catch((error: unknown) => logger.warn('failed to check the database of etcd', { path: this.#path, error }))
+        .finally(() => (this.#ticking = undefined))
+    }
+    this.#member = member
+    this.#timer = clock.every(tickMs, tick)
+    tick()
+  }
+
+  /** Writes the file for a received snapshot, before the log can begin with it. Never rejects. */
+  readonly onReceived = async (received: Backend, { index }: AppliedPoint): Promise<void> => {
+    const { clock, fs, logger, snapDir } = this.#parts
+    this.#refresh?.abort()
+    await this.#inOrder(async () => {
+      // Consensus has not accepted the last one.
+      if (this.#received !== undefined) await fs.remove(`${snapDir}/${receivedDatabaseName(this.#received.index)}`)
+      this.#received = undefined
+      await this.#ask()
+      if (!this.#wish.keep) return this.#remove(this.#wish.reason)
+      const currentMs = clock.monotonicMs()
+      // The member cannot catch up meanwhile, so this write takes no rests.
+      const pause = this.#pacer(this.#stopping.signal, () => clock.yieldTurn())
+      try {
+        await this.#write(asCompleted(received), receivedDatabaseName(index), pause)
+        this.#received = { index, currentMs, logBytes: this.#logBytes }
+      } catch (error) {
+        if (!this.#stopping.signal.aborted) await this.#giveUp(error)
+      }
+    }).catch((error: unknown) => logger.warn('failed to write the database of etcd', { path: this.#path, error }))
+  }
+
+  /** Ends the refreshes, and takes a last snapshot: etcd 3.7 cannot read the entries of 3.5 before it. */
+  async stop(): Promise<void> {
+    await this.#endRefreshes()
+    await this.#ask()
+    if (this.#wish.keep) await this.#member?.snapshotLog()
+  }
+
+  /** Brings the file up to date, and closes the log. Idempotent. */
+  close(): Promise<void> {
+    this.#closing ??= this.#close()
+    return this.#closing
+  }
+
+  async #open({ snapshot, entries }: RecoveredLog): Promise<void> {
+    const { fs, backend, clock, snapDir } = this.#parts
+    let found = await indexOfFile(fs, this.#path)
+    // A crash may have come between the record of a received snapshot and the rename.
+    const received = `${snapDir}/${receivedDatabaseName(this.#recorded)}`
+    if ((found?.index ?? NO_INDEX) < this.#recorded && (await fs.exists(received))) {
+      await fs.rename(received, this.#path)
+      await fs.syncDirectory(snapDir)
+      found = await indexOfFile(fs, this.#path)
+    }
+    this.#wish = (await this.#parts.wish()) ?? { keep: found !== undefined, reason: 'the last run kept it' }
+    if (found === undefined) return this.#wish.keep ? undefined : this.#removeReceived(Infinity)
+    const last = entries.at(-1)?.index ?? snapshot?.index ?? NO_INDEX
+    this.#file = { index: found.index, currentMs: clock.monotonicMs(), logBytes: 0 }
+    this.#sizeBytes = found.sizeBytes
+    this.#isOverdue = found.index < appliedIndexOf(backend)
+    if (!this.#wish.keep) await this.#remove(this.#wish.reason)
+    else if (found.index < this.#recorded || found.index > last) await this.#remove('the log does not continue it')
+  }
+
+  async #close(): Promise<void> {
+    try {
+      await this.#endRefreshes()
+      await this.#inOrder(() => this.#leave())
+    } finally {
+      await this.#log.close()
+    }
+  }
+
+  async #endRefreshes(): Promise<void> {
+    this.#timer?.cancel()
+    this.#stopping.abort(new Error('the member is stopping'))
+    this.#refresh?.abort()
+    await this.#ticking
+    await this.#queue
+  }
+
+  /** Writes the state of the closed member. After a failure the older file stays, since etcd can start with it. */
+  async #leave(): Promise<void> {
+    const { backend, clock, logger } = this.#parts
+    const applied = appliedIndexOf(backend)
+    if (!this.#wish.keep) return this.#remove(this.#wish.reason)
+    // The member stopped while it installed a snapshot, whose file is in place.
+    if (applied < this.#recorded) return
+    if (applied > (this.#file?.index ?? NO_INDEX)) {
+      const startedMs = clock.monotonicMs()
+      logger.info('writing the database of etcd, which may take over this directory', { reason: this.#wish.reason })
+      const view = backend.view()
+      try {
+        await this.#write(view, 'db', undefined)
+        const took = formatMs(clock.monotonicMs() - startedMs)
+        logger.info('wrote the database of etcd', { path: this.#path, 'size-bytes': this.#sizeBytes, took })
+      } catch (error) {
+        const advice = 'quorate goes on as before; for etcd write it with: quorate snapshot save --data-dir'
+        return logger.error('failed to write the database of etcd', { path: this.#path, error, advice })
+      } finally {
+        await view.close()
+      }
+    }
+    if (this.#checkpoint !== undefined) await this.#record(this.#checkpoint)
+  }
+
+  // --- the log
+
+  #count(entries: readonly LogEntry[]): void {
+    for (const { data } of entries) this.#logBytes += RECORD_BYTES + data.length
+  }
+
+  async #saveSnapshot(snapshot: LogSnapshot): Promise<void> {
+    if (!this.#wish.keep) await this.#ask()
+    if (snapshot.index <= this.#recorded) return
+    // The first file is about to be written. Until then etcd replays a log without snapshots from its start.
+    const isAwaited = this.#refresh !== undefined || (this.#wish.keep && this.#failures === 0)
+    const mayRecord = this.#file === undefined ? !isAwaited : snapshot.index <= this.#file.index
+    if (mayRecord) return this.#record(snapshot)
+    this.#checkpoint = snapshot
+    await this.#log.saveCheckpoint?.(snapshot)
+  }
+
+  async #record(snapshot: LogSnapshot): Promise<void> {
+    const { index } = snapshot
+    if (index > this.#recorded) {
+      await this.#log.saveSnapshot(snapshot)
+      this.#recorded = toIndex(Math.max(this.#recorded, index))
+      this.#released = toIndex(Math.max(this.#released, index))
+    }
+    if (this.#checkpoint !== undefined && this.#checkpoint.index <= this.#recorded) this.#checkpoint = undefined
+  }
+
+  // --- the file
+
+  async #tick(tickMs: number): Promise<void> {
+    const { clock, freeBytes, snapDir, walDir } = this.#parts
+    await this.#ask()
+    if (!this.#wish.keep) {
+      if (this.#file === undefined && this.#checkpoint === undefined) return
+      this.#refresh?.abort()
+      return this.#inOrder(() => this.#remove(this.#wish.reason))
+    }
+    const file = this.#file
+    const behindBytes = this.#logBytes - (file?.logBytes ?? this.#refreshLogBytes)
+    const dueBytes = Math.max(LOG_BYTES, this.#sizeBytes / 2)
+    if (behindBytes > LOG_LIMIT_FACTOR * dueBytes && (file ?? this.#refresh) !== undefined) {
+      this.#refresh?.abort()
+      return this.#inOrder(() => this.#giveUp(new Error(`the log has grown by ${behindBytes} bytes since its state`)))
+    }
+    if (this.#refresh !== undefined) return
+    if (!this.#hasChanged()) {
+      if (file !== undefined) file.currentMs = clock.monotonicMs()
+      return
+    }
+    if (clock.monotonicMs() < this.#retryMs) return
+    // Start so early that the new file is there before the old one is too old.
+    const isOld = this.ageMs + 1.5 * this.#tookMs + tickMs >= this.#intervalMs()
+    const isDue = isOld || this.#isOverdue || this.#failures > 0 || behindBytes > dueBytes
+    // The kept log must not fill a disk either.
+    if (!isDue && Math.min(await freeBytes(snapDir), await freeBytes(walDir)) >= RESERVE_BYTES) return
+    if (this.#stopping.signal.aborted) return
+    const refresh = (this.#refresh = new AbortController())
+    this.#refreshLogBytes = this.#logBytes
+    void this.#inOrder(() => this.#refreshFile(refresh.signal))
+      .catch((error: unknown) => this.#parts.logger.warn('failed to refresh the database of etcd', { error }))
+      .finally(() => (this.#refresh = undefined))
+  }
+
+  async #refreshFile(signal: AbortSignal): Promise<void> {
+    const { clock, logger } = this.#parts
+    if (signal.aborted) return
+    const [currentMs, logBytes] = [clock.monotonicMs(), this.#logBytes]
+    try {
+      const { snapshot, view } = await this.#member!.capture()
+      const { index } = snapshot
+      const rest = (): Promise<void> => new Promise((resolve) => clock.after(REST_MS, resolve))
+      try {
+        // The member is installing a snapshot.
+        if (index < this.#recorded) return
+        await this.#write(view, 'db', this.#pacer(signal, rest))
+      } finally {
+        await view.close()
+      }
+      this.#tookMs = clock.monotonicMs() - currentMs
+      const facts = { path: this.#path, index, 'size-bytes': this.#sizeBytes, took: formatMs(this.#tookMs) }
+      const isFirst = this.#file === undefined
+      this.#file = { index, currentMs, logBytes }
+      this.#isOverdue = false
+      await this.#record(snapshot)
+      await this.#log.release(this.#released)
+      await this.#removeReceived(index)
+      this.#failures = 0
+      if (isFirst) logger.info('keeping the database of etcd current', { ...facts, reason: this.#wish.reason })
+      else logger.debug('refreshed the database of etcd', facts)
+    } catch (error) {
+      if (signal.aborted) return
+      if (this.#file === undefined || ++this.#failures >= ATTEMPTS) return this.#giveUp(error)
+      logger.warn('failed to refresh the database of etcd', { path: this.#path, error })
+    }
+  }
+
+  /** The log begins with the received snapshot at `index`. Never rejects. */
+  async #adopt(index: Index): Promise<void> {
+    const { fs, snapDir } = this.#parts
+    const received = this.#received
+    this.#checkpoint = undefined
+    this.#released = index
+    try {
+      if (received?.index !== index) return await this.#remove('the log does not continue it')
+      await fs.rename(`${snapDir}/${receivedDatabaseName(index)}`, this.#path)
+      this.#received = undefined
+      this.#file = received
+      this.#failures = 0
+      await fs.syncDirectory(snapDir)
+    } catch (error) {
+      await this.#giveUp(error)
+    }
+  }
+
+  /** Removes a file that cannot be kept current, and tries again after the interval. Never rejects. */
+  async #giveUp(error: unknown): Promise<void> {
+    const { clock, logger } = this.#parts
+    this.#failures = ATTEMPTS
+    this.#retryMs = clock.monotonicMs() + this.#intervalMs()
+    const message = 'cannot keep the database of etcd current; etcd cannot start on this directory'
+    logger.warn(message, { path: this.#path, error, 'next-attempt': formatMs(this.#intervalMs()) })
+    await this.#remove('it cannot be kept current', true).catch((error: unknown) =>
+      logger.error('failed to remove the database of etcd', { path: this.#path, error }),
+    )
+  }
+
+  /** `mayExist`: a failed write may have renamed its file. The log is released even if the removal fails. */
+  async #remove(reason: string, mayExist = false): Promise<void> {
+    const { fs, logger, snapDir } = this.#parts
+    try {
+      if (this.#file !== undefined || mayExist) {
+        await fs.remove(this.#path)
+        await fs.syncDirectory(snapDir)
+      }
+      if (this.#file !== undefined) logger.info('removed the database of etcd', { path: this.#path, reason })
+      await this.#removeReceived(Infinity)
+    } finally {
+      this.#file = undefined
+      if (this.#checkpoint !== undefined) await this.#record(this.#checkpoint)
+      await this.#log.release(this.#released)
+    }
+  }
+
+  /**
+   * Removes the files of received snapshots up to `index`. Newer ones stay, also from earlier runs: a record that a crash
+   * left without its commit index takes effect when the log gets there.
+   */
+  async #removeReceived(index: number): Promise<void> {
+    const { fs, snapDir } = this.#parts
+    if (this.#received !== undefined && this.#received.index <= index) this.#received = undefined
+    for (const name of await fs.list(snapDir)) {
+      if (name.endsWith('.snap.db') && Number.parseInt(name, 16) <= index) await fs.remove(`${snapDir}/${name}`)
+    }
+  }
+
+  /** A running member, which has a `pause`, needs space for its log. */
+  async #write(rows: RowSource, name: string, pause: (() => Promise<void>) | undefined): Promise<void> {
+    const { fs, freeBytes, snapDir } = this.#parts
+    const write = { fs, freeBytes, planFile: planPlainFile, pause, reserveBytes: pause ? RESERVE_BYTES : 0 }
+    this.#sizeBytes = (await leaveDatabase(write, snapDir, rows, name)).sizeBytes
+  }
+
+  /** Returns a function that waits for `rest` once the work has used its share of an iteration. */
+  #pacer(signal: AbortSignal, rest: () => Promise<void>): () => Promise<void> {
+    const { clock } = this.#parts
+    let turnMs = clock.monotonicMs()
+    return async () => {
+      signal.throwIfAborted()
+      if (clock.monotonicMs() - turnMs < TURN_MS) return
+      await rest()
+      turnMs = clock.monotonicMs()
+    }
+  }
+
+  async #ask(): Promise<void> {
+    this.#wish = (await this.#parts.wish()) ?? this.#wish
+  }
+
+  #hasChanged(): boolean {
+    return (this.#member?.applied.index ?? NO_INDEX) > (this.#file?.index ?? NO_INDEX)
+  }
+
+  #intervalMs(): number {
+    const { perMib, min, max } = INTERVAL_MS
+    return this.#parts.intervalMs ?? Math.min(max, Math.max(min, Math.round(this.#sizeBytes / MIB) * perMib))
+  }
+
+  #inOrder(change: () => Promise<void>): Promise<void> {
+    const done = this.#queue.then(change)
+    this.#queue = done.catch(() => undefined)
+    return done
+  }
+}
+
+/** Returns undefined without a file. A corrupt one has the index Infinity, which no log continues. */
+async function indexOfFile(fs: FileSystem, path: string): Promise<{ index: Index; sizeBytes: number } | undefined> {
+  if (!(await fs.exists(path))) return undefined
+  try {
+    return await withSource(fs, path, async (source) => {
+      const { consistentIndex = NO_INDEX } = await (await EtcdDatabase.open(source)).meta()
+      return { index: consistentIndex, sizeBytes: source.sizeBytes }
+    })
+  } catch (error) {
+    if (error instanceof BboltCorrupt) return { index: Infinity as Index, sizeBytes: 0 }
+    throw error
+  }
+}

@@ -1,0 +1,91 @@
+// The database file of a snapshot that a member of etcd sends. It arrives under a temporary name, and is read when it is whole.
+
+import { type Membership, confStateJson, confStateOf } from '../../core/apply/index.js'
+import { BatchedWriter, type MemberId } from '../../base/index.js'
+import type { BackendView, FileHandle, FileSystem, LogConfState } from '../../env/index.js'
+import { type DatabaseReceipt, SnapshotUnusable } from '../../member/index.js'
+import type { raftpb } from '../../proto/index.js'
+import { EtcdDatabase, MalformedRecord, fileSource } from '../../storage/index.js'
+import { membershipAt } from './etcd-membership.js'
+import { StoreRows } from './store-rows.js'
+
+/** Every etcd, and every start of this server, removes files whose names begin with "tmp". */
+const NAME = 'tmp-received.db'
+
+export class ReceivedDatabase implements DatabaseReceipt {
+  readonly #fs: FileSystem
+  readonly #path: string
+  readonly #file: FileHandle
+  readonly #learnersMax: number
+  readonly #writer: BatchedWriter
+  #closed: Promise<void> | undefined
+
+  private constructor(fs: FileSystem, path: string, file: FileHandle, learnersMax: number) {
+    this.#fs = fs
+    this.#path = path
+    this.#file = file
+    this.#writer = new BatchedWriter(file)
+    this.#learnersMax = learnersMax
+  }
+
+  static async begin(fs: FileSystem, snapDir: string, learnersMax: number): Promise<ReceivedDatabase> {
+    const path = `${snapDir}/${NAME}`
+    await fs.makeDirectory(snapDir)
+    await fs.remove(path)
+    return new ReceivedDatabase(fs, path, await fs.open(path, 'create'), learnersMax)
+  }
+
+  add(chunk: Uint8Array): Promise<void> {
+    return this.#writer.add(chunk)
+  }
+
+  async rows(snapshot: raftpb.Snapshot): Promise<Pick<BackendView, 'scan'>> {
+    const { index, term } = snapshot.metadata!
+    await this.#writer.flush()
+    const database = await EtcdDatabase.open(await fileSource(this.#path, this.#file))
+    const { consistentIndex } = await database.meta()
+    // It may be lower: etcd writes it with the next change of a row.
+    if (consistentIndex === undefined || consistentIndex > index) {
+      throw new SnapshotUnusable(
+        `the database holds entry ${consistentIndex ?? 0}, but the snapshot is of entry ${index}`,
+      )
+    }
+    const membership = await this.#membership(snapshot, database)
+    // Read everything that the store takes as it is, so that damage is found here, and not when the member needs it.
+    await Promise.all([database.auth(), database.alarms()])
+    for await (const _ of database.leases());
+    return new StoreRows(database, membership, { index, term }, () => undefined)
+  }
+
+  remove(): Promise<void> {
+    this.#closed ??= this.#writer
+      .idle()
+      .then(() => this.#file.close())
+      .then(() => this.#fs.remove(this.#path))
+    return this.#closed
+  }
+
+  async #membership({ data, metadata }: raftpb.Snapshot, database: EtcdDatabase): Promise<Membership> {
+    const { index, term, confState } = metadata!
+    if (confState === undefined) throw new SnapshotUnusable('the snapshot names no configuration')
+    let membership: Membership | undefined
+    try {
+      const log = { snapshot: { index, term, confState, data }, entries: [] }
+      membership = await membershipAt(index, log, database, this.#learnersMax)
+    } catch (error) {
+      if (error instanceof MalformedRecord) throw new SnapshotUnusable(error.message, { cause: error })
+      throw error
+    }
+    const members = membership === undefined ? 'none' : confStateJson(sorted(confStateOf(membership)))
+    const wanted = confStateJson(sorted(confState))
+    if (membership === undefined || members !== wanted) {
+      throw new SnapshotUnusable(`the members of the snapshot are ${members}, but its configuration is ${wanted}`)
+    }
+    return membership
+  }
+}
+
+const sorted = (state: LogConfState): LogConfState => {
+  const ascending = (ids: readonly MemberId[]): MemberId[] => [...ids].sort((a, b) => (a < b ? -1 : 1))
+  return { ...state, voters: ascending(state.voters), learners: ascending(state.learners) }
+}

@@ -1,0 +1,89 @@
+// The first state of a founder whose cluster begins with a backup:
+//
+//   store.next     the rows of a snapshot file, as if another member had sent them; `store` is empty
+//   log            made in `restore.part`, with one snapshot that includes the founders; then its segment is put in place
+//
+// The next step of the start completes the store, because the log begins with its snapshot. After a crash before the last
+// rename there is no log: the member is as empty as before, and whatever begins there discards the store.
+
+import { Membership, RowBuffer } from '../../core/apply/index.js'
+import type { Clock, LogProvider } from '../../env/index.js'
+import { type FirstStart, buildStore, createRestoredLog, initialMembers, pointBehind } from '../../member/index.js'
+import { computeClusterId } from '../../proto/index.js'
+import { BboltCorrupt, EtcdDatabase, createWal, encodeV2Store, fileSource, openSnapshot } from '../../storage/index.js'
+import { type EtcdDirectory, type ImportParts, logProgress } from './import-etcd.js'
+import { StoreRows } from './store-rows.js'
+
+const LOG_PART = 'restore.part'
+
+export interface RestoreParts extends ImportParts {
+  readonly clock: Clock
+  /** Size of a log segment; tests use less than etcd's. */
+  readonly segmentBytes?: number
+}
+
+/**
+ * Makes store and log of a member that has neither. `path` is a snapshot file with its checksum.
+ * @throws BboltCorrupt
+ */
+export async function restoreMember(
+  path: string,
+  start: FirstStart & { readonly kind: 'new' },
+  directory: EtcdDirectory,
+  parts: RestoreParts,
+): Promise<void> {
+  const { fs, learnersMax } = parts
+  const members = initialMembers(start.initial, start.token)
+  const point = pointBehind(members)
+  const membership = new Membership(new RowBuffer(), learnersMax)
+  for (const member of members) membership.add(member)
+  await makeEmpty(directory, parts)
+  const file = await fs.open(path, 'read')
+  try {
+    const snapshot = await openSnapshot(await fileSource(path, file))
+    if (snapshot.checksum !== 'good')
+      throw new BboltCorrupt(path, 'the end', 'the SHA-256 there is not that of the file')
+    const database = await EtcdDatabase.open(snapshot.database)
+    const revision = (await database.lastRevision())?.main ?? 1
+    const rows = new StoreRows(database, membership, point, logProgress(revision, parts))
+    const clusterId = computeClusterId(members.map(({ id }) => id))
+    const { backend } = await buildStore(parts, 'store.next', rows, { clusterId, ...point })
+    await backend.close()
+  } finally {
+    await file.close()
+  }
+  await makeLog(start, directory, parts)
+}
+
+/** Beside an empty store, one that was received counts only with its log. */
+async function makeEmpty({ memberDir }: EtcdDirectory, { fs, folders }: RestoreParts): Promise<void> {
+  for (const folder of await folders.list()) await folders.remove(folder)
+  await (await folders.open('store')).close()
+  await folders.sync('store')
+  await fs.syncDirectory(memberDir)
+}
+
+async function makeLog(
+  start: FirstStart & { readonly kind: 'new' },
+  { walDir, snapDir }: EtcdDirectory,
+  { fs, clock, logger, segmentBytes }: RestoreParts,
+): Promise<void> {
+  const part = `${walDir}/${LOG_PART}`
+  await fs.removeTree(part)
+  for (const name of await fs.list(snapDir)) if (name.endsWith('.snap')) await fs.remove(`${snapDir}/${name}`)
+  await fs.makeDirectory(snapDir)
+  await fs.makeDirectory(walDir)
+  const provider: LogProvider = {
+    exists: async () => false,
+    create: (ids) => createWal(fs, part, snapDir, ids, { clock, logger, ...(segmentBytes && { segmentBytes }) }),
+    open: () => Promise.reject(new Error(`${part}: there is no log yet`)),
+  }
+  await createRestoredLog(provider, start, (members) =>
+    encodeV2Store({ members, removed: [], clusterVersion: undefined }),
+  )
+  await fs.syncDirectory(snapDir)
+  const [segment = ''] = (await fs.list(part)).filter((name) => name.endsWith('.wal'))
+  await fs.rename(`${part}/${segment}`, `${walDir}/${segment}`)
+  await fs.syncDirectory(walDir)
+  await fs.removeTree(part)
+}

@@ -1,0 +1,217 @@
+// Files that a member keeps only for its operator: etcd's originals after an import, and damaged parts that were set aside.
+// When encryption is switched on they are sealed in place, so that nothing is lost and nothing stays readable.
+//
+// Each start also looks at all other files. Those that neither etcd nor quorate has written are never opened or changed.
+
+import { basename, dirname, relative, resolve, sep } from 'node:path'
+import { type FileSystem, type Logger, SEAL_MARK, type Sealer, isSealed } from '../../env/index.js'
+import { type ByteSource, withSource } from '../index.js'
+import { isSealedFile, openSealedFile, sealChunks } from './sealed-file.js'
+
+const KEPT = /^(?:etcd(?:\.\w+)?|db\.unused|wal\.tmp)$|\.(?:broken|damaged|moved|snap\.db)$/
+/** Copies that etcd leaves when it is killed while it defragments or receives a snapshot. Its next start removes them. */
+const ABANDONED = /^(?:db\.tmp(?:\.\d+)?|tmp\d+)$/
+/** Databases that can be made again: for an etcd that takes over, and from an archive. */
+const DISPOSABLE = /^(?:db|first-state\.db)(?:\.part)?$/
+const UNFINISHED = '.sealing'
+const CHUNK_BYTES = 1024 * 1024
+const NAMED_MAX = 20
+
+/** A member writes these only encrypted, or without data. Patterns for paths below its directory, with the log in `wal`. */
+const SAFE = [
+  /^(?:keyring(?:\.copy)?|held-version|(?:cluster|place|rebuild)\.json|\.touch\/README)(?:\.tmp)?$/,
+  /^(?:reserve|wal(?:\.damaged)?\/reserve\.tmp|\.touch)$/,
+  /^store(?:\.next)?(?:\.sealing|\.broken|\.damaged)?\/(?:CURRENT|LOCK|LOG(?:\.old)?|MANIFEST-\d+)$/,
+  /^store(?:\.next)?(?:\.sealing|\.broken|\.damaged)?\/\d+\.(?:val|idx|suspect|ldb|sst|dbtmp|log(?:\.broken)?)$/,
+  /^wal(?:\.damaged)?\/(?:[\da-f]{16}-[\da-f]{16}\.wal(?:\.broken|\.lock)?|\d+\.tmp)$/,
+  /^snap\/db\.lock$/,
+]
+/** Files of etcd or quorate whose first bytes tell whether they are encrypted. */
+const MARKED =
+  /^(?:snap(?:\.damaged)?\/(?:tmp-.*|db|.*\.(?:snap|checkpoint|broken|snap\.db))|first-state\.db)(?:\.part)?$/
+/** Directories whose files are looked at one by one. */
+const OWN_FOLDER = /^(?:\.touch|(?:store(?:\.next)?|wal|snap)(?:\.sealing|\.broken|\.damaged)?)$/
+
+export interface MemberFolders {
+  readonly memberDir: string
+  readonly snapDir: string
+  readonly walDir: string
+}
+
+/** Call it with the plain file system, when store and log are open. Can be repeated after a crash. */
+export async function sealKeptFiles(
+  fs: FileSystem,
+  folders: MemberFolders,
+  sealer: Sealer,
+  onProgress: () => void,
+): Promise<void> {
+  for (const folder of [folders.memberDir, folders.snapDir, folders.walDir]) {
+    for (const name of await fs.list(folder)) if (DISPOSABLE.test(name)) await fs.remove(`${folder}/${name}`)
+    await fs.syncDirectory(folder)
+  }
+  for await (const path of keptFiles(fs, folders)) await sealFile(fs, path, sealer, onProgress)
+}
+
+/**
+ * Seals plain kept files that have appeared since the conversion, and logs whether any file may hold plain data. Call it
+ * with the plain file system at each start, when store and log are open and encrypted.
+ */
+export async function checkFiles(
+  fs: FileSystem,
+  folders: MemberFolders,
+  sealer: Sealer,
+  { logger, onProgress }: { readonly logger: Logger; readonly onProgress: () => void },
+): Promise<void> {
+  const { snapDir } = folders
+  const paths: string[] = []
+  let count = 0
+  for await (const { path, isKept } of unencrypted(fs, folders)) {
+    onProgress()
+    try {
+      if (resolve(dirname(path)) === resolve(snapDir) && ABANDONED.test(basename(path))) {
+        await fs.remove(path)
+        await fs.syncDirectory(snapDir)
+        logger.info('removed an unfinished database of etcd', { path })
+        continue
+      }
+      if (isKept) {
+        await sealFile(fs, path, sealer, onProgress)
+        continue
+      }
+    } catch (error) {
+      logger.warn('failed to encrypt or remove a file', { path, error })
+    }
+    if (count++ < NAMED_MAX) paths.push(path)
+  }
+  if (count === 0) logger.info('all data of this member is encrypted')
+  else logger.warn('these files may hold unencrypted data; remove them, or move them elsewhere', { paths, count })
+}
+
+interface Unencrypted {
+  readonly path: string
+  readonly isKept: boolean
+}
+
+/** Yields the files that are not known to be encrypted or without data. A foreign directory counts as one file. */
+async function* unencrypted(fs: FileSystem, folders: MemberFolders): AsyncGenerator<Unencrypted> {
+  const [memberDir, walDir] = [resolve(folders.memberDir), resolve(folders.walDir)]
+  const dataDir = dirname(memberDir)
+  const roots = [dataDir, memberDir, walDir, `${walDir}.damaged`]
+  const seen = new Set<string>()
+  /** Returns the path that the file would have in the member's directory; '' for a file that does not belong there. */
+  const placeOf = (path: string): string => {
+    for (const ending of ['', '.damaged'])
+      if (dirname(path) === walDir + ending) return `wal${ending}/${basename(path)}`
+    const place = relative(memberDir, path).replaceAll(sep, '/')
+    // A log in the usual place is a leftover when the member has its own elsewhere.
+    return /^(?:\.\.|wal)(?:\/|$)/.test(place) ? '' : place
+  }
+  async function* visit(folder: string, isInKept: boolean): AsyncGenerator<Unencrypted> {
+    if (seen.has(folder)) return
+    seen.add(folder)
+    const hasKept = [memberDir, resolve(folders.snapDir), walDir].includes(folder)
+    for (const name of (await namesIn(fs, folder)) ?? []) {
+      const path = resolve(folder, name)
+      const place = placeOf(path)
+      const isKept = isInKept || folder === `${walDir}.damaged` || (hasKept && KEPT.test(name))
+      const names = await namesIn(fs, path)
+      if (names !== undefined) {
+        const isOwn = OWN_FOLDER.test(place) || roots.some((root) => (root + sep).startsWith(path + sep))
+        if (isOwn || isKept) yield* visit(path, isKept)
+        // `fixtures` holds the certificates of --auto-tls.
+        else if (names.length > 0 && path !== resolve(dataDir, 'fixtures')) yield { path, isKept }
+      } else if (!SAFE.some((pattern) => pattern.test(place))) {
+        const isMarked = isKept || MARKED.test(place)
+        if (!isMarked || !(await isEncryptedFile(fs, path)))
+          yield { path, isKept: isKept && !name.endsWith(UNFINISHED) }
+      }
+    }
+  }
+  for (const root of roots) yield* visit(root, false)
+}
+
+/** Returns undefined for a file, and for a directory that cannot be read, except for that of a mounted volume. */
+const namesIn = (fs: FileSystem, path: string): Promise<string[] | undefined> =>
+  fs.list(path).catch(() => (basename(path) === 'lost+found' ? [] : undefined))
+
+/** True for an empty file too. */
+const isEncryptedFile = (fs: FileSystem, path: string): Promise<boolean> =>
+  withSource(
+    fs,
+    path,
+    async (source) =>
+      source.sizeBytes === 0 || isSealed(await source.read(0, SEAL_MARK.length)) || isSealedFile(source),
+  ).catch(() => false)
+
+const sealFile = (fs: FileSystem, path: string, sealer: Sealer, onProgress: () => void): Promise<void> =>
+  withSource(fs, path, async (source) => {
+    if (!(await isSealedFile(source))) await putFile(fs, path, sealChunks(chunksOf(source, onProgress), sealer))
+  })
+
+/** Yields the paths of all kept files. */
+export async function* keptFiles(
+  fs: FileSystem,
+  { memberDir, snapDir, walDir }: MemberFolders,
+): AsyncGenerator<string> {
+  const kept = new Set<string>()
+  for (const folder of [memberDir, snapDir, walDir]) {
+    for (const name of await fs.list(folder)) if (KEPT.test(name)) kept.add(`${folder}/${name}`)
+  }
+  if (await fs.exists(`${walDir}.damaged`)) kept.add(`${walDir}.damaged`)
+  for (const root of kept) yield* filesUnder(fs, root)
+}
+
+/**
+ * Writes the plain content of the sealed files at or under `from` to the same places at `to`. Returns their number.
+ * @throws KeyRefused, BboltCorrupt
+ */
+export async function unsealFiles(fs: FileSystem, from: string, to: string, sealer: Sealer): Promise<number> {
+  let count = 0
+  for await (const path of filesUnder(fs, from)) {
+    await withSource(fs, path, async (source) => {
+      if (!(await isSealedFile(source))) return
+      const content = await openSealedFile(source, sealer)
+      const target = to + path.slice(from.length)
+      await fs.makeDirectory(dirname(target))
+      await putFile(fs, target, chunksOf(content))
+      count++
+    })
+  }
+  return count
+}
+
+async function* filesUnder(fs: FileSystem, path: string): AsyncGenerator<string> {
+  if (path.endsWith(UNFINISHED) || basename(path) === 'lost+found') return
+  const names = await fs.list(path).catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'ENOTDIR') throw error
+  })
+  if (names === undefined) yield path
+  else for (const name of names) yield* filesUnder(fs, `${path}/${name}`)
+}
+
+async function* chunksOf(source: ByteSource, onChunk?: () => void): AsyncGenerator<Uint8Array> {
+  for (let pos = 0; pos < source.sizeBytes; pos += CHUNK_BYTES) {
+    onChunk?.()
+    yield await source.read(pos, CHUNK_BYTES)
+  }
+}
+
+/** Creates or replaces a file atomically and durably. */
+async function putFile(fs: FileSystem, path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  const temporary = path + UNFINISHED
+  await fs.remove(temporary)
+  const file = await fs.open(temporary, 'create')
+  try {
+    let position = 0
+    for await (const chunk of chunks) {
+      await file.write(chunk, position)
+      position += chunk.length
+    }
+    await file.syncData()
+    await fs.rename(temporary, path)
+  } finally {
+    await file.close()
+    await fs.remove(temporary)
+  }
+  await fs.syncDirectory(dirname(path))
+}

@@ -1,0 +1,225 @@
+// A member's keyring: the random data keys that encrypt its files, sealed once for each key of the operator. A change of the
+// operator's keys rewrites only this file, and adds a data key that no removed key has ever opened.
+//
+//   member/keyring        a line for each of the operator's keys: base64 of a sealed message
+//   member/keyring.copy   the same, written second; read when the first is damaged
+//   plain text            1 byte: 1 when no plain data is left; then the data keys, newest first
+//
+// Invariants: a data key is durable before it seals anything. Only the oldest ones are dropped, once no file needs them
+// (old-data-keys.ts).
+
+import { randomBytes } from 'node:crypto'
+import { copyBytes, equalBytes, invariant } from '../../base/index.js'
+import { type FileSystem, KeyRefused, type Sealer } from '../../env/index.js'
+import { ENCRYPTION_GUARD, KEYRING_FILES, isEncrypted, writeWhole } from '../index.js'
+import {
+  Cipher,
+  KEY_BYTES,
+  type SecretKey,
+  fingerprintIn,
+  fingerprintOf,
+  isSealedBy,
+  keyIdOf,
+  whyUnknown,
+} from './cipher.js'
+
+const CONTEXT = Buffer.from('keyring')
+const GUARD_TEXT =
+  'This member is encrypted: start it with --quorate-encryption-keys.\n' +
+  'This folder makes etcd and older releases of quorate refuse the directory. Do not remove it.\n'
+
+interface Content {
+  readonly isConverted: boolean
+  /** Concatenated, newest first. */
+  readonly dataKeys: Uint8Array
+}
+
+interface Stored extends Content {
+  readonly slots: readonly Uint8Array[]
+}
+
+export class Keyring implements Sealer {
+  /** Fingerprint of the oldest data key that each store needs, by its folder; as of its last report. */
+  readonly stores = new Map<string, Uint8Array>()
+  readonly #fs: FileSystem
+  readonly #folder: string
+  #keys: readonly SecretKey[]
+  #stored: Stored
+  #cipher: Cipher
+  #fingerprints: readonly Uint8Array[]
+  /** Keys that have left the files. An open view of the store may still read rows that they sealed. */
+  #dropped: readonly SecretKey[] = []
+  /** The last change of the files; they run one at a time. Never rejects. */
+  #lastChange: Promise<void> = Promise.resolve()
+
+  private constructor(fs: FileSystem, folder: string, keys: readonly SecretKey[], stored: Stored) {
+    this.#fs = fs
+    this.#folder = folder
+    this.#keys = keys
+    this.#stored = stored
+    this.#cipher = new Cipher(dataKeysOf(stored))
+    this.#fingerprints = dataKeysOf(stored).map(fingerprintOf)
+  }
+
+  /** Writes nothing. Returns undefined for a member that is not encrypted. @throws KeyRefused */
+  static async read(fs: FileSystem, memberDir: string, keys: readonly SecretKey[]): Promise<Keyring | undefined> {
+    if (!(await isEncrypted(fs, memberDir))) return undefined
+    return new Keyring(fs, memberDir, keys, await load(fs, memberDir, keys))
+  }
+
+  /** Returns a first keyring for a member. It seals nothing before `store`. */
+  static draft(fs: FileSystem, memberDir: string, keys: readonly SecretKey[]): Keyring {
+    return new Keyring(fs, memberDir, keys, { isConverted: false, dataKeys: randomBytes(KEY_BYTES), slots: [] })
+  }
+
+  /** Gives a member its first keyring. Durable when it resolves. */
+  static async create(fs: FileSystem, memberDir: string, keys: readonly SecretKey[]): Promise<Keyring> {
+    const keyring = Keyring.draft(fs, memberDir, keys)
+    await keyring.store()
+    return keyring
+  }
+
+  /** Writes a draft to the disk. Durable when it resolves. */
+  async store(): Promise<void> {
+    await this.#fs.makeDirectory(this.#folder)
+    this.#take(await save(this.#fs, this.#folder, this.#keys, this.#stored))
+    await this.guard()
+  }
+
+  /** Ids of the operator's keys, each of which opens the keyring. */
+  get keyIds(): readonly string[] {
+    return this.#stored.slots.map(keyIdOf)
+  }
+
+  /** False while files from before the keyring may be left. */
+  get isConverted(): boolean {
+    return this.#stored.isConverted
+  }
+
+  /** Fingerprints of the data keys, newest first. */
+  get fingerprints(): readonly Uint8Array[] {
+    return this.#fingerprints
+  }
+
+  isStale(sealed: Uint8Array): boolean {
+    return !equalBytes(fingerprintIn(sealed), this.#fingerprints[0]!)
+  }
+
+  noteStore(folder: string, mark: Uint8Array): void {
+    this.stores.set(folder, copyBytes(fingerprintIn(mark)))
+  }
+
+  seal(plain: Uint8Array, context: Uint8Array): Uint8Array {
+    invariant(this.#stored.slots.length > 0, 'a data key is durable before it seals anything')
+    return this.#cipher.seal(plain, context)
+  }
+
+  open(sealed: Uint8Array, context: Uint8Array, path: string): Uint8Array | undefined {
+    return this.#cipher.open(sealed, context, path)
+  }
+
+  /** Keeps programs that know no encryption out of the directory, and makes the keyring that was read durable. */
+  async guard(): Promise<void> {
+    const fs = this.#fs
+    const path = `${this.#folder}/${ENCRYPTION_GUARD}`
+    // A killed start may have left the file of its write test.
+    const names = await fs.list(path).catch(() => fs.remove(path))
+    if (!names?.includes('README')) {
+      await fs.makeDirectory(path)
+      await writeWhole(fs, path, 'README', GUARD_TEXT)
+    }
+    await fs.syncDirectory(this.#folder)
+  }
+
+  /** Takes over what another process wrote while it still had the store. Writes nothing. @throws KeyRefused */
+  async reread(): Promise<void> {
+    if (await isEncrypted(this.#fs, this.#folder)) this.#take(await load(this.#fs, this.#folder, this.#keys))
+  }
+
+  async markConverted(): Promise<void> {
+    await this.#inOrder(() => this.#save(this.#keys, true))
+  }
+
+  /** Drops the `count` oldest data keys. Durable when it resolves. */
+  dropOldest(count: number): Promise<void> {
+    return this.#inOrder(async () => {
+      invariant(count > 0 && count < this.#fingerprints.length, 'the newest data key stays')
+      const before = this.#stored
+      const dataKeys = before.dataKeys.subarray(0, -count * KEY_BYTES)
+      const stored = await save(this.#fs, this.#folder, this.#keys, { isConverted: before.isConverted, dataKeys })
+      this.#dropped = [...dataKeysOf(before).slice(-count), ...this.#dropped]
+      this.#take(stored)
+    })
+  }
+
+  /**
+   * Makes `keys` the only ones that open the keyring, and renews both files. Durable when it resolves.
+   * @throws KeyRefused unless one of them opens it already: a key file that was replaced by mistake must not lock the
+   * operator out.
+   */
+  async useKeys(keys: readonly SecretKey[]): Promise<void> {
+    if (!this.#stored.slots.some((slot) => keys.some((key) => isSealedBy(slot, key)))) {
+      throw new KeyRefused(
+        `the key file has none of the keys in use (${this.keyIds.join(', ')}); keep one beside a new key`,
+      )
+    }
+    await this.#inOrder(() => this.#save(keys, this.isConverted))
+  }
+
+  #inOrder(change: () => Promise<void>): Promise<void> {
+    const done = this.#lastChange.then(change)
+    this.#lastChange = done.catch(() => undefined)
+    return done
+  }
+
+  async #save(keys: readonly SecretKey[], isConverted: boolean): Promise<void> {
+    const { slots, dataKeys: old } = this.#stored
+    const isSame = slots.length === keys.length && keys.every((key) => slots.some((slot) => isSealedBy(slot, key)))
+    const dataKeys = isSame ? old : Buffer.concat([randomBytes(KEY_BYTES), old])
+    this.#take(await save(this.#fs, this.#folder, keys, { isConverted, dataKeys }))
+    this.#keys = keys
+  }
+
+  #take(stored: Stored): void {
+    this.#stored = stored
+    this.#cipher = new Cipher([...dataKeysOf(stored), ...this.#dropped])
+    this.#fingerprints = dataKeysOf(stored).map(fingerprintOf)
+  }
+}
+
+function dataKeysOf({ dataKeys }: Content): SecretKey[] {
+  const keyAt = (i: number): SecretKey => ({ id: '', secret: dataKeys.subarray(i * KEY_BYTES, (i + 1) * KEY_BYTES) })
+  return Array.from({ length: dataKeys.length / KEY_BYTES }, (_, i) => keyAt(i))
+}
+
+async function save(fs: FileSystem, folder: string, keys: readonly SecretKey[], content: Content): Promise<Stored> {
+  const plain = Buffer.concat([Buffer.of(content.isConverted ? 1 : 0), content.dataKeys])
+  const slots = keys.map((key) => new Cipher([key]).seal(plain, CONTEXT))
+  const text = slots.map((slot) => `${Buffer.from(slot).toString('base64')}\n`).join('')
+  for (const name of KEYRING_FILES) await writeWhole(fs, folder, name, text)
+  return { ...content, slots }
+}
+
+async function load(fs: FileSystem, folder: string, keys: readonly SecretKey[]): Promise<Stored> {
+  const cipher = new Cipher(keys)
+  const unknown = new Set<string>()
+  for (const path of KEYRING_FILES.map((name) => `${folder}/${name}`)) {
+    if (!(await fs.exists(path))) continue
+    const lines = new TextDecoder().decode(await fs.readFile(path)).match(/.+/g) ?? []
+    const slots = lines.map((line) => Buffer.from(line, 'base64'))
+    for (const slot of slots) {
+      try {
+        const plain = cipher.open(slot, CONTEXT, path)
+        if (plain !== undefined) return { isConverted: plain[0] === 1, dataKeys: plain.subarray(1), slots }
+      } catch (error) {
+        if (!(error instanceof KeyRefused)) throw error
+        unknown.add(whyUnknown(keyIdOf(slot), keys))
+      }
+    }
+  }
+  throw new KeyRefused(
+    unknown.size > 0
+      ? `${folder} is encrypted with ${[...unknown].join('; or with ')}`
+      : `${folder} is encrypted, but ${KEYRING_FILES.join(' and ')} are missing or damaged; put one back, or replace the member`,
+  )
+}

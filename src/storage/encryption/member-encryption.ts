@@ -1,0 +1,118 @@
+// Encryption in the life of a server:
+//
+//   open      the key file opens the keyring, or the start is refused; nothing is written
+//   begin     a first start creates the keyring, just before it seals anything
+//   convert   a plain store, then a plain log, are replaced by encrypted copies, each in one step
+//   follow    kept files are sealed, the keyring notes that nothing plain is left, and from then on follows the key file
+//             and drops data keys that nothing needs
+//
+// Only the process that has the store open changes an existing keyring.
+
+import type { Index } from '../../base/index.js'
+import type { LabelledMetrics } from '../../env/index.js'
+import { sealLog, withSource } from '../index.js'
+import { type MemberFolders, checkFiles, keptFiles, sealKeptFiles } from './kept-files.js'
+import { type FollowParts, followKeyFile, readKeyFile } from './key-file.js'
+import { Keyring } from './keyring.js'
+import { OldDataKeys } from './old-data-keys.js'
+import { type SealedFileSystem, sealedFileSystem } from './sealed-file-system.js'
+
+const LOOK_EVERY_MS = 1000
+
+export interface EncryptionParts extends FollowParts {
+  readonly metrics: LabelledMetrics
+  /** Called often while existing data is encrypted. */
+  readonly onProgress: () => void
+}
+
+export class MemberEncryption {
+  /** File system for all data of the member. */
+  readonly fs: SealedFileSystem
+  readonly #keyFile: string
+  readonly #folders: MemberFolders
+  readonly #parts: EncryptionParts
+  readonly #keyring: Keyring
+
+  private constructor(keyFile: string, folders: MemberFolders, parts: EncryptionParts, keyring: Keyring) {
+    this.#keyFile = keyFile
+    this.#folders = folders
+    this.#parts = parts
+    this.#keyring = keyring
+    this.fs = sealedFileSystem(parts.fs, keyring)
+  }
+
+  /** Writes nothing. @throws KeyRefused */
+  static async open(keyFile: string, folders: MemberFolders, parts: EncryptionParts): Promise<MemberEncryption> {
+    const { fs } = parts
+    const keys = await readKeyFile(fs, keyFile)
+    const keyring = (await Keyring.read(fs, folders.memberDir, keys)) ?? Keyring.draft(fs, folders.memberDir, keys)
+    return new MemberEncryption(keyFile, folders, parts, keyring)
+  }
+
+  /** False while plain files may be left. */
+  get isConverted(): boolean {
+    return this.#keyring.isConverted
+  }
+
+  /** Creates the keyring. */
+  begin(): Promise<void> {
+    return this.#keyring.store()
+  }
+
+  /** Call it before anything is sealed with a keyring that an earlier process has written. */
+  guard(): Promise<void> {
+    return this.#keyring.guard()
+  }
+
+  /** Returns the size of the largest kept file, which `follow` needs once more while it seals it. */
+  async keptBytesMax(): Promise<number> {
+    const { fs } = this.#parts
+    let bytesMax = 0
+    for await (const path of keptFiles(fs, this.#folders)) {
+      bytesMax = Math.max(bytesMax, await withSource(fs, path, async ({ sizeBytes }) => sizeBytes))
+    }
+    return bytesMax
+  }
+
+  /** Call it while another process has the store open, which may add data keys. */
+  reread(): Promise<void> {
+    return this.#keyring.reread()
+  }
+
+  /** Call it with the index of the open store, before the log is opened. @throws WalCorrupt */
+  async convertLog(applied: Index): Promise<void> {
+    const { walDir, snapDir } = this.#folders
+    if (!this.#keyring.isConverted) await sealLog(this.fs, walDir, snapDir, this.#parts, applied)
+  }
+
+  /** Call it when store and log are open. Returns the function that ends it, to be called before the store is closed. */
+  async follow(): Promise<() => Promise<void>> {
+    const { fs, clock, metrics, onProgress } = this.#parts
+    const keyring = this.#keyring
+    if (!keyring.isConverted) {
+      await sealKeptFiles(fs, this.#folders, keyring, onProgress)
+      await keyring.markConverted()
+    }
+    await checkFiles(fs, this.#folders, keyring, this.#parts)
+    const opens = metrics.gauges('quorate_encryption_key', 'Whether this key opens the data of the member.', ['id'])
+    for (const id of keyring.keyIds) opens(id).set(1)
+    const help = 'Data keys in the keyring; more than 1 while files need an older one.'
+    metrics.gaugeFrom('quorate_encryption_data_keys', help, () => keyring.fingerprints.length)
+    const endFollowing = await followKeyFile(this.#keyFile, this.#parts, async (keys) => {
+      const before = keyring.keyIds
+      await keyring.useKeys(keys)
+      for (const id of before) opens(id).set(0)
+      for (const id of keyring.keyIds) opens(id).set(1)
+    })
+    const oldKeys = new OldDataKeys(keyring, this.#folders, this.#parts)
+    let looking: Promise<void> | undefined
+    const timer = clock.every(LOOK_EVERY_MS, () => {
+      looking ??= oldKeys.look().finally(() => (looking = undefined))
+    })
+    return async () => {
+      timer.cancel()
+      oldKeys.close()
+      await Promise.all([looking, endFollowing()])
+    }
+  }
+}

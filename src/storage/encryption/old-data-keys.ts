@@ -1,0 +1,147 @@
+// Drops the oldest data keys of a keyring once no file of the member needs them.
+//
+// An open store reports the oldest key of its rows. All other files are searched for the fingerprints of the keys, which
+// each sealed message has in its head; so a kind of file that this code does not know keeps its key too. In doubt all
+// keys stay: for a store that has not reported, and for LevelDB's files elsewhere, which are compressed.
+//
+// Invariant: a key goes only with all older ones. A message that is not on the disk yet is thus covered by those before it.
+
+import { basename } from 'node:path'
+import { equalBytes } from '../../base/index.js'
+import { type FileSystem, type Logger, STORE_FOLDERS } from '../../env/index.js'
+import { withSource } from '../index.js'
+import type { MemberFolders } from './kept-files.js'
+import type { Keyring } from './keyring.js'
+import { isSealedFile } from './sealed-file.js'
+
+const PIECE_BYTES = 1024 * 1024
+const LEVELDB_FILE = /^\d+\.(?:ldb|sst|log)(?:\.broken)?$/
+/** Closing LevelDB's file LOCK would release the lock. */
+const WITHOUT_DATA = ['lost+found', 'LOCK']
+const STORE_NEEDS = 'the store needs it until the next defragmentation'
+
+export interface OldDataKeysParts {
+  /** The plain file system. */
+  readonly fs: FileSystem
+  readonly logger: Logger
+}
+
+/** Keys that may go, as far as the search has come. */
+interface Search {
+  /** Fingerprints, oldest first. */
+  readonly unneeded: Uint8Array[]
+  /** The file or store that needs the next key. */
+  holder?: { readonly path: string; readonly reason: string }
+}
+
+export class OldDataKeys {
+  readonly #keyring: Keyring
+  readonly #folders: MemberFolders
+  readonly #parts: OldDataKeysParts
+  /** A file that needs the oldest key. No search is repeated while it exists. */
+  #holderPath: string | undefined
+  #lastReport: string | undefined
+  #isClosed = false
+
+  constructor(keyring: Keyring, folders: MemberFolders, parts: OldDataKeysParts) {
+    this.#keyring = keyring
+    this.#folders = folders
+    this.#parts = parts
+  }
+
+  /** Drops the keys that can go, and logs why the next one stays. Calls must not overlap. Never rejects. */
+  async look(): Promise<void> {
+    const { fs, logger } = this.#parts
+    if (this.#keyring.fingerprints.length === 1) return
+    try {
+      if (this.#holderPath !== undefined && (await fs.exists(this.#holderPath))) return
+      this.#holderPath = undefined
+      const { unneeded, holder } = await this.#search()
+      if (unneeded.length > 0) {
+        await this.#keyring.dropOldest(unneeded.length)
+        logger.info('dropped old data keys', { count: unneeded.length, left: this.#keyring.fingerprints.length })
+        this.#lastReport = undefined
+      } else if (holder !== undefined) {
+        if (holder.reason !== STORE_NEEDS) this.#holderPath = holder.path
+        this.#report(holder.reason, holder.path)
+      }
+    } catch (error) {
+      // Also a file that was renamed or removed during the search.
+      if (!this.#isClosed) this.#report(`the search failed: ${String(error)}`, this.#folders.memberDir)
+    }
+  }
+
+  /** Ends a search at its next read. */
+  close(): void {
+    this.#isClosed = true
+  }
+
+  #report(reason: string, path: string): void {
+    if (this.#lastReport !== reason + path) this.#parts.logger.info('keeping an old data key', { reason, path })
+    this.#lastReport = reason + path
+  }
+
+  async #search(): Promise<Search> {
+    const { fs } = this.#parts
+    const { memberDir, walDir } = this.#folders
+    const search: Search = { unneeded: this.#keyring.fingerprints.slice(1).reverse() }
+    const stores = STORE_FOLDERS.map((name) => `${memberDir}/${name}`)
+    for (const path of stores) {
+      if (!(await fs.exists(path))) continue
+      const oldest = this.#keyring.stores.get(path)
+      keep(
+        search,
+        oldest === undefined ? 0 : search.unneeded.findIndex((key) => equalBytes(key, oldest)),
+        path,
+        STORE_NEEDS,
+      )
+    }
+    const roots = walDir.startsWith(`${memberDir}/`) ? [memberDir] : [memberDir, walDir, `${walDir}.damaged`]
+    for (const root of roots) if (await fs.exists(root)) await this.#searchUnder(search, root, stores)
+    return search
+  }
+
+  async #searchUnder(search: Search, path: string, stores: readonly string[]): Promise<void> {
+    const { fs } = this.#parts
+    if (search.unneeded.length === 0 || WITHOUT_DATA.includes(basename(path))) return
+    const names = await fs.list(path).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== 'ENOTDIR') throw error
+    })
+    if (names === undefined) return this.#searchFile(search, path)
+    for (const name of names) {
+      if (!stores.includes(path) || name.endsWith('.broken')) await this.#searchUnder(search, `${path}/${name}`, stores)
+    }
+    // A crash must not bring back a file that was removed before the listing.
+    if (search.unneeded.length > 0) await fs.syncDirectory(path)
+  }
+
+  #searchFile(search: Search, path: string): Promise<void> {
+    return withSource(this.#parts.fs, path, async (source) => {
+      if (LEVELDB_FILE.test(basename(path)) && !(await isSealedFile(source))) {
+        return keep(search, 0, path, 'a damaged store that was set aside may need it')
+      }
+      for (let pos = 0; pos < source.sizeBytes && search.unneeded.length > 0; pos += PIECE_BYTES) {
+        if (this.#isClosed) throw new Error('the member is closing')
+        // Pieces overlap, for a fingerprint that lies across two.
+        const { buffer, byteOffset, length } = await source.read(
+          Math.max(0, pos - search.unneeded[0]!.length),
+          PIECE_BYTES + search.unneeded[0]!.length,
+        )
+        const piece = Buffer.from(buffer, byteOffset, length)
+        keep(
+          search,
+          search.unneeded.findIndex((key) => piece.includes(key as Buffer)),
+          path,
+          'a file needs it',
+        )
+      }
+    })
+  }
+}
+
+/** Keeps the keys from position `pos` on; none for -1. */
+function keep(search: Search, pos: number, path: string, reason: string): void {
+  if (pos < 0 || pos >= search.unneeded.length) return
+  search.unneeded.length = pos
+  search.holder = { path, reason }
+}

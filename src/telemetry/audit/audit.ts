@@ -1,0 +1,71 @@
+// The audit log of one member:
+//
+//   calls (audited-invoker.ts) ---+
+//                                 +--> recorder.ts --> line-queue.ts --> file-sink.ts or socket-sink.ts
+//   applied entries (effects.ts) -+
+
+import { invariant } from '../../base/index.js'
+import type { Invoker, InvokerOptions } from '../../api/invoker/index.js'
+import type { Clock, Random } from '../../env/index.js'
+import type { RotationOptions } from '../../host/index.js'
+import type { MemberParts } from '../../member/index.js'
+import { AuditedInvoker, type Callers } from './audited-invoker.js'
+import { Effects } from './effects.js'
+import { FileSink } from './file-sink.js'
+import { LineQueue, type QueueEnvironment, type Sink } from './line-queue.js'
+import { Recorder, type Selection } from './recorder.js'
+import { Refusals } from './refusals.js'
+import { type SocketAddress, SocketSink } from './socket-sink.js'
+
+export interface AuditOptions extends Selection {
+  readonly output: { readonly file: string; readonly rotation: RotationOptions } | { readonly socket: SocketAddress }
+  readonly bufferBytes: number
+}
+
+/** The refusals that go to a socket are limited as with files of the default size. */
+const SOCKET_FILE_BYTES = 100 * 1024 * 1024
+
+export class Audit {
+  readonly #lines: LineQueue
+  readonly #refusals: Refusals
+  readonly #recorder: Recorder
+  #effects: Effects | undefined
+
+  private constructor(lines: LineQueue, refusals: Refusals, recorder: Recorder) {
+    this.#lines = lines
+    this.#refusals = refusals
+    this.#recorder = recorder
+  }
+
+  /** @throws the error of opening the file. A socket needs no reader yet. */
+  static async open(options: AuditOptions, member: string, env: QueueEnvironment & { random: Random }): Promise<Audit> {
+    const lines = new LineQueue(await openSink(options, env.clock), member, options.bufferBytes, env)
+    const { output } = options
+    const refusals = new Refusals(lines, 'file' in output ? output.rotation.maxSizeBytes : SOCKET_FILE_BYTES, env)
+    return new Audit(lines, refusals, new Recorder(options, env.random, lines, refusals))
+  }
+
+  /** Returns the parts for a member whose applied entries are audited. */
+  follow(parts: MemberParts): MemberParts {
+    const effects = (this.#effects = new Effects(parts, this.#recorder))
+    parts.store.onCommit(effects)
+    return { ...parts, applyObserver: effects, onProposed: (id) => effects.onProposed(id) }
+  }
+
+  invoker(options: InvokerOptions, callers: Callers): Invoker {
+    invariant(this.#effects !== undefined, 'the member exists before its services')
+    return new AuditedInvoker(options, callers, this.#recorder, this.#effects)
+  }
+
+  close(): Promise<void> {
+    this.#refusals.report()
+    return this.#lines.close()
+  }
+}
+
+async function openSink({ output }: AuditOptions, clock: Clock): Promise<Sink> {
+  if ('socket' in output) return new SocketSink(output.socket, clock)
+  const sink = new FileSink(output.file, output.rotation, clock)
+  await sink.open()
+  return sink
+}

@@ -1,0 +1,179 @@
+// An invoker that gives each call exactly one line. It extends the plain one, so that a server without an audit log
+// runs none of this.
+//
+// A unary call gets its line when its service answers, even if the client has left: a write takes effect all the same.
+// It gets the line at its end instead if no answer may follow: it never reached the service, or it changes nothing.
+
+import { EMPTY_BYTES, NO_LEASE } from '../../base/index.js'
+import {
+  type Endpoint,
+  type InvokedStream,
+  type InvokedUnary,
+  Invoker,
+  type InvokerOptions,
+  type StreamEndpoint,
+  type UnaryEndpoint,
+} from '../../api/invoker/index.js'
+import { type Call, type Caller, Code, type Method, type MethodInfo, type Service, type Status } from '../../env/index.js'
+import { etcdserverpb, healthpb } from '../../proto/index.js'
+import { AuditedStream } from './audited-stream.js'
+import type { Effects, Proposing } from './effects.js'
+import { Heads } from './heads.js'
+import { LargeChanges } from './large-changes.js'
+import { OK, type Outcome, outcomeOf } from './outcome.js'
+import type { Asked, Recorder } from './recorder.js'
+import { type Kind, kindOf } from './subject.js'
+
+/** `services`: Lock and Election, whose inner calls get a line only if they change a key. */
+export type Callers = 'clients' | 'services'
+
+/** A unary call whose line is not written yet. */
+interface Trail extends Asked, Proposing {
+  /** Empty until the service has the call. */
+  head: Uint8Array
+  isStranger: boolean
+  request: unknown
+}
+
+const HEALTH = healthpb.HealthService.name
+
+export class AuditedInvoker extends Invoker {
+  readonly #lines: CallLines
+  readonly #identify: InvokerOptions['identify']
+
+  constructor(options: InvokerOptions, callers: Callers, recorder: Recorder, effects: Effects) {
+    const lines = new CallLines(callers, recorder, effects)
+    super({ ...options, services: options.services.map((service) => lines.follow(service)) })
+    this.#lines = lines
+    this.#identify = options.identify
+  }
+
+  override invoke(endpoint: UnaryEndpoint, request: unknown, sizeBytes: number, call: InvokedUnary): void {
+    const { info, watch } = endpoint
+    if (request instanceof etcdserverpb.PutRequest && request.lease === NO_LEASE && watch !== undefined) {
+      // Pending requests would make collections longer. A watched call can decode its request again if it fails.
+      call.trail = newTrail('write', undefined, true)
+    } else if (info.service !== HEALTH) {
+      call.trail = newTrail(kindOf(info, request), request, false)
+    }
+    super.invoke(endpoint, request, sizeBytes, call)
+  }
+
+  override answered(call: InvokedUnary, response: unknown, status: Status | undefined): void {
+    super.answered(call, response, status)
+    this.#finish(call, response, status)
+  }
+
+  override ended(endpoint: UnaryEndpoint, call: InvokedUnary, status: Status): void {
+    super.ended(endpoint, call, status)
+    if (status.code === Code.ok) return
+    const trail = trailOf(call)
+    if (trail === undefined || trail.head === EMPTY_BYTES) {
+      call.trail = undefined
+      this.refused(endpoint, call, status, trail?.isPlainPut === true ? call.decodeRequest() : trail?.request)
+    } else if (trail.kind === 'read' || trail.kind === 'status') this.#finish(call, undefined, status)
+  }
+
+  override closed(endpoint: StreamEndpoint, call: InvokedStream, status: Status): void {
+    super.closed(endpoint, call, status)
+    if (call.trail instanceof AuditedStream) call.trail.onClosed(status)
+    else this.refused(endpoint, call, status)
+  }
+
+  override refused({ info, isPublic }: Endpoint, call: Call, status: Status, request?: unknown): void {
+    if (info.service === HEALTH) return
+    const caller = isPublic ? undefined : this.#identify?.(call)
+    this.#lines.record(this.#lines.ask(info, request, call, caller), outcomeOf(status), undefined)
+  }
+
+  #finish(call: InvokedUnary, response: unknown, status: Status | undefined): void {
+    const trail = trailOf(call)
+    if (trail === undefined) return
+    call.trail = undefined
+    if (status !== undefined && trail.isPlainPut === true) trail.request = call.decodeRequest()
+    this.#lines.record(trail, outcomeOf(status), response)
+  }
+}
+
+const newTrail = (kind: Kind, request: unknown, isPlainPut: boolean): Trail => ({
+  kind,
+  head: EMPTY_BYTES,
+  isStranger: false,
+  request,
+  isPlainPut,
+  id: undefined,
+  changes: undefined,
+})
+
+const trailOf = (call: InvokedUnary): Trail | undefined => call.trail as Trail | undefined
+
+/** Notes the callers that services get, and passes finished calls to the recorder. */
+class CallLines {
+  readonly #callers: Callers
+  readonly #recorder: Recorder
+  readonly #effects: Effects
+  readonly #heads: Heads
+
+  constructor(callers: Callers, recorder: Recorder, effects: Effects) {
+    this.#callers = callers
+    this.#recorder = recorder
+    this.#effects = effects
+    this.#heads = new Heads(callers === 'services' ? 'service' : undefined)
+  }
+
+  follow({ name, methods }: Service): Service {
+    return { name, methods: name === HEALTH ? methods : methods.map((method) => this.#follow(name, method)) }
+  }
+
+  ask(info: MethodInfo, request: unknown, call: Call, caller: Caller | undefined): Asked {
+    const kind = kindOf(info, request)
+    return {
+      kind,
+      head: this.#heads.of(info.method, kind, call, caller),
+      isStranger: this.#effects.isStranger(caller),
+      request,
+    }
+  }
+
+  readonly record = (asked: Asked & Partial<Proposing>, outcome: Outcome, response: unknown): void => {
+    const changes = this.#effects.claim(response, asked)
+    if (!(changes instanceof LargeChanges)) {
+      if (changes.length === 0 && this.#callers === 'services') return
+      if (changes.length > 0 && asked.isPlainPut === true && outcome === OK)
+        return this.#recorder.recordPut(asked.head, changes[0]!)
+    }
+    this.#recorder.record(asked, outcome, response, revisionOf(response) || this.#effects.revision, changes)
+  }
+
+  // The casts are safe because an invoker passes its adapter's objects to the services.
+  #follow(service: string, method: Method): Method {
+    if (method.kind === 'unary') {
+      return {
+        ...method,
+        handle: (request, call, caller) => {
+          const trail = trailOf(call as InvokedUnary)!
+          trail.head = this.#heads.of(method.name, trail.kind, call, caller)
+          trail.isStranger = this.#effects.isStranger(caller)
+          const outer = this.#effects.call
+          this.#effects.call = trail
+          method.handle(request, call, caller)
+          this.#effects.call = outer
+        },
+      }
+    }
+    const info = { service, method: method.name, kind: method.kind }
+    return {
+      ...method,
+      open: (call, opener) => {
+        const ask = (request: unknown, caller: Caller): Asked => this.ask(info, request, call, caller)
+        const stream = new AuditedStream(call, opener, { ask, record: this.record })
+        const invoked = call as InvokedStream
+        invoked.trail = stream
+        return stream.open(method)
+      },
+    }
+  }
+}
+
+const revisionOf = (response: unknown): number =>
+  (response as { readonly header?: etcdserverpb.ResponseHeader } | undefined)?.header?.revision ?? 0

@@ -1,0 +1,91 @@
+// A stream as its service sees it. Each request gets its line with its first response, or with the end of the stream.
+
+import { RingQueue } from '../../base/index.js'
+import type { Call, Caller, Status, StreamCall, StreamHandler, StreamMethod } from '../../env/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import { OK, type Outcome, outcomeOf, refusedWatch } from './outcome.js'
+import type { Asked } from './recorder.js'
+
+const { RangeStreamResponse, WatchRequest, WatchResponse } = etcdserverpb
+
+export interface StreamLines {
+  ask(request: unknown, caller: Caller): Asked
+  record(asked: Asked, outcome: Outcome, response: unknown): void
+}
+
+export class AuditedStream implements StreamCall<unknown> {
+  readonly metadata: Call['metadata']
+  readonly peer: string
+  readonly commonName: string | undefined
+  readonly deadlineMs: number | undefined
+  readonly #call: StreamCall<unknown>
+  readonly #opener: Caller
+  readonly #lines: StreamLines
+  /** Requests without a response. Services answer in order, and end a stream on which too many wait. */
+  readonly #waiting = new RingQueue<Asked>(4)
+  #hasAsked = false
+
+  constructor(call: StreamCall<unknown>, opener: Caller, lines: StreamLines) {
+    this.metadata = call.metadata
+    this.peer = call.peer
+    this.commonName = call.commonName
+    this.deadlineMs = call.deadlineMs
+    this.#call = call
+    this.#opener = opener
+    this.#lines = lines
+  }
+
+  get bufferedBytes(): number {
+    return this.#call.bufferedBytes
+  }
+
+  open(method: StreamMethod<unknown, unknown>): StreamHandler<unknown> {
+    const handler = method.open(this, this.#opener)
+    return {
+      onMessage: (message, caller) => {
+        // Cancellations of watchers and requests for progress reach no key.
+        const request = message instanceof WatchRequest ? message.createRequest : message
+        if (request !== undefined) this.#ask(request, caller)
+        handler.onMessage(message, caller)
+      },
+      onHalfClose: () => handler.onHalfClose(),
+      onCancel: (cause) => handler.onCancel(cause),
+      onDrain: () => handler.onDrain(),
+    }
+  }
+
+  send(message: unknown): boolean {
+    if (this.#waiting.length > 0) this.#onResponse(message)
+    return this.#call.send(message)
+  }
+
+  end(): void {
+    this.#call.end()
+  }
+
+  fail(status: Status): void {
+    this.#call.fail(status)
+  }
+
+  /** A stream without any request gets one line. */
+  onClosed(status: Status): void {
+    if (!this.#hasAsked) this.#ask(undefined)
+    const outcome = outcomeOf(status)
+    while (this.#waiting.length > 0) this.#answer(outcome, undefined)
+  }
+
+  #ask(request: unknown, caller = this.#opener): void {
+    this.#hasAsked = true
+    this.#waiting.push(this.#lines.ask(request, caller))
+  }
+
+  #onResponse(message: unknown): void {
+    if (message instanceof WatchResponse) {
+      if (message.created) this.#answer(message.canceled ? refusedWatch(message.cancelReason) : OK, message)
+    } else this.#answer(OK, message instanceof RangeStreamResponse ? message.rangeResponse : message)
+  }
+
+  #answer(outcome: Outcome, response: unknown): void {
+    this.#lines.record(this.#waiting.shift()!, outcome, response)
+  }
+}

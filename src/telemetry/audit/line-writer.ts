@@ -1,0 +1,88 @@
+// Builds lines as bytes in reused buffers, without a string for each number and key.
+
+import { type Key, escapeKey } from '../../base/index.js'
+import { KEY_BYTES_MAX, keyText } from './key-text.js'
+
+/** Size from which the written bytes should be taken. */
+export const BLOCK_BYTES = 256 * 1024
+const START_BYTES = BLOCK_BYTES + 8 * 1024
+const SPARE_MAX = 16
+/** Form of each byte in a key. */
+const ESCAPED = Array.from({ length: 256 }, (_, byte) => escapeKey(String.fromCharCode(byte) as Key))
+
+export const ascii = (text: string): Uint8Array => new Uint8Array(Buffer.from(text, 'latin1'))
+
+export class LineWriter {
+  /** Number of bytes written; lowering it takes them back. */
+  length = 0
+  #buffer: Uint8Array = new Uint8Array(START_BYTES)
+  readonly #spare: Uint8Array[] = []
+
+  bytes(bytes: Uint8Array): this {
+    this.#room(bytes.length).set(bytes, this.length)
+    this.length += bytes.length
+    return this
+  }
+
+  /** `text` is ASCII. */
+  text(text: string): this {
+    const buffer = this.#room(text.length)
+    const start = this.length
+    for (let i = 0; i < text.length; i++) buffer[start + i] = text.charCodeAt(i)
+    this.length += text.length
+    return this
+  }
+
+  integer(value: number): this {
+    if (value < 0 || value >= 1e9) return this.text(String(value))
+    let digits = 1
+    for (let limit = 10; limit <= value; limit *= 10) digits++
+    const buffer = this.#room(digits)
+    const start = this.length
+    for (let rest = value | 0, i = digits - 1; i >= 0; i--) {
+      const tenth = (rest / 10) | 0
+      buffer[start + i] = 0x30 + rest - tenth * 10
+      rest = tenth
+    }
+    this.length += digits
+    return this
+  }
+
+  /** Writes the form of `keyText`. */
+  key(key: Uint8Array): this {
+    if (key.length > KEY_BYTES_MAX) return this.text(keyText(key))
+    const buffer = this.#room(3 * key.length)
+    let pos = this.length
+    for (let i = 0; i < key.length; i++) {
+      const byte = key[i]!
+      const form = ESCAPED[byte]!
+      if (form.length === 1) buffer[pos++] = byte
+      else for (let j = 0; j < 3; j++) buffer[pos++] = form.charCodeAt(j)
+    }
+    this.length = pos
+    return this
+  }
+
+  /** Returns the written bytes, owned, and begins anew. */
+  take(): Uint8Array {
+    const bytes = this.#buffer.subarray(0, this.length)
+    this.length = 0
+    this.#buffer = this.#spare.pop() ?? new Uint8Array(START_BYTES)
+    // A grown buffer may be mostly empty.
+    return bytes.buffer.byteLength === START_BYTES ? bytes : new Uint8Array(bytes)
+  }
+
+  /** Reuses the memory of a result of `take`: new buffers would cause more full collections. */
+  giveBack({ buffer }: Uint8Array): void {
+    if (buffer.byteLength === START_BYTES && this.#spare.length < SPARE_MAX) this.#spare.push(new Uint8Array(buffer))
+  }
+
+  #room(sizeBytes: number): Uint8Array {
+    if (this.length + sizeBytes > this.#buffer.length) {
+      const grown = new Uint8Array(2 * (this.length + sizeBytes))
+      grown.set(this.#buffer)
+      this.#buffer = grown
+    }
+    return this.#buffer
+  }
+}

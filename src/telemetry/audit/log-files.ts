@@ -1,0 +1,72 @@
+// Finds and opens the files of an audit log: the current one, and those that the member or logrotate has rotated.
+
+import { type FileHandle, open, readdir } from 'node:fs/promises'
+import { basename, dirname, extname, join } from 'node:path'
+import { backupsOf } from '../../host/index.js'
+
+export interface LogFile {
+  readonly path: string
+  readonly handle: FileHandle
+  /** False for a pipe, which can be read only once. */
+  readonly isRegular: boolean
+}
+
+const COMPRESSED = /\.(gz|bz2|xz|zst|lz4|lzma|zip|Z)$/
+/** logrotate's suffix: a number, or with `dateext` a date. */
+const SUFFIX = /(\.\d+|[-_.]\d{4}-?\d\d-?\d\d[\dT_.-]*)$/
+/** Listings of a directory in which files keep being rotated. */
+const LISTINGS_MAX = 8
+
+/** Tells whether `path` is a rotated file of the log at `log`. */
+export function isRotatedFrom(log: string, path: string): boolean {
+  if (path === log || dirname(path) !== dirname(log)) return false
+  const plain = basename(path).replace(COMPRESSED, '')
+  const names = [plain, plain.replace(SUFFIX, '')]
+  const extension = extname(log)
+  // With `extension`, logrotate puts its suffix before that of the file.
+  if (plain.endsWith(extension)) names.push(basename(plain, extension).replace(SUFFIX, '') + extension)
+  return names.includes(basename(log)) || backupsOf(log, names).length > 0
+}
+
+/**
+ * Adds the files of the log at `path` to `files`, by their inodes; the caller closes them. All are opened at once, and
+ * until a listing brings no new one, because logrotate renames every file when it rotates.
+ * @throws if the log has no file
+ */
+export async function openLog(
+  path: string,
+  files: Map<string, LogFile>,
+  onLoss: (text: string) => void,
+): Promise<void> {
+  const add = async (name: string): Promise<boolean> => {
+    const handle = await openIfThere(name)
+    if (handle === undefined) return false
+    const stats = await handle.stat({ bigint: true })
+    const id = `${stats.dev} ${stats.ino}`
+    if (files.has(id)) await handle.close()
+    else files.set(id, { path: name, handle, isRegular: stats.isFile() })
+    if (stats.isDirectory()) throw new Error(`${name}: is a directory; name the audit file in it`)
+    return true
+  }
+  const unreadable = new Set<string>()
+  let isFound = false
+  for (let i = 0, count = -1; i < LISTINGS_MAX && count !== files.size; i++) {
+    count = files.size
+    // A pipe is opened once: its writer may be gone.
+    if (i === 0) isFound = await add(path)
+    for (const entry of await readdir(dirname(path), { withFileTypes: true })) {
+      const name = join(dirname(path), entry.name)
+      if (entry.isDirectory() || !isRotatedFrom(path, name)) continue
+      if (COMPRESSED.test(name) && !name.endsWith('.gz')) unreadable.add(name)
+      else isFound = (await add(name)) || isFound
+    }
+  }
+  for (const name of unreadable) onLoss(`${name}: skipped, because only gzip can be read`)
+  if (!isFound) throw new Error(`${path}: no such file or directory`)
+}
+
+const openIfThere = (path: string): Promise<FileHandle | undefined> =>
+  open(path).catch((error: unknown) => {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined
+    throw error
+  })

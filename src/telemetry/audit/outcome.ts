@@ -1,0 +1,54 @@
+// The fields of a line that tell how its call ended.
+
+import { Code, type Status } from '../../env/index.js'
+import { errors } from '../../proto/index.js'
+import { ascii } from './line-writer.js'
+import { field } from './line.js'
+
+export interface Outcome {
+  /** The caller was not identified or lacked a right. */
+  readonly isDenied: boolean
+  /** The call failed, but its entry may be in the log. */
+  readonly mayTakeEffect: boolean
+  readonly fields: Uint8Array
+}
+
+export const OK: Outcome = { isDenied: false, mayTakeEffect: false, fields: ascii(',"outcome":"ok"') }
+
+/** Compared by text, because Lock, Election and Watch pass on only the text of an error. */
+const DENIALS = [
+  errors.permissionDenied,
+  errors.userNameEmpty,
+  errors.invalidAuthToken,
+  errors.authRevisionOld,
+  errors.authFailed,
+  errors.noPasswordUser,
+]
+const UNDECIDED = [
+  errors.timeout,
+  errors.timeoutLeaderFailure,
+  errors.timeoutConnectionLost,
+  errors.stopped,
+  errors.noSpace,
+]
+/** Other texts may quote the request, and so a value or a password. */
+const FIXED_TEXTS: ReadonlySet<string> = new Set(Object.values(errors).map(({ message }) => message))
+const CODE_NAMES: ReadonlyMap<number, string> = new Map(Object.entries(Code).map(([name, code]) => [code, name]))
+
+export function outcomeOf(status: Status | undefined): Outcome {
+  if (status === undefined || status.code === Code.ok) return OK
+  return failure(status.code, FIXED_TEXTS.has(status.message) ? status.message : undefined)
+}
+
+/** Returns the outcome of a watcher that was canceled at its creation. All reasons are fixed texts. */
+export function refusedWatch(reason: string): Outcome {
+  const denial = DENIALS.find(({ message }) => reason.endsWith(message))
+  return denial === undefined ? failure(Code.canceled, reason) : outcomeOf(denial)
+}
+
+function failure(code: Code, text: string | undefined): Outcome {
+  const isDenied = DENIALS.some(({ message }) => message === text)
+  const cause = field('code', CODE_NAMES.get(code)) + field('error', text)
+  const mayTakeEffect = UNDECIDED.some(({ message }) => message === text)
+  return { isDenied, mayTakeEffect, fields: ascii(field('outcome', isDenied ? 'denied' : 'failed') + cause) }
+}

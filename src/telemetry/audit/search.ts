@@ -1,0 +1,66 @@
+// Matches audit lines against a query, and formats them for a terminal.
+
+import type { Key } from '../../base/index.js'
+import { keyText, parseKeyText } from './key-text.js'
+import { type AuditLine, asciiJson, hasKey, touchesPrefix } from './line.js'
+
+/** All given conditions must hold. */
+export interface Query {
+  readonly key?: Key | undefined
+  readonly prefix?: Key | undefined
+  /** Only lines that deleted a key: the wanted one, if there is any. */
+  readonly deleted?: boolean
+  /** A user, or the common name of a certificate. */
+  readonly user?: string | undefined
+  readonly sinceMs?: number | undefined
+  readonly untilMs?: number | undefined
+}
+
+/** Number of keys that a line of text shows of each list. */
+const SHOWN_MAX = 8
+/** Sorts after every byte. */
+const AFTER_ALL = '\u0100'
+const HIDDEN = ['seq', 'kind', 'revisionBefore']
+
+export function matches(line: AuditLine, query: Query): boolean {
+  const { user, sinceMs = -Infinity, untilMs = Infinity } = query
+  if (user !== undefined && line.user !== user && line['certificate'] !== user) return false
+  const timeMs = Date.parse(line.time)
+  if (timeMs < sinceMs || timeMs > untilMs) return false
+  if (line.deleted?.some((key) => isWanted(query, key)) === true) return true
+  if (query.deleted === true) return false
+  return (
+    (query.key ?? query.prefix) === undefined || line.keys?.some(({ key, end }) => isWanted(query, key, end)) === true
+  )
+}
+
+/** A cut key is found by its hash. Where the lost part would decide about a range or a prefix, the line matches. */
+function isWanted({ key: wanted, prefix }: Query, fromText: string, endText = ''): boolean {
+  const from = parseKeyText(fromText)
+  const to = parseKeyText(endText)
+  if (from === undefined || to === undefined) return false
+  const isOneCut = from.isCut && endText === ''
+  const last = isOneCut ? from : to
+  const end = last.isCut ? ((last.head + AFTER_ALL) as Key) : last.head
+  if (wanted !== undefined && !hasKey(from.head, end, wanted)) return false
+  if (wanted !== undefined && isOneCut && keyText(wanted) !== fromText) return false
+  return prefix === undefined || touchesPrefix(from.head, end, prefix) || (from.isCut && prefix.startsWith(from.head))
+}
+
+/** Returns printable ASCII, with those keys that the query asks for. */
+export function lineText({ time, member, call, keys = [], deleted = [], ...rest }: AuditLine, query: Query): string {
+  const fields = Object.entries(rest).filter(([name]) => !HIDDEN.includes(name))
+  const ranges = keys.filter(({ key, end }) => isWanted(query, key, end))
+  return [
+    ...[time, member, call].map(word),
+    ...fields.map(([name, value]) => `${word(name)}=${word(value)}`),
+    ...firstOf(ranges.map(({ op, key, end }) => `${word(op)}=${end ? `[${word(key)},${word(end)})` : word(key)}`)),
+    ...firstOf(deleted.filter((key) => isWanted(query, key)).map((key) => `deleted=${word(key)}`)),
+  ].join(' ')
+}
+
+const word = (value: unknown): string =>
+  typeof value === 'string' && /^[\w%+./:@-]+$/.test(value) ? value : asciiJson(value)
+
+const firstOf = (words: readonly string[]): readonly string[] =>
+  words.length > SHOWN_MAX ? [...words.slice(0, SHOWN_MAX), `(${words.length - SHOWN_MAX} more)`] : words

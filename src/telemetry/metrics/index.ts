@@ -1,0 +1,6 @@
+export { GrpcMetrics, type GrpcMethods, STANDARD_METHODS } from './grpc-metrics.js'
+export { METRICS_CONTENT_TYPE, MetricsRegistry } from './metrics-registry.js'
+export { type FileCounts, addProcessMetrics } from './process-metrics.js'
+export { FIGURES_EVERY_MS, RecentFigures } from './recent-figures.js'
+export { type ServerFacts, addServerFacts } from './server-facts.js'
+export { unfedReason } from './unfed-metrics.js'

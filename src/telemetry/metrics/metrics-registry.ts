@@ -1,0 +1,149 @@
+// Registry of all metrics of a server, and their text form. Counting a call costs about 0.1 us, because each caller
+// holds the cell of its labels, and rendering etcd's 3,000 lines about a millisecond. prom-client, to which the tests
+// compare it, blocks the event loop for 11 to 15 ms to render them.
+
+import { invariant } from '../../base/index.js'
+import type { Counter, Gauge, Histogram, LabelledMetrics } from '../../env/index.js'
+import {
+  type Cell,
+  CounterCell,
+  Family,
+  GaugeCell,
+  HistogramCell,
+  SummaryCell,
+  type SummarySource,
+} from './instruments.js'
+import { STANDARD_METRICS } from './standard-metrics.js'
+
+type Types = { counter: CounterCell; gauge: GaugeCell; histogram: HistogramCell; summary: SummaryCell }
+
+/** Content type of the text form. */
+export const METRICS_CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8; escaping=underscores'
+
+/**
+ * Metrics by name. Requesting a name again returns the same metric; requesting it with another type or other labels is
+ * a bug. The standard metrics exist from the start, those with labels once a set of values is used.
+ */
+export class MetricsRegistry implements LabelledMetrics {
+  readonly #families = new Map<string, Family<Cell>>()
+  /** Sorted by name, as in Go; undefined after one was added. */
+  #order: readonly Family<Cell>[] | undefined = undefined
+  readonly #refreshers: (() => void)[] = []
+  readonly #enders: (() => void)[] = []
+
+  /** `known` are the metrics that exist from the start; default: a server's. */
+  constructor(known = STANDARD_METRICS) {
+    for (const [name, { type, help, labels, buckets }] of known) {
+      this.#family(name, help, type, labels ?? [], buckets ?? [])
+    }
+  }
+
+  counter(name: string, help: string): Counter {
+    return this.#family(name, help, 'counter', []).cell()
+  }
+
+  gauge(name: string, help: string): Gauge {
+    return this.#family(name, help, 'gauge', []).cell()
+  }
+
+  gaugeFrom(name: string, help: string, read: () => number): void {
+    this.#family(name, help, 'gauge', []).cell().read = read
+  }
+
+  histogram(name: string, help: string, buckets: readonly number[]): Histogram {
+    return this.#family(name, help, 'histogram', [], buckets).cell()
+  }
+
+  counters(name: string, help: string, labels: readonly string[]): (...values: string[]) => Counter {
+    const family = this.#family(name, help, 'counter', labels)
+    return (...values) => family.cell(...values)
+  }
+
+  gauges(name: string, help: string, labels: readonly string[]): (...values: string[]) => Gauge {
+    const family = this.#family(name, help, 'gauge', labels)
+    return (...values) => family.cell(...values)
+  }
+
+  histograms(
+    name: string,
+    help: string,
+    buckets: readonly number[],
+    labels: readonly string[],
+  ): (...values: string[]) => Histogram {
+    const family = this.#family(name, help, 'histogram', labels, buckets)
+    return (...values) => family.cell(...values)
+  }
+
+  /** Adds a counter whose value is read when metrics are collected: it must never decrease. */
+  counterFrom(name: string, help: string, read: () => number): void {
+    this.#family(name, help, 'counter', []).cell().read = read
+  }
+
+  /** Adds a summary that reads its quantiles, 0..1, from `source` when metrics are collected. */
+  summaryFrom(name: string, help: string, shares: readonly number[], source: SummarySource): void {
+    this.#family(name, help, 'summary', [], shares).cell().source = source
+  }
+
+  /** Runs `refresh` before each collection: for sets of labels that change. */
+  beforeRender(refresh: () => void): void {
+    this.#refreshers.push(refresh)
+  }
+
+  /** Runs `end` after each collection. */
+  afterRender(end: () => void): void {
+    this.#enders.push(end)
+  }
+
+  /**
+   * Returns one histogram summed over all its labels; `counts` has one more value than `bounds`. Both are empty before
+   * the first observation.
+   */
+  histogramTotals(name: string): { readonly bounds: readonly number[]; readonly counts: readonly number[] } {
+    const cells = [...(this.#families.get(name)?.cells() ?? [])].filter((cell) => cell instanceof HistogramCell)
+    const totals = cells.map((cell) => cell.totals)
+    return {
+      bounds: cells[0]?.bounds ?? [],
+      counts: (totals[0] ?? []).map((_total, i) => totals.reduce((sum, own) => sum + (own[i] ?? 0), 0)),
+    }
+  }
+
+  /** Renders all metrics in the text format of Prometheus, version 0.0.4. */
+  render(): string {
+    for (const refresh of this.#refreshers) refresh()
+    let text = ''
+    this.#order ??= [...this.#families.values()].sort((a, b) => (a.name < b.name ? -1 : 1))
+    for (const family of this.#order) text += family.render()
+    for (const end of this.#enders) end()
+    return text
+  }
+
+  #family<T extends keyof Types>(
+    name: string,
+    help: string,
+    type: T,
+    labels: readonly string[],
+    bounds: readonly number[] = [],
+  ): Family<Types[T]> {
+    const known = this.#families.get(name)
+    if (known !== undefined) {
+      invariant(known.type === type, 'metric % is a %, not a %', name, known.type, type)
+      invariant(known.labelNames.join() === labels.join(), 'metric % has the labels %', name, known.labelNames.join())
+      return known as Family<Types[T]>
+    }
+    const create = {
+      counter: () => new CounterCell(),
+      gauge: () => new GaugeCell(),
+      histogram: () => new HistogramCell(bounds),
+      summary: () => new SummaryCell(bounds),
+    }
+    const family = new Family<Cell>({ name, help, type, labelNames: labels }, create[type])
+    this.#add(family)
+    return family as Family<Types[T]>
+  }
+
+  #add(family: Family<Cell>): void {
+    invariant(!this.#families.has(family.name), 'metric % exists already', family.name)
+    this.#families.set(family.name, family)
+    this.#order = undefined
+  }
+}

@@ -1,0 +1,160 @@
+// Measures unary calls from the service's start to its answer: a histogram for reads, and log lines for slow ones.
+// Writes are measured where they are proposed (member/request-durations.ts). No state is kept per call; the request of
+// a slow one is decoded again for its log line.
+
+import { formatMs } from '../../base/index.js'
+import {
+  type AnswerWatcher,
+  type Clock,
+  type LabelledMetrics,
+  type Logger,
+  type MethodInfo,
+  type RequestWatcher,
+  type Status,
+  type WatchedCall,
+} from '../../env/index.js'
+import { type KindDurations, RequestDurations } from '../../member/index.js'
+import { errors, etcdserverpb, requestText } from '../../proto/index.js'
+import { readResponseText, responseBytes } from './response-text.js'
+import { TRACE_MS, type TraceLines } from './trace-lines.js'
+
+export interface RequestLogOptions {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly metrics: LabelledMetrics
+  /** `--warning-unary-request-duration`. */
+  readonly warningUnaryMs: number
+  /** `--warning-apply-duration`, which also applies to reads. */
+  readonly warningApplyMs: number
+  /** Called for each read that took longer than `warningApplyMs`. */
+  readonly onSlowRead: () => void
+  /** Writes traces of calls that took longer than `TRACE_MS`. */
+  readonly traces?: TraceLines | undefined
+}
+
+/** Names of the metric's label. */
+type ReadKind = 'Range' | 'ReadonlyTxn'
+
+/** Errors of requests that were refused before the read, which are not counted. */
+const UNREAD: Readonly<Record<ReadKind, (status: Status) => boolean>> = {
+  Range: (status) => status === errors.emptyKey || status === errors.invalidSortOption,
+  // etcd starts to measure these after the read barrier.
+  ReadonlyTxn: (status) => status !== errors.compacted && status !== errors.futureRevision,
+}
+
+export class RequestLog implements RequestWatcher {
+  readonly #options: RequestLogOptions
+  readonly #durations: RequestDurations
+
+  constructor(options: RequestLogOptions) {
+    this.#options = options
+    this.#durations = new RequestDurations(options.metrics)
+  }
+
+  watch({ service, method }: MethodInfo): (request: unknown) => AnswerWatcher {
+    const path = `/${service}/${method}`
+    const ofReads = (kind: ReadKind): AnswerWatcher =>
+      new KindOfRequest(this.#options, path, { durations: this.#durations.ofKind(kind), isUnread: UNREAD[kind] })
+    if (path === RANGE) {
+      const ranges = ofReads('Range')
+      return () => ranges
+    }
+    const all = new KindOfRequest(this.#options, path)
+    if (path !== TXN) return () => all
+    const readOnly = ofReads('ReadonlyTxn')
+    return (request) => (isTxn(request) && isReadOnly(request) ? readOnly : all)
+  }
+}
+
+interface Reads {
+  readonly durations: KindDurations
+  readonly isUnread: (status: Status) => boolean
+}
+
+const RANGE = '/etcdserverpb.KV/Range'
+const TXN = '/etcdserverpb.KV/Txn'
+
+/** State for all requests of one kind. */
+class KindOfRequest implements AnswerWatcher {
+  readonly #options: RequestLogOptions
+  /** `/service/method`. */
+  readonly #path: string
+  readonly #reads: Reads | undefined
+
+  constructor(options: RequestLogOptions, path: string, reads?: Reads) {
+    this.#options = options
+    this.#path = path
+    this.#reads = reads
+  }
+
+  answered(call: WatchedCall, response: unknown, status: Status | undefined): void {
+    const { clock, warningUnaryMs, warningApplyMs, logger, traces } = this.#options
+    const reads = this.#reads
+    const tookMs = clock.monotonicMs() - call.startedMs
+    if (reads !== undefined && (status === undefined || !reads.isUnread(status))) {
+      reads.durations.observe(status === undefined, tookMs / 1000)
+    }
+    if (tookMs > warningUnaryMs) logger.warn('request stats', this.#stats(call, response, tookMs))
+    else if (logger.debugEnabled) logger.debug('request stats', this.#stats(call, response, tookMs))
+    if (tookMs > TRACE_MS) traces?.write(call, response, tookMs)
+    if (reads !== undefined && tookMs > warningApplyMs) this.#slowRead(call.decodeRequest(), response, status, tookMs)
+  }
+
+  #slowRead(request: unknown, response: unknown, status: Status | undefined, tookMs: number): void {
+    const { logger, warningApplyMs, onSlowRead } = this.#options
+    onSlowRead()
+    logger.warn('apply request took too long', {
+      took: formatMs(tookMs),
+      'expected-duration': formatMs(warningApplyMs),
+      prefix: isTxn(request) ? 'read-only txn ' : 'read-only range ',
+      request: requestText(request),
+      response: response === undefined ? '' : readResponseText(response as object),
+      ...(status !== undefined && { error: status.message }),
+    })
+  }
+
+  #stats(call: WatchedCall, response: unknown, tookMs: number): Readonly<Record<string, unknown>> {
+    const request = call.decodeRequest()
+    const counts = countsOf(request, response)
+    return {
+      'start time': new Date(this.#options.clock.wallMs() - tookMs).toISOString(),
+      'time spent': formatMs(tookMs),
+      remote: call.peer,
+      'response type': this.#path,
+      'request count': counts?.request ?? -1,
+      'request size': counts === undefined ? -1 : requestBytes(request),
+      'response count': counts?.response ?? -1,
+      'response size': counts === undefined ? -1 : responseBytes(response as object),
+      'request content': counts === undefined ? '' : requestText(request),
+    }
+  }
+}
+
+const isTxn = (request: unknown): request is etcdserverpb.TxnRequest => request instanceof etcdserverpb.TxnRequest
+
+const isReadOnly = (request: etcdserverpb.TxnRequest): boolean =>
+  request.success.every(isRange) && request.failure.every(isRange)
+
+const isRange = (op: etcdserverpb.RequestOp): boolean => op.requestRange !== undefined
+
+/** Counts that etcd logs for a request and its response; undefined for other kinds and for failed calls. */
+function countsOf(
+  request: unknown,
+  response: unknown,
+): { readonly request: number; readonly response: number } | undefined {
+  if (response instanceof etcdserverpb.RangeResponse) return { request: 0, response: response.count }
+  if (response instanceof etcdserverpb.PutResponse) return { request: 1, response: 0 }
+  if (response instanceof etcdserverpb.DeleteRangeResponse) return { request: 0, response: response.deleted }
+  if (response instanceof etcdserverpb.TxnResponse && isTxn(request)) {
+    return { request: (response.succeeded ? request.success : request.failure).length, response: 0 }
+  }
+  return undefined
+}
+
+function requestBytes(request: unknown): number {
+  if (request instanceof etcdserverpb.RangeRequest) return etcdserverpb.RangeRequestCodec.encode(request).length
+  if (request instanceof etcdserverpb.PutRequest) return etcdserverpb.PutRequestCodec.encode(request).length
+  if (request instanceof etcdserverpb.DeleteRangeRequest)
+    return etcdserverpb.DeleteRangeRequestCodec.encode(request).length
+  return isTxn(request) ? etcdserverpb.TxnRequestCodec.encode(request).length : 0
+}

@@ -1,0 +1,138 @@
+// Traces requests on their way through this member's log:
+//
+//   raft_commit   from the proposal until this member knows that it is committed; on the member that serves the call
+//   wal_append    until the entry is on this member's disk; on every member
+//   apply         on every member
+//
+// The log itself contains no trace data. The member that proposes a request sends its id and trace to the others
+// separately (`RaftNetwork.sendTraced`). While no traced request is expected, an entry costs nothing here.
+
+import type { Index } from '../../base/index.js'
+import type { LogEntry } from '../../env/index.js'
+import type { ApplyObserver, ApplyOutcome } from '../../member/index.js'
+import { type Attribute, DEPTH_MAX, MalformedMessage, Reader, type raftpb } from '../../proto/index.js'
+import type { SpanContext } from './span.js'
+import type { Tracer } from './tracer.js'
+
+/** Largest number of expected requests. Beyond it the oldest are forgotten, most of which will never arrive. */
+const EXPECTED_MAX = 4096
+
+interface Expected {
+  readonly context: SpanContext
+  /** Time of the proposal; set on the member that proposed the request. */
+  readonly proposedMs: number | undefined
+}
+
+export class RequestTraces implements ApplyObserver {
+  readonly #tracer: Tracer
+  /** Attributes that identify the member. */
+  readonly #attributes: readonly Attribute[]
+  readonly #applies: ApplyObserver
+  readonly #expected = new Map<bigint, Expected>()
+  /** Traced entries of the batch that is being applied. */
+  readonly #due = new Map<Index, SpanContext>()
+  #lastMs = 0
+
+  /** Forwards all events to `applies`. */
+  constructor(tracer: Tracer, memberId: string, applies: ApplyObserver) {
+    this.#tracer = tracer
+    this.#attributes = [['member_id', memberId]]
+    this.#applies = applies
+  }
+
+  expect(requestId: bigint, context: SpanContext, proposedMs?: number): void {
+    this.#expected.set(requestId, { context, proposedMs })
+    if (this.#expected.size <= EXPECTED_MAX) return
+    for (const oldest of this.#expected.keys()) {
+      this.#expected.delete(oldest)
+      return
+    }
+  }
+
+  /** Called when the write of `entries` starts; `written` may reject. */
+  onAppend(entries: readonly LogEntry[], written: Promise<void>): void {
+    if (this.#expected.size === 0) return
+    const startMs = this.#tracer.now()
+    for (const entry of entries) {
+      const context = this.#expectedIn(entry)?.context
+      if (context === undefined) continue
+      const span = this.#tracer.start('wal_append', context, this.#attributesOf(entry), startMs)
+      written.then(
+        () => this.#tracer.end(span),
+        // After a failed write the member stops and reports the reason.
+        () => undefined,
+      )
+    }
+  }
+
+  onBatch(entries: readonly raftpb.Entry[]): void {
+    this.#applies.onBatch(entries)
+    if (this.#due.size > 0) this.#due.clear()
+    if (this.#expected.size === 0) return
+    this.#lastMs = this.#tracer.now()
+    for (const entry of entries) {
+      const expected = this.#expectedIn(entry)
+      if (expected === undefined) continue
+      const { context, proposedMs } = expected
+      this.#due.set(entry.index, context)
+      this.#expected.delete(requestIdOf(entry.data)!)
+      if (proposedMs === undefined) continue
+      const span = this.#tracer.start('raft_commit', context, this.#attributesOf(entry), proposedMs)
+      this.#tracer.end(span, this.#lastMs)
+    }
+  }
+
+  onResult(index: Index, outcome: ApplyOutcome): void {
+    if (this.#due.size > 0) this.#applied(index)
+    this.#applies.onResult(index, outcome)
+  }
+
+  /** The time since the previous result belongs to this request. */
+  #applied(index: Index): void {
+    const nowMs = this.#tracer.now()
+    const context = this.#due.get(index)
+    if (context !== undefined) {
+      const span = this.#tracer.start('apply', context, [...this.#attributes, ['index', index]], this.#lastMs)
+      this.#tracer.end(span, nowMs)
+    }
+    this.#lastMs = nowMs
+  }
+
+  #expectedIn({ data }: LogEntry): Expected | undefined {
+    const id = requestIdOf(data)
+    return id === undefined ? undefined : this.#expected.get(id)
+  }
+
+  #attributesOf({ index }: LogEntry): Attribute[] {
+    return [...this.#attributes, ['index', index]]
+  }
+}
+
+/** `InternalRaftRequest.header`, and `RequestHeader.ID` in it. */
+const HEADER_TAG = (100 << 3) | 2
+const ID_TAG = 1 << 3
+
+/** Reads the request id of an entry without decoding the rest. */
+export function requestIdOf(data: Uint8Array): bigint | undefined {
+  if (data.length === 0) return undefined
+  const end = data.length
+  const reader = new Reader(data, 0, end, DEPTH_MAX)
+  try {
+    while (reader.pos < end) {
+      const tag = reader.tag(end)
+      if (tag !== HEADER_TAG) {
+        reader.skip(tag, end)
+        continue
+      }
+      const stop = reader.stop(end)
+      while (reader.pos < stop) {
+        const inner = reader.tag(stop)
+        if (inner === ID_TAG) return reader.uint64(stop)
+        reader.skip(inner, stop)
+      }
+    }
+  } catch (error) {
+    if (!(error instanceof MalformedMessage)) throw error
+  }
+  return undefined
+}

@@ -1,0 +1,49 @@
+// Span of a trace, as OpenTelemetry defines it.
+
+import type { Status } from '../../env/index.js'
+import type { Attribute } from '../../proto/index.js'
+
+/** Identifies the trace and the parent span of further work. Frozen. */
+export interface SpanContext {
+  /** 16 bytes, not all 0. */
+  readonly traceId: Uint8Array
+  /** 8 bytes, not all 0. */
+  readonly spanId: Uint8Array
+}
+
+/** Values defined by OpenTelemetry. */
+export const SpanKind = { internal: 1, server: 2 } as const
+export type SpanKind = (typeof SpanKind)[keyof typeof SpanKind]
+
+export class Span implements SpanContext {
+  readonly traceId: Uint8Array
+  readonly spanId: Uint8Array
+  /** Undefined for the first span of a trace. */
+  readonly parentId: Uint8Array | undefined
+  readonly name: string
+  readonly kind: SpanKind
+  /** Wall-clock time in milliseconds, with fractions. */
+  readonly startMs: number
+  endMs = 0
+  readonly attributes: Attribute[]
+  /** Set when the work failed because of the server. */
+  failure: Status | undefined = undefined
+
+  constructor(
+    traceId: Uint8Array,
+    spanId: Uint8Array,
+    parentId: Uint8Array | undefined,
+    name: string,
+    kind: SpanKind,
+    startMs: number,
+    attributes: Attribute[],
+  ) {
+    this.traceId = traceId
+    this.spanId = spanId
+    this.parentId = parentId
+    this.name = name
+    this.kind = kind
+    this.startMs = startMs
+    this.attributes = attributes
+  }
+}

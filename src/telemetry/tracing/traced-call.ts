@@ -1,0 +1,130 @@
+// Traced calls as services see them. Each one ends its spans when it ends.
+
+import {
+  type Call,
+  type CallMetadata,
+  type CancelCause,
+  Code,
+  type Status,
+  type StreamCall,
+  type StreamHandler,
+  type UnaryCall,
+} from '../../env/index.js'
+import { noteOutcome } from './outcome.js'
+import type { Span } from './span.js'
+import { TRACEPARENT, traceparentOf } from './trace-context.js'
+import type { Tracer } from './tracer.js'
+
+const CANCELED: Status = { code: Code.canceled, message: '' }
+const TOO_LATE: Status = { code: Code.deadlineExceeded, message: 'context deadline exceeded' }
+
+abstract class TracedCall<C extends Call> implements Call, CallMetadata {
+  protected readonly call: C
+  readonly #tracer: Tracer
+  /** Span of the call, followed by those below it. */
+  readonly #spans: readonly Span[]
+  #isEnded = false
+
+  constructor(call: C, tracer: Tracer, spans: readonly Span[]) {
+    this.call = call
+    this.#tracer = tracer
+    this.#spans = spans
+  }
+
+  get metadata(): CallMetadata {
+    return this
+  }
+
+  /** Gives calls that the process makes for this one the same trace. */
+  get(name: string): string | undefined {
+    return name === TRACEPARENT ? traceparentOf(this.#spans.at(-1)!) : this.call.metadata.get(name)
+  }
+
+  get peer(): string {
+    return this.call.peer
+  }
+
+  get commonName(): string | undefined {
+    return this.call.commonName
+  }
+
+  get deadlineMs(): number | undefined {
+    return this.call.deadlineMs
+  }
+
+  /** `status` is undefined for a successful call. Only the first outcome counts. */
+  ended(status: Status | undefined): void {
+    if (this.#isEnded) return
+    this.#isEnded = true
+    noteOutcome(this.#spans[0]!, status)
+    const endMs = this.#tracer.now()
+    for (let i = this.#spans.length - 1; i >= 0; i--) this.#tracer.end(this.#spans[i]!, endMs)
+  }
+
+  protected cut(cause: CancelCause): void {
+    this.ended(cause === 'deadline' ? TOO_LATE : CANCELED)
+  }
+}
+
+export class TracedUnary<Res> extends TracedCall<UnaryCall<Res>> implements UnaryCall<Res> {
+  #listener: ((cause: CancelCause) => void) | undefined
+
+  constructor(call: UnaryCall<Res>, tracer: Tracer, spans: readonly Span[]) {
+    super(call, tracer, spans)
+    call.onCancel((cause) => {
+      this.cut(cause)
+      this.#listener?.(cause)
+    })
+  }
+
+  get canceled(): boolean {
+    return this.call.canceled
+  }
+
+  respond(message: Res): void {
+    this.ended(undefined)
+    this.call.respond(message)
+  }
+
+  fail(status: Status): void {
+    this.ended(status)
+    this.call.fail(status)
+  }
+
+  onCancel(listener: (cause: CancelCause) => void): void {
+    this.#listener = listener
+  }
+}
+
+export class TracedStream<Res> extends TracedCall<StreamCall<Res>> implements StreamCall<Res> {
+  send(message: Res): boolean {
+    return this.call.send(message)
+  }
+
+  get bufferedBytes(): number {
+    return this.call.bufferedBytes
+  }
+
+  end(): void {
+    this.ended(undefined)
+    this.call.end()
+  }
+
+  fail(status: Status): void {
+    this.ended(status)
+    this.call.fail(status)
+  }
+
+  /** Wraps the service's handler to detect the end of the stream. */
+  watched<Req>(handler: StreamHandler<Req>): StreamHandler<Req> {
+    return {
+      onMessage: (message, caller) => handler.onMessage(message, caller),
+      onHalfClose: () => handler.onHalfClose(),
+      onCancel: (cause) => {
+        this.cut(cause)
+        handler.onCancel(cause)
+      },
+      onDrain: () => handler.onDrain(),
+    }
+  }
+}

@@ -1,0 +1,83 @@
+// The connections to a store of objects, and to the services that give credentials for it: all trust the same authorities, and each goes
+// through the proxy that the environment names for its server.
+
+import { once } from 'node:events'
+import { Agent as HttpAgent, type ClientRequest } from 'node:http'
+import { Agent as HttpsAgent } from 'node:https'
+import { isIPv6 } from 'node:net'
+import { TLSSocket } from 'node:tls'
+import { Agent, type AgentConnectOpts } from 'agent-base'
+import { HttpProxyAgent } from 'http-proxy-agent'
+import { HttpsProxyAgent } from 'https-proxy-agent'
+import { proxyFor } from '../../../client/index.js'
+
+/** `ca`: authorities in place of the system's. */
+export const storeAgents = (ca: Uint8Array | undefined): { readonly httpAgent: Agent; readonly httpsAgent: Agent } => ({
+  httpAgent: new RoutedAgent(false, undefined),
+  httpsAgent: new RoutedAgent(true, ca && Buffer.from(ca)),
+})
+
+const SETTINGS = { keepAlive: true, maxSockets: 50 }
+
+class RoutedAgent extends Agent {
+  readonly #isSecure: boolean
+  readonly #ca: Buffer | undefined
+  readonly #direct: HttpAgent
+  #proxied: Agent | undefined
+
+  constructor(isSecure: boolean, ca: Buffer | undefined) {
+    super()
+    this.#isSecure = isSecure
+    this.#ca = ca
+    this.#direct = isSecure ? new HttpsAgent({ ...SETTINGS, ca }) : new HttpAgent(SETTINGS)
+  }
+
+  override isSecureEndpoint(): boolean {
+    return this.#isSecure
+  }
+
+  override connect(_: ClientRequest, { host = '', port }: AgentConnectOpts & { readonly host?: string }): HttpAgent {
+    const proxy = proxyFor(`${this.#isSecure ? 'https' : 'http'}://${isIPv6(host) ? `[${host}]` : host}:${port}`)
+    if (proxy === undefined) return this.#direct
+    if (!/^https?:$/.test(proxy.protocol)) throw new Error(`the proxy ${proxy.host} has to speak HTTP`)
+    return (this.#proxied ??= this.#isSecure ? new TunnelAgent(proxy, this.#ca) : new HttpProxyAgent(proxy, SETTINGS))
+  }
+
+  override destroy(): void {
+    this.#direct.destroy()
+    this.#proxied?.destroy()
+    super.destroy()
+  }
+}
+
+/** Tells why a proxy refuses, in place of showing its page as an answer of the store. */
+class TunnelAgent extends HttpsProxyAgent<string> {
+  readonly #ca: Buffer | undefined
+
+  constructor(proxy: URL, ca: Buffer | undefined) {
+    super(proxy, { ...SETTINGS, ca })
+    this.#ca = ca
+  }
+
+  override async connect(request: ClientRequest, options: AgentConnectOpts) {
+    let refusal: string | undefined
+    request.once('proxyConnect', ({ statusCode, statusText }: { statusCode: number; statusText: string }) => {
+      if (statusCode !== 200) refusal = `${statusCode} ${statusText}`
+    })
+    const problem = (text: string, cause?: unknown): Error =>
+      new Error(`the proxy ${this.proxy.host} opens no way to ${request.getHeader('host')}: ${text}`, { cause })
+    const socket = await super
+      .connect(request, { ...options, ca: this.#ca } as AgentConnectOpts)
+      .catch((error: Error) => {
+        throw problem(error.message, error)
+      })
+    if (refusal !== undefined) throw problem(refusal)
+    // Node.js 24 takes the answer of an unfinished handshake for data that nobody asked for, and ends the connection.
+    if (socket instanceof TLSSocket) {
+      await once(socket, 'secureConnect').catch((error: Error) => {
+        throw problem(error.message, error)
+      })
+    }
+    return socket
+  }
+}

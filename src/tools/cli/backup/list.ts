@@ -1,0 +1,32 @@
+import { Archive, isoTime, listSpans, type SpanRange } from '../../../backup/archive/index.js'
+import { KEYS_FLAG } from '../common/encryption-keys.js'
+import { checkFormat, type Field, FORMAT_FLAG, formatRows, humanBytes } from '../common/format.js'
+import { CommandFailed, Exit, type Subcommand } from '../common/run.js'
+import { FROM_FLAG, openSource } from './place.js'
+
+export const list: Subcommand = {
+  usage: '--from {archive} [flags]',
+  summary: 'Tells which moments an archive can restore',
+  flags: [FROM_FLAG, KEYS_FLAG, FORMAT_FLAG],
+  run: async (flags, args) => {
+    if (args.length > 0) throw new CommandFailed('backup list takes no arguments', Exit.badArguments)
+    const format = flags.text(FORMAT_FLAG.name)
+    checkFormat(format)
+    const store = await openSource(flags)
+    const ranges = await listSpans(await Archive.open(store), (span, { message }) => {
+      process.stderr.write(`Warning: span ${span} is left out: ${message}\n`)
+    })
+    if (ranges.length === 0) throw new CommandFailed(`${store.place}: nothing that can be restored`)
+    process.stdout.write(formatRows(format, ranges.map(fieldsOf)))
+  },
+}
+
+const fieldsOf = (range: SpanRange): Field[] => [
+  { json: 'span', field: 'Span', title: 'SPAN', value: range.span },
+  { json: 'firstRevision', field: 'FirstRevision', title: 'FROM REVISION', value: range.firstRevision },
+  { json: 'lastRevision', field: 'LastRevision', title: 'TO REVISION', value: range.lastRevision },
+  { json: 'firstTime', field: 'FirstTime', title: 'FROM TIME', value: isoTime(range.firstMs) },
+  { json: 'lastTime', field: 'LastTime', title: 'TO TIME', value: isoTime(range.lastMs) },
+  { json: 'snapshots', field: 'Snapshots', title: 'SNAPSHOTS', value: range.fulls },
+  { json: 'size', field: 'Size', title: 'SIZE', value: range.sizeBytes, text: humanBytes(range.sizeBytes) },
+]

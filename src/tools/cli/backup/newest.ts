@@ -1,0 +1,98 @@
+// The state of an archive with which a new cluster begins (--quorate-restore-from): the newest, or that of a given time.
+
+import { createHash } from 'node:crypto'
+import { Archive, type ArchiveStore, archiveNameIn, findLostEnd, openMoment, SealedStore } from '../../../backup/archive/index.js'
+import { bumpedState, partsOfFile, saveSnapshot } from '../../../backup/snapshot/index.js'
+import type { Archives } from '../../../server/index.js'
+import { planSnapshotFile } from '../../../storage/index.js'
+import { keysIn } from '../common/encryption-keys.js'
+import { fileError } from '../common/file-error.js'
+import { openArchive, withoutSlash } from './place.js'
+
+/** More revisions than clients can have seen after the archive's last one: the number in etcd's manual. */
+const BUMP = 1_000_000_000
+
+/** Number of foreign files that an error names. */
+const NAMED_MAX = 3
+
+type Store = ArchiveStore & { listOthers(): Promise<string[]> }
+
+export const newestStates: Archives = {
+  contentOf: (from) =>
+    withStore(from, async (store) => {
+      const texts = (await store.list()).map(({ name, sizeBytes }) => `${name} ${sizeBytes}\n`)
+      for (const name of await store.listOthers()) texts.push(`${name}\n`)
+      return texts.length === 0 ? '' : createHash('sha256').update(texts.sort().join('')).digest('hex')
+    }),
+  saveState: (
+    { restoreFrom: from, restoreToTimeMs: timeMs, encryptionKeys: keyFile },
+    path,
+    { fs, logger },
+    checkEnd,
+  ) =>
+    withStore(from, async (store) => {
+      await checkNames(store)
+      const archive = await Archive.open(new SealedStore(store, await keysIn(keyFile)))
+      if (timeMs === undefined) await checkLastLog(archive)
+      const moment = await openMoment({
+        archive,
+        target: timeMs === undefined ? { kind: 'newest' } : { kind: 'time', timeMs },
+        bumpRevision: BUMP,
+        onDamage: (error) => logger.warn('damaged snapshot, taking an older one', { error }),
+      })
+      try {
+        // Only a time that reaches the last readable change can depend on those after it.
+        const isEnd = timeMs !== undefined && moment.revision === (await archive.reachOf(moment.span)).revision
+        if (isEnd) await checkLastLog(archive)
+        const { timeMs: endMs } = await archive.endOf(moment.span)
+        checkEnd(endMs)
+        for (const { id, fulls, logs } of timeMs === undefined ? archive.spans : []) {
+          if (fulls.length > 0 || logs.every(({ timeMs }) => timeMs < endMs)) continue
+          logger.warn('later changes cannot be restored: their span has no full snapshot', { span: id })
+        }
+        const { buckets } = bumpedState(moment.state, BUMP)
+        await saveSnapshot(fs, path, partsOfFile(await planSnapshotFile(buckets)))
+        return moment.revision
+      } finally {
+        await moment.close()
+      }
+    }),
+}
+
+const checkLastLog = async (archive: Archive): Promise<void> => {
+  const lostEnd = await findLostEnd(archive)
+  if (lostEnd !== undefined) {
+    throw new Error(`${lostEnd}; replace the file, or truncate it at that byte to restore without them`)
+  }
+}
+
+/** Other files beside a complete archive do no harm. @throws if a copy is in progress, or there are only other files */
+const checkNames = async (store: Store): Promise<void> => {
+  const others = await store.listOthers()
+  const names = new Set((await store.list()).map(({ name }) => name))
+  const copied = others.find((other) => {
+    const name = archiveNameIn(other)
+    return name !== undefined && !names.has(name)
+  })
+  if (copied !== undefined) {
+    throw new Error(`${store.place}: a copy is in progress, or broke off: ${copied}; finish it, or remove that file`)
+  }
+  if (names.size > 0 || others.length === 0) return
+  const named = others.slice(0, NAMED_MAX).join(', ') + (others.length > NAMED_MAX ? ', ...' : '')
+  const remedy = others.some((name) => name.endsWith('.db'))
+    ? 'a snapshot file is restored by `quorate snapshot restore`'
+    : 'name the directory with the full-*.db files'
+  throw new Error(`${store.place} holds no archive, but ${named}; ${remedy}. An empty cluster needs an empty directory`)
+}
+
+const withStore = async <T>(from: string, use: (store: Store) => Promise<T>): Promise<T> => {
+  let store: Store | undefined
+  try {
+    store = await openArchive('quorate-restore-from', withoutSlash(from))
+    return await use(store)
+  } catch (error) {
+    throw fileError(error, from)
+  } finally {
+    store?.close?.()
+  }
+}

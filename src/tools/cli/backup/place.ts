@@ -1,0 +1,112 @@
+// Location of the archive: `--to` and `--from`.
+
+import { randomBytes } from 'node:crypto'
+import { access, constants } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { type ArchiveStore, FolderStore, SealedStore } from '../../../backup/archive/index.js'
+import type { S3Store } from '../../../backup/archive/s3/index.js'
+import { nodeFileSystem, systemClock } from '../../../host/index.js'
+import { keysOf } from '../common/encryption-keys.js'
+import { fileError, isDirectory } from '../common/file-error.js'
+import type { Flag, FlagValues } from '../common/flags.js'
+import { CommandFailed, Exit } from '../common/run.js'
+
+const HELP = 'folder of the archive, or s3://bucket/prefix (required)'
+export const FROM_FLAG: Flag = { name: 'from', kind: 'string', value: '', help: HELP }
+export const TO_FLAG: Flag = { name: 'to', kind: 'string', value: '', help: HELP }
+
+const S3 = 's3://'
+
+/** Opens the archive for writing. Creates a missing folder, but not a missing bucket. */
+export const openTarget = async (flags: FlagValues, writer: string): Promise<SealedStore> => {
+  const keys = await keysOf(flags)
+  return new SealedStore(await prepareTarget(flags, writer), keys)
+}
+
+const prepareTarget = async (flags: FlagValues, writer: string): Promise<ArchiveStore> => {
+  const path = pathOf(flags, TO_FLAG.name)
+  if (path.startsWith(S3)) {
+    const store = await openS3(TO_FLAG.name, path, writer)
+    await store.prepare(systemClock.wallMs())
+    return store
+  }
+  await checkFolder(TO_FLAG.name, path)
+  const store = new FolderStore({ fs: nodeFileSystem(), path, writer })
+  try {
+    await store.prepare()
+  } catch (error) {
+    throw fileError(error, path)
+  }
+  return store
+}
+
+/** Opens the archive for reading. */
+export const openSource = async (flags: FlagValues): Promise<SealedStore> =>
+  new SealedStore(await openArchive(FROM_FLAG.name, pathOf(flags, FROM_FLAG.name)), await keysOf(flags))
+
+/** Opens the files as they are stored; `flag` is the one that names `path`. */
+export const openArchive = async (flag: string, path: string): Promise<FolderStore | S3Store> => {
+  const fs = nodeFileSystem()
+  if (path.startsWith(S3)) return openS3(flag, path, undefined)
+  if (!(await fs.exists(path))) throw new CommandFailed(`${path}: no such directory`)
+  await checkFolder(flag, path)
+  return new FolderStore({ fs, path })
+}
+
+const checkFolder = async (flag: string, path: string): Promise<void> => {
+  if ((await nodeFileSystem().exists(path)) && !(await isDirectory(path))) {
+    throw new CommandFailed(
+      `--${flag}: ${path} is no folder; an archive is the folder with all its files`,
+      Exit.badArguments,
+    )
+  }
+}
+
+const pathOf = (flags: FlagValues, name: string): string => {
+  const path = flags.text(name)
+  if (path === '') throw new CommandFailed(`--${name} is required`, Exit.badArguments)
+  return withoutSlash(path)
+}
+
+export const withoutSlash = (path: string): string => (path.length > 1 && path !== S3 ? path.replace(/\/+$/, '') : path)
+
+const openS3 = async (flag: string, url: string, writer: string | undefined): Promise<S3Store> => {
+  const [bucket = '', ...prefix] = url.slice(S3.length).split('/')
+  if (!/^[\w.-]+$/.test(bucket) || prefix.includes('')) {
+    throw new CommandFailed(`--${flag}: ${url} is not of the form s3://bucket/prefix`, Exit.badArguments)
+  }
+  const { AWS_CA_BUNDLE: caFile, AWS_REGION, AWS_DEFAULT_REGION } = process.env
+  // The warning is meant for developers who use the client.
+  process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED = 'true'
+  const [{ connectS3, S3Bucket, S3Store }, { storeAgents }] = await Promise.all([
+    import('../../../backup/archive/s3/index.js'),
+    import('./agents.js'),
+  ])
+  const fs = nodeFileSystem()
+  const client = await connectS3({
+    wallMs: () => systemClock.wallMs(),
+    bucket,
+    region: AWS_REGION || AWS_DEFAULT_REGION || undefined,
+    agents: storeAgents(caFile ? await fs.readFile(caFile) : undefined),
+  })
+  return new S3Store({
+    bucket: new S3Bucket({ client, bucket, prefix: prefix.join('/') }),
+    fs,
+    temporaryFolder: await temporaryFolder(),
+    id: writer ?? randomBytes(4).toString('hex'),
+    isWriter: writer !== undefined,
+  })
+}
+
+const DISK_FOLDER = '/var/tmp'
+
+/** Full snapshots are large, and `/tmp` often lies in memory: `/var/tmp` is for such files (file-hierarchy(7)). TMPDIR names another. */
+export const temporaryFolder = async (
+  env: Readonly<Record<string, string | undefined>> = process.env,
+): Promise<string> => {
+  if (env.TMPDIR || env.TMP || env.TEMP || process.platform === 'win32') return tmpdir()
+  return access(DISK_FOLDER, constants.W_OK).then(
+    () => DISK_FOLDER,
+    () => tmpdir(),
+  )
+}

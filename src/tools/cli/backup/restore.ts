@@ -1,0 +1,146 @@
+import { dirname } from 'node:path'
+import {
+  Archive,
+  findLostEnd,
+  isoTime,
+  listSpans,
+  type OpenMoment,
+  openMoment,
+  stoppableSource,
+  type Target,
+} from '../../../backup/archive/index.js'
+import { parseMoment } from '../../../base/index.js'
+import { nodeFileSystem, openLogger, systemClock } from '../../../host/index.js'
+import { bumpedState, partsOfFile, restoreState, saveSnapshot, type StoredState } from '../../../backup/snapshot/index.js'
+import { planSnapshotFile } from '../../../storage/index.js'
+import type { Flag, FlagValues } from '../common/flags.js'
+import { fileError, isDirectory } from '../common/file-error.js'
+import { interruptible } from '../common/interruption.js'
+import { NEW_MEMBER_FLAGS, type NewMember, newMemberOf } from '../common/new-member.js'
+import { Progress } from '../common/progress.js'
+import { CommandFailed, Exit, type Subcommand } from '../common/run.js'
+import { FROM_FLAG, openSource } from './place.js'
+import { summaryOf } from './restore-summary.js'
+
+const text = (name: string, help: string): Flag => ({ name, kind: 'string', value: '', help })
+
+export const restore: Subcommand = {
+  usage: '--from {archive} (--output {file} | --data-dir {output dir}) [--to-revision {n} | --to-time {time}] [flags]',
+  summary: 'Makes a snapshot file or a data directory of one moment, the newest unless told',
+  flags: [
+    FROM_FLAG,
+    { name: 'to-revision', kind: 'uint', value: '0', help: 'as of this revision' },
+    text('to-time', 'as of this time with its zone, for example 2026-01-31T18:00:00Z, or seconds since 1970'),
+    text('span', 'only from this span of `backup list`'),
+    text('output', 'snapshot file to write, for `snapshot restore` of any etcd'),
+    ...NEW_MEMBER_FLAGS,
+    {
+      name: 'bump-revision',
+      kind: 'uint',
+      value: '0',
+      help: 'How much to increase the revision (1000000000 for a store of Kubernetes if not given)',
+    },
+    {
+      name: 'mark-compacted',
+      kind: 'bool',
+      value: 'false',
+      help: 'Compact everything before the increased revision (goes with --bump-revision)',
+    },
+  ],
+  run: async (flags, args) => {
+    if (args.length > 0) throw new CommandFailed('backup restore takes no arguments', Exit.badArguments)
+    const output = flags.text('output')
+    if ((output !== '') === (flags.text('data-dir') !== '')) {
+      throw new CommandFailed('one of --output and --data-dir is required', Exit.badArguments)
+    }
+    const target = targetOf(flags)
+    const bumpRevision = bumpOf(flags)
+    const member = output === '' ? await newMemberOf(flags) : await checkOutput(output)
+    await interruptible((signal) => restoreMoment(flags, { target, bumpRevision, output, member, signal }))
+  },
+}
+
+interface Order {
+  readonly target: Target
+  readonly bumpRevision: number | undefined
+  /** Empty for `member`. */
+  readonly output: string
+  readonly member: NewMember | undefined
+  /** Aborts the restore, which then leaves nothing behind. */
+  readonly signal: AbortSignal
+}
+
+const restoreMoment = async (
+  flags: FlagValues,
+  { target, bumpRevision, output, member, signal }: Order,
+): Promise<void> => {
+  const logger = openLogger({ level: 'warn', format: 'console', outputs: ['stderr'], rotation: undefined })
+  const archive = await Archive.open(stoppableSource(await openSource(flags), signal))
+  const onDamage = (error: Error): void => logger.warn('damaged snapshot, taking an older one', { error })
+  const span = flags.text('span') || undefined
+  const fs = nodeFileSystem()
+  const progress = new Progress()
+  const show = (share: number): void => progress.show(`writing ${output || member!.dataDir}`, share)
+  let moment: OpenMoment | undefined
+  const open = async (): Promise<StoredState> => {
+    moment = await openMoment({ archive, target, span, bumpRevision, onDamage })
+    const isEnd = target.kind !== 'revision' && moment.revision === (await archive.reachOf(moment.span)).revision
+    const lostEnd = isEnd ? await findLostEnd(archive) : undefined
+    if (lostEnd !== undefined) logger.warn('the end of the archive is corrupt', { error: lostEnd })
+    return bumpedState(moment.state, moment.state.bumpRevision)
+  }
+  try {
+    if (member === undefined) {
+      const file = await planSnapshotFile((await open()).buckets)
+      await saveSnapshot(fs, output, partsOfFile(file), show)
+    } else {
+      const onProgress = (_step: string, share: number): void => show(share)
+      await restoreState({ fs, clock: systemClock, logger, ...member, bumpRevision: 0, onProgress }, open)
+    }
+    progress.end()
+    // The restore has succeeded, even if the other spans cannot be read.
+    const spans = await listSpans(archive).catch(() => [])
+    process.stdout.write(summaryOf(moment!, target, spans, output || member!.dataDir))
+  } catch (error) {
+    throw fileError(error, output || member!.dataDir)
+  } finally {
+    progress.end()
+    await moment?.close()
+  }
+}
+
+/** Checks the output before the archive is read for it. */
+const checkOutput = async (path: string): Promise<undefined> => {
+  const folder = dirname(path)
+  if (await isDirectory(path)) {
+    throw new CommandFailed(`--output: ${path} is a directory; name a file in it`, Exit.badArguments)
+  }
+  if (!(await isDirectory(folder))) throw new CommandFailed(`--output: no directory ${folder}`, Exit.badArguments)
+}
+
+const targetOf = (flags: FlagValues): Target => {
+  const revision = flags.count('to-revision')
+  const time = flags.text('to-time')
+  if (revision > 0 && time !== '') {
+    throw new CommandFailed('only one of --to-revision and --to-time', Exit.badArguments)
+  }
+  if (time === '') return revision > 0 ? { kind: 'revision', revision } : { kind: 'newest' }
+  const timeMs = parseMoment(time)
+  if (timeMs === undefined) {
+    const isLocal = parseMoment(`${time}Z`) !== undefined
+    const problem = isLocal ? 'has no zone: add Z for UTC, or an offset as in' : 'is no time with a zone, such as'
+    const example = isLocal ? `${time.trim()}+01:00` : isoTime(systemClock.wallMs())
+    throw new CommandFailed(`--to-time: ${JSON.stringify(time)} ${problem} ${example}`, Exit.badArguments)
+  }
+  return { kind: 'time', timeMs }
+}
+
+/** Undefined lets the restore decide by the content of the store. */
+const bumpOf = (flags: FlagValues): number | undefined => {
+  if (!flags.isGiven('bump-revision') && !flags.isGiven('mark-compacted')) return undefined
+  const by = flags.count('bump-revision')
+  if (by > 0 !== flags.isOn('mark-compacted')) {
+    throw new CommandFailed('--mark-compacted required if --revision-bump > 0', Exit.badArguments)
+  }
+  return by
+}

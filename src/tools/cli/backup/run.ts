@@ -1,0 +1,117 @@
+import { randomBytes } from 'node:crypto'
+import { createServer, type Server } from 'node:http'
+import { Archiver } from '../../../backup/archive/index.js'
+import { Client } from '../../../client/index.js'
+import { splitHostPort } from '../../../server/config/index.js'
+import { followKeyFile } from '../../../storage/encryption/index.js'
+import { EARLY_LOGGING, nodeFileSystem, onStopSignal, openLogger, systemClock } from '../../../host/index.js'
+import { metricsPage } from '../../../api/http/index.js'
+import { MetricsRegistry } from '../../../telemetry/metrics/index.js'
+import { CONNECTION_FLAGS, connectionOf, tlsOf } from '../common/connection.js'
+import { KEYS_FLAG } from '../common/encryption-keys.js'
+import type { Flag, FlagValues } from '../common/flags.js'
+import { CommandFailed, Exit, type Subcommand } from '../common/run.js'
+import { openTarget, TO_FLAG } from './place.js'
+
+const duration = (name: string, value: string, help: string): Flag => ({ name, kind: 'duration', value, help })
+/** Longest delay of a timer. */
+const TIMER_MAX_MS = 2 ** 31 - 1
+
+export const run: Subcommand = {
+  usage: '--endpoints {members} --to {archive} [flags]',
+  summary: 'Archives a cluster: a full snapshot, then every change as it happens',
+  environment: 'ETCDCTL',
+  flags: [
+    { name: 'endpoints', kind: 'string', value: '127.0.0.1:2379', help: 'members to begin with; others are learned' },
+    TO_FLAG,
+    KEYS_FLAG,
+    ...CONNECTION_FLAGS,
+    duration('keepalive-time', '10s', 'keepalive time of the connection'),
+    duration('full-every', '24h', 'time between two full snapshots'),
+    duration('keep', '168h', 'moments younger than this can be restored; 0 keeps everything'),
+    duration('sync-interval', '100ms', 'changes are on the disk within this time'),
+    duration('lease-interval', '5s', 'time between two looks at the leases'),
+    { name: 'metrics-listen', kind: 'string', value: '', help: 'host:port on which /metrics is served' },
+  ],
+  run: async (flags, args) => {
+    if (args.length > 0) throw new CommandFailed('backup run takes no arguments', Exit.badArguments)
+    const endpoints = flags.text('endpoints').split(',').filter(Boolean)
+    if (endpoints.length === 0) throw new CommandFailed('--endpoints is empty', Exit.badArguments)
+    const connection = await connectionOf(flags)
+    const metrics = new MetricsRegistry(new Map())
+    const writer = randomId()
+    const store = await openTarget(flags, writer)
+    const page = await servePage(flags, metrics)
+    // gRPC sends the host name in TLS even for an IP address, and Node.js would print a deprecation warning that
+    // operators cannot act on.
+    process.noDeprecation = true
+    const logger = openLogger({ ...EARLY_LOGGING, stackTraces: false })
+    const keyFile = flags.text(KEYS_FLAG.name)
+    const archiver = new Archiver({
+      store,
+      encrypts: keyFile !== '',
+      clock: systemClock,
+      logger,
+      metrics,
+      writer,
+      newSpan: randomId,
+      endpoints,
+      connect: async (endpoint) => Client.connect({ ...connection, tls: await tlsOf(flags), endpoint }),
+      fullEveryMs: atLeast(flags, 'full-every', 1_000),
+      keepMs: flags.durationMs('keep'),
+      syncIntervalMs: atLeast(flags, 'sync-interval', 0),
+      leaseIntervalMs: atLeast(flags, 'lease-interval', 200),
+    })
+    await archiver.open().catch((error: unknown) => {
+      page?.close()
+      throw error
+    })
+    const parts = { fs: nodeFileSystem(), clock: systemClock, logger, metrics }
+    const endKeys =
+      keyFile === ''
+        ? undefined
+        : await followKeyFile(keyFile, parts, async (keys) => archiver.noteKeys(store.useKeys(keys)))
+    // The archiver's timers do not keep the process alive, and there may be no connection.
+    const alive = setInterval(() => undefined, TIMER_MAX_MS)
+    await new Promise<void>((resolve) => {
+      onStopSignal(logger, async () => {
+        await archiver.close()
+        await endKeys?.()
+        page?.close()
+        clearInterval(alive)
+        resolve()
+      })
+    })
+  },
+}
+
+const randomId = (): string => randomBytes(4).toString('hex')
+
+const atLeast = (flags: FlagValues, name: string, leastMs: number): number => {
+  const valueMs = flags.durationMs(name)
+  if (valueMs < leastMs || valueMs > TIMER_MAX_MS) {
+    throw new CommandFailed(`--${name} must be between ${leastMs}ms and ${TIMER_MAX_MS}ms`, Exit.badArguments)
+  }
+  return valueMs
+}
+
+const servePage = async (flags: FlagValues, metrics: MetricsRegistry): Promise<Server | undefined> => {
+  const address = flags.text('metrics-listen')
+  if (address === '') return undefined
+  const split = splitHostPort(address)
+  if (!split.ok) throw new CommandFailed(`--metrics-listen: ${split.error}`, Exit.badArguments)
+  const { hostname, port } = split.value
+  if (!/^\d{1,5}$/.test(port) || Number(port) > 65_535) {
+    throw new CommandFailed(`--metrics-listen: address ${address}: invalid port`, Exit.badArguments)
+  }
+  const respond = metricsPage(metrics)
+  const server = createServer((request, response) => {
+    if (request.url?.split('?')[0] === '/metrics') respond(request, response)
+    else response.writeHead(404).end('404 page not found\n')
+  })
+  await new Promise<void>((resolve, reject) => {
+    server.once('error', reject)
+    server.listen(Number(port), hostname, resolve)
+  })
+  return server
+}

@@ -1,0 +1,67 @@
+// Connects commands to a server by etcdctl's flags.
+
+import { readFile } from 'node:fs/promises'
+import type { ClientOptions } from '../../../client/index.js'
+import { systemClock } from '../../../host/index.js'
+import type { Flag, FlagValues } from './flags.js'
+import { readPassword } from './password.js'
+import { CommandFailed, Exit } from './run.js'
+
+const text = (name: string, value: string, help: string): Flag => ({ name, kind: 'string', value, help })
+const duration = (name: string, value: string, help: string): Flag => ({ name, kind: 'duration', value, help })
+
+/** All connection flags except the endpoints and the keepalive interval. */
+export const CONNECTION_FLAGS: readonly Flag[] = [
+  text('cacert', '', 'verify the certificate of the server using this CA bundle'),
+  text('cert', '', 'identify the client using this TLS certificate file'),
+  text('key', '', 'identify the client using this TLS key file'),
+  text('user', '', 'username[:password] for authentication (prompt if password is not supplied)'),
+  text('password', '', 'password for authentication (if this option is used, --user should not include one)'),
+  { name: 'insecure-skip-tls-verify', kind: 'bool', value: 'false', help: 'skip server certificate verification' },
+  { name: 'insecure-transport', kind: 'bool', value: 'true', help: 'without certificates, use no TLS' },
+  duration('dial-timeout', '2s', 'timeout of the connection'),
+  duration('keepalive-timeout', '6s', 'keepalive timeout of the connection'),
+]
+
+/**
+ * Reads the files, and prompts for a missing password. The command itself handles the flag `keepalive-time`. @throws
+ * CommandFailed
+ */
+export const connectionOf = async (flags: FlagValues): Promise<Omit<ClientOptions, 'endpoint'>> => ({
+  clock: systemClock,
+  tls: await tlsOf(flags),
+  user: await userOf(flags.text('user'), flags.text('password')),
+  dialTimeoutMs: flags.durationMs('dial-timeout'),
+  keepaliveTimeMs: flags.durationMs('keepalive-time'),
+  keepaliveTimeoutMs: flags.durationMs('keepalive-timeout'),
+})
+
+/** Reads the current files, since certificates are renewed. @throws CommandFailed */
+export const tlsOf = async (flags: FlagValues): Promise<ClientOptions['tls']> => {
+  const [ca, cert, key] = await Promise.all(['cacert', 'cert', 'key'].map((name) => fileOf(flags.text(name))))
+  if ((cert === undefined) !== (key === undefined)) {
+    throw new CommandFailed('KeyFile and CertFile must both be present', Exit.badArguments)
+  }
+  const skipVerify = flags.isOn('insecure-skip-tls-verify')
+  const isSecure = ca !== undefined || cert !== undefined || skipVerify || !flags.isOn('insecure-transport')
+  return isSecure ? { ca, cert, key, skipVerify } : undefined
+}
+
+const fileOf = async (path: string): Promise<Buffer | undefined> => {
+  if (path === '') return undefined
+  try {
+    return await readFile(path)
+  } catch (error) {
+    const isMissing = (error as NodeJS.ErrnoException).code === 'ENOENT'
+    const cause = isMissing ? 'no such file or directory' : String(error)
+    throw new CommandFailed(`open ${path}: ${cause}`, Exit.badArguments)
+  }
+}
+
+const userOf = async (user: string, password: string): Promise<ClientOptions['user']> => {
+  if (user === '') return undefined
+  if (password !== '') return { name: user, password }
+  const colon = user.indexOf(':')
+  if (colon < 0) return { name: user, password: await readPassword() }
+  return { name: user.slice(0, colon), password: user.slice(colon + 1) }
+}

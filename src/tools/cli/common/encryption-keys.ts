@@ -1,0 +1,18 @@
+// The key file of commands that read or write encrypted data. The flag has the same name as the server's.
+
+import { type SecretKey, readKeyFile } from '../../../storage/encryption/index.js'
+import { nodeFileSystem } from '../../../host/index.js'
+import type { Flag, FlagValues } from './flags.js'
+
+export const KEYS_FLAG: Flag = {
+  name: 'quorate-encryption-keys',
+  kind: 'string',
+  value: '',
+  help: 'file with the keys of encrypted archives and data directories',
+}
+
+/** Returns no keys for an empty path. @throws KeyRefused */
+export const keysIn = async (path: string): Promise<readonly SecretKey[]> =>
+  path === '' ? [] : readKeyFile(nodeFileSystem(), path)
+
+export const keysOf = (flags: FlagValues): Promise<readonly SecretKey[]> => keysIn(flags.text(KEYS_FLAG.name))

@@ -1,0 +1,162 @@
+// Parses flags of subcommands as etcdctl and etcdutl do: `--name value`, `--name=value`, `-w value`, mixed with
+// arguments, in any order.
+
+import { parseBoolean, parseDuration, parseInteger, quote } from '../../../server/config/index.js'
+
+export interface Flag {
+  readonly name: string
+  /** A single letter. */
+  readonly short?: string
+  readonly kind: 'string' | 'bool' | 'int' | 'uint' | 'duration'
+  /** Default in the form in which it would be given. */
+  readonly value: string
+  readonly help: string
+}
+
+export type ParsedFlags =
+  | { readonly kind: 'ok'; readonly flags: FlagValues; readonly args: readonly string[] }
+  | { readonly kind: 'help' }
+  | { readonly kind: 'wrong'; readonly message: string }
+
+/** Given values, with defaults for the rest. Reading an undeclared flag, or one of another kind, is a bug. */
+export class FlagValues {
+  readonly #texts: ReadonlyMap<string, string>
+  /** Each value that was given, in order. */
+  readonly #given: ReadonlyMap<string, readonly string[]>
+
+  constructor(texts: ReadonlyMap<string, string>, given: ReadonlyMap<string, readonly string[]>) {
+    this.#texts = texts
+    this.#given = given
+  }
+
+  isGiven(name: string): boolean {
+    return this.#given.has(name)
+  }
+
+  /** All values of a flag that may be repeated; its default when it was not given. */
+  texts(name: string): readonly string[] {
+    return this.#given.get(name) ?? [this.text(name)]
+  }
+
+  text(name: string): string {
+    const text = this.#texts.get(name)
+    if (text === undefined) throw new RangeError(`no flag --${name}`)
+    return text
+  }
+
+  isOn(name: string): boolean {
+    return parseBoolean(this.text(name)) === true
+  }
+
+  count(name: string): number {
+    const text = this.text(name)
+    return Number(parseInteger(text, /^[+-]/.test(text) ? 'int64' : 'uint64'))
+  }
+
+  durationMs(name: string): number {
+    const parsed = parseDuration(this.text(name))
+    return parsed.ok ? parsed.value / 1e6 : 0
+  }
+}
+
+/** `environment`: prefix of the variables `<PREFIX>_<FLAG_NAME>` that replace flags that are not given. */
+export const parseFlags = (
+  known: readonly Flag[],
+  words: readonly string[],
+  environment?: { readonly prefix: string; readonly variables: Readonly<Record<string, string | undefined>> },
+): ParsedFlags => {
+  const texts = new Map(known.map(({ name, value }) => [name, value]))
+  const given = new Map<string, string[]>()
+  const args: string[] = []
+  const wrong = (message: string): ParsedFlags => ({ kind: 'wrong', message })
+
+  for (const { name, kind } of environment === undefined ? [] : known) {
+    const variable = `${environment!.prefix}_${name.toUpperCase().replaceAll('-', '_')}`
+    const text = environment!.variables[variable]
+    if (text === undefined || text === '') continue
+    const problem = problemOf(kind, text)
+    if (problem !== undefined) return wrong(`invalid value ${quote(text)} for ${variable}: ${problem}`)
+    texts.set(name, text)
+    given.set(name, [text])
+  }
+
+  const named = new Set<string>()
+  for (let i = 0; i < words.length; i++) {
+    const word = words[i]!
+    if (word === '--') {
+      args.push(...words.slice(i + 1))
+      break
+    }
+    if (!word.startsWith('-') || word === '-') {
+      args.push(word)
+      continue
+    }
+    const split = splitFlag(word)
+    if (split === undefined) return wrong(`bad flag syntax: ${word}`)
+    const isShort = !word.startsWith('--')
+    const flag = known.find(({ name, short }) => (isShort ? short : name) === split.name)
+    if (flag === undefined) {
+      if (split.name === (isShort ? 'h' : 'help')) return { kind: 'help' }
+      return wrong(isShort ? `unknown shorthand flag: '${split.name}' in ${word}` : `unknown flag: --${split.name}`)
+    }
+    const text = split.value ?? (flag.kind === 'bool' ? 'true' : words[++i])
+    if (text === undefined) {
+      return wrong(`flag needs an argument: ${isShort ? `'${split.name}' in ${word}` : `--${split.name}`}`)
+    }
+    const problem = problemOf(flag.kind, text)
+    if (problem !== undefined) {
+      const shown = flag.short === undefined ? `--${flag.name}` : `-${flag.short}, --${flag.name}`
+      return wrong(`invalid argument ${quote(text)} for "${shown}" flag: ${problem}`)
+    }
+    texts.set(flag.name, text)
+    // The command line takes the place of the environment.
+    if (named.has(flag.name)) given.get(flag.name)!.push(text)
+    else given.set(flag.name, [text])
+    named.add(flag.name)
+  }
+  return { kind: 'ok', flags: new FlagValues(texts, given), args }
+}
+
+/** Returns undefined for words that are not flags, such as `--=x`. */
+const splitFlag = (word: string): { readonly name: string; readonly value: string | undefined } | undefined => {
+  if (!word.startsWith('--')) {
+    const value = word.slice(2)
+    return { name: word.charAt(1), value: value === '' ? undefined : value.replace(/^=/, '') }
+  }
+  const [, name, value] = /^--([^=]+)(?:=(.*))?$/s.exec(word) ?? []
+  return name === undefined || name.startsWith('-') ? undefined : { name, value }
+}
+
+/** Returns Go's error for an invalid value. */
+const problemOf = (kind: Flag['kind'], text: string): string | undefined => {
+  switch (kind) {
+    case 'string':
+      return undefined
+    case 'bool':
+      return parseBoolean(text) === undefined ? `strconv.ParseBool: parsing ${quote(text)}: invalid syntax` : undefined
+    case 'int':
+    case 'uint': {
+      const value = parseInteger(text, `${kind}64`)
+      if (typeof value === 'number') return undefined
+      return `strconv.${kind === 'int' ? 'ParseInt' : 'ParseUint'}: parsing ${quote(text)}: ${value === 'range' ? 'value out of range' : 'invalid syntax'}`
+    }
+    case 'duration': {
+      const parsed = parseDuration(text)
+      return parsed.ok ? undefined : parsed.error
+    }
+  }
+}
+
+/** Lines below "Flags:", in cobra's layout. */
+export const flagHelp = (known: readonly Flag[]): string => {
+  const help: Flag = { name: 'help', short: 'h', kind: 'bool', value: 'false', help: 'show this help' }
+  const rows = [...known, help]
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
+    .map(({ name, short, kind, value, help }) => {
+      const left = `  ${short === undefined ? '    ' : `-${short}, `}--${name}${kind === 'bool' ? '' : ` ${kind}`}`
+      const isZero = value === '' || value === 'false' || value === '0'
+      return [left, `${help}${isZero ? '' : ` (default ${kind === 'string' ? quote(value) : value})`}`] as const
+    })
+  const width = Math.max(...rows.map(([left]) => left.length))
+  return rows.map(([left, right]) => `${left.padEnd(width)}   ${right}\n`).join('')
+}

@@ -1,0 +1,12 @@
+import { readFileSync } from 'node:fs'
+import { type ConfigOutcome, loadConfig } from '../../../server/config/index.js'
+import { defaultHost, goArch, goOs } from '../../../host/index.js'
+
+/** Reads a server's configuration from its flags, the environment of this process, and the file that they name. */
+export const loadServerConfig = (args: readonly string[]): ConfigOutcome =>
+  loadConfig(args, process.env, (path) => readFileSync(path), {
+    nodeVersion: process.version,
+    os: goOs(),
+    arch: goArch(),
+    defaultHost,
+  })

@@ -1,0 +1,99 @@
+import t from 'tap'
+import { seededRandom } from '../../../base/testing.js'
+import { type Link, pageOf } from './journal-page.js'
+import { LinkMap, type LinkedMember } from './status-links.js'
+
+interface Scene {
+  /** One letter a member; the first leads. */
+  readonly names: string
+  /** Pairs such as `bc`, between which nothing travels. */
+  readonly cut?: readonly string[]
+  readonly changes?: Readonly<Record<string, Partial<LinkedMember>>>
+}
+
+function membersOf({ names, cut = [], changes = {} }: Scene): LinkedMember[] {
+  const linkOf = (from: string, id: string): Link => {
+    const works = !cut.includes(from + id) && !cut.includes(id + from)
+    return {
+      id,
+      name: id,
+      urls: [id],
+      isEtcd: false,
+      works,
+      dialsUs: works,
+      detour: '',
+      dialError: works ? '' : 'refused',
+    }
+  }
+  return [...names].map((id, i) => ({
+    ...{ id, name: id, peerUrls: [id], isVoter: true, isLeader: i === 0, answers: true, lag: 0, reachesLeader: false },
+    links: [...names.replace(id, '')].map((other) => linkOf(id, other)),
+    ...changes[id],
+  }))
+}
+
+const verdictsOf = (scene: Scene): string => {
+  const members = membersOf(scene)
+  return members.map((member) => new LinkMap(members).verdictOf(member).canStop).join(' ')
+}
+
+const SILENT = { answers: false, links: undefined }
+const ETCD = { links: undefined, reachesLeader: true }
+
+t.test('judges a stop by the links between the others', async (t) => {
+  const cases: readonly (readonly [string, Scene, string])[] = [
+    ['all is well', { names: 'abc' }, 'yes yes yes'],
+    ['one member', { names: 'a' }, 'no'],
+    ['a learner', { names: 'abc', changes: { c: { isVoter: false } } }, 'no no yes'],
+    ['healthy followers without a link', { names: 'abc', cut: ['bc'] }, 'no yes yes'],
+    ['a member is down', { names: 'abc', cut: ['ac', 'bc'], changes: { c: SILENT } }, 'no no yes'],
+    ['only this command does not reach a member', { names: 'abc', changes: { c: SILENT } }, 'yes yes yes'],
+    ['a member is far behind', { names: 'abc', changes: { c: { lag: 5000 } } }, 'unknown unknown yes'],
+    ['etcd alone', { names: 'abc', changes: { a: ETCD, b: ETCD, c: ETCD } }, 'unknown yes yes'],
+    ['one report is enough', { names: 'abc', cut: ['bc'], changes: { a: ETCD, b: ETCD } }, 'no yes yes'],
+    [
+      'a follower that serves no linearizable read',
+      { names: 'abc', changes: { a: ETCD, b: ETCD, c: { links: undefined } } },
+      'unknown unknown yes',
+    ],
+    ['only b reaches a quorum without a', { names: 'abcde', cut: ['cd', 'ce', 'de'] }, 'unknown yes yes yes yes'],
+  ]
+  for (const [name, scene, expected] of cases) t.equal(verdictsOf(scene), expected, name)
+})
+
+t.test('withholding reports never turns a no into a yes, or a yes into a no', async (t) => {
+  const random = seededRandom()
+  for (let round = 0; round < 300; round++) {
+    const names = 'abcdefg'.slice(0, 2 + random.below(6))
+    const cut = [...names].flatMap((a) => [...names].map((b) => a + b)).filter(() => random.below(5) === 0)
+    const changes = Object.fromEntries([...names].map((id) => [id, random.below(2) === 0 ? { links: undefined } : {}]))
+    const [whole, part] = [verdictsOf({ names, cut }), verdictsOf({ names, cut, changes })]
+    const isWrong = part.split(' ').some((verdict, i) => verdict !== 'unknown' && verdict !== whole.split(' ')[i])
+    if (isWrong) t.fail(`${part} instead of ${whole}`, { names, cut, changes })
+  }
+  t.pass()
+})
+
+t.test('names broken and unknown links', async (t) => {
+  const members = membersOf({ names: 'abcd', cut: ['bc'], changes: { a: ETCD, c: ETCD, d: ETCD } })
+  const map = new LinkMap(members)
+  t.match(map.broken, [
+    { from: 'b', to: 'c', urls: ['c'], error: 'refused', works: false },
+    { from: 'c', to: 'b', urls: ['b'], error: /does not report/, works: false },
+  ])
+  t.same(map.unknown, [['c', 'd']])
+})
+
+t.test('a page of any form gives links without control characters', async (t) => {
+  const random = seededRandom()
+  const keys = ['links', 'heldVersion', 'id', 'urls', 'works', 'dialError', 'detour']
+  const any = (depth: number): unknown => {
+    const kind = random.below(depth === 0 ? 4 : 8)
+    if (kind < 4) return [null, true, 7, 'x\u001b[2J'][kind]
+    if (kind < 6) return [any(depth - 1), any(depth - 1)]
+    return Object.fromEntries(keys.map((key) => [key, any(depth - 1)]))
+  }
+  const pages = Array.from({ length: 60 }, () => pageOf({ links: [any(2), any(2)], heldVersion: any(1) }))
+  t.notMatch(JSON.stringify(pages), '\\u001b')
+  t.ok(pages.every(({ links = [] }) => links.every(({ urls }) => urls.every((url) => typeof url === 'string'))))
+})

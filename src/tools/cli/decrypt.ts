@@ -1,0 +1,39 @@
+// `quorate decrypt`: plain copies of files that were encrypted as a whole.
+
+import { resolve } from 'node:path'
+import { Cipher, Keyring, unsealFiles } from '../../storage/encryption/index.js'
+import { nodeFileSystem } from '../../host/index.js'
+import { KEYS_FLAG, keysOf } from './common/encryption-keys.js'
+import { CommandFailed, Exit, type Subcommand, runSubcommand } from './common/run.js'
+import type { Command } from './command.js'
+
+const command: Subcommand = {
+  usage: `<file or folder> <copy> --${KEYS_FLAG.name} {file} [--data-dir {dir}]`,
+  summary:
+    "Makes a plain copy of an archive's full snapshot, or of files that an encrypted member keeps, such as member/etcd",
+  flags: [
+    KEYS_FLAG,
+    { name: 'data-dir', kind: 'string', value: '', help: 'data directory of the member that kept the files' },
+  ],
+  run: async (flags, args) => {
+    const [from, to] = args.map((path) => resolve(path))
+    if (from === undefined || to === undefined || args.length > 2) {
+      throw new CommandFailed('decrypt expects two arguments <file or folder> <copy>', Exit.badArguments)
+    }
+    const fs = nodeFileSystem()
+    if (!(await fs.exists(from))) throw new CommandFailed(`${from}: no such file or directory`)
+    if (await fs.exists(to)) throw new CommandFailed(`${to} exists`)
+    const keys = await keysOf(flags)
+    const dataDir = flags.text('data-dir')
+    const sealer = dataDir === '' ? new Cipher(keys) : await Keyring.read(fs, `${dataDir}/member`, keys)
+    if (sealer === undefined) throw new CommandFailed(`${dataDir}: no data directory of an encrypted member`)
+    const count = await unsealFiles(fs, from, to, sealer).catch(async (error: unknown) => {
+      await fs.removeTree(to)
+      throw error
+    })
+    if (count === 0) throw new CommandFailed(`${from}: no file that is encrypted as a whole`)
+    process.stdout.write(`Decrypted ${count} ${count === 1 ? 'file' : 'files'} to ${to}\n`)
+  },
+}
+
+export const decrypt: Command = (words) => runSubcommand('quorate decrypt', command, words)

@@ -1,0 +1,172 @@
+// `etcd grpc-proxy start`: connects the proxy with its listeners and the members, and runs it until a signal ends it.
+
+import { hostname } from 'node:os'
+import { Invoker } from '../../../api/invoker/index.js'
+import { quote } from '../../../server/config/index.js'
+import type { Logger } from '../../../env/index.js'
+import {
+  EARLY_LOGGING,
+  boundYoungGeneration,
+  keepYoungObjectsYoung,
+  loopDelay,
+  notifyReady,
+  onStopSignal,
+  openFileCount,
+  openFileLimit,
+  openLogger,
+  systemClock as clock,
+  systemResolver,
+} from '../../../host/index.js'
+import { type Respond } from '../../../api/http/index.js'
+import { GrpcMetrics, MetricsRegistry, addProcessMetrics } from '../../../telemetry/metrics/index.js'
+import { errors } from '../../../proto/index.js'
+import { GrpcProxy, LargeResponses, PROXY_LIMITS, type ProxyOptions, Upstream } from '../../grpc-proxy/index.js'
+import {
+  type GrpcServer,
+  type ListenSpec,
+  ServicePort,
+  type TlsSettings,
+  createGrpcServer,
+  listenSpecOf,
+  memberLinks,
+} from '../../../net/index.js'
+import type { FlagValues } from '../common/flags.js'
+import { CommandFailed, type Subcommand, runGroup } from '../common/run.js'
+import { discoverEndpoints } from '../tcp-gateway/discover.js'
+import { FLAGS, flagProblem, hostAndPort, listOf, timerMsOf } from './flags.js'
+import { PING_TIMEOUT_MS, keepaliveOf, tunnelTo, urlOf } from './members.js'
+import { proxyPages } from './pages.js'
+import { listenTls, memberTls, ownTls } from './tls.js'
+
+/** Time for calls under way after a stop signal. */
+const GRACE_MS = 5000
+/** Share of the open files that clients may take. */
+const CLIENT_SHARE = 0.9
+const OPEN_FILES_DEFAULT = 20_000
+/** Value of Go's client for a flag that is 0. */
+const SEND_BYTES_DEFAULT = 2 * 1024 * 1024
+const STREAMS_MAX = 2 ** 32 - 1
+
+const start: Subcommand = { usage: '[flags]', summary: 'start the gRPC proxy', flags: FLAGS, run }
+
+export const grpcProxy = (args: readonly string[]): Promise<number> => runGroup('etcd grpc-proxy', { start }, args)
+
+/** Resolves when the proxy serves. */
+async function run(flags: FlagValues): Promise<void> {
+  const problem = flagProblem(flags)
+  if (problem !== undefined) throw new CommandFailed(problem)
+  keepYoungObjectsYoung()
+  boundYoungGeneration()
+  const logger = openLogger({ ...EARLY_LOGGING, level: flags.isOn('debug') ? 'debug' : 'info' })
+  const address = hostAndPort(flags.text('listen-addr'))!
+  const toMembers = memberTls(flags, logger)
+  const tls = await listenTls(flags, address.host, logger)
+  const metrics = new MetricsRegistry(new Map())
+  const linkTo = memberLinks(clock, PROXY_LIMITS.windowBytes)
+  const keepalive = keepaliveOf(flags)
+  const proxy = new GrpcProxy({
+    ...behaviourOf(flags),
+    clock,
+    logger,
+    metrics,
+    endpoints: await endpointsOf(flags, logger),
+    linkTo(endpoint) {
+      const url = urlOf(endpoint, toMembers.isWanted)
+      return linkTo({ endpoint, url, tls: toMembers.settings, tunnel: tunnelTo(url), keepalive })
+    },
+  })
+  const connectionsMax = Math.floor((openFileLimit() ?? OPEN_FILES_DEFAULT) * CLIENT_SHARE)
+  const common = { tls, clock, logger, connectionsMax }
+  const spec: ListenSpec = { address: { kind: 'tcp', ...address }, plain: tls === undefined, secure: tls !== undefined }
+  const port = new ServicePort({ ...common, specs: [spec], endpoint: 'client' })
+  const metricsPort = new ServicePort({
+    ...common,
+    specs: metricsSpecs(flags.text('metrics-addr'), tls),
+    endpoint: 'metrics',
+  })
+  const close = async (): Promise<void> => {
+    await Promise.all([port.close(GRACE_MS), metricsPort.close(GRACE_MS)])
+    await proxy.close()
+  }
+  try {
+    await port.open()
+    await metricsPort.open()
+    const bound = port.listeners[0]!.address
+    logger.info('listening for gRPC proxy client requests', { address: bound })
+    const self = ownUpstream(logger, (endpoint) =>
+      linkTo({ endpoint, url: urlOf(endpoint, tls !== undefined), tls: tls && ownTls(tls) }),
+    )
+    self.links.use([bound.replace(/^(\[::\]|0\.0\.0\.0):/, '127.0.0.1:')])
+    const http = proxyPages({ upstream: proxy.upstream, metrics, memberTls: toMembers, self })
+    const observer = new GrpcMetrics(metrics, [], false)
+    port.serve({
+      http,
+      grpc: serverOf(flags, new Invoker({ services: proxy.open(), clock, gate: proxy.gate, observer }), http),
+    })
+    // With TLS, clients may ask for pages over HTTP/2.
+    metricsPort.serve({ http, grpc: serverOf(flags, new Invoker({ services: [], clock }), http) })
+    addProcessMetrics(metrics, { openFileCount, openFileLimit }, loopDelay())
+    onStopSignal(logger, close)
+    logger.info('started gRPC proxy', { address: bound })
+  } catch (error) {
+    await close()
+    throw error
+  }
+  await notifyReady(logger)
+}
+
+function behaviourOf(flags: FlagValues): Omit<ProxyOptions, 'clock' | 'logger' | 'metrics' | 'endpoints' | 'linkTo'> {
+  const address = flags.text('advertise-client-url')
+  const [prefix, ttlSeconds] = [flags.text('resolver-prefix'), flags.count('resolver-ttl')]
+  return {
+    namespace: new TextEncoder().encode(flags.text('namespace')),
+    leasingPrefix: new TextEncoder().encode(flags.text('experimental-leasing-prefix')),
+    sendBytesMax: Math.max(0, flags.count('max-send-bytes')) || SEND_BYTES_DEFAULT,
+    receiveBytesMax: Math.max(0, flags.count('max-recv-bytes')) || Infinity,
+    syncMs: timerMsOf(flags, 'endpoints-auto-sync-interval'),
+    registration: address === '' ? undefined : { hostName: hostname(), address, prefix, ttlSeconds },
+    isOrdered: flags.isOn('experimental-serializable-ordering'),
+    logsCalls: flags.isOn('experimental-enable-grpc-logging'),
+  }
+}
+
+/** Returns the upstream for the proxy's health check of itself. */
+function ownUpstream(logger: Logger, linkTo: ProxyOptions['linkTo']): Upstream {
+  const limits = { sendBytesMax: Infinity, receiveBytesMax: Infinity }
+  return new Upstream({ ...limits, clock, logger, linkTo, namespace: new Uint8Array() }, new LargeResponses(clock))
+}
+
+const serverOf = (flags: FlagValues, invoker: Invoker, http: Respond): GrpcServer =>
+  createGrpcServer({
+    invoker,
+    clock,
+    http,
+    receiveBytesMax: PROXY_LIMITS.requestBytes,
+    concurrentStreamsMax: Math.min(flags.count('max-concurrent-streams') || STREAMS_MAX, STREAMS_MAX),
+    keepaliveTimeMs: timerMsOf(flags, 'grpc-keepalive-interval'),
+    keepaliveTimeoutMs: timerMsOf(flags, 'grpc-keepalive-timeout') || PING_TIMEOUT_MS,
+    keepaliveMinTimeMs: timerMsOf(flags, 'grpc-keepalive-min-time'),
+    stoppedStatus: errors.stopped,
+  })
+
+/** Returns the endpoints of the SRV records, or else those of the flag. */
+async function endpointsOf(flags: FlagValues, logger: Logger): Promise<string[]> {
+  const discovery = {
+    domain: flags.text('discovery-srv'),
+    serviceName: flags.text('discovery-srv-name'),
+    insecure: flags.isOn('insecure-discovery'),
+    caFile: flags.text('cacert'),
+  }
+  const found = discovery.domain === '' ? [] : await discoverEndpoints(discovery, { resolver: systemResolver, logger })
+  const endpoints = found.length > 0 ? found.map(({ url }) => url) : listOf(flags, 'endpoints')
+  if (endpoints.length === 0) throw new CommandFailed('etcdclient: no available endpoints')
+  return endpoints
+}
+
+function metricsSpecs(url: string, tls: TlsSettings | undefined): ListenSpec[] {
+  if (url === '') return []
+  const spec = listenSpecOf(url.replace('://:', '://0.0.0.0:'))
+  if (spec.secure && tls === undefined)
+    throw new CommandFailed(`metrics-addr ${quote(url)} needs --cert-file or --auto-tls`)
+  return [spec]
+}

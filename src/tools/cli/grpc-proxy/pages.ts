@@ -1,0 +1,89 @@
+// HTTP pages of the proxy: health and metrics of the cluster, and below `/proxy/` its own.
+
+import { type Respond, metricsPage, notFound, onlyGet, route, send, sendError, sendGuessed } from '../../../api/http/index.js'
+import { type MetricsRegistry } from '../../../telemetry/metrics/index.js'
+import { bytesOfText, errors, etcdserverpb } from '../../../proto/index.js'
+import type { Upstream } from '../../grpc-proxy/index.js'
+import { fetchPage, peerRequestOptions } from '../../../net/index.js'
+import { urlOf } from './members.js'
+import type { MemberTls } from './tls.js'
+
+export interface PageParts {
+  readonly upstream: Upstream
+  readonly metrics: MetricsRegistry
+  readonly memberTls: MemberTls
+  /** Calls to the proxy's own listener. */
+  readonly self: Upstream
+}
+
+const { KVService, RangeRequest, WatchCreateRequest, WatchRequest, WatchService } = etcdserverpb
+const READ_MS = 1000
+const WATCH_MS = 3000
+const METRICS_MS = 5000
+const key = bytesOfText('a')
+const READ = Object.assign(new RangeRequest(), { key })
+const WATCH = Object.assign(new WatchRequest(), { createRequest: Object.assign(new WatchCreateRequest(), { key }) })
+/** Answers of a working cluster with authentication. */
+const REFUSALS = [errors.permissionDenied.message, errors.userNameEmpty.message]
+
+export function proxyPages(parts: PageParts): Respond {
+  const { upstream, metrics, self } = parts
+  const { range } = KVService.methods
+  const cluster = () => readProblem((signal) => upstream.ask(KVService, range, READ, { headers: {}, signal }))
+  const own = async () =>
+    (await readProblem((signal) => self.ask(KVService, range, READ, { headers: {}, signal }))) || watchProblem(self)
+  const pages = new Map<string, Respond>([
+    ['/health', healthPage(cluster)],
+    ['/proxy/health', healthPage(own)],
+    ['/metrics', (_request, response) => void memberMetrics(parts, response)],
+    ['/proxy/metrics', metricsPage(metrics)],
+  ])
+  return route(pages, notFound)
+}
+
+/** `problem` resolves with an empty text when all is well. */
+const healthPage = (problem: () => Promise<string>): Respond =>
+  onlyGet((_request, response) => {
+    void problem().then((reason) => {
+      const text = JSON.stringify({ health: String(reason === ''), reason })
+      if (reason === '') sendGuessed(response, text)
+      else sendError(response, 503, text)
+    })
+  })
+
+async function readProblem(read: (signal: AbortSignal) => Promise<unknown>): Promise<string> {
+  const signal = AbortSignal.timeout(READ_MS)
+  try {
+    await read(signal)
+    return ''
+  } catch (error) {
+    const text = signal.aborted ? 'context deadline exceeded' : (error as Error).message
+    return REFUSALS.includes(text) ? '' : `GET ERROR:${text}`
+  }
+}
+
+async function watchProblem(self: Upstream): Promise<string> {
+  const responses = self.stream(WatchService, WatchService.methods.watch, WATCH, {
+    headers: {},
+    signal: AbortSignal.timeout(WATCH_MS),
+  })
+  try {
+    await responses.next()
+    await responses.return()
+    return ''
+  } catch {
+    return 'WATCH TIMEOUT'
+  }
+}
+
+/** Sends the metrics of the first endpoint that answers. */
+async function memberMetrics({ upstream, memberTls }: PageParts, response: Parameters<Respond>[1]): Promise<void> {
+  for (const endpoint of upstream.links.endpoints) {
+    const url = urlOf(endpoint, memberTls.isWanted)
+    const page = await fetchPage(url, '/metrics', METRICS_MS, peerRequestOptions(memberTls.settings)).catch(
+      () => undefined,
+    )
+    if (page?.status === 200) return send(response, 200, { 'Content-Type': 'text/plain; version=0.0.4' }, page.body)
+  }
+  sendError(response, 500, 'Internal server error')
+}

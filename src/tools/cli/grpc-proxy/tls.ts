@@ -1,0 +1,110 @@
+// TLS of the proxy, toward clients and toward members. Replaced files are in force for new connections.
+
+import { X509Certificate } from 'node:crypto'
+import { join } from 'node:path'
+import { DEFAULT_CIPHERS } from 'node:tls'
+import type { Logger } from '../../../env/index.js'
+import { systemClock } from '../../../host/index.js'
+import {
+  type OnReplaced,
+  type PeerDialTls,
+  type TlsMaterial,
+  type TlsSettings,
+  authorityFile,
+  opensslCiphers,
+  revokedSerials,
+  selfSignedPair,
+  tlsFiles,
+} from '../../../net/index.js'
+import type { FlagValues } from '../common/flags.js'
+import { listOf } from './flags.js'
+
+/** Returns undefined without TLS. @throws Error when files cannot be used */
+export async function listenTls(flags: FlagValues, host: string, logger: Logger): Promise<TlsSettings | undefined> {
+  const [caFile, crlFile] = [flags.text('trusted-ca-file'), flags.text('client-crl-file')]
+  let files = { certFile: flags.text('cert-file'), keyFile: flags.text('key-file') }
+  if (caFile + files.certFile + files.keyFile === '') {
+    if (!flags.isOn('auto-tls')) return undefined
+    const folder = join(flags.text('data-dir'), 'fixtures', 'proxy')
+    const validityYears = flags.count('self-signed-cert-validity')
+    files = await selfSignedPair({ folder, hosts: [host], validityYears }, { clock: systemClock, logger })
+  }
+  return {
+    material: pairOf(files.certFile, files.keyFile, logger),
+    clientAuthorities: caFile === '' ? undefined : authorityFile(caFile, logging(logger)),
+    requireClientCert: caFile !== '',
+    minVersion: flags.text('tls-min-version') === 'TLS1.3' ? 'TLSv1.3' : 'TLSv1.2',
+    maxVersion: flags.text('tls-max-version') === 'TLS1.2' ? 'TLSv1.2' : 'TLSv1.3',
+    ciphers: opensslCiphers(listOf(flags, 'listen-cipher-suites')),
+    revoked: crlFile === '' ? undefined : await revokedSerials(crlFile),
+    allowedCommonNames: [],
+    allowedHostnames: [],
+    clientNames: undefined,
+  }
+}
+
+export interface MemberTls {
+  readonly settings: PeerDialTls
+  /** True when a flag asks for TLS: endpoints without a scheme then use it. */
+  readonly isWanted: boolean
+}
+
+/** @throws Error when files cannot be used */
+export function memberTls(flags: FlagValues, logger: Logger): MemberTls {
+  const [caFile, certFile, keyFile] = [flags.text('cacert'), flags.text('cert'), flags.text('key')]
+  const skipVerify = flags.isOn('insecure-skip-tls-verify')
+  if (skipVerify) logger.warn('certificates of members are not verified (--insecure-skip-tls-verify)')
+  const authorities = caFile === '' ? undefined : authorityFile(caFile, logging(logger))
+  const pair = certFile + keyFile === '' ? undefined : nameless(pairOf(certFile, keyFile, logger), certFile, logger)
+  // A common name is refused at the start, not at the first connection.
+  pair?.()
+  return {
+    settings: dialing(pair, authorities, !skipVerify),
+    isWanted: caFile + certFile + keyFile !== '' || skipVerify,
+  }
+}
+
+/** TLS for the proxy's health check of itself, which sends nothing secret and so accepts any certificate. */
+export const ownTls = ({ material }: TlsSettings): PeerDialTls => dialing(material, undefined, false)
+
+const dialing = (
+  material: PeerDialTls['material'],
+  authorities: PeerDialTls['authorities'],
+  verifyServer: boolean,
+): PeerDialTls => ({
+  material,
+  authorities,
+  verifyServer,
+  serverName: undefined,
+  minVersion: 'TLSv1.2',
+  maxVersion: 'TLSv1.3',
+  ciphers: DEFAULT_CIPHERS,
+  allowedCommonNames: [],
+  allowedHostnames: [],
+})
+
+function pairOf(certFile: string, keyFile: string, logger: Logger): () => TlsMaterial {
+  if (certFile !== '' && keyFile !== '') return tlsFiles(certFile, keyFile, logging(logger))
+  throw new Error(`KeyFile and CertFile must both be present[key: ${keyFile}, cert: ${certFile}]`)
+}
+
+/** Refuses a common name, also in a replaced file: members would take every client without a token for that user. */
+function nameless(pair: () => TlsMaterial, certFile: string, logger: Logger): () => TlsMaterial {
+  let good: TlsMaterial | undefined
+  return () => {
+    const now = pair()
+    const name = /(?:^| \+ )CN=(.+)$/m.exec(new X509Certificate(now.cert).subject)?.[1]
+    if (name === undefined) return (good = now)
+    const error = new Error(`cert has non empty Common Name (${name}): ${certFile}`)
+    if (good === undefined) throw error
+    logging(logger)([certFile], error)
+    return good
+  }
+}
+
+const logging =
+  (logger: Logger): OnReplaced =>
+  (files, error) => {
+    if (error === undefined) logger.info('replaced TLS files are in force for new connections', { files })
+    else logger.warn('changed TLS files cannot be used; the last good ones stay in force', { files, error })
+  }

@@ -1,0 +1,113 @@
+// Runs a server with the given configuration until a signal ends it.
+
+import type { LogLine, LoggingConfig, RunOutcome } from '../../server/config/index.js'
+import {
+  EARLY_LOGGING,
+  LogOutputFailed,
+  LoopBusyPoll,
+  type ProcessLogger,
+  boundFullCollections,
+  boundYoungGeneration,
+  goArch,
+  goOs,
+  keepYoungObjectsYoung,
+  lookupHost,
+  loopDelay,
+  nodeFileSystem,
+  nodeFolders,
+  notifyReady,
+  onStopSignal,
+  openFileCount,
+  openFileLimit,
+  openLogger,
+  optimiseEarly,
+  processMemory,
+  processorCounts,
+  setProcessTitle,
+  systemClock,
+  systemRandom,
+  systemResolver,
+  unsyncedFileSystem,
+} from '../../host/index.js'
+import { MetricsRegistry, addProcessMetrics } from '../../telemetry/metrics/index.js'
+import { MemoryBudget, Server, startFailure } from '../../server/index.js'
+import { loadServerConfig } from './common/server-config.js'
+import { outliveLeave } from './leave-hook.js'
+
+/** Used if the system does not report how many files a process may open. */
+const OPEN_FILES_DEFAULT = 20_000
+
+/** `args` are the flags. Resolves when the server runs; a signal ends the process. */
+export async function serve(args: readonly string[]): Promise<void> {
+  setProcessTitle()
+  keepYoungObjectsYoung()
+  optimiseEarly()
+  const outcome = loadServerConfig(args)
+  if (outcome.earlyLines.length > 0) write(openLogger(EARLY_LOGGING), outcome.earlyLines)
+  if (outcome.kind === 'exit') {
+    if (outcome.lines.length > 0) write(mustOpenLogger(outcome.logging ?? EARLY_LOGGING), outcome.lines)
+    process.stderr.write(outcome.stderr)
+    process.stdout.write(outcome.stdout)
+    process.exitCode = outcome.code
+    return
+  }
+  await run(outcome)
+}
+
+async function run({ config, lines }: RunOutcome): Promise<void> {
+  const memory = new MemoryBudget(config, processMemory())
+  boundYoungGeneration(memory.garbageBytes / 2)
+  boundFullCollections(memory.garbageBytes)
+  const logger = mustOpenLogger(config.logging)
+  write(logger, lines)
+  const onFatal = (error: Error): void => logger.fatal('the server cannot go on', { error })
+  process.on('uncaughtException', onFatal)
+  const metrics = new MetricsRegistry()
+  addProcessMetrics(metrics, { openFileCount, openFileLimit }, loopDelay())
+  const files = nodeFileSystem()
+  const server = new Server(config, {
+    clock: systemClock,
+    random: systemRandom,
+    busyPoll: new LoopBusyPoll(),
+    fs: config.unsafeNoFsync ? unsyncedFileSystem(files) : files,
+    folders: nodeFolders,
+    lookup: lookupHost,
+    resolver: systemResolver,
+    machine: { nodeVersion: process.version, os: goOs(), arch: goArch(), processors: processorCounts() },
+    memory,
+    logger,
+    metrics,
+    archives: async () => (await import('./backup/newest.js')).newestStates,
+    openFilesMax: openFileLimit() ?? OPEN_FILES_DEFAULT,
+    onFatal,
+    // As in etcd, a removed member exits successfully.
+    onRemoved: () => void server.close().finally(() => outliveLeave().then(() => process.exit(0))),
+    // A member that left takes this path too when no other member confirms the cause in time.
+    beforeRejoin: outliveLeave,
+  })
+  onStopSignal(logger, () => server.close())
+  try {
+    await server.open()
+  } catch (error) {
+    const failure = startFailure(error)
+    logger.log(failure.level, failure.message, failure.fields)
+    if (failure.advice !== undefined) logger.log(failure.level, failure.advice)
+    process.exit(failure.exitCode)
+  }
+  if (server.isServing) await notifyReady(logger)
+}
+
+/** Exits when an output cannot be opened, which is an error of the flags, as in etcd. */
+function mustOpenLogger(logging: LoggingConfig): ProcessLogger {
+  try {
+    return openLogger(logging)
+  } catch (error) {
+    if (!(error instanceof LogOutputFailed)) throw error
+    openLogger(EARLY_LOGGING).warn('failed to verify flags', { error })
+    process.exit(1)
+  }
+}
+
+function write(logger: ProcessLogger, lines: readonly LogLine[]): void {
+  for (const { level, message, fields } of lines) logger.log(level, message, fields)
+}

@@ -1,0 +1,78 @@
+// `quorate snapshot save FILE --data-dir DIR --salvage`.
+
+import { realpath } from 'node:fs/promises'
+import { dirname, sep } from 'node:path'
+import { type Key, escapeKey } from '../../base/index.js'
+import { nodeFileSystem, systemClock } from '../../host/index.js'
+import { type SalvageFinding, salvageDataDir } from '../../backup/snapshot/index.js'
+import { keysOf } from './common/encryption-keys.js'
+import { fileError, isDirectory } from './common/file-error.js'
+import type { FlagValues } from './common/flags.js'
+import { CommandFailed, Exit } from './common/run.js'
+
+/** Exit codes of a salvage that has written its snapshot. */
+const LOSSES_LISTED = 2
+const LOSSES_UNKNOWN = 3
+
+export async function salvage(flags: FlagValues, args: readonly string[]): Promise<void> {
+  const [path] = args
+  const dataDir = flags.text('data-dir')
+  if (path === undefined || args.length > 1 || dataDir === '') {
+    throw new CommandFailed(
+      'snapshot save --salvage expects one argument <filename>, and --data-dir',
+      Exit.badArguments,
+    )
+  }
+  const walDir = flags.text('wal-dir') || `${dataDir}/member/wal`
+  if (!(await isDirectory(`${dataDir}/member`))) throw new CommandFailed(`${dataDir}: no data directory of a member`)
+  await checkOutput(path, [dataDir, walDir])
+  const print = (line: string): void => void process.stdout.write(`${line}\n`)
+  const { revision, sizeBytes, lost, history, doubts } = await salvageDataDir({
+    fs: nodeFileSystem(),
+    clock: systemClock,
+    dataDir,
+    walDir,
+    path,
+    keys: await keysOf(flags),
+    onFinding: (finding) => print([finding.kind, ...fieldsOf(finding)].join('\t')),
+  }).catch((error: unknown) => {
+    throw fileError(error, path)
+  })
+  print(`Snapshot saved at ${path}: revision ${revision}, ${sizeBytes} bytes`)
+  if (lost > 0)
+    print(`Keys whose newest value is lost: ${lost}. The snapshot has them as deleted, not with an older value`)
+  if (history > 0) print(`Earlier values that are lost: ${history}. Reads at their revisions would return older ones`)
+  for (const doubt of doubts) print(`Warning: ${doubt}`)
+  if (lost + history + doubts.length === 0) return print('Nothing is lost')
+  print('Restore it with --bump-revision=1000000000 --mark-compacted, so that clients drop what they have cached')
+  if (doubts.length === 0) throw new CommandFailed('the snapshot lacks the listed values', LOSSES_LISTED)
+  throw new CommandFailed('the snapshot may lack more than is listed', LOSSES_UNKNOWN)
+}
+
+async function checkOutput(path: string, untouched: readonly string[]): Promise<void> {
+  if (await isDirectory(path)) throw new CommandFailed(`${path} is a directory; name a file in it`, Exit.badArguments)
+  if (!(await isDirectory(dirname(path)))) throw new CommandFailed(`no directory ${dirname(path)}`, Exit.badArguments)
+  const folder = (await realpath(dirname(path))) + sep
+  for (const other of untouched) {
+    if (!(await isDirectory(other)) || !folder.startsWith((await realpath(other)) + sep)) continue
+    throw new CommandFailed(`${path} is inside ${other}, which a salvage does not change`, Exit.badArguments)
+  }
+}
+
+const quoted = (key: Key): string => `"${escapeKey(key)}"`
+
+function fieldsOf(finding: SalvageFinding): readonly (string | number)[] {
+  switch (finding.kind) {
+    case 'repaired':
+    case 'corrupt':
+    case 'unknown':
+      return [finding.where]
+    case 'lost':
+    case 'history':
+      return [finding.revision, quoted(finding.key)]
+    case 'missing':
+      return [finding.from, finding.to]
+    case 'unapplied':
+      return [finding.index, quoted(finding.key), ...(finding.end === undefined ? [] : [quoted(finding.end)])]
+  }
+}

@@ -1,0 +1,90 @@
+import { callFailure, Client, type ClientOptions } from '../../client/index.js'
+import { STORE_FOLDERS } from '../../env/index.js'
+import { giveToOwner, nodeFileSystem, nodeFolders, systemClock } from '../../host/index.js'
+import { leaveDatabaseIn, saveSnapshot } from '../../backup/snapshot/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import { CONNECTION_FLAGS, connectionOf } from './common/connection.js'
+import { KEYS_FLAG } from './common/encryption-keys.js'
+import type { Flag, FlagValues } from './common/flags.js'
+import { Progress } from './common/progress.js'
+import { CommandFailed, Exit, type Subcommand } from './common/run.js'
+import { salvage } from './snapshot-salvage.js'
+
+const text = (name: string, value: string, help: string): Flag => ({ name, kind: 'string', value, help })
+const duration = (name: string, value: string, help: string): Flag => ({ name, kind: 'duration', value, help })
+
+export const save: Subcommand = {
+  usage: '{<filename> | --data-dir {dir} | <filename> --data-dir {dir} --salvage} [flags]',
+  summary:
+    'Saves a snapshot of a running member to a file.\n' +
+    "With --data-dir, writes etcd's database into the data directory of a stopped member, so that etcd can go on as that member.\n" +
+    'With --salvage, saves what is readable in the corrupt data directory of a stopped member, and lists what is lost',
+  environment: 'ETCDCTL',
+  flags: [
+    text('endpoints', '127.0.0.1:2379', 'gRPC endpoint of the member'),
+    ...CONNECTION_FLAGS,
+    duration('command-timeout', '0s', 'timeout of the whole command; 0 is none'),
+    duration('keepalive-time', '2s', 'keepalive time of the connection'),
+    text('data-dir', '', 'data directory of a stopped member'),
+    text('wal-dir', '', 'its WAL directory, if it has one of its own'),
+    { name: 'salvage', kind: 'bool', value: 'false', help: 'exit code 2: listed values are lost; 3: more may be lost' },
+    KEYS_FLAG,
+  ],
+  run: async (flags, args) => {
+    if (flags.isOn('salvage')) return salvage(flags, args)
+    if (flags.isGiven(KEYS_FLAG.name)) process.stderr.write('Warning: the snapshot is not encrypted\n')
+    if (flags.isGiven('data-dir')) return leave(flags, args)
+    const [path] = args
+    if (path === undefined || args.length !== 1) {
+      throw new CommandFailed('snapshot save expects one argument <filename>', Exit.badArguments)
+    }
+    const options = await optionsOf(flags)
+    // gRPC sends the host name in TLS even for an IP address, and Node.js would print a deprecation warning that
+    // operators cannot act on.
+    process.noDeprecation = true
+    const progress = new Progress()
+    let client: Client | undefined
+    try {
+      client = await Client.connect(options)
+      const { name, methods } = etcdserverpb.MaintenanceService
+      const timeoutMs = flags.durationMs('command-timeout') || Infinity
+      const parts = client.stream(name, methods.snapshot, new etcdserverpb.SnapshotRequest(), timeoutMs)
+      const { version } = await saveSnapshot(nodeFileSystem(), path, parts, (share) =>
+        progress.show(`saving ${path}`, share),
+      )
+      progress.end()
+      process.stdout.write(`Snapshot saved at ${path}\n`)
+      if (version !== '') process.stdout.write(`Server version ${version}\n`)
+    } catch (error) {
+      const message = callFailure(error)?.details ?? (error instanceof Error ? error.message : String(error))
+      throw new CommandFailed(message, Exit.interrupted)
+    } finally {
+      progress.end()
+      client?.close()
+    }
+  },
+}
+
+const leave = async (flags: FlagValues, args: readonly string[]): Promise<void> => {
+  if (args.length > 0)
+    throw new CommandFailed('snapshot save --data-dir takes no file name, except with --salvage', Exit.badArguments)
+  const memberDir = `${flags.text('data-dir')}/member`
+  const walDir = flags.text('wal-dir') || `${memberDir}/wal`
+  const parts = { fs: nodeFileSystem(), clock: systemClock, freeBytes: (path: string) => nodeFolders.freeBytes(path) }
+  const { path, sizeBytes } = await leaveDatabaseIn(parts, flags.text('data-dir'), walDir)
+  for (const folder of ['snap', ...STORE_FOLDERS]) await giveToOwner(`${memberDir}/${folder}`).catch(ifMissing)
+  process.stdout.write(`Wrote ${path}, ${sizeBytes} bytes: etcd can go on in this directory\n`)
+}
+
+const ifMissing = (error: unknown): void => {
+  if ((error as { readonly code?: unknown }).code !== 'ENOENT') throw error
+}
+
+const optionsOf = async (flags: FlagValues): Promise<ClientOptions> => {
+  const endpoints = flags.text('endpoints').split(',')
+  if (endpoints.length !== 1) {
+    const all = endpoints.join(' ')
+    throw new CommandFailed(`snapshot must be requested to one selected node, not multiple [${all}]`, Exit.interrupted)
+  }
+  return { ...(await connectionOf(flags)), endpoint: endpoints[0]! }
+}

@@ -1,0 +1,102 @@
+// Finds the endpoints of a cluster by the SRV records for its clients.
+
+import { readFileSync } from 'node:fs'
+import { isIP } from 'node:net'
+import { connect } from 'node:tls'
+import { joinHostPort, quote } from '../../../server/config/index.js'
+import type { Logger, Resolver, ServiceRecord } from '../../../env/index.js'
+
+export interface DiscoveryOptions {
+  readonly domain: string
+  /** Suffix of the service names; empty for none. */
+  readonly serviceName: string
+  /** Accepts endpoints without TLS, and does not check the others. */
+  readonly insecure: boolean
+  /** Empty uses the authorities of Node.js. */
+  readonly caFile: string
+}
+
+const SERVICES = [
+  { service: 'etcd-client-ssl', scheme: 'https' },
+  { service: 'etcd-client', scheme: 'http' },
+] as const
+const DIAL_TIMEOUT_MS = 5_000
+
+interface Found {
+  readonly record: ServiceRecord
+  readonly url: string
+}
+
+/** Returns the usable endpoints, possibly none. @throws Error with etcd's message when there are no records */
+export const discoverEndpoints = async (
+  options: DiscoveryOptions,
+  { resolver, logger }: { readonly resolver: Resolver; readonly logger: Logger },
+): Promise<(ServiceRecord & { readonly url: string })[]> => {
+  const { domain, serviceName, insecure } = options
+  const found: Found[] = []
+  const failures: string[] = []
+  for (const { service, scheme } of SERVICES) {
+    const name = serviceName === '' ? service : `${service}-${serviceName}`
+    try {
+      for (const record of await resolver.services(`_${name}._tcp.${domain}`)) {
+        found.push({ record, url: `${scheme}://${joinHostPort(record.host, String(record.port))}` })
+      }
+    } catch (error) {
+      failures.push(textOf(error))
+    }
+  }
+  if (failures.length === SERVICES.length) throw new Error(`dns lookup errors: ${failures.join(' and ')}`)
+  const fields = (some: readonly Found[]) => ({ 'srv-server': domain, endpoints: some.map(({ url }) => url) })
+  logger.info('discovered cluster from SRV', fields(found))
+  if (insecure) return found.map(({ record, url }) => ({ ...record, url }))
+
+  logger.info('validating discovered SRV endpoints', fields(found))
+  const { valid, error } = await validate(found, options)
+  if (error === undefined) logger.info('using validated discovered SRV endpoints', fields(valid))
+  else logger.warn('failed to validate discovered endpoints', { ...fields(valid), error })
+  return valid.map(({ record, url }) => ({ ...record, url }))
+}
+
+const validate = async (
+  found: readonly Found[],
+  { domain, caFile }: DiscoveryOptions,
+): Promise<{ valid: readonly Found[]; error: string | undefined }> => {
+  let ca: Buffer | undefined
+  try {
+    ca = caFile === '' ? undefined : readFileSync(caFile)
+  } catch (error) {
+    return { valid: [], error: textOf(error) }
+  }
+  const problems = await Promise.all(
+    found.map(async ({ record, url }) => {
+      if (!url.startsWith('https:')) return `${quote(url)} is insecure`
+      const problem = await dialProblem(record, domain, ca)
+      return problem === undefined ? undefined : `${quote(url)} failed to dial (${problem})`
+    }),
+  )
+  const told = problems.filter((problem) => problem !== undefined)
+  return {
+    valid: found.filter((_, i) => problems[i] === undefined),
+    error: told.length === 0 ? undefined : told.join(','),
+  }
+}
+
+/** The certificate has to name the domain, not the host, since records can be forged. */
+const dialProblem = (
+  { host, port }: ServiceRecord,
+  domain: string,
+  ca: Buffer | undefined,
+): Promise<string | undefined> =>
+  new Promise((resolve) => {
+    const servername = isIP(domain) === 0 ? domain : ''
+    const socket = connect({ host, port, servername, ...(ca !== undefined && { ca }) })
+    const end = (problem?: string): void => {
+      socket.destroy()
+      resolve(problem)
+    }
+    socket.setTimeout(DIAL_TIMEOUT_MS, () => end('i/o timeout'))
+    socket.once('secureConnect', () => end())
+    socket.on('error', (error) => end(textOf(error)))
+  })
+
+const textOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))

@@ -1,0 +1,119 @@
+// `etcd gateway start`: TCP proxy in front of a cluster, for clients that know only one address.
+
+import { formatMs } from '../../../base/index.js'
+import { lookup } from 'node:dns/promises'
+import { joinHostPort } from '../../../server/config/index.js'
+import type { Logger } from '../../../env/index.js'
+import {
+  EARLY_LOGGING,
+  notifyReady,
+  onStopSignal,
+  openFileLimit,
+  openLogger,
+  systemClock,
+  systemRandom,
+  systemResolver,
+} from '../../../host/index.js'
+import { type DiscoveryOptions, discoverEndpoints } from './discover.js'
+import { EndpointPool, PooledEndpoint } from './endpoint-pool.js'
+import { type Endpoint, type GatewayOptions, gatewayOptions, parseGatewayArgs } from './options.js'
+import { TcpProxy } from './tcp-proxy.js'
+
+const DIAL_TIMEOUT_MS = 5_000
+/** Files that the process itself needs. Each client takes two of the others. */
+const OWN_FILES = 150
+const OPEN_FILES_DEFAULT = 20_000
+
+/** `args` are the words after `gateway`. Resolves with the exit code, or with undefined while the proxy runs. */
+export const gateway = async (args: readonly string[]): Promise<number | undefined> => {
+  const request = parseGatewayArgs(args)
+  if (request.kind === 'exit') {
+    process.stdout.write(request.stdout)
+    process.stderr.write(request.stderr)
+    return request.code
+  }
+  const logger = openLogger(EARLY_LOGGING)
+  logger.info('Running: ', { args: ['etcd', 'gateway', ...args] })
+  const { discovery } = request.values
+  let discovered: readonly Endpoint[] = []
+  try {
+    if (discovery.domain !== '') discovered = await endpointsFromDns(discovery, logger)
+  } catch (error) {
+    process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`)
+    return 1
+  }
+  const options = gatewayOptions(request.values, discovered)
+  const problem = options.ok ? await hostProblem(options.value, request.values.listenAddr) : options.error
+  if (!options.ok || problem !== undefined) {
+    process.stdout.write(`${problem}\n`)
+    return 1
+  }
+  const { listenHost, listenPort, endpoints, retryDelayMs } = options.value
+  const pool = new EndpointPool(endpoints.map(pooled), systemRandom)
+  const proxy = new TcpProxy({
+    pool,
+    retryDelayMs,
+    dialTimeoutMs: DIAL_TIMEOUT_MS,
+    connectionsMax: Math.max(1, Math.floor(((openFileLimit() ?? OPEN_FILES_DEFAULT) - OWN_FILES) / 2)),
+    clock: systemClock,
+    logger,
+    interval: formatMs(retryDelayMs),
+  })
+  try {
+    await proxy.open(listenHost, Number(listenPort))
+  } catch (error) {
+    process.stderr.write(`${listenError(request.values.listenAddr, listenPort, error)}\n`)
+    return 1
+  }
+  onStopSignal(logger, () => proxy.close())
+  await notifyReady(logger)
+  logger.info('ready to proxy client requests', { endpoints: pool.endpoints.map(({ address }) => address) })
+  return undefined
+}
+
+const pooled = ({ hostname, port, priority = 0, weight = 0 }: Endpoint): PooledEndpoint =>
+  new PooledEndpoint(hostname, port, joinHostPort(hostname, String(port)), { priority, weight })
+
+const endpointsFromDns = async (options: DiscoveryOptions, logger: Logger): Promise<Endpoint[]> => {
+  const records = await discoverEndpoints(options, { resolver: systemResolver, logger })
+  return records.map(({ host: hostname, port, priority, weight }) => ({ hostname, port, priority, weight }))
+}
+
+/**
+ * Checks that the names resolve and that no endpoint is the gateway itself, which would connect to itself without end.
+ */
+const hostProblem = async (
+  { listenHost, listenPort, endpoints }: GatewayOptions,
+  listenAddr: string,
+): Promise<string | undefined> => {
+  const own = await addressesOf(listenHost)
+  if (own.length === 0) return `failed to resolve listen host: ${listenHost}`
+  const problemOf = async ({ hostname, port }: Endpoint): Promise<string | undefined> => {
+    const addresses = await addressesOf(hostname)
+    if (addresses.length === 0) return `failed to resolve endpoint host: ${hostname}`
+    const same = String(port) === listenPort ? addresses.find((address) => own.includes(address)) : undefined
+    if (same === undefined) return undefined
+    return `SRV or endpoint (${hostname}:${port}->${same}:${port}) should not resolve to the gateway listen addr (${listenAddr})`
+  }
+  for (const endpoint of endpoints) {
+    const problem = await problemOf(endpoint)
+    if (problem !== undefined) return problem
+  }
+  return undefined
+}
+
+const addressesOf = async (hostname: string): Promise<string[]> => {
+  if (hostname === '') return []
+  try {
+    return (await lookup(hostname, { all: true })).map(({ address }) => address)
+  } catch {
+    return [] // the caller says so
+  }
+}
+
+const listenError = (listenAddr: string, port: string, error: unknown): string => {
+  const { code, message } = error as NodeJS.ErrnoException
+  if (code === 'ERR_SOCKET_BAD_PORT') return `listen tcp: address ${port}: invalid port`
+  const why = code === 'EADDRINUSE' ? 'address already in use' : code === 'EACCES' ? 'permission denied' : message
+  return `listen tcp ${listenAddr}: bind: ${why}`
+}

@@ -1,0 +1,147 @@
+// The command line of `etcd gateway`, and checks of its values.
+
+import type { DiscoveryOptions } from './discover.js'
+import { type Flag, parseFlags } from '../common/flags.js'
+import { splitCommand } from '../common/split-command.js'
+import { unknownCommand } from '../common/unknown-command.js'
+import { type Parsed, quote, splitHostPort } from '../../../server/config/index.js'
+
+export interface Endpoint {
+  /** Without brackets. */
+  readonly hostname: string
+  readonly port: number
+  /** As in SRV records. */
+  readonly priority?: number
+  readonly weight?: number
+}
+
+export interface GatewayOptions {
+  readonly listenHost: string
+  readonly listenPort: string
+  readonly endpoints: readonly Endpoint[]
+  /** Pause before a failed endpoint is retried. */
+  readonly retryDelayMs: number
+}
+
+/** Action that the arguments request: run the gateway, or print and exit. */
+export type GatewayRequest =
+  | { readonly kind: 'start'; readonly values: GatewayValues }
+  | { readonly kind: 'exit'; readonly code: number; readonly stdout: string; readonly stderr: string }
+
+export const GROUP_HELP = `gateway related command
+
+Usage:
+  etcd gateway [command]
+
+Available Commands:
+  start       start the gateway
+
+Flags:
+  -h, --help   help for gateway
+
+Use "etcd gateway [command] --help" for more information about a command.
+`
+
+const START_USAGE = `Usage:
+  etcd gateway start [flags]
+
+Flags:
+      --discovery-srv string        DNS domain whose SRV records name the endpoints
+      --discovery-srv-name string   suffix of the SRV service name, with --discovery-srv
+      --endpoints strings           comma-separated endpoints of the cluster (default [127.0.0.1:2379])
+  -h, --help                        help for start
+      --insecure-discovery          accept SRV records of plain endpoints, with --discovery-srv
+      --listen-addr string          address to listen on (default "127.0.0.1:23790")
+      --retry-delay duration        pause before a failed endpoint is tried again (default 1m0s)
+      --trusted-ca-file string      authorities that discovered endpoints are verified with, with --discovery-srv
+`
+
+/** Replaces a delay that is not positive. */
+const FALLBACK_RETRY_MS = 300_000
+/** Longest delay of a timer. */
+const TIMER_MAX_MS = 2 ** 31 - 1
+
+export interface GatewayValues {
+  readonly listenAddr: string
+  readonly endpoints: readonly string[]
+  readonly retryDelayMs: number
+  /** An empty domain means no discovery. */
+  readonly discovery: DiscoveryOptions
+}
+
+/** `args` are the words after `gateway`. */
+export const parseGatewayArgs = (args: readonly string[]): GatewayRequest => {
+  const { name, rest } = splitCommand(args)
+  if (name === 'start') return parseStartArgs(rest)
+  if (name === undefined || name === 'help') return exit(0, { stdout: GROUP_HELP })
+  return exit(1, { stderr: unknownCommand('etcd gateway', name, ['start']) })
+}
+
+const exit = (code: number, { stdout = '', stderr = '' }): GatewayRequest => ({ kind: 'exit', code, stdout, stderr })
+const refuse = (why: string): GatewayRequest => exit(1, { stderr: `Error: ${why}\n${START_USAGE}\n` })
+
+/** Their help is in `START_USAGE`, in the form that etcd gives to lists. */
+const FLAGS: readonly Flag[] = (
+  [
+    ['discovery-srv', 'string', ''],
+    ['discovery-srv-name', 'string', ''],
+    ['endpoints', 'string', '127.0.0.1:2379'],
+    ['insecure-discovery', 'bool', 'false'],
+    ['listen-addr', 'string', '127.0.0.1:23790'],
+    ['retry-delay', 'duration', '1m0s'],
+    ['trusted-ca-file', 'string', ''],
+  ] as const
+).map(([name, kind, value]) => ({ name, kind, value, help: '' }))
+
+const parseStartArgs = (args: readonly string[]): GatewayRequest => {
+  const parsed = parseFlags(FLAGS, args)
+  if (parsed.kind === 'help') return exit(0, { stdout: `start the gateway\n\n${START_USAGE}` })
+  if (parsed.kind === 'wrong') return refuse(parsed.message)
+  const { flags } = parsed // further words have no meaning, and do no harm
+  const values: GatewayValues = {
+    listenAddr: flags.text('listen-addr'),
+    endpoints: flags.texts('endpoints').flatMap((text) => (text === '' ? [] : text.split(','))),
+    retryDelayMs: flags.durationMs('retry-delay'),
+    discovery: {
+      domain: flags.text('discovery-srv'),
+      serviceName: flags.text('discovery-srv-name'),
+      insecure: flags.isOn('insecure-discovery'),
+      caFile: flags.text('trusted-ca-file'),
+    },
+  }
+  return { kind: 'start', values }
+}
+
+/** Checks the values. Errors are etcd's, for standard output. `discovered` endpoints precede those of the flag. */
+export const gatewayOptions = (values: GatewayValues, discovered: readonly Endpoint[]): Parsed<GatewayOptions> => {
+  const failed = (error: string): Parsed<GatewayOptions> => ({ ok: false, error })
+  const endpoints = [...discovered]
+  for (const text of discovered.length > 0 ? [] : values.endpoints) {
+    const address = splitHostPort(withoutScheme(text))
+    const port = address.ok ? portOf(address.value.port) : undefined
+    if (!address.ok || port === undefined) return failed(`error parsing endpoint ${quote(withoutScheme(text))}`)
+    endpoints.push({ hostname: address.value.hostname, port })
+  }
+  const listen = splitHostPort(values.listenAddr)
+  if (!listen.ok) return failed(`failed to validate listen address: ${values.listenAddr}`)
+  if (endpoints.length === 0) return failed('no endpoints found')
+  const retryDelayMs = values.retryDelayMs > 0 ? values.retryDelayMs : FALLBACK_RETRY_MS
+  return {
+    ok: true,
+    value: {
+      listenHost: listen.value.hostname,
+      listenPort: listen.value.port,
+      endpoints,
+      retryDelayMs: Math.min(TIMER_MAX_MS, Math.max(1, retryDelayMs)),
+    },
+  }
+}
+
+/** `http://host:1/path` -> `host:1`: the proxy forwards bytes of any protocol. */
+const withoutScheme = (endpoint: string): string => /^[a-z][a-z0-9+.-]*:\/\/([^/?#]+)/i.exec(endpoint)?.[1] ?? endpoint
+
+/** Differs: etcd replaces an invalid port by port 0. */
+const portOf = (text: string): number | undefined => {
+  const port = /^\d{1,5}$/.test(text) ? Number(text) : 0
+  return port > 0 && port < 2 ** 16 ? port : undefined
+}

@@ -1,0 +1,164 @@
+// Connects each accepted connection to an endpoint and forwards bytes in both directions.
+
+import { type AddressInfo, type Server, type Socket, connect, createServer } from 'node:net'
+import type { Clock, Logger, Timer } from '../../../env/index.js'
+import type { EndpointPool, PooledEndpoint } from './endpoint-pool.js'
+
+export interface TcpProxyOptions {
+  readonly pool: EndpointPool
+  /** Interval at which failed endpoints are retried. */
+  readonly retryDelayMs: number
+  /** An endpoint that does not accept a connection within this time has failed. */
+  readonly dialTimeoutMs: number
+  /** Largest number of client connections; further ones are closed at once. */
+  readonly connectionsMax: number
+  readonly clock: Clock
+  readonly logger: Logger
+  /** `retryDelayMs` in the form of the log. */
+  readonly interval: string
+}
+
+const KEEP_ALIVE_MS = 15_000
+
+export class TcpProxy {
+  readonly #options: TcpProxyOptions
+  readonly #server: Server
+  readonly #sockets = new Set<Socket>()
+  /** Failed endpoints that are being retried. */
+  readonly #probed = new Set<PooledEndpoint>()
+  #retry: Timer | undefined
+  #isClosed = false
+
+  constructor(options: TcpProxyOptions) {
+    this.#options = options
+    // A client that has finished sending can still receive the reply.
+    const settings = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
+    this.#server = createServer(settings, (client) => void this.#serve(client))
+    this.#server.maxConnections = options.connectionsMax
+  }
+
+  /** Resolves with the port when clients can connect. Rejects with the system's error. */
+  async open(host: string, port: number): Promise<number> {
+    await new Promise<void>((resolve, reject) => {
+      this.#server.once('error', reject)
+      this.#server.listen({ host, port }, () => {
+        this.#server.removeListener('error', reject)
+        this.#server.on('error', (error) => this.#options.logger.warn('failed to accept a connection', { error }))
+        resolve()
+      })
+    })
+    this.#retry = this.#options.clock.every(this.#options.retryDelayMs, () => this.#retryFailed())
+    return (this.#server.address() as AddressInfo).port
+  }
+
+  /** Stops accepting connections and closes the existing ones. Idempotent. */
+  async close(): Promise<void> {
+    if (this.#isClosed) return
+    this.#isClosed = true
+    this.#retry?.cancel()
+    const closed = new Promise((resolve) => this.#server.close(resolve))
+    for (const socket of this.#sockets) socket.destroy()
+    await closed
+  }
+
+  async #serve(client: Socket): Promise<void> {
+    this.#own(client)
+    // Read only once an endpoint is connected; until then the client's data waits in the system's buffers.
+    const remote = await this.#dialAny(client)
+    if (remote === undefined || client.destroyed) {
+      remote?.destroy()
+      client.destroy()
+      return
+    }
+    endWith(client, remote)
+    endWith(remote, client)
+    client.pipe(remote)
+    remote.pipe(client)
+  }
+
+  /** Connects to the first endpoint that accepts. */
+  async #dialAny(client: Socket): Promise<Socket | undefined> {
+    const { pool, logger, interval } = this.#options
+    while (!client.destroyed && !this.#isClosed) {
+      const endpoint = pool.pick()
+      if (endpoint === undefined) return undefined
+      try {
+        return await this.#dial(endpoint)
+      } catch (error) {
+        if (this.#isClosed) return undefined
+        endpoint.isActive = false
+        logger.warn('deactivated endpoint', { address: endpoint.address, interval, error: dialError(endpoint, error) })
+      }
+    }
+    return undefined
+  }
+
+  #dial({ hostname, port }: PooledEndpoint): Promise<Socket> {
+    return new Promise((resolve, reject) => {
+      const settings = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: KEEP_ALIVE_MS }
+      const socket = connect({ host: hostname, port, ...settings })
+      this.#own(socket)
+      const timer = this.#options.clock.after(this.#options.dialTimeoutMs, () => {
+        socket.destroy(Object.assign(new Error('i/o timeout'), { code: 'ETIMEDOUT' }))
+      })
+      socket.once('connect', () => {
+        timer.cancel()
+        resolve(socket)
+      })
+      socket.once('error', reject)
+      socket.once('close', () => {
+        timer.cancel()
+        reject(new Error('the connection was closed'))
+      })
+    })
+  }
+
+  #own(socket: Socket): void {
+    this.#sockets.add(socket)
+    socket.on('error', () => socket.destroy()) // its partner follows with `close`
+    socket.once('close', () => this.#sockets.delete(socket))
+  }
+
+  #retryFailed(): void {
+    const { pool, logger, interval } = this.#options
+    for (const endpoint of pool.failed) {
+      if (this.#probed.has(endpoint)) continue
+      this.#probed.add(endpoint)
+      const { address } = endpoint
+      const onTaken = (socket: Socket): void => {
+        socket.destroy()
+        endpoint.isActive = true
+        logger.info('activated', { address })
+      }
+      const onFailed = (error: unknown): void => {
+        if (this.#isClosed) return
+        const text = 'failed to activate endpoint (stay inactive for another interval)'
+        logger.warn(text, { address, interval, error: dialError(endpoint, error) })
+      }
+      void this.#dial(endpoint)
+        .then(onTaken, onFailed)
+        .finally(() => this.#probed.delete(endpoint))
+    }
+  }
+}
+
+/** Closes `other` when `socket` fails. After a regular end, `other` still has to send the remaining data. */
+const endWith = (socket: Socket, other: Socket): void => {
+  socket.once('close', (hadError) => {
+    if (hadError || !socket.readableEnded) other.destroy()
+  })
+}
+
+const WORDS: Readonly<Record<string, string>> = {
+  ECONNREFUSED: 'connect: connection refused',
+  ETIMEDOUT: 'i/o timeout',
+  EHOSTUNREACH: 'connect: no route to host',
+  ENETUNREACH: 'connect: network is unreachable',
+  ENOTFOUND: 'no such host',
+}
+
+/** etcd's message for a failed connection. */
+const dialError = ({ address }: PooledEndpoint, error: unknown): string => {
+  const { code = '', message } = error as NodeJS.ErrnoException
+  return `dial tcp ${address}: ${WORDS[code] ?? message}`
+}

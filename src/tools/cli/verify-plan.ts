@@ -1,0 +1,61 @@
+// `quorate verify --plan`: prints what the next start of a member with these flags would do, and changes nothing.
+
+import { formatMs } from '../../base/index.js'
+import { type ExitOutcome, humanBytes } from '../../server/config/index.js'
+import { silentLogger } from '../../env/index.js'
+import { nodeFileSystem, nodeFolders, processMemory, systemClock } from '../../host/index.js'
+import { MetricsRegistry } from '../../telemetry/metrics/index.js'
+import { type Forecast, type ForecastStep, MemoryBudget, forecastStart } from '../../server/index.js'
+import { Exit } from './common/run.js'
+import { loadServerConfig } from './common/server-config.js'
+
+/** `words` are the server's flags. Resolves with exit code 1 if the start would be refused, or lacks space. */
+export async function verifyPlan(words: readonly string[]): Promise<number> {
+  try {
+    const outcome = loadServerConfig(words)
+    if (outcome.kind === 'exit') throw new Error(problemOf(outcome))
+    const { config } = outcome
+    const forecast = await forecastStart(config, {
+      clock: systemClock,
+      folders: nodeFolders,
+      fs: nodeFileSystem(),
+      logger: silentLogger,
+      memory: new MemoryBudget(config, processMemory()),
+      metrics: new MetricsRegistry(),
+      onFatal: () => undefined,
+    })
+    process.stdout.write(planText(config.dataDir, forecast))
+    const short = forecast.steps.find(lacksSpace)
+    if (short !== undefined) throw new Error(`not enough disk space for the step "${short.kind}"`)
+    if (forecast.steps.at(-1)?.kind === 'refuse') throw new Error('the start would be refused')
+    return Exit.ok
+  } catch (error) {
+    process.stderr.write(`Error: ${error instanceof Error ? error.message : String(error)}\n`)
+    return Exit.failed
+  }
+}
+
+const lacksSpace = ({ space }: ForecastStep): boolean => space !== undefined && space.freeBytes < space.neededBytes
+
+function planText(dataDir: string, { isInUse, steps }: Forecast): string {
+  const lines = [`The next start on ${dataDir}${isInUse ? ', after the server that runs there has stopped' : ''}:`]
+  for (const [i, { kind, description, space, seconds }] of steps.entries()) {
+    lines.push(`${i + 1}. ${kind}: ${description}`)
+    if (space !== undefined) {
+      lines.push(
+        `   space: about ${humanBytes(space.neededBytes)} in ${space.path}, ${humanBytes(space.freeBytes)} free`,
+      )
+    }
+    if (seconds === undefined) lines.push('   time: depends on the other members')
+    else if (space !== undefined || kind === 'open') lines.push(`   time: about ${formatMs(seconds * 1000)}`)
+  }
+  return `${lines.join('\n')}\n`
+}
+
+/** Returns the reason why the server would exit with these flags. */
+function problemOf({ earlyLines, lines, stderr }: ExitOutcome): string {
+  const last = [...earlyLines, ...lines].findLast(({ level }) => level !== 'info')
+  if (last === undefined) return stderr.split('\n')[0] || 'these flags start no server'
+  const { error } = last.fields
+  return typeof error === 'string' ? error : last.message
+}

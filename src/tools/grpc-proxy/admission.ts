@@ -1,0 +1,172 @@
+// Limits the ranges and transactions of one connection that are at a member, or answered and not yet read. The size of
+// a response is unknown before it arrives, so a client that asks for many and reads none would fill the memory.
+// Its further calls wait here, where they hold only their requests.
+
+import {
+  type CancelCause,
+  type Clock,
+  type MessageSink,
+  type MessageSource,
+  PieceSource,
+  type Status,
+  type UnaryCall,
+} from '../../env/index.js'
+import { errors } from '../../proto/index.js'
+import { PROXY_LIMITS } from './limits.js'
+import type { Encoded } from './relay.js'
+
+/** Smaller responses count as read at once. The server's own limit bounds them. */
+const COUNTED_BYTES_MIN = 4096
+
+interface Client {
+  readonly peer: string
+  admitted: number
+  /** Oldest first. */
+  readonly waiting: Set<() => void>
+}
+
+export class Admission {
+  readonly #clock: Clock
+  readonly #clients = new Map<string, Client>()
+  /** Calls that were admitted without a look at their client. */
+  #common = 0
+  #waitingCalls = 0
+  #waitingBytes = 0
+  readonly #leaveCommon = (): void => void this.#common--
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  /** Returns a handler that runs `handle` when the call is admitted. */
+  guard<Req>(sizeOf: (request: Req) => number, handle: (request: Req, call: UnaryCall<Encoded>) => void) {
+    return (request: Req, call: UnaryCall<Encoded>): void => {
+      if (this.#common < PROXY_LIMITS.admittedCalls) {
+        this.#common++
+        return handle(request, new AdmittedCall(call, this.#leaveCommon))
+      }
+      const client = this.#clientOf(call.peer)
+      const start = (): void => {
+        client.admitted++
+        handle(request, new AdmittedCall(call, () => this.#leave(client)))
+      }
+      if (client.admitted < PROXY_LIMITS.admittedCalls && client.waiting.size === 0) start()
+      else this.#wait(client, call, sizeOf(request), start)
+    }
+  }
+
+  #clientOf(peer: string): Client {
+    let client = this.#clients.get(peer)
+    if (client === undefined) this.#clients.set(peer, (client = { peer, admitted: 0, waiting: new Set() }))
+    return client
+  }
+
+  #wait(client: Client, call: UnaryCall<Encoded>, sizeBytes: number, start: () => void): void {
+    if (this.#waitingCalls >= PROXY_LIMITS.calls || this.#waitingBytes >= PROXY_LIMITS.callBytes) {
+      return call.fail(errors.tooManyRequests)
+    }
+    const stopWaiting = (): void => {
+      client.waiting.delete(admit)
+      this.#waitingCalls--
+      this.#waitingBytes -= sizeBytes
+    }
+    const admit = (): void => {
+      stopWaiting()
+      start()
+    }
+    client.waiting.add(admit)
+    this.#waitingCalls++
+    this.#waitingBytes += sizeBytes
+    call.onCancel(stopWaiting)
+  }
+
+  #leave(client: Client): void {
+    // Later, since a source is closed in the middle of writing a frame.
+    this.#clock.soon(() => {
+      client.admitted--
+      const [admit] = client.waiting
+      admit?.()
+      if (client.admitted === 0) this.#clients.delete(client.peer)
+    })
+  }
+}
+
+/** A call that reports its end, or that of its response. */
+class AdmittedCall implements UnaryCall<Encoded> {
+  readonly #call: UnaryCall<Encoded>
+  #onEnd: (() => void) | undefined
+  #onCancel: ((cause: CancelCause) => void) | undefined = undefined
+
+  constructor(call: UnaryCall<Encoded>, onEnd: () => void) {
+    this.#call = call
+    this.#onEnd = onEnd
+    call.onCancel((cause) => {
+      this.#end()
+      this.#onCancel?.(cause)
+    })
+  }
+
+  get metadata(): UnaryCall<Encoded>['metadata'] {
+    return this.#call.metadata
+  }
+
+  get peer(): string {
+    return this.#call.peer
+  }
+
+  get deadlineMs(): number | undefined {
+    return this.#call.deadlineMs
+  }
+
+  get canceled(): boolean {
+    return this.#call.canceled
+  }
+
+  respond(response: Encoded): void {
+    if (!(response instanceof Uint8Array) || response.length >= COUNTED_BYTES_MIN) {
+      return this.#call.respond(new AdmittedResponse(response, () => this.#end()))
+    }
+    this.#end()
+    this.#call.respond(response)
+  }
+
+  fail(status: Status): void {
+    this.#end()
+    this.#call.fail(status)
+  }
+
+  onCancel(listener: (cause: CancelCause) => void): void {
+    this.#onCancel = listener
+  }
+
+  #end(): void {
+    this.#onEnd?.()
+    this.#onEnd = undefined
+  }
+}
+
+export class AdmittedResponse implements MessageSource {
+  readonly sizeBytes: number
+  readonly isInMemory: boolean
+  /** The response if it is in one piece. */
+  readonly bytes: Uint8Array | undefined
+  readonly #source: MessageSource
+  readonly #onClosed: () => void
+
+  constructor(response: Encoded, onClosed: () => void) {
+    this.bytes = response instanceof Uint8Array ? response : undefined
+    this.#source = response instanceof Uint8Array ? new PieceSource([response]) : response
+    this.sizeBytes = this.#source.sizeBytes
+    this.isInMemory = this.bytes !== undefined
+    this.#onClosed = onClosed
+  }
+
+  pull(sink: MessageSink): void {
+    this.#source.pull(sink)
+  }
+
+  close(): void {
+    this.#source.close()
+    this.#onClosed()
+  }
+}

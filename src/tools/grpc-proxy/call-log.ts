@@ -1,0 +1,63 @@
+// `--experimental-enable-grpc-logging`: a line for each message, with its JSON form.
+//
+// Differs: the messages of the Auth service are logged without content, since they hold passwords and tokens.
+
+import type { Codec, Logger, Service } from '../../env/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import { type JsonCodec, gatewayRoutes } from '../../proto/json/index.js'
+import { AdmittedResponse } from './admission.js'
+
+/** Larger messages are logged without content. */
+const CONTENT_BYTES_MAX = 64 * 1024
+
+export const loggedService = ({ name, methods }: Service, logger: Logger): Service => ({
+  name,
+  methods: methods.map((method) => {
+    const isSecret = name === etcdserverpb.AuthService.name
+    const route = isSecret
+      ? undefined
+      : gatewayRoutes.find((each) => each.service === name && each.method === method.name)
+    const log = (
+      verb: string,
+      field: string,
+      json: JsonCodec<unknown> | undefined,
+      message: unknown,
+      size: number,
+    ): void => {
+      const content = size > CONTENT_BYTES_MAX ? undefined : json?.toJson(decoded(method.name, message))
+      logger.info(`${verb} payload logged as ${field} field`, {
+        'grpc.service': name,
+        'grpc.method': method.name,
+        size,
+        [field]: content,
+      })
+    }
+    const codec: Codec<unknown> = {
+      decode(bytes, start, end) {
+        const request = method.request.decode(bytes, start, end)
+        log('received', 'grpc.request.content', route?.request, request, end - start)
+        return request
+      },
+      encode(response) {
+        const bytes = method.response.encode(response)
+        log('returned response', 'grpc.response.content', route?.response, response, bytes.length)
+        return bytes
+      },
+    }
+    const source: Codec<unknown>['source'] = (response) => {
+      const found = method.response.source?.(response)
+      const bytes = response instanceof AdmittedResponse ? response.bytes : undefined
+      const json = bytes && route?.response
+      if (found !== undefined) log('returned response', 'grpc.response.content', json, bytes, found.sizeBytes)
+      return found
+    }
+    return { ...method, request: codec, response: method.response.source === undefined ? codec : { ...codec, source } }
+  }),
+})
+
+/** Unary calls of the KV service are answered with encoded responses. */
+function decoded(methodName: string, message: unknown): unknown {
+  if (!(message instanceof Uint8Array)) return message
+  const method = Object.values(etcdserverpb.KVService.methods).find(({ name }) => name === methodName)
+  return method?.response.decode(message, 0, message.length)
+}

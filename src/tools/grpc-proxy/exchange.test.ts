@@ -1,0 +1,231 @@
+// Unary calls on links that the test answers by hand: repeats, and the memory of large responses.
+import t from 'tap'
+import { Code, type MemberCall, type MemberLink, type ResponseListener, type Status } from '../../env/index.js'
+import { HandClock } from '../../env/testing.js'
+import { errors } from '../../proto/index.js'
+import { type ExchangeContext, UnaryExchange } from './exchange.js'
+import { LargeResponse, LargeResponses } from './large-responses.js'
+import { PROXY_LIMITS } from './limits.js'
+import { Links } from './links.js'
+
+const { windowBytes, readAheadBytes, responseBytes, unreadMs } = PROXY_LIMITS
+const OK: Status = { code: Code.ok, message: '' }
+const PIECE = new Uint8Array(16 * 1024)
+
+/** A member's side of a call, which obeys flow control. */
+class Call implements MemberCall {
+  readonly endpoint: string
+  readonly listener: ResponseListener
+  windowBytes: number = windowBytes
+  sentBytes = 0
+  isHeld = false
+  isCanceled = false
+  #owedBytes = 0
+  #sizeBytes = 0
+  #onPiece: ((piece: Uint8Array) => void) | undefined
+
+  constructor(endpoint: string, listener: ResponseListener) {
+    this.endpoint = endpoint
+    this.listener = listener
+  }
+
+  write = (): void => undefined
+  hold = (): void => void (this.isHeld = true)
+  widen = (addedBytes: number): void => void (this.windowBytes += addedBytes)
+  cancel = (): void => void (this.isCanceled = true)
+
+  release(): void {
+    this.isHeld = false
+    this.#owedBytes = 0
+  }
+
+  begin(sizeBytes: number): void {
+    this.#sizeBytes = sizeBytes
+    this.#onPiece = this.listener.onBegun?.(sizeBytes)
+    this.sendOn()
+  }
+
+  sendOn(): void {
+    while (this.sentBytes < this.#sizeBytes && this.#owedBytes < this.windowBytes && !this.isCanceled) {
+      this.sentBytes += PIECE.length
+      this.#onPiece?.(PIECE)
+      if (this.isHeld) this.#owedBytes += PIECE.length
+    }
+  }
+}
+
+class Scene implements ExchangeContext {
+  readonly clock = new HandClock()
+  readonly large = new LargeResponses(this.clock)
+  readonly receiveBytesMax = Infinity
+  readonly sent: Call[] = []
+  readonly outcomes: (Uint8Array | LargeResponse | Status)[] = []
+  readonly links = new Links({
+    clock: this.clock,
+    logger: { warn: () => undefined } as never,
+    linkTo: (endpoint) => this.#link(endpoint),
+  })
+  isConnected = true
+  calls = 0
+  callBytes = 0
+
+  constructor() {
+    this.links.use(['a', 'b'])
+  }
+
+  start({ isRepeatable = true, isList = false, wholeBytesMax = 0 } = {}): UnaryExchange {
+    const note = (outcome: Scene['outcomes'][number]): void => void this.outcomes.push(outcome)
+    const exchange = new UnaryExchange(
+      this,
+      { path: '', isRepeatable, isList },
+      PIECE,
+      {},
+      { wholeBytesMax, onResponse: note, onFailure: note },
+    )
+    exchange.start()
+    return exchange
+  }
+
+  /** Starts a call whose response has this size. */
+  read(sizeBytes: number, wholeBytesMax = 0): Call {
+    this.start({ wholeBytesMax })
+    this.sent.at(-1)!.begin(sizeBytes)
+    return this.sent.at(-1)!
+  }
+
+  #link(endpoint: string): MemberLink {
+    return {
+      endpoint,
+      failure: '',
+      connect: () => this.isConnected,
+      call: (_path, _headers, _bytesMax, listener) => this.sent[this.sent.push(new Call(endpoint, listener)) - 1]!,
+      close: () => undefined,
+    }
+  }
+}
+
+/** Returns the bytes of one pull, or its failure; undefined without an answer. */
+function pull(response: unknown): number | Status | undefined {
+  let result: number | Status | undefined
+  ;(response as LargeResponse).pull({
+    onPieces: (pieces) => (result = pieces.reduce((sum, { length }) => sum + length, 0)),
+    onFailure: (status) => (result = status),
+  })
+  return result
+}
+
+t.test('a call is repeated only if it was not seen, was refused, or changes nothing', async (t) => {
+  for (const [isRepeatable, status, isSent, attempts] of [
+    [false, errors.stopped, true, 1],
+    [true, errors.stopped, true, 2],
+    [true, errors.permissionDenied, true, 1],
+    [false, errors.notSupportedForLearner, true, 2],
+    [false, errors.stopped, false, 9],
+  ] as const) {
+    const scene = new Scene()
+    scene.start({ isRepeatable })
+    for (const { listener } of scene.sent) listener.onEnd(status, isSent)
+    t.same([scene.sent.length, scene.outcomes, scene.calls, scene.callBytes], [attempts, [status], 0, 0])
+  }
+})
+
+t.test('calls that wait for a member start in slices, without the canceled ones', async (t) => {
+  const scene = new Scene()
+  scene.isConnected = false
+  for (let i = 0; i < 1500; i++) scene.start()
+  scene.start().cancel()
+  scene.isConnected = true
+  for (const count of [1024, 1500, 1500]) {
+    scene.clock.tick(10)
+    t.equal(scene.sent.length, count)
+  }
+})
+
+t.test('a large response gets its window at once, and is held back while its client does not read', async (t) => {
+  const scene = new Scene()
+  t.ok(scene.read(6 * 1024 * 1024).windowBytes > 6e6)
+  const sizeBytes = 10 * readAheadBytes
+  const call = scene.read(sizeBytes)
+  let readBytes = 0
+  let heldBytes = 0
+  while (readBytes < sizeBytes) {
+    heldBytes = Math.max(heldBytes, call.sentBytes - readBytes)
+    readBytes += pull(scene.outcomes[1]) as number
+    call.sendOn()
+  }
+  t.equal(readBytes, sizeBytes)
+  t.ok(heldBytes <= readAheadBytes + 2 * windowBytes)
+  for (const response of scene.outcomes) (response as LargeResponse).close()
+  t.same([call.isCanceled, scene.clock.timers], [false, 0])
+})
+
+t.test('a few lists get their window with the request, and give it back', async (t) => {
+  const scene = new Scene()
+  const lists = Array.from({ length: 3 }, () => scene.start({ isList: true }))
+  t.same(
+    scene.sent.map((call) => call.windowBytes > 6e6),
+    [true, true, false],
+  )
+  for (const list of lists) list.cancel()
+  t.equal(scene.clock.timers, 0)
+})
+
+t.test('a response gets a wider window when memory becomes free', async (t) => {
+  const scene = new Scene()
+  const other = scene.large.counted(new Uint8Array(responseBytes / 2)) as LargeResponse
+  const call = scene.read(responseBytes)
+  t.equal(call.windowBytes, windowBytes)
+  other.close()
+  pull(scene.outcomes[0])
+  t.equal(call.windowBytes, windowBytes + readAheadBytes)
+})
+
+t.test('unread responses are bounded together, and are given up when there are many', async (t) => {
+  const scene = new Scene()
+  const few = scene.read(responseBytes)
+  scene.clock.tick(2 * unreadMs)
+  t.notOk(few.isCanceled)
+  while (scene.outcomes.at(-1) instanceof LargeResponse) scene.read(responseBytes)
+  t.same([scene.outcomes.length - 1, scene.outcomes.at(-1)], [PROXY_LIMITS.largeResponses, errors.tooManyRequests])
+  const heldBytes = scene.sent.reduce((sum, { sentBytes }) => sum + sentBytes, 0)
+  t.ok(heldBytes <= responseBytes / 2 + PROXY_LIMITS.largeResponses * 1.5 * windowBytes)
+  scene.clock.tick(unreadMs / 2)
+  pull(scene.outcomes[5])
+  scene.clock.tick(unreadMs / 2)
+  t.same(
+    scene.sent.filter(({ isCanceled }) => !isCanceled),
+    [scene.sent[5]],
+  )
+  t.match(pull(scene.outcomes[6]), { code: Code.resourceExhausted })
+})
+
+t.test('a response that is gathered waits for memory, which an unread one has to give back', async (t) => {
+  const scene = new Scene()
+  const unread = scene.large.counted(new Uint8Array(0.75 * responseBytes))
+  const call = scene.read(responseBytes / 2, Infinity)
+  t.equal(call.sentBytes, windowBytes)
+  await scene.clock.advance(unreadMs)
+  call.sendOn()
+  t.same([call.sentBytes, typeof pull(unread)], [responseBytes / 2, 'object'])
+  call.listener.onMessage(PIECE)
+  call.listener.onEnd(OK, true)
+  t.same([scene.outcomes, scene.clock.timers], [[PIECE], 0])
+})
+
+t.test('a pull is answered while the member is silent, and fails with the member', async (t) => {
+  const scene = new Scene()
+  scene.start()
+  const { listener } = scene.sent[0]!
+  listener.onBegun!(2 * windowBytes)
+  const answers: unknown[] = []
+  const sink = {
+    onPieces: (pieces: unknown) => answers.push(pieces),
+    onFailure: (status: Status) => answers.push(status),
+  }
+  const response = scene.outcomes[0] as LargeResponse
+  response.pull(sink)
+  scene.clock.tick(100)
+  response.pull(sink)
+  listener.onEnd(errors.stopped, true)
+  t.same([answers, scene.sent.length], [[[], errors.stopped], 1])
+})

@@ -1,0 +1,180 @@
+// One call to the cluster with encoded messages, from the choice of a member to its end.
+//
+// A call is repeated only if no member can have executed it, or if it changes nothing. Unlike the client's `Servers`,
+// this adds no timeout and no header, and sends no second attempt beside a slow one: those are choices of the caller.
+
+import {
+  type CallHeaders,
+  Code,
+  type MemberCall,
+  type MemberLink,
+  type ResponseListener,
+  type Status,
+} from '../../env/index.js'
+import { errors } from '../../proto/index.js'
+import { LargeResponse, type LargeResponses, type Share } from './large-responses.js'
+import { PROXY_LIMITS } from './limits.js'
+import type { LinkWaiter, Links } from './links.js'
+
+/** State that all unary calls share. */
+export interface ExchangeContext {
+  readonly links: Links
+  readonly large: LargeResponses
+  readonly receiveBytesMax: number
+  /** Calls without an outcome, and the bytes of their requests. */
+  calls: number
+  callBytes: number
+}
+
+export interface Route {
+  readonly path: string
+  /** True for a method that changes nothing. */
+  readonly isRepeatable: boolean
+  /** True if the response may well be large: it then needs no round trip to get its window. */
+  readonly isList?: boolean
+}
+
+/** Receives the outcome of a call: one method is called once, unless the call is canceled. */
+export interface Outcome {
+  /** Size up to which the response is needed in one piece. */
+  readonly wholeBytesMax: number
+  /** Bytes are frozen, and may share memory with others. A `LargeResponse` is owned. */
+  onResponse(response: Uint8Array | LargeResponse): void
+  onFailure(status: Status): void
+}
+
+/** Attempts that members may refuse unseen, as during a GOAWAY. */
+const UNSENT_MAX = 8
+const NONE_TRIED: readonly MemberLink[] = []
+const NO_RESPONSE: Status = { code: Code.internal, message: 'cardinality violation: expected one response message' }
+
+/** Tells whether the member or its connection has failed, so that another attempt may succeed. */
+export const isLost = ({ code }: Status): boolean => code === Code.unavailable || code === Code.canceled
+
+/** Tells whether a member has refused a call before executing it, for a reason that may not hold for the others. */
+export const isRefusal = ({ message }: Status, headers: CallHeaders): boolean =>
+  message === errors.notSupportedForLearner.message ||
+  (message === errors.noLeader.message && headers.hasleader !== undefined)
+
+export class UnaryExchange implements ResponseListener, LinkWaiter {
+  readonly #context: ExchangeContext
+  readonly #route: Route
+  readonly #request: Uint8Array
+  readonly #headers: CallHeaders
+  /** Undefined once it has been told, or the call was canceled. */
+  #outcome: Outcome | undefined
+  #tried = NONE_TRIED
+  #unsent = 0
+  #link: MemberLink | undefined = undefined
+  #call: MemberCall | undefined = undefined
+  #response: Uint8Array | LargeResponse | undefined = undefined
+  /** Memory for a large response that is gathered. */
+  #share: Share | undefined = undefined
+  /** Memory for a window that was widened with the request. */
+  #advance: Share | undefined = undefined
+
+  constructor(context: ExchangeContext, route: Route, request: Uint8Array, headers: CallHeaders, outcome: Outcome) {
+    this.#context = context
+    this.#route = route
+    this.#request = request
+    this.#headers = headers
+    this.#outcome = outcome
+  }
+
+  start(): void {
+    const context = this.#context
+    const isFull = context.calls >= PROXY_LIMITS.calls || context.callBytes >= PROXY_LIMITS.callBytes
+    context.calls++
+    context.callBytes += this.#request.length
+    if (isFull) this.#settle()?.onFailure(errors.tooManyRequests)
+    else this.#send()
+  }
+
+  /** Idempotent. */
+  cancel(): void {
+    this.#context.links.withdraw(this)
+    if (this.#settle() !== undefined) this.#call?.cancel()
+  }
+
+  onConnected(): void {
+    this.#tried = NONE_TRIED
+    this.#send()
+  }
+
+  onMessage(bytes: Uint8Array): void {
+    if (this.#response === undefined) this.#response = bytes
+    else this.#refuse(NO_RESPONSE)
+  }
+
+  onBegun(sizeBytes: number): ((piece: Uint8Array) => void) | undefined {
+    const { large } = this.#context
+    const call = this.#call!
+    const beyondBytes = sizeBytes - PROXY_LIMITS.windowBytes
+    if (this.#response !== undefined) return void this.#refuse(NO_RESPONSE)
+    if (beyondBytes <= 0) return undefined
+    if (large.isFull) return void this.#refuse(errors.tooManyRequests)
+    if (sizeBytes <= this.#outcome!.wholeBytesMax) {
+      call.hold()
+      const onGranted = (): void => {
+        call.widen(Math.min(beyondBytes, PROXY_LIMITS.readAheadBytes))
+        call.release()
+      }
+      return void large.wait((this.#share = { sizeBytes, onGranted }))
+    }
+    const advanceBytes = Math.min(this.#advance?.sizeBytes ?? 0, sizeBytes)
+    const spareBytes = large.spareBytes(Math.min(sizeBytes, PROXY_LIMITS.readAheadBytes) - advanceBytes)
+    call.widen(spareBytes)
+    const response = (this.#response = new LargeResponse(large, sizeBytes, advanceBytes + spareBytes, call))
+    this.#settle()!.onResponse(response)
+    return (piece) => response.push(piece)
+  }
+
+  onEnd(status: Status, isSent: boolean): void {
+    const response = this.#response
+    if (response instanceof LargeResponse) return response.onEnd(status)
+    if (status.code === Code.ok) {
+      return response === undefined ? this.#refuse(NO_RESPONSE) : this.#settle()?.onResponse(response)
+    }
+    this.#response = undefined
+    this.#giveBack()
+    if (!isSent && this.#unsent++ < UNSENT_MAX) return this.#send()
+    this.#tried = [...this.#tried, this.#link!]
+    const mayRepeat = isRefusal(status, this.#headers) || (isLost(status) && this.#route.isRepeatable)
+    if (mayRepeat && this.#context.links.hasOther(this.#tried)) this.#send()
+    else this.#settle()?.onFailure(status)
+  }
+
+  #send(): void {
+    const { links, large, receiveBytesMax } = this.#context
+    const link = (this.#link = links.next(this.#tried))
+    if (link === undefined) return links.wait(this)
+    this.#call = link.call(this.#route.path, this.#headers, receiveBytesMax, this)
+    this.#call.write(this.#request, true)
+    const sizeBytes = this.#route.isList === true ? large.advanceBytes : 0
+    if (sizeBytes === 0) return
+    large.add((this.#advance = { sizeBytes }))
+    this.#call.widen(sizeBytes)
+  }
+
+  #refuse(status: Status): void {
+    this.#call?.cancel()
+    this.#settle()?.onFailure(status)
+  }
+
+  /** Ends the wait for an outcome. Returns its receiver, the first time only. */
+  #settle(): Outcome | undefined {
+    const outcome = this.#outcome
+    if (outcome === undefined) return undefined
+    this.#outcome = undefined
+    this.#context.calls--
+    this.#context.callBytes -= this.#request.length
+    this.#giveBack()
+    return outcome
+  }
+
+  #giveBack(): void {
+    if (this.#share !== undefined) this.#context.large.remove(this.#share)
+    if (this.#advance !== undefined) this.#context.large.remove(this.#advance)
+    this.#share = this.#advance = undefined
+  }
+}

@@ -1,0 +1,178 @@
+// Renewals of leases. All calls with the same headers share one stream to the cluster (a lane), on which each lease has
+// at most one renewal under way; the requests that arrive meanwhile share the next one.
+//
+// Invariant: a request is answered by a renewal that was sent after it, with its own token, so its TTL can be trusted.
+// Differs: etcd's proxy renews on a schedule of its own, which keeps a lease alive after its client has fallen silent.
+
+import { type LeaseId, RingQueue } from '../../base/index.js'
+import type { CallHeaders, Clock, Status, StreamCall, StreamHandler } from '../../env/index.js'
+import { errors, etcdserverpb } from '../../proto/index.js'
+import { isLost, isRefusal } from './exchange.js'
+import { PROXY_LIMITS } from './limits.js'
+import { headersOf, statusFor } from './relay.js'
+import { type Upstream, rest } from './upstream.js'
+
+type Request = etcdserverpb.LeaseKeepAliveRequest
+type Response = etcdserverpb.LeaseKeepAliveResponse
+
+const { LeaseService } = etcdserverpb
+const REOPEN_MS = 50
+/** Renewals under way on one lane. The others wait where a client that leaves can take them back. */
+const SENT_MAX = 1024
+
+interface Renewal {
+  readonly id: LeaseId
+  readonly onOutcome: () => void
+  outcome: Response | Status | undefined
+}
+
+export class KeepAlives {
+  readonly #upstream: Upstream
+  readonly #clock: Clock
+  readonly #lanes = new Map<string, Lane>()
+
+  constructor(upstream: Upstream, clock: Clock) {
+    this.#upstream = upstream
+    this.#clock = clock
+  }
+
+  /** Answers the requests of one call in their order; the first failure ends it. */
+  open(call: StreamCall<Response>): StreamHandler<Request> {
+    const headers = headersOf(call)
+    const name = JSON.stringify(headers)
+    const lane = this.#lanes.get(name) ?? new Lane(this.#upstream, this.#clock, headers)
+    this.#lanes.set(name, lane)
+    lane.calls.add(call)
+    const renewals = new RingQueue<Renewal>()
+    let isHalfClosed = false
+    const leave = (): void => {
+      for (const renewal of renewals.drain()) lane.withdraw(renewal)
+      if (!lane.calls.delete(call) || lane.calls.size > 0) return
+      this.#lanes.delete(name)
+      lane.close()
+    }
+    const fail = (status: Status): void => {
+      leave()
+      call.fail(status)
+    }
+    const onOutcome = (): void => {
+      for (let outcome = renewals.peek()?.outcome; outcome !== undefined; outcome = renewals.peek()?.outcome) {
+        if ('code' in outcome) return fail(outcome)
+        renewals.shift()
+        call.send(outcome)
+      }
+      if (!isHalfClosed || renewals.length > 0) return
+      leave()
+      call.end()
+    }
+    return {
+      onMessage({ id }) {
+        if (renewals.length >= PROXY_LIMITS.streamRequests) return fail(errors.tooManyRequests)
+        const renewal = { id, onOutcome, outcome: undefined }
+        renewals.push(renewal)
+        lane.renew(renewal)
+      },
+      onHalfClose() {
+        isHalfClosed = true
+        onOutcome()
+      },
+      onCancel: leave,
+      onDrain: () => undefined,
+    }
+  }
+}
+
+class Lane {
+  readonly calls = new Set<object>()
+  readonly #upstream: Upstream
+  readonly #clock: Clock
+  readonly #headers: CallHeaders
+  readonly #closed = new AbortController()
+  /** Renewals under way, in the order in which the member answers. */
+  readonly #sent = new Map<LeaseId, Set<Renewal>>()
+  readonly #waiting = new Map<LeaseId, Set<Renewal>>()
+  #send: ((request: Request) => void) | undefined
+  #isRunning = false
+
+  constructor(upstream: Upstream, clock: Clock, headers: CallHeaders) {
+    this.#upstream = upstream
+    this.#clock = clock
+    this.#headers = headers
+  }
+
+  renew(renewal: Renewal): void {
+    const { id } = renewal
+    this.#waiting.set(id, (this.#waiting.get(id) ?? new Set<Renewal>()).add(renewal))
+    if (this.#sent.size < SENT_MAX && !this.#sent.has(id)) this.#start(id)
+    if (!this.#isRunning) void this.#run()
+  }
+
+  withdraw(renewal: Renewal): void {
+    this.#sent.get(renewal.id)?.delete(renewal)
+    const waiting = this.#waiting.get(renewal.id)
+    if (waiting?.delete(renewal) === true && waiting.size === 0) this.#waiting.delete(renewal.id)
+  }
+
+  close(): void {
+    this.#sent.clear()
+    this.#closed.abort()
+  }
+
+  #start(id: LeaseId): void {
+    this.#sent.set(id, this.#waiting.get(id)!)
+    this.#waiting.delete(id)
+    this.#send?.({ id })
+  }
+
+  #settle(id: LeaseId, outcome: Response | Status): void {
+    const wasFull = this.#sent.size >= SENT_MAX
+    const renewals = [...(this.#sent.get(id) ?? [])]
+    this.#sent.delete(id)
+    for (const renewal of renewals) {
+      renewal.outcome = outcome
+      renewal.onOutcome()
+    }
+    for (const next of wasFull ? this.#waiting.keys() : [id]) {
+      if (this.#waiting.has(next) && !this.#sent.has(next)) return this.#start(next)
+    }
+  }
+
+  /** Keeps a stream open, and replaces a broken one while renewals wait. */
+  async #run(): Promise<void> {
+    this.#isRunning = true
+    const origin = { headers: this.#headers, signal: this.#closed.signal }
+    for (let [id] = this.#sent.keys(); id !== undefined; [id] = this.#sent.keys()) {
+      const onOpen = (send: (request: Request) => void): void => {
+        this.#send = send
+        for (const other of this.#sent.keys()) if (other !== id) send({ id: other })
+      }
+      let isAnswered = false
+      try {
+        for await (const response of this.#upstream.stream(
+          LeaseService,
+          LeaseService.methods.leaseKeepAlive,
+          { id },
+          origin,
+          onOpen,
+        )) {
+          isAnswered = true
+          this.#settle(response.id, response)
+        }
+      } catch (error) {
+        const ids = [...this.#sent.keys()]
+        const status = statusFor(error)
+        if (!isAnswered && isRefusal(status, this.#headers)) {
+          for (const each of ids) this.#settle(each, status)
+        } else if (!isLost(status) && ids[0] !== undefined) {
+          // A member ends the stream at the first renewal that it refuses. The others may still be allowed.
+          this.#settle(ids[0], status)
+          continue
+        }
+      } finally {
+        this.#send = undefined
+      }
+      await rest(this.#clock, REOPEN_MS, origin.signal)
+    }
+    this.#isRunning = false
+  }
+}

@@ -1,0 +1,295 @@
+// Reads and writes of keys: the cache, the order of revisions, and leased keys.
+//
+// Without a namespace, ordering or leasing, responses are passed on as they are, and a call makes no promise.
+
+import { copyBytes } from '../../base/index.js'
+import { type MethodOf, errorOf } from '../../client/index.js'
+import {
+  Code,
+  type Method,
+  type Metrics,
+  type Status,
+  type UnaryCall,
+  streamMethod,
+  unaryMethod,
+} from '../../env/index.js'
+import { MalformedMessage, etcdserverpb, requestKindOf } from '../../proto/index.js'
+import type { Admission } from './admission.js'
+import { type Outcome, type Route, UnaryExchange } from './exchange.js'
+import type { Leasing } from './leasing.js'
+import { PROXY_LIMITS } from './limits.js'
+import type { KeyRange, RangeCache } from './range-cache.js'
+import { ENCODED, type Encoded, headersOf, relayStream, relayUnary, statusFor, tokenOf } from './relay.js'
+import { type Origin, type Upstream, message, routeOf } from './upstream.js'
+
+const { KVService, RangeRequest, RangeResponseCodec, RequestOp } = etcdserverpb
+const { methods } = KVService
+const NO_GREATER_REVISION =
+  'etcdclient: no cluster members have a revision higher than the previously received revision'
+
+const RANGE = routeOf(KVService, methods.range)
+const LIST: Route = { ...RANGE, isList: true }
+
+export interface KvParts {
+  readonly upstream: Upstream
+  readonly admission: Admission
+  readonly cache: RangeCache
+  readonly metrics: Metrics
+  readonly leasing: Leasing | undefined
+  /** No read is older than a response that came before it began. */
+  readonly isOrdered: boolean
+}
+
+interface Answer {
+  readonly header: etcdserverpb.ResponseHeader | undefined
+}
+
+export class KvProxy {
+  readonly #parts: KvParts
+  readonly #isVerbatim: boolean
+  /** Highest revision of a response, if reads are ordered. */
+  #revision = 0
+  #hits = 0
+  #misses = 0
+
+  constructor(parts: KvParts) {
+    this.#parts = parts
+    const { metrics, cache } = parts
+    this.#isVerbatim = !parts.upstream.hasNamespace && !parts.isOrdered && parts.leasing === undefined
+    metrics.gaugeFrom('etcd_grpc_proxy_cache_keys_total', 'Ranges in the cache.', () => cache.size)
+    metrics.gaugeFrom(
+      'etcd_grpc_proxy_cache_hits_total',
+      'Serializable reads that the cache answered.',
+      () => this.#hits,
+    )
+    metrics.gaugeFrom(
+      'etcd_grpc_proxy_cache_misses_total',
+      'Serializable reads that were not in the cache.',
+      () => this.#misses,
+    )
+  }
+
+  methods(): Method[] {
+    return [
+      unaryMethod({
+        ...methods.range,
+        response: ENCODED,
+        handle: this.#admitted(methods.range, (request, call) => this.#range(request, call)),
+      }),
+      streamMethod({
+        ...methods.rangeStream,
+        open: (call) => relayStream(call, (request, origin) => this.#rangeStream(request, origin)),
+      }),
+      this.#writing(methods.put, 'requestPut', (op) => op.responsePut),
+      this.#writing(methods.deleteRange, 'requestDeleteRange', (op) => op.responseDeleteRange),
+      this.#writing(methods.txn, 'requestTxn', (op) => op.responseTxn),
+    ]
+  }
+
+  #admitted<Req>(method: MethodOf<Req, unknown>, handle: (request: Req, call: UnaryCall<Encoded>) => void) {
+    return this.#parts.admission.guard((request: Req) => method.request.encode(request).length, handle)
+  }
+
+  #range(request: etcdserverpb.RangeRequest, call: UnaryCall<Encoded>): void {
+    const { cache, leasing, upstream } = this.#parts
+    const token = tokenOf(call.metadata)
+    if (request.serializable) {
+      const cached = cache.get(token, request)
+      if (cached !== undefined && cached.revision >= this.#revision) {
+        this.#hits++
+        return call.respond(cached.bytes)
+      }
+      this.#misses++
+    } else cache.forget(token, request)
+    const keep = request.serializable ? cache.reserve(token, request) : undefined
+    if (this.#isVerbatim) {
+      const route = request.rangeEnd.length > 0 ? LIST : RANGE
+      if (keep === undefined) return this.#pass(route, methods.range, request, new Passed(call, 0, undefined))
+      const onEnd = (bytes: Uint8Array | undefined): void => {
+        const revision = bytes && revisionIn(bytes)
+        if (revision !== undefined) keep({ revision, bytes: copyBytes(bytes!) })
+      }
+      return this.#pass(route, methods.range, request, new Passed(call, PROXY_LIMITS.cacheEntryBytes, onEnd))
+    }
+    relayUnary(call, async (origin) => {
+      const response =
+        (leasing && (await leasing.read(request, origin))) ?? (await this.#read(methods.range, request, origin))
+      this.#note(response)
+      const bytes = RangeResponseCodec.encode(response)
+      keep?.({ revision: revisionOf(response), bytes })
+      return upstream.large.counted(bytes)
+    })
+  }
+
+  #pass<Req>(route: Route, method: MethodOf<Req, unknown>, request: Req, passed: Passed): void {
+    try {
+      passed.start(this.#parts.upstream, route, this.#parts.upstream.encode(method, request))
+    } catch (error) {
+      passed.onFailure(statusFor(error))
+    }
+  }
+
+  async *#rangeStream(request: etcdserverpb.RangeRequest, origin: Origin) {
+    // A stream that has begun cannot be repeated.
+    const ordered = this.#parts.isOrdered ? linearizable(request) : request
+    for await (const piece of this.#parts.upstream.stream(KVService, methods.rangeStream, ordered, origin)) {
+      if (piece.rangeResponse !== undefined) this.#note(piece.rangeResponse)
+      yield piece
+    }
+  }
+
+  /** Repeats the read of a member that is behind as a linearizable one. The first read after a start is one too. */
+  async #read<Req, Res extends Answer>(
+    method: MethodOf<Req, Res, 'unary'>,
+    request: Req,
+    origin: Origin,
+  ): Promise<Res> {
+    const { upstream, isOrdered } = this.#parts
+    const lowest = this.#revision
+    if (!isOrdered || lowest > 0) {
+      const response = await upstream.ask(KVService, method, request, origin)
+      if (revisionOf(response) >= lowest) return response
+    }
+    const response = await upstream.ask(KVService, method, linearizable(request), origin)
+    if (revisionOf(response) < lowest) throw errorOf(Code.unknown, NO_GREATER_REVISION)
+    return response
+  }
+
+  #writing<Req extends object, Res extends Answer>(
+    method: MethodOf<Req, Res, 'unary'>,
+    field: keyof etcdserverpb.RequestOp,
+    responseIn: (op: etcdserverpb.ResponseOp) => Res | undefined,
+  ): Method {
+    const { upstream, leasing } = this.#parts
+    const route = routeOf(KVService, method)
+    const send = async (request: Req, written: readonly KeyRange[], origin: Origin): Promise<Res> => {
+      if (written.length === 0) return this.#read(method, request, origin)
+      if (leasing === undefined) return upstream.ask(KVService, method, request, origin)
+      const { header, responses } = await leasing.write(message(RequestOp, { [field]: request }), written, origin)
+      return { ...responseIn(responses[0]!)!, header }
+    }
+    const write = async (request: Req, origin: Origin): Promise<Res> => {
+      try {
+        const response = await send(request, rangesOf(request).written, origin)
+        this.#note(response)
+        return response
+      } finally {
+        this.#invalidate(request)
+      }
+    }
+    // A put never waits for earlier responses, so it has no source. Its response is as bounded as a request.
+    const isPut = field === 'requestPut'
+    const handle = (request: Req, call: UnaryCall<Encoded>): void => {
+      if (this.#isVerbatim) {
+        return this.#pass(
+          route,
+          method,
+          request,
+          new Passed(call, isPut ? Infinity : 0, () => this.#invalidate(request)),
+        )
+      }
+      relayUnary(call, async (origin) => {
+        const bytes = method.response.encode(await write(request, origin))
+        return isPut ? bytes : upstream.large.counted(bytes)
+      })
+    }
+    return isPut
+      ? unaryMethod({ ...method, response: { encode: ENCODED.encode, decode: ENCODED.decode }, handle })
+      : unaryMethod({ ...method, response: ENCODED, handle: this.#admitted(method, handle) })
+  }
+
+  /** Called after a failure too: the write may have happened. Compared keys count: a client that lost a race reads them again. */
+  #invalidate(request: object): void {
+    const { cache } = this.#parts
+    if (cache.isEmpty) return
+    const { touched } = rangesOf(request)
+    if (touched.length > RANGES_MAX) cache.clear()
+    else for (const range of touched) cache.invalidate(range)
+  }
+
+  #note(response: Answer): void {
+    if (this.#parts.isOrdered) this.#revision = Math.max(this.#revision, revisionOf(response))
+  }
+}
+
+/** A call whose response goes to the client unchanged. */
+class Passed implements Outcome {
+  readonly wholeBytesMax: number
+  readonly #call: UnaryCall<Encoded>
+  readonly #onEnd: ((response: Uint8Array | undefined) => void) | undefined
+  /** Set for responses that were gathered for the cache. */
+  #large: Upstream['large'] | undefined = undefined
+
+  /** `onEnd` runs before the client hears of any end, with the response if that is in one piece. */
+  constructor(
+    call: UnaryCall<Encoded>,
+    wholeBytesMax: number,
+    onEnd: ((response: Uint8Array | undefined) => void) | undefined,
+  ) {
+    this.wholeBytesMax = wholeBytesMax
+    this.#call = call
+    this.#onEnd = onEnd
+  }
+
+  start(upstream: Upstream, route: Route, request: Uint8Array): void {
+    const exchange = new UnaryExchange(upstream, route, request, headersOf(this.#call), this)
+    if (route.path === RANGE.path) this.#large = upstream.large
+    this.#call.onCancel(() => {
+      exchange.cancel()
+      this.#onEnd?.(undefined)
+    })
+    exchange.start()
+  }
+
+  onResponse(response: Encoded): void {
+    const bytes = response instanceof Uint8Array ? response : undefined
+    this.#onEnd?.(bytes)
+    this.#call.respond((bytes && this.#large?.counted(bytes)) ?? response)
+  }
+
+  onFailure(status: Status): void {
+    this.#onEnd?.(undefined)
+    this.#call.fail(status)
+  }
+}
+
+/** Returns the revision of an encoded response; undefined if it is malformed. */
+function revisionIn(bytes: Uint8Array): number | undefined {
+  try {
+    // This message has the header alone.
+    return revisionOf(etcdserverpb.CompactionResponseCodec.decode(bytes, 0, bytes.length))
+  } catch (error) {
+    if (error instanceof MalformedMessage) return undefined
+    throw error
+  }
+}
+
+/** Ranges of one transaction above which emptying the cache is cheaper than searching it for each. */
+const RANGES_MAX = 64
+
+const revisionOf = ({ header }: Answer): number => header?.revision ?? 0
+
+function rangesOf(request: object): { touched: KeyRange[]; written: KeyRange[] } {
+  const touched: KeyRange[] = []
+  const written: KeyRange[] = []
+  requestKindOf(request).visitKeys?.(request, {
+    range(right, key, rangeEnd) {
+      touched.push({ key, rangeEnd })
+      if (right === 'write') written.push({ key, rangeEnd })
+      return true
+    },
+    lease: () => true,
+    leases: () => true,
+  })
+  return { touched, written }
+}
+
+/** Returns a range, or a transaction of ranges, that is not serializable. */
+function linearizable<T>(request: T): T {
+  if (request instanceof RangeRequest) return Object.assign(new RangeRequest(), request, { serializable: false })
+  if (!(request instanceof etcdserverpb.TxnRequest)) return request
+  const changed = (op: etcdserverpb.RequestOp) =>
+    message(RequestOp, { ...op, requestRange: linearizable(op.requestRange) })
+  const branches = { success: request.success.map(changed), failure: request.failure.map(changed) }
+  return Object.assign(new etcdserverpb.TxnRequest(), request, branches)
+}

@@ -1,0 +1,178 @@
+// `--experimental-leasing-prefix`: linearizable reads of single keys without a call, by the protocol of Go's
+// `clientv3/leasing`.
+//
+// A reader claims a key by creating `<prefix><key>` with its lease, in the transaction that reads it. A write happens
+// only while none of its keys is claimed; otherwise the writer sets each claim to "REVOKE" and waits. The holder sees
+// that, forgets the value and deletes the claim.
+//
+// Invariant: a value is forgotten before its claim is deleted, and is not served once its lease may have expired.
+
+import { NO_LEASE, concatBytes, keyOf, untilAborted } from '../../base/index.js'
+import { rangeIn } from '../../client/index.js'
+import { bytesOfText, createRevisionOf, etcdserverpb, keyBytesOf, leaseOf, valueOf } from '../../proto/index.js'
+import { PROXY_LIMITS } from './limits.js'
+import { type OwnLease, type OwnParts, holdLease, ownCall } from './own-lease.js'
+import type { KeyRange } from './range-cache.js'
+import { type Origin, failure, message, rest } from './upstream.js'
+import type { WatchFeeds } from './watch-feeds.js'
+import { Watcher, type WatcherStream } from './watcher.js'
+
+const { Compare, CompareTarget, DeleteRangeRequest, KVService, PutRequest, RangeRequest, RequestOp, TxnRequest } =
+  etcdserverpb
+const { WatchCreateRequest } = etcdserverpb
+const REVOKE = bytesOfText('REVOKE')
+const TTL_SECONDS = 60
+/** Time in which a key is not claimed again, so that its writer gets through. */
+const BACK_OFF_MS = 2000
+const POLL_MS_MAX = 250
+
+interface Claim {
+  readonly lease: OwnLease
+  /** Undefined while the key is being claimed, and during the back-off. */
+  response: etcdserverpb.RangeResponse | undefined
+}
+
+export class Leasing {
+  readonly #parts: OwnParts
+  readonly #feeds: WatchFeeds
+  readonly #prefix: Uint8Array
+  readonly #claims = new Map<string, Claim>()
+  #sizeBytes = 0
+  #lease: OwnLease | undefined
+
+  constructor(parts: OwnParts, feeds: WatchFeeds, prefix: Uint8Array) {
+    this.#feeds = feeds
+    this.#parts = parts
+    this.#prefix = prefix
+  }
+
+  /** Resolves when the proxy has stopped. */
+  run(): Promise<void> {
+    return holdLease(this.#parts, TTL_SECONDS, async (lease) => void (this.#lease = lease))
+  }
+
+  forget(): void {
+    this.#lease?.giveUp()
+  }
+
+  /** Returns undefined if the cluster has to be asked. */
+  async read(request: etcdserverpb.RangeRequest, { headers }: Origin): Promise<etcdserverpb.RangeResponse | undefined> {
+    if (headers.token !== undefined || !isPlain(request)) return undefined
+    const known = this.#claims.get(keyOf(request.key))
+    if (known !== undefined) return this.#holds(known.lease) ? known.response : undefined
+    const lease = this.#lease
+    const isFull = this.#claims.size >= PROXY_LIMITS.cacheEntries || this.#sizeBytes >= PROXY_LIMITS.cacheBytes
+    if (lease === undefined || !this.#holds(lease) || isFull || request.serializable) return undefined
+    return new Promise((resolve) => void this.#claim(request, lease, resolve))
+  }
+
+  /** Executes `op` once none of the `written` keys is claimed. */
+  async write(
+    op: etcdserverpb.RequestOp,
+    written: readonly KeyRange[],
+    origin: Origin,
+  ): Promise<etcdserverpb.TxnResponse> {
+    const ranges = written.map((range) => rangeIn(range, this.#prefix))
+    const compare = ranges.map((range) => createdAt(range, 0))
+    const reads = ranges.map((range) => message(RequestOp, { requestRange: message(RangeRequest, range) }))
+    for (let pauseMs = 2; ; pauseMs = Math.min(2 * pauseMs, POLL_MS_MAX)) {
+      const response = await this.#txn({ compare, success: [op], failure: reads }, origin)
+      if (response.succeeded) return response
+      for (const kv of response.responses.flatMap(({ responseRange }) => responseRange?.kvs ?? [])) {
+        if (valueOf(kv).length > 0) continue
+        const key = keyBytesOf(kv)
+        const requestPut = message(PutRequest, { key, value: REVOKE, ignoreLease: true })
+        await this.#txn(
+          { compare: [createdAt({ key }, createRevisionOf(kv))], success: [message(RequestOp, { requestPut })] },
+          origin,
+        )
+      }
+      await rest(this.#parts.clock, pauseMs, origin.signal)
+    }
+  }
+
+  #holds({ lost, untilMs }: OwnLease): boolean {
+    return !lost.aborted && this.#parts.clock.monotonicMs() < untilMs
+  }
+
+  /** Runs one claim, from the read to the end of the back-off. */
+  async #claim(
+    request: etcdserverpb.RangeRequest,
+    lease: OwnLease,
+    onRead: (response: Claim['response']) => void,
+  ): Promise<void> {
+    const name = keyOf(request.key)
+    const key = concatBytes([this.#prefix, request.key])
+    const claim: Claim = { lease, response: undefined }
+    const own = (txn: Partial<etcdserverpb.TxnRequest>) => ownCall(this.#parts, (origin) => this.#txn(txn, origin))
+    this.#claims.set(name, claim)
+    try {
+      const read = message(RequestOp, { requestRange: request })
+      const put = message(RequestOp, { requestPut: message(PutRequest, { key, lease: lease.id }) })
+      const { header, succeeded, responses } = await own({
+        compare: [createdAt({ key }, 0)],
+        success: [read, put],
+        failure: [read],
+      })
+      const response = { ...responses[0]!.responseRange!, header }
+      onRead(response)
+      if (succeeded) {
+        // A key with a lease can vanish without a writer.
+        if (response.kvs.every((kv) => leaseOf(kv) === NO_LEASE)) await this.#serve(claim, key, response)
+        const remove = message(RequestOp, { requestDeleteRange: message(DeleteRangeRequest, { key }) })
+        await own({ compare: [createdAt({ key }, header!.revision)], success: [remove] })
+      }
+    } catch (error) {
+      // The claim may exist with nobody to give it back. It goes with the lease.
+      if (!lease.lost.aborted) this.#parts.logger.warn('giving up all leased keys', { error })
+      lease.giveUp()
+      onRead(undefined)
+    }
+    await rest(this.#parts.clock, BACK_OFF_MS, lease.lost)
+    this.#claims.delete(name)
+  }
+
+  /** Serves `response` until the claim at `key` changes, or can no longer be watched. */
+  async #serve(claim: Claim, key: Uint8Array, response: etcdserverpb.RangeResponse): Promise<void> {
+    const request = message(WatchCreateRequest, { key, startRevision: response.header!.revision + 1 })
+    let watcher: Watcher | undefined
+    const sizeBytes = key.length + (response.kvs[0]?.length ?? 0)
+    claim.response = response
+    this.#sizeBytes += sizeBytes
+    try {
+      const changed = new Promise<void>((resolve, reject) => {
+        const stream: WatcherStream = {
+          headers: {},
+          onCreated(own, { canceled }) {
+            own.isCreated = true
+            if (canceled) resolve()
+          },
+          onEvents() {
+            resolve()
+            return true
+          },
+          onProgress: () => undefined,
+          onCanceled: () => resolve(),
+          fail: (status) => reject(failure(status)),
+        }
+        this.#feeds.add((watcher = new Watcher(stream, request)))
+      })
+      await untilAborted(claim.lease.lost, changed)
+    } finally {
+      if (watcher !== undefined) this.#feeds.remove(watcher)
+      claim.response = undefined
+      this.#sizeBytes -= sizeBytes
+    }
+  }
+
+  #txn(txn: Partial<etcdserverpb.TxnRequest>, origin: Origin): Promise<etcdserverpb.TxnResponse> {
+    return this.#parts.upstream.ask(KVService, KVService.methods.txn, message(TxnRequest, txn), origin)
+  }
+}
+
+const createdAt = (range: Partial<KeyRange>, createRevision: number): etcdserverpb.Compare =>
+  message(Compare, { ...range, target: CompareTarget.CREATE, createRevision })
+
+/** Tells whether a request asks for the current value of one key, without options. */
+const isPlain = ({ key, rangeEnd, ...options }: etcdserverpb.RangeRequest): boolean =>
+  key.length > 0 && rangeEnd.length === 0 && !Object.values({ ...options, serializable: false }).some(Boolean)

@@ -1,0 +1,45 @@
+// `--namespace`: the client's rules for keys, extended to the messages that only a proxy passes on.
+//
+// Differs: etcd's proxy leaves the Lock and Election services outside of the namespace, where `Unlock` deletes any key.
+
+import { concatBytes } from '../../base/index.js'
+import { prefixed, within } from '../../client/index.js'
+import { etcdserverpb, mvccpb, v3electionpb, v3lockpb } from '../../proto/index.js'
+
+const { CampaignRequest, CampaignResponse, LeaderRequest, LeaderResponse, ProclaimRequest, ResignRequest } =
+  v3electionpb
+const { LockRequest, LockResponse, UnlockRequest } = v3lockpb
+
+/** Returns the request for the whole store; the given one is not modified. @throws EtcdError for an empty key */
+export function intoNamespace<T>(request: T, prefix: Uint8Array): T {
+  if (prefix.length === 0) return request
+  const named = (name: Uint8Array): Uint8Array => concatBytes([prefix, name])
+  // An empty key stays empty, for the member to refuse.
+  const keyed = (key: Uint8Array): Uint8Array => (key.length === 0 ? key : named(key))
+  if (request instanceof LockRequest || request instanceof CampaignRequest || request instanceof LeaderRequest) {
+    return { ...request, name: named(request.name) }
+  }
+  if (request instanceof UnlockRequest) return { ...request, key: keyed(request.key) }
+  if (request instanceof ProclaimRequest || request instanceof ResignRequest) {
+    const { leader } = request
+    return { ...request, leader: leader && { ...leader, name: named(leader.name), key: keyed(leader.key) } }
+  }
+  return prefixed(request, prefix)
+}
+
+/** Returns the response as the namespace sees it. `response` is owned. */
+export function outOfNamespace<T>(response: T, prefix: Uint8Array): T {
+  if (prefix.length === 0) return response
+  if (response instanceof etcdserverpb.RangeStreamResponse) {
+    response.rangeResponse = within(response.rangeResponse, prefix)
+  } else if (response instanceof LockResponse) {
+    response.key = response.key.subarray(prefix.length)
+  } else if (response instanceof CampaignResponse && response.leader !== undefined) {
+    response.leader.name = response.leader.name.subarray(prefix.length)
+    response.leader.key = response.leader.key.subarray(prefix.length)
+  } else if (response instanceof LeaderResponse && response.kv !== undefined) {
+    const kv = mvccpb.KeyValueCodec.decode(response.kv, 0, response.kv.length)
+    response.kv = mvccpb.KeyValueCodec.encode({ ...kv, key: kv.key.subarray(prefix.length) })
+  }
+  return within(response, prefix)
+}

@@ -1,0 +1,97 @@
+// A lease of the proxy itself: renewed while it runs, replaced when it is lost, revoked at the end.
+
+import type { LeaseId } from '../../base/index.js'
+import { shared, untilFirstOf } from '../../client/index.js'
+import type { Clock, Logger } from '../../env/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import { type Origin, type Upstream, message, rest } from './upstream.js'
+
+const { LeaseService, LeaseGrantRequest } = etcdserverpb
+const { leaseGrant, leaseKeepAlive, leaseRevoke } = LeaseService.methods
+const OWN_CALL_MS = 5000
+const RETRY_MS = 1000
+const RENEW_MS_MAX = 60_000
+
+export interface OwnParts {
+  readonly upstream: Upstream
+  readonly clock: Clock
+  readonly logger: Logger
+  /** Aborts when the proxy stops. */
+  readonly closed: AbortSignal
+}
+
+export interface OwnLease {
+  readonly id: LeaseId
+  readonly lost: AbortSignal
+  /** Time before which it cannot expire, on the monotonic scale. */
+  untilMs: number
+  /** Revokes it, and asks for a new one. */
+  giveUp(): void
+}
+
+/** Runs calls of the proxy itself, which has no user, for at most `timeoutMs`. */
+export async function ownCall<T>(
+  { clock, closed }: Pick<OwnParts, 'clock' | 'closed'>,
+  run: (origin: Origin) => Promise<T>,
+  timeoutMs = OWN_CALL_MS,
+): Promise<T> {
+  const late = new AbortController()
+  const timer = clock.after(timeoutMs, () => late.abort(new Error('context deadline exceeded')))
+  try {
+    return await untilFirstOf([closed, late.signal], (signal) => run({ headers: {}, signal }))
+  } finally {
+    timer.cancel()
+  }
+}
+
+/** Resolves when the proxy has stopped. `onLease` runs for each new lease, which is given up if it rejects. */
+export async function holdLease(
+  parts: OwnParts,
+  ttl: number,
+  onLease: (lease: OwnLease) => Promise<void>,
+): Promise<void> {
+  const { upstream, clock, logger, closed } = parts
+  while (!closed.aborted) {
+    const lost = new AbortController()
+    let lease: OwnLease | undefined
+    try {
+      const untilMs = clock.monotonicMs() + ttl * 1000
+      const { id } = await ownCall(parts, (origin) =>
+        upstream.ask(LeaseService, leaseGrant, message(LeaseGrantRequest, { ttl }), origin),
+      )
+      const held = (lease = { id, lost: shared(lost.signal), untilMs, giveUp: () => lost.abort() })
+      await onLease(held)
+      await untilFirstOf([closed, held.lost], (over) => renew({ ...parts, closed: over }, held, ttl))
+    } catch (error) {
+      if (!closed.aborted) logger.warn('failed to create a session', { error })
+    }
+    lost.abort()
+    if (lease !== undefined) await revoke(parts, lease)
+    await rest(clock, RETRY_MS, closed)
+  }
+}
+
+/** Resolves when the lease has expired, or may have. */
+async function renew(parts: OwnParts, lease: OwnLease, ttl: number): Promise<void> {
+  const { upstream, clock, logger, closed } = parts
+  const once = async (origin: Origin): Promise<void> => {
+    const sentMs = clock.monotonicMs()
+    for await (const response of upstream.stream(LeaseService, leaseKeepAlive, lease, origin)) {
+      lease.untilMs = sentMs + response.ttl * 1000
+      return
+    }
+  }
+  do {
+    await rest(clock, Math.min((ttl * 1000) / 3, RENEW_MS_MAX), closed)
+    if (closed.aborted) return
+    await ownCall(parts, once).catch((error: unknown) => logger.debug('failed to renew a session', { error }))
+  } while (clock.monotonicMs() < lease.untilMs)
+  logger.warn('session expired; possible network partition or server restart')
+}
+
+async function revoke({ upstream, clock, logger }: OwnParts, lease: OwnLease): Promise<void> {
+  const evenAtTheEnd = { clock, closed: new AbortController().signal }
+  await ownCall(evenAtTheEnd, (origin) => upstream.ask(LeaseService, leaseRevoke, lease, origin), RETRY_MS).catch(
+    (error: unknown) => logger.debug('failed to revoke a session', { error }),
+  )
+}

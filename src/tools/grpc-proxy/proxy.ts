@@ -1,0 +1,176 @@
+// The gRPC proxy: etcd's services, answered from a cluster. A method without a part of its own is passed on.
+
+import { type MethodOf, type ServiceName, shared } from '../../client/index.js'
+import { type Method, type Metrics, type Service, streamMethod, unaryMethod } from '../../env/index.js'
+import { WatchAnswerCodec, etcdserverpb, v3electionpb, v3lockpb } from '../../proto/index.js'
+import { Admission } from './admission.js'
+import { loggedService } from './call-log.js'
+import { KeepAlives } from './keep-alives.js'
+import { KvProxy } from './kv.js'
+import { LargeResponses } from './large-responses.js'
+import { Leasing } from './leasing.js'
+import { type OwnParts, ownCall } from './own-lease.js'
+import { RangeCache } from './range-cache.js'
+import { type Registration, Registry } from './registry.js'
+import { relayStream, relayUnary, tokenGate } from './relay.js'
+import { type Origin, Upstream, type UpstreamOptions, rest } from './upstream.js'
+import { WatchCall } from './watch-call.js'
+import { WatchFeeds } from './watch-feeds.js'
+
+const { AuthService, ClusterService, KVService, LeaseService, MaintenanceService, WatchService } = etcdserverpb
+
+/** Methods that change rights, history or keys which the request does not name. Each empties the cache. */
+const CHANGES_ANYTHING =
+  /^(Compact|LeaseRevoke|Lock|Unlock|Campaign|Proclaim|Resign|Auth(En|Dis)able|(User|Role)(Delete|Revoke|Grant|Change).*)$/
+/** Methods that wait for other clients. */
+const ENDLESS: ReadonlySet<string> = new Set(['Lock', 'Campaign', 'Observe'])
+
+export interface ProxyOptions extends UpstreamOptions {
+  readonly metrics: Metrics
+  readonly endpoints: readonly string[]
+  /** Interval at which the members' client URLs replace the endpoints; 0 for never. */
+  readonly syncMs: number
+  /** Undefined lists the members of the cluster instead of proxies. */
+  readonly registration: Registration | undefined
+  /** Empty for none. */
+  readonly leasingPrefix: Uint8Array
+  readonly isOrdered: boolean
+  readonly logsCalls: boolean
+}
+
+interface ServiceDescriptor extends ServiceName {
+  readonly methods: Readonly<Record<string, MethodOf<unknown, unknown>>>
+}
+
+export class GrpcProxy {
+  readonly gate = tokenGate
+  readonly upstream: Upstream
+  /** Connections for watches alone, so that their events and their many cancellations delay no other call. */
+  readonly #watchUpstream: Upstream
+  readonly #options: ProxyOptions
+  readonly #closed = new AbortController()
+  readonly #own: OwnParts
+  readonly #cache: RangeCache
+  readonly #feeds: WatchFeeds
+  readonly #registry: Registry | undefined
+  readonly #leasing: Leasing | undefined
+  #running: Promise<unknown> | undefined
+
+  constructor(options: ProxyOptions) {
+    const { clock, logger, registration, leasingPrefix } = options
+    this.#options = options
+    this.upstream = new Upstream(options, new LargeResponses(clock))
+    // Lanes check the size of each response themselves. Their windows have a budget of their own, since they never end.
+    this.#watchUpstream = new Upstream({ ...options, receiveBytesMax: Infinity }, new LargeResponses(clock))
+    this.#feeds = new WatchFeeds({ ...options, upstream: this.#watchUpstream })
+    this.#own = { upstream: this.upstream, clock, logger, closed: shared(this.#closed.signal) }
+    this.#cache = new RangeCache(clock)
+    this.#registry = registration && new Registry(this.#own, registration)
+    this.#leasing = leasingPrefix.length > 0 ? new Leasing(this.#own, this.#feeds, leasingPrefix) : undefined
+  }
+
+  /** Starts connecting, and returns the services; their calls wait for a connection. */
+  open(): Service[] {
+    const { clock, logger, metrics, endpoints, isOrdered, logsCalls } = this.#options
+    this.#use(endpoints)
+    this.#running = Promise.all([this.#sync(), this.#registry?.run(), this.#leasing?.run()])
+    const kv = new KvProxy({
+      upstream: this.upstream,
+      admission: new Admission(clock),
+      cache: this.#cache,
+      metrics,
+      leasing: this.#leasing,
+      isOrdered,
+    })
+    const keepAlives = new KeepAlives(this.upstream, clock)
+    const registry = this.#registry
+    const own = [
+      ...kv.methods(),
+      streamMethod({
+        ...WatchService.methods.watch,
+        response: WatchAnswerCodec,
+        endless: true,
+        open: (call) => new WatchCall(call, this.#feeds),
+      }),
+      streamMethod({ ...LeaseService.methods.leaseKeepAlive, endless: true, open: (call) => keepAlives.open(call) }),
+      registry &&
+        unaryMethod({
+          ...ClusterService.methods.memberList,
+          handle: (_, call) => relayUnary(call, () => registry.list()),
+        }),
+    ]
+    const all = [KVService, WatchService, LeaseService, ClusterService, MaintenanceService, AuthService]
+    return [...all, v3lockpb.LockService, v3electionpb.ElectionService]
+      .map(({ name, methods }: ServiceDescriptor) => ({
+        name,
+        methods: Object.values(methods).map(
+          (method) => own.find((each) => each?.name === method.name) ?? this.#passedOn({ name }, method),
+        ),
+      }))
+      .map((service) => (logsCalls ? loggedService(service, logger) : service))
+  }
+
+  /** Gives back the registration and leased keys. Call it after the calls of clients have ended. */
+  async close(): Promise<void> {
+    this.#closed.abort()
+    await this.#running
+    this.#watchUpstream.links.close()
+    this.upstream.links.close()
+  }
+
+  #passedOn(service: ServiceName, method: MethodOf<unknown, unknown>): Method {
+    const { kind, name } = method
+    const endless = ENDLESS.has(name)
+    if (kind !== 'unary') {
+      const answers = (request: unknown, origin: Origin) =>
+        this.upstream.stream(service, { ...method, kind }, request, origin)
+      return streamMethod({ ...method, kind, endless, open: (call) => relayStream(call, answers) })
+    }
+    const changesAnything = CHANGES_ANYTHING.test(name)
+    const answer = async (request: unknown, origin: Origin): Promise<unknown> => {
+      try {
+        const response = await this.upstream.ask(service, { ...method, kind }, request, origin)
+        if (
+          request instanceof etcdserverpb.AuthenticateRequest &&
+          response instanceof etcdserverpb.AuthenticateResponse
+        ) {
+          this.#feeds.onLogin(response.token, request.name)
+        }
+        return response
+      } finally {
+        if (changesAnything) this.#cache.clear()
+        if (name === 'AuthEnable') this.#leasing?.forget()
+      }
+    }
+    return unaryMethod({
+      ...method,
+      endless,
+      handle: (request, call) => relayUnary(call, (origin) => answer(request, origin)),
+    })
+  }
+
+  #use(endpoints: readonly string[]): void {
+    for (const { links } of [this.upstream, this.#watchUpstream]) {
+      links.use(endpoints)
+      links.connect()
+    }
+    this.#options.logger.info('using endpoints', { endpoints })
+  }
+
+  async #sync(): Promise<void> {
+    const { clock, logger, syncMs } = this.#options
+    const { closed } = this.#own
+    const list = (origin: Origin) =>
+      this.upstream.ask(ClusterService, ClusterService.methods.memberList, { linearizable: true }, origin)
+    while (syncMs > 0 && !closed.aborted) {
+      await rest(clock, syncMs, closed)
+      try {
+        const { members } = await ownCall(this.#own, list)
+        const found = [...new Set(members.flatMap(({ isLearner, clientUrls }) => (isLearner ? [] : clientUrls)))].sort()
+        if (found.length > 0 && found.join() !== this.upstream.links.endpoints.join()) this.#use(found)
+      } catch (error) {
+        if (!closed.aborted) logger.warn('failed to sync endpoints', { error })
+      }
+    }
+  }
+}

@@ -1,0 +1,132 @@
+// Responses to recent ranges, by token and request.
+//
+// Invariant: a response is served only for the token that fetched it, and never after the end of an overlapping write
+// through this proxy. A read reserves its entry before it is sent; a write removes reserved entries too, so a response
+// that the write has overtaken is not kept.
+//
+// Differs: etcd's cache is common to all users, and never learns of writes that take another way.
+
+import { keyOf } from '../../base/index.js'
+import type { Clock } from '../../env/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import { PROXY_LIMITS } from './limits.js'
+
+export interface KeyRange {
+  readonly key: Uint8Array
+  readonly rangeEnd: Uint8Array
+}
+
+/** Keys `[lo, hi)`. */
+interface Span {
+  readonly lo: string
+  readonly hi: string
+}
+
+interface Entry extends Span {
+  readonly untilMs: number
+  response: CachedRange | undefined
+  sizeBytes: number
+}
+
+/** An encoded RangeResponse; frozen. */
+export interface CachedRange {
+  readonly revision: number
+  readonly bytes: Uint8Array
+}
+
+/** Above all keys, whose code units are bytes. */
+const OPEN_END = '\u0100'
+
+function spanOf({ key, rangeEnd }: KeyRange): Span {
+  const [lo, hi] = [keyOf(key), keyOf(rangeEnd)]
+  return { lo, hi: hi === '' ? `${lo}\0` : hi === '\0' ? OPEN_END : hi }
+}
+
+/** A linearizable read has the name of the serializable one. Tokens have no line breaks. */
+const nameOf = (token: string | undefined, request: etcdserverpb.RangeRequest): string =>
+  `${token === undefined ? '' : `=${token}`}\n${keyOf(etcdserverpb.RangeRequestCodec.encode(request.serializable ? request : { ...request, serializable: true }))}`
+
+export class RangeCache {
+  readonly #clock: Clock
+  /** Oldest first. */
+  readonly #entries = new Map<string, Entry>()
+  #sizeBytes = 0
+
+  constructor(clock: Clock) {
+    this.#clock = clock
+  }
+
+  get size(): number {
+    this.#trim()
+    return this.#entries.size
+  }
+
+  /** True when a write has nothing to invalidate. */
+  get isEmpty(): boolean {
+    return this.#entries.size === 0
+  }
+
+  get(token: string | undefined, request: etcdserverpb.RangeRequest): CachedRange | undefined {
+    const entry = this.#entries.get(nameOf(token, request))
+    return entry !== undefined && this.#clock.monotonicMs() < entry.untilMs ? entry.response : undefined
+  }
+
+  /** Called before a read is sent. Returns the function that keeps its response. */
+  reserve(token: string | undefined, request: etcdserverpb.RangeRequest): (response: CachedRange) => void {
+    this.#trim()
+    const name = nameOf(token, request)
+    const entry = this.#entries.get(name) ?? this.#add(name, spanOf(request))
+    return (response) => {
+      if (this.#entries.get(name) !== entry || response.revision < (entry.response?.revision ?? 0)) return
+      if (response.bytes.length > PROXY_LIMITS.cacheEntryBytes) return this.#remove(name, entry)
+      const addedBytes = response.bytes.length - (entry.response?.bytes.length ?? 0)
+      entry.response = response
+      entry.sizeBytes += addedBytes
+      this.#sizeBytes += addedBytes
+      this.#trim()
+    }
+  }
+
+  /** Drops the response to this request, which a linearizable read is about to overtake. */
+  forget(token: string | undefined, request: etcdserverpb.RangeRequest): void {
+    if (this.isEmpty || this.size === 0) return
+    const name = nameOf(token, request)
+    const entry = this.#entries.get(name)
+    if (entry !== undefined) this.#remove(name, entry)
+  }
+
+  invalidate(range: KeyRange): void {
+    if (this.size === 0) return
+    const { lo, hi } = spanOf(range)
+    this.#entries.forEach((entry, name) => {
+      if (entry.lo < hi && lo < entry.hi) this.#remove(name, entry)
+    })
+  }
+
+  clear(): void {
+    this.#entries.clear()
+    this.#sizeBytes = 0
+  }
+
+  #add(name: string, { lo, hi }: Span): Entry {
+    const untilMs = this.#clock.monotonicMs() + PROXY_LIMITS.cacheAgeMs
+    const entry = { lo, hi, untilMs, response: undefined, sizeBytes: name.length + lo.length + hi.length }
+    this.#entries.set(name, entry)
+    this.#sizeBytes += entry.sizeBytes
+    return entry
+  }
+
+  #trim(): void {
+    const nowMs = this.#clock.monotonicMs()
+    for (const [name, entry] of this.#entries) {
+      const fits = this.#entries.size <= PROXY_LIMITS.cacheEntries && this.#sizeBytes <= PROXY_LIMITS.cacheBytes
+      if (fits && nowMs < entry.untilMs) return
+      this.#remove(name, entry)
+    }
+  }
+
+  #remove(name: string, entry: Entry): void {
+    this.#entries.delete(name)
+    this.#sizeBytes -= entry.sizeBytes
+  }
+}

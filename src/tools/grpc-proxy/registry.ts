@@ -1,0 +1,85 @@
+// Proxies as the members that clients see. With `--resolver-prefix` each keeps a key in the form of Go's
+// `clientv3/naming/endpoints`, so that proxies of etcd and ours list each other:
+//
+//   <prefix>/<address>   {"Op":0,"Addr":"<address>","Metadata":"{\"name\":\"<host name>\"}"}
+
+import { bytesOfText, etcdserverpb, textOf, valueOf } from '../../proto/index.js'
+import { type OwnParts, holdLease, ownCall } from './own-lease.js'
+import { message } from './upstream.js'
+
+const { KVService, Member, MemberListResponse, PutRequest, RangeRequest } = etcdserverpb
+const LIST_MS = 1000
+
+export interface Registration {
+  readonly hostName: string
+  /** Address under which clients reach this proxy. */
+  readonly address: string
+  /** Empty: the proxy does not register, and lists only itself. */
+  readonly prefix: string
+  readonly ttlSeconds: number
+}
+
+export class Registry {
+  readonly #parts: OwnParts
+  readonly #own: Registration
+  /** Result of the last read; it serves while the cluster does not answer. */
+  #known: etcdserverpb.Member[] = []
+
+  constructor(parts: OwnParts, own: Registration) {
+    this.#parts = parts
+    this.#own = own
+  }
+
+  /** Keeps this proxy registered. Resolves when it has stopped. */
+  async run(): Promise<void> {
+    const { upstream, logger } = this.#parts
+    const { hostName, address, prefix, ttlSeconds } = this.#own
+    if (prefix === '') return
+    const key = bytesOfText(`${prefix}/${address}`)
+    const value = bytesOfText(JSON.stringify({ Op: 0, Addr: address, Metadata: JSON.stringify({ name: hostName }) }))
+    await holdLease(this.#parts, ttlSeconds, async ({ id }) => {
+      const request = message(PutRequest, { key, value, lease: id })
+      await ownCall(this.#parts, (origin) => upstream.ask(KVService, KVService.methods.put, request, origin))
+      logger.info('registered session with lease', { addr: address, 'lease-ttl': ttlSeconds })
+    })
+  }
+
+  async list(): Promise<etcdserverpb.MemberListResponse> {
+    const { hostName, address, prefix } = this.#own
+    if (prefix !== '') await this.#read(prefix)
+    const members = this.#known.length > 0 ? this.#known : [message(Member, { name: hostName, clientUrls: [address] })]
+    return message(MemberListResponse, { members })
+  }
+
+  async #read(prefix: string): Promise<void> {
+    const { upstream, logger } = this.#parts
+    const request = message(RangeRequest, {
+      key: bytesOfText(`${prefix}/`),
+      rangeEnd: bytesOfText(`${prefix}0`),
+      serializable: true,
+    })
+    try {
+      const { kvs } = await ownCall(
+        this.#parts,
+        (origin) => upstream.ask(KVService, KVService.methods.range, request, origin),
+        LIST_MS,
+      )
+      this.#known = kvs.flatMap((kv) => memberOf(valueOf(kv)) ?? [])
+    } catch (error) {
+      logger.debug('failed to read the registered proxies', { prefix, error })
+    }
+  }
+}
+
+/** Returns undefined for a value that is no registration. */
+export function memberOf(value: Uint8Array): etcdserverpb.Member | undefined {
+  try {
+    const { Addr, Metadata } = JSON.parse(textOf(value)) as Record<string, unknown>
+    const { name } = JSON.parse(String(Metadata)) as Record<string, unknown>
+    return typeof Addr === 'string' && typeof name === 'string'
+      ? message(Member, { name, clientUrls: [Addr] })
+      : undefined
+  } catch {
+    return undefined
+  }
+}

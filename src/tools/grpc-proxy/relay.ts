@@ -1,0 +1,101 @@
+// Ties a call of a client to the work that answers it: headers, cancellation, back-pressure and errors.
+
+import { EtcdError, statusOf } from '../../client/index.js'
+import {
+  type Call,
+  type CallGate,
+  type CallHeaders,
+  type Codec,
+  type MessageSource,
+  PieceSource,
+  type CallMetadata,
+  Code,
+  type Status,
+  type StreamCall,
+  type StreamHandler,
+  type UnaryCall,
+} from '../../env/index.js'
+import { errors } from '../../proto/index.js'
+import { PROXY_LIMITS } from './limits.js'
+import type { Origin } from './upstream.js'
+
+export const tokenOf = (metadata: CallMetadata): string | undefined =>
+  metadata.get('token') ?? metadata.get('authorization')
+
+const NO_HEADERS: CallHeaders = {}
+const NEEDS_LEADER: CallHeaders = { hasleader: 'true' }
+
+/** Returns the headers that decide a member's answer. */
+export function headersOf({ metadata }: Call): CallHeaders {
+  const token = tokenOf(metadata)
+  const headers = metadata.get('hasleader') === 'true' ? NEEDS_LEADER : NO_HEADERS
+  return token === undefined ? headers : { ...headers, token }
+}
+
+/** A response that is encoded already. */
+export type Encoded = Uint8Array | MessageSource
+
+const SOURCE_BYTES_MIN = 64 * 1024
+
+/** Calls with a source wait for a client that is behind, instead of making its other calls be refused. */
+export const ENCODED: Codec<Encoded> = {
+  encode: (bytes) => bytes as Uint8Array,
+  decode: (bytes) => bytes,
+  source(response) {
+    if (!(response instanceof Uint8Array)) return response
+    return response.length > SOURCE_BYTES_MIN ? new PieceSource([response]) : undefined
+  },
+}
+
+function checkToken(metadata: CallMetadata): Status | undefined {
+  const token = tokenOf(metadata)
+  const isSendable =
+    token === undefined || (token.length <= PROXY_LIMITS.headerBytes && /^(?! )[ -~]*(?<! )$/.test(token))
+  return isSendable ? undefined : errors.invalidAuthToken
+}
+
+/** Refuses tokens that cannot be passed on. */
+export const tokenGate: CallGate = {
+  unary: (_method, _request, metadata) => checkToken(metadata),
+  openStream: (_method, metadata) => checkToken(metadata),
+  closeStream: () => undefined,
+}
+
+export function statusFor(error: unknown): Status {
+  return error instanceof EtcdError
+    ? statusOf(error)
+    : { code: Code.unavailable, message: `grpc-proxy: ${String(error)}` }
+}
+
+export function relayUnary<Res>(call: UnaryCall<Res>, answer: (origin: Origin) => Promise<Res>): void {
+  const gone = new AbortController()
+  call.onCancel(() => gone.abort())
+  answer({ headers: headersOf(call), signal: gone.signal }).then(
+    (response) => call.respond(response),
+    (error: unknown) => call.fail(statusFor(error)),
+  )
+}
+
+/** Passes the responses to one request on, no faster than the client reads them. */
+export function relayStream<Req, Res>(
+  call: StreamCall<Res>,
+  answers: (request: Req, origin: Origin) => AsyncIterable<Res>,
+): StreamHandler<Req> {
+  const gone = new AbortController()
+  let goOn = (): void => undefined
+  const pump = async (request: Req): Promise<void> => {
+    for await (const response of answers(request, { headers: headersOf(call), signal: gone.signal })) {
+      if (!call.send(response)) await new Promise<void>((resolve) => (goOn = resolve))
+    }
+    call.end()
+  }
+  return {
+    onMessage: (request) => void pump(request).catch((error: unknown) => call.fail(statusFor(error))),
+    onHalfClose: () => undefined,
+    onDrain: () => goOn(),
+    onCancel() {
+      gone.abort()
+      goOn()
+    },
+  }
+}

@@ -1,0 +1,237 @@
+// The proxy's way to the cluster: calls with decoded messages, inside the namespace, on top of exchanges and links.
+
+import { RingQueue, untilAborted } from '../../base/index.js'
+import { type EtcdError, type MethodOf, type ServiceName, errorOf, pause } from '../../client/index.js'
+import { type CallHeaders, type Clock, Code, type MemberLink, type Status } from '../../env/index.js'
+import { type ExchangeContext, type Outcome, type Route, UnaryExchange, isLost, isRefusal } from './exchange.js'
+import type { LargeResponses } from './large-responses.js'
+import { PROXY_LIMITS } from './limits.js'
+import { Links, type LinksOptions } from './links.js'
+import { intoNamespace, outOfNamespace } from './namespace.js'
+
+/** The caller of a request. */
+export interface Origin {
+  readonly headers: CallHeaders
+  readonly signal: AbortSignal
+}
+
+export interface UpstreamOptions extends LinksOptions {
+  /** Prefix of all keys; empty for none. */
+  readonly namespace: Uint8Array
+  readonly sendBytesMax: number
+  readonly receiveBytesMax: number
+}
+
+const REOPEN_MS = 100
+const REPEATABLE: ReadonlySet<string> = new Set(['Range', 'LeaseTimeToLive', 'LeaseLeases', 'MemberList', 'Leader'])
+/** Streams that can carry much. */
+const BULKY = /\/(Snapshot|RangeStream|Watch)$/
+
+export const failure = ({ code, message }: Status): EtcdError => errorOf(code, message)
+
+/** Resolves after `ms`, or early when `signal` aborts. */
+export const rest = (clock: Clock, ms: number, signal: AbortSignal): Promise<void> =>
+  pause({ clock, stayAwake: () => () => undefined }, ms, signal)
+
+export const message = <T extends object>(Message: new () => T, fields: Partial<T>): T =>
+  Object.assign(new Message(), fields)
+
+export const routeOf = (service: ServiceName, { name }: { readonly name: string }): Route => ({
+  path: `/${service.name}/${name}`,
+  isRepeatable: REPEATABLE.has(name),
+})
+
+export class Upstream implements ExchangeContext {
+  readonly links: Links
+  readonly large: LargeResponses
+  readonly receiveBytesMax: number
+  calls = 0
+  callBytes = 0
+  readonly #options: UpstreamOptions
+
+  constructor(options: UpstreamOptions, large: LargeResponses) {
+    this.#options = options
+    this.links = new Links(options)
+    this.large = large
+    this.receiveBytesMax = options.receiveBytesMax
+  }
+
+  get hasNamespace(): boolean {
+    return this.#options.namespace.length > 0
+  }
+
+  /** Encodes a request for the members. @throws EtcdError */
+  encode<Req>(method: MethodOf<Req, unknown>, request: Req): Uint8Array {
+    const { namespace, sendBytesMax } = this.#options
+    const bytes = method.request.encode(intoNamespace(request, namespace))
+    if (bytes.length <= sendBytesMax) return bytes
+    throw errorOf(
+      Code.resourceExhausted,
+      `trying to send message larger than max (${bytes.length} vs. ${sendBytesMax})`,
+    )
+  }
+
+  /** @throws EtcdError, or the reason of the signal */
+  async ask<Req, Res>(
+    service: ServiceName,
+    method: MethodOf<Req, Res, 'unary'>,
+    request: Req,
+    origin: Origin,
+  ): Promise<Res> {
+    const bytes = this.encode(method, request)
+    origin.signal.throwIfAborted()
+    let exchange: UnaryExchange | undefined
+    const answered = new Promise<Uint8Array>((resolve, reject) => {
+      const outcome: Outcome = {
+        wholeBytesMax: Infinity,
+        onResponse: (response) => resolve(response as Uint8Array),
+        onFailure: (status) => reject(failure(status)),
+      }
+      exchange = new UnaryExchange(this, routeOf(service, method), bytes, origin.headers, outcome)
+      exchange.start()
+    })
+    try {
+      return this.#decode(method, await untilAborted(origin.signal, answered))
+    } finally {
+      exchange?.cancel()
+    }
+  }
+
+  /**
+   * Iterates over the responses of one member, as fast as they are consumed. Until the first one, a failed member is
+   * replaced; `onOpen` then runs again, and may send the first request in place of `request`.
+   * @throws EtcdError, also from `send`, or the reason of the signal
+   */
+  async *stream<Req, Res>(
+    service: ServiceName,
+    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    request: Req | undefined,
+    { headers, signal }: Origin,
+    onOpen?: (send: (request: Req) => void) => void,
+  ): AsyncGenerator<Res, void, void> {
+    const bytes = request === undefined ? undefined : this.encode(method, request)
+    for (let tried: MemberLink[] = []; ;) {
+      signal.throwIfAborted()
+      const link = this.links.next(tried)
+      if (link === undefined) {
+        await this.#connected(signal)
+        tried = []
+        continue
+      }
+      const inbox = new Inbox(this, link, routeOf(service, method).path, headers, signal)
+      try {
+        if (bytes !== undefined) inbox.call.write(bytes, method.kind === 'server_stream')
+        onOpen?.((more) => inbox.call.write(this.encode(method, more), false))
+        while (inbox.hasNext || (await inbox.filled())) {
+          signal.throwIfAborted()
+          yield this.#decode(method, inbox.next())
+        }
+      } finally {
+        inbox.close()
+      }
+      signal.throwIfAborted()
+      const status = inbox.status!
+      if (status.code === Code.ok) return
+      const isRefused = isRefusal(status, headers)
+      if (inbox.isAnswered || !(isRefused || isLost(status))) throw failure(status)
+      tried.push(link)
+      if (this.links.hasOther(tried)) continue
+      if (isRefused) throw failure(status)
+      tried = []
+      await rest(this.#options.clock, REOPEN_MS, signal)
+    }
+  }
+
+  #decode<Res>(method: Pick<MethodOf<unknown, Res>, 'response'>, bytes: Uint8Array): Res {
+    return outOfNamespace(method.response.decode(bytes, 0, bytes.length), this.#options.namespace)
+  }
+
+  async #connected(signal: AbortSignal): Promise<void> {
+    const waiter = { onConnected: (): void => undefined }
+    this.links.wait(waiter)
+    try {
+      await untilAborted(signal, new Promise<void>((resolve) => (waiter.onConnected = resolve)))
+    } finally {
+      this.links.withdraw(waiter)
+    }
+  }
+}
+
+/** Responses of one stream that wait for their consumer. The member is held back while there are any. */
+class Inbox {
+  readonly call
+  status: Status | undefined
+  isAnswered = false
+  readonly #large: LargeResponses
+  readonly #signal: AbortSignal
+  readonly #messages = new RingQueue<Uint8Array>()
+  readonly #isBulky: boolean
+  #receivedBytes = 0
+  /** Memory for a wider window, which a stream gets when it has used up a first one. */
+  #share: { sizeBytes: number } | undefined
+  #onChange: (() => void) | undefined
+  readonly #wake = (): void => this.#onChange?.()
+
+  constructor(
+    { large, receiveBytesMax }: ExchangeContext,
+    link: MemberLink,
+    path: string,
+    headers: CallHeaders,
+    signal: AbortSignal,
+  ) {
+    this.#large = large
+    this.#signal = signal
+    this.#isBulky = BULKY.test(path)
+    this.call = link.call(path, headers, receiveBytesMax, this)
+    signal.addEventListener('abort', this.#wake)
+  }
+
+  get hasNext(): boolean {
+    return this.#messages.length > 0
+  }
+
+  next(): Uint8Array {
+    return this.#messages.shift()!
+  }
+
+  /** Resolves with true at the next response, with false at the end. */
+  async filled(): Promise<boolean> {
+    this.call.release()
+    if (this.status === undefined && !this.#signal.aborted)
+      await new Promise<void>((resolve) => (this.#onChange = resolve))
+    this.#onChange = undefined
+    return this.hasNext
+  }
+
+  close(): void {
+    this.#signal.removeEventListener('abort', this.#wake)
+    this.call.cancel()
+    if (this.#share !== undefined) this.#large.remove(this.#share)
+  }
+
+  onMessage(bytes: Uint8Array): void {
+    this.isAnswered = true
+    this.#messages.push(bytes)
+    this.call.hold()
+    this.#count(bytes.length)
+    this.#wake()
+  }
+
+  onBegun(sizeBytes: number): undefined {
+    if (sizeBytes > PROXY_LIMITS.windowBytes) this.#count(sizeBytes)
+  }
+
+  onEnd(status: Status): void {
+    this.status = status
+    this.#wake()
+  }
+
+  #count(sizeBytes: number): void {
+    this.#receivedBytes += sizeBytes
+    if (!this.#isBulky || this.#share !== undefined || this.#receivedBytes <= PROXY_LIMITS.windowBytes) return
+    const spareBytes = this.#large.spareBytes(PROXY_LIMITS.streamWindowBytes)
+    if (spareBytes === 0) return
+    this.#large.add((this.#share = { sizeBytes: spareBytes }))
+    this.call.widen(spareBytes)
+  }
+}

@@ -1,0 +1,223 @@
+// One Watch call of a client: its requests in order, its watch ids, and its pace.
+//
+// Events are never queued for a client that is behind. Its watchers leave their feeds, and continue from the cluster's
+// history when it reads again.
+
+import { RingQueue } from '../../base/index.js'
+import { type CallHeaders, Code, type Status, type StreamCall, type StreamHandler } from '../../env/index.js'
+import { errors, etcdserverpb } from '../../proto/index.js'
+import { PROXY_LIMITS } from './limits.js'
+import { headersOf } from './relay.js'
+import { message } from './upstream.js'
+import type { WatchFeeds } from './watch-feeds.js'
+import { NO_WATCH, Watcher, type WatcherStream } from './watcher.js'
+
+/** A watcher to create, the id of one to cancel, or a progress request. */
+type Request = Watcher | bigint | 'progress'
+type WatchResponse = etcdserverpb.WatchResponse
+
+const DUPLICATE_ID = 'mvcc: duplicate watch ID provided on the WatchStream'
+
+export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, WatcherStream {
+  readonly headers: CallHeaders
+  readonly #call: StreamCall<WatchResponse>
+  readonly #feeds: WatchFeeds
+  readonly #watchers = new Map<bigint, Watcher>()
+  /** Requests behind the watchers that are being created: clients match responses by their order. */
+  readonly #requests = new RingQueue<Request>()
+  #requestBytes = 0
+  readonly #creating = new Set<Watcher>()
+  #nextId = 0n
+  /** Watchers that have missed events, longest waiting first, and those that are fetching them. */
+  readonly #paused = new Set<Watcher>()
+  readonly #catchingUp = new Set<Watcher>()
+  /** Watchers that the answer to a progress request waits for. */
+  readonly #unreported = new Set<Watcher>()
+  /** Newest header of a member. */
+  #header = new etcdserverpb.ResponseHeader()
+  #lastEventRevision = 0
+
+  constructor(call: StreamCall<WatchResponse>, feeds: WatchFeeds) {
+    this.#call = call
+    this.#feeds = feeds
+    this.headers = headersOf(call)
+  }
+
+  onMessage({ createRequest, cancelRequest, progressRequest }: etcdserverpb.WatchRequest): void {
+    const request = createRequest
+      ? new Watcher(this, createRequest)
+      : (cancelRequest?.watchId ?? (progressRequest && 'progress'))
+    if (request === undefined) return
+    this.#requests.push(request)
+    this.#requestBytes += sizeOf(request)
+    if (this.#requests.length > PROXY_LIMITS.streamRequests || this.#requestBytes > PROXY_LIMITS.streamRequestBytes) {
+      return this.fail(errors.tooManyRequests)
+    }
+    this.#work()
+  }
+
+  onHalfClose(): void {
+    // The existing watchers go on.
+  }
+
+  onCancel(): void {
+    this.#requests.clear()
+    for (const set of [this.#paused, this.#catchingUp, this.#unreported]) set.clear()
+    for (const watcher of this.#creating) this.#drop(watcher)
+    this.#creating.clear()
+    for (const watcher of this.#watchers.values()) this.#drop(watcher)
+  }
+
+  onDrain(): void {
+    for (const watcher of this.#paused) {
+      if (this.#isFull || this.#catchingUp.size >= PROXY_LIMITS.catchingUp) return
+      this.#paused.delete(watcher)
+      this.#catchingUp.add(watcher)
+      this.#feeds.add(watcher, true)
+    }
+  }
+
+  fail(status: Status): void {
+    this.onCancel()
+    this.#call.fail(status)
+  }
+
+  onCreated(watcher: Watcher, response: WatchResponse): void {
+    if (watcher.isCreated) {
+      // Only the client can renew its token. After UNAVAILABLE it does, and watches again from its last revision.
+      if (response.canceled)
+        this.fail({ code: Code.unavailable, message: `grpc-proxy: cannot resume a watch: ${response.cancelReason}` })
+      return
+    }
+    this.#creating.delete(watcher)
+    const watchId = watcher.id
+    if (response.canceled || (watchId !== 0n && this.#watchers.has(watchId))) {
+      this.#drop(watcher)
+      this.#send(NO_WATCH, response.canceled ? response : { ...response, canceled: true, cancelReason: DUPLICATE_ID })
+    } else {
+      watcher.id = watchId === 0n ? this.#mintId() : watchId
+      watcher.isCreated = true
+      this.#watchers.set(watcher.id, watcher)
+      this.#send(watcher.id, response)
+      if (this.#unreported.size > 0) this.#askProgress(watcher)
+    }
+    this.#work()
+  }
+
+  onEvents(watcher: Watcher, pieces: readonly WatchResponse[], lastRevision: number): boolean {
+    const isTaken = !this.#isFull
+    if (isTaken) {
+      this.#lastEventRevision = Math.max(this.#lastEventRevision, lastRevision)
+      for (const piece of pieces) this.#send(watcher.id, piece)
+    } else {
+      this.#feeds.remove(watcher)
+      this.#paused.add(watcher)
+    }
+    this.#endTurn(watcher)
+    return isTaken
+  }
+
+  onProgress(watcher: Watcher, response: WatchResponse): void {
+    this.#endTurn(watcher)
+    if (response.watchId === NO_WATCH) {
+      this.#header = response.header ?? this.#header
+      this.#onReported(watcher)
+    } else if (watcher.progressNotify && !this.#isFull) this.#send(watcher.id, response)
+  }
+
+  /** After a compaction the id stays in use until the client cancels it, as on a member. */
+  onCanceled(watcher: Watcher, response: WatchResponse): void {
+    this.#send(watcher.id, response)
+    this.#endTurn(watcher)
+    if (response.compactRevision > 0) return
+    this.#drop(watcher)
+    this.#onReported(watcher)
+  }
+
+  get #isFull(): boolean {
+    return this.#call.bufferedBytes > PROXY_LIMITS.unreadBytes
+  }
+
+  #work(): void {
+    for (let request = this.#requests.peek(); request !== undefined; request = this.#requests.peek()) {
+      if (this.#creating.size >= (request instanceof Watcher ? PROXY_LIMITS.openingWatches : 1)) return
+      this.#requests.shift()
+      this.#requestBytes -= sizeOf(request)
+      if (request instanceof Watcher) this.#create(request)
+      else if (request !== 'progress') this.#cancel(request)
+      else for (const watcher of this.#watchers.values()) this.#askProgress(watcher)
+    }
+  }
+
+  #create(watcher: Watcher): void {
+    if (this.#feeds.watcherCount >= PROXY_LIMITS.watchers) return this.fail(errors.tooManyRequests)
+    this.#feeds.watcherCount++
+    this.#creating.add(watcher)
+    this.#feeds.add(watcher)
+  }
+
+  #cancel(id: bigint): void {
+    const watcher = this.#watchers.get(id)
+    if (watcher === undefined) return
+    this.#drop(watcher)
+    this.#send(id, message(etcdserverpb.WatchResponse, { header: this.#header, canceled: true }))
+    this.#endTurn(watcher)
+    this.#onReported(watcher)
+  }
+
+  #drop(watcher: Watcher): void {
+    this.#feeds.watcherCount--
+    this.#feeds.remove(watcher)
+    this.#paused.delete(watcher)
+    if (watcher.isCreated) this.#watchers.delete(watcher.id)
+  }
+
+  /** Lets the next paused watcher catch up, if this one was doing so. */
+  #endTurn(watcher: Watcher): void {
+    if (this.#catchingUp.delete(watcher)) this.onDrain()
+  }
+
+  #askProgress(watcher: Watcher): void {
+    this.#unreported.add(watcher)
+    this.#feeds.askProgress(watcher)
+  }
+
+  /**
+   * Answers a progress request after its last report. Feeds do not move in step, and clients resume behind the revision
+   * that they are told: if an event has passed the common one, each watcher is told its own.
+   */
+  #onReported(watcher: Watcher): void {
+    if (!this.#unreported.delete(watcher) || this.#unreported.size > 0 || this.#watchers.size === 0) return
+    const tell = (id: bigint, revision: number): void =>
+      this.#send(id, message(etcdserverpb.WatchResponse, { header: { ...this.#header, revision } }))
+    const common = [...this.#watchers.values()].reduce((lowest, { next }) => Math.min(lowest, next - 1), Infinity)
+    if (common >= this.#lastEventRevision) tell(NO_WATCH, common)
+    else for (const [id, { next }] of this.#watchers) tell(id, next - 1)
+  }
+
+  #send(watchId: bigint, response: WatchResponse): void {
+    if (response.header !== undefined && response.header.revision > this.#header.revision)
+      this.#header = response.header
+    this.#call.send(response.watchId === watchId ? response : withId(response, watchId))
+  }
+
+  #mintId(): bigint {
+    while (this.#watchers.has(this.#nextId)) this.#nextId++
+    return this.#nextId++
+  }
+}
+
+const sizeOf = (request: Request): number => (request instanceof Watcher ? request.spec.length : 0)
+
+function withId(response: WatchResponse, watchId: bigint): WatchResponse {
+  const own = new etcdserverpb.WatchResponse()
+  own.header = response.header
+  own.watchId = watchId
+  own.created = response.created
+  own.canceled = response.canceled
+  own.compactRevision = response.compactRevision
+  own.cancelReason = response.cancelReason
+  own.fragment = response.fragment
+  own.events = response.events
+  return own
+}

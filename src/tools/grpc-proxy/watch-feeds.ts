@@ -1,0 +1,245 @@
+// Watches on the cluster (feeds), each shared by the watchers of one user that want the same events.
+//
+// Every watcher starts on a new feed in the lane of its own token, so that a member decides on its permission and its
+// first revision. It then moves to an equal feed of the same user and member as soon as that has not passed an event
+// which it needs, and a feed without watchers is canceled. When a lane breaks, its watchers start again: those with
+// the same token and range on one feed, from the lowest revision that one of them needs.
+//
+// Invariant: a watcher gets events only after a member has accepted its token for exactly this range, and only from a
+// watch of its own user, which the member can end when the permission is gone.
+// Invariant: a watcher has got all its events below `next`, and its feed will bring all from `next` on.
+//
+// Rejected: checking a joining watcher with a read, as etcd does. That costs a call, counts all keys of the range, and
+// judges another request than the one that was made.
+
+import type { Clock, Counter, Metrics } from '../../env/index.js'
+import { SharedWatchResponse, type etcdserverpb, modRevisionOf, mvccpb } from '../../proto/index.js'
+import { PROXY_LIMITS } from './limits.js'
+import { type Upstream, message } from './upstream.js'
+import { Lane, type LaneOwner, type Steps } from './watch-lane.js'
+import type { Feed, Watcher } from './watcher.js'
+
+type WatchResponse = etcdserverpb.WatchResponse
+
+export interface FeedParts {
+  readonly upstream: Pick<Upstream, 'stream'>
+  readonly clock: Clock
+  readonly metrics: Metrics
+  readonly receiveBytesMax: number
+}
+
+export class WatchFeeds implements LaneOwner {
+  readonly upstream: Pick<Upstream, 'stream'>
+  readonly clock: Clock
+  readonly receiveBytesMax: number
+  /** Watchers of all streams, with or without a feed; kept by the streams. */
+  watcherCount = 0
+  readonly #lanes = new Map<string, Lane>()
+  readonly #joinable = new Map<string, Feed>()
+  /** Users by the tokens that they got through this proxy, oldest first. */
+  readonly #users = new Map<string, string>()
+  readonly #savedEvents: Counter
+  /** Watchers of all feeds, without the first of each. */
+  #sharing = 0
+  #spent = 0
+  #nextTurn: Promise<void> | undefined
+
+  constructor({ upstream, clock, metrics, receiveBytesMax }: FeedParts) {
+    this.upstream = upstream
+    this.clock = clock
+    this.receiveBytesMax = receiveBytesMax
+    this.#savedEvents = metrics.counter(
+      'etcd_grpc_proxy_events_coalescing_total',
+      'Watch responses that members did not have to send.',
+    )
+    metrics.gaugeFrom(
+      'etcd_grpc_proxy_watchers_coalescing_total',
+      'Watchers that share the watch of another.',
+      () => this.#sharing,
+    )
+  }
+
+  /** Notes the user of a token, so that its watchers can share feeds with those of the user's other tokens. */
+  onLogin(token: string, user: string): void {
+    if (token.length + user.length > PROXY_LIMITS.loginBytes) return
+    this.#users.set(token, user)
+    if (this.#users.size > PROXY_LIMITS.logins) this.#users.delete(this.#users.keys().next().value!)
+  }
+
+  /** Starts a watcher at its next revision. Those that are `behind` get a lane of their own, where they delay no other. */
+  add(watcher: Watcher, isBehind = false): void {
+    const { headers } = watcher.stream
+    const name = `${isBehind ? 'b' : 'a'}${headers.hasleader ?? ''}${headers.token === undefined ? '' : `=${headers.token}`}`
+    let lane = this.#lanes.get(name)
+    if (lane === undefined) this.#lanes.set(name, (lane = new Lane(this, name, headers)))
+    this.#move(watcher, lane.feedFor(watcher))
+  }
+
+  /** Idempotent. */
+  remove(watcher: Watcher): void {
+    const { feed } = watcher
+    if (feed === undefined) return
+    watcher.feed = undefined
+    feed.watchers.delete(watcher)
+    feed.lane.forget(watcher)
+    if (feed.watchers.size > 0) return void this.#sharing--
+    this.#hide(feed)
+    feed.lane.cancel(feed)
+  }
+
+  /** Leads to `onProgress`, unless the watcher is paused or starts in the future. */
+  askProgress(watcher: Watcher): void {
+    watcher.feed?.lane.askProgress(watcher)
+  }
+
+  // ---- calls of the lanes
+
+  spend(cost: number): Promise<void> | undefined {
+    this.#nextTurn ??= this.clock.yieldTurn().then(() => {
+      this.#nextTurn = undefined
+      this.#spent = 0
+    })
+    this.#spent += cost
+    return this.#spent < PROXY_LIMITS.watchersPerTurn ? undefined : this.#nextTurn
+  }
+
+  onClosed(lane: Lane): void {
+    this.#lanes.delete(lane.name)
+  }
+
+  *onCreated(feed: Feed, response: WatchResponse): Steps {
+    const { revision = 0, memberId } = response.header ?? {}
+    const { lane, isReopening } = feed
+    const isEarly = !isReopening && feed.from > revision
+    feed.isReopening = false
+    if (isReopening && !response.canceled && revision >= feed.from) return lane.reopen(feed)
+    if (isReopening || feed.from === 0) feed.from = revision + 1
+    feed.isLive = feed.from > revision
+    feed.createdAt = revision
+    for (const watcher of feed.watchers) {
+      watcher.next = Math.max(1, watcher.next || revision + 1)
+      if (response.canceled) this.remove(watcher)
+      watcher.stream.onCreated(watcher, response)
+      yield 1
+    }
+    if (feed.watchers.size === 0) return lane.cancel(feed)
+    const { hasleader = '', token } = lane.headers
+    const user = token === undefined ? undefined : this.#users.get(token)
+    const owner = user === undefined ? (token === undefined ? '' : `t${token}`) : `u${user}`
+    feed.kind = `${memberId}${hasleader} ${owner.length} ${owner}${feed.spec}`
+    if (!isEarly) return yield* this.#merge(feed)
+    // A watch that starts in the future makes the member ignore the progress requests of the whole lane.
+    yield* this.#join(feed, this.#joinable.get(`+${feed.kind}`))
+    feed.isReopening = true
+    if (feed.watchers.size > 0) lane.reopen(feed)
+  }
+
+  onResponse(feed: Feed, response: WatchResponse, sizeBytes: number): Steps {
+    if (response.canceled) return this.#onCanceled(feed, response)
+    return response.events.length > 0 ? this.#onEvents(feed, response, sizeBytes) : this.#onNotice(feed, response)
+  }
+
+  *onBroken(feed: Feed): Steps {
+    this.#hide(feed)
+    for (const watcher of feed.watchers) {
+      this.add(watcher)
+      yield 1
+    }
+  }
+
+  *#onCanceled(feed: Feed, response: WatchResponse): Steps {
+    const { compactRevision } = response
+    this.#hide(feed)
+    for (const watcher of feed.watchers) {
+      const { stream } = watcher
+      if (compactRevision > 0 ? watcher.next < compactRevision : stream.headers.token === feed.lane.headers.token) {
+        this.remove(watcher)
+        stream.onCanceled(watcher, response)
+      } else this.add(watcher)
+      yield 1
+    }
+  }
+
+  *#onEvents(feed: Feed, response: WatchResponse, sizeBytes: number): Steps {
+    // Most clients have one watcher on a stream, and share the encoding for its id.
+    response.watchId = 0n
+    // Fragments are passed on together: a watcher cannot start again within a revision.
+    const pieces = (feed.fragments ??= [])
+    pieces.push(message(SharedWatchResponse, response))
+    if (response.fragment) return
+    feed.fragments = undefined
+    const [first, last] = [revisionOf(pieces[0]!.events[0]!), revisionOf(response.events.at(-1)!)]
+    feed.from = last + 1
+    feed.isLive ||= last >= feed.createdAt
+    if (!feed.name.startsWith('+')) this.#hide(feed)
+    this.#savedEvents.inc(Math.max(0, feed.watchers.size - 1))
+    const cost = 1 + (pieces.length * sizeBytes) / 1024
+    for (const watcher of feed.watchers) {
+      if (watcher.next <= last) {
+        const own = watcher.next <= first ? pieces : piecesFrom(pieces, watcher.next)
+        if (watcher.stream.onEvents(watcher, own, last)) watcher.next = last + 1
+      }
+      yield cost
+    }
+    yield* this.#merge(feed)
+  }
+
+  *#onNotice(feed: Feed, response: WatchResponse): Steps {
+    const next = (response.header?.revision ?? 0) + 1
+    if (!feed.name.startsWith('+')) this.#hide(feed)
+    feed.isLive ||= feed.from <= next
+    feed.from = Math.max(feed.from, next)
+    for (const watcher of feed.watchers) {
+      if (watcher.next <= next) {
+        watcher.next = next
+        watcher.stream.onProgress(watcher, response)
+      }
+      yield 1
+    }
+    yield* this.#merge(feed)
+  }
+
+  /** Moves the watchers to the live feed, or to one at the same revision. Without either, offers this one to others. */
+  *#merge(feed: Feed): Steps {
+    if (feed.watchers.size === 0 || feed.name.startsWith('+')) return
+    const liveName = `+${feed.kind}`
+    yield* this.#join(feed, this.#joinable.get(liveName))
+    if (feed.watchers.size === 0) return
+    const name = feed.isLive && !this.#joinable.has(liveName) ? liveName : `${feed.from} ${feed.isLive} ${feed.kind}`
+    const other = this.#joinable.get(name)
+    if (other === undefined) this.#joinable.set((feed.name = name), feed)
+    else yield* this.#join(feed, other)
+  }
+
+  /** Moves watchers for as long as `other` is on offer and has passed none of their events. */
+  *#join(feed: Feed, other: Feed | undefined): Steps {
+    if (other === undefined) return
+    for (const watcher of feed.watchers) {
+      if (other.name === '' || other.from > feed.from) return
+      this.#move(watcher, other)
+      yield 1
+    }
+  }
+
+  #move(watcher: Watcher, feed: Feed): void {
+    const isAsking = watcher.feed?.lane.forget(watcher) === true
+    this.remove(watcher)
+    if (feed.watchers.add(watcher).size > 1) this.#sharing++
+    watcher.feed = feed
+    // One string for all.
+    watcher.spec = feed.spec
+    if (isAsking) this.askProgress(watcher)
+  }
+
+  #hide(feed: Feed): void {
+    if (feed.name !== '') this.#joinable.delete(feed.name)
+    feed.name = ''
+  }
+}
+
+const revisionOf = (event: Uint8Array): number => modRevisionOf(mvccpb.EventCodec.decode(event, 0, event.length).kv!)
+
+const piecesFrom = (pieces: readonly WatchResponse[], revision: number): WatchResponse[] =>
+  pieces
+    .map((piece) => ({ ...piece, events: piece.events.filter((event) => revisionOf(event) >= revision) }))
+    .filter(({ events }) => events.length > 0)

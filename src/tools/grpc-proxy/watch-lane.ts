@@ -1,0 +1,302 @@
+// One Watch stream to a member (a lane), which carries the feeds of all clients with the same headers.
+//
+// A feed waits, is being opened, then is open. Members answer create requests in order, so both stages are queues, and
+// a broken stream leaves their order as it was. Responses are handled one after the other, in slices; meanwhile flow
+// control holds the member back. No client can: watchers that are behind leave their feeds.
+
+import { RingQueue } from '../../base/index.js'
+import { type CallHeaders, type Clock, Code, type Codec, type Status, type Timer } from '../../env/index.js'
+import { etcdserverpb } from '../../proto/index.js'
+import { isLost, isRefusal } from './exchange.js'
+import { PROXY_LIMITS } from './limits.js'
+import { statusFor } from './relay.js'
+import { type Upstream, message, rest } from './upstream.js'
+import { Feed, type FeedLane, NO_WATCH, type Watcher } from './watcher.js'
+
+const { WatchRequest, WatchResponseCodec, WatchService } = etcdserverpb
+type WatchResponse = etcdserverpb.WatchResponse
+
+/** Work in steps. Each yields its cost: 1 for a watcher, and 1 for each KiB that it is sent. */
+export type Steps = Generator<number, void, void>
+
+/** Handles the responses of all lanes. */
+export interface LaneOwner {
+  readonly upstream: Pick<Upstream, 'stream'>
+  readonly clock: Clock
+  readonly receiveBytesMax: number
+  onCreated(feed: Feed, response: WatchResponse): Steps
+  /** Receives events, notices and the cancellation of an open feed. */
+  onResponse(feed: Feed, response: WatchResponse, sizeBytes: number): Steps
+  /** Starts the watchers of a feed again that has lost its stream. */
+  onBroken(feed: Feed): Steps
+  /** Counts a step. Returns a promise to wait for when this turn's budget is spent. */
+  spend(cost: number): Promise<void> | undefined
+  onClosed(lane: Lane): void
+}
+
+const REOPEN_MS = 50
+/** Time for which an empty lane stays open. */
+const LINGER_MS = 1000
+/** Time after which a progress request is repeated: members ignore it while any watch of the stream is behind. */
+const PROGRESS_MS = 200
+
+export class Lane implements FeedLane {
+  readonly name: string
+  readonly headers: CallHeaders
+  readonly #owner: LaneOwner
+  readonly #closed = new AbortController()
+  readonly #waiting = new RingQueue<Feed>()
+  #lastWaiting: Feed | undefined
+  /** Waiting feeds of watchers that start again, by their spec. */
+  readonly #resuming = new Map<string, Feed>()
+  readonly #opening = new RingQueue<Feed>()
+  /** Feeds whose request was lost with its stream. They go before `#waiting`. */
+  #unanswered: Feed[] = []
+  readonly #open = new Map<bigint, Feed>()
+  #send: ((request: etcdserverpb.WatchRequest) => void) | undefined
+  #isSendDue = false
+  #isRunning = false
+  #linger: Timer | undefined
+  /** Watchers whose progress request is under way, and those that wait for the next one. */
+  readonly #asked = new Set<Watcher>()
+  readonly #toAsk = new Set<Watcher>()
+  #asking: Timer | undefined
+  /** Progress requests sent, and a lower bound for the number of the last one that was answered. */
+  #asks = 0
+  #answered = 0
+  /** Sizes of the decoded responses are noted here, since one that is too large must not end the stream. */
+  #sizeBytes = 0
+
+  constructor(owner: LaneOwner, name: string, headers: CallHeaders) {
+    this.#owner = owner
+    this.name = name
+    this.headers = headers
+  }
+
+  /** Returns a waiting feed for the watcher. Only the last one can take a new watcher without changing the order. */
+  feedFor({ spec, next, isCreated }: Watcher): Feed {
+    let feed = isCreated ? this.#resuming.get(spec) : this.#lastWaiting
+    if (feed === undefined || (!isCreated && (feed.spec !== spec || feed.from !== next))) {
+      this.#enqueue((feed = new Feed(this, spec, next)))
+      if (isCreated) this.#resuming.set(spec, feed)
+    }
+    feed.from = Math.min(feed.from, next)
+    return feed
+  }
+
+  /** Replaces the watch of an open feed. */
+  reopen(feed: Feed): void {
+    this.cancel(feed)
+    this.#enqueue(feed)
+    this.#lastWaiting = undefined
+  }
+
+  /** Ends the watch of an open feed. Other feeds are dropped when their turn comes without watchers. */
+  cancel(feed: Feed): void {
+    const { id } = feed
+    feed.id = undefined
+    if (id !== undefined && this.#open.delete(id)) {
+      const request = new WatchRequest()
+      request.cancelRequest = { watchId: id }
+      this.#send?.(request)
+    }
+    this.#closeIfEmpty()
+  }
+
+  askProgress(watcher: Watcher): void {
+    this.#toAsk.add(watcher)
+    // Later, so that one request serves all watchers of the client.
+    this.#asking ??= this.#owner.clock.after(0, () => this.#ask())
+  }
+
+  /** Withdraws the watcher's progress request. Returns whether it had one. */
+  forget(watcher: Watcher): boolean {
+    if (this.#asking === undefined) return false
+    const wasAsked = this.#asked.delete(watcher)
+    return this.#toAsk.delete(watcher) || wasAsked
+  }
+
+  #enqueue(feed: Feed): void {
+    this.#waiting.push((this.#lastWaiting = feed))
+    if (!this.#isRunning) void this.#run()
+    this.#sendSoon()
+  }
+
+  #sendSoon(): void {
+    if (this.#isSendDue) return
+    this.#isSendDue = true
+    this.#owner.clock.soon(() => {
+      this.#isSendDue = false
+      this.#sendWaiting()
+    })
+  }
+
+  #sendWaiting(): void {
+    for (let left = PROXY_LIMITS.openingWatches - this.#opening.length; left > 0 && this.#send !== undefined; left--) {
+      const feed = this.#unanswered.shift() ?? this.#waiting.shift()
+      if (feed === undefined) return this.#closeIfEmpty()
+      if (feed === this.#lastWaiting) this.#lastWaiting = undefined
+      if (this.#resuming.get(feed.spec) === feed) this.#resuming.delete(feed.spec)
+      if (feed.watchers.size > 0) this.#create(feed, this.#send)
+      else this.#sendSoon()
+    }
+  }
+
+  #create(feed: Feed, send: (request: etcdserverpb.WatchRequest) => void): void {
+    const request = new WatchRequest()
+    request.createRequest = feed.createRequest()
+    feed.asksBefore = this.#asks
+    try {
+      send(request)
+      this.#opening.push(feed)
+    } catch (error) {
+      for (const { stream } of feed.watchers) stream.fail(statusFor(error))
+      this.#sendSoon()
+    }
+  }
+
+  #closeIfEmpty(): void {
+    if (this.#open.size > 0 || this.#linger !== undefined || this.#closed.signal.aborted) return
+    this.#linger = this.#owner.clock.after(LINGER_MS, () => {
+      this.#linger = undefined
+      if (this.#open.size > 0 || this.#hasWatchers(this.#opening) || this.#hasWatchers(this.#waiting)) return
+      if (this.#unanswered.some(({ watchers }) => watchers.size > 0)) return
+      this.#asking?.cancel()
+      this.#closed.abort()
+      this.#owner.onClosed(this)
+    })
+  }
+
+  #hasWatchers(feeds: RingQueue<Feed>): boolean {
+    for (let i = 0; i < feeds.length; i++) if (feeds.at(i).watchers.size > 0) return true
+    return false
+  }
+
+  /** Keeps a stream open until the lane is closed. */
+  async #run(): Promise<void> {
+    this.#isRunning = true
+    const { upstream, clock } = this.#owner
+    const origin = { headers: this.headers, signal: this.#closed.signal }
+    const response: Codec<WatchResponse> = {
+      ...WatchResponseCodec,
+      decode: (bytes, start, end) => {
+        this.#sizeBytes = end - start
+        return WatchResponseCodec.decode(bytes, start, end)
+      },
+    }
+    const method = { ...WatchService.methods.watch, response }
+    while (!origin.signal.aborted) {
+      let isAnswered = false
+      let status: Status | undefined
+      try {
+        for await (const next of upstream.stream(WatchService, method, undefined, origin, (send) =>
+          this.#onOpen(send),
+        )) {
+          isAnswered = true
+          for (const cost of this.#stepsFor(next)) {
+            const turn = this.#owner.spend(cost)
+            if (turn !== undefined) await turn
+          }
+        }
+      } catch (error) {
+        status = statusFor(error)
+      }
+      this.#send = undefined
+      if (origin.signal.aborted) return
+      for (const cost of this.#onEnd(status, isAnswered)) {
+        const turn = this.#owner.spend(cost)
+        if (turn !== undefined) await turn
+      }
+      this.#closeIfEmpty()
+      await rest(clock, REOPEN_MS, origin.signal)
+    }
+  }
+
+  #onOpen(send: (request: etcdserverpb.WatchRequest) => void): void {
+    this.#send = send
+    this.#unanswered = [...this.#opening.drain(), ...this.#unanswered]
+    for (const feed of this.#unanswered) feed.isReopening = false
+    this.#asks = this.#answered = 0
+    this.#sendSoon()
+  }
+
+  #stepsFor(response: WatchResponse): Iterable<number> {
+    if (response.created) {
+      const feed = this.#opening.shift()
+      if (feed === undefined) return []
+      if (this.#waiting.length + this.#unanswered.length > 0) this.#sendSoon()
+      if (!response.canceled) this.#open.set((feed.id = response.watchId), feed)
+      return this.#owner.onCreated(feed, response)
+    }
+    if (response.watchId === NO_WATCH) return this.#onProgress(response)
+    const feed = this.#open.get(response.watchId)
+    if (feed === undefined) return []
+    if (this.#sizeBytes <= this.#owner.receiveBytesMax) return this.#owner.onResponse(feed, response, this.#sizeBytes)
+    const text = `grpc: received message larger than max (${this.#sizeBytes} vs. ${this.#owner.receiveBytesMax})`
+    return failing([feed], { code: Code.resourceExhausted, message: text })
+  }
+
+  *#onEnd(status: Status | undefined, isAnswered: boolean): Steps {
+    if (
+      status?.code === Code.resourceExhausted &&
+      status.message.includes('larger than max') &&
+      this.#opening.length > 0
+    ) {
+      // The member's limit is below the proxy's. Only the longest request is certain to be above it.
+      const feeds = Array.from({ length: this.#opening.length }, (_, i) => this.#opening.at(i))
+      yield* failing([feeds.reduce((a, b) => (b.spec.length > a.spec.length ? b : a))], status)
+    } else if (status !== undefined && !isAnswered && (!isLost(status) || isRefusal(status, this.headers))) {
+      // The stream itself is refused, and all that wait for it have its headers.
+      this.#resuming.clear()
+      this.#lastWaiting = undefined
+      yield* failing([...this.#opening.drain(), ...this.#unanswered.splice(0), ...this.#waiting.drain()], status)
+    }
+    for (const feed of this.#open.values()) yield* this.#owner.onBroken(feed)
+  }
+
+  #ask(): void {
+    this.#asking?.cancel()
+    this.#asking = undefined
+    for (const watcher of this.#toAsk) this.#asked.add(watcher)
+    this.#toAsk.clear()
+    if (this.#asked.size === 0) return
+    this.#asking = this.#owner.clock.after(PROGRESS_MS, () => this.#ask())
+    if (this.#open.size === 0) return
+    this.#asks++
+    this.#send?.(message(WatchRequest, { progressRequest: {} }))
+  }
+
+  /**
+   * Handles the answer to a progress request. It covers the watches that the member had when it was made, but etcd may
+   * deliver it after the confirmation of a later one, whose history is still to come.
+   */
+  *#onProgress(response: WatchResponse): Steps {
+    const revision = response.header?.revision ?? 0
+    this.#answered++
+    let isIncomplete = false
+    for (const watcher of [...this.#asked]) {
+      const { feed } = watcher
+      if (feed?.id === undefined || !this.#asked.has(watcher)) continue
+      if (revision > feed.createdAt) this.#answered = Math.max(this.#answered, feed.asksBefore + 1)
+      if (!feed.isLive && this.#answered <= feed.asksBefore) {
+        isIncomplete = true
+        continue
+      }
+      this.#asked.delete(watcher)
+      if (watcher.next > revision + 1) continue
+      watcher.next = revision + 1
+      watcher.stream.onProgress(watcher, response)
+      yield 1
+    }
+    if (isIncomplete || this.#toAsk.size > 0 || this.#asked.size === 0) this.#ask()
+  }
+}
+
+function* failing(feeds: readonly Feed[], status: Status): Steps {
+  for (const { watchers } of feeds) {
+    for (const { stream } of watchers) {
+      stream.fail(status)
+      yield 1
+    }
+  }
+}

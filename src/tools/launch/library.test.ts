@@ -1,0 +1,54 @@
+import { readFileSync, readdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import t from 'tap'
+import { temporaryFolder } from '../../host/testing.js'
+import { loadLibrary } from './library.js'
+
+const SOURCE = `const { join } = require('node:path')
+exports.startIt = async (a, b) => [a + b, join(__dirname, 'x')]
+exports.other = () => new Error('here')`
+
+const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
+
+t.test(
+  'keeps compiled code after a start, uses it in the next process, and replaces it when it is damaged',
+  async (t) => {
+    const folder = temporaryFolder(t)
+    writeFileSync(join(folder, 'library.cjs'), SOURCE)
+    symlinkSync(fileURLToPath(new URL('../../../node_modules', import.meta.url)), join(folder, 'node_modules'))
+    const env = { XDG_CACHE_HOME: folder }
+    const cache = join(folder, 'quorate')
+    const plainly = (): Record<string, unknown> =>
+      createRequire(import.meta.url)(join(folder, 'library.cjs')) as Record<string, unknown>
+    const start = async (variables: Record<string, string> = env): Promise<void> => {
+      const { startIt, other } = loadLibrary(folder, plainly, variables) as {
+        startIt: (a: number, b: number) => Promise<unknown>
+        other: () => Error
+      }
+      t.same(await startIt(1, 2), [3, join(folder, 'x')])
+      t.match(other().stack, /library\.cjs:3:/, 'lines are those of the file')
+    }
+    const filesAfter = async (count: number): Promise<string[]> => {
+      while (readdirSync(cache).filter((name) => !/\.\d+$/.test(name)).length < count) await pause(5)
+      return readdirSync(cache)
+    }
+
+    await start({ ...env, NODE_DISABLE_COMPILE_CACHE: '1' })
+    t.notOk(readdirSync(folder).includes('quorate'))
+    await start()
+    const [name] = await filesAfter(1)
+    const path = join(cache, name!)
+    const kept = readFileSync(path)
+    await start()
+    await pause(100)
+    t.same(readFileSync(path), kept, 'nothing is written again')
+
+    const damaged = Buffer.from(kept)
+    damaged.fill(0, damaged.length >> 1)
+    writeFileSync(path, damaged)
+    await start()
+    while (readFileSync(path).equals(damaged)) await pause(5)
+  },
+)

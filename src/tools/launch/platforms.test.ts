@@ -1,0 +1,60 @@
+import { readFileSync, readdirSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { dirname, join } from 'node:path'
+import t from 'tap'
+import { PLATFORMS, platformProblem } from './platforms.js'
+
+const require = createRequire(import.meta.url)
+const folderOf = (name: string): string => dirname(require.resolve(`${name}/package.json`))
+
+/** `linux-arm64-gnu`, `darwin-x64`, `win32-x64-msvc`, as Node.js names platforms; with musl where that is meant. */
+const ofNodeRs = (name: string): string[] => {
+  const { optionalDependencies = {} } = JSON.parse(readFileSync(join(folderOf(name), 'package.json'), 'utf8')) as {
+    optionalDependencies?: Record<string, string>
+  }
+  return Object.keys(optionalDependencies).map((dependency) =>
+    dependency.slice(name.length + 1).replace(/-(?:gnu|gnueabihf|msvc|eabi)$/, ''),
+  )
+}
+
+const ofClassicLevel = (): string[] => {
+  const prebuilds = join(folderOf('classic-level'), 'prebuilds')
+  return readdirSync(prebuilds).flatMap((folder) => {
+    const [system = '', architectures = ''] = folder.split('-')
+    const files = readdirSync(join(prebuilds, folder))
+    const suffixes = new Set(files.map((file) => (isForMusl(join(prebuilds, folder, file)) ? '-musl' : '')))
+    return architectures.split('+').flatMap((arch) => [...suffixes].map((suffix) => `${system}-${arch}${suffix}`))
+  })
+}
+
+/** By the library that it asks for: the name of the file does not always tell. */
+const isForMusl = (path: string): boolean => /libc\.musl-|ld-musl-/.test(readFileSync(path, 'latin1'))
+
+t.test('the platforms are those that every package has machine code for', async (t) => {
+  const lists = [ofClassicLevel(), ofNodeRs('@node-rs/crc32'), ofNodeRs('@node-rs/bcrypt')]
+  const common = lists[0]!.filter((platform) => lists.every((list) => list.includes(platform)))
+  t.same([...PLATFORMS].sort(), common.sort())
+  const readme = readFileSync(join(import.meta.dirname, '../../../README.md'), 'utf8').replaceAll(/\s+/g, ' ')
+  t.ok(readme.includes(PLATFORMS.map((platform) => `\`${platform}\``).join(', ')), 'the README names them')
+})
+
+t.test('an error of a package without machine code becomes one line', async (t) => {
+  const { load } = { load: require('node-gyp-build') as (folder: string) => unknown }
+  const missing = t.testdir({ 'package.json': '{ "name": "classic-level" }', prebuilds: {} })
+  let error: unknown
+  try {
+    load(missing)
+  } catch (thrown) {
+    error = thrown
+  }
+  const text = platformProblem(error, 'linux-s390x')
+  t.match(text, /^quorate cannot run here: .* has no build for linux-s390x .*It runs on linux-x64, linux-x64-musl, /)
+  t.notMatch(text, /\n/)
+  t.match(platformProblem(error, 'linux-x64'), /npm ci/)
+  const unloadable = Object.assign(new Error('ld-linux-aarch64.so.1: No such file\n(needed by classic-level.node)'), {
+    code: 'ERR_DLOPEN_FAILED',
+  })
+  t.match(platformProblem(unloadable, 'linux-arm64-musl'), /classic-level has no build for linux-arm64-musl/)
+  t.equal(platformProblem(new Error('listen EADDRINUSE')), undefined)
+  t.equal(platformProblem('text'), undefined)
+})
