@@ -16,8 +16,8 @@ import { fileURLToPath } from 'node:url'
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 const build = spawnSync(process.execPath, [join(root, 'scripts/build.mjs')], { stdio: 'inherit' })
 if (build.status !== 0) process.exit(build.status ?? 1)
-const { chaos, listFaults } = await import('../dist-test/test/chaos/main.js')
-const { readOptions } = await import('../dist-test/test/chaos/options.js')
+const { chaos, listFaults } = await import('../dist-test/test/stress/chaos/main.js')
+const { readOptions } = await import('../dist-test/test/stress/chaos/options.js')
 
 let options
 try {

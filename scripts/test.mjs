@@ -6,7 +6,7 @@
 //   node scripts/test.mjs --suite unit,sim   only these suites, without lint
 //   node scripts/test.mjs mvcc/key-index     only files whose path holds one of the words, without lint
 //
-// Suites: `unit` is every src/**/*.test.ts, each folder of test/ is a suite of that name. Skipped tests do not count as passed: one line
+// Suites: `unit` is every src/**/*.test.ts, the others are directories below test/, such as `sim`, `compat` or its `http2`. Skipped tests do not count as passed: one line
 // for each reason tells how many they are, and how to get the program that is missing. A file that needs one as a whole counts as one test.
 // The last line is "N passed, N failed", followed by ", N skipped" when there are some.
 //
@@ -82,7 +82,7 @@ function wantedFiles() {
   if (changed !== undefined) return concernedTests(files, changed)
   return files
     .filter((file) => !(values.quick && isEverything) || isQuick(file))
-    .filter(({ suite }) => wantedSuites === undefined || wantedSuites.includes(suite))
+    .filter(({ group, suite }) => wantedSuites?.some((name) => name === group || name === suite) ?? true)
     .filter(({ name }) => positionals.length === 0 || positionals.some((word) => name.includes(word)))
 }
 

@@ -42,12 +42,12 @@ const LONG = [
   'chaos/chaos',
   'cluster/catch-up',
   'crash/disk-errors',
-  'rpc/coordination',
+  'api/grpc/coordination',
   'support/run-files',
 ]
 /** Unit tests that cannot share a process, with the reason. */
 const OWN_PROCESS = {
-  'rpc/coordination': 'reaches its time limit beside what other files have left in memory',
+  'api/grpc/coordination': 'reaches its time limit beside what other files have left in memory',
 }
 /** Files of test/ that `npm test` runs beside the unit tests: they take seconds and need no other program. */
 const SMOKE = ['architecture/', 'chaos/check/', 'deploy/', 'docs/coverage', 'smoke/', 'support/', 'upgrade/stored-data']
@@ -72,11 +72,20 @@ const SEARCHING_WORDS = /chaos|crash|fuzz|property/
 
 const testFolder = join('dist-test', 'test')
 
-/** Compiled test files: `name` is the path in the repository, `suite` is `unit` or the folder of test/. */
+/** Directories of test/ whose subdirectories are suites. */
+const GROUPS = ['compat', 'ecosystem', 'integration', 'stress']
+
+/**
+ * Lists the compiled test files. `name` is the path in the repository, `suite` is `unit` or a directory below test/,
+ * `group` is the directory of test/, and `inSuite` is the path that the lists above use.
+ */
 export const testFiles = () =>
   [...filesIn('dist'), ...filesIn(testFolder)].map((name) => {
     const parts = name.split(sep)
-    return { name, path: join(root, name), suite: parts[0] === 'dist' ? 'unit' : parts[2] }
+    const isUnit = parts[0] === 'dist'
+    const group = isUnit ? 'unit' : parts[2]
+    const rest = parts.slice(isUnit ? 1 : GROUPS.includes(group) ? 3 : 2)
+    return { name, path: join(root, name), group, suite: isUnit ? 'unit' : rest[0], inSuite: rest.join('/') }
   })
 
 function filesIn(folder) {
@@ -87,8 +96,7 @@ function filesIn(folder) {
     .map((name) => join(folder, name))
 }
 
-const isOneOf = (names) => (file) =>
-  names.some((name) => file.name.startsWith(join(file.suite === 'unit' ? 'dist' : testFolder, name)))
+const isOneOf = (names) => (file) => names.some((name) => file.inSuite.startsWith(name))
 
 export const isAlone = isOneOf(ALONE)
 export const isLong = isOneOf(LONG)

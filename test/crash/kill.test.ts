@@ -3,7 +3,7 @@
 // With ENCRYPTED=1 the member is encrypted.
 import t, { type Test } from 'tap'
 import { seededRandom } from '#src/base/testing.js'
-import { keysFlag } from '../encryption/secrets.js'
+import { keysFlag } from '../integration/encryption/secrets.js'
 import { Workbench } from '../support/workbench.js'
 import { Authentication } from './kill-authentication.js'
 import { KillRun } from './kill-run.js'

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { parse } from 'yaml'
-import { readOptions } from '../chaos/options.js'
+import { readOptions } from '../stress/chaos/options.js'
 import { repositoryRoot } from '../support/repository.js'
 import { example, examples, examplesOf, pages } from './examples.js'
 

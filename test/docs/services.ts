@@ -6,7 +6,7 @@ import type { Machine } from './machine.js'
 
 const { version } = JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')) as { version: string }
 
-/** Machines cannot reach the registry. `test/package` packs and installs the package. */
+/** Machines cannot reach the registry. `test/integration/package` packs and installs the package. */
 const NPM = `set -eu
 [ "$*" = 'install --global --prefix /usr/local ./quorate-${version}.tgz' ]
 mkdir -p /usr/local/lib/node_modules

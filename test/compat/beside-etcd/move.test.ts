@@ -1,0 +1,117 @@
+// A cluster of real etcd with TLS and accounts becomes one of quorate and returns, member by member and in place, while
+// clients write, watch and hold leases.
+//
+//   VERSIONS=3.5,3.6 node dist-test/test/compat/beside-etcd/move.test.js      other releases of etcd; default 3.7
+import t, { type Test } from 'tap'
+import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import type { Cluster, ClusterMember } from '../../support/cluster.js'
+import type { LeaseGrantResponse, LeaseKeepAliveResponse, LeaseTimeToLiveResponse } from '../../support/messages.js'
+import { missingReference, type ReferenceVersion } from '../../support/reference-etcd.js'
+import { startSecureCluster } from '../../support/secure-cluster.js'
+import { type ServerKind, subjectKind } from '../../support/server.js'
+import { delay } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+import { Traffic } from '../../integration/upgrade/traffic.js'
+
+const VERSIONS = (process.env.VERSIONS ?? '3.7').split(',') as ReferenceVersion[]
+const WRITES_PER_STAGE = 100
+const TTL_SECONDS = 10
+/** With snapshots of the log, the other program needs the database too. */
+const FLAGS = ['--snapshot-count=500']
+const RENEWAL_MS = 2_000
+/** Time without any acknowledged write: an election on a busy machine. */
+const PAUSE_MAX_MS = 8_000
+
+t.setTimeout(10 * 60_000)
+
+/** Certificates name the users. */
+async function enableAccounts({ client }: ClusterMember): Promise<void> {
+  for (const name of ['root', 'client']) {
+    await client.call('Auth/UserAdd', { name, options: { no_password: true } })
+    await client.call('Auth/UserGrantRole', { user: name, role: 'root' })
+  }
+  await client.call('Auth/AuthEnable')
+}
+
+/** A lease whose client renews it at one member after the other. */
+class RenewedLease {
+  readonly id: string
+  readonly lost: string[] = []
+  readonly #cluster: Cluster
+  readonly #done: Promise<void>
+  #isOver = false
+
+  private constructor(cluster: Cluster, id: string) {
+    this.#cluster = cluster
+    this.id = id
+    this.#done = this.#run()
+  }
+
+  static async grant(cluster: Cluster): Promise<RenewedLease> {
+    const { client } = cluster.members[0]!
+    const { ID } = await client.call<LeaseGrantResponse>('Lease/LeaseGrant', { TTL: TTL_SECONDS })
+    await client.call('KV/Put', { key: Buffer.from('leased'), value: Buffer.from('v'), lease: ID })
+    return new RenewedLease(cluster, ID)
+  }
+
+  async close(): Promise<void> {
+    this.#isOver = true
+    await this.#done
+  }
+
+  async #run(): Promise<void> {
+    for (let turn = 0; !this.#isOver; turn++) {
+      const member = this.#cluster.running[turn % this.#cluster.running.length]!
+      const stream = member.client.stream<LeaseKeepAliveResponse>('Lease/LeaseKeepAlive')
+      stream.send({ ID: this.id })
+      // A stopping member ends the stream; the next turn asks another one.
+      const answer = await stream.next(RENEWAL_MS).catch(() => undefined)
+      if (answer?.TTL === '0') this.lost.push(`${member.name} says that the lease is gone`)
+      stream.cancel()
+      await delay(answer === undefined ? 50 : RENEWAL_MS)
+    }
+  }
+}
+
+async function replaceEach(t: Test, cluster: Cluster, traffic: Traffic, kind: ServerKind): Promise<void> {
+  for (const member of cluster.members) {
+    const startedMs = performance.now()
+    const id = await member.id()
+    await member.terminate()
+    await traffic.progress(cluster.running, WRITES_PER_STAGE)
+    await member.start({ kind })
+    const seconds = ((performance.now() - startedMs) / 1000).toFixed(1)
+    t.equal(await member.id(), id, `${member.name} goes on as ${kind}, after ${seconds} s`)
+    await traffic.progress(cluster.members, WRITES_PER_STAGE)
+    const hashes = await cluster.hashes()
+    t.equal(new Set(hashes.map(({ hash }) => hash)).size, 1, 'equal hashes on all members')
+  }
+}
+
+for (const version of VERSIONS) {
+  const skip = missingReference(version) || missingOpenssl
+  t.test(`etcd ${version} becomes quorate, and etcd again`, { skip }, async (t) => {
+    const workbench = new Workbench(t)
+    const lab = workbench.own(new CertificateLab())
+    const cluster = await startSecureCluster(workbench, lab, { kind: 'reference', version, size: 3, flags: FLAGS })
+    await enableAccounts(cluster.members[0]!)
+    const lease = workbench.own(await RenewedLease.grant(cluster))
+    const traffic = new Traffic(cluster)
+    await traffic.progress(cluster.members, WRITES_PER_STAGE)
+
+    await t.test('forth', (t) => replaceEach(t, cluster, traffic, subjectKind))
+    await t.test('back', (t) => replaceEach(t, cluster, traffic, 'reference'))
+
+    t.same(await traffic.finish(), [], `${traffic.writes} acknowledged writes are on all members and at all watchers`)
+    t.ok(
+      traffic.longestPauseMs < PAUSE_MAX_MS,
+      `longest time without a write: ${Math.round(traffic.longestPauseMs)} ms`,
+    )
+    await lease.close()
+    t.same(lease.lost, [], 'the lease was renewed throughout')
+    const { client } = cluster.members[0]!
+    const asked = { ID: lease.id, keys: true }
+    const { keys } = await client.call<LeaseTimeToLiveResponse>('Lease/LeaseTimeToLive', asked)
+    t.same(keys.map(String), ['leased'])
+  })
+}

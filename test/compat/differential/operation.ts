@@ -1,0 +1,15 @@
+// One call of a history, as plain data: generated from a seed, sent to both servers, printed on a difference.
+import { show } from '../../support/show.js'
+
+export interface Operation {
+  /** Name as in GrpcClient: `KV/Put`. `Lease/LeaseKeepAlive` is one renewal over a separate stream. */
+  readonly method: string
+  readonly request: object
+  /** True for reads, which may run together with adjacent ones. */
+  readonly reads: boolean
+}
+
+export const read = (method: string, request: object): Operation => ({ method, request, reads: true })
+export const write = (method: string, request: object): Operation => ({ method, request, reads: false })
+
+export const showOperation = ({ method, request }: Operation): string => `${method} ${show(request)}`

@@ -1,0 +1,21 @@
+// Shortens a history with a difference: drops earlier calls while the last one still has different responses.
+import { shrink as shrinkList } from '../../support/shrink.js'
+import type { Operation } from './operation.js'
+
+/**
+ * `diverges` runs a list on fresh servers and tells whether its last call (and no earlier one) has different responses.
+ * First without the reads, then by halves, until `deadline` (ms since the epoch).
+ */
+export const shrink = async (
+  operations: readonly Operation[],
+  diverges: (operations: readonly Operation[]) => Promise<boolean>,
+  deadline: number,
+): Promise<readonly Operation[]> => {
+  const last = operations.at(-1)
+  if (last === undefined) return operations
+  const fails = (earlier: readonly Operation[]): Promise<boolean> => diverges([...earlier, last])
+  const earlier = operations.slice(0, -1)
+  const writes = earlier.filter(({ reads }) => !reads)
+  const isWithoutReads = Date.now() < deadline && (await fails(writes))
+  return [...(await shrinkList(isWithoutReads ? writes : earlier, fails, deadline)), last]
+}

@@ -1,0 +1,53 @@
+// Random logs. What comes next depends on the state so far, so that most requests have an effect.
+import { account } from '#src/core/apply/testing.js'
+import type { SeededRandom } from '#src/base/testing.js'
+import { etcdserverpb } from '#src/proto/index.js'
+import type { ReferenceVersion } from '../../support/reference-etcd.js'
+import { AccountRequests } from './accounts.js'
+import { ClusterRequests } from './cluster.js'
+import { KeyspaceRequests } from './keyspace.js'
+import { isLeftOut } from './left-out.js'
+import { NEW_TERM, type Entry } from './log.js'
+import type { Subject } from './subject.js'
+
+/** Cluster versions that each release can follow. */
+const CLUSTER_VERSIONS = ['3.4.0', '3.5.0', '3.6.0', '3.7.0']
+
+export interface LogOptions {
+  readonly version: ReferenceVersion
+  readonly count: number
+  readonly peerUrls: readonly string[]
+}
+
+/** Extends the log of `subject` by `count` entries, which it applies. */
+export const generate = async (random: SeededRandom, subject: Subject, options: LogOptions): Promise<Entry[]> => {
+  const { version, count, peerUrls } = options
+  const keyspace = new KeyspaceRequests(random.fork())
+  const accounts = new AccountRequests(random.fork(), keyspace)
+  const versions = CLUSTER_VERSIONS.filter((cluster) => cluster <= `${version}.0`)
+  const cluster = new ClusterRequests(random.fork(), peerUrls, versions, version !== '3.7')
+  // Half of the logs have no accounts: requests of users without rights change little.
+  const hasAccounts = random.chance(50)
+  const entries: Entry[] = []
+  const add = async (entry: Entry): Promise<void> => {
+    if (isLeftOut(entry, subject, version)) return
+    entries.push(entry)
+    await subject.apply(entry)
+  }
+  const sign = (request: etcdserverpb.InternalRaftRequest): Entry => accounts.sign(request, subject.state)
+  const signed = (entry: Entry): Entry =>
+    entry instanceof etcdserverpb.InternalRaftRequest && entry.alarm !== undefined ? sign(entry) : entry
+  await add(cluster.first())
+  if (hasAccounts) for (const request of [...accounts.first(), account.enable()]) await add(request)
+  while (entries.length < count) {
+    const make = random.weighted<() => Entry>([
+      [400, () => sign(keyspace.next(subject.state))],
+      [hasAccounts ? 75 : 0, () => sign(accounts.next())],
+      [20, () => signed(cluster.next(subject.state))],
+      [subject.state.alarms.list().length > 0 ? 100 : 0, () => signed(cluster.alarm(subject.state))],
+      [1, () => NEW_TERM],
+    ])
+    await add(make())
+  }
+  return entries
+}

@@ -1,0 +1,119 @@
+// A container engine for tests: the one that `docker` reaches, or one started here that ends with the test.
+import { spawnSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { Child, cleanEnvironment, type Exit } from '../../support/child.js'
+import { waitFor } from '../../support/wait.js'
+import type { Workbench } from '../../support/workbench.js'
+
+const START_TIMEOUT_MS = 30_000
+/** Building the image takes the longest, minutes on a busy machine. */
+const COMMAND_TIMEOUT_MS = 15 * 60_000
+
+/**
+ * The engine started here changes no firewall rules and no routing of this machine, and has no default bridge (it
+ * removes `docker0` if an earlier engine left one). Containers reach each other over their project's network, this
+ * machine reaches them through the engine's proxy for published ports, and builds use this machine's network.
+ */
+const OWN_ENGINE_FLAGS = [
+  ...['--iptables=false', '--ip6tables=false', '--ip-masq=false', '--ip-forward=false'],
+  ...['--bridge=none', '--log-level=warn'],
+]
+
+export interface Output extends Exit {
+  readonly stdout: string
+  readonly stderr: string
+}
+
+export class Engine {
+  /** Started here: it cannot pull images, and has no default network. */
+  readonly isOwn: boolean
+  /** Environment for programs that use the engine. */
+  readonly env: Record<string, string>
+  #compose: readonly string[] = []
+
+  private constructor(isOwn: boolean, env: Record<string, string>) {
+    this.isOwn = isOwn
+    this.env = env
+  }
+
+  /** @throws Error with the engine's message when none can run here. */
+  static async open(workbench: Workbench): Promise<Engine> {
+    const reached = new Engine(false, cleanEnvironment())
+    const engine = (await reached.run('docker', 'version')).code === 0 ? reached : await Engine.#start(workbench)
+    const plugin = await engine.run('docker', 'compose', 'version')
+    engine.#compose = plugin.code === 0 ? ['docker', 'compose'] : ['docker-compose']
+    return engine
+  }
+
+  static async #start(workbench: Workbench): Promise<Engine> {
+    const folder = workbench.folder()
+    const socket = `unix://${join(folder, 'docker.sock')}`
+    const places = ['--data-root', join(folder, 'data'), '--exec-root', join(folder, 'run')]
+    const files = ['--pidfile', join(folder, 'docker.pid'), '--host', socket]
+    // Ends the engine when this process is killed without running any code: otherwise containers would remain.
+    const args = ['--pdeathsig', 'TERM', 'dockerd', ...places, ...files, ...OWN_ENGINE_FLAGS]
+    const daemon = new Child('setpriv', args)
+    workbench.own({
+      close: async () => {
+        await daemon.terminate()
+        unmountBelow(folder)
+      },
+    })
+    const engine = new Engine(true, { ...cleanEnvironment(), DOCKER_HOST: socket })
+    const answers = async (): Promise<boolean> => !daemon.running || (await engine.run('docker', 'version')).code === 0
+    await waitFor('answer of dockerd', answers, {
+      timeoutMs: START_TIMEOUT_MS,
+      intervalMs: 200,
+      detail: () => daemon.stderr,
+    })
+    if (!daemon.running) throw new Error(`dockerd ended: ${daemon.stderr.trim().split('\n').at(-1)}`)
+    return engine
+  }
+
+  async run(program: string, ...args: readonly string[]): Promise<Output> {
+    return this.#run(program, args, {})
+  }
+
+  /** Runs `docker` and returns its standard output. @throws when it fails. */
+  async docker(...args: readonly string[]): Promise<string> {
+    return this.#must('docker', args, {})
+  }
+
+  /** Returns the Compose command for a shell. */
+  get composeCommand(): string {
+    return this.#compose.join(' ')
+  }
+
+  /** Runs Compose with these variables for the file, and returns its standard output. @throws when it fails. */
+  async compose(args: readonly string[], variables: Readonly<Record<string, string>>): Promise<string> {
+    const [program = '', ...first] = this.#compose
+    return this.#must(program, [...first, ...args], variables)
+  }
+
+  async #must(program: string, args: readonly string[], variables: Readonly<Record<string, string>>): Promise<string> {
+    const { code, stdout, stderr } = await this.#run(program, args, variables)
+    if (code !== 0) throw new Error(`${program} ${args.join(' ')}: code ${code}\n${(stdout + stderr).slice(-8000)}`)
+    return stdout.trim()
+  }
+
+  async #run(program: string, args: readonly string[], variables: Readonly<Record<string, string>>): Promise<Output> {
+    const child = new Child(program, args, { env: { ...this.env, ...variables } })
+    child.endInput()
+    const timer = setTimeout(() => child.signal('SIGKILL'), COMMAND_TIMEOUT_MS)
+    try {
+      const exit = await child.exited
+      return { ...exit, stdout: child.stdout, stderr: child.stderr }
+    } finally {
+      clearTimeout(timer)
+    }
+  }
+}
+
+/** dockerd leaves network namespaces mounted. */
+const unmountBelow = (folder: string): void => {
+  const points = readFileSync('/proc/self/mounts', 'utf8')
+    .split('\n')
+    .map((line) => line.split(' ')[1] ?? '')
+  for (const point of points.reverse()) if (point.startsWith(`${folder}/`)) spawnSync('umount', [point])
+}

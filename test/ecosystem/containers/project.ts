@@ -1,0 +1,162 @@
+// Runs docker-compose.yml as a separate project: other ports, faster health checks, complete removal at the end.
+import { writeFileSync } from 'node:fs'
+import { delimiter, dirname, join } from 'node:path'
+import { Child } from '../../support/child.js'
+import { freePort } from '../../support/ports.js'
+import { mustFindTool, repositoryRoot } from '../../support/repository.js'
+import { waitFor } from '../../support/wait.js'
+import type { Workbench } from '../../support/workbench.js'
+import type { Engine } from './engine.js'
+
+const HEALTH_TIMEOUT_MS = 90_000
+
+export type Service = 'etcd1' | 'etcd2' | 'etcd3' | 'tls1' | 'tls2' | 'tls3'
+export const PLAIN = ['etcd1', 'etcd2', 'etcd3'] as const
+export const TLS = ['tls1', 'tls2', 'tls3'] as const
+
+export class Project {
+  readonly #engine: Engine
+  readonly #name = `quorate-test-${process.pid}`
+  /** Name of container, image, volume and network for a member without Compose. */
+  readonly lone = `${this.#name}-lone`
+  readonly #files: readonly string[]
+  readonly #ports: ReadonlyMap<Service, number>
+  readonly #variables: Readonly<Record<string, string>>
+
+  private constructor(engine: Engine, override: string, ports: ReadonlyMap<Service, number>, certificates: string) {
+    this.#engine = engine
+    this.#files = ['--file', join(repositoryRoot, 'docker-compose.yml'), '--file', override]
+    this.#ports = ports
+    const names = [...PLAIN, ...TLS].map((service) => service.replace('etcd', 'PORT').replace('tls', 'TLS_PORT'))
+    const values = [...PLAIN, ...TLS].map((service) => String(ports.get(service)))
+    this.#variables = { CERTIFICATES: certificates, ...Object.fromEntries(names.map((name, i) => [name, values[i]!])) }
+  }
+
+  /** `certificates` is the folder for the profile tls. */
+  static async make(workbench: Workbench, engine: Engine, certificates: string): Promise<Project> {
+    const ports = new Map<Service, number>()
+    for (const service of [...PLAIN, ...TLS]) ports.set(service, await freePort())
+    const service = {
+      healthcheck: { interval: '1s', timeout: '3s', retries: 2, start_period: '30s' },
+      ...(engine.isOwn ? { build: { context: repositoryRoot, network: 'host' } } : {}),
+    }
+    const override = join(workbench.folder(), 'override.json')
+    writeFileSync(
+      override,
+      JSON.stringify({ services: Object.fromEntries([...ports.keys()].map((name) => [name, service])) }),
+    )
+    const project = new Project(engine, override, ports, certificates)
+    workbench.own({ close: () => project.compose('--profile', 'tls', 'down', '--volumes', '--rmi', 'local') })
+    workbench.own({ close: () => project.removeLone() })
+    return project
+  }
+
+  async compose(...args: readonly string[]): Promise<string> {
+    return this.composeWith({}, ...args)
+  }
+
+  async composeWith(variables: Readonly<Record<string, string>>, ...args: readonly string[]): Promise<string> {
+    const all = ['--project-name', this.#name, ...this.#files, ...args]
+    return this.#engine.compose(all, { ...this.#variables, ...variables })
+  }
+
+  /**
+   * Runs an example of docs/containers.md in a folder that has `deploy/certificates.sh`, with the names and ports of
+   * this project, and returns its standard output.
+   * @throws when a command fails.
+   */
+  async example(text: string, folder: string): Promise<string> {
+    const files = this.#files.map((word) => `'${word}'`).join(' ')
+    // The engine started here has no default network, and builds with that of this machine.
+    const [run, build] = this.#engine.isOwn ? [`--network ${this.lone}`, '--network host'] : ['', '']
+    const own = this.#withOwnNames(text)
+    // Compose 1 cannot wait.
+    const starting = `docker ps --quiet --filter label=com.docker.compose.project=${this.#name} --filter health=starting`
+    const waiting = `while [ -n "$$(${starting})" ]; do sleep 0.3; done`
+    const script = `set -eu
+docker() {
+  local command=$1
+  shift
+  case $command in
+    compose) command ${this.#engine.composeCommand} --project-name ${this.#name} ${files} "$@" ;;
+    run) command docker run ${run} "$@" ;;
+    build) command docker build ${build} "\${@:1:$#-1}" '${repositoryRoot}' ;;
+    *) command docker "$command" "$@" ;;
+  esac
+}
+${this.#engine.composeCommand === 'docker compose' ? own : own.replace(/^(.*) --wait(.*)$/gm, `$1$2\n${waiting}`)}`
+    const path = `${dirname(mustFindTool('etcdctl'))}${delimiter}${process.env['PATH'] ?? ''}`
+    const env = { ...this.#engine.env, ...this.#variables, PATH: path, ETCDCTL_API: '3' }
+    const child = new Child('bash', ['-c', script], { cwd: folder, env })
+    child.endInput()
+    const { code } = await child.exited
+    if (code !== 0) throw new Error(`code ${code} of\n${script}\n${child.stdout}${child.stderr}`)
+    return child.stdout + child.stderr
+  }
+
+  /** Removes everything that exists of it. */
+  async removeLone(): Promise<void> {
+    for (const kind of ['container', 'volume', 'image']) {
+      await this.#engine.run('docker', kind, 'rm', '--force', this.lone)
+    }
+    await this.#engine.run('docker', 'network', 'rm', this.lone)
+  }
+
+  #withOwnNames(text: string): string {
+    const names = {
+      '127.0.0.1:2379': this.endpoint('etcd1'),
+      '127.0.0.1:22379': this.endpoint('etcd2'),
+      '127.0.0.1:32379': this.endpoint('etcd3'),
+      '127.0.0.1:2479': this.endpoint('tls1'),
+      quorate_etcd3: this.volume('etcd3'),
+      '--tag quorate': `--tag ${this.lone}`,
+      '--name etcd': `--name ${this.lone}`,
+      'etcd:/var/lib/etcd quorate': `${this.lone}:/var/lib/etcd ${this.lone}`,
+    }
+    return Object.entries(names).reduce((all, [theirs, ours]) => all.replaceAll(theirs, ours), text)
+  }
+
+  /** Returns host:port on this machine. */
+  endpoint(service: Service): string {
+    return `127.0.0.1:${this.#ports.get(service)}`
+  }
+
+  endpoints(services: readonly Service[]): string {
+    return services.map((service) => this.endpoint(service)).join()
+  }
+
+  volume(service: Service): string {
+    return `${this.#name}_${service}`
+  }
+
+  /** Returns the container's id, also if it does not run. */
+  async container(service: Service): Promise<string> {
+    return this.#engine.docker('ps', '--all', '--quiet', ...this.#labels(service))
+  }
+
+  /** Returns a field of `docker inspect`, given in its template language. */
+  async inspect(service: Service, field: string): Promise<string> {
+    return this.#engine.docker('inspect', '--format', `{{${field}}}`, await this.container(service))
+  }
+
+  async becomes(health: 'healthy' | 'unhealthy', ...services: readonly Service[]): Promise<void> {
+    for (const service of services) {
+      const id = await this.container(service)
+      let last = ''
+      const reached = async (): Promise<boolean> => {
+        last = await this.#engine.docker('inspect', '--format', '{{json .State}}', id)
+        return last.includes(`"Status":"${health}"`)
+      }
+      await waitFor(`${health} ${service}`, reached, {
+        timeoutMs: HEALTH_TIMEOUT_MS,
+        intervalMs: 250,
+        detail: () => last,
+      })
+    }
+  }
+
+  #labels(service: Service): string[] {
+    const labels = [`project=${this.#name}`, `service=${service}`]
+    return labels.flatMap((label) => ['--filter', `label=com.docker.compose.${label}`])
+  }
+}

@@ -1,0 +1,205 @@
+// The image and docker-compose.yml with a real engine, as one story: each step continues from the one before.
+import { spawnSync } from 'node:child_process'
+import { chownSync, copyFileSync, mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import t, { type Test } from 'tap'
+import { example } from '../../docs/examples.js'
+import { HEALTHY } from '../../docs/machine.js'
+import { type CommandResult, etcdctl } from '../../support/etcdctl.js'
+import { mustFindTool, repositoryRoot } from '../../support/repository.js'
+import { delay, waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+import { Engine } from './engine.js'
+import { PLAIN, Project, type Service, TLS } from './project.js'
+
+t.setTimeout(20 * 60_000)
+
+const one = example('docs/containers.md', 'docker build')
+const three = example('docs/containers.md', 'docker compose up')
+const tls = example('docs/containers.md', 'deploy/certificates.sh')
+const replace = example('docs/containers.md', 'docker compose rm')
+
+/** Any other user than the image's own, which is 1000. */
+const OTHER_USER = process.getuid?.() === 0 ? 4242 : (process.getuid?.() ?? 0)
+
+const workbench = new Workbench(t)
+const engine = await Engine.open(workbench).catch((error: unknown) => `no container engine can run here: ${error}`)
+if (typeof engine === 'string') await t.test('the story', { skip: engine }, () => undefined)
+else await story(engine)
+
+async function story(engine: Engine): Promise<void> {
+  const folder = workbench.folder()
+  mkdirSync(join(folder, 'deploy'))
+  copyFileSync(join(repositoryRoot, 'deploy/certificates.sh'), join(folder, 'deploy/certificates.sh'))
+  const certificates = join(folder, 'deploy/certificates')
+  const project = await Project.make(workbench, engine, certificates)
+  const stateOf = async (service: Service): Promise<string> =>
+    project.inspect(service, 'print .State.Status " " .State.ExitCode')
+
+  if (engine.isOwn) standIn(engine)
+
+  await step('docs/containers.md: one member', async (t) => {
+    if (engine.isOwn) await engine.docker('network', 'create', project.lone)
+    const endpoint = `export ETCDCTL_ENDPOINTS=${project.endpoint('etcd1')}\n`
+    // On a busy machine etcdctl gives up before the member serves.
+    const patient = one.replace(/^etcdctl/m, `timeout 120 bash -c '${HEALTHY}'\n$&`)
+    t.match(await project.example(endpoint + patient, folder), /is healthy/)
+  })
+
+  await step('the image builds: not root, two ports, a volume, no entry point', async (t) => {
+    await project.compose('build', 'etcd1')
+    // Not earlier: the second build reuses everything from the first.
+    await project.removeLone()
+    const status = await project.example(three, folder)
+    for (const service of PLAIN) t.match(status, project.endpoint(service))
+    const image = await project.inspect('etcd1', '.Image')
+    const { Config, Size } = JSON.parse(await engine.docker('inspect', '--format', '{{json .}}', image)) as Image
+    t.match(Config, {
+      User: '1000:1000',
+      ExposedPorts: { '2379/tcp': {}, '2380/tcp': {} },
+      Volumes: { '/var/lib/etcd': {} },
+      Cmd: ['etcd'],
+      WorkingDir: '/var/lib/etcd',
+    })
+    t.notOk(Config.Entrypoint)
+    t.comment(`note: the image has ${Math.round(Size / 1e6)} MB${engine.isOwn ? ', on a stand-in for its base' : ''}`)
+  })
+
+  /** Retries: a pending call ends without a response when its leader dies. */
+  const put = async (service: Service, key: string): Promise<void> => {
+    const written = async (): Promise<boolean> =>
+      (await etcdctl(project.endpoint(service), ['put', key, key])).code === 0
+    await waitFor(`put through ${service}`, written, { timeoutMs: 60_000 })
+  }
+  /** Tells whether the member itself has applied the key. */
+  const has = async (service: Service, key: string): Promise<boolean> => {
+    const { stdout } = await etcdctl(project.endpoint(service), ['get', key, '--consistency=s', '--print-value-only'])
+    return stdout.trim() === key
+  }
+  const members = async (service: Service): Promise<string[][]> => {
+    const { stdout } = await must(etcdctl(project.endpoint(service), ['member', 'list']))
+    return stdout
+      .trim()
+      .split('\n')
+      .map((line) => line.split(', '))
+  }
+
+  await step('three healthy members, which etcdctl on this machine writes to and reads from', async (t) => {
+    await project.becomes('healthy', ...PLAIN)
+    const { stderr, stdout } = await must(etcdctl(project.endpoint('etcd1'), ['endpoint', 'health', '--cluster']))
+    for (const service of PLAIN) t.match(stdout + stderr, `http://${project.endpoint(service)} is healthy`)
+    await put('etcd1', 'first')
+    const { stdout: read } = await must(etcdctl(project.endpoint('etcd3'), ['get', 'first', '--print-value-only']))
+    t.equal(read, 'first\n')
+  })
+
+  await step('etcdctl and etcdutl run in the container', async (t) => {
+    const inside = async (...args: readonly string[]): Promise<string> =>
+      engine.docker('exec', await project.container('etcd1'), ...args)
+    t.comment(`note: the image runs Node.js ${await inside('node', '--version')}`)
+    t.equal(await inside('etcdctl', 'get', 'first', '--print-value-only'), 'first')
+    await inside('etcdctl', 'snapshot', 'save', '/tmp/snapshot.db')
+    t.match(await inside('etcdutl', 'snapshot', 'status', '/tmp/snapshot.db', '-w', 'json'), '"totalKey"')
+  })
+
+  await step('a killed member comes back with what it missed', async (t) => {
+    const id = await project.container('etcd2')
+    await engine.docker('kill', id)
+    t.equal(await stateOf('etcd2'), 'exited 137')
+    await put('etcd1', 'missed')
+    await engine.docker('start', id)
+    await project.becomes('healthy', 'etcd2')
+    t.ok(await has('etcd2', 'missed'))
+  })
+
+  await step('a member whose volume is lost is replaced', async (t) => {
+    const old = (await members('etcd1')).find(([, , name]) => name === 'etcd3')?.[0] ?? ''
+    // Changes are refused until the members have been connected for 5 s, and etcd2 has just returned.
+    await delay(6_000)
+    const endpoints = `export ETCDCTL_ENDPOINTS=${project.endpoints(['etcd1', 'etcd2'])}\n`
+    await project.example(endpoints + replace, folder)
+    await project.becomes('healthy', 'etcd3')
+    t.ok(await has('etcd3', 'missed'))
+    const now = await members('etcd3')
+    t.same(now.map(([, state, name]) => `${name} ${state}`).sort(), ['etcd1 started', 'etcd2 started', 'etcd3 started'])
+    t.notOk(
+      now.some(([id]) => id === old),
+      'another member id',
+    )
+  })
+
+  await step('the health check tells a stuck member, and its recovery', async (t) => {
+    const id = await project.container('etcd1')
+    await engine.docker('kill', '--signal', 'STOP', id)
+    await project.becomes('unhealthy', 'etcd1')
+    t.equal(await stateOf('etcd1'), 'running 0')
+    await engine.docker('kill', '--signal', 'CONT', id)
+    await project.becomes('healthy', 'etcd1')
+  })
+
+  await step('SIGTERM ends each member in order, as process 1 with code 0', async (t) => {
+    await project.compose('stop', ...PLAIN)
+    for (const service of PLAIN) {
+      t.equal(await stateOf(service), 'exited 0', service)
+      const { stdout, stderr } = await engine.run('docker', 'logs', await project.container(service))
+      t.match((stdout + stderr).trim().split('\n').at(-1), /"closed etcd server"/, service)
+    }
+  })
+
+  await step('the profile tls serves clients with a certificate and refuses others', async (t) => {
+    // In the shell of the example before.
+    const endpoints = `export ETCDCTL_ENDPOINTS=${project.endpoints(PLAIN)}\n`
+    t.match(await project.example(endpoints + tls, folder), /is healthy/)
+    await project.becomes('healthy', ...TLS)
+    const secure = project.endpoints(TLS).replace(/[^,]+/g, 'https://$&')
+    const authority = ['--cacert', join(certificates, 'ca.crt')]
+    const pair = ['--cert', join(certificates, 'client.crt'), '--key', join(certificates, 'client.key')]
+    await must(etcdctl(secure, [...authority, ...pair, 'endpoint', 'health']))
+    await must(etcdctl(secure, [...authority, ...pair, 'put', 'k', 'v']))
+    const refused = ['--dial-timeout=1s', '--command-timeout=2s', 'get', 'k']
+    t.not((await etcdctl(secure, [...authority, ...refused])).code, 0, 'without a certificate')
+    t.not((await etcdctl(project.endpoints(TLS), refused)).code, 0, 'without TLS')
+    await project.compose('stop', ...TLS)
+    t.same(await Promise.all(TLS.map(stateOf)), ['exited 0', 'exited 0', 'exited 0'])
+  })
+
+  await step('another user with a folder of this machine, on a read-only system', async (t) => {
+    const data = workbench.folder()
+    if (process.getuid?.() === 0) chownSync(data, OTHER_USER, OTHER_USER)
+    const image = await project.inspect('etcd1', '.Image')
+    const container = await engine.docker(
+      ...['run', '--detach', '--read-only', '--network', 'none', '--user', `${OTHER_USER}:${OTHER_USER}`],
+      ...['--volume', `${data}:/var/lib/etcd`, '--health-interval', '1s', image],
+      ...['etcd', '--name', 'lone', '--data-dir', '/var/lib/etcd'],
+    )
+    const state = () => engine.docker('inspect', '--format', '{{json .State}}', container)
+    workbench.own({ close: () => engine.docker('rm', '--force', '--volumes', container) })
+    await waitFor('healthy', async () => (await state()).includes('"Status":"healthy"'), { timeoutMs: 60_000 })
+    await engine.docker('stop', container)
+    t.match(await state(), '"ExitCode":0')
+  })
+}
+
+interface Image {
+  readonly Size: number
+  readonly Config: Readonly<Record<string, unknown>>
+}
+
+/** The engine started here cannot pull images, since it has no network access. */
+function standIn(engine: Engine): void {
+  const script = join(repositoryRoot, 'test/ecosystem/containers/base-image.sh')
+  const programs = [process.env['IMAGE_NODE'] ?? process.execPath, mustFindTool('etcdctl'), mustFindTool('etcdutl')]
+  const { status, stderr } = spawnSync(script, programs, { env: engine.env, encoding: 'utf8' })
+  if (status !== 0) throw new Error(`no stand-in for the base images: ${stderr}`)
+}
+
+async function must(command: Promise<CommandResult>): Promise<CommandResult> {
+  const result = await command
+  if (result.code !== 0) throw new Error(`etcdctl: code ${result.code}: ${result.stderr}`)
+  return result
+}
+
+/** After a failure the later steps cannot run. */
+async function step(name: string, run: (t: Test) => Promise<void>): Promise<void> {
+  if (t.passing()) await t.test(name, run)
+}

@@ -1,0 +1,35 @@
+// Runs Helm for the tests of the chart.
+import { spawnSync } from 'node:child_process'
+import { cpSync, mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { mustFindTool, repositoryRoot } from '../../support/repository.js'
+
+export const CHART = join(repositoryRoot, 'deploy/helm/quorate')
+
+export interface HelmResult {
+  readonly code: number | null
+  readonly stdout: string
+  readonly stderr: string
+}
+
+/** Gives `values` on standard input. Without `kubeconfig` Helm knows no cluster, whatever this machine has. */
+export const helm = (args: readonly string[], values: object = {}, kubeconfig = '/dev/null'): HelmResult => {
+  const env = { ...process.env, KUBECONFIG: kubeconfig }
+  const options = { encoding: 'utf8', input: JSON.stringify(values), env } as const
+  const input = args[0] === 'uninstall' ? [] : ['--values', '-']
+  const { status, stdout, stderr } = spawnSync(mustFindTool('helm'), [...args, ...input], options)
+  return { code: status, stdout, stderr }
+}
+
+/** Makes `folder` the chart of an application with `chart` as its dependency, and returns it. */
+export const writeParentChart = (folder: string, chart = CHART, hasService = true): string => {
+  cpSync(chart, join(folder, 'charts/quorate'), { recursive: true })
+  const dependencies = [{ name: 'quorate', version: '*', condition: 'quorate.enabled' }]
+  const description = { apiVersion: 'v2', name: 'app', version: '1.0.0', dependencies }
+  writeFileSync(join(folder, 'Chart.yaml'), JSON.stringify(description))
+  mkdirSync(join(folder, 'templates'))
+  const service =
+    'apiVersion: v1\nkind: Service\nmetadata:\n  name: {{ .Release.Name }}\nspec: { ports: [{ port: 80 }] }\n'
+  if (hasService) writeFileSync(join(folder, 'templates/service.yaml'), service)
+  return folder
+}

@@ -1,0 +1,171 @@
+// The Helm chart on a real Kubernetes whose own store is quorate, with generated secrets. Nobody types a `member` command.
+import t, { type Test } from 'tap'
+import { parse } from 'yaml'
+import { CertificateLab } from '#src/net/tls/testing-certificates.js'
+import { example } from '../../docs/examples.js'
+import { mustFindTool } from '../../support/repository.js'
+import { Workbench } from '../../support/workbench.js'
+import { KubernetesNode } from './node.js'
+import { Release, startWriting } from './release.js'
+
+/** Address of the node, where its pods find the object storage. */
+const STORAGE = 'https://10.0.0.11:5000'
+
+t.setTimeout(30 * 60_000)
+const workbench = new Workbench(t)
+const node = await KubernetesNode.start(workbench)
+await node.addVolumes(20)
+
+/** After a failure the later steps cannot run. */
+const step = async (name: string, run: (t: Test) => Promise<void>): Promise<void> => {
+  if (!t.passing()) return
+  await t.test(name, async (t) => {
+    await run(t).catch((error: unknown) => t.error(error))
+    if (!t.passing()) t.comment(await release.describe())
+  })
+}
+const wanted = parse(example('docs/kubernetes.md', 'image:')) as { auth: object; backup: object }
+const release = await Release.prepare(node, 'store', workbench.folder(), {
+  ...wanted,
+  auth: { ...wanted.auth, token: { type: 'jwt', privateKey: { existingSecret: 'files' } } },
+  encryption: { existingSecret: 'files' },
+  // A user that the image does not know, as OpenShift assigns it.
+  podSecurityContext: { runAsUser: 1_000_650_000, runAsGroup: 0, fsGroup: 1_000_650_000 },
+  extraArgs: ['--quorate-audit-output=/audit/audit.log'],
+  extraVolumes: [{ name: 'audit', emptyDir: {} }],
+  extraVolumeMounts: [{ name: 'audit', mountPath: '/audit' }],
+  service: { type: 'NodePort' },
+  networkPolicy: { enabled: true },
+  backup: {
+    ...wanted.backup,
+    ca: { existingSecret: 'files' },
+    extraEnvVars: [
+      { name: 'AWS_ENDPOINT_URL', value: STORAGE },
+      { name: 'AWS_REGION', value: 'us-east-1' },
+    ],
+  },
+})
+const get = (key: string): Promise<string> => release.etcdctl(`get ${key} --print-value-only`)
+const put = async (key: string): Promise<number> =>
+  (JSON.parse(await release.etcdctl(`put ${key} x -w json`)) as { header: { revision: number } }).header.revision
+const putAndArchive = async (key: string): Promise<number> => {
+  const revision = await put(key)
+  const list = 'quorate backup list --from s3://my-backups/etcd --quorate-encryption-keys /etc/etcd/encryption/keys'
+  const isThere = (text: string): boolean => new RegExp(`:${revision}\\b`).test(text.replaceAll(' ', ''))
+  await release.until(`kubectl exec deployment/etcd-backup -- ${list} -w json`, isThere)
+  return revision
+}
+const lose = (...pods: readonly string[]): Promise<string> =>
+  release.sh(`kubectl delete ${pods.map((pod) => `pvc/data-${pod}`).join(' ')} --wait=false
+    kubectl delete pod ${pods.join(' ')} --force --grace-period=0`)
+
+await step('installs with encryption, JWT, a private CA of the bucket, and any user', async (t) => {
+  const lab = workbench.own(new CertificateLab())
+  const { port, hostname } = new URL(STORAGE)
+  lab.authority('ca')
+  lab.certificate('ca', 's3', { names: `IP:${hostname}` })
+  const [ca, cert, key] = [lab.path('ca.crt'), lab.path('s3.crt'), lab.path('s3.key')]
+  node.spawn(mustFindTool('moto_server'), '-H', hostname, '-p', port, '-c', cert, '-k', key)
+  const makeBucket = `fetch('${STORAGE}/my-backups', { method: 'PUT' })`
+  await release.until(`NODE_EXTRA_CA_CERTS=${ca} ${process.execPath} --eval "${makeBucket}"`)
+  await release.sh(`openssl genrsa -out jwt-token.pem 2048
+    kubectl create secret generic files --from-file=jwt-token.pem --from-file=${ca} \\
+      --from-literal="keys=first: $(openssl rand -base64 32)"`)
+  // The members may be ready before they have applied each other's client URLs.
+  const [install = '', status] = example('docs/kubernetes.md', 'kubectl create secret').split(/^(?=kubectl exec)/m)
+  await release.sh(install)
+  t.match(await release.until(status!), /\bhealthy/)
+  await release.hasMembers(3)
+  t.match(await release.sh('kubectl logs etcd-0'), /encryption keys in use/)
+  await release.etcdctl('snapshot save /audit/snapshot.db')
+  t.match(await release.sh('kubectl exec etcd-0 -- etcdutl snapshot status /audit/snapshot.db -w json'), /totalKey/)
+  await put('first')
+  t.match(await release.until('kubectl exec etcd-0 -- cat /audit/audit.log', (text) => /first/.test(text)), /root/)
+})
+
+await step('scales to 5, 3, 1 and 3 without a restart and without a failed hook', async (t) => {
+  const writing = await startWriting(t, node, await release.connection())
+  const life = await release.lifeOf('etcd-0')
+  await release.sh(
+    example('docs/kubernetes.md', 'helm upgrade etcd deploy/helm/quorate --reuse-values --set replicaCount=5'),
+  )
+  await release.rollout()
+  await release.hasMembers(5)
+  await t.rejects(release.upgrade('--set replicaCount=3 --set podLabels.a=b'), /restarts the others/)
+  for (const count of [3, 1, 3]) {
+    await release.until(`helm upgrade etcd deploy/helm/quorate --reuse-values --set replicaCount=${count}`)
+    await release.hasMembers(count)
+  }
+  await release.rollout()
+  await writing.done()
+  t.equal(await release.lifeOf('etcd-0'), life)
+  t.equal(await release.sh('kubectl get events --field-selector reason=FailedPreStopHook --no-headers'), '')
+})
+
+await step('grows the volumes while the pods run', async (t) => {
+  const life = await release.lifeOf('etcd-2')
+  await t.rejects(release.upgrade('--set persistence.size=16Gi'), /Grow the volumes/)
+  await release.sh(example('docs/kubernetes.md', 'for claim in'))
+  await release.rollout()
+  t.equal(await release.sh("kubectl get pvc data-etcd-2 -o jsonpath='{.spec.resources.requests.storage}'"), '16Gi')
+  t.equal(await release.lifeOf('etcd-2'), life)
+})
+
+await step('replaces the member of a lost node, and survives a killed pod', async (t) => {
+  const writing = await startWriting(t, node, await release.connection())
+  await release.sh(example('docs/kubernetes.md', 'kubectl delete pvc data-etcd-2'))
+  await release.until('kubectl exec etcd-2 -- quorate status')
+  await release.sh('kubectl delete pod etcd-0 --force --grace-period=0')
+  await release.hasMembers(3)
+  await release.rollout()
+  await writing.done()
+})
+
+await step('changes the password', async (t) => {
+  await t.rejects(release.upgrade('--set auth.rbac.rootPassword=second'), /Change the password/)
+  await release.sh(`PASSWORD=second\n${example('docs/kubernetes.md', 'echo "$PASSWORD"')}`)
+  t.same(await release.secret('etcd'), { 'etcd-root-password': 'second' })
+  await release.until('kubectl logs deployment/etcd-backup', (text) => text.includes('saved a full snapshot'))
+  t.notMatch(await release.until('kubectl exec etcd-0 -- quorate status'), /does not match/)
+})
+
+await step('restores the backup by itself when all volumes are lost', async (t) => {
+  const last = await putAndArchive('last')
+  await lose('etcd-0', 'etcd-1', 'etcd-2')
+  await release.hasMembers(3)
+  await release.rollout()
+  t.equal(await get('last'), 'x')
+  t.ok((await put('next')) > last + 1, 'revisions only grow')
+})
+
+let time = ''
+await step('comes back from a lost majority', async (t) => {
+  await putAndArchive('kept')
+  time = new Date().toISOString()
+  await release.etcdctl('get kept', (text) => text !== '', 'etcd-2')
+  await lose('etcd-0', 'etcd-1')
+  await release.sh(
+    example('docs/kubernetes.md', 'helm upgrade etcd deploy/helm/quorate --reuse-values --set replicaCount=0'),
+  )
+  t.equal(await release.etcdctl('get kept --print-value-only', undefined, 'etcd-2'), 'x')
+  await release.sh(
+    example('docs/kubernetes.md', 'helm upgrade etcd deploy/helm/quorate --reuse-values --set forceNewClusterFrom='),
+  )
+  await release.hasMembers(3)
+  t.equal(await get('kept'), 'x')
+})
+
+await step('restores a point in time, asks for its password, and reports a wrong one', async (t) => {
+  await putAndArchive('later')
+  await release.sh('kubectl delete secret etcd')
+  const restore = `TIME=${time}\n${example('docs/kubernetes.md', 'helm uninstall')}`
+  await t.rejects(release.sh(restore), /the archive s3:\S+ which a new cluster restores, may hold a password/)
+  await release.sh(`helm install etcd deploy/helm/quorate -f values.yaml --set restore.toTime=${time} \\
+    --set auth.rbac.rootPassword=wrong`)
+  await release.rollout()
+  const mismatch = (text: string): boolean => text.includes('does not match the password of root')
+  await release.until('kubectl logs etcd-0', mismatch)
+  await release.until('kubectl exec etcd-0 -- quorate status || true', mismatch)
+  const asRoot = 'kubectl exec etcd-0 -- env ETCDCTL_PASSWORD=second etcdctl get --print-value-only'
+  t.same([await release.until(`${asRoot} kept`), await release.until(`${asRoot} later`)], ['x', ''])
+})

@@ -1,0 +1,164 @@
+// Installs and upgrades the Helm chart on Kubernetes' API server, where its lookups work. No pods run: the test writes their status.
+import { spawnSync } from 'node:child_process'
+import { join } from 'node:path'
+import t, { type Test } from 'tap'
+import { CertificateLab } from '#src/net/tls/testing-certificates.js'
+import { CHART, type HelmResult, helm, writeParentChart } from '../deploy/helm.js'
+import { missing, repositoryRoot } from '../../support/repository.js'
+import { Workbench } from '../../support/workbench.js'
+import { cannotBuild } from '../../integration/upgrade/build-release.js'
+import { ApiServer } from './api-server.js'
+
+const RELEASE = '235b9f2'
+const SECURE = { auth: { rbac: { create: true }, client: { secureTransport: true }, peer: { secureTransport: true } } }
+
+interface StatefulSet {
+  readonly spec: { readonly replicas: number; readonly template: object; readonly ordinals?: object }
+}
+
+t.setTimeout(10 * 60_000)
+
+t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => {
+  const workbench = new Workbench(t)
+  const lab = workbench.own(new CertificateLab())
+  lab.authority('ca')
+  for (const name of ['client', 'server']) lab.certificate('ca', name, { names: 'IP:127.0.0.1' })
+  const api = await ApiServer.start(workbench, lab, [(await workbench.start('quorate')).url])
+  const kubeconfig = api.writeKubeconfig(workbench.folder())
+
+  /** Returns Helm and the objects of a new namespace. */
+  const namespace = async (t: Test, name: string) => {
+    await api.call('POST', '/api/v1/namespaces', { metadata: { name } })
+    const [core, sets] = [`/api/v1/namespaces/${name}`, `/apis/apps/v1/namespaces/${name}/statefulsets`]
+    await api.call('POST', `${core}/serviceaccounts`, { metadata: { name: 'default' } })
+    const run = (words: string, values?: object): HelmResult =>
+      helm([...words.split(' '), `--namespace=${name}`], values, kubeconfig)
+    const set = async (): Promise<StatefulSet> => (await api.call<StatefulSet>('GET', `${sets}/etcd`)).body
+    return {
+      core,
+      sets,
+      set,
+      must: (words: string, values?: object): string => {
+        const { code, stdout, stderr } = run(words, values)
+        t.equal(code, 0, `${words} ${stderr}`)
+        return stdout
+      },
+      refuses: (words: string, message: RegExp, values?: object): boolean =>
+        t.match(run(words, values), { code: 1, stderr: message }, words),
+      secrets: (): Promise<unknown[]> =>
+        Promise.all(
+          ['etcd', 'etcd-tls', 'etcd-client-tls'].map(
+            async (secret) => (await api.call('GET', `${core}/secrets/${secret}`)).body.data,
+          ),
+        ),
+      /** Plays controller and kubelet: there is a pod for each entry of `ready`. */
+      pods: async (ready: readonly boolean[], updateRevision = 'a'): Promise<void> => {
+        await api.call('DELETE', `${core}/pods`)
+        for (const [i, isReady] of ready.entries()) {
+          const pod = { metadata: { name: `etcd-${i}` }, spec: { containers: [{ name: 'etcd', image: 'none' }] } }
+          const { body } = await api.call('POST', `${core}/pods`, pod)
+          const conditions = [{ type: 'Ready', status: isReady ? 'True' : 'False' }]
+          await api.call('PUT', `${core}/pods/etcd-${i}/status`, { ...body, status: { conditions } })
+        }
+        const readyReplicas = ready.filter(Boolean).length
+        const status = { replicas: ready.length, readyReplicas, currentRevision: 'a', updateRevision }
+        await api.call('PUT', `${sets}/etcd/status`, { ...(await set()), status })
+      },
+    }
+  }
+  const install = `install etcd ${CHART}`
+  const upgrade = `upgrade etcd ${CHART} --reuse-values`
+
+  await t.test('generated secrets outlive the release, and none is generated for data that has one', async (t) => {
+    const { must, refuses, secrets, core } = await namespace(t, 'secrets')
+    const backup = { ...SECURE, backup: { to: 's3://backups/etcd' } }
+    refuses(install, /the archive s3:\S+ which a new cluster restores, may hold a password/, backup)
+    must(`${install} --set=auth.rbac.generatePassword=true`, backup)
+    const before = await secrets()
+    t.equal(before.filter(Boolean).length, 3)
+    refuses(`${upgrade} --set=auth.rbac.rootPassword=other`, /differs from the password in the secret/)
+    must('uninstall etcd')
+    must(install, backup)
+    t.same(await secrets(), before)
+
+    await api.call('DELETE', `${core}/secrets/etcd`)
+    refuses(upgrade, /the StatefulSet etcd may hold a password/)
+    must('uninstall etcd')
+    const spec = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } }
+    await api.call('POST', `${core}/persistentvolumeclaims`, { metadata: { name: 'data-etcd-1' }, spec })
+    refuses(install, /the volume data-etcd-1 may hold a password/, SECURE)
+    must(install)
+    must(`${upgrade} --set=auth.rbac.create=true`)
+  })
+
+  await t.test('refuses changes that would harm', async (t) => {
+    const { must, refuses, pods } = await namespace(t, 'harm')
+    must(install, { ...SECURE, encryption: { existingSecret: 'keys' }, persistence: { size: '1536Mi' } })
+    await pods([true, true, true])
+    for (const [change, message] of Object.entries({
+      'fullnameOverride=other': /the name would change from etcd to other/,
+      'auth.peer.secureTransport=false': /auth.peer.secureTransport cannot change/,
+      'clusterDomain=other': /clusterDomain cannot change/,
+      'persistence.enabled=false': /persistence.enabled cannot change/,
+      'persistence.size=2Gi': /persistence.size is 1536Mi .* "Grow the volumes"/,
+      'persistence.storageClass=fast': /persistence.storageClass and/,
+      'encryption.existingSecret=': /encryption.existingSecret cannot be removed/,
+      'auth.rbac.create=false': /does not disable authentication/,
+      'replicaCount=1,image.tag=new': /scales down from 3 to 1 members and restarts the others/,
+      'replicaCount=0,forceNewClusterFrom=etcd-1': /needs all members stopped/,
+    })) {
+      refuses(`${upgrade} --set=${change}`, message)
+    }
+    must(`${upgrade} --set=persistence.size=1.5Gi --dry-run=server`)
+    must(`${upgrade} --set=auth.rbac.create=false,upgradeChecks=false`)
+  })
+
+  await t.test('scales as its notes say, with the same pod template, while a quorum stays', async (t) => {
+    const { must, refuses, pods, set } = await namespace(t, 'scale')
+    const [, advice = ''] = /members: helm (.*)/.exec(must(install)) ?? []
+    const { template } = (await set()).spec
+    must(advice.replace('CHART', CHART))
+    t.equal((await set()).spec.replicas, 5)
+    await pods([true, true, true, true, true], 'b')
+    refuses(`${upgrade} --set=replicaCount=3`, /still being restarted/)
+    await pods([true, true, true, false, false])
+    must(`${upgrade} --set=replicaCount=3`)
+    await pods([true, true, false])
+    refuses(`${upgrade} --set=replicaCount=1`, /no quorum while these pods are not ready: etcd-2/)
+    await pods([true, true, true])
+    must(`${upgrade} --set=replicaCount=1`)
+    t.same((await set()).spec.template, template)
+
+    must(`${upgrade} --set=replicaCount=0`)
+    await pods([])
+    must(`${upgrade} --set=forceNewClusterFrom=etcd-4`)
+    t.match((await set()).spec, { replicas: 1, ordinals: { start: 4 } })
+    refuses(`${upgrade} --set=forceNewClusterFrom=,replicaCount=3`, /only etcd-4 has the data/)
+    must(`${upgrade} --set=forceNewClusterFrom=,replicaCount=5`)
+    t.equal((await set()).spec.ordinals, undefined)
+  })
+
+  await t.test('upgrades the released chart, also as a subchart', { skip: cannotBuild(RELEASE) }, async (t) => {
+    const folder = workbench.folder()
+    spawnSync('sh', ['-c', `git archive ${RELEASE} deploy/helm | tar -x -C ${folder}`], { cwd: repositoryRoot })
+    const released = join(folder, 'deploy/helm/quorate')
+    const alone = await namespace(t, 'released')
+    alone.must(`install etcd ${released} --set=replicaCount=5`, { ...SECURE, backup: { to: 's3://backups/etcd' } })
+    const before = await alone.secrets()
+    alone.refuses(`${upgrade} --set=replicaCount=3`, /upgrade with replicaCount=5 first/)
+    // The values of the old chart lack all new ones.
+    alone.must(upgrade)
+    t.match((await alone.set()).spec.template, { spec: { securityContext: { runAsUser: 1000, fsGroup: 1000 } } })
+    alone.must('uninstall etcd')
+    t.same(await alone.secrets(), before)
+
+    const parent = await namespace(t, 'parent')
+    parent.must(`install etcd ${writeParentChart(workbench.folder(), released, false)}`)
+    const chart = writeParentChart(workbench.folder(), CHART, false)
+    for (const count of [3, 5]) {
+      parent.must(`upgrade etcd ${chart} --set=quorate.replicaCount=${count}`)
+      const { body } = await api.call<{ items: object[] }>('GET', parent.sets)
+      t.match(body.items, { length: 1, 0: { metadata: { name: /^etcd$/ }, spec: { replicas: count } } })
+    }
+  })
+})

@@ -1,0 +1,163 @@
+// The alert rules as the Helm chart renders them, evaluated by `promtool test rules`: each fires for its fault, and no other does.
+import { spawnSync } from 'node:child_process'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { parseAllDocuments } from 'yaml'
+import { CHART, helm } from '../deploy/helm.js'
+import { mustFindTool } from '../../support/repository.js'
+import { Workbench } from '../../support/workbench.js'
+import type { AlertRule } from './mixin.js'
+
+/** Values by series, one sample a minute, in promtool's notation: `0+60x40` starts at 0 and grows by 1 a second. */
+type Series = Readonly<Record<string, string>>
+
+interface Case {
+  /** Replaces series of a healthy cluster; an empty text removes one. */
+  readonly series: Series
+  /** Alerts with their severities that fire at `minute`. */
+  readonly fire: readonly string[]
+  readonly minute?: number
+}
+
+const member = (name: string, labels = '', i = 0): string =>
+  `${name}{namespace="store", job="etcd", instance="etcd-${i}"${labels && `, ${labels}`}}`
+const archiver = (name: string): string => `${name}{namespace="store", job="etcd-backup", instance="backup"}`
+const constant = (value: number): string => `${value}+0x40`
+const calls = (code: string, perMinute: number): Series => ({
+  [member('grpc_server_handled_total', `grpc_method="Txn", grpc_code="${code}"`)]: `0+${perMinute}x40`,
+})
+/** A histogram whose samples all take nearly `seconds`. */
+const takes = (name: string, seconds: number, labels = ''): Series => {
+  const bucket = (le: string): string => member(`${name}_seconds_bucket`, `${labels}le="${le}"`)
+  return { [bucket(String(seconds))]: '0+60x40', [bucket('+Inf')]: '0+60x40' }
+}
+const UP = [0, 1, 2].map((i) => member('up', '', i)) as [string, string, string]
+const SIZE = member('etcd_mvcc_db_total_size_in_bytes')
+const IN_USE = member('etcd_mvcc_db_total_size_in_use_in_bytes')
+const FULL_SNAPSHOT = archiver('quorate_backup_full_snapshot_timestamp_seconds')
+
+const HEALTHY: Series = {
+  ...Object.fromEntries([...UP, archiver('up'), member('etcd_server_has_leader')].map((name) => [name, constant(1)])),
+  ...calls('OK', 1000),
+  [SIZE]: constant(5e8),
+  [IN_USE]: constant(4e8),
+  [member('etcd_server_quota_backend_bytes')]: constant(1e9),
+  [member('quorate_root_password_mismatch')]: constant(0),
+  [archiver('quorate_backup_lag_seconds')]: constant(1),
+  [FULL_SNAPSHOT]: constant(0),
+}
+const FAILED = 'etcdHighNumberOfFailedGRPCRequests'
+const unary = (method: string): string => `grpc_type="unary", grpc_method="${method}", `
+
+const CASES: Readonly<Record<string, Case>> = {
+  healthy: { series: {}, fire: [] },
+  'a member is down for 19 minutes': { series: { [UP[2]]: constant(0) }, fire: [], minute: 19 },
+  'a member stays down': { series: { [UP[2]]: constant(0) }, fire: ['etcdMembersDown warning'] },
+  'a pod is pending': {
+    series: { [UP[2]]: '', [member('etcd_network_peer_sent_failures_total', 'To="c"')]: '0+60x40' },
+    fire: ['etcdMembersDown warning'],
+  },
+  'two members are down': {
+    series: { [UP[1]]: constant(0), [UP[2]]: constant(0), [member('etcd_server_has_leader')]: constant(0) },
+    fire: ['etcdInsufficientMembers critical', 'etcdNoLeader critical'],
+    minute: 4,
+  },
+  'all pods are gone': {
+    series: Object.fromEntries(UP.map((name) => [name, '1 1 stale'])),
+    fire: ['etcdMembersAbsent critical'],
+  },
+  elections: {
+    series: { [member('etcd_server_leader_changes_seen_total')]: '0+1x40' },
+    fire: ['etcdHighNumberOfLeaderChanges warning'],
+  },
+  ...Object.fromEntries(
+    ['Canceled', 'NotFound', 'InvalidArgument', 'OutOfRange', 'PermissionDenied', 'Unauthenticated'].map((code) => [
+      `clients cause ${code}`,
+      { series: calls(code, 1000), fire: [] },
+    ]),
+  ),
+  '2 % of the calls fail': { series: calls('Unavailable', 20), fire: [`${FAILED} warning`] },
+  '9 % of the calls fail': { series: calls('Internal', 100), fire: [`${FAILED} warning`, `${FAILED} critical`] },
+  'slow calls': { series: takes('grpc_server_handling', 0.2, unary('Put')), fire: ['etcdGRPCRequestsSlow critical'] },
+  'slow defragmentation': { series: takes('grpc_server_handling', 10, unary('Defragment')), fire: [] },
+  'a slow link': {
+    series: takes('etcd_network_peer_round_trip_time', 0.2),
+    fire: ['etcdMemberCommunicationSlow warning'],
+  },
+  'failed proposals': {
+    series: { [member('etcd_server_proposals_failed_total')]: '0+600x40' },
+    fire: ['etcdHighNumberOfFailedProposals warning'],
+  },
+  'a slow disk': {
+    series: { ...takes('etcd_disk_wal_fsync_duration', 0.6), ...takes('etcd_disk_backend_commit_duration', 0.3) },
+    fire: ['etcdHighFsyncDurations warning', 'etcdHighCommitDurations warning'],
+  },
+  'a very slow disk': {
+    series: takes('etcd_disk_wal_fsync_duration', 2),
+    fire: ['etcdHighFsyncDurations warning', 'etcdHighFsyncDurations critical'],
+  },
+  'a full store': {
+    series: { [SIZE]: constant(9.6e8), [IN_USE]: constant(9e8) },
+    fire: ['etcdDatabaseQuotaLowSpace critical'],
+  },
+  'a growing store': { series: { [SIZE]: '500000000+3000000x40' }, fire: ['etcdExcessiveDatabaseGrowth warning'] },
+  'a fragmented store': { series: { [IN_USE]: constant(2e8) }, fire: ['etcdDatabaseHighFragmentationRatio warning'] },
+  'a small fragmented store': { series: { [IN_USE]: constant(1e6) }, fire: [] },
+  'a wrong password': {
+    series: { [member('quorate_root_password_mismatch')]: constant(1) },
+    fire: ['etcdRootPasswordMismatch critical'],
+  },
+  'the archiver does not respond': { series: { [archiver('up')]: constant(0) }, fire: ['etcdBackupDown critical'] },
+  'the archiver never starts': { series: { [archiver('up')]: '' }, fire: ['etcdBackupDown critical'] },
+  'the archiver restarts': { series: { [archiver('up')]: '1 0 0 1+0x10' }, fire: [], minute: 6 },
+  'the archiver lags, with gaps and an old snapshot': {
+    series: {
+      [archiver('quorate_backup_lag_seconds')]: constant(90),
+      [archiver('quorate_backup_gaps_total')]: '0 1+0x40',
+      [FULL_SNAPSHOT]: constant(-200_000),
+    },
+    fire: ['etcdBackupBehind critical', 'etcdBackupGap warning', 'etcdBackupOld warning'],
+  },
+}
+
+const groupsOf = (backup: object): { groups: [{ rules: AlertRule[] }] } => {
+  const args = ['template', 'etcd', CHART, '--namespace=store', '--show-only=templates/monitoring.yaml']
+  const { stdout } = helm(args, { backup, metrics: { prometheusRule: { enabled: true } } })
+  return (parseAllDocuments(stdout)[0]!.toJS() as { spec: ReturnType<typeof groupsOf> }).spec
+}
+
+t.test('each fault fires its alerts and no other', async (t) => {
+  const folder = new Workbench(t).folder()
+  const file = groupsOf({ to: 's3://backups/etcd' })
+  const tests = Object.entries(CASES).map(([name, { series, fire, minute = 30 }]) => ({
+    name,
+    interval: '1m',
+    input_series: Object.entries({ ...HEALTHY, ...series })
+      .filter(([, values]) => values !== '')
+      .map(([series, values]) => ({ series, values })),
+    promql_expr_test: [
+      {
+        expr: 'group by (alertname, severity) (ALERTS{alertstate="firing", namespace="store"})',
+        eval_time: `${minute}m`,
+        exp_samples: fire.map((text) => ({
+          labels: text.replace(/(.*) (.*)/, '{alertname="$1", severity="$2"}'),
+          value: 1,
+        })),
+      },
+    ],
+  }))
+  writeFileSync(join(folder, 'rules.json'), JSON.stringify(file))
+  writeFileSync(join(folder, 'tests.json'), JSON.stringify({ rule_files: ['rules.json'], tests }))
+  const run = spawnSync(mustFindTool('promtool'), ['test', 'rules', 'tests.json'], { cwd: folder, encoding: 'utf8' })
+  t.equal(run.status, 0, run.stdout + run.stderr)
+  t.same(
+    [...new Set(Object.values(CASES).flatMap(({ fire }) => fire))].sort(),
+    file.groups[0].rules.map(({ alert, labels }) => `${alert} ${labels.severity}`).sort(),
+    'each rule fires in some case',
+  )
+})
+
+t.test('a release without a backup has no alerts for one', async (t) => {
+  t.notMatch(JSON.stringify(groupsOf({})), /backup_|etcd-backup/)
+})

@@ -1,0 +1,45 @@
+// Prometheus queries of etcd's own alert rules and dashboard (installed by scripts/operator-tools.sh), and of the Helm chart's rules.
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { parse } from 'yaml'
+import { repositoryRoot } from '../../support/repository.js'
+
+const folder = join(repositoryRoot, '.reference/mixin')
+
+/** Rule file for Prometheus. */
+export const ALERTS_PATH = join(folder, 'alerts.json')
+
+export interface AlertRule {
+  readonly alert: string
+  readonly expr: string
+  readonly for?: string
+  readonly labels: { readonly severity: string }
+}
+
+interface AlertFile {
+  readonly groups: readonly { readonly rules: readonly AlertRule[] }[]
+}
+
+/** Returns the rules of the Helm chart for members and archivers of one job. */
+export const chartRules = (job: string): AlertRule[] => {
+  const text = readFileSync(join(repositoryRoot, 'deploy/helm/quorate/files/alerts.yaml'), 'utf8')
+  return parse(text.replace(/\$(?:MEMBERS|BACKUP)/g, `job="${job}"`)) as AlertRule[]
+}
+
+export const alertRules = (): AlertRule[] =>
+  (JSON.parse(readFileSync(ALERTS_PATH, 'utf8')) as AlertFile).groups.flatMap(({ rules }) => rules)
+
+/** Returns the expressions of all panels for the cluster of this name. */
+export const panelExpressions = (cluster: string): string[] => {
+  const found = new Set<string>()
+  // `expr` occurs in the targets of panels only.
+  JSON.parse(readFileSync(join(folder, 'dashboard.json'), 'utf8'), (key, value: unknown) => {
+    if (key === 'expr' && typeof value === 'string') found.add(value)
+    return value
+  })
+  return [...found].map((expression) => expression.replaceAll('$cluster', cluster))
+}
+
+/** Returns the names of the members' metrics in `expression`. */
+export const metricNames = (expression: string): string[] =>
+  [...expression.matchAll(/\b(?:etcd|grpc_server|process)_[a-z_]+/g)].map(([name]) => name.replace(/_bucket$/, ''))

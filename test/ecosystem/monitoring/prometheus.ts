@@ -1,0 +1,105 @@
+// A real Prometheus that scrapes members under test and evaluates alert rules every second.
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Child } from '../../support/child.js'
+import { freePort } from '../../support/ports.js'
+import { findTool } from '../../support/repository.js'
+import { waitFor } from '../../support/wait.js'
+import type { Workbench } from '../../support/workbench.js'
+
+export interface PrometheusOptions {
+  /** Name of the scraped job. */
+  readonly job: string
+  /** host:port of each scraped target. */
+  readonly targets: readonly string[]
+  /** Paths of rule files; JSON is valid YAML for Prometheus. */
+  readonly ruleFiles: readonly string[]
+}
+
+/** One series of a response. */
+export interface Sample {
+  readonly labels: Readonly<Record<string, string>>
+  readonly value: number
+}
+
+export interface Rule {
+  readonly name: string
+  readonly query: string
+  /** `unknown` until the first evaluation. */
+  readonly health: 'unknown' | 'ok' | 'err'
+  readonly lastError?: string
+  readonly state: 'inactive' | 'pending' | 'firing'
+}
+
+const START_TIMEOUT_MS = 60_000
+
+export class Prometheus {
+  readonly #url: string
+  readonly #child: Child
+
+  private constructor(url: string, child: Child) {
+    this.#url = url
+    this.#child = child
+  }
+
+  /** Resolves once it responds to queries; it ends with the workbench. */
+  static async start(workbench: Workbench, { job, targets, ruleFiles }: PrometheusOptions): Promise<Prometheus> {
+    const folder = workbench.folder()
+    const address = `127.0.0.1:${await freePort()}`
+    const config = {
+      global: { scrape_interval: '500ms', scrape_timeout: '500ms', evaluation_interval: '1s' },
+      rule_files: ruleFiles,
+      scrape_configs: [{ job_name: job, static_configs: [{ targets }] }],
+    }
+    const configPath = join(folder, 'prometheus.yml')
+    writeFileSync(configPath, JSON.stringify(config))
+    const path = findTool('prometheus')
+    if (path === undefined) throw new Error('prometheus is missing: run scripts/operator-tools.sh')
+    const child = workbench.spawn(path, [
+      ...['--config.file', configPath, '--storage.tsdb.path', join(folder, 'data')],
+      ...['--web.listen-address', address, '--log.level', 'warn'],
+    ])
+    const prometheus = new Prometheus(`http://${address}`, child)
+    await waitFor('answer of Prometheus', () => prometheus.#isReady(), {
+      timeoutMs: START_TIMEOUT_MS,
+      intervalMs: 50,
+      detail: () => `\n${child.stderr}`,
+    })
+    return prometheus
+  }
+
+  /** Returns the current value of every series of `expression`. @throws when Prometheus refuses it. */
+  async query(expression: string): Promise<Sample[]> {
+    const { result } = await this.#get<{ result: { metric: Record<string, string>; value: [number, string] }[] }>(
+      `query?query=${encodeURIComponent(expression)}`,
+    )
+    return result.map(({ metric, value }) => ({ labels: metric, value: Number(value[1]) }))
+  }
+
+  async rules(): Promise<Rule[]> {
+    const { groups } = await this.#get<{ groups: { rules: Rule[] }[] }>('rules?type=alert')
+    return groups.flatMap(({ rules }) => rules)
+  }
+
+  /** Returns metric types by name, as reported by the members. */
+  async types(): Promise<Map<string, string>> {
+    const metadata = await this.#get<Record<string, { type: string }[]>>('metadata')
+    return new Map(Object.entries(metadata).map(([name, entries]) => [name, entries.map(({ type }) => type).join()]))
+  }
+
+  async #get<T>(path: string): Promise<T> {
+    const response = await fetch(`${this.#url}/api/v1/${path}`)
+    const answer = (await response.json()) as { status: string; error?: string; data: T }
+    if (answer.status !== 'success') throw new Error(`${path}: ${answer.error}`)
+    return answer.data
+  }
+
+  async #isReady(): Promise<boolean> {
+    if (!this.#child.running) throw new Error(`Prometheus ended instead of starting:\n${this.#child.stderr}`)
+    try {
+      return (await fetch(`${this.#url}/-/ready`)).ok
+    } catch {
+      return false // It does not listen yet.
+    }
+  }
+}

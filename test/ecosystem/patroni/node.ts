@@ -1,0 +1,194 @@
+// One PostgreSQL node under Patroni, which keeps its state in etcd through the JSON gateway.
+import { execFile, execFileSync } from 'node:child_process'
+import { chownSync, copyFileSync, cpSync, readFileSync, realpathSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import { promisify } from 'node:util'
+import type { Child } from '../../support/child.js'
+import { freePort } from '../../support/ports.js'
+import { findTool, repositoryRoot } from '../../support/repository.js'
+import { within } from '../../support/wait.js'
+import type { Workbench } from '../../support/workbench.js'
+
+/** TTL of the leader key after `hurry` was called. */
+export const TTL_S = 10
+/**
+ * Patroni gives each member a third of `retry_timeout`, and needs `loop_wait + 2 * retry_timeout <= ttl`. A cluster
+ * starts with long time limits, since a node that misses the response to its claim to be the first one waits for itself
+ * forever.
+ */
+const PATIENT = { ttl: 30, loop_wait: 1, retry_timeout: 10 }
+const HURRIED = { ttl: TTL_S, retry_timeout: 4 }
+
+const run = promisify(execFile)
+
+/** Debian's own interpreter: others do not find its packages. */
+const PYTHON = '/usr/bin/python3'
+const COMMAND_TIMEOUT_MS = 10_000
+const END_TIMEOUT_MS = 30_000
+/** PostgreSQL refuses to run as root. */
+const USER = 'postgres'
+
+/** The `etcd3` section of Patroni's configuration. */
+export interface EtcdSection {
+  readonly hosts: readonly string[]
+  readonly protocol?: 'http' | 'https'
+  /** Path. */
+  readonly cacert?: string
+  /** Uses `hosts` unchanged instead of asking for the members. */
+  readonly use_proxies?: boolean
+  readonly username?: string
+  readonly password?: string
+}
+
+export class PatroniNode {
+  readonly name: string
+  readonly #folder: string
+  readonly #port: number
+  readonly #restPort: number
+  readonly #child: Child
+
+  private constructor(name: string, folder: string, ports: readonly [number, number], child: Child) {
+    this.name = name
+    this.#folder = folder
+    this.#port = ports[0]
+    this.#restPort = ports[1]
+    this.#child = child
+  }
+
+  /** Starts Patroni, which makes the first node of a cluster its primary and the others its replicas. */
+  static async start(workbench: Workbench, name: string, etcd3: EtcdSection): Promise<PatroniNode> {
+    const folder = workbench.folder()
+    const [port, restPort] = [await freePort(), await freePort()]
+    const config = join(folder, 'patroni.yml')
+    // Copies that the other user can read, wherever the originals are.
+    cpSync(join(repositoryRoot, '.reference/patroni'), join(folder, 'python'), { recursive: true })
+    const cacert = join(folder, 'ca.crt')
+    if (etcd3.cacert !== undefined) copyFileSync(etcd3.cacert, cacert)
+    const section = { ...etcd3, ...(etcd3.cacert !== undefined && { cacert }) }
+    writeFileSync(config, JSON.stringify(configuration(name, folder, port, restPort, section)))
+    const [command, ...args] = asUser(folder, [PYTHON, '-m', 'patroni', config])
+    const env = { PATH: process.env.PATH ?? '', HOME: folder, LC_ALL: 'C', PYTHONPATH: join(folder, 'python') }
+    const child = workbench.spawn(command!, args, { cwd: folder, env })
+    return workbench.own(new PatroniNode(name, folder, [port, restPort], child))
+  }
+
+  /** Tells whether Patroni reports it as primary: it has the leader key, and PostgreSQL accepts writes. */
+  async isPrimary(): Promise<boolean> {
+    // Patroni reports this before PostgreSQL has completed its promotion.
+    return (await this.#answers('/primary')) && (await this.sql('SELECT pg_is_in_recovery()')) === 'f'
+  }
+
+  /** Tells whether PostgreSQL runs and follows another node. */
+  isReplica(): Promise<boolean> {
+    return this.#answers('/replica')
+  }
+
+  /**
+   * Shortens the time limits of the whole cluster, so that a lost primary is replaced soon. Returns whether that
+   * worked.
+   */
+  async hurry(): Promise<boolean> {
+    const request = { method: 'PATCH', body: JSON.stringify(HURRIED) }
+    return (await fetch(`http://127.0.0.1:${this.#restPort}/config`, request)).ok
+  }
+
+  /** Returns the plain output of `psql` for a statement; undefined when it fails. */
+  async sql(statement: string): Promise<string | undefined> {
+    const address = ['--host=127.0.0.1', `--port=${this.#port}`, '--username=postgres', '--dbname=postgres']
+    const options = { timeout: COMMAND_TIMEOUT_MS }
+    try {
+      const { stdout } = await run(join(postgresFolder(), 'psql'), [...address, '-XAtqc', statement], options)
+      return stdout.trim()
+    } catch {
+      return undefined // Refused, or no server is listening: there is no result.
+    }
+  }
+
+  /** Returns host:port of the member that Patroni uses. */
+  get endpoint(): string | undefined {
+    return [...this.log.matchAll(/Selected new etcd server \w+:\/\/(\S+)/g)].at(-1)?.[1]
+  }
+
+  get log(): string {
+    return this.#child.stderr + this.#child.stdout
+  }
+
+  /** Simulates a power failure: neither Patroni nor PostgreSQL shuts down. */
+  async kill(): Promise<void> {
+    this.#child.signal('SIGKILL')
+    const pid = this.#postgresPid()
+    // Ends it at once, like SIGKILL, but leaves no shared memory behind.
+    if (pid !== undefined) process.kill(pid, 'SIGQUIT')
+    // PostgreSQL keeps Patroni's output open, so this waits for both.
+    await within(`end of ${this.name}`, END_TIMEOUT_MS, this.#child.exited)
+  }
+
+  close(): Promise<void> {
+    return this.kill()
+  }
+
+  async #answers(path: string): Promise<boolean> {
+    try {
+      return (await fetch(`http://127.0.0.1:${this.#restPort}${path}`)).ok
+    } catch {
+      return false // Not started yet, or ended.
+    }
+  }
+
+  /** Returns undefined when PostgreSQL does not run. */
+  #postgresPid(): number | undefined {
+    try {
+      const pid = Number(readFileSync(join(this.#folder, 'data/postmaster.pid'), 'utf8').split('\n')[0])
+      process.kill(pid, 0)
+      return pid
+    } catch {
+      return undefined
+    }
+  }
+}
+
+/** Patroni reads YAML, which includes JSON. */
+const configuration = (name: string, folder: string, port: number, restPort: number, etcd3: EtcdSection) => {
+  const rest = `127.0.0.1:${restPort}`
+  const address = `127.0.0.1:${port}`
+  const access = ['local all all trust', 'host all all 127.0.0.1/32 trust', 'host replication all 127.0.0.1/32 trust']
+  return {
+    scope: 'test',
+    name,
+    restapi: { listen: rest, connect_address: rest },
+    etcd3,
+    // A real watchdog would restart this machine when Patroni is killed.
+    watchdog: { mode: 'off' },
+    bootstrap: { dcs: PATIENT, initdb: [{ encoding: 'UTF8' }, { locale: 'C' }] },
+    postgresql: {
+      listen: address,
+      connect_address: address,
+      data_dir: join(folder, 'data'),
+      bin_dir: postgresFolder(),
+      pgpass: join(folder, 'pgpass'),
+      pg_hba: access,
+      authentication: {
+        superuser: { username: 'postgres', password: 'secret' },
+        replication: { username: 'replicator', password: 'secret' },
+      },
+      // Syncing only matters when a machine fails, not when a process does.
+      parameters: { unix_socket_directories: folder, fsync: false, shared_buffers: '16MB' },
+    },
+  }
+}
+
+/** Wraps `command` to run as a user that PostgreSQL accepts; `folder` becomes that user's. */
+const asUser = (folder: string, command: readonly string[]): readonly string[] => {
+  if (process.getuid?.() !== 0) return command
+  const id = (flag: string): number => Number(execFileSync('id', [flag, USER], { encoding: 'utf8' }))
+  chownSync(folder, id('-u'), id('-g'))
+  // Changing the user resets the signal that ends the process together with this one, so it is set again.
+  return ['setpriv', `--reuid=${USER}`, `--regid=${USER}`, '--init-groups', '--pdeathsig=KILL', ...command]
+}
+
+/** Returns the folder of PostgreSQL's programs. */
+const postgresFolder = (): string => {
+  const initdb = findTool('initdb')
+  if (initdb === undefined) throw new Error('PostgreSQL is missing')
+  return dirname(realpathSync(initdb))
+}

@@ -1,0 +1,85 @@
+// Runs up to two `quorate backup run` processes on one archive, started and killed on demand.
+
+import { join } from 'node:path'
+import type { SeededRandom } from '#src/base/testing.js'
+import type { Child } from '../../support/child.js'
+import { repositoryRoot } from '../../support/repository.js'
+import { waitFor } from '../../support/wait.js'
+import type { Workbench } from '../../support/workbench.js'
+
+export const PROGRAM = join(repositoryRoot, 'bin/quorate.js')
+
+export interface ArchiversOptions {
+  /** Location of the archive; default: `folder`. */
+  readonly place?: string
+  readonly env?: Record<string, string>
+}
+
+export class Archivers {
+  readonly folder: string
+  readonly #options: ArchiversOptions
+  readonly #workbench: Workbench
+  readonly #endpoints: string
+  readonly #random: SeededRandom
+  readonly #flags: readonly string[]
+  readonly #running: Child[] = []
+  /** Output of processes that have ended. */
+  #log = ''
+
+  constructor(
+    workbench: Workbench,
+    endpoints: string,
+    random: SeededRandom,
+    flags: readonly string[] = [],
+    options: ArchiversOptions = {},
+  ) {
+    this.#options = options
+    this.#workbench = workbench
+    this.#endpoints = endpoints
+    this.#random = random
+    this.#flags = flags
+    this.folder = join(workbench.folder(), 'archive')
+  }
+
+  get count(): number {
+    return this.#running.length
+  }
+
+  get log(): string {
+    return this.#log + this.#running.map(({ stderr }) => stderr).join('')
+  }
+
+  /** Starts an archiver without waiting for it. */
+  start(): Child {
+    const { place = this.folder, env } = this.#options
+    const flags = ['--full-every=3s', '--sync-interval=20ms', '--lease-interval=500ms', ...this.#flags]
+    const args = ['backup', 'run', '--endpoints', this.#endpoints, '--to', place, ...flags]
+    const child = this.#workbench.spawn(process.execPath, [PROGRAM, ...args], env === undefined ? {} : { env })
+    this.#running.push(child)
+    return child
+  }
+
+  /** Resolves once an archiver follows the cluster. */
+  async following(child: Child): Promise<void> {
+    await waitFor('an archiver', () => child.stderr.includes('backup: following') || !child.running, {
+      timeoutMs: 30_000,
+      detail: () => child.stderr,
+    })
+    if (!child.running) throw new Error(`the archiver ended: ${child.stderr}`)
+  }
+
+  /** Sends SIGKILL to one of them. */
+  async kill(): Promise<void> {
+    const [child] = this.#running.splice(this.#random.below(this.#running.length), 1)
+    if (child === undefined) return
+    await child.kill()
+    this.#log += child.stderr
+  }
+
+  async stop(): Promise<void> {
+    for (const child of this.#running.splice(0)) {
+      await child.terminate()
+      this.#log += child.stderr
+    }
+  }
+}

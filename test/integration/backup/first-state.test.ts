@@ -1,0 +1,182 @@
+// Clusters that lost all data begin with the newest state of their archive (--quorate-restore-from, docs/backup.md).
+import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t, { type Test } from 'tap'
+import { seededRandom } from '#src/base/testing.js'
+import type { ClusterMember } from '../../support/cluster.js'
+import type { GrpcClient } from '../../support/grpc-client.js'
+import type { RangeResponse } from '../../support/messages.js'
+import { BUCKET, ObjectStorage, missingObjectStorage } from '../../support/object-storage.js'
+import { quorateCommand } from '../../support/quorate-command.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+import { Archivers } from './archivers.js'
+
+t.setTimeout(10 * 60_000)
+
+const KEYS = 100
+
+const put = async (client: GrpcClient, key: string, value: string, lease = '0'): Promise<number> => {
+  const request = { key: Buffer.from(key), value: Buffer.from(value), lease }
+  const { header } = await client.call<{ header: { revision: string } }>('KV/Put', request)
+  return Number(header.revision)
+}
+
+const get = async (client: GrpcClient, key: string): Promise<string | undefined> => {
+  const { kvs } = await client.call<RangeResponse>('KV/Range', { key: Buffer.from(key) })
+  return kvs[0]?.value.toString()
+}
+
+/** Resolves once there is a full snapshot: only logs follow. */
+const startArchiver = async (workbench: Workbench, { endpoint }: ClusterMember, place: string): Promise<Archivers> => {
+  const archivers = new Archivers(workbench, endpoint, seededRandom(1), ['--full-every=1h'], { place })
+  archivers.start()
+  await waitFor('a full snapshot', () => archivers.log.includes('saved a full snapshot'), {
+    timeoutMs: 60_000,
+    detail: () => archivers.log,
+  })
+  return archivers
+}
+
+const launchAll = (members: readonly ClusterMember[]): Promise<unknown> => {
+  for (const member of members) member.launch()
+  return Promise.all(members.map((member) => member.ready()))
+}
+
+const loseAll = async (members: readonly ClusterMember[]): Promise<void> => {
+  await Promise.all(members.map((member) => member.kill()))
+  for (const member of members) member.wipe()
+}
+
+const logged = (member: ClusterMember, text: RegExp): Promise<boolean> =>
+  waitFor(`${text} of ${member.name}`, () => text.test(member.log), {
+    timeoutMs: 60_000,
+    detail: () => member.log.slice(-3000),
+  })
+
+const story = async (t: Test, workbench: Workbench, from: string): Promise<void> => {
+  const cluster = await workbench.makeCluster({ size: 3, flags: ['--quorate-restore-from', from] })
+  const { members } = cluster
+  const [one, two] = members as [ClusterMember, ClusterMember]
+  for (const member of members) member.useFlags({ state: 'auto', initialCluster: cluster.initialCluster() })
+  await launchAll(members)
+  t.match(one.log, /the archive is empty: a new cluster begins without data/)
+  const archivers = await startArchiver(workbench, one, from)
+  const { ID } = await one.client.call<{ ID: string }>('Lease/LeaseGrant', { TTL: '3600' })
+  let revision = await put(one.client, 'leased', 'v', ID)
+  for (let i = 0; i < KEYS; i++) revision = await put(one.client, `key ${i}`, `value ${i}`)
+  // It stores what it has seen before it ends.
+  await archivers.stop()
+
+  await loseAll(members)
+  await launchAll(members)
+  for (const { client } of members) t.equal(await get(client, `key ${KEYS - 1}`), `value ${KEYS - 1}`)
+  t.equal(new Set((await cluster.hashes()).map(({ hash }) => hash)).size, 1)
+  const { grantedTTL } = await one.client.call<{ grantedTTL: string }>('Lease/LeaseTimeToLive', { ID })
+  t.equal(grantedTTL, '3600')
+  const after = await put(two.client, 'after', 'v')
+  t.ok(after > revision + 1e9 && after < revision + 1.1e9, `revision ${revision} became ${after}`)
+  const watch = one.client.stream<{ canceled: boolean; compact_revision: string }>('Watch/Watch')
+  watch.send({ create_request: { key: Buffer.from('k'), start_revision: String(revision + 1) } })
+  await watch.next()
+  t.match(await watch.next(), { canceled: true, compact_revision: /^1000\d+$/ }, 'a watcher of before notices')
+  watch.cancel()
+
+  await Promise.all(members.map((member) => member.kill()))
+  await launchAll(members)
+  t.equal(await get(one.client, 'after'), 'v')
+  for (const { log } of members) t.notMatch(log, /the archive/, 'a start with data does not look at it')
+}
+
+t.test('three members lose everything, and begin with what a folder has', async (t) => {
+  const workbench = new Workbench(t)
+  const folder = join(workbench.folder(), 'archive')
+  mkdirSync(folder)
+  await story(t, workbench, folder)
+})
+
+t.test('the same with object storage', { skip: missingObjectStorage() }, async (t) => {
+  const workbench = new Workbench(t)
+  const storage = await ObjectStorage.start(workbench)
+  const before = process.env
+  t.teardown(() => void (process.env = before))
+  process.env = { ...before, ...storage.environment(workbench.folder()) }
+  await story(t, workbench, `s3://${BUCKET}/first`)
+})
+
+t.test('--quorate-restore-to-time restores that point in time, and never another', async (t) => {
+  const workbench = new Workbench(t)
+  const [folder, empty] = [workbench.folder(), workbench.folder()]
+  const [one] = (await workbench.startCluster({ kind: 'quorate', size: 1 })).members as [ClusterMember]
+  const archivers = await startArchiver(workbench, one, folder)
+  const revision = await put(one.client, 'k', 'good')
+  const isArchived = async (): Promise<boolean> =>
+    (await quorateCommand(workbench, ['backup', 'list', `--from=${folder}`, '-w', 'json'])).stdout.includes(
+      `"lastRevision":${revision}`,
+    )
+  await waitFor('the change in the archive', isArchived, { timeoutMs: 60_000 })
+  const timeMs = Date.now()
+  await waitFor('a later time', () => Date.now() > timeMs)
+  await put(one.client, 'k', 'bad')
+  await archivers.stop()
+
+  const restore = async (from: string, ms: number): Promise<void> => {
+    await loseAll([one])
+    one.launch({ extra: [`--quorate-restore-from=${from}`, `--quorate-restore-to-time=${new Date(ms).toISOString()}`] })
+  }
+  await restore(empty, timeMs)
+  await logged(one, /is empty, so it has no state of/)
+  await restore(folder, timeMs - 3_600_000)
+  await logged(one, /the archive cannot be read/)
+  await restore(folder, timeMs)
+  await one.ready()
+  t.equal(await get(one.client, 'k'), 'good')
+  t.ok((await put(one.client, 'after', 'v')) > revision + 1e9)
+})
+
+t.test('users that changed while no archiver ran are restored', async (t) => {
+  const workbench = new Workbench(t)
+  const folder = workbench.folder()
+  const [one] = (await workbench.startCluster({ kind: 'quorate', size: 1 })).members as [ClusterMember]
+  await one.client.call('Auth/UserAdd', { name: 'ann', password: 'a' })
+  await (await startArchiver(workbench, one, folder)).stop()
+  await one.client.call('Auth/UserAdd', { name: 'bob', password: 'b' })
+  const archivers = await startArchiver(workbench, one, folder)
+  await archivers.stop()
+  t.notMatch(archivers.log, 'cannot read the users')
+  await loseAll([one])
+  await one.start({ extra: [`--quorate-restore-from=${folder}`] })
+  t.same((await one.client.call<{ users: string[] }>('Auth/UserList')).users, ['ann', 'bob'])
+})
+
+t.test('one member waits for an archive that is missing or damaged, and begins when it is whole', async (t) => {
+  const workbench = new Workbench(t)
+  const folder = join(workbench.folder(), 'archive')
+  const cluster = await workbench.makeCluster({ size: 1, flags: ['--quorate-restore-from', folder] })
+  const [one] = cluster.members as [ClusterMember]
+  one.launch()
+  await logged(one, /the archive cannot be read: .*no such directory/)
+  mkdirSync(folder)
+  await one.ready()
+  const archivers = await startArchiver(workbench, one, folder)
+  await put(one.client, 'k', 'v')
+  await archivers.stop()
+
+  await loseAll([one])
+  const [full] = readdirSync(folder).filter((name) => name.endsWith('.db')) as [string]
+  const path = join(folder, full)
+  const bytes = readFileSync(path)
+  const damaged = Buffer.from(bytes)
+  damaged[damaged.length >> 1]! ^= 1
+  writeFileSync(path, damaged)
+  one.launch()
+  await logged(one, /the archive cannot be read: .*SHA-256/)
+  t.notOk(one.isReady)
+  await one.kill()
+  renameSync(path, join(workbench.folder(), full))
+  one.launch()
+  await logged(one, /the archive cannot be read: .*no full snapshot/)
+  writeFileSync(path, bytes)
+  await one.ready()
+  t.equal(await get(one.client, 'k'), 'v')
+})

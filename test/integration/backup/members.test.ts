@@ -1,0 +1,47 @@
+// An archiver that was given one member continues when every member has been replaced.
+
+import t from 'tap'
+import { Archive, FolderStore, listSpans, type SpanRange } from '#src/backup/archive/index.js'
+import { seededRandom } from '#src/base/testing.js'
+import { nodeFileSystem } from '#src/host/index.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+import { Archivers } from './archivers.js'
+
+t.setTimeout(3 * 60_000)
+
+t.test('learns the current members from the previous ones', async (t) => {
+  const workbench = new Workbench(t)
+  const cluster = await workbench.startCluster({ size: 1 })
+  const [first] = cluster.members
+  const archivers = new Archivers(workbench, first!.endpoint, seededRandom(1))
+  await archivers.following(archivers.start())
+  const second = await cluster.join(first!, [first!])
+  // The archiver learns the members within this time.
+  await second.client.call('KV/Put', { key: Buffer.from('a'), value: Buffer.from('1') })
+  await waitFor('a look at the members', () => archivers.log.includes(second.endpoint), { timeoutMs: 30_000 })
+  await cluster.lead(second)
+  const ID = await first!.id()
+  // Refused until both have been connected for some seconds.
+  await waitFor('the removal', async () => (await second.client.attempt('Cluster/MemberRemove', { ID })).ok, {
+    timeoutMs: 30_000,
+    intervalMs: 200,
+  })
+  await first!.exited
+  const { header } = await second.client.call<{ header: { revision: string } }>('KV/Put', {
+    key: Buffer.from('a'),
+    value: Buffer.from('2'),
+  })
+  let spans: readonly SpanRange[] = []
+  await waitFor(
+    'the last change',
+    async () => {
+      const store = new FolderStore({ fs: nodeFileSystem(), path: archivers.folder })
+      spans = await listSpans(await Archive.open(store))
+      return spans[0]?.lastRevision === Number(header.revision)
+    },
+    { timeoutMs: 30_000, intervalMs: 200, detail: () => archivers.log },
+  )
+  t.equal(spans.length, 1, 'without a gap')
+  t.match(archivers.log, /lost the cluster, trying the next member/)
+})

@@ -1,0 +1,177 @@
+// --quorate-restore-from waits and names the cause, unless it finds a whole archive that is young enough, or nothing at all.
+import { mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import t, { type Test } from 'tap'
+import { RecordKind, encodeRecord, encodeSeen } from '#src/backup/archive/records.js'
+import { seededRandom } from '#src/base/testing.js'
+import { mustRun } from '#src/server/config/testing.js'
+import { newestStates } from '#src/tools/cli/backup/newest.js'
+import { silentLogger } from '#src/env/index.js'
+import { nodeFileSystem, systemClock } from '#src/host/index.js'
+import { UNREAD } from '#src/server/bootstrap/formation/beginning.js'
+import { FirstState } from '#src/server/bootstrap/formation/first-state.js'
+import type { ServerEnvironment } from '#src/server/index.js'
+import { levelFolders } from '#src/storage/index.js'
+import { GrpcClient } from '../../support/grpc-client.js'
+import { BUCKET, ObjectStorage, missingObjectStorage } from '../../support/object-storage.js'
+import { quorateCommand } from '../../support/quorate-command.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+import { Archivers } from './archivers.js'
+
+t.setTimeout(5 * 60_000)
+
+const HOUR_MS = 3_600_000
+const WRITES = 20
+const workbench = new Workbench(t)
+
+type Files = Readonly<Record<string, Uint8Array | string>>
+
+const server = await workbench.start('quorate')
+const archivers = new Archivers(workbench, server.endpoint, seededRandom(1), ['--full-every=1h'])
+archivers.start()
+await waitFor('a full snapshot', () => archivers.log.includes('saved a full snapshot'), { timeoutMs: 60_000 })
+const client = workbench.own(new GrpcClient(server.endpoint))
+for (let i = 0; i < WRITES; i++) await client.call('KV/Put', { key: Buffer.from(`key ${i}`) })
+await waitFor(
+  'the last write',
+  async () => {
+    const { stdout } = await quorateCommand(workbench, ['backup', 'verify', '--from', archivers.folder])
+    return new RegExp(`to\\W+${WRITES + 1}\\b`).test(stdout)
+  },
+  { timeoutMs: 60_000 },
+)
+await archivers.stop()
+const [FULL, LOG] = readdirSync(archivers.folder).sort() as [string, string]
+const [full, log] = [FULL, LOG].map((name) => readFileSync(join(archivers.folder, name))) as [Buffer, Buffer]
+const WHOLE = { [FULL]: full, [LOG]: log }
+const HALF_ZEROED = { ...WHOLE, [LOG]: Buffer.from(log).fill(0, log.length >> 1) }
+const RESTORED = new RegExp(`^read the newest state.*"revision":${WRITES + 1},`)
+
+interface Reading {
+  readonly flags?: readonly string[]
+  /** Time since the archive was made; default: an hour. */
+  readonly laterMs?: number
+  /** Called during the pause in which the files must not change. */
+  readonly meanwhile?: () => Promise<unknown>
+}
+
+/** Reads the archive once, as a member does, but without its pauses. Returns the last message. */
+const read = async (from: string, { flags = [], laterMs = HOUR_MS, meanwhile }: Reading = {}): Promise<string> => {
+  const { config } = mustRun({ argv: [`--data-dir=${workbench.folder()}`, `--quorate-restore-from=${from}`, ...flags] })
+  mkdirSync(config.memberDir)
+  let changed: Promise<unknown> | undefined
+  const clock = {
+    ...systemClock,
+    wallMs: () => Date.now() + laterMs,
+    after: (_ms: number, then: () => void) => void Promise.resolve((changed ??= meanwhile?.())).then(then),
+  }
+  const env = { clock, fs: nodeFileSystem(), logger: silentLogger, archives: async () => newestStates }
+  let last = ''
+  const journal = {
+    did: (step: string, fields?: object) => void (last = `${step} ${JSON.stringify(fields)}`),
+    waits: (_task: string, why: string | undefined) => void (last = why === undefined ? last : `waits: ${why}`),
+  }
+  const state = new FirstState(config, env as unknown as ServerEnvironment, {
+    journal,
+    stores: levelFolders(env.fs, config.memberDir, () => Promise.reject(new Error('reading needs no store'))),
+    onProgress: () => undefined,
+  })
+  await state.read('begin a cluster')
+  if (last.startsWith('waits') !== ((await state.look()) === UNREAD)) throw new Error(`another state after: ${last}`)
+  return last
+}
+
+/** `put` adds files at a location, and `fresh` returns an empty one. */
+const cases = async (t: Test, fresh: () => string, put: (at: string, files: Files) => Promise<void>): Promise<void> => {
+  const made = async (files: Files): Promise<string> => {
+    const at = fresh()
+    await put(at, files)
+    return at
+  }
+  const table: readonly (readonly [Files, RegExp])[] = [
+    [{}, /^the archive is empty/],
+    [WHOLE, RESTORED],
+    [{ ...WHOLE, README: 'x', 'old/snapshot.db': full }, RESTORED],
+    [{ ...WHOLE, [LOG]: Buffer.concat([log, log.subarray(0, 20)]) }, RESTORED],
+    [{ [`etcd/${FULL}`]: full }, /^waits: .* holds no archive, but etcd\/?; name the directory/],
+    [{ 'snapshot.db': full }, /^waits: .* but snapshot\.db; .*snapshot restore/],
+    [{ '.keep': '' }, /^waits: .* holds no archive, but \.keep/],
+    [{ [`.${FULL}.Ab12Cd`]: full }, /^waits: .*a copy is in progress/],
+    [{ [FULL]: full, [`${LOG}.1a2b.partial`]: '' }, /^waits: .*a copy is in progress/],
+    [{ [LOG]: log }, /^waits: .*no full snapshot/],
+    [HALF_ZEROED, /^waits: .*\.events is corrupt from byte \d+ on/],
+  ]
+  for (const [files, outcome] of table) t.match(await read(await made(files)), outcome, Object.keys(files).join())
+  t.match(await read(`${await made({ 'snapshot.db': full })}/snapshot.db`), /^waits: .*is (no folder|an object)/)
+
+  for (const files of [{}, { [FULL]: full }]) {
+    const at = await made(files)
+    t.match(await read(at, { meanwhile: () => put(at, { [LOG]: log }) }), /^waits: .*the files are changing/)
+  }
+  const byte = Number(/from byte (\d+)/.exec(await read(await made(HALF_ZEROED)))![1])
+  t.match(await read(await made({ ...WHOLE, [LOG]: log.subarray(0, byte) })), /^read the newest/, 'the remedy works')
+}
+
+const putFiles = async (at: string, files: Files): Promise<void> => {
+  for (const [name, content] of Object.entries(files)) {
+    mkdirSync(dirname(join(at, name)), { recursive: true })
+    writeFileSync(join(at, name), content)
+  }
+}
+
+t.test('in a directory', async (t) => {
+  await cases(t, () => workbench.folder(), putFiles)
+  const volume = workbench.folder()
+  mkdirSync(join(volume, 'lost+found'))
+  t.match(await read(volume), /^the archive is empty/)
+  await putFiles(volume, { 'lost+found/#12': full })
+  t.match(await read(volume), /^waits: .* but lost\+found/)
+  t.match(await read(join(volume, 'missing')), /^waits: .*no such directory/)
+})
+
+t.test('in a bucket', { skip: missingObjectStorage() }, async (t) => {
+  const storage = await ObjectStorage.start(new Workbench(t))
+  const before = process.env
+  t.teardown(() => void (process.env = before))
+  process.env = { ...before, ...storage.environment(workbench.folder()) }
+  const send = async (method: string, url: string, body: Uint8Array | string = ''): Promise<void> => {
+    const headers = { 'content-type': 'application/octet-stream' }
+    const { ok } = await fetch(url.replace('s3:/', storage.url), { method, headers, body })
+    if (!ok) throw new Error(`${method} ${url} failed`)
+  }
+  let count = 0
+  const fresh = (): string => `s3://${BUCKET}/case-${++count}`
+  await cases(t, fresh, async (at, files) => {
+    for (const [name, content] of Object.entries(files)) await send('PUT', `${at}/${encodeURI(name)}`, content)
+  })
+  const at = fresh()
+  await send('PUT', `${at}/`)
+  t.match(await read(at), /^the archive is empty/, 'the marker of a directory is not a file')
+  await send('POST', `${at}/${FULL}?uploads`)
+  t.match(await read(at), /^waits: .*a copy is in progress.*unfinished upload/)
+  t.match(await read(`s3://${BUCKET}`), /^waits: .* holds no archive/)
+})
+
+t.test('logs the age, and waits above --quorate-restore-max-age', async (t) => {
+  const flags = ['--quorate-restore-max-age=2h']
+  t.match(await read(archivers.folder, { flags }), /"complete-until":"\d{4}-.*Z","age":"1h\dm\d+s"/)
+  const laterMs = 2 * HOUR_MS + 1000
+  t.match(await read(archivers.folder, { flags, laterMs }), /^waits: .* longer ago than --quorate-restore-max-age=2h/)
+  t.match(await read(workbench.folder(), { flags, laterMs }), /^the archive is empty/)
+
+  // An idle cluster: the archiver has confirmed two hours later that nothing is missing.
+  const idle = workbench.folder()
+  const seen = encodeRecord(RecordKind.seen, Date.now() + 2 * HOUR_MS, encodeSeen(WRITES + 1))
+  await putFiles(idle, { ...WHOLE, [LOG]: Buffer.concat([log, seen]) })
+  const meanwhile = (): Promise<void> => putFiles(idle, { [LOG]: Buffer.concat([log, seen, seen]) })
+  t.match(await read(idle, { flags, laterMs: 2 * HOUR_MS - 300_000, meanwhile }), RESTORED, 'a live archive may grow')
+  t.match(await read(idle, { flags, laterMs: 3 * HOUR_MS }), RESTORED)
+})
+
+t.test('backup restore warns of a corrupt end', async (t) => {
+  const from = workbench.folder()
+  await putFiles(from, HALF_ZEROED)
+  const args = ['backup', 'restore', '--from', from, '--output', join(workbench.folder(), 'restored.db')]
+  t.match(await quorateCommand(workbench, args), { code: 0, stderr: /is corrupt from byte/ })
+})

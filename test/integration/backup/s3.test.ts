@@ -1,0 +1,480 @@
+// An archive in an S3 bucket: its content after failed requests, the sources of credentials, and restores that equal
+// the model.
+
+import { execFile } from 'node:child_process'
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { createServer } from 'node:https'
+import type { AddressInfo } from 'node:net'
+import { dirname, join } from 'node:path'
+import { promisify } from 'node:util'
+import t, { type Test } from 'tap'
+import { Archive, listSpans, verifyArchive } from '#src/backup/archive/index.js'
+import { connectS3, S3Bucket, S3Store } from '#src/backup/archive/s3/index.js'
+import { TestingArchive } from '#src/backup/archive/testing-archive.js'
+import { runSeed, seededRandom } from '#src/base/testing.js'
+import { storeAgents } from '#src/tools/cli/backup/agents.js'
+import { nodeFileSystem } from '#src/host/index.js'
+import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { example } from '../../docs/examples.js'
+import { GrpcClient } from '../../support/grpc-client.js'
+import { BUCKET, missingObjectStorage, ObjectStorage } from '../../support/object-storage.js'
+import { delay, waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+import { Archivers, PROGRAM } from './archivers.js'
+import { checkMoment } from './check.js'
+import { Model } from './model.js'
+import { Traffic } from './traffic.js'
+
+const SEED = runSeed()
+const PART_BYTES = 5 * 1024 * 1024
+const REVISIONS = 10
+const SLOW_DOWN = { status: 503, code: 'SlowDown' }
+const FULL = 'full-1-1000-0000000a.db'
+const LOG = 'log-2-1000-0000000a-0000000b.events'
+
+/** Settings of an archiver from docs/backup.md. */
+const settings = example('docs/backup.md', 'cat >> /etc/default/etcd-backup')
+const policy = JSON.parse(example('docs/backup.md', '{')) as {
+  readonly Statement: readonly { readonly Action: readonly string[]; readonly Resource: string }[]
+}
+
+const run = promisify(execFile)
+
+/** Returns the permission that a request needs: those for objects have a name after the bucket. */
+const rightOf = (line: string): string | undefined => {
+  const [method = '', url = ''] = line.split(' ')
+  const { pathname, searchParams } = new URL(url, 'http://storage')
+  const [bucket, ...object] = pathname.split('/').filter((part) => part !== '')
+  if (bucket === undefined) return undefined
+  if (object.length === 0) return searchParams.has('uploads') ? 's3:ListBucketMultipartUploads' : 's3:ListBucket'
+  if (method === 'DELETE') return searchParams.has('uploadId') ? 's3:AbortMultipartUpload' : 's3:DeleteObject'
+  return method === 'GET' || method === 'HEAD' ? 's3:GetObject' : 's3:PutObject'
+}
+
+/** The client reads its settings from the environment of the process. */
+const setEnvironment = (environment: Readonly<Record<string, string>>): void => {
+  const others = Object.entries(process.env).filter(([name]) => !name.startsWith('AWS_'))
+  process.env = {
+    ...Object.fromEntries(others),
+    ...environment,
+    AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true',
+  }
+}
+
+t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
+  const workbench = new Workbench(t)
+  const storage = await ObjectStorage.start(workbench)
+  const folder = workbench.folder()
+  const environment = storage.environment(folder)
+  setEnvironment(environment)
+  // With a byte order mark, as an editor on Windows saves it. The client reads the file once.
+  const config = ['\ufeff[default]', 'region = us-west-2', '', '[profile etcd-backup]', 'region=eu-north-1 ; near', '']
+  writeFileSync(join(folder, 'config'), config.join('\r\n'))
+  let nowMs = Date.now()
+  const open = async (prefix: string, { isWriter = false, bucket = BUCKET, region = 'eu-west-1' } = {}) => {
+    const client = await connectS3({
+      wallMs: () => nowMs,
+      bucket,
+      region: region || undefined,
+      agents: storeAgents(undefined),
+    })
+    return new S3Store({
+      bucket: workbench.own(new S3Bucket({ client, bucket, prefix, partBytes: PART_BYTES })),
+      fs: nodeFileSystem(),
+      temporaryFolder: folder,
+      id: prefix,
+      isWriter,
+      memoryBytesMax: PART_BYTES,
+    })
+  }
+  const readAll = async (store: S3Store, name: string): Promise<Buffer> => {
+    const file = await store.open(name)
+    try {
+      return Buffer.from(await file.read(0, file.sizeBytes))
+    } finally {
+      await file.close()
+    }
+  }
+  /** Makes the first `count` matching requests fail. */
+  const failFirst = (count: number, pattern: RegExp, fault: 'cut' | typeof SLOW_DOWN): void => {
+    storage.fault = (line) => (pattern.test(line) && count-- > 0 ? fault : undefined)
+  }
+  const rights = new Set<string | undefined>()
+  t.afterEach(() => {
+    for (const line of storage.requests) rights.add(rightOf(line))
+    storage.fault = () => undefined
+    storage.hold = () => undefined
+    storage.requests.length = 0
+    nowMs = Date.now()
+    setEnvironment(environment)
+  })
+
+  t.test('a log is complete after each append, in spite of failures', async (t) => {
+    const store = await open('log', { isWriter: true })
+    const log = await store.create(LOG)
+    await log.append(Buffer.from('one'))
+    failFirst(2, /^PUT/, SLOW_DOWN)
+    await log.append(Buffer.from('two'))
+    failFirst(100, /^PUT/, SLOW_DOWN)
+    await t.rejects(log.append(Buffer.from('three')), { message: /^s3:\/\/backups\/log: SlowDown/ })
+    failFirst(2, /^GET .*events/, 'cut')
+    t.equal(String(await readAll(store, LOG)), 'onetwo')
+    await log.append(Buffer.from('three'))
+    await log.close()
+    t.equal(String(await readAll(store, LOG)), 'onetwothree')
+    await t.rejects(store.create(LOG), /exists already/)
+    t.same(await store.list(), [{ name: LOG, sizeBytes: 11 }])
+    await store.remove(LOG)
+    await store.remove(LOG)
+    t.same(await store.list(), [])
+  })
+
+  t.test('uploads a snapshot in parts, and leaves none after a failure', async (t) => {
+    process.env.AWS_MAX_ATTEMPTS = '1'
+    const store = await open('full', { isWriter: true })
+    const random = seededRandom(SEED)
+    const content = Buffer.from(Uint32Array.from({ length: 2.8e6 }, () => random.uint32()).buffer)
+    const chunks = async function* () {
+      for (let at = 0; at < content.length; at += 1e6) yield content.subarray(at, at + 1e6)
+    }
+    const uploads = async (): Promise<number> => {
+      const answer = await fetch(`${storage.url}/${BUCKET}?uploads`)
+      return (await answer.text()).split('<UploadId>').length - 1
+    }
+    failFirst(100, /partNumber=3/, SLOW_DOWN)
+    await t.rejects(
+      store.save(chunks(), async () => FULL),
+      /SlowDown/,
+    )
+    t.same([await store.list(), await uploads()], [[], 0])
+
+    // Simulates the death of its archiver: nothing can be completed.
+    storage.fault = (line) => (/partNumber=3|^DELETE/.test(line) ? SLOW_DOWN : undefined)
+    await t.rejects(
+      store.save(chunks(), async () => FULL),
+      /SlowDown/,
+    )
+    storage.fault = () => undefined
+    t.equal(await uploads(), 1)
+    // moto reports the same old time for all uploads.
+    const upload = `<Upload><Key>full/${FULL}</Key><UploadId>x</UploadId><Initiated>${new Date().toISOString()}</Initiated></Upload>`
+    const body = `<ListMultipartUploadsResult>${upload}</ListMultipartUploadsResult>`
+    storage.fault = (line) => (/^GET .*uploads/.test(line) ? { status: 200, body } : undefined)
+    storage.requests.length = 0
+    await store.prepare(Date.now())
+    t.equal(storage.requests.length, 1, 'a young one may be of another archiver')
+    storage.fault = () => undefined
+    await store.prepare(Date.now())
+    t.equal(await uploads(), 0)
+
+    t.equal(await store.save(chunks(), async (source) => (source.sizeBytes === content.length ? FULL : '')), FULL)
+    t.same(await store.list(), [{ name: FULL, sizeBytes: content.length }])
+    t.ok(content.equals(await readAll(store, FULL)))
+    const stopped = AbortSignal.abort()
+    await t.rejects(store.save(chunks(), async () => FULL, stopped))
+    t.same(readdirSync(folder), ['config'], 'nothing is left in the temporary folder')
+  })
+
+  t.test('a temporary folder without room is named', async (t) => {
+    const fs = nodeFileSystem()
+    const write = () => Promise.reject(Object.assign(new Error('no space left on device'), { code: 'ENOSPC' }))
+    const client = await connectS3({
+      wallMs: () => nowMs,
+      bucket: BUCKET,
+      region: 'eu-west-1',
+      agents: storeAgents(undefined),
+    })
+    const store = new S3Store({
+      bucket: workbench.own(new S3Bucket({ client, bucket: BUCKET, prefix: 'room' })),
+      fs: { ...fs, open: async (path, mode) => Object.assign(await fs.open(path, mode), { write }) },
+      temporaryFolder: folder,
+      id: 'room',
+      isWriter: true,
+    })
+    const chunks = async function* () {
+      yield Buffer.from('x')
+    }
+    const message = `${folder} has no room for a full snapshot; TMPDIR names another folder`
+    await t.rejects(
+      store.save(chunks(), async () => FULL),
+      { message },
+    )
+  })
+
+  t.test('fetches logs a few ahead', async (t) => {
+    const LOGS = 20
+    const logs = new TestingArchive()
+    logs.full('0000000a', 1)
+    for (let after = 1; after <= LOGS; after++) logs.log('0000000a', '0000000b', after, after + 1)
+    const client = await connectS3({
+      wallMs: () => nowMs,
+      bucket: BUCKET,
+      region: 'eu-west-1',
+      agents: storeAgents(undefined),
+    })
+    const bucket = workbench.own(new S3Bucket({ client, bucket: BUCKET, prefix: 'ahead' }))
+    for (const { name } of await logs.list()) {
+      const file = await logs.open(name)
+      await bucket.put(name, await file.read(0, file.sizeBytes))
+    }
+    const fetched = (): number => storage.requests.filter((line) => /^GET .*events/.test(line)).length
+    const archive = await Archive.open(await open('ahead'))
+    let answerFirst = (): void => undefined
+    const first = new Promise<void>((resolve) => (answerFirst = resolve))
+    storage.hold = (line) => (line.includes('/log-2-') ? first : undefined)
+    const scans = archive.scanAll(archive.spans[0]!.logs)
+    await waitFor('requests behind the first', () => fetched() === 8)
+    answerFirst()
+    t.same(
+      (await scans).map(({ runs }) => runs[0]?.to),
+      Array.from({ length: LOGS }, (_, i) => i + 2),
+    )
+    t.equal(fetched(), LOGS)
+  })
+
+  t.test('reads a listing of several pages', async (t) => {
+    const page = (from: number, to: number, next: string): string => {
+      const names = Array.from({ length: to - from }, (_, i) => `log-${from + i + 1}-1000-0000000a-0000000b.events`)
+      const contents = names.map((name) => `<Contents><Key>many/${name}</Key><Size>1</Size></Contents>`)
+      return `<ListBucketResult>${next}${contents.join('')}</ListBucketResult>`
+    }
+    storage.fault = (line) => {
+      const isSecond = line.includes('continuation-token=second')
+      const next = '<IsTruncated>true</IsTruncated><NextContinuationToken>second</NextContinuationToken>'
+      return { status: 200, body: isSecond ? page(1000, 1500, '') : page(0, 1000, next) }
+    }
+    const files = await (await open('many')).list()
+    t.equal(new Set(files.map(({ name }) => name)).size, 1500)
+  })
+
+  t.test('explains a problem in one line', async (t) => {
+    await t.rejects((await open('x', { bucket: 'none' })).list(), { message: 's3://none/x: no such bucket' })
+    const store = await open('x')
+    for (const [code, expected] of [
+      ['AccessDenied', 's3://backups/x: the user may not list the bucket (AccessDenied)'],
+      ['InvalidAccessKeyId', 's3://backups/x: the credentials are wrong (InvalidAccessKeyId)'],
+      ['ExpiredToken', 's3://backups/x: the credentials have expired'],
+    ] as const) {
+      storage.fault = () => ({ status: 403, code })
+      await t.rejects(store.list(), { message: expected })
+    }
+    delete process.env.AWS_ACCESS_KEY_ID
+    await t.rejects((await open('x')).list(), { message: /^s3:\/\/backups\/x: no credentials: set AWS_ACCESS_KEY_ID/ })
+  })
+
+  t.test('finds credentials and region like AWS tools', async (t) => {
+    const used = async (store: S3Store): Promise<string | undefined> => {
+      storage.requests.length = 0
+      await store.list()
+      return /Credential=([^/]+)\/\d+\/([\w-]+)/
+        .exec(storage.requests.at(-1) ?? '')
+        ?.slice(1)
+        .join(' ')
+    }
+    t.equal(await used(await open('x')), 'key eu-west-1')
+
+    delete process.env.AWS_ACCESS_KEY_ID
+    process.env.AWS_PROFILE = 'etcd-backup'
+    const save = (key: string): void =>
+      writeFileSync(
+        join(folder, 'credentials'),
+        `[etcd-backup]\naws_access_key_id = ${key}\naws_secret_access_key = s\naws_session_token = t\n`,
+      )
+    save('first')
+    // Makes the client read them again with each request.
+    nowMs -= 70_000
+    const store = await open('x', { region: '' })
+    t.equal(await used(store), 'first eu-north-1')
+    save('second')
+    t.equal(await used(store), 'second eu-north-1', 'renewed in the file')
+
+    setEnvironment(environment)
+    delete process.env.AWS_ACCESS_KEY_ID
+    writeFileSync(join(folder, 'token'), 'a token of the cluster')
+    process.env.AWS_WEB_IDENTITY_TOKEN_FILE = join(folder, 'token')
+    process.env.AWS_ROLE_ARN = 'arn:aws:iam::123456789012:role/backup'
+    t.match(await used(await open('x')), /^ASIA\w+ eu-west-1$/, 'a role for a service account')
+  })
+
+  t.test('addresses other stores than Amazon by path', async (t) => {
+    process.env.AWS_ENDPOINT_URL_S3 = storage.url.replace('127.0.0.1', 'localhost')
+    const client = await connectS3({
+      wallMs: () => nowMs,
+      bucket: BUCKET,
+      region: 'eu-west-1',
+      agents: storeAgents(undefined),
+    })
+    let asked = ''
+    client.middlewareStack.add(
+      () =>
+        async ({ request }) => {
+          const { hostname, path } = request as { hostname: string; path: string }
+          asked = hostname + path
+          throw new Error('not sent')
+        },
+      { step: 'finalizeRequest', priority: 'low' },
+    )
+    await t.rejects(new S3Bucket({ client, bucket: BUCKET, prefix: '' }).list(), /not sent/)
+    t.match(asked, /^localhost\/backups/)
+  })
+
+  t.test('accepts a store whose certificate has its own authority', { skip: missingOpenssl }, async (t) => {
+    const lab = workbench.own(new CertificateLab())
+    lab.authority('ca')
+    lab.certificate('ca', 'server')
+    const server = createServer({ key: lab.read('server.key'), cert: lab.read('server.crt') }, (_, response) =>
+      response.end('<ListBucketResult></ListBucketResult>'),
+    )
+    workbench.own(server)
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+    const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}`
+    process.env.AWS_ENDPOINT_URL_S3 = url
+    process.env.AWS_MAX_ATTEMPTS = '1'
+    await t.rejects((await open('x')).list(), {
+      message: /^s3:\/\/backups\/x: .*: unable to verify the first certificate/,
+    })
+    const env = { ...environment, AWS_ENDPOINT_URL_S3: url, AWS_CA_BUNDLE: lab.path('ca.crt') }
+    const listed = run(process.execPath, [PROGRAM, 'backup', 'list', '--from', 's3://backups/x'], { env })
+    await t.rejects(listed, { message: /s3:\/\/backups\/x: nothing that can be restored/ })
+  })
+
+  t.test('a store that hangs does not delay the stop, and the next archiver continues', async (t) => {
+    const server = await workbench.start('quorate')
+    const random = seededRandom(SEED)
+    const model = new Model()
+    const traffic = new Traffic(model, random, [workbench.own(new GrpcClient(server.endpoint))])
+    const place = `s3://${BUCKET}/hang`
+    const archivers = new Archivers(workbench, server.endpoint, random, [], { place, env: environment })
+    const store = await open('hang', { isWriter: true })
+    let release: () => void = () => undefined
+    const held = new Promise<void>((resolve) => (release = resolve))
+    let logs = 0
+    storage.hold = (line) => (/^PUT .*events/.test(line) ? (logs++, held) : undefined)
+    const outdated = async function* () {
+      yield Buffer.from('of a cluster long ago')
+    }
+    await store.save(outdated(), async () => FULL)
+    const first = archivers.start()
+    await waitFor('the first log', () => logs > 0)
+    await waitFor('room, also while no log can be written', async () => (await store.list()).length === 0, {
+      intervalMs: 100,
+    })
+    await delay(1500)
+    t.same(await store.list(), [], 'no full snapshot without a log, which the next archiver continues')
+    release()
+    storage.hold = () => undefined
+    await archivers.following(first)
+    for (let i = 0; i < 20; i++) await traffic.step()
+    const caughtUp = (): Promise<unknown> =>
+      waitFor(
+        'the whole archive',
+        async () => (await listSpans(await Archive.open(store))).some((span) => span.lastRevision >= model.revision),
+        { timeoutMs: 30_000, intervalMs: 200, detail: () => archivers.log.slice(-4000) },
+      )
+    await caughtUp()
+    // After the full snapshot, so that the log has to catch up too.
+    for (let i = 0; i < 20; i++) await traffic.step()
+    await caughtUp()
+    let hanging = 0
+    storage.hold = (line) => (/^PUT .*events/.test(line) ? (hanging++, new Promise(() => undefined)) : undefined)
+    for (let i = 0; i < 20; i++) await traffic.step()
+    await waitFor('a request without an answer', () => hanging > 0)
+    const startMs = Date.now()
+    const { signal } = await first.terminate(60_000)
+    // The client itself would wait for 90 s.
+    t.equal(signal, 'SIGTERM')
+    t.ok(Date.now() - startMs < 30_000, `${Date.now() - startMs} ms`)
+    t.match(first.stderr, /the store does not answer/)
+    const stored = Number(/the last changes are not stored.*"stored-revision":(\d+),/.exec(first.stderr)?.[1])
+    // Not the end of the span: a full snapshot may be newer than the log.
+    const hung = await Archive.open(store)
+    const { runs } = await hung.scan(hung.spans[0]!.logs.at(-1)!)
+    t.equal(runs.at(-1)?.to, stored, 'everything that counted is there')
+
+    storage.hold = () => undefined
+    const second = archivers.start()
+    await archivers.following(second)
+    await traffic.settle()
+    await caughtUp()
+    await archivers.stop()
+    const archive = await Archive.open(store)
+    t.equal(archive.spans.length, 1, archivers.log)
+    for await (const { part, problem } of verifyArchive(archive)) t.equal(problem, undefined, part)
+    for (const revision of [stored + 1, model.revision]) {
+      const target = { kind: 'revision', revision } as const
+      t.equal(await checkMoment(t, { model, archive, target, historyBytesMax: 1e9, seed: SEED }), revision)
+    }
+  })
+
+  t.test('two archivers, one of which is killed, archive every revision like the model', async (t: Test) => {
+    const server = await workbench.start('quorate')
+    const random = seededRandom(SEED)
+    const model = new Model()
+    const traffic = new Traffic(model, random, [workbench.own(new GrpcClient(server.endpoint))])
+    await run('sh', ['-euc', `systemctl() { :; }\n${settings.replaceAll('/etc/default', folder)}`])
+    const lines = readFileSync(join(folder, 'etcd-backup'), 'utf8').matchAll(/^(\w+)=(.*)$/gm)
+    const env = { ...environment, ...Object.fromEntries([...lines].map(([, name, value]) => [name!, value!])) }
+    const { ETCDCTL_TO: place = '' } = env as Record<string, string>
+    const [, bucket = '', prefix = ''] = /^s3:\/\/([^/]+)\/(.+)$/.exec(place) ?? []
+    t.ok((await fetch(`${storage.url}/${bucket}`, { method: 'PUT' })).ok)
+    const archivers = new Archivers(workbench, server.endpoint, random, [], { place, env })
+    const first = archivers.start()
+    await archivers.following(first)
+    for (let i = 0; i < 100; i++) await traffic.step()
+    await archivers.following(archivers.start())
+    for (let i = 0; i < 50; i++) await traffic.step()
+    await archivers.kill()
+    for (let i = 0; i < 50; i++) await traffic.step()
+    await traffic.settle()
+    const store = await open(prefix, { bucket })
+    const spans = await waitFor(
+      'the whole archive',
+      async () => {
+        const found = await listSpans(await Archive.open(store))
+        return found.some(({ lastRevision }) => lastRevision >= model.revision) && found
+      },
+      { timeoutMs: 30_000, intervalMs: 200, detail: () => archivers.log.slice(-4000) },
+    )
+    await archivers.stop()
+    t.equal(spans.length, 1, archivers.log)
+    const archive = await Archive.open(store)
+    const { firstRevision } = spans[0]!
+    for (let i = 0; i < REVISIONS; i++) {
+      const revision = firstRevision + random.below(model.revision - firstRevision + 1)
+      const target = { kind: 'revision', revision } as const
+      t.equal(await checkMoment(t, { model, archive, target, historyBytesMax: 1e9, seed: SEED }), revision)
+    }
+    const output = join(workbench.folder(), 'restored.db')
+    const restored = await run(process.execPath, [PROGRAM, 'backup', 'restore', '--from', place, '--output', output], {
+      env,
+    })
+    t.match(restored.stdout, new RegExp(`^Restored revision ${model.revision}, `))
+    for await (const { part, problem } of verifyArchive(archive)) t.equal(problem, undefined, part)
+
+    // Stops a restore while the store hangs.
+    storage.hold = (line) => (line.includes('.events') ? new Promise(() => undefined) : undefined)
+    storage.requests.length = 0
+    const other = join(workbench.folder(), 'other.db')
+    const stuck = workbench.spawn(
+      process.execPath,
+      [PROGRAM, 'backup', 'restore', '--from', place, '--output', other],
+      {
+        env,
+      },
+    )
+    await waitFor('a log that is asked for', () => storage.requests.some((line) => line.includes('.events')))
+    t.match(await stuck.terminate(), { code: 128 + 15 })
+    t.equal(stuck.stderr, 'Error: interrupted\n')
+    t.same(readdirSync(dirname(other)), [])
+  })
+
+  t.test('docs/backup.md lists exactly the permissions that requests need', async (t) => {
+    rights.delete(undefined)
+    t.same([...rights].sort(), policy.Statement.flatMap(({ Action }) => Action).sort())
+    const place = /s3:\/\/(.*)/.exec(settings)![1]!
+    t.same(
+      policy.Statement.map(({ Resource }) => Resource),
+      [place.split('/')[0]!, `${place}/*`].map((name) => `arn:aws:s3:::${name}`),
+    )
+  })
+})

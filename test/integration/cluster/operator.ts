@@ -1,0 +1,230 @@
+// A simulated operator: runs etcdctl commands and raw calls on chosen members and records the results.
+import { status } from '@grpc/grpc-js'
+import { inOrder, normalise } from '../../compat/conformance/normalise.js'
+import type { Observation } from '../../compat/conformance/observation.js'
+import { splitWords } from '../../compat/conformance/step.js'
+import type { Cluster, ClusterMember } from '../../support/cluster.js'
+import type { Exit } from '../../support/child.js'
+import { etcdctl, EtcdctlSession, type CommandResult, type EtcdctlVersion } from '../../support/etcdctl.js'
+import { CallFailure, type CallOptions, type Outcome } from '../../support/grpc-client.js'
+import { delay } from '../../support/wait.js'
+
+export interface Recorded {
+  readonly title: string
+  readonly observation: Observation
+}
+
+export interface ControlOptions {
+  /** Members whose endpoints etcdctl gets, separated by commas; default: the first one. */
+  readonly at?: string
+  /** Name -> pattern whose first group is saved for later commands as $NAME. */
+  readonly save?: Readonly<Record<string, RegExp>>
+  /**
+   * For lists in random order (responses in order of arrival), or with ids that differ (since they depend on the time).
+   */
+  readonly anyOrder?: boolean
+  /** The command is repeated while its output matches this: for states that pass and are not the point. */
+  readonly whileShown?: RegExp
+}
+
+export interface RawCallOptions extends CallOptions {
+  /** Member that gets the call; default: the first one. */
+  readonly at?: string
+  /** Like `whileShown` for commands. */
+  readonly whileShown?: RegExp
+}
+
+/** Longer than a server's own limit for a request. */
+const CALL_TIMEOUT_MS = 20_000
+/** Maximum time by which the server may end a call before the client's deadline. */
+const DEADLINE_SLACK_MS = 100
+const RETRY_PAUSE_MS = 200
+const RETRIES_TIMEOUT_MS = 30_000
+/** Time limit for a process that should end by itself. */
+const EXIT_TIMEOUT_MS = 20_000
+
+export class Operator {
+  readonly cluster: Cluster
+  readonly recorded: Recorded[] = []
+  readonly #version: EtcdctlVersion
+  readonly #saved: Map<string, string>
+
+  constructor(cluster: Cluster, version: EtcdctlVersion = '3.5', saved = new Map<string, string>()) {
+    this.cluster = cluster
+    this.#version = version
+    this.#saved = saved
+  }
+
+  member(name: string): ClusterMember {
+    return this.cluster.member(name)
+  }
+
+  /** Saves the ids of all running members as $M1, $M2 ...: equal on both sides, since the peer URLs are. */
+  async learnIds(): Promise<void> {
+    for (const member of this.cluster.running) this.#saved.set(member.name.toUpperCase(), hexId(await member.id()))
+  }
+
+  /** Runs one etcdctl command. `$NAME` stands for a saved value, `$NAME-PEER` for the peer URL of a member. */
+  async ctl(line: string, options: ControlOptions = {}): Promise<Observation> {
+    const { at = 'm1', save = {}, anyOrder = false, whileShown } = options
+    const words = this.#words(line)
+    const deadline = Date.now() + RETRIES_TIMEOUT_MS
+    let result: CommandResult
+    for (;;) {
+      result = await etcdctl(this.#endpoints(at), words, { version: this.#version })
+      if (whileShown?.test(result.stdout + result.stderr) !== true || Date.now() > deadline) break
+      await delay(RETRY_PAUSE_MS)
+    }
+    for (const [name, pattern] of Object.entries(save)) {
+      const value = pattern.exec(result.stdout)?.[1]
+      if (value === undefined) throw new Error(`no ${name} from ${line}: ${result.stdout}${result.stderr}`)
+      this.#saved.set(name, value)
+    }
+    const ordered = anyOrder ? inOrder : (text: string): string => text
+    return this.#record(`${line} (at ${at})`, {
+      stdout: ordered(this.#normalise(result.stdout)),
+      stderr: ordered(this.#normalise(result.stderr)),
+      code: result.code,
+    })
+  }
+
+  /** Makes one call without etcdctl, and records its gRPC code and text. */
+  async call(method: string, request: object, options: RawCallOptions = {}): Promise<Observation> {
+    const { at = 'm1', whileShown, ...callOptions } = options
+    const deadline = Date.now() + RETRIES_TIMEOUT_MS
+    for (;;) {
+      const { timeoutMs = CALL_TIMEOUT_MS } = callOptions
+      const startedMs = performance.now()
+      const found = await this.member(at).client.attempt(method, request, { ...callOptions, timeoutMs })
+      const outcome = performance.now() - startedMs >= timeoutMs - DEADLINE_SLACK_MS ? endedByDeadline(found) : found
+      const shown = outcome.ok ? 'answered' : `${status[outcome.failure.code]}: ${outcome.failure.details}`
+      if (whileShown?.test(shown) === true && Date.now() < deadline) {
+        await delay(RETRY_PAUSE_MS)
+        continue
+      }
+      const requirement = callOptions.metadata?.hasleader === undefined ? '' : ' requiring a leader'
+      return this.#record(`${method} ${this.#shownRequest(request)}${requirement} (at ${at})`, {
+        stdout: this.#normalise(shown),
+        stderr: '',
+        code: outcome.ok ? 0 : outcome.failure.code,
+      })
+    }
+  }
+
+  /** Makes calls concurrently, and records them in the given order: for those that take long to fail. */
+  async callAll(calls: readonly (readonly [string, object, RawCallOptions?])[]): Promise<void> {
+    const performed = calls.map(async ([method, request, options]) => {
+      const alone = new Operator(this.cluster, this.#version, this.#saved)
+      await alone.call(method, request, options)
+      return alone.recorded
+    })
+    for (const recorded of await Promise.all(performed)) this.recorded.push(...recorded)
+  }
+
+  /** Starts a long-running etcdctl; pass it to `endSession`. */
+  session(line: string, at: string): EtcdctlSession {
+    return new EtcdctlSession(this.#endpoints(at), this.#words(line), this.#version)
+  }
+
+  async endSession(title: string, session: EtcdctlSession): Promise<Observation> {
+    const { stdout, stderr, code } = await session.interrupt()
+    return this.#record(title, { stdout: this.#normalise(stdout), stderr: this.#normalise(stderr), code })
+  }
+
+  note(title: string, value: string | boolean): void {
+    this.#record(title, { stdout: this.#normalise(String(value)), stderr: '', code: 0 })
+  }
+
+  /** Records how a member's process ends by itself; if it does not, kills it and records that. */
+  async noteExit(member: ClusterMember): Promise<Exit> {
+    const timer = setTimeout(() => void member.kill(), EXIT_TIMEOUT_MS)
+    const exit = await member.exited
+    clearTimeout(timer)
+    this.note(`end of ${member.name}`, `code ${exit.code}, signal ${exit.signal}`)
+    return exit
+  }
+
+  /** Saves a value as $NAME for commands. */
+  save(name: string, value: string): void {
+    this.#saved.set(name, value)
+  }
+
+  saved(name: string): string {
+    const value = this.#saved.get(name)
+    if (value === undefined) throw new Error(`nothing was saved as ${name}`)
+    return value
+  }
+
+  #record(title: string, observation: Observation): Observation {
+    this.recorded.push({ title, observation })
+    return observation
+  }
+
+  #shownRequest(request: object): string {
+    const text = JSON.stringify(request, (_, value: unknown) =>
+      isBuffer(value) ? Buffer.from(value.data).toString() : value,
+    )
+    return this.#normalise(text)
+  }
+
+  #endpoints(at: string): string {
+    return at
+      .split(',')
+      .map((name) => this.member(name).endpoint)
+      .join(',')
+  }
+
+  #words(line: string): string[] {
+    const replaced = line.replace(/\$(\w+)(-PEER)?/g, (_, name: string, peer?: string) =>
+      peer === undefined ? this.saved(name) : this.member(name.toLowerCase()).peerUrl,
+    )
+    return splitWords(replaced)
+  }
+
+  #normalise(text: string): string {
+    const places = new Map<string, string>([[this.cluster.options.folder, '<folder>']])
+    for (const { name, endpoint, address } of this.cluster.members) {
+      places.set(endpoint, `<${name}>`)
+      places.set(`127.0.0.1:${address.peer}`, `<peer ${name}>`)
+      places.set(`localhost:${address.peer}`, `<localhost peer ${name}>`)
+    }
+    const result = normalise(withoutRetries(text), { places, saved: this.#saved })
+    return RULES.reduce((changed, [pattern, replacement]) => changed.replace(pattern, replacement), result)
+  }
+}
+
+/**
+ * The server also enforces the deadline of a call, and may end it first: it resets the stream, which grpc-js reports as
+ * cancelled, or returns the time-out itself.
+ */
+const endedByDeadline = <T>(outcome: Outcome<T>): Outcome<T> =>
+  !outcome.ok &&
+  ([status.CANCELLED, status.DEADLINE_EXCEEDED].includes(outcome.failure.code) ||
+    outcome.failure.details.includes('request timed out'))
+    ? { ok: false, failure: new CallFailure(status.DEADLINE_EXCEEDED, 'no answer in time') }
+    : outcome
+
+/** A Buffer in the form of JSON. */
+const isBuffer = (value: unknown): value is { data: number[] } =>
+  typeof value === 'object' && value !== null && 'type' in value && value.type === 'Buffer' && 'data' in value
+
+/** Includes terms: they count elections, whose number may differ between runs. */
+const RULES: readonly (readonly [RegExp, string])[] = [
+  // Ids are padded to sixteen digits.
+  [/Member +</g, 'Member <'],
+  // The client's own message at its deadline.
+  [/Deadline exceeded after .*/g, 'no answer in time'],
+  [/("raft_?term":)\d+/gi, '$1<term>'],
+  [/("RaftTerm" : )\d+/g, '$1<term>'],
+  [/(true|false), \d+, <index>/g, '$1, <term>, <index>'],
+  [/(true|false) ([|│]) \d+ [|│] <index>/g, '$1 $2 <term> $2 <index>'],
+]
+
+/** Removes etcdctl's warnings about retries, whose number is random. */
+const withoutRetries = (text: string): string =>
+  text
+    .split('\n')
+    .filter((line) => !line.startsWith('{"level":"warn"'))
+    .join('\n')
+
+const hexId = (decimal: string): string => BigInt(decimal).toString(16)

@@ -1,0 +1,42 @@
+// A search domain that does not answer makes every lookup take longer than a request between members may. Everything
+// runs in a separate network namespace.
+import { join } from 'node:path'
+import t from 'tap'
+import type { Child } from '../../support/child.js'
+import { OwnNetwork, missingOwnNetwork } from '../../support/own-network.js'
+import { READY_LINE, serverCommand } from '../../support/server.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+
+t.setTimeout(5 * 60_000)
+
+const HOSTS = { 'm0.quorate.test': '127.0.0.10', 'm1.quorate.test': '127.0.0.11' }
+const RESOLVER = 'search silent.test\noptions ndots:5 timeout:3\n'
+const urlOf = (i: number): string => `http://m${i}.quorate.test:2380`
+
+t.test('members bootstrap and join although each lookup is slow', { skip: missingOwnNetwork() }, async (t) => {
+  const workbench = new Workbench(t)
+  const network = await OwnNetwork.open(
+    workbench,
+    { hosts: HOSTS, services: {}, silentDomain: 'silent.test' },
+    RESOLVER,
+  )
+  const folder = workbench.folder()
+  const [path, firstArgs] = serverCommand('quorate')
+  const launch = (i: number): Child => {
+    const flags = [
+      ...[`--name=m${i}`, `--data-dir=${join(folder, `m${i}`)}`, '--initial-cluster-state=auto', '--quorate-expect=1'],
+      // The third name does not exist.
+      `--initial-cluster=${[0, 1, 2].map((other) => `m${other}=${urlOf(other)}`).join()}`,
+      ...[`--initial-advertise-peer-urls=${urlOf(i)}`, `--listen-peer-urls=http://127.0.0.1${i}:2380`],
+      ...['listen', 'advertise'].map((flag) => `--${flag}-client-urls=http://127.0.0.1${i}:2379`),
+    ]
+    return workbench.spawn(...network.command(path, [...firstArgs, ...flags]))
+  }
+  const members = [0, 1].map(launch)
+  await waitFor('both members', () => members.every(({ stderr }) => stderr.includes(READY_LINE)), {
+    timeoutMs: 90_000,
+    detail: () => members.map(({ stderr }) => stderr.slice(-2000)).join('\n'),
+  })
+  t.match(members[1]!.stderr, /joined a running cluster/)
+})

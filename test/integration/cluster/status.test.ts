@@ -1,0 +1,104 @@
+// `quorate status` on clusters of quorate and of etcd, with a member down, with TLS and accounts, and for a member that
+// waits for its place.
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import t, { type Test } from 'tap'
+import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import type { Cluster } from '../../support/cluster.js'
+import { quorateCommand } from '../../support/quorate-command.js'
+import { missing } from '../../support/repository.js'
+import { startSecureCluster } from '../../support/secure-cluster.js'
+import { Workbench } from '../../support/workbench.js'
+
+t.setTimeout(5 * 60_000)
+
+const row = (name: string, role: string, health: string): RegExp => new RegExp(`^  ${name} +${role} +${health} `, 'm')
+
+const looksAt = async (t: Test, workbench: Workbench, cluster: Cluster, version: RegExp): Promise<void> => {
+  const [m1, m2, m3] = cluster.members
+  await cluster.lead(m1!)
+  const well = await quorateCommand(workbench, ['status', `--endpoints=${m2!.endpoint}`])
+  t.match(well, { code: 0, stderr: '', stdout: /^Cluster [0-9a-f]+: healthy\n/ })
+  for (const expected of [row('m1', 'leader', 'ok'), row('m2', 'voter', 'ok'), row('m3', 'voter', 'ok'), version]) {
+    t.match(well.stdout, expected)
+  }
+  t.notMatch(well.stdout, '\x1b', 'no colours in a pipe')
+  const stops =
+    cluster.options.kind === 'reference'
+      ? /^ {2}m1: unknown, .* m2 and m3\n {2}m2, m3: yes$/m
+      : /^ {2}m1, m2, m3: yes$/m
+  t.match(well.stdout, stops)
+  await m3!.kill()
+  const endpoints = cluster.members.map(({ endpoint }) => endpoint).join()
+  const ill = await quorateCommand(workbench, ['status', `--endpoints=${endpoints}`])
+  t.match(ill, { code: 1, stdout: /: not healthy\n/, stderr: 'Error: 1 of 3 members is not well\n' })
+  t.match(ill.stdout, row('m3', 'voter', 'down'))
+  t.match(ill.stdout, /^Problems\n {2}m3: .*ECONNREFUSED/m)
+  t.match(ill.stdout, /^ {2}m1: no, a quorum needs 2 of 3, and only m2 would run$/m)
+  const json = await quorateCommand(workbench, ['status', '-w', 'json'], { ETCDCTL_ENDPOINTS: endpoints })
+  t.equal(json.code, 1)
+  const { healthy, members } = JSON.parse(json.stdout) as { healthy: boolean; members: { health: string }[] }
+  t.same([healthy, members.map(({ health }) => health).sort()], [false, ['down', 'ok', 'ok']])
+}
+
+t.test('a cluster with a member down', async (t) => {
+  const workbench = new Workbench(t)
+  await looksAt(t, workbench, await workbench.startCluster({ size: 3 }), / of 2\.1 GB \(0 %\)/)
+})
+
+t.test('a cluster of etcd', { skip: missing('etcd') }, async (t) => {
+  const workbench = new Workbench(t)
+  await looksAt(t, workbench, await workbench.startCluster({ kind: 'reference', size: 3 }), / 3\.5\.\d+ /)
+})
+
+t.test('with TLS and accounts', { skip: missingOpenssl }, async (t) => {
+  const workbench = new Workbench(t)
+  const lab = workbench.own(new CertificateLab())
+  const cluster = await startSecureCluster(workbench, lab, { size: 1 })
+  const [m1] = cluster.members
+  for (const [path, request] of [
+    ['UserAdd', { name: 'root', password: 'pass' }],
+    ['UserGrantRole', { user: 'root', role: 'root' }],
+    ['AuthEnable', {}],
+  ] as const) {
+    await m1!.client.call(`Auth/${path}`, request)
+  }
+  const tls = ['cacert=ca.crt', 'cert=client.crt', 'key=client.key'].map((pair) => {
+    const [name, file] = pair.split('=') as [string, string]
+    return `--${name}=${lab.path(file)}`
+  })
+  const args = ['status', `--endpoints=${m1!.endpoint}`, ...tls]
+  const wrong = await quorateCommand(workbench, args, { ETCDCTL_USER: 'root:wrong' })
+  t.match(wrong, { code: 1, stdout: / ill .*^Problems\n.*: etcdserver: authentication failed/ms })
+  const known = await quorateCommand(workbench, args, { ETCDCTL_USER: 'root:pass' })
+  t.match(known, { code: 0, stdout: row('m1', 'leader', 'ok') })
+  // As in the container of the server.
+  const env = {
+    ETCD_LISTEN_CLIENT_URLS: m1!.clientUrl,
+    ETCD_CERT_FILE: lab.path('server.crt'),
+    ETCD_KEY_FILE: lab.path('server.key'),
+    ETCDCTL_USER: 'root:pass',
+  }
+  t.match(await quorateCommand(workbench, ['status'], env), { code: 0, stdout: row('m1', 'leader', 'ok') })
+})
+
+t.test('a member that has no place yet tells what it waits for', async (t) => {
+  const since = new Date(Date.now() - 600_000).toISOString()
+  const waits = [{ since, task: 'begin a cluster', why: 'no answer from m2\u001b[2J' }]
+  const page = { name: 'm1\u009b2J', steps: [{ time: since, step: 'asked', fields: { of: 'm2' } }, 'x'], waits }
+  const server = createServer((request, response) => {
+    response.statusCode = request.url === '/quorate/journal' ? 200 : 404
+    response.end(JSON.stringify(page))
+  })
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+  t.teardown(() => {
+    server.closeAllConnections()
+    server.close()
+  })
+  const endpoint = `127.0.0.1:${(server.address() as AddressInfo).port}`
+  const workbench = new Workbench(t)
+  const { code, stdout } = await quorateCommand(workbench, ['status', `--endpoints=${endpoint}`])
+  t.equal(code, 1)
+  t.match(stdout, /^Waiting\n {2}m1\uFFFD2J to begin a cluster, for 10 min: no answer from m2\uFFFD\[2J$/m)
+  t.match(stdout, /m1\uFFFD2J: asked \(of m2\)$/m)
+})

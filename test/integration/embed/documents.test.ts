@@ -1,0 +1,125 @@
+// Runs every example of the pages about the client and about embedded servers, and that of the README, in a folder where
+// the package is installed, and compiles all of them as strict TypeScript. Where they name etcd's usual address, they get
+// that of a server of their own; nothing else is modified.
+import { execFile, spawnSync } from 'node:child_process'
+import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import t, { type Test } from 'tap'
+import { startEtcd } from '#src/index.js'
+import { example, examplesIn, examplesOf } from '../../docs/examples.js'
+import { cleanEnvironment } from '../../support/child.js'
+import { repositoryRoot } from '../../support/repository.js'
+import { Workbench } from '../../support/workbench.js'
+
+const run = promisify(execFile)
+const TIMEOUT_MS = 60_000
+/** Installed by scripts/test-runners.sh. */
+const INSTALLED = join(repositoryRoot, '.reference/test-runners/node_modules')
+
+interface Runner {
+  readonly name: string
+  readonly uses: RegExp
+  readonly file: string
+  readonly command: readonly string[]
+}
+
+/** The first matching one is used. */
+const RUNNERS: readonly Runner[] = [
+  { name: 'vitest', uses: /from 'vitest'/, file: 'a.test.js', command: ['node_modules/vitest/vitest.mjs', 'run'] },
+  {
+    name: 'jest',
+    uses: /from '@jest\/globals'|^beforeAll/m,
+    file: 'a.test.js',
+    command: ['--experimental-vm-modules', 'node_modules/jest/bin/jest.js'],
+  },
+  { name: 'node:test', uses: /from 'node:test'/, file: 'a.test.js', command: ['--test', 'a.test.js'] },
+  { name: 'node', uses: /^/, file: 'a.js', command: ['a.js'] },
+]
+
+const scripts = [
+  ...examplesOf('docs/embedding.md', 'js'),
+  ...examplesOf('docs/client.md', 'js'),
+  ...examplesOf('docs/from-etcd3.md', 'js'),
+  example('README.md', 'import { startEtcd }'),
+]
+const USUAL = '127.0.0.1:2379'
+
+/** Programs written for a release run unchanged with every later one. */
+const RELEASED = 'aa2450f:docs/embedding.md'
+const { status, stdout: releasedPage } = spawnSync('git', ['show', RELEASED], { cwd: repositoryRoot, encoding: 'utf8' })
+const released = examplesIn(RELEASED, releasedPage).flatMap(({ language, text }) => (language === 'js' ? [text] : []))
+
+t.test('the history has the examples of the release', { skip: status !== 0 && `no ${RELEASED} here` }, async (t) => {
+  t.equal(released.length, 7)
+})
+
+t.test('the page has examples for every runner', async (t) => {
+  const used = scripts.map((text) => RUNNERS.find(({ uses }) => uses.test(text))!.name)
+  t.same([...new Set(used)].sort(), ['jest', 'node', 'node:test', 'vitest'])
+})
+
+/** The link is created last. */
+const hasRunners = existsSync(join(INSTALLED, 'quorate'))
+const isOfNpm = (text: string): boolean => /from '(vitest|@jest)|^beforeAll/m.test(text)
+
+/** Installs the client's own package below `folder`, and returns the folder from which it is found. */
+const withClient = (folder: string): string => {
+  const inner = join(folder, 'program')
+  mkdirSync(join(inner, 'node_modules'), { recursive: true })
+  symlinkSync(join(repositoryRoot, 'bundle/client'), join(inner, 'node_modules/quorate-client'))
+  return inner
+}
+
+/** A new folder where this package is installed, and `others` of its own packages or those of the runners. */
+const folderWithPackage = (t: Test, others: 'runners' | readonly string[]): string => {
+  const folder = new Workbench(t).folder()
+  writeFileSync(join(folder, 'package.json'), '{ "type": "module" }')
+  if (others === 'runners') symlinkSync(INSTALLED, join(folder, 'node_modules'))
+  else {
+    mkdirSync(join(folder, 'node_modules'))
+    symlinkSync(repositoryRoot, join(folder, 'node_modules/quorate'))
+    for (const name of others)
+      symlinkSync(join(repositoryRoot, 'node_modules', name), join(folder, 'node_modules', name))
+  }
+  return folder
+}
+
+t.jobs = 3
+
+const [settings = ''] = examplesOf('docs/embedding.md', 'json')
+for (const compiler of ['typescript', 'typescript-native']) {
+  t.test(`all compile with ${compiler}`, { buffered: true }, async (t) => {
+    const folder = folderWithPackage(t, hasRunners ? 'runners' : ['@types', 'etcd3'])
+    writeFileSync(join(folder, 'tsconfig.json'), settings)
+    // The runners' packages have no `etcd3`.
+    const isKnown = (text: string): boolean => (hasRunners ? !text.includes("from 'etcd3'") : !isOfNpm(text))
+    const texts = scripts.filter(isKnown)
+    const inner = withClient(folder)
+    for (const [i, text] of texts.entries()) writeFileSync(join(inner, `example-${i + 1}.mts`), text)
+    const tsc = join(repositoryRoot, 'node_modules', compiler, 'bin/tsc')
+    const { stdout } = await run(process.execPath, [tsc, '--noEmit'], { cwd: folder, timeout: TIMEOUT_MS }).catch(
+      (error: { stdout: string }) => error,
+    )
+    t.equal(stdout, '')
+  })
+}
+
+for (const [i, text] of [...scripts, ...released].entries()) {
+  const { name, file, command } = RUNNERS.find(({ uses }) => uses.test(text))!
+  const skip = isOfNpm(text) && !hasRunners && `${name} is missing (scripts/test-runners.sh gets it)`
+  t.test(`example ${i + 1} runs with ${name}`, { skip, buffered: true }, async (t) => {
+    const folder = isOfNpm(text) ? folderWithPackage(t, 'runners') : withClient(folderWithPackage(t, ['etcd3']))
+    const etcd = text.includes(USUAL) ? await startEtcd() : undefined
+    t.teardown(() => etcd?.close())
+    writeFileSync(join(folder, file), text.replaceAll(USUAL, etcd?.endpoint.replace('http://', '') ?? USUAL))
+    const { stdout, stderr } = await run(process.execPath, command, {
+      cwd: folder,
+      env: cleanEnvironment(),
+      timeout: TIMEOUT_MS,
+    })
+    if (name === 'node') t.equal(stderr, '')
+    else t.match(stdout + stderr, /pass/i)
+    t.comment(stdout)
+  })
+}

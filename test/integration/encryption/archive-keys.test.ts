@@ -1,0 +1,112 @@
+// An archiver whose key file loses a key that its archive needs.
+import { join } from 'node:path'
+import t from 'tap'
+import { seededRandom } from '#src/base/testing.js'
+import { FolderStore, SealedStore } from '#src/backup/archive/index.js'
+import { prune } from '#src/backup/archive/archiver/prune.js'
+import { testKey } from '#src/storage/encryption/testing.js'
+import { silentLogger } from '#src/env/index.js'
+import { nodeFileSystem } from '#src/host/index.js'
+import { Archivers } from '../backup/archivers.js'
+import { QUICK } from '../cluster/scenario.js'
+import { freePort } from '../../support/ports.js'
+import { quorateCommand } from '../../support/quorate-command.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+import { Secrets, filesIn, keysFlag, logged } from './secrets.js'
+
+t.setTimeout(10 * 60_000)
+
+const workbench = new Workbench(t)
+const [secrets, folder] = [new Secrets(), workbench.folder()]
+const flag = keysFlag(folder, 'first')
+const member = (await workbench.startCluster({ size: 1, flags: QUICK })).members[0]!
+const metrics = `127.0.0.1:${await freePort()}`
+const flags = [flag, '--full-every=1h', `--metrics-listen=${metrics}`]
+const archivers = new Archivers(workbench, member.endpoint, seededRandom(1), flags)
+const backup = (command: string, ...args: string[]) =>
+  quorateCommand(workbench, ['backup', command, `--from=${archivers.folder}`, ...args])
+const restore = (keys: readonly string[], ...args: string[]) =>
+  backup('restore', keysFlag(workbench.folder(), ...keys), `--output=${join(folder, 'restored.db')}`, ...args)
+const wait = (what: string, condition: () => boolean | Promise<boolean>): Promise<unknown> =>
+  waitFor(what, condition, { timeoutMs: 60_000, intervalMs: 50, detail: () => archivers.log })
+const metric = async (name: string): Promise<number> =>
+  Number(
+    new RegExp(`^quorate_backup_${name} (.*)`, 'm').exec(await (await fetch(`http://${metrics}/metrics`)).text())![1],
+  )
+const fulls = (): string[] => filesIn(archivers.folder).filter((name) => /^full-.*\.db$/.test(name))
+/** Waits for `count` full snapshots, then archives ten more revisions. */
+const goOn = async (count: number): Promise<void> => {
+  await wait(`${count} full snapshots`, () => fulls().length === count)
+  await secrets.put(member, 10)
+  await wait('the last revision', async () => (await metric('revision')) === secrets.keys.length + 1)
+}
+
+t.test('a running archiver takes a full snapshot, and reports what is locked', async (t) => {
+  await archivers.following(archivers.start())
+  await goOn(1)
+  keysFlag(folder, 'second', 'first')
+  await logged(archivers, '["second","first"]')
+  await goOn(1)
+  t.equal(await metric('missing_key_until_timestamp_seconds'), 0)
+  keysFlag(folder, 'second')
+  await goOn(2)
+  await logged(archivers, 'cannot be restored without a key')
+  t.match(archivers.log, /"warn".*cannot be restored without a key.*"from":"20.*"until":"20.*the key \\"first\\"/)
+  const firstSeconds = Number(fulls()[0]!.split('-')[2])
+  t.equal(await metric('missing_key_from_timestamp_seconds'), firstSeconds)
+  t.ok((await metric('missing_key_until_timestamp_seconds')) >= firstSeconds)
+  t.match(await restore(['second']), { code: 0, stdout: /revision 31\b/ })
+  t.match(await restore(['second', 'first'], '--to-revision=15'), { code: 0 }, 'the old key opens the old times')
+  t.match(await restore(['first']), { code: 1, stderr: 'the key "second"' }, 'an older state is never the newest')
+
+  keysFlag(folder, 'second', 'first')
+  await logged(archivers, 'opens the whole archive again')
+  t.equal(await metric('missing_key_until_timestamp_seconds'), 0)
+})
+
+t.test('so does one that is started with such a file, once', async (t) => {
+  await archivers.stop()
+  keysFlag(folder, 'third')
+  archivers.start()
+  await goOn(3)
+  await archivers.stop()
+  const again = archivers.start()
+  await logged(
+    {
+      get log() {
+        return again.stderr
+      },
+    },
+    'cannot be restored without a key',
+  )
+  await goOn(3)
+  t.notMatch(again.stderr, 'gap in the archive')
+  await archivers.stop()
+  t.match(await backup('list', flag, '-w', 'json'), { code: 0, stdout: '"lastRevision":51', stderr: /is left out/ })
+  await member.kill()
+  member.wipe()
+  await member.start({ extra: [flag, `--quorate-restore-from=${archivers.folder}`] })
+  t.same(await secrets.missingOn(member), [])
+})
+
+t.test('locked files stay as long as they would with their keys', async (t) => {
+  const names = filesIn(archivers.folder)
+  const removedBy = (ids: readonly string[], nowMs: number): Promise<string[]> => {
+    const files = new FolderStore({ fs: nodeFileSystem(), path: archivers.folder })
+    files.remove = async () => undefined
+    const store = new SealedStore(
+      files,
+      ids.map((id) => testKey(id)),
+    )
+    return prune({ store, logger: silentLogger, nowMs, keepMs: 0, currentSpan: undefined })
+  }
+  const times = names.map((name) => Number(name.split('-')[2]) * 1000)
+  const counts = new Set<number>()
+  for (let nowMs = Math.min(...times); nowMs < Date.now() + 2000; nowMs += 250) {
+    const [locked, open] = [await removedBy(['third'], nowMs), await removedBy(['third', 'second', 'first'], nowMs)]
+    if (locked.some((name) => !open.includes(name))) t.fail(`removed too early: ${locked.join()}`)
+    counts.add(locked.length)
+  }
+  t.ok(counts.has(0) && counts.has(names.length), 'and go in the end')
+})

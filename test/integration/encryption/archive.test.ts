@@ -1,0 +1,94 @@
+// Encrypted archives, and restores that make encrypted members.
+import { cpSync, readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { seededRandom } from '#src/base/testing.js'
+import { Archivers } from '../backup/archivers.js'
+import { QUICK } from '../cluster/scenario.js'
+import type { CommandResult } from '../../support/etcdctl.js'
+import { quorateCommand } from '../../support/quorate-command.js'
+import { missing, mustFindTool } from '../../support/repository.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+import { Secrets, filesIn, keysFlag, logged, plainFiles, stampOf } from './secrets.js'
+
+t.setTimeout(10 * 60_000)
+
+const workbench = new Workbench(t)
+const run = (...args: string[]): Promise<CommandResult> => quorateCommand(workbench, args)
+const [secrets, folder] = [new Secrets(), workbench.folder()]
+const flag = keysFlag(folder, 'old')
+const member = (await workbench.startCluster({ size: 1, flags: [...QUICK, flag] })).members[0]!
+const archivers = new Archivers(workbench, member.endpoint, seededRandom(1), [flag, '--full-every=1h'])
+const from = `--from=${archivers.folder}`
+const snapshot = join(folder, 'snapshot.db')
+
+t.test('an archive goes on through a kill and a rotation', async (t) => {
+  await secrets.addAccounts(member)
+  await secrets.put(member, 300)
+  archivers.start()
+  await logged(archivers, 'saved a full snapshot')
+  await secrets.put(member, 50)
+  await archivers.kill()
+  await archivers.following(archivers.start())
+  keysFlag(folder, 'new', 'old')
+  await logged(archivers, '["new","old"]')
+  await secrets.put(member, 50)
+  const isWhole = async (): Promise<boolean> =>
+    (await run('backup', 'list', from, flag, '-w', 'json')).stdout.includes('"lastRevision":401')
+  await waitFor('the last revision', isWhole, { timeoutMs: 60_000 })
+  await archivers.kill()
+  t.same(plainFiles(archivers.folder), [])
+  t.match(await run('backup', 'verify', from, flag), { code: 0, stdout: 'encryption: ok (keys new old, plain none)' })
+  t.match(await run('snapshot', 'save', '--endpoints', member.endpoint, snapshot), { code: 0 })
+})
+
+t.test('a missing key neither restores an older state nor continues the archive in plain', async (t) => {
+  const stamp = stampOf(archivers.folder)
+  const restored = await run('backup', 'restore', from, keysFlag(workbench.folder(), 'old'), `--output=${folder}/x`)
+  t.match(restored, { code: 1, stderr: 'the key "new", which is not in the key file' })
+  const continued = await run('backup', 'run', '--endpoints', member.endpoint, '--to', archivers.folder)
+  t.match(continued, { code: 1, stderr: 'no key file was given' })
+  t.same(stampOf(archivers.folder), stamp)
+})
+
+t.test('damage is reported as damage', async (t) => {
+  const copy = workbench.folder()
+  cpSync(archivers.folder, copy, { recursive: true })
+  for (const path of filesIn(copy).map((name) => join(copy, name))) {
+    writeFileSync(path, readFileSync(path).fill('damage', 40, 50))
+  }
+  const stdout = /encrypted block 0: damaged.*\.events: damaged/s
+  t.match(await run('backup', 'verify', `--from=${copy}`, flag), { code: 1, stdout })
+})
+
+t.test('etcd reads a saved snapshot, and a decrypted one of the archive', { skip: missing('etcdutl') }, async (t) => {
+  const [full, copy] = [join(archivers.folder, filesIn(archivers.folder)[0]!), join(folder, 'full.db')]
+  t.match(await run('snapshot', 'status', full), { code: 1, stderr: 'quorate decrypt' })
+  await run('decrypt', flag, full, copy)
+  for (const path of [snapshot, copy]) {
+    const args = ['snapshot', 'restore', path, '--data-dir', join(workbench.folder(), 'data')]
+    t.match(await workbench.spawn(mustFindTool('etcdutl'), args).exited, { code: 0 })
+  }
+})
+
+for (const command of [['backup', 'restore', from], ['snapshot', 'restore', snapshot], undefined]) {
+  t.test(`${command?.slice(0, 2).join(' ') ?? '--quorate-restore-from'} makes an encrypted member`, async (t) => {
+    await member.kill()
+    member.wipe()
+    const { name, dataDir, peerUrl } = member
+    if (command !== undefined) {
+      const cluster = [
+        `--name=${name}`,
+        `--initial-cluster=${name}=${peerUrl}`,
+        `--initial-advertise-peer-urls=${peerUrl}`,
+      ]
+      t.match(await run(...command, flag, `--data-dir=${dataDir}`, ...cluster), { code: 0 })
+      t.same(plainFiles(dataDir), [])
+    }
+    await member.start({ extra: command === undefined ? [`--quorate-restore-from=${archivers.folder}`] : [] })
+    t.same(await secrets.missingOn(member), [])
+    await member.kill()
+    t.same(plainFiles(dataDir), [])
+  })
+}

@@ -1,0 +1,71 @@
+// Encrypted members beside plain ones and etcd.
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { QUICK } from '../cluster/scenario.js'
+import type { ClusterMember } from '../../support/cluster.js'
+import { missing } from '../../support/repository.js'
+import { Workbench } from '../../support/workbench.js'
+import { Secrets, filesIn, keysFlag, logged, plainFiles, stampOf } from './secrets.js'
+
+t.setTimeout(10 * 60_000)
+
+const flags = [...QUICK, '--snapshot-count=50', '--experimental-snapshot-catchup-entries=10']
+
+t.test('a wrong key is refused where damage is healed', async (t) => {
+  const workbench = new Workbench(t)
+  const cluster = await workbench.makeCluster({ size: 3, flags })
+  const [plain, other, member] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
+  const [secrets, folder] = [new Secrets(), workbench.folder()]
+  const extra = [keysFlag(folder, 'a')]
+  for (const one of cluster.members) one.useFlags({ initialCluster: cluster.initialCluster() })
+  await Promise.all([
+    plain.start(),
+    other.start({ extra: [keysFlag(workbench.folder(), 'b')] }),
+    member.start({ extra }),
+  ])
+  await cluster.lead(other)
+  await secrets.addAccounts(member)
+  await member.kill()
+  await secrets.put(other, 200)
+
+  const stamp = stampOf(member.dataDir)
+  for (const [wrong, message] of [
+    [[], /start this member with --quorate-encryption-keys/],
+    [[keysFlag(workbench.folder(), 'b')], /which is not in the key file/],
+    [[`--quorate-encryption-keys=${folder}/none`], /key file .*no such file/],
+  ] as const) {
+    await t.rejects(member.start({ extra: wrong }), message)
+    t.match([member.log, await member.exited], [/missing or wrong encryption key/, { code: 1 }])
+    t.same(stampOf(member.dataDir), stamp, 'nothing is written')
+  }
+
+  const segment = join(
+    member.dataDir,
+    filesIn(member.dataDir).find((name) => name.endsWith('.wal'))!,
+  )
+  writeFileSync(segment, readFileSync(segment).fill('damage', 200, 220))
+  await member.start({ extra })
+  await logged(member, 'rebuilt this member from the others')
+  t.match(member.log, 'applied snapshot')
+  t.same(await secrets.missingOn(member), [])
+  t.equal(new Set((await cluster.hashes()).map(({ hash }) => hash)).size, 1)
+  await Promise.all(cluster.members.map((one) => one.kill()))
+  t.same(
+    cluster.members.map(({ dataDir }) => plainFiles(dataDir).length > 0),
+    [true, false, false],
+  )
+})
+
+t.test("an encrypted member catches up by etcd's database", { skip: missing('etcd') }, async (t) => {
+  const workbench = new Workbench(t)
+  const cluster = await workbench.startCluster({ size: 1, kind: 'reference', flags })
+  const [etcd, secrets] = [cluster.members[0]!, new Secrets()]
+  await secrets.put(etcd, 200)
+  const member = await cluster.add(etcd, [etcd])
+  await member.start({ kind: 'quorate', extra: [keysFlag(workbench.folder(), 'a')] })
+  await logged(member, 'applied snapshot')
+  t.same(await secrets.missingOn(member), [])
+  await member.terminate()
+  t.same(plainFiles(member.dataDir), [])
+})

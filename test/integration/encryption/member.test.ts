@@ -1,0 +1,141 @@
+// One encrypted member as its operator meets it: switching on, crashes, rotation, refusals, and etcd's data.
+import { execFileSync } from 'node:child_process'
+import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { QUICK } from '../cluster/scenario.js'
+import { example } from '../../docs/examples.js'
+import { quorateCommand } from '../../support/quorate-command.js'
+import { missing } from '../../support/repository.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+import { SECRET, Secrets, filesIn, keysFlag, logged, plainFiles, stampOf } from './secrets.js'
+
+t.setTimeout(10 * 60_000)
+
+const flags = [...QUICK, '--snapshot-count=50', '--backend-batch-interval=20ms']
+const KILLS = Number(process.env.QUORATE_ENCRYPTION_KILLS ?? 2)
+
+t.test('a plain member is encrypted, and killed under load and rotation', async (t) => {
+  const workbench = new Workbench(t)
+  const member = (await workbench.startCluster({ size: 1, flags })).members[0]!
+  const [secrets, folder] = [new Secrets(), workbench.folder()]
+  await secrets.addAccounts(member)
+  await secrets.put(member, 120)
+  await logged(member, 'saved snapshot to disk')
+  await member.kill()
+  writeFileSync(join(member.dataDir, 'member/wal/old.wal.broken'), SECRET)
+  const before = plainFiles(member.dataDir).join(' ')
+  for (const kind of ['.wal ', '.snap', '.val', '.idx', '.broken']) t.match(before, kind, `the search finds ${kind}`)
+
+  for (let round = 0; round < KILLS; round++) {
+    await member.start({ extra: [keysFlag(folder, `k${round}`, `k${round - 1}`)] })
+    t.same(await secrets.missingOn(member), [])
+    const enough = secrets.keys.length + 150
+    const load = secrets.put(member, Infinity).catch(() => undefined)
+    await waitFor('writes', () => secrets.keys.length > enough, { timeoutMs: 60_000 })
+    await member.kill()
+    await load
+    t.same(plainFiles(member.dataDir), [])
+  }
+
+  for (const name of filesIn(member.dataDir)) if (name.endsWith('.idx')) rmSync(join(member.dataDir, name))
+  writeFileSync(join(member.dataDir, 'member/keyring'), 'damaged')
+  await member.start()
+  await member.client.call('KV/Compact', { revision: '200', physical: true })
+  await member.client.call('Maintenance/Defragment', {})
+  t.same(await secrets.missingOn(member), [], 'lost indexes and a damaged keyring are repaired')
+  t.match(await member.client.call('Auth/UserList', {}), { users: ['a', 'b', 'c', 'd'].map((name) => SECRET + name) })
+  await member.terminate()
+  t.same(plainFiles(member.dataDir), [])
+  const verify = ['verify', '--data-dir', member.dataDir]
+  t.match(await quorateCommand(workbench, verify), { code: 1, stdout: /^$/, stderr: /no key file was given/ })
+  t.match(await quorateCommand(workbench, [...verify, keysFlag(folder, `k${KILLS - 1}`)]), {
+    code: 0,
+    stdout: /store: ok.*\nencryption: ok \(keys k\d+ k\d+, converted yes\)/,
+  })
+})
+
+t.test('the rotation of docs/encryption.md', { skip: missing('openssl') }, async (t) => {
+  const workbench = new Workbench(t)
+  const [secrets, cwd] = [new Secrets(), workbench.folder()]
+  const keys = join(cwd, 'keys')
+  const run = (script: string): unknown => execFileSync('sh', ['-ec', script], { cwd })
+  run(example('docs/encryption.md', '(umask 077; echo'))
+  const first = readFileSync(keys)
+  const cluster = await workbench.startCluster({ size: 1, flags: [...flags, `--quorate-encryption-keys=${keys}`] })
+  const member = cluster.members[0]!
+  const shows = async (line: string): Promise<void> => {
+    const has = async (): Promise<boolean> => (await (await fetch(`${member.clientUrl}/metrics`)).text()).includes(line)
+    await waitFor(line, has, { timeoutMs: 60_000, intervalMs: 100 })
+    await secrets.put(member, 60)
+  }
+  keysFlag(cwd, 'unrelated')
+  await shows('quorate_encryption_reload_failing 1')
+  writeFileSync(keys, first)
+  run(example('docs/encryption.md', '(umask 077; {'))
+  await shows('quorate_encryption_key{id="second"} 1')
+  run(example('docs/encryption.md', '(umask 077; grep'))
+  await shows('quorate_encryption_key{id="first"} 0')
+  await shows('quorate_encryption_reload_failing 0')
+  await member.kill()
+  await member.start()
+  t.same(await secrets.missingOn(member), [])
+  await member.kill()
+  writeFileSync(keys, first)
+  await t.rejects(member.start(), /second.*which is not in the key file/)
+})
+
+t.test('a log or a store without its keyring is refused', async (t) => {
+  const workbench = new Workbench(t)
+  const member = (await workbench.makeCluster({ size: 1, flags })).members[0]!
+  await member.start({ extra: [keysFlag(workbench.folder(), 'a')] })
+  await member.terminate()
+  for (const [names, message] of [
+    [['keyring', 'keyring.copy'], /keyring.copy are missing or damaged/],
+    [['.touch'], /\.wal is encrypted/],
+  ] as const) {
+    for (const name of names) rmSync(join(member.dataDir, 'member', name), { recursive: true })
+    const stamp = stampOf(member.dataDir)
+    await t.rejects(member.start(), message)
+    t.same(stampOf(member.dataDir), stamp)
+  }
+  await t.rejects(member.start({ extra: [] }), /store is encrypted/)
+})
+
+t.test("etcd's data is encrypted, and etcd refuses the result", { skip: missing('etcd') }, async (t) => {
+  const workbench = new Workbench(t)
+  const member = (await workbench.startCluster({ size: 1, kind: 'reference', flags: QUICK })).members[0]!
+  const { dataDir } = member
+  const [secrets, flag] = [new Secrets(), keysFlag(workbench.folder(), 'a')]
+  await secrets.put(member, 50)
+  await member.terminate()
+  const original = readFileSync(join(dataDir, 'member/snap/db'))
+  writeFileSync(join(dataDir, 'member/snap/db.tmp.123'), original)
+  await member.start({ kind: 'quorate', extra: [flag] })
+  await logged(member, 'all data of this member is encrypted')
+  t.same(await secrets.missingOn(member), [])
+  await member.terminate()
+  t.match(await quorateCommand(workbench, ['snapshot', 'save', '--data-dir', dataDir]), {
+    code: 1,
+    stderr: /is encrypted/,
+  })
+  t.same(plainFiles(dataDir), [])
+
+  const copy = join(workbench.folder(), 'copy')
+  await quorateCommand(workbench, ['decrypt', flag, '--data-dir', dataDir, join(dataDir, 'member/etcd'), copy])
+  t.ok(original.equals(readFileSync(join(copy, 'member/snap/db'))), 'the original is kept')
+
+  const stamp = stampOf(dataDir)
+  await t.rejects(member.start({ kind: 'reference', extra: [] }), /\.touch: is a directory/)
+  t.same(
+    stampOf(dataDir).filter((line) => !line.startsWith('member/snap/db ')),
+    stamp,
+  )
+  renameSync(join(dataDir, 'member/.touch'), join(copy, 'guard'))
+  writeFileSync(join(dataDir, 'backup.db'), original)
+  await t.rejects(member.start(), /unexpected block type/)
+  await member.start({ kind: 'quorate', extra: [flag] })
+  t.same(await secrets.missingOn(member), [], 'the attempts did no harm')
+  t.match(member.log, /may hold unencrypted data.*"paths":\["[^"]*backup.db"\]/, 'a later start names a plain file')
+})

@@ -1,0 +1,143 @@
+// The client as other bundlers take it in, and as a package of its own: one small file that runs where nothing is installed.
+import { execFile, execFileSync } from 'node:child_process'
+import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import t, { type Test } from 'tap'
+import { type Etcd, startEtcd } from '#src/index.js'
+import { example, examplesOf } from '../../docs/examples.js'
+import { cleanEnvironment } from '../../support/child.js'
+import { repositoryRoot } from '../../support/repository.js'
+import { Workbench } from '../../support/workbench.js'
+
+const run = promisify(execFile)
+/** For a minified program. webpack takes the package as it is, since its minifier is slow. */
+const SIZE_MAX = 330_000
+const UNMINIFIED_SIZE_MAX = 800_000
+const TIMEOUT_MS = 60_000
+/** Installed by scripts/test-runners.sh. */
+const INSTALLED = join(repositoryRoot, '.reference/test-runners/node_modules')
+
+const PROGRAM = `import { EtcdError, connect } from 'quorate/client'
+const client = await connect({ endpoints: process.argv[2] })
+await client.put('a', 'bundled')
+const lock = await client.lock('l')
+await lock.release()
+const error = await client.put('a', '1', { lease: 5n }).catch((error) => error)
+console.log((await client.get('a'))?.value, error instanceof EtcdError, error.code)
+await client.close()
+`
+const PRINTED = 'bundled true NOT_FOUND\n'
+
+/** CommonJS has no `await` outside of functions. */
+const SCRIPT = PROGRAM.replace(/^(import .*\n)([^]*)$/, '$1async function main() {\n$2}\nmain()\n')
+
+interface Bundler {
+  readonly name: string
+  readonly program: string
+  readonly output: string
+  /** Runs in a folder with `main.js`. */
+  readonly source: string
+}
+
+const esbuild = (format: string, output: string) => `
+import { build } from '${join(repositoryRoot, 'node_modules/esbuild/lib/main.js')}'
+await build({ entryPoints: ['main.js'], bundle: true, minify: true, platform: 'node', format: '${format}', outfile: '${output}' })`
+
+const vite = `
+import { build } from '${join(INSTALLED, 'vite/dist/node/index.js')}'
+const output = { entryFileNames: 'out.mjs' }
+await build({ logLevel: 'error', ssr: { noExternal: true }, build: { ssr: 'main.js', minify: true, outDir: '.', emptyOutDir: false, rollupOptions: { output } } })`
+
+const webpack = `
+import { createRequire } from 'node:module'
+const webpack = createRequire(import.meta.url)('${join(INSTALLED, 'webpack')}')
+const output = { path: import.meta.dirname, filename: 'out.cjs' }
+webpack({ mode: 'production', optimization: { minimize: false }, target: 'node20', entry: './main.js', output }, (error, stats) => {
+  if (error ?? stats.hasErrors()) throw error ?? new Error(stats.toString())
+})`
+
+const BUNDLERS: readonly Bundler[] = [
+  { name: 'esbuild', program: SCRIPT, output: 'out.cjs', source: esbuild('cjs', 'out.cjs') },
+  { name: 'esbuild, as an ES module', program: PROGRAM, output: 'out.mjs', source: esbuild('esm', 'out.mjs') },
+  { name: 'vite', program: PROGRAM, output: 'out.mjs', source: vite },
+  { name: 'webpack', program: SCRIPT, output: 'out.cjs', source: webpack },
+]
+
+const missing = (name: string): string | false =>
+  name.startsWith('esbuild') || existsSync(join(INSTALLED, name))
+    ? false
+    : `${name} is missing (scripts/test-runners.sh gets it)`
+
+const node = async (cwd: string, ...args: string[]): Promise<string> =>
+  (await run(process.execPath, args, { cwd, env: cleanEnvironment(), timeout: TIMEOUT_MS })).stdout
+
+t.test('bundlers', async (t) => {
+  const etcd: Etcd = await startEtcd()
+  t.teardown(() => etcd.close())
+  for (const { name, program, output, source } of BUNDLERS) {
+    t.test(name, { skip: missing(name) }, async (t) => {
+      const folder = new Workbench(t).folder()
+      mkdirSync(join(folder, 'node_modules'))
+      symlinkSync(repositoryRoot, join(folder, 'node_modules/quorate'))
+      writeFileSync(join(folder, 'package.json'), '{ "type": "module" }')
+      writeFileSync(join(folder, 'main.js'), program)
+      writeFileSync(join(folder, 'bundle.mjs'), source)
+      await node(folder, 'bundle.mjs')
+      const alone = new Workbench(t).folder()
+      cpSync(join(folder, output), join(alone, output))
+      t.equal(await node(alone, output, etcd.endpoint), PRINTED)
+      const { size } = statSync(join(alone, output))
+      t.ok(size < (name === 'webpack' ? UNMINIFIED_SIZE_MAX : SIZE_MAX), `${size} bytes`)
+    })
+  }
+
+  t.test('a package of its own', async (t) => {
+    const folder = new Workbench(t).folder()
+    await packed(t, folder)
+    for (const [file, text] of [
+      ['main.mjs', PROGRAM],
+      ['main.cjs', SCRIPT.replace(/^import (.*) from (.*)$/m, 'const $1 = require($2)')],
+    ] as const) {
+      writeFileSync(join(folder, file), text.replace('quorate/client', 'quorate-client'))
+      t.equal(await node(folder, file, etcd.endpoint), PRINTED, file)
+    }
+    const first = examplesOf('docs/client.md', 'js')[0]!
+    writeFileSync(join(folder, 'first.mjs'), first.replace('127.0.0.1:2379', etcd.endpoint))
+    t.equal(await node(folder, 'first.mjs'), 'hello\n', 'the first example of the manual needs only what it installs')
+
+    for (const [file, load] of [
+      ['uncaught.mjs', "import { connect } from 'quorate-client'"],
+      ['uncaught.cjs', "const { connect } = require('quorate-client')"],
+    ] as const) {
+      const call = "connect({ endpoints: process.argv[2] }).then((client) => client.put('a', '1', { lease: 5n }))"
+      writeFileSync(join(folder, file), `${load}\n${call}`)
+      const stderr = await node(folder, file, etcd.endpoint).catch((error: { stderr: string }) => error.stderr)
+      t.match(stderr, /^.*\n.* new EtcdError\(.*\n *\^\n[^]*requested lease not found[^]*LinkedClient\.put/, file)
+    }
+  })
+})
+
+/** Unpacks what `npm pack` makes into the folder's `node_modules`. */
+const packed = async (t: Test, folder: string): Promise<void> => {
+  const source = join(repositoryRoot, 'bundle/client')
+  const archive = execFileSync('npm', ['pack', source, '--silent'], { cwd: folder, encoding: 'utf8' }).trim()
+  t.equal(example('docs/client.md', 'npm install').trim(), `npm install ./${archive}`)
+  execFileSync('tar', ['xf', archive], { cwd: folder })
+  mkdirSync(join(folder, 'node_modules'))
+  cpSync(join(folder, 'package'), join(folder, 'node_modules/quorate-client'), { recursive: true })
+  const files = readdirSync(join(folder, 'package')).sort()
+  const pages = ['README.md', 'from-etcd3.md']
+  t.same(
+    files,
+    [...pages, 'LICENSE', 'THIRD-PARTY-LICENSES.txt', 'index.cjs', 'index.js', 'package.json', 'types'].sort(),
+  )
+  for (const page of pages) {
+    const text = readFileSync(join(folder, 'package', page), 'utf8')
+    const absent = (text.match(/[\w/-]+\.md\b/g) ?? []).filter((name) => !files.includes(name))
+    t.same(absent, [], `${page} refers only to pages of the package`)
+    t.notMatch(text, /from 'quorate\/client'/)
+  }
+  const manifest = JSON.parse(readFileSync(join(folder, 'package/package.json'), 'utf8')) as Record<string, unknown>
+  t.notOk('dependencies' in manifest)
+}

@@ -1,0 +1,125 @@
+// Tests the package as users get it: built by `npm pack` from the sources alone, and installed into an empty folder.
+import { execFileSync, spawnSync } from 'node:child_process'
+import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
+import t from 'tap'
+import { example } from '../../docs/examples.js'
+import { cleanEnvironment } from '../../support/child.js'
+import { etcdctl } from '../../support/etcdctl.js'
+import { freePort } from '../../support/ports.js'
+import { missing, mustFindTool, repositoryRoot } from '../../support/repository.js'
+import { READY_LINE } from '../../support/server.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+import { testPrograms } from './programs.js'
+
+const NPM_TIMEOUT_MS = 120_000
+const UNREACHABLE = /ENOTFOUND|ECONNREFUSED|ECONNRESET|EAI_AGAIN|ETIMEDOUT|ENETUNREACH|ENOTCACHED/
+
+const [INSTALL, START] = example('README.md', 'npm install').split('\n') as [string, string]
+const page = example('docs/embedding.md', 'npm install')
+const wordsOf = (line: string): string[] => line.replace(/#.*/, '').trim().split(/ +/)
+
+/** Without variables of an npm that started the tests. */
+const npmEnvironment = Object.fromEntries(
+  Object.entries(cleanEnvironment()).filter(([name]) => !/^npm_/i.test(name) || name === 'npm_config_registry'),
+)
+const npm = (cwd: string, ...args: string[]) =>
+  spawnSync('npm', args, { cwd, encoding: 'utf8', env: npmEnvironment, timeout: NPM_TIMEOUT_MS })
+
+/** Copies the sources known to git to a new folder, beside the installed development packages. */
+const copySources = (folder: string): void => {
+  const files = execFileSync('git', ['ls-files', '-z', '-co', '--exclude-standard'], { cwd: repositoryRoot })
+  for (const file of files.toString().split('\0')) {
+    if (file === '' || !existsSync(join(repositoryRoot, file))) continue
+    mkdirSync(dirname(join(folder, file)), { recursive: true })
+    cpSync(join(repositoryRoot, file), join(folder, file))
+  }
+  symlinkSync(join(repositoryRoot, 'node_modules'), join(folder, 'node_modules'))
+}
+
+const skip =
+  (spawnSync('git', ['rev-parse'], { cwd: repositoryRoot }).status !== 0 && 'not a git repository') ||
+  missing('etcdctl')
+
+t.test('README and docs/embedding.md install the same', async (t) => t.same(wordsOf(page), wordsOf(INSTALL)))
+
+t.test('packed from the sources and installed without scripts, `etcd` serves etcdctl', { skip }, async (t) => {
+  const workbench = new Workbench(t)
+  const sources = workbench.folder()
+  copySources(sources)
+  const packed = npm(sources, 'pack', '--silent')
+  t.equal(packed.status, 0, packed.stderr)
+  const archive = packed.stdout.trim()
+
+  await t.test('pnpm, which refuses install scripts of dependencies, adds it', { skip: missing('pnpm') }, async (t) => {
+    const cwd = workbench.folder()
+    writeFileSync(join(cwd, 'package.json'), '{ "private": true }')
+    const args = ['add', join(sources, archive), '--store-dir', join(cwd, 'store')]
+    const options = { cwd, encoding: 'utf8', env: npmEnvironment, timeout: NPM_TIMEOUT_MS } as const
+    const { status, stdout, stderr } = spawnSync(mustFindTool('pnpm'), args, options)
+    t.equal(status, 0, stdout + stderr)
+    const program = "require('quorate').startEtcd({ dataDir: 'data' }).then((etcd) => etcd.close())"
+    t.match(spawnSync(process.execPath, ['-e', program], options), { status: 0, stderr: /^$/ })
+  })
+
+  const folder = workbench.folder()
+  writeFileSync(join(folder, 'package.json'), '{ "private": true }')
+  cpSync(join(sources, archive), join(folder, archive))
+  const [, ...install] = wordsOf(INSTALL)
+  const installed = npm(folder, ...install, '--prefer-offline', '--ignore-scripts')
+  rmSync(join(folder, archive))
+  if (installed.status !== 0 && UNREACHABLE.test(installed.stderr)) {
+    await t.test('runs the programs of users', { skip: 'the npm registry cannot be reached' }, async () => undefined)
+    return
+  }
+  t.equal(installed.status, 0, installed.stderr)
+  t.notOk(existsSync(join(folder, 'node_modules/@grpc')), 'packages inside the program are not installed again')
+  const product = join(folder, 'node_modules/quorate')
+  t.match(readFileSync(join(product, 'bundle/THIRD-PARTY-LICENSES.txt'), 'utf8'), /@grpc\/grpc-js .*\(Apache-2\.0\)/)
+  t.same(
+    readdirSync(join(folder, 'node_modules/.bin')).filter((name) => /^(etcd|quorate)$/.test(name)),
+    ['etcd', 'quorate'],
+  )
+  t.ok(existsSync(join(product, 'deploy/etcd-backup.service')), 'docs/backup.md installs it from there')
+  const [npx = '', ...program] = wordsOf(START)
+  const { stdout } = spawnSync(npx, [...program, '--version'], { cwd: folder, encoding: 'utf8', env: npmEnvironment })
+  t.match(stdout, /^etcd Version: /)
+
+  const [client, peer] = [await freePort(), await freePort()]
+  const clientUrl = `http://127.0.0.1:${client}`
+  const peerUrl = `http://127.0.0.1:${peer}`
+  const server = workbench.spawn(
+    process.execPath,
+    [
+      ...[
+        join(folder, 'node_modules/.bin/etcd'),
+        '--listen-client-urls',
+        clientUrl,
+        '--advertise-client-urls',
+        clientUrl,
+      ],
+      ...['--listen-peer-urls', peerUrl, '--initial-advertise-peer-urls', peerUrl],
+      ...['--initial-cluster', `default=${peerUrl}`],
+    ],
+    // With a separate home, which keeps the compiled code.
+    { cwd: folder, env: { ...cleanEnvironment(), HOME: folder, XDG_CACHE_HOME: '' } },
+  )
+  await waitFor('the ready line', () => server.stderr.includes(READY_LINE) || !server.running, { timeoutMs: 30_000 })
+  t.equal((await etcdctl(`127.0.0.1:${client}`, ['put', 'greeting', 'hello'])).stdout, 'OK\n', server.stderr)
+  t.equal((await etcdctl(`127.0.0.1:${client}`, ['get', 'greeting'])).stdout, 'greeting\nhello\n')
+  t.match(server.stderr, /"caller":"server\/start-report\.ts:\d+"/, 'lines of the log name the sources')
+  t.same(await server.terminate(), { code: null, signal: 'SIGTERM' })
+  const added = readdirSync(folder).filter((name) => !/^(node_modules|package(-lock)?\.json)$/.test(name))
+  t.match(added.sort().join(), /^(\.cache,)?default\.etcd$/)
+  await testPrograms(t, folder)
+})
+
+t.test('a copy without the built program explains how to get it', async (t) => {
+  const folder = new Workbench(t).folder()
+  cpSync(join(repositoryRoot, 'bin'), join(folder, 'bin'), { recursive: true })
+  writeFileSync(join(folder, 'package.json'), '{ "type": "module", "engines": { "node": ">=20" } }')
+  const { status, stderr } = spawnSync(process.execPath, [join(folder, 'bin/quorate.js')], { encoding: 'utf8' })
+  t.equal(status, 1)
+  t.match(stderr, /--ignore-scripts=false/)
+})

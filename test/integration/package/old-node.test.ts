@@ -1,0 +1,51 @@
+// Old versions of Node.js must be able to parse the first file that runs, so that it can tell the user.
+import { spawnSync } from 'node:child_process'
+import { cpSync, readFileSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import t from 'tap'
+import { repositoryRoot } from '../../support/repository.js'
+import { Workbench } from '../../support/workbench.js'
+
+interface Parser {
+  parse(
+    text: string,
+    options: { ecmaVersion: number; sourceType: 'module' | 'script'; allowHashBang: boolean },
+  ): unknown
+}
+const { parse } = createRequire(import.meta.url)('acorn') as Parser
+
+/** Node.js 12 knows the syntax of ES2019, and `import()`, `import.meta` of ES2020 in modules. */
+const FILES = [
+  ['bin/quorate.js', 'module', 2020],
+  ['bin/node-version.cjs', 'script', 2019],
+  ['bundle/index.js', 'module', 2019],
+  ['bundle/index.cjs', 'script', 2019],
+] as const
+
+t.test('Node.js 12 can read what runs first', async (t) => {
+  for (const [file, sourceType, ecmaVersion] of FILES) {
+    const text = readFileSync(join(repositoryRoot, file), 'utf8')
+    t.doesNotThrow(() => parse(text, { ecmaVersion, sourceType, allowHashBang: true }), file)
+    // ES2020 has both, Node.js 12 neither.
+    if (sourceType === 'module') t.notMatch(text, /\?\.|\?\?|from 'node:/, file)
+  }
+})
+
+t.test('a Node.js that is too old gets one line', async (t) => {
+  const folder = new Workbench(t).folder()
+  cpSync(join(repositoryRoot, 'bin'), join(folder, 'bin'), { recursive: true })
+  const { scripts } = JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')) as {
+    scripts: Record<string, string>
+  }
+  writeFileSync(join(folder, 'package.json'), '{ "type": "module", "engines": { "node": ">=99" } }')
+  const commands = [
+    ['bin/quorate.js'],
+    ...['start', 'test', 'prepare'].map((name) => scripts[name]!.split(' ').slice(1)),
+  ]
+  for (const words of commands) {
+    const { status, stdout, stderr } = spawnSync(process.execPath, words, { cwd: folder, encoding: 'utf8' })
+    t.equal(stderr, `quorate needs Node.js 99 or newer. This is Node.js ${process.versions.node}.\n`, words.join(' '))
+    t.same([status, stdout], [1, ''])
+  }
+})

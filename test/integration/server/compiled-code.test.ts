@@ -1,0 +1,104 @@
+// The server's code cache, in a copy of the program: V8 takes it, and nothing that happens to it harms a start.
+import { execFile } from 'node:child_process'
+import { cpSync, mkdirSync, readFileSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { promisify } from 'node:util'
+import t, { type Test } from 'tap'
+import { cleanEnvironment } from '../../support/child.js'
+import { repositoryRoot } from '../../support/repository.js'
+import { Workbench } from '../../support/workbench.js'
+
+t.setTimeout(3 * 60_000)
+
+/** Prints whether V8 took the code of the server. */
+const SPY = `const vm = require('vm')
+vm.Script = class extends vm.Script {
+  constructor(source, options) {
+    super(source, options)
+    if (options) console.log(this.cachedDataRejected === false ? 'cached' : 'compiled')
+  }
+}`
+
+function install(t: Test) {
+  const workbench = new Workbench(t)
+  const root = workbench.folder()
+  for (const name of ['bin', 'bundle', 'package.json'])
+    cpSync(join(repositoryRoot, name), join(root, name), { recursive: true })
+  symlinkSync(join(repositoryRoot, 'node_modules'), join(root, 'node_modules'))
+  writeFileSync(join(root, 'spy.cjs'), SPY)
+  const program = join(root, 'bin/quorate.js')
+  const run = async (path: string, args: string[], more = {}): Promise<string> => {
+    const env = {
+      ...cleanEnvironment(),
+      NODE_COMPILE_CACHE: undefined,
+      NODE_DISABLE_COMPILE_CACHE: undefined,
+      XDG_CACHE_HOME: root,
+      ...more,
+    }
+    const { stdout, stderr } = await promisify(execFile)(path, args, { env })
+    if (stderr !== '' || !stdout.includes('etcd Version')) throw new Error(stdout + stderr)
+    return stdout.split('\n')[0]!
+  }
+  const start = (env = {}) => run(process.execPath, ['-r', join(root, 'spy.cjs'), program, '--version'], env)
+  const files = (): string[] =>
+    readdirSync(join(root, 'quorate')).flatMap((name) => (name.startsWith('server') ? join(root, 'quorate', name) : []))
+  return { workbench, root, program, run, start, files }
+}
+
+t.test('starts at the same time leave one whole file; a damaged or foreign one is replaced', async (t) => {
+  const { root, start, files } = install(t)
+  await Promise.all([start(), start(), start()])
+  const [file = '', ...others] = files()
+  t.same([await start(), others], ['cached', []])
+  const script = join(root, 'bundle/server.cjs')
+  const code = readFileSync(file)
+  t.ok(
+    code.length > statSync(script).size && code.includes('too many questions wait'),
+    'with functions that have not run',
+  )
+
+  t.equal(await start({ NODE_OPTIONS: '--stack-trace-limit=11' }), 'compiled')
+  t.equal(await start(), 'cached', 'other flags of V8 have another file')
+  t.equal(await start({ NODE_DISABLE_COMPILE_CACHE: '1' }), 'compiled')
+  cpSync(
+    files().find((other) => other !== file)!,
+    file,
+  )
+  t.same([await start(), await start(), await start()], ['compiled', 'compiled', 'cached'], 'refused by V8')
+
+  for (const damaged of ['', code.subarray(0, 100_000), Buffer.from(code).fill(0, 50_000, 54_096)]) {
+    writeFileSync(file, damaged)
+    t.same([await start(), await start()], ['compiled', 'cached'])
+  }
+  writeFileSync(script, readFileSync(script, 'utf8').replace('too many questions', 'TOO MANY QUESTIONS'))
+  t.equal(await start(), 'compiled', 'another source of the same length')
+
+  rmSync(file)
+  mkdirSync(file)
+  t.equal(await start(), 'compiled', 'a file that can be neither read nor replaced')
+  t.equal(files().length, 2, 'no temporary file stays')
+})
+
+t.test('the step of the Dockerfile gives code to a user without a cache folder', async (t) => {
+  const { root, program, run, start } = install(t)
+  const homeless = { HOME: '', XDG_CACHE_HOME: '' }
+  t.equal(await start(homeless), 'compiled')
+  const step = /^RUN (XDG_CACHE_HOME(?:.*\\\n)*.*)/m.exec(readFileSync(join(repositoryRoot, 'Dockerfile'), 'utf8'))![1]!
+  const here = step.replaceAll('/tmp', root).replace('/usr/local/lib/node_modules/quorate', root)
+  await run('sh', ['-c', here.replace(' etcd ', ` '${process.execPath}' '${program}' `)])
+  t.equal(await start(homeless), 'cached')
+})
+
+t.test('members run from cached code without grpc-js, and their log names sources', async (t) => {
+  const { workbench, root, program, start } = install(t)
+  await start()
+  rmSync(join(root, 'bundle/grpc-js.cjs'))
+  // Members inherit it.
+  process.env['XDG_CACHE_HOME'] = root
+  const { members } = await workbench.startCluster({ kind: 'quorate', size: 2, mainPaths: [program, program] })
+  for (const member of members) {
+    await member.client.call('KV/Put', { key: Buffer.from('k') })
+    t.match(member.log, /"caller":"peer\/lane\.ts:\d+"/)
+    t.notMatch(member.log, /server\.cjs/)
+  }
+})

@@ -1,0 +1,81 @@
+// `npm start` runs the server below npm and maybe a shell. However those end, the server ends too.
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { readFileSync, readdirSync } from 'node:fs'
+import { createConnection } from 'node:net'
+import { join } from 'node:path'
+import t from 'tap'
+import { freePort } from '../../support/ports.js'
+import { repositoryRoot } from '../../support/repository.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+
+const PROMPT_MS = 10_000
+
+const connects = (port: number): Promise<boolean> =>
+  new Promise((resolve) => {
+    const socket = createConnection({ host: '127.0.0.1', port })
+    const settle = (isOpen: boolean) => (): void => {
+      socket.destroy()
+      resolve(isOpen)
+    }
+    socket.once('connect', settle(true)).once('error', settle(false))
+  })
+
+const childOf = (parent: number): number | undefined =>
+  readdirSync('/proc')
+    .filter((name) => /^\d+$/.test(name))
+    .map(Number)
+    .find((pid) => {
+      try {
+        return readFileSync(`/proc/${pid}/stat`, 'utf8').includes(`) S ${parent} `)
+      } catch {
+        return false // It has just ended.
+      }
+    })
+
+const ENDS: readonly (readonly [name: string, end: (npm: number) => void])[] = [
+  ['SIGTERM to npm', (npm) => process.kill(npm, 'SIGTERM')],
+  ['a killed npm', (npm) => process.kill(npm, 'SIGKILL')],
+  ["npm's shell killed", (npm) => process.kill(childOf(npm)!, 'SIGKILL')],
+  ['Ctrl-C, which the whole group gets', (npm) => process.kill(-npm, 'SIGINT')],
+]
+
+for (const [name, end] of ENDS) {
+  t.test(name, { skip: process.platform === 'linux' ? false : 'needs /proc' }, async (t) => {
+    const [client, peer] = [await freePort(), await freePort()]
+    const urls = [
+      `--listen-client-urls=http://127.0.0.1:${client}`,
+      `--advertise-client-urls=http://127.0.0.1:${client}`,
+    ]
+    const flags = [
+      `--data-dir=${join(new Workbench(t).folder(), 'data')}`,
+      ...urls,
+      `--listen-peer-urls=http://127.0.0.1:${peer}`,
+    ]
+    // A group of its own, as a terminal gives it.
+    const npm = spawn('npm', ['start', '--', ...flags], {
+      cwd: repositoryRoot,
+      detached: true,
+      stdio: ['ignore', 'ignore', 'pipe'],
+    })
+    let log = ''
+    npm.stderr.setEncoding('utf8').on('data', (text: string) => (log += text))
+    const closed = once(npm.stderr, 'close')
+    t.teardown(() => {
+      try {
+        process.kill(-npm.pid!, 'SIGKILL')
+      } catch {
+        // As it should be: nobody of the group is left.
+      }
+    })
+    await waitFor('the last line of the start', () => log.includes('"successfully notified init daemon"'), {
+      timeoutMs: 60_000,
+    })
+    end(npm.pid!)
+    await waitFor('the end of the server', async () => !(await connects(client)), { timeoutMs: PROMPT_MS })
+    await closed
+    t.match(log, /"closed etcd server"/, 'in order')
+    t.equal(log.split('"received signal; shutting down"').length, 2, 'by one signal')
+  })
+}

@@ -1,0 +1,168 @@
+// Users identified by signed tokens and by certificates, on a running server.
+import { createHmac } from 'node:crypto'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { missingReference } from '../../support/reference-etcd.js'
+import { GrpcClient, type Outcome } from '../../support/grpc-client.js'
+import { freePort } from '../../support/ports.js'
+import { Workbench } from '../../support/workbench.js'
+
+const messageOf = (outcome: Outcome<unknown>): string => (outcome.ok ? 'ok' : outcome.failure.message)
+const DENIED = 'PERMISSION_DENIED: etcdserver: permission denied'
+const OLD = 'INVALID_ARGUMENT: etcdserver: revision of auth store is old'
+
+t.test('a signed token is valid while its auth revision is current', async (t) => {
+  const workbench = new Workbench(t)
+  const key = join(workbench.folder(), 'key')
+  writeFileSync(key, 'a key of enough bytes for any of them')
+  const flags = ['--bcrypt-cost=4', `--auth-token=jwt,sign-method=HS256,priv-key=${key}`]
+  const { endpoint } = await workbench.start('quorate', { flags })
+  const client = workbench.own(new GrpcClient(endpoint))
+  await client.call('Auth/UserAdd', { name: 'root', password: 'r' })
+  await client.call('Auth/UserGrantRole', { user: 'root', role: 'root' })
+  await client.call('Auth/AuthEnable')
+  const login = async () => {
+    const { token } = await client.call<{ token: string }>('Auth/Authenticate', { name: 'root', password: 'r' })
+    return { metadata: { token } }
+  }
+  const root = await login()
+  const put = { key: Buffer.from('k') }
+  // The first requests have a token that was not verified here yet.
+  const first = await Promise.all(Array.from({ length: 20 }, () => client.attempt('KV/Put', put, root)))
+  t.same([...new Set(first.map(messageOf))], ['ok'])
+  t.equal(messageOf(await client.attempt('Auth/RoleAdd', { name: 'r' }, root)), 'ok')
+  t.equal(messageOf(await client.attempt('KV/Put', put, root)), OLD)
+  t.equal(messageOf(await client.attempt('KV/Range', put, root)), OLD)
+  t.equal(messageOf(await client.attempt('KV/Txn', {}, root)), OLD, 'even what names no key')
+  t.equal(messageOf(await client.attempt('Auth/RoleAdd', { name: 's' }, root)), 'ok', 'accounts can be changed still')
+  t.equal(messageOf(await client.attempt('KV/Put', put, await login())), 'ok')
+})
+
+/** Every kind of call but `RangeStream`, which is younger than the reference. */
+const KINDS: readonly (readonly [method: string, request: object])[] = [
+  ['KV/Range', { key: Buffer.from('k') }],
+  ['KV/Range', { key: Buffer.from('k'), serializable: true }],
+  ['KV/Txn', {}],
+  ['KV/Txn', { success: [{ request_range: { key: Buffer.from('k') } }] }],
+  ['KV/Put', { key: Buffer.from('k') }],
+  ['KV/Txn', { success: [{ request_put: { key: Buffer.from('k') } }] }],
+  ['KV/DeleteRange', { key: Buffer.from('k') }],
+  ['KV/Compact', { revision: 1 }],
+  ['Lease/LeaseGrant', { ID: 7, TTL: 100 }],
+  ['Lease/LeaseTimeToLive', { ID: 7, keys: true }],
+  ['Lease/LeaseLeases', {}],
+  ['Lease/LeaseRevoke', { ID: 7 }],
+  ['Cluster/MemberList', {}],
+  ['Maintenance/Status', {}],
+  ['Maintenance/Alarm', {}],
+  ['Auth/UserList', {}],
+  ['Auth/AuthStatus', {}],
+]
+
+t.test('a signed token of another history, as etcd judges it', async (t) => {
+  const workbench = new Workbench(t)
+  const key = join(workbench.folder(), 'key')
+  writeFileSync(key, 'a key of enough bytes for any of them')
+  const flags = ['--bcrypt-cost=4', `--auth-token=jwt,sign-method=HS256,priv-key=${key}`]
+  const signed = (revision: number): string => {
+    const parts = [
+      { alg: 'HS256', typ: 'JWT' },
+      { username: 'root', revision, exp: 9_999_999_999 },
+    ]
+    const text = parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.')
+    return `${text}.${createHmac('sha256', readFileSync(key)).update(text).digest('base64url')}`
+  }
+  const answersOf = async (kind: 'quorate' | 'reference', token: string): Promise<string[]> => {
+    const { endpoint } = await workbench.start(kind, { flags })
+    const client = workbench.own(new GrpcClient(endpoint))
+    await client.call('Auth/UserAdd', { name: 'root', password: 'r' })
+    await client.call('Auth/UserGrantRole', { user: 'root', role: 'root' })
+    await client.call('Auth/AuthEnable')
+    const options = { metadata: { token } }
+    const answers: string[] = []
+    for (const [method, request] of KINDS) {
+      answers.push(`${method}: ${messageOf(await client.attempt(method, request, options))}`)
+    }
+    for (const [method, request] of [
+      ['Watch/Watch', { create_request: { key: Buffer.from('k') } }],
+      ['Lease/LeaseKeepAlive', { ID: 8 }],
+    ] as const) {
+      const stream = client.stream<{ cancel_reason?: string }>(method, options)
+      stream.send(request)
+      const outcome = await stream.next().then(
+        (answer) => answer?.cancel_reason ?? '',
+        (error: unknown) => String(error),
+      )
+      answers.push(`${method}: ${outcome === '' ? 'ok' : outcome}`)
+      stream.cancel()
+    }
+    return answers
+  }
+  for (const revision of [1, 99]) {
+    const answers = await answersOf('quorate', signed(revision))
+    const refused = answers.filter((answer) => answer.endsWith(OLD)).length
+    t.equal(refused, revision === 99 ? 4 : 7, answers.join('\n'))
+    if (missingReference('3.5') === false) t.same(answers, await answersOf('reference', signed(revision)))
+  }
+})
+
+t.test(
+  'the common name of a certificate identifies the user, unless the call has a token',
+  { skip: missingOpenssl },
+  async (t) => {
+    const workbench = new Workbench(t)
+    const lab = workbench.own(new CertificateLab())
+    lab.authority('ca')
+    for (const name of ['server', 'root', 'ann']) lab.certificate('ca', name)
+    lab.certificate('ca', 'nameless', { commonName: '' })
+    const endpoint = `127.0.0.1:${await freePort()}`
+    await workbench.startCluster({
+      kind: 'quorate',
+      size: 1,
+      flags: [
+        ...['--listen-client-urls', `https://${endpoint}`, '--advertise-client-urls', `https://${endpoint}`],
+        ...['--cert-file', lab.path('server.crt'), '--key-file', lab.path('server.key')],
+        ...['--client-cert-auth', '--trusted-ca-file', lab.path('ca.crt'), '--bcrypt-cost=4'],
+      ],
+    })
+    const clientOf = (name: string): GrpcClient => {
+      const [ca, key, cert] = ['ca.crt', `${name}.key`, `${name}.crt`].map((file) => readFileSync(lab.path(file)))
+      return workbench.own(new GrpcClient(endpoint, { tls: { ca: ca!, key: key!, cert: cert! } }))
+    }
+    const [root, ann, server] = [clientOf('root'), clientOf('ann'), clientOf('server')]
+    await root.call('Auth/UserAdd', { name: 'root', password: 'r' })
+    await root.call('Auth/UserAdd', { name: 'ann', options: { no_password: true } })
+    await root.call('Auth/UserGrantRole', { user: 'root', role: 'root' })
+    await root.call('Auth/AuthEnable')
+    const put = { key: Buffer.from('k') }
+    t.equal(messageOf(await root.attempt('KV/Put', put)), 'ok')
+    t.equal(messageOf(await ann.attempt('KV/Put', put)), DENIED)
+    t.equal(messageOf(await server.attempt('KV/Put', put)), DENIED, 'a name that is no user')
+    t.equal(messageOf(await server.attempt('Auth/UserList')), 'FAILED_PRECONDITION: etcdserver: user name not found')
+    // Its client has shown who it is, and nobody has given it a right.
+    const nameless = clientOf('nameless')
+    for (const [method, request] of [
+      ['Maintenance/Status', {}],
+      ['Maintenance/Alarm', {}],
+      ['Cluster/MemberList', { linearizable: true }],
+      ['Lease/LeaseGrant', { ID: 7, TTL: 100 }],
+      ['Lease/LeaseTimeToLive', { ID: 7, keys: true }],
+      ['Lease/LeaseLeases', {}],
+      ['Lease/LeaseRevoke', { ID: 7 }],
+    ] as const) {
+      t.equal(messageOf(await nameless.attempt(method, request)), 'ok', method)
+    }
+    t.equal(messageOf(await nameless.attempt('KV/Range', put)), DENIED, 'healthy, to `etcdctl endpoint health`')
+    t.equal(messageOf(await nameless.attempt('KV/Put', put)), DENIED)
+    for (const method of ['Maintenance/HashKV', 'Auth/UserList', 'KV/Compact']) {
+      t.equal(messageOf(await nameless.attempt(method)), 'INVALID_ARGUMENT: etcdserver: user name is empty', method)
+    }
+    const { token } = await ann.call<{ token: string }>('Auth/Authenticate', { name: 'root', password: 'r' })
+    t.equal(messageOf(await ann.attempt('KV/Put', put, { metadata: { token } })), 'ok', 'the token counts')
+    const gateway = { metadata: { 'grpcgateway-accept': '*/*' } }
+    const nobody = 'INVALID_ARGUMENT: etcdserver: user name is empty'
+    t.equal(messageOf(await root.attempt('KV/Put', put, gateway)), nobody, 'the certificate is that of a gateway')
+  },
+)

@@ -1,0 +1,178 @@
+// Starts of the program: their forecast by `verify --plan`, their failures, and stop signals in the middle of them.
+import { readFileSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { EMPTY_BYTES, NO_LEASE, index, keyOf, term } from '#src/base/index.js'
+import { nodeFileSystem } from '#src/host/index.js'
+import { IDS, databaseOf, metaRows, placesIn, writeDirectory } from '#src/server/import/testing.js'
+import { encodeKeyValue } from '#src/proto/index.js'
+import { encodeMemberRow, encodeRevisionKey } from '#src/storage/index.js'
+import { filesIn, keysFlag, stampOf } from '../encryption/secrets.js'
+import type { Child } from '../../support/child.js'
+import { freePort } from '../../support/ports.js'
+import { quorateCommand } from '../../support/quorate-command.js'
+import { READY_LINE, serverCommand } from '../../support/server.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+
+t.setTimeout(10 * 60_000)
+
+/** Writes a data directory as etcd leaves it. */
+async function etcdDirectory(
+  workbench: Workbench,
+  keys: number,
+  keyBytes: number,
+  valueBytes: number,
+): Promise<string> {
+  const dataDir = workbench.folder()
+  const value = Buffer.alloc(valueBytes, 'v')
+  const database = await databaseOf({
+    key: Array.from({ length: keys }, (_, i) => ({
+      key: encodeRevisionKey(i + 2, 0, false),
+      value: encodeKeyValue(keyOf(Buffer.from(String(i).padStart(keyBytes, 'k'))), i + 2, i + 2, 1, value, NO_LEASE),
+    })),
+    members: [
+      encodeMemberRow({ id: IDS.memberId, peerUrls: ['http://a'], isLearner: false, name: 'a', clientUrls: [] }),
+    ],
+    meta: metaRows(1, '3.7.0'),
+  })
+  const entries = [1, 2].map((at) => ({ type: 0, term: term(1), index: index(at), data: EMPTY_BYTES }))
+  await writeDirectory(nodeFileSystem(), placesIn(`${dataDir}/member`), database, entries)
+  return dataDir
+}
+
+async function launch(workbench: Workbench, dataDir: string, flags: readonly string[] = []): Promise<Child> {
+  const [client, peer] = [`http://127.0.0.1:${await freePort()}`, `http://127.0.0.1:${await freePort()}`]
+  const [path, first] = serverCommand('quorate')
+  return workbench.spawn(path, [
+    ...first,
+    `--data-dir=${dataDir}`,
+    `--listen-client-urls=${client}`,
+    `--advertise-client-urls=${client}`,
+    `--listen-peer-urls=${peer}`,
+    '--log-level=debug',
+    ...flags.map((flag) => flag.replaceAll('PEER', peer)),
+  ])
+}
+
+const logged = (child: Child, text: string): Promise<unknown> =>
+  waitFor(text, () => child.stderr.includes(text), { timeoutMs: 120_000, intervalMs: 2, detail: () => child.stderr })
+
+const plan = (workbench: Workbench, dataDir: string, flags: readonly string[] = []) =>
+  quorateCommand(workbench, ['verify', '--plan', `--data-dir=${dataDir}`, ...flags])
+
+const stepsIn = (text: string, pattern: RegExp): string =>
+  [...text.matchAll(pattern)].map(({ 1: step }) => step).join(', ')
+const PLANNED = /^\d+\. ([a-z ]+):/gm
+const TAKEN = /"step":"([a-z ]+)"/g
+
+const bytesIn = (folder: string): number =>
+  filesIn(folder).reduce((sum, name) => sum + statSync(join(folder, name)).size, 0)
+
+for (const [shape, keys, keyBytes, valueBytes] of [
+  ['long keys', 30_000, 200, 8],
+  ['large values', 2_000, 20, 5_000],
+] as const) {
+  t.test(`the plan changes nothing, and foretells steps and space: ${shape}`, async (t) => {
+    const workbench = new Workbench(t)
+    const dataDir = await etcdDirectory(workbench, keys, keyBytes, valueBytes)
+    const keptBytes = bytesIn(dataDir)
+    for (const [flags, expected] of [
+      [[], 'import, open'],
+      [[keysFlag(workbench.folder(), 'a')], 'create keyring, encrypt, open'],
+    ] as const) {
+      const before = stampOf(dataDir)
+      const { stdout, code } = await plan(workbench, dataDir, flags)
+      t.same([code, stepsIn(stdout, PLANNED), stampOf(dataDir)], [0, expected, before], stdout)
+      const server = await launch(workbench, dataDir, flags)
+      await logged(server, 'bootstrap successfully')
+      await server.terminate()
+      t.equal(stepsIn(server.stderr, TAKEN), expected)
+      const usedBytes = bytesIn(join(dataDir, 'member/store')) + (flags.length === 0 ? keptBytes : 0)
+      const saidBytes = Number(/space: about ([\d.]+) MB in .*member, .* free/.exec(stdout)?.[1]) * 1e6
+      // An open log has a segment of 64 MB, and encrypting it may need as much.
+      const mostBytes = Math.max(1.25 * usedBytes, flags.length === 0 ? 0 : 64e6 + usedBytes)
+      t.ok(saidBytes >= usedBytes && saidBytes <= mostBytes, `said ${saidBytes}, used ${usedBytes}`)
+    }
+  })
+}
+
+t.test('the plan reads beside a running server, and reports refusals and wrong flags', async (t) => {
+  const workbench = new Workbench(t)
+  const dataDir = join(workbench.folder(), 'data')
+  t.match(await plan(workbench, dataDir), { code: 0, stdout: /1\. bootstrap: .*\n.*other members\n2\. open: create/ })
+  t.throws(() => statSync(dataDir), { code: 'ENOENT' })
+  const server = await workbench.start('quorate', { dataDir })
+  t.match(await plan(workbench, dataDir), {
+    code: 0,
+    stdout: /after the server that runs there has stopped:\n1\. open/,
+  })
+  await server.terminate()
+  t.match(await plan(workbench, dataDir, [`--wal-dir=${dataDir}/other`]), {
+    code: 1,
+    stdout: /1\. refuse: .*there is no log in .*start without --wal-dir/,
+    stderr: 'Error: the start would be refused\n',
+  })
+  t.match(await plan(workbench, dataDir, ['--no-such-flag']), { code: 1, stderr: /not defined: -no-such-flag/ })
+  t.match(await plan(workbench, dataDir, ['--heartbeat-interval=0']), { code: 1, stderr: /--heartbeat-interval/ })
+})
+
+t.test('a first start with keys that fails leaves the member plain', async (t) => {
+  const workbench = new Workbench(t)
+  const [other, server] = [await workbench.start('quorate'), await workbench.start('quorate')]
+  await server.terminate()
+  const { dataDir } = server.options
+  const before = stampOf(dataDir)
+  const keys = keysFlag(workbench.folder(), 'a')
+  for (const wrong of [`--listen-client-urls=${other.url}`, `--quorate-audit-output=${dataDir}/none/audit.log`]) {
+    t.match(await (await launch(workbench, dataDir, [keys, wrong])).exited, { code: 1 }, wrong)
+    t.same(stampOf(dataDir), before)
+  }
+  await t.resolves(server.restart())
+})
+
+t.test('sets an unused or corrupt database beside an intact store aside', async (t) => {
+  const workbench = new Workbench(t)
+  const server = await workbench.start('quorate')
+  const member = join(server.options.dataDir, 'member')
+  for (const [bytes, name] of [
+    [EMPTY_BYTES, 'db.unused'],
+    [await databaseOf({}), 'db.unused'],
+    [Buffer.alloc(20_000, 7), 'db.broken'],
+  ] as const) {
+    await server.terminate()
+    writeFileSync(join(member, 'snap/db'), bytes)
+    await server.restart()
+    t.ok(readFileSync(join(member, name)).equals(bytes), name)
+  }
+})
+
+t.test('a stop signal ends each wait of a start in order', async (t) => {
+  const workbench = new Workbench(t)
+  const running = await workbench.start('quorate')
+  const absent = `http://127.0.0.1:${await freePort()}`
+  const two = ['--name=a', '--initial-advertise-peer-urls=PEER', `--initial-cluster=a=PEER,b=${absent}`]
+  const registry = [`--discovery-endpoints=${absent}`, '--discovery-token=t']
+  for (const [line, dataDir, flags] of [
+    ['"msg":"waiting"', workbench.folder(), [...two, '--initial-cluster-state=auto']],
+    ['now serving peer/client/metrics', workbench.folder(), two],
+    ['Bootstrapping cluster using v3 discovery', workbench.folder(), registry],
+    ['memory budget', running.options.dataDir, []],
+  ] as const) {
+    const server = await launch(workbench, dataDir, flags)
+    await logged(server, line)
+    t.match(await server.terminate(), { signal: 'SIGTERM' }, line)
+    t.match(server.stderr, /received signal; shutting down.*closed etcd server/s)
+    t.notMatch(server.stderr, new RegExp(`"level":"(?:error|fatal)"|${READY_LINE}`))
+  }
+})
+
+t.test("a stop signal ends an import, and leaves etcd's directory as it was", async (t) => {
+  const workbench = new Workbench(t)
+  const dataDir = await etcdDirectory(workbench, 150_000, 200, 200)
+  const before = stampOf(dataDir)
+  const server = await launch(workbench, dataDir, [keysFlag(workbench.folder(), 'a')])
+  await logged(server, 'importing the data of etcd')
+  t.match(await server.terminate(), { signal: 'SIGTERM' })
+  t.same(stampOf(dataDir), before)
+})

@@ -1,0 +1,84 @@
+// Commands on the data directory of a stopped member leave its store as it is, so that its release still opens it.
+import { spawnSync } from 'node:child_process'
+import { readFileSync, readdirSync, renameSync } from 'node:fs'
+import { join } from 'node:path'
+import { brotliDecompressSync } from 'node:zlib'
+import t from 'tap'
+import { EMPTY_BYTES } from '#src/base/index.js'
+import { BUCKETS } from '#src/env/index.js'
+import { LevelBackend } from '#src/storage/leveldb/index.js'
+import { keysFlag } from '../encryption/secrets.js'
+import { quorateCommand } from '../../support/quorate-command.js'
+import { missing, repositoryRoot } from '../../support/repository.js'
+import { Workbench } from '../../support/workbench.js'
+import { buildRelease, cannotBuild } from '../upgrade/build-release.js'
+import { RELEASES } from '../upgrade/releases.js'
+
+t.setTimeout(5 * 60_000)
+
+const SAMPLES = join(repositoryRoot, 'test/integration/upgrade/testdata')
+
+const unpack = (sample: string, folder: string): string => {
+  const input = brotliDecompressSync(readFileSync(join(SAMPLES, sample)))
+  const { status, stderr } = spawnSync('tar', ['-x', '-f', '-', '-C', folder], { input })
+  if (status !== 0) throw new Error(`tar: ${stderr}`)
+  return join(folder, 'data')
+}
+
+/** Returns all rows of the store's LevelDB, whose files change when it is opened, and the store's other files. */
+const contentOf = async (dataDir: string): Promise<string[]> => {
+  const folder = join(dataDir, 'member/store')
+  const content = readdirSync(folder)
+    .filter((name) => !/^(?:CURRENT|LOCK|LOG|LOG\.old|MANIFEST-\d+|\d+\.(?:log|ldb))$/.test(name))
+    .map((name) => `${name} ${readFileSync(join(folder, name), 'base64')}`)
+  const level = await LevelBackend.open(folder)
+  for (const bucket of BUCKETS) {
+    for await (const slice of level.scan(bucket, EMPTY_BYTES, undefined)) {
+      for (const { key, value } of slice) content.push(`${bucket} ${Buffer.concat([key, value]).toString('base64')}`)
+    }
+  }
+  await level.close()
+  return content
+}
+
+/** Runs every command that takes a data directory or its files. Returns the exit codes by command. */
+const runAll = async (workbench: Workbench, dataDir: string): Promise<Record<string, number | null>> => {
+  const [database, out] = [join(dataDir, 'member/snap/db'), workbench.folder()]
+  const commands = {
+    verify: ['verify', '--data-dir', dataDir],
+    save: ['snapshot', 'save', '--data-dir', dataDir],
+    status: ['snapshot', 'status', database],
+    restore: ['snapshot', 'restore', database, '--skip-hash-check', '--data-dir', join(out, 'restored')],
+    decrypt: ['decrypt', dataDir, join(out, 'plain'), '--data-dir', dataDir, keysFlag(out, 'a')],
+  }
+  const codes: Record<string, number | null> = {}
+  for (const [name, args] of Object.entries(commands)) codes[name] = (await quorateCommand(workbench, args)).code
+  return codes
+}
+
+for (const sample of readdirSync(SAMPLES).filter((name) => name.endsWith('.tar.br'))) {
+  t.test(`the store of ${sample} stays as it is`, { skip: missing('tar') }, async (t) => {
+    const workbench = new Workbench(t)
+    const dataDir = unpack(sample, workbench.folder())
+    const before = await contentOf(dataDir)
+    const code = sample.includes('encrypted') ? 1 : 0
+    t.same(await runAll(workbench, dataDir), { verify: code, save: code, status: code, restore: code, decrypt: 1 })
+    const after = await contentOf(dataDir)
+    t.ok(before.join() === after.join(), `${before.length} rows and files, now ${after.length}`)
+  })
+}
+
+const { commit, stored } = RELEASES[0]!
+const skip = cannotBuild(commit) || missing('etcd 3.7')
+t.test(`${commit} and etcd open its directory after all commands`, { skip }, async (t) => {
+  const workbench = new Workbench(t)
+  const mainPath = buildRelease(commit, workbench.folder())
+  for (const flags of [{ mainPath }, { kind: 'reference', version: '3.7' }] as const) {
+    const member = (await workbench.makeCluster({ kind: 'quorate', size: 1 })).members[0]!
+    renameSync(unpack(`data-${commit}.tar.br`, workbench.folder()), member.dataDir)
+    await runAll(workbench, member.dataDir)
+    await member.start(flags)
+    const found = await member.client.call('Maintenance/HashKV', { revision: String(stored.revision) })
+    t.match(found, { hash: stored.hash })
+  }
+})

@@ -1,0 +1,147 @@
+// Disaster recovery with real tools: a cluster with TLS for clients and peers loses the data of all members, is
+// restored from a snapshot by docs/snapshots.md, and continues.
+import { join } from 'node:path'
+import t, { type Test } from 'tap'
+import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import type { Cluster, ClusterMember } from '../../support/cluster.js'
+import { etcdctl, type EtcdctlVersion } from '../../support/etcdctl.js'
+import type { LeaseGrantResponse, PutResponse } from '../../support/messages.js'
+import { missingReference } from '../../support/reference-etcd.js'
+import { mustFindTool } from '../../support/repository.js'
+import { startSecureCluster } from '../../support/secure-cluster.js'
+import { serverCommand } from '../../support/server.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+import { type Facts, factsOf } from './facts.js'
+
+t.setTimeout(5 * 60_000)
+
+const KEYS = 20
+const WRITES = 100
+const COMPACTED = 40
+const TOKEN = 'restored-1'
+
+interface Round {
+  /** Tool for the restore. */
+  readonly tool: string
+  readonly command: () => readonly [path: string, firstArgs: readonly string[]]
+  /** Version of etcdctl, which does everything else. */
+  readonly version: EtcdctlVersion
+}
+
+const ROUNDS: readonly Round[] = [
+  { tool: 'etcdctl 3.4', command: () => [mustFindTool('etcdctl', '3.4'), []], version: '3.4' },
+  { tool: 'etcdutl 3.5', command: () => [mustFindTool('etcdutl', '3.5'), []], version: '3.5' },
+  { tool: 'quorate', command: () => serverCommand('quorate'), version: '3.5' },
+]
+
+/** Writes puts and deletes with a compaction in between; every tenth key belongs to the returned lease. */
+const writeHistory = async ({ client }: ClusterMember): Promise<string> => {
+  const { ID: lease } = await client.call<LeaseGrantResponse>('Lease/LeaseGrant', { TTL: '5000' })
+  for (let i = 0; i < WRITES; i++) {
+    const key = Buffer.from(`key/${(i * 7) % KEYS}`)
+    if (i % 9 === 8) await client.call('KV/DeleteRange', { key })
+    else await client.call('KV/Put', { key, value: Buffer.from(`value ${i}`), lease: i % 10 === 0 ? lease : '0' })
+  }
+  await client.call('KV/Compact', { revision: String(COMPACTED), physical: true })
+  return lease
+}
+
+/**
+ * Returns the state without member ids, which depend on the cluster's token, and without the hash at the compact
+ * revision: a member that has compacted returns the hash computed then, from the compaction before, and keeps it only
+ * in memory, as etcd does.
+ */
+const stateOf = async (member: ClusterMember): Promise<Facts> => {
+  const facts = await factsOf(member.client)
+  const { [COMPACTED]: _, ...hashes } = facts.hashes
+  return { ...facts, hashes, members: facts.members.map((text) => text.replace(/^\d+ /, '')).sort() }
+}
+
+const restoreAll = async (
+  t: Test,
+  workbench: Workbench,
+  { command }: Round,
+  cluster: Cluster,
+  snapshot: string,
+): Promise<void> => {
+  const [path, firstArgs] = command()
+  await Promise.all(
+    cluster.members.map(async ({ name, peerUrl, dataDir }) => {
+      const child = workbench.spawn(path, [
+        ...[...firstArgs, 'snapshot', 'restore', snapshot, '--data-dir', dataDir, '--name', name],
+        ...['--initial-cluster', cluster.initialCluster(), '--initial-cluster-token', TOKEN],
+        ...['--initial-advertise-peer-urls', peerUrl],
+      ])
+      const { code } = await child.exited
+      t.equal(code, 0, `restored for ${name} ${code === 0 ? '' : child.stderr}`)
+    }),
+  )
+}
+
+for (const round of ROUNDS) {
+  const { tool, version } = round
+  const skip = missingOpenssl || missingReference(version)
+  t.test(`restores all members with ${tool} after they lost their data`, { skip }, async (t) => {
+    const workbench = new Workbench(t)
+    const lab = workbench.own(new CertificateLab())
+    const cluster = await startSecureCluster(workbench, lab, { size: 3 })
+    const members = [...cluster.members]
+    const [one, two, three] = members as [ClusterMember, ClusterMember, ClusterMember]
+    const tls = ['--cacert', lab.path('ca.crt'), '--cert', lab.path('client.crt'), '--key', lab.path('client.key')]
+    const ctl = async ({ clientUrl }: ClusterMember, ...args: string[]): Promise<string> => {
+      const { code, stdout, stderr } = await etcdctl(clientUrl, [...tls, ...args], { version })
+      t.equal(code, 0, `etcdctl ${args.join(' ')} ${code === 0 ? '' : stderr}`)
+      return stdout
+    }
+    const past = (member: ClusterMember): Promise<string> =>
+      ctl(member, 'get', 'key/', '--prefix', '--rev', String(COMPACTED + 10))
+
+    const lease = await writeHistory(one)
+    await cluster.hashes()
+    // A cluster has it after some seconds; the tools treat files with and without it differently.
+    await waitFor('the storage version', async () => {
+      const { storageVersion } = await two.client.call<{ storageVersion: string }>('Maintenance/Status')
+      return storageVersion !== ''
+    })
+    const before = await stateOf(two)
+    const pastBefore = await past(two)
+    t.match(pastBefore, /^key\/\d+\nvalue \d+\n/)
+    const snapshot = join(workbench.folder(), 'snapshot.db')
+    await ctl(two, 'snapshot', 'save', snapshot)
+    await ctl(one, 'put', 'late', 'not in the snapshot')
+
+    await Promise.all(members.map((member) => member.kill()))
+    for (const member of members) member.wipe()
+    await restoreAll(t, workbench, round, cluster, snapshot)
+    for (const member of members) member.launch({ withoutInitial: true })
+    await Promise.all(members.map((member) => member.ready()))
+
+    await cluster.hashes()
+    for (const member of members) {
+      t.same(await stateOf(member), before, `${member.name} has everything of the snapshot`)
+      t.equal(await past(member), pastBefore, `${member.name} has the history`)
+    }
+    const list = await ctl(three, 'member', 'list')
+    for (const { name, peerUrl, clientUrl } of members) t.match(list, `, started, ${name}, ${peerUrl}, ${clientUrl}, `)
+
+    const { header } = await two.client.call<PutResponse>('KV/Put', {
+      key: Buffer.from('new'),
+      value: Buffer.from('x'),
+    })
+    t.equal(Number(header.revision), Number(before.revision) + 1, 'revisions go on')
+    await ctl(one, 'lease', 'revoke', BigInt(lease).toString(16))
+    const leased = before.keys.filter((text) => text.includes(`"lease":"${lease}"`)).length
+    t.ok(leased > 0)
+    t.equal((await stateOf(three)).keys.length, before.keys.length + 1 - leased, 'the lease takes its keys along')
+
+    const leader = await cluster.leader()
+    const next = leader === one ? two : one
+    await ctl(leader, 'move-leader', BigInt(await next.id()).toString(16))
+    t.equal(await cluster.leader(), next)
+    await cluster.join(next, members)
+    const hashes = await cluster.hashes()
+    t.equal(hashes.length, 4)
+    t.equal(new Set(hashes.map(({ hash }) => hash)).size, 1, 'equal HashKV, on the member that joined too')
+  })
+}

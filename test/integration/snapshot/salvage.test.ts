@@ -1,0 +1,111 @@
+// The procedure of docs/lost-majority.md for a single member with a corrupt value.
+import { execFileSync } from 'node:child_process'
+import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { QUICK } from '../cluster/scenario.js'
+import { example } from '../../docs/examples.js'
+import { keysFlag, stampOf } from '../encryption/secrets.js'
+import type { ClusterMember } from '../../support/cluster.js'
+import type { RangeResponse } from '../../support/messages.js'
+import { quorateCommand } from '../../support/quorate-command.js'
+import { missing, mustFindTool, repositoryRoot } from '../../support/repository.js'
+import { Workbench } from '../../support/workbench.js'
+
+t.setTimeout(10 * 60_000)
+
+const workbench = new Workbench(t)
+const member = (await workbench.startCluster({ size: 1, flags: QUICK })).members[0]!
+const { dataDir, name, peerUrl } = member
+const cluster = [`--name=${name}`, `--initial-cluster=${name}=${peerUrl}`, `--initial-advertise-peer-urls=${peerUrl}`]
+const folder = workbench.folder()
+const snapshot = join(folder, 'salvaged.db')
+const salvage = (...args: string[]) => quorateCommand(workbench, ['snapshot', 'save', '--salvage', ...args])
+const put = (key: string, value: string): Promise<unknown> =>
+  member.client.call('KV/Put', { key: Buffer.from(key, 'latin1'), value: Buffer.from(value.padEnd(20_000, '.')) })
+const stateOf = async ({ client }: ClusterMember): Promise<string[]> => {
+  const { kvs } = await client.call<RangeResponse>('KV/Range', { key: Buffer.of(0), range_end: Buffer.of(0) })
+  return kvs.map(({ key, value }) => `${String(key)}=${String(value).replaceAll('.', '')}`)
+}
+const LOST = 'lost\x1b[2J\n\xff"'
+/** The member would repair its store from etcd's database. */
+const NO_DATABASE = '--quorate-etcd-database=0s'
+const REST = ['a=1', 'late=in the log only']
+
+t.test('the member names the command, which lists the lost key', async (t) => {
+  for (const [key, value] of [
+    ['a', '1'],
+    [LOST, 'older'],
+    [LOST, 'newest'],
+  ] as const)
+    await put(key, value)
+  // A restored member's log has its first entry, but not these values.
+  const first = join(folder, 'first.db')
+  await quorateCommand(workbench, ['snapshot', 'save', '--endpoints', member.endpoint, first])
+  await member.kill()
+  member.wipe()
+  await quorateCommand(workbench, ['snapshot', 'restore', first, `--data-dir=${dataDir}`, ...cluster])
+  await member.start({ extra: ['--backend-batch-interval=1h', NO_DATABASE] })
+  await put('late', 'in the log only')
+  t.match(await salvage(snapshot, `--data-dir=${dataDir}`), { code: 1, stderr: /locked/ }, 'not while it runs')
+  await member.kill()
+  t.match(await salvage(snapshot, `--data-dir=${dataDir}`), { code: 0, stdout: /revision 5, .*\nNothing is lost\n$/ })
+
+  const store = join(dataDir, 'member/store')
+  const path = join(
+    store,
+    readdirSync(store).find((name) => name.endsWith('.val'))!,
+  )
+  const bytes = readFileSync(path)
+  writeFileSync(path, bytes.fill('!', bytes.indexOf('newest'), bytes.indexOf('newest') + 2))
+  // As the member does when it finds the corruption.
+  writeFileSync(path.replace(/val$/, 'suspect'), '')
+  await t.rejects(member.start(), new RegExp(`quorate snapshot save FILE --data-dir ${dataDir} --salvage`))
+
+  const stamp = stampOf(dataDir)
+  const { code, stdout } = await salvage(snapshot, `--data-dir=${dataDir}`)
+  t.comment(stdout)
+  t.equal(code, 2)
+  t.match(stdout, /^corrupt\t.*\.val: \d+ bytes at offset \d+\nlost\t4\t"lost%1B\[2J%0A%FF%22"\nSnapshot saved/)
+  t.match(await salvage(join(dataDir, 'x.db'), `--data-dir=${dataDir}`), { code: 128, stderr: /is inside/ })
+  t.match(await salvage(snapshot), { code: 128, stderr: /and --data-dir/ })
+  t.same(stampOf(dataDir), stamp)
+})
+
+t.test('the commands of the manual bring the rest back', async (t) => {
+  const script = (
+    example('docs/lost-majority.md', 'quorate snapshot save salvaged.db') +
+    example('docs/lost-majority.md', 'mv /var/lib/etcd')
+  )
+    .replaceAll('/var/lib/etcd', dataDir)
+    .replaceAll('https://10.0.0.1:2380', peerUrl)
+    .replaceAll('m1', name)
+  const quorate = `quorate() { "${process.execPath}" "${join(repositoryRoot, 'bin/quorate.js')}" "$@"; }`
+  rmSync(snapshot)
+  execFileSync('sh', ['-c', `${quorate}\n${script}`], { cwd: folder, stdio: 'pipe' })
+  t.teardown(() => rmSync(`${dataDir}.corrupt`, { recursive: true }))
+  await member.start({ extra: [keysFlag(folder, 'a')] })
+  t.same(await stateOf(member), REST)
+  await member.kill()
+
+  const again = [join(folder, 'again.db'), `--data-dir=${dataDir}`]
+  t.match(await salvage(...again), { code: 1, stderr: /no key file was given/ })
+  t.notOk(existsSync(again[0]!))
+  t.match(await salvage(...again, keysFlag(folder, 'a')), { code: 0 }, 'an encrypted member needs its keys')
+
+  const manifest = readdirSync(join(dataDir, 'member/store')).find((name) => name.startsWith('MANIFEST'))!
+  rmSync(join(dataDir, 'member/store', manifest))
+  const bare = await salvage(join(folder, 'bare.db'), `--data-dir=${dataDir}`, keysFlag(folder, 'a'))
+  t.match(bare, { code: 3, stdout: /Warning: .*authentication is off/ })
+})
+
+t.test('etcd restores the snapshots', { skip: missing('etcd') || missing('etcdutl') }, async (t) => {
+  for (const path of [snapshot, join(folder, 'bare.db')]) {
+    member.wipe()
+    const args = ['snapshot', 'restore', path, `--data-dir=${dataDir}`, ...cluster]
+    t.match(await workbench.spawn(mustFindTool('etcdutl'), args).exited, { code: 0 })
+    await member.start({ kind: 'reference', extra: [] })
+    t.same(await stateOf(member), REST)
+    await member.kill()
+  }
+})

@@ -1,0 +1,164 @@
+// The status page in a real browser: one cluster, whose first member serves it, under load, with a lost member, unusual
+// names and accounts.
+import t from 'tap'
+import { MANUAL } from '#src/api/ui/problems.js'
+import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { Browser, missingBrowser } from '../../support/browser.js'
+import type { ClusterMember } from '../../support/cluster.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+
+const ODD = '<img src=x onerror=window.hurt=1>'
+const base64 = (text: string): string => Buffer.from(text).toString('base64')
+
+const post = async ({ clientUrl }: ClusterMember, path: string, body: object): Promise<void> => {
+  const response = await fetch(`${clientUrl}/v3/${path}`, { method: 'POST', body: JSON.stringify(body) })
+  if (!response.ok) throw new Error(`${path}: ${await response.text()}`)
+  await response.arrayBuffer()
+}
+
+const JOURNAL = {
+  name: ODD,
+  steps: [{ time: new Date().toISOString(), step: 'removed a member', fields: { id: 'abc', name: ODD } }],
+  waits: [{ since: new Date(Date.now() - 9_000_000).toISOString(), task: 'replace m3', why: 'm2 does not answer' }],
+}
+
+/**
+ * Records every response of /metrics with its time: the displayed figures must follow from them. The members do nothing by
+ * themselves here, so the journal of the first one is made up.
+ */
+const RECORD = `
+  window.seen = []
+  const ask = window.fetch
+  window.fetch = async (url, options) => {
+    if (url === 'quorate/journal') return new Response(${JSON.stringify(JSON.stringify(JOURNAL))})
+    const response = await ask(url, options)
+    if (url === 'metrics') seen.push({ atMs: Date.now(), text: await response.clone().text() })
+    return response
+  }`
+
+interface Seen {
+  readonly atMs: number
+  readonly text: string
+}
+
+const valueOf = (text: string, start: string): number =>
+  text
+    .split('\n')
+    .filter((line) => line.startsWith(start))
+    .reduce((sum, line) => sum + Number(line.slice(line.lastIndexOf(' '))), 0)
+
+t.test('shows the status page', { skip: missingBrowser || missingOpenssl }, async (t) => {
+  const workbench = new Workbench(t)
+  const [cluster, browser] = await Promise.all([
+    workbench.startCluster({ size: 3, flags: ['--enable-ui', '--bcrypt-cost', '4'] }),
+    Browser.start().then((started) => workbench.own(started)),
+  ])
+  const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
+
+  await t.test('agrees with /metrics under load, on a phone too', async (t) => {
+    await browser.show({ width: 360, height: 740 })
+    await browser.beforeScripts(RECORD)
+    await browser.open(`${first.clientUrl}/ui`)
+    let isLoading = true
+    const load = async (): Promise<void> => {
+      for (let i = 0; isLoading; i++) {
+        await post(first, 'kv/put', { key: base64(i === 0 ? ODD : `${i}`), value: '' })
+        await post(first, 'kv/range', { key: base64(ODD) })
+      }
+    }
+    const loads = Promise.all([load(), load()])
+    await browser.waitForText(/3 members at work\. m\d leads[^]*\bPut\s/)
+    await waitFor('some readings', async () => Number(await browser.read('seen.length')) >= 3, { timeoutMs: 30_000 })
+    isLoading = false
+    await loads
+    // Reads the page and its data between two updates.
+    const [seen, shown] = (await browser.read(`new Promise((resolve) => {
+      const before = seen.length
+      const timer = setInterval(() => {
+        if (seen.length === before) return
+        clearInterval(timer)
+        setTimeout(() => resolve([seen, Object.fromEntries([...document.querySelectorAll('tr, #facts div')].map(
+          (row) => [row.children[0].textContent, row.children[1].textContent]))]), 500)
+      }, 20)
+    })`)) as [readonly Seen[], Readonly<Record<string, string>>]
+    const last = seen.at(-1)!
+    const earlier = seen.findLast(({ atMs }) => atMs <= last.atMs - 10_000) ?? seen[0]!
+    for (const [kind, name] of [
+      ['Put', 'Put'],
+      ['Range', 'Get'],
+    ] as const) {
+      const series = `etcd_server_request_duration_seconds_count{success="true",type="${kind}"}`
+      const rate = (valueOf(last.text, series) - valueOf(earlier.text, series)) / ((last.atMs - earlier.atMs) / 1000)
+      t.ok(rate > 0, `${kind} ${rate}`)
+      t.ok(Math.abs(Number(shown[name]?.replace(',', '')) - rate) <= 0.5 + 0.1 * rate, `${shown[name]} for ${rate}`)
+    }
+    const keys = valueOf(last.text, 'etcd_debugging_mvcc_keys_total ')
+    t.ok(keys > 1)
+    t.equal(shown['Keys'], keys.toLocaleString('en'))
+    t.equal(shown['Revision'], valueOf(last.text, 'etcd_debugging_mvcc_current_revision ').toLocaleString('en'))
+    const journal = String(await browser.read(`document.getElementById('journal').innerText`))
+    t.match(journal, `${ODD} waits to replace m3, for 2 hours: m2 does not answer`)
+    t.match(journal, `${ODD}: removed a member id abc, name ${ODD}`)
+    t.equal(await browser.read('document.images.length'), 0)
+    t.equal(await browser.read('document.documentElement.scrollWidth'), 360, 'nothing sticks out')
+    t.same(browser.complaints, [], 'no error, and nothing that the policy refuses')
+  })
+
+  await t.test('reports a stopped member, and shows names as text when it returns', async (t) => {
+    await first.kill()
+    await browser.waitForText(/m1 has stopped or is cut off[^]*m2 and m3 still answer/)
+    await first.start({ extra: ['--name', ODD] })
+    await browser.waitForText(/All is well|Needs attention/)
+    await waitFor('the new name', async () => String(await browser.text()).includes(ODD), { timeoutMs: 30_000 })
+    t.equal(await browser.read('document.images.length'), 0)
+    t.equal(await browser.read('window.hurt'), undefined)
+  })
+
+  await t.test('asks for a user once authentication is on', async (t) => {
+    await post(first, 'auth/user/add', { name: 'root', password: 'right' })
+    await post(first, 'auth/user/grant', { user: 'root', role: 'root' })
+    await post(first, 'auth/enable', {})
+    await browser.waitForText(/Accounts are on/)
+    const enter = async (password: string): Promise<void> => {
+      await browser.read(`document.getElementById('user').select()`)
+      await browser.type('root')
+      await browser.press('Tab')
+      await browser.type(password)
+      await browser.press('Enter')
+    }
+    await enter('wrong')
+    await browser.waitForText(/User or password is wrong/)
+    await enter('right')
+    await browser.waitForText(/^(?![^]*Accounts are on)[^]*Sign out/)
+    t.same(await browser.read('[localStorage.length, sessionStorage.length, document.cookie]'), [0, 0, ''])
+    await third.kill()
+    await browser.waitForText(/m3 is not connected\. Start it again, or replace it\. Losing one more/)
+    t.match(await browser.read(`document.querySelector('#problems a').href`), `/ui/manual/${MANUAL.replace}`)
+  })
+
+  await t.test('reports a missing gateway, over TLS', async (t) => {
+    const url = second.clientUrl.replace('http:', 'https:')
+    await second.kill()
+    const lab = workbench.own(new CertificateLab())
+    lab.authority('ca')
+    lab.certificate('ca', 'server')
+    const tls = ['--cert-file', lab.path('server.crt'), '--key-file', lab.path('server.key')]
+    const urls = ['--listen-client-urls', url, '--advertise-client-urls', url]
+    await second.start({ extra: ['--enable-grpc-gateway=false', ...tls, ...urls] })
+    await browser.acceptAnyCertificate()
+    await browser.open(`${url}/ui`)
+    t.equal(await browser.read(`performance.getEntriesByType('navigation')[0].nextHopProtocol`), 'h2')
+    const text = await browser.waitForText(/The JSON gateway of this member is off/)
+    t.match(text, /Store\s+[\d.]+ \w+ of 2 GiB/)
+  })
+
+  for (const place of Object.values(MANUAL)) {
+    const [page, heading] = place.split('#')
+    const text = await (await fetch(`${first.clientUrl}/ui/manual/${page}`)).text()
+    t.match(text, heading === undefined ? /<h1 id=/ : `id="${heading}"`, place)
+  }
+  const { headers } = await fetch(`${first.clientUrl}/ui`)
+  t.match(headers.get('content-security-policy'), /default-src 'none'.*script-src 'self'/)
+  t.equal(headers.get('x-content-type-options'), 'nosniff')
+})

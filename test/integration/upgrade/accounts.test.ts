@@ -1,0 +1,96 @@
+// A cluster gets its first account, and a downgrade, when the last member of a release without support for them is
+// gone, and works normally until then.
+import { renameSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import type { ClusterMember } from '../../support/cluster.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+import { buildRelease, cannotBuild } from './build-release.js'
+import { RELEASES } from './releases.js'
+
+t.setTimeout(5 * 60_000)
+
+const addUser = async ({ client }: ClusterMember, name: string): Promise<string> => {
+  const outcome = await client.attempt('Auth/UserAdd', { name, password: name })
+  return outcome.ok ? 'ok' : outcome.failure.message
+}
+
+const enableDowngrade = async ({ client }: ClusterMember): Promise<string> => {
+  const outcome = await client.attempt('Maintenance/Downgrade', { action: 'ENABLE', version: '3.6' })
+  return outcome.ok ? 'ok' : outcome.failure.message
+}
+
+for (const { commit } of RELEASES.filter(({ hasAccounts }) => !hasAccounts)) {
+  const skip = cannotBuild(commit)
+  const released = skip === false ? buildRelease(commit, new Workbench(t).folder()) : ''
+
+  t.test(`an upgrade from ${commit} with --quorate-root-password-file serves throughout`, { skip }, async (t) => {
+    const workbench = new Workbench(t)
+    const path = join(workbench.folder(), 'password')
+    writeFileSync(path, 'secret')
+    const cluster = await workbench.startCluster({
+      kind: 'quorate',
+      size: 3,
+      mainPaths: [released, released, released],
+    })
+    const put = { key: Buffer.from('k'), value: Buffer.from('v') }
+    for (const member of cluster.members) {
+      await member.terminate()
+      await member.start({ mainPath: undefined, extra: ['--bcrypt-cost=4', `--quorate-root-password-file=${path}`] })
+      if (member !== cluster.members.at(-1)) await member.client.call('KV/Put', put)
+    }
+    const { client } = cluster.members.at(-1)!
+    await t.rejects(client.call('KV/Put', put), /user name is empty/)
+    await client.call('Auth/Authenticate', { name: 'root', password: 'secret' })
+  })
+
+  t.test(`accounts wait for members of ${commit}`, { skip }, async (t) => {
+    const workbench = new Workbench(t)
+    const mainPaths = [undefined, released, released]
+    const flags = ['--bcrypt-cost=4']
+    const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, mainPaths, flags })
+    const [today, ...old] = cluster.members as [ClusterMember, ...ClusterMember[]]
+    const put = { key: Buffer.from('k'), value: Buffer.from('v') }
+    await waitFor('the version of the cluster', async () => {
+      const response = await fetch(`${today.clientUrl}/version`)
+      return ((await response.json()) as { etcdcluster: string }).etcdcluster === '3.7.0'
+    })
+    t.equal(await addUser(today, 'ann'), 'FAILED_PRECONDITION: etcdserver: not capable')
+    for (const { client } of cluster.members) await client.call('KV/Put', put)
+    for (const member of old) {
+      await member.terminate()
+      const isLast = member === old.at(-1)
+      const refusal = isLast
+        ? 'UNAVAILABLE: etcdserver: unhealthy cluster'
+        : 'FAILED_PRECONDITION: etcdserver: not capable'
+      t.equal(await addUser(today, 'ann'), refusal, isLast ? 'nobody knows what is away' : 'one is left')
+      t.equal(await enableDowngrade(today), refusal)
+      await member.start({ mainPath: undefined })
+    }
+    t.equal(await addUser(today, 'ann'), 'ok')
+    t.equal(await enableDowngrade(today), 'ok')
+    for (const [i, { client }] of cluster.members.entries()) {
+      await client.call('KV/Put', put)
+      t.equal(await addUser(cluster.members[i]!, `user${i}`), 'ok')
+    }
+    const away = old[0]!
+    await away.terminate()
+    t.equal(await addUser(today, 'bob'), 'ok', 'later accounts need a quorum alone')
+
+    // The release would skip accounts, and allow all clients everything. It cannot open today's store, but would make
+    // its own from the log.
+    const [store, kept] = [join(away.dataDir, 'member/store'), join(workbench.folder(), 'store')]
+    renameSync(store, kept)
+    away.launch({ mainPath: released })
+    await waitFor('the refusal', () => away.log.includes('server version incompatibility'), { timeoutMs: 30_000 })
+    for (let i = 0; i < 10; i++) await today.client.call('KV/Put', put)
+    const read = { ...put, serializable: true }
+    t.notOk((await away.client.attempt('KV/Range', read, { timeoutMs: 500 })).ok, 'nobody is let in')
+    t.notOk(away.isReady)
+    await away.kill()
+    rmSync(store, { recursive: true })
+    renameSync(kept, store)
+    await away.start({ mainPath: undefined })
+  })
+}

@@ -1,0 +1,70 @@
+// Builds a released commit from the repository's history, beside the current build.
+import { spawnSync, type SpawnSyncReturns } from 'node:child_process'
+import { existsSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { missing, repositoryRoot } from '../../support/repository.js'
+
+const SOURCES = ['src', 'proto', 'package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.base.json']
+/** Types were checked when the commit was made. */
+const PRODUCT_ONLY = {
+  extends: './tsconfig.json',
+  compilerOptions: { noCheck: true, composite: false, incremental: false, tsBuildInfoFile: null, declaration: false },
+  exclude: ['src/**/*.test.ts'],
+}
+
+interface LockedPackage {
+  readonly version?: string
+  readonly dev?: boolean
+  readonly optional?: boolean
+}
+
+/** Reason why the commit cannot be built here; false when it can. */
+export const cannotBuild = (commit: string): string | false => {
+  const reason = missing('git', 'tar')
+  if (reason !== false) return reason
+  const { status } = spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: repositoryRoot })
+  return status !== 0 && `${commit} is not in the history here (git fetch --unshallow gets it)`
+}
+
+/** Builds all that a package of the release needs in the empty `folder`. @throws with the output of the failed step */
+export const buildPackage = (commit: string, folder: string): void => {
+  unpack(commit, folder, [])
+  run(process.execPath, ['scripts/build.mjs'], folder)
+}
+
+/** Returns the path of the release's `main.js`; `folder` must be empty. @throws with the output of the failed step. */
+export const buildRelease = (commit: string, folder: string): string => {
+  unpack(commit, folder, SOURCES)
+  const installed = join(repositoryRoot, 'node_modules')
+  writeFileSync(join(folder, 'tsconfig.release.json'), JSON.stringify(PRODUCT_ONLY))
+  run(process.execPath, [join(installed, 'typescript-native/bin/tsc'), '-p', 'tsconfig.release.json'], folder)
+  return join(folder, 'dist/main.js')
+}
+
+/** `paths`: all when empty. */
+const unpack = (commit: string, folder: string, paths: readonly string[]): void => {
+  const archive = join(folder, 'sources.tar')
+  run('git', ['archive', '--format=tar', '-o', archive, commit, ...paths], repositoryRoot)
+  run('tar', ['-x', '-f', archive], folder)
+  if (hasPackagesOf(join(folder, 'package-lock.json')))
+    symlinkSync(join(repositoryRoot, 'node_modules'), join(folder, 'node_modules'))
+  else run('npm', ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--no-fund'], folder)
+}
+
+/** Tells whether the run-time packages of the release are installed here in the same versions. */
+const hasPackagesOf = (lockPath: string): boolean => {
+  const { packages } = JSON.parse(readFileSync(lockPath, 'utf8')) as { packages: Record<string, LockedPackage> }
+  return Object.entries(packages).every(([path, { version, dev = false, optional = false }]) => {
+    if (path === '' || dev) return true
+    const manifest = join(repositoryRoot, path, 'package.json')
+    // Missing optional packages are for other systems.
+    if (!existsSync(manifest)) return optional
+    return (JSON.parse(readFileSync(manifest, 'utf8')) as { version: string }).version === version
+  })
+}
+
+const run = (command: string, args: readonly string[], cwd: string): void => {
+  const result: SpawnSyncReturns<string> = spawnSync(command, args, { cwd, encoding: 'utf8' })
+  if (result.error !== undefined) throw result.error
+  if (result.status !== 0) throw new Error(`${command} ${args.join(' ')}:\n${result.stdout}${result.stderr}`)
+}

@@ -1,0 +1,69 @@
+// Members with one and the same command line stay one cluster, whatever happens to them, and nobody types a `member`
+// command. SEED repeats a run's choices; STEPS=100 is the long run, for each start.
+import t from 'tap'
+import { runSeed, seededRandom } from '#src/base/testing.js'
+import { connect } from '#src/index.js'
+import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { Programs } from '../client-chaos/programs.js'
+import { delay } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+import { APP, Places } from './places.js'
+import { STEPS, launchAll } from './steps.js'
+
+const SEED = runSeed()
+const STEPS_MAX = Number(process.env.STEPS ?? 2)
+const PROGRAMS = 5
+/** Long enough for connections over TLS on a machine that does much else. */
+const TIMEOUT_MS = 20_000
+const CALM_MS = 500
+const SETTLE_MS = 60_000
+
+t.setTimeout(0)
+
+for (const expect of [1, 3]) {
+  t.test(`a cluster that begins with --quorate-expect=${expect}`, { skip: missingOpenssl }, async (t) => {
+    const random = seededRandom(SEED + expect)
+    const bench = new Workbench(t)
+    const lab = bench.own(new CertificateLab())
+    const places = await Places.make(bench, { expect, lab })
+    await launchAll(places.wanted, random)
+    await places.healthy()
+    await places.createAccounts()
+
+    const tls = { ca: lab.read('ca.crt'), cert: lab.read('client.crt'), key: lab.read('client.key') }
+    const endpoints = places.members.map(({ clientUrl }) => clientUrl)
+    const programs = await Programs.start({
+      ...{ size: PROGRAMS, members: places.members, random: random.fork(), say: (line) => t.comment(line) },
+      ...{ timeoutMs: TIMEOUT_MS, settleMs: SETTLE_MS },
+      // Some know the places, the others find the members.
+      connect: (number) =>
+        connect({ endpoints, discoverMembers: number % 2 === 0, user: APP, tls, timeoutMs: TIMEOUT_MS }),
+    })
+    try {
+      for (let i = 1; i <= STEPS_MAX && !programs.isHopeless; i++) {
+        const possible = Object.entries(STEPS).filter(([, { isPossible }]) => isPossible?.(places) ?? true)
+        const [name, step] = random.pick(possible)
+        const beganMs = performance.now()
+        const seenRevision = programs.truth.revision
+        const what = await step.run(places, random)
+        const ranMs = performance.now()
+        await places.healthy()
+        const healthyMs = performance.now()
+        if (random.chance(50) && seenRevision > 1) await programs.truth.compact(seenRevision)
+        await delay(CALM_MS)
+        const mark = await programs.check(false)
+        const hashes = await places.hashesAt(mark)
+        if (hashes.length > 1) programs.report(`different data at revision ${mark}: ${hashes.join()}`)
+        await programs.replaceOne()
+        const times = [ranMs - beganMs, healthyMs - ranMs, performance.now() - healthyMs]
+        t.comment(`note: ${i}. ${name}: ${what}; ${times.map((ms) => (ms / 1000).toFixed(1)).join(' + ')} s`)
+      }
+    } finally {
+      await programs.close()
+    }
+    t.same(programs.problems, [])
+    const { ended, failed } = programs.calls
+    t.comment(`note: ${programs.changes} changes; ${failed} of ${ended} calls failed`)
+    t.ok(programs.changes > 10 * STEPS_MAX, 'the programs worked')
+  })
+}

@@ -1,0 +1,127 @@
+// Steps of an operator, and of bad luck. Each leaves all wanted members running; what follows is the members' own work.
+import type { SeededRandom } from '#src/base/testing.js'
+import type { ClusterMember } from '../../support/cluster.js'
+import { delay } from '../../support/wait.js'
+import type { Places } from './places.js'
+
+const PAUSE_MS_MAX = 2_000
+const STOP_MS_MAX = 8_000
+
+export interface Step {
+  /** Default: always. */
+  readonly isPossible?: (places: Places) => boolean
+  /** Returns a description. */
+  readonly run: (places: Places, random: SeededRandom) => Promise<string>
+}
+
+const pause = (random: SeededRandom, maxMs = PAUSE_MS_MAX): Promise<void> => delay(random.below(maxMs))
+
+const shuffled = <T>(items: readonly T[], random: SeededRandom): T[] =>
+  items
+    .map((item) => [random.uint32(), item] as const)
+    .sort(([a], [b]) => a - b)
+    .map(([, item]) => item)
+
+const namesOf = (members: readonly ClusterMember[]): string => members.map(({ name }) => name).join(' ')
+
+const end = (member: ClusterMember, random: SeededRandom): Promise<unknown> =>
+  random.chance(50) ? member.kill() : member.terminate()
+
+/** Starts members one after the other, with pauses. */
+export const launchAll = async (members: readonly ClusterMember[], random: SeededRandom): Promise<void> => {
+  for (const member of shuffled(members, random)) {
+    member.launch()
+    await pause(random)
+  }
+}
+
+/** Number of members whose data may be lost: a majority must keep theirs (docs/lost-majority.md). */
+const losable = ({ size }: Places): number => Math.floor((size - 1) / 2)
+
+export const STEPS: Readonly<Record<string, Step>> = {
+  'kill a member': {
+    run: async ({ wanted }, random) => {
+      const member = random.pick(wanted)
+      await member.kill()
+      await pause(random)
+      member.launch()
+      return member.name
+    },
+  },
+  'end a member by a signal': {
+    run: async ({ wanted }, random) => {
+      const member = random.pick(wanted)
+      await member.terminate()
+      await pause(random)
+      member.launch()
+      return member.name
+    },
+  },
+  'end all': {
+    run: async ({ wanted }, random) => {
+      await Promise.all(wanted.map((member) => end(member, random)))
+      await launchAll(wanted, random)
+      return namesOf(wanted)
+    },
+  },
+  'empty disks': {
+    isPossible: (places) => losable(places) > 0,
+    run: async (places, random) => {
+      const lost = shuffled(places.wanted, random).slice(0, 1 + random.below(losable(places)))
+      await Promise.all(lost.map((member) => member.kill()))
+      for (const member of lost) places.wipe(member)
+      await launchAll(lost, random)
+      return namesOf(lost)
+    },
+  },
+  'end all, and empty disks': {
+    // Founders that are fewer than half of the members would begin anew if the disks of all of them were lost while nobody
+    // else runs (docs/design/0020-members-find-their-place.md, "Limits"). So one founder always keeps its data.
+    isPossible: (places) => losable(places) > 0,
+    run: async (places, random) => {
+      const { wanted, expect } = places
+      const keeper = wanted[random.below(expect)]
+      const others = wanted.filter((member) => member !== keeper)
+      const lost = shuffled(others, random).slice(0, 1 + random.below(losable(places)))
+      await Promise.all(wanted.map((member) => end(member, random)))
+      for (const member of lost) places.wipe(member)
+      await launchAll(wanted, random)
+      return namesOf(lost)
+    },
+  },
+  'stop members, and go on': {
+    run: async ({ wanted }, random) => {
+      const stopped = shuffled(wanted, random).slice(0, 1 + random.below(wanted.length))
+      for (const member of stopped) member.pause()
+      await pause(random, STOP_MS_MAX)
+      for (const member of stopped) member.resume()
+      return namesOf(stopped)
+    },
+  },
+  scale: { run: scale },
+}
+
+/** Sizes are 1, 3 and 5. Members that left come back with their old disks, or without. */
+async function scale(places: Places, random: SeededRandom): Promise<string> {
+  const { size, members } = places
+  const next = size === 3 ? random.pick([1, 5]) : 3
+  if (next < size) {
+    const leaving = members.slice(next, size).reverse()
+    // Kubernetes ends pods one after the other, or all at once.
+    if (random.chance(50)) await Promise.all(leaving.map((member) => places.leave(member)))
+    else for (const member of leaving) await places.leave(member)
+    places.size = next
+    return `${size} -> ${next}`
+  }
+  const joining = members.slice(size, next)
+  places.size = next
+  const emptied = joining.filter(() => random.chance(50))
+  for (const member of emptied) places.wipe(member)
+  await launchAll(joining, random)
+  if (random.chance(50)) return `${size} -> ${next}, empty: ${namesOf(emptied)}`
+  const hurt = random.pick(joining)
+  await pause(random, STOP_MS_MAX)
+  await end(hurt, random)
+  hurt.launch()
+  return `${size} -> ${next}, empty: ${namesOf(emptied)}; ${hurt.name} was ended meanwhile`
+}

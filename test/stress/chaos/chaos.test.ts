@@ -1,0 +1,113 @@
+// The short version of `npm run chaos`: three members under load; the leader is killed, paused, cut off and ended, all are killed
+// at once, and only one of them comes back. Then the same with a member of real etcd among them, and fewer faults. Whatever clients saw must be right;
+// how long things took is noted, not judged.
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import t from 'tap'
+import { runSeed } from '#src/base/testing.js'
+import { missingReference } from '../../support/reference-etcd.js'
+import { subjectKind } from '../../support/server.js'
+import { inTurn } from './faults/index.js'
+import { SMALL_LOG_FLAGS, loseMajority } from './faults/membership.js'
+import { killAll, killLeader, pauseLeader, terminateLeader } from './faults/processes.js'
+import { partitionLeader, partitionLeaderLong, partitionReplicas } from './faults/links.js'
+import type { Subject } from './cluster/member.js'
+import { lineOf, HEADER } from './main.js'
+import { runFault } from './run.js'
+
+const SEED = runSeed()
+const subject: Subject = subjectKind === 'reference' ? 'etcd' : 'quorate'
+/** etcd drops acknowledged writes when a majority is lost. */
+const LAST = subject === 'etcd' ? [] : [loseMajority]
+const FAULTS = [killLeader, pauseLeader, partitionLeader, killAll, terminateLeader, ...LAST]
+
+t.setTimeout(0)
+
+t.test('three members survive each fault once', async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
+  const report = await runFault({
+    subject,
+    fault: { ...inTurn('short', FAULTS), flags: loseMajority.flags! },
+    rounds: FAULTS.length,
+    members: 3,
+    seed: SEED,
+    folder,
+    ignoreTimes: true,
+    say: (line) => t.comment(line),
+  })
+  t.comment(`note: ${HEADER}`)
+  t.comment(`note: ${lineOf(report)}`)
+  t.same(report.violations, [], `logs and histories of a failure are in ${folder}`)
+  t.equal(report.rounds, FAULTS.length)
+  t.ok(report.acknowledgedWrites > 100, 'the load was real')
+})
+
+/** The log is short, so that members that come back get snapshots of the other program. */
+const BESIDE_ETCD = [killLeader, partitionLeader, killAll]
+const skip = subject === 'etcd' ? 'there is no quorate' : missingReference('3.7')
+
+t.test('so do two members and one of etcd 3.7', { skip }, async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
+  const report = await runFault({
+    subject,
+    etcd: ['3.7'],
+    fault: { ...inTurn('beside etcd', BESIDE_ETCD), flags: SMALL_LOG_FLAGS },
+    rounds: BESIDE_ETCD.length,
+    members: 3,
+    seed: SEED,
+    folder,
+    ignoreTimes: true,
+    say: (line) => t.comment(line),
+  })
+  t.comment(`note: ${lineOf(report)}`)
+  t.same(report.violations, [], `logs and histories of a failure are in ${folder}`)
+  t.equal(report.rounds, BESIDE_ETCD.length)
+  t.ok(report.acknowledgedWrites > 50, 'the load was real')
+})
+
+const WITH_REPLICAS = [partitionReplicas, killAll]
+
+t.test('so do three members with two read replicas', { skip: subject === 'etcd' && skip }, async (t) => {
+  const folder = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
+  const fault = { ...inTurn('replicas', WITH_REPLICAS), flags: [...SMALL_LOG_FLAGS, '--strict-reconfig-check=false'] }
+  const rounds = WITH_REPLICAS.length
+  const report = await runFault({
+    subject,
+    fault,
+    rounds,
+    members: 3,
+    replicas: 2,
+    seed: SEED,
+    folder,
+    ignoreTimes: true,
+  })
+  t.comment(`note: ${lineOf(report)}`)
+  t.same(report.violations, [], `logs and histories of a failure are in ${folder}`)
+  t.ok(report.acknowledgedWrites > 20 && report.replicaReads > 5, `${report.replicaReads} reads at replicas`)
+})
+
+/**
+ * Each planted bug has a fault that reveals it: a deposed leader without new entries, a watcher whose member is down
+ * for a while.
+ */
+const PLANTED = [
+  { plant: 'stale-reads', fault: partitionLeaderLong, rule: 'stale read' },
+  { plant: 'missed-events', fault: killLeader, rule: 'watch reliable' },
+] as const
+/** Number of seeds within which each planted bug must be found. */
+const PLANTED_SEEDS = 3
+
+for (const { plant, fault, rule } of PLANTED)
+  t.test(`finds planted ${plant}`, async (t) => {
+    // Whether a client meets the bug depends on timing, which no seed repeats.
+    let isFound = false
+    for (let seed = 1; seed <= PLANTED_SEEDS && !isFound; seed++) {
+      const folder = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
+      const report = await runFault({ subject, fault, rounds: 1, members: 3, seed, folder, plant, ignoreTimes: true })
+      rmSync(folder, { recursive: true, force: true })
+      t.equal(report.lostWrites, 0)
+      isFound = report.violations.some((found) => found.rule === rule)
+    }
+    t.ok(isFound, `a violation of "${rule}"`)
+  })

@@ -1,0 +1,303 @@
+// A cluster of real processes whose connections go through proxies.
+// eslint-disable-next-line no-restricted-syntax -- the token must differ between clusters of one seed
+import { randomBytes } from 'node:crypto'
+import { mkdirSync } from 'node:fs'
+import { join } from 'node:path'
+import type { SeededRandom } from '#src/base/testing.js'
+import type { Exit } from '../../../support/child.js'
+import type { RangeResponse } from '../../../support/messages.js'
+import { freePort } from '../../../support/ports.js'
+import { waitFor } from '../../../support/wait.js'
+import type { ReferenceVersion } from '../../../support/reference-etcd.js'
+import { Member, type Subject } from './member.js'
+import { Network } from './network.js'
+
+export const HEARTBEAT_MS = 100
+export const ELECTION_TIMEOUT_MS = 1000
+
+const HEALTHY_TIMEOUT_MS = 60_000
+const MEMBER_CALL_TIMEOUT_MS = 8_000
+/** Changes of the membership are refused until the cluster has been connected for 5 s. */
+const MEMBER_CHANGE_TIMEOUT_MS = 60_000
+
+const REPLICA_FLAGS = ['--quorate-learner-reads']
+/** Every second replica has a bound on its lag. */
+const BOUNDED_FLAGS = [...REPLICA_FLAGS, '--quorate-learner-max-lag=2s']
+
+export interface ClusterOptions {
+  readonly subject: Subject
+  /** Versions of real etcd that the first members run instead, one each. A member that is added later runs the program of an old one. */
+  readonly etcd?: readonly ReferenceVersion[]
+  readonly size: number
+  /** Number of read replicas beside the `size` voters; they run quorate. */
+  readonly replicas?: number
+  readonly folder: string
+  readonly random: SeededRandom
+  readonly flags?: readonly string[]
+}
+
+interface MemberInfo {
+  readonly ID: string
+  readonly name: string
+  readonly isLearner: boolean
+  readonly peerURLs: readonly string[]
+}
+
+export class Cluster {
+  readonly network: Network
+  /** Unexpected ends of processes. */
+  readonly accidents: string[] = []
+  readonly #options: ClusterOptions
+  /** Read replicas included. */
+  #members: Member[] = []
+  /** Removed members, whose processes may still run. */
+  #former: Member[] = []
+  #created = 0
+
+  private constructor(options: ClusterOptions) {
+    this.#options = options
+    this.network = new Network(options.random.fork(), () => this.#processes())
+  }
+
+  /** Resolves once all members respond. */
+  static async start(options: ClusterOptions): Promise<Cluster> {
+    const cluster = new Cluster(options)
+    mkdirSync(options.folder, { recursive: true })
+    const members: Member[] = []
+    for (let i = 0; i < options.size; i++) members.push(await cluster.#create())
+    cluster.#members = members
+    const initialCluster = members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(',')
+    const token = randomBytes(8).toString('hex')
+    try {
+      for (const member of members) member.start({ initialCluster, state: 'new', token })
+      await cluster.waitHealthy()
+      for (let i = 0; i < (options.replicas ?? 0); i++) {
+        await cluster.#join(await cluster.#create(i % 2 === 0 ? REPLICA_FLAGS : BOUNDED_FLAGS), true)
+        await cluster.waitHealthy()
+      }
+    } catch (error) {
+      await cluster.close()
+      throw error
+    }
+    return cluster
+  }
+
+  /** Members that vote, or are about to. */
+  get members(): readonly Member[] {
+    return this.#members.filter(({ options }) => !options.isReplica)
+  }
+
+  get replicas(): readonly Member[] {
+    return this.#members.filter(({ options }) => options.isReplica)
+  }
+
+  get all(): readonly Member[] {
+    return this.#members
+  }
+
+  get names(): string[] {
+    return this.#members.map(({ name }) => name)
+  }
+
+  /** Returns the names of all other members. */
+  others(...some: readonly Member[]): string[] {
+    return this.#members.filter((member) => !some.includes(member)).map(({ name }) => name)
+  }
+
+  /** Returns the member that claims to be the leader, with the highest term; undefined when there is none. */
+  async maybeLeader(): Promise<{ member: Member; term: number } | undefined> {
+    const statuses = await Promise.all(this.#members.map(async (member) => ({ member, status: await member.status() })))
+    let leader: { member: Member; term: number } | undefined
+    for (const { member, status } of statuses) {
+      if (status === undefined || status.leader === '0' || status.leader !== status.header.member_id) continue
+      const term = Number(status.raftTerm)
+      if (leader === undefined || term > leader.term) leader = { member, term }
+    }
+    return leader
+  }
+
+  async leader(): Promise<Member> {
+    const found = await waitFor('leader', () => this.maybeLeader(), { timeoutMs: HEALTHY_TIMEOUT_MS, intervalMs: 20 })
+    return found.member
+  }
+
+  /** Waits until all members agree on the leader and serve linearizable reads. @throws when that takes too long. */
+  async waitHealthy(): Promise<void> {
+    let last = ''
+    await waitFor('healthy cluster', async () => (last = await this.#unhealthy()) === '', {
+      timeoutMs: HEALTHY_TIMEOUT_MS,
+      intervalMs: 50,
+      detail: () => `(${last})`,
+    })
+  }
+
+  /** Resolves with the time in milliseconds until another member leads in a later term. */
+  async timeElection(old: Member, term: number, sinceMs: number): Promise<number> {
+    await waitFor(
+      'new leader',
+      async () => {
+        const leader = await this.maybeLeader()
+        return leader !== undefined && leader.member !== old && leader.term > term
+      },
+      { timeoutMs: HEALTHY_TIMEOUT_MS, intervalMs: 10 },
+    )
+    return performance.now() - sinceMs
+  }
+
+  /** Adds a new member to the cluster and starts it. It may still be catching up. */
+  async add(learner: boolean): Promise<Member> {
+    const member = await this.#create()
+    await this.#join(member, learner)
+    return member
+  }
+
+  /** Adds a removed member again with the same name and addresses, an empty folder and a new id. */
+  async addAgain(member: Member): Promise<void> {
+    await member.kill()
+    member.wipe()
+    member.mayExit = false
+    this.#former = this.#former.filter((other) => other !== member)
+    await this.#join(member, member.options.isReplica)
+  }
+
+  async #join(member: Member, learner: boolean): Promise<void> {
+    const request = { peerURLs: [member.peerUrl], isLearner: learner }
+    const { members } = await this.#change<{ members: MemberInfo[] }>('Cluster/MemberAdd', request)
+    const known = members.map((info) => `${info.name === '' ? member.name : info.name}=${info.peerURLs[0]}`)
+    this.#members = [...this.#members, member]
+    member.start({ initialCluster: known.join(','), state: 'existing', token: 'of-the-cluster' })
+  }
+
+  async promote(member: Member): Promise<void> {
+    await this.#change('Cluster/MemberPromote', { ID: (await this.#infoOf(member)).ID })
+  }
+
+  /** Removes a member; its process continues until it learns that. */
+  async remove(member: Member): Promise<void> {
+    const { ID } = await this.#infoOf(member)
+    member.mayExit = true
+    this.#members = this.#members.filter((other) => other !== member)
+    this.#former.push(member)
+    await this.#change('Cluster/MemberRemove', { ID })
+  }
+
+  /**
+   * Nobody but `member` comes back, and it goes on alone. Returns the others, whose places may be filled again.
+   * All of them have ended; nobody tells them anything.
+   */
+  async abandonOthers(member: Member): Promise<readonly Member[]> {
+    const lost = this.#members.filter((other) => other !== member)
+    this.#members = [member]
+    member.start(undefined, ['--force-new-cluster'])
+    await this.waitHealthy()
+    await member.kill()
+    member.start()
+    await this.waitHealthy()
+    return lost
+  }
+
+  /** Stops a removed member and deletes its data. */
+  async discard(member: Member): Promise<void> {
+    await member.close()
+    member.wipe()
+    this.network.remove(member.name)
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([...this.#members, ...this.#former].map((member) => member.close()))
+    this.network.close()
+  }
+
+  async #create(replicaFlags: readonly string[] = []): Promise<Member> {
+    const { subject, size, folder, flags = [], etcd = [], replicas = 0 } = this.#options
+    const isReplica = replicaFlags.length > 0
+    const version = subject === 'etcd' ? '3.5' : etcd[this.#created % size]
+    const name = `m${++this.#created}`
+    const [clientPort, peerPort] = [await freePort(), await freePort()]
+    return new Member({
+      etcd: isReplica ? undefined : version,
+      isReplica,
+      name,
+      clientPort,
+      peerPort,
+      proxyPort: await this.network.add(name, peerPort),
+      dataDir: join(folder, name),
+      logPath: join(folder, `${name}.log`),
+      flags: [
+        ...[`--heartbeat-interval=${HEARTBEAT_MS}`, `--election-timeout=${ELECTION_TIMEOUT_MS}`],
+        ...['--experimental-watch-progress-notify-interval=1s', '--logger=zap', '--log-level=info'],
+        ...(replicas === 0 ? [] : [`--${version === '3.5' ? 'experimental-' : ''}max-learners=${replicas + 1}`]),
+        ...replicaFlags,
+        ...flags,
+      ],
+      onUnexpectedExit: (member, exit) => this.accidents.push(describeAccident(member, exit)),
+    })
+  }
+
+  #processes(): ReadonlyMap<string, number> {
+    const running = [...this.#members, ...this.#former].filter(({ pid }) => pid !== undefined)
+    return new Map(running.map(({ name, pid }) => [name, pid!]))
+  }
+
+  /** Describes the first problem; '' when all members are healthy. */
+  async #unhealthy(): Promise<string> {
+    const leaders = new Set<string>()
+    for (const member of this.#members) {
+      const status = await member.status()
+      if (status === undefined || status.leader === '0') return `${member.name} knows no leader`
+      leaders.add(`${status.leader} in term ${status.raftTerm}`)
+    }
+    if (leaders.size > 1) return `leaders ${[...leaders].join(' and ')}`
+    const reads = await Promise.all(
+      this.#members.map(async ({ name, client, options }) => {
+        const read = await client.attempt<RangeResponse>('KV/Range', { key: Buffer.from('health') })
+        return read.ok || (read.failure.details === LEARNER_REFUSAL && !options.isReplica)
+          ? ''
+          : `${name}: ${read.failure.message}`
+      }),
+    )
+    return reads.find((text) => text !== '') ?? ''
+  }
+
+  async #infoOf(member: Member): Promise<MemberInfo> {
+    const { members } = await this.#change<{ members: MemberInfo[] }>('Cluster/MemberList', {})
+    const info = members.find(({ peerURLs }) => peerURLs.includes(member.peerUrl))
+    if (info === undefined) throw new Error(`${member.name} is not in the member list`)
+    return info
+  }
+
+  /**
+   * Asks the leader, and retries refusals that pass. An addition or removal that was applied without a response counts
+   * as done.
+   */
+  async #change<T>(method: string, request: object): Promise<T> {
+    let last = ''
+    return waitFor(
+      method,
+      async () => {
+        const leader = (await this.maybeLeader())?.member ?? [...this.#members, ...this.#former].find((m) => m.running)
+        const outcome = await leader?.client.attempt<T>(method, request, { timeoutMs: MEMBER_CALL_TIMEOUT_MS })
+        if (outcome?.ok === true) return outcome.value
+        last = outcome?.failure.message ?? 'nobody to ask'
+        return ALREADY_DONE.has(outcome?.failure.details ?? '') ? this.#listNow<T>(leader!) : undefined
+      },
+      { timeoutMs: MEMBER_CHANGE_TIMEOUT_MS, intervalMs: 200, detail: () => `(${last})` },
+    )
+  }
+
+  async #listNow<T>(member: Member): Promise<T | undefined> {
+    const list = await member.client.attempt<T>('Cluster/MemberList', {}, { timeoutMs: MEMBER_CALL_TIMEOUT_MS })
+    return list.ok ? list.value : undefined
+  }
+}
+
+const LEARNER_REFUSAL = 'etcdserver: rpc not supported for learner'
+/** Refusals of a retry whose first attempt was applied. */
+const ALREADY_DONE = new Set([
+  'etcdserver: Peer URLs already exists',
+  'etcdserver: member not found',
+  'etcdserver: can only promote a learner member',
+])
+
+const describeAccident = ({ name, log, incarnation }: Member, { code, signal }: Exit): string =>
+  `${name} (process ${incarnation}) ended with ${signal ?? `code ${code}`}: ${log.slice(-3000)}`
