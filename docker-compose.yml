@@ -1,4 +1,4 @@
-# Three members on this machine, for a look and for tests (docs/containers.md):
+# Three members on this machine, for a look and for tests (docs/operating/containers.md):
 #
 #   docker compose up --detach --wait
 #   etcdctl --endpoints 127.0.0.1:2379,127.0.0.1:22379,127.0.0.1:32379 endpoint health

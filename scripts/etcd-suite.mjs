@@ -35,7 +35,7 @@ const DATABASE = "reads or damages etcd's database file, which lies elsewhere he
 const ONE_RELEASE = 'the second server has to be one minor version older'
 /** Tests that expect a cluster to rise by itself when its last member of an older etcd has left. */
 const RISES = /^TestReleaseUpgrade$|^TestDowngradeCancellationAfter|^TestDowngradeUpgradeClusterOf3/
-const HELD = 'the cluster keeps its version until "etcdctl downgrade cancel" comes after that (docs/migration.md)'
+const HELD = 'the cluster keeps its version until "etcdctl downgrade cancel" comes after that (docs/operating/migration.md)'
 /** Tests, or parts of them, that cannot pass here. */
 const EXCEPTIONS = {
   TestAuthority: "looks for lines that Go's HTTP library writes",
@@ -98,7 +98,7 @@ function place(name, path) {
   rmSync(target, { force: true })
   if (path === undefined) return
   if (values.beside === undefined || resolve(path) === quorate) return symlinkSync(resolve(path), target)
-  // Real etcd needs a database. A member of quorate leaves one where others run etcd; else the operator writes it (docs/migration.md).
+  // Real etcd needs a database. A member of quorate leaves one where others run etcd; else the operator writes it (docs/operating/migration.md).
   const script = `#!/bin/sh
 for arg; do case $arg in --data-dir=*) member=\${arg#*=}/member ;; esac; done
 if [ -d "$member/store" ] && [ ! -e "$member/snap/db" ]; then

@@ -15,7 +15,7 @@ spec:
   hostNetwork: true
   priority: 2000001000
   priorityClassName: system-node-critical
-  # A member that keeps etcd's database writes it when it stops: about 20 s for each GiB (docs/migration.md).
+  # A member that keeps etcd's database writes it when it stops: about 20 s for each GiB (docs/operating/migration.md).
   terminationGracePeriodSeconds: 300
   securityContext:
     # kubeadm's folders below belong to root; the image's own user is 1000.

@@ -124,7 +124,7 @@ export async function clientPackage(root, common) {
 function page(root, name) {
   return readFileSync(join(root, 'docs', name), 'utf8')
     .replaceAll(/(?<=from '|\| `)quorate\/client/g, NAME)
-    .replaceAll('`docs/from-etcd3.md`', '[from-etcd3.md](from-etcd3.md)')
+    .replaceAll('`docs/node/from-etcd3.md`', '[from-etcd3.md](from-etcd3.md)')
     .replaceAll(/`(?:docs\/)?([\w-]+)\.md`/g, 'the page "$1" in the manual of the package `quorate`')
 }
 

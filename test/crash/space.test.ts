@@ -12,7 +12,7 @@ import { MEMBER, STORE, SpaceMachine } from './space-machine.js'
 const FILE_BYTES = 256 * 1024
 /** Half a value file. */
 const LOW_BYTES = 128 * 1024
-/** Bounds of docs/design/0006: files relative to `dbSizeInUse`, and `dbSizeInUse` beyond the keys and values. */
+/** Bounds of docs/internals/design/0006: files relative to `dbSizeInUse`, and `dbSizeInUse` beyond the keys and values. */
 const FACTOR = { plain: 2, sealed: 3 }
 const KEY_OVERHEAD_BYTES = 64
 const EMPTY_BYTES_MAX = 24 * 1024

@@ -1,4 +1,4 @@
-// Runs the examples of docs/audit.md.
+// Runs the examples of docs/operating/audit.md.
 import t from 'tap'
 import { Workbench } from '../support/workbench.js'
 import { example } from './examples.js'
@@ -6,9 +6,9 @@ import { HEALTHY, Machine, missingMachines } from './machine.js'
 
 t.setTimeout(5 * 60_000)
 
-const start = example('docs/audit.md', 'quorate --quorate-audit-output')
-const search = example('docs/audit.md', 'etcdctl put')
-const printed = example('docs/audit.md', '2026-')
+const start = example('docs/operating/audit.md', 'quorate --quorate-audit-output')
+const search = example('docs/operating/audit.md', 'etcdctl put')
+const printed = example('docs/operating/audit.md', '2026-')
 
 const constant = (line: string): string => line.trim().replace(/^\S+|(?<=address=127.0.0.1:|agent=grpc-go)\S+/g, '')
 

@@ -1,4 +1,4 @@
-// Runs docs/autopilot.md: three members with the command line of the page.
+// Runs docs/operating/autopilot.md: three members with the command line of the page.
 import t from 'tap'
 import { freeAddress } from '../support/cluster.js'
 import { READY_LINE, serverCommand } from '../support/server.js'
@@ -6,8 +6,8 @@ import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 import { example } from './examples.js'
 
-const start = example('docs/autopilot.md', 'etcd --name=a')
-const waits = example('docs/autopilot.md', '{"level":"warn","msg":"waiting"')
+const start = example('docs/operating/autopilot.md', 'etcd --name=a')
+const waits = example('docs/operating/autopilot.md', '{"level":"warn","msg":"waiting"')
 
 t.setTimeout(60_000)
 

@@ -1,4 +1,4 @@
-// Runs docs/backup.md on three control-plane nodes of kubeadm: their cluster is archived, loses everything, and is
+// Runs docs/operating/backup.md on three control-plane nodes of kubeadm: their cluster is archived, loses everything, and is
 // restored.
 import t from 'tap'
 import { Workbench } from '../support/workbench.js'
@@ -10,11 +10,11 @@ import { installServices } from './services.js'
 // Servers of several machines start while other tests run.
 t.setTimeout(10 * 60_000)
 
-const install = example('docs/backup.md', 'npm install')
-const byHand = example('docs/backup.md', 'quorate backup run')
-const toFile = example('docs/backup.md', 'quorate backup restore')
-const stop = example('docs/backup.md', 'mv /etc/kubernetes/manifests ')
-const restore = example('docs/backup.md', 'own=')
+const install = example('docs/operating/backup.md', 'npm install')
+const byHand = example('docs/operating/backup.md', 'quorate backup run')
+const toFile = example('docs/operating/backup.md', 'quorate backup restore')
+const stop = example('docs/operating/backup.md', 'mv /etc/kubernetes/manifests ')
+const restore = example('docs/operating/backup.md', 'own=')
 
 const NODES = [1, 2, 3].map((i) => ({ name: `node${i}`, address: `10.0.0.1${i}` }))
 

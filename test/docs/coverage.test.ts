@@ -11,7 +11,7 @@ import { example, examples, examplesOf, pages } from './examples.js'
 const PICTURES = [
   example('docs/architecture.md', 'flags -> keys'),
   example('docs/architecture.md', 'socket -> transport'),
-  example('docs/design/0023-start-up.md', '            +---'),
+  example('docs/internals/design/0023-start-up.md', '            +---'),
 ]
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
@@ -54,8 +54,8 @@ t.test('no command of a page has a flag whose variable the page exports: etcdctl
   )
 })
 
-t.test('docs/chaos.md has valid flags and faults in each command; the suite chaos runs them', async (t) => {
-  const lines = example('docs/chaos.md', 'npm run chaos').trim().split('\n')
+t.test('docs/internals/chaos.md has valid flags and faults in each command; the suite chaos runs them', async (t) => {
+  const lines = example('docs/internals/chaos.md', 'npm run chaos').trim().split('\n')
   const options = lines.map((line) => {
     const [command = '', flags = ''] = line.replace(/ *#.*/, '').split(' -- ')
     t.equal(command, 'npm run chaos')
@@ -73,7 +73,7 @@ t.test('docs/chaos.md has valid flags and faults in each command; the suite chao
   }
 })
 
-t.test('docs/containers.md: the patch converts the manifest to that of static-pod.yaml', async (t) => {
-  const patch = parse(example('docs/containers.md', 'spec:')) as object
+t.test('docs/operating/containers.md: the patch converts the manifest to that of static-pod.yaml', async (t) => {
+  const patch = parse(example('docs/operating/containers.md', 'spec:')) as object
   t.match(parse(read('deploy/kubernetes/static-pod.yaml')), patch)
 })

@@ -1,4 +1,4 @@
-// Runs the examples of README.md and docs/operating.md, and the service of docs/containers.md.
+// Runs the examples of README.md and docs/operating/cluster.md, and the service of docs/operating/containers.md.
 import t, { type Test } from 'tap'
 import { repositoryRoot } from '../support/repository.js'
 import { Workbench } from '../support/workbench.js'
@@ -13,14 +13,14 @@ const clone = example('README.md', 'npm ci && npm start')
 const firstMinutes = example('README.md', 'export ETCDCTL_API=3')
 const cluster = example('README.md', 'members=')
 const javascript = example('README.md', 'import { Etcd3 }')
-const endpoints = example('docs/operating.md', 'export ETCDCTL_ENDPOINTS=')
-const accounts = example('docs/operating.md', 'etcdctl user add root')
-const space = example('docs/operating.md', 'etcdctl alarm list')
-const move = example('docs/operating.md', 'moved=')
-const replace = example('docs/operating.md', 'old=')
-const look = example('docs/operating.md', 'etcdctl endpoint status --cluster')
+const endpoints = example('docs/operating/cluster.md', 'export ETCDCTL_ENDPOINTS=')
+const accounts = example('docs/operating/cluster.md', 'etcdctl user add root')
+const space = example('docs/operating/cluster.md', 'etcdctl alarm list')
+const move = example('docs/operating/cluster.md', 'moved=')
+const replace = example('docs/operating/cluster.md', 'old=')
+const look = example('docs/operating/cluster.md', 'etcdctl endpoint status --cluster')
 
-const service = example('docs/containers.md', 'npm install --global')
+const service = example('docs/operating/containers.md', 'npm install --global')
 
 const skip = missingMachines('etcdctl', 'curl', 'npm')
 
@@ -85,7 +85,7 @@ t.test("runs three members, with an operator's tasks on them", { skip }, async (
 })
 
 t.test(
-  'docs/containers.md starts a member as a service',
+  'docs/operating/containers.md starts a member as a service',
   { skip: missingMachines('etcdctl', 'useradd') },
   async (t) => {
     const machine = await start(t)

@@ -10,13 +10,13 @@ import { HEALTHY, HOME, Machine, missingMachines } from './machine.js'
 // Servers of several machines start while other tests run.
 t.setTimeout(10 * 60_000)
 
-const compaction = example('docs/operating.md', 'etcd --auto-compaction-mode')
-const restore = example('docs/snapshots.md', 'quorate snapshot restore')
-const scraping = example('docs/monitoring.md', 'scrape_configs:')
-const replace = example('docs/lost-majority.md', 'export ETCDCTL_ENDPOINTS=')
-const hash = example('docs/migration.md', 'revision=')
-const toEtcd = example('docs/migration.md', 'etcdutl snapshot restore')
-const toOldEtcd = example('docs/migration.md', 'cp -a /var/lib/etcd/member/etcd')
+const compaction = example('docs/operating/cluster.md', 'etcd --auto-compaction-mode')
+const restore = example('docs/operating/snapshots.md', 'quorate snapshot restore')
+const scraping = example('docs/operating/monitoring.md', 'scrape_configs:')
+const replace = example('docs/operating/lost-majority.md', 'export ETCDCTL_ENDPOINTS=')
+const hash = example('docs/operating/migration.md', 'revision=')
+const toEtcd = example('docs/operating/migration.md', 'etcdutl snapshot restore')
+const toOldEtcd = example('docs/operating/migration.md', 'cp -a /var/lib/etcd/member/etcd')
 
 const ADDRESSES = ['10.0.0.1', '10.0.0.2', '10.0.0.3']
 /** Members can be changed in a cluster that has been healthy for five seconds. */

@@ -1,4 +1,4 @@
-// Follows "Out of space" of docs/operating.md word for word: at the quota, and on small file systems that the member
+// Follows "Out of space" of docs/operating/cluster.md word for word: at the quota, and on small file systems that the member
 // or another program has filled.
 import t, { type Test } from 'tap'
 import { waitFor } from '../support/wait.js'
@@ -8,7 +8,7 @@ import { HEALTHY, HOME, Machine, missingMachines } from './machine.js'
 
 t.setTimeout(10 * 60_000)
 
-const procedure = example('docs/operating.md', 'etcdctl alarm list')
+const procedure = example('docs/operating/cluster.md', 'etcdctl alarm list')
 const skip = missingMachines('etcdctl', 'curl')
 const MIB = 1024 * 1024
 

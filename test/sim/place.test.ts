@@ -1,4 +1,4 @@
-// Members that find their place never make two clusters, whatever fails in between (docs/design/0020).
+// Members that find their place never make two clusters, whatever fails in between (docs/internals/design/0020).
 import t from 'tap'
 import { seedsToRun } from '#src/base/testing.js'
 import { PLANTED_MISTAKES } from './place/mistakes.js'

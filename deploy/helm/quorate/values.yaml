@@ -4,7 +4,7 @@
 replicaCount: 3
 # auto bootstraps a cluster when no member has data. join never does, and never restores a backup: set it after the first start.
 initialClusterState: auto
-# Pod whose data becomes the cluster after a lost majority, such as etcd-2. Only with replicaCount: 0; docs/kubernetes.md has the steps.
+# Pod whose data becomes the cluster after a lost majority, such as etcd-2. Only with replicaCount: 0; docs/operating/kubernetes.md has the steps.
 forceNewClusterFrom: ''
 # Refuses upgrades that would cost the quorum, the data or the password. false skips these checks.
 upgradeChecks: true
@@ -77,7 +77,7 @@ persistentVolumeClaimRetentionPolicy:
   whenScaled: Retain
   whenDeleted: Retain
 
-# Encryption at rest of members and archive: a secret with the key file of docs/encryption.md. It cannot be switched off again.
+# Encryption at rest of members and archive: a secret with the key file of docs/operating/encryption.md. It cannot be switched off again.
 encryption: { existingSecret: '', filename: keys }
 
 # A member sizes its caches from limits.memory, else from the node's memory. A limit of 512Mi holds 600,000 keys of 4 KiB.
@@ -147,7 +147,7 @@ metrics:
     enabled: false
     labels: {}
 
-# A continuous backup: docs/backup.md.
+# A continuous backup: docs/operating/backup.md.
 backup:
   to: '' # s3://bucket/prefix
   existingSecret: '' # its keys are variables, such as AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY

@@ -1,4 +1,4 @@
-// Calls that a member without a vote serves: a few as a plain learner, and reads as a read replica (docs/replicas.md).
+// Calls that a member without a vote serves: a few as a plain learner, and reads as a read replica (docs/operating/replicas.md).
 
 import type { MemberId } from '../../base/index.js'
 import type { MethodInfo, Status } from '../../env/index.js'

@@ -84,7 +84,7 @@ export interface RaftState {
 }
 
 /**
- * etcd's limits and our own (docs/limits.md). The window to one follower is smaller than etcd's: otherwise all entries
+ * etcd's limits and our own (docs/reference/limits.md). The window to one follower is smaller than etcd's: otherwise all entries
  * since a snapshot would leave in one turn of the leader once a member has installed it.
  */
 export const DEFAULT_LIMITS = {

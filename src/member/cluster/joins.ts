@@ -1,4 +1,4 @@
-// Members that start without data and ask for a place in this cluster (docs/design/0018). The leader removes the member
+// Members that start without data and ask for a place in this cluster (docs/internals/design/0018). The leader removes the member
 // that had the place before, adds the new one as a learner, and promotes it when it asks again.
 //
 // Invariant: a member asks under one id until it is a voter, and a removed id is never used again. A repeated request,

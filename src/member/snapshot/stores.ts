@@ -4,7 +4,7 @@
 //   log       the snapshot file and record are durable
 //   complete  RECEIVED_INDEX becomes CONSISTENT_INDEX, in one batch; then the store takes the place of the old one, which is removed
 //
-// A store that was damaged and lost its end (docs/design/0006) is brought up to date by the log, if that still holds
+// A store that was damaged and lost its end (docs/internals/design/0006) is brought up to date by the log, if that still holds
 // what follows. A store that cannot be opened is replaced by a new one if the log holds everything.
 //
 // Invariants: of the stores with an applied index, the one with the highest is the member's. When the log begins with a

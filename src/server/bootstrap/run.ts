@@ -1,5 +1,5 @@
 // Gets a member's data ready and opens it: survey, plan, run, and again until the data is open or the start is refused
-// (docs/design/0023).
+// (docs/internals/design/0023).
 
 import { untilAborted } from '../../base/index.js'
 import { type ServerConfig, humanBytes } from '../config/index.js'

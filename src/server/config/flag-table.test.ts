@@ -88,8 +88,8 @@ t.test('rows are complete', async (t) => {
   }
 })
 
-t.test('docs/compatibility.md describes every flag', async (t) => {
-  const path = join(import.meta.dirname, '../../../docs/compatibility.md')
+t.test('docs/reference/compatibility.md describes every flag', async (t) => {
+  const path = join(import.meta.dirname, '../../../docs/reference/compatibility.md')
   const text = existsSync(path) ? readFileSync(path, 'utf8') : ''
   const parts = text.split(FLAGS_MARKER)
   t.equal(parts.length, 3, 'two markers')

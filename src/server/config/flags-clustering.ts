@@ -21,7 +21,7 @@ export const clusteringFlags = {
     'choice',
     'new',
     WORKS,
-    'Whether the cluster is new or this member joins an existing one; auto finds out, and join is auto without bootstrap (docs/autopilot.md).',
+    'Whether the cluster is new or this member joins an existing one; auto finds out, and join is auto without bootstrap (docs/operating/autopilot.md).',
     {
       choices: ['new', 'existing', 'auto', 'join'],
     },

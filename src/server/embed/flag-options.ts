@@ -66,7 +66,7 @@ export interface FlagOptions {
   readonly initialAdvertisePeerUrls?: string | readonly string[] | undefined
   /** Members of a new cluster: name=peer-url,... Default: `default=http://localhost:2380`. */
   readonly initialCluster?: string | undefined
-  /** Whether the cluster is new or this member joins an existing one; auto finds out, and join is auto without bootstrap (docs/autopilot.md). Default: `new`. */
+  /** Whether the cluster is new or this member joins an existing one; auto finds out, and join is auto without bootstrap (docs/operating/autopilot.md). Default: `new`. */
   readonly initialClusterState?: 'new' | 'existing' | 'auto' | 'join' | undefined
   /** Text that makes the ids of clusters with equal URLs differ. Default: `etcd-cluster`. */
   readonly initialClusterToken?: string | undefined

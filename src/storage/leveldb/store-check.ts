@@ -1,4 +1,4 @@
-// Finds damage in the files of a store before LevelDB opens it (docs/design/0006). LevelDB skips damaged parts of its
+// Finds damage in the files of a store before LevelDB opens it (docs/internals/design/0006). LevelDB skips damaged parts of its
 // log and continues after them, reads damaged tables as they are, and removes files that a damaged MANIFEST does not
 // name.
 //

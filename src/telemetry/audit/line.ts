@@ -1,4 +1,4 @@
-// The format of the audit log: one JSON object a line, all in printable ASCII. docs/audit.md explains the fields.
+// The format of the audit log: one JSON object a line, all in printable ASCII. docs/operating/audit.md explains the fields.
 
 import type { Key } from '../../base/index.js'
 

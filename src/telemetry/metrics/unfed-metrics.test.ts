@@ -14,8 +14,8 @@ t.test('every reason belongs to an existing metric', async (t) => {
   t.equal(unfedReason('etcd_network_peer_sent_bytes_total'), undefined)
 })
 
-t.test('docs/compatibility.md lists the metrics that stay at zero', async (t) => {
-  const path = join(import.meta.dirname, '../../../docs/compatibility.md')
+t.test('docs/reference/compatibility.md lists the metrics that stay at zero', async (t) => {
+  const path = join(import.meta.dirname, '../../../docs/reference/compatibility.md')
   const parts = readFileSync(path, 'utf8').split(METRICS_MARKER)
   t.equal(parts.length, 3, 'two markers')
   const generated = `\n${metricsDocs()}`

@@ -1,4 +1,4 @@
-// Programs that still use npm `etcd3` and those that have moved to our client, side by side (docs/from-etcd3.md).
+// Programs that still use npm `etcd3` and those that have moved to our client, side by side (docs/node/from-etcd3.md).
 import { Etcd3 } from 'etcd3'
 import t from 'tap'
 import { startEtcd } from '#src/index.js'

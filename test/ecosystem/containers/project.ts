@@ -61,7 +61,7 @@ export class Project {
   }
 
   /**
-   * Runs an example of docs/containers.md in a folder that has `deploy/certificates.sh`, with the names and ports of
+   * Runs an example of docs/operating/containers.md in a folder that has `deploy/certificates.sh`, with the names and ports of
    * this project, and returns its standard output.
    * @throws when a command fails.
    */

@@ -14,10 +14,10 @@ import { PLAIN, Project, type Service, TLS } from './project.js'
 
 t.setTimeout(20 * 60_000)
 
-const one = example('docs/containers.md', 'docker build')
-const three = example('docs/containers.md', 'docker compose up')
-const tls = example('docs/containers.md', 'deploy/certificates.sh')
-const replace = example('docs/containers.md', 'docker compose rm')
+const one = example('docs/operating/containers.md', 'docker build')
+const three = example('docs/operating/containers.md', 'docker compose up')
+const tls = example('docs/operating/containers.md', 'deploy/certificates.sh')
+const replace = example('docs/operating/containers.md', 'docker compose rm')
 
 /** Any other user than the image's own, which is 1000. */
 const OTHER_USER = process.getuid?.() === 0 ? 4242 : (process.getuid?.() ?? 0)
@@ -38,7 +38,7 @@ async function story(engine: Engine): Promise<void> {
 
   if (engine.isOwn) standIn(engine)
 
-  await step('docs/containers.md: one member', async (t) => {
+  await step('docs/operating/containers.md: one member', async (t) => {
     if (engine.isOwn) await engine.docker('network', 'create', project.lone)
     const endpoint = `export ETCDCTL_ENDPOINTS=${project.endpoint('etcd1')}\n`
     // On a busy machine etcdctl gives up before the member serves.

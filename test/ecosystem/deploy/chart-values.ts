@@ -4,7 +4,7 @@ import { example } from '../../docs/examples.js'
 /** Sets of values for the chart, by the name of what they ask for. */
 export const VALUES: Readonly<Record<string, object>> = {
   defaults: {},
-  'the example of docs/kubernetes.md': parse(example('docs/kubernetes.md', 'image:')) as object,
+  'the example of docs/operating/kubernetes.md': parse(example('docs/operating/kubernetes.md', 'image:')) as object,
   'certificates of its own authority, and accounts': {
     replicaCount: 5,
     auth: {
@@ -13,7 +13,7 @@ export const VALUES: Readonly<Record<string, object>> = {
       peer: { secureTransport: true },
     },
   },
-  'certificates of cert-manager': parse(example('docs/kubernetes.md', 'certManager:')) as object,
+  'certificates of cert-manager': parse(example('docs/operating/kubernetes.md', 'certManager:')) as object,
   'files, flags and network': {
     global: { imagePullSecrets: ['mirror', { name: 'other' }] },
     image: { digest: `sha256:${'a'.repeat(64)}`, pullSecrets: ['mirror'] },

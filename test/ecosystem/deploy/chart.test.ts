@@ -153,13 +153,13 @@ t.test('works as a subchart', { skip }, (t) => {
   t.end()
 })
 
-t.test("docs/kubernetes.md: the chart's certificates come from the CA issuer of the example", { skip }, (t) => {
+t.test("docs/operating/kubernetes.md: the chart's certificates come from the CA issuer of the example", { skip }, (t) => {
   type Named = { metadata: { name: string }; spec: { secretName: string } }
-  const objects = parseAllDocuments(example('docs/kubernetes.md', 'apiVersion: cert-manager'))
+  const objects = parseAllDocuments(example('docs/operating/kubernetes.md', 'apiVersion: cert-manager'))
   const [first, ca, issuer] = objects.map((document) => document.toJS() as Named) as [Named, Named, Named]
   t.match(ca.spec, { isCA: true, issuerRef: { name: first.metadata.name } })
   t.same(issuer.spec, { ca: { secretName: ca.spec.secretName } })
-  const { stdout } = template(parse(example('docs/kubernetes.md', 'certManager:')) as object)
+  const { stdout } = template(parse(example('docs/operating/kubernetes.md', 'certManager:')) as object)
   const certificate = { spec: { issuerRef: { name: issuer.metadata.name, kind: 'Issuer' } } }
   t.match(
     parseManifests(t, stdout).filter(({ kind }) => kind === 'Certificate'),

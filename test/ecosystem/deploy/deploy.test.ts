@@ -58,8 +58,8 @@ t.test("static-pod.yaml has kubeadm's flags", (t) => {
   t.end()
 })
 
-t.test('the unit and the static pod have the stop timeouts of docs/migration.md', (t) => {
-  const manual = read('docs/migration.md')
+t.test('the unit and the static pod have the stop timeouts of docs/operating/migration.md', (t) => {
+  const manual = read('docs/operating/migration.md')
   const [pod] = manifests(t, 'deploy/kubernetes/static-pod.yaml')
   const asked = (pattern: RegExp): number => Number(pattern.exec(manual)?.[1])
   const unitSeconds = Number(/^TimeoutStopSec=(\d+)$/m.exec(read('deploy/etcd.service'))?.[1])
@@ -138,10 +138,10 @@ t.test('etcd-backup.service: credentials lie where the service can read them', (
   t.match(unit, /^ProtectHome=yes$/m)
   const files = [...unit.matchAll(/^Environment=(AWS_\w+_FILE)=(.*)$/gm)].map(([, name, path]) => [name, path] as const)
   t.same(files.map(([name]) => name).sort(), ['AWS_CONFIG_FILE', 'AWS_SHARED_CREDENTIALS_FILE'])
-  const manual = read('docs/backup.md')
+  const manual = read('docs/operating/backup.md')
   for (const [name, path = ''] of files) {
     t.notMatch(path, /^\/(?:home|root|run\/user|tmp|var\/tmp)\//, `${name}: seen by the service`)
-    t.ok(manual.includes(`\`${path}\``), `${name}: in docs/backup.md`)
+    t.ok(manual.includes(`\`${path}\``), `${name}: in docs/operating/backup.md`)
   }
   // The operator's settings come last and take precedence.
   t.ok(unit.lastIndexOf('\nEnvironment=') < unit.indexOf('\nEnvironmentFile='))

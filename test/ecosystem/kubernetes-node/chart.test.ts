@@ -24,7 +24,7 @@ const step = async (name: string, run: (t: Test) => Promise<void>): Promise<void
     if (!t.passing()) t.comment(await release.describe())
   })
 }
-const wanted = parse(example('docs/kubernetes.md', 'image:')) as { auth: object; backup: object }
+const wanted = parse(example('docs/operating/kubernetes.md', 'image:')) as { auth: object; backup: object }
 const release = await Release.prepare(node, 'store', workbench.folder(), {
   ...wanted,
   auth: { ...wanted.auth, token: { type: 'jwt', privateKey: { existingSecret: 'files' } } },
@@ -72,7 +72,7 @@ await step('installs with encryption, JWT, a private CA of the bucket, and any u
     kubectl create secret generic files --from-file=jwt-token.pem --from-file=${ca} \\
       --from-literal="keys=first: $(openssl rand -base64 32)"`)
   // The members may be ready before they have applied each other's client URLs.
-  const [install = '', status] = example('docs/kubernetes.md', 'kubectl create secret').split(/^(?=kubectl exec)/m)
+  const [install = '', status] = example('docs/operating/kubernetes.md', 'kubectl create secret').split(/^(?=kubectl exec)/m)
   await release.sh(install)
   t.match(await release.until(status!), /\bhealthy/)
   await release.hasMembers(3)
@@ -87,7 +87,7 @@ await step('scales to 5, 3, 1 and 3 without a restart and without a failed hook'
   const writing = await startWriting(t, node, await release.connection())
   const life = await release.lifeOf('etcd-0')
   await release.sh(
-    example('docs/kubernetes.md', 'helm upgrade etcd deploy/helm/quorate --reuse-values --set replicaCount=5'),
+    example('docs/operating/kubernetes.md', 'helm upgrade etcd deploy/helm/quorate --reuse-values --set replicaCount=5'),
   )
   await release.rollout()
   await release.hasMembers(5)
@@ -105,7 +105,7 @@ await step('scales to 5, 3, 1 and 3 without a restart and without a failed hook'
 await step('grows the volumes while the pods run', async (t) => {
   const life = await release.lifeOf('etcd-2')
   await t.rejects(release.upgrade('--set persistence.size=16Gi'), /Grow the volumes/)
-  await release.sh(example('docs/kubernetes.md', 'for claim in'))
+  await release.sh(example('docs/operating/kubernetes.md', 'for claim in'))
   await release.rollout()
   t.equal(await release.sh("kubectl get pvc data-etcd-2 -o jsonpath='{.spec.resources.requests.storage}'"), '16Gi')
   t.equal(await release.lifeOf('etcd-2'), life)
@@ -113,7 +113,7 @@ await step('grows the volumes while the pods run', async (t) => {
 
 await step('replaces the member of a lost node, and survives a killed pod', async (t) => {
   const writing = await startWriting(t, node, await release.connection())
-  await release.sh(example('docs/kubernetes.md', 'kubectl delete pvc data-etcd-2'))
+  await release.sh(example('docs/operating/kubernetes.md', 'kubectl delete pvc data-etcd-2'))
   await release.until('kubectl exec etcd-2 -- quorate status')
   await release.sh('kubectl delete pod etcd-0 --force --grace-period=0')
   await release.hasMembers(3)
@@ -123,7 +123,7 @@ await step('replaces the member of a lost node, and survives a killed pod', asyn
 
 await step('changes the password', async (t) => {
   await t.rejects(release.upgrade('--set auth.rbac.rootPassword=second'), /Change the password/)
-  await release.sh(`PASSWORD=second\n${example('docs/kubernetes.md', 'echo "$PASSWORD"')}`)
+  await release.sh(`PASSWORD=second\n${example('docs/operating/kubernetes.md', 'echo "$PASSWORD"')}`)
   t.same(await release.secret('etcd'), { 'etcd-root-password': 'second' })
   await release.until('kubectl logs deployment/etcd-backup', (text) => text.includes('saved a full snapshot'))
   t.notMatch(await release.until('kubectl exec etcd-0 -- quorate status'), /does not match/)
@@ -145,11 +145,11 @@ await step('comes back from a lost majority', async (t) => {
   await release.etcdctl('get kept', (text) => text !== '', 'etcd-2')
   await lose('etcd-0', 'etcd-1')
   await release.sh(
-    example('docs/kubernetes.md', 'helm upgrade etcd deploy/helm/quorate --reuse-values --set replicaCount=0'),
+    example('docs/operating/kubernetes.md', 'helm upgrade etcd deploy/helm/quorate --reuse-values --set replicaCount=0'),
   )
   t.equal(await release.etcdctl('get kept --print-value-only', undefined, 'etcd-2'), 'x')
   await release.sh(
-    example('docs/kubernetes.md', 'helm upgrade etcd deploy/helm/quorate --reuse-values --set forceNewClusterFrom='),
+    example('docs/operating/kubernetes.md', 'helm upgrade etcd deploy/helm/quorate --reuse-values --set forceNewClusterFrom='),
   )
   await release.hasMembers(3)
   t.equal(await get('kept'), 'x')
@@ -158,7 +158,7 @@ await step('comes back from a lost majority', async (t) => {
 await step('restores a point in time, asks for its password, and reports a wrong one', async (t) => {
   await putAndArchive('later')
   await release.sh('kubectl delete secret etcd')
-  const restore = `TIME=${time}\n${example('docs/kubernetes.md', 'helm uninstall')}`
+  const restore = `TIME=${time}\n${example('docs/operating/kubernetes.md', 'helm uninstall')}`
   await t.rejects(release.sh(restore), /the archive s3:\S+ which a new cluster restores, may hold a password/)
   await release.sh(`helm install etcd deploy/helm/quorate -f values.yaml --set restore.toTime=${time} \\
     --set auth.rbac.rootPassword=wrong`)

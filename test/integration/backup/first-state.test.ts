@@ -1,4 +1,4 @@
-// Clusters that lost all data begin with the newest state of their archive (--quorate-restore-from, docs/backup.md).
+// Clusters that lost all data begin with the newest state of their archive (--quorate-restore-from, docs/operating/backup.md).
 import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'

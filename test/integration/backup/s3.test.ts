@@ -32,9 +32,9 @@ const SLOW_DOWN = { status: 503, code: 'SlowDown' }
 const FULL = 'full-1-1000-0000000a.db'
 const LOG = 'log-2-1000-0000000a-0000000b.events'
 
-/** Settings of an archiver from docs/backup.md. */
-const settings = example('docs/backup.md', 'cat >> /etc/default/etcd-backup')
-const policy = JSON.parse(example('docs/backup.md', '{')) as {
+/** Settings of an archiver from docs/operating/backup.md. */
+const settings = example('docs/operating/backup.md', 'cat >> /etc/default/etcd-backup')
+const policy = JSON.parse(example('docs/operating/backup.md', '{')) as {
   readonly Statement: readonly { readonly Action: readonly string[]; readonly Resource: string }[]
 }
 
@@ -468,7 +468,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     t.same(readdirSync(dirname(other)), [])
   })
 
-  t.test('docs/backup.md lists exactly the permissions that requests need', async (t) => {
+  t.test('docs/operating/backup.md lists exactly the permissions that requests need', async (t) => {
     rights.delete(undefined)
     t.same([...rights].sort(), policy.Statement.flatMap(({ Action }) => Action).sort())
     const place = /s3:\/\/(.*)/.exec(settings)![1]!

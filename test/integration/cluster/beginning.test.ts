@@ -1,4 +1,4 @@
-// Members with one and the same command line begin one cluster, in whatever order they start (docs/autopilot.md).
+// Members with one and the same command line begin one cluster, in whatever order they start (docs/operating/autopilot.md).
 import t, { type Test } from 'tap'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import { waitFor } from '../../support/wait.js'

@@ -63,7 +63,7 @@ async function readsAndLogins(
 t.test('the life of a replica that joins by itself', { skip }, async (t) => {
   const workbench = new Workbench(t)
   // The manual's command, without its names and addresses.
-  const extra = [...example('docs/replicas.md', 'quorate --name r1').match(/--[\w-]*(learner|state)\S*/g)!]
+  const extra = [...example('docs/operating/replicas.md', 'quorate --name r1').match(/--[\w-]*(learner|state)\S*/g)!]
   const flags = ['--bcrypt-cost=4', ...extra.filter((flag) => flag.startsWith('--max-learners'))]
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 1, flags })
   const voter = cluster.members[0]!

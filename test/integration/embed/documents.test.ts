@@ -38,15 +38,15 @@ const RUNNERS: readonly Runner[] = [
 ]
 
 const scripts = [
-  ...examplesOf('docs/embedding.md', 'js'),
-  ...examplesOf('docs/client.md', 'js'),
-  ...examplesOf('docs/from-etcd3.md', 'js'),
+  ...examplesOf('docs/node/embedding.md', 'js'),
+  ...examplesOf('docs/node/client.md', 'js'),
+  ...examplesOf('docs/node/from-etcd3.md', 'js'),
   example('README.md', 'import { startEtcd }'),
 ]
 const USUAL = '127.0.0.1:2379'
 
 /** Programs written for a release run unchanged with every later one. */
-const RELEASED = 'aa2450f:docs/embedding.md'
+const RELEASED = 'aa2450f:docs/node/embedding.md'
 const { status, stdout: releasedPage } = spawnSync('git', ['show', RELEASED], { cwd: repositoryRoot, encoding: 'utf8' })
 const released = examplesIn(RELEASED, releasedPage).flatMap(({ language, text }) => (language === 'js' ? [text] : []))
 
@@ -87,7 +87,7 @@ const folderWithPackage = (t: Test, others: 'runners' | readonly string[]): stri
 
 t.jobs = 3
 
-const [settings = ''] = examplesOf('docs/embedding.md', 'json')
+const [settings = ''] = examplesOf('docs/node/embedding.md', 'json')
 for (const compiler of ['typescript', 'typescript-native']) {
   t.test(`all compile with ${compiler}`, { buffered: true }, async (t) => {
     const folder = folderWithPackage(t, hasRunners ? 'runners' : ['@types', 'etcd3'])

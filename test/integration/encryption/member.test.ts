@@ -56,12 +56,12 @@ t.test('a plain member is encrypted, and killed under load and rotation', async 
   })
 })
 
-t.test('the rotation of docs/encryption.md', { skip: missing('openssl') }, async (t) => {
+t.test('the rotation of docs/operating/encryption.md', { skip: missing('openssl') }, async (t) => {
   const workbench = new Workbench(t)
   const [secrets, cwd] = [new Secrets(), workbench.folder()]
   const keys = join(cwd, 'keys')
   const run = (script: string): unknown => execFileSync('sh', ['-ec', script], { cwd })
-  run(example('docs/encryption.md', '(umask 077; echo'))
+  run(example('docs/operating/encryption.md', '(umask 077; echo'))
   const first = readFileSync(keys)
   const cluster = await workbench.startCluster({ size: 1, flags: [...flags, `--quorate-encryption-keys=${keys}`] })
   const member = cluster.members[0]!
@@ -73,9 +73,9 @@ t.test('the rotation of docs/encryption.md', { skip: missing('openssl') }, async
   keysFlag(cwd, 'unrelated')
   await shows('quorate_encryption_reload_failing 1')
   writeFileSync(keys, first)
-  run(example('docs/encryption.md', '(umask 077; {'))
+  run(example('docs/operating/encryption.md', '(umask 077; {'))
   await shows('quorate_encryption_key{id="second"} 1')
-  run(example('docs/encryption.md', '(umask 077; grep'))
+  run(example('docs/operating/encryption.md', '(umask 077; grep'))
   await shows('quorate_encryption_key{id="first"} 0')
   await shows('quorate_encryption_reload_failing 0')
   await member.kill()

@@ -102,7 +102,7 @@ t.test('bundlers', async (t) => {
       writeFileSync(join(folder, file), text.replace('quorate/client', 'quorate-client'))
       t.equal(await node(folder, file, etcd.endpoint), PRINTED, file)
     }
-    const first = examplesOf('docs/client.md', 'js')[0]!
+    const first = examplesOf('docs/node/client.md', 'js')[0]!
     writeFileSync(join(folder, 'first.mjs'), first.replace('127.0.0.1:2379', etcd.endpoint))
     t.equal(await node(folder, 'first.mjs'), 'hello\n', 'the first example of the manual needs only what it installs')
 
@@ -122,7 +122,7 @@ t.test('bundlers', async (t) => {
 const packed = async (t: Test, folder: string): Promise<void> => {
   const source = join(repositoryRoot, 'bundle/client')
   const archive = execFileSync('npm', ['pack', source, '--silent'], { cwd: folder, encoding: 'utf8' }).trim()
-  t.equal(example('docs/client.md', 'npm install').trim(), `npm install ./${archive}`)
+  t.equal(example('docs/node/client.md', 'npm install').trim(), `npm install ./${archive}`)
   execFileSync('tar', ['xf', archive], { cwd: folder })
   mkdirSync(join(folder, 'node_modules'))
   cpSync(join(folder, 'package'), join(folder, 'node_modules/quorate-client'), { recursive: true })

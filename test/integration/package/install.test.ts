@@ -17,7 +17,7 @@ const NPM_TIMEOUT_MS = 120_000
 const UNREACHABLE = /ENOTFOUND|ECONNREFUSED|ECONNRESET|EAI_AGAIN|ETIMEDOUT|ENETUNREACH|ENOTCACHED/
 
 const [INSTALL, START] = example('README.md', 'npm install').split('\n') as [string, string]
-const page = example('docs/embedding.md', 'npm install')
+const page = example('docs/node/embedding.md', 'npm install')
 const wordsOf = (line: string): string[] => line.replace(/#.*/, '').trim().split(/ +/)
 
 /** Without variables of an npm that started the tests. */
@@ -42,7 +42,7 @@ const skip =
   (spawnSync('git', ['rev-parse'], { cwd: repositoryRoot }).status !== 0 && 'not a git repository') ||
   missing('etcdctl')
 
-t.test('README and docs/embedding.md install the same', async (t) => t.same(wordsOf(page), wordsOf(INSTALL)))
+t.test('README and docs/node/embedding.md install the same', async (t) => t.same(wordsOf(page), wordsOf(INSTALL)))
 
 t.test('packed from the sources and installed without scripts, `etcd` serves etcdctl', { skip }, async (t) => {
   const workbench = new Workbench(t)
@@ -81,7 +81,7 @@ t.test('packed from the sources and installed without scripts, `etcd` serves etc
     readdirSync(join(folder, 'node_modules/.bin')).filter((name) => /^(etcd|quorate)$/.test(name)),
     ['etcd', 'quorate'],
   )
-  t.ok(existsSync(join(product, 'deploy/etcd-backup.service')), 'docs/backup.md installs it from there')
+  t.ok(existsSync(join(product, 'deploy/etcd-backup.service')), 'docs/operating/backup.md installs it from there')
   const [npx = '', ...program] = wordsOf(START)
   const { stdout } = spawnSync(npx, [...program, '--version'], { cwd: folder, encoding: 'utf8', env: npmEnvironment })
   t.match(stdout, /^etcd Version: /)

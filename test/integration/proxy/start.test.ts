@@ -87,10 +87,10 @@ t.test('SRV records name the endpoints', { skip: missingOwnNetwork() }, async (t
   await t.resolves(logged(proxy, 'registered session with lease'))
 })
 
-t.test('the examples of docs/proxy.md work', { skip: missingMachines('etcdctl', 'curl') }, async (t) => {
+t.test('the examples of docs/operating/proxy.md work', { skip: missingMachines('etcdctl', 'curl') }, async (t) => {
   const machine = await Machine.start(new Workbench(t))
   await machine.begin('quorate')
-  await machine.begin(example('docs/proxy.md', 'quorate grpc-proxy start'))
+  await machine.begin(example('docs/operating/proxy.md', 'quorate grpc-proxy start'))
   await machine.run(HEALTHY, { ETCDCTL_ENDPOINTS: '127.0.0.1:23790' })
-  t.match(await machine.run(example('docs/proxy.md', 'etcdctl')), /shop\/colour\ngreen\n.*"health"/s)
+  t.match(await machine.run(example('docs/operating/proxy.md', 'etcdctl')), /shop\/colour\ngreen\n.*"health"/s)
 })

@@ -1,4 +1,4 @@
-// Runs the steps of docs/migration.md with real etcd 3.5 and its tools: moves a whole cluster here and back, and a
+// Runs the steps of docs/operating/migration.md with real etcd 3.5 and its tools: moves a whole cluster here and back, and a
 // single member.
 import { cpSync, existsSync } from 'node:fs'
 import { join } from 'node:path'

@@ -1,4 +1,4 @@
-// The procedure of docs/lost-majority.md for a single member with a corrupt value.
+// The procedure of docs/operating/lost-majority.md for a single member with a corrupt value.
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -74,8 +74,8 @@ t.test('the member names the command, which lists the lost key', async (t) => {
 
 t.test('the commands of the manual bring the rest back', async (t) => {
   const script = (
-    example('docs/lost-majority.md', 'quorate snapshot save salvaged.db') +
-    example('docs/lost-majority.md', 'mv /var/lib/etcd')
+    example('docs/operating/lost-majority.md', 'quorate snapshot save salvaged.db') +
+    example('docs/operating/lost-majority.md', 'mv /var/lib/etcd')
   )
     .replaceAll('/var/lib/etcd', dataDir)
     .replaceAll('https://10.0.0.1:2380', peerUrl)

@@ -1,7 +1,7 @@
 // A world of places where members start, crash, lose their disks, get old ones back and see only some of each other.
 // Volumes are unmounted and come back, and a foreign cluster takes over addresses. Members decide with the real rules.
 // Consensus is reduced to what matters here: a cluster has a leader when a majority of its members run and reach each
-// other, and each member that took part then has data. After the failures an operator follows docs/lost-majority.md.
+// other, and each member that took part then has data. After the failures an operator follows docs/operating/lost-majority.md.
 
 import { seededRandom, type SeededRandom } from '#src/base/testing.js'
 import {
@@ -280,7 +280,7 @@ export class World {
 
   // --- the operator
 
-  /** Does what docs/lost-majority.md says, and nothing for a cluster that has its majority and no rival's data. */
+  /** Does what docs/operating/lost-majority.md says, and nothing for a cluster that has its majority and no rival's data. */
   #operate(steps: number): void {
     const withData = this.#places.filter(({ disk }) => disk.log?.isLed === true)
     const living = withData.find(({ disk }) => this.#isAlive(this.#clusters.get(disk.log!.clusterId)!))

@@ -35,7 +35,7 @@ export const launchAll = async (members: readonly ClusterMember[], random: Seede
   }
 }
 
-/** Number of members whose data may be lost: a majority must keep theirs (docs/lost-majority.md). */
+/** Number of members whose data may be lost: a majority must keep theirs (docs/operating/lost-majority.md). */
 const losable = ({ size }: Places): number => Math.floor((size - 1) / 2)
 
 export const STEPS: Readonly<Record<string, Step>> = {
@@ -76,7 +76,7 @@ export const STEPS: Readonly<Record<string, Step>> = {
   },
   'end all, and empty disks': {
     // Founders that are fewer than half of the members would begin anew if the disks of all of them were lost while nobody
-    // else runs (docs/design/0020-members-find-their-place.md, "Limits"). So one founder always keeps its data.
+    // else runs (docs/internals/design/0020-members-find-their-place.md, "Limits"). So one founder always keeps its data.
     isPossible: (places) => losable(places) > 0,
     run: async (places, random) => {
       const { wanted, expect } = places

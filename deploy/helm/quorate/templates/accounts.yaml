@@ -7,7 +7,7 @@
 {{- $password := $rbac.rootPassword | default "" | b64enc | default $kept }}
 {{- $remedy := "Give the password of root in auth.rbac.existingSecret or auth.rbac.rootPassword" }}
 {{- if and $kept (ne $password $kept) (dig "upgradeChecks" true (merge dict .Values)) }}
-{{- fail (printf "auth.rbac.rootPassword differs from the password in the secret %s, and a new value does not change the password in the data. See \"Change the password\" in docs/kubernetes.md" $name) }}
+{{- fail (printf "auth.rbac.rootPassword differs from the password in the secret %s, and a new value does not change the password in the data. See \"Change the password\" in docs/operating/kubernetes.md" $name) }}
 {{- end }}
 {{- if not $password }}
 {{- if not .quorate.isOnline }}

@@ -1,5 +1,5 @@
 // Decides how a member without data finds its place: by joining a cluster, by beginning one with all other founders, or
-// not yet. Pure: what this member knows in, a decision out (docs/design/0020-members-find-their-place.md).
+// not yet. Pure: what this member knows in, a decision out (docs/internals/design/0020-members-find-their-place.md).
 //
 //   empty     no data; a nonce that is new with each start of the process
 //   agreed    the same, and ready to begin a cluster with certain nonces of the others
@@ -139,7 +139,7 @@ export function whyNoBootstrap(
   if (remembers !== undefined) {
     return (
       `${who} has seen cluster ${remembers}, and never bootstraps another by itself; start a member that has the data ` +
-      '(docs/lost-majority.md). To start anew, empty or with --quorate-restore-from, stop all members, then delete ' +
+      '(docs/operating/lost-majority.md). To start anew, empty or with --quorate-restore-from, stop all members, then delete ' +
       `their data directories or give them another --initial-cluster-token${onlyJoins === true ? ', in the state auto' : ''}`
     )
   }

@@ -1,4 +1,4 @@
-// Has a member without data added to a running cluster, or takes its old place there (docs/design/0018). record.ts
+// Has a member without data added to a running cluster, or takes its old place there (docs/internals/design/0018). record.ts
 // describes the stages.
 
 import { type MemberId, NO_MEMBER, hexId } from '../../../base/index.js'

@@ -1,4 +1,4 @@
-// Replaces a member whose data is corrupt or differs from that of the others by a new, empty one (docs/design/0018).
+// Replaces a member whose data is corrupt or differs from that of the others by a new, empty one (docs/internals/design/0018).
 // record.ts describes the stages, and ../plan.ts chooses among the steps of a start.
 
 import { NO_MEMBER, hexId, untilAborted } from '../../../base/index.js'
