@@ -1,7 +1,7 @@
 // Connects to any etcd by URL.
 
 import { X509Certificate } from 'node:crypto'
-import { unknownOption } from '../base/index.js'
+import { unknownOption, errorText } from '../base/index.js'
 import type { Clock, Random, Timer } from '../env/index.js'
 import { Addresses } from './addresses.js'
 import type { ConnectOptions, EtcdClient, TlsOptions } from './api.js'
@@ -82,7 +82,7 @@ const passwordFrom = async (
     if (typeof password !== 'string') throw new TypeError('its result is not a string')
     return password
   } catch (error) {
-    throw new NotSent(`the password function failed: ${error instanceof Error ? error.message : String(error)}`)
+    throw new NotSent(`the password function failed: ${errorText(error)}`)
   } finally {
     timer?.cancel()
     sleep()
@@ -101,7 +101,7 @@ const checkNames = (given: object, names: object): void => {
 }
 
 const refuseFile = (option: string, error: unknown): never => {
-  throw new Error(`tls.${option}: ${error instanceof Error ? error.message : String(error)}`, { cause: error })
+  throw new Error(`tls.${option}: ${errorText(error)}`, { cause: error })
 }
 
 const tlsOf = async (options: TlsOptions, env: ClientEnvironment): Promise<ClientTls> => {

@@ -1,6 +1,7 @@
 // File operations of the log, the snapshots and the value files, behind an interface so that a simulator can lose, tear and delay
 // writes.
 
+import { dirname } from 'node:path'
 import type { Sealer } from './sealer.js'
 
 export interface FileSystem {
@@ -57,6 +58,33 @@ export interface FileHandle {
 
 export interface FileLock {
   release(): Promise<void>
+}
+
+/**
+ * Creates or replaces the file at `path` atomically and durably: after a crash it has the old content or the new one.
+ * `write` fills the file at `temporary`, which must be in the same directory; a failure removes it.
+ */
+export async function replaceFile(
+  fs: FileSystem,
+  path: string,
+  write: (file: FileHandle) => Promise<void>,
+  temporary = `${path}.tmp`,
+): Promise<void> {
+  await fs.remove(temporary)
+  const file = await fs.open(temporary, 'create')
+  try {
+    try {
+      await write(file)
+      await file.syncData()
+    } finally {
+      await file.close()
+    }
+    await fs.rename(temporary, path)
+  } catch (error) {
+    await fs.remove(temporary)
+    throw error
+  }
+  await fs.syncDirectory(dirname(path))
 }
 
 export class FileLocked extends Error {

@@ -5,7 +5,7 @@
 import { type AddressInfo, type Server, type Socket, createServer } from 'node:net'
 import tls from 'node:tls'
 import type { TlsMaterial } from './tls/tls-files.js'
-import { invariant } from '../base/index.js'
+import { invariant, errorText } from '../base/index.js'
 import type { Clock, LogFields, Logger } from '../env/index.js'
 import { type BindChoice, type ListenSpec, addressText, bindChoices } from './address.js'
 import { alternativeNames } from './tls/client-names.js'
@@ -292,7 +292,7 @@ export class Listener {
         this.#authorities = authorities
       }
     } catch (error) {
-      this.#logRejected(socket, error instanceof Error ? error.message : String(error))
+      this.#logRejected(socket, errorText(error))
       socket.end(INTERNAL_ERROR_ALERT, () => socket.destroy())
       return
     }

@@ -1,8 +1,9 @@
 // Accounts of a new cluster (`--quorate-root-password-file`): the user root, and authentication, before clients are served.
 
+import { errorText } from '../base/index.js'
 import { type Accounts, FIRST_REVISION, ROOT } from '../core/auth/index.js'
 import { CallFailed, type LocalChannel, type MethodDescriptor } from '../api/invoker/index.js'
-import { type Call, type Clock, type FileSystem, type Journal, MEMBER, type Status } from '../env/index.js'
+import { type Call, type Clock, type FileSystem, type Journal, MEMBER, type Status, sleep } from '../env/index.js'
 import type { Member } from '../member/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import { StartFailed } from './start-failed.js'
@@ -60,9 +61,9 @@ async function settle(parts: FirstAccountsParts, password: string, serve: () => 
     } catch (error) {
       // A learner joins a cluster that has settled this.
       if (isRefusal(error, errors.notSupportedForLearner) || isSettled(accounts)) break
-      journal.waits(TASK, error instanceof Error ? error.message : String(error))
+      journal.waits(TASK, errorText(error))
     }
-    await new Promise<void>((resolve) => void clock.after(pauseMs, resolve))
+    await sleep(clock, pauseMs)
   }
   journal.waits(TASK, undefined)
 }

@@ -1,5 +1,6 @@
 // Errors of a failed start, with the log lines that report them.
 
+import { errorText } from '../base/index.js'
 import { FileLocked, KeyRefused, type LogFields } from '../env/index.js'
 import { VersionTooLow } from '../member/index.js'
 import { ImportRefused } from './import/index.js'
@@ -32,7 +33,7 @@ export class DiscoveryFailed extends Error {
   readonly fields: LogFields
 
   constructor(cause: unknown, fields: LogFields) {
-    super(cause instanceof Error ? cause.message : String(cause), { cause })
+    super(errorText(cause), { cause })
     this.fields = fields
   }
 }

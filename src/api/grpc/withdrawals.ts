@@ -7,7 +7,7 @@
 // a client that waits behind it with the same lease is told that the session has expired.
 
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
-import { type Call, type Clock, MEMBER } from '../../env/index.js'
+import { type Call, type Clock, MEMBER, sleep } from '../../env/index.js'
 import { errors, etcdserverpb } from '../../proto/index.js'
 import { type Queue, createdAt, deletion, onlyIf, operation } from './queue-requests.js'
 
@@ -55,7 +55,7 @@ export class Withdrawals {
   }
 
   async #retry(left: LeftKey, isUsedAgain: () => boolean): Promise<void> {
-    do await new Promise<void>((resolve) => void this.#clock.after(RETRY_MS, resolve))
+    do await sleep(this.#clock, RETRY_MS)
     while (!isUsedAgain() && !(await this.#isThrough(left, left.reuse !== 'never')))
     this.#underWay--
   }

@@ -1,6 +1,7 @@
 // /health, /livez and /readyz, for load balancers and orchestrators.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import { errorText } from '../../base/index.js'
 import type { Counter, Gauge, Logger } from '../../env/index.js'
 import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
 import { type Respond, goJson, onlyGet, sendError, sendGuessed, sendText, targetOf } from './respond.js'
@@ -58,7 +59,7 @@ const health = ({ source, metrics, logger, requestTimeoutMs }: HealthOptions): R
       await inTime(read, requestTimeoutMs, 'context deadline exceeded')
       return ''
     } catch (error) {
-      return `RANGE ERROR:${textOf(error)}`
+      return `RANGE ERROR:${errorText(error)}`
     }
   }
   return (request, response) => {
@@ -155,7 +156,7 @@ class Checks {
           return source.isLearner() ? 'not supported for learner' : undefined
       }
     } catch (error) {
-      return textOf(error)
+      return errorText(error)
     }
   }
 
@@ -172,7 +173,6 @@ const forClients = async (source: HealthSource, read: Promise<void>): Promise<vo
   if (refusal !== undefined) throw new Error(refusal)
 }
 
-const textOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
 
 /** Rejects with `late` after `limitMs`, whatever the member waits for: readers before this one, a leader, its disk. */
 export const inTime = async <T>(answer: Promise<T>, limitMs: number, late: string): Promise<T> => {
@@ -190,6 +190,6 @@ export const inTime = async <T>(answer: Promise<T>, limitMs: number, late: strin
 /** Responds even after a bug in a check, so that the client does not wait. */
 const answerFailure = (work: Promise<void>, response: ServerResponse): void => {
   work.catch((error: unknown) => {
-    sendError(response, 500, textOf(error))
+    sendError(response, 500, errorText(error))
   })
 }

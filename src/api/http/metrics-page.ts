@@ -1,5 +1,6 @@
 import { promisify } from 'node:util'
 import { gzip } from 'node:zlib'
+import { errorText } from '../../base/index.js'
 import { METRICS_CONTENT_TYPE, type MetricsRegistry } from '../../telemetry/metrics/index.js'
 import { type Respond, send, sendError } from './respond.js'
 
@@ -26,7 +27,7 @@ export const metricsPage = (registry: MetricsRegistry): Respond => {
       })
       .catch((error: unknown) => {
         byCode.get('500')?.inc()
-        const text = error instanceof Error ? error.message : String(error)
+        const text = errorText(error)
         sendError(response, 500, `An error has occurred while serving metrics:\n\n${text}`)
       })
       .finally(() => underWay--)

@@ -1,5 +1,6 @@
 // Lists and verifies the contents of an archive.
 
+import { errorText } from '../../base/index.js'
 import type { KeyRefused } from '../../env/index.js'
 import type { Archive } from './archive.js'
 import { cover, NotInArchive } from './moment.js'
@@ -75,7 +76,7 @@ const examine = async (part: string, read: () => Promise<ArchiveFinding['facts']
   try {
     return { part, facts: await read(), problem: undefined }
   } catch (error) {
-    return { part, facts: {}, problem: error instanceof Error ? error.message : String(error) }
+    return { part, facts: {}, problem: errorText(error) }
   }
 }
 

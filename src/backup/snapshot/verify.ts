@@ -1,7 +1,7 @@
 // Verifies a data directory, ours or etcd's, and reports its contents and problems.
 
 import { crc32c } from '@node-rs/crc32'
-import { hexId } from '../../base/index.js'
+import { hexId, errorText } from '../../base/index.js'
 import type { Backend, Clock, FileSystem, Logger, StoreFolder } from '../../env/index.js'
 import { Keyring, type SecretKey, sealedFileSystem } from '../../storage/encryption/index.js'
 import { noMetrics, silentLogger } from '../../env/index.js'
@@ -121,7 +121,7 @@ const examine = async (part: string, read: () => Promise<Finding['facts']>): Pro
   try {
     return { part, facts: await read(), problem: undefined }
   } catch (error) {
-    return { part, facts: {}, problem: error instanceof Error ? error.message : String(error) }
+    return { part, facts: {}, problem: errorText(error) }
   }
 }
 

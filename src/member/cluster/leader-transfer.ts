@@ -3,7 +3,7 @@
 
 import type { Membership } from '../../core/apply/index.js'
 import { type MemberId, NO_MEMBER, formatMs, hexId } from '../../base/index.js'
-import type { Clock, Logger, Status } from '../../env/index.js'
+import { type Clock, type Logger, type Status, sleep } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { Leadership } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
@@ -97,7 +97,7 @@ export class LeaderTransfer {
     this.#host.driver.transferLeader(target)
     while (!isOver()) {
       if (signal?.aborted === true || clock.monotonicMs() - startedMs >= limitMs) return false
-      await new Promise<void>((resolve) => clock.after(LOOK_MS, resolve))
+      await sleep(clock, LOOK_MS)
     }
     logger.info('leadership transfer finished', {
       'local-member-id': hexId(self),

@@ -1,7 +1,7 @@
 // Drives consensus: feeds the pure core with input and carries out its `Ready` batches. Log writes overlap with
 // everything that does not depend on them (docs/architecture.md, "the way of a write").
 
-import type { Index, MemberId, Term } from '../../base/index.js'
+import { type Index, type MemberId, type Term, asError } from '../../base/index.js'
 import type { Clock, LogSnapshot, LogStorage, Logger, Timer } from '../../env/index.js'
 import { raftpb } from '../../proto/index.js'
 import type { Acceptance, AppendJob, RawNode, Ready } from '../../core/raft/index.js'
@@ -312,7 +312,7 @@ export class RaftDriver {
     if (this.#stopped) return
     this.#stopped = true
     this.#logger.error('consensus stopped', { error })
-    this.#observer.onFatal(error instanceof Error ? error : new Error(String(error)))
+    this.#observer.onFatal(asError(error))
   }
 }
 

@@ -6,7 +6,7 @@
 //
 // Rejected: a fixed speed. It is too slow for an idle cluster and too fast for a thin link.
 
-import type { Clock, Timer } from '../../env/index.js'
+import { type Clock, type Timer, sleep } from '../../env/index.js'
 import type { CommitTimes } from '../consensus/commit-times.js'
 
 /** One MiB/s in bytes per millisecond, the unit of all speeds here. */
@@ -63,7 +63,7 @@ export async function* paced(
       yield chunk
       const nowMs = clock.monotonicMs()
       dueMs = Math.max(dueMs, nowMs - SLACK_MS) + chunk.length / speed
-      if (dueMs - nowMs >= SLACK_MS) await new Promise<void>((resolve) => clock.after(dueMs - nowMs, resolve))
+      if (dueMs - nowMs >= SLACK_MS) await sleep(clock, dueMs - nowMs)
     }
   } finally {
     ended.removeEventListener('abort', cancel)

@@ -1,6 +1,7 @@
 // Writes applied changes to the backend, one atomic batch at a time, when enough changes or enough time have
 // accumulated. Writes are durable through the log and wait for none of this; the backend only shortens recovery.
 
+import { asError } from '../../base/index.js'
 import { type AppliedPoint, type RowBuffer, type StateMachine, collectBatch } from '../../core/apply/index.js'
 import type { Backend, BackendView, Clock, Histogram, LogSnapshot, Random, Timer } from '../../env/index.js'
 import type { Store } from '../../core/mvcc/index.js'
@@ -283,7 +284,7 @@ export class BackendCommitter {
       this.#failure = new CommitFailed('the backend failed', { cause })
       for (const { reject } of captures) reject(this.#failure)
       this.#dropCaptures(this.#failure)
-      this.#onFatal(cause instanceof Error ? cause : new Error(String(cause)))
+      this.#onFatal(asError(cause))
       return
     }
     this.#duration.observe((this.#clock.monotonicMs() - startedMs) / 1000)

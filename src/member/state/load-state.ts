@@ -2,7 +2,7 @@
 
 import { AlarmSet, type AppliedPoint, Membership, RowBuffer, readAppliedPoint } from '../../core/apply/index.js'
 import { Accounts } from '../../core/auth/index.js'
-import { EMPTY_BYTES, NO_INDEX, NO_TERM } from '../../base/index.js'
+import { EMPTY_BYTES, NO_INDEX, NO_TERM, asError } from '../../base/index.js'
 import type { Backend, BackendSlice, Bucket, Clock, Logger, Metrics } from '../../env/index.js'
 import { CHECKPOINT_INTERVAL_MS, Lessor } from '../../core/lease/index.js'
 import { type CompactionObserver, type Restore, Store, type StoreOptions } from '../../core/mvcc/index.js'
@@ -65,7 +65,7 @@ export async function loadState(backend: Backend, options: LoadOptions, restored
     compactionSleepMs: options.compactionSleepMs,
     onRows: options.onRows,
     ...(options.compactions !== undefined && { compactions: options.compactions }),
-    onFailure: (error) => options.onFatal(error instanceof Error ? error : new Error(String(error))),
+    onFailure: (error) => options.onFatal(asError(error)),
     onLeasedKey: (key, lease) => {
       if (!lessor.attach(lease, key)) {
         logger.warn('a key names a lease that does not exist', { 'lease-id': lease })

@@ -1,7 +1,7 @@
 // Keeps the log on disk short: after enough entries, records that the backend holds everything up to the applied index,
 // and releases older segments.
 
-import { type Index, index as toIndex } from '../../base/index.js'
+import { type Index, index as toIndex, asError } from '../../base/index.js'
 import type { LogSnapshot, LogStorage, Logger } from '../../env/index.js'
 import { type BackendCommitter, CommitFailed } from './backend-committer.js'
 
@@ -115,6 +115,6 @@ export class LogSnapshots {
   #failed(error: unknown): void {
     this.#logger.error('failed to save snapshot', { error })
     // A failed committer has reported its error itself.
-    if (!(error instanceof CommitFailed)) this.#onFatal(error instanceof Error ? error : new Error(String(error)))
+    if (!(error instanceof CommitFailed)) this.#onFatal(asError(error))
   }
 }

@@ -1,6 +1,6 @@
 // Asks who answers at a peer URL, without opening a lane: every release refuses the handshake with its identity.
 
-import { NO_MEMBER } from '../../base/index.js'
+import { NO_MEMBER, errorText } from '../../base/index.js'
 import { quoratepeer } from '../../proto/index.js'
 import type { PeerContext } from './context.js'
 import { DialedCall } from './dialed-call.js'
@@ -20,7 +20,7 @@ export function identify(context: PeerContext, url: string): Promise<quoratepeer
       signal.throwIfAborted()
       channel = context.dial(route)
     } catch (error) {
-      return resolve(error instanceof Error ? error.message : String(error))
+      return resolve(errorText(error))
     }
     const settle = (answer: quoratepeer.HelloAck | string): void => {
       timer.cancel()

@@ -10,7 +10,7 @@
 // Forwarded proposals are kept for the next dial: they are sent only once, and their proposer would not learn that they
 // were dropped.
 
-import { type MemberId, hexId } from '../../base/index.js'
+import { type MemberId, hexId, errorText } from '../../base/index.js'
 import type { Timer } from '../../env/index.js'
 import { quoratepeer, type raftpb } from '../../proto/index.js'
 import { DialedCallback } from './callback.js'
@@ -275,7 +275,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     try {
       this.#channel = this.#context.dial(route)
     } catch (error) {
-      this.#fail(error instanceof Error ? error.message : String(error), PEER_LIMITS.refusedRedialMs)
+      this.#fail(errorText(error), PEER_LIMITS.refusedRedialMs)
       return
     }
     this.#call = new DialedCall(this.#channel, this.#kind.path, quoratepeer.LaneReplyCodec, this)

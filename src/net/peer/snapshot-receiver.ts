@@ -3,7 +3,7 @@
 
 import { createHash } from 'node:crypto'
 import { crc32c } from '@node-rs/crc32'
-import { type MemberId, NO_MEMBER, RingQueue, equalBytes, hexId } from '../../base/index.js'
+import { type MemberId, NO_MEMBER, RingQueue, equalBytes, hexId, errorText } from '../../base/index.js'
 import {
   type CancelCause,
   Code,
@@ -184,7 +184,7 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
       instruments.snapshotReceiveSeconds.observe((this.#context.nowMs() - startMs) / 1000)
       this.#finish(SnapshotCode.SNAPSHOT_OK, '', sizeBytes)
     } catch (error) {
-      const text = error instanceof Error ? error.message : String(error)
+      const text = errorText(error)
       logger.warn('failed to save incoming database snapshot', { ...fields, error: text })
       instruments.snapshotReceiveFailures.inc()
       this.#finish(error instanceof TransferFailed ? error.code : SnapshotCode.SNAPSHOT_IO_ERROR, text, 0)

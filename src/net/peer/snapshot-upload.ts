@@ -8,7 +8,7 @@
 
 import { createHash } from 'node:crypto'
 import { crc32c } from '@node-rs/crc32'
-import { type MemberId, formatMs, hexId } from '../../base/index.js'
+import { type MemberId, formatMs, hexId, errorText } from '../../base/index.js'
 import { Writer, quoratepeer, raftpb } from '../../proto/index.js'
 import type { PeerContext, Route } from './context.js'
 import { type CallListener, DialedCall } from './dialed-call.js'
@@ -69,7 +69,7 @@ export class SnapshotUpload implements CallListener<quoratepeer.SnapshotReply> {
     try {
       isDone = await this.#transfer(message, source)
     } catch (error) {
-      this.#problem ??= error instanceof Error ? error.message : String(error)
+      this.#problem ??= errorText(error)
     } finally {
       check.cancel()
       signal.removeEventListener('abort', onAbort)

@@ -1,6 +1,6 @@
 // Receives a snapshot from a member of etcd: the raft message and then the database file, in one request.
 
-import { type MemberId, hexId } from '../../base/index.js'
+import { type MemberId, hexId, errorText } from '../../base/index.js'
 import type { SnapshotReceipt } from '../../env/index.js'
 import { MalformedMessage, raftpb } from '../../proto/index.js'
 import type { PeerContext } from '../peer/context.js'
@@ -32,7 +32,7 @@ export async function takeSnapshot(
   try {
     ;({ message, rest } = await readHead(body))
   } catch (error) {
-    const text = error instanceof Error ? error.message : String(error)
+    const text = errorText(error)
     return { status: 400, text: `failed to decode raft message (${text})` }
   }
   const at = message.snapshot?.metadata
@@ -90,7 +90,7 @@ async function receive(
     instruments.snapshotReceiveSeconds.observe((context.nowMs() - startMs) / 1000)
     return undefined
   } catch (error) {
-    const text = error instanceof Error ? error.message : String(error)
+    const text = errorText(error)
     logger.warn('failed to save incoming database snapshot', { ...fields, error: text })
     instruments.snapshotReceiveFailures.inc()
     return { status: 500, text: `failed to save KV snapshot (${text})` }

@@ -7,7 +7,7 @@
 //                       waiting <---------+
 
 import type { ClientRequest, IncomingMessage } from 'node:http'
-import { type MemberId, hexId } from '../../base/index.js'
+import { type MemberId, hexId, errorText } from '../../base/index.js'
 import type { Timer } from '../../env/index.js'
 import { MalformedMessage, type raftpb } from '../../proto/index.js'
 import type { Complaints } from '../peer/complaints.js'
@@ -99,7 +99,7 @@ export class StreamReader {
       const path = `/raft/stream/${this.#kind}/${hexId(context.options.memberId)}`
       request = dialer.request(this.#url, path, 'GET', id, true)
     } catch (error) {
-      this.#fail(error instanceof Error ? error.message : String(error))
+      this.#fail(errorText(error))
       return
     }
     this.#request = request

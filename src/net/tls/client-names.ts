@@ -2,6 +2,7 @@
 
 import { lookup, reverse } from 'node:dns/promises'
 import type { PeerCertificate } from 'node:tls'
+import { errorText } from '../../base/index.js'
 import { ipBytes, sameIp } from '../ip-address.js'
 
 export interface NameLookup {
@@ -54,7 +55,7 @@ async function leadsTo(address: string, dns: readonly string[], names: NameLooku
     try {
       return await find
     } catch (error) {
-      failure = ` (${error instanceof Error ? error.message : String(error)})`
+      failure = ` (${errorText(error)})`
       return []
     }
   }

@@ -4,6 +4,7 @@
 import { type KeyObject, X509Certificate, createPrivateKey } from 'node:crypto'
 import { readFileSync, statSync } from 'node:fs'
 import { createSecureContext } from 'node:tls'
+import { asError } from '../../base/index.js'
 import { type TlsError, plainText } from './handshake-text.js'
 
 /** PEM texts; chains are allowed. */
@@ -67,7 +68,7 @@ function lastGood<T>(
       value = next()
       onReplaced?.(paths, undefined)
     } catch (error) {
-      onReplaced?.(paths, error instanceof Error ? error : new Error(String(error)))
+      onReplaced?.(paths, asError(error))
     }
     return value
   }

@@ -8,6 +8,7 @@ import {
   TLSSocket,
   checkServerIdentity,
 } from 'node:tls'
+import { errorText } from '../../base/index.js'
 import { type NameLookup, addressRefusal } from './client-names.js'
 import { addressOf } from '../remote.js'
 import { type TlsMaterial, plainHex } from './tls-files.js'
@@ -65,7 +66,7 @@ export async function lateRefusalOf(socket: TLSSocket, settings: TlsSettings): P
     const serial = serialsOf(certificate).find((number) => revoked.has(number))
     return serial === undefined ? undefined : `transport: certificate serial ${serial} revoked`
   } catch (error) {
-    return error instanceof Error ? error.message : String(error)
+    return errorText(error)
   }
 }
 

@@ -1,5 +1,6 @@
 // Identifies the data directory and checks that it is writable, before anything in it is opened.
 
+import { errorText } from '../../base/index.js'
 import type { ServerConfig } from '../config/index.js'
 import type { FileSystem, Logger } from '../../env/index.js'
 import type { Folders } from '../../host/index.js'
@@ -69,7 +70,7 @@ async function failAs(purpose: string, work: () => Promise<void>): Promise<void>
   try {
     await work()
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error)
+    const why = errorText(error)
     throw new Error(`cannot ${purpose}: ${why}`, { cause: error })
   }
 }

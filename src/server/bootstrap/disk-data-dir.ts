@@ -3,14 +3,7 @@
 import { type Index, formatMs } from '../../base/index.js'
 import type { ServerConfig } from '../config/index.js'
 import type { MemberEncryption } from '../../storage/encryption/index.js'
-import {
-  type Backend,
-  type BackendFolders,
-  type FileSystem,
-  type LogProvider,
-  type StoreFolder,
-  exponentialBuckets,
-} from '../../env/index.js'
+import { type Backend, type BackendFolders, type FileSystem, type LogProvider, type StoreFolder, exponentialBuckets, sleep } from '../../env/index.js'
 import type { DatabaseReceipt, IndexBuilder, VersionMark } from '../../member/index.js'
 import { ReceivedDatabase } from '../import/index.js'
 import { outlineOf } from '../../core/mvcc/index.js'
@@ -245,7 +238,7 @@ export class DiskDataDir implements DataDir {
       signal?.throwIfAborted()
       if (isLong && !isReported) logger.info('db file is flocked by another process, or taking too long', { path })
       isReported ||= isLong
-      await new Promise<void>((resolve) => clock.after(LOCK_RETRY_MS, resolve))
+      await sleep(clock, LOCK_RETRY_MS)
       await this.#encryption?.reread()
     }
   }

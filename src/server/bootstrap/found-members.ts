@@ -1,7 +1,7 @@
 // Finds the members of a new cluster by SRV records or a registry if the flags do not list them. The implementation is
 // loaded only when it is needed.
 
-import type { MemberId } from '../../base/index.js'
+import { type MemberId, errorText } from '../../base/index.js'
 import { type ServerConfig, clusterText, duplicateUrl, parseCluster, quote, urlTexts } from '../config/index.js'
 import type { RegistryAccess, RegistryView } from '../discovery/index.js'
 import type { Clock, Logger, Resolver } from '../../env/index.js'
@@ -32,7 +32,7 @@ export async function membersFromDnsInTime(
     try {
       return await membersFromDns(config, hasLog, parts)
     } catch (error) {
-      await wait(error instanceof Error ? error.message : String(error))
+      await wait(errorText(error))
     }
   }
 }
@@ -71,7 +71,7 @@ export async function membersFromDns(
       peerNames: { serverName: text.includes('https://') ? certified : undefined },
     }
   } catch (cause) {
-    const text = cause instanceof Error ? cause.message : String(cause)
+    const text = errorText(cause)
     throw new Error(`error setting up initial cluster: ${text}`, { cause })
   }
 }

@@ -1,6 +1,6 @@
 // Checks the flags of a member that starts with --initial-cluster-state=new or existing, as etcd does.
 
-import { type MemberId, hexId } from '../../base/index.js'
+import { type MemberId, hexId, errorText } from '../../base/index.js'
 import {
   type LookupHost,
   SERVER_VERSION,
@@ -11,7 +11,7 @@ import {
   urlInequality,
   urlTexts,
 } from '../config/index.js'
-import type { Clock, Logger } from '../../env/index.js'
+import { type Clock, type Logger, sleep } from '../../env/index.js'
 import { type FirstStart, type InitialMember, initialMembers } from '../../member/index.js'
 import { type MemberRecord, computeClusterId } from '../../proto/index.js'
 import { type ExistingCluster, type FetchPage, clusterFrom, downgradeFrom, versionsFrom } from './existing-cluster.js'
@@ -81,7 +81,7 @@ export async function planJoin(config: ServerConfig, parts: StartCheckParts): Pr
   if (problem !== undefined) throw new Error(problem)
   const { fetch, logger } = parts
   const existing = await clusterFrom(otherUrls(config), CLUSTER_LIMIT_MS, fetch, logger).catch((error: unknown) => {
-    throw new Error(`cannot fetch cluster info from peer urls: ${textOf(error)}`, { cause: error })
+    throw new Error(`cannot fetch cluster info from peer urls: ${errorText(error)}`, { cause: error })
   })
   const memberId = await ownIdIn(existing, config, parts)
   const others = existing.members.filter(({ id }) => id !== memberId)
@@ -173,7 +173,6 @@ function describe({ clusterId, members }: ExistingCluster): string {
   return `{ClusterID:${hexId(clusterId)} Members:[${texts.join(' ')}] RemovedMemberIDs:[]}`
 }
 
-const textOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
 
 /** Retries each second for half a minute. */
 export function patientLookup({ clock, logger, lookup }: Omit<StartCheckParts, 'fetch'>): LookupHost {
@@ -186,7 +185,7 @@ export function patientLookup({ clock, logger, lookup }: Omit<StartCheckParts, '
         if (clock.monotonicMs() >= deadlineMs) throw error
         logger.warn('failed to resolve URL Host', { host: hostname, 'retry-interval': '1s', error })
       }
-      await new Promise<void>((resolve) => clock.after(RESOLVE_RETRY_MS, resolve))
+      await sleep(clock, RESOLVE_RETRY_MS)
     }
   }
 }

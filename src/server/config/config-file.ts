@@ -1,5 +1,6 @@
 // Reads the configuration file: YAML, which includes JSON. With a file, flags and environment variables are ignored.
 
+import { errorText } from '../../base/index.js'
 import { type FileEntry, readDocument } from './file-schema.js'
 import { parseGates } from './feature-gates.js'
 import { type FlagName, rowOf } from './flag-table.js'
@@ -122,6 +123,6 @@ export const fileError = (path: string, error: unknown): string => {
     case 'ENOTDIR':
       return `open ${path}: not a directory`
     default:
-      return `open ${path}: ${error instanceof Error ? error.message : String(error)}`
+      return `open ${path}: ${errorText(error)}`
   }
 }

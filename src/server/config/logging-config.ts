@@ -1,5 +1,6 @@
 // Checks the logging flags in etcd's order and returns the settings of the logger.
 
+import { errorText } from '../../base/index.js'
 import { type ExitOutcome, exit } from './outcome.js'
 import { type Parsed, failed, parsed } from './go-number.js'
 import { quote } from './go-text.js'
@@ -110,7 +111,7 @@ const parseJson = (text: string): Parsed<unknown> => {
   try {
     return parsed(JSON.parse(text) as unknown)
   } catch (error) {
-    const message = error instanceof Error ? error.message : String(error)
+    const message = errorText(error)
     // V8 reports the token that it expected where the text ends.
     const isCutOff = /end of JSON input/.test(message) || Number(/at position (\d+)/.exec(message)?.[1]) >= text.length
     return failed(isCutOff ? 'unexpected end of JSON input' : message)

@@ -1,5 +1,6 @@
 // Checks of --initial-cluster that etcd makes before a member without a log starts a new cluster.
 
+import { errorText } from '../../base/index.js'
 import { quoteList, quote } from './go-text.js'
 import type { ServerConfig } from './server-config.js'
 import { type ListenUrl, canonicalHost, isIp, isUnix, joinHostPort, urlTexts } from './urls.js'
@@ -60,7 +61,7 @@ export const urlInequality = async (
     const i = firstA.findIndex((text, at) => text !== firstB[at])
     return `resolved urls: ${quote(firstA[i] ?? '')} != ${quote(firstB[i] ?? '')}`
   } catch (error) {
-    return error instanceof Error ? error.message : String(error)
+    return errorText(error)
   }
 }
 

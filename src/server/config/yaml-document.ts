@@ -2,6 +2,7 @@
 // JSON form.
 
 import { type Document, type ParsedNode, type ScalarTag, type YAMLError, parseAllDocuments } from 'yaml'
+import { errorText } from '../../base/index.js'
 import { type Parsed, failed, parsed } from './go-number.js'
 import { decodeYaml } from './yaml-text.js'
 
@@ -53,7 +54,7 @@ export const parseYaml = (bytes: Uint8Array): Parsed<unknown> => {
     const unfit = jsonProblem(content)
     return unfit === undefined ? parsed(content) : failure(unfit)
   } catch (error) {
-    return failure(`yaml: ${error instanceof Error ? error.message : String(error)}`)
+    return failure(`yaml: ${errorText(error)}`)
   }
 }
 

@@ -5,7 +5,7 @@
 import { formatMs } from '../../base/index.js'
 import type { MemberId } from '../../base/index.js'
 import { parseCluster } from '../config/index.js'
-import type { Clock, LogFields, Logger } from '../../env/index.js'
+import { type Clock, type LogFields, type Logger, sleep } from '../../env/index.js'
 import { MemberList, memberKey, membersPrefix, parseSize, sizeKey } from './member-list.js'
 import type { Registry, RegistryEntry } from './registry.js'
 
@@ -199,6 +199,6 @@ class Joining {
     this.#failures++
     const backoffMs = 1000 * 2 ** Math.min(this.#failures, BACKOFF_POWER_MAX)
     logger.warn('retry connecting to discovery service', { reason, backoff: formatMs(backoffMs) })
-    await new Promise<void>((resolve) => clock.after(backoffMs, resolve))
+    await sleep(clock, backoffMs)
   }
 }

@@ -2,6 +2,7 @@
 
 import { posix } from 'node:path'
 import type { ChannelCredentials } from '@grpc/grpc-js'
+import { errorText } from '../../base/index.js'
 import { Client, parseEndpoint } from '../../client/index.js'
 import { splitHostPort } from '../config/index.js'
 import type { Clock, LogFields, Logger } from '../../env/index.js'
@@ -37,7 +38,7 @@ export async function joinThroughRegistry(
   try {
     return await join(request, access, parts)
   } catch (error) {
-    throw new Error(`failed to join discovery cluster (${error instanceof Error ? error.message : String(error)})`, {
+    throw new Error(`failed to join discovery cluster (${errorText(error)})`, {
       cause: error,
     })
   }

@@ -1,6 +1,6 @@
 // Reads and writes the keys of the cluster that serves as registry, through the member that answers first.
 
-import { EMPTY_BYTES } from '../../base/index.js'
+import { EMPTY_BYTES, errorText } from '../../base/index.js'
 import { type Client, callFailure } from '../../client/index.js'
 import { type Clock, Code } from '../../env/index.js'
 import { etcdserverpb, mvccpb } from '../../proto/index.js'
@@ -133,7 +133,7 @@ export class RemoteRegistry implements Registry {
 /** Throws etcd's error. Every timeout becomes "context deadline exceeded", with the original error as cause. */
 const rethrow = (error: unknown): never => {
   const failure = callFailure(error)
-  const text = failure?.details ?? (error instanceof Error ? error.message : String(error))
+  const text = failure?.details ?? (errorText(error))
   if (Number(failure?.code) === Code.deadlineExceeded) throw new Error('context deadline exceeded', { cause: error })
   const isAway = failure === undefined && text.startsWith('no connection to ')
   throw new Error(isAway ? `context deadline exceeded (${text})` : text, { cause: error })

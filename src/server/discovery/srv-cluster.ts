@@ -1,5 +1,6 @@
 // Finds the members of a new cluster by SRV records, like etcd's client/pkg/srv/srv.go.
 
+import { errorText } from '../../base/index.js'
 import { type ListenUrl, canonicalHost, isIp, joinHostPort, urlTexts } from '../config/index.js'
 import type { Logger, Resolver } from '../../env/index.js'
 
@@ -31,7 +32,7 @@ export async function clusterFromSrv(query: SrvQuery, resolver: Resolver, logger
       nodes.push(...(await nodesOf(name, scheme, query, resolver)))
     } catch (cause) {
       error = cause
-      failures.push(textOf(cause))
+      failures.push(errorText(cause))
     }
     logger.info(`get cluster for ${service} SRV`, {
       'service-scheme': scheme,
@@ -67,7 +68,7 @@ async function nodesOf(service: string, scheme: string, query: SrvQuery, resolve
         const addresses = await socketAddresses(host, String(port), resolver)
         match = addresses.map((text) => own.get(text)).find((url) => url !== undefined)
       } catch (error) {
-        failure = textOf(error)
+        failure = errorText(error)
         continue
       }
       // An empty own name is numbered like the other members.
@@ -78,7 +79,7 @@ async function nodesOf(service: string, scheme: string, query: SrvQuery, resolve
     if (nodes.length === 0 && failure !== undefined) throw new Error(failure)
     return nodes
   } catch (cause) {
-    throw new Error(`error querying DNS SRV records for _${service} ${textOf(cause)}`, { cause })
+    throw new Error(`error querying DNS SRV records for _${service} ${errorText(cause)}`, { cause })
   }
 }
 
@@ -91,4 +92,3 @@ async function socketAddresses(hostname: string, port: string, resolver: Resolve
   return addresses.map((address) => `${canonicalHost(address)} ${port}`)
 }
 
-const textOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))

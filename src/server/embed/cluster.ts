@@ -1,5 +1,6 @@
 // `startCluster`: several members in this process. Tests can cut their links, and stop and start them.
 
+import { sleep } from '../../env/index.js'
 import { systemClock } from '../../host/index.js'
 import { MemoryDisk, MemoryLogs, MemoryStores } from '../../storage/index.js'
 import type { ClusterMember, ClusterOptions, EtcdCluster } from './api.js'
@@ -65,7 +66,7 @@ export async function startCluster(size: number, options: ClusterOptions = {}): 
       for (;;) {
         const leader = members.find(({ isLeader }) => isLeader)
         if (leader !== undefined) return leader
-        await new Promise<void>((resolve) => systemClock.after(LEADER_LOOK_MS, resolve))
+        await sleep(systemClock, LEADER_LOOK_MS)
       }
     },
   }

@@ -16,18 +16,7 @@
 
 import type { AppliedPoint } from '../../core/apply/index.js'
 import { type Index, NO_INDEX, formatMs, index as toIndex } from '../../base/index.js'
-import type {
-  Backend,
-  Clock,
-  FileSystem,
-  LogEntry,
-  LogSnapshot,
-  LogStorage,
-  Logger,
-  RecoveredLog,
-  RowSource,
-  Timer,
-} from '../../env/index.js'
+import { type Backend, type Clock, type FileSystem, type LogEntry, type LogSnapshot, type LogStorage, type Logger, type RecoveredLog, type RowSource, type Timer, sleep } from '../../env/index.js'
 import { type Member, type Started, appliedIndexOf, asCompleted, leaveDatabase } from '../../member/index.js'
 import {
   BboltCorrupt,
@@ -352,7 +341,7 @@ export class KeptDatabase {
     try {
       const { snapshot, view } = await this.#member!.capture()
       const { index } = snapshot
-      const rest = (): Promise<void> => new Promise((resolve) => clock.after(REST_MS, resolve))
+      const rest = (): Promise<void> => sleep(clock, REST_MS)
       try {
         // The member is installing a snapshot.
         if (index < this.#recorded) return

@@ -1,6 +1,6 @@
 // Simulated write latency of storage in memory: none, unless a test sets a delay.
 
-import type { Clock } from '../../env/index.js'
+import { type Clock, sleep } from '../../env/index.js'
 
 const AT_ONCE = Promise.resolve()
 
@@ -18,7 +18,7 @@ export class MemoryDisk {
   written(): Promise<void> {
     if (this.delayMs === 0) return this.#last ?? AT_ONCE
     const before = this.#last
-    const delay = new Promise<void>((resolve) => this.#clock.after(this.delayMs, resolve))
+    const delay = sleep(this.#clock, this.delayMs)
     const written: Promise<void> = delay
       .then(() => before)
       .then(() => {

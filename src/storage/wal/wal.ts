@@ -1,6 +1,6 @@
 // The write side of the log: each batch takes one write and at most one sync; segments are rotated between batches.
 
-import { type Index, formatMs, invariant } from '../../base/index.js'
+import { type Index, formatMs, invariant, errorText } from '../../base/index.js'
 import {
   WalFailed,
   type Clock,
@@ -479,7 +479,7 @@ export class Wal implements LogStorage {
   }
 
   #fail(cause: unknown): void {
-    const why = cause instanceof Error ? cause.message : String(cause)
+    const why = errorText(cause)
     this.#failure = new WalFailed(`${this.#directory}: the log failed: ${why}`, cause)
     const doomed = [...this.#batch, ...this.#waiting]
     this.#batch = []

@@ -6,6 +6,7 @@
 import { readFileSync } from 'node:fs'
 import http, { type IncomingMessage } from 'node:http'
 import type { RequestOptions } from 'node:https'
+import { errorText } from '../../base/index.js'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
@@ -104,7 +105,7 @@ const ask = async (url: URL, env: Environment, timeoutMs: number): Promise<{ sta
 /** The error for a name with several addresses has no text of its own, but an error for each address. */
 const causeOf = (error: unknown): string => {
   if (error instanceof AggregateError) return error.errors.map(causeOf).join(', ')
-  return error instanceof Error ? error.message : String(error)
+  return errorText(error)
 }
 
 /** Certificate and key of the server itself, for servers that require client certificates. */

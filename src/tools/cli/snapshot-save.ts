@@ -1,3 +1,4 @@
+import { errorText } from '../../base/index.js'
 import { callFailure, Client, type ClientOptions } from '../../client/index.js'
 import { STORE_FOLDERS } from '../../env/index.js'
 import { giveToOwner, nodeFileSystem, nodeFolders, systemClock } from '../../host/index.js'
@@ -56,7 +57,7 @@ export const save: Subcommand = {
       process.stdout.write(`Snapshot saved at ${path}\n`)
       if (version !== '') process.stdout.write(`Server version ${version}\n`)
     } catch (error) {
-      const message = callFailure(error)?.details ?? (error instanceof Error ? error.message : String(error))
+      const message = callFailure(error)?.details ?? (errorText(error))
       throw new CommandFailed(message, Exit.interrupted)
     } finally {
       progress.end()

@@ -1,6 +1,6 @@
 // `quorate verify --plan`: prints what the next start of a member with these flags would do, and changes nothing.
 
-import { formatMs } from '../../base/index.js'
+import { formatMs, errorText } from '../../base/index.js'
 import { type ExitOutcome, humanBytes } from '../../server/config/index.js'
 import { silentLogger } from '../../env/index.js'
 import { nodeFileSystem, nodeFolders, processMemory, systemClock } from '../../host/index.js'
@@ -30,7 +30,7 @@ export async function verifyPlan(words: readonly string[]): Promise<number> {
     if (forecast.steps.at(-1)?.kind === 'refuse') throw new Error('the start would be refused')
     return Exit.ok
   } catch (error) {
-    process.stderr.write(`Error: ${error instanceof Error ? error.message : String(error)}\n`)
+    process.stderr.write(`Error: ${errorText(error)}\n`)
     return Exit.failed
   }
 }

@@ -4,7 +4,7 @@
 import { RequestGenerator } from '#src/core/apply/testing-generator.js'
 import { Model } from '#src/core/apply/testing-model.js'
 import { MIN_TTL_SECONDS, type Plain, TestMachine, plain, plainResponse, stateOf } from '#src/core/apply/testing.js'
-import type { LeaseId } from '#src/base/index.js'
+import { type LeaseId, asError } from '#src/base/index.js'
 import { seededRandom, type SeededRandom } from '#src/base/testing.js'
 import {
   ANONYMOUS,
@@ -450,7 +450,7 @@ export class World {
   #die(life: Life, error: unknown): void {
     if (life.isOver) return
     life.isOver = true
-    life.failure = error instanceof Error ? error : new Error(String(error))
+    life.failure = asError(error)
   }
 
   // --- checks

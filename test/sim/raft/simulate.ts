@@ -1,5 +1,6 @@
 // Runs one seed from start to end, and reports a failure.
 
+import { asError } from '#src/base/index.js'
 import { HARMLESS } from './options.js'
 import type { SimOptions } from './options.js'
 import { World } from './world.js'
@@ -23,7 +24,7 @@ export const simulate = (
     world.heal()
     return { world, error: undefined }
   } catch (error) {
-    return { world, error: error instanceof Error ? error : new Error(String(error)) }
+    return { world, error: asError(error) }
   }
 }
 

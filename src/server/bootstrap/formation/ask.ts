@@ -1,6 +1,6 @@
 // Asks the member at a place what it is.
 
-import { hexId } from '../../../base/index.js'
+import { hexId, errorText } from '../../../base/index.js'
 import { type FetchPage, clusterFrom } from '../existing-cluster.js'
 import type { Answer, PlaceUrls, Seen } from './beginning.js'
 import { type ClusterRecord, decodeAnswer, decodeClusterRecord } from './texts.js'
@@ -27,7 +27,7 @@ export async function ask(place: PlaceUrls, fetch: FetchPage, listedName?: strin
     } catch (error) {
       // A name with several addresses fails with one error for each.
       const first: unknown = error instanceof AggregateError ? error.errors[0] : error
-      const why = first instanceof Error ? first.message : String(first)
+      const why = errorText(first)
       const isAbsent = ABSENT.has((first as { readonly code?: unknown }).code)
       if (!isAbsent) seen = { silent: why }
       else if ('absent' in seen) seen = { absent: why }

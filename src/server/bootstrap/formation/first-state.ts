@@ -3,9 +3,9 @@
 // Each founder saves it as a file before it agrees to begin, so that nothing can be missing later, and tells the others
 // what the file contains: they only begin with the same. A member that finds a cluster never reads the archive.
 
-import { formatMs } from '../../../base/index.js'
+import { formatMs, errorText } from '../../../base/index.js'
 import { SERVER_VERSION, type ServerConfig } from '../../config/index.js'
-import type { BackendFolders, Journal } from '../../../env/index.js'
+import { type BackendFolders, type Journal, sleep } from '../../../env/index.js'
 import type { FirstStart } from '../../../member/index.js'
 import { restoreMember } from '../../import/index.js'
 import type { ServerEnvironment } from '../../environment.js'
@@ -74,9 +74,9 @@ export class FirstState {
       journal.waits(task, undefined)
     } catch (error) {
       this.#hasFailed = true
-      const why = error instanceof Error ? error.message : String(error)
+      const why = errorText(error)
       journal.waits(task, error instanceof ArchiveRefused ? why : `the archive cannot be read: ${why}`)
-      await new Promise<void>((resolve) => clock.after(LOOK_EVERY_MS, resolve))
+      await sleep(clock, LOOK_EVERY_MS)
     } finally {
       progress.cancel()
     }
@@ -127,7 +127,7 @@ export class FirstState {
 
   async #mustStay(content: string, untilMs: number): Promise<void> {
     const { clock } = this.#env
-    await new Promise<void>((resolve) => clock.after(Math.max(0, untilMs - clock.monotonicMs()), resolve))
+    await sleep(clock, Math.max(0, untilMs - clock.monotonicMs()))
     if ((await this.#contentOf()) === content) return
     throw new ArchiveRefused(`${this.#config.restoreFrom}: a copy is in progress: the files are changing`)
   }

@@ -7,7 +7,7 @@
 
 import { type MemberId, hexId } from '../../../base/index.js'
 import { type ServerConfig, urlTexts } from '../../config/index.js'
-import type { Timer } from '../../../env/index.js'
+import { type Timer, sleep } from '../../../env/index.js'
 import { type Respond, onlyGet, sendError, sendJson } from '../../../api/http/index.js'
 import type { ClusterFacts, Member, Started } from '../../../member/index.js'
 import { computeClusterId, computeMemberId } from '../../../proto/index.js'
@@ -169,7 +169,7 @@ export class KnownCluster implements ClusterFacts {
       const hasOlder = ofMembers.includes(undefined)
       const isFinal = ofMembers.every((answer) => answer === undefined)
       if (isFinal || this.#isClosed || clock.monotonicMs() >= deadlineMs) return hasOlder
-      await new Promise<void>((resolve) => clock.after(CAUSE_PAUSE_MS, resolve))
+      await sleep(clock, CAUSE_PAUSE_MS)
     }
     return isAutomatic() === false
   }

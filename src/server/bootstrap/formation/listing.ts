@@ -1,5 +1,6 @@
 // Lists the places where members may be: those of --initial-cluster, of SRV records, or of a registry.
 
+import { errorText } from '../../../base/index.js'
 import {
   type ServerConfig,
   duplicateUrl,
@@ -49,7 +50,7 @@ export class PlaceLists {
     if (discovery.endpoints.length > 0) return this.#fromRegistry()
     if (discovery.srvDomain === '') return this.#checked(initialCluster)
     // SRV records may show more of the places each time.
-    const found = await membersFromDns(this.#config, false, { ...this.#env, logger: silentLogger }).catch(textOf)
+    const found = await membersFromDns(this.#config, false, { ...this.#env, logger: silentLogger }).catch(errorText)
     return typeof found === 'string' ? { unknown: found } : this.#checked(found.config.initialCluster)
   }
 
@@ -82,7 +83,7 @@ export class PlaceLists {
     if (last !== undefined && clock.monotonicMs() - last.atMs < REGISTRY_PAUSE_MS) return last.outcome
     const outcome = await this.#registry.read().then(
       ({ size, records }) => this.#fromRecords(size, records),
-      (error: unknown) => ({ unknown: `the registry does not tell the members: ${textOf(error)}` }),
+      (error: unknown) => ({ unknown: `the registry does not tell the members: ${errorText(error)}` }),
     )
     this.#registered = { atMs: clock.monotonicMs(), outcome }
     return outcome
@@ -103,4 +104,3 @@ export class PlaceLists {
 
 export const placeOf = (urls: ServerConfig['advertisePeerUrls']): PlaceUrls => urlTexts(urls).sort().join()
 
-const textOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))

@@ -3,7 +3,7 @@
 
 import { hexId } from '../../../base/index.js'
 import type { ServerConfig } from '../../config/index.js'
-import type { Journal } from '../../../env/index.js'
+import { type Journal, sleep } from '../../../env/index.js'
 import { type Respond, onlyGet, sendError, sendJson } from '../../../api/http/index.js'
 import type { FirstStart, Member, Started } from '../../../member/index.js'
 import type { ServerEnvironment } from '../../environment.js'
@@ -60,7 +60,7 @@ export function placesFromDns(
   return membersFromDnsInTime(config, hasLog, env, async (why) => {
     env.signal?.throwIfAborted()
     journal.waits(FIND, why)
-    await new Promise<void>((resolve) => env.clock.after(DNS_PAUSE_MS, resolve))
+    await sleep(env.clock, DNS_PAUSE_MS)
   })
 }
 
@@ -198,7 +198,7 @@ export class Place {
   async follow(member: Member, onLost: (error: Error) => void): Promise<void> {
     this.#member = member
     while (this.#answer()?.stage.kind === 'begun' && !member.isClosing) {
-      await new Promise<void>((resolve) => this.#env.clock.after(WATCH_MS, resolve))
+      await sleep(this.#env.clock, WATCH_MS)
       if (member.leader !== 0n || member.isClosing) continue
       // Only the write of `cluster.json` can fail.
       const decision = await this.#decide().catch((error: Error) => void onLost(error))
@@ -319,6 +319,6 @@ export class Place {
 
   #pause(): Promise<void> {
     const { clock, random } = this.#env
-    return new Promise((resolve) => clock.after(PAUSE_MS + random.below(PAUSE_RANDOM_MS), resolve))
+    return sleep(clock, PAUSE_MS + random.below(PAUSE_RANDOM_MS))
   }
 }

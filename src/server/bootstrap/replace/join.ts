@@ -3,7 +3,7 @@
 
 import { type MemberId, NO_MEMBER, hexId } from '../../../base/index.js'
 import { type ServerConfig, urlTexts } from '../../config/index.js'
-import { Code, type Journal, type PeerEndpoint, PeerUnavailable, type Random } from '../../../env/index.js'
+import { Code, type Journal, type PeerEndpoint, PeerUnavailable, type Random, sleep } from '../../../env/index.js'
 import { readQueryStatus } from '../../../member/index.js'
 import { computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
 import { isRemovalReport } from '../../../net/index.js'
@@ -68,7 +68,7 @@ export async function joinCluster(
     else if (answer.why !== errors.tooManyRequests.message) journal.waits(TASK, answer.why)
     if (answer.kind !== 'silent') heardMs = clock.monotonicMs()
     else if (clock.monotonicMs() - heardMs >= GONE_MS) return journal.waits(TASK, undefined)
-    await new Promise<void>((resolve) => clock.after(PAUSE_MS, resolve))
+    await sleep(clock, PAUSE_MS)
     // Members may have come, gone or moved meanwhile.
     const known = others.flatMap((peer) => peer.urls)
     const urls = urlsBeside(known, config)

@@ -2,6 +2,7 @@
 // record.ts describes the stages, and ../plan.ts chooses among the steps of a start.
 
 import { NO_MEMBER, hexId, untilAborted } from '../../../base/index.js'
+import { sleep } from '../../../env/index.js'
 import type { ServerConfig } from '../../config/index.js'
 import type { Member } from '../../../member/index.js'
 import { errors } from '../../../proto/index.js'
@@ -154,7 +155,7 @@ export class Rebuild {
         if (why !== errors.tooManyRequests) journal.waits(VOTE, why?.message)
       } else if (known !== undefined) await member.cluster.promote(member.id)
       // The promotion is refused while the member lags behind. Its own log will soon tell whether it has succeeded.
-      await new Promise<void>((resolve) => clock.after(isJoin ? VOTE_PAUSE_MS : PROMOTE_PAUSE_MS, resolve))
+      await sleep(clock, isJoin ? VOTE_PAUSE_MS : PROMOTE_PAUSE_MS)
     }
   }
 

@@ -3,14 +3,7 @@
 import type { ClusterId, MemberId } from '../../../base/index.js'
 import { hexId } from '../../../base/index.js'
 import { type ServerConfig, urlTexts } from '../../config/index.js'
-import {
-  type Clock,
-  Code,
-  type FileSystem,
-  type PeerEndpoint,
-  PeerUnavailable,
-  type QueryMethod,
-} from '../../../env/index.js'
+import { type Clock, Code, type FileSystem, type PeerEndpoint, PeerUnavailable, type QueryMethod, sleep } from '../../../env/index.js'
 import { quorumOf, readQueryStatus } from '../../../member/index.js'
 import { computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
 import { surveyLog } from '../../../storage/index.js'
@@ -123,7 +116,7 @@ export async function isRemoved(
   for (;;) {
     const answer = await askIfRemoved(own, config, parts)
     if (answer !== undefined || clock.monotonicMs() >= deadlineMs) return answer ?? false
-    await new Promise<void>((resolve) => clock.after(PAUSE_MS, resolve))
+    await sleep(clock, PAUSE_MS)
   }
 }
 
@@ -231,7 +224,7 @@ export async function replaceMember(
     }
     if (tooOld.size === record.others.length) throw new NotReplaced('the other members are of an older release')
     if (clock.monotonicMs() >= deadlineMs) throw new NotReplaced(why)
-    await new Promise<void>((resolve) => clock.after(PAUSE_MS, resolve))
+    await sleep(clock, PAUSE_MS)
   }
 }
 

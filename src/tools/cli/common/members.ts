@@ -1,5 +1,6 @@
 // Questions to single members of a cluster, for commands that look at all of them.
 
+import { errorText } from '../../../base/index.js'
 import { Client, type ClientOptions, callFailure } from '../../../client/index.js'
 import { etcdserverpb } from '../../../proto/index.js'
 import { plainText } from './format.js'
@@ -36,7 +37,7 @@ export const askAt = async <T>(
 
 /** Text for one line of a terminal. */
 export const reasonOf = (error: unknown): string => {
-  const text = callFailure(error)?.details ?? (error instanceof Error ? error.message : String(error))
+  const text = callFailure(error)?.details ?? (errorText(error))
   // gRPC wraps the system's error in its own story.
   const [, cause = text] = /Last error: (?:Error: )?(.*?)\. Resolution note/s.exec(text) ?? []
   return plainText(cause)

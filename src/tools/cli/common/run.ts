@@ -1,5 +1,6 @@
 // Selects and runs subcommands, and determines the exit code.
 
+import { errorText } from '../../../base/index.js'
 import { type Flag, type FlagValues, flagHelp, parseFlags } from './flags.js'
 import { splitCommand } from './split-command.js'
 import { unknownCommand } from './unknown-command.js'
@@ -61,7 +62,7 @@ export const runSubcommand = async (
     await command.run(parsed.flags, parsed.args)
     return Exit.ok
   } catch (error) {
-    err(`Error: ${error instanceof Error ? error.message : String(error)}\n`)
+    err(`Error: ${errorText(error)}\n`)
     return error instanceof CommandFailed ? error.exitCode : Exit.failed
   }
 }

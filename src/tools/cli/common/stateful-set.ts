@@ -4,6 +4,7 @@ import { readFile } from 'node:fs/promises'
 import type { IncomingMessage } from 'node:http'
 import { request } from 'node:https'
 import { isIPv6 } from 'node:net'
+import { errorText } from '../../../base/index.js'
 
 /** Folder that Kubernetes mounts into each pod with a service account. */
 export const SERVICE_ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount'
@@ -35,7 +36,7 @@ export const reasonToStay = async (pod: Pod): Promise<string | undefined> => {
   try {
     return verdictOn(await read(pod, host, set), set, Number(digits))
   } catch (error) {
-    return `Kubernetes does not tell how many members are wanted: ${error instanceof Error ? error.message : String(error)}`
+    return `Kubernetes does not tell how many members are wanted: ${errorText(error)}`
   }
 }
 

@@ -3,6 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { connect } from 'node:tls'
+import { errorText } from '../../../base/index.js'
 import { joinHostPort, quote } from '../../../server/config/index.js'
 import type { Logger, Resolver, ServiceRecord } from '../../../env/index.js'
 
@@ -42,7 +43,7 @@ export const discoverEndpoints = async (
         found.push({ record, url: `${scheme}://${joinHostPort(record.host, String(record.port))}` })
       }
     } catch (error) {
-      failures.push(textOf(error))
+      failures.push(errorText(error))
     }
   }
   if (failures.length === SERVICES.length) throw new Error(`dns lookup errors: ${failures.join(' and ')}`)
@@ -65,7 +66,7 @@ const validate = async (
   try {
     ca = caFile === '' ? undefined : readFileSync(caFile)
   } catch (error) {
-    return { valid: [], error: textOf(error) }
+    return { valid: [], error: errorText(error) }
   }
   const problems = await Promise.all(
     found.map(async ({ record, url }) => {
@@ -96,7 +97,6 @@ const dialProblem = (
     }
     socket.setTimeout(DIAL_TIMEOUT_MS, () => end('i/o timeout'))
     socket.once('secureConnect', () => end())
-    socket.on('error', (error) => end(textOf(error)))
+    socket.on('error', (error) => end(errorText(error)))
   })
 
-const textOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))

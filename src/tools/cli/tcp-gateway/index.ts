@@ -1,6 +1,6 @@
 // `etcd gateway start`: TCP proxy in front of a cluster, for clients that know only one address.
 
-import { formatMs } from '../../../base/index.js'
+import { formatMs, errorText } from '../../../base/index.js'
 import { lookup } from 'node:dns/promises'
 import { joinHostPort } from '../../../server/config/index.js'
 import type { Logger } from '../../../env/index.js'
@@ -39,7 +39,7 @@ export const gateway = async (args: readonly string[]): Promise<number | undefin
   try {
     if (discovery.domain !== '') discovered = await endpointsFromDns(discovery, logger)
   } catch (error) {
-    process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`)
+    process.stderr.write(`${errorText(error)}\n`)
     return 1
   }
   const options = gatewayOptions(request.values, discovered)

@@ -1,0 +1,6 @@
+// Conversions of thrown values, which can be of any type.
+
+/** Returns the message of an error, or the text of any other value. */
+export const errorText = (thrown: unknown): string => (thrown instanceof Error ? thrown.message : String(thrown))
+
+export const asError = (thrown: unknown): Error => (thrown instanceof Error ? thrown : new Error(String(thrown)))
