@@ -1,6 +1,6 @@
 import tseslint from 'typescript-eslint'
 
-/** Names that reach the outside world; only the shell folders may use them (docs/architecture.md, "deterministic seams"). */
+/** Names that reach the outside world; only the shell directories may use them (docs/architecture.md, "deterministic seams"). */
 const seams = [
   { selector: "MemberExpression[object.name='Date'][property.name='now']", message: 'Take a Clock from env/.' },
   { selector: "MemberExpression[object.name='Math'][property.name='random']", message: 'Take a Random from env/.' },
@@ -11,6 +11,7 @@ const seams = [
   { selector: "NewExpression[callee.name='Date'][arguments.length=0]", message: 'Take a Clock from env/.' },
 ]
 const everywhere = [
+  { selector: 'ObjectExpression > SpreadElement > ObjectExpression', message: 'Write the fields without a spread.' },
   {
     selector: "CallExpression[callee.name='invariant'] > TemplateLiteral",
     message: 'A template is put together in every call: a text with %, and the values behind it.',
@@ -82,7 +83,7 @@ export default tseslint.config(
       'no-restricted-syntax': ['error', ...everywhere, ...seams],
       'no-restricted-imports': [
         'error',
-        { paths: shellModules.map((name) => ({ name, message: 'Only shell folders touch the outside world.' })) },
+        { paths: shellModules.map((name) => ({ name, message: 'Only shell directories touch the outside world.' })) },
       ],
     },
   },

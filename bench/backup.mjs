@@ -42,8 +42,8 @@ const QUOTA = '--quota-backend-bytes=8000000000'
 
 const program = join(dirname(fileURLToPath(import.meta.url)), '../bin/quorate.js')
 const nodeFlags = options['node-flags'].split(' ').filter((flag) => flag !== '')
-const folder = mkdtempSync(join(tmpdir(), 'quorate-bench-backup-'))
-process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
+const directory = mkdtempSync(join(tmpdir(), 'quorate-bench-backup-'))
+process.once('exit', () => rmSync(directory, { recursive: true, force: true }))
 
 const delay = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
 
@@ -84,7 +84,7 @@ const dayOfEvents = async () => {
     await server.start()
     writer = new SteadyWriter([await RawClient.open(server.target)], 1e6 / DAY_SECONDS)
     const [alone] = await spent(() => [server.cpuSeconds()])
-    archiver = await startArchiver(server, join(folder, 'day'))
+    archiver = await startArchiver(server, join(directory, 'day'))
     const [archived, archiverCpu] = await spent(() => [server.cpuSeconds(), cpuSecondsOf(archiver.pid)])
     return { server: alone, archivedServer: archived, archiver: archiverCpu }
   } finally {
@@ -116,7 +116,7 @@ const told = (name, value) => {
   return value
 }
 const day = DAY_SAMPLE_SECONDS > 0 ? told('a day', await dayOfEvents()) : undefined
-const archive = options.archive ?? join(folder, 'archive')
+const archive = options.archive ?? join(directory, 'archive')
 if (options.archive === undefined) await makeArchive(archive, KEYS, EVENTS)
 const sizeOf = (ending) => {
   const names = readdirSync(archive).filter((name) => name.endsWith(ending))
@@ -126,12 +126,12 @@ const sizes = { full: sizeOf('.db'), logs: sizeOf('.events') }
 
 const restore = (...flags) =>
   measured(process.execPath, [...nodeFlags, program, 'backup', 'restore', '--from', archive, ...flags])
-const file = join(folder, 'restored.db')
+const file = join(directory, 'restored.db')
 const toFile = told('to a file', await restore(`--output=${file}`))
 const status = told('status', await measured(process.execPath, [program, 'snapshot', 'status', file, '-w', 'json']))
 const theirs = await measured(findTool('etcdutl', '3.7'), ['snapshot', 'status', file, '-w', 'json'])
 if (JSON.parse(theirs.stdout).revision !== JSON.parse(status.stdout).revision) throw new Error('etcdutl disagrees')
-const toFolder = told('to a directory', await serve('quorate', (flags) => restore(...flags)))
+const toDirectory = told('to a directory', await serve('quorate', (flags) => restore(...flags)))
 const byEtcd = told(
   'by etcd',
   await serve('etcd', (flags) => measured(findTool('etcdutl', '3.7'), ['snapshot', 'restore', file, ...flags])),
@@ -147,9 +147,9 @@ const rows = [
       ]),
   ['bytes of a key in the full snapshot, of an event', `${perItem(sizes.full, KEYS)}, ${perItem(sizes.logs, EVENTS)}`],
   ['restore to a snapshot file', took(toFile)],
-  ['restore to a data directory', took(toFolder)],
+  ['restore to a data directory', took(toDirectory)],
   ['`snapshot status` of the file', took(status)],
-  ['quorate starts from the data directory', `${toFolder.startSeconds} s`],
+  ['quorate starts from the data directory', `${toDirectory.startSeconds} s`],
   ['etcd 3.7 starts from the file, after its own restore', `${byEtcd.startSeconds} s`],
 ]
 console.log(
@@ -158,6 +158,6 @@ console.log(
 console.log('| | |\n| --- | --- |')
 for (const row of rows) console.log(`| ${row.join(' | ')} |`)
 if (options.json !== undefined) {
-  const result = { keys: KEYS, events: EVENTS, day, sizes, toFile, toFolder, status, byEtcd }
+  const result = { keys: KEYS, events: EVENTS, day, sizes, toFile, toDirectory, status, byEtcd }
   writeFileSync(options.json, `${JSON.stringify(result, null, 2)}\n`)
 }

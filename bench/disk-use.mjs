@@ -22,7 +22,8 @@ const SHAPES = [
 
 const post = async (path, body) =>
   (await fetch(`${url}/v3/${path}`, { method: 'POST', body: JSON.stringify(body) })).json()
-const bytesIn = (folder) => readdirSync(folder).reduce((sum, name) => sum + statSync(join(folder, name)).size, 0)
+const bytesIn = (directory) =>
+  readdirSync(directory).reduce((sum, name) => sum + statSync(join(directory, name)).size, 0)
 
 async function serve(flags, work) {
   const urls = [`--listen-client-urls=${url}`, `--advertise-client-urls=${url}`]
@@ -42,8 +43,8 @@ async function serve(flags, work) {
 }
 
 for (const [keyBytes, valueBytes, transactions] of SHAPES) {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-disk-'))
-  const [dataDir, store] = [`--data-dir=${folder}/data`, `${folder}/data/member/store`]
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-disk-'))
+  const [dataDir, store] = [`--data-dir=${directory}/data`, `${directory}/data/member/store`]
   try {
     const dbSize = await serve([dataDir], async () => {
       for (let n = 0; n < transactions; n++) {
@@ -60,12 +61,12 @@ for (const [keyBytes, valueBytes, transactions] of SHAPES) {
     })
     const plain = bytesIn(store)
     execFileSync(process.execPath, [PROGRAM, 'snapshot', 'save', dataDir], { stdio: 'pipe' })
-    const database = statSync(`${folder}/data/member/snap/db`).size
-    writeFileSync(`${folder}/keys`, `first: ${randomBytes(32).toString('base64')}\n`, { mode: 0o600 })
-    await serve([dataDir, `--quorate-encryption-keys=${folder}/keys`], async () => undefined)
+    const database = statSync(`${directory}/data/member/snap/db`).size
+    writeFileSync(`${directory}/keys`, `first: ${randomBytes(32).toString('base64')}\n`, { mode: 0o600 })
+    await serve([dataDir, `--quorate-encryption-keys=${directory}/keys`], async () => undefined)
     const [a, b, c] = [plain, bytesIn(store), database].map((bytes) => (bytes / dbSize).toFixed(2))
     console.log(`keys of ${keyBytes} bytes, values of ${valueBytes}: store ${a}, encrypted ${b}, etcd's database ${c}`)
   } finally {
-    rmSync(folder, { recursive: true, force: true })
+    rmSync(directory, { recursive: true, force: true })
   }
 }

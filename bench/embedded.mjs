@@ -1,6 +1,6 @@
 // Cost of embedding a server in a program, as medians. Run after a build:
 //
-//   node bench/embedded.mjs [--runs 20] [--package FOLDER]
+//   node bench/embedded.mjs [--runs 20] [--package DIRECTORY]
 //
 // Each run starts a process and measures the time until the first put after `startEtcd()` succeeds, once without a
 // compile cache and once with it. It then measures a second start in the same process, a cluster of three, and a second

@@ -53,7 +53,7 @@ const workbench = new Workbench()
 const lab = workbench.own(new CertificateLab())
 lab.authority('ca')
 for (const name of ['server', 'client']) lab.certificate('ca', name)
-const generator = join(workbench.folder(), 'kubernetes-load')
+const generator = join(workbench.directory(), 'kubernetes-load')
 execFileSync('go', ['build', '-o', generator, '.'], {
   cwd: new URL('kubernetes-load', import.meta.url),
   stdio: 'inherit',

@@ -8,7 +8,7 @@ import { parseArgs } from 'node:util'
 import { OPEN_END, RangeQuery, Store } from '../dist/core/mvcc/index.js'
 import { deleteRange, startRange } from '../dist/core/mvcc/testing.js'
 import { openStoreIn } from '../dist-test/test/support/disk-store.js'
-import { folderBytes } from './support/bench-server.mjs'
+import { directoryBytes } from './support/bench-server.mjs'
 
 const { values: flags } = parseArgs({
   options: {
@@ -81,8 +81,8 @@ const withLongestStall = async (work) => {
   return [result, longest]
 }
 
-const folder = mkdtempSync(join(flags.dir, 'quorate-bench-'))
-const path = join(folder, 'store')
+const directory = mkdtempSync(join(flags.dir, 'quorate-bench-'))
+const path = join(directory, 'store')
 const options = {
   clock,
   logger,
@@ -144,7 +144,7 @@ say('  of that in transactions', Math.round(applyMs), 'ms')
 say('  per put in transactions', ((applyMs * 1000) / KEYS).toFixed(2), 'us')
 say('batches written', writes, '')
 memory('filled')
-say('files', Math.round(folderBytes(path) / 1e6), 'MB')
+say('files', Math.round(directoryBytes(path) / 1e6), 'MB')
 say('in use', Math.round(store.inUseBytes / 1e6), 'MB')
 
 await store.close()
@@ -221,7 +221,7 @@ say('in use', Math.round(store.inUseBytes / 1e6), 'MB')
 started = performance.now()
 await backend.reclaim()
 say('reclaim', Math.round(performance.now() - started), 'ms')
-say('files', Math.round(folderBytes(path) / 1e6), 'MB')
+say('files', Math.round(directoryBytes(path) / 1e6), 'MB')
 {
   const txn = store.beginWrite()
   started = performance.now()
@@ -233,4 +233,4 @@ say('files', Math.round(folderBytes(path) / 1e6), 'MB')
 memory('end')
 await store.close()
 await backend.close()
-rmSync(folder, { recursive: true })
+rmSync(directory, { recursive: true })

@@ -6,10 +6,10 @@ import protobuf from 'protobufjs'
 import { encodeKeyValue, etcdserverpb, KeyValueView, mvccpb, raftpb } from '../dist/proto/index.js'
 
 const rounds = Number(process.argv[2] ?? 5)
-const folder = join(dirname(fileURLToPath(import.meta.url)), '../proto')
+const directory = join(dirname(fileURLToPath(import.meta.url)), '../proto')
 const root = new protobuf.Root()
-root.resolvePath = (_origin, target) => (target.startsWith(folder) ? target : join(folder, target))
-root.loadSync([join(folder, 'etcdserverpb/raft_internal.proto'), join(folder, 'raftpb/raft.proto')])
+root.resolvePath = (_origin, target) => (target.startsWith(directory) ? target : join(directory, target))
+root.loadSync([join(directory, 'etcdserverpb/raft_internal.proto'), join(directory, 'raftpb/raft.proto')])
 
 const value = Buffer.alloc(256, 'v')
 const key = Buffer.from('/registry/pods/default/web-0')

@@ -67,7 +67,7 @@ for member in "$@"; do
   names=$(alternative_names "$name" $others)
   # Go's etcd calls its own client port with the server's pair, and members call each other with the peer's.
   for role in server peer; do certificate "$name/$role" "$name" serverAuth,clientAuth "$names"; done
-  # A container's user is another one than this. The folder above keeps out the other users of this machine.
+  # A container's user is another one than this. The directory above keeps out the other users of this machine.
   chmod 755 "$name"
   chmod 644 "$name"/*
 done

@@ -117,7 +117,7 @@ function put(name, contents) {
 function isStale() {
   const built = statSync(join(output, MAIN), { throwIfNoEntry: false })?.mtimeMs
   if (built === undefined) return true
-  // Folders too: their time changes when a file in them is deleted.
+  // Directories too: their time changes when a file in them is deleted.
   const sources = readdirSync(join(root, 'src'), { recursive: true }).map((name) => join('src', name))
   const scripts = readdirSync(join(root, 'scripts/bundle')).map((name) => join('scripts/bundle', name))
   const pages = readdirSync(join(root, 'docs')).map((name) => join('docs', name))

@@ -1,17 +1,17 @@
 # Sourced by scripts that take files out of Debian's packages without installing them.
 
-# Sets `apt` to an apt-get for one suite of the machine's own Debian mirror. Its lists and its cache lie in a folder of their own, so
+# Sets `apt` to an apt-get for one suite of the machine's own Debian mirror. Its lists and its cache lie in a directory of their own, so
 # that nothing of the machine's configuration changes.
-#   debian_apt FOLDER SUITE [deb|deb-src]
+#   debian_apt DIRECTORY SUITE [deb|deb-src]
 debian_apt() {
-  local folder=$1 suite=$2 kind=${3:-deb} uri keyring=/usr/share/keyrings/debian-archive-keyring.gpg signed=
+  local directory=$1 suite=$2 kind=${3:-deb} uri keyring=/usr/share/keyrings/debian-archive-keyring.gpg signed=
   command -v apt-get >/dev/null || { echo "apt-get is missing" >&2; return 1; }
   uri=$(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' 2>/dev/null | grep -E '/debian/?$' | head -n 1)
   [ -n "$uri" ] || { echo "no Debian source in apt's configuration" >&2; return 1; }
   [ -f "$keyring" ] && signed="signed-by=$keyring "
-  mkdir -p "$folder/lists/partial" "$folder/cache/archives/partial" "$folder/parts"
-  echo "$kind [${signed}arch=$(dpkg --print-architecture)] $uri $suite main" >"$folder/sources.list"
-  apt=(apt-get -qq -o "Dir::Etc::sourcelist=$folder/sources.list" -o "Dir::Etc::sourceparts=$folder/parts"
-    -o "Dir::State::Lists=$folder/lists" -o "Dir::Cache=$folder/cache" -o APT::Sandbox::User=root)
+  mkdir -p "$directory/lists/partial" "$directory/cache/archives/partial" "$directory/parts"
+  echo "$kind [${signed}arch=$(dpkg --print-architecture)] $uri $suite main" >"$directory/sources.list"
+  apt=(apt-get -qq -o "Dir::Etc::sourcelist=$directory/sources.list" -o "Dir::Etc::sourceparts=$directory/parts"
+    -o "Dir::State::Lists=$directory/lists" -o "Dir::Cache=$directory/cache" -o APT::Sandbox::User=root)
   "${apt[@]}" update
 }

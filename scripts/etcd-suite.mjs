@@ -35,7 +35,8 @@ const DATABASE = "reads or damages etcd's database file, which lies elsewhere he
 const ONE_RELEASE = 'the second server has to be one minor version older'
 /** Tests that expect a cluster to rise by itself when its last member of an older etcd has left. */
 const RISES = /^TestReleaseUpgrade$|^TestDowngradeCancellationAfter|^TestDowngradeUpgradeClusterOf3/
-const HELD = 'the cluster keeps its version until "etcdctl downgrade cancel" comes after that (docs/operating/migration.md)'
+const HELD =
+  'the cluster keeps its version until "etcdctl downgrade cancel" comes after that (docs/operating/migration.md)'
 /** Tests, or parts of them, that cannot pass here. */
 const EXCEPTIONS = {
   TestAuthority: "looks for lines that Go's HTTP library writes",
@@ -57,7 +58,7 @@ const EXCEPTIONS = {
 }
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
-const folder = join(root, '.reference/etcd-suite')
+const directory = join(root, '.reference/etcd-suite')
 const quorate = join(root, 'bin/quorate.js')
 const { values, positionals: words } = parseArgs({
   allowPositionals: true,
@@ -69,17 +70,17 @@ const { values, positionals: words } = parseArgs({
   },
 })
 
-if (!existsSync(join(folder, 'ready'))) fetchSuite()
+if (!existsSync(join(directory, 'ready'))) fetchSuite()
 if (values.proxy && !existsSync(binaryOf('e2e')))
   go('test', '-tags', 'e2e,cluster_proxy', '-c', '-o', binaryOf('e2e'), './e2e')
-const programs = join(folder, 'bin')
+const programs = join(directory, 'bin')
 place('etcd', values.etcd)
 place('etcd-last-release', values.beside)
 const isOneRelease = values.beside === undefined || releaseOf(values.etcd) === releaseOf(values.beside)
 
 const queue = (values.proxy ? ['e2e'] : PACKAGES)
   .flatMap((name) => {
-    const names = run(binaryOf(name), ['-test.list', '.'], join(folder, 'tests', name)).match(/^Test\w+/gm)
+    const names = run(binaryOf(name), ['-test.list', '.'], join(directory, 'tests', name)).match(/^Test\w+/gm)
     return names.map((test) => ({ package: name, test }))
   })
   .filter(({ test }) => values.beside === undefined || BESIDE.test(test))
@@ -98,7 +99,7 @@ function place(name, path) {
   rmSync(target, { force: true })
   if (path === undefined) return
   if (values.beside === undefined || resolve(path) === quorate) return symlinkSync(resolve(path), target)
-  // Real etcd needs a database. A member of quorate leaves one where others run etcd; else the operator writes it (docs/operating/migration.md).
+  // Real etcd needs a database. A quorate member leaves one where others run etcd; else the operator writes it (docs/operating/migration.md).
   const script = `#!/bin/sh
 for arg; do case $arg in --data-dir=*) member=\${arg#*=}/member ;; esac; done
 if [ -d "$member/store" ] && [ ! -e "$member/snap/db" ]; then
@@ -140,7 +141,7 @@ function runTest({ package: name, test }) {
   // Own network and process namespaces, so that no process outlives its test.
   const apart = ['--map-root-user', '--net', '--pid', '--fork', '--kill-child', '--mount-proc']
   // Run next to the fixtures, since some tests leave a data directory there.
-  const cwd = mkdtempSync(join(folder, 'tests/run-'))
+  const cwd = mkdtempSync(join(directory, 'tests/run-'))
   return new Promise((resolve) => {
     const child = spawn('unshare', [...apart, 'sh', '-c', 'ip link set lo up && exec "$0" "$@"', ...command], {
       cwd,
@@ -171,26 +172,26 @@ function reasonOf(output) {
 }
 
 function binaryOf(name) {
-  return join(folder, `${name}${values.proxy ? '-proxy' : ''}.test`)
+  return join(directory, `${name}${values.proxy ? '-proxy' : ''}.test`)
 }
 
 function go(...args) {
-  run('go', args, join(folder, 'tests'), { ...process.env, GOFLAGS: '-mod=mod' })
+  run('go', args, join(directory, 'tests'), { ...process.env, GOFLAGS: '-mod=mod' })
 }
 
 /** Builds tests and tools once. */
 function fetchSuite() {
-  rmSync(folder, { recursive: true, force: true })
-  mkdirSync(join(folder, 'bin'), { recursive: true })
+  rmSync(directory, { recursive: true, force: true })
+  mkdirSync(join(directory, 'bin'), { recursive: true })
   console.log(`fetching and building the tests of etcd ${VERSION}`)
-  const tests = join(folder, 'tests')
-  copyModule('go.etcd.io/etcd/tests/v3', VERSION, tests, folder)
+  const tests = join(directory, 'tests')
+  copyModule('go.etcd.io/etcd/tests/v3', VERSION, tests, directory)
   const sample = 'etcd.conf.yml.sample'
-  cpSync(join(downloadModule('go.etcd.io/etcd/v3', VERSION, folder), sample), join(folder, sample))
-  // It names folders of etcd's repository, of which each is a module of its own.
+  cpSync(join(downloadModule('go.etcd.io/etcd/v3', VERSION, directory), sample), join(directory, sample))
+  // It names directories of etcd's repository, of which each is a module of its own.
   const module = join(tests, 'go.mod')
   writeFileSync(module, readFileSync(module, 'utf8').replace(/^replace \([^)]*\)$/m, ''))
-  // Members of etcd can be built to fail in chosen places, ours cannot. Kills and networks remain.
+  // etcd members can be built to fail in chosen places, ours cannot. Kills and networks remain.
   const scenarios = join(tests, 'robustness/scenarios/scenarios.go')
   // Where there are two servers, each cluster has members of both.
   writeFileSync(
@@ -199,7 +200,8 @@ function fetchSuite() {
       .replace('WithGoFailEnabled(true)', 'WithGoFailEnabled(false)')
       .replace('Weight: 60}', 'Weight: 0}'),
   )
-  for (const tool of ['etcdctl', 'etcdutl']) go('build', '-o', join(folder, 'bin', tool), `go.etcd.io/etcd/${tool}/v3`)
-  for (const name of PACKAGES) go('test', '-tags', 'e2e', '-c', '-o', join(folder, `${name}.test`), `./${name}`)
-  writeFileSync(join(folder, 'ready'), '')
+  for (const tool of ['etcdctl', 'etcdutl'])
+    go('build', '-o', join(directory, 'bin', tool), `go.etcd.io/etcd/${tool}/v3`)
+  for (const name of PACKAGES) go('test', '-tags', 'e2e', '-c', '-o', join(directory, `${name}.test`), `./${name}`)
+  writeFileSync(join(directory, 'ready'), '')
 }

@@ -9,10 +9,10 @@ import { loadModel } from './generate-proto/model.mjs'
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 const target = join(root, 'src/proto/generated')
 
-const protoFolder = join(root, 'proto')
-const models = loadModel(protoFolder)
+const protoDirectory = join(root, 'proto')
+const models = loadModel(protoDirectory)
 const files = new Map(models.map((model) => [`${model.file}.ts`, emitPackage(model)]))
-files.set('gateway.ts', emitGateway(protoFolder, models))
+files.set('gateway.ts', emitGateway(protoDirectory, models))
 const present = existsSync(target) ? readdirSync(target).filter((name) => name.endsWith('.ts')) : []
 
 if (process.argv.includes('--check')) {

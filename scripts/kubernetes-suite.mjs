@@ -26,15 +26,15 @@ const OUTPUT_BYTES_MAX = 1e9
 const FAILURE_LINES = 40
 
 const scripts = dirname(fileURLToPath(import.meta.url))
-const folder = join(scripts, '../.reference/kubernetes-suite')
-const module = join(folder, 'apiserver')
+const directory = join(scripts, '../.reference/kubernetes-suite')
+const module = join(directory, 'apiserver')
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: { etcd: { type: 'string', default: join(scripts, '../bin/quorate.js') } },
 })
 
-const programOf = (path) => join(folder, `${basename(path)}.test`)
-if (!existsSync(join(folder, 'ready'))) fetchSuite()
+const programOf = (path) => join(directory, `${basename(path)}.test`)
+if (!existsSync(join(directory, 'ready'))) fetchSuite()
 const counts = { PASS: 0, FAIL: 0, SKIP: 0 }
 const env = { ...process.env, ETCD_PROGRAM: resolve(values.etcd) }
 for (const path of PACKAGES) {
@@ -57,11 +57,11 @@ process.exitCode = counts.FAIL === 0 && counts.PASS > 0 ? 0 : 1
 
 /** Builds the tests once. */
 function fetchSuite() {
-  rmSync(folder, { recursive: true, force: true })
-  mkdirSync(folder, { recursive: true })
+  rmSync(directory, { recursive: true, force: true })
+  mkdirSync(directory, { recursive: true })
   console.log(`fetching and building the tests of k8s.io/apiserver ${VERSION}`)
-  copyModule('k8s.io/apiserver', VERSION, module, folder)
+  copyModule('k8s.io/apiserver', VERSION, module, directory)
   cpSync(join(scripts, 'kubernetes-suite/test_server.go'), join(module, 'pkg/storage/etcd3/testserver/test_server.go'))
   for (const path of PACKAGES) run('go', ['test', '-c', '-o', programOf(path), `./${path}`], module)
-  writeFileSync(join(folder, 'ready'), '')
+  writeFileSync(join(directory, 'ready'), '')
 }

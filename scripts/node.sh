@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Brings the newest Node.js of a major version into .reference/node-VERSION/ and prints the folder of its program, for PATH.
+# Brings the newest Node.js of a major version into .reference/node-VERSION/ and prints the directory of its program, for PATH.
 #   scripts/node.sh 24
 # The binaries come from the npm registry; exits 1, naming the reason, where there are none.
 set -euo pipefail

@@ -1,6 +1,6 @@
 // Finds the tools that tests compare with: scripts/reference-etcd.sh puts etcd, etcdctl and etcdutl into .reference/<version>/,
 // scripts/h2spec.sh puts h2spec into .reference/h2spec/, scripts/kubernetes.sh kube-apiserver, helm and what a node needs, scripts/moto.sh moto_server,
-// scripts/operator-tools.sh Prometheus, Patroni and etcd's alert rules, scripts/runtimes.sh Bun, Deno and pnpm into folders of their names.
+// scripts/operator-tools.sh Prometheus, Patroni and etcd's alert rules, scripts/runtimes.sh Bun, Deno and pnpm into directories of their names.
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
@@ -12,7 +12,7 @@ export const referenceRoot = join(dirname(fileURLToPath(import.meta.url)), '..',
 const ETCD_PROGRAMS = { etcd: '--version', etcdctl: 'version', etcdutl: 'version' }
 const DEFAULT_VERSION = '3.5'
 
-/** Scripts that bring other tools into folders of .reference/ named after them. */
+/** Scripts that bring other tools into directories of .reference/ named after them. */
 const SCRIPTS = {
   bun: 'scripts/runtimes.sh',
   deno: 'scripts/runtimes.sh',
@@ -58,8 +58,8 @@ export function findTool(name, version = DEFAULT_VERSION) {
   const isOfEtcd = ETCD_PROGRAMS[name] !== undefined
   const own = join(referenceRoot, isOfEtcd ? version : name, name)
   if (existsSync(own)) return own
-  return [...(process.env.PATH ?? '').split(delimiter), ...(name === 'initdb' ? postgresFolders() : [])]
-    .map((folder) => join(folder, name))
+  return [...(process.env.PATH ?? '').split(delimiter), ...(name === 'initdb' ? postgresDirectories() : [])]
+    .map((directory) => join(directory, name))
     .find((path) => existsSync(path) && (!isOfEtcd || isVersion(path, name, version)))
 }
 
@@ -86,7 +86,7 @@ function isVersion(path, name, version) {
   return stdout?.includes(` ${version}.`) ?? false
 }
 
-function postgresFolders() {
+function postgresDirectories() {
   if (!existsSync(POSTGRES_ROOT)) return []
   const versions = readdirSync(POSTGRES_ROOT).sort((a, b) => Number(b) - Number(a))
   return versions.map((version) => join(POSTGRES_ROOT, version, 'bin'))
@@ -94,10 +94,10 @@ function postgresFolders() {
 
 /** The package alone does nothing without the libraries that Debian lists for it. */
 function missingPatroni() {
-  const folder = join(referenceRoot, 'patroni')
-  if (!existsSync(folder)) return 'patroni is missing (scripts/operator-tools.sh gets it)'
+  const directory = join(referenceRoot, 'patroni')
+  if (!existsSync(directory)) return 'patroni is missing (scripts/operator-tools.sh gets it)'
   const modules = 'import patroni.api, patroni.ha, patroni.dcs.etcd3, psycopg2'
-  if (works('/usr/bin/python3', ['-c', modules], { env: { PYTHONPATH: folder } })) return undefined
+  if (works('/usr/bin/python3', ['-c', modules], { env: { PYTHONPATH: directory } })) return undefined
   return 'libraries of patroni are missing (apt-get install python3-etcd python3-psycopg2 python3-psutil python3-dateutil python3-prettytable)'
 }
 

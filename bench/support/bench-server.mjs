@@ -27,7 +27,7 @@ export class BenchServer {
   #flags
   #nodeFlags
   #name
-  #folder = mkdtempSync(join(tmpdir(), 'quorate-bench-'))
+  #directory = mkdtempSync(join(tmpdir(), 'quorate-bench-'))
   #child
   #hasProxy
   #syncDelayMs
@@ -74,7 +74,7 @@ export class BenchServer {
   }
 
   get dataDir() {
-    return join(this.#folder, 'data')
+    return join(this.#directory, 'data')
   }
 
   get target() {
@@ -188,7 +188,7 @@ export class BenchServer {
   }
 
   diskMib() {
-    return Math.round(folderBytes(this.dataDir) / 2 ** 20)
+    return Math.round(directoryBytes(this.dataDir) / 2 ** 20)
   }
 
   /** Lists all keys in pages; 0 is one page. The client does the same for each key, whatever the size of the answers. */
@@ -219,10 +219,10 @@ export class BenchServer {
     return runNode(join(root, 'bench/support/load-keys.mjs'), { port: this.port, ...options })
   }
 
-  #remove = () => rmSync(this.#folder, { recursive: true, force: true })
+  #remove = () => rmSync(this.#directory, { recursive: true, force: true })
 }
 
-export const folderBytes = (path) =>
+export const directoryBytes = (path) =>
   readdirSync(path, { recursive: true }).reduce((sum, name) => sum + statSync(join(path, name)).size, 0)
 
 /** Returns the message in the last line of a log, in JSON or plain text. */

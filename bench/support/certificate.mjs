@@ -6,9 +6,9 @@ import { join } from 'node:path'
 
 /** The flags that serve it and the PEM that clients check, or why there is none. */
 export function makeCertificate() {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-bench-tls-'))
-  process.once('exit', () => rmSync(folder, { recursive: true, force: true }))
-  const [key, cert] = [join(folder, 'key.pem'), join(folder, 'cert.pem')]
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-bench-tls-'))
+  process.once('exit', () => rmSync(directory, { recursive: true, force: true }))
+  const [key, cert] = [join(directory, 'key.pem'), join(directory, 'cert.pem')]
   const args = ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:prime256v1', '-nodes', '-days', '2']
   const names = ['-subj', '/CN=localhost', '-addext', 'subjectAltName=DNS:localhost,IP:127.0.0.1']
   try {

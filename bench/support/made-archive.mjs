@@ -1,7 +1,7 @@
 // An archive as an archiver writes it when events come one by one, made without a server: a million of them take seconds instead of a day.
 import { randomBytes } from 'node:crypto'
 import { keyOf, NO_LEASE } from '../../dist/base/index.js'
-import { FolderStore } from '../../dist/backup/archive/index.js'
+import { DirectoryStore } from '../../dist/backup/archive/index.js'
 import { fullName, logName } from '../../dist/backup/archive/names.js'
 import { encodeRecord, encodeStart, RecordKind } from '../../dist/backup/archive/records.js'
 import { BUCKETS } from '../../dist/env/index.js'
@@ -26,7 +26,7 @@ const noise = randomBytes(4 * 1024 * 1024)
 
 /** `keys` in a full snapshot, and `events` of a day behind it, each in a response of its own. */
 export const makeArchive = async (path, keys, events) => {
-  const store = new FolderStore({ fs: nodeFileSystem(), path, writer: WRITER })
+  const store = new DirectoryStore({ fs: nodeFileSystem(), path, writer: WRITER })
   await store.prepare()
   const keyValueAt = (i, revision, version) => {
     const at = (i * 257) % (noise.length - VALUE_BYTES)

@@ -33,7 +33,7 @@ const stateAt = async (endpoint, revision) => {
 export const compareRestored = async (port, path, revision) => {
   const workbench = new Workbench()
   try {
-    const dataDir = join(workbench.folder(), 'data')
+    const dataDir = join(workbench.directory(), 'data')
     const restore = workbench.spawn(findTool('etcdutl'), ['snapshot', 'restore', path, '--data-dir', dataDir])
     if ((await restore.exited).code !== 0) throw new Error('etcdutl refuses the snapshot')
     const etcd = await workbench.start('reference', { dataDir, flags: ['--quota-backend-bytes=8000000000'] })

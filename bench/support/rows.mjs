@@ -90,7 +90,10 @@ export const singleGroups = (tls) => [
     rows: [
       ...putRows('', [1, 1.3, 1.5]),
       unary('put, 1000 clients, ascending keys', 1.5, {
-        ...{ path: PUT, payload: putAscending, connections: 100, calls: 1000 },
+        path: PUT,
+        payload: putAscending,
+        connections: 100,
+        calls: 1000,
       }),
       unary('txn-put, 1000 clients', 1.5, { path: TXN, payload: putGuarded, connections: 100, calls: 1000 }),
     ],
@@ -102,15 +105,24 @@ export const singleGroups = (tls) => [
     rows: [
       unary('range, linearizable, 1 client', 1, { path: RANGE, payload: linearizable, connections: 1, calls: 1 }),
       unary('range, linearizable, 1000 clients', 1.5, {
-        ...{ path: RANGE, payload: linearizable, connections: 100, calls: 1000 },
+        path: RANGE,
+        payload: linearizable,
+        connections: 100,
+        calls: 1000,
       }),
       unary('range, serializable, 1 client', 1, { path: RANGE, payload: serializable, connections: 1, calls: 1 }),
       unary('range, serializable, 1000 clients', 1.5, {
-        ...{ path: RANGE, payload: serializable, connections: 100, calls: 1000 },
+        path: RANGE,
+        payload: serializable,
+        connections: 100,
+        calls: 1000,
       }),
       unary('range of 1000 keys, 10 clients', 1.2, { path: RANGE, payload: thousandKeys, connections: 10, calls: 10 }),
       unary('mixed, 3 reads a write, 1000 clients', 1.5, {
-        ...{ path: mixedPath, payload: mixed, connections: 100, calls: 1000 },
+        path: mixedPath,
+        payload: mixed,
+        connections: 100,
+        calls: 1000,
       }),
     ],
   },
@@ -178,7 +190,10 @@ export const clusterGroups = () => [
       PLACES.flatMap((place) =>
         [1, 1000].map((calls) => ({
           ...unary(`range, ${kind}, ${calls} client${calls > 1 ? 's' : ''}, to ${placeText(place)}`, 1.2, {
-            ...{ path: RANGE, payload, connections: Math.min(calls, 100), calls },
+            path: RANGE,
+            payload,
+            connections: Math.min(calls, 100),
+            calls,
           }),
           place,
         })),

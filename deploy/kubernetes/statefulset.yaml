@@ -153,7 +153,7 @@ spec:
           command:
             - etcd
             - --name=$(POD_NAME)
-            # A folder in the volume, made by the server: the volume's own root has other permissions and may hold lost+found.
+            # A directory in the volume, made by the server: the volume's own root has other permissions and may hold lost+found.
             - --data-dir=/var/lib/etcd/data
             - --advertise-client-urls=http://$(POD_NAME).etcd.$(POD_NAMESPACE).svc.cluster.local:2379
             - --listen-peer-urls=http://0.0.0.0:2380

@@ -18,7 +18,7 @@ spec:
   # A member that keeps etcd's database writes it when it stops: about 20 s for each GiB (docs/operating/migration.md).
   terminationGracePeriodSeconds: 300
   securityContext:
-    # kubeadm's folders below belong to root; the image's own user is 1000.
+    # kubeadm's directories below belong to root; the image's own user is 1000.
     runAsUser: 0
     runAsGroup: 0
     seccompProfile:

@@ -1,5 +1,5 @@
 // The client as a package of its own, in bundle/client/: the whole of it in one file, for `import` and for `require`, which
-// other bundlers can take in again. `quorate/client` is the same folder; `npm pack ./bundle/client` makes the package.
+// other bundlers can take in again. `quorate/client` is the same directory; `npm pack ./bundle/client` makes the package.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { build } from 'esbuild'
@@ -122,7 +122,7 @@ export async function clientPackage(root, common) {
 
 /** A page of the manual, with the package's own name, and without references to pages that the package lacks. */
 function page(root, name) {
-  return readFileSync(join(root, 'docs', name), 'utf8')
+  return readFileSync(join(root, 'docs/node', name), 'utf8')
     .replaceAll(/(?<=from '|\| `)quorate\/client/g, NAME)
     .replaceAll('`docs/node/from-etcd3.md`', '[from-etcd3.md](from-etcd3.md)')
     .replaceAll(/`(?:docs\/)?([\w-]+)\.md`/g, 'the page "$1" in the manual of the package `quorate`')

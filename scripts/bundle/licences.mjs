@@ -4,12 +4,12 @@ import { join } from 'node:path'
 
 /** `inputs` are paths below `root`. */
 export function licencesOf(root, inputs) {
-  const folders = new Set(inputs.map((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0]).filter(Boolean))
-  const parts = [...folders].sort().map((folder) => {
-    const { name, version, license } = JSON.parse(readFileSync(join(root, folder, 'package.json'), 'utf8'))
-    const texts = readdirSync(join(root, folder))
+  const directories = new Set(inputs.map((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0]).filter(Boolean))
+  const parts = [...directories].sort().map((directory) => {
+    const { name, version, license } = JSON.parse(readFileSync(join(root, directory, 'package.json'), 'utf8'))
+    const texts = readdirSync(join(root, directory))
       .filter((file) => /^(licen[cs]e|notice|copying)/i.test(file))
-      .map((file) => readFileSync(join(root, folder, file), 'utf8').trim())
+      .map((file) => readFileSync(join(root, directory, file), 'utf8').trim())
     return [`${name} ${version} (${license})`, ...texts].join('\n\n')
   })
   return ['The program contains code of these packages.', ...parts].join(`\n\n${'-'.repeat(80)}\n\n`) + '\n'

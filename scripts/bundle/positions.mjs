@@ -5,7 +5,7 @@ const COLUMN_MAX = 0xfff
 const LINES_MAX = 0xfffff
 const SOURCES_MAX = 0xffff
 
-/** `map` is the text of a source map whose sources are relative to a folder below the root. */
+/** `map` is the text of a source map whose sources are relative to a directory below the root. */
 export function positionsOf(map) {
   const { mappings, sources } = JSON.parse(map)
   const rows = []

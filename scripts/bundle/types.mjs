@@ -4,14 +4,14 @@ import { join } from 'node:path'
 import ts from 'typescript'
 
 /**
- * Returns `{ file.d.ts: text }` for the files below `folder`. @throws when a declaration cannot be derived from its
+ * Returns `{ file.d.ts: text }` for the files below `directory`. @throws when a declaration cannot be derived from its
  * file alone
  */
-export function typesOf(folder, entry) {
+export function typesOf(directory, entry) {
   const files = new Map()
   const waiting = [entry]
   for (const path of waiting) {
-    const { outputText, diagnostics = [] } = ts.transpileDeclaration(readFileSync(join(folder, path), 'utf8'), {
+    const { outputText, diagnostics = [] } = ts.transpileDeclaration(readFileSync(join(directory, path), 'utf8'), {
       fileName: path,
       reportDiagnostics: true,
       compilerOptions: { target: ts.ScriptTarget.ES2023, module: ts.ModuleKind.NodeNext, strict: true },

@@ -4,9 +4,9 @@ import { join } from 'node:path'
 import { build } from 'esbuild'
 import { Marked } from 'marked'
 
-/** By name below the folder of the bundle. */
+/** By name below the directory of the bundle. */
 export async function statusPage(root) {
-  const folder = join(root, 'src/api/ui')
+  const directory = join(root, 'src/api/ui')
   const { outputFiles } = await build({
     absWorkingDir: root,
     entryPoints: ['src/api/ui/page.ts', 'src/api/ui/page.css'],
@@ -19,12 +19,12 @@ export async function statusPage(root) {
     logLevel: 'warning',
   })
   const files = outputFiles.map(({ path, contents }) => [path.endsWith('.css') ? 'ui/page.css' : 'ui/page.js', contents])
-  return new Map([...files, ['ui/page.html', readFileSync(join(folder, 'page.html'))], ...manual(join(root, 'docs'))])
+  return new Map([...files, ['ui/page.html', readFileSync(join(directory, 'page.html'))], ...manual(join(root, 'docs'))])
 }
 
-/** The pages of `folder` as HTML. Their names in the text become links, and headings can be linked to as on other sites. */
-function manual(folder) {
-  const names = readdirSync(folder).flatMap((name) => (name.endsWith('.md') ? [name.slice(0, -'.md'.length)] : []))
+/** The pages of `directory` as HTML. Their names in the text become links, and headings can be linked to as on other sites. */
+function manual(directory) {
+  const names = readdirSync(directory).flatMap((name) => (name.endsWith('.md') ? [name.slice(0, -'.md'.length)] : []))
   const renderer = {
     codespan({ text }) {
       const [, name] = /^docs\/([\w-]+)\.md$/.exec(text) ?? []
@@ -37,7 +37,7 @@ function manual(folder) {
   }
   const marked = new Marked({ renderer })
   return names.map((name) => {
-    const text = readFileSync(join(folder, `${name}.md`), 'utf8')
+    const text = readFileSync(join(directory, `${name}.md`), 'utf8')
     const title = /^# (.*)/.exec(text)?.[1] ?? name
     return [`ui/manual/${name}.html`, pageOf(title, marked.parse(text))]
   })

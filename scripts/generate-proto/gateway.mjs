@@ -5,14 +5,14 @@ import { parse } from 'yaml'
 import * as notes from './annotations.mjs'
 import { jsonName } from './names.mjs'
 
-/** `models`: result of `loadModel` for the same folder. */
-export function emitGateway(protoFolder, models) {
+/** `models`: result of `loadModel` for the same directory. */
+export function emitGateway(protoDirectory, models) {
   const methods = new Map(
     models.flatMap(({ services }) =>
       services.flatMap((service) => service.methods.map((method) => [`${service.full}.${method.name}`, method])),
     ),
   )
-  const routes = routesOf(join(protoFolder, 'gateway.yaml'), methods)
+  const routes = routesOf(join(protoDirectory, 'gateway.yaml'), methods)
   const messages = reachable(
     models,
     routes.flatMap(({ method }) => [method.requestFull, method.responseFull]),

@@ -8,12 +8,12 @@ import { camelCase, fullName } from './names.mjs'
 const COUNTER_TYPES = new Set(['int64', 'uint64'])
 const SCALARS = new Set(['bool', 'bytes', 'string', 'int32', 'uint32', 'int64', 'uint64'])
 
-export function loadModel(protoFolder) {
+export function loadModel(protoDirectory) {
   const root = new protobuf.Root()
-  root.resolvePath = (_origin, target) => (target.startsWith(protoFolder) ? target : join(protoFolder, target))
-  const files = readdirSync(protoFolder, { recursive: true }).filter((name) => name.endsWith('.proto'))
+  root.resolvePath = (_origin, target) => (target.startsWith(protoDirectory) ? target : join(protoDirectory, target))
+  const files = readdirSync(protoDirectory, { recursive: true }).filter((name) => name.endsWith('.proto'))
   root.loadSync(
-    files.sort().map((name) => join(protoFolder, name)),
+    files.sort().map((name) => join(protoDirectory, name)),
     { keepCase: true, alternateCommentMode: true },
   )
   root.resolveAll()

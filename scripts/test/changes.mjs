@@ -16,14 +16,14 @@ export function changedFiles() {
   return [...new Set(lines.flatMap((text) => (text ?? '').split('\n')).filter((name) => name !== ''))]
 }
 
-/** Returns the changed test files, and the quick ones of folders that changed or import from a changed one. */
+/** Returns the changed test files, and the quick ones of directories that changed or import from a changed one. */
 export function concernedTests(files, changed) {
   const sources = [...sourcesOf('src'), ...sourcesOf('test')]
   const isTest = (name) => name.endsWith('.test.ts')
-  const folders = new Set(changed.filter((name) => sources.includes(name)).map(dirname))
-  const importing = sources.filter((name) => importedFolders(name).some((folder) => folders.has(folder)))
-  // Imports of a folder's tests do not affect the folder itself.
-  const concerned = new Set([...folders, ...importing.filter((name) => !isTest(name)).map(dirname)])
+  const directories = new Set(changed.filter((name) => sources.includes(name)).map(dirname))
+  const importing = sources.filter((name) => importedDirectories(name).some((directory) => directories.has(directory)))
+  // Imports of a directory's tests do not affect the directory itself.
+  const concerned = new Set([...directories, ...importing.filter((name) => !isTest(name)).map(dirname)])
   return files.filter((file) => {
     const source = sourceOf(file)
     return changed.includes(source) || (isQuick(file) && (concerned.has(dirname(source)) || importing.includes(source)))
@@ -36,12 +36,12 @@ const sourceOf = ({ name }) =>
     .replace(/^dist\//, 'src/')
     .replace(/\.js$/, '.ts')
 
-const sourcesOf = (folder) =>
-  readdirSync(join(root, folder), { recursive: true })
+const sourcesOf = (directory) =>
+  readdirSync(join(root, directory), { recursive: true })
     .filter((name) => name.endsWith('.ts'))
-    .map((name) => join(folder, name))
+    .map((name) => join(directory, name))
 
-const importedFolders = (name) =>
+const importedDirectories = (name) =>
   [...readFileSync(join(root, name), 'utf8').matchAll(IMPORT)].map(([, path]) =>
     dirname(path.startsWith('#src/') ? path.replace('#src', 'src') : join(dirname(name), path)),
   )

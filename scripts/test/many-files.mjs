@@ -12,7 +12,7 @@ let current
 /** The tap of the file that is running. */
 export const currentTest = () => current
 
-// Disable its time-out: it would end the process, though it has no tests.
+// Disable its timeout: it would end the process, though it has no tests.
 processTap.setTimeout(0)
 register('./own-tap.mjs', import.meta.url)
 process.on('message', async ({ path, timeoutMs }) => process.send(await runFile(path, timeoutMs)))

@@ -70,7 +70,7 @@ const SEARCHING = [
 ]
 const SEARCHING_WORDS = /chaos|crash|fuzz|property/
 
-const testFolder = join('dist-test', 'test')
+const testDirectory = join('dist-test', 'test')
 
 /** Directories of test/ whose subdirectories are suites. */
 const GROUPS = ['compat', 'ecosystem', 'integration', 'stress']
@@ -80,7 +80,7 @@ const GROUPS = ['compat', 'ecosystem', 'integration', 'stress']
  * `group` is the directory of test/, and `inSuite` is the path that the lists above use.
  */
 export const testFiles = () =>
-  [...filesIn('dist'), ...filesIn(testFolder)].map((name) => {
+  [...filesIn('dist'), ...filesIn(testDirectory)].map((name) => {
     const parts = name.split(sep)
     const isUnit = parts[0] === 'dist'
     const group = isUnit ? 'unit' : parts[2]
@@ -88,12 +88,12 @@ export const testFiles = () =>
     return { name, path: join(root, name), group, suite: isUnit ? 'unit' : rest[0], inSuite: rest.join('/') }
   })
 
-function filesIn(folder) {
-  if (!existsSync(join(root, folder))) return []
-  return readdirSync(join(root, folder), { recursive: true })
+function filesIn(directory) {
+  if (!existsSync(join(root, directory))) return []
+  return readdirSync(join(root, directory), { recursive: true })
     .filter((name) => name.endsWith('.test.js'))
     .sort()
-    .map((name) => join(folder, name))
+    .map((name) => join(directory, name))
 }
 
 const isOneOf = (names) => (file) => names.some((name) => file.inSuite.startsWith(name))

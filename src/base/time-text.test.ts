@@ -1,5 +1,5 @@
 import t from 'tap'
-import { parseMoment } from './time-text.js'
+import { parsePointInTime } from './time-text.js'
 
 t.test('parses the formats of logs, tools and mails', (t) => {
   const moment = Date.UTC(2026, 0, 31, 17)
@@ -26,13 +26,13 @@ t.test('parses the formats of logs, tools and mails', (t) => {
     '1769878800000000',
     '1769878800000000000',
   ]) {
-    t.equal(parseMoment(text), moment, text)
+    t.equal(parsePointInTime(text), moment, text)
   }
-  t.equal(parseMoment('2026-01-31T17:00:00.123456789Z'), moment + 123)
-  t.equal(parseMoment('2026-01-31T17:00:00,5Z'), moment + 500)
-  t.equal(parseMoment('1769878800.25'), moment + 250)
-  t.equal(parseMoment('Thu Jan  1 12:00:01 AM UTC 2026'), Date.UTC(2026, 0, 1, 0, 0, 1))
-  t.equal(parseMoment('2024-02-29T00:00:00Z'), Date.UTC(2024, 1, 29))
+  t.equal(parsePointInTime('2026-01-31T17:00:00.123456789Z'), moment + 123)
+  t.equal(parsePointInTime('2026-01-31T17:00:00,5Z'), moment + 500)
+  t.equal(parsePointInTime('1769878800.25'), moment + 250)
+  t.equal(parsePointInTime('Thu Jan  1 12:00:01 AM UTC 2026'), Date.UTC(2026, 0, 1, 0, 0, 1))
+  t.equal(parsePointInTime('2024-02-29T00:00:00Z'), Date.UTC(2024, 1, 29))
   t.end()
 })
 
@@ -59,7 +59,7 @@ t.test('refuses ambiguous moments', (t) => {
     '17698',
     '-1769878800',
   ]) {
-    t.equal(parseMoment(text), undefined, text)
+    t.equal(parsePointInTime(text), undefined, text)
   }
   t.end()
 })

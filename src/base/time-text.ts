@@ -20,7 +20,7 @@ const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', '
 const MINUTE_MS = 60_000
 
 /** Returns milliseconds since 1970, or undefined for invalid moments such as 30 February. */
-export const parseMoment = (text: string): number | undefined => {
+export const parsePointInTime = (text: string): number | undefined => {
   const trimmed = text.trim()
   const since = /^(@?)(\d+(?:\.\d+)?)$/.exec(trimmed)
   if (since !== null) return sinceEpochMs(since[2]!, since[1] === '@')

@@ -246,7 +246,10 @@ const pairAfter = (write: Write, before: KeyValue | undefined): KeyValue | undef
   const { put, value, lease = 0n, keepLease = false } = write
   const [keyBytes, valueBytes] = [bytesOf(put), bytesOf(value)]
   return withJson({
-    ...{ key: textOf(keyBytes), value: textOf(valueBytes), keyBytes, valueBytes },
+    key: textOf(keyBytes),
+    value: textOf(valueBytes),
+    keyBytes,
+    valueBytes,
     createRevision: before?.createRevision ?? 0,
     modRevision: before?.modRevision ?? 0,
     version: before?.version ?? 0,

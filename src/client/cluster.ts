@@ -35,7 +35,12 @@ export const clusterOf = (links: Links): ClusterApi => {
       const { version, leader, isLearner, raftTerm, raftIndex, errors } = found
       return withJson({
         id: found.header?.memberId ?? 0n,
-        ...{ version, leader, isLearner, raftTerm, raftIndex, errors },
+        version,
+        leader,
+        isLearner,
+        raftTerm,
+        raftIndex,
+        errors,
         revision: found.header?.revision ?? 0,
         sizeBytes: found.dbSize,
         usedBytes: found.dbSizeInUse,

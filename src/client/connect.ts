@@ -90,8 +90,13 @@ const passwordFrom = async (
 }
 
 const TLS_OPTIONS: Readonly<Record<keyof TlsOptions, true>> = {
-  ...{ ca: true, cert: true, key: true, skipVerify: true },
-  ...{ caFile: true, certFile: true, keyFile: true },
+  ca: true,
+  cert: true,
+  key: true,
+  skipVerify: true,
+  caFile: true,
+  certFile: true,
+  keyFile: true,
 }
 
 const checkNames = (given: object, names: object): void => {

@@ -78,7 +78,7 @@ export class Lifetime {
   /** Weak, since programs make a namespace for each request and never close it. */
   #inner: WeakRef<Lifetime>[] = []
   #innerMax = INNER_MIN
-  #underWay = 0
+  #inFlight = 0
   #onIdle: (() => void) | undefined
 
   constructor() {
@@ -107,18 +107,18 @@ export class Lifetime {
   /** @throws EtcdError after the end */
   async run<T>(call: () => Promise<T>): Promise<T> {
     this.closed.throwIfAborted()
-    this.#underWay++
+    this.#inFlight++
     try {
       return await call()
     } finally {
-      if (--this.#underWay === 0) this.#onIdle?.()
+      if (--this.#inFlight === 0) this.#onIdle?.()
     }
   }
 
   /** Resolves when the calls under way have ended, or after `timeoutMs`. */
   async end(clock: Pick<Clock, 'after'>, timeoutMs: number): Promise<void> {
     this.#abort(new EtcdError('CANCELLED', 'the client is closed'))
-    if (this.#underWay === 0) return
+    if (this.#inFlight === 0) return
     await new Promise<void>((resolve) => {
       const timer = clock.after(timeoutMs, resolve)
       this.#onIdle = () => {

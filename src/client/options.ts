@@ -84,7 +84,9 @@ export const OPTIONS_OF = {
   get: { ...CALL, ...GET_PARTS } satisfies Kinds<GetOptions>,
   getAll: { ...CALL, ...LIST_PARTS } satisfies Kinds<ListOptions>,
   scan: {
-    ...{ ...CALL, ...GET_PARTS, keysOnly: FLAG },
+    ...CALL,
+    ...GET_PARTS,
+    keysOnly: FLAG,
     pageSize: { words: '1 or more', holds: (value) => typeof value === 'number' && value >= 1 },
   } satisfies Kinds<ScanOptions>,
   put: { ...CALL, ...PUT_PARTS } satisfies Kinds<PutOptions>,
@@ -104,8 +106,13 @@ export const OPTIONS_OF = {
 
 const CONNECT_OPTIONS: Kinds<ConnectOptions> = {
   // Their parts are checked by `connect`.
-  ...{ endpoints: ANYTHING, user: ANYTHING, tls: ANYTHING },
-  ...{ timeoutMs: MILLISECONDS, discoverMembers: FLAG, onEvent: FUNCTION, onCall: FUNCTION },
+  endpoints: ANYTHING,
+  user: ANYTHING,
+  tls: ANYTHING,
+  timeoutMs: MILLISECONDS,
+  discoverMembers: FLAG,
+  onEvent: FUNCTION,
+  onCall: FUNCTION,
 }
 
 const PARTS_OF: Readonly<Record<string, Readonly<Record<string, Kind>>>> = {
@@ -118,8 +125,13 @@ const PARTS_OF: Readonly<Record<string, Readonly<Record<string, Kind>>>> = {
   deleteAll: { deleteAll: ANYTHING, ...DELETE_PARTS },
 }
 const CONDITION: Kinds<Condition> = {
-  ...{ key: ANYTHING, exists: FLAG, value: ANYTHING },
-  ...{ version: ANYTHING, createRevision: ANYTHING, modRevision: ANYTHING, lease: ANYTHING },
+  key: ANYTHING,
+  exists: FLAG,
+  value: ANYTHING,
+  version: ANYTHING,
+  createRevision: ANYTHING,
+  modRevision: ANYTHING,
+  lease: ANYTHING,
 }
 
 const COMPARED = { version: INTEGER, createRevision: INTEGER, modRevision: INTEGER, lease: LEASE }

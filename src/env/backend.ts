@@ -39,10 +39,10 @@ export interface RowSource {
    */
   scan(bucket: Bucket, lo: Uint8Array, hi: Uint8Array | undefined, sliceBytes?: number): AsyncIterable<BackendSlice>
   /**
-   * Yields the outline (core/mvcc/outline.ts) of each row of the bucket `key`, in key order, without reading the rows.
+   * Yields the hint (core/mvcc/hint.ts) of each row of the bucket `key`, in key order, without reading the rows.
    * Absent where none are stored.
    */
-  outlines?(): AsyncIterable<readonly Uint8Array[]>
+  hints?(): AsyncIterable<readonly Uint8Array[]>
 }
 
 /** A consistent view of all rows, unaffected by later writes. Replaced rows use disk space until it is closed. */
@@ -96,7 +96,7 @@ export const fetchRow = async (backend: Backend, key: Uint8Array): Promise<Uint8
   backend.fetch === undefined ? backend.get('key', key) : backend.fetch(key)
 
 /** Thrown when files of a store are damaged, and their content is needed. Nothing was changed. */
-export class StoreDamaged extends Error {
+export class StoreCorrupt extends Error {
   override readonly name = 'StoreDamaged'
   /** `reason` describes the damage in `file`, and its place. */
   constructor(file: string, reason: string) {
@@ -105,24 +105,24 @@ export class StoreDamaged extends Error {
 }
 
 /** A member has two places for a store: one is in use, the other receives the state of a snapshot. */
-export const STORE_FOLDERS = ['store', 'store.next'] as const
-export type StoreFolder = (typeof STORE_FOLDERS)[number]
+export const STORE_DIRECTORIES = ['store', 'store.next'] as const
+export type StoreDirectory = (typeof STORE_DIRECTORIES)[number]
 
-export interface BackendFolders {
-  /** Returns the folders that exist. */
-  list(): Promise<readonly StoreFolder[]>
+export interface BackendDirectories {
+  /** Returns the directories that exist. */
+  list(): Promise<readonly StoreDirectory[]>
   /**
    * Opens a store, which is created if missing; durable when it resolves. The caller closes the backend. It has the
    * state after one of its batches: the last one, unless the end was damaged.
    * @throws StoreDamaged
    */
-  open(folder: StoreFolder): Promise<Backend>
+  open(directory: StoreDirectory): Promise<Backend>
   /** Makes the names of the store's files durable, so that another store may be removed for it. */
-  sync(folder: StoreFolder): Promise<void>
+  sync(directory: StoreDirectory): Promise<void>
   /** Keeps a damaged store under another name, replacing one that was kept before. The store must be closed. */
-  setAside(folder: StoreFolder): Promise<void>
+  setAside(directory: StoreDirectory): Promise<void>
   /** Removes a store and its content; does nothing when it is missing. The store must be closed. */
-  remove(folder: StoreFolder): Promise<void>
+  remove(directory: StoreDirectory): Promise<void>
 }
 
 export type BackendSlice = readonly { readonly key: Uint8Array; readonly value: Uint8Array }[]

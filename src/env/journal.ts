@@ -1,7 +1,7 @@
 import type { LogFields } from './logger.js'
 
 /** Records what a member does by itself to find, keep and end its place in a cluster, for operators to see. */
-export interface Journal {
+export interface EventHistory {
   /** Records a finished step. `step` is a constant text. */
   did(step: string, fields?: LogFields): void
   /**
@@ -11,4 +11,4 @@ export interface Journal {
   waits(task: string, why: string | undefined): void
 }
 
-export const noJournal: Journal = { did: () => undefined, waits: () => undefined }
+export const noEventHistory: EventHistory = { did: () => undefined, waits: () => undefined }

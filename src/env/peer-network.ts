@@ -1,5 +1,5 @@
 // The network between members, as used by consensus and the running member. Messages are those of proto/raftpb; the
-// type parameter keeps this folder independent of it.
+// type parameter keeps this directory independent of it.
 
 import type { MemberId } from '../base/index.js'
 import type { Codec } from './method-table.js'
@@ -47,7 +47,7 @@ export interface PeerNetwork<Message> {
   etcdVersionOf?(id: MemberId): string | undefined
   /**
    * Streams one snapshot: the message and then `chunks`, each borrowed until the next is requested. They are a bbolt file
-   * for a member of etcd, and rows for others. Resolves with true
+   * for an etcd member, and rows for others. Resolves with true
    * once everything is durable at the receiver, which has then stepped the message; otherwise with false. Never
    * rejects; ends early when `signal` aborts, and always ends `chunks`.
    */

@@ -10,8 +10,8 @@ export interface Sealer {
   open(sealed: Uint8Array, context: Uint8Array, path: string): Uint8Array | undefined
   /** Tells whether a message has another key than the one that seals now. Absent where keys never change. */
   isStale?(sealed: Uint8Array): boolean
-  /** Reports that no row of the store in `folder` needs an older key than that of the message `mark`. */
-  noteStore?(folder: string, mark: Uint8Array): void
+  /** Reports that no row of the store in `directory` needs an older key than that of the message `mark`. */
+  noteStore?(directory: string, mark: Uint8Array): void
 }
 
 /** A key is missing or wrong. This is never damage: nothing may be repaired or replaced because of it. */

@@ -6,14 +6,14 @@ import t from 'tap'
 import { FileLocked } from '../env/index.js'
 import { lockByPidFile } from './file-lock.js'
 import { nodeFileSystem } from './file-system.js'
-import { temporaryFolder } from './testing.js'
+import { temporaryDirectory } from './testing.js'
 
 const fs = nodeFileSystem()
 
 const openDescriptors = (): number => readdirSync('/proc/self/fd').length
 
 t.test('creates, writes, reads, truncates and extends files', async (t) => {
-  const dir = temporaryFolder(t)
+  const dir = temporaryDirectory(t)
   const path = join(dir, 'f')
   const file = await fs.open(path, 'create')
   t.equal(statSync(path).mode & 0o777, 0o600)
@@ -44,7 +44,7 @@ t.test('creates, writes, reads, truncates and extends files', async (t) => {
 })
 
 t.test('creates directories with parents and mode 0700, lists them sorted, and ignores missing ones', async (t) => {
-  const dir = temporaryFolder(t)
+  const dir = temporaryDirectory(t)
   await fs.makeDirectory(join(dir, 'a/b'))
   await fs.makeDirectory(join(dir, 'a/b'))
   t.equal(statSync(join(dir, 'a')).mode & 0o777, 0o700)
@@ -63,7 +63,7 @@ t.test('creates directories with parents and mode 0700, lists them sorted, and i
 })
 
 t.test('leaks no descriptor', { skip: !existsSync('/proc/self/fd') && 'needs /proc' }, async (t) => {
-  const dir = temporaryFolder(t)
+  const dir = temporaryDirectory(t)
   // With the first listening socket libuv opens a descriptor that it keeps for itself.
   await fs.open(join(dir, 'e'), 'create').then((file) => file.close())
   await fs.lock(join(dir, 'e')).then((lock) => lock.release())
@@ -83,7 +83,7 @@ for (const [name, lock] of [
   ['pid file', lockByPidFile],
 ] as const) {
   t.test(`${name}: one holder per file, until release`, async (t) => {
-    const dir = temporaryFolder(t)
+    const dir = temporaryDirectory(t)
     const path = join(dir, 'f')
     await t.rejects(lock(path), { code: 'ENOENT' })
     writeFileSync(path, '')
@@ -99,7 +99,7 @@ for (const [name, lock] of [
   })
 
   t.test(`${name}: a killed process releases its lock`, async (t) => {
-    const path = join(temporaryFolder(t), 'f')
+    const path = join(temporaryDirectory(t), 'f')
     writeFileSync(path, '')
     const code = `
       import { nodeFileSystem } from '${import.meta.dirname}/file-system.js'
@@ -119,7 +119,7 @@ for (const [name, lock] of [
 }
 
 t.test('a lock does not keep the process alive', async (t) => {
-  const path = join(temporaryFolder(t), 'f')
+  const path = join(temporaryDirectory(t), 'f')
   writeFileSync(path, '')
   const code = `
     import { nodeFileSystem } from '${import.meta.dirname}/file-system.js'
@@ -132,7 +132,7 @@ const ownMount = ['--mount', 'sh', '-c', 'mount -t tmpfs -o ro tmpfs "$0" && exe
 const cannotMount = spawnSync('unshare', [...ownMount, tmpdir(), 'true']).status !== 0 && 'needs the right to mount'
 
 t.test('reports a read-only file system as the cause', { skip: cannotMount }, async (t) => {
-  const path = temporaryFolder(t)
+  const path = temporaryDirectory(t)
   const code = `
     import { nodeFileSystem } from '${import.meta.dirname}/file-system.js'
     await nodeFileSystem().makeDirectory('${path}/a/b').catch(({ code }) => console.log(code))`

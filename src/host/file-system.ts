@@ -173,7 +173,7 @@ const readAll = (fd: number, bytes: Uint8Array, position: number): Promise<numbe
   })
 
 const makeDirectory = async (path: string): Promise<void> => {
-  const first = await makeFolders(path)
+  const first = await makeDirectories(path)
   if (first === undefined) return
   const top = dirname(resolve(first))
   for (let at = dirname(resolve(path)); at.length >= top.length; at = dirname(at)) {
@@ -182,8 +182,8 @@ const makeDirectory = async (path: string): Promise<void> => {
   }
 }
 
-/** Returns the first folder that was missing. */
-const makeFolders = async (path: string): Promise<string | undefined> => {
+/** Returns the first directory that was missing. */
+const makeDirectories = async (path: string): Promise<string | undefined> => {
   const options = { recursive: true, mode: 0o700 } as const
   try {
     return await mkdir(path, options)

@@ -1,6 +1,6 @@
 export { LoopBusyPoll } from './busy-poll.js'
 export { nodeFileSystem } from './file-system.js'
-export { type FolderState, type Folders, giveToOwner, nodeFolders } from './folders.js'
+export { type DirectoryState, type Directories, giveToOwner, nodeDirectories } from './directories.js'
 
 export { defaultHost, goArch, goOs, openFileCount, openFileLimit, processorCounts } from './machine.js'
 export { lookupAddresses, lookupHost, systemResolver } from './lookup.js'

@@ -5,7 +5,7 @@ import { promisify } from 'node:util'
 import t from 'tap'
 import { lockFile } from './file-lock.js'
 import { deviceOf, hasWriteLock } from './kernel-locks.js'
-import { temporaryFolder } from './testing.js'
+import { temporaryDirectory } from './testing.js'
 
 const TABLE = `1: POSIX  ADVISORY  WRITE 4089 fe:00:10970805 0 EOF
 2: OFDLCK ADVISORY  WRITE -1 fe:00:77 0 EOF
@@ -45,8 +45,8 @@ const missingFlock = await promisify(execFile)('flock', ['--version']).then(
 )
 
 t.test('detects a file locked by another program', { skip: missingFlock }, async (t) => {
-  const folder = temporaryFolder(t)
-  const path = join(folder, 'db')
+  const directory = temporaryDirectory(t)
+  const path = join(directory, 'db')
   writeFileSync(path, '')
   t.ok(statSync(path).ino > 0)
   const holder = spawn('flock', [path, 'sh', '-c', 'echo held; read line'], { stdio: ['pipe', 'pipe', 'inherit'] })

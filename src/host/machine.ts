@@ -65,7 +65,7 @@ export const openFileLimit = (): number | undefined => {
 /** Returns the number of open files of this process; undefined where it cannot be read. */
 export const openFileCount = (): number | undefined => {
   try {
-    return readdirSync('/proc/self/fd').length - 1 // reading the folder opens one itself
+    return readdirSync('/proc/self/fd').length - 1 // reading the directory opens one itself
   } catch {
     return undefined
   }

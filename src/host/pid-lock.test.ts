@@ -4,14 +4,14 @@ import t, { type Test } from 'tap'
 import { seededRandom } from '../base/testing.js'
 import { takePidLock } from './pid-lock.js'
 import { processStart } from './process-start.js'
-import { temporaryFolder } from './testing.js'
+import { temporaryDirectory } from './testing.js'
 
 /** A process that runs throughout the test and holds no lock. */
 const OTHER = process.ppid
 
 /** Returns a file whose lock file was left long ago. */
 const fileWithLock = (t: Test, content: string | Uint8Array): string => {
-  const path = join(temporaryFolder(t), 'f')
+  const path = join(temporaryDirectory(t), 'f')
   writeFileSync(path, '')
   writeFileSync(`${path}.lock`, content)
   utimesSync(`${path}.lock`, 1, 1)

@@ -6,7 +6,7 @@ import { LogOutputFailed } from './log-outputs.js'
 import { LogSampler } from './log-sampler.js'
 import { FineWallClock, formatLogTime } from './log-time.js'
 import { type LogLevel, loggerOver, openLogger } from './process-logger.js'
-import { temporaryFolder } from './testing.js'
+import { temporaryDirectory } from './testing.js'
 
 class Memory {
   text = ''
@@ -141,8 +141,8 @@ t.test('unusual fields cannot break a line', async (t) => {
   t.match(JSON.parse(memory.text), { msg: 'odd', nan: null })
 })
 
-t.test("appends to files, which others may read; a missing folder gives etcd's error text", async (t) => {
-  const path = join(temporaryFolder(t), 'a.log')
+t.test("appends to files, which others may read; a missing directory gives etcd's error text", async (t) => {
+  const path = join(temporaryDirectory(t), 'a.log')
   for (const text of ['one', 'two']) {
     const logger = openLogger({ level: 'info', format: 'json', outputs: [path], rotation: undefined })
     logger.info(text)

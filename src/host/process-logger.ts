@@ -175,7 +175,7 @@ const stackFrom = (entry: (...args: never[]) => void, frames: number): string[] 
   return (holder.stack ?? '').split('\n').slice(1)
 }
 
-/** Returns `folder/file:line` of a frame, which may include the column; never empty, as tools require. */
+/** Returns `directory/file:line` of a frame, which may include the column; never empty, as tools require. */
 const callerOf = (frame: string | undefined): string => {
   const match = /([^/\\(\s]+[/\\][^/\\\s:]+:\d+)(?::\d+)?\)?$/.exec(frame ?? '')
   return match?.[1] ?? 'unknown:0'

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
 import t from 'tap'
 import { RotatingFile, type RotationOptions } from './rotating-file.js'
-import { temporaryFolder } from './testing.js'
+import { temporaryDirectory } from './testing.js'
 
 const options = (changes: Partial<RotationOptions> = {}): RotationOptions => ({
   maxSizeBytes: 10,
@@ -17,26 +17,26 @@ const options = (changes: Partial<RotationOptions> = {}): RotationOptions => ({
 const START = Date.UTC(2026, 0, 2, 3, 4, 5, 6)
 
 const open = (changes: Partial<RotationOptions> = {}, before?: string) => {
-  const folder = temporaryFolder(t)
-  const path = join(folder, 'etcd.log')
+  const directory = temporaryDirectory(t)
+  const path = join(directory, 'etcd.log')
   if (before !== undefined) writeFileSync(path, before)
   let nowMs = START
   const file = new RotatingFile(path, options(changes), () => nowMs)
   const advance = (byMs: number): void => {
     nowMs += byMs
   }
-  return { folder, path, file, advance, names: () => readdirSync(folder).sort() }
+  return { directory, path, file, advance, names: () => readdirSync(directory).sort() }
 }
 
 t.test('renames the file when the next line would exceed the size', async (t) => {
-  const { folder, path, file, names } = open()
+  const { directory, path, file, names } = open()
   file.write('12345\n')
   file.write('678\n')
   t.same(names(), ['etcd.log'])
   file.write('x\n')
   await file.close()
   t.same(names(), ['etcd-2026-01-02T03-04-05.006.log', 'etcd.log'])
-  t.equal(readFileSync(join(folder, names()[0]!), 'utf8'), '12345\n678\n')
+  t.equal(readFileSync(join(directory, names()[0]!), 'utf8'), '12345\n678\n')
   t.equal(readFileSync(path, 'utf8'), 'x\n')
 })
 
@@ -67,13 +67,13 @@ t.test('keeps the configured number of renamed files, newest first', async (t) =
 })
 
 t.test('deletes old files, but only its own', async (t) => {
-  const { folder, file, names, advance } = open({ maxAgeDays: 1 })
+  const { directory, file, names, advance } = open({ maxAgeDays: 1 })
   for (const foreign of [
     'etcd-2000-01-01.log',
     'other-2000-01-01T00-00-00.000.log',
     'etcd-2000-01-01T00-00-00.000.txt',
   ]) {
-    writeFileSync(join(folder, foreign), '')
+    writeFileSync(join(directory, foreign), '')
   }
   file.write('aaaaaaaa\n')
   file.write('bbbbbbbb\n')
@@ -90,12 +90,12 @@ t.test('deletes old files, but only its own', async (t) => {
 })
 
 t.test('compresses renamed files', async (t) => {
-  const { folder, file, names } = open({ compress: true })
+  const { directory, file, names } = open({ compress: true })
   file.write('aaaaaaaa\n')
   file.write('bbbbbbbb\n')
   await file.close()
   t.same(names(), ['etcd-2026-01-02T03-04-05.006.log.gz', 'etcd.log'])
-  t.equal(gunzipSync(readFileSync(join(folder, names()[0]!))).toString(), 'aaaaaaaa\n')
+  t.equal(gunzipSync(readFileSync(join(directory, names()[0]!))).toString(), 'aaaaaaaa\n')
 })
 
 t.test('the next rotation creates a manually deleted file again', async (t) => {
@@ -114,13 +114,13 @@ t.test('a full disk loses lines, but causes no error', { skip: !existsSync('/dev
   full.write('lost too\n')
   await full.close()
 
-  const { folder, file, names } = open()
+  const { directory, file, names } = open()
   file.write('1234567\n')
-  renameSync(folder, `${folder}-away`)
+  renameSync(directory, `${directory}-away`)
   file.write('not renamed\n')
-  renameSync(`${folder}-away`, folder)
+  renameSync(`${directory}-away`, directory)
   file.write('renamed\n')
   await file.close()
   t.equal(names().length, 2)
-  t.equal(readFileSync(join(folder, names()[0]!), 'utf8'), '1234567\nnot renamed\n')
+  t.equal(readFileSync(join(directory, names()[0]!), 'utf8'), '1234567\nnot renamed\n')
 })

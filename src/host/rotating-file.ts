@@ -110,18 +110,18 @@ export class RotatedFiles {
 
   async #tidy(): Promise<void> {
     const { maxBackups, maxAgeDays, compress } = this.#options
-    const folder = dirname(this.#path)
-    const backups = backupsOf(this.#path, await readdir(folder))
+    const directory = dirname(this.#path)
+    const backups = backupsOf(this.#path, await readdir(directory))
     const oldest = maxAgeDays > 0 ? this.#nowMs() - maxAgeDays * DAY_MS : -Infinity
     const kept: string[] = []
     for (const { name, timeMs } of backups) {
       const surplus = maxBackups > 0 && kept.length >= maxBackups
       if (surplus || backupWallMs(timeMs, this.#options.localTime) < oldest)
-        await rm(join(folder, name), { force: true })
+        await rm(join(directory, name), { force: true })
       else kept.push(name)
     }
     if (!compress) return
-    for (const name of kept) if (!name.endsWith('.gz')) await pack(join(folder, name))
+    for (const name of kept) if (!name.endsWith('.gz')) await pack(join(directory, name))
   }
 }
 

@@ -1,12 +1,12 @@
-// Test support: temporary folders.
+// Test support: temporary directories.
 
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 
-/** Creates an empty folder, which is removed with its contents when the test ends. */
-export const temporaryFolder = (t: { teardown(end: () => void): void }, parent = tmpdir()): string => {
-  const folder = mkdtempSync(join(parent, 'quorate-test-'))
-  t.teardown(() => rmSync(folder, { recursive: true, force: true }))
-  return folder
+/** Creates an empty directory, which is removed with its contents when the test ends. */
+export const temporaryDirectory = (t: { teardown(end: () => void): void }, parent = tmpdir()): string => {
+  const directory = mkdtempSync(join(parent, 'quorate-test-'))
+  t.teardown(() => rmSync(directory, { recursive: true, force: true }))
+  return directory
 }

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import type { FileHandle, FileSystem } from '../env/index.js'
 import { nodeFileSystem } from './file-system.js'
-import { temporaryFolder } from './testing.js'
+import { temporaryDirectory } from './testing.js'
 import { unsyncedFileSystem } from './unsynced-files.js'
 
 /** Records all sync operations. */
@@ -42,8 +42,8 @@ const counting = (files: FileSystem) => {
 }
 
 const exercise = async (fs: FileSystem): Promise<string> => {
-  const folder = temporaryFolder(t)
-  const path = join(folder, 'file')
+  const directory = temporaryDirectory(t)
+  const path = join(directory, 'file')
   const file = await fs.open(path, 'create')
   await file.preallocate(16)
   await file.write(Buffer.from('ab'), 0)
@@ -54,7 +54,7 @@ const exercise = async (fs: FileSystem): Promise<string> => {
   t.equal(await file.sizeBytes(), 5)
   await file.close()
   await fs.rename(path, `${path}2`)
-  await fs.syncDirectory(folder)
+  await fs.syncDirectory(directory)
   return readFileSync(`${path}2`, 'utf8')
 }
 

@@ -1,10 +1,18 @@
 // Identification of callers, logins, and passwords in the log.
 import t from 'tap'
 import { type ApplyOutcome, RowBuffer } from '../core/apply/index.js'
-import { Accounts, type Checked, type Grant, PasswordRefused, addUser, enableAuth, grantRole } from '../core/auth/index.js'
+import {
+  AuthStore,
+  type Checked,
+  type Grant,
+  PasswordRefused,
+  addUser,
+  enableAuth,
+  grantRole,
+} from '../core/auth/index.js'
 import { ANONYMOUS, type Call, type Caller, type Status, UNKNOWN, silentLogger } from '../env/index.js'
 import { authpb, errors, etcdserverpb, quoratepeer } from '../proto/index.js'
-import { AccountCalls } from './accounts.js'
+import { AuthCalls } from './accounts.js'
 import type { ReadWaiter } from './api.js'
 import { type ReleaseFeature, ReleaseSupport } from './cluster/release-support.js'
 import { HandClock } from '../env/testing.js'
@@ -12,18 +20,18 @@ import { HandClock } from '../env/testing.js'
 const make = <T extends object>(type: new () => T, fields: Partial<T>): T => Object.assign(new type(), fields)
 
 const setUp = ({ isEnabled = true, certificatesNameUsers = false } = {}) => {
-  const accounts = new Accounts(new RowBuffer())
+  const authStore = new AuthStore(new RowBuffer())
   const add = (name: string, noPassword = false): void => {
     const hashedPassword = Buffer.from(`hash of ${name}`).toString('base64')
     const request = make(etcdserverpb.AuthUserAddRequest, { name, hashedPassword })
     if (noPassword) request.options = { noPassword }
-    addUser(accounts, request, () => new Uint8Array(0))
+    addUser(authStore, request, () => new Uint8Array(0))
   }
   add('root')
   add('ann')
   add('bot', true)
-  grantRole(accounts, make(etcdserverpb.AuthUserGrantRoleRequest, { user: 'root', role: 'root' }))
-  if (isEnabled) enableAuth(accounts)
+  grantRole(authStore, make(etcdserverpb.AuthUserGrantRoleRequest, { user: 'root', role: 'root' }))
+  if (isEnabled) enableAuth(authStore)
   const tokens = new Map<string, Checked | Promise<Checked | undefined>>()
   const proposals: etcdserverpb.InternalRaftRequest[] = []
   const state = {
@@ -41,13 +49,13 @@ const setUp = ({ isEnabled = true, certificatesNameUsers = false } = {}) => {
     proposals.push(request)
     state.beforeApply()
     const response = new etcdserverpb.AuthenticateResponse()
-    const grant: Grant = { user: 'ann', authRevision: accounts.revision, prefix: 'p', index: proposals.length }
+    const grant: Grant = { user: 'ann', authRevision: authStore.revision, prefix: 'p', index: proposals.length }
     return { response, status: undefined, swept: undefined, ...(request.authenticate !== undefined && { grant }) }
   }
   const logged: string[] = []
   const note = (message: string, fields?: object) => void logged.push(`${message} ${JSON.stringify(fields)}`)
-  const calls = new AccountCalls({
-    accounts,
+  const calls = new AuthCalls({
+    authStore,
     logger: { ...silentLogger, info: note, warn: note },
     login: {
       tokens: {
@@ -93,7 +101,7 @@ const setUp = ({ isEnabled = true, certificatesNameUsers = false } = {}) => {
       },
     },
   })
-  return { accounts, tokens, proposals, state, calls, logged }
+  return { authStore, tokens, proposals, state, calls, logged }
 }
 
 const call = (metadata: Record<string, string>, commonName?: string): Call => ({
@@ -106,9 +114,9 @@ const never = new AbortController().signal
 
 t.test('a token takes precedence over a certificate; without authentication every caller is anonymous', async (t) => {
   const ann: Caller = { kind: 'user', name: 'ann', authRevision: 3 }
-  const { calls, tokens, accounts } = setUp({ certificatesNameUsers: true })
+  const { calls, tokens, authStore } = setUp({ certificatesNameUsers: true })
   tokens.set('good', { name: 'ann', authRevision: 3 })
-  const bob: Caller = { kind: 'user', name: 'bob', authRevision: accounts.revision }
+  const bob: Caller = { kind: 'user', name: 'bob', authRevision: authStore.revision }
   const rows: readonly (readonly [Call, Caller])[] = [
     [call({}), ANONYMOUS],
     [call({ token: 'good' }), ann],
@@ -203,12 +211,14 @@ t.test('refused logins and unknown tokens are logged as in etcd, without secrets
 })
 
 t.test('a password changed before the login is applied is compared again', async (t) => {
-  const { calls, accounts, state } = setUp()
+  const { calls, authStore, state } = setUp()
   state.beforeApply = () => {
     state.beforeApply = () => undefined
-    const user = Object.assign(Object.create(null) as object, accounts.user('ann')!, { password: Buffer.from('other') })
-    accounts.putUser(user)
-    accounts.raiseRevision()
+    const user = Object.assign(Object.create(null) as object, authStore.user('ann')!, {
+      password: Buffer.from('other'),
+    })
+    authStore.putUser(user)
+    authStore.raiseRevision()
   }
   t.equal(await calls.authenticate('ann', 'ann', never), errors.authFailed)
   t.equal(state.compared, 2)
@@ -238,7 +248,7 @@ t.test('passwords are hashed before they reach the log', async (t) => {
   t.match(proposals.pop()!.authUserChangePassword, { password: '', hashedPassword: 'as sent' })
 })
 
-t.test('beside members of etcd, a token names the index before its entry', async (t) => {
+t.test('beside etcd members, a token names the index before its entry', async (t) => {
   const { calls, state, proposals } = setUp()
   const logIn = async () => {
     const response = await calls.authenticate('ann', 'ann', never)
@@ -250,7 +260,7 @@ t.test('beside members of etcd, a token names the index before its entry', async
 })
 
 t.test('a grant that earlier releases order otherwise is refused while a member runs one', async (t) => {
-  const { accounts, calls, proposals, state } = setUp()
+  const { authStore, calls, proposals, state } = setUp()
   const ends = Array.from({ length: 12 }, (_, i) => `b${i}`)
   const permission = (key: string, rangeEnd = '') =>
     make(authpb.Permission, { key: Buffer.from(key), rangeEnd: Buffer.from(rangeEnd) })
@@ -262,10 +272,10 @@ t.test('a grant that earlier releases order otherwise is refused while a member 
     return (await calls.submit(request, ANONYMOUS)).status
   }
   state.isOldCluster = errors.notCapable
-  accounts.putRole(make(authpb.Role, { ...role, keyPermission: role.keyPermission.slice(1) }))
+  authStore.putRole(make(authpb.Role, { ...role, keyPermission: role.keyPermission.slice(1) }))
   t.equal(await grant('a'), undefined, 'up to twelve are sorted alike')
   t.same(state.asked, [])
-  accounts.putRole(role)
+  authStore.putRole(role)
   t.equal(await grant('a'), errors.notCapable)
   t.same(state.asked, ['supported'])
   t.equal(proposals.length, 1)
@@ -296,6 +306,6 @@ t.test('new kinds of entries are refused until all members support them', async 
     t.equal(await ask(feature, { 2: true, 3: false }), errors.notCapable)
     t.equal(await ask(feature, { 2: undefined, 3: false }), errors.notCapable)
     t.equal(await ask(feature, { 2: true, 3: undefined }), errors.unhealthy)
-    t.equal(await ask(feature, { 2: true, 9: undefined }), undefined, 'members of etcd are not asked')
+    t.equal(await ask(feature, { 2: true, 9: undefined }), undefined, 'etcd members are not asked')
   }
 })

@@ -4,7 +4,7 @@
 import { createHash } from 'node:crypto'
 import type { ApplyOutcome } from '../core/apply/index.js'
 import {
-  type Accounts,
+  type AuthStore,
   FIRST_REVISION,
   PasswordRefused,
   hasWiderPermission,
@@ -13,13 +13,13 @@ import {
 } from '../core/auth/index.js'
 import { ANONYMOUS, type Call, type Caller, type Clock, type Logger, type Status, UNKNOWN } from '../env/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
-import type { AccountApi, MemberApi } from './api.js'
+import type { AuthApi, MemberApi } from './api.js'
 import type { Cluster } from './cluster/cluster.js'
 import type { ReadBarrier } from './inflight/read-barrier.js'
 import type { LoginParts } from './member-parts.js'
 
-export interface AccountHost {
-  readonly accounts: Accounts
+export interface AuthHost {
+  readonly authStore: AuthStore
   /** Undefined disables logins. */
   readonly login: LoginParts | undefined
   readonly clock: Clock
@@ -27,7 +27,7 @@ export interface AccountHost {
   readonly requestTimeoutMs: number
   readonly member: Pick<MemberApi, 'propose'>
   readonly barrier: Pick<ReadBarrier, 'passed'>
-  /** Tells why the cluster cannot have accounts yet, and whether members of etcd have to know the tokens. */
+  /** Tells why the cluster cannot have accounts yet, and whether etcd members have to know the tokens. */
   readonly cluster: Pick<Cluster, 'whyNot' | 'hasEtcd'>
 }
 
@@ -40,16 +40,16 @@ const GRANT_ATTEMPTS = 3
 /** Set by the JSON gateway, whose own certificate says nothing about its client. */
 const THROUGH_GATEWAY = 'grpcgateway-accept'
 
-export class AccountCalls implements AccountApi {
-  readonly #host: AccountHost
+export class AuthCalls implements AuthApi {
+  readonly #host: AuthHost
 
-  constructor(host: AccountHost) {
+  constructor(host: AuthHost) {
     this.#host = host
   }
 
   callerNow(call: Call): Caller | undefined {
-    const { accounts, login } = this.#host
-    if (!accounts.enabled) return ANONYMOUS
+    const { authStore, login } = this.#host
+    if (!authStore.enabled) return ANONYMOUS
     const token = tokenOf(call)
     if (token === undefined) return this.#callerByCertificate(call)
     const checked = login?.tokens.check(token, NOBODY_WAITS)
@@ -81,10 +81,10 @@ export class AccountCalls implements AccountApi {
   }
 
   #callerByCertificate({ commonName, metadata }: Call): Caller {
-    const { accounts, login } = this.#host
+    const { authStore, login } = this.#host
     if (commonName === undefined || login?.certificatesNameUsers !== true) return ANONYMOUS
     if (metadata.get(THROUGH_GATEWAY) !== undefined) return ANONYMOUS
-    return { kind: 'user', name: commonName, authRevision: accounts.revision }
+    return { kind: 'user', name: commonName, authRevision: authStore.revision }
   }
 
   async authenticate(
@@ -107,13 +107,13 @@ export class AccountCalls implements AccountApi {
     password: string,
     gaveUp: AbortSignal,
   ): Promise<etcdserverpb.AuthenticateResponse | Status> {
-    const { accounts, clock, login, requestTimeoutMs } = this.#host
+    const { authStore, clock, login, requestTimeoutMs } = this.#host
     const deadlineMs = clock.monotonicMs() + requestTimeoutMs
     for (;;) {
-      if (!accounts.enabled) return errors.authNotEnabled
-      const user = accounts.user(name)
+      if (!authStore.enabled) return errors.authNotEnabled
+      const user = authStore.user(name)
       if (user?.options?.noPassword === true) return this.#refuseLogin(name, errors.noPasswordUser)
-      const { revision } = accounts
+      const { revision } = authStore
       if (login === undefined || !(await login.hasher.matches(password, user?.password, gaveUp))) {
         if (gaveUp.aborted) return errors.authFailed
         if (user !== undefined) this.#host.logger.info('invalid password', { 'user-name': name })
@@ -127,7 +127,7 @@ export class AccountCalls implements AccountApi {
         if (clock.monotonicMs() < deadlineMs) continue
         return errors.timeout
       }
-      // Members of etcd name a login by the index before its entry, older releases of ours only by that of the entry.
+      // etcd members name a login by the index before its entry, older releases of ours only by that of the entry.
       const index = this.#host.cluster.hasEtcd ? grant.index - 1 : grant.index
       const token = await login.tokens.issue({ ...grant, index })
       if (typeof token !== 'string') return token
@@ -172,28 +172,31 @@ export class AccountCalls implements AccountApi {
    * member's roles may be stale, so it looks again when the grant is applied.
    */
   async #grant(grant: etcdserverpb.AuthRoleGrantPermissionRequest, caller: Caller): Promise<ApplyOutcome> {
-    const { accounts, cluster } = this.#host
+    const { authStore, cluster } = this.#host
     for (let attempt = 0; attempt < GRANT_ATTEMPTS; attempt++) {
-      const mustRevoke = keepsWiderPermission(accounts, grant)
+      const mustRevoke = keepsWiderPermission(authStore, grant)
       // A member of an earlier release would order the permissions otherwise: later grants could replace another one.
-      if (reordersPermissions(accounts, grant, mustRevoke) && (await cluster.whyNot('supported')) === errors.notCapable)
+      if (
+        reordersPermissions(authStore, grant, mustRevoke) &&
+        (await cluster.whyNot('supported')) === errors.notCapable
+      )
         return failed(errors.notCapable)
       // The outcome of the revocation shows in the role.
       if (mustRevoke) void this.#propose(revocationOf(grant), caller)
       const request = new etcdserverpb.InternalRaftRequest()
       request.authRoleGrantPermission = grant
       const outcome = await this.#propose(request, caller)
-      if (outcome.status !== undefined || !hasWiderPermission(accounts, grant)) return outcome
+      if (outcome.status !== undefined || !hasWiderPermission(authStore, grant)) return outcome
     }
     return failed(errors.authRevisionOld)
   }
 
   /** Reads work in every cluster. Once accounts exist, every member is known to support them. */
   async #whyNot(request: etcdserverpb.InternalRaftRequest): Promise<Status | undefined> {
-    const { accounts, cluster } = this.#host
+    const { authStore, cluster } = this.#host
     const reads =
       request.authStatus ?? request.authUserGet ?? request.authUserList ?? request.authRoleGet ?? request.authRoleList
-    return reads === undefined && accounts.revision <= FIRST_REVISION ? cluster.whyNot('hasAccounts') : undefined
+    return reads === undefined && authStore.revision <= FIRST_REVISION ? cluster.whyNot('hasAccounts') : undefined
   }
 
   async #hash(password: string): Promise<string> {

@@ -19,7 +19,7 @@ export interface ApplyObserver {
 
 export interface ProposalWaiter {
   onApplied(outcome: ApplyOutcome): void
-  /** Called after a refusal, a time-out or shutdown. After the latter two the request may still be applied. */
+  /** Called after a refusal, a timeout or shutdown. After the latter two the request may still be applied. */
   onFailed(status: Status): void
 }
 
@@ -74,10 +74,10 @@ export interface MemberApi {
    * call is allowed. All other methods with a `caller` check it themselves.
    */
   check(request: object, caller: Caller): Status | undefined
-  readonly accounts: AccountApi
+  readonly authStore: AuthApi
   /**
    * Proposes a request and waits until it is applied here. `request` is owned; the member sets its header and id. The
-   * member also enforces the backlog and size limits and the time-out, with etcd's errors.
+   * member also enforces the backlog and size limits and the timeout, with etcd's errors.
    */
   propose(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void
   /**
@@ -133,7 +133,7 @@ export interface SnapshotBlob {
   readonly version: string
 }
 
-export interface AccountApi {
+export interface AuthApi {
   /**
    * Identifies the caller of `call`. Undefined when the token needs a longer check: use `callerLater`. With
    * authentication off every caller is anonymous.

@@ -19,9 +19,13 @@ const setup = (alarms: readonly (readonly [MemberId, number])[] = [[SELF, AlarmT
   const steps: string[] = []
   const state = { isReachable: true }
   const work = startAutoDisarm({
-    ...{ clock, store, alarms: set, self: SELF, quotaBytes: QUOTA },
+    clock,
+    store,
+    alarms: set,
+    self: SELF,
+    quotaBytes: QUOTA,
     logger: new LogLines(),
-    journal: {
+    eventHistory: {
       did: (step, fields) => steps.push(`${step} of ${String(fields?.['alarm-member-id'])}`),
       waits: (_task, why) => why !== undefined && steps.at(-1) !== why && steps.push(why),
     },

@@ -8,7 +8,7 @@
 
 import type { AlarmSet, Membership } from '../core/apply/index.js'
 import { type MemberId, hexId } from '../base/index.js'
-import type { Clock, Journal, Logger } from '../env/index.js'
+import type { Clock, EventHistory, Logger } from '../env/index.js'
 import type { Store } from '../core/mvcc/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import { type PeriodicWork, repeat } from './auto-compactor.js'
@@ -30,7 +30,7 @@ export interface AutoDisarmOptions {
   readonly self: MemberId
   readonly clock: Clock
   readonly logger: Logger
-  readonly journal: Journal
+  readonly eventHistory: EventHistory
   readonly store: Pick<Store, 'inUseBytes' | 'allocatedBytes'>
   readonly alarms: AlarmSet
   readonly membership: Pick<Membership, 'get'>
@@ -94,16 +94,16 @@ class AutoDisarm {
   }
 
   async #maybeEnd(id: MemberId): Promise<void> {
-    const { self, membership, proposer, journal, store, quotaBytes } = this.#options
+    const { self, membership, proposer, eventHistory, store, quotaBytes } = this.#options
     if (id !== self && membership.get(id) !== undefined) return
     const { response } = await proposer.submitAsync(endNoSpaceRequest(id))
     // Another member may have ended it first.
     if (!(response instanceof etcdserverpb.AlarmResponse) || response.alarms.length === 0) return
     const sizes = { 'in-use-bytes': store.inUseBytes, 'quota-bytes': quotaBytes }
-    journal.did('ended the alarm NOSPACE', { 'alarm-member-id': hexId(id), ...sizes })
+    eventHistory.did('ended the alarm NOSPACE', { 'alarm-member-id': hexId(id), ...sizes })
   }
 
   #wait(why: string | undefined): void {
-    this.#options.journal.waits(TASK, why)
+    this.#options.eventHistory.waits(TASK, why)
   }
 }

@@ -300,7 +300,7 @@ t.test('a stopping leader transfers the leadership to the member connected longe
   await clock.advance(200)
   const startedMs = clock.monotonicMs()
   await cluster.stop(leader)
-  t.ok(clock.monotonicMs() - startedMs <= 500, 'no election time-out')
+  t.ok(clock.monotonicMs() - startedMs <= 500, 'no election timeout')
   t.equal(cluster.leader, old)
   t.ok(leader.logger.lines.includes('info leadership transfer finished'))
   await cluster.stop(fresh!)

@@ -1,5 +1,5 @@
 export type {
-  AccountApi,
+  AuthApi,
   ApplyObserver,
   ClusterApi,
   DowngradeApi,

@@ -3,12 +3,12 @@
 import type { WatchOptions } from './watch-pump.js'
 import type { SnapshotParts } from './snapshot/transfers.js'
 import type { AlarmSet, AppliedPoint, Membership, RowBuffer } from '../core/apply/index.js'
-import type { Accounts, HashNow, PasswordHasher, TokenKeeper } from '../core/auth/index.js'
+import type { AuthStore, HashNow, PasswordHasher, TokenKeeper } from '../core/auth/index.js'
 import type {
   Backend,
   BusyPoll,
   Clock,
-  Journal,
+  EventHistory,
   LabelledMetrics,
   Logger,
   PeerNetwork,
@@ -36,9 +36,9 @@ export interface MemberOptions {
   readonly heartbeatMs: number
   readonly electionTicks: number
   readonly preVote: boolean
-  /** Advance the election timer after a restart: wait two ticks for an existing leader instead of a whole time-out. */
+  /** Advance the election timer after a restart: wait two ticks for an existing leader instead of a whole timeout. */
   readonly initialTickAdvance: boolean
-  /** Time-out of proposals, read barriers and publications. */
+  /** Timeout of proposals, read barriers and publications. */
   readonly requestTimeoutMs: number
   /** Largest encoded proposal, bytes. */
   readonly maxRequestBytes: number
@@ -88,7 +88,7 @@ export interface MemberParts {
   readonly lessor: Lessor
   readonly alarms: AlarmSet
   readonly membership: Membership
-  readonly accounts: Accounts
+  readonly authStore: AuthStore
   readonly rows: RowBuffer
   /** Connections to the other members. Owned by the caller, who passes their messages to `Member.receiver`. */
   readonly network: PeerNetwork<raftpb.Message>
@@ -101,7 +101,7 @@ export interface MemberParts {
   readonly busyPoll?: BusyPoll | undefined
   readonly logger: Logger
   /** Default: records nothing. */
-  readonly journal?: Journal | undefined
+  readonly eventHistory?: EventHistory | undefined
   readonly metrics: LabelledMetrics
   /** Called once, when the member cannot continue and the process has to end. */
   readonly onFatal: (error: Error) => void

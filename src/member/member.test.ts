@@ -132,7 +132,7 @@ t.test(
   async (t) => {
     const { clock, member, state, backend, open, drive, logger } = await setup()
     await open()
-    t.ok(clock.monotonicMs() < 100, 'a single voter does not wait for an election time-out')
+    t.ok(clock.monotonicMs() < 100, 'a single voter does not wait for an election timeout')
     t.equal(member.isLeader, true)
     t.match(state.membership.get(member.id), { name: 'm', clientUrls: ['http://c'] })
     t.equal(state.membership.clusterVersion, '3.7.0')
@@ -335,13 +335,13 @@ t.test('compactions and changes of alarms are judged by the member that is asked
   const { clock, member, log, state, open, drive } = await setup()
   await open()
   const hashedPassword = Buffer.from('hash').toString('base64')
-  const { accounts } = state
+  const { authStore } = state
   for (const name of ['root', 'ann', 'bob'])
-    addUser(accounts, Object.assign(new etcdserverpb.AuthUserAddRequest(), { name, hashedPassword }), () => NOTHING)
+    addUser(authStore, Object.assign(new etcdserverpb.AuthUserAddRequest(), { name, hashedPassword }), () => NOTHING)
   for (const user of ['root', 'ann'])
-    grantRole(accounts, Object.assign(new etcdserverpb.AuthUserGrantRoleRequest(), { user, role: 'root' }))
-  t.equal(enableAuth(accounts), undefined)
-  const { revision } = accounts
+    grantRole(authStore, Object.assign(new etcdserverpb.AuthUserGrantRoleRequest(), { user, role: 'root' }))
+  t.equal(enableAuth(authStore), undefined)
+  const { revision } = authStore
   for (const make of [() => compactionRequest(1), () => noSpaceAlarmRequest(member.id)]) {
     const entries = log.entries.length
     const propose = (name: string): Told => {
@@ -364,11 +364,11 @@ t.test('a limited user needs rights to a range that is turned around before its 
   const { clock, member, log, state, open, drive } = await setup()
   await open()
   const hashedPassword = Buffer.from('hash').toString('base64')
-  const { accounts } = state
+  const { authStore } = state
   for (const name of ['root', 'bob'])
-    addUser(accounts, Object.assign(new etcdserverpb.AuthUserAddRequest(), { name, hashedPassword }), () => NOTHING)
-  grantRole(accounts, Object.assign(new etcdserverpb.AuthUserGrantRoleRequest(), { user: 'root', role: 'root' }))
-  t.equal(enableAuth(accounts), undefined)
+    addUser(authStore, Object.assign(new etcdserverpb.AuthUserAddRequest(), { name, hashedPassword }), () => NOTHING)
+  grantRole(authStore, Object.assign(new etcdserverpb.AuthUserGrantRoleRequest(), { user: 'root', role: 'root' }))
+  t.equal(enableAuth(authStore), undefined)
   const entries = log.entries.length
   const propose = (end: string): Told => {
     const request = new etcdserverpb.InternalRaftRequest()
@@ -379,7 +379,7 @@ t.test('a limited user needs rights to a range that is turned around before its 
     op.requestDeleteRange.rangeEnd = Buffer.from(end)
     request.txn.success = [op]
     const told = new Told()
-    member.propose(request, { kind: 'user', name: 'bob', authRevision: accounts.revision }, told)
+    member.propose(request, { kind: 'user', name: 'bob', authRevision: authStore.revision }, told)
     return told
   }
   t.equal(propose('a').last, errors.permissionDenied.message)
@@ -553,7 +553,7 @@ t.test('leases restart with their full TTL after a restart, and are revoked when
   const again = await setup({}, first.provider, first.backend)
   await again.open()
   await again.clock.advance(10_900)
-  t.equal(again.state.lessor.size, 1, 'TTL and an election time-out from the restart on')
+  t.equal(again.state.lessor.size, 1, 'TTL and an election timeout from the restart on')
   await again.clock.advance(1000)
   t.equal(again.state.lessor.size, 0)
   await again.drive(again.member.close())

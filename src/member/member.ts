@@ -3,11 +3,19 @@
 
 import { type AppliedPoint, type ApplyOutcome, NEWEST_RELEASE, type StateMachine } from '../core/apply/index.js'
 import { type ClusterId, type Index, type MemberId, NO_MEMBER, type Term } from '../base/index.js'
-import { type Caller, Code, MEMBER, type SnapshotReceipt, type Status, type Timer, noJournal } from '../env/index.js'
+import {
+  type Caller,
+  Code,
+  MEMBER,
+  type SnapshotReceipt,
+  type Status,
+  type Timer,
+  noEventHistory,
+} from '../env/index.js'
 import { bodyOf, costOf, errors, etcdserverpb, type raftpb, requestKindOf } from '../proto/index.js'
 import { SliceRunner, type Steps, type WatchSink } from '../core/mvcc/index.js'
 import type { PeerStatus } from '../core/raft/index.js'
-import { AccountCalls } from './accounts.js'
+import { AuthCalls } from './accounts.js'
 import type {
   HashKvAnswer,
   MemberApi,
@@ -51,7 +59,7 @@ const LAGGING: Status = { code: Code.unavailable, message: 'etcdserver: read rep
 export class Member implements MemberApi {
   readonly parts: MemberParts
   readonly options: MemberOptions
-  readonly accounts: AccountCalls
+  readonly authStore: AuthCalls
   readonly cluster: Cluster
   readonly leases: LeaseRequests
   readonly watches: WatchPump
@@ -100,19 +108,33 @@ export class Member implements MemberApi {
     const { permissions } = machine
     const { leaderCalls } = cluster
     const { requestTimeoutMs } = options
-    this.accounts = new AccountCalls({
-      ...{ ...parts, login: parts.login, member: this, barrier, cluster },
+    this.authStore = new AuthCalls({
+      ...parts,
+      login: parts.login,
+      member: this,
+      barrier,
+      cluster,
       requestTimeoutMs,
     })
     this.leases = new LeaseRequests({
-      ...{ ...parts, member: this, permissions, leadership, leaderCalls, ids, appliedWaits, barrier },
+      ...parts,
+      member: this,
+      permissions,
+      leadership,
+      leaderCalls,
+      ids,
+      appliedWaits,
+      barrier,
       leaseClock,
       requestTimeoutMs,
     })
     this.#reads = new Reads({ ...parts, permissions, largeReadBytes: options.largeReadBytes })
     this.#checks = new SliceRunner(clock, (cause) => parts.onFatal(new Error('a check of a request failed', { cause })))
     this.#txnRanges = new TxnRanges({
-      ...{ ...parts, permissions, barrier, reads: this.#reads },
+      ...parts,
+      permissions,
+      barrier,
+      reads: this.#reads,
       runner: this.#checks,
       submit: (request, caller, waiter) => proposer.submit(request, caller, waiter),
     })
@@ -211,7 +233,7 @@ export class Member implements MemberApi {
   // --- client calls
 
   propose(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
-    const refusal = this.parts.accounts.enabled ? this.#refusalOf(request, caller) : undefined
+    const refusal = this.parts.authStore.enabled ? this.#refusalOf(request, caller) : undefined
     if (refusal !== undefined) return waiter.onFailed(refusal)
     const admission = this.parts.admit?.(request)
     if (admission === undefined) this.#submit(request, caller, waiter)
@@ -244,8 +266,8 @@ export class Member implements MemberApi {
 
   /** Tells whether members may disagree about the ranges of a transaction. */
   #needsCheck(txn: etcdserverpb.TxnRequest): boolean {
-    const { accounts, membership } = this.parts
-    return membership.release < NEWEST_RELEASE || (accounts.enabled && isAnyTurnedAround(txn))
+    const { authStore, membership } = this.parts
+    return membership.release < NEWEST_RELEASE || (authStore.enabled && isAnyTurnedAround(txn))
   }
 
   /**
@@ -425,7 +447,7 @@ export class Member implements MemberApi {
     if (this.#replica.lag !== undefined) this.#timers.push(clock.every(PROBE_MS, () => this.#probeLag()))
     this.#replica.space?.open()
     this.#driver.pump()
-    // A single voter can elect itself at once, without an election time-out.
+    // A single voter can elect itself at once, without an election timeout.
     const members = membership.members()
     if (members.length === 1 && members[0]!.id === this.id) this.#driver.campaign()
     else if (this.options.initialTickAdvance) {
@@ -452,8 +474,10 @@ export class Member implements MemberApi {
 
   #startAutoDisarm(): PeriodicWork {
     return startAutoDisarm({
-      ...{ ...this.parts, ...this.options, self: this.id },
-      journal: this.parts.journal ?? noJournal,
+      ...this.parts,
+      ...this.options,
+      self: this.id,
+      eventHistory: this.parts.eventHistory ?? noEventHistory,
       noSpace: this.#replica.noSpace,
       space: this.#replica.space,
       proposer: this.#proposer,
@@ -464,7 +488,7 @@ export class Member implements MemberApi {
 
   /**
    * First step of a shutdown, while clients are still served: transfers the leadership. From now on requests that wait
-   * for a leader fail after an election time-out without one. Resolves soon, even when no other member responds.
+   * for a leader fail after an election timeout without one. Resolves soon, even when no other member responds.
    */
   async handOver(): Promise<void> {
     this.#handedOverIn = this.term

@@ -2,7 +2,7 @@
 import t from 'tap'
 import { RowBuffer } from '../core/apply/index.js'
 import {
-  Accounts,
+  AuthStore,
   Permissions,
   addRole,
   addUser,
@@ -21,7 +21,7 @@ import { MEMBER, silentLogger } from '../env/index.js'
 import { HandClock } from '../env/testing.js'
 import { MemoryBackend, key, openStore, value } from '../core/mvcc/testing.js'
 import { authpb, errors, etcdserverpb as pb } from '../proto/index.js'
-import { AccountCalls } from './accounts.js'
+import { AuthCalls } from './accounts.js'
 import { CheckedWatches, WatchPump } from './watch-pump.js'
 
 const { READ, WRITE, READWRITE } = authpb.PermissionType
@@ -37,32 +37,32 @@ const revocationOf = (from: string, end: string): pb.AuthRoleRevokePermissionReq
   make(pb.AuthRoleRevokePermissionRequest, { role: 'r', key: value(from), rangeEnd: value(end) })
 
 /** Returns the users root and ann, who has the role `r`. */
-function newAccounts(): Accounts {
-  const accounts = new Accounts(new RowBuffer())
-  addRole(accounts, 'r')
+function newAuthStore(): AuthStore {
+  const authStore = new AuthStore(new RowBuffer())
+  addRole(authStore, 'r')
   for (const [name, role] of [
     ['root', 'root'],
     ['ann', 'r'],
   ] as const) {
-    addUser(accounts, make(pb.AuthUserAddRequest, { name }), () => EMPTY_BYTES)
-    grantRole(accounts, make(pb.AuthUserGrantRoleRequest, { user: name, role }))
+    addUser(authStore, make(pb.AuthUserAddRequest, { name }), () => EMPTY_BYTES)
+    grantRole(authStore, make(pb.AuthUserGrantRoleRequest, { user: name, role }))
   }
-  enableAuth(accounts)
-  return accounts
+  enableAuth(authStore)
+  return authStore
 }
 
 /** Grants through a log that applies each batch of proposals in a later turn, between the calls of `others`. */
-function granting(others: { before?: (accounts: Accounts) => void; after?: (accounts: Accounts) => void } = {}) {
-  const accounts = newAccounts()
+function granting(others: { before?: (authStore: AuthStore) => void; after?: (authStore: AuthStore) => void } = {}) {
+  const authStore = newAuthStore()
   const batches: string[][] = []
   const pending: (() => string)[] = []
   const flush = (): void => {
-    others.before?.(accounts)
+    others.before?.(authStore)
     batches.push(pending.splice(0).map((apply) => apply()))
-    others.after?.(accounts)
+    others.after?.(authStore)
   }
-  const calls = new AccountCalls({
-    accounts,
+  const calls = new AuthCalls({
+    authStore,
     login: undefined,
     clock: new HandClock(),
     logger: silentLogger,
@@ -72,7 +72,7 @@ function granting(others: { before?: (accounts: Accounts) => void; after?: (acco
     member: {
       propose: ({ authRoleGrantPermission: grant, authRoleRevokePermission: revoke }, _caller, waiter) => {
         const apply = (): string => {
-          const status = grant ? grantPermission(accounts, grant) : revokePermission(accounts, revoke!)
+          const status = grant ? grantPermission(authStore, grant) : revokePermission(authStore, revoke!)
           waiter.onApplied({ response: undefined, status, swept: undefined })
           return grant ? 'grant' : 'revoke'
         }
@@ -83,10 +83,10 @@ function granting(others: { before?: (accounts: Accounts) => void; after?: (acco
   const grant = async (authRoleGrantPermission: pb.AuthRoleGrantPermissionRequest) =>
     (await calls.submit(make(pb.InternalRaftRequest, { authRoleGrantPermission }), MEMBER)).status
   const permissions = (): string[] =>
-    accounts
+    authStore
       .role('r')!
       .keyPermission.map(({ permType, key, rangeEnd }) => `${Buffer.concat([key, rangeEnd]).toString()} ${permType}`)
-  return { accounts, batches, grant, permissions }
+  return { authStore, batches, grant, permissions }
 }
 
 t.test('after any grants, each range has exactly the rights of its last one', async (t) => {
@@ -112,10 +112,10 @@ t.test('after any grants, each range has exactly the rights of its last one', as
 })
 
 t.test('narrows a permission that this member did not know yet, and fails while others keep widening it', async (t) => {
-  const widen = (accounts: Accounts): void => {
-    for (const end of ['', 'b']) grantPermission(accounts, grantOf(READWRITE, 'a', end))
+  const widen = (authStore: AuthStore): void => {
+    for (const end of ['', 'b']) grantPermission(authStore, grantOf(READWRITE, 'a', end))
   }
-  const stale = granting({ before: (accounts) => void (stale.batches.length === 0 && widen(accounts)) })
+  const stale = granting({ before: (authStore) => void (stale.batches.length === 0 && widen(authStore)) })
   t.equal(await stale.grant(grantOf(READ, 'a', 'b')), undefined)
   t.same(stale.permissions(), [`a ${READWRITE}`, `ab ${READ}`])
   const contested = granting({ before: widen, after: widen })
@@ -124,14 +124,14 @@ t.test('narrows a permission that this member did not know yet, and fails while 
 
 async function watching() {
   const clock = new HandClock()
-  const accounts = newAccounts()
-  grantPermission(accounts, grantOf(READ, 'a', 'c'))
-  grantPermission(accounts, grantOf(READ, 'c', '\0'))
-  const permissions = new Permissions(accounts, { keysOf: () => [], ids: () => [] }, () => 7)
+  const authStore = newAuthStore()
+  grantPermission(authStore, grantOf(READ, 'a', 'c'))
+  grantPermission(authStore, grantOf(READ, 'c', '\0'))
+  const permissions = new Permissions(authStore, { keysOf: () => [], ids: () => [] }, () => 7)
   const store = await openStore(new MemoryBackend())
   const header = (revision: number) => make(pb.ResponseHeader, { revision })
   const watch = { fragmentBytes: 1e6, progressIntervalMs: 600_000 }
-  const pump = new WatchPump({ store, accounts, permissions, clock, random: seededRandom(), header, watch })
+  const pump = new WatchPump({ store, authStore, permissions, clock, random: seededRandom(), header, watch })
   pump.open()
   /** Opens a stream with a watcher for each range, and returns what it gets after their creation. */
   const open = (name: string, ranges: readonly (readonly [string, string])[], startRevision = 0): string[] => {
@@ -141,7 +141,7 @@ async function watching() {
       return true
     }
     const sink = { send, bufferedBytes: 0, onOverflow: () => told.push('overflow') }
-    const caller = { kind: 'user', name, authRevision: accounts.revision } as const
+    const caller = { kind: 'user', name, authRevision: authStore.revision } as const
     const stream = new CheckedWatches(permissions, caller, (permission) => pump.openStream(sink, permission))
     for (const [from, end] of ranges) {
       const createRequest = make(pb.WatchCreateRequest, { key: value(from), rangeEnd: value(end), startRevision })
@@ -154,19 +154,20 @@ async function watching() {
     for (let i = 0; i < count; i++) txn.put(key(i === 0 ? 'b' : `b${i}`), value('v'), NO_LEASE)
     txn.end()
   }
-  return { clock, accounts, pump, open, write }
+  return { clock, authStore, pump, open, write }
 }
 
-const LOSSES: Readonly<Record<string, (accounts: Accounts) => unknown>> = {
-  'a deleted user': (accounts) => deleteUser(accounts, 'ann'),
-  'a deleted role': (accounts) => deleteRole(accounts, 'r'),
-  'a revoked role': (accounts) => revokeRole(accounts, make(pb.AuthUserRevokeRoleRequest, { name: 'ann', role: 'r' })),
-  'a revoked permission': (accounts) => revokePermission(accounts, revocationOf('a', 'c')),
-  'a narrowed permission': (accounts) => grantPermission(accounts, grantOf(WRITE, 'a', 'c')),
-  'a snapshot without the user': (accounts) => {
-    const next = newAccounts()
+const LOSSES: Readonly<Record<string, (authStore: AuthStore) => unknown>> = {
+  'a deleted user': (authStore) => deleteUser(authStore, 'ann'),
+  'a deleted role': (authStore) => deleteRole(authStore, 'r'),
+  'a revoked role': (authStore) =>
+    revokeRole(authStore, make(pb.AuthUserRevokeRoleRequest, { name: 'ann', role: 'r' })),
+  'a revoked permission': (authStore) => revokePermission(authStore, revocationOf('a', 'c')),
+  'a narrowed permission': (authStore) => grantPermission(authStore, grantOf(WRITE, 'a', 'c')),
+  'a snapshot without the user': (authStore) => {
+    const next = newAuthStore()
     deleteUser(next, 'ann')
-    accounts.adopt(next)
+    authStore.adopt(next)
   },
 }
 
@@ -174,7 +175,7 @@ for (const [title, lose] of Object.entries(LOSSES)) {
   t.test(`${title} ends watchers, which get no later event`, async (t) => {
     // No write; and revisions for the fast path, for a round, and for a large response.
     for (const count of [0, 1, 5, 2100]) {
-      const { clock, accounts, pump, open, write } = await watching()
+      const { clock, authStore, pump, open, write } = await watching()
       write()
       const ranges = [
         ['b', ''],
@@ -182,7 +183,7 @@ for (const [title, lose] of Object.entries(LOSSES)) {
         ['b', '\0'],
       ] as const
       const [ann, behind, root] = [open('ann', ranges), open('ann', ranges, 1), open('root', ranges)]
-      lose(accounts)
+      lose(authStore)
       write(count)
       await clock.advance(300)
       const canceled = [0, 1, 2].map((id) => `${id} ${DENIED}`)
@@ -195,29 +196,29 @@ for (const [title, lose] of Object.entries(LOSSES)) {
 }
 
 t.test('watchers outlive changes that leave their permission, and the time without authentication', async (t) => {
-  const { clock, accounts, open, write } = await watching()
+  const { clock, authStore, open, write } = await watching()
   const told = open('ann', [
     ['b', ''],
     ['a', 'd'],
   ])
-  revokePermission(accounts, revocationOf('c', '\0'))
+  revokePermission(authStore, revocationOf('c', '\0'))
   await clock.advance(300)
-  revokePermission(accounts, revocationOf('a', 'c'))
+  revokePermission(authStore, revocationOf('a', 'c'))
   await clock.advance(100)
-  grantPermission(accounts, grantOf(READ, 'a', 'c'))
+  grantPermission(authStore, grantOf(READ, 'a', 'c'))
   await clock.advance(300)
-  disableAuth(accounts)
-  deleteUser(accounts, 'ann')
+  disableAuth(authStore)
+  deleteUser(authStore, 'ann')
   write()
   await clock.advance(300)
   t.same(told.splice(0), [`1 ${DENIED}`, '0 events'])
-  enableAuth(accounts)
+  enableAuth(authStore)
   await clock.advance(300)
   t.same(told, [`0 ${DENIED}`])
 })
 
 t.test('very many watchers end in slices, also while users keep changing', async (t) => {
-  const { clock, accounts, pump, open } = await watching()
+  const { clock, authStore, pump, open } = await watching()
   const told = open(
     'ann',
     Array.from({ length: 20_000 }, (_, i) => [`b${i}`, '']),
@@ -230,9 +231,9 @@ t.test('very many watchers end in slices, also while users keep changing', async
     most = Math.max(most, told.length - before)
     return hasWork
   }
-  deleteUser(accounts, 'ann')
+  deleteUser(authStore, 'ann')
   for (let i = 0; i < 15; i++) {
-    addRole(accounts, `r${i}`)
+    addRole(authStore, `r${i}`)
     await clock.advance(100)
   }
   t.same([told.length, pump.hub.watcherCount], [20_000, 0])

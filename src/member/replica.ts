@@ -25,7 +25,7 @@ import {
   confStateOf,
 } from '../core/apply/index.js'
 import { EMPTY_BYTES, type Index, type MemberId, NO_INDEX, NO_MEMBER, type Term, hexId } from '../base/index.js'
-import { type LogSnapshot, noJournal } from '../env/index.js'
+import { type LogSnapshot, noEventHistory } from '../env/index.js'
 import type { raftpb } from '../proto/index.js'
 import { Cluster } from './cluster/cluster.js'
 import { reachPeers } from './cluster/peers.js'
@@ -161,7 +161,10 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
     this.space =
       parts.disk &&
       new SpaceGuard({
-        ...{ ...parts, disk: parts.disk, committer, barrier },
+        ...parts,
+        disk: parts.disk,
+        committer,
+        barrier,
         proposer: () => this.proposer,
         noSpace: () => this.noSpace,
         hasLeader: () => leadership.leader !== NO_MEMBER,
@@ -169,19 +172,29 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
         shortenLog: () => host.shortenLog(),
       })
     const proposer = (this.proposer = new Proposer({
-      ...{ clock, ids, driver, leadership, committer, causes },
+      clock,
+      ids,
+      driver,
+      leadership,
+      committer,
+      causes,
       timeoutMs: options.requestTimeoutMs,
       requestBytesMax: options.maxRequestBytes,
       bytesMax: options.memory?.proposalBytes,
       durations: new RequestDurations(parts.metrics),
-      accounts: parts.accounts,
+      authStore: parts.authStore,
       throttles: [new QuotaThrottle({ ...parts, quotaBytes: options.quotaBytes }), ...(this.space ? [this.space] : [])],
       onProposed: parts.onProposed,
     }))
     this.noSpace = new NoSpaceAlarm({ ...parts, self, proposer, quotaBytes: options.quotaBytes })
     const appliedWaits = (this.appliedWaits = new AppliedWaits({ clock, driver, machine }))
     const snapshots = (this.snapshots = new SnapshotTransfers({
-      ...{ clock, logger, network, machine, committer, driver },
+      clock,
+      logger,
+      network,
+      machine,
+      committer,
+      driver,
       clusterId: started.clusterId,
       state: parts,
       snapshots: parts.snapshots,
@@ -191,7 +204,11 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
     }))
     this.#retention = startRetention(parts, options.snapshot.catchUpEntries, options.memory)
     this.logSnapshots = new LogSnapshots({
-      ...{ clock, logger, committer, snapshots, describe, onFatal },
+      logger,
+      committer,
+      snapshots,
+      describe,
+      onFatal,
       log: started.log,
       policy: options.snapshot,
       lastIndex: started.recovered.snapshot?.index ?? NO_INDEX,
@@ -208,9 +225,17 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
     this.cluster = new Cluster({
       ...parts,
       ...options,
-      ...{ self, ids, driver, barrier, leadership, committer, causes, proposer, appliedWaits },
+      self,
+      ids,
+      driver,
+      barrier,
+      leadership,
+      committer,
+      causes,
+      proposer,
+      appliedWaits,
       clusterId: started.clusterId,
-      journal: parts.journal ?? noJournal,
+      eventHistory: parts.eventHistory ?? noEventHistory,
       onFatal,
       onRemoved: () => host.onRemoved(),
       onDiffers: parts.onDiffers ?? (async () => false),

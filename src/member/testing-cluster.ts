@@ -4,7 +4,7 @@
 import type { MemberId } from '../base/index.js'
 import {
   type Backend,
-  type BackendFolders,
+  type BackendDirectories,
   type LabelledMetrics,
   MEMBER,
   type PeerEndpoint,
@@ -52,14 +52,14 @@ export const CLUSTER_OPTIONS: MemberOptions = {
   watch: { fragmentBytes: 1_000_000, progressIntervalMs: 600_000 },
 }
 
-/** Dependencies of the cluster that this folder must not import. */
+/** Dependencies of the cluster that this directory must not import. */
 export interface SimWorld {
   /** Returns the query service of a member. */
   serve(member: Member): Service
   newBackend(): Backend
   newRandom(seed: number): Random
   /** Creates the places for the stores of one member. Without them no snapshots are sent. */
-  newFolders?(): BackendFolders
+  newDirectories?(): BackendDirectories
   /** Metrics of all members; undefined disables them. */
   readonly metrics?: LabelledMetrics
   /** Limit of the cache of rows. */
@@ -79,7 +79,7 @@ export interface ClusterNode {
   readonly disk: {
     readonly provider: MemoryLogProvider
     readonly backend: Backend
-    readonly folders: BackendFolders | undefined
+    readonly directories: BackendDirectories | undefined
   }
   /** Number of times this member asked to be closed because it was removed. */
   removals: number
@@ -124,16 +124,16 @@ export class SimCluster {
     own: Partial<MemberOptions> = {},
   ): Promise<ClusterNode> {
     const { clock } = this
-    const { provider, backend, folders } = disk ?? {
+    const { provider, backend, directories } = disk ?? {
       provider: new MemoryLogProvider(),
       backend: this.#world.newBackend(),
-      folders: this.#world.newFolders?.(),
+      directories: this.#world.newDirectories?.(),
     }
     const logger = new LogLines()
     const fatal: Error[] = []
     const late: { node?: ClusterNode } = {}
     const started = await startLog(provider, start)
-    const parts = folders && { folders, logger }
+    const parts = directories && { directories, logger }
     const store =
       parts &&
       (await this.drive(openNewest(parts).then((opened) => catchUpStore(parts, opened, started.recovered.snapshot))))
@@ -163,7 +163,7 @@ export class SimCluster {
       {
         ...state,
         backend: switched ?? backend,
-        ...(parts && { snapshots: { folders: parts.folders, store: store!, switched: switched!, load } }),
+        ...(parts && { snapshots: { directories: parts.directories, store: store!, switched: switched!, load } }),
         started,
         network,
         membershipData: () => new Uint8Array(1),
@@ -178,8 +178,13 @@ export class SimCluster {
       { ...CLUSTER_OPTIONS, ...this.#options, ...own, name },
     )
     const node: ClusterNode = {
-      ...{ name, member, state, network, logger, fatal },
-      disk: { provider, backend, folders },
+      name,
+      member,
+      state,
+      network,
+      logger,
+      fatal,
+      disk: { provider, backend, directories },
       removals: 0,
       isClosed: false,
     }

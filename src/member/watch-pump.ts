@@ -4,9 +4,16 @@
 // before it gets the next revision, or else when they have been unchanged for a tick. The delay lets watchers survive a
 // permission that is revoked and granted in one batch (accounts.ts).
 
-import { type Accounts, type Permissions, singleKey } from '../core/auth/index.js'
+import { type AuthStore, type Permissions, singleKey } from '../core/auth/index.js'
 import type { Caller, Clock, Random, Status, Timer } from '../env/index.js'
-import { type HubStream, OPEN_END, type Store, WatchHub, type WatchPermission, type WatchSink } from '../core/mvcc/index.js'
+import {
+  type HubStream,
+  OPEN_END,
+  type Store,
+  WatchHub,
+  type WatchPermission,
+  type WatchSink,
+} from '../core/mvcc/index.js'
 import { errors, type etcdserverpb } from '../proto/index.js'
 import type { WatchRequests } from './api.js'
 
@@ -29,7 +36,7 @@ export class WatchPump {
   readonly hub: WatchHub
   readonly #clock: Clock
   readonly #store: Store
-  readonly #accounts: Accounts
+  readonly #authStore: AuthStore
   /** `Accounts.changes` as the hub knows it, and at the last tick. */
   #toldChanges: number
   #tickChanges = 0
@@ -39,7 +46,7 @@ export class WatchPump {
 
   constructor(options: {
     store: Store
-    accounts: Accounts
+    authStore: AuthStore
     permissions: Permissions
     clock: Clock
     random: Random
@@ -48,8 +55,8 @@ export class WatchPump {
   }) {
     this.#clock = options.clock
     this.#store = options.store
-    this.#accounts = options.accounts
-    this.#toldChanges = options.accounts.changes
+    this.#authStore = options.authStore
+    this.#toldChanges = options.authStore.changes
     const { backlogBytes } = options.watch
     this.hub = new WatchHub(options.store, {
       random: options.random,
@@ -88,14 +95,14 @@ export class WatchPump {
   }
 
   #tick(): void {
-    const { changes } = this.#accounts
+    const { changes } = this.#authStore
     if (changes === this.#tickChanges || ++this.#uncheckedTicks > UNCHECKED_TICKS_MAX) this.#tellChanges()
     this.#tickChanges = changes
     this.hub.tick(this.#clock.monotonicMs())
   }
 
   #tellChanges(): void {
-    const { changes, enabled } = this.#accounts
+    const { changes, enabled } = this.#authStore
     this.#uncheckedTicks = 0
     if (changes === this.#toldChanges) return
     this.#toldChanges = changes

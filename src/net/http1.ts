@@ -136,7 +136,7 @@ const openServer = ({ listener, headerTimeoutMs }: HttpServerOptions): Server =>
     },
     listener,
   )
-  // Node.js enforces header time-outs only after its server listens, which this one never does.
+  // Node.js enforces header timeouts only after its server listens, which this one never does.
   server.emit('listening')
   return server
 }

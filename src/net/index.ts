@@ -29,12 +29,5 @@ export { opensslCiphers, suitesFit } from './tls/cipher-suites.js'
 export { type NameLookup, systemNames } from './tls/client-names.js'
 export { type PeerDialTls, peerCredentials, peerRequestOptions } from './tls/peer-tls.js'
 export { type PairFiles, selfSignedPair } from './tls/self-signed.js'
-export {
-  type OnReplaced,
-  type TlsMaterial,
-  authorityFile,
-  readPair,
-  revokedSerials,
-  tlsFiles,
-} from './tls/tls-files.js'
+export { type OnReplaced, type TlsMaterial, trustedCas, readPair, revokedSerials, tlsFiles } from './tls/tls-files.js'
 export { type AllowedNames, type TlsSettings, commonNameOf } from './tls/tls-settings.js'

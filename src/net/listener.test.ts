@@ -6,7 +6,7 @@ import { Client, credentials } from '@grpc/grpc-js'
 import t from 'tap'
 import { seededRandom } from '../base/testing.js'
 import { type Clock, silentLogger } from '../env/index.js'
-import { temporaryFolder } from '../host/testing.js'
+import { temporaryDirectory } from '../host/testing.js'
 import { listenSpecs } from './address.js'
 import { ServicePort } from './service-port.js'
 import { ListenFailed } from './listener.js'
@@ -239,7 +239,7 @@ const hasIpv6 = (): Promise<boolean> =>
   })
 
 t.test('unix sockets: replaces a stale file, and removes it at close', async (t) => {
-  const path = join(temporaryFolder(t), 'e.sock')
+  const path = join(temporaryDirectory(t), 'e.sock')
   // The server's own close finds no file to remove, as if it had crashed before.
   const stale = createServer()
   await new Promise<void>((resolve) => stale.listen(`${path}.old`, resolve))
@@ -260,7 +260,7 @@ t.test('unix sockets: replaces a stale file, and removes it at close', async (t)
 })
 
 t.test('unix sockets: refuses a path that the system would cut', async (t) => {
-  const place = temporaryFolder(t)
+  const place = temporaryDirectory(t)
   const max = process.platform === 'linux' ? 107 : 103
   const longest = join(place, 'ä').padEnd(max - 1, 's')
   t.equal(Buffer.byteLength(longest), max)

@@ -75,11 +75,11 @@ export class Listener {
   readonly #unclaimed = new Set<Socket>()
   /** HTTP/2 connections that wait for a server, with the end of their wait. */
   readonly #waiting = new Map<Socket, () => void>()
-  /** Connections during their handshake, by remote address; on unix sockets they are only limited by its time-out. */
+  /** Connections during their handshake, by remote address; on unix sockets they are only limited by its timeout. */
   readonly #handshakes = new Map<string, Socket>()
   /** Certificate and key in the context of new TLS connections. */
   #material: TlsMaterial | undefined
-  #authorities: readonly string[] | undefined
+  #cas: readonly string[] | undefined
   #servers: ProtocolServers | undefined
   #address: string
   #closing: Promise<void> | undefined
@@ -282,14 +282,14 @@ export class Listener {
 
   #startTls(socket: Socket, server: tls.Server): void {
     try {
-      const { material: pair, clientAuthorities } = this.#options.tls!
-      const [material, authorities] = [pair(), clientAuthorities?.()]
-      if (material !== this.#material || authorities !== this.#authorities) {
+      const { material: pair, clientCas } = this.#options.tls!
+      const [material, cas] = [pair(), clientCas?.()]
+      if (material !== this.#material || cas !== this.#cas) {
         this.#material = undefined
         // Tickets of earlier sessions do not count in a new context, so every client is verified again.
-        server.setSecureContext(this.#contextOptions(material, authorities))
+        server.setSecureContext(this.#contextOptions(material, cas))
         this.#material = material
-        this.#authorities = authorities
+        this.#cas = cas
       }
     } catch (error) {
       this.#logRejected(socket, errorText(error))
@@ -352,13 +352,13 @@ export class Listener {
     if (this.#handshakes.get(name) === socket) this.#handshakes.delete(name)
   }
 
-  #contextOptions(material: TlsMaterial, authorities: readonly string[] | undefined): tls.SecureContextOptions {
+  #contextOptions(material: TlsMaterial, cas: readonly string[] | undefined): tls.SecureContextOptions {
     const settings = this.#options.tls!
     return {
       cert: Buffer.from(material.cert),
       key: Buffer.from(material.key),
       // An empty list trusts no authority; without one the runtime's own would be used.
-      ...(authorities !== undefined && { ca: [...authorities] }),
+      ...(cas !== undefined && { ca: [...cas] }),
       ...(settings.ciphers !== undefined && { ciphers: settings.ciphers }),
       minVersion: settings.minVersion,
       maxVersion: settings.maxVersion,

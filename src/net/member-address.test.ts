@@ -1,7 +1,7 @@
 import { type RequestListener, createServer } from 'node:http'
 import { join } from 'node:path'
 import t from 'tap'
-import { temporaryFolder } from '../host/testing.js'
+import { temporaryDirectory } from '../host/testing.js'
 import { authorityOf, memberAddress } from './member-address.js'
 import { fetchPage } from './page-client.js'
 import { joinHostPort } from './url-parts.js'
@@ -33,10 +33,10 @@ t.test('converts URLs of members to addresses', async (t) => {
 })
 
 t.test('fetches pages from a member behind a socket file', async (t) => {
-  const folder = temporaryFolder(t)
+  const directory = temporaryDirectory(t)
   const answer: RequestListener = (request, response) => void response.end(`${request.headers.host} ${request.url}`)
   const server = createServer(answer)
-  const path = join(folder, 'e.sock:1')
+  const path = join(directory, 'e.sock:1')
   await new Promise<void>((resolve) => server.listen(path, resolve))
   t.teardown(() => void server.close())
   t.match(await fetchPage(`unix://${path}`, '/members', 10_000), { status: 200, body: 'e.sock /members' })

@@ -1,4 +1,4 @@
-// Test support for this folder: a clock on real time, a small service of every kind, and ports that serve it.
+// Test support for this directory: a clock on real time, a small service of every kind, and ports that serve it.
 
 import { Invoker, type InvokerOptions } from '../api/invoker/index.js'
 import { Client, type ServiceError, credentials } from '@grpc/grpc-js'

@@ -70,11 +70,11 @@ export interface Suite {
 export const loadSuite = async (): Promise<Suite> => {
   const modelPath = join(repositoryRoot, 'scripts/generate-proto/model.mjs')
   const { loadModel } = (await import(pathToFileURL(modelPath).href)) as {
-    loadModel: (folder: string) => readonly PackageModel[]
+    loadModel: (directory: string) => readonly PackageModel[]
   }
-  const folder = join(repositoryRoot, 'proto')
-  const packages = loadModel(folder)
-  const root = loadProtobufjs(folder)
+  const directory = join(repositoryRoot, 'proto')
+  const packages = loadModel(directory)
+  const root = loadProtobufjs(directory)
   const messages = new Map<string, MessageUnderTest>()
   for (const { file, messages: models } of packages) {
     const namespace = namespaceOf(file)
@@ -93,9 +93,9 @@ export const namespaceOf = (file: string): Readonly<Record<string, unknown>> =>
   (proto as unknown as Record<string, Readonly<Record<string, unknown>>>)[file]!
 
 /** Loads the .proto files with protobufjs alone, keeping the original names. */
-const loadProtobufjs = (folder: string): protobuf.Root => {
+const loadProtobufjs = (directory: string): protobuf.Root => {
   const root = new protobuf.Root()
-  root.resolvePath = (_origin, target) => (target.startsWith(folder) ? target : join(folder, target))
+  root.resolvePath = (_origin, target) => (target.startsWith(directory) ? target : join(directory, target))
   const files = ['etcdserverpb/rpc', 'etcdserverpb/raft_internal', 'etcdserverpb/etcdserver', 'walpb/record']
   files.push(
     'snappb/snap',
@@ -106,7 +106,7 @@ const loadProtobufjs = (folder: string): protobuf.Root => {
     'quoratepeer/peer',
   )
   root.loadSync(
-    files.map((name) => join(folder, `${name}.proto`)),
+    files.map((name) => join(directory, `${name}.proto`)),
     { keepCase: true },
   )
   return root

@@ -6,7 +6,7 @@ import { createClientHandler } from '../api/http/index.js'
 import { FIGURES_EVERY_MS, RecentFigures } from '../telemetry/metrics/index.js'
 import type { Member } from '../member/index.js'
 import { createGrpcServer } from '../net/index.js'
-import { openFirstAccounts, readRootPassword } from './first-accounts.js'
+import { openInitialAuth, readRootPassword } from './first-accounts.js'
 import { LateGateway } from './gateway-wiring.js'
 import { addServerGauges } from './gauges.js'
 import { createInvoker } from './invoker-wiring.js'
@@ -24,7 +24,7 @@ export async function serveClients(
   wiring: MemberWiring,
   rootPassword: string | undefined,
 ): Promise<LocalChannel | undefined> {
-  const { config, env, ports, journal, monitoring, tracing, audit, resources } = context
+  const { config, env, ports, eventHistory, monitoring, tracing, audit, resources } = context
   const { member, traces, grpcHealth: health } = wiring
   const { clock, logger } = env
   if (member.isClosing) return undefined
@@ -33,8 +33,8 @@ export async function serveClients(
   const invoker = createInvoker(config, env, { member, health, traces, tracing, audit, resources, onSlowRead })
   const channel = new LocalChannel(invoker, clock)
   if (rootPassword !== undefined) {
-    const parts = { member, clock, accounts: member.parts.accounts, channel, journal }
-    await untilAborted(env.signal, openFirstAccounts(parts, rootPassword))
+    const parts = { member, clock, authStore: member.parts.authStore, channel, eventHistory }
+    await untilAborted(env.signal, openInitialAuth(parts, rootPassword))
     if (member.isClosing) return undefined
     const read = (): Promise<string> => readRootPassword(env.fs, config.rootPasswordFile)
     const { hasher } = member.parts.login!
@@ -67,7 +67,7 @@ function createGateway({ config, env }: StartContext, invoker: Invoker, member: 
     logger,
     receiveBytesMax: config.maxRequestBytes + GRPC_OVERHEAD_BYTES,
     partialRequestBytes: memory.partialRequestBytes,
-    namesCount: () => config.tls.client.clientCertAuth && member.parts.accounts.enabled,
+    namesCount: () => config.tls.client.clientCertAuth && member.parts.authStore.enabled,
   })
 }
 

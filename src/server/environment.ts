@@ -3,7 +3,7 @@
 import type { LookupHost, ServerConfig } from './config/index.js'
 import type { MemberId } from '../base/index.js'
 import type {
-  BackendFolders,
+  BackendDirectories,
   BusyPoll,
   CallGate,
   Clock,
@@ -14,7 +14,7 @@ import type {
   Resolver,
   Service,
 } from '../env/index.js'
-import type { Folders } from '../host/index.js'
+import type { Directories } from '../host/index.js'
 import type { MetricsRegistry } from '../telemetry/metrics/index.js'
 import type { PeerNetworkOptions, RaftNetwork } from '../net/index.js'
 import type { MemoryBudget } from './memory-budget.js'
@@ -22,7 +22,7 @@ import type { MachineFacts } from './start-report.js'
 
 /** Storage of a member's state. */
 export interface StateStorage {
-  readonly stores: BackendFolders
+  readonly stores: BackendDirectories
   readonly log: LogProvider
 }
 
@@ -37,7 +37,7 @@ export interface ProcessPeers {
 /** Reads archives of `quorate backup`. */
 export interface Archives {
   /**
-   * Returns a text that changes whenever the files at `from`, a folder or a URL, do; empty without any.
+   * Returns a text that changes whenever the files at `from`, a directory or a URL, do; empty without any.
    * @throws Error if they cannot be listed
    */
   contentOf(from: string): Promise<string>
@@ -65,7 +65,7 @@ export interface ServerEnvironment {
   readonly peers?: ProcessPeers
   /** Wraps the gate of the clients' calls. */
   readonly outerGate?: (gate: CallGate) => CallGate
-  readonly folders: Folders
+  readonly directories: Directories
   readonly lookup: LookupHost
   readonly resolver: Resolver
   readonly machine: MachineFacts

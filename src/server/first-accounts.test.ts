@@ -1,5 +1,5 @@
 import t from 'tap'
-import { openFirstAccounts } from './first-accounts.js'
+import { openInitialAuth } from './first-accounts.js'
 import { CallFailed } from '../api/invoker/index.js'
 import { HandClock } from '../env/testing.js'
 import { errors } from '../proto/index.js'
@@ -34,7 +34,7 @@ const run = async (known: Partial<Known>, { fails = [] as unknown[] } = {}): Pro
     effects[name]!()
     return {} as never
   }
-  const accounts = {
+  const authStore = {
     get enabled() {
       return state.enabled
     },
@@ -44,8 +44,8 @@ const run = async (known: Partial<Known>, { fails = [] as unknown[] } = {}): Pro
     isRoot: () => state.isRoot,
     userNames: () => state.users,
   }
-  const journal = { did: () => undefined, waits: () => undefined }
-  const done = openFirstAccounts({ member, accounts, channel: { unary }, clock, journal }, 'secret')
+  const eventHistory = { did: () => undefined, waits: () => undefined }
+  const done = openInitialAuth({ member, authStore, channel: { unary }, clock, eventHistory }, 'secret')
   void done.then(() => calls.push('serves'))
   for (let i = 0; i < 5; i++) {
     await clock.settle()

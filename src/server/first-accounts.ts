@@ -1,9 +1,9 @@
 // Accounts of a new cluster (`--quorate-root-password-file`): the user root, and authentication, before clients are served.
 
 import { errorText } from '../base/index.js'
-import { type Accounts, FIRST_REVISION, ROOT } from '../core/auth/index.js'
+import { type AuthStore, FIRST_REVISION, ROOT } from '../core/auth/index.js'
 import { CallFailed, type LocalChannel, type MethodDescriptor } from '../api/invoker/index.js'
-import { type Call, type Clock, type FileSystem, type Journal, MEMBER, type Status, sleep } from '../env/index.js'
+import { type Call, type Clock, type FileSystem, type EventHistory, MEMBER, type Status, sleep } from '../env/index.js'
 import type { Member } from '../member/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import { StartFailed } from './start-failed.js'
@@ -29,12 +29,12 @@ export async function readRootPassword(fs: FileSystem, path: string): Promise<st
   }
 }
 
-export interface FirstAccountsParts {
+export interface InitialAuthParts {
   readonly member: Pick<Member, 'isClosing'>
-  readonly accounts: Pick<Accounts, 'enabled' | 'isRoot' | 'revision' | 'userNames'>
+  readonly authStore: Pick<AuthStore, 'enabled' | 'isRoot' | 'revision' | 'userNames'>
   readonly channel: Pick<LocalChannel, 'unary'>
   readonly clock: Clock
-  readonly journal: Journal
+  readonly eventHistory: EventHistory
 }
 
 /**
@@ -45,54 +45,57 @@ export interface FirstAccountsParts {
  * have the flag yet. Beside a release without authentication the cluster is open to everybody anyway, and the update
  * needs this member to be ready. It then resolves at once, and goes on until the last such member is replaced.
  */
-export const openFirstAccounts = (parts: FirstAccountsParts, password: string): Promise<void> =>
+export const openInitialAuth = (parts: InitialAuthParts, password: string): Promise<void> =>
   new Promise((serve) => void settle(parts, password, serve).then(serve))
 
-async function settle(parts: FirstAccountsParts, password: string, serve: () => void): Promise<void> {
-  const { member, accounts, clock, journal } = parts
+async function settle(parts: InitialAuthParts, password: string, serve: () => void): Promise<void> {
+  const { member, authStore, clock, eventHistory } = parts
   let pauseMs = PAUSE_MS
   // Without a quorum, a member that knows the accounts serves all that needs none.
-  while (!member.isClosing && !isSettled(accounts)) {
+  while (!member.isClosing && !isSettled(authStore)) {
     try {
       if (await takeSteps(parts, password)) break
-      journal.waits(TASK, 'a member runs a release without authentication; until it is upgraded, clients need no user')
+      eventHistory.waits(
+        TASK,
+        'a member runs a release without authentication; until it is upgraded, clients need no user',
+      )
       pauseMs = UPGRADE_PAUSE_MS
       serve()
     } catch (error) {
       // A learner joins a cluster that has settled this.
-      if (isRefusal(error, errors.notSupportedForLearner) || isSettled(accounts)) break
-      journal.waits(TASK, errorText(error))
+      if (isRefusal(error, errors.notSupportedForLearner) || isSettled(authStore)) break
+      eventHistory.waits(TASK, errorText(error))
     }
     await sleep(clock, pauseMs)
   }
-  journal.waits(TASK, undefined)
+  eventHistory.waits(TASK, undefined)
 }
 
-const isSettled = (accounts: FirstAccountsParts['accounts']): boolean =>
-  accounts.enabled || accounts.revision > LAST_REVISION || accounts.userNames().some((name) => name !== ROOT)
+const isSettled = (authStore: InitialAuthParts['authStore']): boolean =>
+  authStore.enabled || authStore.revision > LAST_REVISION || authStore.userNames().some((name) => name !== ROOT)
 
 const isRefusal = (error: unknown, status: Status): boolean => error instanceof CallFailed && error.status === status
 
 /** Returns false if a member does not support authentication. @throws CallFailed */
-async function takeSteps({ accounts, channel, journal }: FirstAccountsParts, password: string): Promise<boolean> {
+async function takeSteps({ authStore, channel, eventHistory }: InitialAuthParts, password: string): Promise<boolean> {
   const { authStatus, userAdd, userGrantRole, authEnable } = AuthService.methods
   const call = <Req, Res>(method: MethodDescriptor<Req, Res, 'unary'>, request: Req): Promise<Res> =>
     channel.unary(AuthService, method, request, { origin: ORIGIN, caller: MEMBER })
   // The response comes through the log: after it, `accounts` are as new as the request.
   await call(authStatus, new etcdserverpb.AuthStatusRequest())
-  if (isSettled(accounts)) return true
+  if (isSettled(authStore)) return true
   try {
-    if (accounts.userNames().length === 0)
+    if (authStore.userNames().length === 0)
       await call(userAdd, Object.assign(new etcdserverpb.AuthUserAddRequest(), { name: ROOT, password }))
   } catch (error) {
     if (isRefusal(error, errors.notCapable)) return false
     if (!isRefusal(error, errors.userExists)) throw error
   }
   // Hashing the password takes long enough for another member to finish.
-  if (isSettled(accounts)) return true
-  if (!accounts.isRoot(ROOT))
+  if (isSettled(authStore)) return true
+  if (!authStore.isRoot(ROOT))
     await call(userGrantRole, Object.assign(new etcdserverpb.AuthUserGrantRoleRequest(), { user: ROOT, role: ROOT }))
   await call(authEnable, new etcdserverpb.AuthEnableRequest())
-  journal.did('created the user root and switched authentication on')
+  eventHistory.did('created the user root and switched authentication on')
   return true
 }

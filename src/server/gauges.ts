@@ -31,7 +31,7 @@ export function addServerGauges(metrics: MetricsRegistry, config: ServerConfig, 
   gauge('etcd_debugging_mvcc_watcher_total', () => hub.watcherCount)
   gauge('etcd_debugging_mvcc_watch_stream_total', () => hub.streamCount)
   gauge('etcd_debugging_mvcc_slow_watcher_total', () => hub.behindCount)
-  gauge('etcd_debugging_auth_revision', () => member.parts.accounts.revision)
+  gauge('etcd_debugging_auth_revision', () => member.parts.authStore.revision)
   metrics.gaugeFrom('quorate_leases', 'Leases that are not over.', () => member.parts.lessor.size)
   const held = 'Whether the cluster keeps its version until an operator raises it: 1 if so.'
   metrics.gaugeFrom('quorate_cluster_version_held', held, () => (member.cluster.version.isHeld ? 1 : 0))
@@ -85,7 +85,7 @@ function addProgress(metrics: MetricsRegistry, member: Member): void {
 
 /** 1 for each member that speaks etcd's protocol. */
 function addEtcdMembers(metrics: MetricsRegistry, member: Member): void {
-  const gauges = metrics.gauges('quorate_etcd_members', 'Members of etcd in the cluster: 1, and 0 for former ones.', [
+  const gauges = metrics.gauges('quorate_etcd_members', 'etcd members in the cluster: 1, and 0 for former ones.', [
     'Remote',
   ])
   const known = new Set<string>()

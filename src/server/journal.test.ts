@@ -2,25 +2,26 @@ import t from 'tap'
 import { silentLogger } from '../env/index.js'
 import { HandClock } from '../env/testing.js'
 import { MetricsRegistry } from '../telemetry/metrics/index.js'
-import { LoggedJournal } from './journal.js'
+import { LoggedEventHistory } from './journal.js'
 
 const setUp = () => {
   const lines: unknown[] = []
   const log = (message: string, fields?: unknown): void => void lines.push([message, fields])
   const [clock, metrics] = [new HandClock(), new MetricsRegistry()]
-  const journal = new LoggedJournal({ clock, metrics, logger: { ...silentLogger, info: log, warn: log } })
-  return { lines, clock, metrics, journal }
+  const eventHistory = new LoggedEventHistory({ clock, metrics, logger: { ...silentLogger, info: log, warn: log } })
+  return { lines, clock, metrics, eventHistory }
 }
 
 t.test('keeps steps and waits with their times, and tells the log and the metrics', async (t) => {
-  const { lines, clock, metrics, journal } = setUp()
-  journal.waits('begin a cluster', 'm2 does not answer')
+  const { lines, clock, metrics, eventHistory } = setUp()
+  eventHistory.waits('begin a cluster', 'm2 does not answer')
   clock.skip(30_000)
-  journal.waits('begin a cluster', 'm2 does not answer')
-  journal.waits('begin a cluster', 'm3 does not answer')
-  journal.did('removed a member', { id: 7n, error: new Error('gone'), urls: ['a', 'b'], more: { x: 15n } })
-  t.same(journal.page('m1', 'a1'), {
-    ...{ name: 'm1', id: 'a1' },
+  eventHistory.waits('begin a cluster', 'm2 does not answer')
+  eventHistory.waits('begin a cluster', 'm3 does not answer')
+  eventHistory.did('removed a member', { id: 7n, error: new Error('gone'), urls: ['a', 'b'], more: { x: 15n } })
+  t.same(eventHistory.page('m1', 'a1'), {
+    name: 'm1',
+    id: 'a1',
     steps: [
       {
         time: '2030-01-01T00:00:30.000Z',
@@ -33,18 +34,18 @@ t.test('keeps steps and waits with their times, and tells the log and the metric
   t.equal(lines.length, 3, 'only changes are logged')
   t.match(metrics.render(), /^quorate_autopilot_waiting_seconds 30$/m)
   t.match(metrics.render(), /^quorate_autopilot_steps_total\{step="removed a member"\} 1$/m)
-  journal.waits('begin a cluster', undefined)
-  t.same(journal.page('m1', 'a1').waits, [])
+  eventHistory.waits('begin a cluster', undefined)
+  t.same(eventHistory.page('m1', 'a1').waits, [])
   t.match(metrics.render(), /^quorate_autopilot_waiting_seconds 0$/m)
 })
 
 t.test('is bounded', async (t) => {
-  const { journal } = setUp()
+  const { eventHistory } = setUp()
   for (let i = 0; i < 300; i++) {
-    journal.did('step', { i, long: 'x'.repeat(10_000) })
-    journal.waits(`task ${i}`, 'y'.repeat(10_000))
+    eventHistory.did('step', { i, long: 'x'.repeat(10_000) })
+    eventHistory.waits(`task ${i}`, 'y'.repeat(10_000))
   }
-  const { steps, waits } = journal.page('m1', 'a1')
+  const { steps, waits } = eventHistory.page('m1', 'a1')
   t.equal(steps.length, 100)
   t.equal(steps.at(-1)?.fields['i'], '299', 'the last ones stay')
   t.equal(waits.length, 100)

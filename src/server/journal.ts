@@ -2,7 +2,7 @@
 // the page /quorate/journal, from which the status page and `quorate status` take them.
 
 import { hexId } from '../base/index.js'
-import type { Clock, Counter, Journal, LogFields, Logger } from '../env/index.js'
+import type { Clock, Counter, EventHistory, LogFields, Logger } from '../env/index.js'
 import type { MetricsRegistry } from '../telemetry/metrics/index.js'
 
 const STEPS_MAX = 100
@@ -10,14 +10,14 @@ const WAITS_MAX = 100
 const FIELDS_MAX = 12
 const TEXT_MAX = 500
 
-export interface JournalParts {
+export interface EventHistoryParts {
   readonly clock: Pick<Clock, 'wallMs'>
   readonly logger: Logger
   readonly metrics: Pick<MetricsRegistry, 'counters' | 'gaugeFrom'>
 }
 
 /** Content of the page; times in the form of RFC 3339. */
-export interface JournalPage {
+export interface EventHistoryBody {
   readonly name: string
   /** Hex text; empty until the member has a place in a cluster. */
   readonly id: string
@@ -33,14 +33,14 @@ interface Wait {
   why: string
 }
 
-export class LoggedJournal implements Journal {
-  readonly #parts: JournalParts
+export class LoggedEventHistory implements EventHistory {
+  readonly #parts: EventHistoryParts
   readonly #counts: (...labels: string[]) => Counter
   readonly #steps: { readonly atMs: number; readonly step: string; readonly fields: FieldTexts }[] = []
   /** By task, the longest first. */
   readonly #waits = new Map<string, Wait>()
 
-  constructor(parts: JournalParts) {
+  constructor(parts: EventHistoryParts) {
     this.#parts = parts
     const { metrics } = parts
     this.#counts = metrics.counters('quorate_autopilot_steps_total', 'Steps that the member took by itself.', ['step'])
@@ -69,12 +69,14 @@ export class LoggedJournal implements Journal {
     else if (this.#waits.size < WAITS_MAX) this.#waits.set(task, { why, sinceMs: this.#parts.clock.wallMs() })
   }
 
-  page(name: string, id: string): JournalPage {
+  page(name: string, id: string): EventHistoryBody {
     return {
-      ...{ name, id },
+      name,
+      id,
       steps: this.#steps.map(({ atMs, step, fields }) => ({ time: timeText(atMs), step, fields })),
       waits: [...this.#waits].map(([task, { sinceMs, why }]) => ({
-        ...{ since: timeText(sinceMs), task },
+        since: timeText(sinceMs),
+        task,
         why: why.slice(0, TEXT_MAX),
       })),
     }

@@ -2,7 +2,14 @@
 
 import { createRequire } from 'node:module'
 import type { ServerEnvironment } from './environment.js'
-import { BcryptHasher, SimpleTokens, type TokenKeeper, noTokens, openJwtTokens, storedHash } from '../core/auth/index.js'
+import {
+  BcryptHasher,
+  SimpleTokens,
+  type TokenKeeper,
+  noTokens,
+  openJwtTokens,
+  storedHash,
+} from '../core/auth/index.js'
 import type { ServerConfig } from './config/index.js'
 import type { LoginParts } from '../member/index.js'
 

@@ -116,7 +116,7 @@ export class MemberWiring {
 
   /** Serves the other members and starts consensus. Resolves when the cluster knows the member, or when it closes. */
   async open(): Promise<void> {
-    const { config, env, dataDir, ports, report, journal, resources } = this.#context
+    const { config, env, dataDir, ports, report, eventHistory, resources } = this.#context
     const { member } = this
     const { started, known, pages, place, rebuild } = this.#data
     const { network, database } = this.#opened
@@ -137,7 +137,7 @@ export class MemberWiring {
     resources.use(member)
     resources.defer(() => database?.stop())
     network.open(receiverOf(member), grpc)
-    resources.use(keepOwnAddress(config, { clock: env.clock, journal, member, network }))
+    resources.use(keepOwnAddress(config, { clock: env.clock, eventHistory, member, network }))
     void place?.follow(member, env.onFatal)
     try {
       await untilAborted(env.signal, member.open())
@@ -152,9 +152,9 @@ export class MemberWiring {
   }
 
   #createMember(applyObserver: ApplyWatch): Member {
-    const { config, env, dataDir, journal, indexes, tracing, audit, resources } = this.#context
+    const { config, env, dataDir, eventHistory, indexes, tracing, audit, resources } = this.#context
     const { store, backend, state, started, known } = this.#data
-    const { stores: folders, receiveDatabase, space: disk } = dataDir
+    const { stores: directories, receiveDatabase, space: disk } = dataDir
     const { login, network, versionMark, database } = this.#opened
     const load = snapshotLoader(config, env, indexes, () => this.member.noteRows())
     const space = disk && new SnapshotSpace(env.clock, config.memberDir, disk.spareBytes)
@@ -163,7 +163,7 @@ export class MemberWiring {
       ...state,
       backend,
       snapshots: {
-        folders,
+        directories,
         store,
         switched: backend,
         indexes,
@@ -173,7 +173,7 @@ export class MemberWiring {
         onReceived: database?.onReceived,
       },
       started: { ...started, log: database?.log ?? started.log },
-      journal,
+      eventHistory,
       applyObserver,
       disk,
       admit: limitIndex(env, indexes, state.store, disk?.data, resources),

@@ -1,19 +1,29 @@
 import t from 'tap'
 import { UNKNOWN_PLATFORM, loadConfig } from './config/index.js'
-import { Code, type Status, noJournal } from '../env/index.js'
+import { Code, type Status, noEventHistory } from '../env/index.js'
 import { HandClock } from '../env/testing.js'
 import type { LinkReport, Occupant } from '../net/index.js'
 import { type AddressFacts, OwnAddress, STEADY_MS, decide, keepOwnAddress } from './own-address.js'
 
 const [OLD, NEW, ASIDE] = ['http://old:2380', 'http://new:2380', 'http://new:02380']
 const link = (dialedAt: string | undefined, isEtcd = false): LinkReport => ({
-  ...{ id: 2n as never, isEtcd, works: true, dialError: '', detour: '', dialedAt, isDuplicate: false },
+  id: 2n as never,
+  isEtcd,
+  works: true,
+  dialError: '',
+  detour: '',
+  dialedAt,
+  isDuplicate: false,
 })
 
 t.test('decides by who is reached where', async (t) => {
   const moved: AddressFacts = {
-    ...{ listed: [OLD], advertised: [NEW], taken: [] },
-    ...{ atListed: ['nobody'], atAdvertised: ['self'], links: [link(NEW)] },
+    listed: [OLD],
+    advertised: [NEW],
+    taken: [],
+    atListed: ['nobody'],
+    atAdvertised: ['self'],
+    links: [link(NEW)],
   }
   const cases: readonly (readonly [string, Partial<AddressFacts>, string])[] = [
     ['it has moved', {}, NEW],
@@ -47,14 +57,19 @@ t.test('decides by who is reached where', async (t) => {
 function start(listed = OLD, isCurrent = true) {
   const clock = new HandClock()
   const world = {
-    ...{ listed, isCurrent, atOld: 'nobody' as Occupant, dialedAt: NEW as string | undefined },
-    ...{ refusal: undefined as Status | undefined, updates: 0, steps: [] as string[] },
+    listed,
+    isCurrent,
+    atOld: 'nobody' as Occupant,
+    dialedAt: NEW as string | undefined,
+    refusal: undefined as Status | undefined,
+    updates: 0,
+    steps: [] as string[],
     why: undefined as string | undefined,
   }
   new OwnAddress({
     advertised: [NEW],
     clock,
-    journal: { did: (step) => world.steps.push(step), waits: (_task, why) => (world.why = why) },
+    eventHistory: { did: (step) => world.steps.push(step), waits: (_task, why) => (world.why = why) },
     survey: { links: () => [link(world.dialedAt)], occupantOf: async (url) => (url === NEW ? 'self' : world.atOld) },
     entry: () => ({ listed: [world.listed], taken: [], pos: 0 }),
     isCurrent: async () => world.isCurrent,
@@ -138,7 +153,7 @@ t.test('acts only with auto, and only for URLs that were given', async (t) => {
     const outcome = loadConfig(argv, {}, () => new Uint8Array(), UNKNOWN_PLATFORM)
     if (outcome.kind !== 'run') throw new Error(outcome.stderr)
     const member = { leader: 0n, parts: { membership: { members: () => [] } } } as never
-    const parts = { clock: new HandClock(), journal: noJournal, member, network: { survey: {} } as never }
+    const parts = { clock: new HandClock(), eventHistory: noEventHistory, member, network: { survey: {} } as never }
     const keeper = keepOwnAddress(outcome.config, parts)
     keeper?.close()
     return keeper !== undefined

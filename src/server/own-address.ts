@@ -6,7 +6,7 @@
 // announces a move with `etcdctl member update` is not overruled.
 
 import { type ServerConfig, urlTexts } from './config/index.js'
-import type { Clock, Journal, Status, Timer } from '../env/index.js'
+import type { Clock, EventHistory, Status, Timer } from '../env/index.js'
 import type { Member } from '../member/index.js'
 import type { LinkReport, LinkSurvey, Occupant, RaftNetwork } from '../net/index.js'
 import { findsCluster } from './bootstrap/plan.js'
@@ -67,7 +67,7 @@ const isSame = (a: readonly string[], b: readonly string[]): boolean => [...a].s
 export interface AddressHost {
   readonly advertised: readonly string[]
   readonly clock: Pick<Clock, 'after' | 'monotonicMs'>
-  readonly journal: Journal
+  readonly eventHistory: EventHistory
   readonly survey: LinkSurvey
   /** Returns this member's listed URLs, those of the others, and its position in the list; undefined while unlisted. */
   entry(): (Pick<AddressFacts, 'listed' | 'taken'> & { readonly pos: number }) | undefined
@@ -103,7 +103,7 @@ export class OwnAddress {
   }
 
   async #round(): Promise<void> {
-    const { advertised, clock, journal, survey } = this.#host
+    const { advertised, clock, eventHistory, survey } = this.#host
     const isCurrent = await this.#host.isCurrent()
     const entry = this.#host.entry()
     if (entry === undefined || this.#isOver) return
@@ -112,7 +112,7 @@ export class OwnAddress {
     const isOwnChange = this.#proposed !== undefined && isSame(listed, this.#proposed)
     if (isSame(listed, advertised)) {
       const fields = { 'old-peer-urls': this.#found, 'peer-urls': listed }
-      if (isOwnChange) journal.did('updated its peer URLs', fields)
+      if (isOwnChange) eventHistory.did('updated its peer URLs', fields)
       return this.#found === undefined ? undefined : this.#end(undefined)
     }
     const isAside = isSame(listed, advertised.map(respelled))
@@ -125,7 +125,7 @@ export class OwnAddress {
     const step = decide({ ...entry, advertised, atListed, atAdvertised, links: survey.links() })
     if (step.kind === 'refuse') return this.#end(step.why)
     if (step.kind === 'keep' && isCurrent) return this.#end(undefined)
-    journal.waits(TASK, step.kind === 'wait' ? step.why : undefined)
+    eventHistory.waits(TASK, step.kind === 'wait' ? step.why : undefined)
     if (step.kind !== 'update' || !isCurrent) {
       if (!isAside) this.#steadySinceMs = undefined
       return
@@ -136,19 +136,19 @@ export class OwnAddress {
     if (nowMs - this.#steadySinceMs < STEADY_MS + entry.pos * ROUND_MS) return
     this.#proposed = step.urls
     const refusal = await this.#host.update(step.urls)
-    if (!this.#isOver) journal.waits(TASK, refusal?.message)
+    if (!this.#isOver) eventHistory.waits(TASK, refusal?.message)
   }
 
   #end(why: string | undefined): void {
     this.#isOver = true
-    this.#host.journal.waits(TASK, why)
+    this.#host.eventHistory.waits(TASK, why)
   }
 }
 
 /** Starts an `OwnAddress`, if the flags ask for one. */
 export function keepOwnAddress(
   config: ServerConfig,
-  parts: Pick<AddressHost, 'clock' | 'journal'> & { readonly member: Member; readonly network: RaftNetwork },
+  parts: Pick<AddressHost, 'clock' | 'eventHistory'> & { readonly member: Member; readonly network: RaftNetwork },
 ): OwnAddress | undefined {
   const { member, network } = parts
   if (!findsCluster(config) || !config.arePeerUrlsGiven || network.survey === undefined) return undefined

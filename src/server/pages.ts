@@ -4,7 +4,15 @@ import { formatMs, hexId } from '../base/index.js'
 import { SERVER_VERSION, type ServerConfig } from './config/index.js'
 import { type Clock, type Logger, MEMBER, type Status } from '../env/index.js'
 import { openFileLimit } from '../host/index.js'
-import { type AccessOptions, type ClientHttpDeps, type HealthSource, type MonitoringDeps, type PeerHttpDeps, type RespondAt, type VersionSource } from '../api/http/index.js'
+import {
+  type AccessOptions,
+  type ClientHttpDeps,
+  type HealthSource,
+  type MonitoringDeps,
+  type PeerHttpDeps,
+  type RespondAt,
+  type VersionSource,
+} from '../api/http/index.js'
 import { type RecentFigures } from '../telemetry/metrics/index.js'
 import type { Member } from '../member/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
@@ -95,7 +103,9 @@ export function clientPages(
 }
 
 export const accessTo = ({ corsOrigins, hostWhitelist }: ServerConfig, logger: Logger): AccessOptions => ({
-  ...{ corsOrigins, hostWhitelist, logger },
+  corsOrigins,
+  hostWhitelist,
+  logger,
 })
 
 const clientUrlsOf = (member: Member): readonly string[] =>

@@ -38,15 +38,16 @@ const PEER_PING_MIN_MS = 100
 export function createNetwork(
   config: ServerConfig,
   env: ServerEnvironment,
-  { started, state }: { readonly started: Started; readonly state: Pick<LoadedState, 'accounts' | 'membership'> },
+  { started, state }: { readonly started: Started; readonly state: Pick<LoadedState, 'authStore' | 'membership'> },
   tls: PeerDialTls,
   tracing: Pick<Tracing, 'onTraced'> | undefined,
 ): RaftNetwork {
   const onTraced = tracing === undefined ? undefined : tracing.onTraced.bind(tracing)
   if (env.peers !== undefined) return env.peers.connect(started.memberId, onTraced)
-  const { accounts, membership } = state
+  const { authStore, membership } = state
   const isEnough = ({ hasAccounts, hasDowngrades }: KnownEntries): boolean =>
-    (hasAccounts || accounts.revision === FIRST_REVISION) && (hasDowngrades || membership.downgradeTarget === undefined)
+    (hasAccounts || authStore.revision === FIRST_REVISION) &&
+    (hasDowngrades || membership.downgradeTarget === undefined)
   // Members that have all moved at once find each other by their flags.
   const otherUrlsOf = (id: MemberId): readonly string[] =>
     findsCluster(config) ? urlTexts(config.initialCluster.get(membership.get(id)?.name ?? '') ?? []) : []
@@ -89,7 +90,7 @@ export const pageFetcher =
     })
   }
 
-/** Handles plain HTTP on the peer port: the links to members of etcd, and `pages`. */
+/** Handles plain HTTP on the peer port: the links to etcd members, and `pages`. */
 export const peerListener =
   (network: RaftNetwork, pages: RequestListener): RequestListener =>
   (request, response) => {

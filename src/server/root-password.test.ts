@@ -12,7 +12,7 @@ const start = async (file: string | undefined, stored: string) => {
   const clock = new HandClock()
   let gauge = (): number => NaN
   const end = watchRootPassword({
-    accounts: {
+    authStore: {
       get enabled() {
         return world.enabled
       },
@@ -21,7 +21,7 @@ const start = async (file: string | undefined, stored: string) => {
     hasher: { matches: async (password, hash) => (world.hashes++, password === Buffer.from(hash!).toString()) },
     read: async () => world.file ?? Promise.reject(new Error('no such file')),
     clock,
-    journal: { did: () => undefined, waits: (_task, why = '') => void (world.wait = why) },
+    eventHistory: { did: () => undefined, waits: (_task, why = '') => void (world.wait = why) },
     logger: { error: (message) => void world.errors.push(message), info: () => undefined },
     metrics: { gaugeFrom: (_name, _help, read) => void (gauge = read) },
   })

@@ -1,8 +1,8 @@
 // Compares --quorate-root-password-file with the password of root. The file only sets the password of a cluster without users,
 // so old volumes, a restored archive or `user passwd` leave a file with which nobody can log in.
 
-import { type Accounts, type PasswordHasher, ROOT } from '../core/auth/index.js'
-import type { Clock, Journal, Logger, Metrics } from '../env/index.js'
+import { type AuthStore, type PasswordHasher, ROOT } from '../core/auth/index.js'
+import type { Clock, EventHistory, Logger, Metrics } from '../env/index.js'
 
 export const CHECK_EVERY_MS = 5_000
 const TASK = 'match the password of root'
@@ -10,11 +10,11 @@ const MISMATCH = '--quorate-root-password-file does not match the password of ro
 const REMEDY = 'put the password that the data has into the file, or change it with `etcdctl user passwd root`'
 
 export interface RootPasswordParts {
-  readonly accounts: Pick<Accounts, 'enabled' | 'user'>
+  readonly authStore: Pick<AuthStore, 'enabled' | 'user'>
   readonly hasher: Pick<PasswordHasher, 'matches'>
   readonly read: () => Promise<string>
   readonly clock: Pick<Clock, 'every'>
-  readonly journal: Journal
+  readonly eventHistory: EventHistory
   readonly logger: Pick<Logger, 'error' | 'info'>
   readonly metrics: Pick<Metrics, 'gaugeFrom'>
 }
@@ -24,7 +24,7 @@ export interface RootPasswordParts {
  * ready: its other users are not affected. A hash is computed only when the file or the stored password has changed.
  */
 export function watchRootPassword(parts: RootPasswordParts): () => void {
-  const { accounts, hasher, journal, logger } = parts
+  const { authStore, hasher, eventHistory, logger } = parts
   let compared: { readonly password: string; readonly hash: Uint8Array | undefined } | undefined
   let differs = false
   let state: 'idle' | 'checking' | 'ended' = 'idle'
@@ -32,12 +32,12 @@ export function watchRootPassword(parts: RootPasswordParts): () => void {
   parts.metrics.gaugeFrom('quorate_root_password_mismatch', help, () => Number(differs))
 
   const compare = async (): Promise<boolean> => {
-    if (!accounts.enabled) {
+    if (!authStore.enabled) {
       compared = undefined
       return false
     }
     const password = await parts.read()
-    const hash = accounts.user(ROOT)?.password
+    const hash = authStore.user(ROOT)?.password
     if (compared?.password === password && compared.hash === hash) return differs
     const matches = await hasher.matches(password, hash)
     compared = { password, hash }
@@ -50,7 +50,7 @@ export function watchRootPassword(parts: RootPasswordParts): () => void {
     differs = found
     if (differs) logger.error(MISMATCH, { remedy: REMEDY })
     else logger.info('the password of root and its file no longer conflict')
-    journal.waits(TASK, differs ? `${MISMATCH}: ${REMEDY}` : undefined)
+    eventHistory.waits(TASK, differs ? `${MISMATCH}: ${REMEDY}` : undefined)
   }
   const check = (): void => {
     if (state !== 'idle') return

@@ -1,5 +1,5 @@
 // A server with its configuration: opens all parts in order and closes them in reverse. Apart from main.ts this is the
-// only folder that knows all others.
+// only directory that knows all others.
 
 import { FIRST_REVISION } from '../core/auth/index.js'
 import { type MemberId, hexId } from '../base/index.js'
@@ -11,7 +11,7 @@ import { bootstrapMember, findMembers, openDataDir } from './bootstrap/wiring.js
 import { serveClients } from './client-wiring.js'
 import type { ServerEnvironment } from './environment.js'
 import { readRootPassword } from './first-accounts.js'
-import { LoggedJournal } from './journal.js'
+import { LoggedEventHistory } from './journal.js'
 import { openLogin } from './login-wiring.js'
 import { MemberWiring } from './member-wiring.js'
 import { reportBudget } from './memory-wiring.js'
@@ -26,7 +26,7 @@ export class Server {
   readonly #config: ServerConfig
   readonly #env: ServerEnvironment
   readonly #report: StartReport
-  readonly #journal: LoggedJournal
+  readonly #eventHistory: LoggedEventHistory
   readonly #indexes: StoreMemory
   readonly #resources: Resources
   /** Aborts the start. */
@@ -41,7 +41,7 @@ export class Server {
     this.#config = config
     this.#env = env
     this.#report = new StartReport(config, env.logger, env.clock)
-    this.#journal = new LoggedJournal(env)
+    this.#eventHistory = new LoggedEventHistory(env)
     this.#indexes = new StoreMemory(env.memory, env.logger)
     this.#resources = new Resources(env.logger)
     env.memory.addMetrics(env.metrics)
@@ -69,7 +69,7 @@ export class Server {
   }
 
   async #open(): Promise<void> {
-    const [given, report, journal] = [this.#config, this.#report, this.#journal]
+    const [given, report, eventHistory] = [this.#config, this.#report, this.#eventHistory]
     const [indexes, resources, { signal }] = [this.#indexes, this.#resources, this.#stop]
     // Everything that the flags can get wrong comes before the first change of the data directory.
     const { rootPasswordFile } = given
@@ -80,12 +80,12 @@ export class Server {
     const ports = await openPorts(given, env, report, resources)
     const monitoring = this.#monitoring()
     serveHttp(ports.metrics, createMetricsHandler(monitoring), given, env)
-    const early = { env, dataDir, ports, report, journal, indexes, monitoring, resources }
+    const early = { env, dataDir, ports, report, eventHistory, indexes, monitoring, resources }
     const { config, dial } = await findMembers(given, early)
     reportBudget(env)
     const tracing = resources.use(await openTracing(config, env))
     const audit = resources.use(await openAudit(config, env))
-    const login = await openLogin(config, env, () => this.#wiring?.member.parts.accounts.revision ?? FIRST_REVISION)
+    const login = await openLogin(config, env, () => this.#wiring?.member.parts.authStore.revision ?? FIRST_REVISION)
     resources.use(login.tokens)
     const context = { ...early, config, dial, tracing, audit }
 
@@ -164,8 +164,8 @@ export class Server {
     return {
       metrics,
       logger,
-      journal: () => ({
-        ...this.#journal.page(this.#config.name, this.memberId === undefined ? '' : hexId(this.memberId)),
+      eventHistory: () => ({
+        ...this.#eventHistory.page(this.#config.name, this.memberId === undefined ? '' : hexId(this.memberId)),
         ...this.#wiring?.links,
       }),
       requestTimeoutMs: this.#config.requestTimeoutMs,

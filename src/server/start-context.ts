@@ -7,7 +7,7 @@ import type { Tracing } from '../telemetry/tracing/index.js'
 import type { PeerDialTls } from '../net/index.js'
 import type { DataDir } from './bootstrap/data-dir.js'
 import type { ServerEnvironment } from './environment.js'
-import type { LoggedJournal } from './journal.js'
+import type { LoggedEventHistory } from './journal.js'
 import type { Ports } from './ports.js'
 import type { Resources } from './resources.js'
 import type { StartReport } from './start-report.js'
@@ -23,7 +23,7 @@ export interface StartContext {
   /** TLS for connections to other members, with the names that their certificates must contain. */
   readonly dial: PeerDialTls
   readonly report: StartReport
-  readonly journal: LoggedJournal
+  readonly eventHistory: LoggedEventHistory
   readonly indexes: StoreMemory
   readonly monitoring: MonitoringDeps
   /** Undefined without tracing. */

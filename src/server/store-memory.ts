@@ -12,7 +12,7 @@ import {
   type Steps,
   indexSize,
   nextKey,
-  outlinesOf,
+  hintsOf,
 } from '../core/mvcc/index.js'
 import { type MemoryBudget, NODE_BYTES, mib } from './memory-budget.js'
 import { StartFailed } from './start-failed.js'
@@ -74,9 +74,9 @@ export class StoreMemory implements IndexBuilder {
       return await this.#scan(backend, true)
     } catch (error) {
       if (!(error instanceof DoesNotFit)) throw error
-      let outlineBytes = 0
-      for await (const outlines of outlinesOf(backend)) outlineBytes += lengthOf(outlines)
-      const whole = outlineBytes / error.outlineBytes
+      let hintBytes = 0
+      for await (const hints of hintsOf(backend)) hintBytes += lengthOf(hints)
+      const whole = hintBytes / error.hintBytes
       const size = { bytes: error.size.bytes * whole, heapBytes: error.size.heapBytes * whole }
       throw new StartFailed(`not enough memory for the key index of this store: ${this.#shortage(size)}`)
     }
@@ -97,12 +97,12 @@ export class StoreMemory implements IndexBuilder {
 
   async #scan(backend: Backend, indexesAtOnce: boolean): Promise<Restore> {
     const restore = this.#restore(backend, indexesAtOnce)
-    let outlineBytes = 0
-    await restore.scan((outlines) => {
-      outlineBytes += lengthOf(outlines)
+    let hintBytes = 0
+    await restore.scan((hints) => {
+      hintBytes += lengthOf(hints)
       const sorting = indexesAtOnce ? 0 : restore.index.records.size * SORTING_BYTES
       const size = add(sizeOf(restore), { bytes: sorting, heapBytes: sorting })
-      if (this.#shortage(size) !== undefined) throw new DoesNotFit(size, outlineBytes)
+      if (this.#shortage(size) !== undefined) throw new DoesNotFit(size, hintBytes)
     })
     return restore
   }
@@ -136,16 +136,16 @@ export class StoreMemory implements IndexBuilder {
   }
 }
 
-/** Ends a scan after `outlineBytes`, with an index of `size`. */
+/** Ends a scan after `hintBytes`, with an index of `size`. */
 class DoesNotFit extends Error {
   override readonly name = 'DoesNotFit'
   readonly size: IndexSize
-  readonly outlineBytes: number
+  readonly hintBytes: number
 
-  constructor(size: IndexSize, outlineBytes: number) {
+  constructor(size: IndexSize, hintBytes: number) {
     super('the key index does not fit into memory')
     this.size = size
-    this.outlineBytes = outlineBytes
+    this.hintBytes = hintBytes
   }
 }
 
@@ -159,4 +159,4 @@ const add = (a: IndexSize, b: IndexSize): IndexSize => ({
   heapBytes: a.heapBytes + b.heapBytes,
 })
 
-const lengthOf = (outlines: readonly Uint8Array[]): number => outlines.reduce((bytes, { length }) => bytes + length, 0)
+const lengthOf = (hints: readonly Uint8Array[]): number => hints.reduce((bytes, { length }) => bytes + length, 0)

@@ -1,4 +1,4 @@
-// Helpers of this folder's tests.
+// Helpers of this directory's tests.
 
 import type { LogFields, Logger } from '../env/index.js'
 

@@ -109,7 +109,7 @@ t.test('replaced files are used on both ways, and told once', skip, async (t) =>
   lines.length = 0
   const leaves = (): string[] =>
     [listen?.material(), dial.material?.()].map((pair) => Buffer.from(pair?.cert ?? []).toString())
-  const trusted = (): (number | undefined)[] => [listen?.clientAuthorities?.().length, dial.authorities?.().length]
+  const trusted = (): (number | undefined)[] => [listen?.clientCas?.().length, dial.cas?.().length]
   put('crt', `${lab.text('b.crt')}\n`)
   t.same(leaves(), [lab.text('a.crt'), lab.text('a.crt')], 'its key is still missing')
   put('ca', `${lab.text('ca.crt')}${lab.text('ca.crt')}`)
@@ -188,11 +188,11 @@ t.test('flags become settings of listeners and outgoing connections', skip, asyn
   })
   t.same(Buffer.from(listen?.material().cert ?? []), lab.read('a.crt'))
   t.same([...(listen?.revoked?.() ?? ['?'])], [])
-  t.equal(listen?.clientAuthorities?.().length, 1)
+  t.equal(listen?.clientCas?.().length, 1)
   t.not(listen?.clientNames, undefined)
   t.same(Buffer.from(dial.material?.().cert ?? []), lab.read('b.crt'), 'its own pair for dialling')
   t.match(dial, { verifyServer: true, allowedCommonNames: ['a', 'b'], maxVersion: 'TLSv1.2' })
-  t.equal(dial.authorities?.().length, 1)
+  t.equal(dial.cas?.().length, 1)
 
   const skipped = await openPeerTls(configOf([...PEER, ...given, '--peer-skip-client-san-verification']), {
     clock: new HandClock(),
@@ -205,7 +205,7 @@ t.test('flags become settings of listeners and outgoing connections', skip, asyn
     logger: recordingLogger().logger,
   })
   t.match(plain, { listen: undefined, dial: { material: undefined, verifyServer: true } })
-  t.equal(plain.dial.authorities?.().length, 1, 'others may be reached by https all the same')
+  t.equal(plain.dial.cas?.().length, 1, 'others may be reached by https all the same')
 
   const clientFlags = [`--cert-file=${at('a.crt')}`, `--key-file=${at('a.key')}`, '--client-cert-allowed-hostname=x']
   const { listen: client, metrics } = await openClientTls(configOf([...CLIENT, ...clientFlags]), {

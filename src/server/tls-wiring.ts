@@ -7,7 +7,7 @@ import {
   type PeerDialTls,
   type TlsMaterial,
   type TlsSettings,
-  authorityFile,
+  trustedCas,
   opensslCiphers,
   revokedSerials,
   selfSignedPair,
@@ -115,7 +115,7 @@ async function effectiveFiles(
     parts.logger.warn(`${side} certificates are not checked with ${side} auto TLS; ignoring the flags that ask for it`)
   }
   const request = {
-    folder: join(config.dataDir, 'fixtures', side),
+    directory: join(config.dataDir, 'fixtures', side),
     hosts: urls.map(({ hostname }) => hostname),
     validityYears: config.tls.selfSignedValidityYears,
   }
@@ -160,7 +160,7 @@ interface FilesInUse {
   readonly pair: (() => TlsMaterial) | undefined
   /** Shown to other servers. */
   readonly clientPair: (() => TlsMaterial) | undefined
-  readonly authorities: (() => readonly string[]) | undefined
+  readonly cas: (() => readonly string[]) | undefined
 }
 
 function openFiles(files: TlsFiles, logger: Logger): FilesInUse {
@@ -169,9 +169,8 @@ function openFiles(files: TlsFiles, logger: Logger): FilesInUse {
     if (error === undefined) logger.info('replaced TLS files are in force for new connections', { files: paths })
     else logger.warn('changed TLS files cannot be used; the last good ones stay in force', { files: paths, error })
   }
-  const authorities = (): FilesInUse['authorities'] =>
-    trustedCaFile === '' ? undefined : authorityFile(trustedCaFile, onReplaced)
-  if (!isConfigured(files)) return { pair: undefined, clientPair: undefined, authorities: authorities() }
+  const cas = (): FilesInUse['cas'] => (trustedCaFile === '' ? undefined : trustedCas(trustedCaFile, onReplaced))
+  if (!isConfigured(files)) return { pair: undefined, clientPair: undefined, cas: cas() }
   if (certFile === '' || keyFile === '') {
     throw new Error(`KeyFile and CertFile must both be present[key: ${keyFile}, cert: ${certFile}]`)
   }
@@ -183,18 +182,18 @@ function openFiles(files: TlsFiles, logger: Logger): FilesInUse {
   }
   const isSame = clientCertFile === '' || (clientCertFile === certFile && clientKeyFile === keyFile)
   const clientPair = isSame ? pair : tlsFiles(clientCertFile, clientKeyFile, onReplaced)
-  return { pair, clientPair, authorities: authorities() }
+  return { pair, clientPair, cas: cas() }
 }
 
 async function listenSettings(files: EffectiveFiles, used: FilesInUse, { tls }: ServerConfig): Promise<TlsSettings> {
-  const { pair, authorities } = used
+  const { pair, cas } = used
   if (pair === undefined) throw new Error('KeyFile and CertFile must both be present[key: , cert: ]')
   if (tls.maxVersion === 'TLSv1.2' && !suitesFit(tls.cipherSuites, pair().cert)) {
     throw new Error('tls: certificate cannot be used with the selected cipher suites')
   }
   return {
     material: pair,
-    clientAuthorities: authorities,
+    clientCas: cas,
     requireClientCert: files.clientCertRequired,
     minVersion: tls.minVersion,
     maxVersion: tls.maxVersion,
@@ -208,7 +207,7 @@ async function listenSettings(files: EffectiveFiles, used: FilesInUse, { tls }: 
 
 const dialSettings = (files: EffectiveFiles, used: FilesInUse, { tls }: ServerConfig): PeerDialTls => ({
   material: used.clientPair,
-  authorities: used.authorities,
+  cas: used.cas,
   verifyServer: !files.selfMade,
   serverName: undefined,
   allowedCommonNames: isConfigured(files) ? files.allowedCommonNames : [],

@@ -27,7 +27,7 @@ export async function openEtcdDatabase(
   parts: WayBackParts,
 ): Promise<KeptDatabase | undefined> {
   const { etcdDatabaseMs, memberDir, snapDir, walDir } = config
-  const { fs, folders, metrics } = env
+  const { fs, directories, metrics } = env
   const isAuto = etcdDatabaseMs === 'auto'
   if (!parts.isOnDisk || fs.sealer !== undefined) {
     if (isAuto || etcdDatabaseMs === 0) return undefined
@@ -36,8 +36,13 @@ export async function openEtcdDatabase(
   const fixed: DatabaseWish = { keep: etcdDatabaseMs !== 0, reason: '--quorate-etcd-database' }
   const database = await KeptDatabase.open(
     {
-      ...{ fs, clock: env.clock, logger: env.logger, snapDir, walDir, backend: parts.backend },
-      freeBytes: (path) => folders.freeBytes(path),
+      fs,
+      clock: env.clock,
+      logger: env.logger,
+      snapDir,
+      walDir,
+      backend: parts.backend,
+      freeBytes: (path) => directories.freeBytes(path),
       intervalMs: isAuto || etcdDatabaseMs === 0 ? undefined : etcdDatabaseMs,
       wish: async () => (isAuto ? wayBack(fs, memberDir, parts) : fixed),
     },

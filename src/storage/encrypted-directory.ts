@@ -1,12 +1,12 @@
-// Marks of an encrypted member's folder. A start without keys looks for them without loading encryption/.
+// Marks of an encrypted member's directory. A start without keys looks for them without loading encryption/.
 
 import { dirname } from 'node:path'
-import { type FileSystem, STORE_FOLDERS } from '../env/index.js'
+import { type FileSystem, STORE_DIRECTORIES } from '../env/index.js'
 
 export const KEYRING_FILES = ['keyring', 'keyring.copy'] as const
 
 /**
- * A folder with the name of the file by which etcd and older releases test whether they can write. They stop there, before
+ * A directory with the name of the file by which etcd and older releases test whether they can write. They stop there, before
  * they could take encrypted files for damaged ones and replace them.
  */
 export const ENCRYPTION_GUARD = '.touch'
@@ -26,18 +26,18 @@ export async function isEncrypted(fs: FileSystem, memberDir: string): Promise<bo
   return names.includes(ENCRYPTION_GUARD) && (await namesIn(`${memberDir}/${ENCRYPTION_GUARD}`)).length > 0
 }
 
-/** Puts the encrypted copy of the store in `folder` in its place, if the plain one has left it (values/sealed-store.ts). */
-export async function finishSealing(fs: FileSystem, folder: string): Promise<void> {
-  if (!(await fs.exists(`${folder}.plain`))) return
-  if (!(await fs.exists(folder))) await fs.rename(`${folder}.sealing`, folder)
-  await fs.syncDirectory(dirname(folder))
-  await fs.removeTree(`${folder}.plain`)
-  await fs.syncDirectory(dirname(folder))
+/** Puts the encrypted copy of the store in `directory` in its place, if the plain one has left it (values/sealed-store.ts). */
+export async function finishSealing(fs: FileSystem, directory: string): Promise<void> {
+  if (!(await fs.exists(`${directory}.plain`))) return
+  if (!(await fs.exists(directory))) await fs.rename(`${directory}.sealing`, directory)
+  await fs.syncDirectory(dirname(directory))
+  await fs.removeTree(`${directory}.plain`)
+  await fs.syncDirectory(dirname(directory))
 }
 
 /** Makes a member plain again whose keyring has sealed nothing that counts. Can be repeated after a crash. */
 export async function removeKeyring(fs: FileSystem, memberDir: string): Promise<void> {
-  const copies = STORE_FOLDERS.map((folder) => `${folder}.sealing`)
+  const copies = STORE_DIRECTORIES.map((directory) => `${directory}.sealing`)
   // The keyring goes last: a guard without one is the mark of lost keys.
   for (const name of [...copies, ENCRYPTION_GUARD, ...KEYRING_FILES]) {
     await fs.removeTree(`${memberDir}/${name}`)

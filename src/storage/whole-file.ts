@@ -1,8 +1,8 @@
 import type { FileSystem } from '../env/index.js'
 
 /** Writes a small file atomically and durably. */
-export async function writeWhole(fs: FileSystem, folder: string, name: string, text: string): Promise<void> {
-  const path = `${folder}/${name}`
+export async function writeWhole(fs: FileSystem, directory: string, name: string, text: string): Promise<void> {
+  const path = `${directory}/${name}`
   const temporary = `${path}.tmp`
   await fs.remove(temporary)
   const file = await fs.open(temporary, 'create')
@@ -12,5 +12,5 @@ export async function writeWhole(fs: FileSystem, folder: string, name: string, t
     await file.close()
   }
   await fs.rename(temporary, path)
-  await fs.syncDirectory(folder)
+  await fs.syncDirectory(directory)
 }

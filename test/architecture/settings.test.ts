@@ -90,7 +90,7 @@ const differences = (a: unknown, b: unknown, path: readonly string[] = []): stri
 
 const SETTINGS = join(repositoryRoot, 'src/server/config/server-config.ts')
 
-/** Returns the properties declared in `server-config.ts`, and a search for those that some folders of src/ read. */
+/** Returns the properties declared in `server-config.ts`, and a search for those that some directories of src/ read. */
 const findSettings = (): {
   readonly declared: ReadonlySet<string>
   /** Properties of option records that no code reads, as `Record.property`. */
@@ -123,7 +123,7 @@ const findSettings = (): {
   const settings = program.getSourceFile(SETTINGS)
   if (settings === undefined) throw new Error(`${SETTINGS} is not part of the program`)
   collect(settings)
-  const readIn = (isSearched: (folder: string) => boolean): ReadonlySet<string> => {
+  const readIn = (isSearched: (directory: string) => boolean): ReadonlySet<string> => {
     const read = new Set<string>()
     for (const source of program.getSourceFiles()) {
       const path = relative(join(repositoryRoot, 'src'), source.fileName)

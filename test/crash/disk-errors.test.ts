@@ -13,7 +13,7 @@ t.setTimeout(0)
 
 t.test(`survives ${ROUNDS} disk failures under load`, { skip: missingCompiler() }, async (t) => {
   const workbench = new Workbench(t)
-  const disk = new FailingDisk(workbench.folder())
+  const disk = new FailingDisk(workbench.directory())
   const flags = ['--snapshot-count=700', '--snapshot-catchup-entries=100', '--max-wals=2', '--max-snapshots=2']
   const server = await workbench.start('quorate', { flags, env: disk.env })
   const run = new KillRun(server, seededRandom(), { disk })

@@ -74,7 +74,12 @@ export class DiskMember {
     // The timers of an earlier life run on, and must not reach the disk of this one.
     const fs = this.fs.ofThisLife()
     const plain = {
-      ...{ clock: cluster.clock, random: seededRandom(this.#seed), fs, logger, memory, folders: this.fs.folders },
+      clock: cluster.clock,
+      random: seededRandom(this.#seed),
+      fs,
+      logger,
+      memory,
+      directories: this.fs.directories,
       metrics: new MetricsRegistry(),
       lookup: async () => '127.0.0.1',
       onFatal: (error: Error) => void fatal.push(error),
@@ -85,25 +90,35 @@ export class DiskMember {
     })
     const env = { ...plain, fs: dataDir.fs }
     const alone = (): Promise<never> => Promise.reject(new Error('no other member'))
-    const journal = { did: () => undefined, waits: () => undefined }
+    const eventHistory = { did: () => undefined, waits: () => undefined }
     const indexes = new StoreMemory(memory, logger)
     const late: { member?: Member } = {}
     const onRows = (): void => late.member?.noteRows()
     const parts = {
-      ...{ dataDir, indexes, onRows, fetch: alone, place: undefined, firstState: undefined },
+      dataDir,
+      indexes,
+      onRows,
+      fetch: alone,
+      place: undefined,
+      firstState: undefined,
       report: { step: () => undefined },
-      rebuild: new Rebuild(config, env, { fetch: alone, ask: alone, journal }),
+      rebuild: new Rebuild(config, env, { fetch: alone, ask: alone, eventHistory }),
     }
     const data = await cluster.drive(bootstrap(config, env, parts, new Resources(silentLogger)))
     const { store, backend, state, started } = data
-    const { space: disk, stores: folders } = dataDir
+    const { space: disk, stores: directories } = dataDir
     const network = new ClusterNetwork(cluster, started.memberId)
     const load = snapshotLoader(config, env, indexes, onRows)
     const space = new SnapshotSpace(env.clock, config.memberDir, disk.spareBytes)
     const member = (late.member = new Member(
       {
-        ...{ ...env, ...state, backend, started, network, disk },
-        snapshots: { folders, store, switched: backend, indexes, load, space },
+        ...env,
+        ...state,
+        backend,
+        started,
+        network,
+        disk,
+        snapshots: { directories, store, switched: backend, indexes, load, space },
         membershipData: (membership) =>
           encodeV2Store({ members: membership.members(), removed: [], clusterVersion: membership.clusterVersion }),
         planDatabaseFile: planTextFile,

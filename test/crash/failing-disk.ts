@@ -24,11 +24,11 @@ export class FailingDisk {
   readonly #control: string
   #failures = 0
 
-  constructor(folder: string) {
-    const library = join(folder, 'failing-disk.so')
+  constructor(directory: string) {
+    const library = join(directory, 'failing-disk.so')
     const source = join(repositoryRoot, 'test/crash/failing-disk.c')
     execFileSync('cc', ['-shared', '-fPIC', '-O1', '-o', library, source, '-ldl'])
-    this.#control = join(folder, 'failing')
+    this.#control = join(directory, 'failing')
     this.env = { ...cleanEnvironment(), LD_PRELOAD: library, FAILING_DISK: this.#control }
     this.heal()
   }

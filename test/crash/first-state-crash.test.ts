@@ -20,7 +20,7 @@ import {
   readWal,
 } from '#src/storage/index.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
-import { SimFolders } from '../support/sim-folders.js'
+import { SimDirectories } from '../support/sim-directories.js'
 
 t.setTimeout(0)
 
@@ -63,13 +63,13 @@ const rowsIn = async (backend: Backend): Promise<string> => {
 
 class Machine {
   readonly fs: SimFileSystem
-  readonly folders: SimFolders
+  readonly directories: SimDirectories
   readonly #places
 
   constructor(seed: number, walDir: string | undefined) {
     const random = seededRandom(seed)
     this.fs = new SimFileSystem({ random })
-    this.folders = new SimFolders(this.fs, { clock: quickClock(), random })
+    this.directories = new SimDirectories(this.fs, { clock: quickClock(), random })
     this.#places = { ...placesIn('/data/member'), ...(walDir !== undefined && { walDir }) }
   }
 
@@ -84,24 +84,30 @@ class Machine {
 
   crash(seed: number, crashAt?: number): void {
     const random = seededRandom(seed)
-    this.folders.crash({ clock: quickClock(), random })
+    this.directories.crash({ clock: quickClock(), random })
     this.fs.crash({ random, ...(crashAt !== undefined && { crashAt }) })
   }
 
   restore(): Promise<void> {
     return restoreMember(BACKUP, START, this.#places, {
-      ...{ fs: this.fs, folders: this.folders, logger: silentLogger, clock: quickClock(), segmentBytes: 8192 },
-      ...{ learnersMax: 1, serverVersion: '3.7.1', onProgress: () => undefined },
+      fs: this.fs,
+      directories: this.directories,
+      logger: silentLogger,
+      clock: quickClock(),
+      segmentBytes: 8192,
+      learnersMax: 1,
+      serverVersion: '3.7.1',
+      onProgress: () => undefined,
     })
   }
 
   /** Starts as the server does, with an empty cluster when there is no log. Returns what the member has. */
   async start(): Promise<{ readonly hadLog: boolean; readonly applied: number; readonly rows: string }> {
-    const { fs, folders } = this
+    const { fs, directories } = this
     const { walDir, snapDir } = this.#places
     const options = { clock: quickClock(), logger: silentLogger, segmentBytes: 8192 }
     const hadLog = await hasWal(fs, walDir)
-    const opened = await openNewest({ folders, logger: silentLogger })
+    const opened = await openNewest({ directories, logger: silentLogger })
     const { log } = await startLog(
       {
         exists: async () => hadLog,
@@ -115,7 +121,7 @@ class Machine {
     )
     await log.close()
     const { snapshot } = await readWal(fs, walDir, snapDir, { logger: silentLogger })
-    const { backend } = await catchUpStore({ folders, logger: silentLogger }, opened, snapshot)
+    const { backend } = await catchUpStore({ directories, logger: silentLogger }, opened, snapshot)
     return { hadLog, applied: appliedIndexOf(backend), rows: await rowsIn(backend) }
   }
 }

@@ -4,7 +4,7 @@
 import t from 'tap'
 import { EMPTY_BYTES, NO_LEASE, index, keyOf, term } from '#src/base/index.js'
 import { seededRandom, seedsToRun } from '#src/base/testing.js'
-import { type Backend, BUCKETS, type BackendFolders, silentLogger } from '#src/env/index.js'
+import { type Backend, BUCKETS, type BackendDirectories, silentLogger } from '#src/env/index.js'
 import { appliedIndexOf, openNewest } from '#src/member/snapshot/stores.js'
 import { appliedRows } from '#src/member/snapshot/testing.js'
 import { IDS, WAL_OPTIONS, databaseOf, metaRows, placesIn, writeDirectory } from '#src/server/import/testing.js'
@@ -12,7 +12,7 @@ import { quickClock } from '#src/env/testing.js'
 import { encodeKeyValue } from '#src/proto/index.js'
 import { type Row, encodeMemberRow, encodeRevisionKey, openWal } from '#src/storage/index.js'
 import { runDiskSteps } from '../support/disk-steps.js'
-import { SimFolders } from '../support/sim-folders.js'
+import { SimDirectories } from '../support/sim-directories.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
 t.setTimeout(0)
@@ -51,14 +51,17 @@ const textOf = async (backend: Backend): Promise<string> => {
 
 class Machine {
   readonly fs: SimFileSystem
-  readonly #stores: SimFolders
-  readonly folders: BackendFolders
+  readonly #stores: SimDirectories
+  readonly directories: BackendDirectories
 
-  constructor(seed: number, plant: (folders: BackendFolders) => BackendFolders = (folders) => folders) {
+  constructor(
+    seed: number,
+    plant: (directories: BackendDirectories) => BackendDirectories = (directories) => directories,
+  ) {
     const random = seededRandom(seed)
     this.fs = new SimFileSystem({ random })
-    this.#stores = new SimFolders(this.fs, { clock: quickClock(), random })
-    this.folders = plant(this.#stores)
+    this.#stores = new SimDirectories(this.fs, { clock: quickClock(), random })
+    this.directories = plant(this.#stores)
   }
 
   crash(seed: number, crashAt: number | undefined): void {
@@ -73,7 +76,7 @@ class Machine {
   }
 
   import(): Promise<void> {
-    return runDiskSteps(PLACES, this.fs, this.folders)
+    return runDiskSteps(PLACES, this.fs, this.directories)
   }
 
   /** Checks the state after a crash: etcd can continue, or its data is kept elsewhere and a store has it. */
@@ -82,7 +85,7 @@ class Machine {
       if (!DATABASE_BYTES.equals(this.fs.content(DATABASE))) return 'the original has changed'
       return (await this.fs.exists(`${MEMBER}/etcd`)) ? 'the original is in two places' : undefined
     }
-    const store = await openNewest({ folders: this.folders, logger: silentLogger })
+    const store = await openNewest({ directories: this.directories, logger: silentLogger })
     return (await textOf(store.backend)).includes('authUsers') ? undefined : 'neither original nor store'
   }
 
@@ -94,7 +97,7 @@ class Machine {
     const { wal, recovered } = await openWal(this.fs, `${kept}/wal`, `${kept}/snap`, WAL_OPTIONS)
     await wal.close()
     if (recovered.entries.length !== APPLIED + 1) return `the kept log has ${recovered.entries.length} entries`
-    const store = await openNewest({ folders: this.folders, logger: silentLogger })
+    const store = await openNewest({ directories: this.directories, logger: silentLogger })
     if (appliedIndexOf(store.backend) !== APPLIED) return `applied ${appliedIndexOf(store.backend)}`
     return (await textOf(store.backend)) === expected ? undefined : 'the rows are others'
   }
@@ -117,7 +120,7 @@ const expectedRows = async (): Promise<string> => {
   const machine = new Machine(0)
   await machine.prepare()
   await machine.import()
-  return textOf((await openNewest({ folders: machine.folders, logger: silentLogger })).backend)
+  return textOf((await openNewest({ directories: machine.directories, logger: silentLogger })).backend)
 }
 
 t.test(
@@ -157,17 +160,17 @@ t.test(
 )
 
 t.test('detects a store that is marked as valid before it is complete', async (t) => {
-  const plant = (folders: BackendFolders): BackendFolders => ({
-    list: () => folders.list(),
-    open: async (folder) => {
-      const isNew = !(await folders.list()).includes(folder)
-      const backend = await folders.open(folder)
+  const plant = (directories: BackendDirectories): BackendDirectories => ({
+    list: () => directories.list(),
+    open: async (directory) => {
+      const isNew = !(await directories.list()).includes(directory)
+      const backend = await directories.open(directory)
       if (isNew) await backend.write(appliedRows(index(APPLIED), 1))
       return backend
     },
-    sync: (folder) => folders.sync(folder),
-    setAside: (folder) => folders.setAside(folder),
-    remove: (folder) => folders.remove(folder),
+    sync: (directory) => directories.sync(directory),
+    setAside: (directory) => directories.setAside(directory),
+    remove: (directory) => directories.remove(directory),
   })
   const expected = await expectedRows()
   let found: string | undefined

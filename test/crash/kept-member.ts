@@ -11,7 +11,7 @@ import {
   discard,
   logStartMax,
   openNewest,
-  otherFolder,
+  otherDirectory,
 } from '#src/member/snapshot/stores.js'
 import { appliedRows } from '#src/member/snapshot/testing.js'
 import { LogLines } from '#src/member/testing.js'
@@ -35,7 +35,7 @@ import { newestRun, segmentsOf } from '#src/storage/wal/segment-name.js'
 import { readSegment } from '#src/storage/wal/segment-reader.js'
 import { SimFileSystem, type SimFileSystemOptions } from '../support/sim-file-system.js'
 import { runDiskSteps } from '../support/disk-steps.js'
-import { SimFolders } from '../support/sim-folders.js'
+import { SimDirectories } from '../support/sim-directories.js'
 
 export const PLACES = placesIn('/data/member')
 export const DATABASE = `${PLACES.snapDir}/db`
@@ -68,7 +68,7 @@ export const settled = async (): Promise<void> => {
 
 export class Disk {
   readonly fs: SimFileSystem
-  readonly folders: SimFolders
+  readonly directories: SimDirectories
   wish: DatabaseWish | undefined = { keep: true, reason: 'test' }
   freeBytes = Infinity
   /** Last entry that the member has acknowledged. */
@@ -79,14 +79,14 @@ export class Disk {
     this.#seed = seed * 8
     const random = seededRandom(this.#seed++)
     this.fs = new SimFileSystem({ random, ...fault })
-    this.folders = new SimFolders(this.fs, { clock: quickClock(), random })
+    this.directories = new SimDirectories(this.fs, { clock: quickClock(), random })
   }
 
   /** Loses unsynced data. */
   async crash(fault: Omit<SimFileSystemOptions, 'random'> = {}): Promise<void> {
     await settled()
     const random = seededRandom(this.#seed++)
-    this.folders.crash({ clock: quickClock(), random })
+    this.directories.crash({ clock: quickClock(), random })
     this.fs.crash({ random, ...fault })
   }
 
@@ -198,20 +198,20 @@ export class KeepingMember {
 
   /** Installs a leader's snapshot that is `ahead` entries ahead of the log. */
   async receive(ahead: number): Promise<void> {
-    const { folders } = this.#disk
+    const { directories } = this.#disk
     const at = this.#last + ahead
-    const folder = otherFolder(this.#store.folder)
-    const store = { folder, backend: await folders.open(folder) }
+    const directory = otherDirectory(this.#store.directory)
+    const store = { directory, backend: await directories.open(directory) }
     const isIndex = ({ key }: BackendRow): boolean => Buffer.from(key).toString() === 'consistent_index'
     await store.backend.write(stateRows(at).map((row) => (isIndex(row) ? { ...row, key: RECEIVED_INDEX } : row)))
     await this.database.onReceived(store.backend, snapshotAt(at))
     await this.database.log.install(snapshotAt(at), hardState(at), [])
     this.#disk.acknowledged = this.#last = at
-    await completeStore(folders, store)
+    await completeStore(directories, store)
     const old = this.#store
     this.#store = store
     await this.#backend.switchTo(store.backend).idle()
-    await discard(folders, old)
+    await discard(directories, old)
   }
 
   /** Moves the time, and waits for the work of each tick. */
@@ -232,14 +232,14 @@ export class KeepingMember {
 
   async #start(intervalMs: number | undefined): Promise<void> {
     const disk = this.#disk
-    const { fs, folders } = disk
+    const { fs, directories } = disk
     const { walDir, snapDir } = PLACES
-    const parts = { fs, folders, logger: silentLogger, clock: this.clock }
+    const parts = { fs, directories, logger: silentLogger, clock: this.clock }
     await fs.makeDirectory(snapDir)
-    await runDiskSteps(PLACES, fs, folders, { keepsDatabase: true })
+    await runDiskSteps(PLACES, fs, directories, { keepsDatabase: true })
     const opened = await openNewest(parts)
     if (!(await hasWal(fs, walDir))) await (await createWal(fs, walDir, snapDir, IDS, OPTIONS)).close()
-    const { wal, recovered } = await openWal(fs, walDir, snapDir, OPTIONS, await logStartMax(folders, opened))
+    const { wal, recovered } = await openWal(fs, walDir, snapDir, OPTIONS, await logStartMax(directories, opened))
     this.recovered = recovered
     this.#store = await catchUpStore(parts, opened, recovered.snapshot)
     const backend = (this.#backend = new SwitchedBackend(this.#store.backend))
@@ -247,7 +247,12 @@ export class KeepingMember {
     if (this.#last < disk.acknowledged) throw new Error(`entry ${disk.acknowledged} is lost`)
     this.database = await KeptDatabase.open(
       {
-        ...{ ...parts, logger: this.logger, walDir, snapDir, backend, intervalMs },
+        ...parts,
+        logger: this.logger,
+        walDir,
+        snapDir,
+        backend,
+        intervalMs,
         freeBytes: async () => disk.freeBytes,
         wish: async () => disk.wish,
       },

@@ -18,7 +18,7 @@ export interface Permission {
   readonly range_end: Buffer
 }
 
-export interface AccountChange {
+export interface AuthChange {
   readonly method: string
   readonly request: object
   /** Applies the change to the model. */
@@ -38,7 +38,7 @@ export interface ShownUser {
   readonly writable: readonly string[]
 }
 
-export class Accounts {
+export class AuthStore {
   readonly userNames: readonly string[]
   readonly roleNames: readonly string[]
   readonly #users = new Map<string, User>()
@@ -52,7 +52,7 @@ export class Accounts {
   }
 
   /** Draws a change that the server has to accept. */
-  nextChange(random: SeededRandom): AccountChange {
+  nextChange(random: SeededRandom): AuthChange {
     const name = random.pick(this.userNames)
     const role = random.pick(this.roleNames)
     const user = this.#users.get(name)
@@ -97,11 +97,11 @@ export class Accounts {
     })
   }
 
-  #userDeletion(name: string): AccountChange {
+  #userDeletion(name: string): AuthChange {
     return { method: 'Auth/UserDelete', request: { name }, apply: () => this.#users.delete(name) }
   }
 
-  #roleDeletion(role: string): AccountChange {
+  #roleDeletion(role: string): AuthChange {
     const apply = (): void => {
       this.#roles.delete(role)
       for (const { roles } of this.#users.values()) roles.delete(role)
@@ -110,18 +110,18 @@ export class Accounts {
   }
 }
 
-const passwordChange = (name: string, user: User, password: string): AccountChange => ({
+const passwordChange = (name: string, user: User, password: string): AuthChange => ({
   method: 'Auth/UserChangePassword',
   request: { name, password },
   apply: () => (user.password = password),
 })
 
-const membershipChange = (name: string, { roles }: User, role: string): AccountChange =>
+const membershipChange = (name: string, { roles }: User, role: string): AuthChange =>
   roles.has(role)
     ? { method: 'Auth/UserRevokeRole', request: { name, role }, apply: () => roles.delete(role) }
     : { method: 'Auth/UserGrantRole', request: { user: name, role }, apply: () => roles.add(role) }
 
-const permissionChange = (role: string, permissions: Map<string, Permission>, random: SeededRandom): AccountChange => {
+const permissionChange = (role: string, permissions: Map<string, Permission>, random: SeededRandom): AuthChange => {
   const first = random.below(GRANTED_KEYS)
   const end = first + random.below(GRANTED_KEYS + 1 - first)
   const key = Buffer.from(`vault/${first}`)

@@ -3,8 +3,8 @@ import type { SeededRandom } from '#src/base/testing.js'
 import { GrpcClient } from '../support/grpc-client.js'
 import { delay } from '../support/wait.js'
 import {
-  type AccountChange,
-  Accounts,
+  type AuthChange,
+  AuthStore,
   describeRole,
   describeUser,
   KEYS,
@@ -93,17 +93,17 @@ export class Authentication {
 
 /** Makes one change after the other, to accounts of its own. */
 class Administrator {
-  readonly #accounts: Accounts
+  readonly #authStore: AuthStore
   /** A change without a response: it may have been applied or not. */
-  #open: AccountChange | undefined
+  #open: AuthChange | undefined
   acknowledged = 0
 
   constructor(prefix: string) {
-    this.#accounts = new Accounts(prefix)
+    this.#authStore = new AuthStore(prefix)
   }
 
   async change(root: Caller, random: SeededRandom): Promise<void> {
-    const change = this.#accounts.nextChange(random)
+    const change = this.#authStore.nextChange(random)
     this.#open = change
     await root.call(change.method, change.request)
     change.apply()
@@ -117,10 +117,10 @@ class Administrator {
    */
   async verify(root: Caller, client: GrpcClient): Promise<void> {
     const found = (await this.#read(root, client)).join('\n')
-    const expected = [this.#accounts.describe().join('\n')]
+    const expected = [this.#authStore.describe().join('\n')]
     if (found !== expected[0] && this.#open !== undefined) {
       this.#open.apply()
-      expected.push(this.#accounts.describe().join('\n'))
+      expected.push(this.#authStore.describe().join('\n'))
     }
     if (!expected.includes(found))
       throw new Error(`accounts differ: found\n${found}\nexpected\n${expected.join('\nor\n')}`)
@@ -128,7 +128,7 @@ class Administrator {
   }
 
   async #read(root: Caller, client: GrpcClient): Promise<string[]> {
-    const { userNames, roleNames } = this.#accounts
+    const { userNames, roleNames } = this.#authStore
     const { users } = await root.call<{ users: string[] }>('Auth/UserList')
     const { roles } = await root.call<{ roles: string[] }>('Auth/RoleList')
     const lines: string[] = []

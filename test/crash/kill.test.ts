@@ -29,7 +29,7 @@ t.test(`survives ${USER_ROUNDS} kills under load with authentication on`, async 
 async function killUnderLoad(t: Test, rounds: number, authentication?: Authentication): Promise<void> {
   const workbench = new Workbench(t)
   const flags = [
-    ...(process.env.ENCRYPTED === '1' ? [keysFlag(workbench.folder(), 'a')] : []),
+    ...(process.env.ENCRYPTED === '1' ? [keysFlag(workbench.directory(), 'a')] : []),
     `--snapshot-count=${SNAPSHOT_COUNT}`,
     '--snapshot-catchup-entries=100',
     '--max-wals=2',

@@ -9,7 +9,7 @@ import { IDS, WAL_OPTIONS, databaseOf, metaRows, placesIn, writeDirectory } from
 import { quickClock } from '#src/env/testing.js'
 import { createWal, encodeMemberRow, hasWal, readWal } from '#src/storage/index.js'
 import { runDiskSteps } from '../support/disk-steps.js'
-import { SimFolders } from '../support/sim-folders.js'
+import { SimDirectories } from '../support/sim-directories.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
 t.setTimeout(0)
@@ -29,12 +29,12 @@ const DATABASE = await databaseOf({
 
 class Machine {
   readonly fs: SimFileSystem
-  readonly #folders: SimFolders
+  readonly #directories: SimDirectories
 
   constructor(seed: number) {
     const random = seededRandom(seed)
     this.fs = new SimFileSystem({ random })
-    this.#folders = new SimFolders(this.fs, { clock: quickClock(), random })
+    this.#directories = new SimDirectories(this.fs, { clock: quickClock(), random })
   }
 
   async prepare(): Promise<void> {
@@ -51,12 +51,12 @@ class Machine {
 
   crash(seed: number, crashAt?: number): void {
     const random = seededRandom(seed)
-    this.#folders.crash({ clock: quickClock(), random })
+    this.#directories.crash({ clock: quickClock(), random })
     this.fs.crash({ random, ...(crashAt !== undefined && { crashAt }) })
   }
 
   start(walDir: string): Promise<void> {
-    return runDiskSteps({ ...USUAL, walDir }, this.fs, this.#folders)
+    return runDiskSteps({ ...USUAL, walDir }, this.fs, this.#directories)
   }
 
   async problem(walDir: string): Promise<string | undefined> {
@@ -65,7 +65,7 @@ class Machine {
     if (walDir !== USUAL.walDir && (await hasWal(this.fs, USUAL.walDir))) return 'the log is in two places'
     const left = (await this.fs.list(MEMBER)).filter((name) => name.startsWith('wal.mov'))
     if (left.includes('wal.moving')) return 'the move is not over'
-    const { backend } = await openNewest({ folders: this.#folders, logger: silentLogger })
+    const { backend } = await openNewest({ directories: this.#directories, logger: silentLogger })
     return appliedIndexOf(backend) === 2 ? undefined : `applied ${appliedIndexOf(backend)}`
   }
 }

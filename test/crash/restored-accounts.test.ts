@@ -33,19 +33,21 @@ t.test(`${Math.ceil(ROUNDS / 2)} restores under clients with simple tokens`, (t)
 )
 
 t.test(`${Math.floor(ROUNDS / 2)} restores under clients with signed tokens`, (t) =>
-  restoreUnderClients(t, Math.floor(ROUNDS / 2), (folder) => {
-    const key = join(folder, 'key')
+  restoreUnderClients(t, Math.floor(ROUNDS / 2), (directory) => {
+    const key = join(directory, 'key')
     writeFileSync(key, 'a key of enough bytes for any of them')
     return `jwt,sign-method=HS256,priv-key=${key}`
   }),
 )
 
-async function restoreUnderClients(t: Test, rounds: number, tokens: (folder: string) => string): Promise<void> {
+async function restoreUnderClients(t: Test, rounds: number, tokens: (directory: string) => string): Promise<void> {
   const random = seededRandom()
   const workbench = new Workbench(t)
-  const folder = workbench.folder()
-  const snapshot = join(folder, 'snapshot.db')
-  const cluster = workbench.own(await startCluster(3, { dataDir: folder, authToken: tokens(folder), bcryptCost: 4 }))
+  const directory = workbench.directory()
+  const snapshot = join(directory, 'snapshot.db')
+  const cluster = workbench.own(
+    await startCluster(3, { dataDir: directory, authToken: tokens(directory), bcryptCost: 4 }),
+  )
   const { members } = cluster
 
   const clientOf = (name: string, i: number, as: string): RestoredClient => {
@@ -77,7 +79,7 @@ async function restoreUnderClients(t: Test, rounds: number, tokens: (folder: str
     for (const member of members) member.isolate()
     await Promise.all(members.map((member) => member.stop()))
     await restoreAll(
-      folder,
+      directory,
       members.map(({ name }) => name),
       `restored-${round}`,
     )
@@ -108,13 +110,13 @@ async function restoreUnderClients(t: Test, rounds: number, tokens: (folder: str
   t.ok(done > rounds * CLIENTS, 'the load was real')
 }
 
-/** `folder` holds the snapshot, and the data of each member under its name. */
-async function restoreAll(folder: string, names: readonly string[], token: string): Promise<void> {
+/** `directory` holds the snapshot, and the data of each member under its name. */
+async function restoreAll(directory: string, names: readonly string[], token: string): Promise<void> {
   // The URLs that `startCluster` gives them.
   const initial = names.map((name, i) => ({ name, peerUrls: [`http://127.0.0.1:${i + 1}`] }))
-  const from = { path: join(folder, 'snapshot.db'), walDir: undefined, initial, token, skipHashCheck: false }
+  const from = { path: join(directory, 'snapshot.db'), walDir: undefined, initial, token, skipHashCheck: false }
   for (const name of names) {
-    const dataDir = join(folder, name)
+    const dataDir = join(directory, name)
     rmSync(dataDir, { recursive: true })
     const host = { fs: nodeFileSystem(), clock: systemClock, logger: silentLogger }
     await restoreSnapshot({ ...host, ...from, name, dataDir, bumpRevision: 0 })

@@ -47,15 +47,15 @@ class Writer {
   }
 }
 
-const filesOf = ({ dataDir }: ClusterMember, folder: string, pattern: RegExp): string[] =>
-  readdirSync(join(dataDir, 'member', folder))
+const filesOf = ({ dataDir }: ClusterMember, directory: string, pattern: RegExp): string[] =>
+  readdirSync(join(dataDir, 'member', directory))
     .filter((name) => pattern.test(name))
-    .map((name) => join(dataDir, 'member', folder, name))
+    .map((name) => join(dataDir, 'member', directory, name))
 
 const storeFiles = (member: ClusterMember, pattern: RegExp): string[] =>
   ['store', 'store.next']
-    .filter((folder) => existsSync(join(member.dataDir, 'member', folder)))
-    .flatMap((folder) => filesOf(member, folder, pattern))
+    .filter((directory) => existsSync(join(member.dataDir, 'member', directory)))
+    .flatMap((directory) => filesOf(member, directory, pattern))
 
 const flip = (path: string | undefined, where: (bytes: Buffer) => number): void => {
   if (path === undefined) throw new Error('no such file')
@@ -299,8 +299,8 @@ t.test('the data of a member that lost entries can become a cluster of its own',
 
 /** Replaces a value that every member has by another one, with correct checksums. */
 const exchange = async ({ dataDir }: ClusterMember, value: string, other: string): Promise<void> => {
-  const folder = ['store', 'store.next'].find((name) => existsSync(join(dataDir, 'member', name)))!
-  const backend = await openStoreIn(join(dataDir, 'member', folder), { syncWrites: true })
+  const directory = ['store', 'store.next'].find((name) => existsSync(join(dataDir, 'member', name)))!
+  const backend = await openStoreIn(join(dataDir, 'member', directory), { syncWrites: true })
   const rows: BackendRow[] = []
   for await (const slice of backend.scan('key', EMPTY_BYTES, undefined)) {
     for (const row of slice) {

@@ -3,15 +3,15 @@
 import t from 'tap'
 import { type ClusterId, type Index, type MemberId, index, term } from '#src/base/index.js'
 import { seededRandom, seedsToRun } from '#src/base/testing.js'
-import { type Backend, type BackendFolders, type BackendRow, BUCKETS, silentLogger } from '#src/env/index.js'
-import { appliedIndexOf, catchUpStore, discard, openNewest, otherFolder } from '#src/member/snapshot/stores.js'
+import { type Backend, type BackendDirectories, type BackendRow, BUCKETS, silentLogger } from '#src/env/index.js'
+import { appliedIndexOf, catchUpStore, discard, openNewest, otherDirectory } from '#src/member/snapshot/stores.js'
 import { SnapshotReceiver } from '#src/member/snapshot/receiver.js'
 import { appliedRows, chunksOf, snapshotMessageAt } from '#src/member/snapshot/testing.js'
 import { MemoryBackend } from '#src/core/mvcc/testing.js'
 import { quickClock } from '#src/env/testing.js'
 import { createWal, openWal } from '#src/storage/index.js'
 import { Installation } from '#src/member/snapshot/installation.js'
-import { SimFolders } from '../support/sim-folders.js'
+import { SimDirectories } from '../support/sim-directories.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
 t.setTimeout(0)
@@ -56,7 +56,7 @@ const message = Object.assign(snapshotMessageAt(NEW, termOf(NEW)), { from: 3n, t
 
 /** Bugs to plant. */
 interface Plants {
-  readonly folders?: (folders: BackendFolders) => BackendFolders
+  readonly directories?: (directories: BackendDirectories) => BackendDirectories
   readonly logsFirst?: boolean
   readonly takesFirst?: boolean
 }
@@ -70,16 +70,16 @@ const entry = (at: number, atTerm: number) => ({
 
 class Machine {
   readonly fs: SimFileSystem
-  readonly #stores: SimFolders
-  readonly folders: BackendFolders
+  readonly #stores: SimDirectories
+  readonly directories: BackendDirectories
   readonly plants: Plants
 
   constructor(seed: number, plants: Plants) {
     const random = seededRandom(seed)
     this.fs = new SimFileSystem({ random })
     this.plants = plants
-    this.#stores = new SimFolders(this.fs, { clock: quickClock(), random })
-    this.folders = plants.folders?.(this.#stores) ?? this.#stores
+    this.#stores = new SimDirectories(this.fs, { clock: quickClock(), random })
+    this.directories = plants.directories?.(this.#stores) ?? this.#stores
   }
 
   crash(seed: number, crashAt: number | undefined): void {
@@ -96,11 +96,11 @@ class Machine {
       [1, 2, 3, 4, 5, 6].map((at) => entry(at, 1)),
     )
     await wal.close()
-    await (await this.folders.open('store')).write(rowsAt(OLD))
+    await (await this.directories.open('store')).write(rowsAt(OLD))
   }
 
   get parts() {
-    return { folders: this.folders, logger: silentLogger }
+    return { directories: this.directories, logger: silentLogger }
   }
 
   /** Installs the snapshot like a running member. */
@@ -113,11 +113,11 @@ class Machine {
     }
     const node = { committed: index(OLD), termAt: () => undefined }
     const receiver = new SnapshotReceiver({
-      folders: this.folders,
+      directories: this.directories,
       logger: silentLogger,
       clusterId: IDS.clusterId,
       installation: new Installation(),
-      place: async () => otherFolder(opened.folder),
+      place: async () => otherDirectory(opened.directory),
       driver: { node, step: () => void (node.committed = index(NEW)) },
       machine: { applied: { index: index(OLD), term: term(1) } },
     })
@@ -128,7 +128,7 @@ class Machine {
     if (this.plants.takesFirst === true) await receiver.take(POINT)
     if (this.plants.logsFirst !== true) await log()
     if (this.plants.takesFirst !== true) await receiver.take(POINT)
-    await discard(this.folders, opened)
+    await discard(this.directories, opened)
     await wal.close()
   }
 
@@ -143,7 +143,7 @@ class Machine {
         return `${applied} applied, ${recovered.entries.length} entries`
     } else if (applied !== NEW || recovered.hardState.commit !== NEW) return `applied ${applied} under snapshot ${NEW}`
     if ((await textOf(store.backend)) !== (await expectedAt(applied))) return `the rows are not those of ${applied}`
-    if ((await this.folders.list()).length !== 1) return 'two stores are left'
+    if ((await this.directories.list()).length !== 1) return 'two stores are left'
     return undefined
   }
 }
@@ -194,16 +194,16 @@ const MISTAKES: Readonly<Record<string, Plants>> = {
   'the log begins with the snapshot before its store is durable': { logsFirst: true },
   'the store counts before the log begins with the snapshot': { takesFirst: true },
   'the applied index written first': {
-    folders: (folders) => ({
-      list: () => folders.list(),
-      open: async (folder) => {
-        const backend = await folders.open(folder)
-        if (folder === 'store.next') await backend.write(appliedRows(POINT.index, POINT.term))
+    directories: (directories) => ({
+      list: () => directories.list(),
+      open: async (directory) => {
+        const backend = await directories.open(directory)
+        if (directory === 'store.next') await backend.write(appliedRows(POINT.index, POINT.term))
         return backend
       },
-      sync: (folder) => folders.sync(folder),
-      setAside: (folder) => folders.setAside(folder),
-      remove: (folder) => folders.remove(folder),
+      sync: (directory) => directories.sync(directory),
+      setAside: (directory) => directories.setAside(directory),
+      remove: (directory) => directories.remove(directory),
     }),
   },
 }

@@ -6,7 +6,7 @@ import { OldDataKeys } from '#src/storage/encryption/old-data-keys.js'
 import { testKey } from '#src/storage/encryption/testing.js'
 import { type Backend, type FileHandle, silentLogger } from '#src/env/index.js'
 import { HandClock } from '#src/env/testing.js'
-import { type Store, outlineOf } from '#src/core/mvcc/index.js'
+import { type Store, hintOf } from '#src/core/mvcc/index.js'
 import { OPEN_END } from '#src/core/mvcc/key-index.js'
 import { RangeQuery } from '#src/core/mvcc/range.js'
 import { MemoryBackend, RowList, deleteRange, key, openStore, startRange } from '#src/core/mvcc/testing.js'
@@ -15,7 +15,7 @@ import { SimFileSystem, type SimFileSystemOptions } from '../support/sim-file-sy
 
 export const MEMBER = '/member'
 export const STORE = `${MEMBER}/store`
-const FOLDERS = { memberDir: MEMBER, snapDir: `${MEMBER}/snap`, walDir: `${MEMBER}/wal` }
+const DIRECTORIES = { memberDir: MEMBER, snapDir: `${MEMBER}/snap`, walDir: `${MEMBER}/wal` }
 const COMMITS = Buffer.from('commits')
 /** Each value begins with this many random bytes, by which it is found in files. */
 const MARK_BYTES = 12
@@ -79,7 +79,11 @@ export class SpaceMachine {
       this.keyring = (await Keyring.read(fs, MEMBER, keys)) ?? (await Keyring.create(fs, MEMBER, [testKey('a')]))
     }
     this.backend = await openDiskStore(STORE, {
-      ...{ clock, fileBytes, needsFullSync, outlineOf, logger: silentLogger },
+      clock,
+      fileBytes,
+      needsFullSync,
+      hintOf,
+      logger: silentLogger,
       fs: this.keyring === undefined ? fs : sealedFileSystem(fs, this.keyring),
       freeBytes: async () => this.capacityBytes - (await this.usedBytes()),
       openCatalogue: async () => this.#openCatalogue(),
@@ -172,7 +176,7 @@ export class SpaceMachine {
   async dropOldKeys(): Promise<string[]> {
     const lines: string[] = []
     const info = (message: string, fields = {}): void => void lines.push([message, ...Object.values(fields)].join(', '))
-    await new OldDataKeys(this.keyring!, FOLDERS, { fs: this.fs, logger: { ...silentLogger, info } }).look()
+    await new OldDataKeys(this.keyring!, DIRECTORIES, { fs: this.fs, logger: { ...silentLogger, info } }).look()
     return lines
   }
 

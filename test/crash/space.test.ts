@@ -175,7 +175,7 @@ t.test('an old data key stays for the log, for kept files, and in doubt', async 
   const confState = { voters: [], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false }
   await wal.saveSnapshot({ ...point, confState, data: Buffer.of(1) })
   await wal.close()
-  for (const folder of ['etcd', 'store.broken', 'store.next']) await fs.makeDirectory(`${MEMBER}/${folder}`)
+  for (const directory of ['etcd', 'store.broken', 'store.next']) await fs.makeDirectory(`${MEMBER}/${directory}`)
   const kept = await sealed.open(`${MEMBER}/etcd/db`, 'create')
   await kept.writeDurably(Buffer.of(1), 0).finally(() => kept.close())
   await writeWhole(fs, `${MEMBER}/store.broken`, '000005.ldb', '')

@@ -10,7 +10,7 @@ import { HandClock } from '#src/env/testing.js'
 import { processMemory } from '#src/host/index.js'
 import { MetricsRegistry } from '#src/telemetry/metrics/index.js'
 import { IDS, WAL_OPTIONS, databaseOf, metaRows, placesIn, writeDirectory } from '#src/server/import/testing.js'
-import { outlineOf } from '#src/core/mvcc/index.js'
+import { hintOf } from '#src/core/mvcc/index.js'
 import { encodeKeyValue } from '#src/proto/index.js'
 import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
 import { Rebuild } from '#src/server/bootstrap/replace/rebuild.js'
@@ -76,7 +76,7 @@ class Machine {
       logger,
       memory,
       metrics: new MetricsRegistry(),
-      folders: { ...this.fs.folders, freeBytes: async () => this.freeBytes },
+      directories: { ...this.fs.directories, freeBytes: async () => this.freeBytes },
       lookup: async () => '127.0.0.1',
       onFatal: () => undefined,
     }
@@ -85,7 +85,7 @@ class Machine {
     const dataDir = await DiskDataDir.open(config, plain, options)
     const env = { ...plain, fs: dataDir.fs }
     const alone = (): Promise<never> => Promise.reject(new Error('no other member'))
-    const journal = { did: () => undefined, waits: () => undefined }
+    const eventHistory = { did: () => undefined, waits: () => undefined }
     const resources = new Resources(silentLogger)
     const parts = {
       dataDir,
@@ -93,7 +93,7 @@ class Machine {
       indexes: new StoreMemory(memory, logger),
       onRows: () => undefined,
       fetch: alone,
-      rebuild: new Rebuild(config, env, { fetch: alone, ask: alone, journal }),
+      rebuild: new Rebuild(config, env, { fetch: alone, ask: alone, eventHistory }),
       place: undefined,
       firstState: undefined,
     }
@@ -128,7 +128,7 @@ async function ofFormat1(machine: Machine): Promise<void> {
   await ofQuorate(machine)
   const { fs, catalogue } = machine
   const clock = new HandClock({ turns: 'process' })
-  const store = await openDiskStore(STORE, { fs, clock, logger: silentLogger, outlineOf, openCatalogue: catalogue })
+  const store = await openDiskStore(STORE, { fs, clock, logger: silentLogger, hintOf, openCatalogue: catalogue })
   const rows: BackendRow[] = []
   const meta: Row[] = []
   for (const bucket of BUCKETS) {

@@ -68,10 +68,10 @@ const flip = (path: string, at: number): void => {
 }
 
 const storeFile = ({ dataDir }: { dataDir: string }, ending: string): string => {
-  const folder = join(dataDir, 'member/store')
-  const name = readdirSync(folder).filter((name) => name.endsWith(ending) || name.startsWith(ending))[0]
-  if (name === undefined) throw new Error(`no ${ending} in ${readdirSync(folder).join(' ')}`)
-  return join(folder, name)
+  const directory = join(dataDir, 'member/store')
+  const name = readdirSync(directory).filter((name) => name.endsWith(ending) || name.startsWith(ending))[0]
+  if (name === undefined) throw new Error(`no ${ending} in ${readdirSync(directory).join(' ')}`)
+  return join(directory, name)
 }
 
 t.test(`revisions lost in a damaged store are restored from the log (seed ${SEED})`, async (t) => {
@@ -84,7 +84,7 @@ t.test(`revisions lost in a damaged store are restored from the log (seed ${SEED
   await server.kill()
 
   const { dataDir } = server.options
-  const whole = join(workbench.folder(), 'whole')
+  const whole = join(workbench.directory(), 'whole')
   cpSync(dataDir, whole, { recursive: true })
   const size = readFileSync(storeFile(server.options, '.log')).length
   t.ok(size > 2000, `${size} bytes of batches`)

@@ -23,7 +23,7 @@ import {
   readWal,
 } from '#src/storage/index.js'
 import { runDiskSteps } from '../support/disk-steps.js'
-import { SimFolders } from '../support/sim-folders.js'
+import { SimDirectories } from '../support/sim-directories.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
 t.setTimeout(0)
@@ -52,7 +52,7 @@ const snapshotAt = (at: number): LogSnapshot => ({
 
 class Directory {
   readonly fs: SimFileSystem
-  readonly #folders: SimFolders
+  readonly #directories: SimDirectories
   readonly #random: SeededRandom
   #seed: number
   /** Highest entry that a program reported as committed. */
@@ -64,7 +64,7 @@ class Directory {
     this.#random = seededRandom(seed)
     const random = seededRandom(seed)
     this.fs = new SimFileSystem({ random })
-    this.#folders = new SimFolders(this.fs, { clock: quickClock(), random })
+    this.#directories = new SimDirectories(this.fs, { clock: quickClock(), random })
   }
 
   async prepare(): Promise<void> {
@@ -86,16 +86,16 @@ class Directory {
       isWhole = false
     }
     const next = seededRandom(this.#seed++)
-    this.#folders.crash({ clock: quickClock(), random: next })
+    this.#directories.crash({ clock: quickClock(), random: next })
     this.fs.crash({ random: next })
     return isWhole
   }
 
   async quorate(): Promise<void> {
-    const parts = { fs: this.fs, folders: this.#folders, logger: silentLogger }
-    await runDiskSteps(PLACES, this.fs, this.#folders, { keepsDatabase: this.#random.chance(50) })
+    const parts = { fs: this.fs, directories: this.#directories, logger: silentLogger }
+    await runDiskSteps(PLACES, this.fs, this.#directories, { keepsDatabase: this.#random.chance(50) })
     const opened = await openNewest(parts)
-    const startMax = await logStartMax(this.#folders, opened)
+    const startMax = await logStartMax(this.#directories, opened)
     const { wal, recovered } = await openWal(this.fs, PLACES.walDir, PLACES.snapDir, WAL_OPTIONS, startMax)
     const { backend } = await catchUpStore(parts, opened, recovered.snapshot)
     let applied = appliedIndexOf(backend)

@@ -3,7 +3,7 @@
 import t from 'tap'
 import { EMPTY_BYTES } from '#src/base/index.js'
 import { seededRandom, type SeededRandom, seedsToRun } from '#src/base/testing.js'
-import { type Backend, type BackendRow, type RowSource, silentLogger, StoreDamaged } from '#src/env/index.js'
+import { type Backend, type BackendRow, type RowSource, silentLogger, StoreCorrupt } from '#src/env/index.js'
 import { HandClock } from '#src/env/testing.js'
 import { MemoryBackend } from '#src/core/mvcc/testing.js'
 import { DiskStore, type DiskStoreOptions } from '#src/storage/values/disk-store.js'
@@ -12,26 +12,26 @@ import { VERSION_KEY } from '#src/storage/values/value-log.js'
 import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
 
 const SEEDS = 24
-const FOLDER = '/store'
+const DIRECTORY = '/store'
 const FILE_BYTES = 6000
 const ALL_KEYS = Array.from({ length: 60 }, (_, key) => Buffer.of(0, key))
 
 t.setTimeout(0)
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
-const outlineOf: DiskStoreOptions['outlineOf'] = ({ key, value }) => Buffer.concat([key, value.subarray(0, 2)])
+const hintOf: DiskStoreOptions['hintOf'] = ({ key, value }) => Buffer.concat([key, value.subarray(0, 2)])
 
-/** Returns all rows as text, after comparing them with their outlines. */
+/** Returns all rows as text, after comparing them with their hints. */
 async function stateOf(source: RowSource): Promise<string> {
-  const [rows, expected, outlines]: [string[], string[], string[]] = [[], [], []]
+  const [rows, expected, hints]: [string[], string[], string[]] = [[], [], []]
   for (const bucket of ['key', 'meta'] as const) {
     for await (const slice of source.scan(bucket, EMPTY_BYTES, undefined, 1000)) {
       rows.push(...slice.map(({ key, value }) => `${bucket} ${hex(key)} ${hex(value)}`))
-      if (bucket === 'key') expected.push(...slice.map(outlineOf).map(hex))
+      if (bucket === 'key') expected.push(...slice.map(hintOf).map(hex))
     }
   }
-  for await (const slice of source.outlines?.() ?? []) outlines.push(...slice.map(hex))
-  if (source.outlines !== undefined && outlines.join() !== expected.join()) throw new Error('wrong outlines')
+  for await (const slice of source.hints?.() ?? []) hints.push(...slice.map(hex))
+  if (source.hints !== undefined && hints.join() !== expected.join()) throw new Error('wrong hints')
   return rows.join('\n')
 }
 
@@ -70,9 +70,17 @@ class Machine {
   async open(more: Partial<DiskStoreOptions> = {}, catalogue: Backend = this.catalogue): Promise<Backend> {
     const { fs, clock } = this
     const logger = { ...silentLogger, warn: (message: string) => void this.warnings.push(message) }
-    const onDamage = ({ message }: Error): void => void this.damages.push(message)
-    await fs.makeDirectory(FOLDER)
-    return DiskStore.open(catalogue, FOLDER, { fs, clock, logger, outlineOf, onDamage, fileBytes: FILE_BYTES, ...more })
+    const onCorruption = ({ message }: Error): void => void this.damages.push(message)
+    await fs.makeDirectory(DIRECTORY)
+    return DiskStore.open(catalogue, DIRECTORY, {
+      fs,
+      clock,
+      logger,
+      hintOf,
+      onCorruption,
+      fileBytes: FILE_BYTES,
+      ...more,
+    })
   }
 
   batch(): BackendRow[] {
@@ -109,7 +117,7 @@ class Machine {
   }
 
   async paths(ending: string): Promise<string[]> {
-    return (await this.fs.list(FOLDER)).filter((name) => name.endsWith(ending)).map((name) => `${FOLDER}/${name}`)
+    return (await this.fs.list(DIRECTORY)).filter((name) => name.endsWith(ending)).map((name) => `${DIRECTORY}/${name}`)
   }
 
   async valueBytes(): Promise<number> {
@@ -299,7 +307,7 @@ t.test('writes the index of a large batch in pieces', async (t) => {
     }
     return file
   }
-  const options = { outlineOf: ({ value }: { value: Uint8Array }) => value }
+  const options = { hintOf: ({ value }: { value: Uint8Array }) => value }
   const store = await machine.open(options)
   const rows = Array.from({ length: 30 }, (_, i) => ({ key: Buffer.of(0, i), value: Buffer.alloc(100_000, i) }))
   await store.write(rows.map((row) => ({ bucket: 'key', ...row })))
@@ -386,7 +394,7 @@ t.test('a fetch reports a damaged value as a blocking read does', async (t) => {
   const machine = await new Machine(7).filled()
   const store = await machine.open()
   for (const path of await machine.paths('.val')) await (await machine.fs.open(path, 'edit')).truncate(0)
-  await t.rejects(store.fetch!(ALL_KEYS.find((key) => machine.model.get('key', key)?.length)!), StoreDamaged)
+  await t.rejects(store.fetch!(ALL_KEYS.find((key) => machine.model.get('key', key)?.length)!), StoreCorrupt)
   t.same([machine.damages.length, (await machine.paths('.suspect')).length], [1, 1])
 })
 
@@ -429,7 +437,7 @@ t.test(
       const message = new RegExp(`^${path}: damaged record at offset \\d+$`)
       const mend = machine.flip(path)
       const store = await machine.open()
-      for await (const _ of store.outlines!());
+      for await (const _ of store.hints!());
       t.same(machine.damages, [])
       if (i % 3 === 0) await machine.pass(10)
       else if (i % 3 === 1) await t.rejects(stateOf(store), message)
@@ -450,9 +458,9 @@ t.test('refuses a store with a short or missing value file, and one of a later f
   const machine = await new Machine(5).filled()
   const path = (await machine.paths('.val'))[1]!
   machine.fs.replace(path, machine.fs.content(path).subarray(0, -1))
-  await t.rejects(machine.open(), StoreDamaged)
+  await t.rejects(machine.open(), StoreCorrupt)
   await machine.fs.remove(path)
-  await t.rejects(machine.open(), new StoreDamaged(path, 'missing'))
+  await t.rejects(machine.open(), new StoreCorrupt(path, 'missing'))
   await machine.catalogue.write([{ bucket: 'key', key: VERSION_KEY, value: Buffer.of(3) }])
   await t.rejects(machine.open(), { name: 'Error', message: /format 3 of a later release/ })
 })

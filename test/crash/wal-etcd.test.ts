@@ -16,7 +16,7 @@ t.setTimeout(0)
 const fs = nodeFileSystem()
 const OPTIONS: WalOptions = { clock: { monotonicMs: () => performance.now() }, logger: silentLogger }
 
-const folder = (t: Test): string => {
+const directory = (t: Test): string => {
   const path = mkdtempSync(join(tmpdir(), 'quorate-etcd-'))
   t.teardown(() => {
     rmSync(path, { recursive: true })
@@ -61,7 +61,7 @@ for (const version of ['3.5', '3.4'] as ReferenceVersion[]) {
   const skip = missingReference(version)
 
   t.test(`reads a log of etcd ${version}, and continues it here and there`, { skip }, async (t) => {
-    const dataDir = folder(t)
+    const dataDir = directory(t)
     const etcd = await ReferenceEtcd.start(version, dataDir)
     for (const [key, value] of expectedPuts(8)) await etcd.ctl('put', key, value)
     const status = JSON.parse(await etcd.ctl('endpoint', 'status', '-w', 'json')) as [
@@ -106,7 +106,7 @@ for (const version of ['3.5', '3.4'] as ReferenceVersion[]) {
   })
 
   t.test(`selects and reads snapshots of etcd ${version}`, { skip }, async (t) => {
-    const dataDir = folder(t)
+    const dataDir = directory(t)
     const etcd = await ReferenceEtcd.start(version, dataDir, ['--snapshot-count', '5'])
     for (const [key, value] of expectedPuts(12)) await etcd.ctl('put', key, value)
     await etcd.stop('SIGKILL')
@@ -126,7 +126,7 @@ for (const version of ['3.5', '3.4'] as ReferenceVersion[]) {
   })
 
   t.test(`etcd ${version} starts on a log written here`, { skip }, async (t) => {
-    const dataDir = folder(t)
+    const dataDir = directory(t)
     const { wal: walDir, snap } = paths(dataDir)
     const peerUrl = `http://127.0.0.1:${await freePort()}`
     const id = memberId(0x8e9e05c52164694dn)
@@ -163,7 +163,7 @@ for (const version of ['3.5', '3.4'] as ReferenceVersion[]) {
   })
 
   t.test(`etcd ${version} starts from a snapshot written here`, { skip }, async (t) => {
-    const dataDir = folder(t)
+    const dataDir = directory(t)
     const { wal: walDir, snap } = paths(dataDir)
     const peerUrl = `http://127.0.0.1:${await freePort()}`
     const etcd = await ReferenceEtcd.start(version, dataDir, [], peerUrl)
@@ -192,7 +192,7 @@ for (const version of ['3.5', '3.4'] as ReferenceVersion[]) {
       putEntry(next, recovered.hardState.term, 'key5', 'value 5'),
     ])
     await wal.close()
-    const copy = join(folder(t), 'copy')
+    const copy = join(directory(t), 'copy')
     cpSync(dataDir, copy, { recursive: true })
 
     const again = await ReferenceEtcd.start(version, dataDir, [], peerUrl)
@@ -206,7 +206,7 @@ for (const version of ['3.5', '3.4'] as ReferenceVersion[]) {
   })
 
   t.test(`etcd ${version} starts on a log that begins with a received snapshot`, { skip }, async (t) => {
-    const dataDir = folder(t)
+    const dataDir = directory(t)
     const { wal: walDir, snap } = paths(dataDir)
     const peerUrl = `http://127.0.0.1:${await freePort()}`
     const etcd = await ReferenceEtcd.start(version, dataDir, [], peerUrl)

@@ -13,7 +13,7 @@ t.setTimeout(60_000)
 
 t.test('members with one command line begin a cluster when all are there', async (t) => {
   const workbench = new Workbench(t)
-  const folder = workbench.folder()
+  const directory = workbench.directory()
   const [path, firstArgs] = serverCommand('quorate')
   const addresses = await Promise.all(['a', 'b', 'c'].map(async (name, i) => ({ name, i, ...(await freeAddress()) })))
   const local = (text: string): string =>
@@ -35,7 +35,7 @@ t.test('members with one command line begin a cluster when all are there', async
         flag.startsWith('--initial-cluster=') ? flag : flag.replaceAll('10.0.0.1:', `10.0.0.${i + 1}:`),
       ),
     ]
-    return workbench.spawn(path, [...firstArgs, ...flags.map(local)], { cwd: folder })
+    return workbench.spawn(path, [...firstArgs, ...flags.map(local)], { cwd: directory })
   }
   const members = addresses.slice(0, 2).map(launch)
   const { why } = JSON.parse(local(waits)) as { why: string }

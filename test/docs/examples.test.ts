@@ -14,7 +14,7 @@ const firstMinutes = example('README.md', 'export ETCDCTL_API=3')
 const cluster = example('README.md', 'members=')
 const javascript = example('README.md', 'import { Etcd3 }')
 const endpoints = example('docs/operating/cluster.md', 'export ETCDCTL_ENDPOINTS=')
-const accounts = example('docs/operating/cluster.md', 'etcdctl user add root')
+const authStore = example('docs/operating/cluster.md', 'etcdctl user add root')
 const space = example('docs/operating/cluster.md', 'etcdctl alarm list')
 const move = example('docs/operating/cluster.md', 'moved=')
 const replace = example('docs/operating/cluster.md', 'old=')
@@ -64,7 +64,7 @@ t.test("runs three members, with an operator's tasks on them", { skip }, async (
   t.equal((await machine.run(status)).match(/127\.0\.0\.1/g)?.length, 3)
 
   // One shell, as on the page: what it exports counts from then on.
-  const printed = await machine.run(`${endpoints}${accounts}${space}${move}env | grep ^ETCDCTL_`)
+  const printed = await machine.run(`${endpoints}${authStore}${space}${move}env | grep ^ETCDCTL_`)
   t.match(printed, /Finished defragmenting .*\n.*Finished defragmenting .*\n.*Finished defragmenting /)
   const exported = Object.fromEntries(
     [...printed.matchAll(/^(ETCDCTL_\w+)=(.*)$/gm)].map(([, name, value]) => [name!, value!]),

@@ -100,8 +100,8 @@ export const startControlPlane = async (workbench: Workbench, nodes: readonly No
   const each = (run: (machine: Machine, i: number) => Promise<unknown>): Promise<unknown> =>
     Promise.all(machines.map(run))
   await each(async (machine, i) => {
-    for (const folder of [PKI, '/etc/default', '/etc/systemd/system']) {
-      mkdirSync(machine.path(folder), { recursive: true })
+    for (const directory of [PKI, '/etc/default', '/etc/systemd/system']) {
+      mkdirSync(machine.path(directory), { recursive: true })
     }
     for (const end of ['crt', 'key']) {
       for (const pair of ['server', 'peer']) {

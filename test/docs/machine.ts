@@ -18,12 +18,12 @@ export const HOME = '/var/home'
 export const HEALTHY =
   'until ETCDCTL_DIAL_TIMEOUT=5s ETCDCTL_COMMAND_TIMEOUT=5s etcdctl endpoint health >/dev/null 2>&1; do sleep 0.2; done'
 
-/** `$0` is the repository. Folders that pages write to, and the repository, are mounted over those of this machine. */
+/** `$0` is the repository. Directories that pages write to, and the repository, are mounted over those of this machine. */
 const SETUP = `set -e
 mount -t tmpfs tmpfs /run
-for folder in /etc /mnt /usr/local /var "$0"; do
-  mkdir -p "/run/upper$folder" "/run/work$folder"
-  mount -t overlay overlay -o "lowerdir=$folder,upperdir=/run/upper$folder,workdir=/run/work$folder" "$folder"
+for directory in /etc /mnt /usr/local /var "$0"; do
+  mkdir -p "/run/upper$directory" "/run/work$directory"
+  mount -t overlay overlay -o "lowerdir=$directory,upperdir=/run/upper$directory,workdir=/run/work$directory" "$directory"
 done
 [ -x "$0/bin/quorate.js" ]
 mkdir -p ${HOME} /usr/local/bin
@@ -69,7 +69,7 @@ export class Machine {
     if (!holder.running) throw new Error(holder.stderr)
     const machine = new Machine(holder)
     const tools = ['etcd', 'etcdctl', 'etcdutl'].flatMap((name) => findTool(name) ?? [])
-    // Some machines already have Node.js in this folder.
+    // Some machines already have Node.js in this directory.
     await machine.run(`cd /usr/local/bin
 for tool in ${[process.execPath, ...tools].join(' ')}; do
   [ "$tool" -ef "$(basename "$tool")" ] || ln -sf "$tool" .

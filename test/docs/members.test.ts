@@ -96,7 +96,7 @@ t.test('runs the life of a cluster', { skip: missingMachines('etcd', 'etcdctl', 
   await everywhere((machine, i) => machine.begin(`etcd --data-dir /var/lib/etcd-new ${flags(i, 'http')}`))
   await everywhere((machine) => machine.run(HEALTHY))
   for (const machine of machines) {
-    t.equal(await keysOf(machine), 'by-etcd by-quorate by-the-new-member', 'a member of etcd again')
+    t.equal(await keysOf(machine), 'by-etcd by-quorate by-the-new-member', 'an etcd member again')
     t.match(await machine.run('etcdctl version; etcdctl endpoint status'), /, 3\.5\./)
   }
 })

@@ -16,9 +16,9 @@ ln -s ${repositoryRoot} /usr/local/lib/node_modules/quorate`
 const SYSTEMCTL = `set -eu
 for unit; do :; done
 value() { sed -n "s/^$1=-*//p" "/etc/systemd/system/$unit.service" | sed "s/%H/$(hostname)/g"; }
-folders=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+directories=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 mkdir -p "/var/lib/$(value StateDirectory)"
-env -i PATH=$folders $(value Environment) $(cat "$(value EnvironmentFile)") $(value ExecStart) >>"/var/log/$unit.log" 2>&1 &`
+env -i PATH=$directories $(value Environment) $(cat "$(value EnvironmentFile)") $(value ExecStart) >>"/var/log/$unit.log" 2>&1 &`
 
 export const installServices = (machine: Machine): void => {
   machine.program('npm', NPM)

@@ -14,7 +14,7 @@ import { MemoryBackend } from '#src/core/mvcc/testing.js'
 import { etcdserverpb } from '#src/proto/index.js'
 import { peerQueryService } from '#src/api/grpc/index.js'
 import { SimFileSystem } from '../support/sim-file-system.js'
-import { SimFolders } from '../support/sim-folders.js'
+import { SimDirectories } from '../support/sim-directories.js'
 
 t.setTimeout(0)
 
@@ -59,9 +59,10 @@ class Scene {
 
   constructor(seed: number) {
     const random = (this.random = seededRandom(seed))
-    const newFolders = (): SimFolders => new SimFolders(new SimFileSystem({ random }), { clock: quickClock(), random })
+    const newDirectories = (): SimDirectories =>
+      new SimDirectories(new SimFileSystem({ random }), { clock: quickClock(), random })
     this.cluster = new SimCluster(
-      { serve: peerQueryService, newBackend: () => new MemoryBackend(), newRandom: seededRandom, newFolders },
+      { serve: peerQueryService, newBackend: () => new MemoryBackend(), newRandom: seededRandom, newDirectories },
       { snapshot: { everyEntries: 10, everyBytes: 1e9, catchUpEntries: 5 }, memory: MEMORY },
     )
   }

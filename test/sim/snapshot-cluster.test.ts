@@ -9,7 +9,7 @@ import { quickClock } from '#src/env/testing.js'
 import { type ClusterNode, SimCluster, type SimWorld } from '#src/member/testing-cluster.js'
 import { Told } from '#src/member/testing.js'
 import { peerQueryService } from '#src/api/grpc/index.js'
-import { SimFolders } from '../support/sim-folders.js'
+import { SimDirectories } from '../support/sim-directories.js'
 import { SimFileSystem } from '../support/sim-file-system.js'
 
 t.setTimeout(0)
@@ -18,9 +18,9 @@ const WORLD: SimWorld = {
   serve: peerQueryService,
   newBackend: () => new MemoryBackend(),
   newRandom: seededRandom,
-  newFolders: () => {
+  newDirectories: () => {
     const random = seededRandom(1)
-    return new SimFolders(new SimFileSystem({ random }), { clock: quickClock(), random })
+    return new SimDirectories(new SimFileSystem({ random }), { clock: quickClock(), random })
   },
 }
 
@@ -156,7 +156,7 @@ for (const compacts of [false, true]) {
       // The state must be on disk, not only in memory: restart from there.
       await cluster.clock.advance(1000)
       await cluster.stop(lagging)
-      t.equal((await lagging.disk.folders!.list()).length, 1, 'the replaced store is gone')
+      t.equal((await lagging.disk.directories!.list()).length, 1, 'the replaced store is gone')
       const again = await cluster.start(
         lagging.name,
         { kind: 'join', memberId: lagging.member.id, clusterId: lagging.member.clusterId, remotes: [] },

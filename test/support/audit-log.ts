@@ -15,8 +15,8 @@ export class AuditFile {
   readonly flag: string
   #taken = 0
 
-  constructor(folder: string) {
-    this.path = `${folder}/audit.log`
+  constructor(directory: string) {
+    this.path = `${directory}/audit.log`
     this.flag = `--quorate-audit-output=${this.path}`
   }
 

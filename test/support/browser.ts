@@ -37,7 +37,7 @@ export interface Screen {
 }
 
 export class Browser {
-  readonly #folder = mkdtempSync(join(tmpdir(), 'quorate-browser-'))
+  readonly #directory = mkdtempSync(join(tmpdir(), 'quorate-browser-'))
   readonly #process: ChildProcess
   readonly #waiters = new Map<number, Waiter>()
   /** Errors and policy violations in the page's console. */
@@ -47,7 +47,7 @@ export class Browser {
   #lastId = 0
 
   private constructor() {
-    const args = [...FLAGS, `--user-data-dir=${this.#folder}`, 'about:blank']
+    const args = [...FLAGS, `--user-data-dir=${this.#directory}`, 'about:blank']
     this.#process = spawn(PROGRAM ?? '', args, { stdio: ['ignore', 'ignore', 'ignore', 'pipe', 'pipe'] })
     const answers = this.#process.stdio[4] as Readable
     answers.setEncoding('utf8').on('data', (text: string) => this.#read(text))
@@ -126,7 +126,7 @@ export class Browser {
       await this.#send('Browser.close').catch(() => this.#process.kill('SIGKILL'))
       await exited
     }
-    rmSync(this.#folder, { recursive: true, force: true, maxRetries: 5 })
+    rmSync(this.#directory, { recursive: true, force: true, maxRetries: 5 })
   }
 
   #send(method: string, params: Fields = {}): Promise<Fields> {

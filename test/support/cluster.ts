@@ -27,8 +27,8 @@ export interface ClusterOptions {
   readonly size: number
   /** `mainPath` for the first start of each member. */
   readonly mainPaths?: readonly (string | undefined)[]
-  /** Folder for the members' data directories. */
-  readonly folder: string
+  /** Directory for the members' data directories. */
+  readonly directory: string
   /** Scheme of the peer URLs; default http. */
   readonly peerScheme?: 'http' | 'https'
   /** TLS options for clients, when `flags` enable TLS; default: no TLS. */
@@ -71,7 +71,7 @@ export class ClusterMember {
   constructor(name: string, address: Address, options: ClusterOptions, flags: StartFlags) {
     this.name = name
     this.address = address
-    this.dataDir = join(options.folder, name)
+    this.dataDir = join(options.directory, name)
     this.#options = options
     this.#flags = flags
   }

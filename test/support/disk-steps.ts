@@ -1,6 +1,6 @@
 // Runs the first steps of a start, those on the data directory alone, with stores that are not in its file system.
 import { EMPTY_BYTES, equalBytes } from '#src/base/index.js'
-import { type BackendFolders, type FileSystem, type StoreFolder, silentLogger } from '#src/env/index.js'
+import { type BackendDirectories, type FileSystem, type StoreDirectory, silentLogger } from '#src/env/index.js'
 import type { EtcdDirectory } from '#src/server/import/index.js'
 import { type DiskParts, runDiskStep } from '#src/server/bootstrap/disk-steps.js'
 import { type DiskStep, type Intent, nextStep } from '#src/server/bootstrap/plan.js'
@@ -11,7 +11,7 @@ import { NO_VOLUME, type Row } from '#src/storage/index.js'
 export async function runDiskSteps(
   directory: EtcdDirectory,
   fs: FileSystem,
-  folders: BackendFolders,
+  directories: BackendDirectories,
   options: Partial<DiskParts> = {},
 ): Promise<void> {
   const intent: Intent = {
@@ -26,7 +26,7 @@ export async function runDiskSteps(
   }
   const parts: DiskParts = {
     fs,
-    folders,
+    directories,
     logger: silentLogger,
     clock: { monotonicMs: () => 0 },
     learnersMax: 1,
@@ -36,9 +36,9 @@ export async function runDiskSteps(
     onProgress: () => undefined,
     ...options,
   }
-  const surveyStore = async (folder: StoreFolder) => {
-    if (!(await folders.list()).includes(folder)) return undefined
-    const backend = await folders.open(folder)
+  const surveyStore = async (dir: StoreDirectory) => {
+    if (!(await directories.list()).includes(dir)) return undefined
+    const backend = await directories.open(dir)
     const rows: Row[] = []
     for await (const slice of backend.scan('meta', EMPTY_BYTES, undefined)) rows.push(...slice)
     await backend.close()

@@ -57,18 +57,18 @@ export class ObjectStorage {
   }
 
   /**
-   * Returns a complete environment for programs that use the storage. `folder` has no files of AWS's tools unless a
+   * Returns a complete environment for programs that use the storage. `directory` has no files of AWS's tools unless a
    * test writes them.
    */
-  environment(folder: string): Record<string, string> {
+  environment(directory: string): Record<string, string> {
     return {
       ...awsFree(cleanEnvironment()),
       AWS_EC2_METADATA_DISABLED: 'true',
       AWS_ENDPOINT_URL: this.url,
       AWS_ENDPOINT_URL_S3: this.url,
       AWS_ENDPOINT_URL_STS: this.url,
-      AWS_CONFIG_FILE: join(folder, 'config'),
-      AWS_SHARED_CREDENTIALS_FILE: join(folder, 'credentials'),
+      AWS_CONFIG_FILE: join(directory, 'config'),
+      AWS_SHARED_CREDENTIALS_FILE: join(directory, 'credentials'),
       AWS_ACCESS_KEY_ID: 'key',
       AWS_SECRET_ACCESS_KEY: 'secret',
     }

@@ -39,12 +39,12 @@ export class OwnNetwork {
 
   /** Resolves once names of the zone can be resolved inside. It exists as long as the workbench. `settings` are more lines of resolv.conf. */
   static async open(workbench: Workbench, zone: Zone, settings = ''): Promise<OwnNetwork> {
-    const folder = workbench.folder()
-    writeFileSync(join(folder, 'resolv.conf'), `nameserver 127.0.0.1\noptions timeout:1 attempts:1\n${settings}`)
-    const zonePath = join(folder, 'zone.json')
+    const directory = workbench.directory()
+    writeFileSync(join(directory, 'resolv.conf'), `nameserver 127.0.0.1\noptions timeout:1 attempts:1\n${settings}`)
+    const zonePath = join(directory, 'zone.json')
     writeFileSync(zonePath, JSON.stringify(zone))
     const server = [process.execPath, join(import.meta.dirname, 'name-server.js'), zonePath]
-    const args = ['-n', '-m', 'sh', '-c', SETUP, join(folder, 'resolv.conf'), ...server]
+    const args = ['-n', '-m', 'sh', '-c', SETUP, join(directory, 'resolv.conf'), ...server]
     const holder = workbench.spawn('unshare', args)
     await waitFor('the name server', () => holder.stdout.includes('ready') || !holder.running, {
       detail: () => holder.stderr,

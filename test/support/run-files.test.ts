@@ -46,11 +46,11 @@ const FILES: Record<string, [lines: string, passed: number, failed: number, told
 t.setTimeout(5 * 60_000)
 
 const workbench = new Workbench(t)
-const folder = workbench.folder()
-writeFileSync(join(folder, 'package.json'), '{ "type": "module" }')
-symlinkSync(join(repositoryRoot, 'node_modules'), join(folder, 'node_modules'))
+const directory = workbench.directory()
+writeFileSync(join(directory, 'package.json'), '{ "type": "module" }')
+symlinkSync(join(repositoryRoot, 'node_modules'), join(directory, 'node_modules'))
 const fileOf = (name: string, lines: string): { path: string } => {
-  const path = join(folder, `${name.replaceAll(' ', '-')}.test.js`)
+  const path = join(directory, `${name.replaceAll(' ', '-')}.test.js`)
   writeFileSync(path, `import t from 'tap'\n${lines}\n`)
   return { path }
 }

@@ -22,7 +22,7 @@ export class SimBackend implements Backend {
   batches = 0
   readonly #rows = new Map<string, SimRow>()
   #options: SimBackendOptions
-  #underWay: readonly BackendRow[] | undefined
+  #inFlight: readonly BackendRow[] | undefined
 
   constructor(options: SimBackendOptions) {
     this.#options = options
@@ -30,8 +30,8 @@ export class SimBackend implements Backend {
 
   /** Ends a life and begins another: no work of the earlier one completes any more. */
   crash(options: SimBackendOptions): void {
-    const rows = this.#underWay
-    this.#underWay = undefined
+    const rows = this.#inFlight
+    this.#inFlight = undefined
     if (rows !== undefined && options.random.below(2) === 0) this.#apply(rows)
     this.#options = options
   }
@@ -51,11 +51,11 @@ export class SimBackend implements Backend {
   }
 
   async write(rows: readonly BackendRow[]): Promise<void> {
-    if (this.#underWay !== undefined) throw new Error('two batches at once')
+    if (this.#inFlight !== undefined) throw new Error('two batches at once')
     const { clock, random, writeMsMax } = this.#options
-    this.#underWay = rows
+    this.#inFlight = rows
     await new Promise<void>((resolve) => clock.after(random.below(writeMsMax + 1), resolve))
-    this.#underWay = undefined
+    this.#inFlight = undefined
     this.#apply(rows)
   }
 

@@ -1,16 +1,16 @@
-// Stands for LevelDB on a simulated disk. A file in the store's folder names each catalogue, so that it follows renames.
+// Stands for LevelDB on a simulated disk. A file in the store's directory names each catalogue, so that it follows renames.
 // Each batch is a durable write that takes space until the next `sync`.
 import type { Backend } from '#src/env/index.js'
 import { MemoryBackend } from '#src/core/mvcc/testing.js'
 import { writeWhole } from '#src/storage/index.js'
 import type { SimFileSystem } from './sim-file-system.js'
 
-export function simCatalogues(fs: SimFileSystem): (folder: string) => Promise<Backend> {
+export function simCatalogues(fs: SimFileSystem): (directory: string) => Promise<Backend> {
   const catalogues: MemoryBackend[] = []
-  return async (folder) => {
-    const path = `${folder}/CURRENT`
+  return async (directory) => {
+    const path = `${directory}/CURRENT`
     if (!(await fs.exists(path)))
-      await writeWhole(fs, folder, 'CURRENT', `${catalogues.push(new MemoryBackend()) - 1} `)
+      await writeWhole(fs, directory, 'CURRENT', `${catalogues.push(new MemoryBackend()) - 1} `)
     const rows = catalogues[Number.parseInt(Buffer.from(fs.content(path).subarray(0, 16)).toString())]!
     const nothing = async (): Promise<void> => undefined
     return {

@@ -13,7 +13,7 @@
 // fails with ENOSPC.
 
 import { FileLocked, type FileHandle, type FileLock, type FileSystem, type Random } from '#src/env/index.js'
-import type { Folders } from '#src/host/index.js'
+import type { Directories } from '#src/host/index.js'
 
 export class SimCrashed extends Error {
   override readonly name = 'SimCrashed'
@@ -221,8 +221,8 @@ export class SimFileSystem implements FileSystem {
     this.#foreignBytes += Math.max(0, this.freeBytes - leftBytes)
   }
 
-  /** The checks of folders on this disk. Every folder is taken to be missing, so a start creates it. */
-  readonly folders: Folders = {
+  /** The checks of directories on this disk. Every directory is taken to be missing, so a start creates it. */
+  readonly directories: Directories = {
     inspect: async () => ({ kind: 'missing' }),
     probe: async () => undefined,
     freeBytes: async () => this.freeBytes,
@@ -231,8 +231,8 @@ export class SimFileSystem implements FileSystem {
       const fileBytes = node instanceof SimFile ? node.bytes.length : 0
       return { device: 1, totalBytes: this.capacityBytes, freeBytes: this.freeBytes, fileBytes }
     },
-    files: async function* (this: SimFileSystem, folder: string) {
-      for (const [path, file] of filesOf(this.#find(folder))) yield { path, bytes: file.blocks.size * BLOCK }
+    files: async function* (this: SimFileSystem, dir: string) {
+      for (const [path, file] of filesOf(this.#find(dir))) yield { path, bytes: file.blocks.size * BLOCK }
     }.bind(this),
   }
 

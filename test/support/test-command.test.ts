@@ -20,7 +20,7 @@ const withTap = (body: string): string => `(await import('tap')).default.test('s
 
 /** Runs the command on files that do `first` in their first run, and `second` afterwards. Each run records its seed. */
 const run = (files: Record<string, readonly [first: string, second?: string]>, env = {}) => {
-  const root = workbench.folder()
+  const root = workbench.directory()
   cpSync(join(repositoryRoot, 'scripts'), join(root, 'scripts'), { recursive: true })
   writeFileSync(join(root, 'scripts/build.mjs'), '')
   writeFileSync(join(root, 'package.json'), '{ "type": "module" }')
@@ -75,7 +75,10 @@ t.test('other files that only time out run again with the same seed, and are nam
   const hangs = withTap('t.setTimeout(50); await wait.delay(500)')
   const { status, stdout, lines, seedsOf } = run({ 'server/a': [PASSES], 'server/b': [hangs] }, { SEED: '77' })
   t.equal(status, 0, stdout)
-  t.same(lines.slice(-2), ['repeated after a timeout: dist-test/test/integration/server/b.test.js', '2 passed, 0 failed'])
+  t.same(lines.slice(-2), [
+    'repeated after a timeout: dist-test/test/integration/server/b.test.js',
+    '2 passed, 0 failed',
+  ])
   t.same([seedsOf('server/a'), seedsOf('server/b')], [['77'], ['77', '77']])
 })
 

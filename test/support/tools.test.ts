@@ -6,16 +6,16 @@ import t from 'tap'
 import { repositoryRoot } from './repository.js'
 import { Workbench } from './workbench.js'
 
-const folder = new Workbench(t).folder()
-mkdirSync(join(folder, 'scripts'))
-copyFileSync(join(repositoryRoot, 'scripts/tools.mjs'), join(folder, 'scripts/tools.mjs'))
+const directory = new Workbench(t).directory()
+mkdirSync(join(directory, 'scripts'))
+copyFileSync(join(repositoryRoot, 'scripts/tools.mjs'), join(directory, 'scripts/tools.mjs'))
 const { findTool, missingTool } = (await import(
-  pathToFileURL(join(folder, 'scripts/tools.mjs')).href
+  pathToFileURL(join(directory, 'scripts/tools.mjs')).href
 )) as typeof import('./repository.js')
 
-const fakeEtcdctl = join(folder, 'etcdctl')
+const fakeEtcdctl = join(directory, 'etcdctl')
 writeFileSync(fakeEtcdctl, '#!/bin/sh\necho "etcdctl version: 3.4.23"\n', { mode: 0o755 })
-process.env['PATH'] = `${folder}:${process.env['PATH']}`
+process.env['PATH'] = `${directory}:${process.env['PATH']}`
 
 t.test('etcdctl on PATH is used only for its own version, which is 3.4 in Debian', async (t) => {
   t.equal(findTool('etcdctl', '3.4'), fakeEtcdctl)
@@ -25,7 +25,7 @@ t.test('etcdctl on PATH is used only for its own version, which is 3.4 in Debian
 })
 
 t.test('names the way to install a missing program', async (t) => {
-  process.env['PATH'] = folder
+  process.env['PATH'] = directory
   t.equal(missingTool('nghttp'), 'nghttp is missing (apt-get install nghttp2-client)')
   t.equal(missingTool('h2spec'), 'h2spec is missing (scripts/h2spec.sh gets it)')
 })

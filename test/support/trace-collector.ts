@@ -87,7 +87,11 @@ export class TraceCollector {
   #open(wanted: number): Promise<void> {
     const definition = loadSync('otlp-trace.proto', {
       includeDirs: [join(repositoryRoot, 'test/support')],
-      ...{ keepCase: true, longs: String, defaults: true, arrays: true, oneofs: true },
+      keepCase: true,
+      longs: String,
+      defaults: true,
+      arrays: true,
+      oneofs: true,
     })
     const service = definition['opentelemetry.proto.collector.trace.v1.TraceService'] as ServiceDefinition
     this.#server.addService(service, {

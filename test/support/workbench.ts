@@ -1,4 +1,4 @@
-// Resources of a test, such as servers and folders, which are released when the test ends, however it ends.
+// Resources of a test, such as servers and directories, which are released when the test ends, however it ends.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -15,7 +15,7 @@ export type StartOptions = Partial<Omit<ServerOptions, 'kind'>>
 export type ClusterStartOptions = Partial<Omit<ClusterOptions, 'spawn'>> & Pick<ClusterOptions, 'size'>
 
 export class Workbench {
-  #folders: string[] = []
+  #directories: string[] = []
   #servers: Server[] = []
   #children: Child[] = []
   #closers: (() => void | Promise<void>)[] = []
@@ -26,16 +26,16 @@ export class Workbench {
     t?.teardown(() => this.close())
   }
 
-  /** Creates an empty folder. */
-  folder(): string {
+  /** Creates an empty directory. */
+  directory(): string {
     const path = mkdtempSync(join(tmpdir(), 'quorate-test-'))
-    this.#folders.push(path)
+    this.#directories.push(path)
     return path
   }
 
   /** Starts a server of `kind`, by default the subject under test. The data directory is a new one unless given. */
   async start(kind: ServerKind = subjectKind, options: StartOptions = {}): Promise<Server> {
-    const dataDir = options.dataDir ?? join(this.folder(), 'data')
+    const dataDir = options.dataDir ?? join(this.directory(), 'data')
     const server = await Server.start({ ...options, kind, dataDir })
     this.#servers.push(server)
     return server
@@ -77,14 +77,14 @@ export class Workbench {
     for (const close of this.#closers.splice(0).reverse()) await close()
     await Promise.all(this.#children.splice(0).map((child) => child.kill()))
     await Promise.all(this.#servers.splice(0).map((server) => server.kill()))
-    this.#removeFolders()
+    this.#removeDirectories()
     process.removeListener('exit', this.#onExit)
   }
 
   #clusterOptions(options: ClusterStartOptions): ClusterOptions {
     return {
       kind: subjectKind,
-      folder: this.folder(),
+      directory: this.directory(),
       ...options,
       spawn: (path, args, childOptions) => this.spawn(path, args, childOptions),
     }
@@ -93,10 +93,11 @@ export class Workbench {
   #endNow(): void {
     for (const child of this.#children) child.signal('SIGKILL')
     for (const server of this.#servers) if (server.running) process.kill(server.pid, 'SIGKILL')
-    this.#removeFolders()
+    this.#removeDirectories()
   }
 
-  #removeFolders(): void {
-    for (const folder of this.#folders.splice(0)) rmSync(folder, { recursive: true, force: true, maxRetries: 3 })
+  #removeDirectories(): void {
+    for (const directory of this.#directories.splice(0))
+      rmSync(directory, { recursive: true, force: true, maxRetries: 3 })
   }
 }

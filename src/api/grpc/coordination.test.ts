@@ -35,7 +35,11 @@ class Site {
     const gate = new RequestGate({ member, clock, electionTimeoutMs: 1000 })
     const health = new HealthState()
     const basic = createServices({
-      ...{ member, clock, health, txnOpsMax: 128, requestBytesMax: 100_000 },
+      member,
+      clock,
+      health,
+      txnOpsMax: 128,
+      requestBytesMax: 100_000,
       parsePeerUrls: () => undefined,
     })
     const inner = new LocalChannel(new Invoker({ services: basic, clock, gate }), clock)

@@ -80,7 +80,7 @@ interface FieldTable {
   create(): Record<string, unknown>
 }
 
-/** Enumerations in a message. Members of etcd never look at those in lists. */
+/** Enumerations in a message. etcd members never look at those in lists. */
 const enumsIn = ({ fields }: FieldTable): EnumPlace[] =>
   fields.flatMap((field) => {
     const { name, kind, isList, numbers } = field
@@ -100,7 +100,7 @@ t.test('no number that its enumeration lacks gets into the log', (t) => {
   const guarded: string[] = []
   const isLogged = (path: string, request: object): boolean => {
     unary(path, request)
-    return member.proposals.splice(0).length + member.accounts.submitted.splice(0).length > 0
+    return member.proposals.splice(0).length + member.authStore.submitted.splice(0).length > 0
   }
   for (const { service, method, kind, request } of gatewayRoutes) {
     if (kind !== 'unary' || !service.startsWith('etcdserverpb.')) continue

@@ -1,10 +1,10 @@
-// Test support for this folder: calls that record their responses, and a small member over
+// Test support for this directory: calls that record their responses, and a small member over
 // a map of keys. The member keeps every old version of a key, so that old revisions can be read.
 
 import { type Index, type Key, type LeaseId, type MemberId, NO_MEMBER, type Term, keyOf } from '../../base/index.js'
 import { type Caller, type CancelCause, MEMBER, type Status, type StreamCall, type UnaryCall } from '../../env/index.js'
 import type {
-  AccountApi,
+  AuthApi,
   ClusterApi,
   DowngradeApi,
   DowngradeOutcome,
@@ -95,7 +95,7 @@ interface Version {
   readonly kv: Uint8Array | undefined
 }
 
-export class FakeAccounts implements AccountApi {
+export class FakeAuth implements AuthApi {
   readonly submitted: etcdserverpb.InternalRaftRequest[] = []
   /** Outcome of the next request. */
   outcome: ApplyOutcome = { response: undefined, status: errors.userNotFound, swept: undefined }
@@ -144,7 +144,7 @@ export class FakeMember implements MemberApi {
   /** Result of `check`. */
   refusal: Status | undefined
   readonly checked: object[] = []
-  readonly accounts = new FakeAccounts()
+  readonly authStore = new FakeAuth()
   readonly cluster = new FakeCluster()
   clusterVersion: string | undefined = '3.7.0'
   statusFacts: Partial<MemberStatus> = {}

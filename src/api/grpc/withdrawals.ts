@@ -36,7 +36,7 @@ export class Withdrawals {
   readonly #channel: LocalChannel
   readonly #clock: Clock
   /** Number of pending removals. */
-  #underWay = 0
+  #inFlight = 0
 
   constructor(channel: LocalChannel, clock: Clock) {
     this.#channel = channel
@@ -48,16 +48,16 @@ export class Withdrawals {
    * `isUsedAgain`. Never rejects.
    */
   async withdraw(left: LeftKey, isUsedAgain: () => boolean): Promise<void> {
-    if (this.#underWay >= REMOVALS_MAX) return
-    this.#underWay++
-    if (await this.#isThrough(left, left.reuse === 'now')) this.#underWay--
+    if (this.#inFlight >= REMOVALS_MAX) return
+    this.#inFlight++
+    if (await this.#isThrough(left, left.reuse === 'now')) this.#inFlight--
     else void this.#retry(left, isUsedAgain)
   }
 
   async #retry(left: LeftKey, isUsedAgain: () => boolean): Promise<void> {
     do await sleep(this.#clock, RETRY_MS)
     while (!isUsedAgain() && !(await this.#isThrough(left, left.reuse !== 'never')))
-    this.#underWay--
+    this.#inFlight--
   }
 
   /** Returns false when another attempt is needed. */

@@ -34,7 +34,7 @@ const depsWith = (health: HealthSource, changes: Partial<ClientHttpDeps> = {}): 
   health,
   metrics: new MetricsRegistry(),
   logger: silentLogger,
-  journal: () => ({ name: '<m1>', steps: [], waits: [] }),
+  eventHistory: () => ({ name: '<m1>', steps: [], waits: [] }),
   requestTimeoutMs: 7000,
   versions: { server: () => '3.7.1', cluster: () => '3.7.0', storage: () => undefined },
   access: { corsOrigins: ['*'], hostWhitelist: ['*'], logger: silentLogger },

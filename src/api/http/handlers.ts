@@ -33,7 +33,7 @@ export interface MonitoringDeps {
   readonly metrics: MetricsRegistry
   readonly logger: Logger
   /** Content of /quorate/journal. */
-  readonly journal: () => object
+  readonly eventHistory: () => object
   /** Limit of each read behind the health pages. */
   readonly requestTimeoutMs: number
 }
@@ -109,12 +109,12 @@ export const createWaitingHandler = (deps: MonitoringDeps, access: AccessOptions
   )
 
 const monitoringPaths = (deps: MonitoringDeps): Map<string, Respond> => {
-  const { health, metrics, logger, journal, requestTimeoutMs } = deps
+  const { health, metrics, logger, eventHistory, requestTimeoutMs } = deps
   const paths = healthPaths({ source: health, metrics, logger, requestTimeoutMs })
   paths.set('/metrics', metricsPage(metrics))
   paths.set(
     '/quorate/journal',
-    onlyGet((_request, response) => sendJson(response, goJson(journal()), { 'Cache-Control': 'no-store' })),
+    onlyGet((_request, response) => sendJson(response, goJson(eventHistory()), { 'Cache-Control': 'no-store' })),
   )
   return paths
 }

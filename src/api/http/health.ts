@@ -173,7 +173,6 @@ const forClients = async (source: HealthSource, read: Promise<void>): Promise<vo
   if (refusal !== undefined) throw new Error(refusal)
 }
 
-
 /** Rejects with `late` after `limitMs`, whatever the member waits for: readers before this one, a leader, its disk. */
 export const inTime = async <T>(answer: Promise<T>, limitMs: number, late: string): Promise<T> => {
   let timer: NodeJS.Timeout | undefined

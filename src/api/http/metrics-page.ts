@@ -10,15 +10,15 @@ const CODES = ['200', '500', '503'] as const
 export const metricsPage = (registry: MetricsRegistry): Respond => {
   const requests = registry.counters('promhttp_metric_handler_requests_total', '', ['code'])
   const byCode = new Map(CODES.map((code) => [code, requests(code)]))
-  let underWay = 0
-  registry.gaugeFrom('promhttp_metric_handler_requests_in_flight', '', () => underWay)
+  let inFlight = 0
+  registry.gaugeFrom('promhttp_metric_handler_requests_in_flight', '', () => inFlight)
   const page = async (packed: boolean): Promise<Uint8Array> => {
     const text = Buffer.from(registry.render())
     return packed ? promisify(gzip)(text) : text
   }
   return (request, response) => {
     const packed = /\bgzip\b(?!\s*;\s*q=0(?:\.0*)?(?:,|$))/.test(String(request.headers['accept-encoding'] ?? ''))
-    underWay++
+    inFlight++
     page(packed)
       .then((body) => {
         byCode.get('200')?.inc()
@@ -30,6 +30,6 @@ export const metricsPage = (registry: MetricsRegistry): Respond => {
         const text = errorText(error)
         sendError(response, 500, `An error has occurred while serving metrics:\n\n${text}`)
       })
-      .finally(() => underWay--)
+      .finally(() => inFlight--)
   }
 }

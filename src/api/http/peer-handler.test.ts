@@ -41,8 +41,8 @@ class FakeMember {
         : { kind: 'refused' as const, status: this.promoted }
     },
   }
-  readonly accounts = {
-    ...({} as PeerHttpDeps['member']['accounts']),
+  readonly authStore = {
+    ...({} as PeerHttpDeps['member']['authStore']),
     callerNow: () => undefined,
     callerLater: async ({ metadata }: { metadata: { get(name: string): string | undefined } }): Promise<Caller> => ({
       kind: 'user',

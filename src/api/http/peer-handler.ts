@@ -1,4 +1,4 @@
-// Plain HTTP on the peer port: the questions that members of etcd ask each other (etcd
+// Plain HTTP on the peer port: the questions that etcd members ask each other (etcd
 // server/etcdserver/api/etcdhttp/peer.go, server/lease/leasehttp/http.go, server/etcdserver/corrupt.go).
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -24,7 +24,7 @@ import {
 
 export interface PeerHttpDeps {
   readonly versions: VersionSource
-  readonly member: Pick<MemberApi, 'accounts' | 'check' | 'clusterId' | 'hashKv'> & {
+  readonly member: Pick<MemberApi, 'authStore' | 'check' | 'clusterId' | 'hashKv'> & {
     readonly leases: Pick<MemberApi['leases'], 'renewHere' | 'timeToLiveHere'>
     readonly cluster: Pick<MemberApi['cluster'], 'promoteHere'>
   }
@@ -191,7 +191,7 @@ async function promoteAs(
   const metadata = { get: (name: string) => (name === 'authorization' ? headers.authorization : undefined) }
   const call = { metadata, peer: socket.remoteAddress ?? '', deadlineMs: undefined }
   const caller =
-    member.accounts.callerNow(call) ?? (await member.accounts.callerLater(call, AbortSignal.timeout(TOKEN_WAIT_MS)))
+    member.authStore.callerNow(call) ?? (await member.authStore.callerLater(call, AbortSignal.timeout(TOKEN_WAIT_MS)))
   const refusal = member.check(new etcdserverpb.MemberPromoteRequest(), caller)
   return refusal === undefined ? member.cluster.promoteHere(id) : { kind: 'refused', status: refusal }
 }

@@ -25,14 +25,14 @@ const TYPES: Readonly<Record<string, string>> = {
 }
 
 /** Next to the bundled program, or relative to the compiled sources. */
-const FOLDERS = ['ui/', '../../../bundle/ui/'].map((path) => fileURLToPath(new URL(path, import.meta.url)))
+const DIRECTORIES = ['ui/', '../../../bundle/ui/'].map((path) => fileURLToPath(new URL(path, import.meta.url)))
 
 export async function openStatusPage({ clientUrls, recentFigures }: StatusPageOptions): Promise<RespondAt> {
-  const folder = FOLDERS.find((path) => existsSync(`${path}page.html`))
-  if (folder === undefined) throw new Error(`${FOLDERS[0]} has no page.html`)
-  const names = (await readdir(folder, { recursive: true })).filter((name) => name.includes('.'))
+  const directory = DIRECTORIES.find((path) => existsSync(`${path}page.html`))
+  if (directory === undefined) throw new Error(`${DIRECTORIES[0]} has no page.html`)
+  const names = (await readdir(directory, { recursive: true })).filter((name) => name.includes('.'))
   const files = new Map(
-    await Promise.all(names.map(async (name) => [pathOf(name), await readFile(folder + name)] as const)),
+    await Promise.all(names.map(async (name) => [pathOf(name), await readFile(directory + name)] as const)),
   )
   return (request, response, path) => {
     const body = path === HISTORY ? JSON.stringify(recentFigures) : files.get(path)

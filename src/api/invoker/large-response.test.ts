@@ -44,7 +44,12 @@ function setUp() {
   /** Messages, and codes of failures and ends. */
   const heard: unknown[] = []
   return {
-    ...{ clock, decoded, asked, chats, gone, heard },
+    clock,
+    decoded,
+    asked,
+    chats,
+    gone,
+    heard,
     ask: () =>
       void channel.unary(SERVICE, ask, undefined, options).then(
         (response) => heard.push(response),

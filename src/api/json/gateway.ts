@@ -133,8 +133,15 @@ export class Gateway {
     const deadlineMs = deadlineOf(headerOf(headers, 'grpc-timeout'), clock)
     if (typeof deadlineMs === 'object') return refuse(deadlineMs)
     const call = new JsonCall({
-      ...{ invoker, clock, receiveBytesMax, held: this.#held },
-      ...{ route, endpoint, outlet, source, errorForm },
+      invoker,
+      clock,
+      receiveBytesMax,
+      held: this.#held,
+      route,
+      endpoint,
+      outlet,
+      source,
+      errorForm,
       options: { origin, deadlineMs },
     })
     this.#calls.add(call)

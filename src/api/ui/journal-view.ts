@@ -7,7 +7,7 @@ import { momentText, spanText } from './words.js'
 
 const STEPS_SHOWN = 10
 
-export class JournalView {
+export class EventHistoryView {
   #atMs = 0
   readonly #waits = new Rows<Wait>(part('waits'), () => {
     const [title, why] = [element('strong'), element('span')]
@@ -27,10 +27,10 @@ export class JournalView {
     return { root: element('li', '', time, ' ', text, ' ', details), show }
   })
 
-  show({ journals, atMs }: Picture): void {
+  show({ eventHistories, atMs }: Picture): void {
     this.#atMs = atMs
-    const waits = journals.flatMap((journal) => journal.waits)
-    const steps = journals.flatMap((journal) => journal.steps).sort((a, b) => b.atMs - a.atMs)
+    const waits = eventHistories.flatMap((eventHistory) => eventHistory.waits)
+    const steps = eventHistories.flatMap((eventHistory) => eventHistory.steps).sort((a, b) => b.atMs - a.atMs)
     this.#waits.show(waits, ({ member, task }) => `${member} ${task}`)
     const seen = new Map<string, number>()
     const keys = new Map(

@@ -27,7 +27,7 @@ export interface BrokenLink {
   readonly works: boolean
 }
 
-export interface Journal {
+export interface EventHistory {
   readonly links: readonly BrokenLink[]
   /** Empty unless the cluster version is held for etcd members. */
   readonly heldVersion: string
@@ -36,34 +36,41 @@ export interface Journal {
 }
 
 /** `urls`: client URLs of one member; empty text stands for the one that served the page. Empty without an answer. */
-export async function readJournal(urls: readonly string[]): Promise<Journal> {
+export async function readEventHistory(urls: readonly string[]): Promise<EventHistory> {
   const reachable = urls.filter((url) => url === '' || isReachable(url, location.href))
-  const read = async (url: string): Promise<Journal> => {
+  const read = async (url: string): Promise<EventHistory> => {
     const base = url === '' || url.endsWith('/') ? url : `${url}/`
-    return journalOf(JSON.parse(await fetchText(`${base}quorate/journal`)))
+    return eventHistoryOf(JSON.parse(await fetchText(`${base}quorate/journal`)))
   }
-  return Promise.any(reachable.map(read)).catch(() => journalOf({}))
+  return Promise.any(reachable.map(read)).catch(() => eventHistoryOf({}))
 }
 
-export function journalOf(page: unknown): Journal {
+export function eventHistoryOf(page: unknown): EventHistory {
   const member = textOf(page, 'name')
   const broken = listOf(page, 'links').filter((link) => textOf(link, 'dialError') !== '')
   return {
     links: broken.map((link) => ({
-      ...{ from: member, to: textOf(link, 'name') || textOf(link, 'id'), toId: textOf(link, 'id') },
-      ...{ urls: listOf(link, 'urls').join(', '), error: textOf(link, 'dialError') },
+      from: member,
+      to: textOf(link, 'name') || textOf(link, 'id'),
+      toId: textOf(link, 'id'),
+      urls: listOf(link, 'urls').join(', '),
+      error: textOf(link, 'dialError'),
       works: fieldOf(link, 'works') === true,
     })),
     heldVersion: textOf(page, 'heldVersion'),
     steps: listOf(page, 'steps').map((step) => ({
-      ...{ atMs: Date.parse(textOf(step, 'time')), member, text: textOf(step, 'step') },
+      atMs: Date.parse(textOf(step, 'time')),
+      member,
+      text: textOf(step, 'step'),
       details: Object.entries(Object(fieldOf(step, 'fields')) as object)
         .map(([name, value]) => `${name} ${String(value)}`)
         .join(', '),
     })),
     waits: listOf(page, 'waits').map((wait) => ({
-      ...{ sinceMs: Date.parse(textOf(wait, 'since')), member },
-      ...{ task: textOf(wait, 'task'), why: textOf(wait, 'why') },
+      sinceMs: Date.parse(textOf(wait, 'since')),
+      member,
+      task: textOf(wait, 'task'),
+      why: textOf(wait, 'why'),
     })),
   }
 }

@@ -23,7 +23,7 @@ export class MembersView {
     const term = Math.max(0, ...statuses.map((status) => status.term))
     const committed = Math.max(0, ...statuses.map((status) => status.committed))
     const terms = term === 0 ? '' : `Raft term ${countText(term)}, `
-    const held = picture.journals.find(({ heldVersion }) => heldVersion !== '')?.heldVersion
+    const held = picture.eventHistories.find(({ heldVersion }) => heldVersion !== '')?.heldVersion
     const version = held === undefined ? '' : `; the cluster version is held at ${held}`
     setText(
       part('raft'),

@@ -25,7 +25,7 @@ export interface MemberView {
   readonly status: Status | undefined
   /** Whether this member is connected to it; undefined when unknown. */
   readonly isLinked: boolean | undefined
-  /** Whether it is a member of etcd. */
+  /** Whether it is an etcd member. */
   readonly isEtcd: boolean
   /** Index up to which the leader knows the member's log; undefined on other members. */
   readonly matched: number | undefined

@@ -4,7 +4,7 @@ import { AccessView } from './access-view.js'
 import { part } from './dom.js'
 import { Gateway } from './gateway.js'
 import { fetchHistory } from './history.js'
-import { JournalView } from './journal-view.js'
+import { EventHistoryView } from './journal-view.js'
 import { OwnView } from './member-view.js'
 import { MembersView } from './members-view.js'
 import { Observer } from './picture.js'
@@ -18,7 +18,7 @@ const gateway = new Gateway()
 const observer = new Observer(gateway)
 let wake = (): void => undefined
 const own = new OwnView()
-const views = [new VerdictView(), new AccessView(gateway, () => wake()), new MembersView(), new JournalView(), own]
+const views = [new VerdictView(), new AccessView(gateway, () => wake()), new MembersView(), new EventHistoryView(), own]
 let heardMs = 0
 
 const pause = (limitMs: number | undefined): Promise<void> =>

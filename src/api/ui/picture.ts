@@ -2,7 +2,7 @@
 
 import { type Figures, Readings } from './figures.js'
 import { type Gateway, type Obstacle, Refused, fetchText } from './gateway.js'
-import { type Journal, readJournal } from './journal.js'
+import { type EventHistory, readEventHistory } from './journal.js'
 import {
   type Listed,
   type MemberView,
@@ -32,7 +32,7 @@ export interface Picture {
   readonly self: string
   readonly members: readonly MemberView[]
   /** One for each member that answered; the first is that of the member that served the page. */
-  readonly journals: readonly Journal[]
+  readonly eventHistories: readonly EventHistory[]
   /** Metrics of this member; undefined before its first response. */
   readonly metrics: MetricsText | undefined
   /** Undefined before its second response. */
@@ -51,11 +51,11 @@ export class Observer {
   }
 
   async look(): Promise<Picture> {
-    const [lost, refused, statuses, journals] = await Promise.all([
+    const [lost, refused, statuses, eventHistories] = await Promise.all([
       troubleOf(this.#readMetrics()),
       troubleOf(this.#readList()),
       this.#askAll(this.#listed),
-      this.#readJournals(this.#listed),
+      this.#readEventHistories(this.#listed),
     ])
     const newest = this.#readings.newest
     const metrics = newest?.metrics
@@ -74,8 +74,15 @@ export class Observer {
       return { ...known, status: statuses.get(id) ?? own, ...seenBySelf(metrics, id) }
     })
     return {
-      ...{ atMs: Date.now(), heardMs: newest?.atMs ?? 0, lost, refused: lost === undefined ? refused : undefined },
-      ...{ self, members, journals, metrics, figures: this.#figures },
+      atMs: Date.now(),
+      heardMs: newest?.atMs ?? 0,
+      lost,
+      refused: lost === undefined ? refused : undefined,
+      self,
+      members,
+      eventHistories,
+      metrics,
+      figures: this.#figures,
     }
   }
 
@@ -88,12 +95,12 @@ export class Observer {
     this.#listed = await listMembers(this.#gateway)
   }
 
-  /** Members of etcd have none. */
-  #readJournals(members: readonly Listed[]): Promise<readonly Journal[]> {
+  /** etcd members have none. */
+  #readEventHistories(members: readonly Listed[]): Promise<readonly EventHistory[]> {
     const metrics = this.#readings.newest?.metrics
     const self = metrics === undefined ? '' : selfOf(metrics)
     const others = members.filter(({ id }) => id !== self && !(metrics && seenBySelf(metrics, id).isEtcd))
-    return Promise.all([readJournal(['']), ...others.map(({ clientUrls }) => readJournal(clientUrls))])
+    return Promise.all([readEventHistory(['']), ...others.map(({ clientUrls }) => readEventHistory(clientUrls))])
   }
 
   async #askAll(members: readonly Listed[]): Promise<Map<string, Status | undefined>> {

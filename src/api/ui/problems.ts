@@ -143,10 +143,10 @@ function absent(picture: Picture): Problem[] {
 }
 
 /** Links to a member that is down are left to `absent`. */
-function links({ journals, members }: Picture): Problem[] {
+function links({ eventHistories, members }: Picture): Problem[] {
   const isUp = (id: string): boolean => members.some((member) => member.id === id && member.status !== undefined)
-  return journals
-    .flatMap((journal) => journal.links)
+  return eventHistories
+    .flatMap((eventHistory) => eventHistory.links)
     .filter(({ works, toId }) => works || isUp(toId))
     .map(({ from, to, urls, error, works }) => {
       const result = works

@@ -70,5 +70,5 @@ function summaryOf(picture: Picture): string {
 function heldText({ metrics }: Picture): string {
   if (metrics?.total('quorate_cluster_version_held') !== 1) return ''
   const version = metrics.samples('etcd_cluster_version').find(({ value }) => value === 1)?.labels['cluster_version']
-  return ` The cluster keeps version ${version ?? ''}, so that members of etcd can come back. To end that, run: etcdctl downgrade cancel`
+  return ` The cluster keeps version ${version ?? ''}, so that etcd members can come back. To end that, run: etcdctl downgrade cancel`
 }

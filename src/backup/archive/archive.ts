@@ -4,7 +4,7 @@ import { KeyRefused } from '../../env/index.js'
 import { type LogScan, type Mark, readMarks, scanLog } from './log-scan.js'
 import { type FullFile, type LogFile, type Span, spansOf } from './names.js'
 import { openAhead } from './open-ahead.js'
-import { isDamage, readRecords } from './records.js'
+import { isCorruption, readRecords } from './records.js'
 import type { ArchiveSource } from './store.js'
 
 /** End of a span. */
@@ -73,7 +73,7 @@ export class Archive {
         const { unseal: _, ...stored } = reader
         let lastMs = 0
         for await (const items of readRecords(stored))
-          for (const item of items) if (!isDamage(item)) lastMs = item.timeMs
+          for (const item of items) if (!isCorruption(item)) lastMs = item.timeMs
         timeMs = Math.max(timeMs, lastMs)
       }
       return { revision: Infinity, timeMs, refusal }

@@ -3,7 +3,15 @@
 import { EMPTY_BYTES } from '../../base/index.js'
 import { etcdserverpb, MalformedMessage, modRevisionOf, mvccpb } from '../../proto/index.js'
 import { decodeLeases, type LeaseListing } from './lease-log.js'
-import { decodeStart, isDamage, type LogItem, type LogSource, readRecords, RecordKind, type Damage } from './records.js'
+import {
+  decodeStart,
+  isCorruption,
+  type LogItem,
+  type LogSource,
+  readRecords,
+  RecordKind,
+  type Damage,
+} from './records.js'
 import { type KeyChange, Revisions } from './revisions.js'
 
 /** Revisions `(after, to]` without a gap. */
@@ -98,7 +106,7 @@ class LogScanner implements LogScan {
   }
 
   take(item: LogItem, done?: (changes: readonly KeyChange[]) => void): void {
-    if (isDamage(item)) {
+    if (isCorruption(item)) {
       this.damages.push(item)
       // The lost record may have held events, even the first part of the revision that continues after it.
       if (item.kind === undefined || item.kind === RecordKind.events || item.kind === RecordKind.start) {

@@ -2,7 +2,7 @@ import t from 'tap'
 import { seededRandom } from '../../base/testing.js'
 import { Archive } from './archive.js'
 import { findLostEnd } from './lost-end.js'
-import { cover, findMoment, NotInArchive } from './moment.js'
+import { cover, findPointInTime, NotInArchive } from './moment.js'
 import { TestingArchive } from './testing-archive.js'
 
 const [SPAN, ONE, OTHER] = ['aaaaaaaa', '11111111', '22222222']
@@ -38,7 +38,7 @@ t.test('no corruption of the newest log shortens the history unnoticed', async (
       return bytes
     })
     const archive = await Archive.open(store)
-    const { span, bases, revision } = await findMoment(archive, { kind: 'newest' })
+    const { span, bases, revision } = await findPointInTime(archive, { kind: 'newest' })
     const isCovered = await cover(archive, span, bases[0]!, revision).then(
       () => true,
       (error: unknown) => !(error instanceof NotInArchive),

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { Archive } from './archive.js'
-import { cover, findMoment, NotInArchive, type Target } from './moment.js'
+import { cover, findPointInTime, NotInArchive, type Target } from './moment.js'
 import { HOUR_MS, TestingArchive, timeOf } from './testing-archive.js'
 
 const [A, B] = ['0000000a', '0000000b']
@@ -17,7 +17,7 @@ t.test('of two histories with the same revisions takes the newer one, or the one
   const archive = await Archive.open(files)
   const find = async (target: Target, span?: string): Promise<string> => {
     try {
-      const moment = await findMoment(archive, target, span)
+      const moment = await findPointInTime(archive, target, span)
       return `${moment.span.id.slice(-1)} ${moment.revision} from ${moment.bases.map(({ revision }) => revision).join()}`
     } catch (error) {
       if (error instanceof NotInArchive) return error.message.replace(/^.*?: /, '')
@@ -69,9 +69,9 @@ t.test('a clock that was five years ahead for a while hides nothing', async (t) 
   const archive = await Archive.open(files)
   const [span] = archive.spans
   t.equal((await archive.endOf(span!)).revision, 31)
-  const newest = await findMoment(archive, { kind: 'newest' })
+  const newest = await findPointInTime(archive, { kind: 'newest' })
   t.same([newest.revision, newest.bases.map(({ revision }) => revision)], [31, [15, 10]])
   for (const full of span!.fulls) await cover(archive, span!, full, 31)
-  t.equal((await findMoment(archive, { kind: 'time', timeMs: timeOf(25) })).revision, 25)
-  t.equal((await findMoment(archive, { kind: 'time', timeMs: timeOf(12) })).revision, 12)
+  t.equal((await findPointInTime(archive, { kind: 'time', timeMs: timeOf(25) })).revision, 25)
+  t.equal((await findPointInTime(archive, { kind: 'time', timeMs: timeOf(12) })).revision, 12)
 })

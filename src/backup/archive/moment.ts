@@ -19,7 +19,7 @@ export interface Piece {
   readonly to: number
 }
 
-export interface Moment {
+export interface PointInTime {
   readonly span: Span
   readonly revision: number
   /** Time at which an archiver first knew of the revision. */
@@ -37,7 +37,7 @@ export class NotInArchive extends Error {
 }
 
 /** `spanId` limits the search to one span. @throws NotInArchive */
-export const findMoment = async (archive: Archive, target: Target, spanId?: string): Promise<Moment> => {
+export const findPointInTime = async (archive: Archive, target: Target, spanId?: string): Promise<PointInTime> => {
   const span = await chooseSpan(archive, target, spanId)
   const first = span.fulls[0]!.revision
   const revision = await revisionOf(archive, span, target)

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { seededRandom } from '../../base/testing.js'
 import { memorySource } from '../../storage/index.js'
-import { encodeRecord, isDamage, type LogItem, readRecords } from './records.js'
+import { encodeRecord, isCorruption, type LogItem, readRecords } from './records.js'
 
 const { below } = seededRandom()
 
@@ -15,14 +15,14 @@ const read = async (bytes: Uint8Array, blockBytes?: number): Promise<LogItem[]> 
 
 /** Text form of a record for comparisons; it leaves out the position. */
 const textOf = (item: LogItem): string =>
-  isDamage(item) ? 'damage' : `${item.kind} ${item.timeMs} ${Buffer.from(item.payload).toString('hex')}`
+  isCorruption(item) ? 'damage' : `${item.kind} ${item.timeMs} ${Buffer.from(item.payload).toString('hex')}`
 
 t.test('reads records back across block boundaries', async (t) => {
   const made = Array.from({ length: 60 }, (_, i) => encodeRecord(1 + below(5), 1.7e12 + i, payloadOf(below(90))))
   const bytes = Buffer.concat(made)
   const whole = await read(bytes)
   t.equal(whole.length, 60)
-  t.notOk(whole.some(isDamage))
+  t.notOk(whole.some(isCorruption))
   for (const blockBytes of [16, 17, 40, 100, 333])
     t.same((await read(bytes, blockBytes)).map(textOf), whole.map(textOf))
   t.same(await read(new Uint8Array(0)), [])
@@ -63,8 +63,8 @@ t.test('from damaged bytes reads only records that were written and reports all 
     let end = 0
     for (const item of items) {
       if (item.position !== end) t.fail(`round ${round}: a hole at ${end}`)
-      end += isDamage(item) ? item.sizeBytes : 20 + item.payload.length
-      if (!isDamage(item) && !known.has(textOf(item))) t.fail(`round ${round}: ${textOf(item)}`)
+      end += isCorruption(item) ? item.sizeBytes : 20 + item.payload.length
+      if (!isCorruption(item) && !known.has(textOf(item))) t.fail(`round ${round}: ${textOf(item)}`)
     }
     if (end !== bytes.length) t.fail(`round ${round}: ${end} of ${bytes.length} bytes`)
   }

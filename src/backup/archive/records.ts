@@ -55,7 +55,7 @@ export interface LogSource extends ByteSource {
   readonly unseal?: (item: LogItem) => LogItem
 }
 
-export const isDamage = (item: LogItem): item is Damage => !('payload' in item)
+export const isCorruption = (item: LogItem): item is Damage => !('payload' in item)
 
 export const HEAD_BYTES = 16
 const TAIL_BYTES = 4

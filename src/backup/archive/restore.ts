@@ -1,6 +1,6 @@
 // Opens a moment of an archive as a state that can be written to a data directory.
 
-import { type Moment, cover, findMoment, NotInArchive, type Piece, type Target } from './moment.js'
+import { type PointInTime, cover, findPointInTime, NotInArchive, type Piece, type Target } from './moment.js'
 import type { Archive } from './archive.js'
 import { readRun } from './log-scan.js'
 import { HISTORY_BYTES_MAX, type MergedState, mergeState } from './merge.js'
@@ -11,14 +11,14 @@ import type { ArchiveReader } from './store.js'
 import { openAhead } from './open-ahead.js'
 import { BboltCorrupt, EtcdDatabase, openSnapshot } from '../../storage/index.js'
 
-export interface OpenMoment extends Moment {
+export interface OpenPointInTime extends PointInTime {
   /** Snapshot on which the state is based. */
   readonly base: FullFile
   readonly state: MergedState
   close(): Promise<void>
 }
 
-export interface OpenMomentOptions {
+export interface OpenPointInTimeOptions {
   readonly archive: Archive
   readonly target: Target
   readonly span?: string | undefined
@@ -26,16 +26,16 @@ export interface OpenMomentOptions {
   /** See `MergeSource`. */
   readonly bumpRevision: number | undefined
   /** Called for a damaged file that another one can replace. */
-  onDamage(error: Error): void
+  onCorruption(error: Error): void
 }
 
 /**
  * Falls back to older snapshots if one is damaged. The state reads the archive's files until it is closed.
  * @throws NotInArchive, or the error of the last snapshot
  */
-export const openMoment = async (options: OpenMomentOptions): Promise<OpenMoment> => {
-  const { archive, target, span, onDamage } = options
-  const moment = await findMoment(archive, target, span)
+export const openPointInTime = async (options: OpenPointInTimeOptions): Promise<OpenPointInTime> => {
+  const { archive, target, span, onCorruption } = options
+  const moment = await findPointInTime(archive, target, span)
   for (const [i, base] of moment.bases.entries()) {
     const pieces = await cover(archive, moment.span, base, moment.revision)
     const file = await archive.store.open(base.name)
@@ -45,15 +45,15 @@ export const openMoment = async (options: OpenMomentOptions): Promise<OpenMoment
     } catch (error) {
       await file.close()
       if (!(error instanceof BboltCorrupt) || i === moment.bases.length - 1) throw error
-      onDamage(error)
+      onCorruption(error)
     }
   }
   throw new NotInArchive(`${archive.store.place}: no full snapshot`)
 }
 
 const stateFrom = async (
-  { archive, bumpRevision, historyBytesMax = HISTORY_BYTES_MAX }: OpenMomentOptions,
-  { revision, leases, ttlOf }: Moment,
+  { archive, bumpRevision, historyBytesMax = HISTORY_BYTES_MAX }: OpenPointInTimeOptions,
+  { revision, leases, ttlOf }: PointInTime,
   base: FullFile,
   file: ArchiveReader,
   pieces: readonly Piece[],

@@ -1,4 +1,4 @@
-// Encryption of an archive, above the folder or bucket, so that temporary files are encrypted too. Each file stands alone:
+// Encryption of an archive, above the directory or bucket, so that temporary files are encrypted too. Each file stands alone:
 // it is sealed with the first key of the key file and names that key. Plain files are read as they are.
 //
 // A full snapshot is a sealed file (storage/encryption/sealed-file.ts). In a log, kind and payload of each record are sealed with
@@ -6,10 +6,17 @@
 // releases report as damage; a new kind they would skip in silence.
 
 import { concatBytes, equalBytes } from '../../base/index.js'
-import { Cipher, type SecretKey, isSealedFile, keyIdOf, openSealedFile, sealChunks } from '../../storage/encryption/index.js'
+import {
+  Cipher,
+  type SecretKey,
+  isSealedFile,
+  keyIdOf,
+  openSealedFile,
+  sealChunks,
+} from '../../storage/encryption/index.js'
 import { isSealed } from '../../env/index.js'
 import { BboltCorrupt, type ByteSource, memorySource } from '../../storage/index.js'
-import { type LogItem, type LogRecord, RecordKind, encodeRecord, isDamage, readRecords } from './records.js'
+import { type LogItem, type LogRecord, RecordKind, encodeRecord, isCorruption, readRecords } from './records.js'
 import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from './store.js'
 
 export class SealedStore implements ArchiveStore {
@@ -111,7 +118,7 @@ export class SealedStore implements ArchiveStore {
   }
 
   #unseal(name: string, item: LogItem): LogItem {
-    if (isDamage(item)) return item
+    if (isCorruption(item)) return item
     const { kind, timeMs, payload, position } = item
     if (kind !== RecordKind.start || !isSealed(payload)) {
       this.keysMet.add(undefined)

@@ -25,7 +25,7 @@ export interface ArchiveWriter {
 
 /** Read access to an archive. */
 export interface ArchiveSource {
-  /** Folder or URL for messages. */
+  /** Directory or URL for messages. */
   readonly place: string
   /** Age at which a log is closed and the next one started. */
   readonly logAgeMaxMs: number

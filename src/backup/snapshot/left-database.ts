@@ -13,8 +13,8 @@ import {
   leaveDatabase,
   receivedPointOf,
 } from '../../member/index.js'
-import { outlineOf } from '../../core/mvcc/index.js'
-import { hasWal, isEncrypted, levelFolders, openDiskStore, planPlainFile, readWal } from '../../storage/index.js'
+import { hintOf } from '../../core/mvcc/index.js'
+import { hasWal, isEncrypted, levelDirectories, openDiskStore, planPlainFile, readWal } from '../../storage/index.js'
 
 export interface LeaveParts extends Pick<DatabaseWrite, 'fs' | 'freeBytes'> {
   readonly clock: Clock
@@ -33,13 +33,13 @@ export async function leaveDatabaseIn(parts: LeaveParts, dataDir: string, walDir
     )
   }
   const open = (path: string): Promise<Backend> =>
-    openDiskStore(path, { fs, clock, logger: silentLogger, outlineOf, keepsFormat: true })
-  const folders = await levelFolders(fs, memberDir, open).list()
-  if (folders.length === 0) throw new Error(`${memberDir}: no store of quorate`)
+    openDiskStore(path, { fs, clock, logger: silentLogger, hintOf, keepsFormat: true })
+  const directories = await levelDirectories(fs, memberDir, open).list()
+  if (directories.length === 0) throw new Error(`${memberDir}: no store of quorate`)
   if (!(await hasWal(fs, walDir))) throw new Error(`${walDir}: no log`)
   const stores: Backend[] = []
   try {
-    for (const folder of folders) stores.push(await open(`${memberDir}/${folder}`))
+    for (const directory of directories) stores.push(await open(`${memberDir}/${directory}`))
     // A running etcd has locked its database, and would go on writing to the replaced file.
     if (await fs.exists(`${snapDir}/db`)) await (await fs.lock(`${snapDir}/db`)).release()
     const rows = await stateForLog(fs, stores, walDir, snapDir)

@@ -3,7 +3,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { nodeFileSystem } from '../../host/index.js'
-import { temporaryFolder } from '../../host/testing.js'
+import { temporaryDirectory } from '../../host/testing.js'
 import { saveSnapshot, type SnapshotPart } from './save.js'
 
 const database = Buffer.alloc(1024, 'data')
@@ -18,7 +18,7 @@ async function* sent(bytes: Uint8Array, blobBytes: number, error?: Error): Async
 }
 
 t.test('the file gets its name only when it is complete and valid', async (t) => {
-  const dir = temporaryFolder(t)
+  const dir = temporaryDirectory(t)
   const path = join(dir, 'x.db')
   const fs = nodeFileSystem()
   writeFileSync(path, 'old')

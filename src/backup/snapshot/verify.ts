@@ -2,15 +2,15 @@
 
 import { crc32c } from '@node-rs/crc32'
 import { hexId, errorText } from '../../base/index.js'
-import type { Backend, Clock, FileSystem, Logger, StoreFolder } from '../../env/index.js'
+import type { Backend, Clock, FileSystem, Logger, StoreDirectory } from '../../env/index.js'
 import { Keyring, type SecretKey, sealedFileSystem } from '../../storage/encryption/index.js'
 import { noMetrics, silentLogger } from '../../env/index.js'
 import { loadState } from '../../member/index.js'
-import { outlineOf } from '../../core/mvcc/index.js'
+import { hintOf } from '../../core/mvcc/index.js'
 import {
   EtcdDatabase,
   fileSource,
-  levelFolders,
+  levelDirectories,
   listSnapFiles,
   openDiskStore,
   readSnapFile,
@@ -94,10 +94,10 @@ const verifyParts = async (options: VerifyOptions): Promise<readonly Finding[]> 
       }),
     )
   }
-  const folders = levelFolders(fs, memberDir, (path) => openStore(options, path))
-  const stores = await folders.list()
+  const directories = levelDirectories(fs, memberDir, (path) => openStore(options, path))
+  const stores = await directories.list()
   const states: Finding[] = []
-  for (const folder of stores) states.push(await examine(folder, () => readStore(options, folder, log)))
+  for (const directory of stores) states.push(await examine(directory, () => readStore(options, directory, log)))
   const path = `${memberDir}/snap/db`
   if (await fs.exists(path)) states.push(await examine('snap/db', () => readDatabase(fs, path, log)))
   if (states.length === 0) {
@@ -142,8 +142,13 @@ const readLog = async (
     const first = snapshot?.index ?? 0
     const last = entries.at(-1)?.index ?? first
     const facts = {
-      ...{ segments: segments.length, snapshot: first, last, commit: hardState.commit, term: hardState.term },
-      ...{ lastTerm: entries.at(-1)?.term ?? snapshot?.term ?? 0, cluster: hexId(clusterId) },
+      segments: segments.length,
+      snapshot: first,
+      last,
+      commit: hardState.commit,
+      term: hardState.term,
+      lastTerm: entries.at(-1)?.term ?? snapshot?.term ?? 0,
+      cluster: hexId(clusterId),
     }
     return { range: { first, last }, facts }
   } finally {
@@ -158,15 +163,15 @@ const checkApplied = (applied: number, log: LogRange | undefined): void => {
 }
 
 const openStore = ({ fs, clock, logger }: VerifyOptions, path: string): Promise<Backend> =>
-  openDiskStore(path, { fs, clock, logger, outlineOf, keepsFormat: true })
+  openDiskStore(path, { fs, clock, logger, hintOf, keepsFormat: true })
 
 const readStore = async (
   options: VerifyOptions,
-  folder: StoreFolder,
+  directory: StoreDirectory,
   log: LogRange | undefined,
 ): Promise<Finding['facts']> => {
   const { clock, dataDir } = options
-  const backend = await openStore(options, `${dataDir}/member/${folder}`)
+  const backend = await openStore(options, `${dataDir}/member/${directory}`)
   try {
     let failure: Error | undefined
     const state = await loadState(backend, {

@@ -64,7 +64,7 @@ t.test('logs changes of accounts like etcd', async (t) => {
   ]
   for (const [request, ...expected] of rows) {
     lines.length = 0
-    machine.apply(request, 1, ['root', machine.accounts.revision])
+    machine.apply(request, 1, ['root', machine.authStore.revision])
     t.same(lines, expected)
   }
 })

@@ -1,6 +1,6 @@
 // Logs changes of accounts with etcd's messages and fields, which audits search for.
 
-import { type Accounts, ROOT } from '../auth/index.js'
+import { type AuthStore, ROOT } from '../auth/index.js'
 import type { Logger } from '../../env/index.js'
 import { authpb, errors, type etcdserverpb } from '../../proto/index.js'
 import type { ApplyOutcome } from './outcome.js'
@@ -11,11 +11,11 @@ import type { ApplyOutcome } from './outcome.js'
  */
 export function applyLogged(
   request: etcdserverpb.InternalRaftRequest,
-  { accounts, logger }: { readonly accounts: Accounts; readonly logger: Logger },
+  { authStore, logger }: { readonly authStore: AuthStore; readonly logger: Logger },
   apply: () => ApplyOutcome | undefined,
 ): ApplyOutcome | undefined {
-  const wasEnabled = accounts.enabled
-  const rolesBefore = rolesOf(accounts, userOf(request))
+  const wasEnabled = authStore.enabled
+  const rolesBefore = rolesOf(authStore, userOf(request))
   const outcome = apply()
   if (outcome === undefined) return undefined
   if (outcome.status === errors.invalidAuthManagement) logProtectedRoot(request, logger)
@@ -27,7 +27,7 @@ export function applyLogged(
   } else if (request.authDisable !== undefined) {
     if (wasEnabled) logger.info('disabled authentication')
   } else {
-    logUserChange(request, logger, rolesBefore, rolesOf(accounts, userOf(request)))
+    logUserChange(request, logger, rolesBefore, rolesOf(authStore, userOf(request)))
     logRoleChange(request, logger)
   }
   return outcome
@@ -39,8 +39,8 @@ const userOf = (request: etcdserverpb.InternalRaftRequest): string | undefined =
   request.authUserGrantRole?.user ??
   request.authUserRevokeRole?.name
 
-const rolesOf = (accounts: Accounts, user: string | undefined): readonly string[] =>
-  (user === undefined ? undefined : accounts.user(user)?.roles) ?? []
+const rolesOf = (authStore: AuthStore, user: string | undefined): readonly string[] =>
+  (user === undefined ? undefined : authStore.user(user)?.roles) ?? []
 
 function logUserChange(
   request: etcdserverpb.InternalRaftRequest,

@@ -24,14 +24,14 @@ async function prepared(): Promise<TestMachine> {
   return machine
 }
 
-const root = (machine: TestMachine): [string, number] => ['root', machine.accounts.revision]
+const root = (machine: TestMachine): [string, number] => ['root', machine.authStore.revision]
 
 t.test("refuses invalid changes with etcd's errors, in its order", async (t) => {
   const machine = await prepared()
   const refused = (one: etcdserverpb.InternalRaftRequest, status: object | undefined, name: string): void => {
-    const { revision } = machine.accounts
+    const { revision } = machine.authStore
     t.equal(machine.apply(one, 1, root(machine)).status, status, name)
-    if (status !== undefined) t.equal(machine.accounts.revision, revision, 'a refusal changes nothing')
+    if (status !== undefined) t.equal(machine.authStore.revision, revision, 'a refusal changes nothing')
   }
   refused(account.addUser('', 'x'), errors.userNameEmpty, 'a user needs a name')
   refused(account.addUser('ann', 'x'), errors.userExists, 'a user exists once')
@@ -76,7 +76,7 @@ t.test('enabling authentication needs root with its role; the role object may be
   t.equal(machine.apply(account.enable()).status, errors.rootRoleMissing)
   t.equal(machine.apply(account.grantRole('root', 'root')).status, undefined)
   t.equal(machine.apply(account.enable()).status, undefined)
-  t.equal(machine.accounts.enabled, true)
+  t.equal(machine.authStore.enabled, true)
   t.equal(machine.apply(account.enable(), 1, root(machine)).status, undefined, 'again changes nothing')
 })
 
@@ -102,7 +102,7 @@ t.test('each change raises the auth revision, except enabling authentication', a
   ]
   for (const [one, revision] of steps) {
     machine.apply(one, 1, root(machine))
-    t.equal(machine.accounts.revision, revision)
+    t.equal(machine.authStore.revision, revision)
   }
   t.equal(machine.store.revision, 1, 'the store does not notice')
 })
@@ -158,7 +158,7 @@ t.test('replaces or adds permissions like etcd', async (t) => {
 
 t.test('stores password hashes, and hashes the plain passwords in logs of 3.4', async (t) => {
   const machine = await open()
-  const passwordOf = (name: string): string => Buffer.from(machine.accounts.user(name)!.password).toString()
+  const passwordOf = (name: string): string => Buffer.from(machine.authStore.user(name)!.password).toString()
   machine.apply(account.addUser('ann', '$2a$04$x'))
   t.equal(passwordOf('ann'), '$2a$04$x')
   machine.apply(account.changePassword({ name: 'ann', hashedPassword: Buffer.from('new').toString('base64') }))
@@ -205,10 +205,10 @@ t.test("writes etcd's rows, and loads them after a restart", async (t) => {
     `authUsers ${hex('root')} 0a04${hex('root')}1202${hex('pw')}1a04${hex('root')}2200`,
   ])
   const again = await open(backend)
-  t.equal(again.accounts.enabled, true)
-  t.equal(again.accounts.revision, 7)
-  t.same(again.accounts.user('root'), machine.accounts.user('root'))
-  t.same(again.accounts.role('r'), machine.accounts.role('r'))
+  t.equal(again.authStore.enabled, true)
+  t.equal(again.authStore.revision, 7)
+  t.same(again.authStore.user('root'), machine.authStore.user('root'))
+  t.same(again.authStore.role('r'), machine.authStore.role('r'))
   t.equal(again.apply(request.put({ key: 'k' })).status, errors.userNameEmpty)
 })
 
@@ -221,16 +221,16 @@ t.test('users and roles of etcd 3.5 may have names that are not UTF-8', async (t
   await machine.commit()
   const again = await open(backend)
   t.same(answerOf(again.apply(account.users()), etcdserverpb.AuthUserListResponse).users, [bob, ann], 'in byte order')
-  t.same(again.accounts.user(ann)?.roles, [role])
+  t.same(again.authStore.user(ann)?.roles, [role])
   t.equal(again.apply(account.deleteUser(ann)).status, undefined)
   await again.commit()
-  t.same((await open(backend)).accounts.userNames(), [bob])
+  t.same((await open(backend)).authStore.userNames(), [bob])
 })
 
 t.test('checks the permission to change accounts when the change is applied', async (t) => {
   const machine = await prepared()
   machine.apply(account.enable())
-  const { revision } = machine.accounts
+  const { revision } = machine.authStore
   const ask = (one: etcdserverpb.InternalRaftRequest, caller?: readonly [string, number]) =>
     machine.apply(one, 1, caller).status
   t.equal(ask(account.users()), errors.userNameEmpty)
@@ -242,10 +242,10 @@ t.test('checks the permission to change accounts when the change is applied', as
   t.equal(ask(account.role('reader'), ['ann', revision]), undefined, 'and for his roles')
   t.equal(ask(account.role('root'), ['ann', revision]), errors.permissionDenied)
   t.equal(ask(account.status()), undefined, 'whether authentication is on is no secret')
-  const before = machine.accounts.revision
+  const before = machine.authStore.revision
   t.equal(ask(account.addUser('eve', 'x'), ['ann', revision]), errors.permissionDenied)
   t.equal(ask(account.disable(), ['ann', revision]), errors.permissionDenied)
-  t.equal(machine.accounts.revision, before)
+  t.equal(machine.authStore.revision, before)
 })
 
 t.test('a user stored without options counts as one with a password', async (t) => {
@@ -254,5 +254,5 @@ t.test('a user stored without options counts as one with a password', async (t) 
   await backend.write([{ bucket: 'authUsers', key: Buffer.from('old'), value: authpb.UserCodec.encode(user) }])
   const machine = await open(backend)
   t.equal(machine.apply(account.changePassword({ name: 'old', hashedPassword: 'eQ==' })).status, undefined)
-  t.equal(Buffer.from(machine.accounts.user('old')!.password).toString(), 'y')
+  t.equal(Buffer.from(machine.authStore.user('old')!.password).toString(), 'y')
 })

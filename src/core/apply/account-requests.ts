@@ -1,7 +1,7 @@
 // Applies the requests of etcdserverpb.Auth in the log.
 
 import {
-  type Accounts,
+  type AuthStore,
   type Grant,
   type HashNow,
   type TokenKeeper,
@@ -35,8 +35,8 @@ export const NO_TOKENS: TokenListener = {
   forgetAll: () => undefined,
 }
 
-export interface AccountRequestsParts {
-  readonly accounts: Accounts
+export interface AuthRequestsParts {
+  readonly authStore: AuthStore
   readonly tokens: TokenListener
   readonly hashNow: HashNow
   readonly logger: Logger
@@ -44,10 +44,10 @@ export interface AccountRequestsParts {
   readonly revision: () => number
 }
 
-export class AccountRequests {
-  readonly #parts: AccountRequestsParts
+export class AuthRequests {
+  readonly #parts: AuthRequestsParts
 
-  constructor(parts: AccountRequestsParts) {
+  constructor(parts: AuthRequestsParts) {
     this.#parts = parts
   }
 
@@ -62,81 +62,81 @@ export class AccountRequests {
   }
 
   #switch({ authEnable, authDisable }: etcdserverpb.InternalRaftRequest): ApplyOutcome | undefined {
-    const { accounts, tokens } = this.#parts
-    if (authEnable !== undefined) return this.#done(enableAuth(accounts), new etcdserverpb.AuthEnableResponse())
+    const { authStore, tokens } = this.#parts
+    if (authEnable !== undefined) return this.#done(enableAuth(authStore), new etcdserverpb.AuthEnableResponse())
     if (authDisable === undefined) return undefined
-    disableAuth(accounts)
+    disableAuth(authStore)
     tokens.forgetAll()
     return this.#done(undefined, new etcdserverpb.AuthDisableResponse())
   }
 
   #changeUser(request: etcdserverpb.InternalRaftRequest): ApplyOutcome | undefined {
-    const { accounts, tokens, hashNow } = this.#parts
+    const { authStore, tokens, hashNow } = this.#parts
     const { authUserAdd, authUserDelete, authUserChangePassword, authUserGrantRole, authUserRevokeRole } = request
     if (authUserAdd !== undefined) {
-      return this.#done(addUser(accounts, authUserAdd, hashNow), new etcdserverpb.AuthUserAddResponse())
+      return this.#done(addUser(authStore, authUserAdd, hashNow), new etcdserverpb.AuthUserAddResponse())
     }
     if (authUserDelete !== undefined) {
-      const refusal = deleteUser(accounts, authUserDelete.name)
+      const refusal = deleteUser(authStore, authUserDelete.name)
       if (refusal === undefined) tokens.forgetUser(authUserDelete.name)
       return this.#done(refusal, new etcdserverpb.AuthUserDeleteResponse())
     }
     if (authUserChangePassword !== undefined) {
-      const refusal = changePassword(accounts, authUserChangePassword, hashNow)
+      const refusal = changePassword(authStore, authUserChangePassword, hashNow)
       if (refusal === undefined) tokens.forgetUser(authUserChangePassword.name)
       return this.#done(refusal, new etcdserverpb.AuthUserChangePasswordResponse())
     }
     if (authUserGrantRole !== undefined) {
-      return this.#done(grantRole(accounts, authUserGrantRole), new etcdserverpb.AuthUserGrantRoleResponse())
+      return this.#done(grantRole(authStore, authUserGrantRole), new etcdserverpb.AuthUserGrantRoleResponse())
     }
     if (authUserRevokeRole === undefined) return undefined
-    return this.#done(revokeRole(accounts, authUserRevokeRole), new etcdserverpb.AuthUserRevokeRoleResponse())
+    return this.#done(revokeRole(authStore, authUserRevokeRole), new etcdserverpb.AuthUserRevokeRoleResponse())
   }
 
   #changeRole(request: etcdserverpb.InternalRaftRequest): ApplyOutcome | undefined {
-    const { accounts } = this.#parts
+    const { authStore } = this.#parts
     const { authRoleAdd, authRoleDelete, authRoleGrantPermission, authRoleRevokePermission } = request
     if (authRoleAdd !== undefined) {
-      return this.#done(addRole(accounts, authRoleAdd.name), new etcdserverpb.AuthRoleAddResponse())
+      return this.#done(addRole(authStore, authRoleAdd.name), new etcdserverpb.AuthRoleAddResponse())
     }
     if (authRoleDelete !== undefined) {
-      return this.#done(deleteRole(accounts, authRoleDelete.role), new etcdserverpb.AuthRoleDeleteResponse())
+      return this.#done(deleteRole(authStore, authRoleDelete.role), new etcdserverpb.AuthRoleDeleteResponse())
     }
     if (authRoleGrantPermission !== undefined) {
       const response = new etcdserverpb.AuthRoleGrantPermissionResponse()
-      return this.#done(grantPermission(accounts, authRoleGrantPermission), response)
+      return this.#done(grantPermission(authStore, authRoleGrantPermission), response)
     }
     if (authRoleRevokePermission === undefined) return undefined
     const response = new etcdserverpb.AuthRoleRevokePermissionResponse()
-    return this.#done(revokePermission(accounts, authRoleRevokePermission), response)
+    return this.#done(revokePermission(authStore, authRoleRevokePermission), response)
   }
 
   #read(request: etcdserverpb.InternalRaftRequest): ApplyOutcome | undefined {
-    const { accounts } = this.#parts
+    const { authStore } = this.#parts
     if (request.authStatus !== undefined) {
       const response = new etcdserverpb.AuthStatusResponse()
-      response.enabled = accounts.enabled
-      response.authRevision = accounts.revision
+      response.enabled = authStore.enabled
+      response.authRevision = authStore.revision
       return this.#done(undefined, response)
     }
     if (request.authUserList !== undefined) {
       const response = new etcdserverpb.AuthUserListResponse()
-      response.users = accounts.userNames()
+      response.users = authStore.userNames()
       return this.#done(undefined, response)
     }
     if (request.authRoleList !== undefined) {
       const response = new etcdserverpb.AuthRoleListResponse()
-      response.roles = accounts.roleNames()
+      response.roles = authStore.roleNames()
       return this.#done(undefined, response)
     }
     if (request.authUserGet !== undefined) {
-      const user = accounts.user(request.authUserGet.name)
+      const user = authStore.user(request.authUserGet.name)
       const response = new etcdserverpb.AuthUserGetResponse()
       response.roles = [...(user?.roles ?? [])]
       return this.#done(user === undefined ? errors.userNotFound : undefined, response)
     }
     if (request.authRoleGet === undefined) return undefined
-    const role = accounts.role(request.authRoleGet.role)
+    const role = authStore.role(request.authRoleGet.role)
     const response = new etcdserverpb.AuthRoleGetResponse()
     response.perm = request.authRoleGet.role === ROOT ? [everything()] : [...(role?.keyPermission ?? [])]
     return this.#done(role === undefined ? errors.roleNotFound : undefined, response)
@@ -144,11 +144,11 @@ export class AccountRequests {
 
   /** The member that got the call has compared the password, and also checks for changes since then. */
   #authenticate({ name, simpleToken }: etcdserverpb.InternalAuthenticateRequest, index: Index): ApplyOutcome {
-    const { accounts, tokens, revision } = this.#parts
-    if (!accounts.enabled) return refused(errors.authNotEnabled)
-    const user = accounts.user(name)
+    const { authStore, tokens, revision } = this.#parts
+    if (!authStore.enabled) return refused(errors.authNotEnabled)
+    const user = authStore.user(name)
     if (user === undefined || user.options?.noPassword === true) return refused(errors.authFailed)
-    const grant: Grant = { user: name, authRevision: accounts.revision, prefix: simpleToken, index }
+    const grant: Grant = { user: name, authRevision: authStore.revision, prefix: simpleToken, index }
     tokens.assign(grant)
     const response = new etcdserverpb.AuthenticateResponse()
     response.header = headerAt(revision())

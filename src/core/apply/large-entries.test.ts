@@ -43,7 +43,7 @@ t.test('a limited user needs the permission for every key of a large lease, whic
     account.enable(),
   ])
     t.equal(machine.apply(one).status, undefined)
-  const authRevision = machine.accounts.revision
+  const authRevision = machine.authStore.revision
   const put = (user: string, key: string): unknown =>
     machine.apply(request.put({ key, lease: 1n as never }), 1, [user, authRevision]).status
   t.equal(put('ann', 'k/new'), undefined)

@@ -104,7 +104,7 @@ class World {
 
   /** Sends a request as root. */
   #manage(request: etcdserverpb.InternalRaftRequest): Status | undefined {
-    return this.machine.apply(request, 1, ['root', this.machine.accounts.revision]).status
+    return this.machine.apply(request, 1, ['root', this.machine.authStore.revision]).status
   }
 
   setUp(): void {
@@ -118,11 +118,11 @@ class World {
     }
     this.#manage(account.grantRole('root', 'root'))
     this.rights.users.get('root')!.add('root')
-    for (let i = 0; i < 12; i++) this.changeAccounts()
+    for (let i = 0; i < 12; i++) this.changeAuth()
     this.#manage(account.enable())
   }
 
-  changeAccounts(): void {
+  changeAuth(): void {
     const role = this.pick(ROLES)
     const user = this.pick(USERS.slice(1))
     const [key, end, type] = [this.pick(KEYS), this.pick(ENDS), this.#random.below(3)]
@@ -148,7 +148,7 @@ class World {
   }
 
   caller(): Caller {
-    const { revision } = this.machine.accounts
+    const { revision } = this.machine.authStore
     const dice = this.#random.below(40)
     if (dice === 0) return { kind: 'anonymous' }
     if (dice === 1) return { kind: 'user', name: 'nobody', authRevision: revision }
@@ -184,7 +184,7 @@ class World {
     const asked = this.rights.isRoot(name) ? keys : [...keys, ...leased]
     if (asked.length === 0) return undefined
     if (caller.kind !== 'user') return errors.userNameEmpty
-    if (caller.authRevision < this.machine.accounts.revision) return errors.authRevisionOld
+    if (caller.authRevision < this.machine.authStore.revision) return errors.authRevisionOld
     const mayTouch = (one: Touched): boolean =>
       isTurnedAround(one) ? this.#mayAskAlone(caller, one) : this.rights.mayTouchAll(name, one)
     return asked.every(mayTouch) ? undefined : errors.permissionDenied
@@ -234,7 +234,7 @@ t.test('no caller reads or writes a key without the right to it', async (t) => {
     world.setUp()
     const { machine } = world
     for (let i = 0; i < CASES_PER_WORLD && done < CASES; i++, done++) {
-      if (random.below(15) === 0) world.changeAccounts()
+      if (random.below(15) === 0) world.changeAuth()
       const caller = world.caller()
       const fail = (what: string, about: unknown): void => {
         const shown = JSON.stringify([caller, about], (_, v: unknown) => (typeof v === 'bigint' ? `${v}` : v))
@@ -246,7 +246,7 @@ t.test('no caller reads or writes a key without the right to it', async (t) => {
         const expected = caller.kind === 'user' || isOpen ? world.expected(caller, request) : errors.userNameEmpty
         const found = machine.machine.permissions.check(caller, request)
         if (found !== expected) return fail(`${found?.message} instead of ${expected?.message}`, request)
-        const isCurrent = caller.kind !== 'user' || caller.authRevision === machine.accounts.revision
+        const isCurrent = caller.kind !== 'user' || caller.authRevision === machine.authStore.revision
         const read = machine.machine.permissions.checkRead(caller, request)
         if (read !== (expected ?? (isCurrent ? undefined : errors.authRevisionOld)))
           return fail(`${read?.message} for a read`, request)

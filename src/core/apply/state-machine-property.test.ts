@@ -129,7 +129,7 @@ async function replay(
 }
 
 /** A change of a few users and roles, so that changes interact. */
-function accountChange(random: Random): etcdserverpb.InternalRaftRequest {
+function authChange(random: Random): etcdserverpb.InternalRaftRequest {
   const [user, role, key] = [`u${random.below(3)}`, `r${random.below(3)}`, `k${random.below(3)}`]
   const changes = [
     () => account.addUser(user, 'x'),
@@ -170,7 +170,7 @@ t.test('the same entries give the same rows and hashes, whatever happens between
     }
     for (const one of [account.addUser('root', 'x'), account.grantRole('root', 'root'), account.enable()]) log(one)
     for (let step = 0; step < STEPS; step++) {
-      if (random.below(4) === 0) log(accountChange(random))
+      if (random.below(4) === 0) log(authChange(random))
       if (random.below(20) === 0) {
         const downgrade = downgradeChange(random)
         downgradeTarget = downgrade.downgradeInfoSet!.ver || undefined

@@ -168,7 +168,7 @@ t.test('rights to ranges stop the writes of their transaction from 3.7 on', asyn
     machine.apply(account.grantRole('bob', 'r'))
     machine.apply(account.grant('r', 2, 'b'))
     machine.apply(account.enable())
-    const bob = ['bob', machine.accounts.revision] as const
+    const bob = ['bob', machine.authStore.revision] as const
     const put = op.put({ key: 'b' })
     const range = op.range({ key: 'a' })
     const outcome = machine.apply(request.txn({ success: [range, put] }), 1, bob)
@@ -187,7 +187,7 @@ t.test('compactions and changes of alarms apply, whatever rights their caller ha
   machine.apply(account.grantRole('root', 'root'))
   machine.apply(account.enable())
   // Bob was root when he asked.
-  const bob = ['bob', machine.accounts.revision - 1] as const
+  const bob = ['bob', machine.authStore.revision - 1] as const
   t.equal(machine.apply(request.compact(3), 1, bob).status, undefined)
   t.equal(machine.store.compactRevision, 3)
   for (const action of [Action.ACTIVATE, Action.DEACTIVATE]) {

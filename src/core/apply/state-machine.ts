@@ -7,7 +7,7 @@
 // - no other entry is applied, so its checks and compares stay true;
 // - `isMidEntry` is true, and the backend must commit nothing: after a crash the whole entry is replayed.
 
-import { type Accounts, type HashNow, type KeyVerdict, Permissions, callerOf, isPending } from '../auth/index.js'
+import { type AuthStore, type HashNow, type KeyVerdict, Permissions, callerOf, isPending } from '../auth/index.js'
 import { type Index, type Term, invariant } from '../../base/index.js'
 import type { Logger, Status } from '../../env/index.js'
 import type { Lessor } from '../lease/index.js'
@@ -24,7 +24,7 @@ import {
   readDeepRequest,
   requestKindOf,
 } from '../../proto/index.js'
-import { AccountRequests, type TokenListener } from './account-requests.js'
+import { AuthRequests, type TokenListener } from './account-requests.js'
 import type { AlarmSet } from './alarms.js'
 import { type AppliedPoint, CONF_STATE, type RowBuffer } from './applied-point.js'
 import { holdsSteps } from './compare.js'
@@ -55,7 +55,7 @@ export interface StateMachineParts {
   readonly lessor: Lessor
   readonly alarms: AlarmSet
   readonly membership: Membership
-  readonly accounts: Accounts
+  readonly authStore: AuthStore
   readonly tokens: TokenListener
   readonly hashNow: HashNow
   readonly rows: RowBuffer
@@ -71,7 +71,7 @@ export class StateMachine {
   readonly #listener: StateMachineListener
   readonly #executor: TxnExecutor
   readonly #config: ConfigChanges
-  readonly #accounts: AccountRequests
+  readonly #authStore: AuthRequests
   /** Permissions as of the applied state. */
   readonly permissions: Permissions
   #appliedIndex: Index
@@ -83,8 +83,8 @@ export class StateMachine {
     this.#listener = listener
     this.#executor = new TxnExecutor(parts.store, parts.lessor)
     this.#config = new ConfigChanges(parts.membership, parts.logger)
-    this.#accounts = new AccountRequests({ ...parts, revision: () => parts.store.revision })
-    this.permissions = new Permissions(parts.accounts, parts.lessor, () => parts.membership.release)
+    this.#authStore = new AuthRequests({ ...parts, revision: () => parts.store.revision })
+    this.permissions = new Permissions(parts.authStore, parts.lessor, () => parts.membership.release)
     this.#appliedIndex = start.index
     this.#appliedTerm = start.term
   }
@@ -290,7 +290,7 @@ export class StateMachine {
 
   /** Costs only a branch while authentication is off. */
   #checkCaller(header: etcdserverpb.RequestHeader | undefined, body: object, kind: RequestKind): KeyVerdict {
-    if (!this.#parts.accounts.enabled) return undefined
+    if (!this.#parts.authStore.enabled) return undefined
     const caller = callerOf(header)
     if (kind.judge === 'appliers') return this.permissions.checkNeed(caller, body)
     return kind.isWrite === true ? this.permissions.beginKeyCheck(caller, body) : undefined
@@ -306,7 +306,7 @@ export class StateMachine {
     if (request.alarm !== undefined) return this.#alarm(request.alarm)
     if (applyClusterRequest(request, this.#parts.membership)) return succeeded(undefined)
     // The rest are reads, which old versions of etcd logged.
-    return this.#accounts.apply(request, index) ?? succeeded(undefined)
+    return this.#authStore.apply(request, index) ?? succeeded(undefined)
   }
 
   #compact(request: etcdserverpb.CompactionRequest): ApplyOutcome {

@@ -1,7 +1,7 @@
-// Test support for this folder: a state machine on any backend, short forms of requests, and responses in a comparable
+// Test support for this directory: a state machine on any backend, short forms of requests, and responses in a comparable
 // form.
 
-import { Accounts, type Grant } from '../auth/index.js'
+import { AuthStore, type Grant } from '../auth/index.js'
 import {
   EMPTY_BYTES,
   type Index,
@@ -50,7 +50,7 @@ export class TestMachine {
   readonly rows = new RowBuffer()
   readonly alarms: AlarmSet
   readonly membership: Membership
-  readonly accounts: Accounts
+  readonly authStore: AuthStore
   readonly logins: Grant[] = []
   readonly lessor: Lessor
   readonly backend: Backend
@@ -65,7 +65,7 @@ export class TestMachine {
     this.store = store
     this.alarms = parts.alarms
     this.membership = parts.membership
-    this.accounts = parts.accounts
+    this.authStore = parts.authStore
     this.lessor = parts.lessor
     this.rows = parts.rows
     const start = readAppliedPoint((key) => backend.get('meta', key)) ?? { index: NO_INDEX, term: NO_TERM }
@@ -98,7 +98,7 @@ export class TestMachine {
       rows,
       alarms: new AlarmSet(rows),
       membership: new Membership(rows, options.learnersMax ?? 1),
-      accounts: new Accounts(rows),
+      authStore: new AuthStore(rows),
       lessor: new Lessor({
         minTtlSeconds: MIN_TTL_SECONDS,
         checkpointIntervalMs: options.checkpointIntervalMs,
@@ -111,9 +111,9 @@ export class TestMachine {
     for await (const { value } of rowsOf(backend, 'members')) parts.membership.loadMember(value)
     for await (const { key } of rowsOf(backend, 'members_removed')) parts.membership.loadRemoved(key)
     for await (const { key, value } of rowsOf(backend, 'cluster')) parts.membership.loadClusterRow(key, value)
-    for await (const { key, value } of rowsOf(backend, 'auth')) parts.accounts.load(key, value)
-    for await (const { value } of rowsOf(backend, 'authUsers')) parts.accounts.loadUser(value)
-    for await (const { value } of rowsOf(backend, 'authRoles')) parts.accounts.loadRole(value)
+    for await (const { key, value } of rowsOf(backend, 'auth')) parts.authStore.load(key, value)
+    for await (const { value } of rowsOf(backend, 'authUsers')) parts.authStore.loadUser(value)
+    for await (const { value } of rowsOf(backend, 'authRoles')) parts.authStore.loadRole(value)
     for await (const slice of backend.scan('lease', EMPTY_BYTES, undefined)) parts.lessor.load(slice)
     const store = await Store.open(backend, {
       clock,
@@ -167,7 +167,7 @@ interface Loaded {
   readonly alarms: AlarmSet
   readonly membership: Membership
   readonly lessor: Lessor
-  readonly accounts: Accounts
+  readonly authStore: AuthStore
 }
 
 async function* rowsOf(backend: Backend, bucket: Bucket): AsyncIterable<{ key: Uint8Array; value: Uint8Array }> {

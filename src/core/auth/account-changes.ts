@@ -6,7 +6,7 @@
 import { copyBytes, equalBytes } from '../../base/index.js'
 import type { Status } from '../../env/index.js'
 import { authpb, bytesOfText, errors, type etcdserverpb } from '../../proto/index.js'
-import { type Accounts, ROOT, inByteOrder } from './accounts.js'
+import { type AuthStore, ROOT, inByteOrder } from './accounts.js'
 import { goSorted } from './go-sort.js'
 import { isTurnedAround, rangeOf } from './key-ranges.js'
 
@@ -16,51 +16,51 @@ type Refusal = Status | undefined
 /** Hashes a password synchronously with bcrypt: only for logs of etcd 3.4, which contain plain passwords. */
 export type HashNow = (password: string) => Uint8Array
 
-export function enableAuth(accounts: Accounts): Refusal {
-  if (accounts.enabled) return undefined
-  if (accounts.user(ROOT) === undefined) return errors.rootUserMissing
-  if (!accounts.isRoot(ROOT)) return errors.rootRoleMissing
-  accounts.setEnabled(true)
+export function enableAuth(authStore: AuthStore): Refusal {
+  if (authStore.enabled) return undefined
+  if (authStore.user(ROOT) === undefined) return errors.rootUserMissing
+  if (!authStore.isRoot(ROOT)) return errors.rootRoleMissing
+  authStore.setEnabled(true)
   return undefined
 }
 
-export function disableAuth(accounts: Accounts): void {
-  if (!accounts.enabled) return
-  accounts.setEnabled(false)
-  accounts.raiseRevision()
+export function disableAuth(authStore: AuthStore): void {
+  if (!authStore.enabled) return
+  authStore.setEnabled(false)
+  authStore.raiseRevision()
 }
 
 // Users
 
-export function addUser(accounts: Accounts, request: etcdserverpb.AuthUserAddRequest, hashNow: HashNow): Refusal {
+export function addUser(authStore: AuthStore, request: etcdserverpb.AuthUserAddRequest, hashNow: HashNow): Refusal {
   if (request.name === '') return errors.userNameEmpty
-  if (accounts.user(request.name) !== undefined) return errors.userExists
+  if (authStore.user(request.name) !== undefined) return errors.userExists
   const user = new authpb.User()
   user.name = bytesOfText(request.name)
   user.options = request.options ?? new authpb.UserAddOptions()
-  return storePassword(accounts, user, request, hashNow)
+  return storePassword(authStore, user, request, hashNow)
 }
 
-export function deleteUser(accounts: Accounts, name: string): Refusal {
-  if (accounts.enabled && name === ROOT) return errors.invalidAuthManagement
-  if (accounts.user(name) === undefined) return errors.userNotFound
-  accounts.deleteUser(name)
-  accounts.raiseRevision()
+export function deleteUser(authStore: AuthStore, name: string): Refusal {
+  if (authStore.enabled && name === ROOT) return errors.invalidAuthManagement
+  if (authStore.user(name) === undefined) return errors.userNotFound
+  authStore.deleteUser(name)
+  authStore.raiseRevision()
   return undefined
 }
 
 export function changePassword(
-  accounts: Accounts,
+  authStore: AuthStore,
   request: etcdserverpb.AuthUserChangePasswordRequest,
   hashNow: HashNow,
 ): Refusal {
-  const user = accounts.user(request.name)
-  return user === undefined ? errors.userNotFound : storePassword(accounts, copyOf(user), request, hashNow)
+  const user = authStore.user(request.name)
+  return user === undefined ? errors.userNotFound : storePassword(authStore, copyOf(user), request, hashNow)
 }
 
 /** Stores a password; `user` is owned. A user without password gets none. */
 function storePassword(
-  accounts: Accounts,
+  authStore: AuthStore,
   user: authpb.User,
   { password, hashedPassword }: { readonly password: string; readonly hashedPassword: string },
   hashNow: HashNow,
@@ -70,71 +70,71 @@ function storePassword(
     else if (BASE64.test(hashedPassword)) user.password = Buffer.from(hashedPassword, 'base64')
     else return errors.noPasswordUser
   }
-  accounts.putUser(user)
-  accounts.raiseRevision()
+  authStore.putUser(user)
+  authStore.raiseRevision()
   return undefined
 }
 
 const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/
 
 /** The role root needs no role object: its rights are not stored. */
-export function grantRole(accounts: Accounts, { user: name, role }: etcdserverpb.AuthUserGrantRoleRequest): Refusal {
-  const user = accounts.user(name)
+export function grantRole(authStore: AuthStore, { user: name, role }: etcdserverpb.AuthUserGrantRoleRequest): Refusal {
+  const user = authStore.user(name)
   if (user === undefined) return errors.userNotFound
-  if (role !== ROOT && accounts.role(role) === undefined) return errors.roleNotFound
+  if (role !== ROOT && authStore.role(role) === undefined) return errors.roleNotFound
   if (user.roles.includes(role)) return undefined
-  putRoles(accounts, user, inByteOrder([...user.roles, role]))
-  accounts.raiseRevision()
+  putRoles(authStore, user, inByteOrder([...user.roles, role]))
+  authStore.raiseRevision()
   return undefined
 }
 
-export function revokeRole(accounts: Accounts, { name, role }: etcdserverpb.AuthUserRevokeRoleRequest): Refusal {
-  if (accounts.enabled && name === ROOT && role === ROOT) return errors.invalidAuthManagement
-  const user = accounts.user(name)
+export function revokeRole(authStore: AuthStore, { name, role }: etcdserverpb.AuthUserRevokeRoleRequest): Refusal {
+  if (authStore.enabled && name === ROOT && role === ROOT) return errors.invalidAuthManagement
+  const user = authStore.user(name)
   if (user === undefined) return errors.userNotFound
   if (!user.roles.includes(role)) return errors.roleNotGranted
   putRoles(
-    accounts,
+    authStore,
     user,
     user.roles.filter((granted) => granted !== role),
   )
-  accounts.raiseRevision()
+  authStore.raiseRevision()
   return undefined
 }
 
-function putRoles(accounts: Accounts, user: authpb.User, roles: string[]): void {
+function putRoles(authStore: AuthStore, user: authpb.User, roles: string[]): void {
   const changed = copyOf(user)
   changed.roles = roles
-  accounts.putUser(changed)
+  authStore.putUser(changed)
 }
 
 const copyOf = (user: authpb.User): authpb.User => Object.assign(new authpb.User(), user)
 
 // Roles
 
-export function addRole(accounts: Accounts, name: string): Refusal {
+export function addRole(authStore: AuthStore, name: string): Refusal {
   if (name === '') return errors.roleNameEmpty
-  if (accounts.role(name) !== undefined) return errors.roleExists
-  putPermissions(accounts, bytesOfText(name), [])
-  accounts.raiseRevision()
+  if (authStore.role(name) !== undefined) return errors.roleExists
+  putPermissions(authStore, bytesOfText(name), [])
+  authStore.raiseRevision()
   return undefined
 }
 
 /** Deletes a role and revokes it from all users. */
-export function deleteRole(accounts: Accounts, role: string): Refusal {
-  if (accounts.enabled && role === ROOT) return errors.invalidAuthManagement
-  if (accounts.role(role) === undefined) return errors.roleNotFound
-  accounts.deleteRole(role)
-  for (const name of accounts.userNames()) {
-    const user = accounts.user(name)
+export function deleteRole(authStore: AuthStore, role: string): Refusal {
+  if (authStore.enabled && role === ROOT) return errors.invalidAuthManagement
+  if (authStore.role(role) === undefined) return errors.roleNotFound
+  authStore.deleteRole(role)
+  for (const name of authStore.userNames()) {
+    const user = authStore.user(name)
     if (user?.roles.includes(role) !== true) continue
     putRoles(
-      accounts,
+      authStore,
       user,
       user.roles.filter((granted) => granted !== role),
     )
   }
-  accounts.raiseRevision()
+  authStore.raiseRevision()
   return undefined
 }
 
@@ -143,20 +143,20 @@ export function deleteRole(accounts: Accounts, role: string): Refusal {
  * new one is added. Of several with the same key, Go's sort decides which is the first, and later grants replace it.
  */
 export function grantPermission(
-  accounts: Accounts,
+  authStore: AuthStore,
   { name, perm }: etcdserverpb.AuthRoleGrantPermissionRequest,
 ): Refusal {
   if (perm === undefined) return errors.permissionNotGiven
   if (!isValid(perm)) return errors.invalidAuthManagement
-  const role = accounts.role(name)
+  const role = authStore.role(name)
   if (role === undefined) return errors.roleNotFound
   const granted = new authpb.Permission()
   granted.permType = perm.permType
   granted.key = copyBytes(perm.key)
   granted.rangeEnd = copyBytes(perm.rangeEnd)
   const permissions = withPermission(role.keyPermission, granted)
-  putPermissions(accounts, role.name, permissions)
-  accounts.raiseRevision()
+  putPermissions(authStore, role.name, permissions)
+  authStore.raiseRevision()
   return undefined
 }
 
@@ -169,21 +169,21 @@ function withPermission(permissions: readonly authpb.Permission[], granted: auth
 
 /** Tells whether the role has a permission for exactly the range of a grant that allows more than the grant. */
 export function hasWiderPermission(
-  accounts: Accounts,
+  authStore: AuthStore,
   { name, perm }: etcdserverpb.AuthRoleGrantPermissionRequest,
 ): boolean {
-  return perm !== undefined && isAnyWider(accounts.role(name)?.keyPermission ?? [], perm)
+  return perm !== undefined && isAnyWider(authStore.role(name)?.keyPermission ?? [], perm)
 }
 
 /** Tells whether the role would still have such a permission after the grant, which is valid. */
 export function keepsWiderPermission(
-  accounts: Accounts,
+  authStore: AuthStore,
   { name, perm }: etcdserverpb.AuthRoleGrantPermissionRequest,
 ): boolean {
   return (
     perm !== undefined &&
     isValid(perm) &&
-    isAnyWider(withPermission(accounts.role(name)?.keyPermission ?? [], perm), perm)
+    isAnyWider(withPermission(authStore.role(name)?.keyPermission ?? [], perm), perm)
   )
 }
 
@@ -198,11 +198,11 @@ const isValid = ({ key, rangeEnd }: Ranged): boolean => key.length > 0 && !isTur
  * earlier releases keep that order. `isRevokedFirst`: the range is revoked before the grant.
  */
 export function reordersPermissions(
-  accounts: Accounts,
+  authStore: AuthStore,
   { name, perm }: etcdserverpb.AuthRoleGrantPermissionRequest,
   isRevokedFirst: boolean,
 ): boolean {
-  const role = accounts.role(name)
+  const role = authStore.role(name)
   if (role === undefined || perm === undefined) return false
   const before = role.keyPermission.filter((permission) => !isRevokedFirst || !isSameRange(permission, perm))
   const permissions = withPermission(before, perm)
@@ -211,21 +211,21 @@ export function reordersPermissions(
 }
 
 /** Revokes the permission with exactly this range, not with a part of it. */
-export function revokePermission(accounts: Accounts, request: etcdserverpb.AuthRoleRevokePermissionRequest): Refusal {
-  const role = accounts.role(request.role)
+export function revokePermission(authStore: AuthStore, request: etcdserverpb.AuthRoleRevokePermissionRequest): Refusal {
+  const role = authStore.role(request.role)
   if (role === undefined) return errors.roleNotFound
   const left = role.keyPermission.filter((permission) => !isSameRange(permission, request))
   if (left.length === role.keyPermission.length) return errors.permissionNotGranted
-  putPermissions(accounts, role.name, left)
-  accounts.raiseRevision()
+  putPermissions(authStore, role.name, left)
+  authStore.raiseRevision()
   return undefined
 }
 
-function putPermissions(accounts: Accounts, name: Uint8Array, permissions: authpb.Permission[]): void {
+function putPermissions(authStore: AuthStore, name: Uint8Array, permissions: authpb.Permission[]): void {
   const role = new authpb.Role()
   role.name = name
   role.keyPermission = permissions
-  accounts.putRole(role)
+  authStore.putRole(role)
 }
 
 interface Ranged {

@@ -13,7 +13,7 @@ const REVISION = Buffer.from('authRevision')
 /** Auth revision of a store that never had a user. */
 export const FIRST_REVISION = 1
 
-export class Accounts {
+export class AuthStore {
   readonly #sink: RowSink
   #users = new Map<string, authpb.User>()
   #roles = new Map<string, authpb.Role>()
@@ -122,7 +122,7 @@ export class Accounts {
   }
 
   /** Takes over the state of `next`, which must not be used afterwards. */
-  adopt(next: Accounts): void {
+  adopt(next: AuthStore): void {
     this.#changes++
     this.#users = next.#users
     this.#roles = next.#roles

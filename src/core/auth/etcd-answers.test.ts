@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { authpb, etcdserverpb } from '../../proto/index.js'
 import { addRole, addUser, enableAuth, grantPermission, grantRole, revokePermission, revokeRole } from './index.js'
-import { Accounts } from './accounts.js'
+import { AuthStore } from './accounts.js'
 import { goSorted } from './go-sort.js'
 import { Permissions } from './permissions.js'
 
@@ -23,51 +23,51 @@ const endOf = (text: string): Buffer => Buffer.from(text === '*' ? '\0' : text =
 const make = <T extends object>(type: new () => T, fields: Partial<T>): T => Object.assign(new type(), fields)
 
 class World {
-  readonly accounts = new Accounts({ put: () => undefined, delete: () => undefined })
+  readonly authStore = new AuthStore({ put: () => undefined, delete: () => undefined })
   readonly #permissions: Permissions
 
   constructor(release: number) {
-    this.#permissions = new Permissions(this.accounts, { keysOf: () => [], ids: () => [] }, () => release)
+    this.#permissions = new Permissions(this.authStore, { keysOf: () => [], ids: () => [] }, () => release)
     const options = make(authpb.UserAddOptions, { noPassword: true })
     for (const name of ['root', 'u']) {
-      addUser(this.accounts, make(etcdserverpb.AuthUserAddRequest, { name, options }), () => Buffer.alloc(0))
+      addUser(this.authStore, make(etcdserverpb.AuthUserAddRequest, { name, options }), () => Buffer.alloc(0))
     }
-    grantRole(this.accounts, make(etcdserverpb.AuthUserGrantRoleRequest, { user: 'root', role: 'root' }))
-    enableAuth(this.accounts)
+    grantRole(this.authStore, make(etcdserverpb.AuthUserGrantRoleRequest, { user: 'root', role: 'root' }))
+    enableAuth(this.authStore)
   }
 
   /** Performs one line, and returns what etcd printed behind it. */
   answer([verb, role = '', ...fields]: string[]): string {
-    const { accounts } = this
+    const { authStore } = this
     const done = (refusal: object | undefined): string => (refusal === undefined ? 'ok' : 'refused')
     switch (verb) {
       case 'add':
-        return done(addRole(accounts, role))
+        return done(addRole(authStore, role))
       case 'give':
-        return done(grantRole(accounts, make(etcdserverpb.AuthUserGrantRoleRequest, { user: 'u', role })))
+        return done(grantRole(authStore, make(etcdserverpb.AuthUserGrantRoleRequest, { user: 'u', role })))
       case 'take':
-        return done(revokeRole(accounts, make(etcdserverpb.AuthUserRevokeRoleRequest, { name: 'u', role })))
+        return done(revokeRole(authStore, make(etcdserverpb.AuthUserRevokeRoleRequest, { name: 'u', role })))
       case 'store': {
         // Ranges that old versions of etcd granted.
         const keyPermission = fields[0]!.split(',').map(([type, key, end]) => {
           const range = { key: endOf(key!), rangeEnd: endOf(end!) }
           return make(authpb.Permission, { permType: Number(type), ...range })
         })
-        accounts.putRole(make(authpb.Role, { name: Buffer.from(role), keyPermission }))
-        accounts.raiseRevision()
+        authStore.putRole(make(authpb.Role, { name: Buffer.from(role), keyPermission }))
+        authStore.raiseRevision()
         return 'ok'
       }
       case 'revoke': {
         const range = { key: Buffer.from(fields[0]!), rangeEnd: endOf(fields[1]!) }
-        return done(revokePermission(accounts, make(etcdserverpb.AuthRoleRevokePermissionRequest, { role, ...range })))
+        return done(revokePermission(authStore, make(etcdserverpb.AuthRoleRevokePermissionRequest, { role, ...range })))
       }
       case 'grant': {
         const range = { key: Buffer.from(fields[1]!), rangeEnd: endOf(fields[2]!) }
         const perm = make(authpb.Permission, { permType: Number(fields[0]), ...range })
-        return done(grantPermission(accounts, make(etcdserverpb.AuthRoleGrantPermissionRequest, { name: role, perm })))
+        return done(grantPermission(authStore, make(etcdserverpb.AuthRoleGrantPermissionRequest, { name: role, perm })))
       }
       case 'role':
-        return [accounts.revision, ...accounts.role(role)!.keyPermission.map(shown)].join(' ')
+        return [authStore.revision, ...authStore.role(role)!.keyPermission.map(shown)].join(' ')
       case 'may':
         return `${this.#rights(etcdserverpb.RangeRequest)} ${this.#rights(etcdserverpb.DeleteRangeRequest)}`
       default:
@@ -77,7 +77,7 @@ class World {
 
   /** One bit for each range of `KEYS` and `ENDS`. */
   #rights(type: new () => etcdserverpb.RangeRequest | etcdserverpb.DeleteRangeRequest): string {
-    const caller = { kind: 'user', name: 'u', authRevision: this.accounts.revision } as const
+    const caller = { kind: 'user', name: 'u', authRevision: this.authStore.revision } as const
     const bits = KEYS.flatMap((key) =>
       ENDS.map((end) => make(type, { key: Buffer.from(key), rangeEnd: endOf(end) })).map((request) =>
         this.#permissions.check(caller, request) === undefined ? '1' : '0',

@@ -3,8 +3,16 @@
 
 import type { Caller, Status } from '../../env/index.js'
 import type { Key, LeaseId } from '../../base/index.js'
-import { type AccessVisitor, type Right, authpb, errors, etcdserverpb, needOf, requestKindOf } from '../../proto/index.js'
-import type { Accounts } from './accounts.js'
+import {
+  type AccessVisitor,
+  type Right,
+  authpb,
+  errors,
+  etcdserverpb,
+  needOf,
+  requestKindOf,
+} from '../../proto/index.js'
+import type { AuthStore } from './accounts.js'
 import { KeyRangeUnion, rangeOf, singleKey } from './key-ranges.js'
 import type { KeyRange } from './range-tree.js'
 
@@ -30,7 +38,7 @@ export type KeyVerdict = Status | undefined | PendingVerdict
 export const isPending = (verdict: KeyVerdict): verdict is PendingVerdict => verdict !== undefined && 'next' in verdict
 
 export class Permissions {
-  readonly #accounts: Accounts
+  readonly #authStore: AuthStore
   readonly #leases: LeaseKeys
   readonly #release: () => number
   /** Rights by user, as of `#changes` changes of the accounts and for `#ordersEnds`. */
@@ -39,8 +47,8 @@ export class Permissions {
   #ordersEnds = true
 
   /** `release` returns the minor version of the etcd 3 whose members judge alike. */
-  constructor(accounts: Accounts, leases: LeaseKeys, release: () => number) {
-    this.#accounts = accounts
+  constructor(authStore: AuthStore, leases: LeaseKeys, release: () => number) {
+    this.#authStore = authStore
     this.#leases = leases
     this.#release = release
   }
@@ -50,7 +58,7 @@ export class Permissions {
    * name a lease need `beginCheck`.
    */
   check(caller: Caller, request: object): Status | undefined {
-    if (!this.#accounts.enabled) return undefined
+    if (!this.#authStore.enabled) return undefined
     return this.checkNeed(caller, request) ?? this.checkKeys(caller, request)
   }
 
@@ -61,7 +69,7 @@ export class Permissions {
 
   /** Like `check`, without the keys. */
   checkNeed(caller: Caller, request: object): Status | undefined {
-    if (!this.#accounts.enabled || caller.kind === 'member') return undefined
+    if (!this.#authStore.enabled || caller.kind === 'member') return undefined
     if (caller.kind === 'unknown') return errors.invalidAuthToken
     const need = needOf(request)
     if (need === 'nothing') return undefined
@@ -82,8 +90,8 @@ export class Permissions {
 
   /** Like `beginCheck`, only for the keys. `leases` are the applied ones by default. */
   beginKeyCheck(caller: Caller, request: object, leases = this.#leases): KeyVerdict {
-    if (!this.#accounts.enabled || caller.kind === 'member') return undefined
-    const check = new KeyCheck(this.#accounts, leases, caller, (name) => this.#rightsOf(name))
+    if (!this.#authStore.enabled || caller.kind === 'member') return undefined
+    const check = new KeyCheck(this.#authStore, leases, caller, (name) => this.#rightsOf(name))
     requestKindOf(request).visitKeys?.(request, check)
     return check.refusal ?? (check.isComplete ? undefined : check.restSteps())
   }
@@ -93,16 +101,16 @@ export class Permissions {
    * revision is that of another history, or of a leader that this member lags behind (etcd's `doSerialize`).
    */
   checkRead(caller: Caller, request: object): Status | undefined {
-    if (!this.#accounts.enabled) return undefined
-    const isOther = caller.kind === 'user' && caller.authRevision !== this.#accounts.revision
+    if (!this.#authStore.enabled) return undefined
+    const isOther = caller.kind === 'user' && caller.authRevision !== this.#authStore.revision
     return this.check(caller, request) ?? (isOther ? errors.authRevisionOld : undefined)
   }
 
   /** Checks a user who was identified earlier against the users and roles of now. */
   checkReader(name: string, range: KeyRange): Status | undefined {
-    const accounts = this.#accounts
-    if (!accounts.enabled || accounts.isRoot(name)) return undefined
-    return accounts.user(name) !== undefined && this.#rightsOf(name).read.covers(range)
+    const authStore = this.#authStore
+    if (!authStore.enabled || authStore.isRoot(name)) return undefined
+    return authStore.user(name) !== undefined && this.#rightsOf(name).read.covers(range)
       ? undefined
       : errors.permissionDenied
   }
@@ -110,28 +118,28 @@ export class Permissions {
   /** The caller's auth revision does not matter here, as in etcd: root can repair accounts while others change them. */
   #checkRoot(name: string): Status | undefined {
     if (name === '') return errors.userNameEmpty
-    if (this.#accounts.user(name) === undefined) return errors.userNotFound
-    return this.#accounts.isRoot(name) ? undefined : errors.permissionDenied
+    if (this.#authStore.user(name) === undefined) return errors.userNotFound
+    return this.#authStore.isRoot(name) ? undefined : errors.permissionDenied
   }
 
   #isOwn(name: string, request: object): boolean {
     if (request instanceof etcdserverpb.AuthUserGetRequest) return request.name === name
     if (request instanceof etcdserverpb.AuthRoleGetRequest) {
-      return this.#accounts.user(name)?.roles.includes(request.role) === true
+      return this.#authStore.user(name)?.roles.includes(request.role) === true
     }
     return false
   }
 
   #rightsOf(name: string): Rights {
     const ordersEnds = this.#release() >= FIRST_ORDERING_ENDS
-    if (this.#changes !== this.#accounts.changes || this.#ordersEnds !== ordersEnds) {
+    if (this.#changes !== this.#authStore.changes || this.#ordersEnds !== ordersEnds) {
       this.#rights.clear()
       this.#ordersEnds = ordersEnds
-      this.#changes = this.#accounts.changes
+      this.#changes = this.#authStore.changes
     }
     let rights = this.#rights.get(name)
     if (rights === undefined) {
-      rights = unitedRights(this.#accounts, name, ordersEnds)
+      rights = unitedRights(this.#authStore, name, ordersEnds)
       this.#rights.set(name, rights)
     }
     return rights
@@ -149,10 +157,10 @@ const nameOf = (caller: Caller): string => (caller.kind === 'user' ? caller.name
 type Rights = Readonly<Record<Right, KeyRangeUnion>>
 
 /** Returns the combined rights of a user's roles; missing roles allow nothing. */
-function unitedRights(accounts: Accounts, name: string, ordersEnds: boolean): Rights {
+function unitedRights(authStore: AuthStore, name: string, ordersEnds: boolean): Rights {
   const ranges: Record<Right, KeyRange[]> = { read: [], write: [] }
-  for (const role of accounts.user(name)?.roles ?? []) {
-    for (const { permType, key, rangeEnd } of accounts.role(role)?.keyPermission ?? []) {
+  for (const role of authStore.user(name)?.roles ?? []) {
+    for (const { permType, key, rangeEnd } of authStore.role(role)?.keyPermission ?? []) {
       const range = rangeOf(key, rangeEnd)
       if (permType === PermissionType.READ || permType === PermissionType.READWRITE) ranges.read.push(range)
       if (permType === PermissionType.WRITE || permType === PermissionType.READWRITE) ranges.write.push(range)
@@ -162,7 +170,7 @@ function unitedRights(accounts: Accounts, name: string, ordersEnds: boolean): Ri
 }
 
 class KeyCheck implements AccessVisitor {
-  readonly #accounts: Accounts
+  readonly #authStore: AuthStore
   readonly #leases: LeaseKeys
   readonly #caller: Caller
   readonly #rightsOf: (name: string) => Rights
@@ -173,8 +181,8 @@ class KeyCheck implements AccessVisitor {
   #visited = 0
   refusal: Status | undefined
 
-  constructor(accounts: Accounts, leases: LeaseKeys, caller: Caller, rightsOf: (name: string) => Rights) {
-    this.#accounts = accounts
+  constructor(authStore: AuthStore, leases: LeaseKeys, caller: Caller, rightsOf: (name: string) => Rights) {
+    this.#authStore = authStore
     this.#leases = leases
     this.#caller = caller
     this.#rightsOf = rightsOf
@@ -229,16 +237,16 @@ class KeyCheck implements AccessVisitor {
 
   /** Root may use every lease, whatever auth revision it was checked at. */
   #looksAtLeases(): boolean {
-    return this.#caller.kind !== 'user' || !this.#accounts.isRoot(this.#caller.name)
+    return this.#caller.kind !== 'user' || !this.#authStore.isRoot(this.#caller.name)
   }
 
   #identify(): Rights | 'all' | undefined {
     const caller = this.#caller
     if (caller.kind === 'unknown') this.refusal = errors.invalidAuthToken
     else if (caller.kind !== 'user' || caller.authRevision === 0) this.refusal = errors.userNameEmpty
-    else if (caller.authRevision < this.#accounts.revision) this.refusal = errors.authRevisionOld
-    else if (this.#accounts.user(caller.name) === undefined) this.refusal = errors.permissionDenied
-    else return this.#accounts.isRoot(caller.name) ? 'all' : this.#rightsOf(caller.name)
+    else if (caller.authRevision < this.#authStore.revision) this.refusal = errors.authRevisionOld
+    else if (this.#authStore.user(caller.name) === undefined) this.refusal = errors.permissionDenied
+    else return this.#authStore.isRoot(caller.name) ? 'all' : this.#rightsOf(caller.name)
     return undefined
   }
 }

@@ -1,4 +1,4 @@
-// Rows in memory, counted metrics and reproducible random numbers, for the tests of this folder.
+// Rows in memory, counted metrics and reproducible random numbers, for the tests of this directory.
 
 import type { Key, LeaseId } from '../../base/index.js'
 import type { Bucket, Metrics, RowSink } from '../../env/index.js'

@@ -1,4 +1,4 @@
-// Rebuilds the index from the outlines of the bucket `key`: of an existing store, or of a new one while its rows arrive.
+// Rebuilds the index from the hints of the bucket `key`: of an existing store, or of a new one while its rows arrive.
 
 import { type Key, type LeaseId, NO_LEASE } from '../../base/index.js'
 import type { Backend, BackendSlice, Logger } from '../../env/index.js'
@@ -8,7 +8,7 @@ import { CorruptStore } from './corrupt-store.js'
 import { KeyIndex } from './key-index.js'
 import { KeyRecord } from './key-record.js'
 import { sortKeySteps } from './key-sort.js'
-import { type ChunkOutline, outlineOf, OutlineReader, outlinesOf } from './outline.js'
+import { type ChunkHint, hintOf, HintReader, hintsOf } from './hint.js'
 import { compareRevisions, REVISION_KEY_BYTES, TOMBSTONE_KEY_BYTES } from './revision-key.js'
 import { RevisionLog } from './revision-log.js'
 import type { RowMemory } from './row-memory.js'
@@ -44,7 +44,7 @@ export class Restore {
   readonly log: RevisionLog
   readonly #backend: Backend
   readonly #logger: Logger
-  readonly #reader = new OutlineReader((chunk) => this.#chunk(chunk))
+  readonly #reader = new HintReader((chunk) => this.#chunk(chunk))
   readonly #record = new KeyRecord(this.index.records)
   readonly #indexesAtOnce: boolean
   /** Record ids of keys that are not in the index yet. */
@@ -74,11 +74,11 @@ export class Restore {
     return this.#leases.size
   }
 
-  /** Reads all outlines of the backend. `onAdded` may end that by throwing. @throws CorruptStore */
-  async scan(onAdded?: (outlines: readonly Uint8Array[]) => void): Promise<void> {
-    for await (const outlines of outlinesOf(this.#backend)) {
-      this.#reader.add(outlines)
-      onAdded?.(outlines)
+  /** Reads all hints of the backend. `onAdded` may end that by throwing. @throws CorruptStore */
+  async scan(onAdded?: (hints: readonly Uint8Array[]) => void): Promise<void> {
+    for await (const hints of hintsOf(this.#backend)) {
+      this.#reader.add(hints)
+      onAdded?.(hints)
     }
     this.#reader.end()
   }
@@ -88,7 +88,7 @@ export class Restore {
    * order.
    */
   add(slice: BackendSlice): void {
-    this.#reader.add(slice.map(outlineOf))
+    this.#reader.add(slice.map(hintOf))
   }
 
   /** Called after the last row. @throws CorruptStore */
@@ -96,7 +96,7 @@ export class Restore {
     this.#reader.end()
   }
 
-  #chunk(chunk: ChunkOutline): void {
+  #chunk(chunk: ChunkHint): void {
     chunk.next()
     const { main, sub, dead } = chunk
     if (compareRevisions(this.#lastMain, this.#lastSub, main, sub) >= 0)
@@ -117,7 +117,7 @@ export class Restore {
     this.log.adopt(main, sub, chunk.rowBytes, deadCount, deadBytes, deadRowBytes)
   }
 
-  #put(key: Key, { main, sub, createRevision, version, lease, valueBytes }: ChunkOutline): void {
+  #put(key: Key, { main, sub, createRevision, version, lease, valueBytes }: ChunkHint): void {
     let id = this.#idOf(key)
     if (id === undefined) this.#enter(key, (id = this.index.records.add(key, createRevision, version, main, sub)))
     else this.index.putAgain(this.#record.moveTo(id), main, sub)
@@ -129,7 +129,7 @@ export class Restore {
     else if (this.#leases.size > 0) this.#leases.delete(key)
   }
 
-  #tombstone(key: Key, { main, sub }: ChunkOutline): void {
+  #tombstone(key: Key, { main, sub }: ChunkHint): void {
     const id = this.#idOf(key)
     if (id === undefined) this.#enter(key, this.index.records.addTombstone(key, main, sub))
     else if (this.#record.moveTo(id).live) this.index.tombstone(this.#record, main, sub)

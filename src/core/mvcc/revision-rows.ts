@@ -5,7 +5,7 @@ import { concatBytes, EMPTY_BYTES } from '../../base/index.js'
 import type { RowSink, RowSource } from '../../env/index.js'
 import { CHUNK_BYTES, CHUNK_ENTRY_BYTES, ChunkBuilder, ChunkView, isDead, isDeadRowKey } from './chunk.js'
 import { lostPutsOf } from './lost-puts.js'
-import { OutlineReader } from './outline.js'
+import { HintReader } from './hint.js'
 import { isTombstoneKey, mainOf, REVISION_KEY_BYTES, revisionKey, subOf, TOMBSTONE_KEY_BYTES } from './revision-key.js'
 
 export interface RevisionRow {
@@ -67,7 +67,7 @@ export const measureRevisions = async (
   row: (keyBytes: number, valueBytes: number) => void,
 ): Promise<void> => {
   const lost = await lostPutsOf(source)
-  await new OutlineReader((chunk) => {
+  await new HintReader((chunk) => {
     while (chunk.next()) {
       if (chunk.isDead || lost.has(chunk.main, chunk.sub)) continue
       row(chunk.isTombstone ? TOMBSTONE_KEY_BYTES : REVISION_KEY_BYTES, chunk.valueBytes)

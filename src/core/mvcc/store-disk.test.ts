@@ -5,12 +5,12 @@ import { leaseId, NO_LEASE } from '../../base/index.js'
 import { seededRandom } from '../../base/testing.js'
 import { type Backend, silentLogger } from '../../env/index.js'
 import { nodeFileSystem, systemClock } from '../../host/index.js'
-import { temporaryFolder } from '../../host/testing.js'
+import { temporaryDirectory } from '../../host/testing.js'
 import { openDiskStore } from '../../storage/index.js'
 import { quickClock } from '../../env/testing.js'
 import { hashBackend } from './backend-hash.js'
 import { OPEN_END } from './key-index.js'
-import { outlineOf } from './outline.js'
+import { hintOf } from './hint.js'
 import { RangeQuery } from './range.js'
 import type { Store } from './store.js'
 import { deleteRange, commit, key, MemoryBackend, openStore, sweep, rangeOf } from './testing.js'
@@ -41,7 +41,7 @@ const play = async (store: Store, backend: Backend, round: number): Promise<void
 }
 
 t.test('a store on disk is the same after every restart', async (t) => {
-  const path = join(temporaryFolder(t), 'store')
+  const path = join(temporaryDirectory(t), 'store')
   const memory = new MemoryBackend()
   let expected = await openStore(memory)
   for (let round = 0; round < ROUNDS; round++) {
@@ -49,7 +49,7 @@ t.test('a store on disk is the same after every restart', async (t) => {
       fs: nodeFileSystem(),
       clock: systemClock,
       logger: silentLogger,
-      outlineOf,
+      hintOf,
       syncWrites: false,
       fileBytes: 200_000,
     })

@@ -5,8 +5,8 @@ import { join } from 'node:path'
 import t from 'tap'
 import { Interaction } from './testing/interaction.js'
 
-const folder = join(import.meta.dirname, '../../../src/core/raft/testdata')
-const names = readdirSync(folder).filter((name) => name.endsWith('.txt'))
+const directory = join(import.meta.dirname, '../../../src/core/raft/testdata')
+const names = readdirSync(directory).filter((name) => name.endsWith('.txt'))
 
 /**
  * Runs a script and returns it with each block's output replaced by the current one. Blocks are separated by blank
@@ -30,7 +30,7 @@ const play = (script: string): string => {
 
 for (const name of names) {
   t.test(name.replace('.txt', '').replaceAll('-', ' '), async (t) => {
-    const path = join(folder, name)
+    const path = join(directory, name)
     const script = readFileSync(path, 'utf8')
     const played = play(script)
     if (process.env['REWRITE'] !== undefined) writeFileSync(path, played)

@@ -3,7 +3,7 @@
 
 import type { Membership } from '../../core/apply/index.js'
 import { type MemberId, hexId } from '../../base/index.js'
-import type { Clock, Journal, Status } from '../../env/index.js'
+import type { Clock, EventHistory, Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
 import type { Leadership } from '../consensus/leadership.js'
 import type { LinkActivity } from './connectivity.js'
@@ -25,7 +25,7 @@ export interface AbsencesHost {
   readonly membership: Pick<Membership, 'members'>
   readonly links: LinkActivity
   readonly clock: Pick<Clock, 'monotonicMs'>
-  readonly journal: Journal
+  readonly eventHistory: EventHistory
   readonly leadership: Pick<Leadership, 'isLeader'>
   readonly own: OwnChanges
 }
@@ -57,28 +57,28 @@ export class Absences {
     }
     if (removeAfterMs === 0) return
     if (leadership.isLeader) void this.#removeNext()
-    else this.#host.journal.waits(TASK, undefined)
+    else this.#host.eventHistory.waits(TASK, undefined)
   }
 
   async #removeNext(): Promise<void> {
-    const { journal, own } = this.#host
-    if (this.#dueMembers().length === 0) return journal.waits(TASK, undefined)
+    const { eventHistory, own } = this.#host
+    if (this.#dueMembers().length === 0) return eventHistory.waits(TASK, undefined)
     let removed: MemberRecord | undefined
     const refusal = await own.run(async (): Promise<Status | undefined> => {
       const due = this.#dueMembers()
       const next = due.find(({ isLearner }) => isLearner) ?? due[0]
       if (next === undefined) return undefined
       const why = next.isLearner ? undefined : this.#whyNot(due)
-      journal.waits(TASK, why)
+      eventHistory.waits(TASK, why)
       if (why !== undefined) return undefined
       const failed = await own.remove(next.id)
       if (failed === undefined) removed = next
       return failed
     })
     const isBusy = refusal === errors.tooManyRequests || refusal === errors.notLeader
-    if (refusal !== undefined && !isBusy) journal.waits(TASK, refusal.message)
+    if (refusal !== undefined && !isBusy) eventHistory.waits(TASK, refusal.message)
     if (removed === undefined) return
-    journal.did('removed a member that was away for too long', {
+    eventHistory.did('removed a member that was away for too long', {
       'removed-member-id': hexId(removed.id),
       'removed-member-name': removed.name,
       'removed-member-peer-urls': removed.peerUrls,

@@ -103,7 +103,7 @@ export class ClusterVersion {
     if (membership.members().length === 1) await looked
   }
 
-  /** Called several times a second: a member of etcd may leave before the next check. */
+  /** Called several times a second: an etcd member may leave before the next check. */
   tick(): void {
     const { etcdMembers, held } = this.#options
     if (etcdMembers.any) void held.hold()
@@ -205,7 +205,7 @@ export class ClusterVersion {
   }
 
   /**
-   * Holds the cluster's version beside members of etcd, and wherever the leader holds it: then it stays held when those
+   * Holds the cluster's version beside etcd members, and wherever the leader holds it: then it stays held when those
    * who met etcd have left. A leader learns it from the answers of all others.
    */
   async #learnHold(): Promise<void> {

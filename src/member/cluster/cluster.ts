@@ -2,7 +2,7 @@
 
 import type { ConfigDecision, Membership, RowBuffer } from '../../core/apply/index.js'
 import { type ClusterId, type MemberId, NO_MEMBER, type Term } from '../../base/index.js'
-import type { Backend, Clock, Journal, LabelledMetrics, Logger, PeerNetwork, Status } from '../../env/index.js'
+import type { Backend, Clock, EventHistory, LabelledMetrics, Logger, PeerNetwork, Status } from '../../env/index.js'
 import type { Store } from '../../core/mvcc/index.js'
 import { errors, raftpb } from '../../proto/index.js'
 import type { ClusterApi, JoinRequest, MemberAddOutcome, MembersOutcome, Replacement } from '../api.js'
@@ -55,7 +55,7 @@ export interface ClusterOptions {
   readonly network: Pick<PeerNetwork<never>, 'query' | 'activeSinceMs' | 'isEtcd'>
   readonly clock: Clock
   readonly logger: Logger
-  readonly journal: Journal
+  readonly eventHistory: EventHistory
   readonly metrics: LabelledMetrics
   readonly ids: RequestIds
   readonly driver: RaftDriver

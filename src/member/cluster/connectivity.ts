@@ -1,4 +1,4 @@
-// Time for which this member has been connected to others, as health checks and time-outs use it (etcd
+// Time for which this member has been connected to others, as health checks and timeouts use it (etcd
 // server/etcdserver/util.go).
 
 import type { MemberId } from '../../base/index.js'

@@ -115,7 +115,7 @@ t.test('the initial check fails only for a different hash of the same compaction
   t.same(asked, ['2@10', '3@10'])
 })
 
-t.test('members of etcd have a hash of their own, without the puts that etcd loses', async (t) => {
+t.test('etcd members have a hash of their own, without the puts that etcd loses', async (t) => {
   for (const [isEtcd, alarms] of [
     [true, []],
     [false, [3n]],
@@ -216,7 +216,7 @@ t.test('checks run periodically, on the leader only, one at a time', async (t) =
   t.equal(off.clock.timers, 0)
 })
 
-t.test('hashes of compactions are compared with members of etcd only on request', async (t) => {
+t.test('hashes of compactions are compared with etcd members only on request', async (t) => {
   for (const compactHashBesideEtcd of [false, true]) {
     const { clock, checks, asked, state } = setup([ok(7)], undefined, { compactHashMs: 1000, compactHashBesideEtcd })
     state.etcd = true

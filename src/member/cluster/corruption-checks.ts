@@ -20,14 +20,14 @@ export interface CorruptionOptions {
   readonly periodMs: number
   /** Interval at which the leader compares hashes of compacted revisions; 0 disables it. */
   readonly compactHashMs: number
-  /** Compare hashes of compacted revisions with members of etcd too; default false. */
+  /** Compare hashes of compacted revisions with etcd members too; default false. */
   readonly compactHashBesideEtcd?: boolean
 }
 
 /** This member's data differs from that of its cluster. The message is etcd's. */
 export class DataInconsistent extends Error {
   override readonly name = 'DataInconsistent'
-  /** True when all other members agree with each other, and can rebuild this one: members of etcd cannot. */
+  /** True when all other members agree with each other, and can rebuild this one: etcd members cannot. */
   readonly isAlone: boolean
   constructor(id: MemberId, isAlone: boolean) {
     super(`${hexId(id)} found data inconsistency with peers`)
@@ -60,7 +60,7 @@ export class CorruptionChecks {
   readonly #timers: Timer[] = []
   /** Highest compaction revision found equal on all members. */
   #checkedRevision = 0
-  #underWay = false
+  #inFlight = false
 
   constructor(host: CorruptionHost) {
     this.#host = host
@@ -231,14 +231,14 @@ export class CorruptionChecks {
 
   /** Runs `check` on the leader only, and one at a time, since hashing reads every key. */
   async #alone(check: () => Promise<void>): Promise<void> {
-    if (this.#underWay || !this.#host.leadership.isLeader) return
-    this.#underWay = true
+    if (this.#inFlight || !this.#host.leadership.isLeader) return
+    this.#inFlight = true
     try {
       await check()
     } catch (error) {
       this.#host.logger.warn('failed to check hash KV', { error })
     } finally {
-      this.#underWay = false
+      this.#inFlight = false
     }
   }
 }
@@ -259,7 +259,7 @@ function oddOneOf(self: MemberId, own: HashKvResult, answers: readonly Answer[])
 
 /** `hash` is the one that all members of this program have, whatever their release. */
 interface OwnHash extends HashKvResult {
-  /** Hash that members of etcd have of the same keys. */
+  /** Hash that etcd members have of the same keys. */
   readonly etcdHash: number
 }
 

@@ -69,7 +69,7 @@ export class Downgrades implements DowngradeApi {
   }
 
   /**
-   * Ends the time at an older version, whether a downgrade or members of etcd began it. Differs: etcd reports success
+   * Ends the time at an older version, whether a downgrade or etcd members began it. Differs: etcd reports success
    * even when it could not find out or could not end the downgrade.
    */
   async cancel(): Promise<DowngradeOutcome> {

@@ -8,7 +8,10 @@ t.test('logs once when own ways go off, and once when they go on again', async (
   const logger = new LogLines()
   const members = [1n, 2n, 3n].map((id) => ({
     id: id as MemberId,
-    ...{ peerUrls: [], clientUrls: [], isLearner: false, name: '' },
+    peerUrls: [],
+    clientUrls: [],
+    isLearner: false,
+    name: '',
   }))
   const one = new EtcdMembers({
     membership: { members: () => members },
@@ -27,5 +30,5 @@ t.test('logs once when own ways go off, and once when they go on again', async (
     one.check()
     t.same([one.ids(), one.any, logger.lines.length], [ids, ids.length > 0, lines])
   }
-  t.match(logger.lines, [/^info members of etcd take part/, /^info no member of etcd is left/])
+  t.match(logger.lines, [/^info etcd members take part/, /^info no etcd member is left/])
 })

@@ -1,4 +1,4 @@
-// Members of etcd in this cluster. While there are some, this server does without its own ways that they cannot take
+// etcd members in this cluster. While there are some, this server does without its own ways that they cannot take
 // part in: rebuilding members, and comparing the hashes of compactions unless the operator asks for it.
 
 import type { Membership } from '../../core/apply/index.js'
@@ -12,9 +12,9 @@ export interface EtcdMembersOptions {
 }
 
 const OFF =
-  'members of etcd take part in this cluster: members are not rebuilt by themselves, ' +
+  'etcd members take part in this cluster: members are not rebuilt by themselves, ' +
   'and hashes of compactions are compared only with --feature-gates=CompactHashCheck=true'
-const ON = 'no member of etcd is left: members are rebuilt and hashes of compactions compared again'
+const ON = 'no etcd member is left: members are rebuilt and hashes of compactions compared again'
 
 export class EtcdMembers {
   readonly #options: EtcdMembersOptions

@@ -1,4 +1,4 @@
-// The cluster version that this member holds. A cluster that has or had members of etcd keeps their version, so that
+// The cluster version that this member holds. A cluster that has or had etcd members keeps their version, so that
 // they can come back, until an operator raises it (docs/internals/design/0019-beside-etcd.md).
 //
 // Invariant: the mark names a version, and counts only while the cluster has that one. So raising the cluster ends the
@@ -71,7 +71,7 @@ export class HeldVersion {
     if (held === undefined) logger.info('the cluster version is not held any more')
     else {
       logger.info(
-        'the cluster keeps its version, so that older members of etcd can come back; ' +
+        'the cluster keeps its version, so that older etcd members can come back; ' +
           'once that is not needed any more, "etcdctl downgrade cancel" raises it',
         { 'cluster-version': shortVersion(held), 'server-version': serverVersion },
       )

@@ -148,7 +148,7 @@ t.test('refuses incomplete requests, and those that it must not serve', async (t
   }
   t.equal(await ask(requestOf(40n, 4n, { isRunning: true })), errors.memberNotFound.message)
   leader.state.etcd = true
-  t.match(await ask(requestOf(40n, 4n)), /members of etcd take part/)
+  t.match(await ask(requestOf(40n, 4n)), /etcd members take part/)
   leader.state.leads = false
   t.equal(await ask(requestOf(40n, 4n)), errors.notLeader.message)
   t.equal(leader.state.changes, 0)

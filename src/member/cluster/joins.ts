@@ -6,7 +6,7 @@
 
 import { type Membership, sharesUrl } from '../../core/apply/index.js'
 import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
-import { type Clock, Code, type Journal, type Status } from '../../env/index.js'
+import { type Clock, Code, type EventHistory, type Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
 import type { JoinRequest, MembersOutcome } from '../api.js'
 import type { Absences } from './absences.js'
@@ -30,7 +30,7 @@ export interface JoinsHost {
   readonly membership: Membership
   readonly links: LinkActivity
   readonly clock: Pick<Clock, 'monotonicMs'>
-  readonly journal: Journal
+  readonly eventHistory: EventHistory
   readonly own: OwnChanges
   readonly absences: Pick<Absences, 'lengthMs'>
   readonly changes: Pick<MemberChanges, 'promoteHere'>
@@ -64,7 +64,7 @@ export class Joins {
   }
 
   async #admit({ id, name, peerUrls, replicaLearnersMax }: JoinRequest): Promise<Status | undefined> {
-    const { membership, own, journal, clock } = this.#host
+    const { membership, own, eventHistory, clock } = this.#host
     if (membership.get(id) !== undefined) return undefined
     if (membership.isRemoved(id)) return errors.memberNotFound
     const isComplete = id !== NO_MEMBER && peerUrls.length > 0 && peerUrls.every((url) => URL.canParse(url))
@@ -81,7 +81,7 @@ export class Joins {
       if (why !== undefined) return refusalOf(why)
       const removed = await own.remove(old.id)
       if (removed !== undefined) return removed
-      journal.did('removed a member whose place a new one takes', {
+      eventHistory.did('removed a member whose place a new one takes', {
         'removed-member-id': hexId(old.id),
         'removed-member-peer-urls': old.peerUrls,
         'new-member-id': hexId(id),
@@ -95,7 +95,7 @@ export class Joins {
     const refusal = membership.checkAdd(member) ?? (await own.addLearner(member))
     if (refusal !== undefined) return refusal
     this.#newest = { id, addedMs: clock.monotonicMs() }
-    journal.did('added a member that joins by itself', {
+    eventHistory.did('added a member that joins by itself', {
       'added-member-id': hexId(id),
       'added-member-name': name,
       'added-member-peer-urls': peerUrls,
@@ -131,7 +131,7 @@ export class Joins {
   }
 
   async #promote(id: MemberId): Promise<Status | undefined> {
-    const { membership, own, changes, journal } = this.#host
+    const { membership, own, changes, eventHistory } = this.#host
     const member = membership.get(id)
     if (member === undefined) return errors.memberNotFound
     if (!member.isLearner) return undefined
@@ -139,7 +139,7 @@ export class Joins {
     if (why !== undefined) return refusalOf(why)
     const outcome = await changes.promoteHere(id)
     if (outcome.kind === 'refused') return outcome.status
-    journal.did('promoted a member that joined by itself', { 'promoted-member-id': hexId(id) })
+    eventHistory.did('promoted a member that joined by itself', { 'promoted-member-id': hexId(id) })
     return undefined
   }
 }

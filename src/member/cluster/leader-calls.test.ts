@@ -35,7 +35,7 @@ const version = (server: string): Uint8Array => {
   return quoratepeer.VersionResponseCodec.encode(response)
 }
 
-t.test('48 calls run at once; further calls wait until the time-out', async (t) => {
+t.test('48 calls run at once; further calls wait until the timeout', async (t) => {
   const { clock, network, ask, timer, calls } = setup()
   const held: ((bytes: Uint8Array) => void)[] = []
   network.answer = () => new Promise((resolve) => held.push(resolve))

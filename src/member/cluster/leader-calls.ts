@@ -9,7 +9,7 @@ import type { Leadership } from '../consensus/leadership.js'
 /** Pause between two attempts, and between two checks for a leader. */
 const PAUSE_MS = 50
 /** Maximum of concurrent calls, below the limit of the receiving member. Further calls wait. */
-const UNDER_WAY_MAX = 48
+const IN_FLIGHT_MAX = 48
 /** Maximum of waiting calls; more are refused. */
 const WAITING_MAX = 100_000
 
@@ -50,7 +50,7 @@ export class LeaderCalls {
   readonly #options: LeaderCallsOptions
   readonly #waiting = new RingQueue<Waiting>()
   readonly #pauses = new Set<() => void>()
-  #underWay = 0
+  #inFlight = 0
   #closed = false
 
   constructor(options: LeaderCallsOptions) {
@@ -65,7 +65,7 @@ export class LeaderCalls {
     try {
       return await this.#askUntil(deadlineMs, question)
     } finally {
-      this.#underWay--
+      this.#inFlight--
       this.#next()
     }
   }
@@ -120,8 +120,8 @@ export class LeaderCalls {
 
   #turn(deadlineMs: number): Promise<Status | undefined> {
     if (this.#closed) return Promise.resolve(errors.stopped)
-    if (this.#underWay < UNDER_WAY_MAX) {
-      this.#underWay++
+    if (this.#inFlight < IN_FLIGHT_MAX) {
+      this.#inFlight++
       return Promise.resolve(undefined)
     }
     if (this.#waiting.length >= WAITING_MAX) return Promise.resolve(errors.tooManyRequests)
@@ -131,7 +131,7 @@ export class LeaderCalls {
   #next(): void {
     const next = this.#waiting.shift()
     if (next === undefined) return
-    this.#underWay++
+    this.#inFlight++
     next.go(undefined)
   }
 

@@ -44,7 +44,7 @@ export class LeaderTransfer {
   }
 
   /**
-   * Transfers the leadership before a leader stops, which saves the others an election time-out. Tries the connected
+   * Transfers the leadership before a leader stops, which saves the others an election timeout. Tries the connected
    * voters one after the other, each until consensus aborts the transfer. Resolves when this member no longer leads, or
    * when no voter has taken over.
    */

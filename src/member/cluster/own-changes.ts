@@ -16,7 +16,7 @@ const { ConfChangeAddLearnerNode, ConfChangeRemoveNode } = raftpb.ConfChangeType
 
 const BESIDE_ETCD: Status = {
   code: Code.failedPrecondition,
-  message: 'members of etcd take part in this cluster, so an operator has to replace the member',
+  message: 'etcd members take part in this cluster, so an operator has to replace the member',
 }
 
 /** Context of a removal that no operator asked for. No state machine reads the context of a removal, etcd's included. */
@@ -39,7 +39,7 @@ export interface OwnChangesHost {
 
 export class OwnChanges {
   readonly #host: OwnChangesHost
-  #isUnderWay = false
+  #isInFlight = false
 
   constructor(host: OwnChangesHost) {
     this.#host = host
@@ -53,12 +53,12 @@ export class OwnChanges {
     const { leadership, etcdMembers, barrier } = this.#host
     if (!leadership.isLeader) return errors.notLeader
     if (etcdMembers.any) return BESIDE_ETCD
-    if (this.#isUnderWay) return errors.tooManyRequests
-    this.#isUnderWay = true
+    if (this.#isInFlight) return errors.tooManyRequests
+    this.#isInFlight = true
     try {
       return (await barrier.passed()) ?? (await change())
     } finally {
-      this.#isUnderWay = false
+      this.#isInFlight = false
     }
   }
 

@@ -45,7 +45,7 @@ const advancing = () => {
   return { clock, network, state }
 }
 
-t.test('the first connection advances the election timer once, to two ticks before the time-out', async (t) => {
+t.test('the first connection advances the election timer once, to two ticks before the timeout', async (t) => {
   const { clock, network, state } = advancing()
   await clock.advance(1000)
   t.equal(state.ticks, 0, 'nobody is there')

@@ -1,4 +1,4 @@
-// Connects a member to its peers, and shortens its first election time-out after a restart.
+// Connects a member to its peers, and shortens its first election timeout after a restart.
 
 import type { Membership } from '../../core/apply/index.js'
 import { type MemberId, NO_MEMBER } from '../../base/index.js'

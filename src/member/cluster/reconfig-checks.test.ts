@@ -108,7 +108,7 @@ t.test('sorts members by the length of their connection', async (t) => {
   t.same(byConnection(links, [1n] as MemberId[]), [])
 })
 
-t.test('names the cause of a time-out', async (t) => {
+t.test('names the cause of a timeout', async (t) => {
   const others = (since: Record<string, number | undefined>, leader: bigint, electedMs = -Infinity) => ({
     self: SELF,
     leader: leader as MemberId,

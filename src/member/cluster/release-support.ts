@@ -27,7 +27,7 @@ export class ReleaseSupport {
     this.#options = options
   }
 
-  /** Every member of etcd has the features. */
+  /** Every etcd member has the features. */
   async whyNot(feature: ReleaseFeature): Promise<Status | undefined> {
     const { membership, network, self } = this.#options
     const others = membership.members().filter(({ id }) => id !== self && !network.isEtcd(id))

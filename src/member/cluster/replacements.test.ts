@@ -30,11 +30,11 @@ t.test('a disconnected member is replaced by a learner with its peer URLs, once'
   t.equal(state.changes, 2)
 })
 
-t.test('beside members of etcd nobody is replaced or rebuilt', async (t) => {
+t.test('beside etcd members nobody is replaced or rebuilt', async (t) => {
   const { replacements, state } = setup(THREE, [])
   t.equal(await replacements.rebuild(1n as MemberId), true)
   state.etcd = true
-  t.match(await replacements.replaceHere(REPLACEMENT), { message: /members of etcd/ })
+  t.match(await replacements.replaceHere(REPLACEMENT), { message: /etcd members/ })
   t.equal(await replacements.rebuild(1n as MemberId), false)
   t.equal(await replacements.rebuildHere(), errors.corrupt)
   t.equal(state.changes, 0)

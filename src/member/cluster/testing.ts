@@ -2,7 +2,7 @@
 
 import { Membership } from '../../core/apply/index.js'
 import type { MemberId } from '../../base/index.js'
-import type { Journal } from '../../env/index.js'
+import type { EventHistory } from '../../env/index.js'
 import { HandClock } from '../../env/testing.js'
 import { type MemberRecord, decodeMemberJson, errors, raftpb } from '../../proto/index.js'
 import { LogLines } from '../testing.js'
@@ -39,7 +39,7 @@ export class OneLeader {
   get parts() {
     const { state, membership, clock, silent } = this
     const submit: ConfigProposals['submit'] = async (change) => this.#apply(change)
-    const journal: Journal = {
+    const eventHistory: EventHistory = {
       did: (step) => void this.steps.push(step),
       waits: (task, why) => void (why === undefined ? this.waits.delete(task) : this.waits.set(task, why)),
     }
@@ -47,7 +47,7 @@ export class OneLeader {
       self: 1n as MemberId,
       membership,
       clock,
-      journal,
+      eventHistory,
       logger: new LogLines(),
       links: { activeSinceMs: (id: MemberId) => (silent.has(id) ? undefined : clock.monotonicMs() - 6000) },
       barrier: { passed: async () => undefined },

@@ -84,8 +84,13 @@ const versions = (options: VersionsOptions = {}) => {
   }
   if (options.decided !== undefined) membership.setClusterVersion(options.decided)
   const state = {
-    ...{ leads: true, refuse: false, others: options.others ?? [], supported: '', stored: options.marked },
-    ...{ etcd: false, saved: options.saved },
+    leads: true,
+    refuse: false,
+    others: options.others ?? [],
+    supported: '',
+    stored: options.marked,
+    etcd: false,
+    saved: options.saved,
   }
   const serverVersion = options.server ?? '3.7.1'
   const etcdMembers = new EtcdMembers({
@@ -195,7 +200,7 @@ t.test('after a snapshot is installed, the mark of the new store counts', async 
   }
 })
 
-t.test('beside members of etcd the version is held, until an operator raises it', async (t) => {
+t.test('beside etcd members the version is held, until an operator raises it', async (t) => {
   const one = versions({ decided: '3.5.0', members: 2, others: ['3.5.30'] })
   one.state.etcd = true
   await one.version.open()
@@ -204,7 +209,7 @@ t.test('beside members of etcd the version is held, until an operator raises it'
   one.state.others = ['3.7.1']
   one.state.etcd = false
   await one.clock.advance(8000)
-  t.same(one.proposed, [], 'the last member of etcd has left')
+  t.same(one.proposed, [], 'the last etcd member has left')
   one.version.close()
 
   const quick = versions({ decided: '3.5.0', members: 2, others: ['3.5.30'] })

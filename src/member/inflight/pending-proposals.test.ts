@@ -56,7 +56,7 @@ t.test('proposals expire by age, also behind completed ones', async (t) => {
   t.equal(pending.count, 2)
 })
 
-t.test('the cause of a time-out depends on whether consensus accepted the proposal', async (t) => {
+t.test('the cause of a timeout depends on whether consensus accepted the proposal', async (t) => {
   const pending = open()
   const told = [new Told(), new Told(), new Told()] as const
   pending.add(1n, data('a'), told[0], 1)

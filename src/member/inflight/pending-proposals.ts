@@ -44,7 +44,7 @@ class Pending {
 }
 
 /**
- * Ids ascend and all proposals have the same time-out, so order of arrival, order of ids and order of expiry are the
+ * Ids ascend and all proposals have the same timeout, so order of arrival, order of ids and order of expiry are the
  * same. One queue therefore serves as the table of ids, and one periodic check of its head replaces a timer per
  * proposal. Results mostly arrive in order too, so a lookup tries the head first. (A Map would be rebuilt every
  * thousand proposals, see net/http2/stream-table.ts.)

@@ -2,7 +2,7 @@
 // waiters.
 
 import type { ApplyOutcome } from '../../core/apply/index.js'
-import { type Accounts, ROOT } from '../../core/auth/index.js'
+import { type AuthStore, ROOT } from '../../core/auth/index.js'
 import { NO_MEMBER, type Term } from '../../base/index.js'
 import { type Caller, type Clock, MEMBER, type Status } from '../../env/index.js'
 import { costOf, errors, etcdserverpb } from '../../proto/index.js'
@@ -42,7 +42,7 @@ export interface ProposerOptions {
   readonly committer: Pick<BackendCommitter, 'overloaded'>
   readonly causes: Pick<TimeoutCauses, 'of'>
   readonly durations: RequestDurations
-  readonly accounts: Pick<Accounts, 'enabled' | 'revision'>
+  readonly authStore: Pick<AuthStore, 'enabled' | 'revision'>
   /** Called within `submit`, before consensus has the request. */
   readonly onProposed?: ((id: bigint) => void) | undefined
 }
@@ -86,7 +86,7 @@ export class Proposer {
    * another leader.
    */
   submit(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter, leaderOnly = false): void {
-    const { accounts, clock, ids, requestBytesMax } = this.#options
+    const { authStore, clock, ids, requestBytesMax } = this.#options
     const durations = this.#options.durations.of(request)
     if (this.#closed) return waiter.onFailed(errors.stopped)
     // Held proposals never crowd out the requests that free space.
@@ -98,10 +98,10 @@ export class Proposer {
     if (caller.kind === 'user') {
       request.header.username = caller.name
       request.header.authRevision = caller.authRevision
-    } else if (caller.kind === 'member' && accounts.enabled) {
+    } else if (caller.kind === 'member' && authStore.enabled) {
       // Other members recognise the permission only by a user name.
       request.header.username = ROOT
-      request.header.authRevision = accounts.revision
+      request.header.authRevision = authStore.revision
     }
     const data = etcdserverpb.InternalRaftRequestCodec.encode(request)
     if (data.length > requestBytesMax) {

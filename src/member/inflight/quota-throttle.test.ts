@@ -50,7 +50,7 @@ const setup = () => {
     committer: { overloaded: () => false },
     causes: { of: () => errors.timeout },
     durations: new RequestDurations(noMetrics),
-    accounts: { enabled: false, revision: 0 },
+    authStore: { enabled: false, revision: 0 },
   })
   const submit = async (request: etcdserverpb.InternalRaftRequest): Promise<Told> => {
     const told = new Told()

@@ -354,7 +354,8 @@ t.test('slow batches are reported before their readers continue', async (t) => {
   t.equal(appliedLate.last, 'ok')
   t.match(
     long.map(({ startedMs, confirmedMs, endedMs, ...indexes }) => ({
-      ...{ confirmed: confirmedMs - startedMs, ended: endedMs - startedMs },
+      confirmed: confirmedMs - startedMs,
+      ended: endedMs - startedMs,
       ...indexes,
     })),
     [

@@ -174,7 +174,7 @@ export class ReadBarrier {
   }
 
   /**
-   * Repeats the request after half a second without a response and fails the batch at the time-out. Returns true when
+   * Repeats the request after half a second without a response and fails the batch at the timeout. Returns true when
    * consensus did not respond in time.
    */
   tick(nowMs: number): boolean {

@@ -33,8 +33,12 @@ t.test('only requests that consensus never accepted count as failed', async (t) 
   const world = { isOpen: true }
   const ids = new RequestIds(1n as never, 0)
   const proposer = new Proposer({
-    ...{ clock, ids, timeoutMs: 1000, requestBytesMax: 100, durations: new RequestDurations(metrics) },
-    accounts: { enabled: false, revision: 1 },
+    clock,
+    ids,
+    timeoutMs: 1000,
+    requestBytesMax: 100,
+    durations: new RequestDurations(metrics),
+    authStore: { enabled: false, revision: 1 },
     leadership: {
       get leader() {
         return world.isOpen ? (1n as MemberId) : NO_MEMBER

@@ -23,7 +23,7 @@ export interface TimeoutFacts {
 export function timeoutCause(startedMs: number, taken: boolean, facts: TimeoutFacts): Status {
   if (!taken) return errors.deadlineExceeded
   const { self, leader, electedMs, electionMs, members, links } = facts
-  // The request began within two election time-outs before this member's election, so the previous leader may have
+  // The request began within two election timeouts before this member's election, so the previous leader may have
   // accepted and lost it.
   if (startedMs > electedMs - 2 * electionMs && startedMs < electedMs) return errors.timeoutLeaderFailure
   return isConnected() ? errors.timeout : errors.timeoutConnectionLost

@@ -25,7 +25,9 @@ const setUp = async (ver: string) => {
   const held: ReadWaiter[] = []
   const state = { beforeApply: (): void => undefined }
   const ranges = new TxnRanges({
-    ...{ store: machine.store, alarms: machine.alarms, accounts: machine.accounts },
+    store: machine.store,
+    alarms: machine.alarms,
+    authStore: machine.authStore,
     permissions: machine.machine.permissions,
     reads: new Reads({
       store: machine.store,
@@ -116,7 +118,7 @@ t.test('rights to ranges are checked before the proposal, against accounts that 
   machine.apply(account.grantRole('bob', 'r'))
   machine.apply(account.grant('r', 2, 'b'))
   machine.apply(account.enable())
-  const { revision } = machine.accounts
+  const { revision } = machine.authStore
   const txn = (key: string) => request.txn({ success: [op.range({ key }), op.put({ key: 'b' })] })
   const bob = (authRevision: number): Caller => ({ kind: 'user', name: 'bob', authRevision })
   t.equal(propose(txn('a'), bob(revision))?.status, errors.permissionDenied)

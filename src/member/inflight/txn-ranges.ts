@@ -20,7 +20,7 @@ import {
   rangeQuery,
   refused,
 } from '../../core/apply/index.js'
-import { type Accounts, type Permissions, isPending, isTurnedAround, rangeOf } from '../../core/auth/index.js'
+import { type AuthStore, type Permissions, isPending, isTurnedAround, rangeOf } from '../../core/auth/index.js'
 import type { Caller, Status } from '../../env/index.js'
 import type { SliceRunner, Store } from '../../core/mvcc/index.js'
 import { type AccessVisitor, closeResponse, costOf, errors, etcdserverpb, requestKindOf } from '../../proto/index.js'
@@ -43,7 +43,7 @@ export interface TxnRangesOptions {
   readonly store: Pick<Store, 'revision' | 'compactRevision'>
   readonly reads: Pick<Reads, 'prepare'>
   readonly alarms: Pick<AlarmSet, 'has'>
-  readonly accounts: Pick<Accounts, 'revision'>
+  readonly authStore: Pick<AuthStore, 'revision'>
   readonly permissions: Pick<Permissions, 'beginKeyCheck'>
   readonly runner: Pick<SliceRunner, 'run'>
   readonly barrier: { wait(waiter: ReadWaiter): void }
@@ -59,7 +59,7 @@ export class TxnRanges {
 
   /** Proposes `request`, which has a transaction. */
   propose(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
-    const { store, accounts, alarms, barrier } = this.#options
+    const { store, authStore, alarms, barrier } = this.#options
     // Releases differ about nested puts.
     if (alarms.has(etcdserverpb.AlarmType.NOSPACE) && costOf(request) > 0) return waiter.onFailed(errors.noSpace)
     const { success, failure } = request.txn!
@@ -67,7 +67,7 @@ export class TxnRanges {
     const proceed = (): void => this.#check(request, caller, waiter)
     // This member may not have applied yet what its client knows.
     const isBehind =
-      (caller.kind === 'user' && caller.authRevision > accounts.revision) ||
+      (caller.kind === 'user' && caller.authRevision > authStore.revision) ||
       ranges.some(({ revision }) => revision > store.revision)
     if (!isBehind) return proceed()
     barrier.wait({ onReady: proceed, onFailed: (status) => waiter.onFailed(status) })

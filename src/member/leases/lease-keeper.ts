@@ -22,7 +22,7 @@ export class LeaseKeeper {
   readonly #leaseClock: Pick<LeaseClock, 'nowMs'>
   /** Expired leases that wait for their revocation. Bound: the number of leases. */
   readonly #waiting = new Set<LeaseId>()
-  readonly #underWay = new Set<LeaseId>()
+  readonly #inFlight = new Set<LeaseId>()
   #timer: Timer | undefined
   #closed = false
   /**
@@ -66,7 +66,7 @@ export class LeaseKeeper {
   #scan(): void {
     if (this.#closed || !this.#lessor.primary) return
     const nowMs = this.#leaseClock.nowMs()
-    for (const id of this.#lessor.expired(nowMs)) if (!this.#underWay.has(id)) this.#waiting.add(id)
+    for (const id of this.#lessor.expired(nowMs)) if (!this.#inFlight.has(id)) this.#waiting.add(id)
     this.#revokeNext()
     for (let entries = 0; entries < CHECKPOINT_ENTRIES_PER_SCAN; entries++) {
       const due = this.#lessor.dueCheckpoints(nowMs)
@@ -81,12 +81,12 @@ export class LeaseKeeper {
     // Leases that expired under an earlier leadership may have been extended since.
     if (!this.#lessor.primary) this.#waiting.clear()
     for (const id of this.#waiting) {
-      if (this.#underWay.size >= REVOKES_IN_PARALLEL) break
+      if (this.#inFlight.size >= REVOKES_IN_PARALLEL) break
       this.#waiting.delete(id)
-      this.#underWay.add(id)
+      this.#inFlight.add(id)
       // The lessor reports a lease again when its revocation failed.
       const done = (): void => {
-        this.#underWay.delete(id)
+        this.#inFlight.delete(id)
         this.#revokeNext()
       }
       this.#proposer.submit(leaseRevokeRequest(id), MEMBER, { onApplied: done, onFailed: done }, true)

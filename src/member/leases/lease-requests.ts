@@ -124,7 +124,7 @@ export class LeaseRequests implements LeaseApi {
 
   /**
    * An expired lease cannot be renewed: waits until it is revoked and reports it as missing. The listener runs inside
-   * apply, hence `soon`. A revocation that fails, for example during a CORRUPT alarm, ends the wait with a time-out.
+   * apply, hence `soon`. A revocation that fails, for example during a CORRUPT alarm, ends the wait with a timeout.
    */
   #renewSettled(id: LeaseId, waiter: ResultWaiter<number>, mayForward: boolean): void {
     const { lessor, clock, requestTimeoutMs } = this.#host

@@ -1,5 +1,5 @@
 // Snapshots for clients: the member's state at one revision as an etcd database file, generated while it is sent. The
-// sizes of all rows are read first, from their outlines, because the file begins with numbers that depend on them.
+// sizes of all rows are read first, from their hints, because the file begins with numbers that depend on them.
 
 import { EMPTY_BYTES, formatMs } from '../../base/index.js'
 import {
@@ -14,7 +14,7 @@ import {
   type RowSource,
   type Status,
 } from '../../env/index.js'
-import { LOST_PUTS_KEY, measureRevisions, outlinesOf, scanRevisions } from '../../core/mvcc/index.js'
+import { LOST_PUTS_KEY, measureRevisions, hintsOf, scanRevisions } from '../../core/mvcc/index.js'
 import { errors } from '../../proto/index.js'
 import type { SnapshotBlob } from '../api.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
@@ -118,7 +118,7 @@ export class DatabaseSnapshots {
     reader.view = view
     const source: RowSource = {
       scan: (bucket, lo, hi) => this.#inTurns(reader, view.scan(bucket, lo, hi, SLICE_BYTES)),
-      outlines: () => this.#inTurns(reader, outlinesOf(view)),
+      hints: () => this.#inTurns(reader, hintsOf(view)),
     }
     const version = await storageVersionOf(source)
     const file = await planFile(databaseBuckets(source))

@@ -2,7 +2,7 @@
 // takes over this member's data directory.
 
 import type { DatabaseFile, PlanDatabaseFile, RowSource } from '../../env/index.js'
-import { outlinesOf } from '../../core/mvcc/index.js'
+import { hintsOf } from '../../core/mvcc/index.js'
 import { databaseBuckets } from './database-snapshots.js'
 
 export interface EtcdFile {
@@ -29,7 +29,7 @@ export async function planEtcdFile(
   }
   const source: RowSource = {
     scan: (bucket, lo, hi) => inTurns(view.scan(bucket, lo, hi, sliceBytes)),
-    outlines: () => inTurns(outlinesOf(view)),
+    hints: () => inTurns(hintsOf(view)),
   }
   const file = await planFile(databaseBuckets(source))
   return { sizeBytes: file.sizeBytes, pages: withoutChecksum(file) }

@@ -7,7 +7,7 @@ import type { LoadedState } from '../state/load-state.js'
 import { Installation } from './installation.js'
 import { SnapshotInstaller } from './installer.js'
 import { SwitchedBackend } from './switched-backend.js'
-import { MemoryFolders } from './testing.js'
+import { MemoryDirectories } from './testing.js'
 
 const AT = { index: index(20), term: term(2) }
 
@@ -23,15 +23,15 @@ t.test('an interrupted installation leaves the old state in use', async (t) => {
   const loaded = new Promise<LoadedState>((resolve) => (end = resolve))
   const installation = new Installation()
   const installer = new SnapshotInstaller({
-    folders: new MemoryFolders(() => next),
+    directories: new MemoryDirectories(() => next),
     logger: silentLogger,
     installation,
     take: async (point) => {
       steps.push(`took ${point.index}`)
       for (const stage of ['receiving', 'waiting-for-log', 'switching'] as const) installation.enter(stage)
-      return { folder: 'store.next', backend: next, restored: new Restore(next, { logger: silentLogger }) }
+      return { directory: 'store.next', backend: next, restored: new Restore(next, { logger: silentLogger }) }
     },
-    store: { folder: 'store', backend: old },
+    store: { directory: 'store', backend: old },
     switched: new SwitchedBackend(old),
     load: () => {
       begin()

@@ -3,15 +3,15 @@
 // state.
 
 import type { AlarmSet, AppliedPoint, Membership, RowBuffer } from '../../core/apply/index.js'
-import type { Accounts } from '../../core/auth/index.js'
-import type { BackendFolders, Logger, StoreFolder } from '../../env/index.js'
+import type { AuthStore } from '../../core/auth/index.js'
+import type { BackendDirectories, Logger, StoreDirectory } from '../../env/index.js'
 import type { Lessor } from '../../core/lease/index.js'
 import type { Store } from '../../core/mvcc/index.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
 import type { LoadedState } from '../state/load-state.js'
 import type { Installation } from './installation.js'
 import type { ReceivedStore } from './store-build.js'
-import { type OpenStore, discard, otherFolder } from './stores.js'
+import { type OpenStore, discard, otherDirectory } from './stores.js'
 import type { Retired, SwitchedBackend } from './switched-backend.js'
 
 /** Parts of a running member that hold its state and are exchanged. */
@@ -20,13 +20,13 @@ export interface MemberState {
   readonly lessor: Lessor
   readonly alarms: AlarmSet
   readonly membership: Membership
-  readonly accounts: Accounts
+  readonly authStore: AuthStore
   readonly rows: RowBuffer
   readonly machine: { readonly applied: AppliedPoint; adopt(point: AppliedPoint): void }
 }
 
 export interface InstallerOptions {
-  readonly folders: BackendFolders
+  readonly directories: BackendDirectories
   readonly logger: Logger
   readonly installation: Installation
   /** Makes the received store of a snapshot valid, and returns it. */
@@ -62,9 +62,9 @@ export class SnapshotInstaller {
   }
 
   /** Returns the unused place, once the store that was there has no readers and is removed. */
-  async place(): Promise<StoreFolder> {
+  async place(): Promise<StoreDirectory> {
     await this.#cleaning
-    return otherFolder(this.#store.folder)
+    return otherDirectory(this.#store.directory)
   }
 
   /**
@@ -123,7 +123,7 @@ export class SnapshotInstaller {
   async #clean(old: OpenStore, retired: Retired, drained: Promise<void>): Promise<void> {
     await drained
     await retired.idle()
-    await discard(this.#options.folders, old)
+    await discard(this.#options.directories, old)
   }
 }
 
@@ -134,7 +134,7 @@ export function adoptState(state: MemberState, next: LoadedState): Promise<void>
   state.lessor.adopt(next.lessor)
   state.alarms.adopt(next.alarms)
   state.membership.adopt(next.membership)
-  state.accounts.adopt(next.accounts)
+  state.authStore.adopt(next.authStore)
   state.machine.adopt(next.applied)
   return state.store.adopt(next.store)
 }

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { type ClusterId, NO_LEASE, index, keyOf, term } from '../../base/index.js'
-import { type BackendRow, type StoreFolder, silentLogger } from '../../env/index.js'
+import { type BackendRow, type StoreDirectory, silentLogger } from '../../env/index.js'
 import { CorruptStore } from '../../core/mvcc/index.js'
 import { MemoryBackend, commit, openStore } from '../../core/mvcc/testing.js'
 import type { raftpb } from '../../proto/index.js'
@@ -10,7 +10,7 @@ import { SnapshotReceiver } from './receiver.js'
 import { MalformedRows } from './row-stream.js'
 import { type IndexBuilder, unlimitedIndexes } from './store-build.js'
 import { SnapshotLost, appliedIndexOf, receivedPointOf } from './stores.js'
-import { MemoryFolders, appliedRows, chunksOf, snapshotMessageAt } from './testing.js'
+import { MemoryDirectories, appliedRows, chunksOf, snapshotMessageAt } from './testing.js'
 
 const CLUSTER = 5n as ClusterId
 const messageAt = (at: number): raftpb.Message => snapshotMessageAt(at, 1)
@@ -49,12 +49,12 @@ const chunksAt = (at: number, clusterId = CLUSTER): Promise<Uint8Array[]> => {
 }
 
 const setup = (indexes?: IndexBuilder) => {
-  const folders = new MemoryFolders(() => new MemoryBackend())
+  const directories = new MemoryDirectories(() => new MemoryBackend())
   const stepped: raftpb.Message[] = []
   const installation = new Installation()
-  const state = { committed: 10, applied: 10, accepts: true, place: Promise.resolve<StoreFolder>('store.next') }
+  const state = { committed: 10, applied: 10, accepts: true, place: Promise.resolve<StoreDirectory>('store.next') }
   const receiver = new SnapshotReceiver({
-    folders,
+    directories,
     logger: silentLogger,
     clusterId: CLUSTER,
     installation,
@@ -84,11 +84,11 @@ const setup = (indexes?: IndexBuilder) => {
     for (const chunk of await chunksAt(at)) await receipt!.write(chunk)
     await receipt!.finish()
   }
-  return { folders, receiver, stepped, receive, state, installation }
+  return { directories, receiver, stepped, receive, state, installation }
 }
 
 t.test('rows become a store that is not valid before the log begins with its snapshot', async (t) => {
-  const { folders, receiver, stepped, receive, installation } = setup()
+  const { directories, receiver, stepped, receive, installation } = setup()
   const message = messageAt(42)
   const receipt = await receiver.begin(message)
   for (const chunk of await chunksAt(42)) {
@@ -98,19 +98,19 @@ t.test('rows become a store that is not valid before the log begins with its sna
   t.same(stepped, [])
   await receipt!.finish()
   t.same(stepped, [message])
-  const backend = folders.places.get('store.next')!
+  const backend = directories.places.get('store.next')!
   t.equal(appliedIndexOf(backend), 0)
   t.same(receivedPointOf(backend), pointAt(42))
-  t.same(folders.steps, ['remove store.next', 'open store.next', 'sync store.next'])
+  t.same(directories.steps, ['remove store.next', 'open store.next', 'sync store.next'])
   await t.rejects(receiver.take({ index: index(42), term: term(2) }), SnapshotLost)
 
   const store = await receiver.take(pointAt(42))
-  t.equal(store.folder, 'store.next')
+  t.equal(store.directory, 'store.next')
   t.equal(appliedIndexOf(backend), 42)
   t.equal(receivedPointOf(backend), undefined)
   for (let i = 0; i < 6; i++) t.ok(valueOf(i).equals(backend.get('lease', Buffer.from(`k${i}`))!))
   t.ok(backend.batches.length >= 3, 'in batches')
-  t.same(folders.steps.slice(3), ['sync store.next'])
+  t.same(directories.steps.slice(3), ['sync store.next'])
   await t.rejects(receiver.take(pointAt(42)), SnapshotLost, 'once')
   t.equal(await receiver.begin(messageAt(50)), undefined, 'not while the member takes its state')
   installation.enter('idle')
@@ -118,10 +118,10 @@ t.test('rows become a store that is not valid before the log begins with its sna
 })
 
 t.test('builds the key index while the rows arrive', async (t) => {
-  const { folders, receiver, receive } = setup()
+  const { directories, receiver, receive } = setup()
   await receive(42)
   const { backend, restored } = await receiver.take(pointAt(42))
-  const memory = folders.places.get('store.next')!
+  const memory = directories.places.get('store.next')!
   memory.scan = () => t.fail('read again') as never
   const store = await openStore(backend, {}, restored)
   t.equal(store.indexedKeys, KEYS)
@@ -138,7 +138,7 @@ t.test('builds the key index while the rows arrive', async (t) => {
 })
 
 t.test('refuses contradictory revisions', async (t) => {
-  const { folders, receiver, stepped } = setup()
+  const { directories, receiver, stepped } = setup()
   const [first, second] = REVISIONS
   const broken = { ...first!, value: Buffer.from(first!.value!).fill(0xff, 5) }
   for (const rows of [[second!, first!], [first!, first!], [broken, second!], [broken]]) {
@@ -150,40 +150,40 @@ t.test('refuses contradictory revisions', async (t) => {
     }
     await t.rejects(receive(), CorruptStore)
     await receipt!.abort()
-    t.equal(folders.places.size, 0)
+    t.equal(directories.places.size, 0)
   }
   t.same(stepped, [])
 })
 
 t.test('a snapshot that is already in the log is passed to consensus without its rows', async (t) => {
-  const { receiver, stepped, folders } = setup()
+  const { receiver, stepped, directories } = setup()
   t.equal(await receiver.begin(messageAt(10)), undefined)
   t.equal(stepped.length, 1)
   t.equal(await receiver.begin(messageAt(0)), undefined)
   t.equal(stepped.length, 1)
-  t.same(folders.steps, [])
+  t.same(directories.steps, [])
 })
 
 t.test('receives one snapshot at a time; an aborted one removes its store', async (t) => {
-  const { receiver, folders, receive } = setup()
+  const { receiver, directories, receive } = setup()
   const first = await receiver.begin(messageAt(20))
   t.equal(await receiver.begin(messageAt(21)), undefined)
   await first!.write((await chunksAt(20))[0]!)
   const aborted = first!.abort()
   t.equal(await receiver.begin(messageAt(20)), undefined, 'not while its store is being removed')
   await aborted
-  t.equal(folders.places.size, 0)
+  t.equal(directories.places.size, 0)
   await receive(21)
-  t.equal(folders.places.size, 1)
+  t.equal(directories.places.size, 1)
 })
 
 t.test('refuses and removes incomplete rows, and those of another cluster or index', async (t) => {
-  const { receiver, folders, stepped } = setup()
+  const { receiver, directories, stepped } = setup()
   for (const chunks of [(await chunksAt(20)).slice(0, -1), await chunksAt(20, 6n as ClusterId), await chunksAt(21)]) {
     const receipt = await receiver.begin(messageAt(20))
     for (const chunk of chunks) await receipt!.write(chunk)
     await t.rejects(receipt!.finish(), MalformedRows)
-    t.equal(folders.places.size, 0)
+    t.equal(directories.places.size, 0)
   }
   const withoutIndex = await receiver.begin(messageAt(20))
   for (const chunk of await chunksOf([], CLUSTER, 20, 1)) await withoutIndex!.write(chunk)
@@ -191,62 +191,62 @@ t.test('refuses and removes incomplete rows, and those of another cluster or ind
   const receipt = await receiver.begin(messageAt(20))
   await t.rejects(receipt!.write(Buffer.alloc(100)), SnapshotUnusable, 'no disk for a database of etcd')
   await receipt!.abort()
-  t.equal(folders.places.size, 0)
+  t.equal(directories.places.size, 0)
   t.same(stepped, [])
 })
 
 t.test('removes a store at once when consensus rejects its snapshot', async (t) => {
-  const { folders, receive, receiver, state } = setup()
+  const { directories, receive, receiver, state } = setup()
   state.accepts = false
   await receive(20)
-  t.equal(folders.places.size, 0)
+  t.equal(directories.places.size, 0)
   await t.rejects(receiver.take(pointAt(20)), SnapshotLost)
   state.accepts = true
   await receive(20)
-  t.equal(folders.places.size, 1)
+  t.equal(directories.places.size, 1)
 })
 
 t.test('a store that the log may begin with is not replaced', async (t) => {
-  const { folders, receive, receiver, state } = setup()
+  const { directories, receive, receiver, state } = setup()
   await receive(20)
   t.equal(await receiver.begin(messageAt(30)), undefined, 'consensus goes on from it')
-  t.same(receivedPointOf(folders.places.get('store.next')!), pointAt(20))
+  t.same(receivedPointOf(directories.places.get('store.next')!), pointAt(20))
   // The log has caught up with the snapshot.
   state.applied = 20
   await receive(30)
-  t.same(receivedPointOf(folders.places.get('store.next')!), pointAt(30))
+  t.same(receivedPointOf(directories.places.get('store.next')!), pointAt(30))
 })
 
 t.test('waits until the unused place is free', async (t) => {
-  const { folders, receiver, state } = setup()
-  let free = (_: StoreFolder): void => undefined
+  const { directories, receiver, state } = setup()
+  let free = (_: StoreDirectory): void => undefined
   state.place = new Promise((resolve) => (free = resolve))
   const beginning = receiver.begin(messageAt(20))
   await Promise.resolve()
-  t.same(folders.steps, [])
+  t.same(directories.steps, [])
   free('store')
   await (await beginning)!.abort()
-  t.same(folders.steps, ['remove store', 'open store', 'close store', 'remove store'])
+  t.same(directories.steps, ['remove store', 'open store', 'close store', 'remove store'])
 })
 
 t.test('close ends a transfer and keeps the rows for the next start', async (t) => {
-  const { folders, receiver } = setup()
+  const { directories, receiver } = setup()
   const receipt = await receiver.begin(messageAt(20))
   const [chunk] = await chunksAt(20)
   await receipt!.write(chunk!)
   await receiver.close()
-  t.equal(folders.steps.at(-1), 'close store.next')
+  t.equal(directories.steps.at(-1), 'close store.next')
   await t.rejects(receipt!.write(chunk!), { message: 'the member is closing' })
   await receipt!.abort()
-  t.equal(folders.places.size, 1)
+  t.equal(directories.places.size, 1)
   t.equal(await receiver.begin(messageAt(30)), undefined)
   await t.rejects(receiver.take(pointAt(20)), { message: 'the member is closing' })
 
   const other = setup()
   await other.receive(20)
   await other.receiver.close()
-  t.equal(other.folders.steps.at(-1), 'close store.next')
-  t.same(receivedPointOf(other.folders.places.get('store.next')!), pointAt(20))
+  t.equal(other.directories.steps.at(-1), 'close store.next')
+  t.same(receivedPointOf(other.directories.places.get('store.next')!), pointAt(20))
 })
 
 t.test('a snapshot whose key index does not fit is given up while it arrives', async (t) => {

@@ -3,7 +3,7 @@
 
 import type { AppliedPoint } from '../../core/apply/index.js'
 import type { ClusterId } from '../../base/index.js'
-import type { Backend, BackendFolders, Logger, SnapshotReceipt, StoreFolder } from '../../env/index.js'
+import type { Backend, BackendDirectories, Logger, SnapshotReceipt, StoreDirectory } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import { ArrivingRows, type ReceiveDatabase } from './arriving-rows.js'
@@ -13,14 +13,14 @@ import { type IndexBuilder, type ReceivedStore, StoreBuild, unlimitedIndexes } f
 import { SnapshotLost, completeStore, discard, isSamePoint } from './stores.js'
 
 export interface ReceiverOptions {
-  readonly folders: BackendFolders
+  readonly directories: BackendDirectories
   readonly logger: Logger
   /** Default: no memory limit. */
   readonly indexes?: IndexBuilder | undefined
   readonly clusterId: ClusterId
   readonly installation: Installation
   /** Returns the unused place, once the store that was there has no readers and is removed. */
-  readonly place: () => Promise<StoreFolder>
+  readonly place: () => Promise<StoreDirectory>
   /** Undefined refuses snapshots of members that run etcd. */
   readonly receiveDatabase?: ReceiveDatabase | undefined
   /** Called with a complete store before consensus hears of its snapshot. Never rejects. */
@@ -83,7 +83,7 @@ export class SnapshotReceiver {
     this.#received = undefined
     this.#options.installation.enter('switching')
     const { store } = received!
-    await this.#step(completeStore(this.#options.folders, store))
+    await this.#step(completeStore(this.#options.directories, store))
     return store
   }
 
@@ -110,11 +110,11 @@ export class SnapshotReceiver {
   }
 
   async #begin(): Promise<ArrivingRows> {
-    const { folders, logger, place, receiveDatabase, space, indexes = unlimitedIndexes(logger) } = this.#options
+    const { directories, logger, place, receiveDatabase, space, indexes = unlimitedIndexes(logger) } = this.#options
     await this.#dropReceived()
-    const folder = await place()
+    const directory = await place()
     const claim = await space?.begin()
-    const build = await StoreBuild.begin(folders, folder, indexes)
+    const build = await StoreBuild.begin(directories, directory, indexes)
     this.#arriving = new ArrivingRows(build, receiveDatabase, claim)
     return this.#arriving
   }
@@ -122,7 +122,7 @@ export class SnapshotReceiver {
   async #dropReceived(): Promise<void> {
     const received = this.#received
     this.#received = undefined
-    if (received !== undefined) await discard(this.#options.folders, received.store)
+    if (received !== undefined) await discard(this.#options.directories, received.store)
   }
 
   #receipt(arriving: ArrivingRows, message: raftpb.Message, point: AppliedPoint): SnapshotReceipt {

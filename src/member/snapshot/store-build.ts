@@ -7,7 +7,15 @@
 
 import { type AppliedPoint, CONSISTENT_INDEX } from '../../core/apply/index.js'
 import type { ClusterId } from '../../base/index.js'
-import type { Backend, BackendFolders, BackendRow, BackendSlice, Bucket, Logger, StoreFolder } from '../../env/index.js'
+import type {
+  Backend,
+  BackendDirectories,
+  BackendRow,
+  BackendSlice,
+  Bucket,
+  Logger,
+  StoreDirectory,
+} from '../../env/index.js'
 import { Restore } from '../../core/mvcc/index.js'
 import { MalformedRows, RowStreamReader } from './row-stream.js'
 import { type OpenStore, RECEIVED_INDEX, discard, isSamePoint, receivedPointOf } from './stores.js'
@@ -36,7 +44,7 @@ export const unlimitedIndexes = (logger: Logger): IndexBuilder => ({
 })
 
 export class StoreBuild {
-  readonly #folders: BackendFolders
+  readonly #directories: BackendDirectories
   readonly #store: OpenStore
   readonly #reader = new RowStreamReader((bucket, key, value) => this.#take(bucket, key, value))
   /**
@@ -51,17 +59,21 @@ export class StoreBuild {
   /** Rows of the current chunk for `#restore`. */
   #revisions: BackendSlice[number][] = []
 
-  private constructor(folders: BackendFolders, store: OpenStore, indexes: IndexBuilder) {
-    this.#folders = folders
+  private constructor(directories: BackendDirectories, store: OpenStore, indexes: IndexBuilder) {
+    this.#directories = directories
     this.#store = store
     this.#indexes = indexes
     this.#restore = indexes.begin(store.backend)
   }
 
-  /** Builds in `folder`, which is emptied first. */
-  static async begin(folders: BackendFolders, folder: StoreFolder, indexes: IndexBuilder): Promise<StoreBuild> {
-    await folders.remove(folder)
-    return new StoreBuild(folders, { folder, backend: await folders.open(folder) }, indexes)
+  /** Builds in `directory`, which is emptied first. */
+  static async begin(
+    directories: BackendDirectories,
+    directory: StoreDirectory,
+    indexes: IndexBuilder,
+  ): Promise<StoreBuild> {
+    await directories.remove(directory)
+    return new StoreBuild(directories, { directory, backend: await directories.open(directory) }, indexes)
   }
 
   /** Bytes of the rows that are not written yet. */
@@ -88,7 +100,7 @@ export class StoreBuild {
     this.#restore.end()
     await this.#write()
     const { header } = this.#reader
-    const { backend, folder } = this.#store
+    const { backend, directory } = this.#store
     if (
       header?.clusterId !== clusterId ||
       !isSamePoint(point, header) ||
@@ -96,13 +108,13 @@ export class StoreBuild {
     ) {
       throw new MalformedRows('the rows are not those of the snapshot')
     }
-    await this.#folders.sync(folder)
+    await this.#directories.sync(directory)
     return { ...this.#store, restored: this.#restore }
   }
 
   /** Removes the store. */
   async abort(): Promise<void> {
-    await discard(this.#folders, this.#store)
+    await discard(this.#directories, this.#store)
   }
 
   /** Closes the store and leaves its rows to the next start. */

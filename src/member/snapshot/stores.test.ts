@@ -1,62 +1,63 @@
 // Choice of the member's store at a start, when stores are damaged or incomplete.
 import t from 'tap'
 import { index, term } from '../../base/index.js'
-import { type Backend, type BackendRow, silentLogger, StoreDamaged, type StoreFolder } from '../../env/index.js'
+import { type Backend, type BackendRow, silentLogger, StoreCorrupt, type StoreDirectory } from '../../env/index.js'
 import { MemoryBackend } from '../../core/mvcc/testing.js'
 import { appliedIndexOf, catchUpStore, logStartMax, openNewest, RECEIVED_INDEX } from './stores.js'
-import { appliedRows, MemoryFolders } from './testing.js'
+import { appliedRows, MemoryDirectories } from './testing.js'
 
 const row: BackendRow = { bucket: 'lease', key: Buffer.from('l'), value: Buffer.from('v') }
 /** Like `appliedRows`, for a received store that is not completed. */
 const receivedRows = (at: number): BackendRow[] =>
   appliedRows(index(at), 1).map((row, i) => (i === 0 ? { ...row, key: RECEIVED_INDEX } : row))
 
-/** Folders with these rows; `undefined` stands for a damaged store. */
-const world = async (stores: Partial<Record<StoreFolder, readonly BackendRow[] | undefined>>) => {
-  const folders = new MemoryFolders(() => new MemoryBackend())
-  const damaged = new Set<StoreFolder>()
+/** Directories with these rows; `undefined` stands for a damaged store. */
+const world = async (stores: Partial<Record<StoreDirectory, readonly BackendRow[] | undefined>>) => {
+  const directories = new MemoryDirectories(() => new MemoryBackend())
+  const damaged = new Set<StoreDirectory>()
   for (const [name, rows] of Object.entries(stores)) {
-    const folder = name as StoreFolder
+    const directory = name as StoreDirectory
     const backend = new MemoryBackend()
     await backend.write(rows ?? [])
-    folders.places.set(folder, backend)
-    if (rows === undefined) damaged.add(folder)
+    directories.places.set(directory, backend)
+    if (rows === undefined) damaged.add(directory)
   }
-  const open = folders.open.bind(folders)
-  folders.open = async (folder): Promise<Backend> => {
-    if (damaged.has(folder) && folders.places.has(folder)) throw new StoreDamaged(`${folder}/000005.ldb`, 'damaged')
-    return open(folder)
+  const open = directories.open.bind(directories)
+  directories.open = async (directory): Promise<Backend> => {
+    if (damaged.has(directory) && directories.places.has(directory))
+      throw new StoreCorrupt(`${directory}/000005.ldb`, 'damaged')
+    return open(directory)
   }
-  return { folders, parts: { folders, logger: silentLogger } }
+  return { directories, parts: { directories, logger: silentLogger } }
 }
 
 t.test('a damaged store is replaced by the other one or a new one, if the log has all later entries', async (t) => {
-  const cases: [Parameters<typeof world>[0], { folder: StoreFolder; applied: number }][] = [
-    [{ store: undefined }, { folder: 'store', applied: 0 }],
-    [{ 'store.next': undefined }, { folder: 'store', applied: 0 }],
+  const cases: [Parameters<typeof world>[0], { directory: StoreDirectory; applied: number }][] = [
+    [{ store: undefined }, { directory: 'store', applied: 0 }],
+    [{ 'store.next': undefined }, { directory: 'store', applied: 0 }],
     [
       { store: appliedRows(index(7), 1), 'store.next': undefined },
-      { folder: 'store', applied: 7 },
+      { directory: 'store', applied: 7 },
     ],
     [
       { store: undefined, 'store.next': appliedRows(index(9), 1) },
-      { folder: 'store.next', applied: 9 },
+      { directory: 'store.next', applied: 9 },
     ],
   ]
   for (const [stores, expected] of cases) {
     const asked: number[] = []
-    const { folders, parts } = await world(stores)
+    const { directories, parts } = await world(stores)
     const opened = await openNewest(parts, async (from) => asked.push(from) > 0)
-    t.match({ folder: opened.folder, applied: appliedIndexOf(opened.backend) }, expected)
+    t.match({ directory: opened.directory, applied: appliedIndexOf(opened.backend) }, expected)
     t.same(asked, [expected.applied], 'the log was asked for what follows on the good one')
-    t.ok(folders.steps.some((step) => step.endsWith('aside')))
+    t.ok(directories.steps.some((step) => step.endsWith('aside')))
   }
 })
 
 t.test('a damaged store that the log cannot replace ends the start and is kept', async (t) => {
-  const { folders, parts } = await world({ store: appliedRows(index(7), 1), 'store.next': undefined })
+  const { directories, parts } = await world({ store: appliedRows(index(7), 1), 'store.next': undefined })
   await t.rejects(openNewest(parts), { name: 'StoreDamaged', message: 'store.next/000005.ldb: damaged' })
-  t.same(folders.steps, ['open store', 'close store'])
+  t.same(directories.steps, ['open store', 'close store'])
 })
 
 t.test('rows without an applied index are not used', async (t) => {
@@ -66,9 +67,9 @@ t.test('rows without an applied index are not used', async (t) => {
 })
 
 t.test('a received store that lost the batch which completed it is completed again', async (t) => {
-  const { folders, parts } = await world({ 'store.next': [row, ...receivedRows(20)] })
+  const { directories, parts } = await world({ 'store.next': [row, ...receivedRows(20)] })
   const opened = await openNewest(parts)
-  t.equal(await logStartMax(folders, opened), undefined, 'the log may begin with it')
+  t.equal(await logStartMax(directories, opened), undefined, 'the log may begin with it')
   const store = await catchUpStore(parts, opened, { index: index(20), term: term(1) })
   t.equal(appliedIndexOf(store.backend), 20)
   t.ok(store.backend.get('lease', row.key))
@@ -76,7 +77,7 @@ t.test('a received store that lost the batch which completed it is completed aga
 
 t.test("the log must start at the store's index, unless a received store waits", async (t) => {
   const alone = await world({ store: appliedRows(index(7), 1) })
-  t.equal(await logStartMax(alone.folders, await openNewest(alone.parts)), 7)
+  t.equal(await logStartMax(alone.directories, await openNewest(alone.parts)), 7)
   const waiting = await world({ store: appliedRows(index(7), 1), 'store.next': receivedRows(20) })
-  t.equal(await logStartMax(waiting.folders, await openNewest(waiting.parts)), undefined)
+  t.equal(await logStartMax(waiting.directories, await openNewest(waiting.parts)), undefined)
 })

@@ -1,6 +1,6 @@
 // The two places for a store. One is in use; a received snapshot is written to the other (store-build.ts):
 //
-//   receive   rows, each batch synced; last of all RECEIVED_INDEX; the folder synced; then consensus sees the message
+//   receive   rows, each batch synced; last of all RECEIVED_INDEX; the directory synced; then consensus sees the message
 //   log       the snapshot file and record are durable
 //   complete  RECEIVED_INDEX becomes CONSISTENT_INDEX, in one batch; then the store takes the place of the old one, which is removed
 //
@@ -14,20 +14,20 @@ import { type AppliedPoint, CONSISTENT_INDEX, readAppliedPoint } from '../../cor
 import { EMPTY_BYTES, type Index, NO_INDEX } from '../../base/index.js'
 import {
   type Backend,
-  type BackendFolders,
+  type BackendDirectories,
   BUCKETS,
   type Logger,
-  StoreDamaged,
-  type StoreFolder,
+  StoreCorrupt,
+  type StoreDirectory,
 } from '../../env/index.js'
 
 export interface OpenStore {
-  readonly folder: StoreFolder
+  readonly directory: StoreDirectory
   readonly backend: Backend
 }
 
 interface StoreParts {
-  readonly folders: BackendFolders
+  readonly directories: BackendDirectories
   readonly logger: Logger
 }
 
@@ -52,7 +52,8 @@ export const appliedIndexOf = (backend: Backend): Index =>
 export const receivedPointOf = (backend: Pick<Backend, 'get'>): AppliedPoint | undefined =>
   readAppliedPoint((key) => backend.get('meta', CONSISTENT_INDEX.equals(key) ? RECEIVED_INDEX : key))
 
-export const otherFolder = (folder: StoreFolder): StoreFolder => (folder === 'store' ? 'store.next' : 'store')
+export const otherDirectory = (directory: StoreDirectory): StoreDirectory =>
+  directory === 'store' ? 'store.next' : 'store'
 
 /** Tells whether the log holds every entry after an index. */
 export type LogReaches = (from: Index) => Promise<boolean>
@@ -62,37 +63,37 @@ export type LogReaches = (from: Index) => Promise<boolean>
  * @throws StoreDamaged when a store cannot be opened and the log cannot replace it.
  */
 export async function openNewest(
-  { folders, logger }: StoreParts,
+  { directories, logger }: StoreParts,
   logReaches: LogReaches = async () => false,
 ): Promise<OpenStore> {
-  const stores = await openAll(folders, logger, logReaches)
+  const stores = await openAll(directories, logger, logReaches)
   // Equal only when neither has an applied index: then the first is new, and the second is incomplete.
   let newest = stores[0]!
   for (const store of stores) if (appliedIndexOf(store.backend) > appliedIndexOf(newest.backend)) newest = store
   for (const store of stores) {
     if (store === newest) continue
-    if (receivedPointOf(store.backend) === undefined) await discard(folders, store)
+    if (receivedPointOf(store.backend) === undefined) await discard(directories, store)
     else await store.backend.close()
   }
   if (!(await isRemnant(newest.backend))) return newest
-  await discard(folders, newest)
-  return { folder: newest.folder, backend: await folders.open(newest.folder) }
+  await discard(directories, newest)
+  return { directory: newest.directory, backend: await directories.open(newest.directory) }
 }
 
 /** Returns at least one store. */
-async function openAll(folders: BackendFolders, logger: Logger, logReaches: LogReaches): Promise<OpenStore[]> {
-  const found = await folders.list()
+async function openAll(directories: BackendDirectories, logger: Logger, logReaches: LogReaches): Promise<OpenStore[]> {
+  const found = await directories.list()
   const stores: OpenStore[] = []
-  const damaged: { readonly folder: StoreFolder; readonly error: StoreDamaged }[] = []
-  for (const folder of found) {
+  const damaged: { readonly directory: StoreDirectory; readonly error: StoreCorrupt }[] = []
+  for (const directory of found) {
     try {
-      stores.push({ folder, backend: await folders.open(folder) })
+      stores.push({ directory, backend: await directories.open(directory) })
     } catch (error) {
-      if (!(error instanceof StoreDamaged)) {
+      if (!(error instanceof StoreCorrupt)) {
         for (const { backend } of stores) await backend.close()
         throw error
       }
-      damaged.push({ folder, error })
+      damaged.push({ directory, error })
     }
   }
   const applied = Math.max(NO_INDEX, ...stores.map(({ backend }) => appliedIndexOf(backend))) as Index
@@ -100,11 +101,11 @@ async function openAll(folders: BackendFolders, logger: Logger, logReaches: LogR
     for (const { backend } of stores) await backend.close()
     throw damaged[0]!.error
   }
-  for (const { folder, error } of damaged) {
+  for (const { directory, error } of damaged) {
     logger.warn('set a damaged store aside; its state is made again from the log', { error, 'applied-index': applied })
-    await folders.setAside(folder)
+    await directories.setAside(directory)
   }
-  if (stores.length === 0) stores.push({ folder: 'store', backend: await folders.open('store') })
+  if (stores.length === 0) stores.push({ directory: 'store', backend: await directories.open('store') })
   return stores
 }
 
@@ -119,8 +120,8 @@ async function isRemnant(backend: Backend): Promise<boolean> {
  * Returns the highest index at which the log may start for the opened store. Undefined while a received store waits,
  * since the log may begin with its snapshot.
  */
-export async function logStartMax(folders: BackendFolders, { backend }: OpenStore): Promise<Index | undefined> {
-  const waits = receivedPointOf(backend) !== undefined || (await folders.list()).length > 1
+export async function logStartMax(directories: BackendDirectories, { backend }: OpenStore): Promise<Index | undefined> {
+  const waits = receivedPointOf(backend) !== undefined || (await directories.list()).length > 1
   return waits ? undefined : appliedIndexOf(backend)
 }
 
@@ -131,22 +132,24 @@ export async function logStartMax(folders: BackendFolders, { backend }: OpenStor
  * @throws SnapshotLost
  */
 export async function catchUpStore(
-  { folders, logger }: StoreParts,
+  { directories, logger }: StoreParts,
   opened: OpenStore,
   snapshot: AppliedPoint | undefined,
 ): Promise<OpenStore> {
-  const folder = otherFolder(opened.folder)
-  const received = (await folders.list()).includes(folder) ? { folder, backend: await folders.open(folder) } : undefined
+  const directory = otherDirectory(opened.directory)
+  const received = (await directories.list()).includes(directory)
+    ? { directory, backend: await directories.open(directory) }
+    : undefined
   const applied = appliedIndexOf(opened.backend)
   if (snapshot === undefined || snapshot.index <= applied) {
     // The log never began with its snapshot.
-    if (received !== undefined) await discard(folders, received)
+    if (received !== undefined) await discard(directories, received)
     return opened
   }
   if (isSamePoint(snapshot, receivedPointOf(opened.backend))) {
     // The opened store lost its last batch, which had completed it.
     await received?.backend.close()
-    await completeStore(folders, opened)
+    await completeStore(directories, opened)
     return opened
   }
   logger.info('applying snapshot', { 'current-applied-index': applied, 'incoming-snapshot-index': snapshot.index })
@@ -155,23 +158,23 @@ export async function catchUpStore(
     await opened.backend.close()
     throw new SnapshotLost(applied, snapshot.index)
   }
-  await completeStore(folders, received)
-  await discard(folders, opened)
+  await completeStore(directories, received)
+  await discard(directories, opened)
   return received
 }
 
 /** Makes a received store the member's, because the log begins with its snapshot. Durable when it resolves. */
-export async function completeStore(folders: BackendFolders, { folder, backend }: OpenStore): Promise<void> {
+export async function completeStore(directories: BackendDirectories, { directory, backend }: OpenStore): Promise<void> {
   await backend.write([
     { bucket: 'meta', key: CONSISTENT_INDEX, value: backend.get('meta', RECEIVED_INDEX)! },
     { bucket: 'meta', key: RECEIVED_INDEX, value: undefined },
   ])
-  await folders.sync(folder)
+  await directories.sync(directory)
 }
 
-export async function discard(folders: BackendFolders, { folder, backend }: OpenStore): Promise<void> {
+export async function discard(directories: BackendDirectories, { directory, backend }: OpenStore): Promise<void> {
   await backend.close()
-  await folders.remove(folder)
+  await directories.remove(directory)
 }
 
 export const isSamePoint = (point: AppliedPoint, other: AppliedPoint | undefined): boolean =>

@@ -8,7 +8,7 @@ import {
   type Bucket,
   fetchRow,
 } from '../../env/index.js'
-import { outlinesOf } from '../../core/mvcc/index.js'
+import { hintsOf } from '../../core/mvcc/index.js'
 
 /** A backend and the number of its running reads and writes. */
 class Usage {
@@ -81,7 +81,7 @@ export class SwitchedBackend implements Backend {
     usage.enter()
     return {
       scan: (bucket, lo, hi, sliceBytes) => view.scan(bucket, lo, hi, sliceBytes),
-      outlines: () => outlinesOf(view),
+      hints: () => hintsOf(view),
       close: async () => {
         await view.close()
         if (open) usage.leave()

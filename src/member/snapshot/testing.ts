@@ -1,13 +1,13 @@
-// Test helpers for this folder and for crash tests: the two places of a store in memory, and snapshots in wire format.
+// Test helpers for this directory and for crash tests: the two places of a store in memory, and snapshots in wire format.
 
 import { type ClusterId, type Index, index, term } from '../../base/index.js'
-import type { Backend, BackendFolders, BackendRow, BackendView, StoreFolder } from '../../env/index.js'
+import type { Backend, BackendDirectories, BackendRow, BackendView, StoreDirectory } from '../../env/index.js'
 import { raftpb } from '../../proto/index.js'
 import { encodeRows } from './row-stream.js'
 
 /** Keeps the rows of a place after its backend is closed; `steps` lists the operations. */
-export class MemoryFolders<B extends Backend> implements BackendFolders {
-  readonly places = new Map<StoreFolder, B>()
+export class MemoryDirectories<B extends Backend> implements BackendDirectories {
+  readonly places = new Map<StoreDirectory, B>()
   readonly steps: string[] = []
   readonly #newBackend: () => B
 
@@ -15,29 +15,29 @@ export class MemoryFolders<B extends Backend> implements BackendFolders {
     this.#newBackend = newBackend
   }
 
-  async list(): Promise<StoreFolder[]> {
+  async list(): Promise<StoreDirectory[]> {
     return [...this.places.keys()].sort()
   }
 
-  async open(folder: StoreFolder): Promise<Backend> {
-    const backend = this.places.get(folder) ?? this.#newBackend()
-    this.places.set(folder, backend)
-    this.steps.push(`open ${folder}`)
-    return Object.assign(backend, { close: async () => void this.steps.push(`close ${folder}`) })
+  async open(directory: StoreDirectory): Promise<Backend> {
+    const backend = this.places.get(directory) ?? this.#newBackend()
+    this.places.set(directory, backend)
+    this.steps.push(`open ${directory}`)
+    return Object.assign(backend, { close: async () => void this.steps.push(`close ${directory}`) })
   }
 
-  async sync(folder: StoreFolder): Promise<void> {
-    this.steps.push(`sync ${folder}`)
+  async sync(directory: StoreDirectory): Promise<void> {
+    this.steps.push(`sync ${directory}`)
   }
 
-  async setAside(folder: StoreFolder): Promise<void> {
-    this.steps.push(`set ${folder} aside`)
-    this.places.delete(folder)
+  async setAside(directory: StoreDirectory): Promise<void> {
+    this.steps.push(`set ${directory} aside`)
+    this.places.delete(directory)
   }
 
-  async remove(folder: StoreFolder): Promise<void> {
-    this.steps.push(`remove ${folder}`)
-    this.places.delete(folder)
+  async remove(directory: StoreDirectory): Promise<void> {
+    this.steps.push(`remove ${directory}`)
+    this.places.delete(directory)
   }
 }
 

@@ -16,7 +16,7 @@ t.test('an installation is under way until it has ended, also with a failure', a
     logger: silentLogger,
     state: {},
     snapshots: {
-      store: { folder: 'store', backend },
+      store: { directory: 'store', backend },
       switched: new SwitchedBackend(backend),
     } as Partial<SnapshotParts> as SnapshotParts,
     machine: { applied: { index: index(3), term: term(1) }, adopt: () => undefined },

@@ -7,7 +7,7 @@ import { type MemberState, SnapshotInstaller } from './installer.js'
 import type { AppliedPoint } from '../../core/apply/index.js'
 import type { ClusterId } from '../../base/index.js'
 import type {
-  BackendFolders,
+  BackendDirectories,
   Clock,
   Gauge,
   Logger,
@@ -27,7 +27,7 @@ import type { SwitchedBackend } from './switched-backend.js'
 
 /** Parts that snapshots need in addition to those of every member. */
 export interface SnapshotParts {
-  readonly folders: BackendFolders
+  readonly directories: BackendDirectories
   /** Store in use, and the backend through which all parts read it. */
   readonly store: OpenStore
   readonly switched: SwitchedBackend
@@ -76,7 +76,7 @@ export class SnapshotTransfers {
     this.#sender = new SnapshotSender({ clock, logger, network, planFile, clusterId, committer, membership, driver })
     const installation = this.#installation
     const installer: SnapshotInstaller = new SnapshotInstaller({
-      folders: snapshots.folders,
+      directories: snapshots.directories,
       logger,
       installation,
       take: (point) => receiver.take(point),
@@ -91,7 +91,7 @@ export class SnapshotTransfers {
       },
     })
     const receiver: SnapshotReceiver = new SnapshotReceiver({
-      folders: snapshots.folders,
+      directories: snapshots.directories,
       logger,
       installation,
       clusterId,

@@ -192,7 +192,10 @@ t.test('rows of background work are committed without any entry', async (t) => {
 
 t.test('rows of background work wait at most 100 ms, however long the interval is', async (t) => {
   const { clock, backend, committer, rows, apply } = await setup({
-    ...{ intervalMs: 500, operationsMax: 10, bytesMax: 5000, unflushedBytesMax: 10_000 },
+    intervalMs: 500,
+    operationsMax: 10,
+    bytesMax: 5000,
+    unflushedBytesMax: 10_000,
   })
   const put = (): void => {
     rows.put('meta', Buffer.from('k'), Buffer.from('v'))

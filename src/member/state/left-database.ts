@@ -4,7 +4,7 @@
 import { CONSISTENT_INDEX } from '../../core/apply/index.js'
 import { compareBytes } from '../../base/index.js'
 import type { BackendSlice, FileHandle, FileSystem, PlanDatabaseFile, RowSource } from '../../env/index.js'
-import { outlinesOf } from '../../core/mvcc/index.js'
+import { hintsOf } from '../../core/mvcc/index.js'
 import { SLICE_BYTES } from '../snapshot/database-snapshots.js'
 import { planEtcdFile } from '../snapshot/etcd-file.js'
 import { RECEIVED_INDEX } from '../snapshot/stores.js'
@@ -102,6 +102,6 @@ export function asCompleted(received: RowSource): RowSource {
       const slices = received.scan(bucket, lo, hi, sliceBytes)
       return bucket === 'meta' ? meta(slices) : slices
     },
-    outlines: () => outlinesOf(received),
+    hints: () => hintsOf(received),
   }
 }

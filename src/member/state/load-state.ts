@@ -1,7 +1,7 @@
 // Loads the state machine from the backend, at the backend's applied index.
 
 import { AlarmSet, type AppliedPoint, Membership, RowBuffer, readAppliedPoint } from '../../core/apply/index.js'
-import { Accounts } from '../../core/auth/index.js'
+import { AuthStore } from '../../core/auth/index.js'
 import { EMPTY_BYTES, NO_INDEX, NO_TERM, asError } from '../../base/index.js'
 import type { Backend, BackendSlice, Bucket, Clock, Logger, Metrics } from '../../env/index.js'
 import { CHECKPOINT_INTERVAL_MS, Lessor } from '../../core/lease/index.js'
@@ -14,7 +14,7 @@ export interface LoadedState {
   readonly lessor: Lessor
   readonly alarms: AlarmSet
   readonly membership: Membership
-  readonly accounts: Accounts
+  readonly authStore: AuthStore
 }
 
 export interface LoadOptions {
@@ -40,7 +40,7 @@ export async function loadState(backend: Backend, options: LoadOptions, restored
   const rows = new RowBuffer()
   const alarms = new AlarmSet(rows)
   const membership = new Membership(rows, options.learnersMax)
-  const accounts = new Accounts(rows)
+  const authStore = new AuthStore(rows)
   const lessor = new Lessor({
     minTtlSeconds: options.leaseMinTtlSeconds,
     checkpointIntervalMs: options.leaseCheckpoints ? CHECKPOINT_INTERVAL_MS : undefined,
@@ -53,9 +53,9 @@ export async function loadState(backend: Backend, options: LoadOptions, restored
   for await (const { value } of rowsOf(backend, 'members')) membership.loadMember(value)
   for await (const { key } of rowsOf(backend, 'members_removed')) membership.loadRemoved(key)
   for await (const { key, value } of rowsOf(backend, 'cluster')) membership.loadClusterRow(key, value)
-  for await (const { key, value } of rowsOf(backend, 'auth')) accounts.load(key, value)
-  for await (const { value } of rowsOf(backend, 'authUsers')) accounts.loadUser(value)
-  for await (const { value } of rowsOf(backend, 'authRoles')) accounts.loadRole(value)
+  for await (const { key, value } of rowsOf(backend, 'auth')) authStore.load(key, value)
+  for await (const { value } of rowsOf(backend, 'authUsers')) authStore.loadUser(value)
+  for await (const { value } of rowsOf(backend, 'authRoles')) authStore.loadRole(value)
   // Load leases before keys, because loading the keys attaches them.
   for await (const slice of backend.scan('lease', EMPTY_BYTES, undefined)) lessor.load(slice)
   const storeOptions: StoreOptions = {
@@ -74,7 +74,7 @@ export async function loadState(backend: Backend, options: LoadOptions, restored
   }
   const store = await Store.open(backend, storeOptions, restored)
   const applied = readAppliedPoint((key) => backend.get('meta', key)) ?? { index: NO_INDEX, term: NO_TERM }
-  return { applied, rows, store, lessor, alarms, membership, accounts }
+  return { applied, rows, store, lessor, alarms, membership, authStore }
 }
 
 const isAtLeast = (version: string | undefined, major: number, minor: number): boolean => {

@@ -15,10 +15,10 @@ export const grpcText = {
     status(Code.invalidArgument, `invalid gRPC request content-type ${quoted(contentType)}`),
   notPost: (method: string) =>
     status(Code.internal, `Received a HEADERS frame with :method ${quoted(method)} which should be POST`),
-  manyHosts: (authorities: number, hosts: number) =>
+  manyHosts: (cas: number, hosts: number) =>
     status(
       Code.internal,
-      `num values of :authority: ${authorities}, num values of host: ${hosts}, both must only have 1 value as per HTTP/2 spec`,
+      `num values of :authority: ${cas}, num values of host: ${hosts}, both must only have 1 value as per HTTP/2 spec`,
     ),
   badBinary: (name: string, value: string, at: number) =>
     status(

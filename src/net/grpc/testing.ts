@@ -44,21 +44,28 @@ export class Bench {
   constructor(options: Partial<GrpcServerOptions> = {}) {
     const methods = [
       unaryMethod<Message, Message>({
-        ...{ name: 'Put', request: BYTES, response: BYTES },
+        name: 'Put',
+        request: BYTES,
+        response: BYTES,
         handle: (request, call) => {
           this.heard.push((request as Uint8Array).length)
           call.respond((request as Uint8Array).subarray(0, 10))
         },
       }),
       unaryMethod<Message, Message>({
-        ...{ name: 'List', request: BYTES, response: LARGE },
+        name: 'List',
+        request: BYTES,
+        response: LARGE,
         handle: (_request, call) => {
           call.onCancel((cause) => this.canceled.push(cause))
           this.lists.push(call)
         },
       }),
       streamMethod<Message, Message>({
-        ...{ name: 'Watch', kind: 'bidi_stream', request: BYTES, response: LARGE },
+        name: 'Watch',
+        kind: 'bidi_stream',
+        request: BYTES,
+        response: LARGE,
         open: (call) => {
           this.watches.push(call)
           return {

@@ -466,7 +466,7 @@ t.test('a leaving client gets its responses, then the connection ends', async (t
   })
 })
 
-t.test('ends connections without SETTINGS, or with an unfinished header block, after a time-out', async (t) => {
+t.test('ends connections without SETTINGS, or with an unfinished header block, after a timeout', async (t) => {
   await withServer(t, async (server, connect) => {
     const silent = connect()
     const cut = connect()

@@ -96,7 +96,7 @@ export const HTTP2_LIMITS = {
    * discard our last frames.
    */
   lingerMs: 1000,
-  /** Interval at which the two time-outs above are checked. */
+  /** Interval at which the two timeouts above are checked. */
   checkPeriodMs: 5000,
   /** Calls of a lost connection that are canceled in one turn. */
   lostStreamsPerSlice: 1024,

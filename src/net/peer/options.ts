@@ -75,7 +75,7 @@ export interface PeerNetworkOptions {
   readonly metrics: LabelledMetrics
   /** TLS for members with secure URLs; without it they cannot be dialled. */
   readonly tls?: PeerDialTls | undefined
-  /** Returns the TLS options for an HTTPS request to a member of etcd. Called for every request. */
+  /** Returns the TLS options for an HTTPS request to an etcd member. Called for every request. */
   readonly requestOptions?: (() => RequestOptions) | undefined
   /**
    * Tells whether a member that applies only these kinds of entries may take part in the cluster now; default: always.
@@ -99,7 +99,7 @@ export interface RaftNetwork extends PeerNetwork<raftpb.Message> {
    */
   readonly services: readonly Service[]
   /**
-   * Handles requests of members of etcd, below `/raft` on the peer port; false for other paths. Undefined in networks without members of
+   * Handles requests of etcd members, below `/raft` on the peer port; false for other paths. Undefined in networks without members of
    * etcd.
    */
   readonly respond?: (request: IncomingMessage, response: ServerResponse) => boolean

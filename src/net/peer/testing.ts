@@ -1,4 +1,4 @@
-// Test support for this folder: members on loopback sockets, each with its own port, that record what they receive.
+// Test support for this directory: members on loopback sockets, each with its own port, that record what they receive.
 
 import { createHash } from 'node:crypto'
 import { clusterId, index, memberId, term, type MemberId } from '../../base/index.js'

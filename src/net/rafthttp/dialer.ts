@@ -1,4 +1,4 @@
-// Requests to members of etcd: HTTP/1.1, with TLS as the URL says.
+// Requests to etcd members: HTTP/1.1, with TLS as the URL says.
 
 import { Agent, type ClientRequest, type OutgoingHttpHeaders, request as httpRequest } from 'node:http'
 import { Agent as SecureAgent, type RequestOptions, request as httpsRequest } from 'node:https'

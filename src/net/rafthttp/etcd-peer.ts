@@ -80,7 +80,10 @@ export class EtcdPeer implements StreamOwner {
   get report(): LinkReport {
     const [isDialed, isHeard] = [this.#readers.message.isOpen, this.#writers.message.isOpen]
     return {
-      ...{ id: this.id, isEtcd: true, works: isDialed || isHeard, detour: '' },
+      id: this.id,
+      isEtcd: true,
+      works: isDialed || isHeard,
+      detour: '',
       dialError: isDialed ? '' : this.#failure,
       dialedAt: isHeard ? '' : undefined,
       isDuplicate: this.#parts.context.isCopy,

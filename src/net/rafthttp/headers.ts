@@ -1,4 +1,4 @@
-// Headers by which members identify themselves below `/raft`, and the sign that tells members of quorate from those of etcd.
+// Headers by which members identify themselves below `/raft`, and the sign that tells quorate members from those of etcd.
 
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { clusterId, memberId } from '../../base/index.js'
@@ -8,7 +8,7 @@ import { PROTOCOL_VERSION } from '../peer/handshake.js'
 const SIGN = 'X-Quorate-Peer-Protocol'
 
 /**
- * Header of all our requests and responses below `/raft`: this member has a protocol of its own, which other members of quorate use
+ * Header of all our requests and responses below `/raft`: this member has a protocol of its own, which other quorate members use
  * instead. etcd ignores it.
  */
 export const OWN_PROTOCOL: Readonly<Record<string, string>> = { [SIGN]: String(PROTOCOL_VERSION) }

@@ -1,4 +1,4 @@
-// Limits of the links to members of etcd, where they differ from those among our own, and the consequence of exceeding each.
+// Limits of the links to etcd members, where they differ from those among our own, and the consequence of exceeding each.
 
 const MIB = 1024 * 1024
 

@@ -1,4 +1,4 @@
-// Links between members of quorate and of etcd, on loopback sockets.
+// Links between quorate members and of etcd, on loopback sockets.
 
 import t, { type Test } from 'tap'
 import { hexId, index, memberId, term } from '../../base/index.js'
@@ -88,7 +88,7 @@ t.test('a member that changes its protocol in place is followed, in both directi
   t.equal(network.activeSinceMs(id), since, 'and stays')
 })
 
-t.test('members of quorate keep their own protocol, also with releases that do not know etcd’s', async (t) => {
+t.test('quorate members keep their own protocol, also with releases that do not know etcd’s', async (t) => {
   const members = [await startSwitched(1), await startSwitched(2), await startMember(3)]
   t.teardown(() => Promise.all(members.map((member) => member.close())))
   join(...members)

@@ -76,7 +76,7 @@ export class EtcdLinks implements PeerEvents, PageOwner, TurnsOwner {
     return isEtcdAt(this.#parts, url)
   }
 
-  /** Sends one message to a member of etcd. */
+  /** Sends one message to an etcd member. */
   send(message: raftpb.Message): void {
     // A proposal that is bound to a term is for a leader of quorate, whose place etcd has taken: etcd would pass it on to a leader of any term,
     // and its owner makes it again.

@@ -1,4 +1,4 @@
-// Responses to members of etcd on the peer port, with etcd's codes and texts (server/etcdserver/api/rafthttp/http.go). Two of them end the
+// Responses to etcd members on the peer port, with etcd's codes and texts (server/etcdserver/api/rafthttp/http.go). Two of them end the
 // process of the member that gets them: 403, which is never sent, and 410, for members that were removed.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -117,7 +117,7 @@ class Page {
     } else peer.attach(kind, this.#response)
   }
 
-  /** Returns the member of etcd that posts something; undefined when the request was refused. */
+  /** Returns the etcd member that posts something; undefined when the request was refused. */
   #poster(): quoratepeer.Hello | undefined {
     if (!this.#isMethod('POST')) return undefined
     const hello = this.#identify()

@@ -23,7 +23,7 @@ export class Posts {
   readonly #dialer: Dialer
   readonly #owner: PostOwner
   readonly #waiting = new RingQueue<raftpb.Message>()
-  readonly #underWay = new Set<ClientRequest>()
+  readonly #inFlight = new Set<ClientRequest>()
   #isStopped = false
 
   constructor(context: PeerContext, dialer: Dialer, owner: PostOwner) {
@@ -44,11 +44,11 @@ export class Posts {
   stop(): void {
     this.#isStopped = true
     this.#waiting.clear()
-    for (const request of this.#underWay) request.destroy()
+    for (const request of this.#inFlight) request.destroy()
   }
 
   #next(): void {
-    while (!this.#isStopped && this.#waiting.length > 0 && this.#underWay.size < ETCD_LINK_LIMITS.postsAtOnce) {
+    while (!this.#isStopped && this.#waiting.length > 0 && this.#inFlight.size < ETCD_LINK_LIMITS.postsAtOnce) {
       this.#post(raftpb.MessageCodec.encode(this.#waiting.shift()!), true)
     }
   }
@@ -68,9 +68,9 @@ export class Posts {
     })
     const settle = (): boolean => {
       timer.cancel()
-      return this.#underWay.delete(request) && !this.#isStopped
+      return this.#inFlight.delete(request) && !this.#isStopped
     }
-    this.#underWay.add(request)
+    this.#inFlight.add(request)
     request.on('error', (error: NodeJS.ErrnoException) => {
       if (!settle()) return
       // The member closed an idle connection in this very moment.

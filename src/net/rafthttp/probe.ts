@@ -1,4 +1,4 @@
-// Measures the round trip to a member of etcd, and how far its clock is off.
+// Measures the round trip to an etcd member, and how far its clock is off.
 
 import type { ClientRequest } from 'node:http'
 import { type MemberId, NO_MEMBER } from '../../base/index.js'

@@ -16,7 +16,7 @@ interface Canned {
   readonly body?: string | Uint8Array
 }
 
-/** A member of etcd that gives one answer and records the requests. */
+/** An etcd member that gives one answer and records the requests. */
 const serve = async (t: Test, answer: () => Canned, onRequestOf: (socket: Socket) => void = () => undefined) => {
   const requests: string[] = []
   const onRequest = (request: IncomingMessage, response: ServerResponse): void => {

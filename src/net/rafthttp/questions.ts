@@ -1,4 +1,4 @@
-// Queries to members of etcd: each method of our query service becomes the request that etcd's peer port knows for it
+// Queries to etcd members: each method of our query service becomes the request that etcd's peer port knows for it
 // (etcd server/lease/leasehttp/http.go, server/etcdserver/cluster_util.go, corrupt.go).
 
 import type { RequestOptions } from 'node:https'
@@ -27,7 +27,7 @@ export interface EtcdAsker {
 const ANSWER_BYTES_MAX = 100 * 1024 * 1024
 
 /**
- * Asks the member of etcd at `urls`, which are tried in turn. Errors have the form that members of quorate give them:
+ * Asks the etcd member at `urls`, which are tried in turn. Errors have the form that quorate members give them:
  * anything that another attempt may cure reads as `NOT_LEADER`.
  * @throws PeerUnavailable when no URL gives an answer in time, and for methods that etcd does not know.
  */
@@ -39,7 +39,7 @@ export async function askEtcd<Req, Res>(
   timeoutMs: number,
 ): Promise<Res> {
   const translation = TRANSLATIONS.get(method.name)
-  if (translation === undefined) throw new PeerUnavailable(`members of etcd have no ${method.name}`)
+  if (translation === undefined) throw new PeerUnavailable(`etcd members have no ${method.name}`)
   const { read, ...page } = translation(method.request.encode(request))
   const headers = { ...page.headers, 'X-Etcd-Cluster-ID': hexId(asker.clusterId) }
   const deadlineMs = performance.now() + timeoutMs
@@ -101,7 +101,9 @@ const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map([
     const request = new etcdserverpb.LeaseKeepAliveRequest()
     request.id = id
     return {
-      ...{ method: 'POST', page: '/leases', headers: PROTOBUF },
+      method: 'POST',
+      page: '/leases',
+      headers: PROTOBUF,
       body: etcdserverpb.LeaseKeepAliveRequestCodec.encode(request),
       read: (answer) => {
         const response = new quoratepeer.LeaseRenewResponse()
@@ -120,7 +122,9 @@ const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map([
     request.leaseTimeToLiveRequest.id = id
     request.leaseTimeToLiveRequest.keys = keys
     return {
-      ...{ method: 'POST', page: '/leases/internal', headers: PROTOBUF },
+      method: 'POST',
+      page: '/leases/internal',
+      headers: PROTOBUF,
       body: leasepb.LeaseInternalRequestCodec.encode(request),
       read: (answer) => {
         const response = new quoratepeer.LeaseTimeToLiveResponse()
@@ -135,7 +139,10 @@ const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map([
     }
   }),
   translation(methods.version, () => ({
-    ...{ method: 'GET', page: '/version', headers: {}, body: '' },
+    method: 'GET',
+    page: '/version',
+    headers: {},
+    body: '',
     read: (answer) => {
       const { etcdserver: server, etcdcluster: cluster } = jsonOf(answer)
       if (typeof server !== 'string') throw new Error('no version')
@@ -149,7 +156,9 @@ const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map([
     },
   })),
   translation(methods.promoteMember, ({ id, token }) => ({
-    ...{ method: 'POST', page: `/members/promote/${id}`, body: '' },
+    method: 'POST',
+    page: `/members/promote/${id}`,
+    body: '',
     headers: token === '' ? {} : { Authorization: token },
     read: (answer) => {
       const response = new quoratepeer.PromoteMemberResponse()
@@ -159,7 +168,10 @@ const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map([
     },
   })),
   translation(methods.hashKv, ({ revision }) => ({
-    ...{ method: 'GET', page: '/members/hashkv', headers: JSON_TYPE, body: JSON.stringify({ revision }) },
+    method: 'GET',
+    page: '/members/hashkv',
+    headers: JSON_TYPE,
+    body: JSON.stringify({ revision }),
     read: (answer) => {
       const response = new quoratepeer.HashKVResponse()
       response.status = hashStatus(answer)

@@ -1,4 +1,4 @@
-// Sends a snapshot to a member of etcd: one request with the raft message, then the database file (etcd's
+// Sends a snapshot to an etcd member: one request with the raft message, then the database file (etcd's
 // server/etcdserver/api/rafthttp/snapshot_sender.go).
 
 import type { ClientRequest, IncomingMessage } from 'node:http'

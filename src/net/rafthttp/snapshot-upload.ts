@@ -1,4 +1,4 @@
-// Receives a snapshot from a member of etcd: the raft message and then the database file, in one request.
+// Receives a snapshot from an etcd member: the raft message and then the database file, in one request.
 
 import { type MemberId, hexId, errorText } from '../../base/index.js'
 import type { SnapshotReceipt } from '../../env/index.js'

@@ -1,4 +1,4 @@
-// Snapshots between members of quorate and of etcd.
+// Snapshots between quorate members and of etcd.
 
 import { createHash } from 'node:crypto'
 import t, { type Test } from 'tap'
@@ -42,7 +42,7 @@ t.test('sends the message and the file in one request', async (t) => {
   t.equal(member.metrics.of('etcd_network_snapshot_send_success', '2'), 1)
 })
 
-t.test('never sends rows to a member of etcd', async (t) => {
+t.test('never sends rows to an etcd member', async (t) => {
   const [member, etcd] = await start(t)
   const rows = new Source([5000, 5000])
   t.notOk(await member.network.sendSnapshot(snapshotMessage(member, etcd.id), rows, never()))

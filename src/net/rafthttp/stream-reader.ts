@@ -1,4 +1,4 @@
-// Reads the messages of one member of etcd from a stream, which this member opens and opens again whenever it breaks.
+// Reads the messages of one etcd member from a stream, which this member opens and opens again whenever it breaks.
 //
 //   stopped --start--> dialing --200--> open
 //                         ^  \            |

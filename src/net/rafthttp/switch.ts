@@ -1,4 +1,4 @@
-// Chooses the protocol for each member: our own one among members of quorate, and etcd's for members of etcd. A member is taken for one of
+// Chooses the protocol for each member: our own one among quorate members, and etcd's for etcd members. A member is taken for one of
 // quorate until its peer port shows another one; either may take the place of the other under the same id.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -17,7 +17,7 @@ import type {
 } from '../peer/options.js'
 import { EtcdLinks, type LinksOwner } from './links.js'
 
-/** Returns links to members of quorate and of etcd. */
+/** Returns links to quorate members and of etcd. */
 export const createPeerNetwork = (options: PeerNetworkOptions): RaftNetwork =>
   new SwitchedNetwork(new PeerContext(options))
 
@@ -106,7 +106,7 @@ class SwitchedNetwork implements RaftNetwork, LinkSurvey, LinksOwner {
     await Promise.all([this.#own.close(), this.#etcd.close()])
   }
 
-  // ---- calls of the links to members of etcd
+  // ---- calls of the links to etcd members
 
   isLinked(id: MemberId): boolean {
     return this.#own.activeSinceMs(id) !== undefined

@@ -1,4 +1,4 @@
-// Test support for this folder: a member of etcd as others see it, and members of quorate that speak both protocols.
+// Test support for this directory: an etcd member as others see it, and quorate members that speak both protocols.
 
 import {
   type ClientRequest,
@@ -18,7 +18,7 @@ import { RecordReader } from './records.js'
 import { type StreamEncoder, type StreamKind, encoderOf, parserOf } from './stream-codecs.js'
 import { createPeerNetwork } from './switch.js'
 
-/** Starts a member of quorate as servers do, with both protocols. */
+/** Starts a quorate member as servers do, with both protocols. */
 export const startSwitched = (id: number, overrides: Parameters<typeof startMember>[1] = {}): Promise<TestMember> =>
   startMember(id, { create: createPeerNetwork, ...overrides })
 

@@ -1,4 +1,4 @@
-// Certificates of the links to members of etcd.
+// Certificates of the links to etcd members.
 
 import { copyFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
@@ -24,7 +24,7 @@ const setup = async (
   copyFileSync(lab.path('one.key'), lab.path('peer.key'))
   const tls: PeerDialTls = {
     material: tlsFiles(lab.path('peer.crt'), lab.path('peer.key')),
-    authorities: () => [lab.text('ca.crt')],
+    cas: () => [lab.text('ca.crt')],
     verifyServer: true,
     serverName: undefined,
     allowedCommonNames: [],

@@ -30,7 +30,7 @@ const serve = async (t: { teardown(close: () => Promise<void>): void }, requireC
     specs: listenSpecs(['https://127.0.0.1:0']),
     tls: {
       material: tlsFiles(lab.path('server.crt'), lab.path('server.key')),
-      clientAuthorities: requireClientCert ? () => [lab.text('ca.crt')] : undefined,
+      clientCas: requireClientCert ? () => [lab.text('ca.crt')] : undefined,
       requireClientCert,
       minVersion: 'TLSv1.2',
       maxVersion: 'TLSv1.3',

@@ -14,7 +14,7 @@ import { type PeerDialTls, peerCredentials, peerRequestOptions } from './peer-tl
 import { selfSignedPair } from './self-signed.js'
 import { CertificateLab, missingOpenssl } from './testing-certificates.js'
 import { echoService, grpcOptions, path, realClock, say, textCodec } from '../testing.js'
-import { authorityFile, tlsFiles } from './tls-files.js'
+import { trustedCas, tlsFiles } from './tls-files.js'
 import type { TlsSettings } from './tls-settings.js'
 
 const skip = missingOpenssl === false ? {} : { skip: missingOpenssl }
@@ -33,7 +33,7 @@ const common = { minVersion: 'TLSv1.2', maxVersion: 'TLSv1.3', ciphers: opensslC
 const listening = (overrides: Partial<TlsSettings> = {}): TlsSettings => ({
   ...common,
   material: pair('one'),
-  clientAuthorities: () => [lab.text('ca.crt')],
+  clientCas: () => [lab.text('ca.crt')],
   requireClientCert: true,
   allowedCommonNames: [],
   allowedHostnames: [],
@@ -44,7 +44,7 @@ const listening = (overrides: Partial<TlsSettings> = {}): TlsSettings => ({
 const dialling = (overrides: Partial<PeerDialTls> = {}): PeerDialTls => ({
   ...common,
   material: pair('two'),
-  authorities: () => [lab.text('ca.crt')],
+  cas: () => [lab.text('ca.crt')],
   verifyServer: true,
   serverName: undefined,
   allowedCommonNames: [],
@@ -118,9 +118,9 @@ t.test('verifies authority, name and allowed names of the other side', skip, asy
     t.match(answer, why)
     t.notMatch(answer, /hello|page/)
   }
-  await failed({ authorities: () => [lab.text('other-ca.crt')] }, /self-signed certificate in certificate chain/)
-  await failed({ authorities: () => [] }, /self-signed certificate in certificate chain/)
-  await failed({ authorities: undefined }, /self-signed certificate in certificate chain/)
+  await failed({ cas: () => [lab.text('other-ca.crt')] }, /self-signed certificate in certificate chain/)
+  await failed({ cas: () => [] }, /self-signed certificate in certificate chain/)
+  await failed({ cas: undefined }, /self-signed certificate in certificate chain/)
   await failed({ serverName: 'two.example' }, /two\.example/)
   await failed({ serverName: 'two.example', otherName: 'three.example' }, /two\.example/)
   t.equal(await dial(tcpPort, dialling({ serverName: 'two.example', otherName: 'one.example' })), WELCOME)
@@ -134,7 +134,7 @@ t.test('verifies authority, name and allowed names of the other side', skip, asy
 t.test('replaced authorities count for new dials', skip, async (t) => {
   const trusted = lab.path('trusted.crt')
   copyFileSync(lab.path('other-ca.crt'), trusted)
-  const tls = dialling({ authorities: authorityFile(trusted) })
+  const tls = dialling({ cas: trustedCas(trusted) })
   const tcpPort = await serve(t, listening())
   t.notMatch(await dial(tcpPort, tls), /hello|page/)
   writeFileSync(trusted, lab.text('other-ca.crt') + lab.text('ca.crt'))
@@ -144,11 +144,11 @@ t.test('replaced authorities count for new dials', skip, async (t) => {
 t.test('accepts any self-signed certificates when verification is off', async (t) => {
   const parts = { clock: realClock, logger: silentLogger }
   const base = { allowedCommonNames: [], allowedHostnames: [], ...common }
-  const request = { folder: lab.path('fixtures'), hosts: ['10.0.0.1'], validityYears: 1 }
+  const request = { directory: lab.path('fixtures'), hosts: ['10.0.0.1'], validityYears: 1 }
   const { certFile, keyFile } = await selfSignedPair(request, parts)
   const own = tlsFiles(certFile, keyFile)
   const unchecked = {
-    clientAuthorities: undefined,
+    clientCas: undefined,
     requireClientCert: false,
     revoked: undefined,
     clientNames: undefined,
@@ -157,7 +157,7 @@ t.test('accepts any self-signed certificates when verification is off', async (t
   const tls: PeerDialTls = {
     ...base,
     material: own,
-    authorities: undefined,
+    cas: undefined,
     verifyServer: false,
     serverName: undefined,
   }
@@ -194,7 +194,7 @@ t.test('replaced files are used for the next connection of the same channel', sk
 
 t.test('credentials are equal only for the same settings and host', async (t) => {
   const names = { allowedCommonNames: [], allowedHostnames: [], serverName: undefined }
-  const tls: PeerDialTls = { ...common, ...names, material: undefined, authorities: undefined, verifyServer: true }
+  const tls: PeerDialTls = { ...common, ...names, material: undefined, cas: undefined, verifyServer: true }
   const credentials = peerCredentials(tls, 'a')
   t.equal(credentials._isSecure(), true)
   t.equal(credentials._equals(peerCredentials(tls, 'a')), true)

@@ -12,7 +12,7 @@ export interface PeerDialTls extends AllowedNames {
   /** The pair to present, asked for every connection; undefined: none. */
   readonly material: (() => TlsMaterial) | undefined
   /** PEM of the authorities that the other's certificate is checked against, asked for every connection; undefined: the runtime's own. */
-  readonly authorities: (() => readonly string[]) | undefined
+  readonly cas: (() => readonly string[]) | undefined
   /** False accepts any certificate: members sign generated ones themselves. */
   readonly verifyServer: boolean
   /** The name that the other's certificate must have; undefined: the host of its URL. */
@@ -93,11 +93,11 @@ export const peerRequestOptions = (tls: PeerDialTls): RequestOptions => ({
   ...(tls.serverName !== undefined && { servername: tls.serverName }),
 })
 
-const contextOf = ({ material, authorities, minVersion, maxVersion, ciphers }: PeerDialTls) => {
+const contextOf = ({ material, cas, minVersion, maxVersion, ciphers }: PeerDialTls) => {
   const pair = material?.()
   return {
     ...(pair !== undefined && { cert: Buffer.from(pair.cert), key: Buffer.from(pair.key) }),
-    ...(authorities !== undefined && { ca: [...authorities()] }),
+    ...(cas !== undefined && { ca: [...cas()] }),
     minVersion,
     maxVersion,
     ciphers,

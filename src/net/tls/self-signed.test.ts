@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import type { LogFields } from '../../env/index.js'
 import { silentLogger } from '../../env/index.js'
-import { temporaryFolder } from '../../host/testing.js'
+import { temporaryDirectory } from '../../host/testing.js'
 import { selfSignedPair } from './self-signed.js'
 import { realClock } from '../testing.js'
 import { CertificateLab, missingOpenssl } from './testing-certificates.js'
@@ -13,18 +13,18 @@ import { readPair } from './tls-files.js'
 const NOON_MS = Date.UTC(2030, 0, 2, 12)
 
 const setUp = (wallMs = NOON_MS) => {
-  const folder = join(temporaryFolder(t), 'fixtures/peer')
+  const directory = join(temporaryDirectory(t), 'fixtures/peer')
   const lines: string[] = []
   const write = (message: string, fields?: LogFields): void => void lines.push(`${message} ${JSON.stringify(fields)}`)
   const parts = { clock: { ...realClock, wallMs: () => wallMs }, logger: { ...silentLogger, info: write, warn: write } }
-  return { folder, lines, parts }
+  return { directory, lines, parts }
 }
 
 t.test('creates a pair for the hosts of the listeners', async (t) => {
-  const { folder, lines, parts } = setUp()
+  const { directory, lines, parts } = setUp()
   const hosts = ['127.0.0.1', 'localhost', '0.0.0.0', '127.0.0.1', '::1']
-  const pair = await selfSignedPair({ folder, hosts, validityYears: 2 }, parts)
-  t.same(pair, { certFile: join(folder, 'cert.pem'), keyFile: join(folder, 'key.pem') })
+  const pair = await selfSignedPair({ directory, hosts, validityYears: 2 }, parts)
+  t.same(pair, { certFile: join(directory, 'cert.pem'), keyFile: join(directory, 'key.pem') })
   readPair(pair.certFile, pair.keyFile)
   t.equal(statSync(pair.keyFile).mode & 0o777, 0o600)
   t.match(readFileSync(pair.keyFile, 'utf8'), /^-----BEGIN EC PRIVATE KEY-----\n/)
@@ -46,16 +46,16 @@ t.test('creates a pair for the hosts of the listeners', async (t) => {
   t.equal(certificate.validFrom, 'Jan  2 12:00:00 2030 GMT')
   t.equal(certificate.validTo, 'Jan  2 12:00:00 2032 GMT')
 
-  await selfSignedPair({ folder, hosts: ['other'], validityYears: 1 }, parts)
+  await selfSignedPair({ directory, hosts: ['other'], validityYears: 1 }, parts)
   t.equal(lines.length, 3, 'files that exist are taken as they are')
   rmSync(pair.keyFile)
-  await selfSignedPair({ folder, hosts: ['other'], validityYears: 1 }, parts)
+  await selfSignedPair({ directory, hosts: ['other'], validityYears: 1 }, parts)
   t.equal(new X509Certificate(readFileSync(pair.certFile)).subjectAltName, 'DNS:other', 'one file alone is no pair')
 })
 
 t.test('openssl can read it', { skip: missingOpenssl }, async (t) => {
-  const { folder, parts } = setUp()
-  const { certFile } = await selfSignedPair({ folder, hosts: ['127.0.0.1'], validityYears: 100 }, parts)
+  const { directory, parts } = setUp()
+  const { certFile } = await selfSignedPair({ directory, hosts: ['127.0.0.1'], validityYears: 100 }, parts)
   const lab = new CertificateLab()
   t.teardown(() => lab.close())
   const text = lab.openssl('x509', '-in', certFile, '-noout', '-text')
@@ -66,14 +66,14 @@ t.test('openssl can read it', { skip: missingOpenssl }, async (t) => {
 })
 
 t.test('reports why a pair cannot be created', async (t) => {
-  const { folder, parts, lines } = setUp()
-  await t.rejects(selfSignedPair({ folder, hosts: [], validityYears: 0 }, parts), {
+  const { directory, parts, lines } = setUp()
+  await t.rejects(selfSignedPair({ directory, hosts: [], validityYears: 0 }, parts), {
     message: 'selfSignedCertValidity is invalid,it should be greater than 0',
   })
-  t.equal(existsSync(folder), false)
+  t.equal(existsSync(directory), false)
   t.match(lines, [/^cannot generate cert /])
-  await t.rejects(selfSignedPair({ folder, hosts: [], validityYears: 1e12 }, parts), /cannot represent time/)
-  writeFileSync(join(folder, '../..', 'file'), '')
-  const inFile = join(folder, '../../file/peer')
-  await t.rejects(selfSignedPair({ folder: inFile, hosts: [], validityYears: 1 }, parts), { code: 'ENOTDIR' })
+  await t.rejects(selfSignedPair({ directory, hosts: [], validityYears: 1e12 }, parts), /cannot represent time/)
+  writeFileSync(join(directory, '../..', 'file'), '')
+  const inFile = join(directory, '../../file/peer')
+  await t.rejects(selfSignedPair({ directory: inFile, hosts: [], validityYears: 1 }, parts), { code: 'ENOTDIR' })
 })

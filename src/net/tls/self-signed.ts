@@ -7,8 +7,8 @@ import type { Clock, Logger } from '../../env/index.js'
 import { ipBytes } from '../ip-address.js'
 
 export interface SelfSignedRequest {
-  /** Folder with `cert.pem` and `key.pem`; created when it is missing. */
-  readonly folder: string
+  /** Directory with `cert.pem` and `key.pem`; created when it is missing. */
+  readonly directory: string
   /** Names and addresses of the listeners; duplicates are kept. */
   readonly hosts: readonly string[]
   readonly validityYears: number
@@ -34,11 +34,11 @@ const OID = {
 const KEY_USAGE = 0b1010_0010
 
 /**
- * Returns the existing pair of the folder, which is never renewed, or creates a new one. @throws Error with etcd's
+ * Returns the existing pair of the directory, which is never renewed, or creates a new one. @throws Error with etcd's
  * text.
  */
 export async function selfSignedPair(
-  { folder, hosts, validityYears }: SelfSignedRequest,
+  { directory, hosts, validityYears }: SelfSignedRequest,
   { clock, logger }: { readonly clock: Clock; readonly logger: Logger },
 ): Promise<PairFiles> {
   if (validityYears === 0) {
@@ -46,8 +46,8 @@ export async function selfSignedPair(
     logger.warn('cannot generate cert', { error })
     throw new Error(error)
   }
-  mkdirSync(folder, { recursive: true, mode: 0o700 })
-  const pair = { certFile: resolve(join(folder, 'cert.pem')), keyFile: resolve(join(folder, 'key.pem')) }
+  mkdirSync(directory, { recursive: true, mode: 0o700 })
+  const pair = { certFile: resolve(join(directory, 'cert.pem')), keyFile: resolve(join(directory, 'key.pem')) }
   if (existsSync(pair.certFile) && existsSync(pair.keyFile)) return pair
   const notBefore = new Date(clock.wallMs())
   const notAfter = new Date(clock.wallMs() + validityYears * 365 * DAY_MS)

@@ -22,16 +22,16 @@ export interface CertificateOptions {
 
 const EC_KEY = ['-nodes', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256']
 
-/** A temporary folder of certificates: `<name>.crt` and `<name>.key`. */
+/** A temporary directory of certificates: `<name>.crt` and `<name>.key`. */
 export class CertificateLab {
-  readonly folder = mkdtempSync(join(tmpdir(), 'certificates-'))
+  readonly directory = mkdtempSync(join(tmpdir(), 'certificates-'))
 
   close(): void {
-    rmSync(this.folder, { recursive: true, force: true })
+    rmSync(this.directory, { recursive: true, force: true })
   }
 
   path(name: string): string {
-    return join(this.folder, name)
+    return join(this.directory, name)
   }
 
   read(name: string): Buffer {
@@ -73,7 +73,7 @@ export class CertificateLab {
   }
 
   openssl(...args: readonly string[]): string {
-    const { status, stdout, stderr } = spawnSync('openssl', args, { cwd: this.folder })
+    const { status, stdout, stderr } = spawnSync('openssl', args, { cwd: this.directory })
     if (status !== 0) throw new Error(`openssl ${args.join(' ')}: ${stderr.toString()}`)
     return stdout.toString()
   }

@@ -2,7 +2,7 @@ import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { opensslCiphers, suitesFit } from './cipher-suites.js'
 import { CertificateLab, missingOpenssl } from './testing-certificates.js'
-import { authorityFile, readPair, revokedSerials, tlsFiles } from './tls-files.js'
+import { trustedCas, readPair, revokedSerials, tlsFiles } from './tls-files.js'
 
 t.test("refuses an invalid pair with Go's text", { skip: missingOpenssl }, async (t) => {
   const lab = new CertificateLab()
@@ -55,10 +55,10 @@ t.test("refuses an invalid pair with Go's text", { skip: missingOpenssl }, async
     if (error === undefined) t.doesNotThrow(check, `${certificate} ${key}`)
     else t.throws(check, { message: error }, `${certificate} ${key}`)
   }
-  t.equal(authorityFile(at('chain.crt'))().length, 2)
-  t.same(authorityFile(at('empty'))(), [], 'nobody, as in etcd')
-  t.throws(() => authorityFile(at('broken.crt')), { message: 'x509: malformed certificate' })
-  t.throws(() => authorityFile(at('none')), { message: `open ${at('none')}: no such file or directory` })
+  t.equal(trustedCas(at('chain.crt'))().length, 2)
+  t.same(trustedCas(at('empty'))(), [], 'nobody, as in etcd')
+  t.throws(() => trustedCas(at('broken.crt')), { message: 'x509: malformed certificate' })
+  t.throws(() => trustedCas(at('none')), { message: `open ${at('none')}: no such file or directory` })
 })
 
 t.test('keys that no client takes are refused', { skip: missingOpenssl }, async (t) => {
@@ -135,16 +135,16 @@ t.test('the last good files stay in force until others can be used', { skip: mis
   t.same(said.splice(0), ['the file ends within a certificate', `open ${crt}: no such file or directory`])
 
   put(trusted, lab.read('ca.crt'))
-  const authorities = authorityFile(trusted, onReplaced)
-  t.same(authorities().length, 1)
+  const cas = trustedCas(trusted, onReplaced)
+  t.same(cas().length, 1)
   const both = lab.text('ca.crt') + lab.text('ca2.crt')
   for (const length of [0, 30, lab.text('ca.crt').length + 8, both.length - 5]) {
     put(trusted, both.slice(0, length))
-    t.equal(authorities().length, 1, `${length} bytes of two certificates`)
+    t.equal(cas().length, 1, `${length} bytes of two certificates`)
   }
   t.equal(said.splice(0).filter((text) => text !== 'used').length, 4)
   put(trusted, both)
-  t.equal(authorities().length, 2)
+  t.equal(cas().length, 2)
   t.same(said, ['used'])
 })
 

@@ -35,14 +35,14 @@ export function tlsFiles(certFile: string, keyFile: string, onReplaced?: OnRepla
  * Returns a function for the certificates in a file, each as PEM, read again like `tlsFiles`. An empty list trusts no
  * client. @throws with Go's text
  */
-export function authorityFile(path: string, onReplaced?: OnReplaced): () => readonly string[] {
+export function trustedCas(path: string, onReplaced?: OnReplaced): () => readonly string[] {
   const readWhole = (): readonly string[] => {
-    const found = readAuthorities(path)
+    const found = readCas(path)
     if (found.length === 0) throw new Error('the file holds no certificate')
     checkWhole(readFile(path))
     return found
   }
-  return lastGood([path], () => readAuthorities(path), readWhole, onReplaced)
+  return lastGood([path], () => readCas(path), readWhole, onReplaced)
 }
 
 function lastGood<T>(
@@ -106,7 +106,7 @@ export async function revokedSerials(path: string): Promise<() => ReadonlySet<st
 /** Formats a serial number like Go: lower case, no leading zeros. */
 export const plainHex = (hex: string): string => hex.toLowerCase().replace(/^0+(?=.)/, '')
 
-function readAuthorities(path: string): string[] {
+function readCas(path: string): string[] {
   return pemBlocks(readFile(path).toString('latin1'))
     .filter(({ type }) => type === 'CERTIFICATE')
     .map(({ text }) => {

@@ -23,7 +23,7 @@ export interface TlsSettings extends AllowedNames {
   /** Asked for every connection. Gives the same object until there are other files that can be used. */
   readonly material: () => TlsMaterial
   /** PEM of the authorities that client certificates are checked against, asked for like `material`; undefined: the runtime's. */
-  readonly clientAuthorities: (() => readonly string[]) | undefined
+  readonly clientCas: (() => readonly string[]) | undefined
   /** True with `--client-cert-auth` or `--trusted-ca-file`. */
   readonly requireClientCert: boolean
   readonly minVersion: SecureVersion

@@ -13,7 +13,7 @@ import { ServicePort } from '../service-port.js'
 import { createGrpcServer } from '../grpc/index.js'
 import { echoService, exchange, grpcOptions, realClock, say, until } from '../testing.js'
 import { CertificateLab, missingOpenssl } from './testing-certificates.js'
-import { authorityFile, revokedSerials, tlsFiles } from './tls-files.js'
+import { trustedCas, revokedSerials, tlsFiles } from './tls-files.js'
 import type { TlsSettings } from './tls-settings.js'
 
 const skip = missingOpenssl === false ? {} : { skip: missingOpenssl }
@@ -58,7 +58,7 @@ async function serveTls(overrides: Partial<TlsSettings> = {}, urls = ['https://1
   const echo = echoService()
   const settings: TlsSettings = {
     material: tlsFiles(file('current.crt'), file('current.key')),
-    clientAuthorities: undefined,
+    clientCas: undefined,
     requireClientCert: false,
     minVersion: 'TLSv1.2',
     maxVersion: 'TLSv1.3',
@@ -241,7 +241,7 @@ t.test('a TLS port closes plain connections without a byte, and logs them', skip
 })
 
 t.test('requires and verifies a client certificate', skip, async (t) => {
-  const served = await serveTls({ requireClientCert: true, clientAuthorities: () => [read('ca.crt').toString()] })
+  const served = await serveTls({ requireClientCert: true, clientCas: () => [read('ca.crt').toString()] })
   t.teardown(() => served.port.close(1000))
   const known = grpcClient(served.tcpPort, 'client')
   t.teardown(() => known.close())
@@ -279,7 +279,7 @@ t.test('admits only allowed names', skip, async (t) => {
   const ask = async (settings: Partial<TlsSettings>): Promise<string> => {
     const served = await serveTls({
       requireClientCert: true,
-      clientAuthorities: () => [read('ca.crt').toString()],
+      clientCas: () => [read('ca.crt').toString()],
       ...settings,
     })
     const answer = await getHttps(served.tcpPort, { key: read('client.key'), cert: read('client.crt') })
@@ -299,7 +299,7 @@ t.test('checks names only where certificates are required', skip, async (t) => {
 })
 
 t.test('an authority file without certificates trusts no client', skip, async (t) => {
-  const served = await serveTls({ requireClientCert: true, clientAuthorities: () => [] })
+  const served = await serveTls({ requireClientCert: true, clientCas: () => [] })
   t.teardown(() => served.port.close(1000))
   t.match(await getHttps(served.tcpPort, { key: read('client.key'), cert: read('client.crt') }), /^error /)
   await until(() => served.logger.lines.length === 1)
@@ -311,7 +311,7 @@ t.test('refuses revoked certificates, and reads the list again when it changes',
   lab.revoke('ca')
   const served = await serveTls({
     requireClientCert: true,
-    clientAuthorities: () => [read('ca.crt').toString()],
+    clientCas: () => [read('ca.crt').toString()],
     revoked: await revokedSerials(file('ca.crl')),
   })
   t.teardown(() => served.port.close(1000))
@@ -337,7 +337,7 @@ t.test('accepts a certificate only from an address that belongs to its names', s
   const lookups = { reverse: ['x.b.example.'], addresses: ['10.1.1.1'] }
   const served = await serveTls({
     requireClientCert: true,
-    clientAuthorities: () => [read('ca.crt').toString()],
+    clientCas: () => [read('ca.crt').toString()],
     clientNames: { reverse: async () => lookups.reverse, addresses: async () => lookups.addresses },
   })
   t.teardown(() => served.port.close(1000))
@@ -361,7 +361,7 @@ t.test('a client can be closed during the lookup of its names', skip, async (t) 
   let asked = 0
   const served = await serveTls({
     requireClientCert: true,
-    clientAuthorities: () => [read('ca.crt').toString()],
+    clientCas: () => [read('ca.crt').toString()],
     clientNames: { reverse: () => (asked++, new Promise(() => undefined)), addresses: async () => [] },
   })
   lab.certificate('ca', 'slow', { names: 'DNS:slow.example' })
@@ -403,7 +403,7 @@ t.test('replaced files count for new connections; the last good pair serves mean
 t.test('replaced authorities count for new connections, for resumed sessions too', skip, async (t) => {
   const trusted = file('trusted.crt')
   copyFileSync(file('ca.crt'), trusted)
-  const served = await serveTls({ requireClientCert: true, clientAuthorities: authorityFile(trusted) })
+  const served = await serveTls({ requireClientCert: true, clientCas: trustedCas(trusted) })
   t.teardown(() => served.port.close(1000))
   const ask = (name: string): Promise<string> =>
     getHttps(served.tcpPort, { key: read(`${name}.key`), cert: read(`${name}.crt`) })
@@ -414,7 +414,9 @@ t.test('replaced authorities count for new connections, for resumed sessions too
     new Promise((resolve) => {
       const options = { ca: read('ca.crt'), key: read('client.key'), cert: read('client.crt') }
       const socket = tls.connect({
-        ...{ host: '127.0.0.1', port: served.tcpPort, ...options },
+        host: '127.0.0.1',
+        port: served.tcpPort,
+        ...options,
         ...(session !== undefined && { session }),
       })
       socket.on('session', (ticket: Buffer) => (session = ticket))
@@ -439,7 +441,7 @@ t.test('replaced authorities count for new connections, for resumed sessions too
 })
 
 t.test("a refused client is named by its address, and alerts by Go's words", skip, async (t) => {
-  const served = await serveTls({ requireClientCert: true, clientAuthorities: () => [read('ca.crt').toString()] })
+  const served = await serveTls({ requireClientCert: true, clientCas: () => [read('ca.crt').toString()] })
   t.teardown(() => served.port.close(1000))
   for (const [options, error] of [
     [{ key: read('stranger.key'), cert: read('stranger.crt') }, /x509: certificate signed by unknown authority$/],

@@ -11,11 +11,18 @@ const { CompareResult, CompareTarget, SortOrder, SortTarget } = etcdserverpb
 t.test('shows keys but not values', async (t) => {
   const put = make(PutRequest, { key: bytes('k"\\\n\xff'), value: bytes('secret'), lease: 7n as never, prevKv: true })
   const range = make(RangeRequest, {
-    ...{ key: bytes('a'), rangeEnd: bytes('b'), limit: 3, serializable: true },
-    ...{ sortOrder: SortOrder.DESCEND, sortTarget: SortTarget.VALUE },
+    key: bytes('a'),
+    rangeEnd: bytes('b'),
+    limit: 3,
+    serializable: true,
+    sortOrder: SortOrder.DESCEND,
+    sortTarget: SortTarget.VALUE,
   })
   const compare = make(Compare, {
-    ...{ key: bytes('c'), value: bytes('secret'), target: CompareTarget.VALUE, result: CompareResult.NOT_EQUAL },
+    key: bytes('c'),
+    value: bytes('secret'),
+    target: CompareTarget.VALUE,
+    result: CompareResult.NOT_EQUAL,
   })
   const inner = make(TxnRequest, { success: [make(RequestOp, { requestRange: range })] })
   const txn = make(TxnRequest, {

@@ -1,7 +1,7 @@
 // The place where a member keeps its state: a directory on a disk (disk-data-dir.ts), or memory.
 
 import { type Index, invariant } from '../../base/index.js'
-import type { BackendFolders, FileSystem, LogProvider } from '../../env/index.js'
+import type { BackendDirectories, FileSystem, LogProvider } from '../../env/index.js'
 import type { DatabaseReceipt, VersionMark } from '../../member/index.js'
 import type { DiskSpace } from '../disk/disk-space.js'
 import type { StateStorage } from '../environment.js'
@@ -15,10 +15,10 @@ export interface DataDir {
   readonly isOnDisk: boolean
   /** File system for the member's data. It seals the data of an encrypted member. */
   readonly fs: FileSystem
-  readonly stores: BackendFolders
+  readonly stores: BackendDirectories
   /** Undefined in memory. */
   readonly space: DiskSpace | undefined
-  /** Begins to receive a snapshot from a member of etcd. Undefined in memory, which has no such members beside it. */
+  /** Begins to receive a snapshot from an etcd member. Undefined in memory, which has no such members beside it. */
   readonly receiveDatabase: (() => Promise<DatabaseReceipt>) | undefined
 
   /** Creates missing directories, and checks that they are writable. */

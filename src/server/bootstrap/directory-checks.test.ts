@@ -2,8 +2,8 @@ import { chmodSync, mkdirSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t from 'tap'
 import { type ServerConfig, loadConfig } from '../config/index.js'
-import { nodeFileSystem, nodeFolders } from '../../host/index.js'
-import { temporaryFolder } from '../../host/testing.js'
+import { nodeFileSystem, nodeDirectories } from '../../host/index.js'
+import { temporaryDirectory } from '../../host/testing.js'
 import { identifyDataDir, prepareDataDir } from './directory-checks.js'
 import { recordingLogger } from '../testing.js'
 
@@ -13,16 +13,16 @@ const configOf = (dataDir: string, ...flags: string[]): ServerConfig => {
   return outcome.config
 }
 
-/** Creates a data directory with these entries; names that end in `/` are folders. */
+/** Creates a data directory with these entries; names that end in `/` are directories. */
 const world = (entries: readonly string[], flags: readonly string[] = []) => {
-  const dataDir = temporaryFolder(t)
+  const dataDir = temporaryDirectory(t)
   for (const entry of entries) {
     const path = join(dataDir, entry)
     mkdirSync(entry.endsWith('/') ? path : dirname(path), { recursive: true, mode: 0o700 })
     if (!entry.endsWith('/')) writeFileSync(path, '')
   }
   const { logger, lines } = recordingLogger()
-  const parts = { folders: nodeFolders, fs: nodeFileSystem(), logger }
+  const parts = { directories: nodeDirectories, fs: nodeFileSystem(), logger }
   return { dataDir, lines, parts, config: configOf(dataDir, ...flags) }
 }
 
@@ -70,7 +70,7 @@ t.test('refuses directories of the v2 proxy and files in place of directories', 
   })
 })
 
-t.test('creates private folders and warns of others', async (t) => {
+t.test('creates private directories and warns of others', async (t) => {
   const fresh = world([])
   const inner = configOf(join(fresh.dataDir, 'a/b'))
   await prepareDataDir(inner, fresh.parts)

@@ -3,12 +3,12 @@
 import { errorText } from '../../base/index.js'
 import type { ServerConfig } from '../config/index.js'
 import type { FileSystem, Logger } from '../../env/index.js'
-import type { Folders } from '../../host/index.js'
+import type { Directories } from '../../host/index.js'
 import { hasWal, isEncrypted } from '../../storage/index.js'
 import { StartFailed } from '../start-failed.js'
 
 export interface DataDirParts {
-  readonly folders: Folders
+  readonly directories: Directories
   readonly fs: FileSystem
   readonly logger: Logger
 }
@@ -19,11 +19,11 @@ const PROXY = 'proxy'
 const RECOMMENDED = 'rwx------'
 
 /** Logs the type of the directory, and warns of entries that do not belong there. @throws StartFailed */
-export async function identifyDataDir({ dataDir }: ServerConfig, { folders, logger }: DataDirParts): Promise<void> {
+export async function identifyDataDir({ dataDir }: ServerConfig, { directories, logger }: DataDirParts): Promise<void> {
   let names: readonly string[]
   try {
-    const state = await folders.inspect(dataDir)
-    names = state.kind === 'folder' ? state.names : []
+    const state = await directories.inspect(dataDir)
+    names = state.kind === 'directory' ? state.names : []
   } catch (error) {
     throw new StartFailed('failed to list data directory', { dir: dataDir, error })
   }
@@ -42,27 +42,27 @@ export async function identifyDataDir({ dataDir }: ServerConfig, { folders, logg
   logger.info(message, { 'data-dir': dataDir, 'dir-type': isMember ? MEMBER : 'empty' })
 }
 
-/** Creates missing folders and checks that each is writable. @throws Error with etcd's message */
+/** Creates missing directories and checks that each is writable. @throws Error with etcd's message */
 export async function prepareDataDir(config: ServerConfig, parts: DataDirParts): Promise<void> {
-  await makeFolder(config.dataDir, 'access data directory', parts)
-  // The folder of an encrypted member fails this test on purpose (`ENCRYPTION_GUARD`).
+  await makeDirectory(config.dataDir, 'access data directory', parts)
+  // The directory of an encrypted member fails this test on purpose (`ENCRYPTION_GUARD`).
   if (!(await isEncrypted(parts.fs, config.memberDir))) {
-    await makeFolder(config.memberDir, 'access member directory', parts)
+    await makeDirectory(config.memberDir, 'access member directory', parts)
   }
-  await makeFolder(config.snapDir, 'access snap directory', parts)
+  await makeDirectory(config.snapDir, 'access snap directory', parts)
   if (!(await hasWal(parts.fs, config.walDir))) return
-  await failAs('write to WAL directory', () => parts.folders.probe(config.walDir))
+  await failAs('write to WAL directory', () => parts.directories.probe(config.walDir))
 }
 
-async function makeFolder(path: string, purpose: string, { folders, fs, logger }: DataDirParts): Promise<void> {
+async function makeDirectory(path: string, purpose: string, { directories, fs, logger }: DataDirParts): Promise<void> {
   await failAs(purpose, async () => {
-    const state = await folders.inspect(path)
+    const state = await directories.inspect(path)
     if (state.kind === 'missing') await fs.makeDirectory(path)
     else if (!state.permission.endsWith(RECOMMENDED)) {
       const error = `directory "${path}" exist, but the permission is "${state.permission}". The recommended permission is "-${RECOMMENDED}" to prevent possible unprivileged access to the data`
       logger.warn('check file permission', { error })
     }
-    await folders.probe(path)
+    await directories.probe(path)
   })
 }
 

@@ -3,10 +3,18 @@
 import { type Index, formatMs } from '../../base/index.js'
 import type { ServerConfig } from '../config/index.js'
 import type { MemberEncryption } from '../../storage/encryption/index.js'
-import { type Backend, type BackendFolders, type FileSystem, type LogProvider, type StoreFolder, exponentialBuckets, sleep } from '../../env/index.js'
+import {
+  type Backend,
+  type BackendDirectories,
+  type FileSystem,
+  type LogProvider,
+  type StoreDirectory,
+  exponentialBuckets,
+  sleep,
+} from '../../env/index.js'
 import type { DatabaseReceipt, IndexBuilder, VersionMark } from '../../member/index.js'
 import { ReceivedDatabase } from '../import/index.js'
-import { outlineOf } from '../../core/mvcc/index.js'
+import { hintOf } from '../../core/mvcc/index.js'
 import {
   BackendLocked,
   type DiskStoreOptions,
@@ -16,7 +24,7 @@ import {
   type WalOptions,
   createWal,
   hasWal,
-  levelFolders,
+  levelDirectories,
   openCatalogue,
   openDiskStore,
   openWal,
@@ -40,7 +48,7 @@ const HELD_VERSION = 'held-version'
 
 export type DiskEnvironment = Pick<
   ServerEnvironment,
-  'clock' | 'folders' | 'fs' | 'logger' | 'memory' | 'metrics' | 'onFatal' | 'signal'
+  'clock' | 'directories' | 'fs' | 'logger' | 'memory' | 'metrics' | 'onFatal' | 'signal'
 >
 
 export interface DiskOptions {
@@ -56,7 +64,7 @@ export interface DiskOptions {
 export class DiskDataDir implements DataDir {
   readonly isOnDisk = true
   readonly fs: FileSystem
-  readonly stores: BackendFolders
+  readonly stores: BackendDirectories
   readonly space: DiskSpace
   readonly #config: ServerConfig
   readonly #env: DiskEnvironment
@@ -76,7 +84,7 @@ export class DiskDataDir implements DataDir {
     this.#encryption = encryption
     this.space = space
     this.fs = encryption?.fs ?? space.fs
-    this.stores = levelFolders(this.fs, config.memberDir, (path) => this.#openStore(path))
+    this.stores = levelDirectories(this.fs, config.memberDir, (path) => this.#openStore(path))
   }
 
   /** Reads the keys, if there are any. Writes nothing. @throws KeyRefused */
@@ -104,12 +112,12 @@ export class DiskDataDir implements DataDir {
 
   survey(): Promise<Survey> {
     const parts = { fs: this.#env.fs, encryption: this.#encryption }
-    return surveyDirectory(this.#config, { ...parts, surveyStore: (folder) => this.#surveyStore(folder) })
+    return surveyDirectory(this.#config, { ...parts, surveyStore: (directory) => this.#surveyStore(directory) })
   }
 
   async needs(step: Step, survey: Survey): ReturnType<DataDir['needs']> {
     const needs = await needsOf(step, survey, this.#config, this.#diskParts())
-    return needs && { ...needs, freeBytes: await this.#env.folders.freeBytes(needs.path) }
+    return needs && { ...needs, freeBytes: await this.#env.directories.freeBytes(needs.path) }
   }
 
   async guard(): Promise<void> {
@@ -169,7 +177,7 @@ export class DiskDataDir implements DataDir {
     const { onProgress, indexes } = this.#options
     return {
       fs: this.fs,
-      folders: this.stores,
+      directories: this.stores,
       clock: this.#env.clock,
       logger: this.#env.logger,
       encryption: this.#encryption,
@@ -185,7 +193,7 @@ export class DiskDataDir implements DataDir {
     const { clock, logger, memory, onFatal } = this.#env
     const startedMs = clock.monotonicMs()
     const options = this.#storeOptions({
-      onDamage: onFatal,
+      onCorruption: onFatal,
       freeBytes: this.space.spareBytes,
       meter: (heldBytes) => memory.meter('leveldb', heldBytes),
     })
@@ -194,9 +202,9 @@ export class DiskDataDir implements DataDir {
     return backend
   }
 
-  async #surveyStore(folder: StoreFolder): Promise<StoreSurvey | undefined> {
+  async #surveyStore(directory: StoreDirectory): Promise<StoreSurvey | undefined> {
     const { fs } = this
-    const usual = `${this.#config.memberDir}/${folder}`
+    const usual = `${this.#config.memberDir}/${directory}`
     // The encrypted copy is the store once the plain one has left its place (storage/values/sealed-store.ts).
     const isReplaced = !(await fs.exists(usual)) && (await fs.exists(`${usual}.plain`))
     const path = isReplaced ? `${usual}.sealing` : usual
@@ -213,14 +221,14 @@ export class DiskDataDir implements DataDir {
       fs: this.fs,
       clock,
       logger,
-      outlineOf,
+      hintOf,
       onProgress: this.#options.onProgress,
       openCatalogue: this.#options.openCatalogue,
       memoryBytes: memory.shares.leveldb,
       syncWrites: !this.#config.unsafeNoFsync,
       onRepair: ({ path, reason }) => logger.warn('repaired backend db', { path, reason }),
     }
-    return { ...options, openCatalogue: (folder) => space.openCatalogue(() => openCatalogue(folder, options)) }
+    return { ...options, openCatalogue: (directory) => space.openCatalogue(() => openCatalogue(directory, options)) }
   }
 
   /** Repeats `open` while another process has the store open, as etcd waits for its database file. */

@@ -3,7 +3,7 @@
 
 import { SERVER_VERSION } from '../config/index.js'
 import type { MemberEncryption } from '../../storage/encryption/index.js'
-import { type FileSystem, STORE_FOLDERS } from '../../env/index.js'
+import { type FileSystem, STORE_DIRECTORIES } from '../../env/index.js'
 import { type LogReaches, appliedIndexOf, openNewest } from '../../member/index.js'
 import {
   type EtcdDirectory,
@@ -41,7 +41,7 @@ export async function runDiskStep(
   switch (kind) {
     case 'clean up':
       for (const name of (await fs.list(snapDir)).filter(isTemporary)) await fs.removeTree(`${snapDir}/${name}`)
-      for (const folder of STORE_FOLDERS) await finishSealing(fs, `${memberDir}/${folder}`)
+      for (const dir of STORE_DIRECTORIES) await finishSealing(fs, `${memberDir}/${dir}`)
       return
     case 'create keyring':
       return encryption!.begin()
@@ -53,7 +53,7 @@ export async function runDiskStep(
     case 'set database aside': {
       const to = `${memberDir}/db.${database.kind === 'corrupt' ? 'broken' : 'unused'}`
       await whileLocked(fs, path, () => fs.rename(path, to))
-      for (const folder of [memberDir, snapDir]) await fs.syncDirectory(folder)
+      for (const dir of [memberDir, snapDir]) await fs.syncDirectory(dir)
       if (database.kind !== 'corrupt') return logger.info('set an unused database of etcd aside', { path: to })
       return logger.warn('set a corrupt database of etcd aside', { path: to, error: database.error })
     }
@@ -65,7 +65,7 @@ export async function runDiskStep(
       }
       const facts = { path, 'database-index': database.index, 'store-index': store.index }
       logger.info('etcd has run on this directory since the last start; its data is newer', facts)
-      return importEtcd(directory, { replaces: store.folder, keepsDatabase }, importParts)
+      return importEtcd(directory, { replaces: store.directory, keepsDatabase }, importParts)
     }
     case 'finish import':
       return finishImport(directory, keepsDatabase, importParts)
@@ -142,7 +142,7 @@ export async function needsOf(
       // Store, log and kept files are replaced one after the other, and each copy frees its original.
       const isPlain = store.kind === 'found' && !store.isSealed
       const bytes = isPlain ? storeBytesOf(store.volume, true) : 0
-      const freedBytes = isPlain ? await bytesIn(fs, `${memberDir}/${store.folder}`, /./) : 0
+      const freedBytes = isPlain ? await bytesIn(fs, `${memberDir}/${store.directory}`, /./) : 0
       const restBytes = Math.max(await logBytes(), await encryption!.keptBytesMax())
       return needs(Math.max(bytes, bytes - freedBytes + restBytes), bytes)
     }
@@ -152,11 +152,11 @@ export async function needsOf(
 }
 
 /** Adds up the files in a directory whose names match. */
-export async function bytesIn(fs: FileSystem, folder: string, names: RegExp): Promise<number> {
+export async function bytesIn(fs: FileSystem, dir: string, names: RegExp): Promise<number> {
   let bytes = 0
-  for (const name of (await fs.list(folder)).filter((name) => names.test(name))) {
+  for (const name of (await fs.list(dir)).filter((name) => names.test(name))) {
     // A running server may have removed it meanwhile.
-    bytes += await withSource(fs, `${folder}/${name}`, async ({ sizeBytes }) => sizeBytes).catch(() => 0)
+    bytes += await withSource(fs, `${dir}/${name}`, async ({ sizeBytes }) => sizeBytes).catch(() => 0)
   }
   return bytes
 }

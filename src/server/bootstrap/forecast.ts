@@ -43,7 +43,7 @@ export async function forecastStart(config: ServerConfig, env: DiskEnvironment):
     const needs = await dataDir.needs(step, survey)
     const { store } = survey
     const opens = step.kind === 'open' && store.kind === 'found'
-    const loadBytes = opens ? await bytesIn(env.fs, `${config.memberDir}/${store.folder}`, /\.idx$/) : 0
+    const loadBytes = opens ? await bytesIn(env.fs, `${config.memberDir}/${store.directory}`, /\.idx$/) : 0
     const seconds = (needs?.workBytes ?? 0) / BUILD_RATE + loadBytes / LOAD_RATE
     steps.push({
       kind: step.kind,
@@ -104,7 +104,7 @@ function effectOf(step: Step, survey: Survey, intent: Intent): { survey?: Partia
   const isSealed = intent.hasKeys
   const converted = store.kind === 'found' ? { ...store, needsUpgrade: false, isSealed } : store
   const index = 'index' in database ? database.index : NO_INDEX
-  const built = { kind: 'found', folder: 'store', index, needsUpgrade: false, isSealed, volume: NO_VOLUME } as const
+  const built = { kind: 'found', directory: 'store', index, needsUpgrade: false, isSealed, volume: NO_VOLUME } as const
   switch (step.kind) {
     case 'clean up':
       return { survey: { hasLeftovers: false } }

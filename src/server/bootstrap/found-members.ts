@@ -6,7 +6,7 @@ import { type ServerConfig, clusterText, duplicateUrl, parseCluster, quote, urlT
 import type { RegistryAccess, RegistryView } from '../discovery/index.js'
 import type { Clock, Logger, Resolver } from '../../env/index.js'
 import { initialMembers } from '../../member/index.js'
-import { type PeerDialTls, opensslCiphers, peerCredentials, authorityFile, tlsFiles } from '../../net/index.js'
+import { type PeerDialTls, opensslCiphers, peerCredentials, trustedCas, tlsFiles } from '../../net/index.js'
 import { DiscoveryFailed } from '../start-failed.js'
 
 export interface MembersFromDns {
@@ -137,7 +137,7 @@ const registryTls = ({ caFile, certFile, keyFile, skipVerify }: ServerConfig['di
   }
   return {
     material: hasPair ? tlsFiles(certFile, keyFile) : undefined,
-    authorities: caFile === '' ? undefined : authorityFile(caFile),
+    cas: caFile === '' ? undefined : trustedCas(caFile),
     verifyServer: !skipVerify,
     serverName: undefined,
     allowedCommonNames: [],

@@ -173,7 +173,6 @@ function describe({ clusterId, members }: ExistingCluster): string {
   return `{ClusterID:${hexId(clusterId)} Members:[${texts.join(' ')}] RemovedMemberIDs:[]}`
 }
 
-
 /** Retries each second for half a minute. */
 export function patientLookup({ clock, logger, lookup }: Omit<StartCheckParts, 'fetch'>): LookupHost {
   const deadlineMs = clock.monotonicMs() + RESOLVE_LIMIT_MS

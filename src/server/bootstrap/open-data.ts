@@ -2,7 +2,13 @@
 
 import { dirname } from 'node:path'
 import type { ServerConfig } from '../config/index.js'
-import { type LabelledMetrics, STORE_FOLDERS, StoreDamaged, exponentialBuckets, noMetrics } from '../../env/index.js'
+import {
+  type LabelledMetrics,
+  STORE_DIRECTORIES,
+  StoreCorrupt,
+  exponentialBuckets,
+  noMetrics,
+} from '../../env/index.js'
 import {
   type FirstStart,
   type LoadOptions,
@@ -53,7 +59,7 @@ export async function openData(
   { dataDir, report, indexes, onRows }: OpenParts,
   resources: Resources,
 ): Promise<OpenData> {
-  const stores = { folders: dataDir.stores, logger: env.logger }
+  const stores = { directories: dataDir.stores, logger: env.logger }
   const opened = await openNewest(stores, (from) => dataDir.logReaches(from))
   const backend = resources.use(new SwitchedBackend(opened.backend))
   report.step('bootstrapping cluster')
@@ -134,10 +140,12 @@ export async function withWayOut(
   { memberDir }: Pick<ServerConfig, 'memberDir'>,
   { fs }: Pick<ServerEnvironment, 'fs'>,
 ): Promise<unknown> {
-  if (!(error instanceof StoreDamaged || error instanceof SnapshotLost)) return error
-  const folders = ['', ...STORE_FOLDERS.map((folder) => `/${folder}`)].map((folder) => memberDir + folder)
+  if (!(error instanceof StoreCorrupt || error instanceof SnapshotLost)) return error
+  const directories = ['', ...STORE_DIRECTORIES.map((directory) => `/${directory}`)].map(
+    (directory) => memberDir + directory,
+  )
   const names = await Promise.all(
-    folders.map(async (folder) => (await fs.list(folder)).map((name) => `${folder}/${name}`)),
+    directories.map(async (directory) => (await fs.list(directory)).map((name) => `${directory}/${name}`)),
   )
   const broken = names.flat().filter((name) => name.endsWith('.broken'))
   const kept = broken.length === 0 ? '' : `; damaged parts were set aside as ${broken.join(', ')}`

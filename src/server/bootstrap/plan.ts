@@ -2,7 +2,7 @@
 // comes out. The rules are tried in the order of `RULES`, and the first that applies wins.
 
 import type { ServerConfig } from '../config/index.js'
-import { KeyRefused, StoreDamaged } from '../../env/index.js'
+import { KeyRefused, StoreCorrupt } from '../../env/index.js'
 import type { FirstStart } from '../../member/index.js'
 import { ImportRefused } from '../import/index.js'
 import type { RebuildRecord } from './replace/record.js'
@@ -134,7 +134,7 @@ function replacement(intent: Intent, { record, log }: Survey, learnt: Learnt): S
 function etcdFiles(intent: Intent, survey: Survey, { corruption, isImported }: Learnt): Step | undefined {
   const { store, database, log } = survey
   // An import mends no other corruption than the store's, and a second one would end like the first.
-  if (isImported === true || (corruption !== undefined && !(corruption instanceof StoreDamaged))) return undefined
+  if (isImported === true || (corruption !== undefined && !(corruption instanceof StoreCorrupt))) return undefined
   if (survey.isImportUnfinished) return corruption === undefined ? { kind: 'finish import' } : undefined
   const isRestored = log === 'misplaced' && store.kind === 'empty' && database.kind !== 'missing'
   if (log === 'moving' || isRestored) return { kind: 'move log' }

@@ -3,7 +3,7 @@
 
 import { untilAborted } from '../../base/index.js'
 import { type ServerConfig, humanBytes } from '../config/index.js'
-import { StoreDamaged, isDiskFull } from '../../env/index.js'
+import { StoreCorrupt, isDiskFull } from '../../env/index.js'
 import { type FirstStart, SnapshotLost } from '../../member/index.js'
 import { CorruptStore } from '../../core/mvcc/index.js'
 import { WalCorrupt } from '../../storage/index.js'
@@ -33,7 +33,7 @@ export interface BootstrapParts extends OpenParts {
 
 type Environment = Pick<
   ServerEnvironment,
-  'clock' | 'folders' | 'fs' | 'logger' | 'lookup' | 'metrics' | 'onFatal' | 'peers' | 'signal'
+  'clock' | 'directories' | 'fs' | 'logger' | 'lookup' | 'metrics' | 'onFatal' | 'peers' | 'signal'
 >
 
 /** A step has opened the data, or learnt something. `isUnchanged` saves the next survey. */
@@ -158,7 +158,7 @@ function learnFrom(error: unknown, { kind }: Step, { logger }: Environment): Out
     return { learnt: { isBootstrapLost: true } }
   }
   // No restart mends these. Other errors, such as a wrong `--wal-dir`, are left to the operator.
-  const isCorrupt = [StoreDamaged, SnapshotLost, WalCorrupt, CorruptStore].some((type) => error instanceof type)
+  const isCorrupt = [StoreCorrupt, SnapshotLost, WalCorrupt, CorruptStore].some((type) => error instanceof type)
   const readsData = ['import', 'finish import', 'upgrade', 'encrypt', 'open'].includes(kind)
   if (!isCorrupt || !readsData) throw error
   return { learnt: { corruption: error as Error, ...(kind === 'import' && { isImported: true }) } }

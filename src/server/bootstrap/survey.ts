@@ -6,9 +6,9 @@ import {
   FileLocked,
   type FileSystem,
   KeyRefused,
-  STORE_FOLDERS,
-  StoreDamaged,
-  type StoreFolder,
+  STORE_DIRECTORIES,
+  StoreCorrupt,
+  type StoreDirectory,
 } from '../../env/index.js'
 import { receivedPointOf } from '../../member/index.js'
 import { type DatabaseSurvey, type EtcdDirectory, Original, surveyDatabase } from '../import/index.js'
@@ -39,7 +39,7 @@ export type StoreState =
   | { readonly kind: 'corrupt'; readonly error: Error }
   | {
       readonly kind: 'found'
-      readonly folder: StoreFolder
+      readonly directory: StoreDirectory
       readonly index: Index
       readonly needsUpgrade: boolean
       readonly isSealed: boolean
@@ -62,8 +62,8 @@ export interface SurveyParts {
   readonly fs: FileSystem
   /** Undefined without keys. */
   readonly encryption: { readonly fs: FileSystem; readonly isConverted: boolean; reread(): Promise<void> } | undefined
-  /** Resolves with undefined for a folder without a store. Waits while another process has the store open. */
-  readonly surveyStore: (folder: StoreFolder) => Promise<StoreSurvey | undefined>
+  /** Resolves with undefined for a directory without a store. Waits while another process has the store open. */
+  readonly surveyStore: (slot: StoreDirectory) => Promise<StoreSurvey | undefined>
 }
 
 /** @throws KeyRefused, BackendNotOpened, and errors of the disk */
@@ -121,9 +121,9 @@ export async function surveyStores({ surveyStore }: Pick<SurveyParts, 'surveySto
   let applied: AppliedPoint | undefined
   let received: AppliedPoint | undefined
   let maySeal = false
-  for (const folder of STORE_FOLDERS) {
-    const store = await surveyStore(folder).catch((error: unknown) => {
-      if (error instanceof StoreDamaged || error instanceof CorruptStore) return error
+  for (const slot of STORE_DIRECTORIES) {
+    const store = await surveyStore(slot).catch((error: unknown) => {
+      if (error instanceof StoreCorrupt || error instanceof CorruptStore) return error
       throw error
     })
     if (store === undefined) continue
@@ -136,7 +136,7 @@ export async function surveyStores({ surveyStore }: Pick<SurveyParts, 'surveySto
     if (point === undefined) received ??= receivedPointOf({ get: (_, key) => store.meta(key) })
     else if (point.index > (applied?.index ?? 0)) {
       const { needsUpgrade, isSealed, volume } = store
-      state = { kind: 'found', folder, index: point.index, needsUpgrade, isSealed, volume }
+      state = { kind: 'found', directory: slot, index: point.index, needsUpgrade, isSealed, volume }
       applied = point
     }
   }
@@ -145,7 +145,7 @@ export async function surveyStores({ surveyStore }: Pick<SurveyParts, 'surveySto
 
 async function hasPlainStore(fs: FileSystem, memberDir: string): Promise<boolean> {
   const names = await fs.list(memberDir)
-  return STORE_FOLDERS.some((folder) => names.includes(`${folder}.plain`))
+  return STORE_DIRECTORIES.some((dir) => names.includes(`${dir}.plain`))
 }
 
 async function placeOfLog(fs: FileSystem, { memberDir, walDir }: EtcdDirectory): Promise<Survey['log']> {

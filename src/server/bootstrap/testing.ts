@@ -1,7 +1,7 @@
 // Flags and disk states for the tests of the plan.
 
 import { NO_MEMBER, clusterId, index } from '../../base/index.js'
-import { StoreDamaged } from '../../env/index.js'
+import { StoreCorrupt } from '../../env/index.js'
 import { BboltCorrupt, NO_VOLUME, WalCorrupt } from '../../storage/index.js'
 import type { Intent } from './plan.js'
 import type { RebuildRecord } from './replace/record.js'
@@ -24,7 +24,7 @@ export const PLAIN_FLAGS: Intent = {
 
 const found = {
   kind: 'found',
-  folder: 'store',
+  directory: 'store',
   index: index(9),
   needsUpgrade: false,
   isSealed: false,
@@ -33,7 +33,7 @@ const found = {
 
 export const STORES = {
   empty: { kind: 'empty' },
-  corrupt: { kind: 'corrupt', error: new StoreDamaged('/d/member/store/CURRENT', 'missing') },
+  corrupt: { kind: 'corrupt', error: new StoreCorrupt('/d/member/store/CURRENT', 'missing') },
   plain: found,
   old: { ...found, needsUpgrade: true },
   sealed: { ...found, isSealed: true },

@@ -58,7 +58,14 @@ export async function openDataDir(
 /** Completes the configuration with the bound ports and with the members that SRV records name. */
 export async function findMembers(
   given: ServerConfig,
-  { env, dataDir, ports, report, journal, monitoring }: Omit<StartContext, 'config' | 'dial' | 'tracing' | 'audit'>,
+  {
+    env,
+    dataDir,
+    ports,
+    report,
+    eventHistory,
+    monitoring,
+  }: Omit<StartContext, 'config' | 'dial' | 'tracing' | 'audit'>,
 ): Promise<Pick<StartContext, 'config' | 'dial'>> {
   const hasLog = await dataDir.hasLog()
   const bound = withBoundPorts(given, ports.client)
@@ -69,7 +76,9 @@ export async function findMembers(
     ports.client.serve({ grpc: 'later', http: ports.http.listeners.length > 0 ? undefined : http })
     serveHttp(ports.http, http, given, env)
   }
-  const finding = findsCluster(given) ? placesFromDns(bound, hasLog, env, journal) : membersFromDns(bound, hasLog, env)
+  const finding = findsCluster(given)
+    ? placesFromDns(bound, hasLog, env, eventHistory)
+    : membersFromDns(bound, hasLog, env)
   const { config, peerNames } = await untilAborted(env.signal, finding)
   report.starting(config, env.machine, hasLog)
   return { config, dial: { ...ports.dial, ...peerNames } }
@@ -77,14 +86,16 @@ export async function findMembers(
 
 /** Gets the member's data ready and opens it. `onRows` is called when the state has rows for the store. */
 export async function bootstrapMember(context: StartContext, onRows: () => void): Promise<Bootstrapped> {
-  const { config, env, dataDir, ports, dial, report, journal, indexes, resources } = context
+  const { config, env, dataDir, ports, dial, report, eventHistory, indexes, resources } = context
   const fetch = pageFetcher(config, env, dial)
   const onProgress = (): void => report.progress()
   const firstState =
-    config.restoreFrom === '' ? undefined : new FirstState(config, env, { journal, stores: dataDir.stores, onProgress })
+    config.restoreFrom === ''
+      ? undefined
+      : new FirstState(config, env, { eventHistory, stores: dataDir.stores, onProgress })
   const onWaiting = (): void => report.waiting()
   const known = resources.use(new KnownCluster(config, env, fetch, dataDir.isOnDisk))
-  const placeParts = { fetch, journal, known, firstState, onWaiting }
+  const placeParts = { fetch, eventHistory, known, firstState, onWaiting }
   const place = findsCluster(config) ? new Place(config, env, placeParts) : undefined
   const pages = new Map([known.page])
   if (place !== undefined) {
@@ -94,7 +105,7 @@ export async function bootstrapMember(context: StartContext, onRows: () => void)
   }
   const rebuild = new Rebuild(config, env, {
     fetch,
-    journal,
+    eventHistory,
     ask: (as, to, method, request, timeoutMs) =>
       askPeer(networkOptions(config, env, as, dial), to, method, request, timeoutMs),
   })

@@ -1,6 +1,6 @@
 // Builds the server's configuration from the checked settings.
 
-import { formatDuration, formatMs, parseMoment } from '../../base/index.js'
+import { formatDuration, formatMs, parsePointInTime } from '../../base/index.js'
 import { join } from 'node:path'
 import { auditConfig } from './audit-config.js'
 import { discoveryConfig } from './discovery-config.js'
@@ -90,7 +90,7 @@ export const buildConfig = (parts: ConfigParts, lines: LogLine[]): ServerConfig 
     socketReusePort: settings.get('socket-reuse-port'),
     initialCluster,
     initialClusterState: clusterState(settings.get('initial-cluster-state')),
-    foundersExpected: settings.get('quorate-expect'),
+    initialMembersExpected: settings.get('quorate-expect'),
     initialClusterToken: isRegistered ? discovery.token : settings.get('initial-cluster-token'),
     discovery,
     forceNewCluster: settings.get('force-new-cluster'),
@@ -105,7 +105,7 @@ export const buildConfig = (parts: ConfigParts, lines: LogLine[]): ServerConfig 
     etcdDatabaseMs: etcdDatabaseMs(settings)!,
     restoreFrom: settings.get('quorate-restore-from'),
     restoreMaxAgeMs: settings.get('quorate-restore-max-age') / MILLISECOND_NS,
-    restoreToTimeMs: parseMoment(settings.get('quorate-restore-to-time')),
+    restoreToTimeMs: parsePointInTime(settings.get('quorate-restore-to-time')),
     rootPasswordFile: settings.get('quorate-root-password-file'),
     backendBatchIntervalMs: timerMs(settings.get('backend-batch-interval') || BACKEND_BATCH_INTERVAL_NS),
     backendBatchLimit: Math.max(1, settings.get('backend-batch-limit') || 10_000),

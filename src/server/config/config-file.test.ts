@@ -223,7 +223,7 @@ t.test('invalid URLs end the process at once', async (t) => {
 t.test('checks state, gates and timing as for flags', async (t) => {
   t.equal(errorOf({ file: 'initial-cluster-state: bogus' }), 'unexpected clusterState "bogus"')
   const auto = 'initial-cluster-state: auto\nquorate-expect:'
-  t.equal(mustRun({ file: `${auto} 1` }).config.foundersExpected, 1)
+  t.equal(mustRun({ file: `${auto} 1` }).config.initialMembersExpected, 1)
   t.equal(errorOf({ file: `${auto} 2` }), '--quorate-expect is 2, but --initial-cluster has 1 members')
   const registry = ['--initial-cluster-state=auto', '--discovery-endpoints=a:1', '--discovery-token=t']
   t.equal(mustRun({ argv: registry }).config.initialClusterState, 'auto')
@@ -250,7 +250,7 @@ t.test('checks state, gates and timing as for flags', async (t) => {
   t.equal(errorOf({ file: `${restore}/x\ninitial-cluster: a=http://a:1,b=http://b:1` }), needsAuto)
   t.equal(errorOf({ file: `${restore}/x\ndiscovery-srv: x` }), needsAuto)
   for (const place of ['s3://', 's3://bucket//a', 'gs://bucket']) {
-    t.match(errorOf({ file: restore + place }), /must be a folder or s3:\/\/bucket\/prefix$/)
+    t.match(errorOf({ file: restore + place }), /must be a directory or s3:\/\/bucket\/prefix$/)
   }
   t.equal(errorOf({ file: 'feature-gates: Foo=true' }), 'unrecognized feature gate: Foo')
   t.equal(errorOf({ file: 'heartbeat-interval: 0' }), '--heartbeat-interval must be >0 (set to 0ms)')

@@ -12,9 +12,9 @@ export const memberFlags = {
     'string',
     '',
     WORKS,
-    "Folder of the member's data; <name>.etcd in the working directory when not set.",
+    "Directory of the member's data; <name>.etcd in the working directory when not set.",
   ),
-  'wal-dir': row('string', '', WORKS, 'Folder of the write-ahead log, if not <data-dir>/member/wal.'),
+  'wal-dir': row('string', '', WORKS, 'Directory of the write-ahead log, if not <data-dir>/member/wal.'),
   'snapshot-count': row(
     'uint64',
     '10000',

@@ -73,7 +73,7 @@ export const quorateFlags = {
     'string',
     '',
     WORKS,
-    'Archive of quorate backup, a folder or s3://bucket/prefix: a new cluster begins with its newest state.',
+    'Archive of quorate backup, a directory or s3://bucket/prefix: a new cluster begins with its newest state.',
   ),
   'quorate-restore-max-age': row(
     'duration',

@@ -23,14 +23,14 @@ interface Ending {
 const TELLING = new Set(['failed to verify flags', 'advertise client URLs are not set', 'discovery failed'])
 const isTelling = (message: string): boolean => TELLING.has(message) || message.startsWith('conflicting environment')
 
-const folder = skip === false ? mkdtempSync(join(tmpdir(), 'flags-')) : ''
+const directory = skip === false ? mkdtempSync(join(tmpdir(), 'flags-')) : ''
 t.teardown(() => {
-  if (folder !== '') rmSync(folder, { recursive: true, force: true })
+  if (directory !== '') rmSync(directory, { recursive: true, force: true })
 })
 
 const runReference = (argv: readonly string[], env: Readonly<Record<string, string>>): Promise<Ending> =>
   new Promise((resolve) => {
-    execFile(etcd, argv, { env, cwd: folder, timeout: 20_000, killSignal: 'SIGKILL' }, (error, _stdout, stderr) => {
+    execFile(etcd, argv, { env, cwd: directory, timeout: 20_000, killSignal: 'SIGKILL' }, (error, _stdout, stderr) => {
       const rows = stderr.split('\n').filter((row) => row !== '')
       const json = rows.filter((row) => row.startsWith('{')).map((row) => JSON.parse(row) as Record<string, string>)
       const lines = json
@@ -191,7 +191,7 @@ t.test('environments end as with etcd 3.5', { skip }, async (t) => {
 })
 
 t.test('files end as with etcd 3.5', { skip }, async (t) => {
-  const path = join(folder, 'c.yml')
+  const path = join(directory, 'c.yml')
   for (const file of FILES) {
     writeFileSync(path, file)
     t.same(runOurs(['--config-file', path], {}), await runReference(['--config-file', path], {}), file)
@@ -199,7 +199,7 @@ t.test('files end as with etcd 3.5', { skip }, async (t) => {
 })
 
 t.test('a duration as text, which etcd refuses, ends like its number with etcd', { skip }, async (t) => {
-  const path = join(folder, 'c.yml')
+  const path = join(directory, 'c.yml')
   const argvOf = (duration: string): string[] => {
     writeFileSync(path, `grpc-keepalive-timeout: ${duration}\nheartbeat-interval: 0`)
     return ['--config-file', path]

@@ -301,21 +301,27 @@ t.test('accepts the flags that common deployments pass', async (t) => {
   t.match(mustRun(kubeadm).config, { name: 'node', tls: { client: { clientCertRequired: true } } })
   const bitnami: Given = {
     env: {
-      ...{ ETCD_NAME: 'e0', ETCD_DATA_DIR: '/bitnami/etcd/data', ETCD_LOG_LEVEL: 'info', ETCD_ON_K8S: 'yes' },
-      ...{ ETCD_LISTEN_CLIENT_URLS: 'http://0.0.0.0:2379', ETCD_ADVERTISE_CLIENT_URLS: 'http://127.0.0.1:2379' },
-      ...{
-        ETCD_INITIAL_CLUSTER: '',
-        ETCD_INITIAL_CLUSTER_TOKEN: '',
-        ETCD_AUTO_TLS: 'false',
-        ETCD_CLIENT_CERT_AUTH: 'false',
-      },
+      ETCD_NAME: 'e0',
+      ETCD_DATA_DIR: '/bitnami/etcd/data',
+      ETCD_LOG_LEVEL: 'info',
+      ETCD_ON_K8S: 'yes',
+      ETCD_LISTEN_CLIENT_URLS: 'http://0.0.0.0:2379',
+      ETCD_ADVERTISE_CLIENT_URLS: 'http://127.0.0.1:2379',
+      ETCD_INITIAL_CLUSTER: '',
+      ETCD_INITIAL_CLUSTER_TOKEN: '',
+      ETCD_AUTO_TLS: 'false',
+      ETCD_CLIENT_CERT_AUTH: 'false',
     },
   }
   t.match(mustRun(bitnami).config, { name: 'e0', initialClusterToken: 'etcd-cluster' })
   const kubespray: Given = {
     env: {
-      ...{ ETCD_ELECTION_TIMEOUT: '5000', ETCD_HEARTBEAT_INTERVAL: '250', ETCD_PROXY: 'off', ETCD_ENABLE_V2: 'true' },
-      ...{ ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK: 'True', ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL: '5s' },
+      ETCD_ELECTION_TIMEOUT: '5000',
+      ETCD_HEARTBEAT_INTERVAL: '250',
+      ETCD_PROXY: 'off',
+      ETCD_ENABLE_V2: 'true',
+      ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK: 'True',
+      ETCD_EXPERIMENTAL_WATCH_PROGRESS_NOTIFY_INTERVAL: '5s',
     },
   }
   t.match(mustRun(kubespray).config, { electionTicks: 20, watchProgressNotifyMs: 5000 })

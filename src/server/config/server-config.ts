@@ -168,7 +168,7 @@ export interface ServerConfig {
   readonly initialCluster: ReadonlyMap<string, readonly ListenUrl[]>
   readonly initialClusterState: 'new' | 'existing' | 'auto' | 'join'
   /** Number of members that begin a cluster in the state `auto`; 0: all that are listed. */
-  readonly foundersExpected: number
+  readonly initialMembersExpected: number
   /** With a registry, its token. */
   readonly initialClusterToken: string
   readonly discovery: DiscoveryConfig
@@ -180,7 +180,7 @@ export interface ServerConfig {
   readonly removeAfterMs: number
   /** Undefined unless this member serves reads as a learner. `lagMaxMs` is Infinity without a bound. */
   readonly readReplica: { readonly lagMaxMs: number } | undefined
-  /** Folder or URL of the archive that a new cluster begins with; empty for none. */
+  /** Directory or URL of the archive that a new cluster begins with; empty for none. */
   readonly restoreFrom: string
   /** Age above which that archive is not restored; 0 is no limit. */
   readonly restoreMaxAgeMs: number

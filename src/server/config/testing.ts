@@ -1,4 +1,4 @@
-// Helpers of this folder's tests.
+// Helpers of this directory's tests.
 
 import type { Environment } from './environment.js'
 import { type Platform, UNKNOWN_PLATFORM, loadConfig } from './load-config.js'

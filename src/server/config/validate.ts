@@ -1,6 +1,6 @@
 // Rules that combine several flags, in etcd's order and words. The first broken rule is reported.
 
-import { formatDuration, parseMoment } from '../../base/index.js'
+import { formatDuration, parsePointInTime } from '../../base/index.js'
 import { DEFAULT_CLUSTER } from './default-cluster.js'
 import { auditRule } from './audit-config.js'
 import { etcdDatabaseRule } from './etcd-database.js'
@@ -121,7 +121,7 @@ const restoreRule = (settings: Settings): string | undefined => {
   if (settings.get('quorate-restore-max-age') < 0) return '--quorate-restore-max-age must not be negative'
   const time = settings.get('quorate-restore-to-time')
   if (time !== '') {
-    if (parseMoment(time) === undefined)
+    if (parsePointInTime(time) === undefined)
       return `--quorate-restore-to-time is ${quote(time)}, but must be a time with a zone, such as 2026-01-31T18:00:00Z`
     if (from === '') return '--quorate-restore-to-time needs --quorate-restore-from'
     if (settings.get('quorate-restore-max-age') > 0)
@@ -129,7 +129,7 @@ const restoreRule = (settings: Settings): string | undefined => {
   }
   if (from === '') return undefined
   if (/^\w+:\/\//.test(from) && !/^s3:\/\/[\w.-]+(?:\/[^/]+)*\/?$/.test(from)) {
-    return `--quorate-restore-from is ${quote(from)}, but must be a folder or s3://bucket/prefix`
+    return `--quorate-restore-from is ${quote(from)}, but must be a directory or s3://bucket/prefix`
   }
   const state = settings.get('initial-cluster-state')
   if (state === 'auto' || state === 'join') return undefined

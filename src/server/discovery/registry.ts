@@ -133,7 +133,7 @@ export class RemoteRegistry implements Registry {
 /** Throws etcd's error. Every timeout becomes "context deadline exceeded", with the original error as cause. */
 const rethrow = (error: unknown): never => {
   const failure = callFailure(error)
-  const text = failure?.details ?? (errorText(error))
+  const text = failure?.details ?? errorText(error)
   if (Number(failure?.code) === Code.deadlineExceeded) throw new Error('context deadline exceeded', { cause: error })
   const isAway = failure === undefined && text.startsWith('no connection to ')
   throw new Error(isAway ? `context deadline exceeded (${text})` : text, { cause: error })

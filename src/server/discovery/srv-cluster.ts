@@ -91,4 +91,3 @@ async function socketAddresses(hostname: string, port: string, resolver: Resolve
   const addresses = isIp(hostname) ? [hostname] : await resolver.addresses(hostname)
   return addresses.map((address) => `${canonicalHost(address)} ${port}`)
 }
-

@@ -23,12 +23,12 @@ const RULES: readonly (readonly [RegExp, Kind])[] = [
 /** Adds up the allocated blocks. Files that vanish meanwhile count as empty. */
 export async function diskUse(
   { memberDir, walDir }: Pick<ServerConfig, 'memberDir' | 'walDir'>,
-  { folders }: Pick<ServerEnvironment, 'folders'>,
+  { directories }: Pick<ServerEnvironment, 'directories'>,
 ): Promise<Map<Kind, number>> {
   const use = new Map(KINDS.map((kind) => [kind, 0]))
-  const add = async (folder: string, prefix: string, skipped?: string): Promise<void> => {
-    for await (const { path, bytes } of folders.files(folder)) {
-      if (skipped !== undefined && `${folder}/${path}`.startsWith(`${skipped}/`)) continue
+  const add = async (directory: string, prefix: string, skipped?: string): Promise<void> => {
+    for await (const { path, bytes } of directories.files(directory)) {
+      if (skipped !== undefined && `${directory}/${path}`.startsWith(`${skipped}/`)) continue
       const kind = RULES.find(([pattern]) => pattern.test(prefix + path))?.[1] ?? 'other'
       use.set(kind, use.get(kind)! + bytes)
     }

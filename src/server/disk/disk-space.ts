@@ -38,7 +38,7 @@ export class DiskSpace implements DiskRoom {
   async open(): Promise<void> {
     const { memberDir, walDir } = this.#config
     const deviceOf = async (path: string): Promise<number | undefined> =>
-      (await this.#parts.folders.disk(path).catch(() => undefined))?.device
+      (await this.#parts.directories.disk(path).catch(() => undefined))?.device
     if ((await deviceOf(walDir)) !== (await deviceOf(memberDir))) {
       this.#log = new Disk(`${walDir}/${LOG_RESERVE_FILE}`, this.#parts)
     }

@@ -1,7 +1,7 @@
 import { statSync } from 'node:fs'
 import t, { type Test } from 'tap'
 import { silentLogger } from '../../env/index.js'
-import { nodeFileSystem, nodeFolders, unsyncedFileSystem } from '../../host/index.js'
+import { nodeFileSystem, nodeDirectories, unsyncedFileSystem } from '../../host/index.js'
 import { diskUse } from './disk-metrics.js'
 import { Disk } from './disk.js'
 
@@ -12,7 +12,7 @@ const GIB = 2 ** 30
 async function diskOf(t: Test, space: { totalBytes: number; freeBytes: number }) {
   const path = `${t.testdir()}/reserve`
   const sizeOf = (): number => statSync(path, { throwIfNoEntry: false })?.size ?? 0
-  const folders = {
+  const directories = {
     disk: async () => ({
       ...space,
       freeBytes: Math.max(0, space.freeBytes - sizeOf()),
@@ -20,7 +20,7 @@ async function diskOf(t: Test, space: { totalBytes: number; freeBytes: number })
       fileBytes: sizeOf(),
     }),
   }
-  const disk = new Disk(path, { fs: unsyncedFileSystem(nodeFileSystem()), folders, logger: silentLogger })
+  const disk = new Disk(path, { fs: unsyncedFileSystem(nodeFileSystem()), directories, logger: silentLogger })
   await disk.measure()
   return { disk, sizeOf }
 }
@@ -76,14 +76,15 @@ t.test('counts each file once, under its kind', async (t) => {
     other: ['keyring'],
   }
   const all = Object.values(files).flatMap((paths) => paths.map((path) => `/m/${path}`))
-  const folders = {
-    ...nodeFolders,
-    async *files(folder: string) {
-      for (const path of all) if (path.startsWith(`${folder}/`)) yield { path: path.slice(folder.length + 1), bytes: 1 }
+  const directories = {
+    ...nodeDirectories,
+    async *files(directory: string) {
+      for (const path of all)
+        if (path.startsWith(`${directory}/`)) yield { path: path.slice(directory.length + 1), bytes: 1 }
     },
   }
   t.same(
-    [...(await diskUse({ memberDir: '/m', walDir: '/m/wal' }, { folders }))],
+    [...(await diskUse({ memberDir: '/m', walDir: '/m/wal' }, { directories }))],
     Object.entries(files).map(([kind, paths]) => [kind, paths.length]),
   )
 })

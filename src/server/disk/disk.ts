@@ -9,7 +9,7 @@
 
 import { dirname } from 'node:path'
 import type { FileHandle, FileSystem, Logger } from '../../env/index.js'
-import type { Folders } from '../../host/index.js'
+import type { Directories } from '../../host/index.js'
 
 const KIB = 1024
 const MIB = 1024 * KIB
@@ -22,7 +22,7 @@ const TIGHT_UNITS = { from: 4, until: 6 }
 
 export interface DiskParts {
   readonly fs: FileSystem
-  readonly folders: Pick<Folders, 'disk'>
+  readonly directories: Pick<Directories, 'disk'>
   readonly logger: Logger
 }
 
@@ -163,9 +163,9 @@ export class Disk {
   }
 
   async #measure(): Promise<void> {
-    const { folders } = this.#parts
+    const { directories } = this.#parts
     const writtenBytes = this.#writtenBytes
-    const found = await folders.disk(this.#reservePath).catch(() => undefined)
+    const found = await directories.disk(this.#reservePath).catch(() => undefined)
     // Some network and FUSE file systems report no size. Their writes go on until one fails.
     const isKnown = found !== undefined && found.totalBytes > 0
     this.#totalBytes = isKnown ? found.totalBytes : Infinity

@@ -4,9 +4,9 @@
 export interface FlagOptions {
   /** Name of this member, its key in --initial-cluster. Default: `default`. */
   readonly name?: string | undefined
-  /** Folder of the member's data; <name>.etcd in the working directory when not set. */
+  /** Directory of the member's data; <name>.etcd in the working directory when not set. */
   readonly dataDir?: string | undefined
-  /** Folder of the write-ahead log, if not <data-dir>/member/wal. */
+  /** Directory of the write-ahead log, if not <data-dir>/member/wal. */
   readonly walDir?: string | undefined
   /** Applied entries after which a snapshot of the raft state is written. Default: `10000`. */
   readonly snapshotCount?: number | undefined
@@ -232,7 +232,7 @@ export interface FlagOptions {
   readonly quorateLearnerReads?: boolean | undefined
   /** Refuse reads and end watches while the state of this read replica may be older than this. 0 disables it. Default: `0s`. */
   readonly quorateLearnerMaxLag?: number | string | undefined
-  /** Archive of quorate backup, a folder or s3://bucket/prefix: a new cluster begins with its newest state. */
+  /** Archive of quorate backup, a directory or s3://bucket/prefix: a new cluster begins with its newest state. */
   readonly quorateRestoreFrom?: string | undefined
   /** Wait instead of restoring an archive whose archiver stopped longer ago than this. 0 disables it. Default: `0s`. */
   readonly quorateRestoreMaxAge?: number | string | undefined

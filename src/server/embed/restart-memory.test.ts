@@ -21,7 +21,10 @@ void t.test('the log that a start replays stays short over restarts, and is rele
   }
   // With this limit 14 MB of log trigger a snapshot.
   const member = new EmbeddedMember(configOf({ quorateMemoryLimit: '192Mi' }), {
-    ...{ clock, logger: undefined, peers: undefined, members: 1 },
+    clock,
+    logger: undefined,
+    peers: undefined,
+    members: 1,
     storage: { stores: new MemoryStores(disk), log: logs },
   })
   const tools = toolsOf({ members: [member], clock, disk, stop: () => member.stop() })

@@ -1,6 +1,13 @@
 // Open watch streams of a member, which a test can break as a lost connection does.
 
-import { type CallGate, type CallMetadata, Code, type GatedStream, type MethodInfo, type Status } from '../../env/index.js'
+import {
+  type CallGate,
+  type CallMetadata,
+  Code,
+  type GatedStream,
+  type MethodInfo,
+  type Status,
+} from '../../env/index.js'
 
 const WATCH = 'etcdserverpb.Watch'
 const LOST: Status = { code: Code.unavailable, message: 'transport is closing' }

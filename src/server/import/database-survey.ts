@@ -38,9 +38,9 @@ export interface StorePoints {
   readonly received: AppliedPoint | undefined
 }
 
-/** Bytes that a chunk and its outline hold for each revision, beside its KeyValue and its key. */
+/** Bytes that a chunk and its hint hold for each revision, beside its KeyValue and its key. */
 const CHUNK_ENTRY_BYTES = 22
-const OUTLINE_ENTRY_BYTES = 12
+const HINT_ENTRY_BYTES = 12
 const CHUNK_BYTES = 16 * 1024
 
 /** `fs` must not rename: reading the log sets corrupt snapshot files aside. @throws WalCorrupt, KeyRefused */
@@ -95,15 +95,15 @@ export function readPoint(fs: FileSystem, path: string): Promise<DatabasePoint |
 export function measureDatabase(fs: FileSystem, path: string, onProgress: () => void): Promise<StoreVolume> {
   return withSource(fs, path, async (source) => {
     const view = new KeyValueView()
-    let [valueBytes, outlineBytes] = [0, 0]
+    let [valueBytes, hintBytes] = [0, 0]
     for await (const slice of (await EtcdDatabase.open(source)).revisions()) {
       for (const { keyValue } of slice) {
         const { keyStart, keyEnd } = view.load(keyValue)
         valueBytes += CHUNK_ENTRY_BYTES + keyValue.length
-        outlineBytes += OUTLINE_ENTRY_BYTES + keyEnd - keyStart
+        hintBytes += HINT_ENTRY_BYTES + keyEnd - keyStart
       }
       onProgress()
     }
-    return { rows: Math.ceil(valueBytes / CHUNK_BYTES), valueBytes, outlineBytes }
+    return { rows: Math.ceil(valueBytes / CHUNK_BYTES), valueBytes, hintBytes }
   })
 }

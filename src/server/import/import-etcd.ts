@@ -13,7 +13,15 @@
 
 import type { AppliedPoint } from '../../core/apply/index.js'
 import { type Index, NO_INDEX, NO_TERM } from '../../base/index.js'
-import type { BackendFolders, Clock, FileLock, FileSystem, Logger, RecoveredLog, StoreFolder } from '../../env/index.js'
+import type {
+  BackendDirectories,
+  Clock,
+  FileLock,
+  FileSystem,
+  Logger,
+  RecoveredLog,
+  StoreDirectory,
+} from '../../env/index.js'
 import {
   type IndexBuilder,
   type OpenStore,
@@ -33,7 +41,7 @@ export type { EtcdDirectory } from './original.js'
 
 export interface ImportParts {
   readonly fs: FileSystem
-  readonly folders: BackendFolders
+  readonly directories: BackendDirectories
   readonly logger: Logger
   readonly clock: Pick<Clock, 'monotonicMs'>
   /** Default: no memory limit. */
@@ -48,8 +56,8 @@ export interface ImportParts {
 const PROGRESS_MS = 5000
 
 export interface ImportPlan {
-  /** Folder of the store that the database is newer than. Undefined if no store counts: all are removed. */
-  readonly replaces: StoreFolder | undefined
+  /** Directory of the store that the database is newer than. Undefined if no store counts: all are removed. */
+  readonly replaces: StoreDirectory | undefined
   /** Whether the database stays in its place, so that etcd can start on the directory at any moment. */
   readonly keepsDatabase: boolean
 }
@@ -63,7 +71,7 @@ export async function importEtcd(
   { replaces, keepsDatabase }: ImportPlan,
   parts: ImportParts,
 ): Promise<void> {
-  const { fs, folders, logger } = parts
+  const { fs, directories, logger } = parts
   const original = new Original(fs, directory)
   const path = original.database
   const segments = (await fs.list(directory.walDir)).filter((name) => name.endsWith('.wal'))
@@ -73,14 +81,14 @@ export async function importEtcd(
     const store = await build(directory, path, replaces, parts)
     try {
       // The applied index of the new store is the higher one, so it counts from here on.
-      if (replaces !== undefined) await completeStore(folders, store)
+      if (replaces !== undefined) await completeStore(directories, store)
     } finally {
       await store.backend.close()
     }
-    if (replaces !== undefined) await folders.remove(replaces)
+    if (replaces !== undefined) await directories.remove(replaces)
     else {
       await original.take(keepsDatabase).catch(async (error: unknown) => {
-        if (await original.giveUp()) await folders.remove(store.folder)
+        if (await original.giveUp()) await directories.remove(store.directory)
         throw error
       })
     }
@@ -104,11 +112,11 @@ async function appliedIn(fs: FileSystem, path: string): Promise<Index> {
   return typeof point === 'string' ? NO_INDEX : point.index
 }
 
-/** Builds a store that does not count yet, beside the one in the folder `old`. The caller closes its backend. */
+/** Builds a store that does not count yet, beside the one in the directory `old`. The caller closes its backend. */
 async function build(
   directory: EtcdDirectory,
   path: string,
-  old: StoreFolder | undefined,
+  old: StoreDirectory | undefined,
   parts: ImportParts,
 ): Promise<OpenStore> {
   const { fs, logger } = parts
@@ -145,7 +153,8 @@ async function build(
       revision: revision?.main ?? 1,
     })
     const rows = new StoreRows(database, membership, applied, logProgress(revision?.main ?? 1, parts))
-    for (const folder of await parts.folders.list()) if (folder !== old) await parts.folders.remove(folder)
+    for (const directory of await parts.directories.list())
+      if (directory !== old) await parts.directories.remove(directory)
     const header = { clusterId: log.clusterId, ...applied }
     return buildStore(parts, old === 'store' ? 'store.next' : 'store', rows, header)
   })
@@ -181,12 +190,12 @@ function pointIn({ snapshot, entries }: RecoveredLog, index: Index, path: string
 export async function finishImport(
   directory: EtcdDirectory,
   keepsDatabase: boolean,
-  { fs, folders, logger }: ImportParts,
+  { fs, directories, logger }: ImportParts,
 ): Promise<void> {
-  for (const folder of await folders.list()) {
-    const store: OpenStore = { folder, backend: await folders.open(folder) }
+  for (const directory of await directories.list()) {
+    const store: OpenStore = { directory, backend: await directories.open(directory) }
     try {
-      if (receivedPointOf(store.backend) !== undefined) await completeStore(folders, store)
+      if (receivedPointOf(store.backend) !== undefined) await completeStore(directories, store)
     } finally {
       await store.backend.close()
     }

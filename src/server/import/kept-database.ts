@@ -16,7 +16,19 @@
 
 import type { AppliedPoint } from '../../core/apply/index.js'
 import { type Index, NO_INDEX, formatMs, index as toIndex } from '../../base/index.js'
-import { type Backend, type Clock, type FileSystem, type LogEntry, type LogSnapshot, type LogStorage, type Logger, type RecoveredLog, type RowSource, type Timer, sleep } from '../../env/index.js'
+import {
+  type Backend,
+  type Clock,
+  type FileSystem,
+  type LogEntry,
+  type LogSnapshot,
+  type LogStorage,
+  type Logger,
+  type RecoveredLog,
+  type RowSource,
+  type Timer,
+  sleep,
+} from '../../env/index.js'
 import { type Member, type Started, appliedIndexOf, asCompleted, leaveDatabase } from '../../member/index.js'
 import {
   BboltCorrupt,

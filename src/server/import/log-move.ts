@@ -4,7 +4,7 @@
 //
 //   member/wal          valid until it is renamed to
 //   member/wal.moving   the whole log; a start that finds it copies it again, to the directory that it was given
-//   WAL_DIR/moving/     synced copies, which then move up by one folder; marks an unfinished log, as opposed to another member's
+//   WAL_DIR/moving/     synced copies, which then move up by one directory; marks an unfinished log, as opposed to another member's
 //   member/wal.moved    no longer needed
 //
 // A start without `--wal-dir` works after a crash at any step.

@@ -11,7 +11,7 @@
 
 import type { FileSystem } from '../../env/index.js'
 
-/** Folders of a member's data. */
+/** Directories of a member's data. */
 export interface EtcdDirectory {
   readonly memberDir: string
   readonly snapDir: string

@@ -1,4 +1,4 @@
-// The database file of a snapshot that a member of etcd sends. It arrives under a temporary name, and is read when it is whole.
+// The database file of a snapshot that an etcd member sends. It arrives under a temporary name, and is read when it is whole.
 
 import { type Membership, confStateJson, confStateOf } from '../../core/apply/index.js'
 import { BatchedWriter, type MemberId } from '../../base/index.js'

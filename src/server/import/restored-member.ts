@@ -56,10 +56,10 @@ export async function restoreMember(
 }
 
 /** Beside an empty store, one that was received counts only with its log. */
-async function makeEmpty({ memberDir }: EtcdDirectory, { fs, folders }: RestoreParts): Promise<void> {
-  for (const folder of await folders.list()) await folders.remove(folder)
-  await (await folders.open('store')).close()
-  await folders.sync('store')
+async function makeEmpty({ memberDir }: EtcdDirectory, { fs, directories }: RestoreParts): Promise<void> {
+  for (const dir of await directories.list()) await directories.remove(dir)
+  await (await directories.open('store')).close()
+  await directories.sync('store')
   await fs.syncDirectory(memberDir)
 }
 

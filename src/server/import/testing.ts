@@ -3,7 +3,14 @@
 import type { ClusterId, MemberId } from '../../base/index.js'
 import { index, term } from '../../base/index.js'
 import { BUCKETS, type Bucket, type FileSystem, type LogEntry, silentLogger } from '../../env/index.js'
-import { type BucketRows, type Row, createWal, encodeMetaRows, planDatabase, writeDatabase } from '../../storage/index.js'
+import {
+  type BucketRows,
+  type Row,
+  createWal,
+  encodeMetaRows,
+  planDatabase,
+  writeDatabase,
+} from '../../storage/index.js'
 import type { EtcdDirectory } from './original.js'
 
 export type Rows = Partial<Record<Bucket, readonly Row[]>>

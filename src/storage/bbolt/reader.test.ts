@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { nodeFileSystem } from '../../host/index.js'
-import { temporaryFolder } from '../../host/testing.js'
+import { temporaryDirectory } from '../../host/testing.js'
 import { type ByteSource, fileSource, memorySource, READ_AHEAD_BYTES } from './byte-source.js'
 import { decodeMeta, encodeMeta, encodePageHeader, type Meta, PageFlag } from './format.js'
 import type { Row } from './page.js'
@@ -180,8 +180,8 @@ t.test('allocates no memory for pages that a damaged page claims', async (t) => 
 })
 
 t.test('reads a file in large pieces, each about once', async (t) => {
-  const folder = temporaryFolder(t)
-  const path = join(folder, 'db')
+  const directory = temporaryDirectory(t)
+  const path = join(directory, 'db')
   const content: Content = [
     ['key', rowsOf(20_000, 300)],
     ['meta', rowsOf(3, 10)],

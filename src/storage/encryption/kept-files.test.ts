@@ -3,7 +3,7 @@ import { dirname, join, relative } from 'node:path'
 import t, { type Test } from 'tap'
 import { type FileSystem, type LogFields, silentLogger } from '../../env/index.js'
 import { nodeFileSystem } from '../../host/index.js'
-import { temporaryFolder } from '../../host/testing.js'
+import { temporaryDirectory } from '../../host/testing.js'
 import { Cipher } from './cipher.js'
 import { checkFiles } from './kept-files.js'
 import { testKey } from './testing.js'
@@ -12,7 +12,7 @@ const SEGMENT = '0000000000000000-0000000000000000.wal'
 
 /** Writes plain text to each file, and runs the check of a start. */
 async function check(t: Test, names: readonly string[], wal = 'data/member/wal', fs: FileSystem = nodeFileSystem()) {
-  const root = temporaryFolder(t)
+  const root = temporaryDirectory(t)
   for (const path of names.map((name) => join(root, name))) {
     mkdirSync(dirname(path), { recursive: true })
     writeFileSync(path, 'plain')
@@ -24,8 +24,12 @@ async function check(t: Test, names: readonly string[], wal = 'data/member/wal',
     info: (message: string) => void (isAll ||= message === 'all data of this member is encrypted'),
     warn: (_: string, fields?: LogFields) => void named.push(...((fields?.['paths'] ?? []) as string[])),
   }
-  const folders = { memberDir: `${root}/data/member`, snapDir: `${root}/data/member/snap`, walDir: `${root}/${wal}` }
-  await checkFiles(fs, folders, new Cipher([testKey('a')]), { logger, onProgress: () => undefined })
+  const directories = {
+    memberDir: `${root}/data/member`,
+    snapDir: `${root}/data/member/snap`,
+    walDir: `${root}/${wal}`,
+  }
+  await checkFiles(fs, directories, new Cipher([testKey('a')]), { logger, onProgress: () => undefined })
   const files = (readdirSync(root, { recursive: true }) as string[]).filter((name) =>
     statSync(join(root, name)).isFile(),
   )

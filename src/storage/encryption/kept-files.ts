@@ -30,9 +30,9 @@ const SAFE = [
 const MARKED =
   /^(?:snap(?:\.damaged)?\/(?:tmp-.*|db|.*\.(?:snap|checkpoint|broken|snap\.db))|first-state\.db)(?:\.part)?$/
 /** Directories whose files are looked at one by one. */
-const OWN_FOLDER = /^(?:\.touch|(?:store(?:\.next)?|wal|snap)(?:\.sealing|\.broken|\.damaged)?)$/
+const OWN_DIRECTORY = /^(?:\.touch|(?:store(?:\.next)?|wal|snap)(?:\.sealing|\.broken|\.damaged)?)$/
 
-export interface MemberFolders {
+export interface MemberDirectories {
   readonly memberDir: string
   readonly snapDir: string
   readonly walDir: string
@@ -41,15 +41,15 @@ export interface MemberFolders {
 /** Call it with the plain file system, when store and log are open. Can be repeated after a crash. */
 export async function sealKeptFiles(
   fs: FileSystem,
-  folders: MemberFolders,
+  directories: MemberDirectories,
   sealer: Sealer,
   onProgress: () => void,
 ): Promise<void> {
-  for (const folder of [folders.memberDir, folders.snapDir, folders.walDir]) {
-    for (const name of await fs.list(folder)) if (DISPOSABLE.test(name)) await fs.remove(`${folder}/${name}`)
-    await fs.syncDirectory(folder)
+  for (const directory of [directories.memberDir, directories.snapDir, directories.walDir]) {
+    for (const name of await fs.list(directory)) if (DISPOSABLE.test(name)) await fs.remove(`${directory}/${name}`)
+    await fs.syncDirectory(directory)
   }
-  for await (const path of keptFiles(fs, folders)) await sealFile(fs, path, sealer, onProgress)
+  for await (const path of keptFiles(fs, directories)) await sealFile(fs, path, sealer, onProgress)
 }
 
 /**
@@ -58,14 +58,14 @@ export async function sealKeptFiles(
  */
 export async function checkFiles(
   fs: FileSystem,
-  folders: MemberFolders,
+  directories: MemberDirectories,
   sealer: Sealer,
   { logger, onProgress }: { readonly logger: Logger; readonly onProgress: () => void },
 ): Promise<void> {
-  const { snapDir } = folders
+  const { snapDir } = directories
   const paths: string[] = []
   let count = 0
-  for await (const { path, isKept } of unencrypted(fs, folders)) {
+  for await (const { path, isKept } of unencrypted(fs, directories)) {
     onProgress()
     try {
       if (resolve(dirname(path)) === resolve(snapDir) && ABANDONED.test(basename(path))) {
@@ -93,8 +93,8 @@ interface Unencrypted {
 }
 
 /** Yields the files that are not known to be encrypted or without data. A foreign directory counts as one file. */
-async function* unencrypted(fs: FileSystem, folders: MemberFolders): AsyncGenerator<Unencrypted> {
-  const [memberDir, walDir] = [resolve(folders.memberDir), resolve(folders.walDir)]
+async function* unencrypted(fs: FileSystem, directories: MemberDirectories): AsyncGenerator<Unencrypted> {
+  const [memberDir, walDir] = [resolve(directories.memberDir), resolve(directories.walDir)]
   const dataDir = dirname(memberDir)
   const roots = [dataDir, memberDir, walDir, `${walDir}.damaged`]
   const seen = new Set<string>()
@@ -106,17 +106,17 @@ async function* unencrypted(fs: FileSystem, folders: MemberFolders): AsyncGenera
     // A log in the usual place is a leftover when the member has its own elsewhere.
     return /^(?:\.\.|wal)(?:\/|$)/.test(place) ? '' : place
   }
-  async function* visit(folder: string, isInKept: boolean): AsyncGenerator<Unencrypted> {
-    if (seen.has(folder)) return
-    seen.add(folder)
-    const hasKept = [memberDir, resolve(folders.snapDir), walDir].includes(folder)
-    for (const name of (await namesIn(fs, folder)) ?? []) {
-      const path = resolve(folder, name)
+  async function* visit(directory: string, isInKept: boolean): AsyncGenerator<Unencrypted> {
+    if (seen.has(directory)) return
+    seen.add(directory)
+    const hasKept = [memberDir, resolve(directories.snapDir), walDir].includes(directory)
+    for (const name of (await namesIn(fs, directory)) ?? []) {
+      const path = resolve(directory, name)
       const place = placeOf(path)
-      const isKept = isInKept || folder === `${walDir}.damaged` || (hasKept && KEPT.test(name))
+      const isKept = isInKept || directory === `${walDir}.damaged` || (hasKept && KEPT.test(name))
       const names = await namesIn(fs, path)
       if (names !== undefined) {
-        const isOwn = OWN_FOLDER.test(place) || roots.some((root) => (root + sep).startsWith(path + sep))
+        const isOwn = OWN_DIRECTORY.test(place) || roots.some((root) => (root + sep).startsWith(path + sep))
         if (isOwn || isKept) yield* visit(path, isKept)
         // `fixtures` holds the certificates of --auto-tls.
         else if (names.length > 0 && path !== resolve(dataDir, 'fixtures')) yield { path, isKept }
@@ -151,11 +151,11 @@ const sealFile = (fs: FileSystem, path: string, sealer: Sealer, onProgress: () =
 /** Yields the paths of all kept files. */
 export async function* keptFiles(
   fs: FileSystem,
-  { memberDir, snapDir, walDir }: MemberFolders,
+  { memberDir, snapDir, walDir }: MemberDirectories,
 ): AsyncGenerator<string> {
   const kept = new Set<string>()
-  for (const folder of [memberDir, snapDir, walDir]) {
-    for (const name of await fs.list(folder)) if (KEPT.test(name)) kept.add(`${folder}/${name}`)
+  for (const directory of [memberDir, snapDir, walDir]) {
+    for (const name of await fs.list(directory)) if (KEPT.test(name)) kept.add(`${directory}/${name}`)
   }
   if (await fs.exists(`${walDir}.damaged`)) kept.add(`${walDir}.damaged`)
   for (const root of kept) yield* filesUnder(fs, root)

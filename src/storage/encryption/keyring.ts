@@ -26,7 +26,7 @@ import {
 const CONTEXT = Buffer.from('keyring')
 const GUARD_TEXT =
   'This member is encrypted: start it with --quorate-encryption-keys.\n' +
-  'This folder makes etcd and older releases of quorate refuse the directory. Do not remove it.\n'
+  'This directory makes etcd and older releases of quorate refuse the directory. Do not remove it.\n'
 
 interface Content {
   readonly isConverted: boolean
@@ -39,10 +39,10 @@ interface Stored extends Content {
 }
 
 export class Keyring implements Sealer {
-  /** Fingerprint of the oldest data key that each store needs, by its folder; as of its last report. */
+  /** Fingerprint of the oldest data key that each store needs, by its directory; as of its last report. */
   readonly stores = new Map<string, Uint8Array>()
   readonly #fs: FileSystem
-  readonly #folder: string
+  readonly #directory: string
   #keys: readonly SecretKey[]
   #stored: Stored
   #cipher: Cipher
@@ -52,9 +52,9 @@ export class Keyring implements Sealer {
   /** The last change of the files; they run one at a time. Never rejects. */
   #lastChange: Promise<void> = Promise.resolve()
 
-  private constructor(fs: FileSystem, folder: string, keys: readonly SecretKey[], stored: Stored) {
+  private constructor(fs: FileSystem, directory: string, keys: readonly SecretKey[], stored: Stored) {
     this.#fs = fs
-    this.#folder = folder
+    this.#directory = directory
     this.#keys = keys
     this.#stored = stored
     this.#cipher = new Cipher(dataKeysOf(stored))
@@ -81,8 +81,8 @@ export class Keyring implements Sealer {
 
   /** Writes a draft to the disk. Durable when it resolves. */
   async store(): Promise<void> {
-    await this.#fs.makeDirectory(this.#folder)
-    this.#take(await save(this.#fs, this.#folder, this.#keys, this.#stored))
+    await this.#fs.makeDirectory(this.#directory)
+    this.#take(await save(this.#fs, this.#directory, this.#keys, this.#stored))
     await this.guard()
   }
 
@@ -105,8 +105,8 @@ export class Keyring implements Sealer {
     return !equalBytes(fingerprintIn(sealed), this.#fingerprints[0]!)
   }
 
-  noteStore(folder: string, mark: Uint8Array): void {
-    this.stores.set(folder, copyBytes(fingerprintIn(mark)))
+  noteStore(directory: string, mark: Uint8Array): void {
+    this.stores.set(directory, copyBytes(fingerprintIn(mark)))
   }
 
   seal(plain: Uint8Array, context: Uint8Array): Uint8Array {
@@ -121,19 +121,19 @@ export class Keyring implements Sealer {
   /** Keeps programs that know no encryption out of the directory, and makes the keyring that was read durable. */
   async guard(): Promise<void> {
     const fs = this.#fs
-    const path = `${this.#folder}/${ENCRYPTION_GUARD}`
+    const path = `${this.#directory}/${ENCRYPTION_GUARD}`
     // A killed start may have left the file of its write test.
     const names = await fs.list(path).catch(() => fs.remove(path))
     if (!names?.includes('README')) {
       await fs.makeDirectory(path)
       await writeWhole(fs, path, 'README', GUARD_TEXT)
     }
-    await fs.syncDirectory(this.#folder)
+    await fs.syncDirectory(this.#directory)
   }
 
   /** Takes over what another process wrote while it still had the store. Writes nothing. @throws KeyRefused */
   async reread(): Promise<void> {
-    if (await isEncrypted(this.#fs, this.#folder)) this.#take(await load(this.#fs, this.#folder, this.#keys))
+    if (await isEncrypted(this.#fs, this.#directory)) this.#take(await load(this.#fs, this.#directory, this.#keys))
   }
 
   async markConverted(): Promise<void> {
@@ -146,7 +146,7 @@ export class Keyring implements Sealer {
       invariant(count > 0 && count < this.#fingerprints.length, 'the newest data key stays')
       const before = this.#stored
       const dataKeys = before.dataKeys.subarray(0, -count * KEY_BYTES)
-      const stored = await save(this.#fs, this.#folder, this.#keys, { isConverted: before.isConverted, dataKeys })
+      const stored = await save(this.#fs, this.#directory, this.#keys, { isConverted: before.isConverted, dataKeys })
       this.#dropped = [...dataKeysOf(before).slice(-count), ...this.#dropped]
       this.#take(stored)
     })
@@ -176,7 +176,7 @@ export class Keyring implements Sealer {
     const { slots, dataKeys: old } = this.#stored
     const isSame = slots.length === keys.length && keys.every((key) => slots.some((slot) => isSealedBy(slot, key)))
     const dataKeys = isSame ? old : Buffer.concat([randomBytes(KEY_BYTES), old])
-    this.#take(await save(this.#fs, this.#folder, keys, { isConverted, dataKeys }))
+    this.#take(await save(this.#fs, this.#directory, keys, { isConverted, dataKeys }))
     this.#keys = keys
   }
 
@@ -192,18 +192,18 @@ function dataKeysOf({ dataKeys }: Content): SecretKey[] {
   return Array.from({ length: dataKeys.length / KEY_BYTES }, (_, i) => keyAt(i))
 }
 
-async function save(fs: FileSystem, folder: string, keys: readonly SecretKey[], content: Content): Promise<Stored> {
+async function save(fs: FileSystem, directory: string, keys: readonly SecretKey[], content: Content): Promise<Stored> {
   const plain = Buffer.concat([Buffer.of(content.isConverted ? 1 : 0), content.dataKeys])
   const slots = keys.map((key) => new Cipher([key]).seal(plain, CONTEXT))
   const text = slots.map((slot) => `${Buffer.from(slot).toString('base64')}\n`).join('')
-  for (const name of KEYRING_FILES) await writeWhole(fs, folder, name, text)
+  for (const name of KEYRING_FILES) await writeWhole(fs, directory, name, text)
   return { ...content, slots }
 }
 
-async function load(fs: FileSystem, folder: string, keys: readonly SecretKey[]): Promise<Stored> {
+async function load(fs: FileSystem, directory: string, keys: readonly SecretKey[]): Promise<Stored> {
   const cipher = new Cipher(keys)
   const unknown = new Set<string>()
-  for (const path of KEYRING_FILES.map((name) => `${folder}/${name}`)) {
+  for (const path of KEYRING_FILES.map((name) => `${directory}/${name}`)) {
     if (!(await fs.exists(path))) continue
     const lines = new TextDecoder().decode(await fs.readFile(path)).match(/.+/g) ?? []
     const slots = lines.map((line) => Buffer.from(line, 'base64'))
@@ -219,7 +219,7 @@ async function load(fs: FileSystem, folder: string, keys: readonly SecretKey[]):
   }
   throw new KeyRefused(
     unknown.size > 0
-      ? `${folder} is encrypted with ${[...unknown].join('; or with ')}`
-      : `${folder} is encrypted, but ${KEYRING_FILES.join(' and ')} are missing or damaged; put one back, or replace the member`,
+      ? `${directory} is encrypted with ${[...unknown].join('; or with ')}`
+      : `${directory} is encrypted, but ${KEYRING_FILES.join(' and ')} are missing or damaged; put one back, or replace the member`,
   )
 }

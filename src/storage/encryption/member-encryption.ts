@@ -11,7 +11,7 @@
 import type { Index } from '../../base/index.js'
 import type { LabelledMetrics } from '../../env/index.js'
 import { sealLog, withSource } from '../index.js'
-import { type MemberFolders, checkFiles, keptFiles, sealKeptFiles } from './kept-files.js'
+import { type MemberDirectories, checkFiles, keptFiles, sealKeptFiles } from './kept-files.js'
 import { type FollowParts, followKeyFile, readKeyFile } from './key-file.js'
 import { Keyring } from './keyring.js'
 import { OldDataKeys } from './old-data-keys.js'
@@ -29,24 +29,29 @@ export class MemberEncryption {
   /** File system for all data of the member. */
   readonly fs: SealedFileSystem
   readonly #keyFile: string
-  readonly #folders: MemberFolders
+  readonly #directories: MemberDirectories
   readonly #parts: EncryptionParts
   readonly #keyring: Keyring
 
-  private constructor(keyFile: string, folders: MemberFolders, parts: EncryptionParts, keyring: Keyring) {
+  private constructor(keyFile: string, directories: MemberDirectories, parts: EncryptionParts, keyring: Keyring) {
     this.#keyFile = keyFile
-    this.#folders = folders
+    this.#directories = directories
     this.#parts = parts
     this.#keyring = keyring
     this.fs = sealedFileSystem(parts.fs, keyring)
   }
 
   /** Writes nothing. @throws KeyRefused */
-  static async open(keyFile: string, folders: MemberFolders, parts: EncryptionParts): Promise<MemberEncryption> {
+  static async open(
+    keyFile: string,
+    directories: MemberDirectories,
+    parts: EncryptionParts,
+  ): Promise<MemberEncryption> {
     const { fs } = parts
     const keys = await readKeyFile(fs, keyFile)
-    const keyring = (await Keyring.read(fs, folders.memberDir, keys)) ?? Keyring.draft(fs, folders.memberDir, keys)
-    return new MemberEncryption(keyFile, folders, parts, keyring)
+    const keyring =
+      (await Keyring.read(fs, directories.memberDir, keys)) ?? Keyring.draft(fs, directories.memberDir, keys)
+    return new MemberEncryption(keyFile, directories, parts, keyring)
   }
 
   /** False while plain files may be left. */
@@ -68,7 +73,7 @@ export class MemberEncryption {
   async keptBytesMax(): Promise<number> {
     const { fs } = this.#parts
     let bytesMax = 0
-    for await (const path of keptFiles(fs, this.#folders)) {
+    for await (const path of keptFiles(fs, this.#directories)) {
       bytesMax = Math.max(bytesMax, await withSource(fs, path, async ({ sizeBytes }) => sizeBytes))
     }
     return bytesMax
@@ -81,7 +86,7 @@ export class MemberEncryption {
 
   /** Call it with the index of the open store, before the log is opened. @throws WalCorrupt */
   async convertLog(applied: Index): Promise<void> {
-    const { walDir, snapDir } = this.#folders
+    const { walDir, snapDir } = this.#directories
     if (!this.#keyring.isConverted) await sealLog(this.fs, walDir, snapDir, this.#parts, applied)
   }
 
@@ -90,10 +95,10 @@ export class MemberEncryption {
     const { fs, clock, metrics, onProgress } = this.#parts
     const keyring = this.#keyring
     if (!keyring.isConverted) {
-      await sealKeptFiles(fs, this.#folders, keyring, onProgress)
+      await sealKeptFiles(fs, this.#directories, keyring, onProgress)
       await keyring.markConverted()
     }
-    await checkFiles(fs, this.#folders, keyring, this.#parts)
+    await checkFiles(fs, this.#directories, keyring, this.#parts)
     const opens = metrics.gauges('quorate_encryption_key', 'Whether this key opens the data of the member.', ['id'])
     for (const id of keyring.keyIds) opens(id).set(1)
     const help = 'Data keys in the keyring; more than 1 while files need an older one.'
@@ -104,7 +109,7 @@ export class MemberEncryption {
       for (const id of before) opens(id).set(0)
       for (const id of keyring.keyIds) opens(id).set(1)
     })
-    const oldKeys = new OldDataKeys(keyring, this.#folders, this.#parts)
+    const oldKeys = new OldDataKeys(keyring, this.#directories, this.#parts)
     let looking: Promise<void> | undefined
     const timer = clock.every(LOOK_EVERY_MS, () => {
       looking ??= oldKeys.look().finally(() => (looking = undefined))

@@ -8,9 +8,9 @@
 
 import { basename } from 'node:path'
 import { equalBytes } from '../../base/index.js'
-import { type FileSystem, type Logger, STORE_FOLDERS } from '../../env/index.js'
+import { type FileSystem, type Logger, STORE_DIRECTORIES } from '../../env/index.js'
 import { withSource } from '../index.js'
-import type { MemberFolders } from './kept-files.js'
+import type { MemberDirectories } from './kept-files.js'
 import type { Keyring } from './keyring.js'
 import { isSealedFile } from './sealed-file.js'
 
@@ -36,16 +36,16 @@ interface Search {
 
 export class OldDataKeys {
   readonly #keyring: Keyring
-  readonly #folders: MemberFolders
+  readonly #directories: MemberDirectories
   readonly #parts: OldDataKeysParts
   /** A file that needs the oldest key. No search is repeated while it exists. */
   #holderPath: string | undefined
   #lastReport: string | undefined
   #isClosed = false
 
-  constructor(keyring: Keyring, folders: MemberFolders, parts: OldDataKeysParts) {
+  constructor(keyring: Keyring, directories: MemberDirectories, parts: OldDataKeysParts) {
     this.#keyring = keyring
-    this.#folders = folders
+    this.#directories = directories
     this.#parts = parts
   }
 
@@ -67,7 +67,7 @@ export class OldDataKeys {
       }
     } catch (error) {
       // Also a file that was renamed or removed during the search.
-      if (!this.#isClosed) this.#report(`the search failed: ${String(error)}`, this.#folders.memberDir)
+      if (!this.#isClosed) this.#report(`the search failed: ${String(error)}`, this.#directories.memberDir)
     }
   }
 
@@ -83,9 +83,9 @@ export class OldDataKeys {
 
   async #search(): Promise<Search> {
     const { fs } = this.#parts
-    const { memberDir, walDir } = this.#folders
+    const { memberDir, walDir } = this.#directories
     const search: Search = { unneeded: this.#keyring.fingerprints.slice(1).reverse() }
-    const stores = STORE_FOLDERS.map((name) => `${memberDir}/${name}`)
+    const stores = STORE_DIRECTORIES.map((name) => `${memberDir}/${name}`)
     for (const path of stores) {
       if (!(await fs.exists(path))) continue
       const oldest = this.#keyring.stores.get(path)

@@ -1,3 +1,3 @@
 export { BackendLocked, BackendNotOpened, LevelBackend, type LevelBackendOptions } from './level-backend.js'
-export { levelFolders } from './level-folders.js'
+export { levelDirectories } from './level-directories.js'
 export { openLevelCopy } from './level-copy.js'

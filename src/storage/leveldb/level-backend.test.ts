@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import t from 'tap'
 import { seededRandom } from '../../base/testing.js'
 import { type BackendRow, type Bucket, BUCKETS } from '../../env/index.js'
-import { temporaryFolder } from '../../host/testing.js'
+import { temporaryDirectory } from '../../host/testing.js'
 import { BackendLocked, BackendNotOpened, LevelBackend } from './level-backend.js'
 
 const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1')
@@ -16,7 +16,7 @@ const put = (bucket: Bucket, key: string, value: string): BackendRow => ({
   key: bytes(key),
   value: bytes(value),
 })
-const folder = (): string => join(temporaryFolder(t), 'member', 'store')
+const directory = (): string => join(temporaryDirectory(t), 'member', 'store')
 
 const scanned = async (
   backend: LevelBackend,
@@ -32,7 +32,7 @@ const scanned = async (
 }
 
 t.test('separates the rows of a bucket from those of its neighbours', async (t) => {
-  const backend = await LevelBackend.open(folder())
+  const backend = await LevelBackend.open(directory())
   await backend.write(BUCKETS.flatMap((bucket) => ['', '\0', '\xff\xff'].map((key) => put(bucket, key, bucket + key))))
   for (const bucket of BUCKETS) {
     t.same(await scanned(backend, bucket), [`=${bucket}`, `\0=${bucket}\0`, `\xff\xff=${bucket}\xff\xff`])
@@ -45,7 +45,7 @@ t.test('separates the rows of a bucket from those of its neighbours', async (t) 
 
 t.test('reclaiming leaves a deleted value in no table and no log', async (t) => {
   for (const flushes of [0, 1, 2, 3]) {
-    const path = folder()
+    const path = directory()
     const backend = await LevelBackend.open(path)
     const secret = seededRandom().bytes(40)
     const holders = (): string[] =>
@@ -62,7 +62,7 @@ t.test('reclaiming leaves a deleted value in no table and no log', async (t) => 
 })
 
 t.test('writes batches in call order; the last row of a key wins within a batch', async (t) => {
-  const backend = await LevelBackend.open(folder())
+  const backend = await LevelBackend.open(directory())
   const writes: Promise<void>[] = []
   for (let i = 0; i < 200; i++) writes.push(backend.write([put('meta', 'n', String(i)), put('meta', `n${i}`, '')]))
   await Promise.all(writes)
@@ -78,7 +78,7 @@ t.test('writes batches in call order; the last row of a key wins within a batch'
 })
 
 t.test('a scan shows the rows as of the call, however late it is read', async (t) => {
-  const backend = await LevelBackend.open(folder())
+  const backend = await LevelBackend.open(directory())
   const rows = Array.from({ length: 1000 }, (_, i) => put('key', String(i).padStart(4, '0'), 'x'.repeat(100)))
   await backend.write(rows)
   const scan = backend.scan('key', bytes(''), undefined, 1000)
@@ -95,7 +95,7 @@ t.test('a scan shows the rows as of the call, however late it is read', async (t
 })
 
 t.test('a scan may be left early', async (t) => {
-  const backend = await LevelBackend.open(folder())
+  const backend = await LevelBackend.open(directory())
   await backend.write(Array.from({ length: 1000 }, (_, i) => put('key', String(i), 'x'.repeat(100))))
   for await (const slice of backend.scan('key', bytes(''), undefined, 100)) {
     t.ok(slice.length > 0)
@@ -107,7 +107,7 @@ t.test('a scan may be left early', async (t) => {
 
 t.test('rows survive a restart', async (t) => {
   for (const syncWrites of [true, false]) {
-    const path = folder()
+    const path = directory()
     const backend = await LevelBackend.open(path, { syncWrites })
     await backend.write([put('key', 'a', '1'), put('lease', 'b', '')])
     await backend.sync()
@@ -126,7 +126,7 @@ t.test('rows survive a restart', async (t) => {
 })
 
 t.test('reclaiming returns the space of deleted rows to the file system', async (t) => {
-  const path = folder()
+  const path = directory()
   const backend = await LevelBackend.open(path, { syncWrites: false })
   const fileBytes = (): number => readdirSync(path).reduce((sum, name) => sum + statSync(join(path, name)).size, 0)
   // Incompressible rows, so that file sizes reflect them.
@@ -158,7 +158,7 @@ const openElsewhere = async (path: string): Promise<string> => {
 }
 
 t.test('a second opener gets BackendLocked, from this process or another, until the first one closes', async (t) => {
-  const path = folder()
+  const path = directory()
   const backend = await LevelBackend.open(path)
   await t.rejects(LevelBackend.open(path), BackendLocked)
   await t.rejects(LevelBackend.open(join(path, '..', 'store')), BackendLocked)
@@ -171,7 +171,7 @@ t.test('a second opener gets BackendLocked, from this process or another, until 
 
 /** Replaces the next file that LevelDB creates: `make` gets its path. */
 const withNextFile = async (make: (path: string) => void): Promise<string> => {
-  const path = folder()
+  const path = directory()
   const backend = await LevelBackend.open(path)
   await backend.write([put('key', 'a', '1')])
   await backend.close()
@@ -182,7 +182,7 @@ const withNextFile = async (make: (path: string) => void): Promise<string> => {
   return path
 }
 
-t.test('reports folder and cause when the system refuses to open a store', async (t) => {
+t.test('reports directory and cause when the system refuses to open a store', async (t) => {
   const cases: [string, (path: string) => void][] = [['is a directory', (path) => mkdirSync(path)]]
   if (existsSync('/dev/full')) cases.push(['no space left on device', (path) => symlinkSync('/dev/full', path)])
   else t.comment('note: skipped without /dev/full: no space left on device')
@@ -196,7 +196,7 @@ t.test('reports folder and cause when the system refuses to open a store', async
 })
 
 t.test("keeps LevelDB's report of the previous run", async (t) => {
-  const path = folder()
+  const path = directory()
   for (let run = 0; run < 3; run++) {
     const backend = await LevelBackend.open(path)
     await backend.write([put('key', 'a', '1')])
@@ -206,7 +206,7 @@ t.test("keeps LevelDB's report of the previous run", async (t) => {
 })
 
 t.test('a view shows the rows as of its creation, in slices, until it is closed', async (t) => {
-  const backend = await LevelBackend.open(folder())
+  const backend = await LevelBackend.open(directory())
   await backend.write(Array.from({ length: 100 }, (_, i) => put('key', `k${100 + i}`, 'old'.repeat(50))))
   await backend.write([put('meta', 'm', 'old')])
   const view = backend.view()
@@ -238,7 +238,7 @@ t.test('a view shows the rows as of its creation, in slices, until it is closed'
 })
 
 t.test('an open view does not prevent closing the store', async (t) => {
-  const path = folder()
+  const path = directory()
   const backend = await LevelBackend.open(path)
   await backend.write([put('key', 'k', 'v')])
   backend.view()
@@ -249,7 +249,7 @@ t.test('an open view does not prevent closing the store', async (t) => {
 })
 
 t.test('a large batch yields between its pieces, and becomes visible whole or not at all', async (t) => {
-  const backend = await LevelBackend.open(folder())
+  const backend = await LevelBackend.open(directory())
   const large = 'x'.repeat(16 * 1024)
   await backend.write([put('meta', 'gone', '')])
   const rows = Array.from({ length: 200 }, (_, i) => put('key', `k${1000 + i}`, large))

@@ -28,7 +28,7 @@ export class BackendLocked extends Error {
 }
 
 /**
- * Thrown when the store cannot be opened. The message names the folder or file, and the cause as the system reports it.
+ * Thrown when the store cannot be opened. The message names the directory or file, and the cause as the system reports it.
  */
 export class BackendNotOpened extends Error {
   override readonly name = 'BackendNotOpened'
@@ -73,8 +73,8 @@ const BEFORE_FIRST_BUCKET = new Uint8Array(0)
 const AFTER_LAST_BUCKET = Uint8Array.of(BUCKETS.length)
 
 /**
- * Folders open in this process. Module state, because it guards a resource of the process: LevelDB's file lock is lost
- * as soon as the same process opens and closes the lock file again, as a second attempt to open the folder would.
+ * Directories open in this process. Module state, because it guards a resource of the process: LevelDB's file lock is lost
+ * as soon as the same process opens and closes the lock file again, as a second attempt to open the directory would.
  */
 const OPEN_HERE = new Set<string>()
 
@@ -99,22 +99,22 @@ export class LevelBackend implements Backend {
    */
   static async open(path: string, options: LevelBackendOptions = {}): Promise<LevelBackend> {
     await mkdir(path, { recursive: true, mode: 0o700 })
-    const folder = await realpath(path)
-    if (OPEN_HERE.has(folder)) throw new BackendLocked(path)
-    OPEN_HERE.add(folder)
+    const directory = await realpath(path)
+    if (OPEN_HERE.has(directory)) throw new BackendLocked(path)
+    OPEN_HERE.add(directory)
     try {
-      await mustBeFree(folder)
-      for (const repair of await checkStore(folder)) {
+      await mustBeFree(directory)
+      for (const repair of await checkStore(directory)) {
         options.onRepair?.(repair)
         await repair.apply()
       }
-      const level = await openLevel(folder, options.memoryBytes)
+      const level = await openLevel(directory, options.memoryBytes)
       options.meter?.(() =>
         level.status === 'open' ? Number(level.getProperty('leveldb.approximate-memory-usage')) : 0,
       )
-      return new LevelBackend(folder, level, options.syncWrites ?? true)
+      return new LevelBackend(directory, level, options.syncWrites ?? true)
     } catch (error) {
-      OPEN_HERE.delete(folder)
+      OPEN_HERE.delete(directory)
       if (isLocked(error)) throw new BackendLocked(path, error)
       throw codeOf(error) === 'LEVEL_DATABASE_NOT_OPEN' ? new BackendNotOpened(path, error) : error
     }
@@ -289,10 +289,10 @@ const codeOf = (error: unknown): unknown => (error instanceof Error && 'code' in
 const isLocked = (error: unknown): boolean => [...causesOf(error)].some((cause) => codeOf(cause) === 'LEVEL_LOCKED')
 
 /** Returns the cause in lower case as etcd prints it; LevelDB reports `IO error: <file>: No space left on device`. */
-const systemCause = (folder: string, error: unknown): string => {
+const systemCause = (directory: string, error: unknown): string => {
   const text = [...causesOf(error)].at(-1)?.message ?? String(error)
   const [, file = '', words = text] = /^IO error: (.*): ([^:]+)$/.exec(text) ?? []
   const name = file.split('/').at(-1) ?? ''
   const cause = words.charAt(0).toLowerCase() + words.slice(1)
-  return name === '' || folder.endsWith(name) ? cause : `${name}: ${cause}`
+  return name === '' || directory.endsWith(name) ? cause : `${name}: ${cause}`
 }

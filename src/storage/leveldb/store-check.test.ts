@@ -15,8 +15,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { runSeed, seededRandom, type SeededRandom } from '../../base/testing.js'
-import { type BackendRow, type Bucket, BUCKETS, StoreDamaged } from '../../env/index.js'
-import { temporaryFolder } from '../../host/testing.js'
+import { type BackendRow, type Bucket, BUCKETS, StoreCorrupt } from '../../env/index.js'
+import { temporaryDirectory } from '../../host/testing.js'
 import { BackendNotOpened, LevelBackend } from './level-backend.js'
 import { readRecordLog } from './record-log.js'
 
@@ -25,7 +25,7 @@ const FLIPS = Number(process.env['FLIPS'] ?? 250)
 
 t.setTimeout(0)
 
-/** Each start syncs several files, which takes no time in memory, where there is such a folder. */
+/** Each start syncs several files, which takes no time in memory, where there is such a directory. */
 const TEMPORARY = existsSync('/dev/shm') ? '/dev/shm' : tmpdir()
 
 const revisionKeyAt = (main: number): Uint8Array => {
@@ -115,7 +115,7 @@ const openedAt = async (path: string, states: readonly string[]): Promise<number
   try {
     backend = await LevelBackend.open(path)
   } catch (error) {
-    if (error instanceof StoreDamaged || error instanceof BackendNotOpened) return error.message
+    if (error instanceof StoreCorrupt || error instanceof BackendNotOpened) return error.message
     throw error
   }
   const text = await textOf(backend)
@@ -130,10 +130,10 @@ const flipIn = (path: string, at: number, bit = 0): void => {
 }
 
 t.test(`survives ${FLIPS} flipped bits in all files of a store (seed ${SEED})`, async (t) => {
-  const whole = join(temporaryFolder(t, TEMPORARY), 'store')
+  const whole = join(temporaryDirectory(t, TEMPORARY), 'store')
   const { states } = await makeStore(whole)
   const last = states.length - 1
-  const path = join(temporaryFolder(t, TEMPORARY), 'store')
+  const path = join(temporaryDirectory(t, TEMPORARY), 'store')
   const restore = (): void => {
     rmSync(path, { recursive: true, force: true })
     cpSync(whole, path, { recursive: true })
@@ -175,7 +175,7 @@ t.test(`survives ${FLIPS} flipped bits in all files of a store (seed ${SEED})`, 
 })
 
 t.test('batches in several logs are valid up to the first damaged or missing one', async (t) => {
-  const whole = join(temporaryFolder(t, TEMPORARY), 'store')
+  const whole = join(temporaryDirectory(t, TEMPORARY), 'store')
   const model = new Model()
   const backend = await LevelBackend.open(whole)
   for (let n = 1; n <= 30; n++) {
@@ -191,38 +191,38 @@ t.test('batches in several logs are valid up to the first damaged or missing one
   // LevelDB leaves such logs when it is killed before a full log has become a table.
   const endOf = (batch: number): number => records[batch - 1]?.endOffset ?? 0
   const parts = [log.subarray(0, endOf(10)), log.subarray(endOf(10), endOf(20)), log.subarray(endOf(20))]
-  const pathOf = (folder: string, i: number): string =>
-    join(folder, `${String(Number.parseInt(name, 10) + i).padStart(6, '0')}.log`)
+  const pathOf = (directory: string, i: number): string =>
+    join(directory, `${String(Number.parseInt(name, 10) + i).padStart(6, '0')}.log`)
 
-  const cases: [string, number, (folder: string) => void][] = [
+  const cases: [string, number, (directory: string) => void][] = [
     ['no damage', 30, () => undefined],
-    ['a flipped bit in the first', 4, (folder) => flipIn(pathOf(folder, 0), endOf(4) + 9)],
-    ['a flipped bit in the second', 12, (folder) => flipIn(pathOf(folder, 1), endOf(12) - endOf(10) + 9)],
-    ['the first cut short', 9, (folder) => truncateSync(pathOf(folder, 0), endOf(10) - 1)],
-    ['the first cut between two batches', 9, (folder) => truncateSync(pathOf(folder, 0), endOf(9))],
-    ['the second missing', 10, (folder) => rmSync(pathOf(folder, 1))],
-    ['the last cut short', 29, (folder) => truncateSync(pathOf(folder, 2), endOf(30) - endOf(20) - 1)],
-    ['zeros behind the last', 30, (folder) => appendFileSync(pathOf(folder, 2), Buffer.alloc(5000))],
+    ['a flipped bit in the first', 4, (directory) => flipIn(pathOf(directory, 0), endOf(4) + 9)],
+    ['a flipped bit in the second', 12, (directory) => flipIn(pathOf(directory, 1), endOf(12) - endOf(10) + 9)],
+    ['the first cut short', 9, (directory) => truncateSync(pathOf(directory, 0), endOf(10) - 1)],
+    ['the first cut between two batches', 9, (directory) => truncateSync(pathOf(directory, 0), endOf(9))],
+    ['the second missing', 10, (directory) => rmSync(pathOf(directory, 1))],
+    ['the last cut short', 29, (directory) => truncateSync(pathOf(directory, 2), endOf(30) - endOf(20) - 1)],
+    ['zeros behind the last', 30, (directory) => appendFileSync(pathOf(directory, 2), Buffer.alloc(5000))],
   ]
   for (const [what, expected, damage] of cases) {
-    const folder = join(temporaryFolder(t, TEMPORARY), 'store')
-    cpSync(whole, folder, { recursive: true })
-    for (const [i, part] of parts.entries()) writeFileSync(pathOf(folder, i), part)
-    damage(folder)
+    const directory = join(temporaryDirectory(t, TEMPORARY), 'store')
+    cpSync(whole, directory, { recursive: true })
+    for (const [i, part] of parts.entries()) writeFileSync(pathOf(directory, i), part)
+    damage(directory)
     for (const start of ['first', 'second'])
-      t.equal(await openedAt(folder, model.states), expected, `${what}, ${start} start`)
+      t.equal(await openedAt(directory, model.states), expected, `${what}, ${start} start`)
   }
 })
 
 t.test('does not take a store with missing files for a new one', async (t) => {
-  const whole = join(temporaryFolder(t, TEMPORARY), 'store')
+  const whole = join(temporaryDirectory(t, TEMPORARY), 'store')
   const { states } = await makeStore(whole)
   const names = readdirSync(whole).filter((name) => /^(CURRENT|MANIFEST-.*|.*\.(ldb|log))$/.test(name))
   for (const name of names) {
-    const folder = join(temporaryFolder(t, TEMPORARY), 'store')
-    cpSync(whole, folder, { recursive: true })
-    rmSync(join(folder, name))
-    const found = await openedAt(folder, states)
+    const directory = join(temporaryDirectory(t, TEMPORARY), 'store')
+    cpSync(whole, directory, { recursive: true })
+    rmSync(join(directory, name))
+    const found = await openedAt(directory, states)
     if (name === 'CURRENT') t.equal(found, states.length - 1, 'CURRENT is written again')
     else t.match(found, /: (missing|names no file of the store)$/, name)
   }

@@ -10,7 +10,7 @@
 import { open, readdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { concatBytes } from '../../base/index.js'
-import { StoreDamaged } from '../../env/index.js'
+import { StoreCorrupt } from '../../env/index.js'
 import { MalformedFile } from './byte-reader.js'
 import { readManifest, type StoreFiles } from './manifest.js'
 import { type LogRecord, readRecordLog } from './record-log.js'
@@ -29,36 +29,36 @@ const BROKEN = '.broken'
 const CURRENT = 'CURRENT'
 
 /**
- * Reads every file in use once; changes nothing. `folder` must exist.
+ * Reads every file in use once; changes nothing. `directory` must exist.
  * @throws StoreDamaged when no repair leads to a state that the store once had.
  */
-export const checkStore = async (folder: string): Promise<readonly StoreRepair[]> => {
-  const names = (await readdir(folder)).sort()
+export const checkStore = async (directory: string): Promise<readonly StoreRepair[]> => {
+  const names = (await readdir(directory)).sort()
   const hasRows = names.some((name) => /^\d+\.(ldb|sst|log)$/.test(name))
   // The first start was interrupted, or there was none.
   if (!hasRows) return []
-  const { manifest, repairs } = await findManifest(folder, names)
-  const files = await manifestOf(join(folder, manifest))
-  await checkTables(folder, names, files)
-  return [...repairs, ...(await checkLogs(folder, names, files))]
+  const { manifest, repairs } = await findManifest(directory, names)
+  const files = await manifestOf(join(directory, manifest))
+  await checkTables(directory, names, files)
+  return [...repairs, ...(await checkLogs(directory, names, files))]
 }
 
 /** LevelDB removes older ones at each start: if CURRENT is damaged and there is a single one, that is it. */
 const findManifest = async (
-  folder: string,
+  directory: string,
   names: readonly string[],
 ): Promise<{ manifest: string; repairs: StoreRepair[] }> => {
-  const path = join(folder, CURRENT)
+  const path = join(directory, CURRENT)
   const text = names.includes(CURRENT) ? await readFile(path, 'latin1') : undefined
   const named = /^(MANIFEST-\d+)\n$/.exec(text ?? '')?.[1]
   if (named !== undefined && names.includes(named)) return { manifest: named, repairs: [] }
   const reason = text === undefined ? 'missing' : 'names no file of the store'
   const [manifest, ...others] = names.filter((name) => /^MANIFEST-\d+$/.test(name))
-  if (manifest === undefined || others.length > 0) throw new StoreDamaged(path, reason)
+  if (manifest === undefined || others.length > 0) throw new StoreCorrupt(path, reason)
   const apply = async (): Promise<void> => {
     await writeDurably(`${path}.new`, Buffer.from(`${manifest}\n`))
     await rename(`${path}.new`, path)
-    await syncFolder(folder)
+    await syncDirectory(directory)
   }
   return { manifest, repairs: [{ path, reason, apply }] }
 }
@@ -68,16 +68,16 @@ const manifestOf = async (path: string): Promise<StoreFiles> => {
   const end = log.records.at(-1)?.endOffset ?? 0
   // A change that was not completely written had no effect yet: the files from before still exist, or one is reported
   // missing.
-  if (log.rest === 'damage' || end === 0) throw new StoreDamaged(path, `damaged at offset ${end}`)
+  if (log.rest === 'damage' || end === 0) throw new StoreCorrupt(path, `damaged at offset ${end}`)
   return naming(path, () => readManifest(log))
 }
 
-const checkTables = async (folder: string, names: readonly string[], { tables }: StoreFiles): Promise<void> => {
+const checkTables = async (directory: string, names: readonly string[], { tables }: StoreFiles): Promise<void> => {
   const paths = tables.map(({ number, sizeBytes }) => {
     const stem = fileStem(number)
     const name = [`${stem}.ldb`, `${stem}.sst`].find((name) => names.includes(name))
-    if (name === undefined) throw new StoreDamaged(join(folder, `${stem}.ldb`), 'missing')
-    return { path: join(folder, name), sizeBytes }
+    if (name === undefined) throw new StoreCorrupt(join(directory, `${stem}.ldb`), 'missing')
+    return { path: join(directory, name), sizeBytes }
   })
   // Read the next table while this one is checked.
   const rooms = [new TableRoom(), new TableRoom()] as const
@@ -87,7 +87,7 @@ const checkTables = async (folder: string, names: readonly string[], { tables }:
     const following = paths[i + 1]
     next = following && rooms[i % 2 === 0 ? 1 : 0].read(following.path)
     next?.catch(() => undefined)
-    if (file.length !== sizeBytes) throw new StoreDamaged(path, `${file.length} bytes instead of ${sizeBytes}`)
+    if (file.length !== sizeBytes) throw new StoreCorrupt(path, `${file.length} bytes instead of ${sizeBytes}`)
     naming(path, () => checkTable(file))
   }
 }
@@ -117,12 +117,12 @@ class TableRoom {
  * store never had.
  */
 const checkLogs = async (
-  folder: string,
+  directory: string,
   names: readonly string[],
   { logNumber, previousLogNumber }: StoreFiles,
 ): Promise<StoreRepair[]> => {
   if (logNumber > 0 && !names.includes(`${fileStem(logNumber)}.log`))
-    throw new StoreDamaged(join(folder, `${fileStem(logNumber)}.log`), 'missing')
+    throw new StoreCorrupt(join(directory, `${fileStem(logNumber)}.log`), 'missing')
   const logs = names
     .filter((name) => /^\d+\.log$/.test(name))
     .map((name) => ({ name, number: Number.parseInt(name, 10) }))
@@ -130,7 +130,7 @@ const checkLogs = async (
     .sort((a, b) => a.number - b.number)
   let sequence: number | undefined
   for (const [i, { name }] of logs.entries()) {
-    const path = join(folder, name)
+    const path = join(directory, name)
     const { records, rest } = readRecordLog(await readable(path, readFile(path)))
     let endOffset = 0
     let isWhole = rest !== 'damage'
@@ -143,11 +143,11 @@ const checkLogs = async (
       sequence = batch.sequence + batch.count
       endOffset = record.endOffset
     }
-    const later = logs.slice(i + 1).map((log) => join(folder, log.name))
+    const later = logs.slice(i + 1).map((log) => join(directory, log.name))
     // LevelDB stops at a torn record by itself, but would continue with the next log.
     if (isWhole && (rest === 'nothing' || later.length === 0)) continue
     const reason = `damaged at offset ${endOffset}`
-    return [{ path, reason, apply: () => cutLogs(folder, path, isWhole ? undefined : endOffset, later) }]
+    return [{ path, reason, apply: () => cutLogs(directory, path, isWhole ? undefined : endOffset, later) }]
   }
   return []
 }
@@ -171,16 +171,16 @@ const batchHead = ({ parts }: LogRecord): BatchHead | undefined => {
 
 /** Removes later logs first: after a log that ends cleanly LevelDB would read them again. */
 const cutLogs = async (
-  folder: string,
+  directory: string,
   path: string,
   endOffset: number | undefined,
   later: readonly string[],
 ): Promise<void> => {
   for (const log of later) await rename(log, `${log}${BROKEN}`)
-  await syncFolder(folder)
+  await syncDirectory(directory)
   if (endOffset === undefined) return
   await writeDurably(`${path}${BROKEN}`, await readFile(path))
-  await syncFolder(folder)
+  await syncDirectory(directory)
   const file = await open(path, 'r+')
   try {
     await file.truncate(endOffset)
@@ -197,7 +197,7 @@ const naming = <T>(path: string, work: () => T): T => {
   try {
     return work()
   } catch (error) {
-    throw error instanceof MalformedFile ? new StoreDamaged(path, error.message) : error
+    throw error instanceof MalformedFile ? new StoreCorrupt(path, error.message) : error
   }
 }
 
@@ -206,7 +206,7 @@ const readable = async <T>(path: string, reading: Promise<T>): Promise<T> => {
   try {
     return await reading
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'EIO') throw new StoreDamaged(path, 'input/output error')
+    if ((error as NodeJS.ErrnoException).code === 'EIO') throw new StoreCorrupt(path, 'input/output error')
     throw error
   }
 }
@@ -221,9 +221,9 @@ const writeDurably = async (path: string, bytes: Uint8Array): Promise<void> => {
   }
 }
 
-const syncFolder = async (folder: string): Promise<void> => {
+const syncDirectory = async (directory: string): Promise<void> => {
   if (process.platform === 'win32') return
-  const handle = await open(folder, 'r')
+  const handle = await open(directory, 'r')
   try {
     await handle.sync()
   } finally {

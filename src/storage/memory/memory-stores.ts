@@ -1,34 +1,34 @@
 // The two places for a member's store, in memory. They survive a stop of the member, so that it can be restarted.
 
-import type { Backend, BackendFolders, StoreFolder } from '../../env/index.js'
+import type { Backend, BackendDirectories, StoreDirectory } from '../../env/index.js'
 import { VolatileBackend } from './volatile-backend.js'
 import type { MemoryDisk } from './memory-disk.js'
 
-export class MemoryStores implements BackendFolders {
+export class MemoryStores implements BackendDirectories {
   readonly #disk: MemoryDisk
-  readonly #stores = new Map<StoreFolder, Backend>()
+  readonly #stores = new Map<StoreDirectory, Backend>()
 
   constructor(disk: MemoryDisk) {
     this.#disk = disk
   }
 
-  async list(): Promise<readonly StoreFolder[]> {
+  async list(): Promise<readonly StoreDirectory[]> {
     return [...this.#stores.keys()].sort()
   }
 
-  async open(folder: StoreFolder): Promise<Backend> {
-    const store = this.#stores.get(folder) ?? new VolatileBackend(this.#disk)
-    this.#stores.set(folder, store)
+  async open(directory: StoreDirectory): Promise<Backend> {
+    const store = this.#stores.get(directory) ?? new VolatileBackend(this.#disk)
+    this.#stores.set(directory, store)
     return store
   }
 
   async sync(): Promise<void> {}
 
-  async setAside(folder: StoreFolder): Promise<void> {
-    this.#stores.delete(folder)
+  async setAside(directory: StoreDirectory): Promise<void> {
+    this.#stores.delete(directory)
   }
 
-  async remove(folder: StoreFolder): Promise<void> {
-    this.#stores.delete(folder)
+  async remove(directory: StoreDirectory): Promise<void> {
+    this.#stores.delete(directory)
   }
 }

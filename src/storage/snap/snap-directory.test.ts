@@ -4,7 +4,7 @@ import t from 'tap'
 import { index, term, type MemberId } from '../../base/index.js'
 import { silentLogger, type LogSnapshot } from '../../env/index.js'
 import { nodeFileSystem } from '../../host/index.js'
-import { temporaryFolder } from '../../host/testing.js'
+import { temporaryDirectory } from '../../host/testing.js'
 import { WalCorrupt } from '../wal/errors.js'
 import { listSnapFiles, loadSnapFile, purgeSnapFiles, readSnapFile, saveSnapFile } from './snap-directory.js'
 import { encodeSnapFile } from './snap-file.js'
@@ -25,7 +25,7 @@ const snapshotAt = (at: number, data = 'data'): LogSnapshot => ({
 })
 
 t.test('writes under a temporary name, and lists newest first', async (t) => {
-  const dir = temporaryFolder(t)
+  const dir = temporaryDirectory(t)
   for (const at of [5, 300, 70_000]) await saveSnapFile(fs, dir, snapshotAt(at))
   writeFileSync(join(dir, 'db'), 'x')
   writeFileSync(join(dir, 'zz-1.snap'), 'x')
@@ -41,7 +41,7 @@ t.test('writes under a temporary name, and lists newest first', async (t) => {
 })
 
 t.test('renames files that are broken, empty or misnamed', async (t) => {
-  const dir = temporaryFolder(t)
+  const dir = temporaryDirectory(t)
   const name = (at: number) => `0000000000000002-${at.toString(16).padStart(16, '0')}.snap`
   writeFileSync(join(dir, name(1)), '')
   writeFileSync(join(dir, name(2)), 'nonsense')
@@ -55,7 +55,7 @@ t.test('renames files that are broken, empty or misnamed', async (t) => {
 })
 
 t.test('purges the oldest files of each kind', async (t) => {
-  const dir = temporaryFolder(t)
+  const dir = temporaryDirectory(t)
   for (const at of [1, 2, 3]) await saveSnapFile(fs, dir, snapshotAt(at))
   for (const at of [1, 2, 3]) writeFileSync(join(dir, `000000000000000${at}.snap.db`), 'x')
   t.same(await purgeSnapFiles(fs, dir, 0, undefined), [], '0 keeps all')

@@ -1,13 +1,13 @@
 // Decides how much of the disk's free space background work of the store may take.
 
-/** Share of the usable space for one step. Its records cost up to three times their size, with sealed outlines and indexes. */
+/** Share of the usable space for one step. Its records cost up to three times their size, with sealed hints and indexes. */
 const STEP_SHARE = 1 / 4
 
 /** Thrown before a step of background work for which the disk has no room. The store stays usable. */
 export class NoRoom extends Error {
   override readonly name = 'NoRoom'
-  constructor(folder: string, why: string) {
-    super(`not enough disk space in ${folder}: ${why}`)
+  constructor(directory: string, why: string) {
+    super(`not enough disk space in ${directory}: ${why}`)
   }
 }
 
@@ -20,12 +20,12 @@ export interface Room {
 }
 
 export class DiskRoom {
-  readonly #folder: string
+  readonly #directory: string
   readonly #fileBytes: number
   readonly #freeBytes: () => Promise<number>
 
-  constructor(folder: string, fileBytes: number, freeBytes: () => Promise<number>) {
-    this.#folder = folder
+  constructor(directory: string, fileBytes: number, freeBytes: () => Promise<number>) {
+    this.#directory = directory
     this.#fileBytes = fileBytes
     this.#freeBytes = freeBytes
   }
@@ -59,6 +59,6 @@ export class DiskRoom {
   }
 
   refusal(why: string): NoRoom {
-    return new NoRoom(this.#folder, why)
+    return new NoRoom(this.#directory, why)
   }
 }

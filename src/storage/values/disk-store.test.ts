@@ -4,7 +4,7 @@ import t from 'tap'
 import { type Backend, type BackendRow, silentLogger } from '../../env/index.js'
 import { HandClock } from '../../env/testing.js'
 import { nodeFileSystem } from '../../host/index.js'
-import { temporaryFolder } from '../../host/testing.js'
+import { temporaryDirectory } from '../../host/testing.js'
 import { openDiskStore } from './open-store.js'
 
 const MIB = 1024 * 1024
@@ -16,18 +16,22 @@ const row = (name: number, isPut = true): BackendRow => ({
 })
 
 t.test('a hard-linked copy of the value files stays as it is', async (t) => {
-  const [folder, copy] = [temporaryFolder(t), temporaryFolder(t)]
+  const [directory, copy] = [temporaryDirectory(t), temporaryDirectory(t)]
   const disk = { freeBytes: Infinity }
   const open = (): Promise<Backend> =>
-    openDiskStore(folder, {
-      ...{ fs: nodeFileSystem(), clock: new HandClock({ turns: 'process' }), logger: silentLogger },
-      ...{ outlineOf: ({ key }) => key, fileBytes: 8 * MIB, freeBytes: async () => disk.freeBytes },
+    openDiskStore(directory, {
+      fs: nodeFileSystem(),
+      clock: new HandClock({ turns: 'process' }),
+      logger: silentLogger,
+      hintOf: ({ key }) => key,
+      fileBytes: 8 * MIB,
+      freeBytes: async () => disk.freeBytes,
     })
   const first = await open()
   await first.write(Array.from({ length: 12 }, (_, name) => row(name)))
   await first.close()
-  const names = readdirSync(folder).filter((name) => /\.(val|idx)$/.test(name))
-  for (const name of names) linkSync(join(folder, name), join(copy, name))
+  const names = readdirSync(directory).filter((name) => /\.(val|idx)$/.test(name))
+  for (const name of names) linkSync(join(directory, name), join(copy, name))
   const content = (): Buffer => Buffer.concat(names.map((name) => readFileSync(join(copy, name))))
   const before = content()
 
@@ -37,7 +41,7 @@ t.test('a hard-linked copy of the value files stays as it is', async (t) => {
   await t.rejects(store.reclaim(), /a hard-linked copy holds the value files/)
   disk.freeBytes = Infinity
   await store.reclaim()
-  t.notOk(readdirSync(folder).some((name) => names.includes(name)))
+  t.notOk(readdirSync(directory).some((name) => names.includes(name)))
   t.ok(content().equals(before))
   t.ok(Buffer.from(row(10).value!).equals(store.get('key', row(10).key)!))
   await store.close()

@@ -1,5 +1,5 @@
 // A member's store on disk: the bucket `key` in value files, everything else in the catalogue, which is a LevelDB in the
-// same folder (docs/internals/design/0006).
+// same directory (docs/internals/design/0006).
 
 import { formatMs, keyOf } from '../../base/index.js'
 import {
@@ -12,12 +12,12 @@ import {
   type Clock,
   type FileSystem,
   type Logger,
-  type StoreDamaged,
+  type StoreCorrupt,
 } from '../../env/index.js'
 import type { LevelBackendOptions } from '../leveldb/index.js'
 import { DiskRoom } from './disk-room.js'
 import { FetchQueue } from './fetch-queue.js'
-import type { OutlineOf } from './file-format.js'
+import type { HintOf } from './file-format.js'
 import { formatOf, readFormat1, removeOldRows, upgrade } from './format-1.js'
 import { withFullSync } from './full-sync.js'
 import { ValueView } from './places.js'
@@ -41,18 +41,18 @@ export interface DiskStoreOptions extends LevelBackendOptions {
   readonly fs: FileSystem
   readonly clock: Clock
   readonly logger: Logger
-  readonly outlineOf: OutlineOf
+  readonly hintOf: HintOf
   /**
    * Called when a value of the open store is found damaged; the next attempt to open it then throws `StoreDamaged`.
    * With it, all values are checked in the background.
    */
-  readonly onDamage?: (error: StoreDamaged) => void
+  readonly onCorruption?: (error: StoreCorrupt) => void
   /** Called while opening makes progress. */
   readonly onProgress?: (() => void) | undefined
   /** Opens a store of an earlier format for reading only, instead of upgrading it. */
   readonly keepsFormat?: boolean
-  /** Replaces LevelDB in the store's folder. */
-  readonly openCatalogue?: ((folder: string) => Promise<Backend>) | undefined
+  /** Replaces LevelDB in the store's directory. */
+  readonly openCatalogue?: ((directory: string) => Promise<Backend>) | undefined
   /** Size from which a value file takes no further batch. Default 64 MiB. */
   readonly fileBytes?: number
   /** Returns the bytes that are free on the store's disk. Default: no limit. */
@@ -66,7 +66,7 @@ export interface DiskStoreOptions extends LevelBackendOptions {
 export class DiskStore implements Backend {
   readonly #catalogue: Backend
   readonly #options: DiskStoreOptions
-  readonly #folder: string
+  readonly #directory: string
   readonly #room: DiskRoom
   readonly #log: ValueLog
   readonly #upkeep: Upkeep
@@ -75,44 +75,44 @@ export class DiskStore implements Backend {
   #stage: 'opening' | 'open' | 'damaged' | 'closed' = 'opening'
   #closing: Promise<void> | undefined
 
-  private constructor(catalogue: Backend, folder: string, options: DiskStoreOptions) {
+  private constructor(catalogue: Backend, directory: string, options: DiskStoreOptions) {
     const { fileBytes = FILE_BYTES, freeBytes = async () => Infinity } = options
-    const onDamage = (file: ValueFile, error: StoreDamaged): void => this.#noteDamage(file, error)
+    const onCorruption = (file: ValueFile, error: StoreCorrupt): void => this.#noteCorruption(file, error)
     this.#catalogue = catalogue
     this.#options = options
-    this.#folder = folder
-    this.#room = new DiskRoom(folder, fileBytes, freeBytes)
+    this.#directory = directory
+    this.#room = new DiskRoom(directory, fileBytes, freeBytes)
     this.#fetches = new FetchQueue(options.clock, () => this.#upkeep.noteReleased())
     const readAround = (file: ValueFile, start: number): boolean => this.#fetches.readAround(file, start)
-    this.#log = new ValueLog(catalogue, { ...options, folder, readAround, onDamage }, fileBytes)
+    this.#log = new ValueLog(catalogue, { ...options, directory, readAround, onCorruption }, fileBytes)
     this.#upkeep = new Upkeep(this.#log, { ...options, room: this.#room, deadBytesMin: fileBytes / 16 })
   }
 
   /** Owns the catalogue `given`, also when it fails. @throws StoreDamaged */
-  static async open(given: Backend, folder: string, options: DiskStoreOptions): Promise<Backend> {
+  static async open(given: Backend, directory: string, options: DiskStoreOptions): Promise<Backend> {
     const { clock, logger, onProgress = () => undefined, keepsFormat = false } = options
     const { fs, needsFullSync = process.platform === 'darwin' } = options
-    const catalogue = needsFullSync ? withFullSync(given, fs, folder) : given
-    const store = new DiskStore(catalogue, folder, options)
+    const catalogue = needsFullSync ? withFullSync(given, fs, directory) : given
+    const store = new DiskStore(catalogue, directory, options)
     try {
       // The last batch of a killed process may still be in the drive's cache.
-      if (needsFullSync && !keepsFormat) await fs.syncDirectory(folder)
-      const { version, hasOldRows } = await formatOf(catalogue, folder)
+      if (needsFullSync && !keepsFormat) await fs.syncDirectory(directory)
+      const { version, hasOldRows } = await formatOf(catalogue, directory)
       if (version === 1 && keepsFormat) return await readFormat1(catalogue)
       await store.#log.open(onProgress)
       if (hasOldRows && !keepsFormat) {
         const startedMs = clock.monotonicMs()
-        logger.info('upgrading the store', { path: folder, format: FORMAT_VERSION })
+        logger.info('upgrading the store', { path: directory, format: FORMAT_VERSION })
         if (version === 1) await upgrade(catalogue, store.#log, onProgress)
         await removeOldRows(catalogue, onProgress)
-        logger.info('upgraded the store', { path: folder, took: formatMs(clock.monotonicMs() - startedMs) })
+        logger.info('upgraded the store', { path: directory, took: formatMs(clock.monotonicMs() - startedMs) })
       }
     } catch (error) {
       await store.close()
       throw error
     }
     store.#stage = 'open'
-    if (options.onDamage !== undefined) store.#upkeep.check()
+    if (options.onCorruption !== undefined) store.#upkeep.check()
     return store
   }
 
@@ -140,9 +140,9 @@ export class DiskStore implements Backend {
     return closing(view, view.scan(lo, hi, sliceBytes))
   }
 
-  outlines(): AsyncIterable<readonly Uint8Array[]> {
+  hints(): AsyncIterable<readonly Uint8Array[]> {
     const view = this.#valueView()
-    return closing(view, view.outlines())
+    return closing(view, view.hints())
   }
 
   view(): BackendView {
@@ -151,7 +151,7 @@ export class DiskStore implements Backend {
     return {
       scan: (bucket, lo, hi, sliceBytes = SLICE_BYTES) =>
         bucket === 'key' ? values.scan(lo, hi, sliceBytes) : others.scan(bucket, lo, hi, sliceBytes),
-      outlines: () => values.outlines(),
+      hints: () => values.hints(),
       close: async () => void (await Promise.all([values.close(), others.close()])),
     }
   }
@@ -209,9 +209,9 @@ export class DiskStore implements Backend {
   async #catalogueBytes(): Promise<number> {
     const { fs } = this.#options
     let bytes = 0
-    for (const name of await fs.list(this.#folder)) {
+    for (const name of await fs.list(this.#directory)) {
       if (!CATALOGUE_FILE.test(name)) continue
-      const file = await fs.open(`${this.#folder}/${name}`, 'read').catch((error: NodeJS.ErrnoException) => {
+      const file = await fs.open(`${this.#directory}/${name}`, 'read').catch((error: NodeJS.ErrnoException) => {
         if (error.code !== 'ENOENT') throw error
       })
       if (file !== undefined) bytes += await file.sizeBytes().finally(() => file.close())
@@ -235,9 +235,9 @@ export class DiskStore implements Backend {
   }
 
   /** Stops all writes: the read may have interrupted a change of the state in memory. */
-  #noteDamage(file: ValueFile, error: StoreDamaged): void {
-    const { logger, onDamage } = this.#options
-    if (this.#stage !== 'open' || onDamage === undefined) return
+  #noteCorruption(file: ValueFile, error: StoreCorrupt): void {
+    const { logger, onCorruption } = this.#options
+    if (this.#stage !== 'open' || onCorruption === undefined) return
     this.#stage = 'damaged'
     this.#log.fail(error)
     try {
@@ -245,7 +245,7 @@ export class DiskStore implements Backend {
     } catch (failure) {
       logger.warn('failed to mark a damaged value file for the next start', { error: failure })
     }
-    onDamage(error)
+    onCorruption(error)
   }
 }
 

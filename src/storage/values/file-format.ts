@@ -10,8 +10,8 @@
 //   NNNNNNNN.idx   one entry for each record, in the same order
 //     4     bytes of the record
 //     2     bytes of the key
-//     4     bytes of the outline
-//           key, outline
+//     4     bytes of the hint
+//           key, hint
 //
 //   the file's row
 //     6     bytes of the value file that count; a crash may leave more
@@ -33,7 +33,7 @@ export interface Row {
 }
 
 /** Returns the part of a row that a start needs. The result is owned. */
-export type OutlineOf = (row: Row) => Uint8Array
+export type HintOf = (row: Row) => Uint8Array
 
 /** The committed extent of a value file and its index. */
 export interface Extent {
@@ -81,10 +81,10 @@ export const readRecord = (bytes: Buffer, at: number, end: number, seed: number)
   return { key: bytes.subarray(at + HEAD_BYTES, valueStart), value: bytes.subarray(valueStart, end) }
 }
 
-export const encodeEntry = (row: Row, outline: Uint8Array): Buffer => {
-  const entry = Buffer.allocUnsafe(HEAD_BYTES + row.key.length + outline.length)
+export const encodeEntry = (row: Row, hint: Uint8Array): Buffer => {
+  const entry = Buffer.allocUnsafe(HEAD_BYTES + row.key.length + hint.length)
   entry.writeUInt32BE(recordBytesOf(row))
-  putKeyAndBody(entry, 0, row.key, outline)
+  putKeyAndBody(entry, 0, row.key, hint)
   return entry
 }
 

@@ -8,7 +8,7 @@
 import { compareBytes, EMPTY_BYTES, equalBytes } from '../../base/index.js'
 import type { Backend, BackendRow, BackendSlice, Bucket } from '../../env/index.js'
 import { ByteReader } from '../leveldb/byte-reader.js'
-import { bufferOf, type OutlineOf, type Row } from './file-format.js'
+import { bufferOf, type HintOf, type Row } from './file-format.js'
 import { FILE_ROWS, FORMAT_VERSION, type ValueLog, VERSION_KEY } from './value-log.js'
 
 const SLICE_BYTES = 8 * 1024 * 1024
@@ -23,10 +23,13 @@ const oldRows = (catalogue: Backend, sliceBytes = SLICE_BYTES): AsyncIterable<Ba
  * upgrade has left.
  * @throws Error for the format of a later release
  */
-export async function formatOf(catalogue: Backend, folder: string): Promise<{ version: number; hasOldRows: boolean }> {
+export async function formatOf(
+  catalogue: Backend,
+  directory: string,
+): Promise<{ version: number; hasOldRows: boolean }> {
   const hasOldRows = await hasAny(oldRows(catalogue, 1))
   const version = catalogue.get('key', VERSION_KEY)?.[0] ?? (hasOldRows ? 1 : FORMAT_VERSION)
-  if (version > FORMAT_VERSION) throw new Error(`${folder}: the store has format ${version} of a later release`)
+  if (version > FORMAT_VERSION) throw new Error(`${directory}: the store has format ${version} of a later release`)
   return { version, hasOldRows }
 }
 
@@ -38,17 +41,17 @@ async function hasAny(slices: AsyncIterable<BackendSlice>): Promise<boolean> {
 /** Reads all rows, and returns the bucket `meta` and the amount of revisions. */
 export async function surveyFormat1(
   catalogue: Backend,
-  outlineOf: OutlineOf,
+  hintOf: HintOf,
   onProgress: () => void,
-): Promise<{ meta: Row[]; volume: { rows: number; valueBytes: number; outlineBytes: number } }> {
-  const volume = { rows: 0, valueBytes: 0, outlineBytes: 0 }
+): Promise<{ meta: Row[]; volume: { rows: number; valueBytes: number; hintBytes: number } }> {
+  const volume = { rows: 0, valueBytes: 0, hintBytes: 0 }
   let meta: Row | undefined
   for await (const slice of oldRows(catalogue)) {
     meta = slice.findLast(isMetaRow) ?? meta
     for (const row of slice.filter((row) => !isMetaRow(row))) {
       volume.rows++
       volume.valueBytes += row.value.length
-      volume.outlineBytes += outlineOf(row).length
+      volume.hintBytes += hintOf(row).length
     }
     onProgress()
   }

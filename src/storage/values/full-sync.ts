@@ -4,10 +4,10 @@
 
 import type { Backend, FileSystem } from '../../env/index.js'
 
-export function withFullSync(catalogue: Backend, fs: FileSystem, folder: string): Backend {
+export function withFullSync(catalogue: Backend, fs: FileSystem, directory: string): Backend {
   const fully = async (change: Promise<void>): Promise<void> => {
     await change
-    await fs.syncDirectory(folder)
+    await fs.syncDirectory(directory)
   }
   return {
     get: (bucket, key) => catalogue.get(bucket, key),

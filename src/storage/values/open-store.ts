@@ -5,15 +5,16 @@ import { SEALED_STORE_KEY } from '../encrypted-directory.js'
 import { LevelBackend } from '../leveldb/index.js'
 import { DiskStore, type DiskStoreOptions } from './disk-store.js'
 
-export const openCatalogue = (folder: string, options: DiskStoreOptions): Promise<Backend> =>
-  options.openCatalogue?.(folder) ?? LevelBackend.open(folder, options)
+export const openCatalogue = (directory: string, options: DiskStoreOptions): Promise<Backend> =>
+  options.openCatalogue?.(directory) ?? LevelBackend.open(directory, options)
 
-/** Creates `folder` if it is missing. @throws BackendLocked, BackendNotOpened, StoreDamaged, KeyRefused */
-export async function openDiskStore(folder: string, options: DiskStoreOptions): Promise<Backend> {
+/** Creates `directory` if it is missing. @throws BackendLocked, BackendNotOpened, StoreDamaged, KeyRefused */
+export async function openDiskStore(directory: string, options: DiskStoreOptions): Promise<Backend> {
   const open = (path: string): Promise<Backend> => openCatalogue(path, options)
-  if (options.fs.sealer !== undefined) return (await import('./sealed-store.js')).openSealedStore(open, folder, options)
-  const catalogue = await open(folder)
-  if (catalogue.get('meta', SEALED_STORE_KEY) === undefined) return DiskStore.open(catalogue, folder, options)
+  if (options.fs.sealer !== undefined)
+    return (await import('./sealed-store.js')).openSealedStore(open, directory, options)
+  const catalogue = await open(directory)
+  if (catalogue.get('meta', SEALED_STORE_KEY) === undefined) return DiskStore.open(catalogue, directory, options)
   await catalogue.close()
-  throw withoutKeyring(folder)
+  throw withoutKeyring(directory)
 }

@@ -14,9 +14,9 @@ const RECORDS_MAX = 2 ** 22
 const NODE_KEYS = 64
 /** Sorts after every key. */
 const END = '\u0100' as Key
-/** Rows that a view looks up at once, and outline bytes in a slice: about a millisecond of work each. */
+/** Rows that a view looks up at once, and hint bytes in a slice: about a millisecond of work each. */
 const STEP_ROWS = 1024
-const OUTLINE_SLICE_BYTES = 128 * 1024
+const HINT_SLICE_BYTES = 128 * 1024
 /** Reads that one scan has under way. The log's writes share the four threads of Node.js with them. */
 const RUNS_MAX = 2
 
@@ -119,22 +119,22 @@ export class ValueView {
     if (slice.length > 0) yield slice
   }
 
-  /** Like `Backend.outlines`. An index is in memory from the first row of its file to the last. */
-  async *outlines(): AsyncGenerator<Uint8Array[]> {
-    const indexes = new Map<ValueFile, { outlineAt: (record: number) => Uint8Array; leftBytes: number }>()
+  /** Like `Backend.hints`. An index is in memory from the first row of its file to the last. */
+  async *hints(): AsyncGenerator<Uint8Array[]> {
+    const indexes = new Map<ValueFile, { hintAt: (record: number) => Uint8Array; leftBytes: number }>()
     let slice: Uint8Array[] = []
     let bytes = 0
     for (const places of this.#places.between('' as Key, END)) {
       for (const { file, record } of places) {
         let index = indexes.get(file)
         if (index === undefined) {
-          index = { outlineAt: await this.#track(() => file.outlines()), leftBytes: this.#liveBytes.get(file)! }
+          index = { hintAt: await this.#track(() => file.hints()), leftBytes: this.#liveBytes.get(file)! }
           indexes.set(file, index)
         }
         if ((index.leftBytes -= file.bytesOf(record)) === 0) indexes.delete(file)
-        const outline = index.outlineAt(record)
-        slice.push(outline)
-        if ((bytes += outline.length) < OUTLINE_SLICE_BYTES) continue
+        const hint = index.hintAt(record)
+        slice.push(hint)
+        if ((bytes += hint.length) < HINT_SLICE_BYTES) continue
         yield slice
         slice = []
         bytes = 0

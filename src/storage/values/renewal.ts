@@ -1,12 +1,12 @@
 // Seals rows again that an older data key protects, below the layer that encrypts them (sealed-rows.ts).
 
 import { equalBytes } from '../../base/index.js'
-import { type Bucket, StoreDamaged } from '../../env/index.js'
+import { type Bucket, StoreCorrupt } from '../../env/index.js'
 import { SEALED_STORE_KEY } from '../encrypted-directory.js'
 import type { Row } from './file-format.js'
-import { OUTLINE, ROW_BYTES, type SealedRowsParts, TURN_BYTES, contextOf, join, split } from './sealed-rows.js'
+import { HINT, ROW_BYTES, type SealedRowsParts, TURN_BYTES, contextOf, join, split } from './sealed-rows.js'
 
-type RenewalParts = Pick<SealedRowsParts, 'clock' | 'folder' | 'sealer'>
+type RenewalParts = Pick<SealedRowsParts, 'clock' | 'directory' | 'sealer'>
 
 export class Renewal {
   readonly #parts: RenewalParts
@@ -15,7 +15,7 @@ export class Renewal {
     this.#parts = parts
   }
 
-  /** Tells whether an older data key has sealed a message. A row and its outline have the same key. */
+  /** Tells whether an older data key has sealed a message. A row and its hint have the same key. */
   isStale(sealed: Uint8Array): boolean {
     return this.#parts.sealer.isStale?.(sealed) ?? false
   }
@@ -40,16 +40,16 @@ export class Renewal {
 
   #renewRow(bucket: Bucket, row: Row): Row {
     const { key } = row
-    const [outline, value] = bucket === 'key' ? split(row.value) : [undefined, row.value]
+    const [hint, value] = bucket === 'key' ? split(row.value) : [undefined, row.value]
     if (!this.isStale(value) || (bucket === 'meta' && equalBytes(key, SEALED_STORE_KEY))) return row
     const sealed = this.#sealAgain(value, contextOf(bucket, key))
-    return { key, value: outline === undefined ? sealed : join(this.#sealAgain(outline, OUTLINE), sealed) }
+    return { key, value: hint === undefined ? sealed : join(this.#sealAgain(hint, HINT), sealed) }
   }
 
   #sealAgain(sealed: Uint8Array, context: Uint8Array): Uint8Array {
-    const { sealer, folder } = this.#parts
-    const plain = sealer.open(sealed, context, folder)
-    if (plain === undefined) throw new StoreDamaged(folder, 'an encrypted row fails authentication')
+    const { sealer, directory } = this.#parts
+    const plain = sealer.open(sealed, context, directory)
+    if (plain === undefined) throw new StoreCorrupt(directory, 'an encrypted row fails authentication')
     return sealer.seal(plain, context)
   }
 }

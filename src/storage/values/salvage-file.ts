@@ -1,6 +1,6 @@
 // Finds the records of a value file that may be corrupt, as may its index (file-format.ts).
 //
-// With an intact index, every record has its place, its number and its outline. Otherwise the value file is searched for
+// With an intact index, every record has its place, its number and its hint. Otherwise the value file is searched for
 // intact records. The entries for the gaps between them are guessed, from the corrupt index or from the corrupt records,
 // and count only if the index that results has the checksum in the file's row.
 
@@ -8,7 +8,7 @@ import { crc32c } from '@node-rs/crc32'
 import {
   type Extent,
   HEAD_BYTES,
-  type OutlineOf,
+  type HintOf,
   type Row,
   encodeEntry,
   endOf,
@@ -37,7 +37,7 @@ export interface Piece {
   readonly end: number
   /** Number of the first record, and of the one after the last; undefined after a gap of an unknown number of them. */
   readonly records: readonly [number, number] | undefined
-  /** Key and outline of the record; undefined for a gap. */
+  /** Key and hint of the record; undefined for a gap. */
   readonly entry: Row | undefined
 }
 
@@ -50,12 +50,12 @@ interface Part {
   readonly fromValues: Buffer | undefined
 }
 
-export function piecesOf(file: FileBytes, outlineOf: OutlineOf): Piece[] {
+export function piecesOf(file: FileBytes, hintOf: HintOf): Piece[] {
   const { extent, index } = file
   const isRight = (bytes: Buffer): boolean => bytes.length === extent?.indexBytes && crc32c(bytes) === extent.indexCrc
   const stored = index.subarray(0, extent?.indexBytes)
   if (isRight(stored)) return piecesOfIndex(stored)
-  const parts = partsOf(file, outlineOf)
+  const parts = partsOf(file, hintOf)
   for (const [first, second] of [
     ['fromIndex', 'fromValues'],
     ['fromValues', 'fromIndex'],
@@ -88,7 +88,7 @@ function piecesOfIndex(index: Buffer): Piece[] {
   return pieces
 }
 
-function partsOf({ number, values, index }: FileBytes, outlineOf: OutlineOf): Part[] {
+function partsOf({ number, values, index }: FileBytes, hintOf: HintOf): Part[] {
   const recordAt = (at: number): Row | undefined =>
     values[at + SEPARATOR_AT] === SEPARATOR && KEY_BYTES.includes(keyEnd(values, at) - at - HEAD_BYTES)
       ? readRecord(values, at, endOf(values, at), seedOf(number, at))
@@ -99,7 +99,7 @@ function partsOf({ number, values, index }: FileBytes, outlineOf: OutlineOf): Pa
     let end = row === undefined ? start + 1 : endOf(values, start)
     if (row === undefined) while (end < values.length && recordAt(end) === undefined) end++
     const fromValues =
-      row === undefined ? entriesOfCorrupt(values.subarray(start, end), outlineOf) : encodeEntry(row, outlineOf(row))
+      row === undefined ? entriesOfCorrupt(values.subarray(start, end), hintOf) : encodeEntry(row, hintOf(row))
     const fromIndex = row === undefined ? entriesFor(index.subarray(indexAt), end - start) : undefined
     parts.push({ start, end, isGap: row === undefined, fromIndex, fromValues })
     indexAt += (fromValues ?? fromIndex)?.length ?? index.length
@@ -118,13 +118,13 @@ function entriesFor(index: Buffer, recordBytes: number): Buffer | undefined {
 }
 
 /** Returns the entries of records as they are, if their heads and layouts have survived. */
-function entriesOfCorrupt(records: Buffer, outlineOf: OutlineOf): Buffer | undefined {
+function entriesOfCorrupt(records: Buffer, hintOf: HintOf): Buffer | undefined {
   const entries: Buffer[] = []
   try {
     for (let at = 0; at < records.length; at = endOf(records, at)) {
       const row = rowAt(records, at)
       if (endOf(records, at) > records.length || !KEY_BYTES.includes(row.key.length)) return undefined
-      entries.push(encodeEntry(row, outlineOf(row)))
+      entries.push(encodeEntry(row, hintOf(row)))
     }
   } catch {
     // Corrupt bytes fail in many ways, which all mean the same.

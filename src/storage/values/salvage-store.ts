@@ -1,7 +1,7 @@
 // Reads what is left of a store, plain or encrypted, for a salvage. Changes no file. Holds one value file in memory at a time.
 
 import { EMPTY_BYTES, copyBytes } from '../../base/index.js'
-import { type Backend, type FileHandle, KeyRefused, StoreDamaged, sealerFor } from '../../env/index.js'
+import { type Backend, type FileHandle, KeyRefused, StoreCorrupt, sealerFor } from '../../env/index.js'
 import { SEALED_STORE_KEY } from '../encrypted-directory.js'
 import { BackendNotOpened, openLevelCopy } from '../leveldb/index.js'
 import type { DiskStoreOptions } from './disk-store.js'
@@ -17,7 +17,7 @@ import {
 } from './file-format.js'
 import { formatOf, readFormat1 } from './format-1.js'
 import { type Piece, piecesOf } from './salvage-file.js'
-import { SealedRows, sealedOutlineOf } from './sealed-rows.js'
+import { SealedRows, sealedHintOf } from './sealed-rows.js'
 import { PIECE_BYTES, fileNumberOf } from './value-file.js'
 import { FILE_ROWS, VERSION_KEY } from './value-log.js'
 
@@ -40,7 +40,7 @@ export type FoundRow =
       readonly kind: 'corrupt'
       readonly where: string
       readonly key: Uint8Array
-      readonly outline: Uint8Array
+      readonly hint: Uint8Array
       /** The corrupt value, borrowed until the next row, and a test by the record's checksum. Undefined if encrypted or missing. */
       readonly remains: { readonly value: Uint8Array; readonly isOriginal: (value: Uint8Array) => boolean } | undefined
     }
@@ -52,20 +52,20 @@ interface FileRow {
   readonly dead: readonly number[]
 }
 
-export type SalvageOptions = Pick<DiskStoreOptions, 'fs' | 'clock' | 'outlineOf'>
+export type SalvageOptions = Pick<DiskStoreOptions, 'fs' | 'clock' | 'hintOf'>
 
 export class SalvagedStore {
   /** All buckets but `key`, or the reason why they cannot be read. */
   readonly others: Backend | Error
-  readonly #folder: string
+  readonly #directory: string
   readonly #options: SalvageOptions
   readonly #catalogue: Backend | undefined
   readonly #isFormat1: boolean
   readonly #isSealed: boolean
   readonly #handles: FileHandle[] = []
 
-  private constructor(folder: string, options: SalvageOptions, catalogue: Backend | Error, isFormat1: boolean) {
-    this.#folder = folder
+  private constructor(directory: string, options: SalvageOptions, catalogue: Backend | Error, isFormat1: boolean) {
+    this.#directory = directory
     this.#options = options
     this.#catalogue = catalogue instanceof Error ? undefined : catalogue
     this.#isFormat1 = isFormat1
@@ -77,28 +77,28 @@ export class SalvagedStore {
   }
 
   /** @throws KeyRefused, and Error for the format of a later release */
-  static async open(folder: string, options: SalvageOptions): Promise<SalvagedStore> {
+  static async open(directory: string, options: SalvageOptions): Promise<SalvagedStore> {
     let catalogue: Backend
     try {
-      catalogue = await openLevelCopy(folder)
+      catalogue = await openLevelCopy(directory)
     } catch (error) {
       const isCorrupt =
-        error instanceof StoreDamaged || (error instanceof BackendNotOpened && /corrupt/i.test(error.message))
+        error instanceof StoreCorrupt || (error instanceof BackendNotOpened && /corrupt/i.test(error.message))
       if (!isCorrupt && (error as NodeJS.ErrnoException).code !== 'EIO') throw error
-      return new SalvagedStore(folder, options, error as Error, false)
+      return new SalvagedStore(directory, options, error as Error, false)
     }
     try {
-      const { version } = await formatOf(catalogue, folder)
-      if (version === 1) return new SalvagedStore(folder, options, await readFormat1(catalogue), true)
-      const hasValues = (await options.fs.list(folder)).some((name) => name.endsWith('.val'))
+      const { version } = await formatOf(catalogue, directory)
+      if (version === 1) return new SalvagedStore(directory, options, await readFormat1(catalogue), true)
+      const hasValues = (await options.fs.list(directory)).some((name) => name.endsWith('.val'))
       if (!hasValues || catalogue.get('key', VERSION_KEY) !== undefined)
-        return new SalvagedStore(folder, options, catalogue, false)
+        return new SalvagedStore(directory, options, catalogue, false)
     } catch (error) {
       await catalogue.close()
       throw error
     }
     await catalogue.close()
-    return new SalvagedStore(folder, options, new StoreDamaged(folder, 'LevelDB has lost all its rows'), false)
+    return new SalvagedStore(directory, options, new StoreCorrupt(directory, 'LevelDB has lost all its rows'), false)
   }
 
   /** Yields the live rows of the bucket `key`, in the order in which they were written. @throws KeyRefused */
@@ -115,7 +115,7 @@ export class SalvagedStore {
   async #files(): Promise<FileRow[]> {
     const files: FileRow[] = []
     if (this.#catalogue === undefined) {
-      for (const name of await this.#options.fs.list(this.#folder)) {
+      for (const name of await this.#options.fs.list(this.#directory)) {
         const number = fileNumberOf(name)
         if (number !== undefined && name.endsWith('.val')) files.push({ number, extent: undefined, dead: [] })
       }
@@ -129,7 +129,7 @@ export class SalvagedStore {
   }
 
   async *#rowsOf({ number, extent, dead }: FileRow): AsyncGenerator<FoundRow> {
-    const stem = `${this.#folder}/${String(number).padStart(8, '0')}`
+    const stem = `${this.#directory}/${String(number).padStart(8, '0')}`
     const [file, indexFile] = [await this.#openFile(`${stem}.val`), await this.#openFile(`${stem}.idx`)]
     if (file !== undefined) this.#handles.push(file)
     const index = await readAll(indexFile, extent?.indexBytes).finally(() => indexFile?.close())
@@ -137,8 +137,8 @@ export class SalvagedStore {
     const isDead = (record: number): boolean => ((dead[record >> 3] ?? 0) & (1 << (record & 7))) !== 0
     const areDead = ([lo, hi]: readonly [number, number]): boolean =>
       Array.from({ length: hi - lo }, (_, i) => lo + i).every(isDead)
-    const outlineOf = this.#isSealed ? sealedOutlineOf : this.#options.outlineOf
-    for (const piece of piecesOf({ number, values, index, extent }, outlineOf)) {
+    const hintOf = this.#isSealed ? sealedHintOf : this.#options.hintOf
+    for (const piece of piecesOf({ number, values, index, extent }, hintOf)) {
       const { start, end, records } = piece
       if (records !== undefined && areDead(records)) continue
       const where = file === undefined ? `${stem}.val: missing` : `${stem}.val: ${end - start} bytes at offset ${start}`
@@ -159,22 +159,22 @@ export class SalvagedStore {
       const bytes = Buffer.allocUnsafe(end - start)
       const row = readRecord(bytes.subarray(0, file.readNow(bytes, start)), 0, bytes.length, seedOf(number, start))
       const value = row && this.#valueOf(row, false)
-      if (value === undefined) throw new StoreDamaged(`${stem}.val`, `the record at offset ${start} has just changed`)
+      if (value === undefined) throw new StoreCorrupt(`${stem}.val`, `the record at offset ${start} has just changed`)
       return value
     }
   }
 
   async #corrupt({ entry }: Piece, where: string, record: Buffer | undefined, seed: number): Promise<FoundRow> {
-    const outline = entry && (await this.#outlineOf(entry))
-    if (entry === undefined || outline === undefined) return { kind: 'unknown', where }
+    const hint = entry && (await this.#hintOf(entry))
+    if (entry === undefined || hint === undefined) return { kind: 'unknown', where }
     const key = copyBytes(entry.key)
-    if (record === undefined || this.#isSealed) return { kind: 'corrupt', where, key, outline, remains: undefined }
+    if (record === undefined || this.#isSealed) return { kind: 'corrupt', where, key, hint, remains: undefined }
     const value = record.subarray(recordBytesOf({ key, value: EMPTY_BYTES }))
     return {
       kind: 'corrupt',
       where,
       key,
-      outline,
+      hint,
       remains: { value, isOriginal: testOf(key, record.readUInt32BE(), seed) },
     }
   }
@@ -185,29 +185,29 @@ export class SalvagedStore {
     try {
       return this.#unsealed({ get: () => value }).get('key', key)
     } catch (error) {
-      if (error instanceof StoreDamaged || (mayBeDead && error instanceof KeyRefused)) return undefined
+      if (error instanceof StoreCorrupt || (mayBeDead && error instanceof KeyRefused)) return undefined
       throw error
     }
   }
 
-  async #outlineOf({ value }: Row): Promise<Uint8Array | undefined> {
+  async #hintOf({ value }: Row): Promise<Uint8Array | undefined> {
     if (!this.#isSealed) return copyBytes(value)
-    async function* outlines(): AsyncGenerator<Uint8Array[]> {
+    async function* hints(): AsyncGenerator<Uint8Array[]> {
       yield [value]
     }
     try {
-      for await (const [outline] of this.#unsealed({ outlines }).outlines()) return outline
+      for await (const [hint] of this.#unsealed({ hints }).hints()) return hint
     } catch (error) {
-      if (!(error instanceof StoreDamaged)) throw error
+      if (!(error instanceof StoreCorrupt)) throw error
     }
     return undefined
   }
 
   /** `source` needs only the methods that are called. Scans need no key for the names. */
   #unsealed(source: Partial<Backend>): SealedRows {
-    const [folder, { fs, clock, outlineOf }] = [this.#folder, this.#options]
-    const sealer = sealerFor(folder, fs.sealer)
-    return new SealedRows(source as Backend, { folder, sealer, namesKey: EMPTY_BYTES, clock, outlineOf })
+    const [directory, { fs, clock, hintOf }] = [this.#directory, this.#options]
+    const sealer = sealerFor(directory, fs.sealer)
+    return new SealedRows(source as Backend, { directory, sealer, namesKey: EMPTY_BYTES, clock, hintOf })
   }
 
   #openFile(path: string): Promise<FileHandle | undefined> {

@@ -2,11 +2,11 @@
 // Checksums, repairs and cleaning below it work on ciphertext.
 //
 //   bucket                  stored key             stored value
-//   key                     as it is: a revision   u32 size, sealed outline; sealed value
+//   key                     as it is: a revision   u32 size, sealed hint; sealed value
 //   authUsers, authRoles    HMAC of the name       sealed: u32 size, name; value
 //   others                  as it is: ids          sealed value
 //
-// A record holds its sealed outline because an index must be rebuilt byte for byte, and sealing twice gives other bytes.
+// A record holds its sealed hint because an index must be rebuilt byte for byte, and sealing twice gives other bytes.
 //
 // Invariant: no row has an older data key than the store's mark (SEALED_STORE_KEY). The mark is written first, and renewed last.
 
@@ -21,30 +21,31 @@ import {
   type Clock,
   type RowSource,
   type Sealer,
-  StoreDamaged,
+  StoreCorrupt,
   fetchRow,
 } from '../../env/index.js'
 import { SEALED_STORE_KEY } from '../encrypted-directory.js'
-import { type OutlineOf, type Row, bufferOf } from './file-format.js'
+import { type HintOf, type Row, bufferOf } from './file-format.js'
 
 const SIZE_BYTES = 4
-export const OUTLINE = Buffer.from('outline')
+/** Authenticated context of a sealed hint. Part of the disk format. */
+export const HINT = Buffer.from('outline')
 /** Bytes that are sealed in one turn: about a millisecond. A row costs as much as `ROW_BYTES` on top of its size. */
 export const TURN_BYTES = 1024 * 1024
 export const ROW_BYTES = 16 * 1024
 
 export interface SealedRowsParts {
-  readonly folder: string
+  readonly directory: string
   readonly sealer: Sealer
   /** Key of the HMAC that hides names. */
   readonly namesKey: Uint8Array
   readonly clock: Clock
-  readonly outlineOf: OutlineOf
-  readonly onDamage?: ((error: StoreDamaged) => void) | undefined
+  readonly hintOf: HintOf
+  readonly onCorruption?: ((error: StoreCorrupt) => void) | undefined
 }
 
-/** Outline of a stored row, for the store below. */
-export const sealedOutlineOf: OutlineOf = ({ value }) => Buffer.from(split(value)[0])
+/** Hint of a stored row, for the store below. */
+export const sealedHintOf: HintOf = ({ value }) => Buffer.from(split(value)[0])
 
 export class SealedRows implements Backend {
   readonly #store: Backend
@@ -53,7 +54,7 @@ export class SealedRows implements Backend {
   #lastWrite: Promise<void> = Promise.resolve()
   /** They run one at a time, so that the mark never returns to an older key. Never rejects. */
   #lastReclaim: Promise<void> = Promise.resolve()
-  #damage: StoreDamaged | undefined
+  #damage: StoreCorrupt | undefined
 
   /** Owns `store`. */
   constructor(store: Backend, parts: SealedRowsParts) {
@@ -76,15 +77,15 @@ export class SealedRows implements Backend {
     return this.#scan(this.#store, bucket, lo, hi, sliceBytes)
   }
 
-  outlines(): AsyncIterable<readonly Uint8Array[]> {
-    return this.#openOutlines(this.#store.outlines!())
+  hints(): AsyncIterable<readonly Uint8Array[]> {
+    return this.#openHints(this.#store.hints!())
   }
 
   view(): BackendView {
     const view = this.#store.view()
     return {
       scan: (bucket, lo, hi, sliceBytes) => this.#scan(view, bucket, lo, hi, sliceBytes),
-      outlines: () => this.#openOutlines(view.outlines!()),
+      hints: () => this.#openHints(view.hints!()),
       close: () => view.close(),
     }
   }
@@ -118,7 +119,7 @@ export class SealedRows implements Backend {
   }
 
   async #reclaim(): Promise<void> {
-    const { sealer, namesKey, folder } = this.#parts
+    const { sealer, namesKey, directory } = this.#parts
     if (sealer.isStale?.(this.#store.get('meta', SEALED_STORE_KEY)!) !== true) return this.#store.reclaim()
     // Sealed before the work: a data key that is added meanwhile has only some of the rows.
     const mark = sealer.seal(namesKey, SEALED_STORE_KEY)
@@ -126,7 +127,7 @@ export class SealedRows implements Backend {
     await this.#store.reclaim()
     await this.#store.write([{ bucket: 'meta', key: SEALED_STORE_KEY, value: mark }])
     await this.#store.sync()
-    sealer.noteStore?.(folder, mark)
+    sealer.noteStore?.(directory, mark)
   }
 
   async #write(rows: readonly BackendRow[]): Promise<void> {
@@ -162,8 +163,8 @@ export class SealedRows implements Backend {
     }
   }
 
-  async *#openOutlines(slices: AsyncIterable<readonly Uint8Array[]>): AsyncGenerator<readonly Uint8Array[]> {
-    for await (const slice of slices) yield slice.map((outline) => this.#open(outline, OUTLINE))
+  async *#openHints(slices: AsyncIterable<readonly Uint8Array[]>): AsyncGenerator<readonly Uint8Array[]> {
+    for await (const slice of slices) yield slice.map((hint) => this.#open(hint, HINT))
   }
 
   #storedKey(bucket: Bucket, key: Uint8Array): Uint8Array {
@@ -171,12 +172,12 @@ export class SealedRows implements Backend {
   }
 
   #sealRow({ bucket, key: name, value }: BackendRow): BackendRow {
-    const { sealer, outlineOf } = this.#parts
+    const { sealer, hintOf } = this.#parts
     const key = this.#storedKey(bucket, name)
     if (value === undefined) return { bucket, key, value }
     const sealed = sealer.seal(hasNames(bucket) ? join(name, value) : value, contextOf(bucket, key))
     if (bucket !== 'key') return { bucket, key, value: sealed }
-    return { bucket, key, value: join(sealer.seal(outlineOf({ key, value }), OUTLINE), sealed) }
+    return { bucket, key, value: join(sealer.seal(hintOf({ key, value }), HINT), sealed) }
   }
 
   #openRow(bucket: Bucket, { key, value }: Row): Row {
@@ -187,11 +188,11 @@ export class SealedRows implements Backend {
   }
 
   #open(sealed: Uint8Array, context: Uint8Array): Uint8Array {
-    const { sealer, folder, onDamage } = this.#parts
-    const plain = sealer.open(sealed, context, folder)
+    const { sealer, directory, onCorruption } = this.#parts
+    const plain = sealer.open(sealed, context, directory)
     if (plain !== undefined) return plain
-    this.#damage = new StoreDamaged(folder, 'an encrypted row fails authentication')
-    onDamage?.(this.#damage)
+    this.#damage = new StoreCorrupt(directory, 'an encrypted row fails authentication')
+    onCorruption?.(this.#damage)
     throw this.#damage
   }
 }

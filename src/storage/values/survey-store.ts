@@ -13,7 +13,7 @@ import { SealedRows } from './sealed-rows.js'
 export interface StoreVolume {
   readonly rows: number
   readonly valueBytes: number
-  readonly outlineBytes: number
+  readonly hintBytes: number
 }
 
 export interface StoreSurvey {
@@ -26,24 +26,24 @@ export interface StoreSurvey {
   readonly volume: StoreVolume
 }
 
-export const NO_VOLUME: StoreVolume = { rows: 0, valueBytes: 0, outlineBytes: 0 }
+export const NO_VOLUME: StoreVolume = { rows: 0, valueBytes: 0, hintBytes: 0 }
 
-/** Bytes beside a row's value and outline: the heads and keys of its record and its index entry. */
+/** Bytes beside a row's value and hint: the heads and keys of its record and its index entry. */
 const ROW_BYTES = 2 * (HEAD_BYTES + 17)
-/** The same for three sealed messages: the value, and the outline in both files. */
+/** The same for three sealed messages: the value, and the hint in both files. */
 const SEALING_BYTES = 170
 
 /** Returns the size of the value files and indexes for a volume. */
-export const storeBytesOf = ({ rows, valueBytes, outlineBytes }: StoreVolume, isSealed: boolean): number =>
-  rows * ROW_BYTES + valueBytes + outlineBytes + (isSealed ? rows * SEALING_BYTES + outlineBytes : 0)
+export const storeBytesOf = ({ rows, valueBytes, hintBytes }: StoreVolume, isSealed: boolean): number =>
+  rows * ROW_BYTES + valueBytes + hintBytes + (isSealed ? rows * SEALING_BYTES + hintBytes : 0)
 
-/** `folder` must hold a store. @throws BackendLocked, BackendNotOpened, StoreDamaged, CorruptStore, KeyRefused */
-export async function surveyStore(folder: string, options: DiskStoreOptions): Promise<StoreSurvey> {
-  const { fs, outlineOf, onProgress = () => undefined } = options
-  const catalogue = await openCatalogue(folder, options)
+/** `directory` must hold a store. @throws BackendLocked, BackendNotOpened, StoreDamaged, CorruptStore, KeyRefused */
+export async function surveyStore(directory: string, options: DiskStoreOptions): Promise<StoreSurvey> {
+  const { fs, hintOf, onProgress = () => undefined } = options
+  const catalogue = await openCatalogue(directory, options)
   try {
     const isSealed = catalogue.get('meta', SEALED_STORE_KEY) !== undefined
-    const { version, hasOldRows } = await formatOf(catalogue, folder)
+    const { version, hasOldRows } = await formatOf(catalogue, directory)
     const found = (rows: readonly Row[], volume: StoreVolume): StoreSurvey => ({
       needsUpgrade: hasOldRows,
       isSealed,
@@ -51,14 +51,15 @@ export async function surveyStore(folder: string, options: DiskStoreOptions): Pr
       volume,
     })
     if (version === 1) {
-      const { meta, volume } = await surveyFormat1(catalogue, outlineOf, onProgress)
+      const { meta, volume } = await surveyFormat1(catalogue, hintOf, onProgress)
       return found(meta, volume)
     }
     const { sealer } = fs
-    if (!isSealed) return found(await metaOf(catalogue), sealer === undefined ? NO_VOLUME : await volumeOf(fs, folder))
+    if (!isSealed)
+      return found(await metaOf(catalogue), sealer === undefined ? NO_VOLUME : await volumeOf(fs, directory))
     if (sealer === undefined) return found([], NO_VOLUME)
     // The bucket `meta` hides no names, so it needs no key for them.
-    const parts = { folder, sealer, namesKey: EMPTY_BYTES, clock: options.clock, outlineOf }
+    const parts = { directory, sealer, namesKey: EMPTY_BYTES, clock: options.clock, hintOf }
     return found(await metaOf(new SealedRows(catalogue, parts)), NO_VOLUME)
   } finally {
     await catalogue.close()
@@ -72,16 +73,16 @@ async function metaOf(backend: Backend): Promise<Row[]> {
 }
 
 /** Adds up the indexes of the value files. Dead records count too. */
-async function volumeOf(fs: FileSystem, folder: string): Promise<StoreVolume> {
-  let [rows, valueBytes, outlineBytes] = [0, 0, 0]
-  for (const name of await fs.list(folder)) {
+async function volumeOf(fs: FileSystem, directory: string): Promise<StoreVolume> {
+  let [rows, valueBytes, hintBytes] = [0, 0, 0]
+  for (const name of await fs.list(directory)) {
     if (!name.endsWith('.val')) continue
-    const file = await fs.open(`${folder}/${name}`, 'read')
+    const file = await fs.open(`${directory}/${name}`, 'read')
     valueBytes += await file.sizeBytes().finally(() => file.close())
-    const path = `${folder}/${name.replace(/val$/, 'idx')}`
+    const path = `${directory}/${name.replace(/val$/, 'idx')}`
     const index = bufferOf((await fs.exists(path)) ? await fs.readFile(path) : EMPTY_BYTES)
-    outlineBytes += index.length
+    hintBytes += index.length
     for (let at = 0; at + HEAD_BYTES <= index.length; at = endOf(index, at)) rows++
   }
-  return { rows, valueBytes, outlineBytes }
+  return { rows, valueBytes, hintBytes }
 }

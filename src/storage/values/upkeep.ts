@@ -285,8 +285,8 @@ export class Upkeep {
     const { renewal } = this.#parts
     if (renewal === undefined || !this.#log.places.files.has(file.number)) return false
     const { count } = file
-    const outlineAt = await this.#reading(file, () => file.outlines())
-    for (let record = 0; record < count; record++) if (renewal.isStale(outlineAt(record))) return true
+    const hintAt = await this.#reading(file, () => file.hints())
+    for (let record = 0; record < count; record++) if (renewal.isStale(hintAt(record))) return true
     return false
   }
 

@@ -5,7 +5,7 @@
 
 import { crc32c } from '@node-rs/crc32'
 import { EMPTY_BYTES, type Key, keyOfRange } from '../../base/index.js'
-import { type Clock, type FileHandle, type FileSystem, type Logger, StoreDamaged } from '../../env/index.js'
+import { type Clock, type FileHandle, type FileSystem, type Logger, StoreCorrupt } from '../../env/index.js'
 import {
   bufferOf,
   decodeFileRow,
@@ -16,7 +16,7 @@ import {
   HEAD_BYTES,
   keyEnd,
   NO_EXTENT,
-  type OutlineOf,
+  type HintOf,
   putRecord,
   readRecord,
   recordBytesOf,
@@ -38,12 +38,12 @@ export interface ValueFileParts {
   readonly fs: FileSystem
   readonly clock: Clock
   readonly logger: Logger
-  readonly folder: string
-  readonly outlineOf: OutlineOf
+  readonly directory: string
+  readonly hintOf: HintOf
   /** Begins to read `AROUND_BYTES` from `start` on in the background; false when that has to wait. */
   readonly readAround: (file: ValueFile, start: number) => boolean
   /** Called before a read throws `error`. */
-  readonly onDamage: (file: ValueFile, error: StoreDamaged) => void
+  readonly onCorruption: (file: ValueFile, error: StoreCorrupt) => void
 }
 
 /** A file that ends with `suspect` is empty: it tells the next start to check the value file before it serves. */
@@ -53,8 +53,8 @@ type Ending = 'val' | 'idx' | 'suspect'
 export const fileNumberOf = (name: string): number | undefined =>
   /^\d{8,}\.(val|idx|suspect)$/.test(name) ? Number.parseInt(name, 10) : undefined
 
-const pathOf = (folder: string, number: number, ending: Ending): string =>
-  `${folder}/${String(number).padStart(8, '0')}.${ending}`
+const pathOf = (directory: string, number: number, ending: Ending): string =>
+  `${directory}/${String(number).padStart(8, '0')}.${ending}`
 
 interface Writer {
   readonly values: FileHandle
@@ -89,19 +89,19 @@ export class ValueFile {
 
   /** Creates an empty file, whose name is durable when it resolves. */
   static async create(parts: ValueFileParts, number: number): Promise<ValueFile> {
-    const { fs, folder } = parts
+    const { fs, directory } = parts
     for (const ending of ['val', 'idx'] as const)
-      await (await fs.open(pathOf(folder, number, ending), 'create')).close()
-    await fs.syncDirectory(folder)
-    return new ValueFile(parts, number, await fs.open(pathOf(folder, number, 'val'), 'read'), NO_EXTENT, [])
+      await (await fs.open(pathOf(directory, number, ending), 'create')).close()
+    await fs.syncDirectory(directory)
+    return new ValueFile(parts, number, await fs.open(pathOf(directory, number, 'val'), 'read'), NO_EXTENT, [])
   }
 
   /** Opens the file that `row` describes; `load` must follow. @throws StoreDamaged */
   static async open(parts: ValueFileParts, number: number, row: Uint8Array): Promise<ValueFile> {
-    const path = pathOf(parts.folder, number, 'val')
+    const path = pathOf(parts.directory, number, 'val')
     const { extent, dead } = decodeFileRow(row)
     const handle = await parts.fs.open(path, 'read').catch((error: unknown) => {
-      throw codeOf(error) === 'ENOENT' ? new StoreDamaged(path, 'missing') : error
+      throw codeOf(error) === 'ENOENT' ? new StoreCorrupt(path, 'missing') : error
     })
     return new ValueFile(parts, number, handle, extent, dead)
   }
@@ -247,8 +247,8 @@ export class ValueFile {
     if (piece.length > 0) yield piece
   }
 
-  /** Returns the outline of each record by its number. @throws StoreDamaged */
-  async outlines(): Promise<(record: number) => Uint8Array> {
+  /** Returns the hint of each record by its number. @throws StoreDamaged */
+  async hints(): Promise<(record: number) => Uint8Array> {
     const index = (await this.#readIndex()) ?? (await this.#indexOfValues())
     const starts: number[] = []
     for (let at = 0; at < index.length; at = endOf(index, at)) starts.push(at)
@@ -284,7 +284,7 @@ export class ValueFile {
       let end = 0
       for (; i < rows.length && end + recordBytesOf(rows[i]!) <= target.length; i++) {
         end = putRecord(target, end, rows[i]!, seedOf(this.number, offset + end))
-        entries.push(encodeEntry(rows[i]!, this.#parts.outlineOf(rows[i]!)))
+        entries.push(encodeEntry(rows[i]!, this.#parts.hintOf(rows[i]!)))
         entryBytes += entries.at(-1)!.length
       }
       await values.write(target.subarray(0, end), offset)
@@ -324,7 +324,7 @@ export class ValueFile {
     await this.close()
     for (const ending of ['val', 'idx'] as const) await this.#shorten(ending, PIECE_BYTES, 0)
     // Freed blocks can be used again once the change is durable.
-    await this.#parts.fs.syncDirectory(this.#parts.folder)
+    await this.#parts.fs.syncDirectory(this.#parts.directory)
   }
 
   /** Tells whether a hard-linked copy shares the file. */
@@ -460,7 +460,7 @@ export class ValueFile {
       const end = blockStart + endOf(block, start - blockStart)
       await hold(start, end)
       const row = this.#recordIn(block, blockStart, start, end)
-      entries.push(encodeEntry(row, this.#parts.outlineOf(row)))
+      entries.push(encodeEntry(row, this.#parts.hintOf(row)))
       start = end
     }
     return Buffer.concat(entries)
@@ -485,14 +485,14 @@ export class ValueFile {
     return codeOf(error) === 'EIO' ? this.#damage('input/output error') : error
   }
 
-  #damage(reason: string): StoreDamaged {
-    const error = new StoreDamaged(this.#path('val'), reason)
-    this.#parts.onDamage(this, error)
+  #damage(reason: string): StoreCorrupt {
+    const error = new StoreCorrupt(this.#path('val'), reason)
+    this.#parts.onCorruption(this, error)
     return error
   }
 
   #path(ending: Ending): string {
-    return pathOf(this.#parts.folder, this.number, ending)
+    return pathOf(this.#parts.directory, this.number, ending)
   }
 }
 

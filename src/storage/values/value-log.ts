@@ -260,10 +260,10 @@ export class ValueLog {
   /** Removes files and records that a crash left without a row. Not at the start: one that is refused changes nothing. */
   async #tidy(): Promise<void> {
     if (this.#isTidy) return
-    const { fs, folder } = this.#parts
-    for (const name of await fs.list(folder)) {
+    const { fs, directory } = this.#parts
+    for (const name of await fs.list(directory)) {
       const number = fileNumberOf(name)
-      if (number !== undefined && !this.places.files.has(number)) await fs.remove(`${folder}/${name}`)
+      if (number !== undefined && !this.places.files.has(number)) await fs.remove(`${directory}/${name}`)
     }
     for (const file of this.places.files.values()) if (file.hasRemains) await file.trim()
     // Both stores would append at the same offset.

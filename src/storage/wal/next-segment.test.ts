@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import type { FileHandle, FileSystem } from '../../env/index.js'
 import { nodeFileSystem } from '../../host/index.js'
-import { temporaryFolder } from '../../host/testing.js'
+import { temporaryDirectory } from '../../host/testing.js'
 import { NextSegment } from './next-segment.js'
 
 const KIB = 1024
@@ -11,7 +11,7 @@ const SEGMENT = 4 * 1024 * KIB
 
 /** A file system on real files that reports the lengths of durable writes. */
 const setUp = (t: Test) => {
-  const root = temporaryFolder(t)
+  const root = temporaryDirectory(t)
   const pieces: number[] = []
   const disk = { isFull: false }
   const told = (file: FileHandle): FileHandle =>

@@ -59,7 +59,7 @@ function corruptionOf(error: unknown, directory: string): WalCorrupt {
 /** Shows a log that ends at the corruption. */
 const cutAt = (fs: FileSystem, directory: string, { path, offset = 0 }: WalCorrupt): FileSystem => ({
   ...fs,
-  list: async (folder) => (await fs.list(folder)).filter((name) => folder !== directory || `${folder}/${name}` <= path),
+  list: async (dir) => (await fs.list(dir)).filter((name) => dir !== directory || `${dir}/${name}` <= path),
   open: async (name, how) => {
     const file = await fs.open(name, how)
     return name === path ? Object.assign(file, { sizeBytes: async () => offset }) : file

@@ -55,10 +55,10 @@ async function tolerant<T>(read: () => Promise<T>): Promise<T | undefined> {
   try {
     return await read()
   } catch (error) {
-    const isDamage = [WalCorrupt, MalformedRecord, MalformedMessage, MalformedMember].some(
+    const isCorruption = [WalCorrupt, MalformedRecord, MalformedMessage, MalformedMember].some(
       (kind) => error instanceof kind,
     )
-    if (isDamage) return undefined
+    if (isCorruption) return undefined
     throw error
   }
 }

@@ -5,7 +5,7 @@ import { index, term, type ClusterId, type MemberId } from '../../base/index.js'
 import { FileLocked, silentLogger, WalFailed, type LogEntry, type LogHardState } from '../../env/index.js'
 import { lockByPidFile } from '../../host/file-lock.js'
 import { nodeFileSystem } from '../../host/index.js'
-import { temporaryFolder } from '../../host/testing.js'
+import { temporaryDirectory } from '../../host/testing.js'
 import { WalCorrupt } from './errors.js'
 import { RecordType } from './frame.js'
 import { createWal, hasWal, openWal, readWal } from './open.js'
@@ -22,7 +22,7 @@ interface Sync {
 }
 
 const setUp = (t: Test, segmentBytes?: number) => {
-  const root = temporaryFolder(t)
+  const root = temporaryDirectory(t)
   const syncs: Sync[] = []
   let nowMs = 0
   const options: WalOptions = {

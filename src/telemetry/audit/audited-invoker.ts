@@ -14,7 +14,15 @@ import {
   type StreamEndpoint,
   type UnaryEndpoint,
 } from '../../api/invoker/index.js'
-import { type Call, type Caller, Code, type Method, type MethodInfo, type Service, type Status } from '../../env/index.js'
+import {
+  type Call,
+  type Caller,
+  Code,
+  type Method,
+  type MethodInfo,
+  type Service,
+  type Status,
+} from '../../env/index.js'
 import { etcdserverpb, healthpb } from '../../proto/index.js'
 import { AuditedStream } from './audited-stream.js'
 import type { Effects, Proposing } from './effects.js'

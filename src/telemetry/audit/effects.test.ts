@@ -53,7 +53,11 @@ async function setUp(keys: readonly string[], prefixes: string[] = []) {
   const data = pb.InternalRaftRequestCodec.encode(Object.assign(new pb.InternalRaftRequest(), { header, deleteRange }))
   const response = new pb.DeleteRangeResponse()
   return {
-    ...{ clock, backend, store, output, effects },
+    clock,
+    backend,
+    store,
+    output,
+    effects,
     /** Applies the deletion of all keys in the turn after its batch began. */
     async apply(): Promise<void> {
       effects.onBatch([Object.assign(new raftpb.Entry(), { index: 5, data })])

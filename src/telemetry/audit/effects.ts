@@ -6,7 +6,7 @@
 // Deletions that no call claims get a line from their log entry: the lease expired, the call came through another
 // member or timed out, or the entry is replayed after a crash.
 //
-// Rejected: carrying address and user agent in the log entry. Members of etcd share that log.
+// Rejected: carrying address and user agent in the log entry. etcd members share that log.
 
 import type { Index } from '../../base/index.js'
 import type { Caller } from '../../env/index.js'
@@ -62,7 +62,7 @@ export class Effects implements ApplyObserver {
   }
 
   isStranger(caller: Caller | undefined): boolean {
-    return this.#parts.accounts.enabled && caller?.kind !== 'user' && caller?.kind !== 'member'
+    return this.#parts.authStore.enabled && caller?.kind !== 'user' && caller?.kind !== 'member'
   }
 
   onProposed(id: bigint): void {

@@ -87,16 +87,16 @@ async function* readPart({ files }: Part, { isWanted, onLoss }: ReadOptions): Li
   for (const file of files) {
     const { path } = file
     const known = lastNumber
-    let [number, damaged, firstDamaged] = [0, 0, 0]
-    const onDamage = (cause: string): void => {
+    let [number, damaged, firstCorrupt] = [0, 0, 0]
+    const onCorruption = (cause: string): void => {
       if (number >= known) onLoss(`${path}: damaged after line ${number}: ${cause}`)
     }
-    for await (const texts of textsOf(file, onDamage)) {
+    for await (const texts of textsOf(file, onCorruption)) {
       for (const text of texts) {
         if (++number <= known) continue
         const line = parseLine(text)
         if (line === undefined) {
-          if (text.trim() !== '' && damaged++ === 0) firstDamaged = number
+          if (text.trim() !== '' && damaged++ === 0) firstCorrupt = number
           continue
         }
         lastNumber = number
@@ -105,7 +105,7 @@ async function* readPart({ files }: Part, { isWanted, onLoss }: ReadOptions): Li
       }
     }
     if (damaged > 0)
-      onLoss(`${path}:${firstDamaged}: skipped a damaged line${damaged > 1 ? ` and ${damaged - 1} more` : ''}`)
+      onLoss(`${path}:${firstCorrupt}: skipped a damaged line${damaged > 1 ? ` and ${damaged - 1} more` : ''}`)
   }
 }
 
@@ -118,7 +118,7 @@ function lossText({ call, dropped = '?', omitted = '?', since = '?', time }: Aud
 const isCompressed = ({ path }: LogFile): boolean => path.endsWith('.gz')
 
 /** Yields the lines of a file from its start, some at a time, and leaves it open. */
-async function* textsOf(file: LogFile, onDamage: (cause: string) => void): AsyncGenerator<string[]> {
+async function* textsOf(file: LogFile, onCorruption: (cause: string) => void): AsyncGenerator<string[]> {
   const raw = chunksOf(file)
   try {
     // Errors of a pipeline reach the reader of its last stream.
@@ -128,7 +128,7 @@ async function* textsOf(file: LogFile, onDamage: (cause: string) => void): Async
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
     if (code?.startsWith('Z_') !== true) throw error
-    onDamage(message)
+    onCorruption(message)
   }
 }
 

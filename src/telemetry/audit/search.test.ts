@@ -4,7 +4,7 @@ import { gzipSync } from 'node:zlib'
 import t from 'tap'
 import { type Key, escapeKey, keyOf, unescapeKey } from '../../base/index.js'
 import { seededRandom } from '../../base/testing.js'
-import { temporaryFolder } from '../../host/testing.js'
+import { temporaryDirectory } from '../../host/testing.js'
 import { KEY_BYTES_MAX, keyText } from './key-text.js'
 import { type AuditLine, hasKey, parseLine, touchesPrefix } from './line.js'
 import { readLogs } from './read-files.js'
@@ -12,7 +12,11 @@ import { type Query, lineText, matches } from './search.js'
 
 const random = seededRandom()
 const lineAt = (ms: number): AuditLine => ({
-  ...{ time: new Date(ms).toISOString(), member: 'm', call: 'Txn', user: 'ann', certificate: 'api' },
+  time: new Date(ms).toISOString(),
+  member: 'm',
+  call: 'Txn',
+  user: 'ann',
+  certificate: 'api',
   keys: [
     { op: 'delete', key: 'bb', end: 'd' },
     { op: 'get', key: '%F0', end: '%00' },
@@ -61,7 +65,7 @@ t.test('a changed line is skipped or shown as printable text', async (t) => {
 })
 
 t.test('merges logs with their rotated files, each line once, however they were saved', async (t) => {
-  const folder = temporaryFolder(t)
+  const directory = temporaryDirectory(t)
   const text = (...times: number[]): string => times.map((ms) => `${JSON.stringify(lineAt(ms))} \r\n`).join('')
   const files = {
     'a-2026-01-01T00-00-00.000.log.gz': gzipSync(text(0)).subarray(0, 12),
@@ -71,13 +75,13 @@ t.test('merges logs with their rotated files, each line once, however they were 
     'a.log': `\ufeff${text(5)}\n{"ti\n${text(6).trim()}`,
     'b.log': Buffer.from(`\ufeff${text(2, 4)}`, 'utf16le'),
   }
-  for (const [name, content] of Object.entries(files)) writeFileSync(join(folder, name), content)
+  for (const [name, content] of Object.entries(files)) writeFileSync(join(directory, name), content)
   for (const names of [['a.log', 'b.log'], Object.keys(files)]) {
     const times: number[] = []
     const losses: string[] = []
     const options = { isWanted: () => true, onLoss: (loss: string) => losses.push(loss) }
     for await (const { time } of readLogs(
-      names.map((name) => join(folder, name)),
+      names.map((name) => join(directory, name)),
       options,
     ))
       times.push(Date.parse(time))
@@ -127,7 +131,7 @@ t.test("reads logrotate's files in order and each line once, whatever their name
     ...['a-20260129.log', 'a-2026-01-02T00-00-00.000.log', 'a-2026-01-01T00-00-00.000.log.1'],
   ]
   for (let round = 0; round < 4; round++) {
-    const folder = temporaryFolder(t)
+    const directory = temporaryDirectory(t)
     const files = new Map<string, string | Buffer>()
     let count = 0
     for (const left = [...names]; left.length > 0;) {
@@ -140,21 +144,21 @@ t.test("reads logrotate's files in order and each line once, whatever their name
     // `copytruncate` has copied the current file, which has grown since.
     files.set('a.log.0', numbered(count, count + 2)).set('a.log', numbered(count, (count += 4)))
     files.set('a.log.11.xz', '')
-    for (const [name, content] of files) writeFileSync(join(folder, name), content)
-    for (const other of ['a-2.log', 'ab.log.1', 'a.log.bak']) writeFileSync(join(folder, other), numbered(99, 100))
+    for (const [name, content] of files) writeFileSync(join(directory, name), content)
+    for (const other of ['a-2.log', 'ab.log.1', 'a.log.bak']) writeFileSync(join(directory, other), numbered(99, 100))
     for (const named of [['a.log'], [...files.keys()]]) {
       const [found, losses]: [unknown[], string[]] = [[], []]
-      const paths = named.map((name) => join(folder, name))
+      const paths = named.map((name) => join(directory, name))
       for await (const { seq } of readLogs(paths, { isWanted: () => true, onLoss: (loss) => losses.push(loss) }))
         found.push(seq)
       t.same(found, [...Array(count).keys()])
-      t.same(losses, [`${folder}/a.log.11.xz: skipped, because only gzip can be read`])
+      t.same(losses, [`${directory}/a.log.11.xz: skipped, because only gzip can be read`])
     }
   }
 })
 
 t.test('a rotation during the search hides and repeats nothing', async (t) => {
-  const log = join(temporaryFolder(t), 'a.log')
+  const log = join(temporaryDirectory(t), 'a.log')
   const names = [`${log}.3`, `${log}.2`, `${log}.1`, log]
   for (let i = 0; i < 3; i++) writeFileSync(names[i + 1]!, numbered(6 * i, 6 * i + 6))
   const found: unknown[] = []

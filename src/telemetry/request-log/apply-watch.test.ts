@@ -45,7 +45,9 @@ t.test('names the slow request of a batch and no other', async (t) => {
       level: 'warn',
       message: 'apply request took too long',
       fields: {
-        ...{ took: '101ms', 'expected-duration': '100ms', prefix: '' },
+        took: '101ms',
+        'expected-duration': '100ms',
+        prefix: '',
         request: 'header:<ID:8> put:<key:"b" value_size:6 >',
         response: 'size:0',
       },
@@ -64,8 +66,10 @@ t.test('counts and reports refused requests as such', async (t) => {
       level: 'warn',
       message: 'failed to apply request',
       fields: {
-        ...{ took: '1ms', request: 'header:<ID:7> put:<key:"a" value_size:6 >' },
-        ...{ response: '', error: 'lease not found' },
+        took: '1ms',
+        request: 'header:<ID:7> put:<key:"a" value_size:6 >',
+        response: '',
+        error: 'lease not found',
       },
     },
   ])

@@ -19,7 +19,11 @@ const world = (options: { debug?: boolean } = {}) => {
   const metrics = new MetricsRegistry()
   let slowReads = 0
   const log = new RequestLog({
-    ...{ clock, logger, metrics, warningUnaryMs: 300, warningApplyMs: 100 },
+    clock,
+    logger,
+    metrics,
+    warningUnaryMs: 300,
+    warningApplyMs: 100,
     onSlowRead: () => slowReads++,
   })
   const service = KVService.name
@@ -80,7 +84,10 @@ t.test('reports a slow call with the counts of its kind', async (t) => {
       put,
       new PutResponse(),
       {
-        ...{ 'request count': 1, 'request size': 10, 'response count': 0, 'response size': 0 },
+        'request count': 1,
+        'request size': 10,
+        'response count': 0,
+        'response size': 0,
         'request content': 'key:"k" value_size:5 ',
       },
     ],
@@ -89,7 +96,10 @@ t.test('reports a slow call with the counts of its kind', async (t) => {
       make(RangeRequest, { key: bytes('k') }),
       make(RangeResponse, { count: 12, kvs: [bytes('xx')] }),
       {
-        ...{ 'request count': 0, 'request size': 3, 'response count': 12, 'response size': 6 },
+        'request count': 0,
+        'request size': 3,
+        'response count': 12,
+        'response size': 6,
         'request content': 'key:"k" ',
       },
     ],
@@ -99,7 +109,10 @@ t.test('reports a slow call with the counts of its kind', async (t) => {
       put,
       undefined,
       {
-        ...{ 'request count': -1, 'request size': -1, 'response count': -1, 'response size': -1 },
+        'request count': -1,
+        'request size': -1,
+        'response count': -1,
+        'response size': -1,
         'request content': '',
       },
     ],
@@ -145,7 +158,10 @@ t.test('slow reads count as slow applies; slow writes are reported where they ar
       level: 'warn',
       message: 'apply request took too long',
       fields: {
-        ...{ took: '101ms', 'expected-duration': '100ms', prefix: 'read-only range ', request: 'key:"k" ' },
+        took: '101ms',
+        'expected-duration': '100ms',
+        prefix: 'read-only range ',
+        request: 'key:"k" ',
         response: 'range_response_count:2 size:6',
       },
     },

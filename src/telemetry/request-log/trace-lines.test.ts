@@ -30,8 +30,12 @@ t.test('traces a slow write in the words of etcd', async (t) => {
   const fields = traceOf(put, make(PutResponse, { header }))
   t.same(Object.keys(fields ?? {}).join(' '), 'trace_id operation detail duration start end steps step_count')
   t.match(fields, {
-    ...{ trace_id: 77, operation: 'put', detail: '{key:k; req_size:10; response_revision:9; }', duration: '160ms' },
-    ...{ start: /:01\.000000(Z|[+-]\d{4})$/, end: /:01\.160000(Z|[+-]\d{4})$/ },
+    trace_id: 77,
+    operation: 'put',
+    detail: '{key:k; req_size:10; response_revision:9; }',
+    duration: '160ms',
+    start: /:01\.000000(Z|[+-]\d{4})$/,
+    end: /:01\.160000(Z|[+-]\d{4})$/,
     steps: ["'process raft request'  (duration: 150ms)"],
     step_count: 1,
   })

@@ -2,7 +2,7 @@
 
 import { pipeline } from 'node:stream/promises'
 import { type Query, asciiJson, lineText, matches, readLogs } from '../../telemetry/audit/index.js'
-import { type Key, keyOf, parseMoment, quote, unescapeKey } from '../../base/index.js'
+import { type Key, keyOf, parsePointInTime, quote, unescapeKey } from '../../base/index.js'
 import { parseDuration } from '../../server/config/index.js'
 import { fileError } from './common/file-error.js'
 import type { FlagValues } from './common/flags.js'
@@ -77,7 +77,7 @@ function queryOf(flags: FlagValues): Query {
 
 function momentMs(text: string): number | undefined {
   const age = parseDuration(text)
-  return age.ok ? Date.now() - Math.abs(age.value) / 1e6 : parseMoment(text)
+  return age.ok ? Date.now() - Math.abs(age.value) / 1e6 : parsePointInTime(text)
 }
 
 export const audit: Command = (words) => runGroup('quorate audit', { show }, words)

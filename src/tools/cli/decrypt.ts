@@ -8,7 +8,7 @@ import { CommandFailed, Exit, type Subcommand, runSubcommand } from './common/ru
 import type { Command } from './command.js'
 
 const command: Subcommand = {
-  usage: `<file or folder> <copy> --${KEYS_FLAG.name} {file} [--data-dir {dir}]`,
+  usage: `<file or directory> <copy> --${KEYS_FLAG.name} {file} [--data-dir {dir}]`,
   summary:
     "Makes a plain copy of an archive's full snapshot, or of files that an encrypted member keeps, such as member/etcd",
   flags: [
@@ -18,7 +18,7 @@ const command: Subcommand = {
   run: async (flags, args) => {
     const [from, to] = args.map((path) => resolve(path))
     if (from === undefined || to === undefined || args.length > 2) {
-      throw new CommandFailed('decrypt expects two arguments <file or folder> <copy>', Exit.badArguments)
+      throw new CommandFailed('decrypt expects two arguments <file or directory> <copy>', Exit.badArguments)
     }
     const fs = nodeFileSystem()
     if (!(await fs.exists(from))) throw new CommandFailed(`${from}: no such file or directory`)

@@ -4,7 +4,7 @@ import { createServer as createTlsServer } from 'node:https'
 import type { AddressInfo, Server } from 'node:net'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
-import { temporaryFolder } from '../../host/testing.js'
+import { temporaryDirectory } from '../../host/testing.js'
 import { CertificateLab, missingOpenssl } from '../../net/tls/testing-certificates.js'
 import { type HealthOptions, health, ownUrl } from './health.js'
 
@@ -66,13 +66,13 @@ t.test('the exit code tells whether the member is healthy', async (t) => {
 })
 
 t.test('checks a member behind a socket file', async (t) => {
-  const folder = temporaryFolder(t)
+  const directory = temporaryDirectory(t)
   const server = createServer(member)
   t.teardown(() => void server.close())
-  server.listen(join(folder, 'a b.sock'))
+  server.listen(join(directory, 'a b.sock'))
   await once(server, 'listening')
-  t.match(await run([`unix://${folder}/a%20b.sock`]), { code: 0, stdout: '/readyz\n' })
-  t.match(await run([`unix://${folder}/other`]), { code: 1, stderr: /ENOENT/ })
+  t.match(await run([`unix://${directory}/a%20b.sock`]), { code: 0, stdout: '/readyz\n' })
+  t.match(await run([`unix://${directory}/other`]), { code: 1, stderr: /ENOENT/ })
 })
 
 t.test('a port without a listener is a failure with its cause', async (t) => {

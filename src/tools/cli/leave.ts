@@ -7,7 +7,7 @@ import type { Command } from './command.js'
 import { CONNECTION_FLAGS, connectionOf } from './common/connection.js'
 import type { FlagValues } from './common/flags.js'
 import { plainText } from './common/format.js'
-import { journalAt } from './common/journal-page.js'
+import { eventHistoryAt } from './common/journal-page.js'
 import { type Answer, askAt, membersOf, reasonOf, statusOf } from './common/members.js'
 import { type OwnServer, ownServer } from './common/own-server.js'
 import { CommandFailed, Exit, type Subcommand, exitWith, runSubcommand } from './common/run.js'
@@ -29,7 +29,7 @@ const UNSETTLED_MS = 7_000
 
 const LEARNER_OF_ETCD = 'etcd removes a learner only at another member: etcdctl member remove ID'
 
-/** `serviceAccount`: folder with the credentials for Kubernetes. */
+/** `serviceAccount`: directory with the credentials for Kubernetes. */
 export const leaveCommand = (serviceAccount = SERVICE_ACCOUNT): Subcommand => ({
   usage: '[--endpoints {member}] [flags]',
   summary:
@@ -202,7 +202,7 @@ class Departure {
       const options = { ...this.#servers.others, dialTimeoutMs: timeoutMs }
       if (this.#servers.isAnonymous === true) {
         // The member list needs a user. The journal has a link to each other member.
-        const pages = await Promise.all(clientUrls.map((url) => journalAt(url, options.tls, timeoutMs)))
+        const pages = await Promise.all(clientUrls.map((url) => eventHistoryAt(url, options.tls, timeoutMs)))
         if (pages.some((page) => page?.links?.every(({ id }) => id !== hexId(this.#self.id)))) return
       }
       const answer = await askAt(clientUrls, options, (client) => membersOf(client, timeoutMs, true))

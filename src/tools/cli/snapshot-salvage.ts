@@ -52,9 +52,9 @@ export async function salvage(flags: FlagValues, args: readonly string[]): Promi
 async function checkOutput(path: string, untouched: readonly string[]): Promise<void> {
   if (await isDirectory(path)) throw new CommandFailed(`${path} is a directory; name a file in it`, Exit.badArguments)
   if (!(await isDirectory(dirname(path)))) throw new CommandFailed(`no directory ${dirname(path)}`, Exit.badArguments)
-  const folder = (await realpath(dirname(path))) + sep
+  const directory = (await realpath(dirname(path))) + sep
   for (const other of untouched) {
-    if (!(await isDirectory(other)) || !folder.startsWith((await realpath(other)) + sep)) continue
+    if (!(await isDirectory(other)) || !directory.startsWith((await realpath(other)) + sep)) continue
     throw new CommandFailed(`${path} is inside ${other}, which a salvage does not change`, Exit.badArguments)
   }
 }

@@ -1,7 +1,7 @@
 import { errorText } from '../../base/index.js'
 import { callFailure, Client, type ClientOptions } from '../../client/index.js'
-import { STORE_FOLDERS } from '../../env/index.js'
-import { giveToOwner, nodeFileSystem, nodeFolders, systemClock } from '../../host/index.js'
+import { STORE_DIRECTORIES } from '../../env/index.js'
+import { giveToOwner, nodeFileSystem, nodeDirectories, systemClock } from '../../host/index.js'
 import { leaveDatabaseIn, saveSnapshot } from '../../backup/snapshot/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { CONNECTION_FLAGS, connectionOf } from './common/connection.js'
@@ -57,7 +57,7 @@ export const save: Subcommand = {
       process.stdout.write(`Snapshot saved at ${path}\n`)
       if (version !== '') process.stdout.write(`Server version ${version}\n`)
     } catch (error) {
-      const message = callFailure(error)?.details ?? (errorText(error))
+      const message = callFailure(error)?.details ?? errorText(error)
       throw new CommandFailed(message, Exit.interrupted)
     } finally {
       progress.end()
@@ -71,9 +71,14 @@ const leave = async (flags: FlagValues, args: readonly string[]): Promise<void> 
     throw new CommandFailed('snapshot save --data-dir takes no file name, except with --salvage', Exit.badArguments)
   const memberDir = `${flags.text('data-dir')}/member`
   const walDir = flags.text('wal-dir') || `${memberDir}/wal`
-  const parts = { fs: nodeFileSystem(), clock: systemClock, freeBytes: (path: string) => nodeFolders.freeBytes(path) }
+  const parts = {
+    fs: nodeFileSystem(),
+    clock: systemClock,
+    freeBytes: (path: string) => nodeDirectories.freeBytes(path),
+  }
   const { path, sizeBytes } = await leaveDatabaseIn(parts, flags.text('data-dir'), walDir)
-  for (const folder of ['snap', ...STORE_FOLDERS]) await giveToOwner(`${memberDir}/${folder}`).catch(ifMissing)
+  for (const directory of ['snap', ...STORE_DIRECTORIES])
+    await giveToOwner(`${memberDir}/${directory}`).catch(ifMissing)
   process.stdout.write(`Wrote ${path}, ${sizeBytes} bytes: etcd can go on in this directory\n`)
 }
 

@@ -7,7 +7,7 @@ import type { Command } from './command.js'
 import { CONNECTION_FLAGS, connectionOf } from './common/connection.js'
 import type { FlagValues } from './common/flags.js'
 import { plainText } from './common/format.js'
-import { type MemberPage, isHealthyAt, journalAt } from './common/journal-page.js'
+import { type MemberPage, isHealthyAt, eventHistoryAt } from './common/journal-page.js'
 import { askAt, membersOf, statusOf } from './common/members.js'
 import { ownServer } from './common/own-server.js'
 import { CommandFailed, Exit, type Subcommand, exitWith, runSubcommand } from './common/run.js'
@@ -53,7 +53,7 @@ interface Look {
   readonly reason: string
   /** False if the member refuses to tell. */
   readonly isSilent: boolean
-  readonly journal: MemberPage | undefined
+  readonly eventHistory: MemberPage | undefined
   /** Result of /health, for a member that was sent no password and therefore gives no status. */
   readonly isHealthy?: boolean
 }
@@ -100,7 +100,7 @@ class Survey {
       const isListed = members.some(
         ({ id, clientUrls }) =>
           id === look.status?.header?.memberId ||
-          hexId(id) === look.journal?.id ||
+          hexId(id) === look.eventHistory?.id ||
           clientUrls.some((url) => isSame(url, endpoint)),
       )
       return isListed ? [] : [strangerAt(endpoint, look)]
@@ -109,14 +109,19 @@ class Survey {
   }
 
   async #linked(member: etcdserverpb.Member, state: MemberState, look: Look, isGiven: boolean): Promise<LinkedMember> {
-    const { endpoint, journal, isSilent } = look
-    const links = journal?.id === state.id ? journal.links : undefined
+    const { endpoint, eventHistory, isSilent } = look
+    const links = eventHistory?.id === state.id ? eventHistory.links : undefined
     const read = () =>
       askAt([endpoint!], isGiven ? this.#options : this.#others, (client) => membersOf(client, this.#timeoutMs, true))
     const isAsked = links === undefined && state.role === 'voter' && state.health === 'ok' && endpoint !== undefined
     return {
-      ...{ id: state.id, name: state.name || state.id, peerUrls: member.peerUrls.map(plainText), links },
-      ...{ isVoter: !member.isLearner, isLeader: state.role === 'leader', lag: state.lag ?? 0 },
+      id: state.id,
+      name: state.name || state.id,
+      peerUrls: member.peerUrls.map(plainText),
+      links,
+      isVoter: !member.isLearner,
+      isLeader: state.role === 'leader',
+      lag: state.lag ?? 0,
       answers:
         links !== undefined || (!isSilent && state.health !== 'new' && !look.reason.startsWith('another member')),
       reachesLeader: isAsked && (await read()).kind === 'ok',
@@ -137,22 +142,27 @@ class Survey {
   /** `id`: the member that should answer. */
   async #look(endpoints: readonly string[], id?: bigint): Promise<Look> {
     const options = id === undefined ? this.#options : this.#others
-    const [answer, journals] = await Promise.all([
+    const [answer, eventHistories] = await Promise.all([
       askAt(endpoints, options, async (client) => {
         const found = await statusOf(client, this.#timeoutMs)
         if (id === undefined || found.header?.memberId === id) return found
         throw new Error('another member answers at its client URL')
       }),
-      Promise.all(endpoints.map((endpoint) => journalAt(endpoint, options.tls, this.#timeoutMs))),
+      Promise.all(endpoints.map((endpoint) => eventHistoryAt(endpoint, options.tls, this.#timeoutMs))),
     ])
-    const journal = journals.find((page) => page !== undefined)
+    const eventHistory = eventHistories.find((page) => page !== undefined)
     if (answer.kind === 'ok')
-      return { status: answer.value, endpoint: answer.endpoint, reason: '', isSilent: false, journal }
+      return { status: answer.value, endpoint: answer.endpoint, reason: '', isSilent: false, eventHistory }
     const isOther = answer.reason.startsWith('another member')
-    const failed = { status: undefined, endpoint: undefined, ...answer, journal: isOther ? undefined : journal }
+    const failed = {
+      status: undefined,
+      endpoint: undefined,
+      ...answer,
+      eventHistory: isOther ? undefined : eventHistory,
+    }
     if (id === undefined || !this.#isAnonymous || !answer.reason.includes('user name is empty')) return failed
-    if (journal !== undefined && journal.id !== hexId(id))
-      return { ...failed, reason: 'another member answers at its client URL', journal: undefined }
+    if (eventHistory !== undefined && eventHistory.id !== hexId(id))
+      return { ...failed, reason: 'another member answers at its client URL', eventHistory: undefined }
     const checks = await Promise.all(endpoints.map((endpoint) => isHealthyAt(endpoint, options.tls, this.#timeoutMs)))
     return { ...failed, reason: 'its health check fails', isHealthy: checks.includes(true) }
   }
@@ -161,14 +171,19 @@ class Survey {
 const isSame = (url: string, endpoint: string): boolean => hostOf(url) === hostOf(endpoint)
 const hostOf = (url: string): string => url.replace(/^\w+:\/\//, '').replace(/\/$/, '')
 
-const journalOf = ({ journal }: Look): Pick<MemberState, 'steps' | 'waits'> => ({
-  steps: journal?.steps ?? [],
-  waits: journal?.waits ?? [],
+const eventHistoryOf = ({ eventHistory }: Look): Pick<MemberState, 'steps' | 'waits'> => ({
+  steps: eventHistory?.steps ?? [],
+  waits: eventHistory?.waits ?? [],
 })
 
 const stateOf = (member: etcdserverpb.Member, look: Look, all: readonly Look[]): MemberState => {
   const { status, endpoint = member.clientUrls[0] ?? '', reason } = look
-  const base = { id: hexId(member.id), name: plainText(member.name), endpoint: plainText(endpoint), ...journalOf(look) }
+  const base = {
+    id: hexId(member.id),
+    name: plainText(member.name),
+    endpoint: plainText(endpoint),
+    ...eventHistoryOf(look),
+  }
   const role = member.isLearner ? 'learner' : 'voter'
   if (look.isHealthy === true) {
     const isLeader = all.some((other) => other.status?.leader === member.id)
@@ -201,18 +216,26 @@ const stateOf = (member: etcdserverpb.Member, look: Look, all: readonly Look[]):
 }
 
 const strangerAt = (endpoint: string, look: Look): MemberState => {
-  const { journal, status, reason } = look
-  const base = { endpoint: plainText(endpoint), ...journalOf(look) }
+  const { eventHistory, status, reason } = look
+  const base = { endpoint: plainText(endpoint), ...eventHistoryOf(look) }
   if (status === undefined) {
-    const { id, name } = journal ?? { id: '', name: '' }
-    const isWaiting = journal !== undefined && id === ''
+    const { id, name } = eventHistory ?? { id: '', name: '' }
+    const isWaiting = eventHistory !== undefined && id === ''
     const problem = isWaiting ? 'it has no place in a cluster yet' : reason
     return { ...base, id, name, role: '', health: isWaiting ? 'waiting' : look.isSilent ? 'down' : 'ill', problem }
   }
   const id = status.header === undefined ? '' : hexId(status.header.memberId)
   const problem = 'no member tells who belongs to its cluster'
   const role = status.isLearner ? 'learner' : ''
-  return { ...base, id, name: journal?.name ?? '', role, health: 'ill', problem, version: plainText(status.version) }
+  return {
+    ...base,
+    id,
+    name: eventHistory?.name ?? '',
+    role,
+    health: 'ill',
+    problem,
+    version: plainText(status.version),
+  }
 }
 
 const ALARM = /^memberID:(\d+) alarm:(\w+)/
@@ -230,7 +253,8 @@ const clusterOf = (members: readonly MemberState[], looks: readonly Look[], map:
   const leaders = new Set(looks.flatMap(({ status }) => (status === undefined ? [] : [status.leader])))
   const links = map.broken
   const cut = links.find(({ works }) => !works)
-  const heldVersion = looks.find(({ journal }) => journal?.heldVersion !== undefined)?.journal?.heldVersion
+  const heldVersion = looks.find(({ eventHistory }) => eventHistory?.heldVersion !== undefined)?.eventHistory
+    ?.heldVersion
   const problem =
     ill.length > 0
       ? `${ill.length} of ${members.length} members ${ill.length === 1 ? 'is' : 'are'} not well`

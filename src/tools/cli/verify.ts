@@ -2,7 +2,7 @@
 
 import { giveToOwner, nodeFileSystem, systemClock } from '../../host/index.js'
 import { type Finding, type VerifiedDir, furthestLogs, verifyDataDir } from '../../backup/snapshot/index.js'
-import { STORE_FOLDERS, silentLogger } from '../../env/index.js'
+import { STORE_DIRECTORIES, silentLogger } from '../../env/index.js'
 import type { Command } from './command.js'
 import { KEYS_FLAG, keysOf } from './common/encryption-keys.js'
 import { CommandFailed, Exit, type Subcommand, runSubcommand } from './common/run.js'
@@ -44,8 +44,8 @@ const command: Subcommand = {
       const options = { fs, clock: systemClock, logger: silentLogger, dataDir, walDir: walDirs[i] || undefined, keys }
       dirs.push({ dataDir, findings: await verifyDataDir(options) })
       // LevelDB writes some of its files anew when it opens a store.
-      for (const folder of STORE_FOLDERS) {
-        const path = `${dataDir}/member/${folder}`
+      for (const directory of STORE_DIRECTORIES) {
+        const path = `${dataDir}/member/${directory}`
         if (await fs.exists(path)) await giveToOwner(path)
       }
     }

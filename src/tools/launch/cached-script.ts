@@ -22,7 +22,7 @@ import {
 import { createRequire } from 'node:module'
 import { basename, dirname, join } from 'node:path'
 import { Script } from 'node:vm'
-import { type Environment, cacheFolder, removeOld } from './compiled-code.js'
+import { type Environment, cacheDirectory, removeOld } from './compiled-code.js'
 
 export type Exports = Readonly<Record<string, unknown>>
 
@@ -40,8 +40,8 @@ const CHECKSUM_BYTES = 4
 const V8_HEADER_BYTES = 16
 
 /**
- * Runs the file at `path`, which must not use `import()`. Its code is read from its own folder, where an image has it,
- * or from `cacheFolder`. Missing code is written there: for `whole` at once and with every function, so that it does
+ * Runs the file at `path`, which must not use `import()`. Its code is read from its own directory, where an image has it,
+ * or from `cacheDirectory`. Missing code is written there: for `whole` at once and with every function, so that it does
  * not depend on the work of this process; for `used` by `keep`, which V8 accepts only if no flag has changed by then.
  */
 export function loadScript(path: string, extent: Extent, env: Environment = process.env): LoadedScript {
@@ -72,12 +72,12 @@ function compiled(
   const sumOf: Checksum = (code) => crc32c(code, sourceSum)
   const name = nameOf(path, crc32c)
   const shipped = readCode(files, join(dirname(path), name), sumOf)
-  const folder = shipped === undefined ? cacheFolder(env) : undefined
-  if (folder === undefined) return { script: compile(shipped) }
+  const directory = shipped === undefined ? cacheDirectory(env) : undefined
+  if (directory === undefined) return { script: compile(shipped) }
 
-  const file = join(folder, name)
+  const file = join(directory, name)
   const code = readCode(files, file, sumOf)
-  if (code !== undefined || !isWritable(folder)) {
+  if (code !== undefined || !isWritable(directory)) {
     const script = compile(code)
     // Made by another build of this version of Node.js: the next start replaces it.
     if (script.cachedDataRejected === true) remove(file)
@@ -129,9 +129,9 @@ const write = (file: string, script: Script, sumOf: Checksum): void => {
   removeOld(dirname(file), Date.now())
 }
 
-const isWritable = (folder: string): boolean => {
+const isWritable = (directory: string): boolean => {
   try {
-    accessSync(folder, constants.W_OK)
+    accessSync(directory, constants.W_OK)
     return true
   } catch {
     return false

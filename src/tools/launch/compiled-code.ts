@@ -1,4 +1,4 @@
-// The folder for compiled code between starts: compiling is a third of a start.
+// The directory for compiled code between starts: compiling is a third of a start.
 
 import { existsSync, lstatSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import * as nodeModule from 'node:module'
@@ -11,34 +11,34 @@ const KEPT_MS = 30 * 24 * 3600 * 1000
 const WRITABLE_BY_OTHERS = 0o022
 
 /**
- * Lets Node.js 22.1 and later cache the ES modules of the subcommands in `cacheFolder`. If NODE_COMPILE_CACHE is set,
- * Node.js uses that folder by itself. Never fails: without a folder the code is compiled.
+ * Lets Node.js 22.1 and later cache the ES modules of the subcommands in `cacheDirectory`. If NODE_COMPILE_CACHE is set,
+ * Node.js uses that directory by itself. Never fails: without a directory the code is compiled.
  */
 export const useCompiledCode = (env: Environment = process.env): void => {
   const enable = functionOf('enableCompileCache')
-  const folder = enable === undefined || env['NODE_COMPILE_CACHE'] !== undefined ? undefined : cacheFolder(env)
-  if (folder !== undefined) enable?.(folder)
+  const directory = enable === undefined || env['NODE_COMPILE_CACHE'] !== undefined ? undefined : cacheDirectory(env)
+  if (directory !== undefined) enable?.(directory)
 }
 
 /** Each version of the program and of Node.js adds files. The next start creates those that are still used again. */
-export const removeOld = (folder: string, nowMs: number): void => {
+export const removeOld = (directory: string, nowMs: number): void => {
   try {
-    for (const name of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
-      const path = join(folder, name)
+    for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' })) {
+      const path = join(directory, name)
       const found = lstatSync(path, { throwIfNoEntry: false })
       if (found?.isFile() && found.mtimeMs < nowMs - KEPT_MS) rmSync(path, { force: true })
     }
   } catch {
-    // The folder is read-only, or another member removes the files: the next start tries again.
+    // The directory is read-only, or another member removes the files: the next start tries again.
   }
 }
 
 /**
- * Returns the folder `quorate` in $NODE_COMPILE_CACHE, $XDG_CACHE_HOME or $HOME/.cache, created when it is missing.
+ * Returns the directory `quorate` in $NODE_COMPILE_CACHE, $XDG_CACHE_HOME or $HOME/.cache, created when it is missing.
  * Code in it is executed, so it must belong to the user that runs the program, and be writable only by that user.
  * Undefined when there is none and it cannot be created.
  */
-export const cacheFolder = (env: Environment, userId = process.getuid?.()): string | undefined => {
+export const cacheDirectory = (env: Environment, userId = process.getuid?.()): string | undefined => {
   const { NODE_COMPILE_CACHE: named = '', XDG_CACHE_HOME: chosen = '', HOME: home = '' } = env
   if (userId === undefined) return undefined
   try {
@@ -48,12 +48,14 @@ export const cacheFolder = (env: Environment, userId = process.getuid?.()): stri
       if (!isAbsolute(home) || statSync(home).uid !== userId) return undefined
       parent = join(home, '.cache')
     }
-    const folder = join(parent, 'quorate')
-    // One by one: Node.js' recursive mkdir never returns where a folder cannot be created in an existing one, as in
+    const directory = join(parent, 'quorate')
+    // One by one: Node.js' recursive mkdir never returns where a directory cannot be created in an existing one, as in
     // /proc.
-    for (const path of [parent, folder]) if (!existsSync(path)) makeFolder(path)
-    const found = lstatSync(folder)
-    return found.isDirectory() && found.uid === userId && (found.mode & WRITABLE_BY_OTHERS) === 0 ? folder : undefined
+    for (const path of [parent, directory]) if (!existsSync(path)) makeDirectory(path)
+    const found = lstatSync(directory)
+    return found.isDirectory() && found.uid === userId && (found.mode & WRITABLE_BY_OTHERS) === 0
+      ? directory
+      : undefined
   } catch {
     // Missing, read-only or full: the program starts without the cache.
     return undefined
@@ -61,7 +63,7 @@ export const cacheFolder = (env: Environment, userId = process.getuid?.()): stri
 }
 
 /** Another member may have created it at the same moment. */
-const makeFolder = (path: string): void => {
+const makeDirectory = (path: string): void => {
   try {
     mkdirSync(path, { mode: 0o700 })
   } catch (error) {

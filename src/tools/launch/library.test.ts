@@ -3,7 +3,7 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import t from 'tap'
-import { temporaryFolder } from '../../host/testing.js'
+import { temporaryDirectory } from '../../host/testing.js'
 import { loadLibrary } from './library.js'
 
 const SOURCE = `const { join } = require('node:path')
@@ -15,19 +15,19 @@ const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout
 t.test(
   'keeps compiled code after a start, uses it in the next process, and replaces it when it is damaged',
   async (t) => {
-    const folder = temporaryFolder(t)
-    writeFileSync(join(folder, 'library.cjs'), SOURCE)
-    symlinkSync(fileURLToPath(new URL('../../../node_modules', import.meta.url)), join(folder, 'node_modules'))
-    const env = { XDG_CACHE_HOME: folder }
-    const cache = join(folder, 'quorate')
+    const directory = temporaryDirectory(t)
+    writeFileSync(join(directory, 'library.cjs'), SOURCE)
+    symlinkSync(fileURLToPath(new URL('../../../node_modules', import.meta.url)), join(directory, 'node_modules'))
+    const env = { XDG_CACHE_HOME: directory }
+    const cache = join(directory, 'quorate')
     const plainly = (): Record<string, unknown> =>
-      createRequire(import.meta.url)(join(folder, 'library.cjs')) as Record<string, unknown>
+      createRequire(import.meta.url)(join(directory, 'library.cjs')) as Record<string, unknown>
     const start = async (variables: Record<string, string> = env): Promise<void> => {
-      const { startIt, other } = loadLibrary(folder, plainly, variables) as {
+      const { startIt, other } = loadLibrary(directory, plainly, variables) as {
         startIt: (a: number, b: number) => Promise<unknown>
         other: () => Error
       }
-      t.same(await startIt(1, 2), [3, join(folder, 'x')])
+      t.same(await startIt(1, 2), [3, join(directory, 'x')])
       t.match(other().stack, /library\.cjs:3:/, 'lines are those of the file')
     }
     const filesAfter = async (count: number): Promise<string[]> => {
@@ -36,7 +36,7 @@ t.test(
     }
 
     await start({ ...env, NODE_DISABLE_COMPILE_CACHE: '1' })
-    t.notOk(readdirSync(folder).includes('quorate'))
+    t.notOk(readdirSync(directory).includes('quorate'))
     await start()
     const [name] = await filesAfter(1)
     const path = join(cache, name!)

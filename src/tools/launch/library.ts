@@ -24,11 +24,11 @@ export const loadLibrary = (...parts: Parameters<typeof load>): Library => {
 }
 
 /**
- * `folder` is that of the bundle. `plainly` loads the same file through Node.js: under test runners, and in programs
+ * `directory` is that of the bundle. `plainly` loads the same file through Node.js: under test runners, and in programs
  * bundled into one file with it.
  */
-const load = (folder: string, plainly: () => Library, env: Environment = process.env): Library => {
-  const path = join(folder, 'library.cjs')
+const load = (directory: string, plainly: () => Library, env: Environment = process.env): Library => {
+  const path = join(directory, 'library.cjs')
   if (!isOwnRealm() || !existsSync(path)) return plainly()
   // Compiling every function would delay the first start, often the only one, and change a flag of the host's V8.
   const { exports, keep } = loadScript(path, 'used', env)

@@ -5,11 +5,11 @@ import t from 'tap'
 import { PLATFORMS, platformProblem } from './platforms.js'
 
 const require = createRequire(import.meta.url)
-const folderOf = (name: string): string => dirname(require.resolve(`${name}/package.json`))
+const directoryOf = (name: string): string => dirname(require.resolve(`${name}/package.json`))
 
 /** `linux-arm64-gnu`, `darwin-x64`, `win32-x64-msvc`, as Node.js names platforms; with musl where that is meant. */
 const ofNodeRs = (name: string): string[] => {
-  const { optionalDependencies = {} } = JSON.parse(readFileSync(join(folderOf(name), 'package.json'), 'utf8')) as {
+  const { optionalDependencies = {} } = JSON.parse(readFileSync(join(directoryOf(name), 'package.json'), 'utf8')) as {
     optionalDependencies?: Record<string, string>
   }
   return Object.keys(optionalDependencies).map((dependency) =>
@@ -18,11 +18,11 @@ const ofNodeRs = (name: string): string[] => {
 }
 
 const ofClassicLevel = (): string[] => {
-  const prebuilds = join(folderOf('classic-level'), 'prebuilds')
-  return readdirSync(prebuilds).flatMap((folder) => {
-    const [system = '', architectures = ''] = folder.split('-')
-    const files = readdirSync(join(prebuilds, folder))
-    const suffixes = new Set(files.map((file) => (isForMusl(join(prebuilds, folder, file)) ? '-musl' : '')))
+  const prebuilds = join(directoryOf('classic-level'), 'prebuilds')
+  return readdirSync(prebuilds).flatMap((directory) => {
+    const [system = '', architectures = ''] = directory.split('-')
+    const files = readdirSync(join(prebuilds, directory))
+    const suffixes = new Set(files.map((file) => (isForMusl(join(prebuilds, directory, file)) ? '-musl' : '')))
     return architectures.split('+').flatMap((arch) => [...suffixes].map((suffix) => `${system}-${arch}${suffix}`))
   })
 }
@@ -39,7 +39,7 @@ t.test('the platforms are those that every package has machine code for', async 
 })
 
 t.test('an error of a package without machine code becomes one line', async (t) => {
-  const { load } = { load: require('node-gyp-build') as (folder: string) => unknown }
+  const { load } = { load: require('node-gyp-build') as (directory: string) => unknown }
   const missing = t.testdir({ 'package.json': '{ "name": "classic-level" }', prebuilds: {} })
   let error: unknown
   try {

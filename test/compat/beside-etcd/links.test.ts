@@ -1,4 +1,4 @@
-// A member of quorate in live clusters of real etcd: it joins two others, and each of the three leads while clients go on. The leader of
+// A quorate member in live clusters of real etcd: it joins two others, and each of the three leads while clients go on. The leader of
 // quorate is killed and comes back, with 3.7 also one of etcd. Members of 3.7 use mutual TLS with allowed names.
 import t from 'tap'
 import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
@@ -21,7 +21,7 @@ const startEtcd = (workbench: Workbench, version: ReferenceVersion): Promise<Clu
 
 for (const version of ['3.7', '3.6', '3.5'] as const) {
   const skip = missingReference(version) || (version === '3.7' && missingOpenssl)
-  t.test(`joins members of etcd ${version}, leads and follows`, { skip }, async (t) => {
+  t.test(`joins etcd members ${version}, leads and follows`, { skip }, async (t) => {
     const cluster = await startEtcd(new Workbench(t), version)
     const [one, two] = cluster.members as [ClusterMember, ClusterMember]
     const three = await cluster.add(one, [one, two])
@@ -30,7 +30,7 @@ for (const version of ['3.7', '3.6', '3.5'] as const) {
     for (const member of [one, two, three]) {
       await cluster.lead(member)
       await traffic.progress(cluster.members, WRITES_PER_STAGE)
-      // Requests that the leader had are lost with it, and take their whole time-out.
+      // Requests that the leader had are lost with it, and take their whole timeout.
       if (member === two || (member === one && version !== '3.7')) continue
       await member.kill()
       await traffic.progress(cluster.running, WRITES_PER_STAGE)

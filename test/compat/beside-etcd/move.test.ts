@@ -25,7 +25,7 @@ const PAUSE_MAX_MS = 8_000
 t.setTimeout(10 * 60_000)
 
 /** Certificates name the users. */
-async function enableAccounts({ client }: ClusterMember): Promise<void> {
+async function enableAuth({ client }: ClusterMember): Promise<void> {
   for (const name of ['root', 'client']) {
     await client.call('Auth/UserAdd', { name, options: { no_password: true } })
     await client.call('Auth/UserGrantRole', { user: name, role: 'root' })
@@ -94,7 +94,7 @@ for (const version of VERSIONS) {
     const workbench = new Workbench(t)
     const lab = workbench.own(new CertificateLab())
     const cluster = await startSecureCluster(workbench, lab, { kind: 'reference', version, size: 3, flags: FLAGS })
-    await enableAccounts(cluster.members[0]!)
+    await enableAuth(cluster.members[0]!)
     const lease = workbench.own(await RenewedLease.grant(cluster))
     const traffic = new Traffic(cluster)
     await traffic.progress(cluster.members, WRITES_PER_STAGE)

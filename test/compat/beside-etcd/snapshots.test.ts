@@ -1,5 +1,5 @@
 // Members that were away for longer than the log reaches back: one of quorate gets the database of an etcd, and one of etcd that of
-// quorate. Each program leads once. A member of etcd 3.7 also gets one in place of requests of etcd 3.5, which would end it.
+// quorate. Each program leads once. An etcd member 3.7 also gets one in place of requests of etcd 3.5, which would end it.
 import { connect, createServer } from 'node:net'
 import t from 'tap'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'

@@ -16,7 +16,7 @@ t.test('a snapshot through a proxy', { skip: missing('openssl') }, async (t) => 
   const { workbench } = site
   const [plain, secure] = await Promise.all([site.start('clear'), site.start('tls')])
   const proxy = await HttpProxy.start(workbench)
-  const file = join(workbench.folder(), 'snapshot.db')
+  const file = join(workbench.directory(), 'snapshot.db')
   const save = async (program: 'quorate' | 'etcdctl', endpoint: string, env: Record<string, string>) => {
     rmSync(file, { force: true })
     proxy.requests.length = 0

@@ -19,7 +19,7 @@ const PUT_PATH = '/etcdserverpb.KV/Put'
 const open = async (site: Site, mode: Mode) => {
   const server = await site.start(mode)
   const client = site.workbench.own(new GrpcClient(server.endpoint, { tls: site.pems(mode) }))
-  const body = join(site.workbench.folder(), 'put')
+  const body = join(site.workbench.directory(), 'put')
   writeFileSync(body, framed(encodeRequest('KV/Put', { key: Buffer.from('k'), value: Buffer.from('from outside') })))
   /** Returns how often the key was written. */
   const written = async (): Promise<number> => {

@@ -69,7 +69,7 @@ export const allowedDifferences: readonly AllowedDifference[] = [
     }),
   },
   {
-    what: 'a change of the members without a leader ends after the request time-out',
+    what: 'a change of the members without a leader ends after the request timeout',
     why: 'etcd answers never: only the client gives up',
     commands: /^Cluster\/Member(Remove|Update) /,
     ours: failsInstead('DEADLINE_EXCEEDED: no answer in time', 'DEADLINE_EXCEEDED: context deadline exceeded', 4),

@@ -9,7 +9,7 @@ import { missing } from '../../support/repository.js'
 import { subjectKind } from '../../support/server.js'
 import { Workbench } from '../../support/workbench.js'
 import { allowedDifferences } from './allowed-differences.js'
-import { compareSteps, partyFolder, Party } from './runner.js'
+import { compareSteps, partyDirectory, Party } from './runner.js'
 import type { Topic } from './step.js'
 import { authTopics } from './topics/auth.js'
 import { coordinationTopics } from './topics/coordination.js'
@@ -43,9 +43,9 @@ for (const { name, steps, clients = DEFAULT_CLIENTS, flags = [] } of topics) {
     t.test(`${name} (etcdctl ${version})`, { skip }, async (t) => {
       const workbench = new Workbench(t)
       const servers = await workbench.startBoth({ flags })
-      const folder = workbench.folder()
+      const directory = workbench.directory()
       const party = (side: 'reference' | 'subject'): Party => {
-        const own = partyFolder(folder, side)
+        const own = partyDirectory(directory, side)
         mkdirSync(own)
         return new Party(servers[side], version, own)
       }

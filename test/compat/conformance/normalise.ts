@@ -2,7 +2,7 @@
 // times. Cluster and member ids stay: both servers get the same identity, so theirs must be equal.
 
 export interface Names {
-  /** Texts of this run (endpoints, folders) and their replacements. */
+  /** Texts of this run (endpoints, directories) and their replacements. */
   readonly places: ReadonlyMap<string, string>
   /** Saved values (hex ids) by name. */
   readonly saved: ReadonlyMap<string, string>

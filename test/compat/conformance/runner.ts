@@ -34,14 +34,14 @@ const STDIN_SHOWN_MAX = 80
 export class Party {
   readonly #server: Server
   readonly #version: EtcdctlVersion
-  readonly #folder: string
+  readonly #directory: string
   readonly #saved = new Map<string, string>()
 
-  /** `folder` is for files that steps write as $FOLDER/name. */
-  constructor(server: Server, version: EtcdctlVersion, folder: string) {
+  /** `directory` is for files that steps write as $DIRECTORY/name. */
+  constructor(server: Server, version: EtcdctlVersion, directory: string) {
     this.#server = server
     this.#version = version
-    this.#folder = folder
+    this.#directory = directory
   }
 
   async command({ run, stdin, save, tool, anyOrder = false }: Command): Promise<Observation> {
@@ -85,7 +85,7 @@ export class Party {
 
   #words(text: string): string[] {
     const replaced = text.replace(/\$([A-Z]+)\b/g, (_, name: string) => {
-      if (name === 'FOLDER') return this.#folder
+      if (name === 'DIRECTORY') return this.#directory
       if (name === 'ENDPOINT') return this.#server.endpoint
       const value = this.#saved.get(name)
       if (value === undefined) throw new Error(`nothing was saved as ${name}: ${text}`)
@@ -102,7 +102,7 @@ export class Party {
     }
     const places = new Map([
       [this.#server.endpoint, '<endpoint>'],
-      [this.#folder, '<folder>'],
+      [this.#directory, '<directory>'],
     ])
     const names = { places, saved: this.#saved }
     return {
@@ -161,5 +161,5 @@ const runTool = async (tool: string, words: readonly string[]): Promise<CommandR
   return { stdout: child.stdout, stderr: child.stderr, code }
 }
 
-/** Folder for each party's files, so that their paths are normalised alike. */
-export const partyFolder = (folder: string, name: string): string => join(folder, name)
+/** Directory for each party's files, so that their paths are normalised alike. */
+export const partyDirectory = (directory: string, name: string): string => join(directory, name)

@@ -117,7 +117,7 @@ function isTurnedAround(request: unknown): boolean {
 
 t.test(`${operationCount} calls of several users, seed ${seed}`, async (t) => {
   const workbench = new Workbench(t)
-  const audit = new AuditFile(workbench.folder())
+  const audit = new AuditFile(workbench.directory())
   const model = new AuditModel()
   const isAudited = subjectKind === 'quorate'
   const servers = await Promise.all([

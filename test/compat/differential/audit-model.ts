@@ -21,9 +21,15 @@ interface Response {
 }
 
 const OPS: Readonly<Record<string, string>> = {
-  ...{ Put: 'put', Range: 'get', DeleteRange: 'delete' },
-  ...{ request_put: 'put', request_range: 'get', request_delete_range: 'delete', compare: 'compare' },
-  ...{ RoleGrantPermission: 'permission', RoleRevokePermission: 'permission' },
+  Put: 'put',
+  Range: 'get',
+  DeleteRange: 'delete',
+  request_put: 'put',
+  request_range: 'get',
+  request_delete_range: 'delete',
+  compare: 'compare',
+  RoleGrantPermission: 'permission',
+  RoleRevokePermission: 'permission',
 }
 
 const latin1 = (bytes?: Buffer): string => bytes?.toString('latin1') ?? ''
@@ -41,7 +47,12 @@ export const factsOf = ({
   deleted = [],
 }: AuditLine): string =>
   JSON.stringify({
-    ...{ call, user, outcome, error, revisionBefore, revision },
+    call,
+    user,
+    outcome,
+    error,
+    revisionBefore,
+    revision,
     keys: keys.map(({ op, key, end }) => [op, decoded(key), decoded(end)]),
     deleted: deleted.map((key) => decoded(key)).sort(),
   })

@@ -40,13 +40,13 @@ const KEYS = [
 
 t.test('signed tokens are valid in both directions, with every method of etcd 3.5', async (t) => {
   const workbench = new Workbench(t)
-  const folder = workbench.folder()
-  const secret = join(folder, 'secret')
+  const directory = workbench.directory()
+  const secret = join(directory, 'secret')
   writeFileSync(secret, 'a shared secret\n')
   for (const [signMethod, keys] of KEYS) {
     let [privateKeyFile, publicKeyFile] = [secret, '']
     if (keys !== undefined) {
-      ;[privateKeyFile, publicKeyFile] = [join(folder, `${signMethod}.pem`), join(folder, `${signMethod}.pub`)]
+      ;[privateKeyFile, publicKeyFile] = [join(directory, `${signMethod}.pem`), join(directory, `${signMethod}.pub`)]
       writeFileSync(privateKeyFile, keys.privateKey.export({ type: 'pkcs8', format: 'pem' }))
       writeFileSync(publicKeyFile, keys.publicKey.export({ type: 'spki', format: 'pem' }))
     }

@@ -12,7 +12,7 @@ const USERS = ['ann', 'bob', 'eve']
 const ROLES = ['r1', 'r2', 'r3']
 const HASH = '$2a$04$abcdefghijklmnopqrstuuMTrTmlL0R6BSLGeYl0cWvsf2mCCAY1W'
 
-export class AccountRequests {
+export class AuthRequests {
   readonly #random: SeededRandom
   readonly #keys: KeyspaceRequests
 
@@ -57,8 +57,8 @@ export class AccountRequests {
   }
 
   /** Adds the user who sent a request, as the member that he asked saw his account. */
-  sign(request: Request, { accounts }: LoadedState): Request {
-    if (!accounts.enabled) return request
+  sign(request: Request, { authStore }: LoadedState): Request {
+    if (!authStore.enabled) return request
     const random = this.#random
     const isAdministration = Object.entries(request).some(
       ([field, value]) => field.startsWith('auth') && value !== undefined,
@@ -67,7 +67,7 @@ export class AccountRequests {
     request.header = header
     if (random.chance(4)) return request
     header.username = random.chance(isAdministration ? 90 : 30) ? ROOT : random.pick(USERS)
-    header.authRevision = Math.max(1, accounts.revision - (random.chance(4) ? 1 : 0))
+    header.authRevision = Math.max(1, authStore.revision - (random.chance(4) ? 1 : 0))
     return request
   }
 }

@@ -3,7 +3,7 @@ import { account } from '#src/core/apply/testing.js'
 import type { SeededRandom } from '#src/base/testing.js'
 import { etcdserverpb } from '#src/proto/index.js'
 import type { ReferenceVersion } from '../../support/reference-etcd.js'
-import { AccountRequests } from './accounts.js'
+import { AuthRequests } from './accounts.js'
 import { ClusterRequests } from './cluster.js'
 import { KeyspaceRequests } from './keyspace.js'
 import { isLeftOut } from './left-out.js'
@@ -23,7 +23,7 @@ export interface LogOptions {
 export const generate = async (random: SeededRandom, subject: Subject, options: LogOptions): Promise<Entry[]> => {
   const { version, count, peerUrls } = options
   const keyspace = new KeyspaceRequests(random.fork())
-  const accounts = new AccountRequests(random.fork(), keyspace)
+  const authStore = new AuthRequests(random.fork(), keyspace)
   const versions = CLUSTER_VERSIONS.filter((cluster) => cluster <= `${version}.0`)
   const cluster = new ClusterRequests(random.fork(), peerUrls, versions, version !== '3.7')
   // Half of the logs have no accounts: requests of users without rights change little.
@@ -34,15 +34,15 @@ export const generate = async (random: SeededRandom, subject: Subject, options: 
     entries.push(entry)
     await subject.apply(entry)
   }
-  const sign = (request: etcdserverpb.InternalRaftRequest): Entry => accounts.sign(request, subject.state)
+  const sign = (request: etcdserverpb.InternalRaftRequest): Entry => authStore.sign(request, subject.state)
   const signed = (entry: Entry): Entry =>
     entry instanceof etcdserverpb.InternalRaftRequest && entry.alarm !== undefined ? sign(entry) : entry
   await add(cluster.first())
-  if (hasAccounts) for (const request of [...accounts.first(), account.enable()]) await add(request)
+  if (hasAccounts) for (const request of [...authStore.first(), account.enable()]) await add(request)
   while (entries.length < count) {
     const make = random.weighted<() => Entry>([
       [400, () => sign(keyspace.next(subject.state))],
-      [hasAccounts ? 75 : 0, () => sign(accounts.next())],
+      [hasAccounts ? 75 : 0, () => sign(authStore.next())],
       [20, () => signed(cluster.next(subject.state))],
       [subject.state.alarms.list().length > 0 ? 100 : 0, () => signed(cluster.alarm(subject.state))],
       [1, () => NEW_TERM],

@@ -47,11 +47,11 @@ const REQUESTS: readonly LeftOut<etcdserverpb.InternalRaftRequest>[] = [
   {
     reason: 'releases differ in these requests, and quorate follows the version of the cluster',
     matches: ({ deleteRange, txn, header }, subject, version) => {
-      const { accounts, membership } = subject.state
+      const { authStore, membership } = subject.state
       const { clusterVersion, downgradeTarget } = membership
       const isOwn = clusterVersion === `${version}.0` && downgradeTarget === undefined
       if (isOwn) return false
-      const isLimited = accounts.enabled && header?.username !== ROOT
+      const isLimited = authStore.enabled && header?.username !== ROOT
       return (
         (isLimited && isTurnedAround(deleteRange, txn)) ||
         mayNotRead(txn, header, subject) ||
@@ -63,11 +63,11 @@ const REQUESTS: readonly LeftOut<etcdserverpb.InternalRaftRequest>[] = [
     reason:
       'until it restarts, 3.5 judges no rights while an alarm is on, and forgets the second of two kinds of alarms',
     versions: ['3.5'],
-    matches: ({ alarm, header }, { state: { accounts, alarms } }) => {
+    matches: ({ alarm, header }, { state: { authStore, alarms } }) => {
       const active = alarms.list()
       if (alarm !== undefined && active.some((other) => other.alarm !== alarm.alarm)) return true
-      const isRoot = header?.username === ROOT && header.authRevision >= accounts.revision
-      return active.length > 0 && accounts.enabled && !isRoot
+      const isRoot = header?.username === ROOT && header.authRevision >= authStore.revision
+      return active.length > 0 && authStore.enabled && !isRoot
     },
   },
   {
@@ -109,10 +109,10 @@ export const rewrites = (
 const mayNotRead = (
   txn: etcdserverpb.TxnRequest | undefined,
   header: etcdserverpb.RequestHeader | undefined,
-  { state: { store, accounts } }: Subject,
+  { state: { store, authStore } }: Subject,
 ): boolean => {
   const ranges = opsOf(txn).flatMap(({ requestRange }) => requestRange ?? [])
-  const isLimited = accounts.enabled && header?.username !== ROOT
+  const isLimited = authStore.enabled && header?.username !== ROOT
   return ranges.some(
     ({ revision }) => isLimited || (revision !== 0 && (revision < store.compactRevision || revision > store.revision)),
   )

@@ -12,7 +12,7 @@ import { rewrites } from './left-out.js'
 import { Log, NEW_TERM, publication, type Entry } from './log.js'
 import { ENDED, readState, type State } from './state.js'
 
-/** As etcd computes it from the election time-out of its replay. */
+/** As etcd computes it from the election timeout of its replay. */
 const LEASE_MIN_TTL_SECONDS = 70
 
 export class Subject {

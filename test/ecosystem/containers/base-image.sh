@@ -10,10 +10,10 @@ dockerfile=$(dirname "$0")/../../../Dockerfile
 root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 
-for folder in usr/bin usr/sbin usr/lib usr/lib64 usr/local/bin usr/local/etc usr/local/lib/node_modules \
-  etc/ssl/certs home opt root tmp var/lib; do mkdir -p "$root/$folder"; done
+for directory in usr/bin usr/sbin usr/lib usr/lib64 usr/local/bin usr/local/etc usr/local/lib/node_modules \
+  etc/ssl/certs home opt root tmp var/lib; do mkdir -p "$root/$directory"; done
 chmod 1777 "$root/tmp"
-for folder in bin sbin lib lib64; do ln -s "usr/$folder" "$root/$folder"; done
+for directory in bin sbin lib lib64; do ln -s "usr/$directory" "$root/$directory"; done
 
 cp -L "$node" "$root/usr/local/bin/node"
 npm=$(dirname "$(dirname "$(readlink -f "$(command -v npm)")")")

@@ -47,17 +47,17 @@ export class Engine {
   }
 
   static async #start(workbench: Workbench): Promise<Engine> {
-    const folder = workbench.folder()
-    const socket = `unix://${join(folder, 'docker.sock')}`
-    const places = ['--data-root', join(folder, 'data'), '--exec-root', join(folder, 'run')]
-    const files = ['--pidfile', join(folder, 'docker.pid'), '--host', socket]
+    const directory = workbench.directory()
+    const socket = `unix://${join(directory, 'docker.sock')}`
+    const places = ['--data-root', join(directory, 'data'), '--exec-root', join(directory, 'run')]
+    const files = ['--pidfile', join(directory, 'docker.pid'), '--host', socket]
     // Ends the engine when this process is killed without running any code: otherwise containers would remain.
     const args = ['--pdeathsig', 'TERM', 'dockerd', ...places, ...files, ...OWN_ENGINE_FLAGS]
     const daemon = new Child('setpriv', args)
     workbench.own({
       close: async () => {
         await daemon.terminate()
-        unmountBelow(folder)
+        unmountBelow(directory)
       },
     })
     const engine = new Engine(true, { ...cleanEnvironment(), DOCKER_HOST: socket })
@@ -111,9 +111,9 @@ export class Engine {
 }
 
 /** dockerd leaves network namespaces mounted. */
-const unmountBelow = (folder: string): void => {
+const unmountBelow = (directory: string): void => {
   const points = readFileSync('/proc/self/mounts', 'utf8')
     .split('\n')
     .map((line) => line.split(' ')[1] ?? '')
-  for (const point of points.reverse()) if (point.startsWith(`${folder}/`)) spawnSync('umount', [point])
+  for (const point of points.reverse()) if (point.startsWith(`${directory}/`)) spawnSync('umount', [point])
 }

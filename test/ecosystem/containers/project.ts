@@ -32,7 +32,7 @@ export class Project {
     this.#variables = { CERTIFICATES: certificates, ...Object.fromEntries(names.map((name, i) => [name, values[i]!])) }
   }
 
-  /** `certificates` is the folder for the profile tls. */
+  /** `certificates` is the directory for the profile tls. */
   static async make(workbench: Workbench, engine: Engine, certificates: string): Promise<Project> {
     const ports = new Map<Service, number>()
     for (const service of [...PLAIN, ...TLS]) ports.set(service, await freePort())
@@ -40,7 +40,7 @@ export class Project {
       healthcheck: { interval: '1s', timeout: '3s', retries: 2, start_period: '30s' },
       ...(engine.isOwn ? { build: { context: repositoryRoot, network: 'host' } } : {}),
     }
-    const override = join(workbench.folder(), 'override.json')
+    const override = join(workbench.directory(), 'override.json')
     writeFileSync(
       override,
       JSON.stringify({ services: Object.fromEntries([...ports.keys()].map((name) => [name, service])) }),
@@ -61,11 +61,11 @@ export class Project {
   }
 
   /**
-   * Runs an example of docs/operating/containers.md in a folder that has `deploy/certificates.sh`, with the names and ports of
+   * Runs an example of docs/operating/containers.md in a directory that has `deploy/certificates.sh`, with the names and ports of
    * this project, and returns its standard output.
    * @throws when a command fails.
    */
-  async example(text: string, folder: string): Promise<string> {
+  async example(text: string, directory: string): Promise<string> {
     const files = this.#files.map((word) => `'${word}'`).join(' ')
     // The engine started here has no default network, and builds with that of this machine.
     const [run, build] = this.#engine.isOwn ? [`--network ${this.lone}`, '--network host'] : ['', '']
@@ -87,7 +87,7 @@ docker() {
 ${this.#engine.composeCommand === 'docker compose' ? own : own.replace(/^(.*) --wait(.*)$/gm, `$1$2\n${waiting}`)}`
     const path = `${dirname(mustFindTool('etcdctl'))}${delimiter}${process.env['PATH'] ?? ''}`
     const env = { ...this.#engine.env, ...this.#variables, PATH: path, ETCDCTL_API: '3' }
-    const child = new Child('bash', ['-c', script], { cwd: folder, env })
+    const child = new Child('bash', ['-c', script], { cwd: directory, env })
     child.endInput()
     const { code } = await child.exited
     if (code !== 0) throw new Error(`code ${code} of\n${script}\n${child.stdout}${child.stderr}`)

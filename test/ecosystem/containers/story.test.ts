@@ -28,10 +28,10 @@ if (typeof engine === 'string') await t.test('the story', { skip: engine }, () =
 else await story(engine)
 
 async function story(engine: Engine): Promise<void> {
-  const folder = workbench.folder()
-  mkdirSync(join(folder, 'deploy'))
-  copyFileSync(join(repositoryRoot, 'deploy/certificates.sh'), join(folder, 'deploy/certificates.sh'))
-  const certificates = join(folder, 'deploy/certificates')
+  const directory = workbench.directory()
+  mkdirSync(join(directory, 'deploy'))
+  copyFileSync(join(repositoryRoot, 'deploy/certificates.sh'), join(directory, 'deploy/certificates.sh'))
+  const certificates = join(directory, 'deploy/certificates')
   const project = await Project.make(workbench, engine, certificates)
   const stateOf = async (service: Service): Promise<string> =>
     project.inspect(service, 'print .State.Status " " .State.ExitCode')
@@ -43,14 +43,14 @@ async function story(engine: Engine): Promise<void> {
     const endpoint = `export ETCDCTL_ENDPOINTS=${project.endpoint('etcd1')}\n`
     // On a busy machine etcdctl gives up before the member serves.
     const patient = one.replace(/^etcdctl/m, `timeout 120 bash -c '${HEALTHY}'\n$&`)
-    t.match(await project.example(endpoint + patient, folder), /is healthy/)
+    t.match(await project.example(endpoint + patient, directory), /is healthy/)
   })
 
   await step('the image builds: not root, two ports, a volume, no entry point', async (t) => {
     await project.compose('build', 'etcd1')
     // Not earlier: the second build reuses everything from the first.
     await project.removeLone()
-    const status = await project.example(three, folder)
+    const status = await project.example(three, directory)
     for (const service of PLAIN) t.match(status, project.endpoint(service))
     const image = await project.inspect('etcd1', '.Image')
     const { Config, Size } = JSON.parse(await engine.docker('inspect', '--format', '{{json .}}', image)) as Image
@@ -117,7 +117,7 @@ async function story(engine: Engine): Promise<void> {
     // Changes are refused until the members have been connected for 5 s, and etcd2 has just returned.
     await delay(6_000)
     const endpoints = `export ETCDCTL_ENDPOINTS=${project.endpoints(['etcd1', 'etcd2'])}\n`
-    await project.example(endpoints + replace, folder)
+    await project.example(endpoints + replace, directory)
     await project.becomes('healthy', 'etcd3')
     t.ok(await has('etcd3', 'missed'))
     const now = await members('etcd3')
@@ -149,7 +149,7 @@ async function story(engine: Engine): Promise<void> {
   await step('the profile tls serves clients with a certificate and refuses others', async (t) => {
     // In the shell of the example before.
     const endpoints = `export ETCDCTL_ENDPOINTS=${project.endpoints(PLAIN)}\n`
-    t.match(await project.example(endpoints + tls, folder), /is healthy/)
+    t.match(await project.example(endpoints + tls, directory), /is healthy/)
     await project.becomes('healthy', ...TLS)
     const secure = project.endpoints(TLS).replace(/[^,]+/g, 'https://$&')
     const authority = ['--cacert', join(certificates, 'ca.crt')]
@@ -163,8 +163,8 @@ async function story(engine: Engine): Promise<void> {
     t.same(await Promise.all(TLS.map(stateOf)), ['exited 0', 'exited 0', 'exited 0'])
   })
 
-  await step('another user with a folder of this machine, on a read-only system', async (t) => {
-    const data = workbench.folder()
+  await step('another user with a directory of this machine, on a read-only system', async (t) => {
+    const data = workbench.directory()
     if (process.getuid?.() === 0) chownSync(data, OTHER_USER, OTHER_USER)
     const image = await project.inspect('etcd1', '.Image')
     const container = await engine.docker(

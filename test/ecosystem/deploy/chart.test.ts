@@ -139,7 +139,7 @@ t.test('names no user and no group on OpenShift', { skip }, (t) => {
 })
 
 t.test('works as a subchart', { skip }, (t) => {
-  const parent = writeParentChart(new Workbench(t).folder())
+  const parent = writeParentChart(new Workbench(t).directory())
   const render = (enabled: boolean): string =>
     helm(['template', 'app', parent], { quorate: { enabled }, global: { imageRegistry: 'mirror.example', own: 1 } })
       .stdout
@@ -153,20 +153,24 @@ t.test('works as a subchart', { skip }, (t) => {
   t.end()
 })
 
-t.test("docs/operating/kubernetes.md: the chart's certificates come from the CA issuer of the example", { skip }, (t) => {
-  type Named = { metadata: { name: string }; spec: { secretName: string } }
-  const objects = parseAllDocuments(example('docs/operating/kubernetes.md', 'apiVersion: cert-manager'))
-  const [first, ca, issuer] = objects.map((document) => document.toJS() as Named) as [Named, Named, Named]
-  t.match(ca.spec, { isCA: true, issuerRef: { name: first.metadata.name } })
-  t.same(issuer.spec, { ca: { secretName: ca.spec.secretName } })
-  const { stdout } = template(parse(example('docs/operating/kubernetes.md', 'certManager:')) as object)
-  const certificate = { spec: { issuerRef: { name: issuer.metadata.name, kind: 'Issuer' } } }
-  t.match(
-    parseManifests(t, stdout).filter(({ kind }) => kind === 'Certificate'),
-    [certificate, certificate],
-  )
-  t.end()
-})
+t.test(
+  "docs/operating/kubernetes.md: the chart's certificates come from the CA issuer of the example",
+  { skip },
+  (t) => {
+    type Named = { metadata: { name: string }; spec: { secretName: string } }
+    const objects = parseAllDocuments(example('docs/operating/kubernetes.md', 'apiVersion: cert-manager'))
+    const [first, ca, issuer] = objects.map((document) => document.toJS() as Named) as [Named, Named, Named]
+    t.match(ca.spec, { isCA: true, issuerRef: { name: first.metadata.name } })
+    t.same(issuer.spec, { ca: { secretName: ca.spec.secretName } })
+    const { stdout } = template(parse(example('docs/operating/kubernetes.md', 'certManager:')) as object)
+    const certificate = { spec: { issuerRef: { name: issuer.metadata.name, kind: 'Issuer' } } }
+    t.match(
+      parseManifests(t, stdout).filter(({ kind }) => kind === 'Certificate'),
+      [certificate, certificate],
+    )
+    t.end()
+  },
+)
 
 t.test('refuses wrong values by their names', { skip }, (t) => {
   const cases: Readonly<Record<string, string>> = {

@@ -76,7 +76,7 @@ t.test('each replica of statefulset.yaml is a member with the name that the head
 
 t.test('a member that still works on its data has started for Kubernetes, and is not ready', async (t) => {
   const workbench = new Workbench(t)
-  const dataDir = join(workbench.folder(), 'data')
+  const dataDir = join(workbench.directory(), 'data')
   // The start waits for it, as it does for any long work.
   const store = await openStoreIn(join(dataDir, 'member/store'))
   const metrics = `http://127.0.0.1:${await freePort()}`
@@ -112,7 +112,7 @@ t.test('etcd.service has valid variables', (t) => {
 t.test('systemd accepts the units without a warning', { skip: missing('systemd-analyze') }, (t) => {
   const workbench = new Workbench(t)
   for (const name of ['etcd.service', 'etcd-backup.service']) {
-    const unit = join(workbench.folder(), name)
+    const unit = join(workbench.directory(), name)
     // The program must exist.
     writeFileSync(unit, read(`deploy/${name}`).replace(/\/usr\/local\/bin\/\w+/g, process.execPath))
     const { status, stderr } = spawnSync('systemd-analyze', ['verify', '--man=no', unit], { encoding: 'utf8' })

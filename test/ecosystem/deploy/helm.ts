@@ -21,15 +21,15 @@ export const helm = (args: readonly string[], values: object = {}, kubeconfig = 
   return { code: status, stdout, stderr }
 }
 
-/** Makes `folder` the chart of an application with `chart` as its dependency, and returns it. */
-export const writeParentChart = (folder: string, chart = CHART, hasService = true): string => {
-  cpSync(chart, join(folder, 'charts/quorate'), { recursive: true })
+/** Makes `directory` the chart of an application with `chart` as its dependency, and returns it. */
+export const writeParentChart = (directory: string, chart = CHART, hasService = true): string => {
+  cpSync(chart, join(directory, 'charts/quorate'), { recursive: true })
   const dependencies = [{ name: 'quorate', version: '*', condition: 'quorate.enabled' }]
   const description = { apiVersion: 'v2', name: 'app', version: '1.0.0', dependencies }
-  writeFileSync(join(folder, 'Chart.yaml'), JSON.stringify(description))
-  mkdirSync(join(folder, 'templates'))
+  writeFileSync(join(directory, 'Chart.yaml'), JSON.stringify(description))
+  mkdirSync(join(directory, 'templates'))
   const service =
     'apiVersion: v1\nkind: Service\nmetadata:\n  name: {{ .Release.Name }}\nspec: { ports: [{ port: 80 }] }\n'
-  if (hasService) writeFileSync(join(folder, 'templates/service.yaml'), service)
-  return folder
+  if (hasService) writeFileSync(join(directory, 'templates/service.yaml'), service)
+  return directory
 }

@@ -25,7 +25,7 @@ const step = async (name: string, run: (t: Test) => Promise<void>): Promise<void
   })
 }
 const wanted = parse(example('docs/operating/kubernetes.md', 'image:')) as { auth: object; backup: object }
-const release = await Release.prepare(node, 'store', workbench.folder(), {
+const release = await Release.prepare(node, 'store', workbench.directory(), {
   ...wanted,
   auth: { ...wanted.auth, token: { type: 'jwt', privateKey: { existingSecret: 'files' } } },
   encryption: { existingSecret: 'files' },
@@ -72,7 +72,9 @@ await step('installs with encryption, JWT, a private CA of the bucket, and any u
     kubectl create secret generic files --from-file=jwt-token.pem --from-file=${ca} \\
       --from-literal="keys=first: $(openssl rand -base64 32)"`)
   // The members may be ready before they have applied each other's client URLs.
-  const [install = '', status] = example('docs/operating/kubernetes.md', 'kubectl create secret').split(/^(?=kubectl exec)/m)
+  const [install = '', status] = example('docs/operating/kubernetes.md', 'kubectl create secret').split(
+    /^(?=kubectl exec)/m,
+  )
   await release.sh(install)
   t.match(await release.until(status!), /\bhealthy/)
   await release.hasMembers(3)
@@ -87,7 +89,10 @@ await step('scales to 5, 3, 1 and 3 without a restart and without a failed hook'
   const writing = await startWriting(t, node, await release.connection())
   const life = await release.lifeOf('etcd-0')
   await release.sh(
-    example('docs/operating/kubernetes.md', 'helm upgrade etcd deploy/helm/quorate --reuse-values --set replicaCount=5'),
+    example(
+      'docs/operating/kubernetes.md',
+      'helm upgrade etcd deploy/helm/quorate --reuse-values --set replicaCount=5',
+    ),
   )
   await release.rollout()
   await release.hasMembers(5)
@@ -145,11 +150,17 @@ await step('comes back from a lost majority', async (t) => {
   await release.etcdctl('get kept', (text) => text !== '', 'etcd-2')
   await lose('etcd-0', 'etcd-1')
   await release.sh(
-    example('docs/operating/kubernetes.md', 'helm upgrade etcd deploy/helm/quorate --reuse-values --set replicaCount=0'),
+    example(
+      'docs/operating/kubernetes.md',
+      'helm upgrade etcd deploy/helm/quorate --reuse-values --set replicaCount=0',
+    ),
   )
   t.equal(await release.etcdctl('get kept --print-value-only', undefined, 'etcd-2'), 'x')
   await release.sh(
-    example('docs/operating/kubernetes.md', 'helm upgrade etcd deploy/helm/quorate --reuse-values --set forceNewClusterFrom='),
+    example(
+      'docs/operating/kubernetes.md',
+      'helm upgrade etcd deploy/helm/quorate --reuse-values --set forceNewClusterFrom=',
+    ),
   )
   await release.hasMembers(3)
   t.equal(await get('kept'), 'x')

@@ -18,7 +18,7 @@ export class KubernetesNode {
   }
 
   static async start(workbench: Workbench): Promise<KubernetesNode> {
-    const env = { ...cleanEnvironment(), KUBERNETES_NODE: join(workbench.folder(), 'node') }
+    const env = { ...cleanEnvironment(), KUBERNETES_NODE: join(workbench.directory(), 'node') }
     // SIGTERM also when this process is killed: the script then takes all that belongs to the node away.
     const child = new Child('setpriv', ['--pdeathsig', 'TERM', SCRIPT, 'run'], { env })
     workbench.own({ close: () => child.terminate(END_TIMEOUT_MS) })
@@ -51,9 +51,9 @@ export class KubernetesNode {
     await this.#result(child, manifest)
   }
 
-  /** Adds an image with the built copy of quorate in `folder`. */
-  async addImage(name: string, folder: string): Promise<void> {
-    await this.#result(new Child(SCRIPT, ['image', name, folder], { env: this.#env }))
+  /** Adds an image with the built copy of quorate in `directory`. */
+  async addImage(name: string, directory: string): Promise<void> {
+    await this.#result(new Child(SCRIPT, ['image', name, directory], { env: this.#env }))
   }
 
   async addVolumes(count: number): Promise<void> {

@@ -39,28 +39,28 @@ export const startWriting = async (
 export class Release {
   readonly #node: KubernetesNode
   readonly #namespace: string
-  readonly folder: string
+  readonly directory: string
 
-  private constructor(node: KubernetesNode, namespace: string, folder: string) {
+  private constructor(node: KubernetesNode, namespace: string, directory: string) {
     this.#node = node
     this.#namespace = namespace
-    this.folder = folder
+    this.directory = directory
   }
 
   /** Creates the namespace, makes it the current one, and installs nothing. */
-  static async prepare(node: KubernetesNode, namespace: string, folder: string, values: object): Promise<Release> {
+  static async prepare(node: KubernetesNode, namespace: string, directory: string, values: object): Promise<Release> {
     await node.kubectl('create', 'namespace', namespace)
     await node.kubectl('config', 'set-context', '--current', `--namespace=${namespace}`)
     const small = { resources: { requests: { cpu: '50m', memory: '128Mi' } } }
-    writeFileSync(join(folder, 'values.yaml'), JSON.stringify({ ...small, ...values }))
-    symlinkSync(join(repositoryRoot, 'deploy'), join(folder, 'deploy'))
-    mkdirSync(join(folder, 'tls'))
-    return new Release(node, namespace, folder)
+    writeFileSync(join(directory, 'values.yaml'), JSON.stringify({ ...small, ...values }))
+    symlinkSync(join(repositoryRoot, 'deploy'), join(directory, 'deploy'))
+    mkdirSync(join(directory, 'tls'))
+    return new Release(node, namespace, directory)
   }
 
   /** Returns the standard output. @throws when a command fails */
   sh(script: string): Promise<string> {
-    return this.#node.run('sh', '-e', '-c', `cd ${this.folder}\n${script}`)
+    return this.#node.run('sh', '-e', '-c', `cd ${this.directory}\n${script}`)
   }
 
   upgrade(flags: string): Promise<string> {
@@ -110,7 +110,7 @@ export class Release {
 
   /** Returns the options of a client with the generated password and certificate. */
   async connection(): Promise<ConnectOptions> {
-    const path = (name: string): string => join(this.folder, 'tls', name)
+    const path = (name: string): string => join(this.directory, 'tls', name)
     for (const [name, text] of Object.entries(await this.secret('etcd-client-tls'))) writeFileSync(path(name), text)
     return {
       endpoints: `https://etcd-client.${this.#namespace}:2379`,

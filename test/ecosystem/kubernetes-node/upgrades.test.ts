@@ -25,9 +25,9 @@ t.test(
   'members of an earlier release go on with the manifest of today, and with the chart',
   { skip: cannotBuild(RELEASE) },
   async (t) => {
-    const folder = workbench.folder()
-    buildPackage(RELEASE, folder)
-    await node.addImage(RELEASE_IMAGE, folder)
+    const directory = workbench.directory()
+    buildPackage(RELEASE, directory)
+    await node.addImage(RELEASE_IMAGE, directory)
     const file = ['show', `${RELEASE}:deploy/kubernetes/statefulset.yaml`]
     const before = spawnSync('git', file, { cwd: repositoryRoot, encoding: 'utf8' }).stdout
     await node.kubectl('create', 'namespace', 'old')
@@ -59,12 +59,12 @@ t.test(
   'an installation of the released chart keeps password, CA and data: upgraded, uninstalled, installed again',
   { skip: cannotBuild(CHART_RELEASE) },
   async (t) => {
-    const old = workbench.folder()
+    const old = workbench.directory()
     buildPackage(CHART_RELEASE, old)
     await node.addImage(`registry.example/quorate:${CHART_RELEASE}`, old)
     // Without client certificates, the server's settings name no CA.
     const auth = { rbac: { create: true }, client: { secureTransport: true }, peer: { secureTransport: true } }
-    const release = await Release.prepare(node, 'released', workbench.folder(), { auth })
+    const release = await Release.prepare(node, 'released', workbench.directory(), { auth })
     await release.sh(`helm install etcd ${old}/deploy/helm/quorate -f values.yaml --set image.tag=${CHART_RELEASE}`)
     await release.rollout()
     const secrets = (): Promise<object> => Promise.all(['etcd', 'etcd-tls'].map((name) => release.secret(name)))
@@ -86,8 +86,8 @@ t.test(
 t.test('as a subchart it runs beside a service with the name of the release', async (t) => {
   const quorate = { enabled: true, replicaCount: 1, image: { registry: 'unused.example' } }
   const values = { global: { imageRegistry: 'registry.example' }, quorate }
-  const release = await Release.prepare(node, 'parent', workbench.folder(), values)
-  await release.sh(`helm install app ${writeParentChart(workbench.folder())} -f values.yaml`)
+  const release = await Release.prepare(node, 'parent', workbench.directory(), values)
+  await release.sh(`helm install app ${writeParentChart(workbench.directory())} -f values.yaml`)
   t.equal(await release.etcdctl('put a b', undefined, 'app-quorate-0'), 'OK')
   await release.remove()
 })

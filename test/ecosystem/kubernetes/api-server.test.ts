@@ -73,8 +73,8 @@ t.test('runs the API server of Kubernetes on a cluster', { skip: missingOpenssl 
   )
 
   const [one] = cluster.running
-  const folder = workbench.folder()
-  const snapshot = join(folder, 'snapshot.db')
+  const directory = workbench.directory()
+  const snapshot = join(directory, 'snapshot.db')
   const tls = ['--cacert', lab.path('ca.crt'), '--cert', lab.path('client.crt'), '--key', lab.path('client.key')]
   t.equal((await etcdctl(one!.clientUrl, [...tls, 'snapshot', 'save', snapshot])).code, 0)
   const { body: late } = await api.call('DELETE', `${MAPS}/${nameOf(0)}`)
@@ -82,7 +82,7 @@ t.test('runs the API server of Kubernetes on a cluster', { skip: missingOpenssl 
   const { body: after } = await api.call('GET', MAPS)
   await api.stop()
 
-  const dataDir = join(folder, 'restored')
+  const dataDir = join(directory, 'restored')
   const [path, args] = serverCommand('quorate')
   const bump = [`--bump-revision=${BUMP}`, '--mark-compacted']
   const restore = workbench.spawn(path, [...args, 'snapshot', 'restore', snapshot, '--data-dir', dataDir, ...bump])

@@ -41,8 +41,8 @@ export class ApiServer {
   static async start(workbench: Workbench, lab: CertificateLab, urls: readonly string[]): Promise<ApiServer> {
     const path = findTool('kube-apiserver')
     if (path === undefined) throw new Error('kube-apiserver is missing: run scripts/kubernetes.sh')
-    const folder = workbench.folder()
-    const tokens = join(folder, 'tokens.csv')
+    const directory = workbench.directory()
+    const tokens = join(directory, 'tokens.csv')
     writeFileSync(tokens, `${TOKEN},admin,1,"system:masters"\n`)
     const port = await freePort()
     const [ca, client, own] = ['ca', 'client', 'server'].map((name) => lab.path(name))
@@ -50,7 +50,7 @@ export class ApiServer {
       ...[`--etcd-servers=${urls.join()}`, `--etcd-cafile=${ca}.crt`],
       ...[`--etcd-certfile=${client}.crt`, `--etcd-keyfile=${client}.key`],
       ...['--bind-address=127.0.0.1', '--advertise-address=127.0.0.1', `--secure-port=${port}`],
-      ...[`--tls-cert-file=${own}.crt`, `--tls-private-key-file=${own}.key`, `--cert-dir=${folder}`],
+      ...[`--tls-cert-file=${own}.crt`, `--tls-private-key-file=${own}.key`, `--cert-dir=${directory}`],
       ...[`--token-auth-file=${tokens}`, '--authorization-mode=RBAC', '--endpoint-reconciler-type=none'],
       ...[`--service-account-key-file=${own}.crt`, `--service-account-signing-key-file=${own}.key`],
       ...['--service-account-issuer=https://kubernetes.test', '--service-cluster-ip-range=10.96.0.0/16'],
@@ -65,7 +65,7 @@ export class ApiServer {
   }
 
   /** Returns the path of a file with which Helm reaches this server, and no other. */
-  writeKubeconfig(folder: string): string {
+  writeKubeconfig(directory: string): string {
     const cluster = {
       server: `https://127.0.0.1:${this.#port}`,
       'certificate-authority-data': this.#ca.toString('base64'),
@@ -76,7 +76,7 @@ export class ApiServer {
       contexts: [{ name: 'test', context: { cluster: 'test', user: 'test' } }],
       'current-context': 'test',
     }
-    const path = join(folder, 'kubeconfig')
+    const path = join(directory, 'kubeconfig')
     writeFileSync(path, JSON.stringify(config), { mode: 0o600 })
     return path
   }

@@ -35,7 +35,7 @@ t.test(
       const { body } = await api.call<{ resources: { name: string; kind: string }[] }>('GET', group)
       return `${group}/namespaces/default/${body.resources.find((resource) => resource.kind === kind)?.name}`
     }
-    const kubeconfig = api.writeKubeconfig(workbench.folder())
+    const kubeconfig = api.writeKubeconfig(workbench.directory())
     for (const [name, values] of Object.entries(VALUES)) {
       // Secrets are only generated beside a server, where Helm refuses the kinds of operators that it lacks.
       const mode = 'certManager' in values || 'metrics' in values ? 'client' : 'server'

@@ -24,7 +24,7 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
   lab.authority('ca')
   for (const name of ['client', 'server']) lab.certificate('ca', name, { names: 'IP:127.0.0.1' })
   const api = await ApiServer.start(workbench, lab, [(await workbench.start('quorate')).url])
-  const kubeconfig = api.writeKubeconfig(workbench.folder())
+  const kubeconfig = api.writeKubeconfig(workbench.directory())
 
   /** Returns Helm and the objects of a new namespace. */
   const namespace = async (t: Test, name: string) => {
@@ -139,9 +139,9 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
   })
 
   await t.test('upgrades the released chart, also as a subchart', { skip: cannotBuild(RELEASE) }, async (t) => {
-    const folder = workbench.folder()
-    spawnSync('sh', ['-c', `git archive ${RELEASE} deploy/helm | tar -x -C ${folder}`], { cwd: repositoryRoot })
-    const released = join(folder, 'deploy/helm/quorate')
+    const directory = workbench.directory()
+    spawnSync('sh', ['-c', `git archive ${RELEASE} deploy/helm | tar -x -C ${directory}`], { cwd: repositoryRoot })
+    const released = join(directory, 'deploy/helm/quorate')
     const alone = await namespace(t, 'released')
     alone.must(`install etcd ${released} --set=replicaCount=5`, { ...SECURE, backup: { to: 's3://backups/etcd' } })
     const before = await alone.secrets()
@@ -153,8 +153,8 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     t.same(await alone.secrets(), before)
 
     const parent = await namespace(t, 'parent')
-    parent.must(`install etcd ${writeParentChart(workbench.folder(), released, false)}`)
-    const chart = writeParentChart(workbench.folder(), CHART, false)
+    parent.must(`install etcd ${writeParentChart(workbench.directory(), released, false)}`)
+    const chart = writeParentChart(workbench.directory(), CHART, false)
     for (const count of [3, 5]) {
       parent.must(`upgrade etcd ${chart} --set=quorate.replicaCount=${count}`)
       const { body } = await api.call<{ items: object[] }>('GET', parent.sets)

@@ -128,7 +128,7 @@ const groupsOf = (backup: object): { groups: [{ rules: AlertRule[] }] } => {
 }
 
 t.test('each fault fires its alerts and no other', async (t) => {
-  const folder = new Workbench(t).folder()
+  const directory = new Workbench(t).directory()
   const file = groupsOf({ to: 's3://backups/etcd' })
   const tests = Object.entries(CASES).map(([name, { series, fire, minute = 30 }]) => ({
     name,
@@ -147,9 +147,9 @@ t.test('each fault fires its alerts and no other', async (t) => {
       },
     ],
   }))
-  writeFileSync(join(folder, 'rules.json'), JSON.stringify(file))
-  writeFileSync(join(folder, 'tests.json'), JSON.stringify({ rule_files: ['rules.json'], tests }))
-  const run = spawnSync(mustFindTool('promtool'), ['test', 'rules', 'tests.json'], { cwd: folder, encoding: 'utf8' })
+  writeFileSync(join(directory, 'rules.json'), JSON.stringify(file))
+  writeFileSync(join(directory, 'tests.json'), JSON.stringify({ rule_files: ['rules.json'], tests }))
+  const run = spawnSync(mustFindTool('promtool'), ['test', 'rules', 'tests.json'], { cwd: directory, encoding: 'utf8' })
   t.equal(run.status, 0, run.stdout + run.stderr)
   t.same(
     [...new Set(Object.values(CASES).flatMap(({ fire }) => fire))].sort(),

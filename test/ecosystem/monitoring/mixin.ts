@@ -4,10 +4,10 @@ import { join } from 'node:path'
 import { parse } from 'yaml'
 import { repositoryRoot } from '../../support/repository.js'
 
-const folder = join(repositoryRoot, '.reference/mixin')
+const directory = join(repositoryRoot, '.reference/mixin')
 
 /** Rule file for Prometheus. */
-export const ALERTS_PATH = join(folder, 'alerts.json')
+export const ALERTS_PATH = join(directory, 'alerts.json')
 
 export interface AlertRule {
   readonly alert: string
@@ -33,7 +33,7 @@ export const alertRules = (): AlertRule[] =>
 export const panelExpressions = (cluster: string): string[] => {
   const found = new Set<string>()
   // `expr` occurs in the targets of panels only.
-  JSON.parse(readFileSync(join(folder, 'dashboard.json'), 'utf8'), (key, value: unknown) => {
+  JSON.parse(readFileSync(join(directory, 'dashboard.json'), 'utf8'), (key, value: unknown) => {
     if (key === 'expr' && typeof value === 'string') found.add(value)
     return value
   })

@@ -49,7 +49,7 @@ t.test("etcd's alert rules and dashboard show load, a lost member and a lost quo
     flags: ['--metrics=extensive', '--heartbeat-interval=50', '--election-timeout=500'],
   })
   const own = chartRules(JOB)
-  const ownPath = join(workbench.folder(), 'chart.json')
+  const ownPath = join(workbench.directory(), 'chart.json')
   // Without a label of their own, these alerts and etcd's would write the same series, and one would be out of order.
   const labelled = own.map((rule) => ({ ...rule, labels: { ...rule.labels, source: 'chart' } }))
   writeFileSync(ownPath, JSON.stringify({ groups: [{ name: 'chart', rules: labelled }] }))

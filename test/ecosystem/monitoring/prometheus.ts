@@ -44,19 +44,19 @@ export class Prometheus {
 
   /** Resolves once it responds to queries; it ends with the workbench. */
   static async start(workbench: Workbench, { job, targets, ruleFiles }: PrometheusOptions): Promise<Prometheus> {
-    const folder = workbench.folder()
+    const directory = workbench.directory()
     const address = `127.0.0.1:${await freePort()}`
     const config = {
       global: { scrape_interval: '500ms', scrape_timeout: '500ms', evaluation_interval: '1s' },
       rule_files: ruleFiles,
       scrape_configs: [{ job_name: job, static_configs: [{ targets }] }],
     }
-    const configPath = join(folder, 'prometheus.yml')
+    const configPath = join(directory, 'prometheus.yml')
     writeFileSync(configPath, JSON.stringify(config))
     const path = findTool('prometheus')
     if (path === undefined) throw new Error('prometheus is missing: run scripts/operator-tools.sh')
     const child = workbench.spawn(path, [
-      ...['--config.file', configPath, '--storage.tsdb.path', join(folder, 'data')],
+      ...['--config.file', configPath, '--storage.tsdb.path', join(directory, 'data')],
       ...['--web.listen-address', address, '--log.level', 'warn'],
     ])
     const prometheus = new Prometheus(`http://${address}`, child)

@@ -42,14 +42,14 @@ export interface EtcdSection {
 
 export class PatroniNode {
   readonly name: string
-  readonly #folder: string
+  readonly #directory: string
   readonly #port: number
   readonly #restPort: number
   readonly #child: Child
 
-  private constructor(name: string, folder: string, ports: readonly [number, number], child: Child) {
+  private constructor(name: string, directory: string, ports: readonly [number, number], child: Child) {
     this.name = name
-    this.#folder = folder
+    this.#directory = directory
     this.#port = ports[0]
     this.#restPort = ports[1]
     this.#child = child
@@ -57,19 +57,19 @@ export class PatroniNode {
 
   /** Starts Patroni, which makes the first node of a cluster its primary and the others its replicas. */
   static async start(workbench: Workbench, name: string, etcd3: EtcdSection): Promise<PatroniNode> {
-    const folder = workbench.folder()
+    const directory = workbench.directory()
     const [port, restPort] = [await freePort(), await freePort()]
-    const config = join(folder, 'patroni.yml')
+    const config = join(directory, 'patroni.yml')
     // Copies that the other user can read, wherever the originals are.
-    cpSync(join(repositoryRoot, '.reference/patroni'), join(folder, 'python'), { recursive: true })
-    const cacert = join(folder, 'ca.crt')
+    cpSync(join(repositoryRoot, '.reference/patroni'), join(directory, 'python'), { recursive: true })
+    const cacert = join(directory, 'ca.crt')
     if (etcd3.cacert !== undefined) copyFileSync(etcd3.cacert, cacert)
     const section = { ...etcd3, ...(etcd3.cacert !== undefined && { cacert }) }
-    writeFileSync(config, JSON.stringify(configuration(name, folder, port, restPort, section)))
-    const [command, ...args] = asUser(folder, [PYTHON, '-m', 'patroni', config])
-    const env = { PATH: process.env.PATH ?? '', HOME: folder, LC_ALL: 'C', PYTHONPATH: join(folder, 'python') }
-    const child = workbench.spawn(command!, args, { cwd: folder, env })
-    return workbench.own(new PatroniNode(name, folder, [port, restPort], child))
+    writeFileSync(config, JSON.stringify(configuration(name, directory, port, restPort, section)))
+    const [command, ...args] = asUser(directory, [PYTHON, '-m', 'patroni', config])
+    const env = { PATH: process.env.PATH ?? '', HOME: directory, LC_ALL: 'C', PYTHONPATH: join(directory, 'python') }
+    const child = workbench.spawn(command!, args, { cwd: directory, env })
+    return workbench.own(new PatroniNode(name, directory, [port, restPort], child))
   }
 
   /** Tells whether Patroni reports it as primary: it has the leader key, and PostgreSQL accepts writes. */
@@ -97,7 +97,7 @@ export class PatroniNode {
     const address = ['--host=127.0.0.1', `--port=${this.#port}`, '--username=postgres', '--dbname=postgres']
     const options = { timeout: COMMAND_TIMEOUT_MS }
     try {
-      const { stdout } = await run(join(postgresFolder(), 'psql'), [...address, '-XAtqc', statement], options)
+      const { stdout } = await run(join(postgresDirectory(), 'psql'), [...address, '-XAtqc', statement], options)
       return stdout.trim()
     } catch {
       return undefined // Refused, or no server is listening: there is no result.
@@ -138,7 +138,7 @@ export class PatroniNode {
   /** Returns undefined when PostgreSQL does not run. */
   #postgresPid(): number | undefined {
     try {
-      const pid = Number(readFileSync(join(this.#folder, 'data/postmaster.pid'), 'utf8').split('\n')[0])
+      const pid = Number(readFileSync(join(this.#directory, 'data/postmaster.pid'), 'utf8').split('\n')[0])
       process.kill(pid, 0)
       return pid
     } catch {
@@ -148,7 +148,7 @@ export class PatroniNode {
 }
 
 /** Patroni reads YAML, which includes JSON. */
-const configuration = (name: string, folder: string, port: number, restPort: number, etcd3: EtcdSection) => {
+const configuration = (name: string, directory: string, port: number, restPort: number, etcd3: EtcdSection) => {
   const rest = `127.0.0.1:${restPort}`
   const address = `127.0.0.1:${port}`
   const access = ['local all all trust', 'host all all 127.0.0.1/32 trust', 'host replication all 127.0.0.1/32 trust']
@@ -163,31 +163,31 @@ const configuration = (name: string, folder: string, port: number, restPort: num
     postgresql: {
       listen: address,
       connect_address: address,
-      data_dir: join(folder, 'data'),
-      bin_dir: postgresFolder(),
-      pgpass: join(folder, 'pgpass'),
+      data_dir: join(directory, 'data'),
+      bin_dir: postgresDirectory(),
+      pgpass: join(directory, 'pgpass'),
       pg_hba: access,
       authentication: {
         superuser: { username: 'postgres', password: 'secret' },
         replication: { username: 'replicator', password: 'secret' },
       },
       // Syncing only matters when a machine fails, not when a process does.
-      parameters: { unix_socket_directories: folder, fsync: false, shared_buffers: '16MB' },
+      parameters: { unix_socket_directories: directory, fsync: false, shared_buffers: '16MB' },
     },
   }
 }
 
-/** Wraps `command` to run as a user that PostgreSQL accepts; `folder` becomes that user's. */
-const asUser = (folder: string, command: readonly string[]): readonly string[] => {
+/** Wraps `command` to run as a user that PostgreSQL accepts; `directory` becomes that user's. */
+const asUser = (directory: string, command: readonly string[]): readonly string[] => {
   if (process.getuid?.() !== 0) return command
   const id = (flag: string): number => Number(execFileSync('id', [flag, USER], { encoding: 'utf8' }))
-  chownSync(folder, id('-u'), id('-g'))
+  chownSync(directory, id('-u'), id('-g'))
   // Changing the user resets the signal that ends the process together with this one, so it is set again.
   return ['setpriv', `--reuid=${USER}`, `--regid=${USER}`, '--init-groups', '--pdeathsig=KILL', ...command]
 }
 
-/** Returns the folder of PostgreSQL's programs. */
-const postgresFolder = (): string => {
+/** Returns the directory of PostgreSQL's programs. */
+const postgresDirectory = (): string => {
   const initdb = findTool('initdb')
   if (initdb === undefined) throw new Error('PostgreSQL is missing')
   return dirname(realpathSync(initdb))

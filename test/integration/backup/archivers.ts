@@ -10,13 +10,13 @@ import type { Workbench } from '../../support/workbench.js'
 export const PROGRAM = join(repositoryRoot, 'bin/quorate.js')
 
 export interface ArchiversOptions {
-  /** Location of the archive; default: `folder`. */
+  /** Location of the archive; default: `directory`. */
   readonly place?: string
   readonly env?: Record<string, string>
 }
 
 export class Archivers {
-  readonly folder: string
+  readonly directory: string
   readonly #options: ArchiversOptions
   readonly #workbench: Workbench
   readonly #endpoints: string
@@ -38,7 +38,7 @@ export class Archivers {
     this.#endpoints = endpoints
     this.#random = random
     this.#flags = flags
-    this.folder = join(workbench.folder(), 'archive')
+    this.directory = join(workbench.directory(), 'archive')
   }
 
   get count(): number {
@@ -51,7 +51,7 @@ export class Archivers {
 
   /** Starts an archiver without waiting for it. */
   start(): Child {
-    const { place = this.folder, env } = this.#options
+    const { place = this.directory, env } = this.#options
     const flags = ['--full-every=3s', '--sync-interval=20ms', '--lease-interval=500ms', ...this.#flags]
     const args = ['backup', 'run', '--endpoints', this.#endpoints, '--to', place, ...flags]
     const child = this.#workbench.spawn(process.execPath, [PROGRAM, ...args], env === undefined ? {} : { env })

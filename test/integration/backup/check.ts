@@ -1,7 +1,7 @@
 // Compares a state restored from an archive with the model.
 
 import type { Test } from 'tap'
-import { type Archive, openMoment, type Target } from '#src/backup/archive/index.js'
+import { type Archive, openPointInTime, type Target } from '#src/backup/archive/index.js'
 import type { Model } from './model.js'
 import { readState, stateText } from './state.js'
 
@@ -13,7 +13,7 @@ export interface Check {
   readonly target: Target
   readonly historyBytesMax: number
   readonly seed: number
-  readonly onDamage?: (error: Error) => void
+  readonly onCorruption?: (error: Error) => void
 }
 
 /** Resolves with the restored revision. */
@@ -25,10 +25,10 @@ export const checkMoment = async (
     target,
     historyBytesMax,
     seed,
-    onDamage = (error: Error): void => void t.fail(error.message),
+    onCorruption = (error: Error): void => void t.fail(error.message),
   }: Check,
 ): Promise<number> => {
-  const moment = await openMoment({ archive, target, historyBytesMax, bumpRevision: undefined, onDamage })
+  const moment = await openPointInTime({ archive, target, historyBytesMax, bumpRevision: undefined, onCorruption })
   try {
     const { revision, state } = moment
     const restored = await readState(state)

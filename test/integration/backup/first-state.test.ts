@@ -88,11 +88,11 @@ const story = async (t: Test, workbench: Workbench, from: string): Promise<void>
   for (const { log } of members) t.notMatch(log, /the archive/, 'a start with data does not look at it')
 }
 
-t.test('three members lose everything, and begin with what a folder has', async (t) => {
+t.test('three members lose everything, and begin with what a directory has', async (t) => {
   const workbench = new Workbench(t)
-  const folder = join(workbench.folder(), 'archive')
-  mkdirSync(folder)
-  await story(t, workbench, folder)
+  const directory = join(workbench.directory(), 'archive')
+  mkdirSync(directory)
+  await story(t, workbench, directory)
 })
 
 t.test('the same with object storage', { skip: missingObjectStorage() }, async (t) => {
@@ -100,18 +100,18 @@ t.test('the same with object storage', { skip: missingObjectStorage() }, async (
   const storage = await ObjectStorage.start(workbench)
   const before = process.env
   t.teardown(() => void (process.env = before))
-  process.env = { ...before, ...storage.environment(workbench.folder()) }
+  process.env = { ...before, ...storage.environment(workbench.directory()) }
   await story(t, workbench, `s3://${BUCKET}/first`)
 })
 
 t.test('--quorate-restore-to-time restores that point in time, and never another', async (t) => {
   const workbench = new Workbench(t)
-  const [folder, empty] = [workbench.folder(), workbench.folder()]
+  const [directory, empty] = [workbench.directory(), workbench.directory()]
   const [one] = (await workbench.startCluster({ kind: 'quorate', size: 1 })).members as [ClusterMember]
-  const archivers = await startArchiver(workbench, one, folder)
+  const archivers = await startArchiver(workbench, one, directory)
   const revision = await put(one.client, 'k', 'good')
   const isArchived = async (): Promise<boolean> =>
-    (await quorateCommand(workbench, ['backup', 'list', `--from=${folder}`, '-w', 'json'])).stdout.includes(
+    (await quorateCommand(workbench, ['backup', 'list', `--from=${directory}`, '-w', 'json'])).stdout.includes(
       `"lastRevision":${revision}`,
     )
   await waitFor('the change in the archive', isArchived, { timeoutMs: 60_000 })
@@ -126,9 +126,9 @@ t.test('--quorate-restore-to-time restores that point in time, and never another
   }
   await restore(empty, timeMs)
   await logged(one, /is empty, so it has no state of/)
-  await restore(folder, timeMs - 3_600_000)
+  await restore(directory, timeMs - 3_600_000)
   await logged(one, /the archive cannot be read/)
-  await restore(folder, timeMs)
+  await restore(directory, timeMs)
   await one.ready()
   t.equal(await get(one.client, 'k'), 'good')
   t.ok((await put(one.client, 'after', 'v')) > revision + 1e9)
@@ -136,35 +136,35 @@ t.test('--quorate-restore-to-time restores that point in time, and never another
 
 t.test('users that changed while no archiver ran are restored', async (t) => {
   const workbench = new Workbench(t)
-  const folder = workbench.folder()
+  const directory = workbench.directory()
   const [one] = (await workbench.startCluster({ kind: 'quorate', size: 1 })).members as [ClusterMember]
   await one.client.call('Auth/UserAdd', { name: 'ann', password: 'a' })
-  await (await startArchiver(workbench, one, folder)).stop()
+  await (await startArchiver(workbench, one, directory)).stop()
   await one.client.call('Auth/UserAdd', { name: 'bob', password: 'b' })
-  const archivers = await startArchiver(workbench, one, folder)
+  const archivers = await startArchiver(workbench, one, directory)
   await archivers.stop()
   t.notMatch(archivers.log, 'cannot read the users')
   await loseAll([one])
-  await one.start({ extra: [`--quorate-restore-from=${folder}`] })
+  await one.start({ extra: [`--quorate-restore-from=${directory}`] })
   t.same((await one.client.call<{ users: string[] }>('Auth/UserList')).users, ['ann', 'bob'])
 })
 
 t.test('one member waits for an archive that is missing or damaged, and begins when it is whole', async (t) => {
   const workbench = new Workbench(t)
-  const folder = join(workbench.folder(), 'archive')
-  const cluster = await workbench.makeCluster({ size: 1, flags: ['--quorate-restore-from', folder] })
+  const directory = join(workbench.directory(), 'archive')
+  const cluster = await workbench.makeCluster({ size: 1, flags: ['--quorate-restore-from', directory] })
   const [one] = cluster.members as [ClusterMember]
   one.launch()
   await logged(one, /the archive cannot be read: .*no such directory/)
-  mkdirSync(folder)
+  mkdirSync(directory)
   await one.ready()
-  const archivers = await startArchiver(workbench, one, folder)
+  const archivers = await startArchiver(workbench, one, directory)
   await put(one.client, 'k', 'v')
   await archivers.stop()
 
   await loseAll([one])
-  const [full] = readdirSync(folder).filter((name) => name.endsWith('.db')) as [string]
-  const path = join(folder, full)
+  const [full] = readdirSync(directory).filter((name) => name.endsWith('.db')) as [string]
+  const path = join(directory, full)
   const bytes = readFileSync(path)
   const damaged = Buffer.from(bytes)
   damaged[damaged.length >> 1]! ^= 1
@@ -173,7 +173,7 @@ t.test('one member waits for an archive that is missing or damaged, and begins w
   await logged(one, /the archive cannot be read: .*SHA-256/)
   t.notOk(one.isReady)
   await one.kill()
-  renameSync(path, join(workbench.folder(), full))
+  renameSync(path, join(workbench.directory(), full))
   one.launch()
   await logged(one, /the archive cannot be read: .*no full snapshot/)
   writeFileSync(path, bytes)

@@ -1,7 +1,7 @@
 // An archiver that was given one member continues when every member has been replaced.
 
 import t from 'tap'
-import { Archive, FolderStore, listSpans, type SpanRange } from '#src/backup/archive/index.js'
+import { Archive, DirectoryStore, listSpans, type SpanRange } from '#src/backup/archive/index.js'
 import { seededRandom } from '#src/base/testing.js'
 import { nodeFileSystem } from '#src/host/index.js'
 import { waitFor } from '../../support/wait.js'
@@ -36,7 +36,7 @@ t.test('learns the current members from the previous ones', async (t) => {
   await waitFor(
     'the last change',
     async () => {
-      const store = new FolderStore({ fs: nodeFileSystem(), path: archivers.folder })
+      const store = new DirectoryStore({ fs: nodeFileSystem(), path: archivers.directory })
       spans = await listSpans(await Archive.open(store))
       return spans[0]?.lastRevision === Number(header.revision)
     },

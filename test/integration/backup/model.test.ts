@@ -8,7 +8,14 @@ import { cpSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
-import { Archive, FolderStore, listSpans, openMoment, type Target, verifyArchive } from '#src/backup/archive/index.js'
+import {
+  Archive,
+  DirectoryStore,
+  listSpans,
+  openPointInTime,
+  type Target,
+  verifyArchive,
+} from '#src/backup/archive/index.js'
 import { runSeed, seededRandom, type SeededRandom } from '#src/base/testing.js'
 import { nodeFileSystem } from '#src/host/index.js'
 import { GrpcClient } from '../../support/grpc-client.js'
@@ -94,13 +101,14 @@ const writeFor = async ({ random, traffic, archivers, shake }: Scene, ms: number
   await shaking
 }
 
-const open = (folder: string): Promise<Archive> => Archive.open(new FolderStore({ fs: nodeFileSystem(), path: folder }))
+const open = (directory: string): Promise<Archive> =>
+  Archive.open(new DirectoryStore({ fs: nodeFileSystem(), path: directory }))
 
 const caughtUp = async ({ model, archivers }: Scene): Promise<void> => {
   await waitFor(
     'the whole archive',
     async () => {
-      const spans = await listSpans(await open(archivers.folder))
+      const spans = await listSpans(await open(archivers.directory))
       return spans.some(({ lastRevision }) => lastRevision >= model.revision)
     },
     { timeoutMs: 30_000, intervalMs: 100, detail: () => archivers.log.slice(-4000) },
@@ -113,7 +121,7 @@ const check = (
   archive: Archive,
   target: Target,
   historyBytesMax: number,
-  onDamage?: (error: Error) => void,
+  onCorruption?: (error: Error) => void,
 ): Promise<number> =>
   checkMoment(t, {
     model,
@@ -121,19 +129,19 @@ const check = (
     target,
     historyBytesMax,
     seed: SEED,
-    ...(onDamage === undefined ? {} : { onDamage }),
+    ...(onCorruption === undefined ? {} : { onCorruption }),
   })
 
 /** Flips bits: each is detected, and a restore in spite of it is correct. */
 const flipBits = async (t: Test, scene: Scene, revisions: readonly number[]): Promise<void> => {
   const { random, workbench, archivers } = scene
-  const folder = join(workbench.folder(), 'damaged')
-  cpSync(archivers.folder, folder, { recursive: true })
-  const names = readdirSync(folder).filter((name) => statSync(join(folder, name)).size > 0)
+  const directory = join(workbench.directory(), 'damaged')
+  cpSync(archivers.directory, directory, { recursive: true })
+  const names = readdirSync(directory).filter((name) => statSync(join(directory, name)).size > 0)
   let refused = 0
   for (let i = 0; i < FLIPS; i++) {
     const name = random.pick(names)
-    const path = join(folder, name)
+    const path = join(directory, name)
     const sound = readFileSync(path)
     const damaged = Buffer.from(sound)
     const at = random.below(damaged.length)
@@ -141,12 +149,12 @@ const flipBits = async (t: Test, scene: Scene, revisions: readonly number[]): Pr
     writeFileSync(path, damaged)
     const where = `${name}, byte ${at}, seed ${SEED}`
     const problems: string[] = []
-    for await (const { part, problem } of verifyArchive(await open(folder)))
+    for await (const { part, problem } of verifyArchive(await open(directory)))
       if (problem !== undefined) problems.push(part)
     if (!problems.includes(name)) t.fail(`not found: ${where}`)
     const target: Target = { kind: 'revision', revision: random.pick(revisions) }
     try {
-      await check(t, scene, await open(folder), target, 1e9, () => undefined)
+      await check(t, scene, await open(directory), target, 1e9, () => undefined)
     } catch (error) {
       refused++
       if (!(error instanceof Error && /^(NotInArchive|BboltCorrupt)$/.test(error.name))) throw error
@@ -158,8 +166,8 @@ const flipBits = async (t: Test, scene: Scene, revisions: readonly number[]): Pr
 
 /** Restores a data directory of ours, and a file for etcd's tool: both must serve the cluster's current state. */
 const restoreAndServe = async (t: Test, { workbench, archivers, clients, model }: Scene): Promise<void> => {
-  const file = join(workbench.folder(), 'restored.db')
-  const toFile = await quorate('backup', 'restore', '--from', archivers.folder, '--output', file)
+  const file = join(workbench.directory(), 'restored.db')
+  const toFile = await quorate('backup', 'restore', '--from', archivers.directory, '--output', file)
   t.match(toFile.stdout, new RegExp(`^Restored revision ${model.revision}, `))
   const peer = `http://127.0.0.1:${await freePort()}`
   const flags = ['--name=m1', `--initial-cluster=m1=${peer}`, `--initial-advertise-peer-urls=${peer}`]
@@ -167,13 +175,13 @@ const restoreAndServe = async (t: Test, { workbench, archivers, clients, model }
   t.equal(expected, model.at(model.revision))
   const stateOf = async (address: string) => stateText(await askState(workbench.own(new GrpcClient(address))))
 
-  const ours = join(workbench.folder(), 'quorate')
-  await quorate('backup', 'restore', `--from=${archivers.folder}`, `--data-dir=${ours}`, ...flags)
+  const ours = join(workbench.directory(), 'quorate')
+  await quorate('backup', 'restore', `--from=${archivers.directory}`, `--data-dir=${ours}`, ...flags)
   const member = await workbench.start('quorate', { dataDir: ours, flags: ['--name=m1'] })
   t.equal(await stateOf(member.endpoint), expected)
 
   await t.test('etcd serves the file', { skip: missing('etcdutl') || missingReference('3.5') }, async (t) => {
-    const dataDir = join(workbench.folder(), 'etcd')
+    const dataDir = join(workbench.directory(), 'etcd')
     await run(mustFindTool('etcdutl'), ['snapshot', 'restore', file, `--data-dir=${dataDir}`, ...flags])
     const etcd = await ReferenceEtcd.start('3.5', dataDir, [], peer)
     try {
@@ -210,9 +218,9 @@ for (const kind of ['reference', 'quorate'] as const) {
     await caughtUp(scene)
     await archivers.stop()
 
-    const verified = await quorate('backup', 'verify', '--from', archivers.folder)
+    const verified = await quorate('backup', 'verify', '--from', archivers.directory)
     t.notMatch(verified.stdout, /damaged|missing/)
-    const archive = await open(archivers.folder)
+    const archive = await open(archivers.directory)
     const spans = await listSpans(archive)
     t.ok(spans.length >= 2, `${spans.length} spans`)
     t.ok(
@@ -241,7 +249,12 @@ for (const kind of ['reference', 'quorate'] as const) {
         t.fail(`time ${timeMs}: ${restored}, not ${least} to ${most}, seed ${SEED}`)
       earlier = restored
     }
-    const newest = await openMoment({ archive, target: { kind: 'newest' }, bumpRevision: undefined, onDamage: t.fail })
+    const newest = await openPointInTime({
+      archive,
+      target: { kind: 'newest' },
+      bumpRevision: undefined,
+      onCorruption: t.fail,
+    })
     t.same((await readState(newest.state)).idle.includes(idle), true, 'a lease without keys')
     await newest.close()
     await flipBits(t, scene, revisions)

@@ -1,6 +1,6 @@
 // A model of the store at each revision, built from the responses to a single client that writes alone.
 
-import { type Moment, stateText } from './state.js'
+import { type PointInTime, stateText } from './state.js'
 
 export interface ModelKey {
   readonly value: string
@@ -70,6 +70,6 @@ export class Model {
     if (keys === undefined) throw new Error(`no revision ${revision}`)
     const leases = new Map([...keys.values()].map(({ lease }) => [lease, this.ttls.get(lease) ?? 0]))
     leases.delete('0')
-    return stateText({ keys, leases } satisfies Moment)
+    return stateText({ keys, leases } satisfies PointInTime)
   }
 }

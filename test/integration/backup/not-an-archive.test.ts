@@ -11,7 +11,7 @@ import { nodeFileSystem, systemClock } from '#src/host/index.js'
 import { UNREAD } from '#src/server/bootstrap/formation/beginning.js'
 import { FirstState } from '#src/server/bootstrap/formation/first-state.js'
 import type { ServerEnvironment } from '#src/server/index.js'
-import { levelFolders } from '#src/storage/index.js'
+import { levelDirectories } from '#src/storage/index.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { BUCKET, ObjectStorage, missingObjectStorage } from '../../support/object-storage.js'
 import { quorateCommand } from '../../support/quorate-command.js'
@@ -36,14 +36,14 @@ for (let i = 0; i < WRITES; i++) await client.call('KV/Put', { key: Buffer.from(
 await waitFor(
   'the last write',
   async () => {
-    const { stdout } = await quorateCommand(workbench, ['backup', 'verify', '--from', archivers.folder])
+    const { stdout } = await quorateCommand(workbench, ['backup', 'verify', '--from', archivers.directory])
     return new RegExp(`to\\W+${WRITES + 1}\\b`).test(stdout)
   },
   { timeoutMs: 60_000 },
 )
 await archivers.stop()
-const [FULL, LOG] = readdirSync(archivers.folder).sort() as [string, string]
-const [full, log] = [FULL, LOG].map((name) => readFileSync(join(archivers.folder, name))) as [Buffer, Buffer]
+const [FULL, LOG] = readdirSync(archivers.directory).sort() as [string, string]
+const [full, log] = [FULL, LOG].map((name) => readFileSync(join(archivers.directory, name))) as [Buffer, Buffer]
 const WHOLE = { [FULL]: full, [LOG]: log }
 const HALF_ZEROED = { ...WHOLE, [LOG]: Buffer.from(log).fill(0, log.length >> 1) }
 const RESTORED = new RegExp(`^read the newest state.*"revision":${WRITES + 1},`)
@@ -58,7 +58,9 @@ interface Reading {
 
 /** Reads the archive once, as a member does, but without its pauses. Returns the last message. */
 const read = async (from: string, { flags = [], laterMs = HOUR_MS, meanwhile }: Reading = {}): Promise<string> => {
-  const { config } = mustRun({ argv: [`--data-dir=${workbench.folder()}`, `--quorate-restore-from=${from}`, ...flags] })
+  const { config } = mustRun({
+    argv: [`--data-dir=${workbench.directory()}`, `--quorate-restore-from=${from}`, ...flags],
+  })
   mkdirSync(config.memberDir)
   let changed: Promise<unknown> | undefined
   const clock = {
@@ -68,13 +70,13 @@ const read = async (from: string, { flags = [], laterMs = HOUR_MS, meanwhile }: 
   }
   const env = { clock, fs: nodeFileSystem(), logger: silentLogger, archives: async () => newestStates }
   let last = ''
-  const journal = {
+  const eventHistory = {
     did: (step: string, fields?: object) => void (last = `${step} ${JSON.stringify(fields)}`),
     waits: (_task: string, why: string | undefined) => void (last = why === undefined ? last : `waits: ${why}`),
   }
   const state = new FirstState(config, env as unknown as ServerEnvironment, {
-    journal,
-    stores: levelFolders(env.fs, config.memberDir, () => Promise.reject(new Error('reading needs no store'))),
+    eventHistory,
+    stores: levelDirectories(env.fs, config.memberDir, () => Promise.reject(new Error('reading needs no store'))),
     onProgress: () => undefined,
   })
   await state.read('begin a cluster')
@@ -103,7 +105,7 @@ const cases = async (t: Test, fresh: () => string, put: (at: string, files: File
     [HALF_ZEROED, /^waits: .*\.events is corrupt from byte \d+ on/],
   ]
   for (const [files, outcome] of table) t.match(await read(await made(files)), outcome, Object.keys(files).join())
-  t.match(await read(`${await made({ 'snapshot.db': full })}/snapshot.db`), /^waits: .*is (no folder|an object)/)
+  t.match(await read(`${await made({ 'snapshot.db': full })}/snapshot.db`), /^waits: .*is (no directory|an object)/)
 
   for (const files of [{}, { [FULL]: full }]) {
     const at = await made(files)
@@ -121,8 +123,8 @@ const putFiles = async (at: string, files: Files): Promise<void> => {
 }
 
 t.test('in a directory', async (t) => {
-  await cases(t, () => workbench.folder(), putFiles)
-  const volume = workbench.folder()
+  await cases(t, () => workbench.directory(), putFiles)
+  const volume = workbench.directory()
   mkdirSync(join(volume, 'lost+found'))
   t.match(await read(volume), /^the archive is empty/)
   await putFiles(volume, { 'lost+found/#12': full })
@@ -134,7 +136,7 @@ t.test('in a bucket', { skip: missingObjectStorage() }, async (t) => {
   const storage = await ObjectStorage.start(new Workbench(t))
   const before = process.env
   t.teardown(() => void (process.env = before))
-  process.env = { ...before, ...storage.environment(workbench.folder()) }
+  process.env = { ...before, ...storage.environment(workbench.directory()) }
   const send = async (method: string, url: string, body: Uint8Array | string = ''): Promise<void> => {
     const headers = { 'content-type': 'application/octet-stream' }
     const { ok } = await fetch(url.replace('s3:/', storage.url), { method, headers, body })
@@ -155,13 +157,16 @@ t.test('in a bucket', { skip: missingObjectStorage() }, async (t) => {
 
 t.test('logs the age, and waits above --quorate-restore-max-age', async (t) => {
   const flags = ['--quorate-restore-max-age=2h']
-  t.match(await read(archivers.folder, { flags }), /"complete-until":"\d{4}-.*Z","age":"1h\dm\d+s"/)
+  t.match(await read(archivers.directory, { flags }), /"complete-until":"\d{4}-.*Z","age":"1h\dm\d+s"/)
   const laterMs = 2 * HOUR_MS + 1000
-  t.match(await read(archivers.folder, { flags, laterMs }), /^waits: .* longer ago than --quorate-restore-max-age=2h/)
-  t.match(await read(workbench.folder(), { flags, laterMs }), /^the archive is empty/)
+  t.match(
+    await read(archivers.directory, { flags, laterMs }),
+    /^waits: .* longer ago than --quorate-restore-max-age=2h/,
+  )
+  t.match(await read(workbench.directory(), { flags, laterMs }), /^the archive is empty/)
 
   // An idle cluster: the archiver has confirmed two hours later that nothing is missing.
-  const idle = workbench.folder()
+  const idle = workbench.directory()
   const seen = encodeRecord(RecordKind.seen, Date.now() + 2 * HOUR_MS, encodeSeen(WRITES + 1))
   await putFiles(idle, { ...WHOLE, [LOG]: Buffer.concat([log, seen]) })
   const meanwhile = (): Promise<void> => putFiles(idle, { [LOG]: Buffer.concat([log, seen, seen]) })
@@ -170,8 +175,8 @@ t.test('logs the age, and waits above --quorate-restore-max-age', async (t) => {
 })
 
 t.test('backup restore warns of a corrupt end', async (t) => {
-  const from = workbench.folder()
+  const from = workbench.directory()
   await putFiles(from, HALF_ZEROED)
-  const args = ['backup', 'restore', '--from', from, '--output', join(workbench.folder(), 'restored.db')]
+  const args = ['backup', 'restore', '--from', from, '--output', join(workbench.directory(), 'restored.db')]
   t.match(await quorateCommand(workbench, args), { code: 0, stderr: /is corrupt from byte/ })
 })

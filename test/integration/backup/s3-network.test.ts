@@ -72,8 +72,8 @@ t.test('a bucket behind a proxy', { skip: missingObjectStorage() || missingOpens
   await new Promise<void>((resolve) => door.listen(0, '127.0.0.1', resolve))
   const { port } = door.address() as AddressInfo
 
-  const folder = workbench.folder()
-  const { AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, ...others } = storage.environment(folder)
+  const directory = workbench.directory()
+  const { AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, ...others } = storage.environment(directory)
   const environment: Record<string, string> = {
     ...Object.fromEntries(Object.entries(others).filter(([name]) => !/_proxy$/i.test(name))),
     AWS_ENDPOINT_URL_S3: `https://s3.test:${port}`,
@@ -103,9 +103,9 @@ t.test('a bucket behind a proxy', { skip: missingObjectStorage() || missingOpens
     const value = (): Buffer => Buffer.from(Uint32Array.from({ length: VALUE_BYTES / 4 }, () => random.uint32()).buffer)
     for (let i = 0; i < KEYS; i++) await client.call('KV/Put', { key: Buffer.from(`k${i}`), value: value() })
     // The credentials come over the same way.
-    writeFileSync(join(folder, 'token'), 'a token of the cluster')
+    writeFileSync(join(directory, 'token'), 'a token of the cluster')
     const role = {
-      AWS_WEB_IDENTITY_TOKEN_FILE: join(folder, 'token'),
+      AWS_WEB_IDENTITY_TOKEN_FILE: join(directory, 'token'),
       AWS_ROLE_ARN: 'arn:aws:iam::123456789012:role/backup',
     }
     const env = { ...environment, ...role }
@@ -118,7 +118,7 @@ t.test('a bucket behind a proxy', { skip: missingObjectStorage() || missingOpens
     })
     t.equal(refused, 1, 'the region is asked for once')
     await archivers.stop()
-    const dataDir = join(workbench.folder(), 'restored')
+    const dataDir = join(workbench.directory(), 'restored')
     const restored = await quorate(['backup', 'restore', '--from', place, '--data-dir', dataDir], env)
     t.match(restored, { code: 0, stdout: new RegExp(`^Restored revision ${KEYS + 1}, `) }, restored.stderr)
     const again = workbench.own(new GrpcClient((await workbench.start('quorate', { dataDir })).endpoint))

@@ -64,12 +64,12 @@ const setEnvironment = (environment: Readonly<Record<string, string>>): void => 
 t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
   const workbench = new Workbench(t)
   const storage = await ObjectStorage.start(workbench)
-  const folder = workbench.folder()
-  const environment = storage.environment(folder)
+  const directory = workbench.directory()
+  const environment = storage.environment(directory)
   setEnvironment(environment)
   // With a byte order mark, as an editor on Windows saves it. The client reads the file once.
   const config = ['\ufeff[default]', 'region = us-west-2', '', '[profile etcd-backup]', 'region=eu-north-1 ; near', '']
-  writeFileSync(join(folder, 'config'), config.join('\r\n'))
+  writeFileSync(join(directory, 'config'), config.join('\r\n'))
   let nowMs = Date.now()
   const open = async (prefix: string, { isWriter = false, bucket = BUCKET, region = 'eu-west-1' } = {}) => {
     const client = await connectS3({
@@ -81,7 +81,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     return new S3Store({
       bucket: workbench.own(new S3Bucket({ client, bucket, prefix, partBytes: PART_BYTES })),
       fs: nodeFileSystem(),
-      temporaryFolder: folder,
+      temporaryDirectory: directory,
       id: prefix,
       isWriter,
       memoryBytesMax: PART_BYTES,
@@ -172,10 +172,10 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     t.ok(content.equals(await readAll(store, FULL)))
     const stopped = AbortSignal.abort()
     await t.rejects(store.save(chunks(), async () => FULL, stopped))
-    t.same(readdirSync(folder), ['config'], 'nothing is left in the temporary folder')
+    t.same(readdirSync(directory), ['config'], 'nothing is left in the temporary directory')
   })
 
-  t.test('a temporary folder without room is named', async (t) => {
+  t.test('a temporary directory without room is named', async (t) => {
     const fs = nodeFileSystem()
     const write = () => Promise.reject(Object.assign(new Error('no space left on device'), { code: 'ENOSPC' }))
     const client = await connectS3({
@@ -187,14 +187,14 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     const store = new S3Store({
       bucket: workbench.own(new S3Bucket({ client, bucket: BUCKET, prefix: 'room' })),
       fs: { ...fs, open: async (path, mode) => Object.assign(await fs.open(path, mode), { write }) },
-      temporaryFolder: folder,
+      temporaryDirectory: directory,
       id: 'room',
       isWriter: true,
     })
     const chunks = async function* () {
       yield Buffer.from('x')
     }
-    const message = `${folder} has no room for a full snapshot; TMPDIR names another folder`
+    const message = `${directory} has no room for a full snapshot; TMPDIR names another directory`
     await t.rejects(
       store.save(chunks(), async () => FULL),
       { message },
@@ -277,7 +277,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     process.env.AWS_PROFILE = 'etcd-backup'
     const save = (key: string): void =>
       writeFileSync(
-        join(folder, 'credentials'),
+        join(directory, 'credentials'),
         `[etcd-backup]\naws_access_key_id = ${key}\naws_secret_access_key = s\naws_session_token = t\n`,
       )
     save('first')
@@ -290,8 +290,8 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
 
     setEnvironment(environment)
     delete process.env.AWS_ACCESS_KEY_ID
-    writeFileSync(join(folder, 'token'), 'a token of the cluster')
-    process.env.AWS_WEB_IDENTITY_TOKEN_FILE = join(folder, 'token')
+    writeFileSync(join(directory, 'token'), 'a token of the cluster')
+    process.env.AWS_WEB_IDENTITY_TOKEN_FILE = join(directory, 'token')
     process.env.AWS_ROLE_ARN = 'arn:aws:iam::123456789012:role/backup'
     t.match(await used(await open('x')), /^ASIA\w+ eu-west-1$/, 'a role for a service account')
   })
@@ -411,8 +411,8 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     const random = seededRandom(SEED)
     const model = new Model()
     const traffic = new Traffic(model, random, [workbench.own(new GrpcClient(server.endpoint))])
-    await run('sh', ['-euc', `systemctl() { :; }\n${settings.replaceAll('/etc/default', folder)}`])
-    const lines = readFileSync(join(folder, 'etcd-backup'), 'utf8').matchAll(/^(\w+)=(.*)$/gm)
+    await run('sh', ['-euc', `systemctl() { :; }\n${settings.replaceAll('/etc/default', directory)}`])
+    const lines = readFileSync(join(directory, 'etcd-backup'), 'utf8').matchAll(/^(\w+)=(.*)$/gm)
     const env = { ...environment, ...Object.fromEntries([...lines].map(([, name, value]) => [name!, value!])) }
     const { ETCDCTL_TO: place = '' } = env as Record<string, string>
     const [, bucket = '', prefix = ''] = /^s3:\/\/([^/]+)\/(.+)$/.exec(place) ?? []
@@ -444,7 +444,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
       const target = { kind: 'revision', revision } as const
       t.equal(await checkMoment(t, { model, archive, target, historyBytesMax: 1e9, seed: SEED }), revision)
     }
-    const output = join(workbench.folder(), 'restored.db')
+    const output = join(workbench.directory(), 'restored.db')
     const restored = await run(process.execPath, [PROGRAM, 'backup', 'restore', '--from', place, '--output', output], {
       env,
     })
@@ -454,7 +454,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     // Stops a restore while the store hangs.
     storage.hold = (line) => (line.includes('.events') ? new Promise(() => undefined) : undefined)
     storage.requests.length = 0
-    const other = join(workbench.folder(), 'other.db')
+    const other = join(workbench.directory(), 'other.db')
     const stuck = workbench.spawn(
       process.execPath,
       [PROGRAM, 'backup', 'restore', '--from', place, '--output', other],

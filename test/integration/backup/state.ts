@@ -6,13 +6,13 @@ import type { GrpcClient } from '../../support/grpc-client.js'
 import type { RangeResponse } from '../../support/messages.js'
 import type { ModelKey } from './model.js'
 
-export interface Moment {
+export interface PointInTime {
   readonly keys: ReadonlyMap<string, ModelKey>
   /** Leases with keys, and their granted TTLs in seconds. */
   readonly leases: ReadonlyMap<string, number>
 }
 
-export const stateText = ({ keys, leases }: Moment): string =>
+export const stateText = ({ keys, leases }: PointInTime): string =>
   [
     ...[...keys]
       .sort(([a], [b]) => (a < b ? -1 : 1))
@@ -23,7 +23,7 @@ export const stateText = ({ keys, leases }: Moment): string =>
 /** Reads rows like etcd: the last one of a key wins. */
 export const readState = async ({
   buckets,
-}: StoredState): Promise<Moment & { readonly leases: Map<string, number>; readonly idle: string[] }> => {
+}: StoredState): Promise<PointInTime & { readonly leases: Map<string, number>; readonly idle: string[] }> => {
   const keys = new Map<string, ModelKey>()
   const view = new KeyValueView()
   for await (const rows of buckets.find(({ name }) => name === 'key')!.rows()) {
@@ -59,7 +59,7 @@ export const readState = async ({
 const EVERYTHING = { key: Buffer.from([0]), range_end: Buffer.from([0]) }
 
 /** Reads the current state of a server. */
-export const askState = async (client: GrpcClient): Promise<Moment> => {
+export const askState = async (client: GrpcClient): Promise<PointInTime> => {
   const { kvs } = await client.call<RangeResponse>('KV/Range', EVERYTHING)
   const keys = new Map(
     kvs.map((kv): [string, ModelKey] => [

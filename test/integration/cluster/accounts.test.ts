@@ -94,7 +94,7 @@ t.test('all members agree after elections, restarts and snapshots', async (t) =>
 
 t.test('--quorate-root-password-file: a new cluster has the user root before it serves anybody', async (t) => {
   const workbench = new Workbench(t)
-  const path = join(workbench.folder(), 'password')
+  const path = join(workbench.directory(), 'password')
   writeFileSync(path, 'root\n')
   const flags = ['--bcrypt-cost=4', `--quorate-root-password-file=${path}`]
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags })
@@ -115,7 +115,7 @@ t.test(
   '--quorate-root-password-file: a member reports a file with another password until it is corrected',
   async (t) => {
     const workbench = new Workbench(t)
-    const path = join(workbench.folder(), 'password')
+    const path = join(workbench.directory(), 'password')
     writeFileSync(path, 'root')
     const flags = ['--bcrypt-cost=4', `--quorate-root-password-file=${path}`]
     const [member] = (await workbench.startCluster({ kind: 'quorate', size: 1, flags })).members as [ClusterMember]
@@ -139,7 +139,7 @@ t.test(
 
 t.test('--quorate-root-password-file: a cluster with users keeps them', async (t) => {
   const workbench = new Workbench(t)
-  const path = join(workbench.folder(), 'password')
+  const path = join(workbench.directory(), 'password')
   writeFileSync(path, 'secret')
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 1, flags: ['--bcrypt-cost=4'] })
   const [member] = cluster.members as [ClusterMember]
@@ -152,7 +152,7 @@ t.test('--quorate-root-password-file: a cluster with users keeps them', async (t
 
 t.test('--quorate-root-password-file: a restarted follower is ready once it serves, with root', async (t) => {
   const workbench = new Workbench(t)
-  const path = join(workbench.folder(), 'password')
+  const path = join(workbench.directory(), 'password')
   writeFileSync(path, 'root')
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags: ['--bcrypt-cost=4'] })
   const [leader, follower, away] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]

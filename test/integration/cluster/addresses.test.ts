@@ -46,7 +46,7 @@ t.test('members connect by socket file, IPv6 and several URLs', { skip: missingI
   const relay = async (port: number) => workbench.own(await forwarder(port, three.address.peer))
   const relays = [await relay(first), await relay(second)] as const
   const urls = new Map([
-    [one, [`unix://${join(workbench.folder(), 'peer.sock')}`]],
+    [one, [`unix://${join(workbench.directory(), 'peer.sock')}`]],
     // The zone of the loopback interface, as link-local addresses need one.
     [two, [`http://[::1%25${loopback}]:${two.address.peer}`]],
     [three, [`http://127.0.0.1:${first}`, `http://127.0.0.1:${second}`]],

@@ -61,7 +61,7 @@ t.test('discovers by SRV records', { skip: missingOwnNetwork() }, async (t) => {
   const workbench = new Workbench(t)
   const { [AUTO_RECORDS]: _later, ...services } = ZONE.services
   const network = await OwnNetwork.open(workbench, { ...ZONE, services })
-  const folder = workbench.folder()
+  const directory = workbench.directory()
   const run = (path: string, args: readonly string[], options?: ChildOptions): Child =>
     workbench.spawn(...network.command(path, args), options)
 
@@ -70,7 +70,7 @@ t.test('discovers by SRV records', { skip: missingOwnNetwork() }, async (t) => {
     const [name = ''] = host.split('.')
     return run(path, [
       ...firstArgs,
-      ...['--name', name, '--data-dir', join(folder, name)],
+      ...['--name', name, '--data-dir', join(directory, name)],
       ...[`--listen-peer-urls=http://${HOSTS[host]}:2380`, `--listen-client-urls=http://${HOSTS[host]}:2379`],
       ...[`--initial-advertise-peer-urls=http://${host}:2380`, `--advertise-client-urls=http://${host}:2379`],
       ...flags,
@@ -154,7 +154,7 @@ t.test('discovers by SRV records', { skip: missingOwnNetwork() }, async (t) => {
         return run(
           path,
           [
-            ...[...firstArgs, '--name', name, '--data-dir', join(folder, name), `--discovery-srv=${SECURE}`],
+            ...[...firstArgs, '--name', name, '--data-dir', join(directory, name), `--discovery-srv=${SECURE}`],
             ...[`--listen-peer-urls=https://${HOSTS[host]}:2380`, `--initial-advertise-peer-urls=https://${host}:2380`],
             ...[`--listen-client-urls=http://${HOSTS[host]}:2379`, `--advertise-client-urls=http://${host}:2379`],
             ...['--peer-cert-file', lab.path('peer.crt'), '--peer-key-file', lab.path('peer.key')],
@@ -197,7 +197,7 @@ t.test('discovers by SRV records', { skip: missingOwnNetwork() }, async (t) => {
 
   await t.test('useless records end the start like in etcd', async (t) => {
     const outcomeOf = async (kind: ServerKind, ...flags: string[]): Promise<unknown> => {
-      const child = member(kind, 'd.mixed.test', `--data-dir=${workbench.folder()}`, ...flags)
+      const child = member(kind, 'd.mixed.test', `--data-dir=${workbench.directory()}`, ...flags)
       const { code } = await child.exited
       const last = linesOf(child.stderr).find(({ level }) => level === 'fatal')
       // etcd 3.5 joins the reasons with semicolons, 3.7 with line breaks.

@@ -72,7 +72,7 @@ t.test('a removed member that is process 1 ends after `quorate leave`', { skip: 
   // The command waits for its password, as a slow hook waits for a response.
   const script = `exec 3<&0
     (${program} leave --endpoints=${client} --user=root --dial-timeout=1s --command-timeout=1s <&3; echo "ended by itself") &
-    exec ${program} --name=m2 --data-dir=${join(workbench.folder(), 'data')} --initial-cluster-state=existing \\
+    exec ${program} --name=m2 --data-dir=${join(workbench.directory(), 'data')} --initial-cluster-state=existing \\
       --initial-cluster=${cluster.initialCluster()},m2=${peer} --initial-advertise-peer-urls=${peer} \\
       --listen-peer-urls=${peer} --listen-client-urls=${client} --advertise-client-urls=${client}`
   const container = workbench.spawn('unshare', [...AS_PROCESS_ONE, 'sh', '-c', script])

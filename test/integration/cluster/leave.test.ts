@@ -110,7 +110,7 @@ t.test('the member of a pod leaves once its StatefulSet is scaled down', { skip:
   })
   const flags = ['--if-scaled-down', '--dial-timeout=60s', '--command-timeout=200s']
   const preStop = (): Promise<number> =>
-    runSubcommand('quorate leave', leaveCommand(lab.folder), [...flags, `--endpoints=${m2.endpoint}`])
+    runSubcommand('quorate leave', leaveCommand(lab.directory), [...flags, `--endpoints=${m2.endpoint}`])
   t.equal(await preStop(), 0)
   t.same(await namesAt(m1), ['m1', 'm2', 'm3'], 'a pod that restarts stays')
   // The hook outlasts a slow API server (5 s by default) and an unhealthy cluster (7 s, four attempts a second).

@@ -182,7 +182,7 @@ export class Operator {
   }
 
   #normalise(text: string): string {
-    const places = new Map<string, string>([[this.cluster.options.folder, '<folder>']])
+    const places = new Map<string, string>([[this.cluster.options.directory, '<directory>']])
     for (const { name, endpoint, address } of this.cluster.members) {
       places.set(endpoint, `<${name}>`)
       places.set(`127.0.0.1:${address.peer}`, `<peer ${name}>`)
@@ -195,7 +195,7 @@ export class Operator {
 
 /**
  * The server also enforces the deadline of a call, and may end it first: it resets the stream, which grpc-js reports as
- * cancelled, or returns the time-out itself.
+ * cancelled, or returns the timeout itself.
  */
 const endedByDeadline = <T>(outcome: Outcome<T>): Outcome<T> =>
   !outcome.ok &&

@@ -124,7 +124,7 @@ t.test('a member in state new keeps the others waiting until it starts in state 
   t.same(await memberList(one), cluster.initialCluster().split(','))
 })
 
-t.test('a member waits beside members of etcd, and says why', { skip: missing('etcd') }, async (t) => {
+t.test('a member waits beside etcd members, and says why', { skip: missing('etcd') }, async (t) => {
   const cluster = await makeCluster(t, 3)
   const [one, two, three] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
   for (const member of [one, two]) member.launch({ state: 'new', kind: 'reference' })

@@ -39,8 +39,8 @@ async function readsAndLogins(
   voter: ClusterMember,
   replica: ClusterMember,
 ): Promise<void> {
-  const accounts = ['user add root:r', 'user grant-role root root', 'user add ann:a', 'role add k']
-  for (const line of [...accounts, 'role grant-permission k read k', 'user grant-role ann k', 'auth enable'])
+  const authStore = ['user add root:r', 'user grant-role root root', 'user add ann:a', 'role add k']
+  for (const line of [...authStore, 'role grant-permission k read k', 'user grant-role ann k', 'auth enable'])
     t.notMatch(await ctl(voter, line), /^failed/, line)
   const watch = workbench.own(
     new EtcdctlSession(replica.endpoint, [...TIMEOUTS, '--user=ann:a', 'watch', 'k', '--rev=1']),
@@ -161,7 +161,7 @@ for (const [name, reason] of [
     const workbench = new Workbench(t)
     const program =
       name === RELEASE
-        ? ({ kind: 'quorate', mainPaths: [buildRelease(RELEASE, workbench.folder())] } as const)
+        ? ({ kind: 'quorate', mainPaths: [buildRelease(RELEASE, workbench.directory())] } as const)
         : ({ kind: 'reference', version: '3.7' } as const)
     const cluster = await workbench.startCluster({ ...program, size: 1, flags: ['--bcrypt-cost=4'] })
     const voter = cluster.members[0]!

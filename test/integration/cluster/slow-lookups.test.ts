@@ -21,11 +21,16 @@ t.test('members bootstrap and join although each lookup is slow', { skip: missin
     { hosts: HOSTS, services: {}, silentDomain: 'silent.test' },
     RESOLVER,
   )
-  const folder = workbench.folder()
+  const directory = workbench.directory()
   const [path, firstArgs] = serverCommand('quorate')
   const launch = (i: number): Child => {
     const flags = [
-      ...[`--name=m${i}`, `--data-dir=${join(folder, `m${i}`)}`, '--initial-cluster-state=auto', '--quorate-expect=1'],
+      ...[
+        `--name=m${i}`,
+        `--data-dir=${join(directory, `m${i}`)}`,
+        '--initial-cluster-state=auto',
+        '--quorate-expect=1',
+      ],
       // The third name does not exist.
       `--initial-cluster=${[0, 1, 2].map((other) => `m${other}=${urlOf(other)}`).join()}`,
       ...[`--initial-advertise-peer-urls=${urlOf(i)}`, `--listen-peer-urls=http://127.0.0.1${i}:2380`],

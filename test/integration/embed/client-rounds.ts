@@ -201,14 +201,15 @@ for (let pass = 1; pass <= PASSES; pass++) {
   if (pass !== WARM_PASSES && pass !== PASSES) continue
   // Leases that nobody revokes take their time. The session keeps a timer for each lock whose request got no response.
   await waitFor('end of what was opened', async () => isNoMore((left = await count()), atFirst, TOGETHER), {
-    ...{ timeoutMs: SETTLE_MS, intervalMs: 100 },
+    timeoutMs: SETTLE_MS,
+    intervalMs: 100,
     detail: () => JSON.stringify({ atFirst, left }),
   })
   // The log of the last process is in this heap, and may be long.
   await restart()
   await client.leases()
   await settle()
-  snapshots.push(writeHeapSnapshot(join(bench.folder(), 'heap.json')))
+  snapshots.push(writeHeapSnapshot(join(bench.directory(), 'heap.json')))
 }
 await shared.session.revoke()
 // The first count had one lease too.

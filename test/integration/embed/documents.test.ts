@@ -1,4 +1,4 @@
-// Runs every example of the pages about the client and about embedded servers, and that of the README, in a folder where
+// Runs every example of the pages about the client and about embedded servers, and that of the README, in a directory where
 // the package is installed, and compiles all of them as strict TypeScript. Where they name etcd's usual address, they get
 // that of a server of their own; nothing else is modified.
 import { execFile, spawnSync } from 'node:child_process'
@@ -63,26 +63,26 @@ t.test('the page has examples for every runner', async (t) => {
 const hasRunners = existsSync(join(INSTALLED, 'quorate'))
 const isOfNpm = (text: string): boolean => /from '(vitest|@jest)|^beforeAll/m.test(text)
 
-/** Installs the client's own package below `folder`, and returns the folder from which it is found. */
-const withClient = (folder: string): string => {
-  const inner = join(folder, 'program')
+/** Installs the client's own package below `directory`, and returns the directory from which it is found. */
+const withClient = (directory: string): string => {
+  const inner = join(directory, 'program')
   mkdirSync(join(inner, 'node_modules'), { recursive: true })
   symlinkSync(join(repositoryRoot, 'bundle/client'), join(inner, 'node_modules/quorate-client'))
   return inner
 }
 
-/** A new folder where this package is installed, and `others` of its own packages or those of the runners. */
-const folderWithPackage = (t: Test, others: 'runners' | readonly string[]): string => {
-  const folder = new Workbench(t).folder()
-  writeFileSync(join(folder, 'package.json'), '{ "type": "module" }')
-  if (others === 'runners') symlinkSync(INSTALLED, join(folder, 'node_modules'))
+/** A new directory where this package is installed, and `others` of its own packages or those of the runners. */
+const directoryWithPackage = (t: Test, others: 'runners' | readonly string[]): string => {
+  const directory = new Workbench(t).directory()
+  writeFileSync(join(directory, 'package.json'), '{ "type": "module" }')
+  if (others === 'runners') symlinkSync(INSTALLED, join(directory, 'node_modules'))
   else {
-    mkdirSync(join(folder, 'node_modules'))
-    symlinkSync(repositoryRoot, join(folder, 'node_modules/quorate'))
+    mkdirSync(join(directory, 'node_modules'))
+    symlinkSync(repositoryRoot, join(directory, 'node_modules/quorate'))
     for (const name of others)
-      symlinkSync(join(repositoryRoot, 'node_modules', name), join(folder, 'node_modules', name))
+      symlinkSync(join(repositoryRoot, 'node_modules', name), join(directory, 'node_modules', name))
   }
-  return folder
+  return directory
 }
 
 t.jobs = 3
@@ -90,15 +90,15 @@ t.jobs = 3
 const [settings = ''] = examplesOf('docs/node/embedding.md', 'json')
 for (const compiler of ['typescript', 'typescript-native']) {
   t.test(`all compile with ${compiler}`, { buffered: true }, async (t) => {
-    const folder = folderWithPackage(t, hasRunners ? 'runners' : ['@types', 'etcd3'])
-    writeFileSync(join(folder, 'tsconfig.json'), settings)
+    const directory = directoryWithPackage(t, hasRunners ? 'runners' : ['@types', 'etcd3'])
+    writeFileSync(join(directory, 'tsconfig.json'), settings)
     // The runners' packages have no `etcd3`.
     const isKnown = (text: string): boolean => (hasRunners ? !text.includes("from 'etcd3'") : !isOfNpm(text))
     const texts = scripts.filter(isKnown)
-    const inner = withClient(folder)
+    const inner = withClient(directory)
     for (const [i, text] of texts.entries()) writeFileSync(join(inner, `example-${i + 1}.mts`), text)
     const tsc = join(repositoryRoot, 'node_modules', compiler, 'bin/tsc')
-    const { stdout } = await run(process.execPath, [tsc, '--noEmit'], { cwd: folder, timeout: TIMEOUT_MS }).catch(
+    const { stdout } = await run(process.execPath, [tsc, '--noEmit'], { cwd: directory, timeout: TIMEOUT_MS }).catch(
       (error: { stdout: string }) => error,
     )
     t.equal(stdout, '')
@@ -109,12 +109,14 @@ for (const [i, text] of [...scripts, ...released].entries()) {
   const { name, file, command } = RUNNERS.find(({ uses }) => uses.test(text))!
   const skip = isOfNpm(text) && !hasRunners && `${name} is missing (scripts/test-runners.sh gets it)`
   t.test(`example ${i + 1} runs with ${name}`, { skip, buffered: true }, async (t) => {
-    const folder = isOfNpm(text) ? folderWithPackage(t, 'runners') : withClient(folderWithPackage(t, ['etcd3']))
+    const directory = isOfNpm(text)
+      ? directoryWithPackage(t, 'runners')
+      : withClient(directoryWithPackage(t, ['etcd3']))
     const etcd = text.includes(USUAL) ? await startEtcd() : undefined
     t.teardown(() => etcd?.close())
-    writeFileSync(join(folder, file), text.replaceAll(USUAL, etcd?.endpoint.replace('http://', '') ?? USUAL))
+    writeFileSync(join(directory, file), text.replaceAll(USUAL, etcd?.endpoint.replace('http://', '') ?? USUAL))
     const { stdout, stderr } = await run(process.execPath, command, {
-      cwd: folder,
+      cwd: directory,
       env: cleanEnvironment(),
       timeout: TIMEOUT_MS,
     })

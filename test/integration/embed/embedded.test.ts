@@ -25,7 +25,7 @@ t.test('one member in memory serves, loses its data, and leaves nothing open', a
   await next.close()
 })
 
-t.test('a folder keeps all data; a second server on it waits for the first to close', async (t) => {
+t.test('a directory keeps all data; a second server on it waits for the first to close', async (t) => {
   const dataDir = t.testdir()
   const first = await startEtcd({ dataDir })
   const client = new Etcd3({ hosts: first.endpoint })
@@ -78,7 +78,7 @@ t.test('refuses options that etcd refuses, and unknown ones', async (t) => {
   await t.rejects(startEtcd({ signal: stopped }), new Error('not now'))
 })
 
-t.test('a signal ends a start that waits for a folder, and has no effect after the server is closed', async (t) => {
+t.test('a signal ends a start that waits for a directory, and has no effect after the server is closed', async (t) => {
   const dataDir = t.testdir()
   const { signal } = new AbortController()
   const first = await startEtcd({ dataDir, signal })

@@ -63,8 +63,14 @@ export const everyday = (t: Test, subject: Subject): void => {
     const lease = await client.lease(60)
     const { revision } = await client.put('json', 'é', { lease })
     const expected = {
-      ...{ key: 'json', value: 'é', keyBytes: 'anNvbg==', valueBytes: 'w6k=' },
-      ...{ createRevision: revision, modRevision: revision, version: 1, lease: String(lease.id) },
+      key: 'json',
+      value: 'é',
+      keyBytes: 'anNvbg==',
+      valueBytes: 'w6k=',
+      createRevision: revision,
+      modRevision: revision,
+      version: 1,
+      lease: String(lease.id),
     }
     const inJson = (value: unknown): unknown => JSON.parse(JSON.stringify(value))
     t.same(inJson(await client.get('json')), expected)

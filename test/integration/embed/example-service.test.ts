@@ -1,4 +1,4 @@
-// The service in examples/ passes its own tests, in a folder where the package is installed.
+// The service in examples/ passes its own tests, in a directory where the package is installed.
 import { execFile } from 'node:child_process'
 import { cpSync, mkdirSync, symlinkSync } from 'node:fs'
 import { join } from 'node:path'
@@ -14,19 +14,23 @@ const TIMEOUT_MS = 60_000
 
 t.test('the example service', async (t) => {
   const workbench = new Workbench(t)
-  const folder = workbench.folder()
-  cpSync(join(repositoryRoot, 'examples/service'), folder, { recursive: true })
-  mkdirSync(join(folder, 'node_modules'))
-  symlinkSync(repositoryRoot, join(folder, 'node_modules/quorate'))
+  const directory = workbench.directory()
+  cpSync(join(repositoryRoot, 'examples/service'), directory, { recursive: true })
+  mkdirSync(join(directory, 'node_modules'))
+  symlinkSync(repositoryRoot, join(directory, 'node_modules/quorate'))
   const env = cleanEnvironment()
 
-  const { stdout } = await promisify(execFile)(process.execPath, ['--test'], { cwd: folder, env, timeout: TIMEOUT_MS })
+  const { stdout } = await promisify(execFile)(process.execPath, ['--test'], {
+    cwd: directory,
+    env,
+    timeout: TIMEOUT_MS,
+  })
   t.match(stdout, /pass 6\n[^]*fail 0\n/)
 
   const etcd = await startEtcd()
   t.teardown(() => etcd.close())
   const service = workbench.spawn(process.execPath, ['main.js'], {
-    cwd: folder,
+    cwd: directory,
     env: { ...env, ETCD: etcd.endpoint, NAME: 'a' },
   })
   await waitFor('the address', () => /answers at (.*)\n/.test(service.stdout) || !service.running)

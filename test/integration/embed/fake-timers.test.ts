@@ -34,7 +34,7 @@ console.log('done')
 
 t.test('fake timers', async (t) => {
   const workbench = new Workbench(t)
-  const file = join(workbench.folder(), 'program.mjs')
+  const file = join(workbench.directory(), 'program.mjs')
   writeFileSync(file, PROGRAM)
   const child = workbench.spawn(process.execPath, [file])
   const late = setTimeout(() => child.kill(), 20_000)

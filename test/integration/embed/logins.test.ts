@@ -35,7 +35,7 @@ t.setTimeout(300_000)
 for (const [name, server, skip] of SERVERS) {
   t.test(name, { skip }, async (t) => {
     const workbench = new Workbench(t)
-    const key = join(workbench.folder(), 'key')
+    const key = join(workbench.directory(), 'key')
     writeFileSync(key, 'a key of enough bytes for any of them')
     const flags = ['--bcrypt-cost=4', `--auth-token=jwt,sign-method=HS256,priv-key=${key}`]
     const { clientUrl } = (await workbench.startCluster({ ...server, size: 1, flags })).members[0]!

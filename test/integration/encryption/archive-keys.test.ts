@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import t from 'tap'
 import { seededRandom } from '#src/base/testing.js'
-import { FolderStore, SealedStore } from '#src/backup/archive/index.js'
+import { DirectoryStore, SealedStore } from '#src/backup/archive/index.js'
 import { prune } from '#src/backup/archive/archiver/prune.js'
 import { testKey } from '#src/storage/encryption/testing.js'
 import { silentLogger } from '#src/env/index.js'
@@ -18,23 +18,23 @@ import { Secrets, filesIn, keysFlag, logged } from './secrets.js'
 t.setTimeout(10 * 60_000)
 
 const workbench = new Workbench(t)
-const [secrets, folder] = [new Secrets(), workbench.folder()]
-const flag = keysFlag(folder, 'first')
+const [secrets, directory] = [new Secrets(), workbench.directory()]
+const flag = keysFlag(directory, 'first')
 const member = (await workbench.startCluster({ size: 1, flags: QUICK })).members[0]!
 const metrics = `127.0.0.1:${await freePort()}`
 const flags = [flag, '--full-every=1h', `--metrics-listen=${metrics}`]
 const archivers = new Archivers(workbench, member.endpoint, seededRandom(1), flags)
 const backup = (command: string, ...args: string[]) =>
-  quorateCommand(workbench, ['backup', command, `--from=${archivers.folder}`, ...args])
+  quorateCommand(workbench, ['backup', command, `--from=${archivers.directory}`, ...args])
 const restore = (keys: readonly string[], ...args: string[]) =>
-  backup('restore', keysFlag(workbench.folder(), ...keys), `--output=${join(folder, 'restored.db')}`, ...args)
+  backup('restore', keysFlag(workbench.directory(), ...keys), `--output=${join(directory, 'restored.db')}`, ...args)
 const wait = (what: string, condition: () => boolean | Promise<boolean>): Promise<unknown> =>
   waitFor(what, condition, { timeoutMs: 60_000, intervalMs: 50, detail: () => archivers.log })
 const metric = async (name: string): Promise<number> =>
   Number(
     new RegExp(`^quorate_backup_${name} (.*)`, 'm').exec(await (await fetch(`http://${metrics}/metrics`)).text())![1],
   )
-const fulls = (): string[] => filesIn(archivers.folder).filter((name) => /^full-.*\.db$/.test(name))
+const fulls = (): string[] => filesIn(archivers.directory).filter((name) => /^full-.*\.db$/.test(name))
 /** Waits for `count` full snapshots, then archives ten more revisions. */
 const goOn = async (count: number): Promise<void> => {
   await wait(`${count} full snapshots`, () => fulls().length === count)
@@ -45,11 +45,11 @@ const goOn = async (count: number): Promise<void> => {
 t.test('a running archiver takes a full snapshot, and reports what is locked', async (t) => {
   await archivers.following(archivers.start())
   await goOn(1)
-  keysFlag(folder, 'second', 'first')
+  keysFlag(directory, 'second', 'first')
   await logged(archivers, '["second","first"]')
   await goOn(1)
   t.equal(await metric('missing_key_until_timestamp_seconds'), 0)
-  keysFlag(folder, 'second')
+  keysFlag(directory, 'second')
   await goOn(2)
   await logged(archivers, 'cannot be restored without a key')
   t.match(archivers.log, /"warn".*cannot be restored without a key.*"from":"20.*"until":"20.*the key \\"first\\"/)
@@ -60,14 +60,14 @@ t.test('a running archiver takes a full snapshot, and reports what is locked', a
   t.match(await restore(['second', 'first'], '--to-revision=15'), { code: 0 }, 'the old key opens the old times')
   t.match(await restore(['first']), { code: 1, stderr: 'the key "second"' }, 'an older state is never the newest')
 
-  keysFlag(folder, 'second', 'first')
+  keysFlag(directory, 'second', 'first')
   await logged(archivers, 'opens the whole archive again')
   t.equal(await metric('missing_key_until_timestamp_seconds'), 0)
 })
 
 t.test('so does one that is started with such a file, once', async (t) => {
   await archivers.stop()
-  keysFlag(folder, 'third')
+  keysFlag(directory, 'third')
   archivers.start()
   await goOn(3)
   await archivers.stop()
@@ -86,14 +86,14 @@ t.test('so does one that is started with such a file, once', async (t) => {
   t.match(await backup('list', flag, '-w', 'json'), { code: 0, stdout: '"lastRevision":51', stderr: /is left out/ })
   await member.kill()
   member.wipe()
-  await member.start({ extra: [flag, `--quorate-restore-from=${archivers.folder}`] })
+  await member.start({ extra: [flag, `--quorate-restore-from=${archivers.directory}`] })
   t.same(await secrets.missingOn(member), [])
 })
 
 t.test('locked files stay as long as they would with their keys', async (t) => {
-  const names = filesIn(archivers.folder)
+  const names = filesIn(archivers.directory)
   const removedBy = (ids: readonly string[], nowMs: number): Promise<string[]> => {
-    const files = new FolderStore({ fs: nodeFileSystem(), path: archivers.folder })
+    const files = new DirectoryStore({ fs: nodeFileSystem(), path: archivers.directory })
     files.remove = async () => undefined
     const store = new SealedStore(
       files,

@@ -16,12 +16,12 @@ t.setTimeout(10 * 60_000)
 
 const workbench = new Workbench(t)
 const run = (...args: string[]): Promise<CommandResult> => quorateCommand(workbench, args)
-const [secrets, folder] = [new Secrets(), workbench.folder()]
-const flag = keysFlag(folder, 'old')
+const [secrets, directory] = [new Secrets(), workbench.directory()]
+const flag = keysFlag(directory, 'old')
 const member = (await workbench.startCluster({ size: 1, flags: [...QUICK, flag] })).members[0]!
 const archivers = new Archivers(workbench, member.endpoint, seededRandom(1), [flag, '--full-every=1h'])
-const from = `--from=${archivers.folder}`
-const snapshot = join(folder, 'snapshot.db')
+const from = `--from=${archivers.directory}`
+const snapshot = join(directory, 'snapshot.db')
 
 t.test('an archive goes on through a kill and a rotation', async (t) => {
   await secrets.addAccounts(member)
@@ -31,30 +31,36 @@ t.test('an archive goes on through a kill and a rotation', async (t) => {
   await secrets.put(member, 50)
   await archivers.kill()
   await archivers.following(archivers.start())
-  keysFlag(folder, 'new', 'old')
+  keysFlag(directory, 'new', 'old')
   await logged(archivers, '["new","old"]')
   await secrets.put(member, 50)
   const isWhole = async (): Promise<boolean> =>
     (await run('backup', 'list', from, flag, '-w', 'json')).stdout.includes('"lastRevision":401')
   await waitFor('the last revision', isWhole, { timeoutMs: 60_000 })
   await archivers.kill()
-  t.same(plainFiles(archivers.folder), [])
+  t.same(plainFiles(archivers.directory), [])
   t.match(await run('backup', 'verify', from, flag), { code: 0, stdout: 'encryption: ok (keys new old, plain none)' })
   t.match(await run('snapshot', 'save', '--endpoints', member.endpoint, snapshot), { code: 0 })
 })
 
 t.test('a missing key neither restores an older state nor continues the archive in plain', async (t) => {
-  const stamp = stampOf(archivers.folder)
-  const restored = await run('backup', 'restore', from, keysFlag(workbench.folder(), 'old'), `--output=${folder}/x`)
+  const stamp = stampOf(archivers.directory)
+  const restored = await run(
+    'backup',
+    'restore',
+    from,
+    keysFlag(workbench.directory(), 'old'),
+    `--output=${directory}/x`,
+  )
   t.match(restored, { code: 1, stderr: 'the key "new", which is not in the key file' })
-  const continued = await run('backup', 'run', '--endpoints', member.endpoint, '--to', archivers.folder)
+  const continued = await run('backup', 'run', '--endpoints', member.endpoint, '--to', archivers.directory)
   t.match(continued, { code: 1, stderr: 'no key file was given' })
-  t.same(stampOf(archivers.folder), stamp)
+  t.same(stampOf(archivers.directory), stamp)
 })
 
 t.test('damage is reported as damage', async (t) => {
-  const copy = workbench.folder()
-  cpSync(archivers.folder, copy, { recursive: true })
+  const copy = workbench.directory()
+  cpSync(archivers.directory, copy, { recursive: true })
   for (const path of filesIn(copy).map((name) => join(copy, name))) {
     writeFileSync(path, readFileSync(path).fill('damage', 40, 50))
   }
@@ -63,11 +69,11 @@ t.test('damage is reported as damage', async (t) => {
 })
 
 t.test('etcd reads a saved snapshot, and a decrypted one of the archive', { skip: missing('etcdutl') }, async (t) => {
-  const [full, copy] = [join(archivers.folder, filesIn(archivers.folder)[0]!), join(folder, 'full.db')]
+  const [full, copy] = [join(archivers.directory, filesIn(archivers.directory)[0]!), join(directory, 'full.db')]
   t.match(await run('snapshot', 'status', full), { code: 1, stderr: 'quorate decrypt' })
   await run('decrypt', flag, full, copy)
   for (const path of [snapshot, copy]) {
-    const args = ['snapshot', 'restore', path, '--data-dir', join(workbench.folder(), 'data')]
+    const args = ['snapshot', 'restore', path, '--data-dir', join(workbench.directory(), 'data')]
     t.match(await workbench.spawn(mustFindTool('etcdutl'), args).exited, { code: 0 })
   }
 })
@@ -86,7 +92,7 @@ for (const command of [['backup', 'restore', from], ['snapshot', 'restore', snap
       t.match(await run(...command, flag, `--data-dir=${dataDir}`, ...cluster), { code: 0 })
       t.same(plainFiles(dataDir), [])
     }
-    await member.start({ extra: command === undefined ? [`--quorate-restore-from=${archivers.folder}`] : [] })
+    await member.start({ extra: command === undefined ? [`--quorate-restore-from=${archivers.directory}`] : [] })
     t.same(await secrets.missingOn(member), [])
     await member.kill()
     t.same(plainFiles(dataDir), [])

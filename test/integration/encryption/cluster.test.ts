@@ -16,12 +16,12 @@ t.test('a wrong key is refused where damage is healed', async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.makeCluster({ size: 3, flags })
   const [plain, other, member] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
-  const [secrets, folder] = [new Secrets(), workbench.folder()]
-  const extra = [keysFlag(folder, 'a')]
+  const [secrets, directory] = [new Secrets(), workbench.directory()]
+  const extra = [keysFlag(directory, 'a')]
   for (const one of cluster.members) one.useFlags({ initialCluster: cluster.initialCluster() })
   await Promise.all([
     plain.start(),
-    other.start({ extra: [keysFlag(workbench.folder(), 'b')] }),
+    other.start({ extra: [keysFlag(workbench.directory(), 'b')] }),
     member.start({ extra }),
   ])
   await cluster.lead(other)
@@ -32,8 +32,8 @@ t.test('a wrong key is refused where damage is healed', async (t) => {
   const stamp = stampOf(member.dataDir)
   for (const [wrong, message] of [
     [[], /start this member with --quorate-encryption-keys/],
-    [[keysFlag(workbench.folder(), 'b')], /which is not in the key file/],
-    [[`--quorate-encryption-keys=${folder}/none`], /key file .*no such file/],
+    [[keysFlag(workbench.directory(), 'b')], /which is not in the key file/],
+    [[`--quorate-encryption-keys=${directory}/none`], /key file .*no such file/],
   ] as const) {
     await t.rejects(member.start({ extra: wrong }), message)
     t.match([member.log, await member.exited], [/missing or wrong encryption key/, { code: 1 }])
@@ -63,7 +63,7 @@ t.test("an encrypted member catches up by etcd's database", { skip: missing('etc
   const [etcd, secrets] = [cluster.members[0]!, new Secrets()]
   await secrets.put(etcd, 200)
   const member = await cluster.add(etcd, [etcd])
-  await member.start({ kind: 'quorate', extra: [keysFlag(workbench.folder(), 'a')] })
+  await member.start({ kind: 'quorate', extra: [keysFlag(workbench.directory(), 'a')] })
   await logged(member, 'applied snapshot')
   t.same(await secrets.missingOn(member), [])
   await member.terminate()

@@ -31,8 +31,10 @@ class Machine {
   readonly fs = new SimFileSystem({ random: seededRandom(1) })
   readonly catalogues: MemoryBackend[] = []
   readonly #options: DiskStoreOptions = {
-    ...{ fs: this.fs, clock: new HandClock({ turns: 'process' }), logger: silentLogger },
-    outlineOf: ({ value }) => Buffer.from(value.subarray(0, 20)),
+    fs: this.fs,
+    clock: new HandClock({ turns: 'process' }),
+    logger: silentLogger,
+    hintOf: ({ value }) => Buffer.from(value.subarray(0, 20)),
   }
   #acknowledged = 0
 
@@ -55,12 +57,12 @@ class Machine {
     return machine
   }
 
-  /** A file in the folder names its catalogue, which thus follows renames. */
-  readonly catalogue = async (folder: string): Promise<Backend> => {
-    if (!(await this.fs.exists(`${folder}/CURRENT`))) {
-      await writeWhole(this.fs, folder, 'CURRENT', String(this.catalogues.push(new MemoryBackend()) - 1))
+  /** A file in the directory names its catalogue, which thus follows renames. */
+  readonly catalogue = async (directory: string): Promise<Backend> => {
+    if (!(await this.fs.exists(`${directory}/CURRENT`))) {
+      await writeWhole(this.fs, directory, 'CURRENT', String(this.catalogues.push(new MemoryBackend()) - 1))
     }
-    return this.catalogues[Number(Buffer.from(this.fs.content(`${folder}/CURRENT`)))]!
+    return this.catalogues[Number(Buffer.from(this.fs.content(`${directory}/CURRENT`)))]!
   }
 
   /** Starts as a server does, checks all data, and writes more. */

@@ -19,7 +19,7 @@ const KILLS = Number(process.env.QUORATE_ENCRYPTION_KILLS ?? 2)
 t.test('a plain member is encrypted, and killed under load and rotation', async (t) => {
   const workbench = new Workbench(t)
   const member = (await workbench.startCluster({ size: 1, flags })).members[0]!
-  const [secrets, folder] = [new Secrets(), workbench.folder()]
+  const [secrets, directory] = [new Secrets(), workbench.directory()]
   await secrets.addAccounts(member)
   await secrets.put(member, 120)
   await logged(member, 'saved snapshot to disk')
@@ -29,7 +29,7 @@ t.test('a plain member is encrypted, and killed under load and rotation', async 
   for (const kind of ['.wal ', '.snap', '.val', '.idx', '.broken']) t.match(before, kind, `the search finds ${kind}`)
 
   for (let round = 0; round < KILLS; round++) {
-    await member.start({ extra: [keysFlag(folder, `k${round}`, `k${round - 1}`)] })
+    await member.start({ extra: [keysFlag(directory, `k${round}`, `k${round - 1}`)] })
     t.same(await secrets.missingOn(member), [])
     const enough = secrets.keys.length + 150
     const load = secrets.put(member, Infinity).catch(() => undefined)
@@ -50,7 +50,7 @@ t.test('a plain member is encrypted, and killed under load and rotation', async 
   t.same(plainFiles(member.dataDir), [])
   const verify = ['verify', '--data-dir', member.dataDir]
   t.match(await quorateCommand(workbench, verify), { code: 1, stdout: /^$/, stderr: /no key file was given/ })
-  t.match(await quorateCommand(workbench, [...verify, keysFlag(folder, `k${KILLS - 1}`)]), {
+  t.match(await quorateCommand(workbench, [...verify, keysFlag(directory, `k${KILLS - 1}`)]), {
     code: 0,
     stdout: /store: ok.*\nencryption: ok \(keys k\d+ k\d+, converted yes\)/,
   })
@@ -58,7 +58,7 @@ t.test('a plain member is encrypted, and killed under load and rotation', async 
 
 t.test('the rotation of docs/operating/encryption.md', { skip: missing('openssl') }, async (t) => {
   const workbench = new Workbench(t)
-  const [secrets, cwd] = [new Secrets(), workbench.folder()]
+  const [secrets, cwd] = [new Secrets(), workbench.directory()]
   const keys = join(cwd, 'keys')
   const run = (script: string): unknown => execFileSync('sh', ['-ec', script], { cwd })
   run(example('docs/operating/encryption.md', '(umask 077; echo'))
@@ -89,7 +89,7 @@ t.test('the rotation of docs/operating/encryption.md', { skip: missing('openssl'
 t.test('a log or a store without its keyring is refused', async (t) => {
   const workbench = new Workbench(t)
   const member = (await workbench.makeCluster({ size: 1, flags })).members[0]!
-  await member.start({ extra: [keysFlag(workbench.folder(), 'a')] })
+  await member.start({ extra: [keysFlag(workbench.directory(), 'a')] })
   await member.terminate()
   for (const [names, message] of [
     [['keyring', 'keyring.copy'], /keyring.copy are missing or damaged/],
@@ -107,7 +107,7 @@ t.test("etcd's data is encrypted, and etcd refuses the result", { skip: missing(
   const workbench = new Workbench(t)
   const member = (await workbench.startCluster({ size: 1, kind: 'reference', flags: QUICK })).members[0]!
   const { dataDir } = member
-  const [secrets, flag] = [new Secrets(), keysFlag(workbench.folder(), 'a')]
+  const [secrets, flag] = [new Secrets(), keysFlag(workbench.directory(), 'a')]
   await secrets.put(member, 50)
   await member.terminate()
   const original = readFileSync(join(dataDir, 'member/snap/db'))
@@ -122,7 +122,7 @@ t.test("etcd's data is encrypted, and etcd refuses the result", { skip: missing(
   })
   t.same(plainFiles(dataDir), [])
 
-  const copy = join(workbench.folder(), 'copy')
+  const copy = join(workbench.directory(), 'copy')
   await quorateCommand(workbench, ['decrypt', flag, '--data-dir', dataDir, join(dataDir, 'member/etcd'), copy])
   t.ok(original.equals(readFileSync(join(copy, 'member/snap/db'))), 'the original is kept')
 

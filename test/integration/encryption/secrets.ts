@@ -13,27 +13,29 @@ const random = seededRandom()
 /** Part of every key, value, user name and role name. Compression leaves its first use in a block readable. */
 export const SECRET = 'Zq7xW3jK'
 
-/** Replaces the key file in `folder`, and returns the flag that names it. */
-export const keysFlag = (folder: string, ...ids: readonly string[]): string => {
-  const path = join(folder, 'keys')
+/** Replaces the key file in `directory`, and returns the flag that names it. */
+export const keysFlag = (directory: string, ...ids: readonly string[]): string => {
+  const path = join(directory, 'keys')
   writeFileSync(`${path}.new`, keyFileText(...ids.map((id) => testKey(id))))
   renameSync(`${path}.new`, path)
   return `--quorate-encryption-keys=${path}`
 }
 
-export const filesIn = (folder: string): string[] =>
-  (readdirSync(folder, { recursive: true }) as string[]).filter((name) => statSync(join(folder, name)).isFile()).sort()
+export const filesIn = (directory: string): string[] =>
+  (readdirSync(directory, { recursive: true }) as string[])
+    .filter((name) => statSync(join(directory, name)).isFile())
+    .sort()
 
 /** Like `grep -rl`, for the secret and for the membership in log and `.snap` files. */
-export const plainFiles = (folder: string): string[] =>
-  filesIn(folder).filter((name) => {
-    const bytes = readFileSync(join(folder, name))
+export const plainFiles = (directory: string): string[] =>
+  filesIn(directory).filter((name) => {
+    const bytes = readFileSync(join(directory, name))
     return bytes.includes(SECRET) || bytes.includes('peerURLs')
   })
 
-/** Changes with every write to a file in the folder. */
-export const stampOf = (folder: string): string[] =>
-  filesIn(folder).map((name) => `${name} ${statSync(join(folder, name)).mtimeMs}`)
+/** Changes with every write to a file in the directory. */
+export const stampOf = (directory: string): string[] =>
+  filesIn(directory).map((name) => `${name} ${statSync(join(directory, name)).mtimeMs}`)
 
 export const logged = (process: { readonly log: string }, text: string): Promise<unknown> =>
   waitFor(text, () => process.log.includes(text), { timeoutMs: 60_000, detail: () => process.log.slice(-4000) })

@@ -134,7 +134,7 @@ const coordination = [
   call('election/resign', {}),
 ]
 
-const accounts = [
+const authStore = [
   call('auth/status'),
   call('auth/enable'),
   call('auth/disable'),
@@ -207,5 +207,5 @@ const mistakes = [
 
 export const CALLS: readonly GatewayCall[] = [
   ...[...writes, ...reads, ...transactions, ...leases, ...cluster, ...maintenance, ...deletions],
-  ...[...coordination, ...accounts, ...mistakes],
+  ...[...coordination, ...authStore, ...mistakes],
 ]

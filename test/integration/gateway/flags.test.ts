@@ -72,7 +72,9 @@ t.test('applies ports, hosts, origins and certificates', { skip: missingOpenssl 
   t.equal(await offer(socket, { Origin: 'http://other.example:80' }), 101, 'as in etcd')
 
   const as = (name: string): object => ({
-    ...{ ca: lab.read('ca.crt'), cert: lab.read(`${name}.crt`), key: lab.read(`${name}.key`) },
+    ca: lab.read('ca.crt'),
+    cert: lab.read(`${name}.crt`),
+    key: lab.read(`${name}.key`),
   })
   const list = `${https}/v3/auth/user/list`
   t.equal((await post(list, {}, as('client'))).status, 200)

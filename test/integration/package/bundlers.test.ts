@@ -36,7 +36,7 @@ interface Bundler {
   readonly name: string
   readonly program: string
   readonly output: string
-  /** Runs in a folder with `main.js`. */
+  /** Runs in a directory with `main.js`. */
   readonly source: string
 }
 
@@ -77,15 +77,15 @@ t.test('bundlers', async (t) => {
   t.teardown(() => etcd.close())
   for (const { name, program, output, source } of BUNDLERS) {
     t.test(name, { skip: missing(name) }, async (t) => {
-      const folder = new Workbench(t).folder()
-      mkdirSync(join(folder, 'node_modules'))
-      symlinkSync(repositoryRoot, join(folder, 'node_modules/quorate'))
-      writeFileSync(join(folder, 'package.json'), '{ "type": "module" }')
-      writeFileSync(join(folder, 'main.js'), program)
-      writeFileSync(join(folder, 'bundle.mjs'), source)
-      await node(folder, 'bundle.mjs')
-      const alone = new Workbench(t).folder()
-      cpSync(join(folder, output), join(alone, output))
+      const directory = new Workbench(t).directory()
+      mkdirSync(join(directory, 'node_modules'))
+      symlinkSync(repositoryRoot, join(directory, 'node_modules/quorate'))
+      writeFileSync(join(directory, 'package.json'), '{ "type": "module" }')
+      writeFileSync(join(directory, 'main.js'), program)
+      writeFileSync(join(directory, 'bundle.mjs'), source)
+      await node(directory, 'bundle.mjs')
+      const alone = new Workbench(t).directory()
+      cpSync(join(directory, output), join(alone, output))
       t.equal(await node(alone, output, etcd.endpoint), PRINTED)
       const { size } = statSync(join(alone, output))
       t.ok(size < (name === 'webpack' ? UNMINIFIED_SIZE_MAX : SIZE_MAX), `${size} bytes`)
@@ -93,51 +93,55 @@ t.test('bundlers', async (t) => {
   }
 
   t.test('a package of its own', async (t) => {
-    const folder = new Workbench(t).folder()
-    await packed(t, folder)
+    const directory = new Workbench(t).directory()
+    await packed(t, directory)
     for (const [file, text] of [
       ['main.mjs', PROGRAM],
       ['main.cjs', SCRIPT.replace(/^import (.*) from (.*)$/m, 'const $1 = require($2)')],
     ] as const) {
-      writeFileSync(join(folder, file), text.replace('quorate/client', 'quorate-client'))
-      t.equal(await node(folder, file, etcd.endpoint), PRINTED, file)
+      writeFileSync(join(directory, file), text.replace('quorate/client', 'quorate-client'))
+      t.equal(await node(directory, file, etcd.endpoint), PRINTED, file)
     }
     const first = examplesOf('docs/node/client.md', 'js')[0]!
-    writeFileSync(join(folder, 'first.mjs'), first.replace('127.0.0.1:2379', etcd.endpoint))
-    t.equal(await node(folder, 'first.mjs'), 'hello\n', 'the first example of the manual needs only what it installs')
+    writeFileSync(join(directory, 'first.mjs'), first.replace('127.0.0.1:2379', etcd.endpoint))
+    t.equal(
+      await node(directory, 'first.mjs'),
+      'hello\n',
+      'the first example of the manual needs only what it installs',
+    )
 
     for (const [file, load] of [
       ['uncaught.mjs', "import { connect } from 'quorate-client'"],
       ['uncaught.cjs', "const { connect } = require('quorate-client')"],
     ] as const) {
       const call = "connect({ endpoints: process.argv[2] }).then((client) => client.put('a', '1', { lease: 5n }))"
-      writeFileSync(join(folder, file), `${load}\n${call}`)
-      const stderr = await node(folder, file, etcd.endpoint).catch((error: { stderr: string }) => error.stderr)
+      writeFileSync(join(directory, file), `${load}\n${call}`)
+      const stderr = await node(directory, file, etcd.endpoint).catch((error: { stderr: string }) => error.stderr)
       t.match(stderr, /^.*\n.* new EtcdError\(.*\n *\^\n[^]*requested lease not found[^]*LinkedClient\.put/, file)
     }
   })
 })
 
-/** Unpacks what `npm pack` makes into the folder's `node_modules`. */
-const packed = async (t: Test, folder: string): Promise<void> => {
+/** Unpacks what `npm pack` makes into the directory's `node_modules`. */
+const packed = async (t: Test, directory: string): Promise<void> => {
   const source = join(repositoryRoot, 'bundle/client')
-  const archive = execFileSync('npm', ['pack', source, '--silent'], { cwd: folder, encoding: 'utf8' }).trim()
+  const archive = execFileSync('npm', ['pack', source, '--silent'], { cwd: directory, encoding: 'utf8' }).trim()
   t.equal(example('docs/node/client.md', 'npm install').trim(), `npm install ./${archive}`)
-  execFileSync('tar', ['xf', archive], { cwd: folder })
-  mkdirSync(join(folder, 'node_modules'))
-  cpSync(join(folder, 'package'), join(folder, 'node_modules/quorate-client'), { recursive: true })
-  const files = readdirSync(join(folder, 'package')).sort()
+  execFileSync('tar', ['xf', archive], { cwd: directory })
+  mkdirSync(join(directory, 'node_modules'))
+  cpSync(join(directory, 'package'), join(directory, 'node_modules/quorate-client'), { recursive: true })
+  const files = readdirSync(join(directory, 'package')).sort()
   const pages = ['README.md', 'from-etcd3.md']
   t.same(
     files,
     [...pages, 'LICENSE', 'THIRD-PARTY-LICENSES.txt', 'index.cjs', 'index.js', 'package.json', 'types'].sort(),
   )
   for (const page of pages) {
-    const text = readFileSync(join(folder, 'package', page), 'utf8')
+    const text = readFileSync(join(directory, 'package', page), 'utf8')
     const absent = (text.match(/[\w/-]+\.md\b/g) ?? []).filter((name) => !files.includes(name))
     t.same(absent, [], `${page} refers only to pages of the package`)
     t.notMatch(text, /from 'quorate\/client'/)
   }
-  const manifest = JSON.parse(readFileSync(join(folder, 'package/package.json'), 'utf8')) as Record<string, unknown>
+  const manifest = JSON.parse(readFileSync(join(directory, 'package/package.json'), 'utf8')) as Record<string, unknown>
   t.notOk('dependencies' in manifest)
 }

@@ -1,4 +1,4 @@
-// Tests the package as users get it: built by `npm pack` from the sources alone, and installed into an empty folder.
+// Tests the package as users get it: built by `npm pack` from the sources alone, and installed into an empty directory.
 import { execFileSync, spawnSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -27,15 +27,15 @@ const npmEnvironment = Object.fromEntries(
 const npm = (cwd: string, ...args: string[]) =>
   spawnSync('npm', args, { cwd, encoding: 'utf8', env: npmEnvironment, timeout: NPM_TIMEOUT_MS })
 
-/** Copies the sources known to git to a new folder, beside the installed development packages. */
-const copySources = (folder: string): void => {
+/** Copies the sources known to git to a new directory, beside the installed development packages. */
+const copySources = (directory: string): void => {
   const files = execFileSync('git', ['ls-files', '-z', '-co', '--exclude-standard'], { cwd: repositoryRoot })
   for (const file of files.toString().split('\0')) {
     if (file === '' || !existsSync(join(repositoryRoot, file))) continue
-    mkdirSync(dirname(join(folder, file)), { recursive: true })
-    cpSync(join(repositoryRoot, file), join(folder, file))
+    mkdirSync(dirname(join(directory, file)), { recursive: true })
+    cpSync(join(repositoryRoot, file), join(directory, file))
   }
-  symlinkSync(join(repositoryRoot, 'node_modules'), join(folder, 'node_modules'))
+  symlinkSync(join(repositoryRoot, 'node_modules'), join(directory, 'node_modules'))
 }
 
 const skip =
@@ -46,14 +46,14 @@ t.test('README and docs/node/embedding.md install the same', async (t) => t.same
 
 t.test('packed from the sources and installed without scripts, `etcd` serves etcdctl', { skip }, async (t) => {
   const workbench = new Workbench(t)
-  const sources = workbench.folder()
+  const sources = workbench.directory()
   copySources(sources)
   const packed = npm(sources, 'pack', '--silent')
   t.equal(packed.status, 0, packed.stderr)
   const archive = packed.stdout.trim()
 
   await t.test('pnpm, which refuses install scripts of dependencies, adds it', { skip: missing('pnpm') }, async (t) => {
-    const cwd = workbench.folder()
+    const cwd = workbench.directory()
     writeFileSync(join(cwd, 'package.json'), '{ "private": true }')
     const args = ['add', join(sources, archive), '--store-dir', join(cwd, 'store')]
     const options = { cwd, encoding: 'utf8', env: npmEnvironment, timeout: NPM_TIMEOUT_MS } as const
@@ -63,27 +63,31 @@ t.test('packed from the sources and installed without scripts, `etcd` serves etc
     t.match(spawnSync(process.execPath, ['-e', program], options), { status: 0, stderr: /^$/ })
   })
 
-  const folder = workbench.folder()
-  writeFileSync(join(folder, 'package.json'), '{ "private": true }')
-  cpSync(join(sources, archive), join(folder, archive))
+  const directory = workbench.directory()
+  writeFileSync(join(directory, 'package.json'), '{ "private": true }')
+  cpSync(join(sources, archive), join(directory, archive))
   const [, ...install] = wordsOf(INSTALL)
-  const installed = npm(folder, ...install, '--prefer-offline', '--ignore-scripts')
-  rmSync(join(folder, archive))
+  const installed = npm(directory, ...install, '--prefer-offline', '--ignore-scripts')
+  rmSync(join(directory, archive))
   if (installed.status !== 0 && UNREACHABLE.test(installed.stderr)) {
     await t.test('runs the programs of users', { skip: 'the npm registry cannot be reached' }, async () => undefined)
     return
   }
   t.equal(installed.status, 0, installed.stderr)
-  t.notOk(existsSync(join(folder, 'node_modules/@grpc')), 'packages inside the program are not installed again')
-  const product = join(folder, 'node_modules/quorate')
+  t.notOk(existsSync(join(directory, 'node_modules/@grpc')), 'packages inside the program are not installed again')
+  const product = join(directory, 'node_modules/quorate')
   t.match(readFileSync(join(product, 'bundle/THIRD-PARTY-LICENSES.txt'), 'utf8'), /@grpc\/grpc-js .*\(Apache-2\.0\)/)
   t.same(
-    readdirSync(join(folder, 'node_modules/.bin')).filter((name) => /^(etcd|quorate)$/.test(name)),
+    readdirSync(join(directory, 'node_modules/.bin')).filter((name) => /^(etcd|quorate)$/.test(name)),
     ['etcd', 'quorate'],
   )
   t.ok(existsSync(join(product, 'deploy/etcd-backup.service')), 'docs/operating/backup.md installs it from there')
   const [npx = '', ...program] = wordsOf(START)
-  const { stdout } = spawnSync(npx, [...program, '--version'], { cwd: folder, encoding: 'utf8', env: npmEnvironment })
+  const { stdout } = spawnSync(npx, [...program, '--version'], {
+    cwd: directory,
+    encoding: 'utf8',
+    env: npmEnvironment,
+  })
   t.match(stdout, /^etcd Version: /)
 
   const [client, peer] = [await freePort(), await freePort()]
@@ -93,7 +97,7 @@ t.test('packed from the sources and installed without scripts, `etcd` serves etc
     process.execPath,
     [
       ...[
-        join(folder, 'node_modules/.bin/etcd'),
+        join(directory, 'node_modules/.bin/etcd'),
         '--listen-client-urls',
         clientUrl,
         '--advertise-client-urls',
@@ -103,23 +107,23 @@ t.test('packed from the sources and installed without scripts, `etcd` serves etc
       ...['--initial-cluster', `default=${peerUrl}`],
     ],
     // With a separate home, which keeps the compiled code.
-    { cwd: folder, env: { ...cleanEnvironment(), HOME: folder, XDG_CACHE_HOME: '' } },
+    { cwd: directory, env: { ...cleanEnvironment(), HOME: directory, XDG_CACHE_HOME: '' } },
   )
   await waitFor('the ready line', () => server.stderr.includes(READY_LINE) || !server.running, { timeoutMs: 30_000 })
   t.equal((await etcdctl(`127.0.0.1:${client}`, ['put', 'greeting', 'hello'])).stdout, 'OK\n', server.stderr)
   t.equal((await etcdctl(`127.0.0.1:${client}`, ['get', 'greeting'])).stdout, 'greeting\nhello\n')
   t.match(server.stderr, /"caller":"server\/start-report\.ts:\d+"/, 'lines of the log name the sources')
   t.same(await server.terminate(), { code: null, signal: 'SIGTERM' })
-  const added = readdirSync(folder).filter((name) => !/^(node_modules|package(-lock)?\.json)$/.test(name))
+  const added = readdirSync(directory).filter((name) => !/^(node_modules|package(-lock)?\.json)$/.test(name))
   t.match(added.sort().join(), /^(\.cache,)?default\.etcd$/)
-  await testPrograms(t, folder)
+  await testPrograms(t, directory)
 })
 
 t.test('a copy without the built program explains how to get it', async (t) => {
-  const folder = new Workbench(t).folder()
-  cpSync(join(repositoryRoot, 'bin'), join(folder, 'bin'), { recursive: true })
-  writeFileSync(join(folder, 'package.json'), '{ "type": "module", "engines": { "node": ">=20" } }')
-  const { status, stderr } = spawnSync(process.execPath, [join(folder, 'bin/quorate.js')], { encoding: 'utf8' })
+  const directory = new Workbench(t).directory()
+  cpSync(join(repositoryRoot, 'bin'), join(directory, 'bin'), { recursive: true })
+  writeFileSync(join(directory, 'package.json'), '{ "type": "module", "engines": { "node": ">=20" } }')
+  const { status, stderr } = spawnSync(process.execPath, [join(directory, 'bin/quorate.js')], { encoding: 'utf8' })
   t.equal(status, 1)
   t.match(stderr, /--ignore-scripts=false/)
 })

@@ -33,18 +33,18 @@ t.test('Node.js 12 can read what runs first', async (t) => {
 })
 
 t.test('a Node.js that is too old gets one line', async (t) => {
-  const folder = new Workbench(t).folder()
-  cpSync(join(repositoryRoot, 'bin'), join(folder, 'bin'), { recursive: true })
+  const directory = new Workbench(t).directory()
+  cpSync(join(repositoryRoot, 'bin'), join(directory, 'bin'), { recursive: true })
   const { scripts } = JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')) as {
     scripts: Record<string, string>
   }
-  writeFileSync(join(folder, 'package.json'), '{ "type": "module", "engines": { "node": ">=99" } }')
+  writeFileSync(join(directory, 'package.json'), '{ "type": "module", "engines": { "node": ">=99" } }')
   const commands = [
     ['bin/quorate.js'],
     ...['start', 'test', 'prepare'].map((name) => scripts[name]!.split(' ').slice(1)),
   ]
   for (const words of commands) {
-    const { status, stdout, stderr } = spawnSync(process.execPath, words, { cwd: folder, encoding: 'utf8' })
+    const { status, stdout, stderr } = spawnSync(process.execPath, words, { cwd: directory, encoding: 'utf8' })
     t.equal(stderr, `quorate needs Node.js 99 or newer. This is Node.js ${process.versions.node}.\n`, words.join(' '))
     t.same([status, stdout], [1, ''])
   }

@@ -1,4 +1,4 @@
-// Programs of users in a folder with the installed package: a test, types, CommonJS.
+// Programs of users in a directory with the installed package: a test, types, CommonJS.
 import { execFile } from 'node:child_process'
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -108,16 +108,20 @@ startEtcd().then(async (etcd) => {
 })
 `
 
-/** `folder` has the package in its `node_modules`. */
-export async function testPrograms(t: Test, folder: string): Promise<void> {
+/** `directory` has the package in its `node_modules`. */
+export async function testPrograms(t: Test, directory: string): Promise<void> {
   for (const name of ['etcd3', '@types']) {
-    symlinkSync(join(repositoryRoot, 'node_modules', name), join(folder, 'node_modules', name))
+    symlinkSync(join(repositoryRoot, 'node_modules', name), join(directory, 'node_modules', name))
   }
   const node = async (...args: string[]): Promise<string> => {
-    const { stdout } = await run(process.execPath, args, { cwd: folder, env: cleanEnvironment(), timeout: TIMEOUT_MS })
+    const { stdout } = await run(process.execPath, args, {
+      cwd: directory,
+      env: cleanEnvironment(),
+      timeout: TIMEOUT_MS,
+    })
     return stdout
   }
-  const write = (name: string, text: string): void => writeFileSync(join(folder, name), text)
+  const write = (name: string, text: string): void => writeFileSync(join(directory, name), text)
 
   await t.test('runs a test with its own server, which ends by itself', { skip: false }, async (t) => {
     write('a.test.mjs', TEST)
@@ -125,7 +129,7 @@ export async function testPrograms(t: Test, folder: string): Promise<void> {
   })
 
   await t.test('resolves types', { skip: false }, async (t) => {
-    mkdirSync(join(folder, 'types'))
+    mkdirSync(join(directory, 'types'))
     write('types/program.mts', TYPES)
     write('types/commonjs.cts', COMMONJS_TYPES)
     const strict = { strict: true, exactOptionalPropertyTypes: true, noUncheckedIndexedAccess: true }

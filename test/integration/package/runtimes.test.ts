@@ -51,11 +51,11 @@ for (const [name, args] of Object.entries(RUNTIMES)) {
       lab?.certificate('ca', 'server')
       const tls = lab && { certFile: lab.path('server.crt'), keyFile: lab.path('server.key') }
       const etcd = workbench.own(await startEtcd(tls && { ...tls, listenClientUrls: 'https://127.0.0.1:0' }))
-      const cwd = workbench.folder()
+      const cwd = workbench.directory()
       cpSync(join(repositoryRoot, 'bundle/client'), join(cwd, 'node_modules/quorate-client'), { recursive: true })
       writeFileSync(join(cwd, 'package.json'), '{ "dependencies": { "quorate-client": "*" } }')
       writeFileSync(join(cwd, 'main.mjs'), PROGRAM)
-      // Caches stay in the test's folder, and neither runtime contacts its makers.
+      // Caches stay in the test's directory, and neither runtime contacts its makers.
       const env = { ...cleanEnvironment(), HOME: cwd, DENO_DIR: cwd, DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }
       const all = [...args, 'main.mjs', etcd.endpoint, ...(lab === undefined ? [] : [lab.path('ca.crt')])]
       const { stdout } = await run(mustFindTool(name), all, { cwd, env, timeout: 60_000 })

@@ -79,7 +79,7 @@ t.test('SRV records name the endpoints', { skip: missingOwnNetwork() }, async (t
   const network = await OwnNetwork.open(workbench, { services, hosts: { 'm.x.test': '127.0.0.1' } })
   const [program, first] = serverCommand('quorate')
   const start = (words: string) =>
-    workbench.spawn(...network.command(program, [...first, ...words.split(' ')]), { cwd: workbench.folder() })
+    workbench.spawn(...network.command(program, [...first, ...words.split(' ')]), { cwd: workbench.directory() })
   start('--listen-client-urls=http://127.0.0.1:4001 --advertise-client-urls=http://127.0.0.1:4001')
   const proxy = start(
     'grpc-proxy start --discovery-srv=x.test --discovery-srv-name=a --insecure-discovery --resolver-prefix=p --resolver-ttl=60',

@@ -48,7 +48,7 @@ export async function spawnProxy(
   const [program, first] = serverCommand(kind, '3.7')
   const own = [`--listen-addr=${endpoint}`, `--advertise-client-url=${endpoint}`, `--endpoints=${endpoints}`]
   const child = workbench.spawn(program, [...first, 'grpc-proxy', 'start', ...own, ...flags], {
-    cwd: workbench.folder(),
+    cwd: workbench.directory(),
     ...(env && { env }),
   })
   return { child, endpoint }

@@ -14,14 +14,14 @@ import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 const workbench = new Workbench(t)
-const folder = workbench.folder()
+const directory = workbench.directory()
 /** Debian has etcdctl 3.4. */
 const VERSION = findTool('etcdctl') === undefined && findTool('etcdctl', '3.4') !== undefined ? '3.4' : '3.5'
 const skip = missing('openssl', `etcdctl ${VERSION}`)
 
 const start = async (flags: readonly string[]): Promise<Child> => {
   const [path, firstArgs] = serverCommand(subjectKind)
-  const server = workbench.spawn(path, [...firstArgs, ...flags], { cwd: folder })
+  const server = workbench.spawn(path, [...firstArgs, ...flags], { cwd: directory })
   await waitFor('the server', () => server.stderr.includes(READY_LINE) || !server.running, {
     timeoutMs: 30_000,
     detail: () => server.stderr.slice(-4000),
@@ -31,7 +31,9 @@ const start = async (flags: readonly string[]): Promise<Child> => {
 
 /** Runs etcdctl in the server's working directory and returns its standard output. */
 const etcdctl = async (endpoint: string, ...args: string[]): Promise<string> => {
-  const child = workbench.spawn(mustFindTool('etcdctl', VERSION), [`--endpoints=${endpoint}`, ...args], { cwd: folder })
+  const child = workbench.spawn(mustFindTool('etcdctl', VERSION), [`--endpoints=${endpoint}`, ...args], {
+    cwd: directory,
+  })
   const { code } = await child.exited
   return code === 0 ? child.stdout : child.stderr
 }
@@ -58,7 +60,7 @@ t.test('serves one member on addresses of every kind', { skip }, async (t) => {
   const ipv6 = missingIpv6 === false ? [`http://[::1]:${plain}`, `https://[::1]:${both}`] : []
   const urls = [
     ...[`http://127.0.0.1:${both}`, `https://127.0.0.1:${both}`, `http://localhost:${plain}`],
-    ...[`unix://${folder}/plain%20one.sock`, 'unix://localhost:2379', `unixs://${folder}/secure.sock`],
+    ...[`unix://${directory}/plain%20one.sock`, 'unix://localhost:2379', `unixs://${directory}/secure.sock`],
     ...ipv6,
   ]
   const flags = [
@@ -67,7 +69,7 @@ t.test('serves one member on addresses of every kind', { skip }, async (t) => {
     ...['--key-file', lab.path('server.key'), '--listen-metrics-urls', `http://127.0.0.1:${metrics},unix://metrics:1`],
   ]
   const server = await start(flags)
-  const files = ['plain one.sock', 'localhost:2379', 'secure.sock', 'metrics:1'].map((name) => join(folder, name))
+  const files = ['plain one.sock', 'localhost:2379', 'secure.sock', 'metrics:1'].map((name) => join(directory, name))
   t.same(files.filter(existsSync), files)
 
   await t.test('etcdctl reaches each address', async (t) => {
@@ -87,8 +89,8 @@ t.test('serves one member on addresses of every kind', { skip }, async (t) => {
   })
   await t.test('HTTP pages are served on them too', async (t) => {
     t.equal(await page({ host: '127.0.0.1', port: metrics }, '/health'), 200)
-    t.equal(await page({ socketPath: join(folder, 'metrics:1') }, '/metrics'), 200)
-    t.equal(await page({ socketPath: join(folder, 'localhost:2379') }, '/version'), 200)
+    t.equal(await page({ socketPath: join(directory, 'metrics:1') }, '/metrics'), 200)
+    t.equal(await page({ socketPath: join(directory, 'localhost:2379') }, '/version'), 200)
   })
   await t.test('does not take over a socket in use, and leaves nothing open after a failed start', async (t) => {
     const [port, otherPeer] = [await freePort(), await freePort()]
@@ -99,7 +101,7 @@ t.test('serves one member on addresses of every kind', { skip }, async (t) => {
     t.match(await second.exited, { code: 1 })
     t.match(second.stderr, 'listen unix localhost:2379: bind: address already in use')
     t.same(
-      [await isListening(port), await isListening(otherPeer), existsSync(join(folder, 'free'))],
+      [await isListening(port), await isListening(otherPeer), existsSync(join(directory, 'free'))],
       [false, false, false],
     )
     t.match(await etcdctl('unix://localhost:2379', 'get', 'k', '--keys-only'), 'k')

@@ -80,7 +80,7 @@ t.test('a full disk', { skip: missingMachines('etcdctl', 'curl') }, async (t) =>
 
 for (const scheme of ['unix', 'tcp']) {
   t.test(`a reader on ${scheme} that is absent, stalls and reconnects`, async (t) => {
-    const [path, port] = [`${workbench.folder()}/s`, await freePort()]
+    const [path, port] = [`${workbench.directory()}/s`, await freePort()]
     const output = scheme === 'unix' ? `unix://${path}` : `tcp://127.0.0.1:${port}`
     const { server, put, drained, overflow, mustAddUp } = await start({
       flags: [`--quorate-audit-output=${output}`, SMALL],
@@ -110,14 +110,14 @@ for (const scheme of ['unix', 'tcp']) {
 }
 
 t.test('rotation, a deleted file, and a crash that tears a line', async (t) => {
-  const folder = workbench.folder()
-  const audit = new AuditFile(folder)
+  const directory = workbench.directory()
+  const audit = new AuditFile(directory)
   const flags = [audit.flag, '--quorate-audit-rotation={"maxsize":1,"compress":true}', '--backend-batch-interval=1h']
   const { server, client, put, drained } = await start({ flags })
   rmSync(audit.path)
   await put('x')
   for (let i = 0; i < 40; i++) await Promise.all(Array.from({ length: 20 }, () => put(LONG)))
-  await waitFor('rotated files', () => readdirSync(folder).filter((name) => name.endsWith('.gz')).length >= 2)
+  await waitFor('rotated files', () => readdirSync(directory).filter((name) => name.endsWith('.gz')).length >= 2)
   await client.call('KV/DeleteRange', { key: Buffer.from('x') })
   await drained()
   await server.kill()
@@ -132,7 +132,7 @@ t.test('rotation, a deleted file, and a crash that tears a line', async (t) => {
 })
 
 t.test('refused calls without a login do not rotate a deletion away', async (t) => {
-  const audit = new AuditFile(workbench.folder())
+  const audit = new AuditFile(workbench.directory())
   const flags = [audit.flag, '--quorate-audit-rotation={"maxsize":1,"maxbackups":1}', '--bcrypt-cost=4']
   const { server, client, put, metric } = await start({ flags })
   const key = 'k'.repeat(5000)
@@ -159,18 +159,18 @@ t.test('refused calls without a login do not rotate a deletion away', async (t) 
 })
 
 t.test('bad input is refused with its cause', async (t) => {
-  const folder = workbench.folder()
-  symlinkSync('other', `${folder}/link`)
+  const directory = workbench.directory()
+  symlinkSync('other', `${directory}/link`)
   for (const [path, cause] of [
     ['none/a.log', /open the audit log.*ENOENT/],
     ['link', /not a regular file/],
   ] as const) {
-    await t.rejects(workbench.start('quorate', { flags: [`--quorate-audit-output=${folder}/${path}`] }), cause)
+    await t.rejects(workbench.start('quorate', { flags: [`--quorate-audit-output=${directory}/${path}`] }), cause)
   }
   for (const [args, stderr] of [
     [[], /name the audit file/],
-    [[folder], /is a directory/],
-    [[`${folder}/none`], /none: no such file/],
+    [[directory], /is a directory/],
+    [[`${directory}/none`], /none: no such file/],
     [['--since=yesterday'], /must be a moment/],
     [['--since=1h', '--until=2h'], /is after/],
     [['--escaped', '--key=%4'], /two hex digits/],

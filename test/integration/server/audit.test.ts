@@ -31,7 +31,7 @@ const brief = ({ call, via, user, outcome, keys = [], deleted = [] }: AuditLine)
 
 t.test('one member', async (t) => {
   const workbench = new Workbench(t)
-  const audit = new AuditFile(workbench.folder())
+  const audit = new AuditFile(workbench.directory())
   const flags = [audit.flag, '--quorate-audit-kinds=all', '--bcrypt-cost=4', '--election-timeout=500']
   const server = await workbench.start('quorate', { flags })
   const client = workbench.own(new GrpcClient(server.endpoint))
@@ -206,7 +206,7 @@ t.test('one member', async (t) => {
 
 t.test('an embedded server logs the chosen kinds, prefixes and share of reads', async (t) => {
   const workbench = new Workbench(t)
-  const audit = new AuditFile(workbench.folder())
+  const audit = new AuditFile(workbench.directory())
   const etcd = await startEtcd({
     quorateAuditOutput: audit.path,
     quorateAuditKinds: ['write', 'read'],
@@ -240,14 +240,14 @@ t.test(
   { skip: missingOpenssl || missing('curl') },
   async (t) => {
     const workbench = new Workbench(t)
-    const audit = new AuditFile(workbench.folder())
+    const audit = new AuditFile(workbench.directory())
     const lab = workbench.own(new CertificateLab())
     const cluster = await startSecureCluster(workbench, lab, { size: 1, flags: [audit.flag, '--bcrypt-cost=4'] })
     const { client, clientUrl } = cluster.members[0]!
     await client.call('KV/Range', { key: bytes('k') })
     const tls = ['--cacert', 'ca.crt', '--cert', 'client.crt', '--key', 'client.key']
     execFileSync('curl', ['-s', '--noproxy', '*', ...tls, '-d', '{"key":"aw=="}', `${clientUrl}/v3/kv/put`], {
-      cwd: lab.folder,
+      cwd: lab.directory,
     })
     t.match(await audit.next(1), [{ call: 'Put', via: 'gateway', certificate: 'client', agent: /^curl/ }])
     await client.call('Auth/UserAdd', { name: 'root', password: SECRET })
@@ -258,9 +258,9 @@ t.test(
   },
 )
 
-t.test('beside a member of etcd', { skip: missing('etcd') }, async (t) => {
+t.test('beside an etcd member', { skip: missing('etcd') }, async (t) => {
   const workbench = new Workbench(t)
-  const audit = new AuditFile(workbench.folder())
+  const audit = new AuditFile(workbench.directory())
   const cluster = await workbench.makeCluster({ size: 2, kind: 'reference', flags: ['--bcrypt-cost=4'] })
   const [ours, other] = [cluster.members[0]!, cluster.members[1]!]
   const initialCluster = cluster.initialCluster()

@@ -21,7 +21,7 @@ vm.Script = class extends vm.Script {
 
 function install(t: Test) {
   const workbench = new Workbench(t)
-  const root = workbench.folder()
+  const root = workbench.directory()
   for (const name of ['bin', 'bundle', 'package.json'])
     cpSync(join(repositoryRoot, name), join(root, name), { recursive: true })
   symlinkSync(join(repositoryRoot, 'node_modules'), join(root, 'node_modules'))
@@ -79,7 +79,7 @@ t.test('starts at the same time leave one whole file; a damaged or foreign one i
   t.equal(files().length, 2, 'no temporary file stays')
 })
 
-t.test('the step of the Dockerfile gives code to a user without a cache folder', async (t) => {
+t.test('the step of the Dockerfile gives code to a user without a cache directory', async (t) => {
   const { root, program, run, start } = install(t)
   const homeless = { HOME: '', XDG_CACHE_HOME: '' }
   t.equal(await start(homeless), 'compiled')

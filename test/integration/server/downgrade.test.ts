@@ -30,7 +30,7 @@ const answersOf = async ({ endpoint }: Server, minor: number): Promise<string[]>
   for (const version of ['', 'x', '3', `${target}.1.2`, `3.${minor}`, `3.${minor - 2}`, `4.1`, target, `${target}.9`]) {
     answers.push(await ask('VALIDATE', version))
   }
-  // etcd 3.5 answers a valid one after seven seconds, with a time-out.
+  // etcd 3.5 answers a valid one after seven seconds, with a timeout.
   for (const version of ['', `3.${minor}`, `3.${minor - 2}`]) answers.push(await ask('ENABLE', version))
   return [...answers, await ask(7, target)]
 }

@@ -160,9 +160,9 @@ t.test('without the JSON gateway its paths do not exist', async (t) => {
   t.match(await fetchText(`${server.url}/v3/kv/range`), { status: 404, body: '404 page not found\n' })
 })
 
-t.test('uses a separate folder for the log', async (t) => {
+t.test('uses a separate directory for the log', async (t) => {
   const workbench = new Workbench(t)
-  const walDir = join(workbench.folder(), 'wal')
+  const walDir = join(workbench.directory(), 'wal')
   const server = await workbench.start('quorate', { flags: ['--wal-dir', walDir] })
   t.ok(existsSync(walDir))
   t.notOk(existsSync(join(server.options.dataDir, 'member/wal')))

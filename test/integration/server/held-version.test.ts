@@ -1,5 +1,5 @@
-// A cluster version that is held for members of etcd: it outlives restarts, other members take this server for that version, and
-// `downgrade cancel` raises it. test/compat/beside-etcd has the members of etcd that make quorate hold one.
+// A cluster version that is held for etcd members: it outlives restarts, other members take this server for that version, and
+// `downgrade cancel` raises it. test/compat/beside-etcd has the etcd members that make quorate hold one.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -9,7 +9,7 @@ import { Workbench } from '../../support/workbench.js'
 
 t.test('keeps its cluster version over restarts until the operator raises it', async (t) => {
   const workbench = new Workbench(t)
-  const dataDir = join(workbench.folder(), 'data')
+  const dataDir = join(workbench.directory(), 'data')
   const server = await workbench.start('quorate', { dataDir })
   const client = workbench.own(new GrpcClient(server.endpoint))
   const change = async (action: string, version = ''): Promise<string> =>

@@ -51,10 +51,10 @@ t.test('each listens where it is told', { skip: !existsSync('/proc/net/tcp') && 
   for (const [command, flags] of Object.entries(LISTENERS)) {
     const addresses = await Promise.all(Object.keys(flags).map(async () => `127.0.0.1:${await freePort()}`))
     const args = Object.entries(flags).map(([name, prefix], i) => `--${name}=${prefix}${addresses[i]}`)
-    const folder = join(workbench.folder(), 'data')
-    if (command === '') args.push(`--data-dir=${folder}`, `--advertise-client-urls=${URL}${addresses[0]}`)
+    const directory = join(workbench.directory(), 'data')
+    if (command === '') args.push(`--data-dir=${directory}`, `--advertise-client-urls=${URL}${addresses[0]}`)
     else args.unshift(...command.split(' '), `--endpoints=${endpoint}`)
-    if (command === 'backup run') args.push(`--to=${folder}`)
+    if (command === 'backup run') args.push(`--to=${directory}`)
     const [program, first] = serverCommand('quorate')
     const child = workbench.spawn(program, [...first, ...args])
     await waitFor(`listeners of ${command}`, () => listenersOf(child.pid).length >= addresses.length, {
@@ -82,7 +82,7 @@ t.test('the table has every flag for a listener that the help of any command nam
 
 t.test('the archiver refuses an address without a valid port', async (t) => {
   for (const address of ['127.0.0.1', '127.0.0.1:', '127.0.0.1:http', '127.0.0.1:65536']) {
-    const args = ['backup', 'run', `--to=${workbench.folder()}`, `--endpoints=127.0.0.1:${await freePort()}`]
+    const args = ['backup', 'run', `--to=${workbench.directory()}`, `--endpoints=127.0.0.1:${await freePort()}`]
     const result = await quorateCommand(workbench, [...args, `--metrics-listen=${address}`])
     t.match(result, { code: 128, stderr: /--metrics-listen: address 127\S+ (invalid|missing) port/ }, address)
   }

@@ -49,7 +49,7 @@ for (const [name, end] of ENDS) {
       `--advertise-client-urls=http://127.0.0.1:${client}`,
     ]
     const flags = [
-      `--data-dir=${join(new Workbench(t).folder(), 'data')}`,
+      `--data-dir=${join(new Workbench(t).directory(), 'data')}`,
       ...urls,
       `--listen-peer-urls=http://127.0.0.1:${peer}`,
     ]

@@ -24,8 +24,8 @@ const TOO_LONG = '400 13 malformed grpc-timeout: transport: timeout string is to
 const NO_UNIT = '400 13 malformed grpc-timeout: transport: timeout unit is not recognized: '
 const NO_NUMBER = '400 13 malformed grpc-timeout: strconv.ParseUint: parsing '
 const LATE = '200 4 context deadline exceeded'
-const hosts = (authorities: number): string =>
-  `400 13 num values of :authority: ${authorities}, num values of host: 2, both must only have 1 value as per HTTP/2 spec`
+const hosts = (cas: number): string =>
+  `400 13 num values of :authority: ${cas}, num values of host: 2, both must only have 1 value as per HTTP/2 spec`
 const notPost = (method: string): string =>
   `405 13 Received a HEADERS frame with :method "${method}" which should be POST`
 const badContent = (type: string): string => `415 3 invalid gRPC request content-type "${type}"`
@@ -128,7 +128,7 @@ export const ODD_CASES: readonly OddCase[] = [
     added: [['content-type', 'text/plain']],
     answer: badContent('text/plain'),
   },
-  // Time-outs.
+  // Timeouts.
   ...each('served', 'grpc-timeout', '5S', '12345678S', '99999999H'),
   ...each(LATE, 'grpc-timeout', '0S', '0n', '1n', '00000000H'),
   ...['', 'S', '1'].flatMap((value) => each(`${TOO_SHORT}"${value}"`, 'grpc-timeout', value)),

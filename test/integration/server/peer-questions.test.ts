@@ -1,4 +1,4 @@
-// Questions between members, asked as members of etcd ask them: quorate's peer port has to answer like etcd's, and quorate's own
+// Questions between members, asked as etcd members ask them: quorate's peer port has to answer like etcd's, and quorate's own
 // questions have to read the answers of both alike.
 import t, { type Test } from 'tap'
 import { type LeaseId, clusterId, leaseId, memberId } from '#src/base/index.js'
@@ -45,7 +45,9 @@ async function seen(ask: Ask, ids: { learner: string; voter: string }, [method, 
   const text = isFound ? leaseText(answer.bytes) : answer.bytes.toString('latin1')
   const steady = text.replaceAll(ids.learner, 'LEARNER').replace(/127.0.0.1:\d{4,5}"\]}/, 'CLIENT}')
   return {
-    ...{ method, path, status: answer.status },
+    method,
+    path,
+    status: answer.status,
     // Members come in the order of their ids, and that of the learner is another one each time.
     body: steady.replace(/^\[({.*}),({.*})\]/, (_, one: string, other: string) => `[${[one, other].sort().join()}]`),
     type: answer.headers['content-type'],

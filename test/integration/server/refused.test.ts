@@ -90,7 +90,7 @@ t.test('an impossible start ends with one fatal line and code 1', async (t) => {
   ]
   await Promise.all(
     cases.map(async ([flags, expected]) => {
-      const dataDir = join(workbench.folder(), 'data')
+      const dataDir = join(workbench.directory(), 'data')
       const { exit, lines } = await run(workbench, ['--data-dir', dataDir, ...(await listenFlags()), ...flags])
       t.same(exit, { code: 1, signal: null }, flags.join(' '))
       t.equal(lines.filter(({ level }) => level === 'fatal').length, 1)
@@ -109,7 +109,7 @@ t.test('a problem with the disk or the ports ends the start', async (t) => {
   const port = typeof address === 'object' ? (address?.port ?? 0) : 0
   const inUse = `listen tcp 127.0.0.1:${port}: bind: address already in use`
   const withEntries = (...names: string[]): string => {
-    const dataDir = join(workbench.folder(), 'data')
+    const dataDir = join(workbench.directory(), 'data')
     for (const name of names) {
       const path = join(dataDir, name)
       mkdirSync(join(path, '..'), { recursive: true, mode: 0o700 })
@@ -118,7 +118,7 @@ t.test('a problem with the disk or the ports ends the start', async (t) => {
     }
     return dataDir
   }
-  const longPath = join(workbench.folder(), 's'.repeat(100))
+  const longPath = join(workbench.directory(), 's'.repeat(100))
   const pathCut = `listen unix ${longPath}: bind: invalid argument`
   const cases: [string, string[], number, Partial<Line>][] = [
     [withEntries(), ['--listen-client-urls', `unix://${longPath}`], 1, { msg: 'discovery failed', error: pathCut }],
@@ -159,8 +159,8 @@ t.test('a problem with the disk or the ports ends the start', async (t) => {
 
 t.test('refuses a start without the previous --wal-dir, and creates no log', async (t) => {
   const workbench = new Workbench(t)
-  const dataDir = join(workbench.folder(), 'data')
-  const flags = ['--wal-dir', join(workbench.folder(), 'wal')]
+  const dataDir = join(workbench.directory(), 'data')
+  const flags = ['--wal-dir', join(workbench.directory(), 'wal')]
   const server = await workbench.start('quorate', { dataDir, flags })
   // Stop it gracefully, so that the store has the state: until the last line of a start, a signal ends the process at
   // once.
@@ -179,11 +179,11 @@ t.test('refuses a start without the previous --wal-dir, and creates no log', asy
 
 t.test('a --wal-dir without a log is refused where member/wal has one, which is named', async (t) => {
   const workbench = new Workbench(t)
-  const dataDir = join(workbench.folder(), 'data')
+  const dataDir = join(workbench.directory(), 'data')
   const server = await workbench.start('quorate', { dataDir })
   await waitFor('the last line', () => server.log.includes('"successfully notified init daemon"'))
   await server.terminate()
-  const walDir = join(workbench.folder(), 'wal')
+  const walDir = join(workbench.directory(), 'wal')
   const { lines } = await run(workbench, ['--data-dir', dataDir, '--wal-dir', walDir, ...(await listenFlags())])
   const advice = `there is one in ${dataDir}/member/wal: start without --wal-dir, or move its files to ${walDir} first`
   t.match(lines.at(-1), { level: 'fatal', error: new RegExp(`no log in ${walDir}; ${advice}$`) })
@@ -199,7 +199,7 @@ t.test('a wrong command names the right one, and all of them are in the help', a
   const program = (...words: string[]) =>
     spawnSync(process.execPath, [join(repositoryRoot, 'bin/quorate.js'), ...words], {
       encoding: 'utf8',
-      cwd: workbench.folder(),
+      cwd: workbench.directory(),
     })
   for (const [words, near] of [
     ['snapsho', 'quorate snapshot'],
@@ -220,7 +220,7 @@ t.test('a wrong command names the right one, and all of them are in the help', a
 
 t.test('a log output that cannot be opened is an error in the flags', async (t) => {
   const workbench = new Workbench(t)
-  const target = join(workbench.folder(), 'none/log')
+  const target = join(workbench.directory(), 'none/log')
   const { exit, lines } = await run(workbench, ['--log-outputs', target])
   t.same(exit, { code: 1, signal: null })
   t.match(lines.at(-1), {
@@ -231,7 +231,7 @@ t.test('a log output that cannot be opened is an error in the flags', async (t) 
 
 t.test('a restart ignores the flags for a new cluster', async (t) => {
   const workbench = new Workbench(t)
-  const dataDir = join(workbench.folder(), 'data')
+  const dataDir = join(workbench.directory(), 'data')
   const first = await workbench.start('quorate', { dataDir })
   await first.kill()
   const second = await workbench.start('quorate', {

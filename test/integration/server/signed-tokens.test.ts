@@ -15,7 +15,7 @@ const OLD = 'INVALID_ARGUMENT: etcdserver: revision of auth store is old'
 
 t.test('a signed token is valid while its auth revision is current', async (t) => {
   const workbench = new Workbench(t)
-  const key = join(workbench.folder(), 'key')
+  const key = join(workbench.directory(), 'key')
   writeFileSync(key, 'a key of enough bytes for any of them')
   const flags = ['--bcrypt-cost=4', `--auth-token=jwt,sign-method=HS256,priv-key=${key}`]
   const { endpoint } = await workbench.start('quorate', { flags })
@@ -63,7 +63,7 @@ const KINDS: readonly (readonly [method: string, request: object])[] = [
 
 t.test('a signed token of another history, as etcd judges it', async (t) => {
   const workbench = new Workbench(t)
-  const key = join(workbench.folder(), 'key')
+  const key = join(workbench.directory(), 'key')
   writeFileSync(key, 'a key of enough bytes for any of them')
   const flags = ['--bcrypt-cost=4', `--auth-token=jwt,sign-method=HS256,priv-key=${key}`]
   const signed = (revision: number): string => {

@@ -24,7 +24,7 @@ async function etcdDirectory(
   keyBytes: number,
   valueBytes: number,
 ): Promise<string> {
-  const dataDir = workbench.folder()
+  const dataDir = workbench.directory()
   const value = Buffer.alloc(valueBytes, 'v')
   const database = await databaseOf({
     key: Array.from({ length: keys }, (_, i) => ({
@@ -66,8 +66,8 @@ const stepsIn = (text: string, pattern: RegExp): string =>
 const PLANNED = /^\d+\. ([a-z ]+):/gm
 const TAKEN = /"step":"([a-z ]+)"/g
 
-const bytesIn = (folder: string): number =>
-  filesIn(folder).reduce((sum, name) => sum + statSync(join(folder, name)).size, 0)
+const bytesIn = (directory: string): number =>
+  filesIn(directory).reduce((sum, name) => sum + statSync(join(directory, name)).size, 0)
 
 for (const [shape, keys, keyBytes, valueBytes] of [
   ['long keys', 30_000, 200, 8],
@@ -79,7 +79,7 @@ for (const [shape, keys, keyBytes, valueBytes] of [
     const keptBytes = bytesIn(dataDir)
     for (const [flags, expected] of [
       [[], 'import, open'],
-      [[keysFlag(workbench.folder(), 'a')], 'create keyring, encrypt, open'],
+      [[keysFlag(workbench.directory(), 'a')], 'create keyring, encrypt, open'],
     ] as const) {
       const before = stampOf(dataDir)
       const { stdout, code } = await plan(workbench, dataDir, flags)
@@ -99,7 +99,7 @@ for (const [shape, keys, keyBytes, valueBytes] of [
 
 t.test('the plan reads beside a running server, and reports refusals and wrong flags', async (t) => {
   const workbench = new Workbench(t)
-  const dataDir = join(workbench.folder(), 'data')
+  const dataDir = join(workbench.directory(), 'data')
   t.match(await plan(workbench, dataDir), { code: 0, stdout: /1\. bootstrap: .*\n.*other members\n2\. open: create/ })
   t.throws(() => statSync(dataDir), { code: 'ENOENT' })
   const server = await workbench.start('quorate', { dataDir })
@@ -123,7 +123,7 @@ t.test('a first start with keys that fails leaves the member plain', async (t) =
   await server.terminate()
   const { dataDir } = server.options
   const before = stampOf(dataDir)
-  const keys = keysFlag(workbench.folder(), 'a')
+  const keys = keysFlag(workbench.directory(), 'a')
   for (const wrong of [`--listen-client-urls=${other.url}`, `--quorate-audit-output=${dataDir}/none/audit.log`]) {
     t.match(await (await launch(workbench, dataDir, [keys, wrong])).exited, { code: 1 }, wrong)
     t.same(stampOf(dataDir), before)
@@ -154,9 +154,9 @@ t.test('a stop signal ends each wait of a start in order', async (t) => {
   const two = ['--name=a', '--initial-advertise-peer-urls=PEER', `--initial-cluster=a=PEER,b=${absent}`]
   const registry = [`--discovery-endpoints=${absent}`, '--discovery-token=t']
   for (const [line, dataDir, flags] of [
-    ['"msg":"waiting"', workbench.folder(), [...two, '--initial-cluster-state=auto']],
-    ['now serving peer/client/metrics', workbench.folder(), two],
-    ['Bootstrapping cluster using v3 discovery', workbench.folder(), registry],
+    ['"msg":"waiting"', workbench.directory(), [...two, '--initial-cluster-state=auto']],
+    ['now serving peer/client/metrics', workbench.directory(), two],
+    ['Bootstrapping cluster using v3 discovery', workbench.directory(), registry],
     ['memory budget', running.options.dataDir, []],
   ] as const) {
     const server = await launch(workbench, dataDir, flags)
@@ -171,7 +171,7 @@ t.test("a stop signal ends an import, and leaves etcd's directory as it was", as
   const workbench = new Workbench(t)
   const dataDir = await etcdDirectory(workbench, 150_000, 200, 200)
   const before = stampOf(dataDir)
-  const server = await launch(workbench, dataDir, [keysFlag(workbench.folder(), 'a')])
+  const server = await launch(workbench, dataDir, [keysFlag(workbench.directory(), 'a')])
   await logged(server, 'importing the data of etcd')
   t.match(await server.terminate(), { signal: 'SIGTERM' })
   t.same(stampOf(dataDir), before)

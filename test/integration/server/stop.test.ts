@@ -13,9 +13,9 @@ import { waitFor, within } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 const KEY = Buffer.from('k')
-/** Far less than the request time-out, which a stop that waits for its clients would take. */
+/** Far less than the request timeout, which a stop that waits for its clients would take. */
 const PROMPT_MS = 10_000
-/** They raise the request time-out to 25 s. */
+/** They raise the request timeout to 25 s. */
 const SLOW_ELECTIONS = ['--heartbeat-interval=1000', '--election-timeout=10000']
 const PUTS = 200
 
@@ -34,7 +34,7 @@ const withHeldDisk = (flag: string): Record<string, string> => {
 
 t.test('open watches and keep-alive streams do not delay a stop, and pending puts complete', async (t) => {
   const workbench = new Workbench(t)
-  const held = join(workbench.folder(), 'held')
+  const held = join(workbench.directory(), 'held')
   const server = await workbench.start('quorate', { flags: SLOW_ELECTIONS, env: withHeldDisk(held) })
   const client = workbench.own(new GrpcClient(server.endpoint))
   const watches = Array.from({ length: 100 }, () => client.stream<{ created: boolean }>('Watch/Watch'))
@@ -71,7 +71,7 @@ t.test('open watches and keep-alive streams do not delay a stop, and pending put
 
 t.test('before the member is ready a signal ends the process promptly, and in order', async (t) => {
   const workbench = new Workbench(t)
-  const dataDir = join(workbench.folder(), 'data')
+  const dataDir = join(workbench.directory(), 'data')
   // The first process has the store open, so the second one waits forever.
   await workbench.start('quorate', { dataDir })
   const [client, peer] = [await freePort(), await freePort()]

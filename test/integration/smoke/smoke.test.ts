@@ -41,7 +41,7 @@ t.test('one server: put, get, watch; all of it is there after SIGKILL and in a r
   await server.restart()
   t.equal(await get(client), 'hello')
 
-  const [file, dataDir] = [join(workbench.folder(), 'saved.db'), join(workbench.folder(), 'restored')]
+  const [file, dataDir] = [join(workbench.directory(), 'saved.db'), join(workbench.directory(), 'restored')]
   await quorate('snapshot', 'save', file, `--endpoints=${server.endpoint}`)
   await put(client, 'later')
   await quorate('snapshot', 'restore', file, `--data-dir=${dataDir}`)

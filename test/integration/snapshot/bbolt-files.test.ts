@@ -35,7 +35,7 @@ const LEASE = leaseId(0x1234_5678_9abcn)
 const run = promisify(execFile)
 const fs = nodeFileSystem()
 
-const folder = (t: Test): string => {
+const directory = (t: Test): string => {
   const path = mkdtempSync(join(tmpdir(), 'quorate-bbolt-'))
   t.teardown(() => {
     rmSync(path, { recursive: true })
@@ -68,7 +68,7 @@ async function* revisions(count: number, keys: number, valueBytes: number): Asyn
   yield slice
 }
 
-/** Returns the buckets of a member of etcd 3.4 after `count` writes. */
+/** Returns the buckets of an etcd member 3.4 after `count` writes. */
 const buckets = (count: number, keys: number, valueBytes: number): BucketRows[] => {
   const lease = new leasepb.Lease()
   lease.id = LEASE
@@ -146,7 +146,7 @@ const missingBbolt = await run('go', ['run', BBOLT, 'version'], { timeout: 120_0
 )
 
 t.test("Go's bbolt reports no error", { skip: missingBbolt }, async (t) => {
-  const path = join(folder(t), 'db')
+  const path = join(directory(t), 'db')
   const cases = [
     { count: 0, valueBytes: 1, pageBytes: 4096 },
     { count: 1, valueBytes: 40, pageBytes: 4096 },
@@ -168,7 +168,7 @@ t.test("Go's bbolt reports no error", { skip: missingBbolt }, async (t) => {
 
 for (const version of ['3.5', '3.4'] as ReferenceVersion[]) {
   t.test(`etcd ${version} restores a file and continues`, { skip: missingReference(version) }, async (t) => {
-    const dir = folder(t)
+    const dir = directory(t)
     const saved = join(dir, 'saved.db')
     const rows = buckets(20_000, 3000, 300)
     const plan = await planDatabase(rows)

@@ -9,7 +9,7 @@ const messageOf = (outcome: Outcome<unknown>): string => (outcome.ok ? 'ok' : ou
 
 t.test('imported accounts are enforced from the first request on', { skip: missing('etcd') }, async (t) => {
   const workbench = new Workbench(t)
-  const dataDir = join(workbench.folder(), 'data')
+  const dataDir = join(workbench.directory(), 'data')
   const flags = ['--bcrypt-cost=4']
   const etcd = await workbench.start('reference', { dataDir, flags })
   const before = workbench.own(new GrpcClient(etcd.endpoint))

@@ -5,13 +5,21 @@ import { seededRandom } from '#src/base/testing.js'
 import { type Bucket, type LogEntry, silentLogger } from '#src/env/index.js'
 import { appliedRows } from '#src/member/snapshot/testing.js'
 import { appliedIndexOf, openNewest } from '#src/member/snapshot/stores.js'
-import { IDS, type Rows, WAL_OPTIONS, databaseOf, metaRows, placesIn, writeDirectory } from '#src/server/import/testing.js'
+import {
+  IDS,
+  type Rows,
+  WAL_OPTIONS,
+  databaseOf,
+  metaRows,
+  placesIn,
+  writeDirectory,
+} from '#src/server/import/testing.js'
 import { quickClock } from '#src/env/testing.js'
 import { mvccpb } from '#src/proto/index.js'
 import { encodeMemberRow, encodeRevisionKey, encodeV2Store, openWal } from '#src/storage/index.js'
 import { SimFileSystem } from '../../support/sim-file-system.js'
 import { runDiskSteps } from '../../support/disk-steps.js'
-import { SimFolders } from '../../support/sim-folders.js'
+import { SimDirectories } from '../../support/sim-directories.js'
 
 const PLACES = placesIn('/data/member')
 
@@ -22,11 +30,11 @@ const log = (): LogEntry[] =>
 const world = async (rows: Rows, entries: readonly LogEntry[] | undefined) => {
   const random = seededRandom(1)
   const fs = new SimFileSystem({ random })
-  const folders = new SimFolders(fs, { clock: quickClock(), random })
+  const directories = new SimDirectories(fs, { clock: quickClock(), random })
   await writeDirectory(fs, PLACES, await databaseOf(rows), entries)
   const progress = { count: 0 }
-  const start = (): Promise<void> => runDiskSteps(PLACES, fs, folders, { onProgress: () => progress.count++ })
-  return { fs, folders, start, progress }
+  const start = (): Promise<void> => runDiskSteps(PLACES, fs, directories, { onProgress: () => progress.count++ })
+  return { fs, directories, start, progress }
 }
 
 const row = (bucket: Bucket, key: string, value: string | Uint8Array): Rows => ({
@@ -46,19 +54,19 @@ const CASES: readonly [string, Rows, LogEntry[] | undefined, RegExp][] = [
 
 t.test('refuses data that cannot be kept unchanged', async (t) => {
   for (const [name, rows, entries, message] of CASES) {
-    const { fs, folders, start } = await world(rows, entries)
+    const { fs, directories, start } = await world(rows, entries)
     const before = Buffer.from(fs.content(`${PLACES.snapDir}/db`))
     await t.rejects(start(), { message }, name)
     t.ok(before.equals(fs.content(`${PLACES.snapDir}/db`)), 'the database is there')
-    t.same(await folders.list(), [], 'and no store')
+    t.same(await directories.list(), [], 'and no store')
     t.equal(fs.locks, 0)
   }
 })
 
 t.test('authentication stays on', async (t) => {
-  const { folders, start } = await world(row('auth', 'authEnabled', Uint8Array.of(1)), log())
+  const { directories, start } = await world(row('auth', 'authEnabled', Uint8Array.of(1)), log())
   await start()
-  const { backend } = await openNewest({ folders, logger: silentLogger })
+  const { backend } = await openNewest({ directories, logger: silentLogger })
   t.same(backend.get('auth', Buffer.from('authEnabled')), Buffer.of(1))
 })
 
@@ -80,24 +88,24 @@ t.test('each part of the revisions counts as progress', async (t) => {
 
 t.test('a downgrade continues', async (t) => {
   const json = '{"target-version":"3.6.0","enabled":true}'
-  const { folders, start } = await world(row('cluster', 'downgrade', json), log())
+  const { directories, start } = await world(row('cluster', 'downgrade', json), log())
   await start()
-  const { backend } = await openNewest({ folders, logger: silentLogger })
+  const { backend } = await openNewest({ directories, logger: silentLogger })
   t.equal(Buffer.from(backend.get('cluster', Buffer.from('downgrade'))!).toString(), json)
 })
 
 t.test('an etcd that never started has nothing to import', async (t) => {
-  const { fs, folders, start } = await world({}, undefined)
+  const { fs, directories, start } = await world({}, undefined)
   await start()
-  t.same(await folders.list(), [])
+  t.same(await directories.list(), [])
   t.same(await fs.list(PLACES.memberDir), ['db.unused', 'snap'])
 })
 
 t.test('replaces a store that was never written to', async (t) => {
-  const { folders, start } = await world(whole, log())
-  await (await folders.open('store')).close()
+  const { directories, start } = await world(whole, log())
+  await (await directories.open('store')).close()
   await start()
-  t.equal(appliedIndexOf((await openNewest({ folders, logger: silentLogger })).backend), 5)
+  t.equal(appliedIndexOf((await openNewest({ directories, logger: silentLogger })).backend), 5)
 })
 
 t.test('beside a store, the state with more entries of the log counts', async (t) => {
@@ -105,8 +113,8 @@ t.test('beside a store, the state with more entries of the log counts', async (t
     { key: Buffer.from(name), value: Buffer.concat([Buffer.of(0x0a, name.length), Buffer.from(name)]) },
   ]
   const stateAfter = async (at: number, itsTerm: number): Promise<string> => {
-    const { fs, folders, start } = await world({ ...whole, authRoles: roles('database') }, log())
-    const store = await folders.open('store')
+    const { fs, directories, start } = await world({ ...whole, authRoles: roles('database') }, log())
+    const store = await directories.open('store')
     await store.write([
       ...appliedRows(index(at), itsTerm),
       ...roles('store').map((row) => ({ bucket: 'authRoles' as const, ...row })),
@@ -115,11 +123,11 @@ t.test('beside a store, the state with more entries of the log counts', async (t
       await start()
     } catch (error) {
       t.ok(await fs.exists(`${PLACES.snapDir}/db`))
-      t.same(await folders.list(), ['store'])
+      t.same(await directories.list(), ['store'])
       return (error as Error).message
     }
-    const { backend } = await openNewest({ folders, logger: silentLogger })
-    t.equal((await folders.list()).length, 1)
+    const { backend } = await openNewest({ directories, logger: silentLogger })
+    t.equal((await directories.list()).length, 1)
     const names: string[] = []
     for await (const slice of backend.scan('authRoles', EMPTY_BYTES, undefined)) {
       names.push(...slice.map(({ key }) => Buffer.from(key).toString()))
@@ -138,21 +146,21 @@ const MEMBER = { id: IDS.memberId, peerUrls: ['http://new'], isLearner: false, n
 t.test('a snapshot of 3.6 or later, restored by 3.4, has the members of the restore', async (t) => {
   const old = { ...MEMBER, id: 7n as MemberId, peerUrls: ['http://old'] }
   const rows = { meta: metaRows(5, '3.7.0'), members: [encodeMemberRow(old)] }
-  const { fs, folders, start } = await world(rows, log())
+  const { fs, directories, start } = await world(rows, log())
   const { wal } = await openWal(fs, PLACES.walDir, PLACES.snapDir, WAL_OPTIONS)
   const confState = { voters: [IDS.memberId], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false }
   const data = encodeV2Store({ members: [MEMBER], removed: [], clusterVersion: undefined })
   await wal.saveSnapshot({ index: index(5), term: term(1), confState, data })
   await wal.close()
   await start()
-  const { backend } = await openNewest({ folders, logger: silentLogger })
+  const { backend } = await openNewest({ directories, logger: silentLogger })
   t.match(Buffer.from(backend.get('members', Buffer.from('1'))!).toString(), /http:\/\/new/)
   t.equal(backend.get('members', Buffer.from('7')), undefined, 'the old cluster is gone')
 })
 
 t.test('uses a database received from a leader when the log begins after the own one', async (t) => {
   const old = { ...MEMBER, peerUrls: ['http://old'] }
-  const { fs, folders, start } = await world({ meta: metaRows(2), members: [encodeMemberRow(old)] }, log())
+  const { fs, directories, start } = await world({ meta: metaRows(2), members: [encodeMemberRow(old)] }, log())
   const { wal } = await openWal(fs, PLACES.walDir, PLACES.snapDir, WAL_OPTIONS)
   const confState = { voters: [IDS.memberId], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false }
   const data = encodeV2Store({ members: [MEMBER], removed: [], clusterVersion: '3.5.0' })
@@ -166,7 +174,7 @@ t.test('uses a database received from a leader when the log begins after the own
   await received.write(await databaseOf({ meta: metaRows(5), members: [encodeMemberRow(old)] }), 0)
   await received.close()
   await start()
-  const { backend } = await openNewest({ folders, logger: silentLogger })
+  const { backend } = await openNewest({ directories, logger: silentLogger })
   t.equal(appliedIndexOf(backend), 5)
   t.match(Buffer.from(backend.get('members', Buffer.from('1'))!).toString(), /http:\/\/new/, 'as the .snap file says')
   t.equal(Buffer.from(backend.get('cluster', Buffer.from('clusterVersion'))!).toString(), '3.5.0')

@@ -37,7 +37,7 @@ t.setTimeout(0)
 const NAMES = ['ann', 'bob', 'cho', 'root']
 
 /** Changes of users and roles, most of which are valid. */
-const accountChange = (random: SeededRandom): Operation => {
+const authChange = (random: SeededRandom): Operation => {
   const [user, role] = [random.pick(NAMES), random.pick(NAMES)]
   const key = Buffer.from(random.pick(['a', 'b', 'k/']))
   const range_end = random.chance(50) ? Buffer.from('z') : Buffer.alloc(0)
@@ -83,7 +83,7 @@ const playHistory = async (client: GrpcClient): Promise<void> => {
   const generator = new Generator(random, world)
   function* drawn(): globalThis.Generator<Operation, undefined> {
     for (let i = 0; i < operationCount; i++) {
-      const operation = i % 25 === 24 ? accountChange(random) : generator.next()
+      const operation = i % 25 === 24 ? authChange(random) : generator.next()
       if (operation.method !== 'KV/Compact' || i < operationCount - NOT_COMPACTED) yield operation
     }
     return undefined
@@ -152,8 +152,8 @@ for (const version of ['3.4', '3.5', '3.7'] as const) {
   for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
     t.test(`imports etcd ${version}, ended by ${signal}`, { skip: missingReference(version) }, async (t) => {
       const workbench = new Workbench(t)
-      const folder = workbench.folder()
-      const [dataDir, copy] = [join(folder, 'data'), join(folder, 'copy')]
+      const directory = workbench.directory()
+      const [dataDir, copy] = [join(directory, 'data'), join(directory, 'copy')]
       const flags = [...FLAGS, `--snapshot-count=${SNAPSHOT_COUNT}`]
       const etcd = await workbench.start('reference', { version, dataDir, flags })
       const client = workbench.own(new GrpcClient(etcd.endpoint))
@@ -187,9 +187,9 @@ for (const version of ['3.4', '3.5', '3.7'] as const) {
       }
       if (signal === 'SIGTERM') return
 
-      const snapshot = join(folder, 'snapshot.db')
+      const snapshot = join(directory, 'snapshot.db')
       t.equal((await etcdctl(subject.endpoint, ['snapshot', 'save', snapshot])).code, 0)
-      const back = join(folder, 'back')
+      const back = join(directory, 'back')
       const restore = workbench.spawn(mustFindTool('etcdutl'), ['snapshot', 'restore', snapshot, '--data-dir', back])
       t.equal((await restore.exited).code, 0)
       const { members: _, ...returned } = await ask(await workbench.start('reference', { dataDir: back, flags: FLAGS }))

@@ -75,7 +75,7 @@ for (const snapshotCount of [10, 10_000]) {
   })
 }
 
-t.test('a killed member of quorate gets its database from a command', { skip: needs }, async (t) => {
+t.test('a killed quorate member gets its database from a command', { skip: needs }, async (t) => {
   const workbench = new Workbench(t)
   const [, member] = await single(workbench, ['--snapshot-count=10'])
   await change(t, member, { ...QUORATE, extra: ['--quorate-etcd-database=0s'] })

@@ -24,7 +24,7 @@ const ageOf = async ({ clientUrl }: ClusterMember): Promise<string | undefined> 
 
 /** Copies the file, as a backup job does, and returns the revision of the copy. */
 const copiedRevision = async (workbench: Workbench, member: ClusterMember): Promise<number> => {
-  const copy = join(workbench.folder(), 'copy.db')
+  const copy = join(workbench.directory(), 'copy.db')
   copyFileSync(fileOf(member), copy)
   const { stdout } = await quorateCommand(workbench, ['snapshot', 'status', copy, '-w', 'json'])
   return (JSON.parse(stdout) as { revision: number }).revision

@@ -13,11 +13,11 @@ import { factsOf } from './facts.js'
 
 t.setTimeout(5 * 60_000)
 
-/** Creates members with the addresses of `old`, and their data if it is in `folder`. */
-const membersOn = async (workbench: Workbench, kind: ServerKind, folder: string, old: Cluster): Promise<Cluster> => {
+/** Creates members with the addresses of `old`, and their data if it is in `directory`. */
+const membersOn = async (workbench: Workbench, kind: ServerKind, directory: string, old: Cluster): Promise<Cluster> => {
   const addresses = old.members.map(({ address }) => address)
   const spawn = old.options.spawn
-  return workbench.own(await Cluster.make({ kind, size: addresses.length, folder, addresses, spawn }))
+  return workbench.own(await Cluster.make({ kind, size: addresses.length, directory, addresses, spawn }))
 }
 
 const startAll = async ({ members }: Cluster, initialCluster?: string): Promise<void> => {
@@ -57,7 +57,7 @@ t.test('moves a cluster of etcd here and back', { skip: missingReference('3.5') 
   const before = await factsOf(etcd.members[0]!.client)
   await stopAll(etcd)
 
-  const ours = await membersOn(workbench, 'quorate', etcd.options.folder, etcd)
+  const ours = await membersOn(workbench, 'quorate', etcd.options.directory, etcd)
   await startAll(ours)
   await ours.hashes()
   for (const { client } of ours.members) t.same(await factsOf(client), before)
@@ -65,11 +65,11 @@ t.test('moves a cluster of etcd here and back', { skip: missingReference('3.5') 
   await ours.hashes()
   const after = await factsOf(ours.members[0]!.client)
 
-  const folder = workbench.folder()
-  const snapshot = join(folder, 'snapshot.db')
+  const directory = workbench.directory()
+  const snapshot = join(directory, 'snapshot.db')
   await run(t, ours.members[1]!.endpoint, 'snapshot', 'save', snapshot)
   await stopAll(ours)
-  const back = await membersOn(workbench, 'reference', folder, etcd)
+  const back = await membersOn(workbench, 'reference', directory, etcd)
   await restoreAll(t, workbench, back, snapshot)
   await startAll(back, back.initialCluster())
   await back.hashes()
@@ -94,7 +94,7 @@ t.test(
     await client.call('Auth/UserChangePassword', { name: 'root', password: 'second' }, root)
     await Promise.all(etcd.members.map((member) => member.kill()))
 
-    const ours = await membersOn(workbench, 'quorate', etcd.options.folder, etcd)
+    const ours = await membersOn(workbench, 'quorate', etcd.options.directory, etcd)
     await startAll(ours)
     for (const member of ours.members) {
       for (const [name, password] of [
@@ -116,7 +116,7 @@ t.test('moves one member here, and etcd continues from the old state', { skip: m
   const before = await factsOf(old.client)
   await old.terminate()
 
-  const ours = await membersOn(workbench, 'quorate', etcd.options.folder, etcd)
+  const ours = await membersOn(workbench, 'quorate', etcd.options.directory, etcd)
   const [member] = ours.members as [ClusterMember]
   await member.start()
   t.same(await factsOf(member.client), before)
@@ -125,9 +125,9 @@ t.test('moves one member here, and etcd continues from the old state', { skip: m
 
   const kept = join(member.dataDir, 'member/etcd')
   t.ok(existsSync(join(kept, 'member/snap/db')))
-  const folder = workbench.folder()
-  cpSync(kept, join(folder, 'm1'), { recursive: true })
-  const back = await membersOn(workbench, 'reference', folder, etcd)
+  const directory = workbench.directory()
+  cpSync(kept, join(directory, 'm1'), { recursive: true })
+  const back = await membersOn(workbench, 'reference', directory, etcd)
   await startAll(back)
   t.same(await factsOf(back.members[0]!.client), before, 'as if nothing had been')
   await stopAll(back)
@@ -148,7 +148,7 @@ t.test('one of three directories becomes a cluster of its own', { skip: missingR
   const { members: _, ...before } = await factsOf(etcd.members[2]!.client)
   await Promise.all(etcd.members.map((member) => member.kill()))
 
-  const ours = await membersOn(workbench, 'quorate', etcd.options.folder, etcd)
+  const ours = await membersOn(workbench, 'quorate', etcd.options.directory, etcd)
   const last = ours.members[2]!
   await last.start({ extra: ['--force-new-cluster'] })
   const { members, ...found } = await factsOf(last.client)

@@ -18,20 +18,20 @@ t.setTimeout(5 * 60_000)
 
 const SAMPLES = join(repositoryRoot, 'test/integration/upgrade/testdata')
 
-const unpack = (sample: string, folder: string): string => {
+const unpack = (sample: string, directory: string): string => {
   const input = brotliDecompressSync(readFileSync(join(SAMPLES, sample)))
-  const { status, stderr } = spawnSync('tar', ['-x', '-f', '-', '-C', folder], { input })
+  const { status, stderr } = spawnSync('tar', ['-x', '-f', '-', '-C', directory], { input })
   if (status !== 0) throw new Error(`tar: ${stderr}`)
-  return join(folder, 'data')
+  return join(directory, 'data')
 }
 
 /** Returns all rows of the store's LevelDB, whose files change when it is opened, and the store's other files. */
 const contentOf = async (dataDir: string): Promise<string[]> => {
-  const folder = join(dataDir, 'member/store')
-  const content = readdirSync(folder)
+  const directory = join(dataDir, 'member/store')
+  const content = readdirSync(directory)
     .filter((name) => !/^(?:CURRENT|LOCK|LOG|LOG\.old|MANIFEST-\d+|\d+\.(?:log|ldb))$/.test(name))
-    .map((name) => `${name} ${readFileSync(join(folder, name), 'base64')}`)
-  const level = await LevelBackend.open(folder)
+    .map((name) => `${name} ${readFileSync(join(directory, name), 'base64')}`)
+  const level = await LevelBackend.open(directory)
   for (const bucket of BUCKETS) {
     for await (const slice of level.scan(bucket, EMPTY_BYTES, undefined)) {
       for (const { key, value } of slice) content.push(`${bucket} ${Buffer.concat([key, value]).toString('base64')}`)
@@ -43,7 +43,7 @@ const contentOf = async (dataDir: string): Promise<string[]> => {
 
 /** Runs every command that takes a data directory or its files. Returns the exit codes by command. */
 const runAll = async (workbench: Workbench, dataDir: string): Promise<Record<string, number | null>> => {
-  const [database, out] = [join(dataDir, 'member/snap/db'), workbench.folder()]
+  const [database, out] = [join(dataDir, 'member/snap/db'), workbench.directory()]
   const commands = {
     verify: ['verify', '--data-dir', dataDir],
     save: ['snapshot', 'save', '--data-dir', dataDir],
@@ -59,7 +59,7 @@ const runAll = async (workbench: Workbench, dataDir: string): Promise<Record<str
 for (const sample of readdirSync(SAMPLES).filter((name) => name.endsWith('.tar.br'))) {
   t.test(`the store of ${sample} stays as it is`, { skip: missing('tar') }, async (t) => {
     const workbench = new Workbench(t)
-    const dataDir = unpack(sample, workbench.folder())
+    const dataDir = unpack(sample, workbench.directory())
     const before = await contentOf(dataDir)
     const code = sample.includes('encrypted') ? 1 : 0
     t.same(await runAll(workbench, dataDir), { verify: code, save: code, status: code, restore: code, decrypt: 1 })
@@ -72,10 +72,10 @@ const { commit, stored } = RELEASES[0]!
 const skip = cannotBuild(commit) || missing('etcd 3.7')
 t.test(`${commit} and etcd open its directory after all commands`, { skip }, async (t) => {
   const workbench = new Workbench(t)
-  const mainPath = buildRelease(commit, workbench.folder())
+  const mainPath = buildRelease(commit, workbench.directory())
   for (const flags of [{ mainPath }, { kind: 'reference', version: '3.7' }] as const) {
     const member = (await workbench.makeCluster({ kind: 'quorate', size: 1 })).members[0]!
-    renameSync(unpack(`data-${commit}.tar.br`, workbench.folder()), member.dataDir)
+    renameSync(unpack(`data-${commit}.tar.br`, workbench.directory()), member.dataDir)
     await runAll(workbench, member.dataDir)
     await member.start(flags)
     const found = await member.client.call('Maintenance/HashKV', { revision: String(stored.revision) })

@@ -107,7 +107,7 @@ for (const round of ROUNDS) {
     const before = await stateOf(two)
     const pastBefore = await past(two)
     t.match(pastBefore, /^key\/\d+\nvalue \d+\n/)
-    const snapshot = join(workbench.folder(), 'snapshot.db')
+    const snapshot = join(workbench.directory(), 'snapshot.db')
     await ctl(two, 'snapshot', 'save', snapshot)
     await ctl(one, 'put', 'late', 'not in the snapshot')
 

@@ -1,4 +1,4 @@
-// Snapshots that members of etcd send: their database files, made by real etcd, become stores.
+// Snapshots that etcd members send: their database files, made by real etcd, become stores.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { gunzipSync } from 'node:zlib'
@@ -9,7 +9,7 @@ import { BUCKETS, type FileSystem, silentLogger } from '#src/env/index.js'
 import { databaseBuckets } from '#src/member/snapshot/database-snapshots.js'
 import { Installation } from '#src/member/snapshot/installation.js'
 import { SnapshotReceiver } from '#src/member/snapshot/receiver.js'
-import { MemoryFolders, snapshotMessageAt } from '#src/member/snapshot/testing.js'
+import { MemoryDirectories, snapshotMessageAt } from '#src/member/snapshot/testing.js'
 import { ReceivedDatabase } from '#src/server/import/index.js'
 import { MemoryBackend } from '#src/core/mvcc/testing.js'
 import { raftpb } from '#src/proto/index.js'
@@ -44,10 +44,10 @@ const messageFor = async (bytes: Uint8Array, peerUrl?: string): Promise<raftpb.M
 
 const world = (files?: (fs: FileSystem) => FileSystem) => {
   const disk = new SimFileSystem({ random: seededRandom(1) })
-  const folders = new MemoryFolders(() => new MemoryBackend())
+  const directories = new MemoryDirectories(() => new MemoryBackend())
   const state = { committed: index(0) }
   const receiver = new SnapshotReceiver({
-    folders,
+    directories,
     logger: silentLogger,
     clusterId: CLUSTER,
     installation: new Installation(),
@@ -80,7 +80,7 @@ const world = (files?: (fs: FileSystem) => FileSystem) => {
     }
     await receipt.finish()
   }
-  return { disk, folders, receiver, receive, state }
+  return { disk, directories, receiver, receive, state }
 }
 
 const rowsOf = async (scan: (bucket: string) => AsyncIterable<readonly { key: Uint8Array; value: Uint8Array }[]>) => {
@@ -161,15 +161,15 @@ t.test('refuses what is not the state of the message, and leaves nothing behind'
     [good, Buffer.alloc(100_000), /tmp-received\.db: page 0: no bbolt meta/],
     [good, bytes.subarray(0, 1), /tmp-received\.db/],
   ]
-  const { disk, folders, receive, state } = world()
+  const { disk, directories, receive, state } = world()
   for (const [message, content, problem] of cases) {
     await t.rejects(receive(message, content), { message: problem })
     t.same(await disk.list(SNAP), [])
-    t.same(await folders.list(), [])
+    t.same(await directories.list(), [])
     t.equal(state.committed, 0, 'consensus has not heard of it')
   }
   await receive(good, bytes)
-  t.same(await folders.list(), ['store.next'], 'the next one is welcome')
+  t.same(await directories.list(), ['store.next'], 'the next one is welcome')
 })
 
 t.test('a cut or damaged database is refused or read, and never stops the member', async (t) => {
@@ -180,7 +180,7 @@ t.test('a cut or damaged database is refused or read, and never stops the member
     const random = seededRandom(seed)
     const damaged = Buffer.from(bytes)
     for (let i = 0; i <= random.below(3); i++) damaged[random.below(damaged.length)]! ^= 1 << random.below(8)
-    const { disk, folders, receive } = world()
+    const { disk, directories, receive } = world()
     try {
       await receive(message, random.chance(20) ? damaged.subarray(0, random.below(damaged.length)) : damaged, random)
       outcomes.taken++
@@ -189,7 +189,7 @@ t.test('a cut or damaged database is refused or read, and never stops the member
       const { name } = error as Error
       if (!/^(BboltCorrupt|SnapshotUnusable|CorruptStore|MalformedRows)$/.test(name))
         t.fail(`seed ${seed}: ${String(error)}`)
-      if ((await folders.list()).length > 0) t.fail(`seed ${seed}: a store is left`)
+      if ((await directories.list()).length > 0) t.fail(`seed ${seed}: a store is left`)
     }
     if ((await disk.list(SNAP)).length > 0) t.fail(`seed ${seed}: a file is left`)
   }
@@ -220,8 +220,8 @@ t.test('a full disk ends the snapshot without a trace', async (t) => {
       return Object.assign(Object.create(file) as typeof file, { write, close: () => file.close() })
     },
   })
-  const { disk, folders, receive } = world(full)
+  const { disk, directories, receive } = world(full)
   await t.rejects(receive(await messageFor(bytes), bytes), { code: 'ENOSPC' })
   t.same(await disk.list(SNAP), [])
-  t.same(await folders.list(), [])
+  t.same(await directories.list(), [])
 })

@@ -12,8 +12,8 @@ import { testKey } from '#src/storage/encryption/testing.js'
 import { silentLogger } from '#src/env/index.js'
 import { quickClock } from '#src/env/testing.js'
 import { nodeFileSystem, systemClock } from '#src/host/index.js'
-import { temporaryFolder } from '#src/host/testing.js'
-import { mainOf, outlineOf, scanRevisions } from '#src/core/mvcc/index.js'
+import { temporaryDirectory } from '#src/host/testing.js'
+import { mainOf, hintOf, scanRevisions } from '#src/core/mvcc/index.js'
 import { MemoryBackend } from '#src/core/mvcc/testing.js'
 import { type SalvageFinding, salvageDataDir } from '#src/backup/snapshot/index.js'
 import { etcdserverpb, keyOfKeyValue, type raftpb, valueOf } from '#src/proto/index.js'
@@ -47,13 +47,13 @@ interface Made {
 }
 
 async function make(t: Test, { isEncrypted, count, next, purged, stored, committed = count }: Plan): Promise<Made> {
-  const dataDir = temporaryFolder(t)
+  const dataDir = temporaryDirectory(t)
   const member = join(dataDir, 'member')
   const plain = nodeFileSystem()
   const fs = isEncrypted === true ? sealedFileSystem(plain, await Keyring.create(plain, member, KEYS)) : plain
   for (const name of ['store', 'snap']) await fs.makeDirectory(join(member, name))
   const parts = { fs, clock: systemClock, logger: silentLogger }
-  const disk = await openDiskStore(join(member, 'store'), { ...parts, outlineOf, fileBytes: 12_000, syncWrites: false })
+  const disk = await openDiskStore(join(member, 'store'), { ...parts, hintOf, fileBytes: 12_000, syncWrites: false })
   const [real, model] = [
     await TestMachine.open(disk, quickClock()),
     await TestMachine.open(new MemoryBackend(), quickClock()),
@@ -113,8 +113,8 @@ function stateOf(rows: readonly Row[]): Map<string, Uint8Array> {
 
 /** Salvages a copy of the directory after `corrupt` has changed it. */
 async function salvage(t: Test, made: Made, corrupt: (member: string) => void) {
-  const folder = temporaryFolder(t)
-  const [dataDir, path] = [join(folder, 'data'), join(folder, 'out.db')]
+  const directory = temporaryDirectory(t)
+  const [dataDir, path] = [join(directory, 'data'), join(directory, 'out.db')]
   cpSync(made.dataDir, dataDir, { recursive: true })
   corrupt(join(dataDir, 'member'))
   const stamp = stampOf(dataDir).join()
@@ -127,7 +127,7 @@ async function salvage(t: Test, made: Made, corrupt: (member: string) => void) {
   const database = await EtcdDatabase.open((await openSnapshot(memorySource(path, readFileSync(path)))).database)
   const rows = await rowsOf(database.file.bucket('key')!.scan())
   const leases = (await rowsOf(database.file.bucket('lease')!.scan())).length
-  rmSync(folder, { recursive: true })
+  rmSync(directory, { recursive: true })
   const texts = Object.fromEntries([...stateOf(rows)].map(([key, kv]) => [key, Buffer.from(valueOf(kv)).toString()]))
   return { ...result, findings, rows, leases, texts }
 }
@@ -179,8 +179,8 @@ function randomPlan(random: SeededRandom): Plan {
 
 /** Returns the names of the changed files. */
 function corruptRandomly(member: string, random: SeededRandom): string[] {
-  const names = ['store', 'wal'].flatMap((folder) =>
-    readdirSync(join(member, folder)).map((name) => `${folder}/${name}`),
+  const names = ['store', 'wal'].flatMap((directory) =>
+    readdirSync(join(member, directory)).map((name) => `${directory}/${name}`),
   )
   const chosen = new Set<string>()
   for (let left = 1 + random.below(3); left > 0; left--) {

@@ -18,8 +18,8 @@ const workbench = new Workbench(t)
 const member = (await workbench.startCluster({ size: 1, flags: QUICK })).members[0]!
 const { dataDir, name, peerUrl } = member
 const cluster = [`--name=${name}`, `--initial-cluster=${name}=${peerUrl}`, `--initial-advertise-peer-urls=${peerUrl}`]
-const folder = workbench.folder()
-const snapshot = join(folder, 'salvaged.db')
+const directory = workbench.directory()
+const snapshot = join(directory, 'salvaged.db')
 const salvage = (...args: string[]) => quorateCommand(workbench, ['snapshot', 'save', '--salvage', ...args])
 const put = (key: string, value: string): Promise<unknown> =>
   member.client.call('KV/Put', { key: Buffer.from(key, 'latin1'), value: Buffer.from(value.padEnd(20_000, '.')) })
@@ -40,7 +40,7 @@ t.test('the member names the command, which lists the lost key', async (t) => {
   ] as const)
     await put(key, value)
   // A restored member's log has its first entry, but not these values.
-  const first = join(folder, 'first.db')
+  const first = join(directory, 'first.db')
   await quorateCommand(workbench, ['snapshot', 'save', '--endpoints', member.endpoint, first])
   await member.kill()
   member.wipe()
@@ -82,25 +82,25 @@ t.test('the commands of the manual bring the rest back', async (t) => {
     .replaceAll('m1', name)
   const quorate = `quorate() { "${process.execPath}" "${join(repositoryRoot, 'bin/quorate.js')}" "$@"; }`
   rmSync(snapshot)
-  execFileSync('sh', ['-c', `${quorate}\n${script}`], { cwd: folder, stdio: 'pipe' })
+  execFileSync('sh', ['-c', `${quorate}\n${script}`], { cwd: directory, stdio: 'pipe' })
   t.teardown(() => rmSync(`${dataDir}.corrupt`, { recursive: true }))
-  await member.start({ extra: [keysFlag(folder, 'a')] })
+  await member.start({ extra: [keysFlag(directory, 'a')] })
   t.same(await stateOf(member), REST)
   await member.kill()
 
-  const again = [join(folder, 'again.db'), `--data-dir=${dataDir}`]
+  const again = [join(directory, 'again.db'), `--data-dir=${dataDir}`]
   t.match(await salvage(...again), { code: 1, stderr: /no key file was given/ })
   t.notOk(existsSync(again[0]!))
-  t.match(await salvage(...again, keysFlag(folder, 'a')), { code: 0 }, 'an encrypted member needs its keys')
+  t.match(await salvage(...again, keysFlag(directory, 'a')), { code: 0 }, 'an encrypted member needs its keys')
 
   const manifest = readdirSync(join(dataDir, 'member/store')).find((name) => name.startsWith('MANIFEST'))!
   rmSync(join(dataDir, 'member/store', manifest))
-  const bare = await salvage(join(folder, 'bare.db'), `--data-dir=${dataDir}`, keysFlag(folder, 'a'))
+  const bare = await salvage(join(directory, 'bare.db'), `--data-dir=${dataDir}`, keysFlag(directory, 'a'))
   t.match(bare, { code: 3, stdout: /Warning: .*authentication is off/ })
 })
 
 t.test('etcd restores the snapshots', { skip: missing('etcd') || missing('etcdutl') }, async (t) => {
-  for (const path of [snapshot, join(folder, 'bare.db')]) {
+  for (const path of [snapshot, join(directory, 'bare.db')]) {
     member.wipe()
     const args = ['snapshot', 'restore', path, `--data-dir=${dataDir}`, ...cluster]
     t.match(await workbench.spawn(mustFindTool('etcdutl'), args).exited, { code: 0 })

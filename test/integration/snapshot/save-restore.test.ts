@@ -96,7 +96,7 @@ const restoredBy: Record<string, (args: string[]) => Promise<unknown>> = {
 
 t.test('saves under load with each client, restores with each tool, serves with etcd', { skip }, async (t) => {
   const { workbench, server, client, lease, compacted } = await fill(t)
-  const dir = workbench.folder()
+  const dir = workbench.directory()
   const stop = writing(client, lease)
   const files = ['3.4', '3.5', 'quorate'].map((name) => join(dir, `${name}.db`))
   await Promise.all([
@@ -160,7 +160,7 @@ t.test('etcd completes a compaction that was running during the snapshot', { ski
     )
     await client.call('KV/Txn', { success })
   }
-  const file = join(workbench.folder(), 'saved.db')
+  const file = join(workbench.directory(), 'saved.db')
   const savedRows = async (): Promise<number> => {
     await quorate('snapshot', 'save', `--endpoints=${server.endpoint}`, file)
     const status = await run(findTool('etcdutl', '3.5')!, ['snapshot', 'status', file, '-w', 'json'])
@@ -171,7 +171,7 @@ t.test('etcd completes a compaction that was running during the snapshot', { ski
   await client.call('KV/Compact', { revision: String(compacted) })
   await waitFor('rows that are gone', async () => (await savedRows()) < before)
   t.notMatch(server.log, 'finished scheduled compaction')
-  const dataDir = join(workbench.folder(), 'data')
+  const dataDir = join(workbench.directory(), 'data')
   const peer = `http://127.0.0.1:${await freePort()}`
   const cluster = ['--name=m1', `--initial-cluster=m1=${peer}`, `--initial-advertise-peer-urls=${peer}`]
   await quorate('snapshot', 'restore', file, `--data-dir=${dataDir}`, ...cluster)
@@ -194,7 +194,7 @@ t.test('followers and learners serve snapshots too', { skip }, async (t) => {
   const applied = Number((await leader.status())?.raftAppliedIndex)
   for (const member of [follower, learner]) {
     await waitFor('the put', async () => Number((await member.status())?.raftAppliedIndex) >= applied)
-    const file = join(workbench.folder(), `${member.name}.db`)
+    const file = join(workbench.directory(), `${member.name}.db`)
     const saved = await etcdctl(member.endpoint, ['snapshot', 'save', file])
     t.equal(saved.code, 0, saved.stderr)
     t.match((await quorate('snapshot', 'status', file)).stdout, /^[0-9a-f]+, 2, 1, \d+ kB, /)
@@ -203,7 +203,7 @@ t.test('followers and learners serve snapshots too', { skip }, async (t) => {
 
 t.test('refuses an invalid restore, and leaves nothing that looks complete', { skip }, async (t) => {
   const { workbench, server } = await fill(t)
-  const dir = workbench.folder()
+  const dir = workbench.directory()
   const file = join(dir, 'good.db')
   await quorate('snapshot', 'save', `--endpoints=${server.endpoint}`, file)
   t.notOk(existsSync(`${file}.part`))
@@ -242,7 +242,7 @@ t.test('refuses an invalid restore, and leaves nothing that looks complete', { s
 t.test('a restored log goes to a --wal-dir that exists, at the restore or at the first start', { skip }, async (t) => {
   const { workbench, server, client, lease } = await fill(t)
   await client.call('KV/Put', { key: Buffer.from('last'), value: Buffer.from('v'), lease })
-  const dir = workbench.folder()
+  const dir = workbench.directory()
   const file = join(dir, 'saved.db')
   await quorate('snapshot', 'save', `--endpoints=${server.endpoint}`, file)
   for (const when of ['restore', 'start']) {
@@ -266,7 +266,7 @@ t.test('a restored log goes to a --wal-dir that exists, at the restore or at the
 
 t.test('saves from servers with TLS and with users, and explains failures', { skip }, async (t) => {
   const workbench = new Workbench(t)
-  const dir = workbench.folder()
+  const dir = workbench.directory()
   const file = join(dir, 'saved.db')
   const secure = await workbench.start('quorate', { clientScheme: 'https', flags: ['--auto-tls'] })
   const save = (...args: string[]) => quorate('snapshot', 'save', file, ...args)

@@ -1,21 +1,34 @@
 // Broken links on the status page, from the members' pages /quorate/journal.
 import t from 'tap'
-import { journalOf } from '#src/api/ui/journal.js'
+import { eventHistoryOf } from '#src/api/ui/journal.js'
 import type { Picture } from '#src/api/ui/picture.js'
 import { problemsOf } from '#src/api/ui/problems.js'
 
 t.test('names broken links, but not those to a member that does not answer', async (t) => {
   const link = (id: string, works: boolean, dialError: string) => ({ id, urls: [`http://${id}`], works, dialError })
   const links = [link('b', true, ''), link('c', true, 'i/o timeout'), link('d', false, 'EOF'), link('e', false, 'EOF')]
-  const journal = journalOf({ name: 'a', links, heldVersion: '3.5.0' })
+  const eventHistory = eventHistoryOf({ name: 'a', links, heldVersion: '3.5.0' })
   const status = { version: '', term: 1, leader: 'a', committed: 0, applied: 0, storeBytes: 0 }
   const members = [...'abcde'].map((id) => ({
-    ...{ id, name: id, isLearner: false, isSelf: id === 'a', isLinked: true, isEtcd: false, matched: undefined },
+    id,
+    name: id,
+    isLearner: false,
+    isSelf: id === 'a',
+    isLinked: true,
+    isEtcd: false,
+    matched: undefined,
     status: id === 'e' ? undefined : status,
   }))
   const picture: Picture = {
-    ...{ atMs: 0, heardMs: 0, self: 'a', members, journals: [journal] },
-    ...{ lost: undefined, refused: undefined, metrics: undefined, figures: undefined },
+    atMs: 0,
+    heardMs: 0,
+    self: 'a',
+    members,
+    eventHistories: [eventHistory],
+    lost: undefined,
+    refused: undefined,
+    metrics: undefined,
+    figures: undefined,
   }
   t.same(
     problemsOf(picture).flatMap(({ title, advice, isCritical }) => (isCritical ? [] : `${title}. ${advice}`)),
@@ -24,5 +37,5 @@ t.test('names broken links, but not those to a member that does not answer', asy
       'a cannot dial d. At http://d: EOF. No messages travel between them: run quorate status before you stop a member.',
     ],
   )
-  t.equal(journal.heldVersion, '3.5.0')
+  t.equal(eventHistory.heldVersion, '3.5.0')
 })

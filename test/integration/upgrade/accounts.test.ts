@@ -23,11 +23,11 @@ const enableDowngrade = async ({ client }: ClusterMember): Promise<string> => {
 
 for (const { commit } of RELEASES.filter(({ hasAccounts }) => !hasAccounts)) {
   const skip = cannotBuild(commit)
-  const released = skip === false ? buildRelease(commit, new Workbench(t).folder()) : ''
+  const released = skip === false ? buildRelease(commit, new Workbench(t).directory()) : ''
 
   t.test(`an upgrade from ${commit} with --quorate-root-password-file serves throughout`, { skip }, async (t) => {
     const workbench = new Workbench(t)
-    const path = join(workbench.folder(), 'password')
+    const path = join(workbench.directory(), 'password')
     writeFileSync(path, 'secret')
     const cluster = await workbench.startCluster({
       kind: 'quorate',
@@ -80,7 +80,7 @@ for (const { commit } of RELEASES.filter(({ hasAccounts }) => !hasAccounts)) {
 
     // The release would skip accounts, and allow all clients everything. It cannot open today's store, but would make
     // its own from the log.
-    const [store, kept] = [join(away.dataDir, 'member/store'), join(workbench.folder(), 'store')]
+    const [store, kept] = [join(away.dataDir, 'member/store'), join(workbench.directory(), 'store')]
     renameSync(store, kept)
     away.launch({ mainPath: released })
     await waitFor('the refusal', () => away.log.includes('server version incompatibility'), { timeoutMs: 30_000 })

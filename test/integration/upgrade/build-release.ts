@@ -26,29 +26,29 @@ export const cannotBuild = (commit: string): string | false => {
   return status !== 0 && `${commit} is not in the history here (git fetch --unshallow gets it)`
 }
 
-/** Builds all that a package of the release needs in the empty `folder`. @throws with the output of the failed step */
-export const buildPackage = (commit: string, folder: string): void => {
-  unpack(commit, folder, [])
-  run(process.execPath, ['scripts/build.mjs'], folder)
+/** Builds all that a package of the release needs in the empty `directory`. @throws with the output of the failed step */
+export const buildPackage = (commit: string, directory: string): void => {
+  unpack(commit, directory, [])
+  run(process.execPath, ['scripts/build.mjs'], directory)
 }
 
-/** Returns the path of the release's `main.js`; `folder` must be empty. @throws with the output of the failed step. */
-export const buildRelease = (commit: string, folder: string): string => {
-  unpack(commit, folder, SOURCES)
+/** Returns the path of the release's `main.js`; `directory` must be empty. @throws with the output of the failed step. */
+export const buildRelease = (commit: string, directory: string): string => {
+  unpack(commit, directory, SOURCES)
   const installed = join(repositoryRoot, 'node_modules')
-  writeFileSync(join(folder, 'tsconfig.release.json'), JSON.stringify(PRODUCT_ONLY))
-  run(process.execPath, [join(installed, 'typescript-native/bin/tsc'), '-p', 'tsconfig.release.json'], folder)
-  return join(folder, 'dist/main.js')
+  writeFileSync(join(directory, 'tsconfig.release.json'), JSON.stringify(PRODUCT_ONLY))
+  run(process.execPath, [join(installed, 'typescript-native/bin/tsc'), '-p', 'tsconfig.release.json'], directory)
+  return join(directory, 'dist/main.js')
 }
 
 /** `paths`: all when empty. */
-const unpack = (commit: string, folder: string, paths: readonly string[]): void => {
-  const archive = join(folder, 'sources.tar')
+const unpack = (commit: string, directory: string, paths: readonly string[]): void => {
+  const archive = join(directory, 'sources.tar')
   run('git', ['archive', '--format=tar', '-o', archive, commit, ...paths], repositoryRoot)
-  run('tar', ['-x', '-f', archive], folder)
-  if (hasPackagesOf(join(folder, 'package-lock.json')))
-    symlinkSync(join(repositoryRoot, 'node_modules'), join(folder, 'node_modules'))
-  else run('npm', ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--no-fund'], folder)
+  run('tar', ['-x', '-f', archive], directory)
+  if (hasPackagesOf(join(directory, 'package-lock.json')))
+    symlinkSync(join(repositoryRoot, 'node_modules'), join(directory, 'node_modules'))
+  else run('npm', ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--no-fund'], directory)
 }
 
 /** Tells whether the run-time packages of the release are installed here in the same versions. */

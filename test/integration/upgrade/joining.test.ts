@@ -13,7 +13,7 @@ t.setTimeout(10 * 60_000)
 
 t.test(`waits while a member of ${RELEASE} leads`, { skip: cannotBuild(RELEASE) }, async (t) => {
   const workbench = new Workbench(t)
-  const released = buildRelease(RELEASE, workbench.folder())
+  const released = buildRelease(RELEASE, workbench.directory())
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, mainPaths: [released, released, released] })
   const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
   const members = async (): Promise<MemberListResponse['members']> =>

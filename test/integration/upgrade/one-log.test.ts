@@ -22,7 +22,7 @@ const attempt = async ({ client }: ClusterMember, method: string, request: objec
 
 t.test(`a log of ${COMMIT} and the current build`, { skip: cannotBuild(COMMIT) }, async (t) => {
   const workbench = new Workbench(t)
-  const released = buildRelease(COMMIT, workbench.folder())
+  const released = buildRelease(COMMIT, workbench.directory())
   const flags = ['--bcrypt-cost=4', `--compact-hash-check-time=${CHECK_MS}ms`]
   const mainPaths = [undefined, released, released]
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, mainPaths, flags })

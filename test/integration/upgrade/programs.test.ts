@@ -16,7 +16,7 @@ import { RELEASES } from './releases.js'
 const run = promisify(execFile)
 const TSC = join(repositoryRoot, 'node_modules/typescript-native/bin/tsc')
 const { typesOf } = (await import(pathToFileURL(join(repositoryRoot, 'scripts/bundle/types.mjs')).href)) as {
-  typesOf: (folder: string, entry: string) => Map<string, string>
+  typesOf: (directory: string, entry: string) => Map<string, string>
 }
 
 const programOf = (commit: string): string =>
@@ -34,30 +34,34 @@ const node = (cwd: string, ...args: string[]): Promise<string> =>
     (error: Error & { stdout: string }) => error.stdout + error.message,
   )
 
-/** Compiles `files` in `folder`, where `packages` are installed. Returns the compiler's complaints. */
-const compile = (folder: string, packages: Record<string, string>, files: Record<string, string>): Promise<string> => {
-  mkdirSync(join(folder, 'node_modules'))
+/** Compiles `files` in `directory`, where `packages` are installed. Returns the compiler's complaints. */
+const compile = (
+  directory: string,
+  packages: Record<string, string>,
+  files: Record<string, string>,
+): Promise<string> => {
+  mkdirSync(join(directory, 'node_modules'))
   const all = { ...packages, '@types': join(repositoryRoot, 'node_modules/@types') }
-  for (const [name, path] of Object.entries(all)) symlinkSync(path, join(folder, 'node_modules', name))
-  for (const [name, text] of Object.entries(files)) write(join(folder, name), text)
+  for (const [name, path] of Object.entries(all)) symlinkSync(path, join(directory, 'node_modules', name))
+  for (const [name, text] of Object.entries(files)) write(join(directory, name), text)
   const compilerOptions = { strict: true, module: 'nodenext', target: 'es2022', types: ['node'], skipLibCheck: true }
-  write(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: Object.keys(files) }))
-  return node(folder, TSC, '-p', '.')
+  write(join(directory, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: Object.keys(files) }))
+  return node(directory, TSC, '-p', '.')
 }
 
-/** Makes a package with only the declarations of the commit in `folder`, and returns them. */
-const declare = (commit: string, folder: string): Map<string, string> => {
-  const archive = join(folder, 'sources.tar')
+/** Makes a package with only the declarations of the commit in `directory`, and returns them. */
+const declare = (commit: string, directory: string): Map<string, string> => {
+  const archive = join(directory, 'sources.tar')
   spawnSync(
     'git',
     ['archive', '-o', archive, commit, 'src/index.ts', 'src/client', 'src/server/embed', ...connectOf(commit)],
     { cwd: repositoryRoot },
   )
-  spawnSync('tar', ['-x', '-f', archive], { cwd: folder })
-  const types = typesOf(join(folder, 'src'), 'index.ts')
-  for (const [name, text] of types) write(join(folder, 'types', name), text)
+  spawnSync('tar', ['-x', '-f', archive], { cwd: directory })
+  const types = typesOf(join(directory, 'src'), 'index.ts')
+  for (const [name, text] of types) write(join(directory, 'types', name), text)
   const exports = { '.': { types: './types/index.d.ts' }, './client': { types: './types/connect.d.ts' } }
-  write(join(folder, 'package.json'), JSON.stringify({ type: 'module', exports }))
+  write(join(directory, 'package.json'), JSON.stringify({ type: 'module', exports }))
   return types
 }
 
@@ -93,7 +97,7 @@ for (const [i, { commit }] of RELEASES.entries()) {
   if (skip === false && !has(commit, 'src/index.ts')) continue
   t.test(`programs of ${commit}`, { skip }, async (t) => {
     const workbench = new Workbench(t)
-    const [released, then, now] = [workbench.folder(), workbench.folder(), workbench.folder()]
+    const [released, then, now] = [workbench.directory(), workbench.directory(), workbench.directory()]
     const types = declare(commit, released)
     const program = { 'program.mts': programOf(commit) }
     t.equal(await compile(then, { quorate: released }, program), '', 'compiles with the declarations of the release')
@@ -115,7 +119,7 @@ for (const [i, { commit }] of RELEASES.entries()) {
     t.equal(await node(now, 'program.mjs'), 'done\n')
 
     if (process.env['RELEASED_BUILDS'] !== '1') return
-    const [built, old] = [workbench.folder(), workbench.folder()]
+    const [built, old] = [workbench.directory(), workbench.directory()]
     buildPackage(commit, built)
     await compile(old, { quorate: built }, program)
     t.equal(await node(old, 'program.mjs'), 'done\n', 'runs with the release')

@@ -14,7 +14,7 @@ export interface StoredValues {
   readonly member: string
   readonly lease: { readonly id: string; readonly keys: readonly string[] }
   /** Given when authentication is on. */
-  readonly accounts?: { readonly users: readonly string[]; readonly roles: readonly string[] }
+  readonly authStore?: { readonly users: readonly string[]; readonly roles: readonly string[] }
 }
 
 export interface Release {
@@ -63,7 +63,7 @@ export const RELEASES: readonly Release[] = [
       },
       member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:27379, false',
       lease: { id: '3513a2a7a778f0b1', keys: ['leased/one'] },
-      accounts: { users: ['ann', 'root'], roles: ['app'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
     },
   },
   {
@@ -81,7 +81,7 @@ export const RELEASES: readonly Release[] = [
       },
       member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
       lease: { id: '3513a2b02c2d6db1', keys: ['leased/one'] },
-      accounts: { users: ['ann', 'root'], roles: ['app'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
     },
     encrypted: {
       revision: 217,
@@ -93,7 +93,7 @@ export const RELEASES: readonly Release[] = [
       },
       member: '99bca5ffd3b6b513, started, keeper, http://127.0.0.1:27380, http://127.0.0.1:29379, false',
       lease: { id: '3513a2b02cb848b1', keys: ['leased/one'] },
-      accounts: { users: ['ann', 'root'], roles: ['app'] },
+      authStore: { users: ['ann', 'root'], roles: ['app'] },
     },
   },
 ]

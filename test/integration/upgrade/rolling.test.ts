@@ -118,7 +118,7 @@ const goBack = async (t: Test, released: string, dataVersion: number): Promise<v
   if (dataVersion === 1) {
     await t.rejects(member.start({ mainPath: released }), /malformed row of the bucket meta/)
     t.match(await quorateCommand(workbench, ['snapshot', 'save', '--data-dir', member.dataDir]), { code: 0 })
-    renameSync(join(member.dataDir, 'member/store'), join(workbench.folder(), 'store'))
+    renameSync(join(member.dataDir, 'member/store'), join(workbench.directory(), 'store'))
   }
   await member.start({ mainPath: released })
   t.equal((await cluster.hashes())[0]!.hash, hash)
@@ -126,7 +126,7 @@ const goBack = async (t: Test, released: string, dataVersion: number): Promise<v
 
 for (const { commit, dataVersion } of RELEASES) {
   t.test(`clusters with members of ${commit} and the current build`, { skip: cannotBuild(commit) }, async (t) => {
-    const released = buildRelease(commit, new Workbench(t).folder())
+    const released = buildRelease(commit, new Workbench(t).directory())
     await t.test('replaces three members one by one', (t) => replaceOneByOne(t, released))
     await t.test('released members get a snapshot from a current leader', (t) => catchUp(t, TODAY, released))
     await t.test('current members get a snapshot from a released leader', (t) => catchUp(t, released, TODAY))

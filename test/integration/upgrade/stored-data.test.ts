@@ -32,11 +32,13 @@ const flagsOf = ({ member }: StoredValues): string[] => [
   ...['--initial-advertise-peer-urls', 'http://127.0.0.1:27380', '--advertise-client-urls', member.split(', ')[4]!],
 ]
 
-const unpack = (sample: string, folder: string): string => {
+const unpack = (sample: string, directory: string): string => {
   const archive = readFileSync(join(repositoryRoot, `test/integration/upgrade/testdata/data-${sample}.tar.br`))
-  const { status, stderr } = spawnSync('tar', ['-x', '-f', '-', '-C', folder], { input: brotliDecompressSync(archive) })
+  const { status, stderr } = spawnSync('tar', ['-x', '-f', '-', '-C', directory], {
+    input: brotliDecompressSync(archive),
+  })
   if (status !== 0) throw new Error(`tar: ${stderr}`)
-  return join(folder, 'data')
+  return join(directory, 'data')
 }
 
 /** Formats a key like `etcdctl -w json | jq -cS`: sorted names, no zero values, numbers of double precision. */
@@ -91,9 +93,9 @@ const switchAuthOff = async (dataDir: string, keyFile?: string): Promise<void> =
 for (const { commit, stored } of RELEASES) {
   t.test(`encrypts the data directory of ${commit}`, { skip: missing('tar') }, async (t) => {
     const workbench = new Workbench(t)
-    const flags = [...flagsOf(stored), keysFlag(workbench.folder(), 'a')]
-    const dataDir = unpack(commit, workbench.folder())
-    if (stored.accounts !== undefined) await switchAuthOff(dataDir)
+    const flags = [...flagsOf(stored), keysFlag(workbench.directory(), 'a')]
+    const dataDir = unpack(commit, workbench.directory())
+    if (stored.authStore !== undefined) await switchAuthOff(dataDir)
     const server = await workbench.start('quorate', { dataDir, flags })
     await checkValues(t, workbench.own(new GrpcClient(server.endpoint)), stored)
   })
@@ -112,7 +114,7 @@ for (const { name, dataVersion, stored, isEncrypted, hasArchive } of SAMPLES) {
 
   t.test(`opens the data directory of ${name} (version ${dataVersion})`, { skip: missing('tar') }, async (t) => {
     const workbench = new Workbench(t)
-    const dataDir = unpack(name, workbench.folder())
+    const dataDir = unpack(name, workbench.directory())
     t.match(await quorateCommand(workbench, ['verify', '--data-dir', dataDir, ...keysOf(dataDir)]), { code: 0 })
     const server = await workbench.start('quorate', { dataDir, flags: [...flagsOf(stored), ...keysOf(dataDir)] })
     const client = workbench.own(new GrpcClient(server.endpoint))
@@ -122,14 +124,14 @@ for (const { name, dataVersion, stored, isEncrypted, hasArchive } of SAMPLES) {
       )
 
     t.equal(server.log.includes('upgraded the store'), dataVersion === 1, 'the start upgrades format 1, not verify')
-    if (stored.accounts !== undefined) {
+    if (stored.authStore !== undefined) {
       await t.rejects(newestRevision(), /user name is empty/)
       await server.terminate()
       await switchAuthOff(dataDir, keyFileOf(dataDir))
       await server.restart()
       const { users } = await client.call<{ users: string[] }>('Auth/UserList')
       const { roles } = await client.call<{ roles: string[] }>('Auth/RoleList')
-      t.same({ users, roles }, stored.accounts)
+      t.same({ users, roles }, stored.authStore)
     }
     t.equal(await newestRevision(), stored.revision, 'newest revision')
     await checkValues(t, client, stored)
@@ -155,9 +157,9 @@ for (const { name, dataVersion, stored, isEncrypted, hasArchive } of SAMPLES) {
   if (!hasArchive) continue
   t.test(`restores the archive of ${name}`, { skip: missing('tar') }, async (t) => {
     const workbench = new Workbench(t)
-    const sample = unpack(name, workbench.folder())
+    const sample = unpack(name, workbench.directory())
     const from = ['--from', join(sample, '../archive'), ...keysOf(sample)]
-    const output = join(workbench.folder(), 'restored.db')
+    const output = join(workbench.directory(), 'restored.db')
     t.match(await quorateCommand(workbench, ['backup', 'verify', ...from]), { code: 0 })
     t.match(await quorateCommand(workbench, ['backup', 'restore', ...from, '--output', output]), { code: 0 })
     const { stdout } = await quorateCommand(workbench, ['snapshot', 'status', output, '-w', 'json'])

@@ -17,7 +17,7 @@ const says = (member: ClusterMember, text: RegExp): Promise<boolean> =>
 
 t.test(`a cluster of ${RELEASE} learns its token`, { skip: cannotBuild(RELEASE) }, async (t) => {
   const workbench = new Workbench(t)
-  const released = buildRelease(RELEASE, workbench.folder())
+  const released = buildRelease(RELEASE, workbench.directory())
   const flags = ['--quorate-expect=1']
   const cluster = await workbench.makeCluster({ kind: 'quorate', size: 4, token: 'prod', flags })
   const [initial, current, old, foreign] = cluster.members as [

@@ -203,13 +203,13 @@ const channelTo = (member: Member, clock: ProcessClock): LocalChannel => {
       throw new Error('no member is added')
     },
   })
-  const { accounts } = member
+  const { authStore } = member
   const invoker = new Invoker({
     services,
     clock,
     gate,
-    identify: (call) => accounts.callerNow(call),
-    identifyLater: (call, gaveUp) => accounts.callerLater(call, gaveUp),
+    identify: (call) => authStore.callerNow(call),
+    identifyLater: (call, gaveUp) => authStore.callerLater(call, gaveUp),
   })
   return new LocalChannel(invoker, clock)
 }

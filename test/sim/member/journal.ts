@@ -4,7 +4,7 @@ import { type Index, NO_INDEX } from '#src/base/index.js'
 import type { LogEntry, LogHardState, LogSnapshot, LogStorage, RecoveredLog } from '#src/env/index.js'
 import { raftpb } from '#src/proto/index.js'
 
-export class Journal {
+export class EventHistory {
   /** By index, from 1 on. */
   entries: LogEntry[] = []
   /** Snapshots saved so far. */
@@ -42,24 +42,24 @@ export const entryOf = ({ type, term, index, data }: LogEntry): raftpb.Entry =>
 /** Records everything that passes to `log` in the journal. */
 export class RecordingLog implements LogStorage {
   readonly #log: LogStorage
-  readonly #journal: Journal
+  readonly #eventHistory: EventHistory
   readonly #onAppend: (entries: readonly LogEntry[]) => void
 
-  constructor(log: LogStorage, journal: Journal, onAppend: (entries: readonly LogEntry[]) => void) {
+  constructor(log: LogStorage, eventHistory: EventHistory, onAppend: (entries: readonly LogEntry[]) => void) {
     this.#log = log
-    this.#journal = journal
+    this.#eventHistory = eventHistory
     this.#onAppend = onAppend
   }
 
   append(hardState: LogHardState | undefined, entries: readonly LogEntry[]): Promise<void> {
-    this.#journal.append(entries)
+    this.#eventHistory.append(entries)
     this.#onAppend(entries)
     return this.#log.append(hardState, entries)
   }
 
   async saveSnapshot(snapshot: LogSnapshot): Promise<void> {
     await this.#log.saveSnapshot(snapshot)
-    this.#journal.snapshots++
+    this.#eventHistory.snapshots++
   }
 
   async install(
@@ -67,10 +67,10 @@ export class RecordingLog implements LogStorage {
     hardState: LogHardState | undefined,
     entries: readonly LogEntry[],
   ): Promise<void> {
-    this.#journal.append(entries)
+    this.#eventHistory.append(entries)
     this.#onAppend(entries)
     await this.#log.install(snapshot, hardState, entries)
-    this.#journal.snapshots++
+    this.#eventHistory.snapshots++
   }
 
   release(index: Index): Promise<void> {

@@ -33,8 +33,12 @@ for (const expect of [1, 3]) {
     const tls = { ca: lab.read('ca.crt'), cert: lab.read('client.crt'), key: lab.read('client.key') }
     const endpoints = places.members.map(({ clientUrl }) => clientUrl)
     const programs = await Programs.start({
-      ...{ size: PROGRAMS, members: places.members, random: random.fork(), say: (line) => t.comment(line) },
-      ...{ timeoutMs: TIMEOUT_MS, settleMs: SETTLE_MS },
+      size: PROGRAMS,
+      members: places.members,
+      random: random.fork(),
+      say: (line) => t.comment(line),
+      timeoutMs: TIMEOUT_MS,
+      settleMs: SETTLE_MS,
       // Some know the places, the others find the members.
       connect: (number) =>
         connect({ endpoints, discoverMembers: number % 2 === 0, user: APP, tls, timeoutMs: TIMEOUT_MS }),

@@ -25,20 +25,20 @@ const FAULTS = [killLeader, pauseLeader, partitionLeader, killAll, terminateLead
 t.setTimeout(0)
 
 t.test('three members survive each fault once', async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
   const report = await runFault({
     subject,
     fault: { ...inTurn('short', FAULTS), flags: loseMajority.flags! },
     rounds: FAULTS.length,
     members: 3,
     seed: SEED,
-    folder,
+    directory,
     ignoreTimes: true,
     say: (line) => t.comment(line),
   })
   t.comment(`note: ${HEADER}`)
   t.comment(`note: ${lineOf(report)}`)
-  t.same(report.violations, [], `logs and histories of a failure are in ${folder}`)
+  t.same(report.violations, [], `logs and histories of a failure are in ${directory}`)
   t.equal(report.rounds, FAULTS.length)
   t.ok(report.acknowledgedWrites > 100, 'the load was real')
 })
@@ -48,7 +48,7 @@ const BESIDE_ETCD = [killLeader, partitionLeader, killAll]
 const skip = subject === 'etcd' ? 'there is no quorate' : missingReference('3.7')
 
 t.test('so do two members and one of etcd 3.7', { skip }, async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
   const report = await runFault({
     subject,
     etcd: ['3.7'],
@@ -56,12 +56,12 @@ t.test('so do two members and one of etcd 3.7', { skip }, async (t) => {
     rounds: BESIDE_ETCD.length,
     members: 3,
     seed: SEED,
-    folder,
+    directory,
     ignoreTimes: true,
     say: (line) => t.comment(line),
   })
   t.comment(`note: ${lineOf(report)}`)
-  t.same(report.violations, [], `logs and histories of a failure are in ${folder}`)
+  t.same(report.violations, [], `logs and histories of a failure are in ${directory}`)
   t.equal(report.rounds, BESIDE_ETCD.length)
   t.ok(report.acknowledgedWrites > 50, 'the load was real')
 })
@@ -69,7 +69,7 @@ t.test('so do two members and one of etcd 3.7', { skip }, async (t) => {
 const WITH_REPLICAS = [partitionReplicas, killAll]
 
 t.test('so do three members with two read replicas', { skip: subject === 'etcd' && skip }, async (t) => {
-  const folder = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
+  const directory = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
   const fault = { ...inTurn('replicas', WITH_REPLICAS), flags: [...SMALL_LOG_FLAGS, '--strict-reconfig-check=false'] }
   const rounds = WITH_REPLICAS.length
   const report = await runFault({
@@ -79,11 +79,11 @@ t.test('so do three members with two read replicas', { skip: subject === 'etcd' 
     members: 3,
     replicas: 2,
     seed: SEED,
-    folder,
+    directory,
     ignoreTimes: true,
   })
   t.comment(`note: ${lineOf(report)}`)
-  t.same(report.violations, [], `logs and histories of a failure are in ${folder}`)
+  t.same(report.violations, [], `logs and histories of a failure are in ${directory}`)
   t.ok(report.acknowledgedWrites > 20 && report.replicaReads > 5, `${report.replicaReads} reads at replicas`)
 })
 
@@ -103,9 +103,18 @@ for (const { plant, fault, rule } of PLANTED)
     // Whether a client meets the bug depends on timing, which no seed repeats.
     let isFound = false
     for (let seed = 1; seed <= PLANTED_SEEDS && !isFound; seed++) {
-      const folder = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
-      const report = await runFault({ subject, fault, rounds: 1, members: 3, seed, folder, plant, ignoreTimes: true })
-      rmSync(folder, { recursive: true, force: true })
+      const directory = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
+      const report = await runFault({
+        subject,
+        fault,
+        rounds: 1,
+        members: 3,
+        seed,
+        directory,
+        plant,
+        ignoreTimes: true,
+      })
+      rmSync(directory, { recursive: true, force: true })
       t.equal(report.lostWrites, 0)
       isFound = report.violations.some((found) => found.rule === rule)
     }

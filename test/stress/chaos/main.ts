@@ -50,15 +50,24 @@ export const chaos = async (options: ChaosOptions, print: (line: string) => void
   const programs = `--server ${subject}${etcd.length === 0 ? '' : ` --etcd ${etcd.join(',')}`} --members ${members} --replicas ${replicas}`
   let good = true
   for (const fault of chooseFaults(options.faults, members)) {
-    const folder = mkdtempSync(join(tmpdir(), `quorate-chaos-${fault.name}-`))
+    const directory = mkdtempSync(join(tmpdir(), `quorate-chaos-${fault.name}-`))
     const plant = options.plant === undefined ? {} : { plant: options.plant }
     const say = verbose ? (line: string) => print(`    ${line}`) : undefined
     const report = await runFault({
-      ...{ subject, etcd, fault, rounds, members, replicas, seed, folder, keep, ...plant },
+      subject,
+      etcd,
+      fault,
+      rounds,
+      members,
+      replicas,
+      seed,
+      directory,
+      keep,
+      ...plant,
       ...(say === undefined ? {} : { say }),
     })
     print(lineOf(report))
-    if (keep || report.violations.length > 0) print(`  kept in ${folder}`)
+    if (keep || report.violations.length > 0) print(`  kept in ${directory}`)
     for (const { rule, text } of report.violations.slice(0, VIOLATIONS_SHOWN_MAX)) print(`  ${rule}: ${text}`)
     if (report.violations.length > VIOLATIONS_SHOWN_MAX) print(`  and ${report.violations.length} in all`)
     if (report.violations.length > 0)

@@ -37,8 +37,8 @@ export interface RunOptions {
   readonly replicas?: number
   readonly seed: number
   /** Holds data, logs and histories; removed when there was no violation. */
-  readonly folder: string
-  /** Keeps the folder in any case. */
+  readonly directory: string
+  /** Keeps the directory in any case. */
   readonly keep?: boolean
   /** Checks only safety: durations are reported and not judged. */
   readonly ignoreTimes?: boolean
@@ -59,7 +59,7 @@ export interface RunReport extends Verdict {
 }
 
 export const runFault = async (options: RunOptions): Promise<RunReport> => {
-  mkdirSync(options.folder, { recursive: true })
+  mkdirSync(options.directory, { recursive: true })
   const run = new Run(options)
   const report = await run.run()
   run.save(report, options.keep !== true && report.violations.length === 0)
@@ -83,7 +83,7 @@ class Run {
   }
 
   async run(): Promise<RunReport> {
-    const { fault, subject, etcd = [], members, replicas = 0, folder } = this.#options
+    const { fault, subject, etcd = [], members, replicas = 0, directory } = this.#options
     const startedMs = nowMs()
     const flags = [...DEFAULT_FLAGS, ...(fault.flags ?? [])]
     const cluster = await Cluster.start({
@@ -91,7 +91,7 @@ class Run {
       etcd,
       size: members,
       replicas,
-      folder,
+      directory,
       random: this.#random.fork(),
       flags,
     })
@@ -183,10 +183,10 @@ class Run {
   }
 
   save({ violations }: RunReport, remove: boolean): void {
-    const { folder } = this.#options
-    if (remove) return rmSync(folder, { recursive: true, force: true })
+    const { directory } = this.#options
+    if (remove) return rmSync(directory, { recursive: true, force: true })
     const write = (name: string, lines: readonly string[]): void =>
-      writeFileSync(join(folder, name), lines.map((line) => `${line}\n`).join(''))
+      writeFileSync(join(directory, name), lines.map((line) => `${line}\n`).join(''))
     const json = (value: unknown): string => JSON.stringify(value)
     write(
       'violations.txt',

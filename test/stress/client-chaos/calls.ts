@@ -5,7 +5,7 @@ import { type ErrorCode, EtcdError } from '#src/index.js'
 export const TIMEOUT_MS = 4_000
 /** Part of the timeout by which a call may be late: a lock that was not acquired has to leave the queue. */
 const LATE_MAX = 0.5
-/** Turns of the event loop between the time-out and the end of a call. */
+/** Turns of the event loop between the timeout and the end of a call. */
 const TURNS = 5
 const EXPECTED: readonly ErrorCode[] = ['UNAVAILABLE', 'DEADLINE_EXCEEDED']
 
@@ -66,6 +66,6 @@ export class Calls {
     const tookMs = Math.round(performance.now() - startMs)
     if (tookMs > this.slowest[1]) this.slowest = [name, tookMs]
     if (tookMs > this.#timeoutMs * (1 + LATE_MAX) + (TURNS * this.#lag.max) / 1e6)
-      this.report(`${name} took ${tookMs} ms, its time-out is ${this.#timeoutMs}`)
+      this.report(`${name} took ${tookMs} ms, its timeout is ${this.#timeoutMs}`)
   }
 }

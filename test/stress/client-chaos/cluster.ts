@@ -38,7 +38,10 @@ export const startHurtCluster = async (
     listening.map(async (port, i) => ({ client: await freePort(), peer: await network.add(`m${i + 1}`, port) })),
   )
   const cluster: Cluster = await bench.makeCluster({
-    ...{ kind, size: SIZE, addresses, flags: ['--heartbeat-interval=100', '--election-timeout=1000'] },
+    kind,
+    size: SIZE,
+    addresses,
+    flags: ['--heartbeat-interval=100', '--election-timeout=1000'],
     ...(version === undefined ? {} : { version }),
   })
   members = cluster.members

@@ -55,8 +55,12 @@ export const runClients = async (bench: Workbench, options: RunOptions): Promise
   const cluster = await startHurtCluster(bench, subject, random.fork())
   const relays = cluster.relays.map(({ endpoint }) => endpoint)
   const programs = await Programs.start({
-    ...{ size: CLIENTS, members: cluster.members, random: random.fork(), say },
-    ...{ timeoutMs: TIMEOUT_MS, settleMs: SETTLE_MS },
+    size: CLIENTS,
+    members: cluster.members,
+    random: random.fork(),
+    say,
+    timeoutMs: TIMEOUT_MS,
+    settleMs: SETTLE_MS,
     // A leader of etcd that resumes after a pause may revoke leases that the next leader has renewed (etcd #15247).
     endsLeasesEarly: subject.kind === 'reference',
     connect: (number) => {

@@ -35,7 +35,7 @@ const putRequest = (key: string, value: Buffer): Buffer =>
 
 t.test('survives floods', { skip }, async (t) => {
   const bench = new Workbench(t)
-  const dataDir = join(bench.folder(), 'data')
+  const dataDir = join(bench.directory(), 'data')
   const server = await bench.start('quorate', { dataDir, openFilesMax: OPEN_FILES })
   const client = bench.own(new Client(server.endpoint, credentials.createInsecure()))
   for (let i = 0; i < VALUES; i++) await call(client, PUT, putRequest(`${'abcdefgh'[i]}`, Buffer.alloc(VALUE_BYTES, i)))

@@ -15,7 +15,7 @@ t.setTimeout(180_000)
 
 await t.test('a full key index refuses new keys and nothing else', async (t) => {
   const workbench = new Workbench(t)
-  const dataDir = join(workbench.folder(), 'data')
+  const dataDir = join(workbench.directory(), 'data')
   const start = async (limit: string, nodeOptions = '') => {
     const env = { ...cleanEnvironment(), ETCD_QUORATE_MEMORY_LIMIT: limit, NODE_OPTIONS: nodeOptions }
     const server = await workbench.start('quorate', { dataDir, env })

@@ -54,7 +54,7 @@ await t.test('members with little memory hold a large store and replace one of t
   const cluster = await Cluster.start({
     kind: 'quorate',
     size: 3,
-    folder: workbench.folder(),
+    directory: workbench.directory(),
     flags: ['--quota-backend-bytes=8589934592', '--election-timeout=3000', '--strict-reconfig-check=false'],
     spawn: (path, args) => {
       groups.push(new MemoryGroup(LIMIT_BYTES))

@@ -72,7 +72,7 @@ spec:
       command:
         - etcd
         - --name=$(POD_NAME)
-        # A folder in the volume, made by the server: the volume's own root has other permissions and may hold lost+found.
+        # A directory in the volume, made by the server: the volume's own root has other permissions and may hold lost+found.
         - --data-dir=/var/lib/etcd/data
         - --advertise-client-urls={{ include "quorate.url" (list . $client "$(POD_NAME)" 2379) }}
         - --listen-peer-urls=http{{ if $peer.secureTransport }}s{{ end }}://0.0.0.0:2380

@@ -65,7 +65,7 @@ export class Archiver {
   #session = new AbortController()
   #position: Position | undefined
   /** Revision of the users and roles. */
-  #accounts: number | undefined
+  #authStore: number | undefined
   #running: Promise<unknown> | undefined
   #closed: Promise<void> | undefined
 
@@ -194,7 +194,7 @@ export class Archiver {
             isFollowing = true
             if (isLocked()) this.#session.abort()
           },
-          onAccounts: (revision) => (this.#accounts = revision),
+          onAccounts: (revision) => (this.#authStore = revision),
         })
         if (isLocked()) throw new Gap(this.#locked!.reason)
       } catch (error) {
@@ -236,7 +236,7 @@ export class Archiver {
       connect: () => connect(turn.next()),
       position: () => this.#position,
       storedSpan: () => this.#log.storedSpan,
-      accounts: () => this.#accounts,
+      authStore: () => this.#authStore,
       prune: () => this.#prune(),
       onSaved: () => this.#keyCheck?.noteFull(),
       signal: this.#stopping.signal,

@@ -40,7 +40,7 @@ export interface FullsOptions {
   /** Span of the newest log in the store. */
   readonly storedSpan: () => string | undefined
   /** Revision of the users and roles; undefined until a member has reported it. */
-  readonly accounts: () => number | undefined
+  readonly authStore: () => number | undefined
   /** Frees space before each snapshot. */
   readonly prune: () => Promise<void>
   readonly onSaved: () => void
@@ -55,15 +55,15 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
   let dueMs = 0
   let takenMs = -Infinity
   /** Revision of the users and roles in the newest snapshot. */
-  let accounts: number | undefined
+  let authStore: number | undefined
   for (;;) {
     await pause(clock, LOOK_EVERY_MS, signal)
     if (signal.aborted) return
     const current = position()
-    const newAccounts = options.accounts()
-    if (current !== undefined && newAccounts !== undefined)
-      accounts ??= await archivedAccounts(options, current.span, newAccounts)
-    const isOutdated = newAccounts !== accounts && clock.monotonicMs() >= takenMs + ACCOUNTS_PAUSE_MS
+    const newAuthStore = options.authStore()
+    if (current !== undefined && newAuthStore !== undefined)
+      authStore ??= await archivedAccounts(options, current.span, newAuthStore)
+    const isOutdated = newAuthStore !== authStore && clock.monotonicMs() >= takenMs + ACCOUNTS_PAUSE_MS
     if (current === undefined || (current.span === span && !isOutdated && !isDue(options, dueMs))) continue
     try {
       span = current.span
@@ -72,7 +72,7 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
       if (!isDue(options, dueMs)) continue
       await prune()
       const name = await takeFull(options, current)
-      accounts = newAccounts
+      authStore = newAuthStore
       takenMs = clock.monotonicMs()
       metrics.fullTime.set(Math.floor(clock.wallMs() / 1000))
       logger.info('backup: saved a full snapshot', { file: `${store.place}/${name}` })

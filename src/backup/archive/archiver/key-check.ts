@@ -6,7 +6,7 @@
 
 import { type Clock, type Gauge, KeyRefused, type Logger, type Metrics } from '../../../env/index.js'
 import { Archive } from '../archive.js'
-import { NotInArchive, cover, findMoment, isoTime } from '../moment.js'
+import { NotInArchive, cover, findPointInTime, isoTime } from '../moment.js'
 import type { FullFile, Span } from '../names.js'
 import { stoppableSource } from '../stoppable-source.js'
 import type { ArchiveSource } from '../store.js'
@@ -138,7 +138,7 @@ async function refusalOf(
     if (full === undefined) return undefined
     const last = next === undefined ? (await archive.endOf(span)).revision : Math.max(full.revision, next.revision - 1)
     const revision = isThorough ? last : full.revision
-    await findMoment(archive, { kind: 'revision', revision }, span.id)
+    await findPointInTime(archive, { kind: 'revision', revision }, span.id)
     await cover(archive, span, full, revision)
   } catch (error) {
     if (error instanceof KeyRefused) return error.message

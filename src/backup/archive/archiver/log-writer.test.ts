@@ -2,10 +2,10 @@ import t, { type Test } from 'tap'
 import { keyOf, NO_LEASE } from '../../../base/index.js'
 import { type Clock, type FileSystem, noMetrics, silentLogger } from '../../../env/index.js'
 import { nodeFileSystem, systemClock } from '../../../host/index.js'
-import { temporaryFolder } from '../../../host/testing.js'
+import { temporaryDirectory } from '../../../host/testing.js'
 import { encodeKeyValue, etcdserverpb, mvccpb } from '../../../proto/index.js'
 import { Archive } from '../archive.js'
-import { FolderStore } from '../folder-store.js'
+import { DirectoryStore } from '../directory-store.js'
 import { LogWriter } from './log-writer.js'
 import { archiverMetrics } from './metrics.js'
 
@@ -54,9 +54,9 @@ const eventsOf = (revision: number, valueBytes: number): Uint8Array => {
 }
 
 const setUp = (t: Test, logBytesMax: number) => {
-  const path = temporaryFolder(t)
+  const path = temporaryDirectory(t)
   const disk = fillable()
-  const store = new FolderStore({ fs: disk.fs, path, logBytesMax })
+  const store = new DirectoryStore({ fs: disk.fs, path, logBytesMax })
   const durable = { revision: 0 }
   const stopping = new AbortController()
   const log = new LogWriter({

@@ -9,7 +9,7 @@ import type { S3Bucket } from './bucket.js'
 
 const LOG_BYTES_MAX = 1024 * 1024
 const LOG_AGE_MAX_MS = 300_000
-/** Log age limit of folders, whose archives may have been copied into the bucket. */
+/** Log age limit of directories, whose archives may have been copied into the bucket. */
 const ANY_LOG_AGE_MAX_MS = 3_600_000
 const APPEND_PAUSE_MS = 1_000
 /** Uploads older than this are abandoned. */
@@ -22,7 +22,7 @@ export interface S3Options {
   readonly bucket: S3Bucket
   readonly fs: FileSystem
   /** Holds full snapshots during uploads and downloads. They are removed when the process ends, however it ends. */
-  readonly temporaryFolder: string
+  readonly temporaryDirectory: string
   /** Id of this process. */
   readonly id: string
   readonly isWriter: boolean
@@ -42,10 +42,10 @@ export class S3Store implements ArchiveStore {
   readonly #memoryBytesMax: number
   #files = 0
 
-  constructor({ bucket, fs, temporaryFolder, id, isWriter, memoryBytesMax = MEMORY_BYTES_MAX }: S3Options) {
+  constructor({ bucket, fs, temporaryDirectory, id, isWriter, memoryBytesMax = MEMORY_BYTES_MAX }: S3Options) {
     this.#bucket = bucket
     this.#fs = fs
-    this.#temporary = `${temporaryFolder}/quorate-backup-${id}`
+    this.#temporary = `${temporaryDirectory}/quorate-backup-${id}`
     this.place = bucket.url
     this.#memoryBytesMax = memoryBytesMax
     this.logAgeMaxMs = isWriter ? LOG_AGE_MAX_MS : ANY_LOG_AGE_MAX_MS
@@ -135,8 +135,8 @@ export class S3Store implements ArchiveStore {
       await file.write(bytes, position)
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
-      const folder = this.#temporary.replace(/\/[^/]*$/, '')
-      throw new Error(`${folder} has no room for a full snapshot; TMPDIR names another folder`, { cause: error })
+      const directory = this.#temporary.replace(/\/[^/]*$/, '')
+      throw new Error(`${directory} has no room for a full snapshot; TMPDIR names another directory`, { cause: error })
     }
   }
 

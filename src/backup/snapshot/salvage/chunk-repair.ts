@@ -1,20 +1,20 @@
-// Builds chunks from their outlines, which hold everything but the values.
+// Builds chunks from their hints, which hold everything but the values.
 //
 // A corrupt chunk is repaired with the puts of the raft log. The log does not say which entry made which revision, nor
 // whether an entry succeeded. So its values are only candidates: those of the same key and size that differ least from
 // the corrupt bytes. A repair counts only if the chunk then has the checksum of its record.
 
 import { EMPTY_BYTES, type Key, equalBytes, keyOf, varintSize } from '../../../base/index.js'
-import { ChunkBuilder, ChunkOutline, ChunkView } from '../../../core/mvcc/index.js'
+import { ChunkBuilder, ChunkHint, ChunkView } from '../../../core/mvcc/index.js'
 import { KeyValueView, type etcdserverpb, encodeKeyValue, encodeTombstone } from '../../../proto/index.js'
 
 /** Each try has a chance of 2^-32 to pass with wrong bytes. */
 const CANDIDATES_MAX = 4
 
 /** Returns the chunk with `valueOf(size)` in place of each value that is not empty. */
-export function chunkOf(outline: Uint8Array, valueOf: (sizeBytes: number) => Uint8Array): Uint8Array {
+export function chunkOf(hint: Uint8Array, valueOf: (sizeBytes: number) => Uint8Array): Uint8Array {
   const builder = new ChunkBuilder()
-  const revision = new ChunkOutline().load(outline)
+  const revision = new ChunkHint().load(hint)
   const keyValue = (): Uint8Array => {
     const { createRevision, main, version, lease, valueBytes } = revision
     // The row by which a restore has raised the revision.
@@ -46,12 +46,8 @@ export class ChunkRepairs {
   readonly #slots = new Map<Key, Slot[]>()
 
   /** `corrupt` is borrowed. Returns a function for the end, which returns the original chunk if it was found. */
-  add(
-    outline: Uint8Array,
-    corrupt: Uint8Array,
-    isOriginal: (chunk: Uint8Array) => boolean,
-  ): () => Uint8Array | undefined {
-    const view = new ChunkView(chunkOf(outline, (sizeBytes) => new Uint8Array(sizeBytes)))
+  add(hint: Uint8Array, corrupt: Uint8Array, isOriginal: (chunk: Uint8Array) => boolean): () => Uint8Array | undefined {
+    const view = new ChunkView(chunkOf(hint, (sizeBytes) => new Uint8Array(sizeBytes)))
     const chunk = view.bytes
     const kv = new KeyValueView()
     const slots: Slot[] = []

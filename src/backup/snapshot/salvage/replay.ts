@@ -4,7 +4,14 @@ import { NO_TOKENS, StateMachine, collectBatch, confStateJson, confStateOf } fro
 import { EMPTY_BYTES, keyOf } from '../../../base/index.js'
 import { type Clock, type RecoveredLog, noMetrics, silentLogger } from '../../../env/index.js'
 import { type LoadedState, loadState } from '../../../member/index.js'
-import { FINISHED_COMPACT_KEY, SCHEDULED_COMPACT_KEY, type Store, finish, nextKey, rangeEnd } from '../../../core/mvcc/index.js'
+import {
+  FINISHED_COMPACT_KEY,
+  SCHEDULED_COMPACT_KEY,
+  type Store,
+  finish,
+  nextKey,
+  rangeEnd,
+} from '../../../core/mvcc/index.js'
 import { etcdserverpb, type raftpb } from '../../../proto/index.js'
 import { partsOf } from './requests.js'
 import type { SalvagedRows } from './salvaged-rows.js'

@@ -16,10 +16,10 @@ import {
   type DatabaseBucket,
   type FileSystem,
   type RecoveredLog,
-  STORE_FOLDERS,
+  STORE_DIRECTORIES,
 } from '../../../env/index.js'
 import { asCompleted, databaseBuckets, receivedPointOf } from '../../../member/index.js'
-import { mainOf, outlineOf, scanRevisions } from '../../../core/mvcc/index.js'
+import { mainOf, hintOf, scanRevisions } from '../../../core/mvcc/index.js'
 import { encodeTombstone, keyOfKeyValue, type raftpb } from '../../../proto/index.js'
 import {
   type Row,
@@ -84,8 +84,8 @@ export async function salvageDataDir(options: SalvageOptions): Promise<Salvaged>
   const lock = segment === undefined ? undefined : await fs.lock(`${walDir}/${segment}`)
   const stores: SalvagedStore[] = []
   try {
-    for (const folder of STORE_FOLDERS.map((name) => `${memberDir}/${name}`)) {
-      if (await fs.exists(folder)) stores.push(await SalvagedStore.open(folder, { fs, clock, outlineOf }))
+    for (const directory of STORE_DIRECTORIES.map((name) => `${memberDir}/${name}`)) {
+      if (await fs.exists(directory)) stores.push(await SalvagedStore.open(directory, { fs, clock, hintOf }))
     }
     const state = await readState({ ...options, fs }, stores)
     const replayed = await replay(state.rows, state.log, clock)

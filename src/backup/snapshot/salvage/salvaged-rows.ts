@@ -12,7 +12,7 @@ import {
   type Bucket,
   type RowSource,
 } from '../../../env/index.js'
-import { ChunkView, isDeadRowKey, outlineOf } from '../../../core/mvcc/index.js'
+import { ChunkView, isDeadRowKey, hintOf } from '../../../core/mvcc/index.js'
 import { type etcdserverpb, valueOf } from '../../../proto/index.js'
 import type { FoundRow } from '../../../storage/index.js'
 import { ChunkRepairs, chunkOf } from './chunk-repair.js'
@@ -73,18 +73,18 @@ export class SalvagedRows implements Backend {
       if (row.kind === 'unknown') corruptions.push(row)
       else if (row.kind === 'intact') add(row.key, row.value, row.read, row.isDoubtful)
       else if (isDeadRowKey(row.key)) {
-        // The outline of such a list ends with the whole list.
-        const value = row.outline.subarray(outlineOf({ key: row.key, value: EMPTY_BYTES }).length)
+        // The hint of such a list ends with the whole list.
+        const value = row.hint.subarray(hintOf({ key: row.key, value: EMPTY_BYTES }).length)
         add(row.key, value, constant(value), false)
         corruptions.push({ kind: 'repaired', where: row.where })
       } else {
-        const { key, where, outline, remains } = row
-        const read = this.#marked(outline)
+        const { key, where, hint, remains } = row
+        const read = this.#marked(hint)
         const added = add(key, read(), read, false)
         if (remains === undefined || repairBytes >= REPAIR_BYTES_MAX) corruptions.push({ kind: 'corrupt', where })
         else {
           repairBytes += remains.value.length
-          tries.push({ row: added, where, end: repairs.add(outline, remains.value, remains.isOriginal) })
+          tries.push({ row: added, where, end: repairs.add(hint, remains.value, remains.isOriginal) })
         }
       }
     }
@@ -141,8 +141,8 @@ export class SalvagedRows implements Backend {
 
   async close(): Promise<void> {}
 
-  #marked(outline: Uint8Array): Read {
-    return () => chunkOf(outline, () => this.#mark)
+  #marked(hint: Uint8Array): Read {
+    return () => chunkOf(hint, () => this.#mark)
   }
 }
 

@@ -6,23 +6,23 @@ import { HandClock } from '../../../env/testing.js'
 
 const setUp = (options: Partial<SimpleTokensOptions> = {}) => {
   const clock = new HandClock()
-  const accounts = { revision: 5 }
+  const authStore = { revision: 5 }
   const tokens = new SimpleTokens({
     clock,
     random: seededRandom(1),
     ttlSeconds: 300,
-    authRevision: () => accounts.revision,
+    authRevision: () => authStore.revision,
     ...options,
   })
   let index = 0
   /** Runs an `Authenticate` entry and another one as a member does. */
   const authenticate = async (user: string): Promise<string> => {
-    const grant = { user, authRevision: accounts.revision, prefix: tokens.prefix(), index: ++index }
+    const grant = { user, authRevision: authStore.revision, prefix: tokens.prefix(), index: ++index }
     tokens.assign(grant)
     tokens.applied(++index)
     return tokens.issue(grant)
   }
-  return { clock, accounts, tokens, authenticate }
+  return { clock, authStore, tokens, authenticate }
 }
 
 t.test("a token has etcd's format, and is the same on every member", async (t) => {
@@ -40,9 +40,9 @@ t.test("a token has etcd's format, and is the same on every member", async (t) =
 })
 
 t.test('a token survives changes of the accounts, with the current auth revision', async (t) => {
-  const { accounts, tokens, authenticate } = setUp()
+  const { authStore, tokens, authenticate } = setUp()
   const token = await authenticate('u')
-  accounts.revision = 9
+  authStore.revision = 9
   t.same(tokens.check(token), { name: 'u', authRevision: 9 })
   t.equal(tokens.check(token), tokens.check(token), 'no object for each request')
 })
@@ -157,7 +157,7 @@ t.test('limits the memory, and keeps tokens in use', async (t) => {
 t.test('agrees with a plain list over random histories', async (t) => {
   for (const seed of seedsToRun(24)) {
     const random = seededRandom(seed)
-    const { accounts, clock, tokens, authenticate } = setUp({ ttlSeconds: 10 })
+    const { authStore, clock, tokens, authenticate } = setUp({ ttlSeconds: 10 })
     let model: { token: string; user: string; usedMs: number }[] = []
     const given: string[] = []
     for (let step = 0; step < 400; step++) {
@@ -170,7 +170,7 @@ t.test('agrees with a plain list over random histories', async (t) => {
       } else if (draw < 85 && given.length > 0) {
         const token = given[random.below(given.length)]!
         const known = model.find((entry) => entry.token === token && clock.monotonicMs() - entry.usedMs <= 10_000)
-        const expected: Checked | undefined = known && { name: known.user, authRevision: accounts.revision }
+        const expected: Checked | undefined = known && { name: known.user, authRevision: authStore.revision }
         if (known !== undefined) known.usedMs = clock.monotonicMs()
         if (!t.same(tokens.check(token), expected, `seed ${seed}, step ${step}`)) return
       } else if (draw < 90) {
@@ -179,7 +179,7 @@ t.test('agrees with a plain list over random histories', async (t) => {
       } else if (draw === 90) {
         tokens.forgetAll()
         model = []
-      } else if (draw < 94) accounts.revision++
+      } else if (draw < 94) authStore.revision++
       else clock.skip(random.below(6_000))
     }
   }

@@ -1,4 +1,4 @@
-// Random tokens that every member knows because they are derived from the log: 16 letters, a dot, an index. Members of etcd
+// Random tokens that every member knows because they are derived from the log: 16 letters, a dot, an index. etcd members
 // take the index before the login's entry, ours that of the entry itself, so a token is valid with either. They are kept only
 // in memory, for a time after their last use on this member.
 

@@ -1,4 +1,4 @@
-// `Bench`: a hub on a store in memory, with responses written as short texts; for the tests of this folder.
+// `Bench`: a hub on a store in memory, with responses written as short texts; for the tests of this directory.
 
 import type { Status } from '../../../env/index.js'
 import type { etcdserverpb } from '../../../proto/index.js'

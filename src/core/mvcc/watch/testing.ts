@@ -1,4 +1,4 @@
-// A store in memory, a sink that can be slow, and decoders of responses; for tests and benchmarks of this folder.
+// A store in memory, a sink that can be slow, and decoders of responses; for tests and benchmarks of this directory.
 
 import { bytesOfKey, type Key, NO_LEASE } from '../../../base/index.js'
 import type { Status } from '../../../env/index.js'

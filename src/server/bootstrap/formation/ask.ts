@@ -40,7 +40,7 @@ export async function ask(place: PlaceUrls, fetch: FetchPage, listedName?: strin
 async function askAt(url: string, place: PlaceUrls, fetch: FetchPage): Promise<Answer> {
   const { status, body } = await fetch(url, PLACE_PAGE, ASK_LIMIT_MS)
   if (status === 404) {
-    // A member of etcd, of an earlier release, or in the state `new` or `existing`. It only serves when it has data.
+    // An etcd member, of an earlier release, or in the state `new` or `existing`. It only serves when it has data.
     const [cluster, token] = await Promise.all([
       clusterFrom([url], ASK_LIMIT_MS, fetch, undefined),
       askForRecord(url, fetch),

@@ -5,7 +5,7 @@
 
 import { formatMs, errorText } from '../../../base/index.js'
 import { SERVER_VERSION, type ServerConfig } from '../../config/index.js'
-import { type BackendFolders, type Journal, sleep } from '../../../env/index.js'
+import { type BackendDirectories, type EventHistory, sleep } from '../../../env/index.js'
 import type { FirstStart } from '../../../member/index.js'
 import { restoreMember } from '../../import/index.js'
 import type { ServerEnvironment } from '../../environment.js'
@@ -27,8 +27,8 @@ class ArchiveRefused extends Error {
 }
 
 export interface FirstStateParts {
-  readonly journal: Journal
-  readonly stores: BackendFolders
+  readonly eventHistory: EventHistory
+  readonly stores: BackendDirectories
   readonly onProgress: () => void
 }
 
@@ -64,18 +64,18 @@ export class FirstState {
   /** Saves the newest state beside the member's data. After a failure, `task` waits, and the promise resolves later. */
   async read(task: string): Promise<void> {
     const { clock } = this.#env
-    const { journal, onProgress } = this.#parts
-    if (!this.#hasFailed) journal.waits(task, `reading ${this.#config.restoreFrom}`)
+    const { eventHistory, onProgress } = this.#parts
+    if (!this.#hasFailed) eventHistory.waits(task, `reading ${this.#config.restoreFrom}`)
     // The archive has time limits of its own.
     const progress = clock.every(PROGRESS_MS, onProgress)
     try {
       await this.#read()
       this.#hasFailed = false
-      journal.waits(task, undefined)
+      eventHistory.waits(task, undefined)
     } catch (error) {
       this.#hasFailed = true
       const why = errorText(error)
-      journal.waits(task, error instanceof ArchiveRefused ? why : `the archive cannot be read: ${why}`)
+      eventHistory.waits(task, error instanceof ArchiveRefused ? why : `the archive cannot be read: ${why}`)
       await sleep(clock, LOOK_EVERY_MS)
     } finally {
       progress.cancel()
@@ -85,7 +85,7 @@ export class FirstState {
 
   async #read(): Promise<void> {
     const { clock } = this.#env
-    const { journal } = this.#parts
+    const { eventHistory } = this.#parts
     const { restoreFrom: from, restoreToTimeMs } = this.#config
     const content = await this.#contentOf()
     const stillUntilMs = clock.monotonicMs() + STILL_MS
@@ -94,7 +94,7 @@ export class FirstState {
         throw new ArchiveRefused(`${from} is empty, so it has no state of ${timeText(restoreToTimeMs)}`)
       await this.#mustStay(content, stillUntilMs)
       await this.forget()
-      journal.did('the archive is empty: a new cluster begins without data', { from })
+      eventHistory.did('the archive is empty: a new cluster begins without data', { from })
       this.#state = ''
     } else {
       const archives = await this.#env.archives!()
@@ -110,8 +110,8 @@ export class FirstState {
       this.#state = `revision ${revision} of an archive, SHA-256 ${await this.#digest()}`
       const age = formatMs(Math.round(ageMs / 1000) * 1000)
       const fields = { from, revision, 'complete-until': timeText(endMs), age }
-      if (restoreToTimeMs === undefined) journal.did('read the newest state of the archive', fields)
-      else journal.did('read an earlier state of the archive', { ...fields, time: timeText(restoreToTimeMs) })
+      if (restoreToTimeMs === undefined) eventHistory.did('read the newest state of the archive', fields)
+      else eventHistory.did('read an earlier state of the archive', { ...fields, time: timeText(restoreToTimeMs) })
     }
     this.#content = content
   }
@@ -148,16 +148,16 @@ export class FirstState {
   /** Makes the data of a founder. Until it resolves, the member has none. */
   async restore(start: FirstStart & { readonly kind: 'new' }): Promise<void> {
     if (this.#state === '') return
-    const { journal, onProgress } = this.#parts
+    const { eventHistory, onProgress } = this.#parts
     await restoreMember(this.#path, start, this.#config, {
       ...this.#env,
-      folders: this.#parts.stores,
+      directories: this.#parts.stores,
       learnersMax: this.#config.maxLearners,
       serverVersion: SERVER_VERSION,
       onProgress,
     })
     const which = this.#config.restoreToTimeMs === undefined ? 'the newest' : 'an earlier'
-    journal.did(`restored ${which} state of the archive`, { from: this.#config.restoreFrom, state: this.#state })
+    eventHistory.did(`restored ${which} state of the archive`, { from: this.#config.restoreFrom, state: this.#state })
   }
 
   /** Removes the file, which only a member without data needs. */

@@ -61,7 +61,7 @@ export class PlaceLists {
   }
 
   async #checked(cluster: ServerConfig['initialCluster']): Promise<Listing> {
-    const { name, advertisePeerUrls, foundersExpected, discovery } = this.#config
+    const { name, advertisePeerUrls, initialMembersExpected, discovery } = this.#config
     const own = cluster.get(name)
     const problem =
       own === undefined
@@ -69,7 +69,7 @@ export class PlaceLists {
         : await newClusterProblem({ ...this.#config, initialCluster: cluster }, patientLookup(this.#env))
     if (problem !== undefined) throw new Error(problem)
     const places = [...cluster.values()].map(placeOf)
-    const expected = foundersExpected || places.length
+    const expected = initialMembersExpected || places.length
     // SRV records have no order that all members know.
     const founders = discovery.srvDomain === '' ? places.slice(0, expected) : [...places]
     const names = new Map(discovery.srvDomain === '' ? [...cluster].map(([name, urls]) => [placeOf(urls), name]) : [])
@@ -103,4 +103,3 @@ export class PlaceLists {
 }
 
 export const placeOf = (urls: ServerConfig['advertisePeerUrls']): PlaceUrls => urlTexts(urls).sort().join()
-

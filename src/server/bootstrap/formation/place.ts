@@ -3,7 +3,7 @@
 
 import { hexId } from '../../../base/index.js'
 import type { ServerConfig } from '../../config/index.js'
-import { type Journal, sleep } from '../../../env/index.js'
+import { type EventHistory, sleep } from '../../../env/index.js'
 import { type Respond, onlyGet, sendError, sendJson } from '../../../api/http/index.js'
 import type { FirstStart, Member, Started } from '../../../member/index.js'
 import type { ServerEnvironment } from '../../environment.js'
@@ -42,7 +42,7 @@ const LATE_MS = 5_000
 
 export interface PlaceParts {
   readonly fetch: FetchPage
-  readonly journal: Journal
+  readonly eventHistory: EventHistory
   readonly known: KnownCluster
   /** Undefined: a new cluster begins empty. */
   readonly firstState: FirstState | undefined
@@ -55,11 +55,11 @@ export function placesFromDns(
   config: ServerConfig,
   hasLog: boolean,
   env: Pick<ServerEnvironment, 'clock' | 'logger' | 'resolver' | 'signal'>,
-  journal: Journal,
+  eventHistory: EventHistory,
 ): Promise<MembersFromDns> {
   return membersFromDnsInTime(config, hasLog, env, async (why) => {
     env.signal?.throwIfAborted()
-    journal.waits(FIND, why)
+    eventHistory.waits(FIND, why)
     await sleep(env.clock, DNS_PAUSE_MS)
   })
 }
@@ -116,12 +116,12 @@ export class Place {
   }
 
   async #find(join: (existing: ExistingCluster) => Promise<boolean>): Promise<void> {
-    const { journal, firstState, onWaiting } = this.#parts
+    const { eventHistory, firstState, onWaiting } = this.#parts
     for (;;) {
       this.#env.signal?.throwIfAborted()
       onWaiting()
       const decision = await this.#decide()
-      if (decision.kind !== 'read') journal.waits(FIND, decision.kind === 'wait' ? decision.why : undefined)
+      if (decision.kind !== 'read') eventHistory.waits(FIND, decision.kind === 'wait' ? decision.why : undefined)
       switch (decision.kind) {
         case 'read':
           await firstState?.read(FIND)
@@ -175,7 +175,7 @@ export class Place {
     for (;;) {
       this.#env.signal?.throwIfAborted()
       const decision = await this.#decide()
-      this.#parts.journal.waits(FIND, decision.kind === 'wait' ? decision.why : undefined)
+      this.#parts.eventHistory.waits(FIND, decision.kind === 'wait' ? decision.why : undefined)
       if (decision.kind === 'begin') return
       if (decision.kind === 'leave') throw new BeginningLost(decision.why)
       await this.#pause()
@@ -246,7 +246,7 @@ export class Place {
 
   /** Waits for all answers, also where the lookup of a name is slow. Only the signal ends the wait earlier. */
   async #askAll(places: ReadonlySet<PlaceUrls>, names: Listing['names']): Promise<Map<PlaceUrls, Seen>> {
-    const { fetch, journal } = this.#parts
+    const { fetch, eventHistory } = this.#parts
     const { clock, signal } = this.#env
     const late = new Set(places)
     const answers = [...places].map(async (place) => {
@@ -257,7 +257,7 @@ export class Place {
     // A running member only watches, and reports no wait.
     if (this.#member !== undefined) return new Map(await Promise.all(answers))
     const timer = clock.after(LATE_MS, () => {
-      journal.waits(FIND, `no answer yet from ${[...late].join(' and ')}; the lookup of a name may be slow`)
+      eventHistory.waits(FIND, `no answer yet from ${[...late].join(' and ')}; the lookup of a name may be slow`)
     })
     let onAbort = (): void => undefined
     try {
@@ -295,7 +295,7 @@ export class Place {
     await writeWhole(this.#env.fs, memberDir, BEGINNING_FILE, encodeBeginning(beginning))
     this.#start = startOf(beginning, this.#config.name)
     this.#recalled = beginning
-    this.#parts.journal.did('beginning a cluster', {
+    this.#parts.eventHistory.did('beginning a cluster', {
       'cluster-id': clusterIdOf(beginning),
       founders: beginning.founders.map(({ name, place }) => `${name}=${place}`),
     })
@@ -305,15 +305,15 @@ export class Place {
     { clusterId, places }: Decision & { kind: 'join' },
     join: (existing: ExistingCluster) => Promise<boolean>,
   ): Promise<boolean> {
-    const { journal, fetch, known } = this.#parts
+    const { eventHistory, fetch, known } = this.#parts
     const urls = places.flatMap((place) => place.split(','))
     const existing = await clusterWithId(clusterId, urls, CLUSTER_LIMIT_MS, fetch)
     if (existing === undefined) {
-      journal.waits(FIND, `the members of cluster ${clusterId} do not tell who they are`)
+      eventHistory.waits(FIND, `the members of cluster ${clusterId} do not tell who they are`)
       return false
     }
     await this.forget()
-    journal.did('joining a cluster', { 'cluster-id': clusterId })
+    eventHistory.did('joining a cluster', { 'cluster-id': clusterId })
     return join({ ...existing, token: known.token })
   }
 

@@ -77,7 +77,7 @@ const setup = (answers: Record<string, Answer[]>, members: readonly MemberRecord
     random: { uint64: () => ++random },
     fetch,
     ask,
-    journal: { did: () => undefined, waits: (_task, why) => void (why !== waits.at(-1) && waits.push(why)) },
+    eventHistory: { did: () => undefined, waits: (_task, why) => void (why !== waits.at(-1) && waits.push(why)) },
     write: async (record) => void records.push(record),
   }
   const join = (last?: RebuildRecord): Promise<void> => joinCluster(EXISTING, last, CONFIG, parts)

@@ -3,7 +3,7 @@
 
 import { type MemberId, NO_MEMBER, hexId } from '../../../base/index.js'
 import { type ServerConfig, urlTexts } from '../../config/index.js'
-import { Code, type Journal, type PeerEndpoint, PeerUnavailable, type Random, sleep } from '../../../env/index.js'
+import { Code, type EventHistory, type PeerEndpoint, PeerUnavailable, type Random, sleep } from '../../../env/index.js'
 import { readQueryStatus } from '../../../member/index.js'
 import { computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
 import { isRemovalReport } from '../../../net/index.js'
@@ -30,7 +30,7 @@ type JoinConfig = Pick<
 
 export interface JoinParts extends ReplaceParts {
   readonly random: Pick<Random, 'uint64'>
-  readonly journal: Journal
+  readonly eventHistory: EventHistory
   readonly signal?: AbortSignal | undefined
   /** Makes the record durable. */
   readonly write: (record: RebuildRecord) => Promise<void>
@@ -46,7 +46,7 @@ export async function joinCluster(
   config: JoinConfig,
   parts: JoinParts,
 ): Promise<void> {
-  const { clock, journal, write, signal } = parts
+  const { clock, eventHistory, write, signal } = parts
   let record = isOfSameJoin(last, existing, config) ? last : await newRecord(existing, config, parts)
   let others = othersIn(existing, config)
   const { token = config.initialClusterToken } = existing
@@ -56,8 +56,8 @@ export async function joinCluster(
     const answer = await askForPlace(record, token, others, config, parts.ask)
     if (answer.kind === 'joined') {
       await write({ ...record, stage: 'joining', others: othersIn(answer, config) })
-      journal.waits(TASK, undefined)
-      journal.did('joined a running cluster as a learner', {
+      eventHistory.waits(TASK, undefined)
+      eventHistory.did('joined a running cluster as a learner', {
         'local-member-id': hexId(record.newId),
         'cluster-id': hexId(record.clusterId),
       })
@@ -65,9 +65,9 @@ export async function joinCluster(
     }
     if (answer.kind === 'removed') record = await newRecord(existing, config, parts)
     // Another member joins at this moment, and the next answer tells more.
-    else if (answer.why !== errors.tooManyRequests.message) journal.waits(TASK, answer.why)
+    else if (answer.why !== errors.tooManyRequests.message) eventHistory.waits(TASK, answer.why)
     if (answer.kind !== 'silent') heardMs = clock.monotonicMs()
-    else if (clock.monotonicMs() - heardMs >= GONE_MS) return journal.waits(TASK, undefined)
+    else if (clock.monotonicMs() - heardMs >= GONE_MS) return eventHistory.waits(TASK, undefined)
     await sleep(clock, PAUSE_MS)
     // Members may have come, gone or moved meanwhile.
     const known = others.flatMap((peer) => peer.urls)

@@ -3,11 +3,11 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { silentLogger } from '../../../env/index.js'
 import { nodeFileSystem } from '../../../host/index.js'
-import { temporaryFolder } from '../../../host/testing.js'
+import { temporaryDirectory } from '../../../host/testing.js'
 import { setOldDataAside } from './old-data.js'
 
 const setUp = (t: Test, freeBytes: number, mounted?: 'wal') => {
-  const root = temporaryFolder(t)
+  const root = temporaryDirectory(t)
   const memberDir = join(root, 'member')
   const place = (name: string): string => join(memberDir, name)
   for (const name of ['store', 'snap', 'wal']) {
@@ -24,7 +24,7 @@ const setUp = (t: Test, freeBytes: number, mounted?: 'wal') => {
         : change(path, to)
   const parts = {
     fs: { ...fs, rename: unlessMounted(fs.rename), removeTree: unlessMounted(fs.removeTree) },
-    folders: { freeBytes: () => Promise.resolve(freeBytes) },
+    directories: { freeBytes: () => Promise.resolve(freeBytes) },
     logger: silentLogger,
   }
   const config = { memberDir, snapDir: place('snap'), walDir: place('wal') }

@@ -2,31 +2,31 @@
 // data.
 
 import type { ServerConfig } from '../../config/index.js'
-import { type FileSystem, type Logger, STORE_FOLDERS } from '../../../env/index.js'
-import type { Folders } from '../../../host/index.js'
+import { type FileSystem, type Logger, STORE_DIRECTORIES } from '../../../env/index.js'
+import type { Directories } from '../../../host/index.js'
 
 /** The rebuilt data will be about as large as the old data, and grows. */
 const ROOM_FACTOR = 2
-/** Belongs to the volume that is mounted at the folder. */
+/** Belongs to the volume that is mounted at the directory. */
 const LOST_AND_FOUND = 'lost+found'
 
 export interface OldDataParts {
   readonly fs: FileSystem
-  readonly folders: Pick<Folders, 'freeBytes'>
+  readonly directories: Pick<Directories, 'freeBytes'>
   readonly logger: Logger
 }
 
 /** Clears the places of the log, the snapshots and the store. It can be repeated after an interruption. */
 export async function setOldDataAside(
   { memberDir, snapDir, walDir }: Pick<ServerConfig, 'memberDir' | 'snapDir' | 'walDir'>,
-  { fs, folders, logger }: OldDataParts,
+  { fs, directories, logger }: OldDataParts,
 ): Promise<void> {
-  const places = [...STORE_FOLDERS.map((folder) => `${memberDir}/${folder}`), snapDir, walDir]
+  const places = [...STORE_DIRECTORIES.map((directory) => `${memberDir}/${directory}`), snapDir, walDir]
   for (const place of places) {
     if (!(await fs.exists(place))) continue
     const kept = `${place}.damaged`
     await fs.removeTree(kept)
-    const hasRoom = (await folders.freeBytes(place)) >= ROOM_FACTOR * (await sizeOf(fs, place))
+    const hasRoom = (await directories.freeBytes(place)) >= ROOM_FACTOR * (await sizeOf(fs, place))
     const isKept = hasRoom && (await unlessMounted(fs.rename(place, kept)))
     if (!isKept) await remove(fs, place)
     await fs.syncDirectory(place.slice(0, place.lastIndexOf('/')))
@@ -41,7 +41,7 @@ async function remove(fs: FileSystem, place: string): Promise<void> {
   if (!names.includes(LOST_AND_FOUND)) await unlessMounted(fs.removeTree(place))
 }
 
-/** Returns false if a volume is mounted at the folder, which then cannot be moved. */
+/** Returns false if a volume is mounted at the directory, which then cannot be moved. */
 async function unlessMounted(change: Promise<void>): Promise<boolean> {
   try {
     await change
@@ -52,12 +52,12 @@ async function unlessMounted(change: Promise<void>): Promise<boolean> {
   }
 }
 
-/** Size of the files directly in the folder. */
-async function sizeOf(fs: FileSystem, folder: string): Promise<number> {
+/** Size of the files directly in the directory. */
+async function sizeOf(fs: FileSystem, directory: string): Promise<number> {
   let bytes = 0
-  for (const name of await fs.list(folder)) {
+  for (const name of await fs.list(directory)) {
     if (name.endsWith('.damaged')) continue
-    const file = await fs.open(`${folder}/${name}`, 'read').catch(() => undefined)
+    const file = await fs.open(`${directory}/${name}`, 'read').catch(() => undefined)
     bytes += (await file?.sizeBytes()) ?? 0
     await file?.close()
   }

@@ -30,22 +30,22 @@ const VOTE_PAUSE_MS = 1_000
 const VOTE = 'become a voter'
 const HELP = 'Times that this member was rebuilt from the others since the process started.'
 
-type Environment = Pick<ServerEnvironment, 'clock' | 'folders' | 'fs' | 'logger' | 'metrics' | 'random' | 'signal'>
+type Environment = Pick<ServerEnvironment, 'clock' | 'directories' | 'fs' | 'logger' | 'metrics' | 'random' | 'signal'>
 
 /** Holds no state: the record on the disk is the only one. */
 export class Rebuild {
   readonly #config: ServerConfig
   readonly #env: Environment
-  readonly #parts: ReplaceParts & Pick<JoinParts, 'journal'>
+  readonly #parts: ReplaceParts & Pick<JoinParts, 'eventHistory'>
 
   constructor(
     config: ServerConfig,
     env: Environment,
-    { fetch, ask, journal }: Pick<JoinParts, 'fetch' | 'ask' | 'journal'>,
+    { fetch, ask, eventHistory }: Pick<JoinParts, 'fetch' | 'ask' | 'eventHistory'>,
   ) {
     this.#config = config
     this.#env = env
-    this.#parts = { fs: env.fs, clock: env.clock, fetch, ask, journal }
+    this.#parts = { fs: env.fs, clock: env.clock, fetch, ask, eventHistory }
   }
 
   /** Asks the cluster whether it has removed this member, and records that. Returns true if it has. */
@@ -100,7 +100,7 @@ export class Rebuild {
     await setOldDataAside(this.#config, this.#env)
     await this.#write({ ...record, stage: record.reason === 'empty' ? 'done' : 'joining' })
     if (record.reason !== 'empty') return this.#env.metrics.counter('quorate_member_rebuilds_total', HELP).inc()
-    this.#parts.journal.did('set the data of a removed member aside', { 'removed-member-id': hexId(record.oldId) })
+    this.#parts.eventHistory.did('set the data of a removed member aside', { 'removed-member-id': hexId(record.oldId) })
   }
 
   /**
@@ -138,7 +138,7 @@ export class Rebuild {
     const record = await this.#read()
     if (record?.stage !== 'joining') return
     const { clock, logger } = this.#env
-    const { journal } = this.#parts
+    const { eventHistory } = this.#parts
     const isJoin = record.reason === 'empty'
     while (!member.isClosing) {
       const known = member.parts.membership.get(member.id)
@@ -146,13 +146,13 @@ export class Rebuild {
         await this.#write({ ...record, stage: 'done' })
         const fields = { 'local-member-id': hexId(member.id) }
         if (!isJoin) logger.info('rebuilt this member from the others', fields)
-        journal.waits(VOTE, undefined)
-        if (isJoin) journal.did(known.isLearner ? 'became a read replica' : 'became a voter', fields)
+        eventHistory.waits(VOTE, undefined)
+        if (isJoin) eventHistory.did(known.isLearner ? 'became a read replica' : 'became a voter', fields)
         return
       }
       if (known !== undefined && isJoin) {
         const why = await member.cluster.becomeVoter()
-        if (why !== errors.tooManyRequests) journal.waits(VOTE, why?.message)
+        if (why !== errors.tooManyRequests) eventHistory.waits(VOTE, why?.message)
       } else if (known !== undefined) await member.cluster.promote(member.id)
       // The promotion is refused while the member lags behind. Its own log will soon tell whether it has succeeded.
       await sleep(clock, isJoin ? VOTE_PAUSE_MS : PROMOTE_PAUSE_MS)

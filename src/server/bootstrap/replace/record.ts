@@ -36,21 +36,21 @@ export interface RebuildRecord {
 }
 
 const NAME = 'rebuild.json'
-const pathIn = (folder: string): string => `${folder}/${NAME}`
+const pathIn = (directory: string): string => `${directory}/${NAME}`
 
 /** Returns undefined if there is no valid record. */
-export async function readRecord(fs: FileSystem, folder: string): Promise<RebuildRecord | undefined> {
-  if (!(await fs.exists(pathIn(folder)))) return undefined
-  return decodeRecord(Buffer.from(await fs.readFile(pathIn(folder))).toString())
+export async function readRecord(fs: FileSystem, directory: string): Promise<RebuildRecord | undefined> {
+  if (!(await fs.exists(pathIn(directory)))) return undefined
+  return decodeRecord(Buffer.from(await fs.readFile(pathIn(directory))).toString())
 }
 
 /** Writes the record atomically and durably. */
-export const writeRecord = (fs: FileSystem, folder: string, record: RebuildRecord): Promise<void> =>
-  writeWhole(fs, folder, NAME, encodeRecord(record))
+export const writeRecord = (fs: FileSystem, directory: string, record: RebuildRecord): Promise<void> =>
+  writeWhole(fs, directory, NAME, encodeRecord(record))
 
-export async function removeRecord(fs: FileSystem, folder: string): Promise<void> {
-  await fs.remove(pathIn(folder))
-  await fs.syncDirectory(folder)
+export async function removeRecord(fs: FileSystem, directory: string): Promise<void> {
+  await fs.remove(pathIn(directory))
+  await fs.syncDirectory(directory)
 }
 
 export const encodeRecord = (record: RebuildRecord): string =>

@@ -3,7 +3,15 @@
 import type { ClusterId, MemberId } from '../../../base/index.js'
 import { hexId } from '../../../base/index.js'
 import { type ServerConfig, urlTexts } from '../../config/index.js'
-import { type Clock, Code, type FileSystem, type PeerEndpoint, PeerUnavailable, type QueryMethod, sleep } from '../../../env/index.js'
+import {
+  type Clock,
+  Code,
+  type FileSystem,
+  type PeerEndpoint,
+  PeerUnavailable,
+  type QueryMethod,
+  sleep,
+} from '../../../env/index.js'
 import { quorumOf, readQueryStatus } from '../../../member/index.js'
 import { computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
 import { surveyLog } from '../../../storage/index.js'
@@ -76,8 +84,8 @@ export async function planReplacement(
 
 /** Whether the log still belongs to the old member. */
 export async function isOldLog({ oldId }: RebuildRecord, config: ServerConfig, fs: FileSystem): Promise<boolean> {
-  const hasFolders = (await fs.exists(config.walDir)) && (await fs.exists(config.snapDir))
-  return hasFolders && (await surveyLog(fs, config.walDir, config.snapDir)).identity?.memberId === oldId
+  const hasDirectories = (await fs.exists(config.walDir)) && (await fs.exists(config.snapDir))
+  return hasDirectories && (await surveyLog(fs, config.walDir, config.snapDir)).identity?.memberId === oldId
 }
 
 export interface OwnMembership {
@@ -146,7 +154,7 @@ async function askIfRemoved(
       } catch (error) {
         if (!(error instanceof PeerUnavailable)) throw error
         if (isRemovalReport(error)) return true
-        // Members of etcd do not know the question.
+        // etcd members do not know the question.
         return error.code === Code.unimplemented ? false : undefined
       }
     }),

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { temporaryFolder } from '../../../host/testing.js'
+import { temporaryDirectory } from '../../../host/testing.js'
 import { runSubcommand, type Subcommand } from '../common/run.js'
 import { list } from './list.js'
 import { restore } from './restore.js'
@@ -16,7 +16,7 @@ const failureOf = async (command: Subcommand, ...words: string[]): Promise<strin
 }
 
 t.test('refuses contradictory arguments before anything is written', async (t) => {
-  const dir = temporaryFolder(t)
+  const dir = temporaryDirectory(t)
   const note = join(dir, 'note.txt')
   writeFileSync(note, 'not of an archive')
   const from = `--from=${dir}`
@@ -27,7 +27,7 @@ t.test('refuses contradictory arguments before anything is written', async (t) =
     [run, ['--to=x', '--cert=none'], /^128 Error: open none: no such file or directory$/],
     [run, [`--to=${dir}`, '--full-every=1ms'], /^128 Error: --full-every must be between 1000ms and /],
     [run, [`--to=${dir}`, '--metrics-listen=1'], /^128 Error: --metrics-listen: address 1: missing port in address$/],
-    [run, [`--to=${note}`], /^128 Error: --to: .*note.txt is no folder; /],
+    [run, [`--to=${note}`], /^128 Error: --to: .*note.txt is no directory; /],
     [list, [], /^128 Error: --from is required$/],
     [list, [from, '-w', 'x'], /^4 Error: unsupported output format$/],
     [list, ['--from=/none'], /^1 Error: \/none: no such directory$/],
@@ -48,7 +48,7 @@ t.test('refuses contradictory arguments before anything is written', async (t) =
     ],
     [restore, [from, `--output=${dir}`], /^128 Error: --output: .* is a directory; name a file in it$/],
     [restore, [from, `--output=${dir}/none/x.db`], /^128 Error: --output: no directory .*none$/],
-    [restore, [`--from=${note}`, output], /^128 Error: --from: .*note.txt is no folder; /],
+    [restore, [`--from=${note}`, output], /^128 Error: --from: .*note.txt is no directory; /],
     [restore, [from, output, '--bump-revision=1'], /^128 Error: --mark-compacted required if --revision-bump > 0$/],
     [restore, [from, output], /^1 Error: .*: no full snapshot$/],
     [restore, [from, `--data-dir=${join(dir, 'new')}`], /^1 Error: .*: no full snapshot$/],

@@ -1,7 +1,14 @@
 // The state of an archive with which a new cluster begins (--quorate-restore-from): the newest, or that of a given time.
 
 import { createHash } from 'node:crypto'
-import { Archive, type ArchiveStore, archiveNameIn, findLostEnd, openMoment, SealedStore } from '../../../backup/archive/index.js'
+import {
+  Archive,
+  type ArchiveStore,
+  archiveNameIn,
+  findLostEnd,
+  openPointInTime,
+  SealedStore,
+} from '../../../backup/archive/index.js'
 import { bumpedState, partsOfFile, saveSnapshot } from '../../../backup/snapshot/index.js'
 import type { Archives } from '../../../server/index.js'
 import { planSnapshotFile } from '../../../storage/index.js'
@@ -34,11 +41,11 @@ export const newestStates: Archives = {
       await checkNames(store)
       const archive = await Archive.open(new SealedStore(store, await keysIn(keyFile)))
       if (timeMs === undefined) await checkLastLog(archive)
-      const moment = await openMoment({
+      const moment = await openPointInTime({
         archive,
         target: timeMs === undefined ? { kind: 'newest' } : { kind: 'time', timeMs },
         bumpRevision: BUMP,
-        onDamage: (error) => logger.warn('damaged snapshot, taking an older one', { error }),
+        onCorruption: (error) => logger.warn('damaged snapshot, taking an older one', { error }),
       })
       try {
         // Only a time that reaches the last readable change can depend on those after it.

@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto'
 import { access, constants } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { type ArchiveStore, FolderStore, SealedStore } from '../../../backup/archive/index.js'
+import { type ArchiveStore, DirectoryStore, SealedStore } from '../../../backup/archive/index.js'
 import type { S3Store } from '../../../backup/archive/s3/index.js'
 import { nodeFileSystem, systemClock } from '../../../host/index.js'
 import { keysOf } from '../common/encryption-keys.js'
@@ -11,13 +11,13 @@ import { fileError, isDirectory } from '../common/file-error.js'
 import type { Flag, FlagValues } from '../common/flags.js'
 import { CommandFailed, Exit } from '../common/run.js'
 
-const HELP = 'folder of the archive, or s3://bucket/prefix (required)'
+const HELP = 'directory of the archive, or s3://bucket/prefix (required)'
 export const FROM_FLAG: Flag = { name: 'from', kind: 'string', value: '', help: HELP }
 export const TO_FLAG: Flag = { name: 'to', kind: 'string', value: '', help: HELP }
 
 const S3 = 's3://'
 
-/** Opens the archive for writing. Creates a missing folder, but not a missing bucket. */
+/** Opens the archive for writing. Creates a missing directory, but not a missing bucket. */
 export const openTarget = async (flags: FlagValues, writer: string): Promise<SealedStore> => {
   const keys = await keysOf(flags)
   return new SealedStore(await prepareTarget(flags, writer), keys)
@@ -30,8 +30,8 @@ const prepareTarget = async (flags: FlagValues, writer: string): Promise<Archive
     await store.prepare(systemClock.wallMs())
     return store
   }
-  await checkFolder(TO_FLAG.name, path)
-  const store = new FolderStore({ fs: nodeFileSystem(), path, writer })
+  await checkDirectory(TO_FLAG.name, path)
+  const store = new DirectoryStore({ fs: nodeFileSystem(), path, writer })
   try {
     await store.prepare()
   } catch (error) {
@@ -45,18 +45,18 @@ export const openSource = async (flags: FlagValues): Promise<SealedStore> =>
   new SealedStore(await openArchive(FROM_FLAG.name, pathOf(flags, FROM_FLAG.name)), await keysOf(flags))
 
 /** Opens the files as they are stored; `flag` is the one that names `path`. */
-export const openArchive = async (flag: string, path: string): Promise<FolderStore | S3Store> => {
+export const openArchive = async (flag: string, path: string): Promise<DirectoryStore | S3Store> => {
   const fs = nodeFileSystem()
   if (path.startsWith(S3)) return openS3(flag, path, undefined)
   if (!(await fs.exists(path))) throw new CommandFailed(`${path}: no such directory`)
-  await checkFolder(flag, path)
-  return new FolderStore({ fs, path })
+  await checkDirectory(flag, path)
+  return new DirectoryStore({ fs, path })
 }
 
-const checkFolder = async (flag: string, path: string): Promise<void> => {
+const checkDirectory = async (flag: string, path: string): Promise<void> => {
   if ((await nodeFileSystem().exists(path)) && !(await isDirectory(path))) {
     throw new CommandFailed(
-      `--${flag}: ${path} is no folder; an archive is the folder with all its files`,
+      `--${flag}: ${path} is no directory; an archive is the directory with all its files`,
       Exit.badArguments,
     )
   }
@@ -92,21 +92,21 @@ const openS3 = async (flag: string, url: string, writer: string | undefined): Pr
   return new S3Store({
     bucket: new S3Bucket({ client, bucket, prefix: prefix.join('/') }),
     fs,
-    temporaryFolder: await temporaryFolder(),
+    temporaryDirectory: await temporaryDirectory(),
     id: writer ?? randomBytes(4).toString('hex'),
     isWriter: writer !== undefined,
   })
 }
 
-const DISK_FOLDER = '/var/tmp'
+const DISK_DIRECTORY = '/var/tmp'
 
 /** Full snapshots are large, and `/tmp` often lies in memory: `/var/tmp` is for such files (file-hierarchy(7)). TMPDIR names another. */
-export const temporaryFolder = async (
+export const temporaryDirectory = async (
   env: Readonly<Record<string, string | undefined>> = process.env,
 ): Promise<string> => {
   if (env.TMPDIR || env.TMP || env.TEMP || process.platform === 'win32') return tmpdir()
-  return access(DISK_FOLDER, constants.W_OK).then(
-    () => DISK_FOLDER,
+  return access(DISK_DIRECTORY, constants.W_OK).then(
+    () => DISK_DIRECTORY,
     () => tmpdir(),
   )
 }

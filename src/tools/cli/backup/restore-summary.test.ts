@@ -1,5 +1,5 @@
 import t from 'tap'
-import type { OpenMoment, SpanRange } from '../../../backup/archive/index.js'
+import type { OpenPointInTime, SpanRange } from '../../../backup/archive/index.js'
 import { summaryOf } from './restore-summary.js'
 
 const START_MS = Date.UTC(2026, 0, 31)
@@ -20,14 +20,14 @@ const rangeOf = (
 })
 
 /** Moment at revision 20, seen at minute 10, in the span `a`. */
-const momentOf = (state: Partial<OpenMoment['state']> = {}): OpenMoment =>
+const momentOf = (state: Partial<OpenPointInTime['state']> = {}): OpenPointInTime =>
   ({
     revision: 20,
     seenMs: START_MS + 10 * MINUTE_MS,
     base: { name: 'full.db', revision: 15 },
     span: { id: 'a' },
     state: { keys: 3, leases: 2, guessedLeases: 0, bumpRevision: 0, isCompacted: false, isKubernetes: false, ...state },
-  }) as OpenMoment
+  }) as OpenPointInTime
 
 t.test('describes what was restored and what is missing', async (t) => {
   const spans = [rangeOf('a', [1, 20], [0, 10])]

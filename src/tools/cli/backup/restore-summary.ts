@@ -1,12 +1,17 @@
 // Summary of a restore, with everything that its user should know about the moment.
 
-import { isoTime, type OpenMoment, type SpanRange, type Target } from '../../../backup/archive/index.js'
+import { isoTime, type OpenPointInTime, type SpanRange, type Target } from '../../../backup/archive/index.js'
 
 /** Without changes an archiver records at this interval that nothing is missing, possibly with a small delay. */
 const KNOWN_AFTER_MS = 15_000
 
 /** `spans`: all spans of the archive. */
-export const summaryOf = (moment: OpenMoment, target: Target, spans: readonly SpanRange[], place: string): string => {
+export const summaryOf = (
+  moment: OpenPointInTime,
+  target: Target,
+  spans: readonly SpanRange[],
+  place: string,
+): string => {
   const { revision, seenMs, base, state, span } = moment
   const { keys, leases, guessedLeases, isCompacted, isKubernetes, bumpRevision } = state
   const seen = seenMs === undefined ? '' : `, archived at ${isoTime(seenMs)}`

@@ -4,14 +4,20 @@ import {
   findLostEnd,
   isoTime,
   listSpans,
-  type OpenMoment,
-  openMoment,
+  type OpenPointInTime,
+  openPointInTime,
   stoppableSource,
   type Target,
 } from '../../../backup/archive/index.js'
-import { parseMoment } from '../../../base/index.js'
+import { parsePointInTime } from '../../../base/index.js'
 import { nodeFileSystem, openLogger, systemClock } from '../../../host/index.js'
-import { bumpedState, partsOfFile, restoreState, saveSnapshot, type StoredState } from '../../../backup/snapshot/index.js'
+import {
+  bumpedState,
+  partsOfFile,
+  restoreState,
+  saveSnapshot,
+  type StoredState,
+} from '../../../backup/snapshot/index.js'
 import { planSnapshotFile } from '../../../storage/index.js'
 import type { Flag, FlagValues } from '../common/flags.js'
 import { fileError, isDirectory } from '../common/file-error.js'
@@ -76,14 +82,14 @@ const restoreMoment = async (
 ): Promise<void> => {
   const logger = openLogger({ level: 'warn', format: 'console', outputs: ['stderr'], rotation: undefined })
   const archive = await Archive.open(stoppableSource(await openSource(flags), signal))
-  const onDamage = (error: Error): void => logger.warn('damaged snapshot, taking an older one', { error })
+  const onCorruption = (error: Error): void => logger.warn('damaged snapshot, taking an older one', { error })
   const span = flags.text('span') || undefined
   const fs = nodeFileSystem()
   const progress = new Progress()
   const show = (share: number): void => progress.show(`writing ${output || member!.dataDir}`, share)
-  let moment: OpenMoment | undefined
+  let moment: OpenPointInTime | undefined
   const open = async (): Promise<StoredState> => {
-    moment = await openMoment({ archive, target, span, bumpRevision, onDamage })
+    moment = await openPointInTime({ archive, target, span, bumpRevision, onCorruption })
     const isEnd = target.kind !== 'revision' && moment.revision === (await archive.reachOf(moment.span)).revision
     const lostEnd = isEnd ? await findLostEnd(archive) : undefined
     if (lostEnd !== undefined) logger.warn('the end of the archive is corrupt', { error: lostEnd })
@@ -111,11 +117,11 @@ const restoreMoment = async (
 
 /** Checks the output before the archive is read for it. */
 const checkOutput = async (path: string): Promise<undefined> => {
-  const folder = dirname(path)
+  const directory = dirname(path)
   if (await isDirectory(path)) {
     throw new CommandFailed(`--output: ${path} is a directory; name a file in it`, Exit.badArguments)
   }
-  if (!(await isDirectory(folder))) throw new CommandFailed(`--output: no directory ${folder}`, Exit.badArguments)
+  if (!(await isDirectory(directory))) throw new CommandFailed(`--output: no directory ${directory}`, Exit.badArguments)
 }
 
 const targetOf = (flags: FlagValues): Target => {
@@ -125,9 +131,9 @@ const targetOf = (flags: FlagValues): Target => {
     throw new CommandFailed('only one of --to-revision and --to-time', Exit.badArguments)
   }
   if (time === '') return revision > 0 ? { kind: 'revision', revision } : { kind: 'newest' }
-  const timeMs = parseMoment(time)
+  const timeMs = parsePointInTime(time)
   if (timeMs === undefined) {
-    const isLocal = parseMoment(`${time}Z`) !== undefined
+    const isLocal = parsePointInTime(`${time}Z`) !== undefined
     const problem = isLocal ? 'has no zone: add Z for UTC, or an offset as in' : 'is no time with a zone, such as'
     const example = isLocal ? `${time.trim()}+01:00` : isoTime(systemClock.wallMs())
     throw new CommandFailed(`--to-time: ${JSON.stringify(time)} ${problem} ${example}`, Exit.badArguments)

@@ -1,17 +1,17 @@
 // Reads /quorate/journal of a member: what it does by itself and waits for, and the state of its links.
 
 import type { ClientOptions } from '../../../client/index.js'
-import type { JournalPage, LinksPage } from '../../../server/index.js'
+import type { EventHistoryBody, LinksPage } from '../../../server/index.js'
 import { fetchPage } from '../../../net/index.js'
 import { plainText } from './format.js'
 
-export type Step = JournalPage['steps'][number]
-export type Wait = JournalPage['waits'][number]
+export type Step = EventHistoryBody['steps'][number]
+export type Wait = EventHistoryBody['waits'][number]
 export type Link = NonNullable<LinksPage['links']>[number]
-export type MemberPage = JournalPage & LinksPage
+export type MemberPage = EventHistoryBody & LinksPage
 
-/** Undefined without such a page, as at a member of etcd, and for socket files. Never rejects. */
-export const journalAt = async (
+/** Undefined without such a page, as at an etcd member, and for socket files. Never rejects. */
+export const eventHistoryAt = async (
   endpoint: string,
   tls: ClientOptions['tls'],
   timeoutMs: number,
@@ -46,9 +46,11 @@ const jsonAt = async (
 export const pageOf = (value: unknown): MemberPage => {
   const { name, id, steps, waits, links, heldVersion } = recordOf(value)
   return {
-    ...{ name: textOf(name), id: textOf(id) },
+    name: textOf(name),
+    id: textOf(id),
     steps: listOf(steps).map(({ time, step, fields }) => ({
-      ...{ time: textOf(time), step: textOf(step) },
+      time: textOf(time),
+      step: textOf(step),
       fields: Object.fromEntries(Object.entries(recordOf(fields)).map(([key, text]) => [textOf(key), textOf(text)])),
     })),
     waits: listOf(waits).map(({ since, task, why }) => ({
@@ -64,9 +66,14 @@ export const pageOf = (value: unknown): MemberPage => {
 const linkOf = (link: Readonly<Record<string, unknown>>): Link => {
   const { id, name, urls, isEtcd, works, dialError, detour, dialsUs } = link
   return {
-    ...{ id: textOf(id), name: textOf(name), urls: Array.isArray(urls) ? urls.map(textOf) : [] },
-    ...{ isEtcd: isEtcd === true, works: works === true, dialsUs: dialsUs === true },
-    ...{ dialError: textOf(dialError), detour: textOf(detour) },
+    id: textOf(id),
+    name: textOf(name),
+    urls: Array.isArray(urls) ? urls.map(textOf) : [],
+    isEtcd: isEtcd === true,
+    works: works === true,
+    dialsUs: dialsUs === true,
+    dialError: textOf(dialError),
+    detour: textOf(detour),
   }
 }
 

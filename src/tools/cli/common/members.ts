@@ -37,7 +37,7 @@ export const askAt = async <T>(
 
 /** Text for one line of a terminal. */
 export const reasonOf = (error: unknown): string => {
-  const text = callFailure(error)?.details ?? (errorText(error))
+  const text = callFailure(error)?.details ?? errorText(error)
   // gRPC wraps the system's error in its own story.
   const [, cause = text] = /Last error: (?:Error: )?(.*?)\. Resolution note/s.exec(text) ?? []
   return plainText(cause)

@@ -30,7 +30,7 @@ const kubernetes = async (t: Test, answer: RequestListener) => {
   return {
     lab,
     ask: (name: string, more = {}, timeoutMs = TIMEOUT_MS) =>
-      reasonToStay({ env: { ...env, HOSTNAME: name, ...more }, serviceAccount: lab.folder, timeoutMs }),
+      reasonToStay({ env: { ...env, HOSTNAME: name, ...more }, serviceAccount: lab.directory, timeoutMs }),
   }
 }
 

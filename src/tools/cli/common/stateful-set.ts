@@ -6,14 +6,14 @@ import { request } from 'node:https'
 import { isIPv6 } from 'node:net'
 import { errorText } from '../../../base/index.js'
 
-/** Folder that Kubernetes mounts into each pod with a service account. */
+/** Directory that Kubernetes mounts into each pod with a service account. */
 export const SERVICE_ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount'
 
 const ANSWER_BYTES_MAX = 4 << 20
 
 export interface Pod {
   readonly env: Readonly<Record<string, string | undefined>>
-  /** Folder with `token`, `ca.crt` and `namespace`. */
+  /** Directory with `token`, `ca.crt` and `namespace`. */
   readonly serviceAccount: string
   readonly timeoutMs: number
 }

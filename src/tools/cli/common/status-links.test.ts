@@ -26,7 +26,14 @@ function membersOf({ names, cut = [], changes = {} }: Scene): LinkedMember[] {
     }
   }
   return [...names].map((id, i) => ({
-    ...{ id, name: id, peerUrls: [id], isVoter: true, isLeader: i === 0, answers: true, lag: 0, reachesLeader: false },
+    id,
+    name: id,
+    peerUrls: [id],
+    isVoter: true,
+    isLeader: i === 0,
+    answers: true,
+    lag: 0,
+    reachesLeader: false,
     links: [...names.replace(id, '')].map((other) => linkOf(id, other)),
     ...changes[id],
   }))

@@ -5,8 +5,18 @@ const AT_MS = Date.parse('2026-03-01T12:00:00Z')
 const at = (secondsAgo: number): string => new Date(AT_MS - secondsAgo * 1000).toISOString()
 
 const member = (name: string, more: Partial<MemberState> = {}): MemberState => ({
-  ...{ id: `a${name}`, name, endpoint: `http://${name}:2379`, role: 'voter', health: 'ok', problem: '' },
-  ...{ version: '3.7.1', lag: 0, sizeBytes: 20_480, quotaBytes: 2_147_483_648, waits: [], steps: [] },
+  id: `a${name}`,
+  name,
+  endpoint: `http://${name}:2379`,
+  role: 'voter',
+  health: 'ok',
+  problem: '',
+  version: '3.7.1',
+  lag: 0,
+  sizeBytes: 20_480,
+  quotaBytes: 2_147_483_648,
+  waits: [],
+  steps: [],
   ...more,
 })
 
@@ -24,7 +34,8 @@ const STATE: ClusterState = {
   heldVersion: '3.5.0',
   members: [
     member('m1', {
-      ...{ canStop: 'no', canStopReason: 'too few' },
+      canStop: 'no',
+      canStopReason: 'too few',
       role: 'leader',
       steps: [{ time: at(5), step: 'removed a member', fields: { id: 'abc' } }],
       waits: [{ since: at(600), task: 'replace m3', why: 'the others are not healthy without it' }],

@@ -1,6 +1,15 @@
 // HTTP pages of the proxy: health and metrics of the cluster, and below `/proxy/` its own.
 
-import { type Respond, metricsPage, notFound, onlyGet, route, send, sendError, sendGuessed } from '../../../api/http/index.js'
+import {
+  type Respond,
+  metricsPage,
+  notFound,
+  onlyGet,
+  route,
+  send,
+  sendError,
+  sendGuessed,
+} from '../../../api/http/index.js'
 import { type MetricsRegistry } from '../../../telemetry/metrics/index.js'
 import { bytesOfText, errors, etcdserverpb } from '../../../proto/index.js'
 import type { Upstream } from '../../grpc-proxy/index.js'

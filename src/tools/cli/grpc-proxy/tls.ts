@@ -10,7 +10,7 @@ import {
   type PeerDialTls,
   type TlsMaterial,
   type TlsSettings,
-  authorityFile,
+  trustedCas,
   opensslCiphers,
   revokedSerials,
   selfSignedPair,
@@ -25,13 +25,13 @@ export async function listenTls(flags: FlagValues, host: string, logger: Logger)
   let files = { certFile: flags.text('cert-file'), keyFile: flags.text('key-file') }
   if (caFile + files.certFile + files.keyFile === '') {
     if (!flags.isOn('auto-tls')) return undefined
-    const folder = join(flags.text('data-dir'), 'fixtures', 'proxy')
+    const directory = join(flags.text('data-dir'), 'fixtures', 'proxy')
     const validityYears = flags.count('self-signed-cert-validity')
-    files = await selfSignedPair({ folder, hosts: [host], validityYears }, { clock: systemClock, logger })
+    files = await selfSignedPair({ directory, hosts: [host], validityYears }, { clock: systemClock, logger })
   }
   return {
     material: pairOf(files.certFile, files.keyFile, logger),
-    clientAuthorities: caFile === '' ? undefined : authorityFile(caFile, logging(logger)),
+    clientCas: caFile === '' ? undefined : trustedCas(caFile, logging(logger)),
     requireClientCert: caFile !== '',
     minVersion: flags.text('tls-min-version') === 'TLS1.3' ? 'TLSv1.3' : 'TLSv1.2',
     maxVersion: flags.text('tls-max-version') === 'TLS1.2' ? 'TLSv1.2' : 'TLSv1.3',
@@ -54,12 +54,12 @@ export function memberTls(flags: FlagValues, logger: Logger): MemberTls {
   const [caFile, certFile, keyFile] = [flags.text('cacert'), flags.text('cert'), flags.text('key')]
   const skipVerify = flags.isOn('insecure-skip-tls-verify')
   if (skipVerify) logger.warn('certificates of members are not verified (--insecure-skip-tls-verify)')
-  const authorities = caFile === '' ? undefined : authorityFile(caFile, logging(logger))
+  const cas = caFile === '' ? undefined : trustedCas(caFile, logging(logger))
   const pair = certFile + keyFile === '' ? undefined : nameless(pairOf(certFile, keyFile, logger), certFile, logger)
   // A common name is refused at the start, not at the first connection.
   pair?.()
   return {
-    settings: dialing(pair, authorities, !skipVerify),
+    settings: dialing(pair, cas, !skipVerify),
     isWanted: caFile + certFile + keyFile !== '' || skipVerify,
   }
 }
@@ -67,13 +67,9 @@ export function memberTls(flags: FlagValues, logger: Logger): MemberTls {
 /** TLS for the proxy's health check of itself, which sends nothing secret and so accepts any certificate. */
 export const ownTls = ({ material }: TlsSettings): PeerDialTls => dialing(material, undefined, false)
 
-const dialing = (
-  material: PeerDialTls['material'],
-  authorities: PeerDialTls['authorities'],
-  verifyServer: boolean,
-): PeerDialTls => ({
+const dialing = (material: PeerDialTls['material'], cas: PeerDialTls['cas'], verifyServer: boolean): PeerDialTls => ({
   material,
-  authorities,
+  cas,
   verifyServer,
   serverName: undefined,
   minVersion: 'TLSv1.2',

@@ -99,4 +99,3 @@ const dialProblem = (
     socket.once('secureConnect', () => end())
     socket.on('error', (error) => end(errorText(error)))
   })
-

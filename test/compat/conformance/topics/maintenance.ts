@@ -152,10 +152,10 @@ export const maintenanceTopics: readonly Topic[] = [
     name: 'snapshot',
     steps: [
       ...writes,
-      'snapshot save $FOLDER/saved.db',
-      { tool: 'etcdutl', run: 'snapshot restore $FOLDER/saved.db --data-dir $FOLDER/restored' },
+      'snapshot save $DIRECTORY/saved.db',
+      { tool: 'etcdutl', run: 'snapshot restore $DIRECTORY/saved.db --data-dir $DIRECTORY/restored' },
       'snapshot save',
-      'snapshot save $FOLDER/absent/saved.db',
+      'snapshot save $DIRECTORY/absent/saved.db',
     ],
   },
 ]

@@ -31,7 +31,7 @@ export interface ClusterOptions {
   readonly size: number
   /** Number of read replicas beside the `size` voters; they run quorate. */
   readonly replicas?: number
-  readonly folder: string
+  readonly directory: string
   readonly random: SeededRandom
   readonly flags?: readonly string[]
 }
@@ -62,7 +62,7 @@ export class Cluster {
   /** Resolves once all members respond. */
   static async start(options: ClusterOptions): Promise<Cluster> {
     const cluster = new Cluster(options)
-    mkdirSync(options.folder, { recursive: true })
+    mkdirSync(options.directory, { recursive: true })
     const members: Member[] = []
     for (let i = 0; i < options.size; i++) members.push(await cluster.#create())
     cluster.#members = members
@@ -151,7 +151,7 @@ export class Cluster {
     return member
   }
 
-  /** Adds a removed member again with the same name and addresses, an empty folder and a new id. */
+  /** Adds a removed member again with the same name and addresses, an empty directory and a new id. */
   async addAgain(member: Member): Promise<void> {
     await member.kill()
     member.wipe()
@@ -209,7 +209,7 @@ export class Cluster {
   }
 
   async #create(replicaFlags: readonly string[] = []): Promise<Member> {
-    const { subject, size, folder, flags = [], etcd = [], replicas = 0 } = this.#options
+    const { subject, size, directory, flags = [], etcd = [], replicas = 0 } = this.#options
     const isReplica = replicaFlags.length > 0
     const version = subject === 'etcd' ? '3.5' : etcd[this.#created % size]
     const name = `m${++this.#created}`
@@ -221,8 +221,8 @@ export class Cluster {
       clientPort,
       peerPort,
       proxyPort: await this.network.add(name, peerPort),
-      dataDir: join(folder, name),
-      logPath: join(folder, `${name}.log`),
+      dataDir: join(directory, name),
+      logPath: join(directory, `${name}.log`),
       flags: [
         ...[`--heartbeat-interval=${HEARTBEAT_MS}`, `--election-timeout=${ELECTION_TIMEOUT_MS}`],
         ...['--experimental-watch-progress-notify-interval=1s', '--logger=zap', '--log-level=info'],

@@ -1,4 +1,4 @@
-// One member of a cluster under test: a process, its folder, its ports.
+// One member of a cluster under test: a process, its directory, its ports.
 import { rmSync } from 'node:fs'
 import { Child, type Exit } from '../../../support/child.js'
 import { GrpcClient } from '../../../support/grpc-client.js'
@@ -11,7 +11,7 @@ export type Subject = 'etcd' | 'quorate'
 const STATUS_TIMEOUT_MS = 500
 
 export interface MemberOptions {
-  /** Version of real etcd; undefined for a member of quorate. */
+  /** Version of real etcd; undefined for a quorate member. */
   readonly etcd: ReferenceVersion | undefined
   readonly name: string
   readonly isReplica: boolean
@@ -80,7 +80,7 @@ export class Member {
     return this.#child?.exited
   }
 
-  /** Starts a process on the existing folder, with the flags of the first start unless `bootstrap` is given. */
+  /** Starts a process on the existing directory, with the flags of the first start unless `bootstrap` is given. */
   start(bootstrap = this.#bootstrap, extra: readonly string[] = []): void {
     if (bootstrap === undefined) throw new Error(`${this.name} was never started`)
     if (this.running) throw new Error(`${this.name} is running`)

@@ -26,9 +26,9 @@ export const inodeOf = (table: string, localPort: number, remotePort: number): s
 const address = (port: number): string => `0100007F:${port.toString(16).toUpperCase().padStart(4, '0')}`
 
 const holds = (pid: number, wanted: string): boolean => {
-  const folder = `/proc/${pid}/fd`
+  const directory = `/proc/${pid}/fd`
   try {
-    return readdirSync(folder).some((name) => linkOf(`${folder}/${name}`) === wanted)
+    return readdirSync(directory).some((name) => linkOf(`${directory}/${name}`) === wanted)
   } catch {
     return false // the process is gone
   }

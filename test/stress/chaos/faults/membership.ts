@@ -26,7 +26,7 @@ const SNAPSHOT_TIMEOUT_MS = 30_000
 
 export const replaceMember: Fault = {
   name: 'replace-member',
-  summary: 'any member is removed, its folder wiped, and added again under a new id',
+  summary: 'any member is removed, its directory wiped, and added again under a new id',
   flags: SMALL_LOG_FLAGS,
   async run(context) {
     const { cluster, random, note } = context

@@ -4,7 +4,7 @@ import { seededRandom, type SeededRandom } from '../../base/testing.js'
 import { encodeKeyValue, encodeTombstone } from '../../proto/index.js'
 import { ChunkBuilder, deadRowKey } from './chunk.js'
 import { CorruptStore } from './corrupt-store.js'
-import { outlineOf, OutlineReader } from './outline.js'
+import { hintOf, HintReader } from './hint.js'
 import { revisionKey } from './revision-key.js'
 
 const LEASES = [0n, 0n, 1n, -1n, 2n ** 63n - 1n, -(2n ** 63n)].map(leaseId)
@@ -28,40 +28,40 @@ const randomChunk = (random: SeededRandom) => {
   return { revisions, row: { key: revisionKey(revisions[0]![0], revisions[0]![1]), value: builder.build() } }
 }
 
-const read = (...outlines: Uint8Array[]): unknown[] => {
+const read = (...hints: Uint8Array[]): unknown[] => {
   const live: unknown[] = []
-  const reader = new OutlineReader((c) => {
+  const reader = new HintReader((c) => {
     while (c.next())
       if (!c.isDead)
         live.push([c.main, c.sub, c.key(), c.isTombstone, c.createRevision, c.version, c.lease, c.valueBytes])
   })
-  reader.add(outlines)
+  reader.add(hints)
   reader.end()
   return live
 }
 
-t.test('an outline has all of a chunk but its values', async (t) => {
+t.test('a hint has all of a chunk but its values', async (t) => {
   const random = seededRandom()
   for (let i = 0; i < 300; i++) {
     const { revisions, row } = randomChunk(random)
-    if (read(outlineOf(row)).join() !== revisions.join()) t.fail(`chunk ${i}`)
+    if (read(hintOf(row)).join() !== revisions.join()) t.fail(`chunk ${i}`)
   }
   const { revisions, row } = randomChunk(random)
   const [main, sub] = revisions[0]!
-  const listAt = (sub: number): Uint8Array => outlineOf({ key: deadRowKey(main, sub), value: Buffer.of(1) })
-  t.same(read(outlineOf(row), listAt(sub)), revisions.slice(1))
-  t.throws(() => read(outlineOf(row), listAt(sub + 1)), CorruptStore)
+  const listAt = (sub: number): Uint8Array => hintOf({ key: deadRowKey(main, sub), value: Buffer.of(1) })
+  t.same(read(hintOf(row), listAt(sub)), revisions.slice(1))
+  t.throws(() => read(hintOf(row), listAt(sub + 1)), CorruptStore)
   t.throws(() => read(listAt(sub)), CorruptStore)
 })
 
-t.test('a changed chunk is refused, or has an outline that can be read', async (t) => {
+t.test('a changed chunk is refused, or has a hint that can be read', async (t) => {
   const random = seededRandom()
   let refused = 0
   for (let i = 0; i < 3000; i++) {
     const { row } = randomChunk(random)
     row.value[random.below(row.value.length)] = random.below(256)
     try {
-      read(outlineOf(row))
+      read(hintOf(row))
     } catch (error) {
       if (!(error instanceof CorruptStore)) throw error
       refused++

@@ -1,39 +1,39 @@
 // The two places of a store in memory. Creating, filling and removing them are operations of the simulated disk, so
 // that a crash can happen at each; the result of a finished write is durable (test/support/sim-backend.ts).
-import type { Backend, BackendFolders, BackendRow, Clock, Random, StoreFolder } from '#src/env/index.js'
+import type { Backend, BackendDirectories, BackendRow, Clock, Random, StoreDirectory } from '#src/env/index.js'
 import { SimBackend } from './sim-backend.js'
 import type { SimFileSystem } from './sim-file-system.js'
 
-export interface SimFoldersOptions {
+export interface SimDirectoriesOptions {
   readonly clock: Clock
   readonly random: Random
 }
 
 const ROOT = '/stores'
 
-export class SimFolders implements BackendFolders {
-  readonly stores = new Map<StoreFolder, SimBackend>()
+export class SimDirectories implements BackendDirectories {
+  readonly stores = new Map<StoreDirectory, SimBackend>()
   readonly #fs: SimFileSystem
-  #options: SimFoldersOptions
+  #options: SimDirectoriesOptions
 
-  constructor(fs: SimFileSystem, options: SimFoldersOptions) {
+  constructor(fs: SimFileSystem, options: SimDirectoriesOptions) {
     this.#fs = fs
     this.#options = options
   }
 
-  crash(options: SimFoldersOptions): void {
+  crash(options: SimDirectoriesOptions): void {
     this.#options = options
     for (const store of this.stores.values()) store.crash({ ...options, writeMsMax: 0 })
   }
 
-  async list(): Promise<readonly StoreFolder[]> {
+  async list(): Promise<readonly StoreDirectory[]> {
     return [...this.stores.keys()].sort()
   }
 
-  async open(folder: StoreFolder): Promise<Backend> {
+  async open(directory: StoreDirectory): Promise<Backend> {
     await this.#operation()
-    const store = this.stores.get(folder) ?? new SimBackend({ ...this.#options, writeMsMax: 0 })
-    this.stores.set(folder, store)
+    const store = this.stores.get(directory) ?? new SimBackend({ ...this.#options, writeMsMax: 0 })
+    this.stores.set(directory, store)
     return {
       get: (bucket, key) => store.get(bucket, key),
       scan: (bucket, lo, hi) => store.scan(bucket, lo, hi),
@@ -52,13 +52,13 @@ export class SimFolders implements BackendFolders {
     await this.#operation()
   }
 
-  async setAside(folder: StoreFolder): Promise<void> {
-    await this.remove(folder)
+  async setAside(directory: StoreDirectory): Promise<void> {
+    await this.remove(directory)
   }
 
-  async remove(folder: StoreFolder): Promise<void> {
+  async remove(directory: StoreDirectory): Promise<void> {
     await this.#operation()
-    this.stores.delete(folder)
+    this.stores.delete(directory)
   }
 
   /** One more moment at which the machine may stop. */

@@ -1,8 +1,8 @@
 import { chmodSync, existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
-import { nodeFolders, permissionText } from './folders.js'
-import { temporaryFolder } from './testing.js'
+import { nodeDirectories, permissionText } from './directories.js'
+import { temporaryDirectory } from './testing.js'
 
 t.test('formats modes like ls', async (t) => {
   for (const [mode, text] of [
@@ -16,21 +16,21 @@ t.test('formats modes like ls', async (t) => {
   }
 })
 
-t.test('distinguishes a folder, a missing one and a file', async (t) => {
-  const path = temporaryFolder(t)
+t.test('distinguishes a directory, a missing one and a file', async (t) => {
+  const path = temporaryDirectory(t)
   chmodSync(path, 0o750)
   for (const name of ['b', 'a']) mkdirSync(join(path, name))
-  t.same(await nodeFolders.inspect(path), { kind: 'folder', names: ['a', 'b'], permission: 'drwxr-x---' })
-  t.same(await nodeFolders.inspect(join(path, 'none')), { kind: 'missing' })
+  t.same(await nodeDirectories.inspect(path), { kind: 'directory', names: ['a', 'b'], permission: 'drwxr-x---' })
+  t.same(await nodeDirectories.inspect(join(path, 'none')), { kind: 'missing' })
   const file = join(path, 'file')
   writeFileSync(file, '')
-  await t.rejects(nodeFolders.inspect(file), { message: `open ${file}: not a directory` })
+  await t.rejects(nodeDirectories.inspect(file), { message: `open ${file}: not a directory` })
 })
 
 t.test('probing leaves no file', async (t) => {
-  const path = temporaryFolder(t)
-  await nodeFolders.probe(path)
+  const path = temporaryDirectory(t)
+  await nodeDirectories.probe(path)
   t.notOk(existsSync(join(path, '.touch')))
   mkdirSync(join(path, '.touch'))
-  await t.rejects(nodeFolders.probe(path), { message: `open ${join(path, '.touch')}: is a directory` })
+  await t.rejects(nodeDirectories.probe(path), { message: `open ${join(path, '.touch')}: is a directory` })
 })

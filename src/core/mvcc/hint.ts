@@ -1,5 +1,5 @@
-// The outline of a row of the bucket `key`: all that the key index and the plan of a snapshot need of it, without the
-// values. A store on disk keeps outlines apart from the rows, so that a start reads no value. Numbers are varints.
+// The hint of a row of the bucket `key`: all that the key index and the plan of a snapshot need of it, without the
+// values. A store on disk keeps hints apart from the rows, so that a start reads no value. Numbers are varints.
 //
 //   a chunk          1, bytes of the row, number of revisions; then for each revision
 //                      main less that of the revision before, sub, bytes of the KeyValue * 4 + LEASED + TOMBSTONE,
@@ -18,14 +18,14 @@ const DEAD = 2
 const TOMBSTONE = 1
 const LEASED = 2
 const LEASE_BYTES = 8
-/** Upper bound of the numbers of one revision, or of an outline's head. */
+/** Upper bound of the numbers of one revision, or of a hint's head. */
 const NUMBERS_BYTES = 6 * 8 + LEASE_BYTES
 
-/** Outlines are written here and copied out within one call, since their size is not known before. */
+/** Hints are written here and copied out within one call, since their size is not known before. */
 const SCRATCH = Buffer.allocUnsafeSlow(64 * 1024)
 
-/** Returns the outline of a row; owned. @throws CorruptStore for a malformed row. */
-export function outlineOf({ key, value }: BackendSlice[number]): Uint8Array {
+/** Returns the hint of a row; owned. @throws CorruptStore for a malformed row. */
+export function hintOf({ key, value }: BackendSlice[number]): Uint8Array {
   if (isDeadRowKey(key)) {
     SCRATCH[0] = DEAD
     const end = putVarint(SCRATCH, putVarint(SCRATCH, 1, mainOf(key, 0)), subOf(key, 0))
@@ -37,14 +37,14 @@ export function outlineOf({ key, value }: BackendSlice[number]): Uint8Array {
   if (view.main(0) !== mainOf(key, 0) || view.sub(0) !== subOf(key, 0))
     throw new CorruptStore('chunk under a foreign name')
   try {
-    return outlineOfChunk(view)
+    return hintOfChunk(view)
   } catch (error) {
     if (!(error instanceof MalformedMessage)) throw error
     throw new CorruptStore(`malformed revision in chunk ${view.main(0)}.${view.sub(0)}`, { cause: error })
   }
 }
 
-function outlineOfChunk(view: ChunkView): Uint8Array {
+function hintOfChunk(view: ChunkView): Uint8Array {
   const { bytes, count } = view
   const kv = new KeyValueView()
   let target = SCRATCH
@@ -72,14 +72,14 @@ function outlineOfChunk(view: ChunkView): Uint8Array {
   return Buffer.from(target.subarray(0, pos))
 }
 
-/** Yields the outlines of all rows in order: the stored ones, or else those of the rows. */
-export async function* outlinesOf(source: RowSource): AsyncGenerator<readonly Uint8Array[]> {
-  if (source.outlines !== undefined) yield* source.outlines()
-  else for await (const slice of source.scan('key', EMPTY_BYTES, undefined)) yield slice.map(outlineOf)
+/** Yields the hints of all rows in order: the stored ones, or else those of the rows. */
+export async function* hintsOf(source: RowSource): AsyncGenerator<readonly Uint8Array[]> {
+  if (source.hints !== undefined) yield* source.hints()
+  else for await (const slice of source.scan('key', EMPTY_BYTES, undefined)) yield slice.map(hintOf)
 }
 
-/** Cursor over the revisions of one chunk's outline. The fields of a revision are valid after `next`. */
-export class ChunkOutline {
+/** Cursor over the revisions of one chunk's hint. The fields of a revision are valid after `next`. */
+export class ChunkHint {
   rowBytes = 0
   /** Bits of the removed revisions. */
   dead: Uint8Array | undefined = undefined
@@ -98,18 +98,18 @@ export class ChunkOutline {
   #keyStart = 0
   #keyEnd = 0
 
-  /** Moves before the first revision of a chunk. `deadList` is the outline of its list of dead revisions. */
-  load(outline: Uint8Array, deadList?: Uint8Array): this {
+  /** Moves before the first revision of a chunk. `deadList` is the hint of its list of dead revisions. */
+  load(hint: Uint8Array, deadList?: Uint8Array): this {
     const r = this.#reader
-    r.reset(outline, 1, outline.length, 0)
-    this.rowBytes = r.int53(outline.length)
-    this.#count = r.int53(outline.length)
+    r.reset(hint, 1, hint.length, 0)
+    this.rowBytes = r.int53(hint.length)
+    this.#count = r.int53(hint.length)
     this.#pos = this.main = 0
     this.dead = undefined
     if (deadList === undefined) return this
     const list = new Reader(deadList, 1, deadList.length, 0)
-    const first = new Reader(outline, r.pos, outline.length, 0)
-    const isSame = (): boolean => list.int53(deadList.length) === first.int53(outline.length)
+    const first = new Reader(hint, r.pos, hint.length, 0)
+    const isSame = (): boolean => list.int53(deadList.length) === first.int53(hint.length)
     // Main, then sub.
     if (![isSame(), isSame()].every(Boolean)) throw strayList()
     this.dead = deadList.subarray(list.pos)
@@ -145,37 +145,37 @@ export class ChunkOutline {
   }
 }
 
-/** Takes outlines in the order of their rows, and joins each chunk with the list of its dead revisions. */
-export class OutlineReader {
-  readonly #visit: (chunk: ChunkOutline) => void
-  readonly #chunk = new ChunkOutline()
+/** Takes hints in the order of their rows, and joins each chunk with the list of its dead revisions. */
+export class HintReader {
+  readonly #visit: (chunk: ChunkHint) => void
+  readonly #chunk = new ChunkHint()
   /** The last chunk, held until the next row: that may list its removed revisions. */
   #pending: Uint8Array | undefined
 
   /** `visit` borrows each chunk. */
-  constructor(visit: (chunk: ChunkOutline) => void) {
+  constructor(visit: (chunk: ChunkHint) => void) {
     this.#visit = visit
   }
 
-  /** The outlines are frozen. @throws CorruptStore */
-  add(outlines: readonly Uint8Array[]): void {
-    for (const outline of outlines) {
-      const isList = outline[0] === DEAD
-      if (this.#pending !== undefined) this.#visit(this.#chunk.load(this.#pending, isList ? outline : undefined))
+  /** The hints are frozen. @throws CorruptStore */
+  add(hints: readonly Uint8Array[]): void {
+    for (const hint of hints) {
+      const isList = hint[0] === DEAD
+      if (this.#pending !== undefined) this.#visit(this.#chunk.load(this.#pending, isList ? hint : undefined))
       else if (isList) throw strayList()
-      this.#pending = isList ? undefined : outline
+      this.#pending = isList ? undefined : hint
     }
   }
 
-  /** Called after the last outline. */
+  /** Called after the last hint. */
   end(): void {
     if (this.#pending !== undefined) this.#visit(this.#chunk.load(this.#pending))
     this.#pending = undefined
   }
 
-  /** Adds all outlines of `source`, and ends. */
+  /** Adds all hints of `source`, and ends. */
   async readAll(source: RowSource): Promise<void> {
-    for await (const outlines of outlinesOf(source)) this.add(outlines)
+    for await (const hints of hintsOf(source)) this.add(hints)
     this.end()
   }
 }

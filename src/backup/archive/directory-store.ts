@@ -1,4 +1,4 @@
-// Archive in a folder.
+// Archive in a directory.
 
 import { writeBatched } from '../../base/index.js'
 import { type FileHandle, FileLocked, type FileSystem } from '../../env/index.js'
@@ -15,16 +15,16 @@ const LOST_AND_FOUND = 'lost+found'
 
 const FULL = ['ENOSPC', 'EDQUOT']
 
-export interface FolderOptions {
+export interface DirectoryOptions {
   readonly fs: FileSystem
   readonly path: string
-  /** Id of this archiver, unique among those that write to the folder. */
+  /** Id of this archiver, unique among those that write to the directory. */
   readonly writer?: string
   readonly logBytesMax?: number
   readonly logAgeMaxMs?: number
 }
 
-export class FolderStore implements ArchiveStore {
+export class DirectoryStore implements ArchiveStore {
   readonly place: string
   readonly logBytesMax: number
   readonly logAgeMaxMs: number
@@ -40,7 +40,7 @@ export class FolderStore implements ArchiveStore {
     writer = 'reader',
     logBytesMax = LOG_BYTES_MAX,
     logAgeMaxMs = LOG_AGE_MAX_MS,
-  }: FolderOptions) {
+  }: DirectoryOptions) {
     this.#fs = fs
     this.#writer = writer
     this.place = path
@@ -49,8 +49,8 @@ export class FolderStore implements ArchiveStore {
   }
 
   /**
-   * Prepares the folder for writing: creates it and removes unfinished snapshots of archivers that no longer run.
-   * @throws when the folder can never be written to. A full disk is tolerated.
+   * Prepares the directory for writing: creates it and removes unfinished snapshots of archivers that no longer run.
+   * @throws when the directory can never be written to. A full disk is tolerated.
    */
   async prepare(): Promise<void> {
     await this.#fs.makeDirectory(this.place)
@@ -122,7 +122,7 @@ export class FolderStore implements ArchiveStore {
       await this.#fs.remove(this.#pathOf(name))
       throw error
     }
-    return new FolderWriter(file)
+    return new DirectoryWriter(file)
   }
 
   async save(chunks: AsyncIterable<Uint8Array>, nameOf: (content: ByteSource) => Promise<string>): Promise<string> {
@@ -157,7 +157,7 @@ export class FolderStore implements ArchiveStore {
   }
 }
 
-class FolderWriter implements ArchiveWriter {
+class DirectoryWriter implements ArchiveWriter {
   readonly #file: FileHandle
   #end = 0
 

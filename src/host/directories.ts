@@ -1,12 +1,12 @@
-// State of folders and free disk space, for the checks of a data directory.
+// State of directories and free disk space, for the checks of a data directory.
 
 import { lchown, lstat, readdir, rm, stat, statfs, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 
-export type FolderState =
+export type DirectoryState =
   | { readonly kind: 'missing' }
   | {
-      readonly kind: 'folder'
+      readonly kind: 'directory'
       /** Sorted. */
       readonly names: readonly string[]
       /** In the format of `ls -l`, for example `drwx------`. */
@@ -23,9 +23,9 @@ export interface DiskState {
   readonly fileBytes: number
 }
 
-export interface Folders {
+export interface Directories {
   /** Rejects with the system's message when the path exists and cannot be listed, for example because it is a file. */
-  inspect(path: string): Promise<FolderState>
+  inspect(path: string): Promise<DirectoryState>
   /** Creates and removes a file there. Rejects with the system's message when that fails. */
   probe(path: string): Promise<void>
   /** Returns the free space on the disk where the path is, or would be created. */
@@ -39,7 +39,7 @@ export interface Folders {
 const PROBE_NAME = '.touch'
 const STAT_BLOCK_BYTES = 512
 
-export const nodeFolders: Folders = {
+export const nodeDirectories: Directories = {
   inspect: async (path) => {
     let names: string[]
     try {
@@ -48,7 +48,7 @@ export const nodeFolders: Folders = {
       if (codeOf(error) === 'ENOENT') return { kind: 'missing' }
       throw inWords(error, 'open', path)
     }
-    return { kind: 'folder', names: names.sort(), permission: permissionText((await stat(path)).mode) }
+    return { kind: 'directory', names: names.sort(), permission: permissionText((await stat(path)).mode) }
   },
   probe: async (path) => {
     const file = join(path, PROBE_NAME)
@@ -59,7 +59,7 @@ export const nodeFolders: Folders = {
       throw inWords(error, 'open', file)
     }
   },
-  freeBytes: async (path) => (await nodeFolders.disk(path)).freeBytes,
+  freeBytes: async (path) => (await nodeDirectories.disk(path)).freeBytes,
   disk: async (path) => {
     try {
       const found = await stat(path)
@@ -68,15 +68,15 @@ export const nodeFolders: Folders = {
       return { device: found.dev, totalBytes: blocks * bsize, freeBytes: bavail * bsize, fileBytes }
     } catch (error) {
       if (codeOf(error) !== 'ENOENT' || dirname(path) === path) throw error
-      return nodeFolders.disk(dirname(path))
+      return nodeDirectories.disk(dirname(path))
     }
   },
-  async *files(folder) {
-    for (const name of (await readdir(folder).catch(unlessGone)) ?? []) {
-      const found = await lstat(join(folder, name)).catch(unlessGone)
+  async *files(directory) {
+    for (const name of (await readdir(directory).catch(unlessGone)) ?? []) {
+      const found = await lstat(join(directory, name)).catch(unlessGone)
       if (found?.isFile() === true) yield { path: name, bytes: found.blocks * STAT_BLOCK_BYTES }
       if (found?.isDirectory() !== true) continue
-      for await (const { path, bytes } of nodeFolders.files(join(folder, name)))
+      for await (const { path, bytes } of nodeDirectories.files(join(directory, name)))
         yield { path: `${name}/${path}`, bytes }
     }
   },
@@ -88,7 +88,7 @@ const unlessGone = (error: unknown): undefined => {
   return undefined
 }
 
-/** Gives files that root has made in a folder of another user to that user, whose server could not read them. */
+/** Gives files that root has made in a directory of another user to that user, whose server could not read them. */
 export const giveToOwner = async (path: string): Promise<void> => {
   if (process.getuid?.() !== 0) return
   const { uid, gid } = await stat(path)
