@@ -76,7 +76,7 @@ t.test('other files that only time out run again with the same seed, and are nam
   const { status, stdout, lines, seedsOf } = run({ 'server/a': [PASSES], 'server/b': [hangs] }, { SEED: '77' })
   t.equal(status, 0, stdout)
   t.same(lines.slice(-2), [
-    'repeated after a timeout: dist-test/test/integration/server/b.test.js',
+    'repeated after a timeout: dist-test/test/server/b.test.js',
     '2 passed, 0 failed',
   ])
   t.same([seedsOf('server/a'), seedsOf('server/b')], [['77'], ['77', '77']])
