@@ -21,7 +21,7 @@ export const BUCKETS: readonly Bucket[] = [
 export interface BackendRow {
   readonly bucket: Bucket
   readonly key: Uint8Array
-  /** Undefined deletes the row. */
+  /** New value of the row; undefined deletes it. */
   readonly value: Uint8Array | undefined
 }
 
@@ -54,7 +54,7 @@ export interface BackendView extends RowSource {
 export interface Backend extends RowSource {
   /**
    * Reads one row as of the last completed write, and blocks meanwhile. The result is owned, unless `scratch` is given:
-   * then it may lie in there.
+   * then it may be a view of it.
    * @throws StoreDamaged
    */
   get(bucket: Bucket, key: Uint8Array, scratch?: Uint8Array): Uint8Array | undefined
@@ -64,7 +64,7 @@ export interface Backend extends RowSource {
    * @throws StoreDamaged
    */
   fetch?(key: Uint8Array): Promise<Uint8Array | undefined>
-  /** Opens a view of all rows, while no write is under way. Created in this turn; the caller closes it. */
+  /** Opens a view of all rows, while no write is in flight. Created in this turn; the caller closes it. */
   view(): BackendView
   /**
    * Writes one atomic batch; calls may overlap and are written in call order, later rows win over earlier ones of the
@@ -72,7 +72,7 @@ export interface Backend extends RowSource {
    * memory may be reused. After a failed write every later one fails.
    */
   write(rows: readonly BackendRow[]): Promise<void>
-  /** Makes all completed writes final: no repair of a damaged end returns to a state before them. */
+  /** Makes all completed writes final: no repair of a corrupt end returns to a state before them. */
   sync(): Promise<void>
   /**
    * Returns the space of deleted rows to the file system without blocking reads or writes. Afterwards no file holds a
@@ -95,16 +95,16 @@ export interface Backend extends RowSource {
 export const fetchRow = async (backend: Backend, key: Uint8Array): Promise<Uint8Array | undefined> =>
   backend.fetch === undefined ? backend.get('key', key) : backend.fetch(key)
 
-/** Thrown when files of a store are damaged, and their content is needed. Nothing was changed. */
+/** Thrown when files of a store are corrupt, and their content is needed. Nothing was changed. */
 export class StoreCorrupt extends Error {
   override readonly name = 'StoreDamaged'
-  /** `reason` describes the damage in `file`, and its place. */
+  /** `reason` describes the corruption in `file`, and its offset. */
   constructor(file: string, reason: string) {
     super(`${file}: ${reason}`)
   }
 }
 
-/** A member has two places for a store: one is in use, the other receives the state of a snapshot. */
+/** A member has two directories for a store: one is in use, the other receives the state of a snapshot. */
 export const STORE_DIRECTORIES = ['store', 'store.next'] as const
 export type StoreDirectory = (typeof STORE_DIRECTORIES)[number]
 
@@ -113,13 +113,13 @@ export interface BackendDirectories {
   list(): Promise<readonly StoreDirectory[]>
   /**
    * Opens a store, which is created if missing; durable when it resolves. The caller closes the backend. It has the
-   * state after one of its batches: the last one, unless the end was damaged.
+   * state after one of its batches: the last one, unless the end was corrupt.
    * @throws StoreDamaged
    */
   open(directory: StoreDirectory): Promise<Backend>
   /** Makes the names of the store's files durable, so that another store may be removed for it. */
   sync(directory: StoreDirectory): Promise<void>
-  /** Keeps a damaged store under another name, replacing one that was kept before. The store must be closed. */
+  /** Keeps a corrupt store under another name, replacing one that was kept before. The store must be closed. */
   setAside(directory: StoreDirectory): Promise<void>
   /** Removes a store and its content; does nothing when it is missing. The store must be closed. */
   remove(directory: StoreDirectory): Promise<void>

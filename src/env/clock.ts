@@ -1,4 +1,4 @@
-// The source of time: no code outside host/ reads a clock or sets a timer.
+// The source of time: only the I/O shell reads a clock or sets a timer itself.
 
 export interface Timer {
   /** Idempotent; the callback does not run afterwards. */
@@ -8,7 +8,7 @@ export interface Timer {
 export interface Clock {
   /** Milliseconds since an arbitrary start, never decreasing, with fractions. */
   monotonicMs(): number
-  /** The part of `monotonicMs` that a program has skipped on purpose, which is no stall of its process. */
+  /** The part of `monotonicMs` that a program has skipped on purpose, which is not a stall of its process. */
   skippedMs?(): number
   /** Milliseconds since 1970-01-01 UTC; may jump. */
   wallMs(): number

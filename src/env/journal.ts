@@ -1,6 +1,6 @@
 import type { LogFields } from './logger.js'
 
-/** Records what a member does by itself to find, keep and end its place in a cluster, for operators to see. */
+/** Records for operators what a member does by itself to bootstrap, join, repair and leave a cluster. */
 export interface EventHistory {
   /** Records a finished step. `step` is a constant text. */
   did(step: string, fields?: LogFields): void

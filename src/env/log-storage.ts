@@ -89,9 +89,9 @@ export class WalFailed extends Error {
 
 /** The log of a data directory, before it is opened. */
 export interface LogProvider {
-  /** True when there is at least one segment: the member then restarts instead of starting anew. */
+  /** Reports whether there is at least one segment: the member then restarts instead of starting anew. */
   exists(): Promise<boolean>
   create(ids: { memberId: MemberId; clusterId: ClusterId }): Promise<LogStorage>
-  /** @throws WalCorrupt with file and offset when the log is damaged. */
+  /** @throws WalCorrupt with file and offset when the log is corrupt. */
   open(): Promise<{ log: LogStorage; recovered: RecoveredLog }>
 }

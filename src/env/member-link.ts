@@ -34,7 +34,7 @@ export interface MemberLink {
   readonly endpoint: string
   /** Reason why the last connection failed or ended. */
   readonly failure: string
-  /** Tells whether there is a connection, and starts one if there is none. */
+  /** Reports whether there is a connection, and starts one if there is none. */
   connect(): boolean
   /** Allowed only after `connect` has returned true. A message above `receiveBytesMax` ends the call. */
   call(path: string, headers: CallHeaders, receiveBytesMax: number, listener: ResponseListener): MemberCall

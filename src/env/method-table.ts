@@ -22,7 +22,7 @@ export interface Codec<T> {
 export interface MessageSource {
   /** Total size of all pieces. */
   readonly sizeBytes: number
-  /** True when all bytes are in memory until they are sent; they then count against the limit of their connection. */
+  /** Whether all bytes are in memory until they are sent; they then count against the limit of their connection. */
   readonly isInMemory?: boolean
   /**
    * Asks for the next bytes, about 64 to 256 KiB. The source calls one method of `sink` once, before `pull` returns or
@@ -97,7 +97,7 @@ export interface Call {
 }
 
 export interface UnaryCall<Res> extends Call {
-  /** True once the client is gone or its deadline has passed: a response would be lost. */
+  /** Whether the client is gone or its deadline has passed: a response would be lost. */
   readonly canceled: boolean
   /** Sends the response; only the first call of `respond` or `fail` has an effect. `message` is frozen. */
   respond(message: Res): void
@@ -160,7 +160,7 @@ export interface StreamMethod<Req, Res> {
    * True when the stream lasts until the client leaves: a stopping server ends it at once instead of waiting for it.
    */
   readonly endless?: boolean
-  /** As for unary methods. */
+  /** Whether the method needs no login. */
   readonly isPublic?: boolean
   readonly request: Codec<Req>
   readonly response: Codec<Res>

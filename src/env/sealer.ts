@@ -1,20 +1,20 @@
 // Authenticated encryption as the storage uses it; encryption/ implements it.
 
 export interface Sealer {
-  /** Encrypts `plain` (borrowed). `context` names its place, and is needed to open it. The result is owned. */
+  /** Encrypts `plain` (borrowed). `context` says where it is stored, and is needed to decrypt it. The result is owned. */
   seal(plain: Uint8Array, context: Uint8Array): Uint8Array
   /**
-   * Decrypts a message into owned bytes. Returns undefined when it is damaged or belongs to another context.
+   * Decrypts a message into owned bytes. Returns undefined when it is corrupt or belongs to another context.
    * @throws KeyRefused with `path` when its key is unknown
    */
   open(sealed: Uint8Array, context: Uint8Array, path: string): Uint8Array | undefined
-  /** Tells whether a message has another key than the one that seals now. Absent where keys never change. */
+  /** Reports whether a message has another key than the one that seals now. Absent where keys never change. */
   isStale?(sealed: Uint8Array): boolean
   /** Reports that no row of the store in `directory` needs an older key than that of the message `mark`. */
   noteStore?(directory: string, mark: Uint8Array): void
 }
 
-/** A key is missing or wrong. This is never damage: nothing may be repaired or replaced because of it. */
+/** A key is missing or wrong. This is never corruption: nothing may be repaired or replaced because of it. */
 export class KeyRefused extends Error {
   override readonly name = 'KeyRefused'
 }

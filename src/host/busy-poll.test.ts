@@ -6,7 +6,7 @@ const nextTurn = (): Promise<void> => new Promise((resolve) => setTimeout(resolv
 /** With a pending immediate the loop polls for I/O without blocking. */
 const isPolling = (): boolean => process.getActiveResourcesInfo().includes('Immediate')
 
-/** Tells whether the loop polls in each of the next turns. */
+/** Reports whether the loop polls in each of the next turns. */
 const keepsPolling = async (): Promise<boolean> => {
   for (let turn = 0; turn < 20; turn++) {
     await nextTurn()

@@ -9,7 +9,7 @@ export type DirectoryState =
       readonly kind: 'directory'
       /** Sorted. */
       readonly names: readonly string[]
-      /** In the format of `ls -l`, for example `drwx------`. */
+      /** Permission bits in the format of `ls -l`, for example `drwx------`. */
       readonly permission: string
     }
 
@@ -17,7 +17,7 @@ export interface DiskState {
   /** Equal for paths on one file system. */
   readonly device: number
   readonly totalBytes: number
-  /** As `df` shows it: without the blocks that only root may use. */
+  /** Free space as `df` shows it: without the blocks that only root may use. */
   readonly freeBytes: number
   /** Size of the file at the path; 0 if there is none. */
   readonly fileBytes: number

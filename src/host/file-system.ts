@@ -59,7 +59,7 @@ const openFile = async (path: string, how: 'create' | 'edit' | 'read'): Promise<
   }
 }
 
-/** A longer read asks for the file's size first: its length may come from a damaged file. */
+/** A longer read asks for the file's size first: its length may come from a corrupt file. */
 const UNCHECKED_BYTES_MAX = 1024 * 1024
 
 class NodeFile implements FileHandle {

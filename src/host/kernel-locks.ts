@@ -12,7 +12,7 @@ import { open, readFile } from 'node:fs/promises'
 
 const TABLE = '/proc/locks'
 
-/** Where the kernel has no such list, nobody is seen. `ino`: inode of the file. */
+/** Reports whether another process locks the file with inode `ino`; false where the kernel lists no locks. */
 export const isLockedByOthers = async (path: string, ino: bigint): Promise<boolean> => {
   if (process.platform !== 'linux') return false
   // Some containers cannot read the table: locks are not detected there, as on other systems.
@@ -38,7 +38,7 @@ export const deviceOf = (description: string, mounts: string): string | undefine
   return undefined
 }
 
-/** Without a device the inode alone counts: better a start too few than two servers on one database. Exported for its test. */
+/** Without a device only the inode is compared: a refused start is better than two servers on one database. */
 export const hasWriteLock = (table: string, device: string | undefined, ino: bigint): boolean =>
   table.split('\n').some((line) => {
     const [, kind, , mode, , at = ''] = line.trim().split(/\s+/)

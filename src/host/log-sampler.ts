@@ -14,7 +14,7 @@ export class LogSampler {
   readonly #counts = new Map<string, number>()
   #windowEndMs = 0
 
-  /** Tells whether the line may be written; `nowMs` never decreases. */
+  /** Reports whether the line may be written; `nowMs` never decreases. */
   admit(level: string, message: string, nowMs: number): boolean {
     if (nowMs >= this.#windowEndMs) {
       this.#counts.clear()

@@ -18,7 +18,7 @@ export interface LoggingOptions {
   readonly outputs: readonly string[]
   /** Applies to the single file among the outputs. */
   readonly rotation: RotationOptions | undefined
-  /** False disables stack traces for the level error too. */
+  /** Whether lines of the level error carry stack traces. */
   readonly stackTraces?: boolean
 }
 

@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises'
 
 const QUERY_TIMEOUT_MS = 30_000
 
-/** Returns a text of letters and digits that is the same for the whole life of the process, or '' if the system does not tell. */
+/** Returns a text of letters and digits that is the same for the whole life of the process, or '' if the system does not report it. */
 export const processStart = async (pid: number, platform = process.platform): Promise<string> => {
   const text = await query(pid, platform).catch(() => '')
   return text.replace(/[^0-9A-Za-z]/g, '')

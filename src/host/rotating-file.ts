@@ -8,9 +8,9 @@ import { gzip } from 'node:zlib'
 
 export interface RotationOptions {
   readonly maxSizeBytes: number
-  /** 0 means any age. */
+  /** Age at which a rotated file is removed; 0 keeps files of any age. */
   readonly maxAgeDays: number
-  /** 0 means any number. */
+  /** Number of rotated files to keep; 0 keeps all. */
   readonly maxBackups: number
   readonly localTime: boolean
   readonly compress: boolean

@@ -110,5 +110,5 @@ export const growthPercent = (bytes: number, garbageBytes = Infinity): number =>
   return Math.min(wanted, Math.max(percentOf(garbageBytes), GROWTH_PERCENT_SHORT))
 }
 
-/** Tells whether the user has set a flag of this name. */
+/** Reports whether the user has set a flag of this name. */
 const isGiven = (flag: RegExp): boolean => flag.test([...process.execArgv, process.env['NODE_OPTIONS'] ?? ''].join(' '))

@@ -52,7 +52,7 @@ export function closeResponse(response: object | undefined): void {
   else (response as Holder | undefined)?.[PAIRS]?.close()
 }
 
-/** Tells whether `response` has lazy pairs. */
+/** Reports whether `response` has lazy pairs. */
 export function isLazy(response: KvResponse | undefined): boolean {
   if (response instanceof pb.TxnResponse) return response.responses.some(isLazyOp)
   if (response instanceof pb.RangeStreamResponse) return isLazy(response.rangeResponse)

@@ -9,7 +9,7 @@ export interface MemberRecord {
   /** Sorted. */
   readonly peerUrls: readonly string[]
   readonly isLearner: boolean
-  /** Empty until the member has published itself. */
+  /** Name of the member; empty until it has published itself. */
   readonly name: string
   readonly clientUrls: readonly string[]
 }

@@ -195,7 +195,7 @@ export const toTheirs = (suite: Suite, full: string, record: AnyRecord): AnyReco
   return theirs
 }
 
-/** Tells whether a scalar is zero; nested messages never are, and encoded ones come as Buffers. */
+/** Reports whether a scalar is zero; nested messages never are, and encoded ones come as Buffers. */
 const isDefault = (value: unknown): boolean =>
   value === 0 || value === 0n || value === false || value === '' || (value instanceof Uint8Array && value.length === 0)
 

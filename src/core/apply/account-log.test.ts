@@ -5,7 +5,7 @@ import { MemoryBackend } from '../mvcc/testing.js'
 import { quickClock } from '../../env/testing.js'
 import { TestMachine, account } from './testing.js'
 
-t.test('logs changes of accounts like etcd', async (t) => {
+t.test('logs changes of users and roles like etcd', async (t) => {
   const lines: string[] = []
   const note =
     (level: string) =>

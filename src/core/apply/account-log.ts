@@ -1,4 +1,4 @@
-// Logs changes of accounts with etcd's messages and fields, which audits search for.
+// Logs changes of users and roles with etcd's messages and fields, which audits search for.
 
 import { type AuthStore, ROOT } from '../auth/index.js'
 import type { Logger } from '../../env/index.js'

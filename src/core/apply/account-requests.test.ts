@@ -227,7 +227,7 @@ t.test('users and roles of etcd 3.5 may have names that are not UTF-8', async (t
   t.same((await open(backend)).authStore.userNames(), [bob])
 })
 
-t.test('checks the permission to change accounts when the change is applied', async (t) => {
+t.test('checks the permission to change users and roles when the change is applied', async (t) => {
   const machine = await prepared()
   machine.apply(account.enable())
   const { revision } = machine.authStore

@@ -25,7 +25,7 @@ import { applyLogged } from './account-log.js'
 import { type ApplyOutcome, type AppliedResponse, refused, succeeded } from './outcome.js'
 import { headerAt } from './txn.js'
 
-/** Receives logins and changes of accounts. It has no effect on the replicated state. */
+/** Receives logins and changes of users and roles. It has no effect on the replicated state. */
 export type TokenListener = Pick<TokenKeeper, 'assign' | 'applied' | 'forgetUser' | 'forgetAll'>
 
 export const NO_TOKENS: TokenListener = {
@@ -52,7 +52,7 @@ export class AuthRequests {
   }
 
   /**
-   * Applies the message of `request` that concerns accounts; undefined when there is none. The permission is already
+   * Applies the message of `request` that concerns users and roles; undefined when there is none. The permission is already
    * checked.
    */
   apply(request: etcdserverpb.InternalRaftRequest, index: Index): ApplyOutcome | undefined {

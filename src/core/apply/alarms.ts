@@ -8,7 +8,7 @@ const { AlarmMember, AlarmMemberCodec, AlarmType } = etcdserverpb
 
 export class AlarmSet {
   readonly #sink: RowSink
-  /** By type, then by member: every write checks a type, and clients may raise alarms for any member id. */
+  /** Active alarms by type, then member: every write checks a type, and clients may raise alarms for any member id. */
   #active = new Map<number, Map<MemberId, etcdserverpb.AlarmMember>>()
 
   constructor(sink: RowSink) {
@@ -21,7 +21,7 @@ export class AlarmSet {
     this.#add(alarm)
   }
 
-  /** Tells whether `memberId`, or by default any member, has an alarm of the type. */
+  /** Reports whether `memberId`, or by default any member, has an alarm of the type. */
   has(type: number, memberId?: MemberId): boolean {
     const ofType = this.#active.get(type)
     return ofType !== undefined && (memberId === undefined || ofType.has(memberId))
@@ -33,7 +33,7 @@ export class AlarmSet {
     return [...this.#active.values()].flatMap((ofType) => [...ofType.values()])
   }
 
-  /** Raises an alarm, or returns it when it is already active. Undefined for type NONE, which is no alarm. */
+  /** Raises an alarm, or returns it when it is already active. Undefined for type NONE, which is not an alarm. */
   activate(memberId: MemberId, type: number): etcdserverpb.AlarmMember | undefined {
     if (type === AlarmType.NONE) return undefined
     const known = this.#active.get(type)?.get(memberId)
@@ -46,7 +46,7 @@ export class AlarmSet {
     return alarm
   }
 
-  /** Removes only an exact match: member 0 is no wildcard. Undefined when there was no such alarm. */
+  /** Removes only an exact match: member 0 is not a wildcard. Undefined when there was no such alarm. */
   deactivate(memberId: MemberId, type: number): etcdserverpb.AlarmMember | undefined {
     const ofType = this.#active.get(type)
     const alarm = ofType?.get(memberId)

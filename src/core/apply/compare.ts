@@ -48,7 +48,7 @@ function holdsNow(view: RevisionView, compare: etcdserverpb.Compare): boolean | 
   return state === undefined ? holdsWithoutKey(compare) : holdsForState(compare, state)
 }
 
-/** Only values and leases are not in the index. */
+/** Reports whether a compare needs the stored pair: the index has everything but values and leases. */
 const needsValue = ({ target }: etcdserverpb.Compare): boolean => target === Target.VALUE || target === Target.LEASE
 
 function holdsForState(compare: etcdserverpb.Compare, state: KeyState): boolean {

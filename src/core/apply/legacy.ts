@@ -19,7 +19,7 @@ export function applyLegacyRequest(data: Uint8Array, membership: Membership): vo
   membership.setAttributes(memberId(BigInt(`0x${id}`)), name, clientUrls)
 }
 
-/** Empty fields are absent, or null where Go wrote an empty list. */
+/** Parses a member's attributes. Empty fields are absent, or null where Go wrote an empty list. */
 function parseAttributes(text: string): { readonly name: string; readonly clientUrls: readonly string[] } {
   const value: unknown = JSON.parse(text)
   const { name = '', clientURLs } = (value ?? {}) as { readonly name?: unknown; readonly clientURLs?: unknown }

@@ -19,12 +19,12 @@ export interface ResponseRead {
 
 /** Result of applying one entry, for its proposer on this member. */
 export interface ApplyOutcome {
-  /** Undefined when `status` is set, and for entries without a response (member attributes, versions). */
+  /** Response for the client. Absent when `status` is set, and for member attributes and versions. */
   readonly response: AppliedResponse | undefined
   readonly status: Status | undefined
-  /** Only for compactions: settles when the old revisions are removed. */
+  /** Settles when a compaction has removed the old revisions. Other requests have none. */
   readonly swept: Promise<void> | undefined
-  /** Only for Authenticate: the data for the token, which the response does not have yet. */
+  /** Data for the token of an Authenticate request, whose response does not have the token yet. */
   readonly grant?: Grant
   /** Parts of `response` that are still missing. Their reads must begin in this turn, which pins their revisions. */
   readonly reads?: readonly ResponseRead[]

@@ -1,4 +1,4 @@
-// Compares permission checks with a slow model, over random users, roles, rights and requests. No request may read or
+// Compares permission checks with a slow model, over random users, roles, permissions and requests. No request may read or
 // write a key to which its caller has no right.
 //
 //   CASES=200000 SEED=7 node dist/core/apply/permissions-property.test.js
@@ -15,7 +15,7 @@ import { TestMachine, account, make, plain, stateOf } from './testing.js'
 
 const SEED = runSeed()
 const CASES = Number(process.env['CASES'] ?? 6000)
-/** Each run has accounts and keys of its own. */
+/** Each run has users, roles and keys of its own. */
 const CASES_PER_WORLD = 300
 
 const KEYS = ['a', 'b', 'ba', 'c', '\x80', 'z']
@@ -45,7 +45,7 @@ class SlowRights {
     })
   }
 
-  /** Checks each point where a gap in the rights can begin: the first key, and the end of each granted range. */
+  /** Checks each point where a gap in the permissions can begin: the first key, and the end of each granted range. */
   mayTouchAll(user: string, [right, key, end]: Touched): boolean {
     const isIn = (point: string): boolean => end !== '' && point >= key && (end === '\0' || point < end)
     const ends = [...this.roles.values()].flat().flatMap(([, from, to]) => (to === '' ? `${from}\0` : to))

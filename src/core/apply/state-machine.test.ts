@@ -158,7 +158,7 @@ t.test('ranges that cannot be read stop the writes of their transaction from 3.7
   }
 })
 
-t.test('rights to ranges stop the writes of their transaction from 3.7 on', async (t) => {
+t.test('permissions to ranges stop the writes of their transaction from 3.7 on', async (t) => {
   for (const version of ['3.6.0', '3.7.0']) {
     const machine = await open()
     decide(machine, version)
@@ -179,7 +179,7 @@ t.test('rights to ranges stop the writes of their transaction from 3.7 on', asyn
   }
 })
 
-t.test('compactions and changes of alarms apply, whatever rights their caller has by then', async (t) => {
+t.test('compactions and changes of alarms apply, whatever permissions their caller has by then', async (t) => {
   const machine = await open()
   for (const key of ['a', 'b', 'c']) machine.apply(request.put({ key }))
   for (const name of ['root', 'bob']) machine.apply(account.addUser(name, 'hash'))

@@ -60,7 +60,7 @@ export interface StateMachineParts {
   readonly hashNow: HashNow
   readonly rows: RowBuffer
   readonly logger: Logger
-  /** In bytes; Infinity disables the quota. */
+  /** Storage quota; Infinity disables it. */
   readonly quotaBytes: number
   /** Returns monotonic milliseconds, for the deadlines of leases on the primary; no effect on replicated state. */
   readonly now: () => number
@@ -102,7 +102,7 @@ export class StateMachine {
     return this.#appliedTerm
   }
 
-  /** True while an entry is partly applied. */
+  /** Reports whether an entry is partly applied. */
   get isMidEntry(): boolean {
     return this.#isMidEntry
   }
@@ -270,7 +270,7 @@ export class StateMachine {
     return this.#parts.store.revision === revision ? outcome : refused(errors.timeout)
   }
 
-  /** `all` has every branch, for rights; `txn` runs. */
+  /** `all` has every branch, for permissions; `txn` runs. */
   *#tryTxnSteps(
     header: etcdserverpb.RequestHeader | undefined,
     all: etcdserverpb.TxnRequest,

@@ -10,7 +10,7 @@ interface Change {
   readonly create: number
   readonly version: number
   readonly lease: bigint
-  /** Undefined for a deletion. */
+  /** Value that was put; undefined for a deletion. */
   readonly value: string | undefined
 }
 

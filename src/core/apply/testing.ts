@@ -265,7 +265,7 @@ export const request = {
   alarm: (fields: Fields<etcdserverpb.AlarmRequest>) => requestOf('alarm', make(etcdserverpb.AlarmRequest, fields)),
 }
 
-/** Requests about accounts. */
+/** Requests about users and roles. */
 export const account = {
   enable: () => requestOf('authEnable', new etcdserverpb.AuthEnableRequest()),
   disable: () => requestOf('authDisable', new etcdserverpb.AuthDisableRequest()),

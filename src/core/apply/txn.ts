@@ -199,7 +199,7 @@ const NO_WRITES: readonly EarlierWrite[] = []
 type EarlierWrite = { readonly put: Key } | { readonly deleted: Span }
 
 /**
- * Tells whether a put can keep the value or lease of the key: it exists before the transaction, and no earlier
+ * Reports whether a put can keep the value or lease of the key: it exists before the transaction, and no earlier
  * operation deletes it. Differs: etcd only checks the state before, and crashes when an open-ended delete has removed
  * the key.
  */

@@ -10,7 +10,7 @@ import { type AuthStore, ROOT, inByteOrder } from './accounts.js'
 import { goSorted } from './go-sort.js'
 import { isTurnedAround, rangeOf } from './key-ranges.js'
 
-/** Undefined on success, also when there was nothing to do. */
+/** Reason why a change was refused; undefined on success, also when there was nothing to do. */
 type Refusal = Status | undefined
 
 /** Hashes a password synchronously with bcrypt: only for logs of etcd 3.4, which contain plain passwords. */
@@ -77,7 +77,7 @@ function storePassword(
 
 const BASE64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$/
 
-/** The role root needs no role object: its rights are not stored. */
+/** The role root needs no role object: its permissions are not stored. */
 export function grantRole(authStore: AuthStore, { user: name, role }: etcdserverpb.AuthUserGrantRoleRequest): Refusal {
   const user = authStore.user(name)
   if (user === undefined) return errors.userNotFound
@@ -167,7 +167,7 @@ function withPermission(permissions: readonly authpb.Permission[], granted: auth
     : goSorted([...permissions, granted], (a, b) => Buffer.compare(a.key, b.key) < 0)
 }
 
-/** Tells whether the role has a permission for exactly the range of a grant that allows more than the grant. */
+/** Reports whether the role has a permission for exactly the range of a grant that allows more than the grant. */
 export function hasWiderPermission(
   authStore: AuthStore,
   { name, perm }: etcdserverpb.AuthRoleGrantPermissionRequest,
@@ -175,7 +175,7 @@ export function hasWiderPermission(
   return perm !== undefined && isAnyWider(authStore.role(name)?.keyPermission ?? [], perm)
 }
 
-/** Tells whether the role would still have such a permission after the grant, which is valid. */
+/** Reports whether the role would still have such a permission after the grant, which is valid. */
 export function keepsWiderPermission(
   authStore: AuthStore,
   { name, perm }: etcdserverpb.AuthRoleGrantPermissionRequest,
@@ -194,7 +194,7 @@ const isAnyWider = (permissions: readonly authpb.Permission[], granted: authpb.P
 const isValid = ({ key, rangeEnd }: Ranged): boolean => key.length > 0 && !isTurnedAround(rangeOf(key, rangeEnd))
 
 /**
- * Tells whether a grant leaves permissions with the same key in another order than that of their grants. Members of
+ * Reports whether a grant leaves permissions with the same key in another order than that of their grants. Members of
  * earlier releases keep that order. `isRevokedFirst`: the range is revoked before the grant.
  */
 export function reordersPermissions(

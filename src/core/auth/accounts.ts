@@ -45,7 +45,7 @@ export class AuthStore {
     this.#roles.set(textOf(role.name), role)
   }
 
-  /** True when authentication is on. */
+  /** Reports whether authentication is on. */
   get enabled(): boolean {
     return this.#enabled
   }
@@ -59,17 +59,17 @@ export class AuthStore {
     return this.#changes
   }
 
-  /** Frozen. */
+  /** Returns a user, frozen. */
   user(name: string): authpb.User | undefined {
     return this.#users.get(name)
   }
 
-  /** Frozen. */
+  /** Returns a role, frozen. */
   role(name: string): authpb.Role | undefined {
     return this.#roles.get(name)
   }
 
-  /** In byte order. */
+  /** Returns the names of all users in byte order. */
   userNames(): string[] {
     return inByteOrder(this.#users.keys())
   }

@@ -1,4 +1,4 @@
-// Compares the rights of users, the order of a role's permissions and the sort behind it with answers of etcd and Go, which
+// Compares the permissions of users, the order of a role's permissions and the sort behind it with answers of etcd and Go, which
 // testdata/etcd-answers.sh records. Takes others too:
 //
 //   src/core/auth/testdata/etcd-answers.sh 3.7.1 100 > FILE; ANSWERS=FILE node dist/core/auth/etcd-answers.test.js
@@ -92,7 +92,7 @@ const shown = ({ permType, key, rangeEnd }: authpb.Permission): string => {
   return `${permType}${text(key)}${text(rangeEnd)}`
 }
 
-/** Number of fields in a question; the rest of the line is the answer. */
+/** Number of fields in a query; the rest of the line is the result. */
 const QUESTION = new Map(Object.entries({ add: 2, give: 2, take: 2, store: 3, revoke: 4, grant: 5, role: 2, may: 1 }))
 
 const compare = (t: Test, release: number, lines: readonly string[]): void => {
@@ -119,11 +119,11 @@ const compare = (t: Test, release: number, lines: readonly string[]): void => {
   t.ok(answers > 500, `${answers} answers`)
 }
 
-t.test('users have the rights, and roles the permissions, that etcd gives them', async (t) => {
+t.test('users and roles have the permissions that etcd gives them', async (t) => {
   compare(t, Number(process.env['RELEASE'] ?? 7), lines)
 })
 
-t.test('before 3.7 etcd judges some ranges that are turned around differently', async (t) => {
+t.test('before 3.7 etcd authorizes some inverted ranges differently', async (t) => {
   compare(t, 6, recorded('etcd-answers-3.6.txt'))
 })
 

@@ -5,7 +5,7 @@
 // tried by insertion first; after a lopsided partition some elements are scattered, and after too many of them heapsort takes
 // over. The scattering is random only in name: its seed is the length.
 
-/** Tells whether `a` must come before `b`. */
+/** Reports whether `a` must come before `b`. */
 type Less<T> = (a: T, b: T) => boolean
 
 /** Sorts `items` in place and returns it. */

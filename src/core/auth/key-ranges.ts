@@ -21,23 +21,23 @@ export const singleKey = (key: Key): KeyRange => ({ lo: key, hi: `${key}\0` as K
 
 export const isTurnedAround = ({ lo, hi }: KeyRange): boolean => hi <= lo
 
-/** The union of ranges. Adjacent ones are merged: rights to `[a, b)` and `[b, c)` give a right to `[a, c)`. */
+/** The union of ranges. Adjacent ones are merged: permissions to `[a, b)` and `[b, c)` give a permission for `[a, c)`. */
 export class KeyRangeUnion {
   readonly #granted: readonly KeyRange[]
   readonly #ordersEnds: boolean
   /** Ascending; undefined when a granted range is turned around. Invariant: they neither overlap nor touch. */
   readonly #merged: readonly KeyRange[] | undefined
-  /** Built at the first question that `#merged` cannot answer. */
+  /** Tree of the ranges, built for the first query that `#merged` cannot answer. */
   #tree: RangeTree | undefined
 
-  /** `granted` is frozen. Its order, and `ordersEnds` of `RangeTree`, matter for ranges that are turned around. */
+  /** `granted` is frozen. Its order, and `ordersEnds` of `RangeTree`, matter for inverted ranges. */
   constructor(granted: readonly KeyRange[], ordersEnds = true) {
     this.#granted = granted
     this.#ordersEnds = ordersEnds
     this.#merged = granted.some(isTurnedAround) ? undefined : merged(granted)
   }
 
-  /** Tells whether the union contains every possible key of `range`; for one that is turned around, whether etcd says so. */
+  /** Reports whether the union contains every possible key of `range`; for an inverted one, whether etcd says so. */
   covers(range: KeyRange): boolean {
     const ranges = this.#merged
     if (ranges === undefined || isTurnedAround(range))

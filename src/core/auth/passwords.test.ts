@@ -81,7 +81,7 @@ t.test('skips the work for callers who have given up', async (t) => {
   t.equal(await hasher.matches('x', hash, AbortSignal.abort()), false)
 })
 
-t.test('damaged hashes match nothing and cause no error', async (t) => {
+t.test('corrupt hashes match nothing and cause no error', async (t) => {
   const hasher = new BcryptHasher(4)
   const hash = text(await hasher.hash('x'))
   const digits = './ABCabc019$\0\xff'

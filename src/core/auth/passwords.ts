@@ -55,7 +55,7 @@ export class BcryptHasher implements PasswordHasher {
   async #inTurn<T>(work: (bcrypt: Bcrypt) => Promise<T>): Promise<T> {
     if (this.#running === HASHES_RUNNING_MAX) {
       if (this.#waiting.length >= HASHES_WAITING_MAX) throw new PasswordRefused(errors.tooManyRequests)
-      // A finished hash passes its place on.
+      // A finished hash passes its slot on.
       await new Promise<void>((resolve) => this.#waiting.push(resolve))
     } else this.#running++
     try {

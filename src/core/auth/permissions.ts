@@ -41,12 +41,12 @@ export class Permissions {
   readonly #authStore: AuthStore
   readonly #leases: LeaseKeys
   readonly #release: () => number
-  /** Rights by user, as of `#changes` changes of the accounts and for `#ordersEnds`. */
+  /** Cached permissions by user, valid for `#changes` changes of the auth store and for `#ordersEnds`. */
   readonly #rights = new Map<string, Rights>()
   #changes = -1
   #ordersEnds = true
 
-  /** `release` returns the minor version of the etcd 3 whose members judge alike. */
+  /** `release` returns the minor version of etcd 3 whose permission checks to follow. */
   constructor(authStore: AuthStore, leases: LeaseKeys, release: () => number) {
     this.#authStore = authStore
     this.#leases = leases
@@ -97,7 +97,7 @@ export class Permissions {
   }
 
   /**
-   * As `check`, for reads that do not go through the log: their caller must have been checked against the accounts of now. A newer
+   * As `check`, for reads that do not go through the log: their caller must have been checked against the current auth store. A newer
    * revision is that of another history, or of a leader that this member lags behind (etcd's `doSerialize`).
    */
   checkRead(caller: Caller, request: object): Status | undefined {
@@ -115,7 +115,7 @@ export class Permissions {
       : errors.permissionDenied
   }
 
-  /** The caller's auth revision does not matter here, as in etcd: root can repair accounts while others change them. */
+  /** The caller's auth revision does not matter here, as in etcd: root can repair users and roles while others change them. */
   #checkRoot(name: string): Status | undefined {
     if (name === '') return errors.userNameEmpty
     if (this.#authStore.user(name) === undefined) return errors.userNotFound
@@ -156,7 +156,7 @@ const nameOf = (caller: Caller): string => (caller.kind === 'user' ? caller.name
 
 type Rights = Readonly<Record<Right, KeyRangeUnion>>
 
-/** Returns the combined rights of a user's roles; missing roles allow nothing. */
+/** Returns the combined permissions of a user's roles; missing roles allow nothing. */
 function unitedRights(authStore: AuthStore, name: string, ordersEnds: boolean): Rights {
   const ranges: Record<Right, KeyRange[]> = { read: [], write: [] }
   for (const role of authStore.user(name)?.roles ?? []) {

@@ -42,7 +42,7 @@ export class RangeTree {
     noteHighest(this.#root)
   }
 
-  /** Tells whether the ranges that overlap `asked` leave no gap, begin at or before its key, and reach its end. */
+  /** Reports whether the ranges that overlap `asked` leave no gap, begin at or before its key, and reach its end. */
   covers(asked: KeyRange): boolean {
     const [first, ...others] = overlapping(this.#root, asked)
     if (first === undefined || first.lo > asked.lo) return false
@@ -127,7 +127,7 @@ function overlapping(node: Node | undefined, asked: KeyRange): KeyRange[] {
   return [...overlapping(left, asked), ...(place === 0 ? [node] : []), ...overlapping(right, asked)]
 }
 
-/** Zero when the ranges overlap. For a range that is turned around, the order of these comparisons decides. */
+/** Orders two ranges; overlapping ones are equal. For an inverted range, the order of the comparisons decides. */
 function compare(a: KeyRange, b: KeyRange): number {
   if (a.lo < b.lo && a.hi <= b.lo) return -1
   return a.lo >= b.hi ? 1 : 0

@@ -44,7 +44,7 @@ export interface LessorOptions {
   readonly minTtlSeconds: number
   /** Interval at which the remaining TTL of a long lease is logged; undefined: never. */
   readonly checkpointIntervalMs: number | undefined
-  /** Tells whether checkpoints are stored in the lease's row: when the cluster is at 3.6, or when a flag says so. */
+  /** Reports whether checkpoints are stored in the lease's row: when the cluster is at 3.6, or when a flag says so. */
   readonly persistCheckpoints: () => boolean
   /** An expired lease that still exists after this time is reported again. */
   readonly expiredRetryMs: number
@@ -59,7 +59,7 @@ class Lease {
   /** Number of the promotion that `deadlineMs` and `reported` belong to. */
   promotion = 0
   deadlineMs = Infinity
-  /** True once `expired` reported it. */
+  /** Whether `expired` has reported the lease. */
   reported = false
   /** Keys with the number of their attachment. */
   readonly keys = new Map<Key, number>()

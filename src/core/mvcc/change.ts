@@ -20,8 +20,4 @@ export class Change {
     this.create = create
   }
 
-  /** True when the key did not exist right before: there is no previous value. */
-  get isCreation(): boolean {
-    return this.kind === 'put' && this.create === this.main
-  }
 }

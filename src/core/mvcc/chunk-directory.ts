@@ -22,7 +22,7 @@ export class Chunk {
   batch = 0
   /** Set by each read that is likely to be repeated, cleared by the cache. */
   used = false
-  /** True once the chunk has left the directory. */
+  /** Whether the chunk has left the directory. */
   dropped = false
 
   constructor(main: number, sub: number) {

@@ -114,7 +114,7 @@ for (const { name, keys, sizeBytes, turnMs } of LOADS) {
     let batch = { sink: new RowList(), token: 0 }
     for (let turn = 1; turn <= 40; turn++) {
       rig.put(keys, sizeBytes)
-      // A commit is always under way, and takes four turns.
+      // A commit is always in flight, and takes four turns.
       if (turn % 4 === 0) {
         await rows.write(batch.sink.rows)
         rows.batches.length = 0

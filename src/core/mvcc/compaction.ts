@@ -112,7 +112,7 @@ export class Compactor {
     this.#beginCounting()
   }
 
-  /** True while a compaction runs or waits. */
+  /** Reports whether a compaction runs or waits. */
   get isBusy(): boolean {
     return this.#scheduled > this.#finished && !this.#stopped
   }

@@ -102,7 +102,7 @@ class KvHash {
   readonly #index: KeyIndex
   readonly #at: number
   readonly #compactRevision: number
-  /** Undefined when the hash is not filtered. */
+  /** Revisions that the hash includes; undefined when it is not filtered. */
   readonly #survivors: Survivors | undefined
   readonly #hasher = new RevisionHasher()
   readonly #whole: RevisionHasher | undefined

@@ -87,7 +87,7 @@ export class KeyIndex {
     if (id !== NOTHING) this.records.remove(id)
   }
 
-  /** Tells whether `key` exists at revision `at`, and fills `found` if it does. */
+  /** Reports whether `key` exists at revision `at`, and fills `found` if it does. */
   lookup(key: Key, at: number, found: KeyState, subLimit = Infinity): boolean {
     return this.get(key)?.lookup(at, found, subLimit) ?? false
   }

@@ -101,7 +101,7 @@ export class Leaves {
     this.#wordsOf(leaf)[this.#at(leaf) + LIVE] = NOT_COUNTED
   }
 
-  /** True when the number of live keys is known; otherwise `liveAt` has to check each key. */
+  /** Reports whether the number of live keys is known; otherwise `liveAt` has to check each key. */
   isCounted(leaf: number): boolean {
     return this.#wordsOf(leaf)[this.#at(leaf) + LIVE] !== NOT_COUNTED
   }

@@ -7,9 +7,9 @@
 //   compact 5                                 {5t} {}
 //   compact 6                                 the key is gone
 //
-// Most keys are in their first generation. Its newest revision with its size, create revision and version lie in pages
+// Most keys are in their first generation. Its newest revision with its size, create revision and version are stored in pages
 // (32 bytes a key): the collector does not look into those, as it would into a million objects. Its earlier revisions
-// form a chain (revision-chains.ts). Ended generations are objects. Keys lie in pages of their own in the order of
+// form a chain (revision-chains.ts). Ended generations are objects. Keys are stored in pages of their own in the order of
 // their creation, so that new ones are written side by side.
 
 import type { Key } from '../../base/index.js'
@@ -33,7 +33,7 @@ class EndedGeneration {
   readonly create: number
   /** Number of puts since the creation, plus one for the tombstone. */
   readonly version: number
-  /** Never empty; the last one is the tombstone. */
+  /** Revisions of the generation, at least one; the last is the tombstone. */
   revisions: Revisions
 
   constructor(create: number, version: number, revisions: Revisions) {
@@ -303,7 +303,7 @@ export class KeyRecord {
     if (this.#page.ended !== undefined) this.#page.ended[this.#slot] = undefined
   }
 
-  /** Only for `KeyRecords`, as the next one. */
+  /** Starts the record with a tombstone. Only `KeyRecords` calls this and the next method. */
   beginWithTombstone(main: number, sub: number): void {
     this.#addEnded(new EndedGeneration(0, 1, [main, sub, 0]))
   }
@@ -346,7 +346,7 @@ export class KeyRecord {
   }
 
   /**
-   * Tells whether the key exists at revision `at`, and fills `found` if it does. Of the changes of `at` itself, only
+   * Reports whether the key exists at revision `at`, and fills `found` if it does. Of the changes of `at` itself, only
    * those with a sub revision below `subLimit` count.
    */
   lookup(at: number, found: KeyState, subLimit = Infinity): boolean {
@@ -384,7 +384,7 @@ export class KeyRecord {
     return false
   }
 
-  /** Tells whether the index still knows this revision. */
+  /** Reports whether the index still knows this revision. */
   contains(main: number, sub: number): boolean {
     if (this.main === main && this.sub === sub) return true
     if (this.#records.chains.has(this.#older, main, sub)) return true
@@ -392,7 +392,7 @@ export class KeyRecord {
   }
 
   /**
-   * Tells whether a compaction at `at` keeps the revision `main <= at`: the newest one of a key alive at `at`, or a
+   * Reports whether a compaction at `at` keeps the revision `main <= at`: the newest one of a key alive at `at`, or a
    * tombstone exactly at `at`. Differs: etcd loses a key that one transaction at `at` deleted and then put again; here
    * the put is kept as well.
    */
@@ -420,7 +420,7 @@ export class KeyRecord {
   }
 
   /**
-   * Tells whether a compaction at `at` keeps any revision of this key (with `tombstones`) or any put of it (without).
+   * Reports whether a compaction at `at` keeps any revision of this key (with `tombstones`) or any put of it (without).
    */
   survivesAny(at: number, tombstones: boolean): boolean {
     for (const { revisions, tombstoneMain } of this.#ended) {

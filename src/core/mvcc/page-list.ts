@@ -18,7 +18,7 @@ const SKIPPED_MAX = 16
 /** ... and after this many keys written since their values were fetched. */
 const MISSED_MAX = 64
 
-/** As in `PairBatch`. */
+/** Revisions and offsets of pairs, as in `PairBatch`. */
 type Pairs = Readonly<Record<'mains' | 'subs' | 'offsets', readonly number[]>>
 
 const NO_BATCH: Pairs = { mains: [], subs: [], offsets: [] }
@@ -28,7 +28,7 @@ const NO_STARTS: Uint32Array = new Uint32Array(0)
 export class PageList {
   /** First key of the next page of this list. */
   next: Key | undefined
-  /** True when a page was read since another list last wanted this place. */
+  /** Whether a page was read since another list last wanted this slot. */
   used = true
   /** Size of the pages so far. */
   sizeBytes = 0
@@ -114,7 +114,7 @@ export class PageLists {
     return this.#list?.heldBytes ?? 0
   }
 
-  /** False once another list has replaced `list`, which must not hold values then. */
+  /** Reports whether `list` is still cached. Once another has replaced it, it must not hold values. */
   has(list: PageList): boolean {
     return list === this.#list
   }

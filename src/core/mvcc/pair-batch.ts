@@ -136,7 +136,7 @@ export class PairBatch {
   }
 }
 
-/** Positions of pairs in their batch, and the places of their rows in the log. */
+/** Positions of pairs in their batch, and the positions of their rows in the log. */
 interface Missing {
   readonly pairs: readonly number[]
   readonly places: readonly number[]
@@ -146,7 +146,7 @@ const DIGIT_BITS = 8
 const DIGITS = 1 << DIGIT_BITS
 const SORT_STEP = 8192
 
-/** Sorts by place with a radix sort, which is several times faster here than comparisons. */
+/** Sorts by position in the log with a radix sort, which is several times faster here than comparisons. */
 function* byPlaceSteps(pairs: number[], places: number[]): Steps<Missing> {
   const { length } = pairs
   let bits = 0

@@ -18,7 +18,7 @@ export const COMPACTION_GRACE_MS = 10_000
 export const SNAPSHOT_GRACE_MS = 5000
 
 export interface ViewHolder {
-  /** True when the reads are no longer needed. Checked between their steps. */
+  /** Whether the reads are no longer needed. Checked between their steps. */
   readonly canceled: boolean
   /** Called at most once, when the view is released by anything but `release`. */
   onRevoked(cause: RevokeCause): void

@@ -16,17 +16,17 @@ export type SortTarget = (typeof SortTarget)[keyof typeof SortTarget]
 /** One range read, with the defaults of RangeRequest. Frozen once the caller has set its fields. */
 export class RangeQuery {
   readonly key: Key
-  /** Undefined: the single key. OPEN_END: every key from `key` on. Otherwise exclusive. */
+  /** End of the range, exclusive. Undefined selects the single key, OPEN_END every key from `key` on. */
   readonly end: Key | undefined
-  /** Zero or negative: the newest. */
+  /** Revision to read; zero or negative means the newest. */
   revision = 0
-  /** Of the changes of `revision` itself, the read sees only those with a sub revision below this. */
+  /** Sub revision from which the changes of `revision` itself are hidden. */
   subLimit = Infinity
-  /** Zero or negative: none. */
+  /** Maximum number of pairs; zero or negative means no limit. */
   limit = 0
   countOnly = false
   keysOnly = false
-  /** False when the count is not needed: a read with a limit may then stop one key after it. */
+  /** Whether the count is needed. Without it, a read may stop one key after its limit. */
   needsCount = true
   /** Inclusive bounds; 0 is off. */
   minMod = 0
@@ -57,7 +57,7 @@ export class RangeQuery {
     return this.limit > 0 && this.isInKeyOrder && !this.countOnly && !this.keysOnly && !this.filters
   }
 
-  /** Tells whether a key passes the filters. */
+  /** Reports whether a key passes the filters. */
   admits({ mod, create }: KeyState): boolean {
     return (
       (this.minMod === 0 || mod >= this.minMod) &&

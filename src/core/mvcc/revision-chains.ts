@@ -33,7 +33,7 @@ const PAGES_MAX = 2 ** (32 - PAGE_BITS)
 /** The empty chain; no block has this id. */
 export const NO_CHAIN = 0
 
-/** Tells whether a read at `at` that sees the sub revisions below `subLimit` sees the revision (main, sub). */
+/** Reports whether a read at `at` that sees the sub revisions below `subLimit` sees the revision (main, sub). */
 export const isBefore = (main: number, sub: number, at: number, subLimit: number): boolean =>
   main < at || (main === at && sub < subLimit)
 

@@ -34,7 +34,7 @@ export class RevisionView {
     return this.#index.lookup(key, this.revision, state) ? state : undefined
   }
 
-  /** Tells whether the state, borrowed, of every key of [key, end) passes `test`; undefined when there is no key. */
+  /** Reports whether the state, borrowed, of every key of [key, end) passes `test`; undefined when there is no key. */
   *everyStateSteps(key: Key, end: Key, test: (state: KeyState) => boolean): Steps<boolean | undefined> {
     this.#counts.ranges++
     const state = new KeyState()

@@ -43,7 +43,7 @@ class Run {
   backend = new MemoryBackend()
   clock = quickClock()
   store!: Store
-  /** True while reads may have to wait for the disk. */
+  /** Whether reads may have to wait for the disk. */
   isSlow = false
   leases = new Map<Key, LeaseId>()
   /** Batches collected and not yet in the backend, oldest first. */

@@ -316,7 +316,7 @@ export class Store implements WatchSource {
     return this.#compactor.defragment()
   }
 
-  /** True while a compaction runs or waits. */
+  /** Reports whether a compaction runs or waits. */
   get isCompacting(): boolean {
     return this.#compactor.isBusy
   }
@@ -384,12 +384,7 @@ export class Store implements WatchSource {
     return this.#log.pendingBytes
   }
 
-  /** Revisions that wait for `collectRows`. */
-  get pendingRevisions(): number {
-    return this.#log.tailRevisions
-  }
-
-  /** Tells whether `collectRows` would return any row. */
+  /** Reports whether `collectRows` would return any row. */
   get hasPendingRows(): boolean {
     return this.#log.tailRevisions > 0 || this.#log.queuedRows > 0
   }

@@ -48,7 +48,7 @@ export class Survivors {
 }
 
 /**
- * Tells whether a compaction at `at` keeps any revision (with `tombstones`) or any put (without) of any key. Usually
+ * Reports whether a compaction at `at` keeps any revision (with `tombstones`) or any put (without) of any key. Usually
  * done at once.
  */
 export function* survivorSteps(index: KeyIndex, at: number, tombstones: boolean): Steps<boolean> {

@@ -54,10 +54,10 @@ export class Sweep {
   readonly #at: number
   readonly #rows: ReadAhead
   readonly #survivors: Survivors
-  /** Undefined when the pass makes no hash. */
+  /** Rule of the hash; undefined when the pass makes none. */
   readonly #rule: HashRule | undefined
   readonly #hasher = new RevisionHasher()
-  /** Also counts lost puts; undefined without any. */
+  /** Second hasher, which includes lost puts; undefined when there are none. */
   readonly #whole: RevisionHasher | undefined
   /** Lost puts that stay. */
   readonly keptLost = new RevisionSet()

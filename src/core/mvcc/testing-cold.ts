@@ -7,7 +7,7 @@ export interface ColdBackend extends Backend {
   blockingReads: number
   /** Counts scans. */
   scans: number
-  /** Number of fetches and scans under way. */
+  /** Number of fetches and scans in flight. */
   reading: number
 }
 

@@ -14,7 +14,7 @@ export interface ModelChange {
   readonly create: number
   readonly version: number
   readonly lease: LeaseId
-  /** Undefined for a deletion. */
+  /** Value that was put; undefined for a deletion. */
   readonly value: Uint8Array | undefined
   /** A put of a key that its own transaction has deleted before. */
   readonly isReborn: boolean

@@ -162,7 +162,7 @@ export class RaftLog {
   }
 
   /**
-   * Tells whether a log that ends at `end` is at least as up to date as this one, so that its owner may get this node's
+   * Reports whether a log that ends at `end` is at least as up to date as this one, so that its owner may get this node's
    * vote (Raft paper 5.4.1).
    */
   isUpToDate(end: LogPosition): boolean {
@@ -398,7 +398,7 @@ export const committedByChange = (entries: readonly Entry[]): Index => {
   return NO_INDEX
 }
 
-/** Tells whether `entries` continue the log after `prev`: consecutive indexes, terms that never fall. */
+/** Reports whether `entries` continue the log after `prev`: consecutive indexes, terms that never fall. */
 export const followsOn = (prev: LogPosition, entries: readonly Entry[]): boolean => {
   let last = prev
   for (const entry of entries) {

@@ -61,7 +61,7 @@ export interface AppendJob {
   readonly snapshot: Snapshot | undefined
   /** Consecutive. They replace everything that storage holds from the first one's index on. */
   readonly entries: readonly Entry[]
-  /** False when only the commit index moved, which a crash may lose. */
+  /** Whether the write needs a sync. A crash may lose a write that only moves the commit index. */
   readonly mustSync: boolean
   /** Messages that depend on this and all earlier jobs being durable; returned by `onAppended`. */
   readonly messagesAfterAppend: readonly Message[]
@@ -188,7 +188,7 @@ export class RawNode {
     if (peer?.state === 'replicate' && peer.next <= this.raft.log.committed) peer.inflights.narrow()
   }
 
-  /** True while appends to read replicas wait for `feedReplica` or the next heartbeat. */
+  /** Reports whether appends to read replicas wait for `feedReplica` or the next heartbeat. */
   get hasUnfedReplicas(): boolean {
     return this.raft.unfed.size > 0
   }

@@ -16,7 +16,7 @@ export type ProgressState = 'probe' | 'replicate' | 'snapshot'
 /** Kind of append to send at the next flush. */
 export const WantsAppend = {
   no: 0,
-  /** Only when there are entries to send. */
+  /** Send an append only when there are entries. */
   entries: 1,
   /** An empty one too: to find the match, to repair a lost window or to tell the commit index. */
   always: 2,
@@ -33,7 +33,7 @@ export class Progress {
   next: Index
   /** Index of the snapshot being sent; 0 outside the snapshot state. */
   pendingSnapshot: Index = toIndex(0)
-  /** True when the peer was heard from since the last quorum check. */
+  /** Whether the peer was heard from since the last quorum check. */
   recentActive = false
   /** Holds back appends until an acknowledgement, a rejection or a heartbeat response. */
   paused = false
@@ -105,7 +105,7 @@ export class Progress {
     this.#sentCommit = commit
   }
 
-  /** Tells whether an append without entries could still raise the peer's commit index to `commit`. */
+  /** Reports whether an append without entries could still raise the peer's commit index to `commit`. */
   canRaiseCommit(commit: Index): boolean {
     return commit > this.#sentCommit && this.#sentCommit < this.next - 1
   }

@@ -37,7 +37,7 @@ const isPromise = (type: number): boolean =>
   type === MessageType.MsgVoteResp ||
   type === MessageType.MsgPreVoteResp
 
-/** Tells whether an acknowledgement covers the one before it to the same leader, which need not be sent then. */
+/** Reports whether an acknowledgement covers the one before it to the same leader, which need not be sent then. */
 const supersedes = (message: Message, before: Message | undefined): boolean =>
   before !== undefined &&
   message.type === MessageType.MsgAppResp &&
@@ -130,12 +130,12 @@ export class Raft {
     return state
   }
 
-  /** Tells whether this node may campaign. */
+  /** Reports whether this node may campaign. */
   get promotable(): boolean {
     return isVoter(this.members, this.id) && this.log.pendingSnapshot === undefined
   }
 
-  /** True while a leader was heard from within the minimum election timeout: vote requests are ignored then. */
+  /** Reports whether a leader was heard from within the minimum election timeout: vote requests are ignored then. */
   get inLease(): boolean {
     return this.config.checkQuorum && this.leader !== NO_MEMBER && this.electionElapsed < this.config.electionTicks
   }
@@ -247,7 +247,7 @@ export class Raft {
     return voteResult(this.members, (id) => this.votes.get(id))
   }
 
-  /** Tells whether a quorum was heard from since the last call. */
+  /** Reports whether a quorum was heard from since the last call. */
   checkQuorumActive(): boolean {
     const result = voteResult(this.members, (id) => id === this.id || this.peers.get(id)?.recentActive === true)
     for (const [id, peer] of this.peers) if (id !== this.id) peer.recentActive = false

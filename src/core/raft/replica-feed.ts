@@ -5,7 +5,7 @@
 //   - when the owner calls `feedNext`, and with each regular heartbeat,
 //   - when it asks for a read index,
 //   - before entries that it needs leave the log,
-//   - while a configuration change is under way, which may be its removal,
+//   - while a configuration change is in flight, which may be its removal,
 // and then without a pause until it was sent the whole log.
 //
 // Rejected: one append in flight per replica. With a single client that is still a message per write and replica.

@@ -9,7 +9,7 @@ import type { Entry, Snapshot } from './pb.js'
 import type { RaftTracer } from './trace.js'
 
 export interface RaftConfig {
-  /** Never 0, and never reused for another member. */
+  /** ID of this member: never 0, and never reused for another member. */
   readonly id: MemberId
   /** Ticks without a leader before a campaign; the actual timeout is drawn from [electionTicks, 2 * electionTicks - 1]. */
   readonly electionTicks: number

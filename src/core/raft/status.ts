@@ -15,7 +15,7 @@ export interface PeerStatus {
   readonly isLearner: boolean
   readonly recentActive: boolean
   readonly paused: boolean
-  /** 0 outside the snapshot state. */
+  /** Index of the snapshot being sent; 0 outside the snapshot state. */
   readonly pendingSnapshot: Index
   readonly inflightMessages: number
   readonly inflightBytes: number

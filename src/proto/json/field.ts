@@ -52,7 +52,7 @@ export class JsonField {
   readonly kind: FieldKind
   readonly isList: boolean
   readonly isWide: boolean
-  /** Undefined in the record means absent; any other value is written, even an empty one. */
+  /** Whether undefined in the record means absent. Any other value is then written, even an empty one. */
   readonly hasPresence: boolean
   readonly oneof: string | undefined
   /** Bit of the field in a set of fields. */

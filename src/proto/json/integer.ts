@@ -24,7 +24,7 @@ const OUTER_SPACE =
 export const numberInString = (content: string): string | undefined =>
   OUTER_SPACE.test(content) ? undefined : LEADING_NUMBER.exec(content)?.[0]
 
-/** Returns the value of a JSON number; undefined if it is no integer or out of range. */
+/** Returns the value of a JSON number; undefined if it is not an integer or out of range. */
 export function integerOf(text: string, { min, max }: IntegerRange): bigint | undefined {
   const parts = NUMBER.exec(text)
   if (parts === null) return undefined
@@ -37,7 +37,7 @@ export function integerOf(text: string, { min, max }: IntegerRange): bigint | un
 }
 
 /**
- * Returns the digits of `whole.fraction` times ten to the `exponent`; undefined if that is no integer, empty for zero.
+ * Returns the digits of `whole.fraction` times ten to the `exponent`; undefined if that is not an integer, empty for zero.
  */
 function shifted(whole: string, fraction: string, exponent: number): string | undefined {
   if (whole === '' && fraction === '') return ''

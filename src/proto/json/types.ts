@@ -5,7 +5,7 @@ import type { JsonPartWriter } from './part-writer.js'
 /** Thrown for refused JSON; `message` is the text for the client. */
 export class JsonRefused extends Error {
   override readonly name = 'JsonRefused'
-  /** True when the value is valid so far, but exceeds a limit of its reader. */
+  /** Whether the value is valid so far, but exceeds a limit of its reader. */
   readonly isTooLarge: boolean
 
   constructor(message: string, isTooLarge = false) {
@@ -42,7 +42,7 @@ export interface JsonCodec<T> {
 
 /** A method that clients call with POST. */
 export interface GatewayRoute {
-  /** For example `/v3/kv/range`. */
+  /** HTTP path, for example `/v3/kv/range`. */
   readonly path: string
   /** Full name, for example `etcdserverpb.KV`. */
   readonly service: string

@@ -18,7 +18,7 @@ type Asymmetric = keyof typeof KEY_TYPES
 const RSA_BITS_MIN = 2048
 
 export interface JwtKeys {
-  /** Undefined when there is only a public key. */
+  /** Key that signs tokens; undefined when there is only a public key. */
   readonly signing: KeyObject | undefined
   readonly verifying: KeyObject
 }

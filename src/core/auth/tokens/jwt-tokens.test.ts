@@ -241,7 +241,7 @@ t.test('refuses unusable options', async (t) => {
   }
 })
 
-t.test('refuses damaged keys and tokens without a crash', async (t) => {
+t.test('refuses corrupt keys and tokens without a crash', async (t) => {
   const { files, open } = setUp(t)
   const random = seededRandom()
   const damaged = (text: string): string => {

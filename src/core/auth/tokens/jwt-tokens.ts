@@ -12,7 +12,7 @@ export interface JwtOptions {
   /** Paths; empty when not given. */
   readonly publicKeyFile: string
   readonly privateKeyFile: string
-  /** With zero or less every token is expired from the start, as in etcd. */
+  /** Lifetime of a token. With zero or less every token is expired from the start, as in etcd. */
   readonly ttlMs: number
 }
 

@@ -39,7 +39,7 @@ t.test("a token has etcd's format, and is the same on every member", async (t) =
   t.equal(await tokens.issue(grant), `${grant.prefix}.12`)
 })
 
-t.test('a token survives changes of the accounts, with the current auth revision', async (t) => {
+t.test('a token survives changes of users and roles, with the current auth revision', async (t) => {
   const { authStore, tokens, authenticate } = setUp()
   const token = await authenticate('u')
   authStore.revision = 9

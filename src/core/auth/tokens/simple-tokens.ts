@@ -11,7 +11,7 @@ export interface SimpleTokensOptions {
   readonly random: Random
   /** Life after the last use; 0 means the default of 300. */
   readonly ttlSeconds: number
-  /** Returns the current auth revision: simple tokens survive changes of the accounts. */
+  /** Returns the current auth revision: simple tokens survive changes of users and roles. */
   readonly authRevision: () => number
   /** Default: `SIMPLE_TOKENS_MAX`. */
   readonly tokensMax?: number

@@ -3,7 +3,7 @@
 // At the limit nothing is dropped and no client waits for another. Every stream and response becomes small instead, and
 // the events wait in the history.
 
-/** At the limit: size of a response, and of the unsent responses of a stream, above which no more is added. */
+/** Size of a response, and of a stream's unsent responses, while the backlog is at its limit. */
 export const SMALL_BYTES = 32 * 1024
 
 export class Backlog {

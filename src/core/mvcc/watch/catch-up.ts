@@ -74,7 +74,7 @@ class Pass {
   /** Last revision that `reader` yields. */
   to: number
   reader: EventReader | undefined = undefined
-  /** True while the reader fetches rows. */
+  /** Whether the reader fetches rows. */
   isWaiting = false
   batchBytes = 0
 

@@ -6,7 +6,7 @@ import type { Change, HistoryReader } from './source.js'
 
 /** Changes read from the history at once. */
 const SLICE_CHANGES = 256
-/** Previous values that are fetched together: about this size, judged by the last ones, and at most this number. */
+/** Previous values that are fetched together: about this size, estimated from the last ones, and at most this number. */
 const FETCH_BYTES = 1024 * 1024
 const FETCH_VALUES_MAX = 32
 const FETCH_VALUES_MIN = 4

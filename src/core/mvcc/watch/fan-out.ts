@@ -44,7 +44,7 @@ class Round {
 interface Selection {
   readonly firstRevision: number
   readonly sizeBytes: number
-  /** Undefined when a previous value is cold, or the response too large. */
+  /** Encoded events; undefined when a previous value is cold, or the response too large. */
   readonly events: Uint8Array[] | undefined
 }
 

@@ -143,7 +143,7 @@ class Run {
     this.source.compactRevision = this.chance(30) ? revision : some
   }
 
-  /** Completes one of the fetches under way. */
+  /** Completes one of the fetches in flight. */
   async completeFetch(): Promise<void> {
     const { fetches } = this.source
     fetches.splice(this.random.below(fetches.length), 1)[0]!()

@@ -70,7 +70,7 @@ export class LargeEvents {
     return this.#hold === undefined
   }
 
-  /** True when reading the events again may give others than were measured. */
+  /** Reports whether reading the events again may give others than were measured. */
   get isOvertaken(): boolean {
     const { floor } = this.host.history
     return floor > this.revision || (floor === this.revision && this.model.prevKv && this.#hadPrevious)

@@ -244,7 +244,7 @@ export class HubStream implements EventStream {
     this.#host.chores.start(this.#unregisterAll())
   }
 
-  /** Tells whether periodic notices are due, and if so sets the time of the next ones. */
+  /** Reports whether periodic notices are due, and if so sets the time of the next ones. */
   takeDue(nowMs: number): boolean {
     if (nowMs < this.#nextProgressMs) return false
     const missed = Math.floor((nowMs - this.#nextProgressMs) / this.#progressPeriodMs)
@@ -360,7 +360,7 @@ export class HubStream implements EventStream {
     return heldBytes > SMALL_BYTES && backlog.isFull
   }
 
-  /** True when a progress notice for the synced watchers may be sent now. */
+  /** Reports whether a progress notice for the synced watchers may be sent now. */
   get #mayTellProgress(): boolean {
     return !this.#full && this.#host.sentRevision >= this.#headerRevision
   }

@@ -26,7 +26,7 @@ export const del = (name: string): Operation => ({ kind: 'delete', key: key(name
 
 interface Life {
   readonly main: number
-  /** Undefined after a delete. */
+  /** Encoded pair; undefined after a delete. */
   readonly kv: Uint8Array | undefined
   readonly create: number
   readonly version: number
@@ -45,7 +45,7 @@ export class MemorySource implements WatchSource {
   visits = 0
   /** Decides for each read whether it needs a fetch. */
   isCold = (): boolean => false
-  /** Fetches under way; calling one completes it. */
+  /** Fetches in flight; calling one completes it. */
   fetches: (() => void)[] = []
   readonly pins: number[] = []
   readonly #lives = new Map<Key, Life[]>()

@@ -27,7 +27,7 @@ export type WatcherState = (typeof WatcherState)[keyof typeof WatcherState]
 
 /** The stream, as its watchers see it. */
 export interface EventStream {
-  /** True while the client does not keep up, or is gone: no events are sent then, so none pile up. */
+  /** Whether the client does not keep up, or is gone: no events are sent then, so none pile up. */
   readonly full: boolean
   readonly closed: boolean
   /** Watchers of this stream in state `parked`. */
@@ -86,7 +86,7 @@ export class Watcher {
   /** Cache slot of responses to this id (shared-responses.ts). */
   readonly place: number
   readonly range: WatchRange
-  /** As requested by the client; 0: from now on. */
+  /** Revision that the client asked for; 0 means from now on. */
   readonly startRevision: number
   readonly prevKv: boolean
   readonly noPut: boolean
@@ -179,7 +179,7 @@ export class WatcherGroup {
     if (this.#ranges.ranges > 0) this.#ranges.stab(key, into)
   }
 
-  /** Tells whether a watcher wants the previous value of `change`. */
+  /** Reports whether a watcher wants the previous value of `change`. */
   needsPrevious({ key, kind, main }: Change): boolean {
     if (this.#prevKvCount === 0) return false
     const found: Set<Watcher>[] = []
