@@ -1,12 +1,16 @@
-// Asynchronous reads of single records. They run in libuv's four threads, which also write and sync the log: a queue
-// keeps half of those free however slow the disk is. Records that are asked for in the order of their file, and lie close
-// to each other, are read by one call.
+// Asynchronous reads of single records. Neighbouring records that are requested in file order are read by one call.
+//
+// Reads run in libuv's four threads, which also write and sync the log, so a slow disk gets only two at a time. But a
+// read's end is noticed only in the next turn: two reads a turn would starve lists and watchers on a busy member. The
+// window therefore doubles while all its reads end within a turn, and halves when they do not.
 
 import { copyBytes } from '../../base/index.js'
 import type { Clock } from '../../env/index.js'
 import { AROUND_BYTES, type ValueFile } from './value-file.js'
 
-const READS_MAX = 2
+const WINDOW_MIN = 2
+/** When the disk suddenly slows down, a write of the log waits once for a quarter of this many reads. */
+const WINDOW_MAX = 32
 
 interface Fetch {
   readonly file: ValueFile
@@ -18,12 +22,15 @@ interface Fetch {
 export class FetchQueue {
   readonly #clock: Clock
   readonly #onReleased: () => void
-  /** Oldest first. Each reader of the store has a few dozen here at most. */
+  /** Oldest first. Each reader of the store has a few hundred here at most. */
   readonly #waiting: Fetch[] = []
   /** They never reject. */
   readonly #reads = new Set<Promise<void>>()
   /** Target of reads that only fill the page cache. A new one each time would cause full collections. */
   readonly #discarded = Buffer.allocUnsafeSlow(AROUND_BYTES)
+  /** Maximum of reads in flight. */
+  #window = WINDOW_MIN
+  #isProbing = false
 
   /** `onReleased` is called when a file has lost its last reader. */
   constructor(clock: Clock, onReleased: () => void) {
@@ -55,7 +62,8 @@ export class FetchQueue {
 
   readonly #dispatch = (): void => {
     const waiting = this.#waiting
-    while (waiting.length > 0 && this.#reads.size < READS_MAX) {
+    if (waiting.length === 0 || this.#reads.size >= this.#window) return
+    while (waiting.length > 0 && this.#reads.size < this.#window) {
       const { file, record } = waiting[0]!
       const records = [record]
       for (let next = waiting[1]; next?.file === file && file.continues(records, next.record);) {
@@ -64,6 +72,21 @@ export class FetchQueue {
       }
       this.#track(file, records.length, read(file, records, waiting.splice(0, records.length)))
     }
+    if (!this.#isProbing && (waiting.length > 0 || this.#window > WINDOW_MIN)) this.#probe()
+  }
+
+  /** Adjusts the window by whether the reads in flight have ended after the event loop has polled for I/O once more. */
+  #probe(): void {
+    const reads = [...this.#reads]
+    const isFull = this.#waiting.length > 0
+    const adjust = (): void => {
+      this.#isProbing = false
+      if (reads.some((read) => this.#reads.has(read))) this.#window = Math.max(this.#window / 2, WINDOW_MIN)
+      else if (isFull) this.#window = Math.min(this.#window * 2, WINDOW_MAX)
+      this.#dispatch()
+    }
+    this.#isProbing = true
+    this.#clock.soon(() => this.#clock.soon(adjust))
   }
 
   #track(file: ValueFile, readers: number, reading: Promise<void>): void {
