@@ -19,5 +19,4 @@ export class Change {
     this.kv = kv
     this.create = create
   }
-
 }

@@ -4,7 +4,7 @@ import { copyBytes } from '../../base/index.js'
 import { encodeDeletion, KeyValueView } from '../../proto/index.js'
 import { Change } from './change.js'
 import type { Chunk } from './chunk-directory.js'
-import type { ChunkView } from './chunk.js'
+import { CHUNK_BYTES, type ChunkView } from './chunk.js'
 import type { KeyIndex } from './key-index.js'
 import { KeyState } from './key-record.js'
 import type { RevisionLog } from './revision-log.js'
@@ -12,8 +12,13 @@ import { awaitSteps, type SliceRunner, type Steps } from './slices.js'
 import type { ChangedKey, HistoryReader } from './watch/index.js'
 
 /** Size of changes at which a slice ends, and of the rows that are fetched together. */
-const SLICE_BYTES = 512 * 1024
-const FETCH_ROWS_MAX = 16
+const SLICE_BYTES = 768 * 1024
+const FETCH_ROWS_MAX = 64
+/**
+ * Size of the rows that are fetched together for previous values. Each fetch takes a turn, in which writers add dozens of
+ * revisions: with small fetches a watcher that is behind would never catch up.
+ */
+const PREVIOUS_BYTES = 2 * 1024 * 1024
 
 /** A row, and the chunk that followed it when it was read. */
 interface Row {
@@ -103,16 +108,21 @@ export class LogReader implements HistoryReader {
   }
 }
 
-/** Reads the KeyValues that the keys of `changes` had before their revisions. */
+/** Reads the KeyValues that the keys of the first `changes`, at least one, had before their revisions. */
 export function* previousSteps(
   index: KeyIndex,
   log: RevisionLog,
   changes: readonly ChangedKey[],
 ): Steps<(Uint8Array | undefined)[]> {
-  const states = changes.map(({ key, main }) => {
+  const states: (KeyState | undefined)[] = []
+  let rowBytes = 0
+  for (const { key, main } of changes) {
     const state = new KeyState()
-    return index.lookup(key, main - 1, state) ? state : undefined
-  })
+    const exists = index.lookup(key, main - 1, state)
+    if (exists) rowBytes += Math.max(state.sizeBytes, CHUNK_BYTES)
+    if (rowBytes > PREVIOUS_BYTES && states.length > 0) break
+    states.push(exists ? state : undefined)
+  }
   const found = states.filter((state) => state !== undefined)
   const kvs = yield* log.readSteps(
     found.map(({ mod }) => mod),

@@ -311,8 +311,8 @@ export class RevisionLog {
   }
 
   /**
-   * Like `tryRead` for the revisions `(mains[i], subs[i])`. Fetches their cold rows in parallel, so callers ask for a few
-   * dozen at a time. `cached`: keep those rows.
+   * Like `tryRead` for the revisions `(mains[i], subs[i])`. Fetches their cold rows in parallel, so callers limit
+   * their number. `cached`: keep those rows.
    */
   *readSteps(mains: readonly number[], subs: readonly number[], cached = true): Steps<Uint8Array[]> {
     const kvs = mains.map((main, i) => {

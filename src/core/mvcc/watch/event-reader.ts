@@ -6,10 +6,6 @@ import type { Change, HistoryReader } from './source.js'
 
 /** Changes read from the history at once. */
 const SLICE_CHANGES = 256
-/** Previous values that are fetched together: about this size, estimated from the last ones, and at most this number. */
-const FETCH_BYTES = 1024 * 1024
-const FETCH_VALUES_MAX = 32
-const FETCH_VALUES_MIN = 4
 
 /** Reads on when a snapshot replaces the store. The caller stops once the floor has passed its position. */
 export class EventReader {
@@ -23,7 +19,6 @@ export class EventReader {
   #epoch = -1
   /** Events that were read and not returned yet, last one first. */
   #slice: SharedEvent[] = []
-  #fetchValues = FETCH_VALUES_MIN
 
   /** Reads from change `sub` of revision `from` to the end of revision `to`. */
   constructor(
@@ -66,14 +61,8 @@ export class EventReader {
   }
 
   async #fetch(): Promise<void> {
-    const events: SharedEvent[] = []
-    for (let i = this.#slice.length - 1; i >= 0 && events.length < this.#fetchValues; i--) {
-      const event = this.#slice[i]!
-      if (event.lacksPrevious && this.#needsPrevious(event.change)) events.push(event)
-    }
+    const events = this.#slice.filter((event) => event.lacksPrevious && this.#needsPrevious(event.change)).reverse()
     const kvs = await this.#history.source.fetchPrevious(events.map(({ change }) => change))
-    events.forEach((event, i) => event.setPrevious(kvs[i]))
-    const fitting = Math.floor(FETCH_BYTES / Math.max(1, ...kvs.map((kv) => kv?.length ?? 0)))
-    this.#fetchValues = Math.max(FETCH_VALUES_MIN, Math.min(FETCH_VALUES_MAX, fitting))
+    kvs.forEach((kv, i) => events[i]!.setPrevious(kv))
   }
 }

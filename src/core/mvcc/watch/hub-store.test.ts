@@ -1,4 +1,5 @@
 // Tests the hub on the real store: unwritten rows, history read back from chunks, compactions.
+import { setImmediate } from 'node:timers/promises'
 import t from 'tap'
 import { type Key, NO_LEASE } from '../../../base/index.js'
 import { seededRandom, seedsToRun } from '../../../base/testing.js'
@@ -11,14 +12,14 @@ import { WatchHub } from './hub.js'
 import type { Change } from './source.js'
 import { bytes, createRequest, eventText, headerFor, key, TestSink } from './testing.js'
 
-const hubOver = (store: Store): WatchHub => {
+const hubOver = (store: Store, limits: object = { passRevisions: 50, batchRevisions: 7 }): WatchHub => {
   const hub = new WatchHub(store, {
     random: { below: () => 0, uint64: () => 0n },
     header: headerFor,
     onWork: () => undefined,
     fragmentBytes: 1 << 20,
     progressIntervalMs: 600_000,
-    limits: { passRevisions: 50, batchRevisions: 7 },
+    limits,
   })
   store.onCommit({
     onTxn: (revision, changes) => {
@@ -132,7 +133,7 @@ t.test('reads cold rows asynchronously, shows no open transaction, and outlasts 
   await commit(filled, rows)
   await filled.close()
 
-  const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
+  const turn = (): Promise<void> => setImmediate()
   const clock = new HandClock({ turns: 'process', isQuick: true })
   const disk = coldBackend(rows, turn)
   let blockingReads = 0
@@ -166,5 +167,45 @@ t.test('reads cold rows asynchronously, shows no open transaction, and outlasts 
   t.ok(blockingReads <= 1, `${blockingReads} blocking reads`)
   while (hub.catchUp(500) || hub.behindCount > 0) await turn()
   await swept
+  await store.close()
+})
+
+/** Opens a store on a slow disk, in which each of `count` keys was written twice, in different orders. */
+const rewrittenOnSlowDisk = async (count: number, valueBytes: number) => {
+  const rows = new MemoryBackend()
+  const filled = await openStore(rows)
+  for (let n = 0; n < 2 * count; n++) {
+    const txn = filled.beginWrite()
+    txn.put(key(`k${n < count ? n : (n * 37) % count}`), new Uint8Array(n < count ? valueBytes : 2000), NO_LEASE)
+    txn.end()
+  }
+  await commit(filled, rows)
+  await filled.close()
+  const clock = new HandClock({ turns: 'process', isQuick: true })
+  const disk = coldBackend(rows, () => setImmediate())
+  const get: typeof disk.get = (...args) => (clock.skip(1000), rows.get(...args))
+  return openStore({ ...disk, get }, { clock, cacheBytes: 0 })
+}
+
+t.test('a watcher with cold previous values catches up by dozens of revisions a turn', async (t) => {
+  const count = 3000
+  const store = await rewrittenOnSlowDisk(count, 2000)
+  const hub = hubOver(store, {})
+  const sink = new TestSink()
+  hub.openStream(sink, 0).create(createRequest({ on: 'k', end: 'l', startRevision: count + 2, prevKv: true }))
+  let [events, turns] = [0, 0]
+  for (; events < count; turns++) {
+    hub.catchUp(2000)
+    await setImmediate()
+    events += eventsOf(sink).filter((text) => text.includes('<')).length
+  }
+  t.ok(count / turns > 30, `${count} events in ${turns} turns`)
+  await store.close()
+})
+
+t.test('large previous values are fetched a few at a time', async (t) => {
+  const store = await rewrittenOnSlowDisk(8, 900_000)
+  const changes = Array.from({ length: 8 }, (_, i) => ({ key: key(`k${i}`), main: 10 }))
+  t.equal((await store.fetchPrevious(changes)).length, 2)
   await store.close()
 })

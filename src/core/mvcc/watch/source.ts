@@ -30,7 +30,10 @@ export interface WatchSource {
   readonly compactRevision: number
   /** Returns the encoded mvccpb.KeyValue of the key before the change's revision, valid until the next read; undefined without one. */
   tryPrevious(change: ChangedKey): Uint8Array | undefined | typeof COLD
-  /** Like `tryPrevious` for a few dozen changes, whose cold values are fetched in parallel. The results are frozen. */
+  /**
+   * Like `tryPrevious` for the first of `changes`: at least one, and as many as may be fetched together. The results are
+   * frozen.
+   */
   fetchPrevious(changes: readonly ChangedKey[]): Promise<(Uint8Array | undefined)[]>
   /**
    * Opens a reader of all changes from (`from`, `sub`) to the end of revision `to`, in order. `to` is never above

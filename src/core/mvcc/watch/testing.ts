@@ -93,7 +93,7 @@ export class MemorySource implements WatchSource {
   }
 
   async fetchPrevious(changes: readonly ChangedKey[]): Promise<(Uint8Array | undefined)[]> {
-    const kvs = changes.map((change) => this.#previous(change))
+    const kvs = changes.slice(0, 32).map((change) => this.#previous(change))
     await this.#fetch()
     return kvs
   }
