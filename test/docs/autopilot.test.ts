@@ -7,11 +7,10 @@ import { Workbench } from '../support/workbench.js'
 import { example } from './examples.js'
 
 const start = example('docs/operating/autopilot.md', 'etcd --name=a')
-const waits = example('docs/operating/autopilot.md', '{"level":"warn","msg":"waiting"')
 
 t.setTimeout(60_000)
 
-t.test('members with one command line begin a cluster when all are there', async (t) => {
+t.test('members with one command line bootstrap a cluster once all are up', async (t) => {
   const workbench = new Workbench(t)
   const directory = workbench.directory()
   const [path, firstArgs] = serverCommand('quorate')
@@ -38,8 +37,8 @@ t.test('members with one command line begin a cluster when all are there', async
     return workbench.spawn(path, [...firstArgs, ...flags.map(local)], { cwd: directory })
   }
   const members = addresses.slice(0, 2).map(launch)
-  const { why } = JSON.parse(local(waits)) as { why: string }
-  await waitFor('the reason of the page', () => members.every(({ stderr }) => stderr.includes(why)), {
+  const waiting = new RegExp(`"msg":"waiting".*"why":"[^"]*${local('http://10.0.0.3:2380')}`)
+  await waitFor('log lines that name the missing member', () => members.every(({ stderr }) => waiting.test(stderr)), {
     timeoutMs: 30_000,
     detail: () => members.map(({ stderr }) => stderr).join('\n'),
   })

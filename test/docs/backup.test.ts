@@ -1,5 +1,5 @@
-// Runs docs/operating/backup.md on three control-plane nodes of kubeadm: their cluster is archived, loses everything, and is
-// restored.
+// Runs docs/operating/backup.md on three control-plane nodes of kubeadm: their cluster is archived, loses everything,
+// and is restored.
 import t from 'tap'
 import { Workbench } from '../support/workbench.js'
 import { example } from './examples.js'
@@ -29,14 +29,14 @@ t.test('restores a kubeadm cluster', { skip: missingMachines('etcd', 'etcdctl', 
   await first.run('for i in 1 2 3; do etcdctl put /registry/pods/$i "pod $i"; done', ETCDCTL)
   const endByHand = await first.begin(`{\n${byHand}} 2>by-hand.log`)
   await first.run("until grep -q 'backup: following' by-hand.log; do sleep 0.1; done\nsleep 1")
-  const moment = (await first.run('date -u +%FT%TZ')).trim()
+  const pointInTime = (await first.run('date -u +%FT%TZ')).trim()
   await endByHand()
 
   await first.run('etcdctl del --prefix /registry/ && etcdctl put /registry/late x', ETCDCTL)
   await everywhere('rm -r /var/lib/etcd/member')
-  await first.run(toFile.replace('2026-01-31T18:00:00Z', moment))
+  await first.run(toFile.replace('2026-01-31T18:00:00Z', pointInTime))
   first.send('restored.db', nodes.slice(1))
-  // "Each needs the package too."
+  // "Install the package on each of them too."
   await Promise.all(nodes.slice(1).map((node) => node.run(install.split('\n')[0]!)))
   await everywhere(stop)
   await everywhere(restore)
@@ -45,7 +45,10 @@ t.test('restores a kubeadm cluster', { skip: missingMachines('etcd', 'etcdctl', 
     t.equal(pods, 'pod 1\npod 2\npod 3\n')
   }
   const put = await first.run('etcdctl put /registry/new x -w json', ETCDCTL)
-  t.ok((JSON.parse(put) as { header: { revision: number } }).header.revision > 1e9, 'clients read everything anew')
+  t.ok(
+    (JSON.parse(put) as { header: { revision: number } }).header.revision > 1e9,
+    'the revision is raised, so that clients reload',
+  )
   await first.run("until ls /mnt/backups/etcd | grep -E '^full-1[0-9]{9}-'; do sleep 0.2; done")
-  t.pass('the archive goes on with the restored cluster')
+  t.pass('the archiver continues with the restored cluster')
 })

@@ -16,7 +16,7 @@ const PICTURES = [
 
 const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
 
-/** Calls with a page, and the beginning or the language of examples. */
+/** Matches the calls by which tests name examples: a page, and a beginning or a language. */
 const CALLS = /\b(example|examplesOf)\(\s*'([^']+)',\s*'([^']+)',?\s*\)/g
 const textsInTests = (): string[] =>
   (readdirSync(join(repositoryRoot, 'test'), { recursive: true }) as string[])

@@ -1,4 +1,5 @@
-// Runs the examples of README.md and docs/operating/cluster.md, and the service of docs/operating/containers.md.
+// Runs the examples of README.md and docs/getting-started.md, routine tasks on the cluster that they start, and the
+// systemd service of docs/operating/containers.md.
 import t, { type Test } from 'tap'
 import { repositoryRoot } from '../support/repository.js'
 import { Workbench } from '../support/workbench.js'
@@ -10,15 +11,16 @@ import { installServices } from './services.js'
 t.setTimeout(10 * 60_000)
 
 const clone = example('README.md', 'npm ci && npm start')
-const firstMinutes = example('README.md', 'export ETCDCTL_API=3')
-const cluster = example('README.md', 'members=')
-const javascript = example('README.md', 'import { Etcd3 }')
+const putAndGet = example('README.md', 'etcdctl put')
+const firstMinutes = example('docs/getting-started.md', 'export ETCDCTL_API=3')
+const cluster = example('docs/getting-started.md', 'members=')
+const javascript = example('docs/getting-started.md', 'import { Etcd3 }')
 const endpoints = example('docs/operating/cluster.md', 'export ETCDCTL_ENDPOINTS=')
-const authStore = example('docs/operating/cluster.md', 'etcdctl user add root')
-const space = example('docs/operating/cluster.md', 'etcdctl alarm list')
+const enableAuth = example('docs/operating/security.md', 'etcdctl user add root')
+const space = example('docs/operating/space.md', 'etcdctl alarm list')
 const move = example('docs/operating/cluster.md', 'moved=')
 const replace = example('docs/operating/cluster.md', 'old=')
-const look = example('docs/operating/cluster.md', 'etcdctl endpoint status --cluster')
+const check = example('docs/operating/upgrade.md', 'etcdctl endpoint status --cluster')
 
 const service = example('docs/operating/containers.md', 'npm install --global')
 
@@ -31,13 +33,14 @@ const start = async (t: Test): Promise<Machine> => {
   return machine
 }
 
-t.test('README: the quick start works', { skip }, async (t) => {
+t.test('the quick start works', { skip }, async (t) => {
   const machine = await start(t)
   const npm = (await machine.run('realpath $(command -v npm)')).trim()
   // The packages are installed, and `npm test` is running this test.
   machine.program('npm', `[ "$1" = ci ] || exec ${npm} "$@"`)
   await machine.begin(`cd ${repositoryRoot}\n${clone}`)
   await machine.run(`${HEALTHY}\n[ -d ${repositoryRoot}/default.etcd ]`)
+  t.equal(await machine.run(putAndGet), 'OK\ngreeting\nhello\n')
 
   // Waits for the watcher and its output, like a person who types slowly.
   const watching = `until curl -s 127.0.0.1:2379/metrics | grep '^etcd_debugging_mvcc_watcher_total 1'; do sleep 0.1; done`
@@ -63,8 +66,8 @@ t.test("runs three members, with an operator's tasks on them", { skip }, async (
   await machine.run(`${endpoints}${HEALTHY}\nsleep 6\netcdctl put a b`)
   t.equal((await machine.run(status)).match(/127\.0\.0\.1/g)?.length, 3)
 
-  // One shell, as on the page: what it exports counts from then on.
-  const printed = await machine.run(`${endpoints}${authStore}${space}${move}env | grep ^ETCDCTL_`)
+  // One shell, as for an operator: exported variables apply to all later commands.
+  const printed = await machine.run(`${endpoints}${enableAuth}${space}${move}env | grep ^ETCDCTL_`)
   t.match(printed, /Finished defragmenting .*\n.*Finished defragmenting .*\n.*Finished defragmenting /)
   const exported = Object.fromEntries(
     [...printed.matchAll(/^(ETCDCTL_\w+)=(.*)$/gm)].map(([, name, value]) => [name!, value!]),
@@ -78,7 +81,7 @@ t.test("runs three members, with an operator's tasks on them", { skip }, async (
 
   await machine.run('kill -s KILL $(cat /run/c.pid)')
   const first = { ...exported, ETCDCTL_ENDPOINTS: '127.0.0.1:12379,127.0.0.1:22379' }
-  const replaced = await machine.run(`${HEALTHY}\n${replace}${look}`, first)
+  const replaced = await machine.run(`${HEALTHY}\n${replace}${check}`, first)
   t.match(replaced, /Member +[0-9a-f]+ removed from cluster/)
   t.match(replaced, /ETCD_INITIAL_CLUSTER_STATE="existing"/)
   t.match(replaced, /http:\/\/127\.0\.0\.1:42380/, 'the others know the new address')

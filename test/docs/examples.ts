@@ -8,16 +8,16 @@ export interface Example {
   readonly page: string
   readonly line: number
   readonly language: string
-  /** Without the indentation of a surrounding list. */
+  /** Content of the fence, without the indentation of a surrounding list. */
   readonly text: string
 }
 
 const FENCED = /^( *)```(\w*)\n(.*?)^\1```$/gms
 
-const contentOf = (page: string): string => readFileSync(join(repositoryRoot, page), 'utf8')
+const readPage = (page: string): string => readFileSync(join(repositoryRoot, page), 'utf8')
 
 /** `content` may be that of an earlier version. */
-export const examplesIn = (page: string, content = contentOf(page)): Example[] =>
+export const examplesIn = (page: string, content = readPage(page)): Example[] =>
   [...content.matchAll(FENCED)].map(({ index, 1: indent = '', 2: language = '', 3: text = '' }) => ({
     page,
     line: content.slice(0, index).split('\n').length,
@@ -35,7 +35,10 @@ export const pages: readonly string[] = [
 
 export const examples: readonly Example[] = pages.flatMap((page) => examplesIn(page))
 
-/** Returns the only example of `page` that begins with `beginning`. @throws unless there is exactly one. */
+/**
+ * Returns the example of `page` that begins with `beginning`.
+ * @throws unless there is exactly one.
+ */
 export const example = (page: string, beginning: string): string => {
   const found = examples.filter((one) => one.page === page && one.text.startsWith(beginning))
   if (found.length !== 1) throw new Error(`${page} has ${found.length} examples that begin with ${beginning}`)

@@ -18,7 +18,7 @@ export const HOME = '/var/home'
 export const HEALTHY =
   'until ETCDCTL_DIAL_TIMEOUT=5s ETCDCTL_COMMAND_TIMEOUT=5s etcdctl endpoint health >/dev/null 2>&1; do sleep 0.2; done'
 
-/** `$0` is the repository. Directories that pages write to, and the repository, are mounted over those of this machine. */
+/** `$0` is the repository. It and the directories that examples write to are overlays over those of the host. */
 const SETUP = `set -e
 mount -t tmpfs tmpfs /run
 for directory in /etc /mnt /usr/local /var "$0"; do
@@ -93,7 +93,10 @@ ln -sf ${repositoryRoot}/bin/quorate.js quorate`)
     return machines
   }
 
-  /** Runs a script as root; its background processes continue. Returns the output. @throws when any command fails. */
+  /**
+   * Runs a script as root; its background processes continue. Returns the output.
+   * @throws when any command fails.
+   */
   async run(script: string, env: Readonly<Record<string, string>> = {}): Promise<string> {
     // A background process would keep a pipe open.
     const output = `/run/output-${this.#scripts++}`
@@ -119,7 +122,7 @@ ln -sf ${repositoryRoot}/bin/quorate.js quorate`)
   }
 
   /**
-   * Runs `script` in the background. Resolves with a function that ends all of it by SIGTERM, and waits for the end.
+   * Runs `script` in the background. Resolves with a function that sends it SIGTERM and waits until it has exited.
    */
   async begin(script: string, env: Readonly<Record<string, string>> = {}): Promise<() => Promise<unknown>> {
     const job = `/run/job-${this.#scripts}`

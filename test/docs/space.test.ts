@@ -1,5 +1,5 @@
-// Follows "Out of space" of docs/operating/cluster.md word for word: at the quota, and on small file systems that the member
-// or another program has filled.
+// Follows "Out of space" of docs/operating/space.md word for word: at the quota, and on small file systems that the
+// member or another program has filled.
 import t, { type Test } from 'tap'
 import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
@@ -8,7 +8,7 @@ import { HEALTHY, HOME, Machine, missingMachines } from './machine.js'
 
 t.setTimeout(10 * 60_000)
 
-const procedure = example('docs/operating/cluster.md', 'etcdctl alarm list')
+const procedure = example('docs/operating/space.md', 'etcdctl alarm list')
 const skip = missingMachines('etcdctl', 'curl')
 const MIB = 1024 * 1024
 
@@ -48,14 +48,14 @@ async function start(t: Test, script: string): Promise<Machine> {
 }
 
 /** Runs a script, and returns the number with which its output ends. */
-const numberOf = async (machine: Machine, script: string): Promise<number> =>
+const lastNumber = async (machine: Machine, script: string): Promise<number> =>
   Number((await machine.run(script)).trim().split(/\s/).at(-1))
 
 const keysBelow = (machine: Machine, prefix: string): Promise<number> =>
-  numberOf(machine, `etcdctl get --prefix ${prefix} --keys-only | grep -c . || true`)
+  lastNumber(machine, `etcdctl get --prefix ${prefix} --keys-only | grep -c . || true`)
 
 const metric = (machine: Machine, name: string): Promise<number> =>
-  numberOf(machine, `curl -s 127.0.0.1:2379/metrics | grep -F '${name} '`)
+  lastNumber(machine, `curl -s 127.0.0.1:2379/metrics | grep -F '${name} '`)
 
 async function recover(t: Test, machine: Machine, transactions: number): Promise<void> {
   t.match(await machine.run('etcdctl put a b || true'), 'database space exceeded')
@@ -68,18 +68,18 @@ async function recover(t: Test, machine: Machine, transactions: number): Promise
 
 t.test('at the quota', { skip }, async (t) => {
   const machine = await start(t, startWith(`--quota-backend-bytes=${8 * MIB}`))
-  await recover(t, machine, await numberOf(machine, 'node load.mjs 1000'))
+  await recover(t, machine, await lastNumber(machine, 'node load.mjs 1000'))
 })
 
 t.test('on a disk of 64 MiB', { skip }, async (t) => {
   const flags = '--data-dir /mnt/data/etcd'
   const machine = await start(t, `${mount('data', '64m')}\n${startWith(flags)}`)
   t.equal(
-    await numberOf(machine, 'node load.mjs 400 churn'),
+    await lastNumber(machine, 'node load.mjs 400 churn'),
     400,
     'more than the disk holds passes through log and store',
   )
-  const transactions = await numberOf(machine, 'node load.mjs 1000')
+  const transactions = await lastNumber(machine, 'node load.mjs 1000')
   t.ok(transactions * 100_000 > 40 * MIB, `the disk takes ${transactions / 10} MB of data`)
   t.match(await machine.run('cat log'), /"the disk is low.*"path":"\/mnt\/data\/etcd\/member","free-bytes":\d+/)
 
@@ -89,7 +89,7 @@ t.test('on a disk of 64 MiB', { skip }, async (t) => {
     const kinds = ['store', 'log', 'etcd_database', 'kept', 'reserve', 'other']
     let bytes = 0
     for (const kind of kinds) bytes += await metric(machine, `quorate_disk_used_bytes{kind="${kind}"}`)
-    return Math.abs(bytes - (await numberOf(machine, 'du -sB1 /mnt/data/etcd | cut -f1'))) < MIB / 4
+    return Math.abs(bytes - (await lastNumber(machine, 'du -sB1 /mnt/data/etcd | cut -f1'))) < MIB / 4
   }
   await waitFor('metrics that agree with du', isCounted, { timeoutMs: 60_000, intervalMs: 500 })
   // The log gives space back after the alarm, which can leave a little room. The other program takes that too.
@@ -97,14 +97,14 @@ t.test('on a disk of 64 MiB', { skip }, async (t) => {
     await machine.run(fill('data'))
     return (await metric(machine, 'quorate_disk_room_bytes')) < 0
   }
-  await waitFor('a negative room on the full disk', hasNoRoom, { timeoutMs: 10_000, intervalMs: 200 })
+  await waitFor('negative quorate_disk_room_bytes on the full disk', hasNoRoom, { timeoutMs: 10_000, intervalMs: 200 })
   await recover(t, machine, transactions)
 })
 
 t.test('when another program fills the disk of --wal-dir', { skip }, async (t) => {
   const flags = '--data-dir data --wal-dir /mnt/log/wal'
   const machine = await start(t, `${mount('log', '128m')}\n${startWith(flags)}`)
-  const transactions = await numberOf(machine, 'node load.mjs 20')
+  const transactions = await lastNumber(machine, 'node load.mjs 20')
   await machine.run('until [ -s /mnt/log/wal/reserve.tmp ]; do sleep 0.1; done')
   // The log gives back its zeros and old segments, which the other program takes too.
   await machine.run(`until etcdctl alarm list | grep -q NOSPACE; do ${fill('log')}; sleep 0.2; done`)

@@ -7,8 +7,8 @@ import { PLATFORMS, platformProblem } from './platforms.js'
 const require = createRequire(import.meta.url)
 const directoryOf = (name: string): string => dirname(require.resolve(`${name}/package.json`))
 
-/** `linux-arm64-gnu`, `darwin-x64`, `win32-x64-msvc`, as Node.js names platforms; with musl where that is meant. */
-const ofNodeRs = (name: string): string[] => {
+/** Lists the platforms of a node-rs package by Node.js' names: without ABI suffixes such as `-gnu`, except `-musl`. */
+const nodeRsPlatforms = (name: string): string[] => {
   const { optionalDependencies = {} } = JSON.parse(readFileSync(join(directoryOf(name), 'package.json'), 'utf8')) as {
     optionalDependencies?: Record<string, string>
   }
@@ -17,7 +17,7 @@ const ofNodeRs = (name: string): string[] => {
   )
 }
 
-const ofClassicLevel = (): string[] => {
+const classicLevelPlatforms = (): string[] => {
   const prebuilds = join(directoryOf('classic-level'), 'prebuilds')
   return readdirSync(prebuilds).flatMap((directory) => {
     const [system = '', architectures = ''] = directory.split('-')
@@ -27,18 +27,19 @@ const ofClassicLevel = (): string[] => {
   })
 }
 
-/** By the library that it asks for: the name of the file does not always tell. */
+/** Checks which C library a binary links to, since its file name does not always say. */
 const isForMusl = (path: string): boolean => /libc\.musl-|ld-musl-/.test(readFileSync(path, 'latin1'))
 
-t.test('the platforms are those that every package has machine code for', async (t) => {
-  const lists = [ofClassicLevel(), ofNodeRs('@node-rs/crc32'), ofNodeRs('@node-rs/bcrypt')]
+t.test('PLATFORMS lists the platforms for which every native dependency has a build', async (t) => {
+  const lists = [classicLevelPlatforms(), nodeRsPlatforms('@node-rs/crc32'), nodeRsPlatforms('@node-rs/bcrypt')]
   const common = lists[0]!.filter((platform) => lists.every((list) => list.includes(platform)))
   t.same([...PLATFORMS].sort(), common.sort())
-  const readme = readFileSync(join(import.meta.dirname, '../../../README.md'), 'utf8').replaceAll(/\s+/g, ' ')
-  t.ok(readme.includes(PLATFORMS.map((platform) => `\`${platform}\``).join(', ')), 'the README names them')
+  const page = readFileSync(join(import.meta.dirname, '../../../docs/getting-started.md'), 'utf8')
+  const list = PLATFORMS.map((platform) => `\`${platform}\``).join(', ')
+  t.ok(page.replaceAll(/\s+/g, ' ').includes(list), 'docs/getting-started.md lists them')
 })
 
-t.test('an error of a package without machine code becomes one line', async (t) => {
+t.test('a missing native build is reported in one line', async (t) => {
   const { load } = { load: require('node-gyp-build') as (directory: string) => unknown }
   const missing = t.testdir({ 'package.json': '{ "name": "classic-level" }', prebuilds: {} })
   let error: unknown
