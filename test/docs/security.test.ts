@@ -1,0 +1,81 @@
+// Runs docs/operating/security.md on three machines: TLS from scratch, then authentication and RBAC.
+import t from 'tap'
+import { repositoryRoot } from '../support/repository.js'
+import { Workbench } from '../support/workbench.js'
+import { example } from './examples.js'
+import { HEALTHY, HOME, Machine, missingMachines } from './machine.js'
+
+t.setTimeout(10 * 60_000)
+
+const certificates = example('docs/operating/security.md', 'deploy/certificates.sh')
+const start = example('docs/operating/security.md', 'etcd --name m1')
+const connect = example('docs/operating/security.md', 'export ETCDCTL_ENDPOINTS=')
+const enableAuth = example('docs/operating/security.md', 'etcdctl user add root')
+const grant = example('docs/operating/security.md', 'etcdctl role add')
+
+const ADDRESSES = ['10.0.0.1', '10.0.0.2', '10.0.0.3']
+const CLIENT_PORT = 'https://10.0.0.2:2379'
+const PEER_PORT = 'https://10.0.0.2:2380'
+
+/** A certificate without a common name identifies no user, and the JSON gateway accepts it. */
+const NAMELESS = `cd pki
+openssl ecparam -name prime256v1 -genkey -noout -out nameless.key
+openssl req -new -key nameless.key -subj /O=example | openssl x509 -req -CA ca.crt -CAkey ca.key -set_serial 1 -out nameless.crt`
+
+t.test('TLS and authentication', { skip: missingMachines('etcdctl', 'curl', 'openssl') }, async (t) => {
+  const machines = await Machine.startNetwork(new Workbench(t), ADDRESSES)
+  const [m1] = machines as [Machine]
+  await m1.run(`ln -s ${repositoryRoot}/deploy .\n${certificates}tar -cf pki.tar pki`)
+  m1.send('pki.tar', machines.slice(1))
+  for (const [i, machine] of machines.entries()) {
+    const name = `m${i + 1}`
+    await machine.run(`tar -xf pki.tar\nmkdir -p /etc/etcd\ncp -r ${HOME}/pki/${name} /etc/etcd/pki`)
+    const own = start.replace('etcd --name m1', `quorate --name ${name}`)
+    await machine.begin(own.replaceAll(' https://10.0.0.1', ` https://${ADDRESSES[i]}`))
+  }
+  const health = await m1.run(connect.replace(/^etcdctl/m, `${HEALTHY}\n$&`))
+  t.equal(health.match(/is healthy/g)?.length, 3)
+
+  const exports = connect.replace(/^etcdctl.*\n/m, '')
+  /** Returns the HTTP status of a GET, or of a POST with `body`; 0 if the connection is refused. */
+  const status = async (pair: string | undefined, url: string, body?: string): Promise<number> => {
+    const tls = `--cacert pki/ca.crt ${pair === undefined ? '' : `--cert pki/${pair}.crt --key pki/${pair}.key`}`
+    const data = body === undefined ? '' : `-d '${body}'`
+    return Number(await m1.run(`curl -s -o /dev/null -w '%{http_code}' ${tls} ${data} ${url} || true`))
+  }
+
+  await t.test('each port accepts only its own certificates', async (t) => {
+    t.equal(await status(undefined, `${CLIENT_PORT}/version`), 0)
+    t.equal(await status('client', `${CLIENT_PORT}/version`), 200)
+    t.equal(await status(undefined, `${PEER_PORT}/members`), 0)
+    t.equal(await status('client', `${PEER_PORT}/members`), 0, 'the common name is not allowed')
+    t.equal(await status('m3/peer', `${PEER_PORT}/members`), 0, 'the certificate is for another address')
+    t.equal(await status('m1/peer', `${PEER_PORT}/members`), 200)
+  })
+
+  await m1.run(exports + enableAuth + grant)
+
+  await t.test('the common name is a user with the permissions of its role', async (t) => {
+    t.equal(await m1.run(`${exports}etcdctl put /app/a b`), 'OK\n')
+    for (const command of ['put /other b', 'defrag', 'user list']) {
+      t.match(await m1.run(`${exports}etcdctl ${command} || true`), 'permission denied', command)
+    }
+    t.match(await m1.run(`${exports}etcdctl member list`), ', m3, ')
+    t.equal(await status('client', `${CLIENT_PORT}/v3/auth/status`, '{}'), 400, 'not in the JSON gateway')
+  })
+
+  await t.test('the listed endpoints and calls need no login', async (t) => {
+    await m1.run(NAMELESS)
+    for (const path of ['health', 'livez', 'readyz', 'metrics', 'quorate/journal', 'version', 'debug/vars']) {
+      t.equal(await status('nameless', `${CLIENT_PORT}/${path}`), 200, path)
+    }
+    for (const call of ['auth/status', 'kv/txn']) {
+      t.equal(await status('nameless', `${CLIENT_PORT}/v3/${call}`, '{}'), 200, call)
+    }
+    t.equal(await status('nameless', `${CLIENT_PORT}/v3/kv/range`, '{"key":"YQ=="}'), 400, 'a range needs one')
+    for (const call of ['cluster/member/list', 'maintenance/status', 'lease/grant']) {
+      t.equal(await status('nameless', `${CLIENT_PORT}/v3/${call}`, '{}'), 400, `${call} needs one`)
+    }
+    t.equal(await status('m1/peer', `${PEER_PORT}/members`), 200, 'the peer port does not')
+  })
+})
