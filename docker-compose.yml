@@ -20,7 +20,7 @@ x-environment: &environment
   ETCD_LISTEN_PEER_URLS: http://0.0.0.0:2380
   ETCD_INITIAL_CLUSTER: etcd1=http://etcd1:2380,etcd2=http://etcd2:2380,etcd3=http://etcd3:2380
   ETCD_INITIAL_CLUSTER_TOKEN: compose
-  # "existing" for a member that joins with an empty volume. Members with data do not look at it.
+  # "join" for a member that joins with an empty volume. Members with data do not look at it.
   ETCD_INITIAL_CLUSTER_STATE: ${CLUSTER_STATE:-new}
 
 x-tls-member: &tls-member

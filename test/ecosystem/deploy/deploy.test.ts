@@ -65,7 +65,7 @@ t.test('the unit and the static pod have the stop timeouts of docs/operating/mig
   const unitSeconds = Number(/^TimeoutStopSec=(\d+)$/m.exec(read('deploy/etcd.service'))?.[1])
   t.equal(unitSeconds, asked(/`TimeoutStopSec=(\d+)`/))
   t.equal(pod?.spec.terminationGracePeriodSeconds, asked(/`terminationGracePeriodSeconds: (\d+)`/))
-  t.ok(unitSeconds > 8 * asked(/(\d+) seconds for each GiB/), "enough for etcd's largest recommended store")
+  t.ok(unitSeconds > 8 * asked(/(\d+)\s+seconds\s+for\s+each\s+GiB/), "enough for etcd's largest recommended store")
   t.end()
 })
 

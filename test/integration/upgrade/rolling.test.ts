@@ -107,7 +107,7 @@ const catchUp = async (t: Test, leading: string | undefined, lagging: string | u
   await sameHashes(t, cluster)
 }
 
-/** Follows docs/operating/cluster.md, "Restart and upgrade". */
+/** Follows docs/operating/upgrade.md. */
 const goBack = async (t: Test, released: string, dataVersion: number): Promise<void> => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 1, flags: SHORT_LOG })
