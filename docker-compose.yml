@@ -43,6 +43,8 @@ x-tls-environment: &tls-environment
   ETCD_PEER_KEY_FILE: /etc/etcd/pki/peer.key
   ETCD_PEER_TRUSTED_CA_FILE: /etc/etcd/pki/ca.crt
   ETCD_PEER_CLIENT_CERT_AUTH: 'true'
+  # One CA signs all certificates: without this list a client's would open the peer port.
+  ETCD_PEER_CERT_ALLOWED_CN: tls1,tls2,tls3
 
 # Clients are told the addresses on this machine (`etcdctl endpoint status --cluster`). Other containers of the project use
 # http://etcd1:2379 and so on.
