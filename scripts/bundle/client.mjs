@@ -120,12 +120,12 @@ export async function clientPackage(root, common) {
   return new Map([...files].map(([name, contents]) => [join('client', name), contents]))
 }
 
-/** A page of the manual, with the package's own name, and without references to pages that the package lacks. */
+/** Returns a page of the manual for this package: with its name, and with text for links to pages that it lacks. */
 function page(root, name) {
   return readFileSync(join(root, 'docs/node', name), 'utf8')
     .replaceAll(/(?<=from '|\| `)quorate\/client/g, NAME)
-    .replaceAll('`docs/node/from-etcd3.md`', '[from-etcd3.md](from-etcd3.md)')
-    .replaceAll(/`(?:docs\/)?([\w-]+)\.md`/g, 'the page "$1" in the manual of the package `quorate`')
+    .replaceAll(/\[([^[\]]+)\]\((?!#|[a-z]+:|client\.md|from-etcd3\.md)[^)]+\)/g, '$1 (see the package `quorate`)')
+    .replaceAll('](client.md', '](README.md')
 }
 
 function manifest(root) {

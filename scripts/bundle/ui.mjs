@@ -1,10 +1,10 @@
-// The status page: its script in one file, its style and its HTML, for browsers of the last three years; and the manual that it links to.
+// Builds the status page (script, style and HTML, for browsers of the last three years) and the manual that it links to.
 import { readFileSync, readdirSync } from 'node:fs'
-import { join } from 'node:path'
+import { join, posix } from 'node:path'
 import { build } from 'esbuild'
 import { Marked } from 'marked'
 
-/** By name below the directory of the bundle. */
+/** Returns the files by their path below bundle/. */
 export async function statusPage(root) {
   const directory = join(root, 'src/api/ui')
   const { outputFiles } = await build({
@@ -22,25 +22,49 @@ export async function statusPage(root) {
   return new Map([...files, ['ui/page.html', readFileSync(join(directory, 'page.html'))], ...manual(join(root, 'docs'))])
 }
 
-/** The pages of `directory` as HTML. Their names in the text become links, and headings can be linked to as on other sites. */
+/** Released names of pages that have moved since: old name -> path below docs/. */
+const FORMER_NAMES = { operating: 'operating/cluster.md' }
+
+/** Returns the name under which a page is served. Names are flat, and a README has that of its directory. */
+function pageName(path) {
+  if (path === 'README.md') return 'index'
+  return posix.basename(path) === 'README.md' ? posix.basename(posix.dirname(path)) : posix.basename(path, '.md')
+}
+
+/** Renders all pages below `directory` as HTML. */
 function manual(directory) {
-  const names = readdirSync(directory).flatMap((name) => (name.endsWith('.md') ? [name.slice(0, -'.md'.length)] : []))
-  const renderer = {
-    codespan({ text }) {
-      const [, name] = /^docs\/([\w-]+)\.md$/.exec(text) ?? []
-      return names.includes(name) ? `<a href="${name}">${name}</a>` : false
+  const paths = readdirSync(directory, { recursive: true })
+    .filter((path) => path.endsWith('.md'))
+    .map((path) => path.replaceAll('\\', '/'))
+  const pages = [...paths.map((path) => [pageName(path), path]), ...Object.entries(FORMER_NAMES)]
+  return pages.map(([name, path]) => {
+    const other = pages.find((page) => page[0] === name && page[1] !== path)
+    if (other !== undefined) throw new Error(`docs/${path} and docs/${other[1]} would both be served as ${name}`)
+    const text = readFileSync(join(directory, path), 'utf8')
+    const title = /^# (.*)/.exec(text)?.[1].replaceAll('`', '') ?? name
+    return [`ui/manual/${name}.html`, pageOf(title, new Marked({ renderer: renderer(path, paths) }).parse(text))]
+  })
+}
+
+/** Renderer for the page at `path`. Headings get GitHub's anchors. A link to a file that is not served becomes text. */
+function renderer(path, paths) {
+  const ids = []
+  return {
+    link({ href, tokens }) {
+      if (/^(#|[a-z]+:)/.test(href)) return false
+      const [, file, anchor] = /^([^#]*)(.*)/.exec(href)
+      const target = posix.join('docs', posix.dirname(path), file)
+      const page = paths.find((one) => [target, posix.join(target, 'README.md')].includes(`docs/${one}`))
+      const text = this.parser.parseInline(tokens)
+      return page === undefined ? text : `<a href="${pageName(page)}${anchor}">${text}</a>`
     },
     heading({ tokens, depth, text }) {
-      const id = text.toLowerCase().replace(/[^\w\s-]/g, '').replace(/\s/g, '-')
-      return `<h${depth} id="${id}">${this.parser.parseInline(tokens)}</h${depth}>\n`
+      const id = text.toLowerCase().replace(/\]\(.*?\)|[^\w -]/g, '').replaceAll(' ', '-')
+      const repeats = ids.filter((earlier) => earlier === id).length
+      ids.push(id)
+      return `<h${depth} id="${repeats === 0 ? id : `${id}-${repeats}`}">${this.parser.parseInline(tokens)}</h${depth}>\n`
     },
   }
-  const marked = new Marked({ renderer })
-  return names.map((name) => {
-    const text = readFileSync(join(directory, `${name}.md`), 'utf8')
-    const title = /^# (.*)/.exec(text)?.[1] ?? name
-    return [`ui/manual/${name}.html`, pageOf(title, marked.parse(text))]
-  })
 }
 
 const pageOf = (title, body) => `<!doctype html>
@@ -54,7 +78,7 @@ const pageOf = (title, body) => `<!doctype html>
   </head>
   <body>
     <main class="manual">
-      <p class="note"><a href="../../ui">Status of the cluster</a></p>
+      <p class="note"><a href="../../ui">Status of the cluster</a> · <a href="index">Manual</a></p>
 ${body}
     </main>
   </body>
