@@ -1,5 +1,6 @@
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { format, resolveConfig } from 'prettier'
 import t from 'tap'
 import { FLAGS_MARKER, flagDocs } from './flag-docs.js'
 import { FLAG_GROUPS, FLAG_NAMES, fileKeyOf, rowOf, variableOf } from './flag-table.js'
@@ -88,15 +89,13 @@ t.test('rows are complete', async (t) => {
   }
 })
 
-t.test('docs/reference/compatibility.md describes every flag', async (t) => {
-  const path = join(import.meta.dirname, '../../../docs/reference/compatibility.md')
-  const text = existsSync(path) ? readFileSync(path, 'utf8') : ''
+t.test('docs/reference/flags.md describes every flag', async (t) => {
+  const path = join(import.meta.dirname, '../../../docs/reference/flags.md')
+  const text = readFileSync(path, 'utf8')
   const parts = text.split(FLAGS_MARKER)
   t.equal(parts.length, 3, 'two markers')
-  const generated = `\n${flagDocs()}`
-  if (process.env['UPDATE'] === '1') {
-    writeFileSync(path, [parts[0], generated, parts[2]].join(FLAGS_MARKER))
-    return
-  }
-  t.equal(parts[1], generated, 'UPDATE=1 rewrites it')
+  const generated = [parts[0], `\n\n${flagDocs()}\n`, parts[2]].join(FLAGS_MARKER)
+  const expected = await format(generated, { ...(await resolveConfig(path)), filepath: path })
+  if (process.env['UPDATE'] === '1') writeFileSync(path, expected)
+  else t.equal(text, expected, 'UPDATE=1 rewrites it')
 })

@@ -1,5 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { format, resolveConfig } from 'prettier'
 import t from 'tap'
 import { STANDARD_METRICS } from './standard-metrics.js'
 import { METRICS_MARKER, metricsDocs, unfedReason } from './unfed-metrics.js'
@@ -14,14 +15,13 @@ t.test('every reason belongs to an existing metric', async (t) => {
   t.equal(unfedReason('etcd_network_peer_sent_bytes_total'), undefined)
 })
 
-t.test('docs/reference/compatibility.md lists the metrics that stay at zero', async (t) => {
-  const path = join(import.meta.dirname, '../../../docs/reference/compatibility.md')
-  const parts = readFileSync(path, 'utf8').split(METRICS_MARKER)
+t.test('docs/reference/metrics.md lists the metrics that stay at zero', async (t) => {
+  const path = join(import.meta.dirname, '../../../docs/reference/metrics.md')
+  const text = readFileSync(path, 'utf8')
+  const parts = text.split(METRICS_MARKER)
   t.equal(parts.length, 3, 'two markers')
-  const generated = `\n${metricsDocs()}`
-  if (process.env['UPDATE'] === '1') {
-    writeFileSync(path, [parts[0], generated, parts[2]].join(METRICS_MARKER))
-    return
-  }
-  t.equal(parts[1], generated, 'UPDATE=1 rewrites it')
+  const generated = [parts[0], `\n\n${metricsDocs()}\n`, parts[2]].join(METRICS_MARKER)
+  const expected = await format(generated, { ...(await resolveConfig(path)), filepath: path })
+  if (process.env['UPDATE'] === '1') writeFileSync(path, expected)
+  else t.equal(text, expected, 'UPDATE=1 rewrites it')
 })
