@@ -9,8 +9,9 @@ import { example, examples, examplesOf, pages } from './examples.js'
 
 /** Fenced text that cannot be run. */
 const PICTURES = [
+  example('docs/architecture.md', 'programs '),
   example('docs/architecture.md', 'flags -> keys'),
-  example('docs/architecture.md', 'socket -> transport'),
+  example('docs/architecture.md', 'socket -> net'),
   example('docs/internals/design/0023-start-up.md', '            +---'),
 ]
 
