@@ -1,0 +1,172 @@
+// Checks the links and the paths in all Markdown of the repository, and in the manual that the bundle serves.
+import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { join, posix } from 'node:path'
+import { Marked, type MarkedToken } from 'marked'
+import t from 'tap'
+import { repositoryRoot } from '../support/repository.js'
+
+interface Page {
+  /** Targets of relative links, as written. */
+  readonly links: readonly string[]
+  readonly anchors: readonly string[]
+  readonly codeSpans: readonly string[]
+}
+
+const DIRECTORIES = ['.github', 'bench', 'bin', 'deploy', 'docs', 'examples', 'proto', 'scripts', 'src', 'test']
+/** Paths that a documented command creates. */
+const CREATED = /^deploy\/certificates(\/|$)/
+/** Names below /ui/manual/ that releases have served. */
+const RELEASED_NAMES = `architecture audit autopilot backup bench chaos client compatibility containers embedding
+encryption from-etcd3 kubernetes limits lost-majority migration monitoring operating proxy replicas snapshots`
+
+const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
+const exists = (path: string): boolean => existsSync(join(repositoryRoot, path))
+const isRelative = (href: string): boolean => !/^[a-z]+:/.test(href)
+
+const filesBelow = (directory: string): string[] =>
+  readdirSync(join(repositoryRoot, directory), { withFileTypes: true }).flatMap((entry) => {
+    const path = `${directory}/${entry.name}`
+    if (entry.name === 'node_modules') return []
+    return entry.isDirectory() ? filesBelow(path) : [path]
+  })
+
+function parsePage(markdown: string): Page {
+  const links: string[] = []
+  const headings: string[] = []
+  const codeSpans: string[] = []
+  const marked = new Marked()
+  void marked.walkTokens(marked.lexer(markdown), (any) => {
+    const token = any as MarkedToken
+    if ((token.type === 'link' || token.type === 'image') && isRelative(token.href)) links.push(token.href)
+    if (token.type === 'heading') headings.push(token.text)
+    if (token.type === 'codespan') codeSpans.push(token.text)
+  })
+  // GitHub's rule: lower case, no punctuation, hyphens for spaces, and a number after a repeated heading.
+  const anchors = headings
+    .map((text) =>
+      text
+        .toLowerCase()
+        .replace(/\]\(.*?\)|[^\w -]/g, '')
+        .replaceAll(' ', '-'),
+    )
+    .map((id, i, ids) => {
+      const repeats = ids.slice(0, i).filter((earlier) => earlier === id).length
+      return repeats === 0 ? id : `${id}-${repeats}`
+    })
+  return { links, anchors, codeSpans }
+}
+
+const files = [...readdirSync(repositoryRoot), ...DIRECTORIES.filter(exists).flatMap(filesBelow)]
+const pages = new Map(files.filter((path) => path.endsWith('.md')).map((path) => [path, parsePage(read(path))]))
+
+/** Resolves a link of the page `from`. A directory stands for its README. */
+function resolveLink(from: string, href: string): { path: string; anchor: string | undefined } {
+  const [file = '', anchor] = href.split('#')
+  const path = file === '' ? from : posix.join(posix.dirname(from), file)
+  const index = posix.join(path, 'README.md')
+  return { path: pages.has(index) ? index : path, anchor }
+}
+
+function isDead(from: string, href: string): boolean {
+  const { path, anchor } = resolveLink(from, href)
+  if (path.startsWith('../') || !exists(path)) return true
+  return anchor !== undefined && pages.get(path)?.anchors.includes(anchor) === false
+}
+
+/** Returns the paths in a code span that do not exist. Of a pattern, only the directory before it is checked. */
+const missingPaths = (span: string): string[] =>
+  span
+    .split(/\s+/)
+    .filter((word) => DIRECTORIES.some((directory) => word.startsWith(`${directory}/`)))
+    .filter((word) => !CREATED.test(word) && !exists(word.replace(/[^/]*([*{<]|NNNN|\.\.\.).*/, '')))
+
+const findings = (check: (page: Page, path: string) => readonly string[]): string[] =>
+  [...pages].flatMap(([path, page]) => check(page, path).map((finding) => `${path}: ${finding}`))
+
+t.test('every relative link leads to a file, and to its heading', async (t) => {
+  t.same(
+    findings(({ links }, path) => links.filter((href) => isDead(path, href))),
+    [],
+  )
+})
+
+t.test('every page is at most two clicks from the README, and a design note three', async (t) => {
+  const click = (from: readonly string[]): string[] => [
+    ...new Set(
+      from.flatMap((path) => [path, ...(pages.get(path)?.links ?? []).map((href) => resolveLink(path, href).path)]),
+    ),
+  ]
+  const index = 'docs/internals/design/README.md'
+  const reached = click(click(['README.md']))
+  const notes = click([index]).filter((path) => path.startsWith(posix.dirname(index)) && path !== index)
+  t.same(
+    [...pages.keys()].filter((path) => ![...reached, ...notes].includes(path) && !path.startsWith('.github/')),
+    [],
+  )
+})
+
+t.test('paths of the repository in code spans exist', async (t) => {
+  t.same(
+    findings(({ codeSpans }) => codeSpans.flatMap(missingPaths)),
+    [],
+  )
+})
+
+t.test('pages that sources, scripts and deployment files name exist', async (t) => {
+  const missing = files
+    .filter((path) => /^(bench|deploy|scripts|src)\//.test(path))
+    .flatMap((path) =>
+      (read(path).match(/(?<![\w/])docs\/[\w/-]+\.md\b/g) ?? [])
+        .filter((page) => !pages.has(page))
+        .map((page) => `${path}: ${page}`),
+    )
+  t.same(missing, [])
+})
+
+t.test('the served manual has every page, every released name, and no dead link', async (t) => {
+  const served = new Map(filesBelow('bundle/ui/manual').map((path) => [posix.basename(path, '.html'), read(path)]))
+  const names = [...pages.keys()]
+    .filter((path) => path.startsWith('docs/') && !path.endsWith('/README.md'))
+    .map((path) => posix.basename(path, '.md'))
+  t.same(
+    [...RELEASED_NAMES.split(/\s/), 'index', 'design', ...names].filter((name) => !served.has(name)),
+    [],
+  )
+  const dead = [...served].flatMap(([name, html]) =>
+    [...html.matchAll(/<a href="([^"]*)"/g)].flatMap(([, href = '']) => {
+      if (!isRelative(href) || href === '../../ui') return []
+      const [page = '', anchor] = href.split('#')
+      const target = served.get(page === '' ? name : page)
+      return target?.includes(anchor === undefined ? '<h1' : ` id="${anchor}"`) === true ? [] : [`${name}: ${href}`]
+    }),
+  )
+  t.same(dead, [])
+})
+
+t.test("the client package's pages link only to each other", async (t) => {
+  for (const path of filesBelow('bundle/client').filter((name) => name.endsWith('.md'))) {
+    t.same(
+      parsePage(read(path)).links.filter((href) => isDead(path, href)),
+      [],
+      path,
+    )
+  }
+})
+
+t.test('finds dead links and missing paths', async (t) => {
+  t.same(parsePage('# A `b`, c\n\n## A `b`, c\n\n| x |\n| - |\n| [`d`](e.md#f) [g](https://localhost/) |'), {
+    links: ['e.md#f'],
+    anchors: ['a-b-c', 'a-b-c-1'],
+    codeSpans: ['b', 'b', 'd'],
+  })
+  const dead = ['none.md', '#none', 'reference/limits.md#none', '../../x']
+  const alive = ['#the-write-path', 'reference/limits.md#requests', '../src/']
+  t.same(
+    [...dead, ...alive].filter((href) => isDead('docs/architecture.md', href)),
+    dead,
+  )
+  t.same(missingPaths('node bench/none.mjs src/main.ts src/none/*.ts src/base/*.ts member/wal'), [
+    'bench/none.mjs',
+    'src/none/*.ts',
+  ])
+})
