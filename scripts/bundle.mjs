@@ -120,7 +120,7 @@ function isStale() {
   // Directories too: their time changes when a file in them is deleted.
   const sources = readdirSync(join(root, 'src'), { recursive: true }).map((name) => join('src', name))
   const scripts = readdirSync(join(root, 'scripts/bundle')).map((name) => join('scripts/bundle', name))
-  const pages = readdirSync(join(root, 'docs')).map((name) => join('docs', name))
+  const pages = readdirSync(join(root, 'docs'), { recursive: true }).map((name) => join('docs', name))
   const others = ['src', 'scripts/bundle.mjs', 'package.json', 'package-lock.json', 'node_modules/.package-lock.json']
   return [...sources, ...scripts, ...pages, ...others].some((name) => {
     const time = statSync(join(root, name), { throwIfNoEntry: false })?.mtimeMs

@@ -50,7 +50,17 @@ const OWN_PROCESS = {
   'api/grpc/coordination': 'reaches its time limit beside what other files have left in memory',
 }
 /** Files of test/ that `npm test` runs beside the unit tests: they take seconds and need no other program. */
-const SMOKE = ['architecture/', 'chaos/check/', 'deploy/', 'docs/coverage', 'smoke/', 'support/', 'upgrade/stored-data']
+const SMOKE = [
+  'architecture/',
+  'chaos/check/',
+  'deploy/',
+  'docs/coverage',
+  'docs/links',
+  'docs/reference',
+  'smoke/',
+  'support/',
+  'upgrade/stored-data',
+]
 /** Simulations that `npm test` runs too. */
 const QUICK_SIMULATIONS = ['sim/client.test']
 

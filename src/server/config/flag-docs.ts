@@ -1,4 +1,4 @@
-// Generates the section of docs/reference/compatibility.md about the flags.
+// Generates the section of docs/reference/flags.md about the flags.
 
 import type { Effect, Row } from './flag-row.js'
 import { GATE_SPECS } from './feature-gates.js'

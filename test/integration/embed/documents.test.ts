@@ -46,7 +46,7 @@ const scripts = [
 const USUAL = '127.0.0.1:2379'
 
 /** Programs written for a release run unchanged with every later one. */
-const RELEASED = 'aa2450f:docs/node/embedding.md'
+const RELEASED = 'aa2450f:docs/embedding.md'
 const { status, stdout: releasedPage } = spawnSync('git', ['show', RELEASED], { cwd: repositoryRoot, encoding: 'utf8' })
 const released = examplesIn(RELEASED, releasedPage).flatMap(({ language, text }) => (language === 'js' ? [text] : []))
 
