@@ -1,4 +1,4 @@
-// Ends the program with one line where Node.js is older than package.json asks for. Loaded before everything else, so it has to run there.
+// Exits with one line if Node.js is older than package.json requires. It is loaded first, and must run on old versions.
 'use strict'
 const needed = parseInt(/\d+/.exec(require('../package.json').engines.node)[0], 10)
 if (parseInt(process.versions.node, 10) < needed) {

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-// The commands `etcd` and `quorate`. The program is made when the package is packed; a copy from git may have come without it.
+// The commands `etcd` and `quorate`. The bundle is built when the package is packed; a copy from git may lack it.
 // Old versions of Node.js have to read this file to say that they are too old: no top-level await, no `node:`.
 import { createRequire } from 'module'
 

@@ -2,7 +2,7 @@
 // server.cjs, library.cjs behind index.js and index.cjs, and one file for each part that is loaded only when it is
 // needed. Types are in bundle/types/, the status page is in bundle/ui/.
 //
-//   node scripts/bundle.mjs              does nothing when bundle/ is newer than its sources
+//   node scripts/bundle.mjs              does nothing when bundle/ is newer than its sources and of the same commit
 //   node scripts/bundle.mjs --force
 //
 // Packages in `dependencies` of package.json stay outside, those in `devDependencies` are inside, with their licences
@@ -30,10 +30,12 @@ import { PARTS, script, serverFromScript } from './bundle/script.mjs'
 import { TIME_BANNER, timeDefines } from './bundle/time.mjs'
 import { typesOf } from './bundle/types.mjs'
 import { statusPage } from './bundle/ui.mjs'
+import { BUILD_FILE, buildDefines, buildOf, hasOtherCommit } from './bundle/version.mjs'
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 const output = join(root, 'bundle')
 const MAIN = 'main.js'
+const stamp = buildOf(root)
 
 if (process.argv.includes('--force') || isStale()) await bundle()
 
@@ -54,6 +56,7 @@ async function bundle() {
     metafile: true,
     write: false,
     logLevel: 'warning',
+    define: buildDefines(stamp),
   }
   const [server, forPrograms, ...results] = await Promise.all([
     script(root, options, outside, 'src/tools/cli/serve.ts', 'server'),
@@ -94,6 +97,7 @@ async function bundle() {
   for (const part of await Promise.all([statusPage(root), clientPackage(root, options)])) {
     for (const [name, contents] of part) files.set(name, contents)
   }
+  files.set(BUILD_FILE, `${JSON.stringify(stamp)}\n`)
   // A server may start from here at the same time, and another build may run: files appear whole, and main.js last.
   mkdirSync(output, { recursive: true })
   for (const [name, contents] of files) if (name !== MAIN) put(name, contents)
@@ -116,11 +120,11 @@ function put(name, contents) {
 
 function isStale() {
   const built = statSync(join(output, MAIN), { throwIfNoEntry: false })?.mtimeMs
-  if (built === undefined) return true
+  if (built === undefined || hasOtherCommit(output, stamp)) return true
   // Directories too: their time changes when a file in them is deleted.
   const sources = readdirSync(join(root, 'src'), { recursive: true }).map((name) => join('src', name))
   const scripts = readdirSync(join(root, 'scripts/bundle')).map((name) => join('scripts/bundle', name))
-  const pages = readdirSync(join(root, 'docs')).map((name) => join('docs', name))
+  const pages = readdirSync(join(root, 'docs'), { recursive: true }).map((name) => join('docs', name))
   const others = ['src', 'scripts/bundle.mjs', 'package.json', 'package-lock.json', 'node_modules/.package-lock.json']
   return [...sources, ...scripts, ...pages, ...others].some((name) => {
     const time = statSync(join(root, name), { throwIfNoEntry: false })?.mtimeMs

@@ -13,7 +13,7 @@ export interface AccessOptions {
 }
 
 /** Adds the checks and headers that come before every response of the client port. */
-export const withAccess = (options: AccessOptions, answer: Respond): Respond => {
+export const withAccess = (options: AccessOptions, respond: Respond): Respond => {
   const { corsOrigins, hostWhitelist, logger } = options
   const anyOrigin = corsOrigins.length === 0 || corsOrigins.includes('*')
   const origins = new Set(corsOrigins)
@@ -36,7 +36,7 @@ export const withAccess = (options: AccessOptions, answer: Respond): Respond => 
       response.end()
       return
     }
-    answer(request, response)
+    respond(request, response)
   }
 }
 

@@ -56,7 +56,7 @@ const CORS = {
 }
 const PLAIN = 'text/plain; charset=utf-8'
 
-t.test('serves the pages of the client port', async (t) => {
+t.test('serves the endpoints of the client port', async (t) => {
   const ask = await serve(t, createClientHandler(depsWith(new FakeHealth())))
   const pages: [string, number, string, string][] = [
     ['/health', 200, PLAIN, '{"health":"true","reason":""}'],
@@ -244,7 +244,7 @@ t.test('a member that refuses clients is alive, but neither ready nor healthy', 
   for (const path of ['/livez', '/health?serializable=true']) t.equal((await ask('GET', path)).status, 200, path)
 })
 
-t.test('no page waits for the member longer than its limit', async (t) => {
+t.test('no endpoint waits for the member beyond its timeout', async (t) => {
   const health = new FakeHealth()
   health.hangs = true
   const ask = await serve(t, createClientHandler(depsWith(health, { requestTimeoutMs: 50 })))
@@ -303,11 +303,14 @@ t.test('the gateway serves /v3/, also under its old name', async (t) => {
   t.same(seen, ['POST /v3/kv/range', 'POST /v3/kv/put?x=1'])
 })
 
-t.test('the journal is JSON that no browser takes for a page', async (t) => {
+t.test('the event history is JSON that no browser renders as HTML', async (t) => {
   const ask = await serve(t, createClientHandler(depsWith(new FakeHealth())))
   const answer = await ask('GET', '/quorate/journal')
   t.match(answer, { status: 200, headers: { 'content-type': 'application/json', 'cache-control': 'no-store' } })
-  t.equal(answer.body, '{"name":"\\u003cm1\\u003e","steps":[],"waits":[]}')
+  t.equal(
+    answer.body,
+    '{"name":"\\u003cm1\\u003e","steps":[],"waits":[],"build":{"version":"unknown","commit":"unknown"}}',
+  )
   t.equal((await ask('POST', '/quorate/journal')).status, 405)
 })
 

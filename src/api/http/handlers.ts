@@ -1,5 +1,6 @@
 // HTTP handlers of the client port and of --listen-metrics-urls.
 
+import { BUILD } from '../../base/index.js'
 import type { Logger } from '../../env/index.js'
 import { type AccessOptions, withAccess } from './access.js'
 import { type HealthSource, healthPaths } from './health.js'
@@ -21,9 +22,9 @@ import {
 import type { StatusPageOptions } from './status-page.js'
 
 export interface VersionSource {
-  /** `major.minor.patch`; clients parse it. */
+  /** Returns the server version as `major.minor.patch`; clients parse it. */
   server(): string
-  /** Undefined until the cluster version is decided. */
+  /** Returns the cluster version; undefined until it is decided. */
   cluster(): string | undefined
   storage(): string | undefined
 }
@@ -32,9 +33,9 @@ export interface MonitoringDeps {
   readonly health: HealthSource
   readonly metrics: MetricsRegistry
   readonly logger: Logger
-  /** Content of /quorate/journal. */
+  /** Content of /quorate/journal, to which the handler adds the build. */
   readonly eventHistory: () => object
-  /** Limit of each read behind the health pages. */
+  /** Timeout of each read of the health checks. */
   readonly requestTimeoutMs: number
 }
 
@@ -44,7 +45,7 @@ export interface ClientHttpDeps extends MonitoringDeps {
   readonly debugVars: () => DebugVars
   /** Handles everything under `/v3/`; undefined without a gateway. */
   readonly gateway: RespondAt | undefined
-  /** Undefined disables the page under `/ui`. */
+  /** Options of the status page under `/ui`; undefined disables it. */
   readonly statusPage: StatusPageOptions | undefined
 }
 
@@ -54,13 +55,13 @@ export const GATEWAY_PREFIX = '/v3/'
 export interface DebugVars {
   readonly commandLine: readonly string[]
   readonly fileDescriptorLimit: number
-  /** With the names of `process.memoryUsage`. */
+  /** Memory statistics, with the names of `process.memoryUsage`. */
   readonly memory: Readonly<Record<string, number>>
-  /** State of consensus; identifiers as hex text. */
+  /** State of raft, with IDs in hex. */
   readonly raft: Readonly<Record<string, unknown>>
 }
 
-/** Loaded with the first request. */
+/** Loads the status page on the first request. */
 const lateStatusPage = (options: StatusPageOptions): RespondAt => {
   let loading: Promise<RespondAt> | undefined
   return (request, response, path) => {
@@ -78,18 +79,18 @@ const lateStatusPage = (options: StatusPageOptions): RespondAt => {
 /** Creates the listener for plain HTTP on the client port. */
 export const createClientHandler = (deps: ClientHttpDeps): Respond => {
   const paths = monitoringPaths(deps)
-  paths.set('/version', onlyGet(versionPage(deps.versions)))
-  paths.set('/debug/vars', onlyGet(varsPage(deps.debugVars)))
+  paths.set('/version', onlyGet(versionHandler(deps.versions)))
+  paths.set('/debug/vars', onlyGet(varsHandler(deps.debugVars)))
   const { gateway, statusPage } = deps
   const ui = statusPage === undefined ? undefined : lateStatusPage(statusPage)
-  const answer = route(paths, (request, response) => {
+  const respond = route(paths, (request, response) => {
     const path = targetOf(request)?.path
     if (gateway !== undefined && path?.startsWith(GATEWAY_PREFIX) === true) gateway(request, response, path)
     else if (gateway !== undefined && `${path}/` === GATEWAY_PREFIX) redirect(request, response, GATEWAY_PREFIX)
     else if (ui !== undefined && (path === '/ui' || path?.startsWith('/ui/') === true)) ui(request, response, path)
     else notFound(request, response)
   })
-  const checked = withAccess(deps.access, answer)
+  const checked = withAccess(deps.access, respond)
   return (request, response) => {
     // Old clients use the API under this name.
     if (request.url?.startsWith('/v3beta/') === true)
@@ -114,23 +115,25 @@ const monitoringPaths = (deps: MonitoringDeps): Map<string, Respond> => {
   paths.set('/metrics', metricsPage(metrics))
   paths.set(
     '/quorate/journal',
-    onlyGet((_request, response) => sendJson(response, goJson(eventHistory()), { 'Cache-Control': 'no-store' })),
+    onlyGet((_request, response) =>
+      sendJson(response, goJson({ ...eventHistory(), build: BUILD }), { 'Cache-Control': 'no-store' }),
+    ),
   )
   return paths
 }
 
-export const versionPage =
+export const versionHandler =
   (versions: VersionSource): Respond =>
   (_request, response) => {
-    const page = {
+    const body = {
       etcdserver: versions.server(),
       etcdcluster: versions.cluster() ?? 'not_decided',
       storage: versions.storage() ?? 'unknown',
     }
-    sendJson(response, goJson(page))
+    sendJson(response, goJson(body))
   }
 
-const varsPage =
+const varsHandler =
   (read: () => DebugVars): Respond =>
   (_request, response) => {
     const { commandLine, fileDescriptorLimit, memory, raft } = read()

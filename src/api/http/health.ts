@@ -24,7 +24,7 @@ export interface HealthOptions {
   readonly source: HealthSource
   readonly metrics: MetricsRegistry
   readonly logger: Logger
-  /** Limit of each read. */
+  /** Timeout of each read. */
   readonly requestTimeoutMs: number
 }
 
@@ -46,7 +46,7 @@ const ALARMS = new Set(['NOSPACE', 'CORRUPT'])
 const health = ({ source, metrics, logger, requestTimeoutMs }: HealthOptions): Respond => {
   const successes = metrics.counter('etcd_server_health_success', '')
   const failures = metrics.counter('etcd_server_health_failures', '')
-  const reasonOf = async (request: IncomingMessage): Promise<string> => {
+  const failureReason = async (request: IncomingMessage): Promise<string> => {
     const query = targetOf(request)?.query
     const excluded = new Set(query?.getAll('exclude') ?? [])
     const alarm = source.alarms().find((kind) => !excluded.has(kind))
@@ -56,14 +56,14 @@ const health = ({ source, metrics, logger, requestTimeoutMs }: HealthOptions): R
     try {
       // Liveness probes ask for the serializable read, which must pass during a long start.
       const read = serializable ? source.serializableRead() : forClients(source, source.linearizableRead())
-      await inTime(read, requestTimeoutMs, 'context deadline exceeded')
+      await withTimeout(read, requestTimeoutMs, 'context deadline exceeded')
       return ''
     } catch (error) {
       return `RANGE ERROR:${errorText(error)}`
     }
   }
   return (request, response) => {
-    const work = reasonOf(request).then((reason) => {
+    const work = failureReason(request).then((reason) => {
       const body = goJson({ health: reason === '' ? 'true' : 'false', reason })
       if (reason === '') {
         successes.inc()
@@ -75,7 +75,7 @@ const health = ({ source, metrics, logger, requestTimeoutMs }: HealthOptions): R
       logger.warn('/health error', { output: body, 'status-code': 503 })
       sendError(response, 503, body)
     })
-    answerFailure(work, response)
+    respondOnFailure(work, response)
   }
 }
 
@@ -86,19 +86,19 @@ type CheckName = (typeof READYZ)[number]
 class Checks {
   readonly #source: HealthSource
   readonly #logger: Logger
-  readonly #limitMs: number
+  readonly #timeoutMs: number
   readonly #results: (...labels: string[]) => Gauge
   readonly #runs: (...labels: string[]) => Counter
 
   constructor({ source, logger, metrics, requestTimeoutMs }: HealthOptions) {
     this.#source = source
     this.#logger = logger
-    this.#limitMs = requestTimeoutMs
+    this.#timeoutMs = requestTimeoutMs
     this.#results = metrics.gauges('etcd_server_healthcheck', '', ['type', 'name'])
     this.#runs = metrics.counters('etcd_server_healthchecks_total', '', ['type', 'name', 'status'])
   }
 
-  /** `root` is the page of all checks, from which some can be excluded. */
+  /** `root` is the endpoint of all checks, from which some can be excluded. */
   endpoint(type: 'livez' | 'readyz', names: readonly CheckName[], root: boolean): Respond {
     const path = root ? `/${type}` : `/${type}/${names.join()}`
     return (request, response) => {
@@ -118,14 +118,14 @@ class Checks {
         this.#logger.debug('Health check OK', { path, reason: details, 'status-code': 200 })
         sendText(response, query?.has('verbose') === true ? `${details}ok\n` : 'ok\n')
       })
-      answerFailure(work, response)
+      respondOnFailure(work, response)
     }
   }
 
   async #run(type: string, names: readonly CheckName[]): Promise<{ readonly ok: boolean; readonly details: string }> {
     let ok = true
     let details = ''
-    // Together: one limit for the page.
+    // The checks run concurrently, so that the request takes one timeout at most.
     const errors = await Promise.all(names.map((name) => this.#check(type, name)))
     for (const [i, name] of names.entries()) {
       const error = errors[i]
@@ -145,12 +145,12 @@ class Checks {
         case 'data_corruption':
           return source.alarms().includes('CORRUPT') ? 'alarm activated: CORRUPT' : undefined
         case 'serializable_read':
-          await this.#inTime(
+          await this.#withTimeout(
             type === 'livez' ? source.serializableRead() : forClients(source, source.serializableRead()),
           )
           return undefined
         case 'linearizable_read':
-          await this.#inTime(forClients(source, source.linearizableRead()))
+          await this.#withTimeout(forClients(source, source.linearizableRead()))
           return undefined
         case 'non_learner':
           return source.isLearner() ? 'not supported for learner' : undefined
@@ -161,8 +161,8 @@ class Checks {
   }
 
   /** Differs: etcd lets these reads wait for as long as the client does. */
-  #inTime(read: Promise<void>): Promise<void> {
-    return inTime(read, this.#limitMs, 'etcdserver: request timed out')
+  #withTimeout(read: Promise<void>): Promise<void> {
+    return withTimeout(read, this.#timeoutMs, 'etcdserver: request timed out')
   }
 }
 
@@ -173,21 +173,21 @@ const forClients = async (source: HealthSource, read: Promise<void>): Promise<vo
   if (refusal !== undefined) throw new Error(refusal)
 }
 
-/** Rejects with `late` after `limitMs`, whatever the member waits for: readers before this one, a leader, its disk. */
-export const inTime = async <T>(answer: Promise<T>, limitMs: number, late: string): Promise<T> => {
+/** Rejects with `message` after `timeoutMs`, whatever the member waits for: earlier reads, a leader, its disk. */
+export const withTimeout = async <T>(work: Promise<T>, timeoutMs: number, message: string): Promise<T> => {
   let timer: NodeJS.Timeout | undefined
   const limit = new Promise<never>((_resolve, reject) => {
-    timer = setTimeout(() => reject(new Error(late)), limitMs).unref()
+    timer = setTimeout(() => reject(new Error(message)), timeoutMs).unref()
   })
   try {
-    return await Promise.race([answer, limit])
+    return await Promise.race([work, limit])
   } finally {
     clearTimeout(timer)
   }
 }
 
 /** Responds even after a bug in a check, so that the client does not wait. */
-const answerFailure = (work: Promise<void>, response: ServerResponse): void => {
+const respondOnFailure = (work: Promise<void>, response: ServerResponse): void => {
   work.catch((error: unknown) => {
     sendError(response, 500, errorText(error))
   })

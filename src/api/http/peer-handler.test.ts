@@ -19,7 +19,7 @@ const LIST =
   '[{"id":1,"peerURLs":[],"isLearner":true},' +
   '{"id":10276657743932975437,"peerURLs":["http://localhost:2380"],"name":"default","clientURLs":["http://a:1?x\\u0026y"]}]\n'
 
-/** A member that answers as its fields say. */
+/** A fake member whose fields determine its responses. */
 class FakeMember {
   readonly clusterId = clusterId(0xcdf818194e3a8c32n)
   ttl: number | Status = 300
@@ -111,7 +111,7 @@ const RENEWAL = Buffer.from('0884a085aaf5d4a8c81f', 'hex')
 const LOOKUP = Buffer.from('0a0c0884a085aaf5d4a8c81f1001', 'hex')
 const LEASE = leaseId(0x1f90a2a755415004n)
 
-t.test('answers questions about leases with the bytes of etcd', async (t) => {
+t.test('responds to lease requests with the same bytes as etcd', async (t) => {
   const { member, ask } = await setup(t)
   const renewed = await ask('POST', '/leases', {}, RENEWAL)
   t.match(renewed, { status: 200, headers: { 'content-type': 'application/protobuf' } })
@@ -166,7 +166,7 @@ t.test('hashes the keys for members of the same cluster', async (t) => {
   t.match(await hash('{"revision":3}', 'abc'), { status: 412, body: 'cluster ID mismatch\n' })
 })
 
-t.test('promotes a learner for clients that may', async (t) => {
+t.test('promotes a learner for clients with permission', async (t) => {
   const { member, ask } = await setup(t)
   const promote = (id: string, token: string) => ask('POST', `/members/promote/${id}`, { Authorization: token })
   t.match(await promote('1', 'root'), {
@@ -190,7 +190,7 @@ t.test('promotes a learner for clients that may', async (t) => {
     t.match(await promote(id, 'root'), { status: 404, body: `member ${id} not found in cluster\n` })
 })
 
-t.test('a client that leaves in the middle of its body harms nobody', async (t) => {
+t.test('survives a client that disconnects in the middle of its body', async (t) => {
   const { member, ask } = await setup(t)
   await new Promise<void>((resolve) => {
     const half = httpRequest({ host: '127.0.0.1', port: ask.port, method: 'POST', path: '/leases' })

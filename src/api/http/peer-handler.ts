@@ -1,4 +1,4 @@
-// Plain HTTP on the peer port: the questions that etcd members ask each other (etcd
+// Plain HTTP on the peer port: the requests that etcd members send each other (etcd
 // server/etcdserver/api/etcdhttp/peer.go, server/lease/leasehttp/http.go, server/etcdserver/corrupt.go).
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
@@ -6,8 +6,8 @@ import { type LeaseId, type MemberId, bytesOfKey, hexId, memberId } from '../../
 import type { Logger, Status } from '../../env/index.js'
 import type { HashKvAnswer, MemberApi, MembersOutcome } from '../../member/index.js'
 import { type MemberRecord, encodeMemberJson, errors, etcdserverpb, leasepb } from '../../proto/index.js'
-import { type VersionSource, versionPage } from './handlers.js'
-import { inTime } from './health.js'
+import { type VersionSource, versionHandler } from './handlers.js'
+import { withTimeout } from './health.js'
 import {
   type Headers,
   type Respond,
@@ -28,21 +28,21 @@ export interface PeerHttpDeps {
     readonly leases: Pick<MemberApi['leases'], 'renewHere' | 'timeToLiveHere'>
     readonly cluster: Pick<MemberApi['cluster'], 'promoteHere'>
   }
-  /** In any order. */
+  /** Returns the members in any order. */
   readonly members: () => readonly MemberRecord[]
-  /** Whether a downgrade is under way, by everything that was acknowledged so far. */
+  /** Reports, as a linearizable read, whether a downgrade is in progress. */
   readonly isDowngrading: () => Promise<boolean>
-  /** Limit of `isDowngrading`. */
+  /** Timeout of `isDowngrading`. */
   readonly requestTimeoutMs: number
   readonly logger: Logger
-  /** Pages of the peer protocol by exact path. */
+  /** Endpoints of the peer protocol by exact path. */
   readonly pages?: ReadonlyMap<string, Respond>
 }
 
 const PROMOTE = '/members/promote/'
 /** Limit of request bodies, which hold one id. */
 const BODY_BYTES_MAX = 64 * 1024
-/** Limit of checking the token of a client. */
+/** Timeout for checking a client's token. */
 const TOKEN_WAIT_MS = 1000
 const PROTOBUF: Headers = { 'Content-Type': 'application/protobuf' }
 const JSON_TYPE: Headers = { 'Content-Type': 'application/json' }
@@ -50,24 +50,24 @@ const JSON_TYPE: Headers = { 'Content-Type': 'application/json' }
 /** Creates the listener for plain HTTP on the peer port. */
 export const createPeerHandler = (deps: PeerHttpDeps): Respond => {
   const { member } = deps
-  const ofCluster: Headers = { 'X-Etcd-Cluster-ID': hexId(member.clusterId) }
-  const members: Respond = (_request, response) => sendJson(response, listOf(deps.members()), ofCluster)
+  const clusterHeader: Headers = { 'X-Etcd-Cluster-ID': hexId(member.clusterId) }
+  const members: Respond = (_request, response) => sendJson(response, membersJson(deps.members()), clusterHeader)
   const downgrade: Respond = (_request, response) => {
-    inTime(deps.isDowngrading(), deps.requestTimeoutMs, 'context deadline exceeded').then(
-      (enabled) => send(response, 200, { ...ofCluster, 'Content-Type': 'text/plain' }, String(enabled)),
-      ({ message }: Error) => sendError(response, 500, `failed linearized read: ${message}`, ofCluster),
+    withTimeout(deps.isDowngrading(), deps.requestTimeoutMs, 'context deadline exceeded').then(
+      (enabled) => send(response, 200, { ...clusterHeader, 'Content-Type': 'text/plain' }, String(enabled)),
+      ({ message }: Error) => sendError(response, 500, `failed linearized read: ${message}`, clusterHeader),
     )
   }
   const paths = new Map<string, Respond>([
-    ['/version', onlyGet(versionPage(deps.versions))],
+    ['/version', onlyGet(versionHandler(deps.versions))],
     ['/members', onlyGet(members)],
-    ['/members/hashkv', onlyGet(hashKv(deps, ofCluster))],
+    ['/members/hashkv', onlyGet(hashKv(deps, clusterHeader))],
     ['/downgrade/enabled', onlyGet(downgrade)],
     ['/leases', onlyPost(renew(deps))],
     ['/leases/internal', onlyPost(timeToLive(deps))],
     ...(deps.pages ?? []),
   ])
-  const promoting = promote(deps, ofCluster)
+  const promoting = promote(deps, clusterHeader)
   return route(paths, (request, response) => {
     const path = targetOf(request)?.path ?? ''
     if (path.startsWith(PROMOTE)) promoting(request, response, path.slice(PROMOTE.length))
@@ -75,21 +75,21 @@ export const createPeerHandler = (deps: PeerHttpDeps): Respond => {
   })
 }
 
-/** Ascending by id, as etcd sorts them. */
-const listOf = (members: readonly MemberRecord[]): string => {
+/** Encodes the members in ascending order of ID, as etcd does. */
+const membersJson = (members: readonly MemberRecord[]): string => {
   const sorted = [...members].sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0))
   return `[${sorted.map(encodeMemberJson).join(',')}]\n`
 }
 
-/** Only the leader may answer 404, because clients then give up the keys of the lease. `renewHere` takes care of that. */
+/** Only the leader may send 404, because clients then give up the keys of the lease. `renewHere` ensures that. */
 const renew = ({ member }: PeerHttpDeps): Respond => {
   const decode = (bytes: Buffer): LeaseId => etcdserverpb.LeaseKeepAliveRequestCodec.decode(bytes).id
   return withBody(decode, (id, _request, response) => {
     member.leases.renewHere(id, {
       onResult: (ttl) => {
         if (ttl <= 0) return sendError(response, 404, 'lease not found')
-        const answer = Object.assign(new etcdserverpb.LeaseKeepAliveResponse(), { id, ttl })
-        send(response, 200, PROTOBUF, etcdserverpb.LeaseKeepAliveResponseCodec.encode(answer))
+        const reply = Object.assign(new etcdserverpb.LeaseKeepAliveResponse(), { id, ttl })
+        send(response, 200, PROTOBUF, etcdserverpb.LeaseKeepAliveResponseCodec.encode(reply))
       },
       onFailed: (status) => sendLeaseError(response, 400, status),
     })
@@ -109,27 +109,27 @@ const timeToLive = ({ member }: PeerHttpDeps): Respond => {
         if (grantedTtl === 0) return sendError(response, 404, 'lease not found')
         const header = new etcdserverpb.ResponseHeader()
         const found = { header, id, ttl, grantedTtl, keys: keys.map(bytesOfKey) }
-        const answer = new leasepb.LeaseInternalResponse()
-        answer.leaseTimeToLiveResponse = Object.assign(new etcdserverpb.LeaseTimeToLiveResponse(), found)
-        send(response, 200, PROTOBUF, leasepb.LeaseInternalResponseCodec.encode(answer))
+        const reply = new leasepb.LeaseInternalResponse()
+        reply.leaseTimeToLiveResponse = Object.assign(new etcdserverpb.LeaseTimeToLiveResponse(), found)
+        send(response, 200, PROTOBUF, leasepb.LeaseInternalResponseCodec.encode(reply))
       },
       onFailed: (status) => sendLeaseError(response, 500, status),
     })
   })
 }
 
-/** `code` is that of a member that does not lead; callers ask again in all these cases. */
+/** `code` is the HTTP status for a member that is not the leader. Callers retry after all of these errors. */
 const sendLeaseError = (response: ServerResponse, code: number, status: Status): void => {
   if (status === errors.timeoutWaitAppliedIndex || status === errors.timeout) {
     sendError(response, 408, 'waiting for node to catch up its applied index has timed out')
   } else sendError(response, code, status === errors.leaderChanged ? errors.notPrimaryLessor.message : status.message)
 }
 
-const hashKv = ({ member, logger }: PeerHttpDeps, ofCluster: Headers): Respond => {
-  const answer = withBody(revisionOf, (revision, _request, response) => {
+const hashKv = ({ member, logger }: PeerHttpDeps, clusterHeader: Headers): Respond => {
+  const respond = withBody(parseHashRequest, (revision, _request, response) => {
     member.hashKv(revision).then(
       (outcome) => {
-        if (outcome.kind === 'ok') return sendJson(response, hashJson(outcome), ofCluster)
+        if (outcome.kind === 'ok') return sendJson(response, hashJson(outcome), clusterHeader)
         const error = outcome.status.message.replace(/^etcdserver: /, '')
         logger.warn('failed to get hashKV', { 'requested-revision': revision, error })
         sendError(response, 400, error)
@@ -139,13 +139,13 @@ const hashKv = ({ member, logger }: PeerHttpDeps, ofCluster: Headers): Respond =
   })
   return (request, response) => {
     const cluster = request.headers['x-etcd-cluster-id'] ?? ''
-    if (cluster === '' || cluster === ofCluster['X-Etcd-Cluster-ID']) answer(request, response)
+    if (cluster === '' || cluster === clusterHeader['X-Etcd-Cluster-ID']) respond(request, response)
     else sendError(response, 412, 'cluster ID mismatch')
   }
 }
 
 /** Reads `{"revision":3}`; 0 is the newest. */
-const revisionOf = (bytes: Buffer): number => {
+const parseHashRequest = (bytes: Buffer): number => {
   const request: unknown = JSON.parse(bytes.toString())
   const isObject = typeof request === 'object' && !Array.isArray(request)
   const revision: unknown = isObject && request !== null && 'revision' in request ? (request.revision ?? 0) : 0
@@ -160,29 +160,29 @@ const hashJson = ({ hash, compactRevision, hashRevision, revision }: HashKvAnswe
   return goJson({ header: { revision: given(revision) }, ...fields })
 }
 
-/** The id is decimal, and the last part of the path. Never forwarded: the asking member finds the next leader. */
+/** The id is decimal, and the last part of the path. Never forwarded: the caller finds the next leader. */
 const promote =
-  ({ member, logger }: PeerHttpDeps, ofCluster: Headers): RespondAt =>
+  ({ member, logger }: PeerHttpDeps, clusterHeader: Headers): RespondAt =>
   (request, response, digits) => {
     if (request.method !== 'POST') return sendError(response, 405, 'Method Not Allowed', { Allow: 'POST' })
     const id = /^\d{1,20}$/.test(digits) ? BigInt(digits) : 1n << 64n
-    if (id >> 64n !== 0n) return sendError(response, 404, `member ${digits} not found in cluster`, ofCluster)
+    if (id >> 64n !== 0n) return sendError(response, 404, `member ${digits} not found in cluster`, clusterHeader)
     const fail = (error: string): void => {
       logger.warn('failed to promote a member', { 'member-id': hexId(id), error })
       const [code, text] = PROMOTE_ERRORS.get(error) ?? []
-      if (code !== undefined && text !== undefined) return sendError(response, code, text, ofCluster)
-      send(response, 500, { ...ofCluster, ...JSON_TYPE }, '{"message":"Internal Server Error"}')
+      if (code !== undefined && text !== undefined) return sendError(response, code, text, clusterHeader)
+      send(response, 500, { ...clusterHeader, ...JSON_TYPE }, '{"message":"Internal Server Error"}')
     }
     promoteAs(member, memberId(id), request).then(
       (outcome) => {
-        if (outcome.kind === 'ok') sendJson(response, listOf(outcome.members), ofCluster)
+        if (outcome.kind === 'ok') sendJson(response, membersJson(outcome.members), clusterHeader)
         else fail(outcome.status.message)
       },
       (error: unknown) => fail(String(error)),
     )
   }
 
-/** Checks the rights of the client behind the request, whose token the other member passes on. */
+/** Checks the permissions of the client behind the request, whose token the other member passes on. */
 async function promoteAs(
   member: PeerHttpDeps['member'],
   id: MemberId,
@@ -202,11 +202,11 @@ const PROMOTE_ERRORS: ReadonlyMap<string, readonly [code: number, text: string]>
   [errors.learnerNotReady.message, [412, errors.learnerNotReady.message]],
 ])
 
-/** Like etcd's pages of leases, does not name the allowed method. */
+/** Like etcd's lease endpoints, does not name the allowed method. */
 const onlyPost =
-  (answer: Respond): Respond =>
+  (respond: Respond): Respond =>
   (request, response) => {
-    if (request.method === 'POST') answer(request, response)
+    if (request.method === 'POST') respond(request, response)
     else sendError(response, 405, 'Method Not Allowed')
   }
 
@@ -214,7 +214,7 @@ const onlyPost =
 const withBody =
   <T>(
     decode: (bytes: Buffer) => T,
-    answer: (body: T, request: IncomingMessage, response: ServerResponse) => void,
+    respond: (body: T, request: IncomingMessage, response: ServerResponse) => void,
   ): Respond =>
   (request, response) => {
     const parts: Buffer[] = []
@@ -233,6 +233,6 @@ const withBody =
       } catch {
         return sendError(response, 400, 'error unmarshalling request')
       }
-      answer(body, request, response)
+      respond(body, request, response)
     })
   }

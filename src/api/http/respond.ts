@@ -45,9 +45,9 @@ export const notFound: Respond = (_request, response) => {
 
 /** Refuses every method but GET. */
 export const onlyGet =
-  (answer: Respond): Respond =>
+  (respond: Respond): Respond =>
   (request, response) => {
-    if (request.method === 'GET') answer(request, response)
+    if (request.method === 'GET') respond(request, response)
     else sendError(response, 405, 'Method Not Allowed', { Allow: 'GET' })
   }
 
@@ -57,14 +57,14 @@ export const goJson = (value: unknown): string =>
     return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`
   })
 
-export interface Target {
+export interface RequestTarget {
   /** Decoded path. */
   readonly path: string
   readonly query: URLSearchParams
 }
 
 /** Parses path and query of a request with any form of target; undefined when it is malformed. */
-export const targetOf = (request: IncomingMessage): Target | undefined => {
+export const targetOf = (request: IncomingMessage): RequestTarget | undefined => {
   let url = request.url ?? '/'
   if (!url.startsWith('/')) url = url.replace(/^[a-zA-Z][a-zA-Z0-9+.-]*:\/\/[^/?#]*/, '') // absolute form
   const cut = url.indexOf('?')
@@ -91,7 +91,7 @@ export const route = (paths: ReadonlyMap<string, Respond>, otherwise: Respond): 
   }
 }
 
-/** To `path` of this server, with the query as it came. */
+/** Redirects to `path` on this server, and keeps the query. */
 export const redirect = (request: IncomingMessage, response: ServerResponse, path: string): void => {
   const query = /\?.*$/s.exec(request.url ?? '')?.[0] ?? ''
   const location = encodeURI(path) + query

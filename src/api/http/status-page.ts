@@ -1,5 +1,5 @@
-// Serves the status page and its manual: files that `scripts/bundle/ui.mjs` builds from src/api/ui and docs/. The page is
-// an ordinary client and gets all data from /metrics and the JSON gateway, so it needs no access checks of its own.
+// Serves the status page and its manual: files that `scripts/bundle/ui.mjs` builds from src/api/ui and docs/. The
+// page is an ordinary client and gets all data from /metrics and the JSON gateway, so it needs no access checks.
 
 import { existsSync } from 'node:fs'
 import { readFile, readdir } from 'node:fs/promises'
@@ -24,7 +24,7 @@ const TYPES: Readonly<Record<string, string>> = {
   '.json': 'application/json',
 }
 
-/** Next to the bundled program, or relative to the compiled sources. */
+/** Directories of the page: next to the bundled program, or relative to the compiled sources. */
 const DIRECTORIES = ['ui/', '../../../bundle/ui/'].map((path) => fileURLToPath(new URL(path, import.meta.url)))
 
 export async function openStatusPage({ clientUrls, recentFigures }: StatusPageOptions): Promise<RespondAt> {

@@ -1,11 +1,11 @@
-// Serves a listener for tests and asks it.
+// Serves a request listener in tests and sends requests to it.
 
 import { type IncomingMessage, createServer, request as httpRequest } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import type { Test } from 'tap'
 import type { Respond } from './respond.js'
 
-export interface Answer {
+export interface TestResponse {
   readonly status: number
   readonly headers: IncomingMessage['headers']
   readonly body: string
@@ -13,7 +13,7 @@ export interface Answer {
 }
 
 export interface Ask {
-  (method: string, path: string, headers?: Record<string, string>, body?: string | Uint8Array): Promise<Answer>
+  (method: string, path: string, headers?: Record<string, string>, body?: string | Uint8Array): Promise<TestResponse>
   readonly port: number
 }
 
@@ -25,9 +25,9 @@ export const serve = async (t: Test, listener: Respond): Promise<Ask> => {
   return askPort((server.address() as AddressInfo).port)
 }
 
-/** Asks the server that listens on `port`. */
+/** Returns a client of the server that listens on `port`. */
 export const askPort = (port: number): Ask => {
-  const ask = (method: string, path: string, headers = {}, body: string | Uint8Array = ''): Promise<Answer> =>
+  const ask = (method: string, path: string, headers = {}, body: string | Uint8Array = ''): Promise<TestResponse> =>
     new Promise((resolve, reject) => {
       const length = body.length === 0 ? {} : { 'Content-Length': String(Buffer.byteLength(body)) }
       const whole = { port, host: '127.0.0.1', method, path, headers: { ...length, ...headers }, agent: false }

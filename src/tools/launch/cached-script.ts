@@ -5,7 +5,7 @@
 //                     u32 CRC-32C of the source and the code
 //
 // V8 checks its version, its flags and the length of the source, but neither the text of the source nor the code: with
-// a damaged file it would crash. KEY separates installations, versions of Node.js and flags of V8.
+// a corrupt file it would crash. KEY separates installations, versions of Node.js and flags of V8.
 
 import { isAscii } from 'node:buffer'
 import {
@@ -28,7 +28,7 @@ export type Exports = Readonly<Record<string, unknown>>
 
 export interface LoadedScript {
   readonly exports: Exports
-  /** Writes the functions compiled so far; undefined when there is nothing to write, or no place. Never fails. */
+  /** Writes the functions compiled so far; undefined when there is nothing to write, or no directory. Never fails. */
   readonly keep: (() => void) | undefined
 }
 
@@ -40,9 +40,9 @@ const CHECKSUM_BYTES = 4
 const V8_HEADER_BYTES = 16
 
 /**
- * Runs the file at `path`, which must not use `import()`. Its code is read from its own directory, where an image has it,
- * or from `cacheDirectory`. Missing code is written there: for `whole` at once and with every function, so that it does
- * not depend on the work of this process; for `used` by `keep`, which V8 accepts only if no flag has changed by then.
+ * Runs the file at `path`, which must not use `import()`. Its code is read from its own directory, where an image has
+ * it, or from `cacheDirectory`. Missing code is written there: for `whole` at once and with every function, so that it
+ * does not depend on the work of this process; for `used` by `keep`, which V8 accepts only if no flag has changed.
  */
 export function loadScript(path: string, extent: Extent, env: Environment = process.env): LoadedScript {
   const files = new BorrowedFiles()
@@ -112,7 +112,7 @@ const readCode = (files: BorrowedFiles, file: string, sumOf: Checksum): Buffer |
   }
 }
 
-/** Writes the file atomically: several processes may start at once. The checksum covers those with equal ids. */
+/** Writes the file atomically: several processes may start at once. The checksum covers equal process IDs. */
 const write = (file: string, script: Script, sumOf: Checksum): void => {
   const temporary = `${file}.${process.pid}`
   try {

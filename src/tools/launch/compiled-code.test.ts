@@ -42,14 +42,14 @@ t.test('does not run code that another user could have written', async (t) => {
   t.equal(cacheDirectory({ HOME }), undefined, 'a link')
 })
 
-t.test('a place without a writable directory is no error', async (t) => {
+t.test('the lack of a writable directory is not an error', async (t) => {
   const HOME = temporaryDirectory(t)
   writeFileSync(join(HOME, '.cache'), 'a file')
   t.equal(cacheDirectory({ HOME }), undefined)
   t.equal(cacheDirectory({ XDG_CACHE_HOME: '/proc' }), undefined)
 })
 
-t.test('removes files of more than 30 days', async (t) => {
+t.test('removes files older than 30 days', async (t) => {
   const directory = temporaryDirectory(t)
   mkdirSync(join(directory, 'v24'))
   const nowMs = Date.now()

@@ -11,8 +11,8 @@ const KEPT_MS = 30 * 24 * 3600 * 1000
 const WRITABLE_BY_OTHERS = 0o022
 
 /**
- * Lets Node.js 22.1 and later cache the ES modules of the subcommands in `cacheDirectory`. If NODE_COMPILE_CACHE is set,
- * Node.js uses that directory by itself. Never fails: without a directory the code is compiled.
+ * Lets Node.js 22.1 and later cache the ES modules of the subcommands in `cacheDirectory`. If NODE_COMPILE_CACHE is
+ * set, Node.js uses that directory by itself. Never fails: without a directory the code is compiled.
  */
 export const useCompiledCode = (env: Environment = process.env): void => {
   const enable = functionOf('enableCompileCache')
@@ -36,7 +36,7 @@ export const removeOld = (directory: string, nowMs: number): void => {
 /**
  * Returns the directory `quorate` in $NODE_COMPILE_CACHE, $XDG_CACHE_HOME or $HOME/.cache, created when it is missing.
  * Code in it is executed, so it must belong to the user that runs the program, and be writable only by that user.
- * Undefined when there is none and it cannot be created.
+ * Returns undefined when there is none and it cannot be created.
  */
 export const cacheDirectory = (env: Environment, userId = process.getuid?.()): string | undefined => {
   const { NODE_COMPILE_CACHE: named = '', XDG_CACHE_HOME: chosen = '', HOME: home = '' } = env
@@ -62,7 +62,7 @@ export const cacheDirectory = (env: Environment, userId = process.getuid?.()): s
   }
 }
 
-/** Another member may have created it at the same moment. */
+/** Another member may have created it at the same time. */
 const makeDirectory = (path: string): void => {
   try {
     mkdirSync(path, { mode: 0o700 })

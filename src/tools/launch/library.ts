@@ -13,7 +13,10 @@ type Start = (...options: readonly unknown[]) => Promise<unknown>
 /** Time after a start when the first calls are compiled too. */
 const KEEP_AFTER_MS = 50
 
-/** As `load`. @throws Error that says so where the packages have no build for this platform */
+/**
+ * Calls `load`.
+ * @throws Error with advice if the native packages have no build for this platform
+ */
 export const loadLibrary = (...parts: Parameters<typeof load>): Library => {
   try {
     return load(...parts)

@@ -1,6 +1,6 @@
-// Parts of the program come as machine code, from packages that do not have it for every platform.
+// Parts of the program are native code, from packages that do not have a build for every platform.
 
-/** Those for which all packages have it, as `process.platform-process.arch`; with glibc unless it says musl. */
+/** Platforms that all native packages support, as `process.platform-process.arch`; glibc unless it says musl. */
 export const PLATFORMS = [
   'linux-x64',
   'linux-x64-musl',
@@ -14,10 +14,10 @@ export const PLATFORMS = [
   'android-arm',
 ] as const
 
-/** How `node-gyp-build` (classic-level) and the packages of @node-rs fail. */
+/** Errors of `node-gyp-build` (classic-level) and of the @node-rs packages. */
 const MISSING = /No native build was found|native binding/i
 
-/** One line for an error of a package that has no machine code for this platform; undefined for any other. */
+/** Explains in one line that a package has no build for this platform. Returns undefined for any other error. */
 export const platformProblem = (error: unknown, platform = ownPlatform()): string | undefined => {
   if (!(error instanceof Error)) return undefined
   const isMissing = MISSING.test(error.message) || (error as NodeJS.ErrnoException).code === 'ERR_DLOPEN_FAILED'
