@@ -19,7 +19,7 @@ export const auditRule = (settings: Settings): string | undefined => {
   return config.ok ? undefined : `--quorate-audit-${config.error}`
 }
 
-/** For settings that passed `auditRule`. */
+/** Returns the configuration of the audit log. `settings` must have passed `auditRule`. */
 export const auditConfig = (settings: Settings): AuditConfig | undefined => {
   const config = read(settings)
   return config.ok ? config.value : undefined

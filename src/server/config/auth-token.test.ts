@@ -60,7 +60,7 @@ t.test('unknown options of signed tokens only cause warnings', async (t) => {
   t.same(lines, [{ level: 'warn', message: 'unknown JWT options', fields: { keys: ['bar', 'foo'] } }])
 })
 
-t.test('the neighbours: cost and time', async (t) => {
+t.test('parses --bcrypt-cost and --auth-token-ttl', async (t) => {
   const costs = ['3', '4', '31', '32', '0', '18446744073709551615'].map(
     (cost) => mustRun({ argv: [`--bcrypt-cost=${cost}`] }).config.bcryptCost,
   )
@@ -69,7 +69,7 @@ t.test('the neighbours: cost and time', async (t) => {
   t.equal(load({ argv: ['--auth-token-ttl=-1'] }).kind, 'exit')
 })
 
-t.test('any text gives a configuration or the one error', async (t) => {
+t.test("any text gives a configuration or etcd's error", async (t) => {
   const next = seededRandom().fraction
   const pieces = [
     'jwt',

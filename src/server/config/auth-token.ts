@@ -1,4 +1,5 @@
-// `--auth-token`: a kind of tokens, for signed ones with options: `jwt,sign-method=RS256,priv-key=file,pub-key=file,ttl=5m`.
+// Parses `--auth-token`: the kind of tokens, followed by options for signed ones:
+// `jwt,sign-method=RS256,priv-key=file,pub-key=file,ttl=5m`.
 
 import { MILLISECOND_NS, MINUTE_NS, parseDuration } from './duration.js'
 import { type Parsed, failed, parsed } from './go-number.js'
@@ -33,7 +34,7 @@ const refuse = (lines: LogLine[]): Parsed<AuthTokenConfig> => {
   return failed(INVALID)
 }
 
-/** Undefined if an option is not a pair or appears twice. */
+/** Parses the options. Returns undefined if one is not a pair or appears twice. */
 const optionsOf = (text: string, lines: LogLine[]): ReadonlyMap<string, string> | undefined => {
   const options = new Map<string, string>()
   for (const option of text.split(',').slice(1)) {

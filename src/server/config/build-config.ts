@@ -44,8 +44,8 @@ export const buildConfig = (parts: ConfigParts, lines: LogLine[]): ServerConfig 
   const electionMs = electionTicks * heartbeatMs
   const advertisePeerUrls = settings.get('initial-advertise-peer-urls')
   const discovery = discoveryConfig(settings)
-  const isRegistered = discovery.endpoints.length > 0
-  const initialCluster = isRegistered ? new Map([[name, advertisePeerUrls]]) : cluster
+  const usesDiscoveryService = discovery.endpoints.length > 0
+  const initialCluster = usesDiscoveryService ? new Map([[name, advertisePeerUrls]]) : cluster
   const quotaConfiguredBytes = settings.get('quota-backend-bytes')
   const maxRequestBytes = settings.get('max-request-bytes')
   if (maxRequestBytes > RECOMMENDED_REQUEST_BYTES) {
@@ -91,7 +91,7 @@ export const buildConfig = (parts: ConfigParts, lines: LogLine[]): ServerConfig 
     initialCluster,
     initialClusterState: clusterState(settings.get('initial-cluster-state')),
     initialMembersExpected: settings.get('quorate-expect'),
-    initialClusterToken: isRegistered ? discovery.token : settings.get('initial-cluster-token'),
+    initialClusterToken: usesDiscoveryService ? discovery.token : settings.get('initial-cluster-token'),
     discovery,
     forceNewCluster: settings.get('force-new-cluster'),
     strictReconfigCheck: settings.get('strict-reconfig-check'),

@@ -1,10 +1,11 @@
 // Parses the command line by the rules of Go's flag package.
 
-import { type FlagName, isFlagName, rowOf } from './flag-table.js'
+import { FLAG_GROUPS, type FlagName, isFlagName, rowOf } from './flag-table.js'
 import { quote } from './go-text.js'
 import { flagHelp, usage } from './help.js'
 import { type ExitOutcome, exit } from './outcome.js'
 import { type Settings, isBooleanFlag } from './settings.js'
+import { suggestionFor } from './suggestion.js'
 
 /**
  * Applies `argv`, which excludes the program's name, to `settings`. Returns the first argument that is not a flag
@@ -25,7 +26,7 @@ export const parseCommandLine = (
     let value = cut < 0 ? undefined : body.slice(cut + 1)
     if (!isFlagName(name)) {
       if (name === 'help' || name === 'h') return exit(0, { stderr: usage(), stdout: flagHelp() })
-      return refuse(`flag provided but not defined: -${name}`)
+      return refuseUnknown(name)
     }
     if (value === undefined) {
       if (isBooleanFlag(rowOf(name))) value = 'true'
@@ -43,4 +44,12 @@ const badValue = (name: FlagName, value: string, error: string): string =>
     ? `invalid boolean value ${quote(value)} for -${name}: ${error}`
     : `invalid value ${quote(value)} for flag -${name}: ${error}`
 
-const refuse = (message: string): ExitOutcome => exit(2, { stderr: `${message}\n${usage()}` })
+const refuse = (message: string, advice = usage()): ExitOutcome => exit(2, { stderr: `${message}\n${advice}` })
+
+/** The first line is etcd's. A suggestion replaces the usage, which would push it off the screen. */
+function refuseUnknown(name: string): ExitOutcome {
+  const documented = FLAG_GROUPS.flatMap(({ shown, flags }) => (shown ? Object.keys(flags) : []))
+  const meant = suggestionFor(name, [...documented, 'config-file', 'version', 'help'])
+  const advice = meant === undefined ? usage() : `Did you mean --${meant}? "etcd --help" lists all flags.\n`
+  return refuse(`flag provided but not defined: -${name}`, advice)
+}

@@ -229,7 +229,7 @@ t.test('checks state, gates and timing as for flags', async (t) => {
   t.equal(mustRun({ argv: registry }).config.initialClusterState, 'auto')
   t.equal(
     errorOf({ argv: [...registry, '--quorate-expect=3'] }),
-    '--quorate-expect contradicts --discovery-endpoints: the registry has the size',
+    '--quorate-expect contradicts --discovery-endpoints: the discovery service has the size',
   )
   const records = '\ndiscovery-srv: x'
   const number = '--quorate-expect must be the number of SRV records, at least 2'

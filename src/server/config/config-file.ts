@@ -23,7 +23,10 @@ const URL_KEYS: readonly (readonly [FlagName, string])[] = [
   ['listen-metrics-urls', 'listen-metrics-urls'],
 ]
 
-/** Sets what the file at `path` says, and adds a line for each key that is none. Returns an error for `failed to verify flags`, or how the process ends. */
+/**
+ * Applies the file at `path` to `settings`, and adds a log line for each unknown key. Returns an error for `failed to
+ * verify flags`, or the exit of the process.
+ */
 export const applyConfigFile = (
   path: string,
   readFile: ReadFile,

@@ -12,7 +12,7 @@ export interface EnvironmentResult {
   readonly lines: readonly LogLine[]
   /** Error of the last invalid value in the order of the flag names, as etcd reports it. */
   readonly error: string | undefined
-  /** Set if a variable and its flag were both given: the process ends with this line. */
+  /** Line with which the process exits if a variable and its flag were both given. */
   readonly conflict: LogLine | undefined
 }
 

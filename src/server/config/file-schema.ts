@@ -13,7 +13,7 @@ import { compareText } from './go-text.js'
 export type FileOnlyKey = 'client-transport-security.allowed-cn'
 
 export interface Leaf {
-  /** Undefined checks the type and drops the value. */
+  /** Setting that gets the value; undefined only checks its type. */
   readonly target: FlagName | FileOnlyKey | undefined
   /** Go's name of the type, for error messages. */
   readonly type: string
@@ -103,7 +103,7 @@ const buildSchema = (): Branch => {
 
 const SCHEMA = buildSchema()
 
-/** A key that means nothing, with its place in the file. */
+/** Key that is not in the schema, with its path in the file. */
 export interface UnknownKey {
   readonly path: string
   /** Path of the key that was probably meant. */
@@ -121,7 +121,7 @@ const PATHS = FLAG_NAMES.filter((flag) => rowOf(flag).successor === undefined &&
   },
 )
 
-/** Keys under the names that one may give them: their own, the whole path, and that of their flag; of equal names the last counts. */
+/** Paths by the names that a user might write: the key, its whole path, or its flag. The last of equal names wins. */
 const NAMES: readonly (readonly [name: string, path: string])[] = [
   ...PATHS.map(({ path }) => [path.replace(/^.*\./, ''), path] as const),
   ...KEYS_WITHOUT_FLAG.map(([path]) => [path, path] as const),
@@ -130,9 +130,9 @@ const NAMES: readonly (readonly [name: string, path: string])[] = [
 ]
 
 const unknownKey = (path: readonly string[], key: string, value: unknown, branch: Branch): UnknownKey => {
-  const place = [...path, key].join('.')
-  if (key.length > COMPARED_MAX) return { path: place, nearest: undefined }
-  // The first of equally near ones counts: a neighbour.
+  const fullPath = [...path, key].join('.')
+  if (key.length > COMPARED_MAX) return { path: fullPath, nearest: undefined }
+  // The first of equally near names wins, so keys of the same map come first.
   const keys = [...branch.keys()].filter((name) => !isRemovedFlag(name))
   const neighbours = keys.map((name) => [name, [...path, name].join('.')] as const)
   const names = new Map([...NAMES, ...neighbours])
@@ -141,10 +141,10 @@ const unknownKey = (path: readonly string[], key: string, value: unknown, branch
     // A part of a name is enough where there are few.
     (path.length > 0 && key.length > 3 ? keys.find((name) => name.includes(key)) : undefined)
   const owner = value instanceof Map ? ownerOf(value) : undefined
-  return { path: place, nearest: near === undefined ? owner : names.get(near) }
+  return { path: fullPath, nearest: near === undefined ? owner : names.get(near) }
 }
 
-/** The map that has keys of `value`. */
+/** Returns the name of the map that has keys of `value`. */
 const ownerOf = (value: ReadonlyMap<unknown, unknown>): string | undefined =>
   [...SCHEMA].find(([, known]) => known instanceof Map && [...value.keys()].some((key) => known.has(String(key))))?.[0]
 

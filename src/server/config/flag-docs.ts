@@ -1,6 +1,6 @@
 // Generates the section of docs/reference/compatibility.md about the flags.
 
-import type { Effect, Row } from './flag-row.js'
+import type { Effect, FlagRow } from './flag-row.js'
 import { GATE_SPECS } from './feature-gates.js'
 import { FLAG_GROUPS } from './flag-table.js'
 
@@ -24,7 +24,7 @@ export const flagDocs = (): string => {
   return text
 }
 
-const initialOf = (row: Row): string => (row.initial === '' ? '' : `\`${row.initial}\``)
+const initialOf = (row: FlagRow): string => (row.initial === '' ? '' : `\`${row.initial}\``)
 
 const stateOf = (effect: Effect): string => {
   switch (effect.state) {

@@ -44,14 +44,14 @@ export type Kind = keyof KindValues
 /** Replacement of a deprecated flag. */
 export type Successor = { readonly flag: string } | { readonly gate: string }
 
-export interface Row<K extends Kind = Kind> {
+export interface FlagRow<K extends Kind = Kind> {
   readonly kind: K
   /** Default in the flag's own syntax, which `-h` shows; empty if the value needs no text. */
   readonly initial: string
   readonly effect: Effect
   /** One sentence for `-h` and for the documentation. */
   readonly help: string
-  /** Key in the configuration file, `map.key` or `map.map.key` for nested ones; undefined: the same as the flag; null: none. */
+  /** Key in the configuration file, with dots if it is nested; undefined for the flag's name, null for no key. */
   readonly fileKey: string | null | undefined
   readonly choices: readonly string[] | undefined
   readonly successor: Successor | undefined
@@ -73,7 +73,7 @@ export const row = <K extends Kind>(
   effect: Effect,
   help: string,
   options: RowOptions = {},
-): Row<K> => ({
+): FlagRow<K> => ({
   kind,
   initial,
   effect,

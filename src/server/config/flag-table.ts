@@ -1,6 +1,6 @@
 // Single table of all flags, from which parsing, environment, configuration file, help and documentation are derived.
 
-import type { KindValues, Row } from './flag-row.js'
+import type { KindValues, FlagRow } from './flag-row.js'
 import { clusteringFlags } from './flags-clustering.js'
 import { deprecatedFlags } from './flags-deprecated.js'
 import { memberFlags } from './flags-member.js'
@@ -42,7 +42,7 @@ export interface FlagGroup {
   readonly title: string
   /** Whether `-h` lists it. */
   readonly shown: boolean
-  readonly flags: Readonly<Record<string, Row>>
+  readonly flags: Readonly<Record<string, FlagRow>>
 }
 
 /** Groups in the order of `-h`. */
@@ -67,7 +67,7 @@ export const FLAG_NAMES = Object.keys(table) as readonly FlagName[]
 
 export const isFlagName = (name: string): name is FlagName => Object.hasOwn(table, name)
 
-export const rowOf = (name: FlagName): Row => table[name]
+export const rowOf = (name: FlagName): FlagRow => table[name]
 
 /** `ETCD_` and the name in capitals. */
 export const variableOf = (name: FlagName): string => `ETCD_${name.toUpperCase().replaceAll('-', '_')}`

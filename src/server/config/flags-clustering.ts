@@ -9,7 +9,7 @@ export const clusteringFlags = {
     'urls',
     'http://localhost:2380',
     WORKS,
-    'Peer URLs of this member to tell the others.',
+    'Peer URLs that this member advertises to the others.',
   ),
   'initial-cluster': row(
     'string',
@@ -21,7 +21,7 @@ export const clusteringFlags = {
     'choice',
     'new',
     WORKS,
-    'Whether the cluster is new or this member joins an existing one; auto finds out, and join is auto without bootstrap (docs/operating/autopilot.md).',
+    'Whether the cluster is new or this member joins an existing one; auto detects which, and join is like auto but never bootstraps a cluster (docs/operating/autopilot.md).',
     {
       choices: ['new', 'existing', 'auto', 'join'],
     },
@@ -30,72 +30,72 @@ export const clusteringFlags = {
     'string',
     'etcd-cluster',
     WORKS,
-    'Text that makes the ids of clusters with equal URLs differ.',
+    'Token that gives clusters with the same URLs different IDs.',
   ),
-  'advertise-client-urls': row('urls', 'http://localhost:2379', WORKS, 'Client URLs of this member to tell clients.'),
-  'discovery-endpoints': row('set', '', WORKS, 'Endpoints of the cluster that serves as registry.', {
+  'advertise-client-urls': row('urls', 'http://localhost:2379', WORKS, 'Client URLs that this member advertises.'),
+  'discovery-endpoints': row('set', '', WORKS, 'Endpoints of the cluster that serves as the discovery service.', {
     fileKey: 'discovery-config.client.endpoints',
   }),
-  'discovery-token': row('string', '', WORKS, 'Token of the new cluster in the registry.', {
+  'discovery-token': row('string', '', WORKS, 'Token of the new cluster in the discovery service.', {
     fileKey: 'discovery-config.token',
   }),
-  'discovery-dial-timeout': row('duration', '2s', WORKS, 'Limit for connecting to the registry.', {
+  'discovery-dial-timeout': row('duration', '2s', WORKS, 'Timeout for connecting to the discovery service.', {
     fileKey: 'discovery-config.client.dial-timeout',
   }),
-  'discovery-request-timeout': row('duration', '5s', WORKS, 'Limit of a request to the registry.', {
+  'discovery-request-timeout': row('duration', '5s', WORKS, 'Timeout of a request to the discovery service.', {
     fileKey: 'discovery-config.client.request-timeout',
   }),
-  'discovery-keepalive-time': row('duration', '2s', WORKS, 'Interval of pings to the registry.', {
+  'discovery-keepalive-time': row('duration', '2s', WORKS, 'Interval of pings to the discovery service.', {
     fileKey: 'discovery-config.client.keepalive-time',
   }),
-  'discovery-keepalive-timeout': row('duration', '6s', WORKS, 'Wait for the answer to such a ping.', {
+  'discovery-keepalive-timeout': row('duration', '6s', WORKS, 'Timeout of a ping to the discovery service.', {
     fileKey: 'discovery-config.client.keepalive-timeout',
   }),
-  'discovery-insecure-transport': row('bool', 'true', WORKS, 'Do not use TLS to the registry.', {
+  'discovery-insecure-transport': row('bool', 'true', WORKS, 'Do not use TLS to the discovery service.', {
     fileKey: 'discovery-config.client.secure.insecure-transport',
   }),
-  'discovery-insecure-skip-tls-verify': row('bool', 'false', WORKS, "Accept any certificate of the registry's.", {
-    fileKey: 'discovery-config.client.secure.insecure-skip-tls-verify',
-  }),
-  'discovery-cert': row('string', '', WORKS, 'Client certificate for the registry.', {
+  'discovery-insecure-skip-tls-verify': row(
+    'bool',
+    'false',
+    WORKS,
+    'Do not verify the certificate of the discovery service.',
+    {
+      fileKey: 'discovery-config.client.secure.insecure-skip-tls-verify',
+    },
+  ),
+  'discovery-cert': row('string', '', WORKS, 'Client certificate for the discovery service.', {
     fileKey: 'discovery-config.client.secure.cert',
   }),
-  'discovery-key': row('string', '', WORKS, 'Key of that certificate.', {
+  'discovery-key': row('string', '', WORKS, 'Key of --discovery-cert.', {
     fileKey: 'discovery-config.client.secure.key',
   }),
-  'discovery-cacert': row('string', '', WORKS, 'Authorities that the registry is verified with.', {
+  'discovery-cacert': row('string', '', WORKS, 'CA bundle that verifies the discovery service.', {
     fileKey: 'discovery-config.client.secure.cacert',
   }),
-  'discovery-user': row('string', '', WORKS, 'User[:password] for the registry.', {
+  'discovery-user': row('string', '', WORKS, 'User[:password] for the discovery service.', {
     fileKey: 'discovery-config.client.auth.username',
   }),
-  'discovery-password': row('string', '', WORKS, 'Password for the registry.', {
+  'discovery-password': row('string', '', WORKS, 'Password for the discovery service.', {
     fileKey: 'discovery-config.client.auth.password',
   }),
   'discovery-srv': row('string', '', WORKS, 'DNS domain whose SRV records name the members.'),
   'discovery-srv-name': row('string', '', WORKS, 'Suffix of the SRV service name.'),
-  'discovery-fallback': row(
-    'choice',
-    'exit',
-    inert('a failed discovery always exits'),
-    'Set the action if discovery fails.',
-    {
-      choices: ['exit', 'proxy'],
-    },
-  ),
-  'strict-reconfig-check': row('bool', 'true', WORKS, 'Refuse member changes that would lose the quorum.'),
+  'discovery-fallback': row('choice', 'exit', inert('a failed discovery always exits'), 'Action if discovery fails.', {
+    choices: ['exit', 'proxy'],
+  }),
+  'strict-reconfig-check': row('bool', 'true', WORKS, 'Refuse membership changes that would lose the quorum.'),
   'pre-vote': row(
     'bool',
     'true',
     WORKS,
-    'Ask for votes before starting an election, so that a returning member disturbs nobody.',
+    'Ask for votes before starting an election, so that a rejoining member does not disrupt the cluster.',
   ),
-  'auto-compaction-retention': row('string', '0', WORKS, 'How much history automatic compaction keeps; 0 is off.'),
+  'auto-compaction-retention': row('string', '0', WORKS, 'How much history automatic compaction keeps; 0 disables it.'),
   'auto-compaction-mode': row(
     'string',
     'periodic',
     WORKS,
-    'Whether that is a time (periodic, hours without unit) or a number of revisions (revision).',
+    'Whether --auto-compaction-retention is a duration (periodic; hours if it has no unit) or a number of revisions (revision).',
   ),
   'v2-deprecation': row(
     'choices',
@@ -106,5 +106,5 @@ export const clusteringFlags = {
       choices: V2_STAGES,
     },
   ),
-  'max-learners': row('int', '1', WORKS, 'Most learners in the cluster.'),
+  'max-learners': row('int', '1', WORKS, 'Maximum number of learners in the cluster.'),
 } as const

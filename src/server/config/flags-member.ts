@@ -31,14 +31,19 @@ export const memberFlags = {
     'uint',
     '100',
     WORKS,
-    'Heartbeat of the leader and length of a raft tick, in milliseconds.',
+    "Interval of the leader's heartbeats, and length of a raft tick, in milliseconds.",
   ),
-  'election-timeout': row('uint', '1000', WORKS, 'Silence of the leader that starts an election, in milliseconds.'),
+  'election-timeout': row(
+    'uint',
+    '1000',
+    WORKS,
+    'Time without a heartbeat after which a follower starts an election, in milliseconds.',
+  ),
   'initial-election-tick-advance': row(
     'bool',
     'true',
     WORKS,
-    'Shorten the wait for the first election after a start; a member alone never waits.',
+    'Shorten the wait for the first election after a start; a single member never waits.',
   ),
   'listen-peer-urls': row('urls', 'http://localhost:2380', WORKS, 'URLs to listen on for other members.'),
   'listen-client-urls': row(
@@ -51,7 +56,7 @@ export const memberFlags = {
     'urls',
     '',
     WORKS,
-    'URLs to listen on for HTTP alone; --listen-client-urls then serve gRPC alone.',
+    'URLs to listen on for HTTP only; --listen-client-urls then serve only gRPC.',
   ),
   'max-snapshots': row('uint', '5', WORKS, 'Snapshot files to keep; 0 keeps all.'),
   'max-wals': row('uint', '5', WORKS, 'Write-ahead log files to keep; 0 keeps all.'),
@@ -73,34 +78,34 @@ export const memberFlags = {
     WORKS,
     'Longest time between two commits of the store; 0 means 2s (etcd: 100ms).',
   ),
-  'backend-batch-limit': row('int', '0', WORKS, 'Operations that start a commit of the store at once; 0 means 10000.'),
-  'max-txn-ops': row('uint', '128', WORKS, 'Most operations in a transaction.'),
-  'max-request-bytes': row('uint', '1572864', WORKS, 'Largest request of a client, in bytes.'),
+  'backend-batch-limit': row(
+    'int',
+    '0',
+    WORKS,
+    'Number of operations that triggers a commit of the store; 0 means 10000.',
+  ),
+  'max-txn-ops': row('uint', '128', WORKS, 'Maximum number of operations in a transaction.'),
+  'max-request-bytes': row('uint', '1572864', WORKS, 'Maximum size of a client request, in bytes.'),
   'max-concurrent-streams': row(
     'uint32',
     '4294967295',
     WORKS,
-    'Most streams that a client may have open at once on a connection.',
+    'Maximum number of concurrent streams on a client connection.',
   ),
   'enable-grpc-gateway': row('bool', 'true', WORKS, 'Serve the JSON form of the API under /v3/.'),
   'grpc-keepalive-min-time': row('duration', '5s', WORKS, 'Shortest allowed interval between two pings of a client.'),
-  'grpc-keepalive-interval': row('duration', '2h', WORKS, 'Silence of a client after which the server pings it.'),
-  'grpc-keepalive-timeout': row(
-    'duration',
-    '20s',
-    WORKS,
-    'Wait for the answer to a ping before the connection is closed.',
-  ),
+  'grpc-keepalive-interval': row('duration', '2h', WORKS, 'Idle time after which the server pings a client.'),
+  'grpc-keepalive-timeout': row('duration', '20s', WORKS, 'Timeout of a ping, after which the connection is closed.'),
   'socket-reuse-port': row('bool', 'false', limited(REUSE_PORT_NEEDS), 'Set SO_REUSEPORT on listeners.', {
     fileKey: 'socket-options.reuse-port',
   }),
   'socket-reuse-address': row('bool', 'false', inert('SO_REUSEADDR is always set'), 'Set SO_REUSEADDR on listeners.', {
     fileKey: 'socket-options.reuse-address',
   }),
-  'raft-read-timeout': row('duration', '5s', WORKS, 'Limit of one read from a peer connection.', {
+  'raft-read-timeout': row('duration', '5s', WORKS, 'Timeout of one read from a peer connection.', {
     fileKey: null,
   }),
-  'raft-write-timeout': row('duration', '5s', WORKS, 'Limit of one write to a peer connection.', {
+  'raft-write-timeout': row('duration', '5s', WORKS, 'Timeout of one write to a peer connection.', {
     fileKey: null,
   }),
   'memory-mlock': row(
@@ -113,6 +118,6 @@ export const memberFlags = {
     'uint',
     '0',
     inert('the store needs no defragmentation'),
-    'Defragment at start if at least this many megabytes would be freed; 0 is off.',
+    'Defragment at start if at least this many megabytes would be freed; 0 disables it.',
   ),
 } as const

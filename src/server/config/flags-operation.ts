@@ -11,16 +11,21 @@ export const monitoringFlags = {
     inert('Node.js has its own profiler (--cpu-prof, --inspect)'),
     'Serve profiles under /debug/pprof/.',
   ),
-  metrics: row('string', 'basic', WORKS, 'How much is measured: basic, or extensive with histograms of gRPC latency.'),
+  metrics: row(
+    'string',
+    'basic',
+    WORKS,
+    'Level of detail of the metrics: basic, or extensive with histograms of gRPC latency.',
+  ),
   'enable-ui': row('bool', 'false', WORKS, 'Serve a status page for browsers under /ui; etcd has none.'),
-  'listen-metrics-urls': row('urls', '', WORKS, 'More URLs to serve /metrics, /health, /livez and /readyz on.'),
+  'listen-metrics-urls': row('urls', '', WORKS, 'Additional URLs to serve /metrics, /health, /livez and /readyz on.'),
 } as const
 
 export const loggingFlags = {
   logger: row('string', 'zap', WORKS, "Kind of log lines; only 'zap' (structured) exists."),
   'log-outputs': row('set', 'default', WORKS, 'Where log lines go: default (stderr), stderr, stdout or files.'),
-  'log-level': row('string', 'info', WORKS, 'Least level written: debug, info, warn, error, panic or fatal.'),
-  'log-format': row('string', 'json', WORKS, 'Form of log lines: json or console.'),
+  'log-level': row('string', 'info', WORKS, 'Minimum log level: debug, info, warn, error, panic or fatal.'),
+  'log-format': row('string', 'json', WORKS, 'Format of log lines: json or console.'),
   'enable-log-rotation': row('bool', 'false', WORKS, 'Rotate the log file; needs a single file in --log-outputs.'),
   'log-rotation-config-json': row(
     'string',
@@ -35,7 +40,7 @@ export const tracingFlags = {
   'distributed-tracing-address': row('string', 'localhost:4317', WORKS, 'Address of the collector.'),
   'distributed-tracing-service-name': row('string', 'etcd', WORKS, 'Name of the service in traces.'),
   'distributed-tracing-instance-id': row('string', '', WORKS, 'Name of this member in traces.'),
-  'distributed-tracing-sampling-rate': row('int', '0', WORKS, 'Traces kept of a million.'),
+  'distributed-tracing-sampling-rate': row('int', '0', WORKS, 'Number of traces to sample per million.'),
 } as const
 
 export const featureFlags = {
@@ -43,19 +48,19 @@ export const featureFlags = {
     'gates',
     '',
     limited('see the table of feature gates'),
-    'Features to switch on or off: Name=true,Name=false.',
+    'Features to enable or disable: Name=true,Name=false.',
   ),
   'corrupt-check-time': row(
     'duration',
     '0s',
     WORKS,
-    'Interval in which the leader compares data with followers; 0 is off.',
+    'Interval at which the leader compares data with followers; 0 disables it.',
   ),
   'compact-hash-check-time': row(
     'duration',
     '1m',
     WORKS,
-    'Interval in which the leader compares hashes of compactions.',
+    'Interval at which the leader compares hashes of compactions.',
   ),
   'compaction-batch-limit': row(
     'int',
@@ -68,25 +73,30 @@ export const featureFlags = {
     'duration',
     '0s',
     WORKS,
-    'Interval of progress notices to idle watchers; 0 means 10m.',
+    'Interval of progress notifications to idle watchers; 0 means 10m.',
   ),
   'downgrade-check-time': row(
     'duration',
     '5s',
     WORKS,
-    'Interval in which the leader looks whether a downgrade is done; 0 is off.',
+    'Interval at which the leader checks whether a downgrade is complete; 0 disables it.',
   ),
-  'warning-apply-duration': row('duration', '100ms', WORKS, 'Applying a request for longer than this is logged.'),
+  'warning-apply-duration': row(
+    'duration',
+    '100ms',
+    WORKS,
+    'Log a warning if applying a request takes longer than this.',
+  ),
   'warning-unary-request-duration': row(
     'duration',
     '300ms',
     WORKS,
-    'Answering a request for longer than this is logged.',
+    'Log a warning if a unary request takes longer than this.',
   ),
 } as const
 
 export const unsafeFlags = {
-  'force-new-cluster': row('bool', 'false', WORKS, 'Make a cluster of this member alone out of its old data.'),
+  'force-new-cluster': row('bool', 'false', WORKS, 'Create a new cluster of only this member from its existing data.'),
   'unsafe-no-fsync': row('bool', 'false', WORKS, 'Do not sync files: a crash of the machine loses acknowledged data.'),
 } as const
 
@@ -95,7 +105,7 @@ export const commandFlags = {
     'string',
     '',
     WORKS,
-    'Configuration file (YAML); with it other flags and the environment do not count.',
+    'Configuration file (YAML); with it, other flags and the environment are ignored.',
     {
       fileKey: null,
     },

@@ -21,12 +21,7 @@ export const quorateFlags = {
     WORKS,
     'Audit reads and writes only of keys with one of these prefixes; %XX stands for a byte.',
   ),
-  'quorate-audit-read-percent': row(
-    'uint',
-    '100',
-    WORKS,
-    'Share of the reads that the audit log gets, chosen at random.',
-  ),
+  'quorate-audit-read-percent': row('uint', '100', WORKS, 'Percentage of reads to audit, sampled at random.'),
   'quorate-audit-rotation': row(
     'string',
     '{"maxsize": 100, "maxbackups": 10}',
@@ -43,25 +38,25 @@ export const quorateFlags = {
     'uint',
     '0',
     WORKS,
-    'With --initial-cluster-state=auto: number of members that begin the cluster, the first ones of the list; 0 is all.',
+    'With --initial-cluster-state=auto: number of initial members, the first ones of the list; 0 means all.',
   ),
   'quorate-self-healing': row(
     'bool',
     'true',
     WORKS,
-    'Rebuild this member from the others when its data is damaged or differs from theirs.',
+    'Rebuild this member from the others when its data is corrupt or differs from theirs.',
   ),
   'quorate-remove-after': row(
     'duration',
     '0s',
     WORKS,
-    'Remove a member that was away for so long, if at least three healthy voters remain. 0 disables it.',
+    'Remove a member that has been unreachable for this long, if at least three healthy voters remain. 0 disables it.',
   ),
   'quorate-learner-reads': row(
     'bool',
     'false',
     WORKS,
-    'Serve reads and watches as a learner; with --initial-cluster-state=auto, join as one and never ask for a vote.',
+    'Serve reads and watches as a learner; with --initial-cluster-state=auto, join as one and never become a voter.',
   ),
   'quorate-learner-max-lag': row(
     'duration',
@@ -73,7 +68,7 @@ export const quorateFlags = {
     'string',
     '',
     WORKS,
-    'Archive of quorate backup, a directory or s3://bucket/prefix: a new cluster begins with its newest state.',
+    'Archive of quorate backup, a directory or s3://bucket/prefix: a new cluster bootstraps from its newest state.',
   ),
   'quorate-restore-max-age': row(
     'duration',
@@ -91,7 +86,7 @@ export const quorateFlags = {
     'string',
     '',
     WORKS,
-    'Encrypt the data directory with the keys in this file, which is read again when it changes.',
+    'Encrypt the data directory with the keys in this file, which is reloaded when it changes.',
   ),
   'quorate-etcd-database': row(
     'string',
@@ -103,7 +98,7 @@ export const quorateFlags = {
     'bool',
     'false',
     WORKS,
-    'End the alarm NOSPACE once the live data takes less than four fifths of the quota again.',
+    'Disarm the NOSPACE alarm once the live data takes less than four fifths of the quota again.',
   ),
   'quorate-memory-limit': row(
     'size',
@@ -115,6 +110,6 @@ export const quorateFlags = {
     'string',
     '',
     WORKS,
-    'Create the user root with the password in this file and switch authentication on, if the cluster never had a user.',
+    'Create the user root with the password in this file and enable authentication, if the cluster never had a user.',
   ),
 } as const

@@ -8,7 +8,7 @@ export const failed = (error: string): { readonly ok: false; readonly error: str
 const TRUE = new Set(['1', 't', 'T', 'TRUE', 'true', 'True'])
 const FALSE = new Set(['0', 'f', 'F', 'FALSE', 'false', 'False'])
 
-/** undefined when the text is none of Go's boolean words. */
+/** Returns undefined if the text is not one of Go's boolean words. */
 export const parseBoolean = (text: string): boolean | undefined =>
   TRUE.has(text) ? true : FALSE.has(text) ? false : undefined
 

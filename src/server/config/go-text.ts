@@ -1,4 +1,4 @@
-// Text forms of Go that error messages of the reference contain and that operators' tools compare.
+// Go's text formats, which occur in etcd's error messages and which operators' tools compare.
 
 import { quote } from '../../base/index.js'
 

@@ -1,42 +1,49 @@
 // Texts of -h and --version.
 
+import { BUILD } from '../../base/index.js'
 import { FLAG_GROUPS } from './flag-table.js'
 
 /** Version that the server reports to clients, tools and other members. */
 export const SERVER_VERSION = '3.7.1'
 
+/** quorate's own version, in `--version` and `quorate version`. */
+export const BUILD_LINES = `quorate Version: ${BUILD.version}\nquorate Commit: ${BUILD.commit}\n`
+
 const COMMANDS = `  etcd audit
     Search the audit log.
 
   etcd backup
-    Back up a cluster continuously, and restore any moment.
+    Back up a cluster continuously, and restore it to any point in time.
 
   etcd decrypt
-    Make a plain copy of an encrypted snapshot, or of files that a member kept.
+    Decrypt a full snapshot of an archive, or files that an encrypted member set aside.
 
   etcd gateway
-    Pass connections on to the members of a cluster.
+    Forward TCP connections to the members of a cluster.
 
   etcd grpc-proxy
     Serve the API in front of a cluster, with shared watches and cached reads.
 
   etcd health
-    Ask a member whether it serves.
+    Check whether members serve clients.
 
   etcd leave
-    End the membership of a member.
+    Remove a member from its cluster gracefully.
 
   etcd snapshot
     Save, check and restore snapshots.
 
   etcd status
-    Show the members of a cluster, and what they do by themselves.
+    Show the members of a cluster, their health and their automatic actions.
 
   etcd verify
-    Check a data directory that no server uses.
+    Check the data directory of a stopped member.
+
+  etcd version
+    Print the version and the commit of quorate.
 `
 
-/** Printed to standard error by -h and after every syntax error. */
+/** Text that -h and syntax errors print to standard error. */
 export const usage = (): string => `Usage:
 
   etcd [flags]
@@ -48,8 +55,11 @@ export const usage = (): string => `Usage:
   etcd -h | --help
     Print this text and the list of flags.
 
+  etcd help <command>
+    Print the help of a command.
+
   etcd --config-file
-    Path of a configuration file. With it, other flags and the environment do not count.
+    Path of a configuration file. With it, other flags and the environment are ignored.
 
 ${COMMANDS}
 `
@@ -63,19 +73,20 @@ export const flagHelp = (): string => {
     for (const [name, { initial, help }] of Object.entries(flags)) text += `  --${name} '${initial}'\n    ${help}\n`
     text += '\n'
   }
-  text += 'The unsafe flags break promises of the server: use them for recovery and tests only.\n\n'
-  // Again: on a terminal the list of flags has pushed them out of sight.
+  text += "The unsafe flags break the server's guarantees: use them for recovery and tests only.\n\n"
+  // The commands are repeated, because the flags have pushed the first list off the screen.
   return `${text}Commands (each has --help; "quorate" is another name of "etcd"):\n\n${COMMANDS}\n`
 }
 
 export interface RuntimeNames {
-  /** For example `v20.20.2`. */
+  /** Version of Node.js, such as `v20.20.2`. */
   readonly nodeVersion: string
   /** Go's names: `linux`, `amd64`. */
   readonly os: string
   readonly arch: string
 }
 
-/** Has four lines. Tools parse the first one, so the labels are etcd's, regardless of the runtime. */
+/** Tools parse the first four lines, so their labels are etcd's, regardless of the runtime. */
 export const versionText = ({ nodeVersion, os, arch }: RuntimeNames): string =>
-  `etcd Version: ${SERVER_VERSION}\nGit SHA: quorate\nGo Version: node ${nodeVersion}\nGo OS/Arch: ${os}/${arch}\n`
+  `etcd Version: ${SERVER_VERSION}\nGit SHA: quorate\nGo Version: node ${nodeVersion}\nGo OS/Arch: ${os}/${arch}\n` +
+  BUILD_LINES

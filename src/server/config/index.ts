@@ -16,7 +16,8 @@ export {
   urlInequality,
 } from './new-cluster.js'
 export { MEMORY_BYTES_MIN } from './memory-limit.js'
-export { SERVER_VERSION } from './help.js'
+export { BUILD_LINES, SERVER_VERSION } from './help.js'
+export { suggestionFor } from './suggestion.js'
 export { type Platform, UNKNOWN_PLATFORM, loadConfig } from './load-config.js'
 export type { ConfigOutcome, ExitOutcome, LogLine, RunOutcome } from './outcome.js'
 export type {

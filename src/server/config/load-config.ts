@@ -93,7 +93,7 @@ class Loading {
   }
 
   readFile(path: string, readFile: ReadFile): ExitOutcome | undefined {
-    // With a file, only the syntax of the command line counts.
+    // With a file, only the syntax of the command line is checked.
     this.#settings = new Settings()
     const settings = this.#settings
     const ended = applyConfigFile(path, readFile, settings, this.#lines)
@@ -118,7 +118,7 @@ class Loading {
     const settings = this.#settings
     const lines = this.#lines
     const logging = this.#logging!
-    this.#sayRunning()
+    this.#logRunning()
     fillDefaultCluster(settings, platform.defaultHost(), lines)
     const start = this.#startValues(platform)
     if ('problem' in start) return this.#end(line('fatal', start.problem, start.fields))
@@ -134,13 +134,13 @@ class Loading {
 
   /** Exits with code 1 and the log line with the error of the flags. */
   refuse(error: string): ExitOutcome {
-    this.#sayRunning()
+    this.#logRunning()
     this.#lines.push(line('warn', 'failed to verify flags', { error }))
     if (error === UNSET_ADVERTISE) this.#lines.push(line('warn', 'advertise client URLs are not set', { error }))
     return exit(1, { earlyLines: this.#early, logging: this.#logging, lines: this.#lines })
   }
 
-  #sayRunning(): void {
+  #logRunning(): void {
     this.#lines.push(line('info', 'Running: ', { args: ['etcd', ...this.#argv] }))
   }
 

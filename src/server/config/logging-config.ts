@@ -38,7 +38,7 @@ export const loggingConfig = (settings: Settings): LoggingConfig | { readonly er
     if (!rotated.ok) return rotated
     rotation = rotated.value
   }
-  const eventHistory = targets.includes('systemd/journal')
+  const usesJournald = targets.includes('systemd/journal')
   const word = settings.get('log-level')
   const level = LEVELS.get(word.toLowerCase())
   if (level === undefined) return exit(2, { stderr: `panic: unrecognized level: ${quote(word)}\n` })
@@ -47,7 +47,7 @@ export const loggingConfig = (settings: Settings): LoggingConfig | { readonly er
     return { error: `unknown log format: ${format}, supported values json, console` }
   }
   // journald needs a type of socket that Node.js does not support. Under systemd, standard error reaches it too.
-  if (eventHistory) return { error: "can't find journal (not supported; under systemd log to stderr)" }
+  if (usesJournald) return { error: "can't find journal (not supported; under systemd log to stderr)" }
   if (targets.includes('')) return { error: 'open sink "": open : no such file or directory' }
   const outputs = targets.includes('/dev/null')
     ? []

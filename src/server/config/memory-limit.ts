@@ -27,6 +27,6 @@ export function memoryRule(settings: Settings): string | undefined {
   return `${given} (${bytes} bytes), but Node.js and the smallest buffers need ${MEMORY_BYTES_MIN / 2 ** 20}MiB`
 }
 
-/** For settings that passed `memoryRule`. Undefined without a limit. */
+/** Returns the limit, or undefined without one. `settings` must have passed `memoryRule`. */
 export const memoryLimitBytes = (settings: Settings): number | undefined =>
   parseSize(settings.get('quorate-memory-limit')) || undefined

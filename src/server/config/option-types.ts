@@ -1,7 +1,7 @@
 // Generates the interface `FlagOptions`, which offers the flags as options of a program, with their help texts.
 
 import { unknownOption } from '../../base/index.js'
-import type { Row } from './flag-row.js'
+import type { FlagRow } from './flag-row.js'
 import { FLAG_GROUPS, type FlagName, isFlagName, rowOf } from './flag-table.js'
 
 /** Groups with a replacement in the API, or that only make sense for a separate process. */
@@ -30,7 +30,7 @@ ${fields.join('')}}
 `
 }
 
-const typeOf = ({ kind, choices }: Row): string => {
+const typeOf = ({ kind, choices }: FlagRow): string => {
   switch (kind) {
     case 'bool':
       return 'boolean'
@@ -64,10 +64,10 @@ export const argumentsOf = (options: Readonly<Record<string, unknown>>, others: 
     const flag = OPTIONS.get(name)
     if (flag === undefined) throw unknownOption(name, [...OPTIONS.keys(), ...others])
     if (value === undefined) return []
-    return [`--${flag}=${textOf(name, rowOf(flag), value)}`]
+    return [`--${flag}=${argumentValue(name, rowOf(flag), value)}`]
   })
 
-const textOf = (name: string, { kind }: Row, value: unknown): string => {
+const argumentValue = (name: string, { kind }: FlagRow, value: unknown): string => {
   if (kind === 'gates' && typeof value === 'object' && value !== null)
     return Object.entries(value)
       .map(([gate, isOn]) => `${gate}=${isOn}`)

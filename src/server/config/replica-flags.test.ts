@@ -14,7 +14,7 @@ t.test('reads the flags of a read replica', async (t) => {
   t.ok(read(...AUTO, BOTH, '--quorate-expect=1'))
 })
 
-t.test('refuses a bound that cannot be kept, and a replica that could begin a cluster', async (t) => {
+t.test('refuses a bound that cannot be kept, and a replica that could bootstrap a cluster', async (t) => {
   const cases: [string[], string][] = [
     [['--quorate-learner-max-lag=1s'], `needs ${READS}`],
     [[READS, '--quorate-learner-max-lag=499ms'], 'at least 500ms'],

@@ -11,7 +11,7 @@ export type AuthTokenConfig =
   | { readonly kind: 'simple' }
   | {
       readonly kind: 'jwt'
-      /** As given; checked when the tokens are set up, after the files were read. */
+      /** Signing method as given; checked when the tokens are set up, after the files were read. */
       readonly signMethod: string
       /** Paths; empty if not given. */
       readonly publicKeyFile: string
@@ -24,7 +24,7 @@ export interface AuditConfig {
     | { readonly file: string; readonly rotation: LogRotation }
     | { readonly socket: { readonly path: string } | { readonly host: string; readonly port: number } }
   readonly kinds: readonly string[]
-  /** Empty for all keys. */
+  /** Prefixes of the audited keys; empty for all keys. */
   readonly prefixes: readonly Key[]
   readonly readPercent: number
   readonly bufferBytes: number
@@ -39,7 +39,7 @@ export interface TlsFiles {
   readonly clientKeyFile: string
   readonly trustedCaFile: string
   readonly crlFile: string
-  /** Client certificates are required, explicitly or because a file of authorities is given. */
+  /** Client certificates are required, explicitly or because a CA file is given. */
   readonly clientCertRequired: boolean
   /** `--client-cert-auth`: the common name of the certificate is the user. */
   readonly clientCertAuth: boolean
@@ -70,12 +70,12 @@ export interface DiscoveryConfig {
   /** Domain of the SRV records that describe the members. */
   readonly srvDomain: string
   readonly srvName: string
-  /** Endpoints of the cluster that serves as registry, in which the token identifies the new cluster. */
+  /** Endpoints of the cluster that serves as the discovery service, in which the token identifies the new cluster. */
   readonly endpoints: readonly string[]
   readonly token: string
   readonly dialTimeoutMs: number
   readonly requestTimeoutMs: number
-  /** 0 sends no pings. */
+  /** Interval of pings; 0 sends none. */
   readonly keepaliveTimeMs: number
   readonly keepaliveTimeoutMs: number
   readonly insecureTransport: boolean
@@ -89,9 +89,9 @@ export interface DiscoveryConfig {
 
 export interface LogRotation {
   readonly maxSizeBytes: number
-  /** 0 for no limit. */
+  /** Age at which rotated files are removed; 0 for no limit. */
   readonly maxAgeDays: number
-  /** 0 for no limit. */
+  /** Number of rotated files to keep; 0 for no limit. */
   readonly maxBackups: number
   /** Uses local time instead of UTC in the names of rotated files. */
   readonly localTime: boolean
@@ -103,7 +103,7 @@ export interface LoggingConfig {
   readonly format: 'json' | 'console'
   /** `stderr`, `stdout` or paths; empty discards the log. */
   readonly outputs: readonly string[]
-  /** Set only if exactly one of the outputs is a file. */
+  /** Rotation settings, only if exactly one of the outputs is a file. */
   readonly rotation: LogRotation | undefined
 }
 
@@ -112,7 +112,7 @@ export interface TracingConfig {
   /** Target of the collector for gRPC. */
   readonly address: string
   readonly serviceName: string
-  /** Empty for none. */
+  /** Name of this member in traces; empty for none. */
   readonly instanceId: string
   /** Sampling rate of traces that start here. For other traces the client has decided. */
   readonly samplesPerMillion: number
@@ -135,9 +135,9 @@ export interface ServerConfig {
   readonly preVote: boolean
   readonly snapshotCount: number
   readonly snapshotCatchUpEntries: number
-  /** 0 keeps all. */
+  /** Number of snapshot files to keep; 0 keeps all. */
   readonly maxSnapshots: number
-  /** 0 keeps all. */
+  /** Number of WAL files to keep; 0 keeps all. */
   readonly maxWals: number
 
   /** Timeout of a request through consensus: 5 s and two election timeouts. */
@@ -156,20 +156,20 @@ export interface ServerConfig {
   readonly listenClientHttpUrls: readonly ListenUrl[]
   readonly listenMetricsUrls: readonly ListenUrl[]
   readonly advertisePeerUrls: readonly ListenUrl[]
-  /** False when --initial-advertise-peer-urls has its default, or the host's address in its place. */
+  /** Whether --initial-advertise-peer-urls was given, rather than defaulted or derived from the host's address. */
   readonly arePeerUrlsGiven: boolean
   readonly advertiseClientUrls: readonly ListenUrl[]
   readonly socketReusePort: boolean
 
   /**
-   * Peer URLs by member name, as in `--initial-cluster`. With a registry it only has this member; with SRV records it
-   * is empty until they are read.
+   * Peer URLs by member name, as in `--initial-cluster`. With a discovery service it only has this member; with SRV
+   * records it is empty until they are read.
    */
   readonly initialCluster: ReadonlyMap<string, readonly ListenUrl[]>
   readonly initialClusterState: 'new' | 'existing' | 'auto' | 'join'
-  /** Number of members that begin a cluster in the state `auto`; 0: all that are listed. */
+  /** Number of members that bootstrap a cluster in the state `auto`; 0: all that are listed. */
   readonly initialMembersExpected: number
-  /** With a registry, its token. */
+  /** Token of the cluster; with a discovery service, the discovery token. */
   readonly initialClusterToken: string
   readonly discovery: DiscoveryConfig
   readonly forceNewCluster: boolean
@@ -178,9 +178,9 @@ export interface ServerConfig {
   readonly selfHealing: boolean
   /** Time after which the leader removes an absent member; 0: never. */
   readonly removeAfterMs: number
-  /** Undefined unless this member serves reads as a learner. `lagMaxMs` is Infinity without a bound. */
+  /** Settings of a learner that serves reads; undefined for others. `lagMaxMs` is Infinity without a bound. */
   readonly readReplica: { readonly lagMaxMs: number } | undefined
-  /** Directory or URL of the archive that a new cluster begins with; empty for none. */
+  /** Directory or URL of the archive that a new cluster bootstraps from; empty for none. */
   readonly restoreFrom: string
   /** Age above which that archive is not restored; 0 is no limit. */
   readonly restoreMaxAgeMs: number
@@ -190,7 +190,7 @@ export interface ServerConfig {
   readonly encryptionKeys: string
   /** Greatest age of `member/snap/db`; 0: no such file. */
   readonly etcdDatabaseMs: number | 'auto'
-  /** Path; empty for no accounts. */
+  /** File with the password of root; empty leaves authentication alone. */
   readonly rootPasswordFile: string
 
   /** Longest time between two commits of the store. */
@@ -198,13 +198,13 @@ export interface ServerConfig {
   /** Number of operations that start a commit of the store at once, at least 1. */
   readonly backendBatchLimit: number
 
-  /** As given: 0 is the default, a negative value means no limit. */
+  /** Quota as given: 0 is the default, a negative value means no limit. */
   readonly quotaConfiguredBytes: number
   /** Size of the store in bytes beyond which writes are refused; undefined for no limit. */
   readonly quotaBytes: number | undefined
-  /** Ends the NOSPACE alarm once there is room again. */
+  /** Disarms the NOSPACE alarm once there is room again. */
   readonly autoDisarm: boolean
-  /** Undefined: the limit of the process. */
+  /** Memory limit; undefined uses that of the process. */
   readonly memoryLimitBytes: number | undefined
   readonly maxTxnOps: number
   /** Limit of an encoded raft request; the gRPC receive limit is 512 KiB higher. */
@@ -217,15 +217,15 @@ export interface ServerConfig {
   /** Serves a status page under /ui. */
   readonly enableUi: boolean
 
-  /** `['*']` allows all. */
+  /** Allowed origins; `['*']` allows all. */
   readonly corsOrigins: readonly string[]
-  /** `['*']` allows all. */
+  /** Allowed host names; `['*']` allows all. */
   readonly hostWhitelist: readonly string[]
   readonly extensiveMetrics: boolean
   readonly tls: TlsConfig
 
   readonly authToken: AuthTokenConfig
-  /** 4 to 31. */
+  /** Cost of password hashes, 4 to 31. */
   readonly bcryptCost: number
   /** Lifetime of simple tokens after their last use; 0 is the default. */
   readonly authTokenTtlSeconds: number
@@ -237,15 +237,15 @@ export interface ServerConfig {
   readonly watchProgressNotifyMs: number
   readonly warningApplyMs: number
   readonly warningUnaryMs: number
-  /** 0 disables the check. */
+  /** Interval of corruption checks; 0 disables them. */
   readonly corruptCheckMs: number
   readonly compactHashCheckMs: number
-  /** 0 disables the check. */
+  /** Interval of downgrade checks; 0 disables them. */
   readonly downgradeCheckMs: number
 
   readonly gates: readonly FeatureGate[]
   readonly logging: LoggingConfig
-  /** Undefined without an audit log. */
+  /** Settings of the audit log; undefined without one. */
   readonly audit: AuditConfig | undefined
   readonly tracing: TracingConfig
   /** Fields of the line `starting an etcd server` that are derived from flags, in order. */

@@ -2,7 +2,7 @@
 
 import { parseDuration } from './duration.js'
 import { parseGates } from './feature-gates.js'
-import type { Kind, Row } from './flag-row.js'
+import type { Kind, FlagRow } from './flag-row.js'
 import { FLAG_NAMES, type FlagName, type FlagValue, rowOf } from './flag-table.js'
 import { type IntegerType, type Parsed, failed, parsed, parseBoolean, parseInteger } from './go-number.js'
 import { quote, sortedUnique } from './go-text.js'
@@ -66,17 +66,17 @@ export class Settings {
   }
 }
 
-/** True for flags that need no value on the command line. */
-export const isBooleanFlag = (row: Row): boolean => row.kind === 'bool' || row.kind === 'ignored'
+/** Reports whether the flag needs no value on the command line. */
+export const isBooleanFlag = (row: FlagRow): boolean => row.kind === 'bool' || row.kind === 'ignored'
 
-const initialValue = (row: Row): unknown => {
+const initialValue = (row: FlagRow): unknown => {
   const value = parseValue(row, row.initial, undefined)
   return value.ok ? value.value : emptyValue(row.kind)
 }
 
 const emptyValue = (kind: Kind): unknown => (kind === 'urls' || kind === 'set' || kind === 'list' ? [] : undefined)
 
-const parseValue = (row: Row, text: string, current: unknown): Parsed<unknown> => {
+const parseValue = (row: FlagRow, text: string, current: unknown): Parsed<unknown> => {
   switch (row.kind) {
     case 'bool': {
       const value = parseBoolean(text)

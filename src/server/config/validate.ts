@@ -15,7 +15,7 @@ export const UNSET_ADVERTISE = '--advertise-client-urls is required when --liste
 
 const ELECTION_MAX_MS = 50_000
 
-/** A member that restarts must not lose its place. */
+/** A member must not be removed while it restarts. */
 const REMOVE_AFTER_MIN_NS = 10_000 * 1_000_000
 
 /** A replica measures its lag five times a second. */
@@ -89,8 +89,8 @@ const bootstrapRules = (settings: Settings): string | undefined => {
   const restore = restoreRule(settings)
   if (restore !== undefined) return restore
   const endpoints = settings.get('discovery-endpoints')
-  const ways = [settings.get('initial-cluster') !== '', settings.get('discovery-srv') !== '', endpoints.length > 0]
-  if (ways.filter(Boolean).length > 1) {
+  const sources = [settings.get('initial-cluster') !== '', settings.get('discovery-srv') !== '', endpoints.length > 0]
+  if (sources.filter(Boolean).length > 1) {
     return 'multiple discovery or bootstrap flags are set. Choose one of "initial-cluster", "discovery-endpoints" or "discovery-srv"'
   }
   if ((settings.get('discovery-token') !== '') !== endpoints.length > 0) {
@@ -105,7 +105,9 @@ const bootstrapRules = (settings: Settings): string | undefined => {
 const expectationRule = (settings: Settings): string | undefined => {
   const expected = settings.get('quorate-expect')
   if (settings.get('discovery-endpoints').length > 0) {
-    return expected === 0 ? undefined : '--quorate-expect contradicts --discovery-endpoints: the registry has the size'
+    return expected === 0
+      ? undefined
+      : '--quorate-expect contradicts --discovery-endpoints: the discovery service has the size'
   }
   // A part of the records looks like all of them.
   if (settings.get('discovery-srv') !== '') {
@@ -135,7 +137,7 @@ const restoreRule = (settings: Settings): string | undefined => {
   if (state === 'auto' || state === 'join') return undefined
   const cluster = parseCluster(settings.get('initial-cluster'))
   const isFound = settings.get('discovery-srv') !== '' || settings.get('discovery-endpoints').length > 0
-  // Otherwise its founders could begin with different states.
+  // Otherwise the initial members could start from different states.
   return state === 'new' && !isFound && (!cluster.ok || cluster.value.size < 2)
     ? undefined
     : '--quorate-restore-from needs --initial-cluster-state=auto, or a new cluster of one member'
@@ -176,12 +178,14 @@ const replicaRules = (settings: Settings): string | undefined => {
   if (state !== 'auto' && state !== 'join') return undefined
   const needs = `--quorate-learner-reads with --initial-cluster-state=${state} needs`
   if (settings.get('max-learners') < 2) return `${needs} --max-learners of at least 2, the same on all members`
-  // Founders vote. Discovery and the default list could make this member one of them.
+  // Initial members vote. Discovery and the default list could make this member one of them.
   const listed = settings.get('initial-cluster')
   const cluster = parseCluster(listed)
-  const founders = cluster.ok ? [...cluster.value.keys()].slice(0, settings.get('quorate-expect') || undefined) : []
-  const mayFound = listed === '' || listed === DEFAULT_CLUSTER || founders.includes(settings.get('name'))
-  return mayFound ? `${needs} an --initial-cluster that lists the voters, without this member` : undefined
+  const initialMembers = cluster.ok
+    ? [...cluster.value.keys()].slice(0, settings.get('quorate-expect') || undefined)
+    : []
+  const mayBeInitial = listed === '' || listed === DEFAULT_CLUSTER || initialMembers.includes(settings.get('name'))
+  return mayBeInitial ? `${needs} an --initial-cluster that lists the voters, without this member` : undefined
 }
 
 const tracingRule = (settings: Settings): string | undefined => {
