@@ -6,6 +6,7 @@ import { type Key, keyOf, parsePointInTime, quote, unescapeKey } from '../../bas
 import { parseDuration } from '../../server/config/index.js'
 import { fileError } from './common/file-error.js'
 import type { FlagValues } from './common/flags.js'
+import { JSON_FLAG, wantsJson } from './common/format.js'
 import { CommandFailed, Exit, type Subcommand, runGroup } from './common/run.js'
 import type { Command } from './command.js'
 
@@ -13,7 +14,8 @@ const VARIABLE = 'ETCD_QUORATE_AUDIT_OUTPUT'
 
 const show: Subcommand = {
   usage: '[<file> ...] [flags]',
-  summary: `Searches audit logs and their rotated files; without a file, that of ${VARIABLE}`,
+  summary: 'Searches audit logs, including their rotated files',
+  details: `Without a file, it reads the one that ${VARIABLE} names.`,
   flags: [
     {
       name: 'key',
@@ -29,53 +31,54 @@ const show: Subcommand = {
       name: 'since',
       kind: 'string',
       value: '',
-      help: 'first moment, such as 2026-01-31T18:00:00Z, or an age such as 2h',
+      help: 'earliest time, such as 2026-01-31T18:00:00Z, or an age such as 2h',
     },
-    { name: 'until', kind: 'string', value: '', help: 'last moment, in the same forms' },
-    { name: 'write-out', short: 'w', kind: 'string', value: 'simple', help: 'set the output format (json, simple)' },
+    { name: 'until', kind: 'string', value: '', help: 'latest time, in the same forms' },
+    JSON_FLAG,
   ],
   run: async (flags, args) => {
-    const format = flags.text('write-out')
-    if (format !== 'simple' && format !== 'json') throw new CommandFailed('unsupported output format', Exit.badFormat)
+    const isJson = wantsJson(flags)
     const query = queryOf(flags)
     const paths = args.length > 0 ? args : [process.env[VARIABLE] ?? '']
-    if (paths.includes('')) throw wrong(`name the audit file, or set ${VARIABLE}`)
+    if (paths.includes('')) throw badArguments(`name the audit file, or set ${VARIABLE}`)
     const lines = readLogs(paths, {
       isWanted: (line) => matches(line, query),
       onLoss: (text) => void process.stderr.write(`Warning: ${text}\n`),
     })
     async function* texts(): AsyncGenerator<string> {
-      for await (const line of lines) yield `${format === 'json' ? asciiJson(line) : lineText(line, query)}\n`
+      for await (const line of lines) yield `${isJson ? asciiJson(line) : lineText(line, query)}\n`
     }
     try {
       await pipeline(texts, process.stdout, { end: false })
     } catch (error) {
-      // A reader such as `head` may leave early.
+      // A reader such as `head` may exit early.
       if ((error as NodeJS.ErrnoException).code !== 'EPIPE') throw fileError(error, paths.join(', '))
     }
   },
 }
 
-const wrong = (message: string): CommandFailed => new CommandFailed(message, Exit.badArguments)
+const badArguments = (message: string): CommandFailed => new CommandFailed(message, Exit.badArguments)
 
 function queryOf(flags: FlagValues): Query {
   const read = <T>(name: string, parse: (text: string) => T | undefined, form: string): T | undefined => {
     if (!flags.isGiven(name)) return undefined
-    if (flags.texts(name).length > 1) throw wrong(`--${name} may be given once`)
+    if (flags.texts(name).length > 1) throw badArguments(`--${name} may be given once`)
     const text = flags.text(name)
-    if (text === '') throw wrong(`--${name} is empty`)
+    if (text === '') throw badArguments(`--${name} is empty`)
     const value = parse(text)
-    if (value === undefined) throw wrong(`--${name} is ${quote(text)}, but must be ${form}`)
+    if (value === undefined) throw badArguments(`--${name} is ${quote(text)}, but must be ${form}`)
     return value
   }
   const parseKey = flags.isOn('escaped') ? unescapeKey : (text: string): Key => keyOf(Buffer.from(text))
   const [key, prefix] = ['key', 'prefix'].map((name) => read(name, parseKey, 'a key with two hex digits after each %'))
-  const [sinceMs, untilMs] = ['since', 'until'].map((name) => read(name, momentMs, 'a moment with its zone, or an age'))
-  if ((sinceMs ?? -Infinity) > (untilMs ?? Infinity)) throw wrong('--since is after --until')
+  const [sinceMs, untilMs] = ['since', 'until'].map((name) =>
+    read(name, parseTimeOrAge, 'a time with a zone, or an age'),
+  )
+  if ((sinceMs ?? -Infinity) > (untilMs ?? Infinity)) throw badArguments('--since is after --until')
   return { key, prefix, sinceMs, untilMs, user: read('user', String, 'a name'), deleted: flags.isOn('deleted') }
 }
 
-function momentMs(text: string): number | undefined {
+function parseTimeOrAge(text: string): number | undefined {
   const age = parseDuration(text)
   return age.ok ? Date.now() - Math.abs(age.value) / 1e6 : parsePointInTime(text)
 }

@@ -9,11 +9,10 @@ import type { Command } from './command.js'
 
 const command: Subcommand = {
   usage: `<file or directory> <copy> --${KEYS_FLAG.name} {file} [--data-dir {dir}]`,
-  summary:
-    "Makes a plain copy of an archive's full snapshot, or of files that an encrypted member keeps, such as member/etcd",
+  summary: "Decrypts an archive's full snapshot, or files that an encrypted member set aside, such as member/etcd",
   flags: [
     KEYS_FLAG,
-    { name: 'data-dir', kind: 'string', value: '', help: 'data directory of the member that kept the files' },
+    { name: 'data-dir', kind: 'string', value: '', help: 'data directory of the member that set the files aside' },
   ],
   run: async (flags, args) => {
     const [from, to] = args.map((path) => resolve(path))
@@ -26,7 +25,7 @@ const command: Subcommand = {
     const keys = await keysOf(flags)
     const dataDir = flags.text('data-dir')
     const sealer = dataDir === '' ? new Cipher(keys) : await Keyring.read(fs, `${dataDir}/member`, keys)
-    if (sealer === undefined) throw new CommandFailed(`${dataDir}: no data directory of an encrypted member`)
+    if (sealer === undefined) throw new CommandFailed(`${dataDir}: not a data directory of an encrypted member`)
     const count = await unsealFiles(fs, from, to, sealer).catch(async (error: unknown) => {
       await fs.removeTree(to)
       throw error

@@ -28,13 +28,13 @@ t.test('derives the listener from the environment of the server', async (t) => {
   for (const [env, url] of cases) t.equal(ownUrl(env), url, JSON.stringify(env))
 })
 
-interface Answer {
+interface Output {
   readonly code: number
   readonly stdout: string
   readonly stderr: string
 }
 
-const run = async (args: readonly string[], options: HealthOptions = {}): Promise<Answer> => {
+const run = async (args: readonly string[], options: HealthOptions = {}): Promise<Output> => {
   const texts = { stdout: '', stderr: '' }
   const code = await health(args, { env: {}, ...options, print: (text, stream) => (texts[stream] += text) })
   return { code, ...texts }
@@ -62,7 +62,28 @@ t.test('the exit code tells whether the member is healthy', async (t) => {
     stderr: '',
   })
   t.same(await run([`${url}/livez?verbose`]), { code: 1, stdout: '', stderr: '/livez?verbose\n' })
-  t.match(await run([`${url}/stuck`], { timeoutMs: 20 }), { code: 1, stderr: /\/stuck: no answer within 20 ms/ })
+  t.match(await run([`${url}/stuck`, '--command-timeout=20ms']), { code: 1, stderr: /\/stuck: no answer within 20 ms/ })
+})
+
+t.test('takes the endpoints, flags and variables of status', async (t) => {
+  const good = `127.0.0.1:${await listen(t, createServer(member))}`
+  const failing = createServer((_request, response) => response.writeHead(503).end('no leader\n'))
+  const bad = `127.0.0.1:${await listen(t, failing)}`
+  const healthy = { code: 0, stdout: '/readyz\n', stderr: '' }
+  t.same(await run([good]), healthy)
+  t.same(await run(['--endpoints', good, '--user=root', '--dial-timeout=1s', '--command-timeout=0']), healthy)
+  t.same(await run([], { env: { ETCDCTL_ENDPOINTS: good } }), healthy)
+  t.same(await run([`--endpoints=${good},${bad}`]), {
+    code: 1,
+    stdout: `${good}: /readyz\n`,
+    stderr: `${bad}: no leader\n`,
+  })
+  t.same(JSON.parse((await run([`--endpoints=${good},${bad}`, '-w', 'json'])).stdout), [
+    { endpoint: good, health: true },
+    { endpoint: bad, health: false, error: 'no leader' },
+  ])
+  const env = { ETCD_LISTEN_CLIENT_URLS: `http://${good}`, ETCDCTL_ENDPOINTS: bad }
+  for (const args of [[], ['--endpoints=']]) t.same(await run(args, { env }), healthy, 'a server checks only itself')
 })
 
 t.test('checks a member behind a socket file', async (t) => {
@@ -87,10 +108,20 @@ t.test('a port without a listener is a failure with its cause', async (t) => {
 })
 
 t.test('refuses wrong arguments and prints help', async (t) => {
-  for (const args of [['127.0.0.1:2379'], ['ftp://a'], ['http://a', 'http://b'], ['http://'], ['--live']]) {
-    t.match(await run(args), { code: 2, stdout: '', stderr: /Usage: quorate health/ }, args.join(' '))
+  for (const args of [
+    ['live'],
+    ['ftp://a'],
+    ['http://a', 'http://b'],
+    ['http://'],
+    ['--live'],
+    ['-w', 'x'],
+    ['http://a', '--endpoints=b:1'],
+  ]) {
+    t.match(await run(args), { code: 2, stdout: '', stderr: /^Error: / }, args.join(' '))
   }
-  t.match(await run(['--help']), { code: 0, stdout: /^Usage: quorate health/, stderr: '' })
+  for (const word of ['-h', '-help', '--help']) {
+    t.match(await run([word]), { code: 0, stdout: /^Usage:\n {2}quorate health/m, stderr: '' }, word)
+  }
 })
 
 t.test('uses the certificate of the server if the server requires one', { skip: missingOpenssl }, async (t) => {
@@ -104,4 +135,20 @@ t.test('uses the certificate of the server if the server requires one', { skip: 
   const files = { ETCD_CERT_FILE: lab.path('server.crt'), ETCD_KEY_FILE: lab.path('server.key') }
   t.match(await run([], { env: { ...url, ...files } }), { code: 0, stdout: '/readyz\n' })
   t.match(await run([], { env: url }), { code: 1 }, 'not without')
+  const foreign = { ...url, ...files, ETCDCTL_CACERT: lab.path('none') }
+  t.match(await run([], { env: foreign }), { code: 0 }, 'variables of etcdctl do not change the local check')
+})
+
+t.test('verifies the certificates of endpoints as status does', { skip: missingOpenssl }, async (t) => {
+  const lab = new CertificateLab()
+  t.teardown(() => lab.close())
+  lab.authority('ca')
+  lab.certificate('ca', 'server', { names: 'IP:127.0.0.1' })
+  const pair = { cert: lab.read('server.crt'), key: lab.read('server.key') }
+  const port = await listen(t, createTlsServer({ ...pair, ca: lab.read('ca.crt'), requestCert: true }, member))
+  const flags = [`--endpoints=127.0.0.1:${port}`, `--cert=${lab.path('server.crt')}`, `--key=${lab.path('server.key')}`]
+  t.match(await run(flags), { code: 1, stderr: /certificate/ }, 'an unknown CA')
+  t.match(await run([...flags, '--insecure-skip-tls-verify']), { code: 0 })
+  t.match(await run([...flags, `--cacert=${lab.path('ca.crt')}`]), { code: 0 })
+  t.match(await run(flags, { env: { ETCDCTL_CACERT: lab.path('ca.crt') } }), { code: 0 })
 })

@@ -1,23 +1,45 @@
-// `quorate health`: checks the member in the same container or on the same machine. It is the health check of the
-// image.
+// `quorate health`: checks members over HTTP, by default the one in the same container or on the same machine.
 //
-// It runs every few seconds next to the server, so it loads only built-in modules of Node.js.
+// As the health check of the image it runs every few seconds next to the server, so it does not load a gRPC client.
 
 import { readFileSync } from 'node:fs'
 import http, { type IncomingMessage } from 'node:http'
 import type { RequestOptions } from 'node:https'
 import { errorText } from '../../base/index.js'
+import { CONNECTION_FLAGS, tlsOf } from './common/connection.js'
+import { type Flag, type FlagValues, type ParsedFlags, parseFlags, wrongFlagText } from './common/flags.js'
+import { JSON_FLAG, wantsJson } from './common/format.js'
+import { type CommandHelp, helpText, usageText } from './common/run.js'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
-const USAGE = `Usage: quorate health [URL]
+const NAME = 'quorate health'
+const WRONG_ARGUMENTS = 2
 
-Asks a member whether it serves clients. Exit code 0: yes, 1: no or no answer, 2: wrong arguments.
+/** Flags of `status` that do not apply: a health check is one HTTP request without authentication. */
+const UNUSED = ['user', 'password', 'dial-timeout', 'keepalive-time', 'keepalive-timeout']
+const FLAGS: readonly Flag[] = [
+  { name: 'endpoints', kind: 'string', value: '', help: 'comma-separated members to check; empty for the local one' },
+  JSON_FLAG,
+  ...CONNECTION_FLAGS,
+  // A member without a leader needs a little less than this to respond.
+  { name: 'command-timeout', kind: 'duration', value: '8s', help: 'timeout of each check' },
+  { name: 'keepalive-time', kind: 'duration', value: '2s', help: '' },
+]
 
-  URL   For example http://127.0.0.1:2381/livez, or unix:///run/etcd.sock. Without a path, and behind a socket file:
-        /readyz. Without a URL: where the server of the same environment listens, by ETCD_LISTEN_METRICS_URLS, ETCD_LISTEN_CLIENT_HTTP_URLS or ETCD_LISTEN_CLIENT_URLS; else
-        http://127.0.0.1:2379.
-`
+const HELP: CommandHelp = {
+  usage: '[<url>] [flags]',
+  summary: 'Checks whether members serve clients',
+  details: `<url> is for example http://127.0.0.1:2381/livez or unix:///run/etcd.sock. The default path is /readyz.
+Without <url> and --endpoints, it checks the server that ETCD_LISTEN_METRICS_URLS, ETCD_LISTEN_CLIENT_HTTP_URLS or
+ETCD_LISTEN_CLIENT_URLS configures; else ETCDCTL_ENDPOINTS; else http://127.0.0.1:2379.
+Endpoints are checked with the TLS flags and ETCDCTL_ variables of "quorate status". For <url> and the local server,
+those variables are ignored, and the server's certificate is verified only with --cacert.
+Exit code 0: all are healthy; 1: one is not, or does not respond; 2: wrong arguments.`,
+  flags: FLAGS.map((flag) =>
+    UNUSED.includes(flag.name) ? { ...flag, help: 'no effect; accepted as in status' } : flag,
+  ),
+}
 
 /** Variables with the URLs that serve health checks. The first one that is set is used. */
 const LISTENERS = ['ETCD_LISTEN_METRICS_URLS', 'ETCD_LISTEN_CLIENT_HTTP_URLS', 'ETCD_LISTEN_CLIENT_URLS']
@@ -25,42 +47,100 @@ const DEFAULT_URL = 'http://127.0.0.1:2379'
 const READINESS = '/readyz'
 const SCHEMES = /^(?:http|unix)s?:/
 
-/** A member without a leader needs a little less than this to answer. */
-const TIMEOUT_MS = 8_000
-/** Longest part of an answer that is printed: container engines keep 4 KiB. */
+/** Limit of the printed part of a response: container engines keep 4 KiB. */
 const PRINTED_MAX = 4_096
+const TIMER_MAX_MS = 2 ** 31 - 1
 
 export interface HealthOptions {
   readonly env?: Environment
-  readonly timeoutMs?: number
   readonly print?: (text: string, stream: 'stdout' | 'stderr') => void
 }
 
+interface Checks {
+  readonly endpoints: readonly { readonly endpoint: string; readonly url: URL }[]
+  /** Returns the TLS options; it may fail to read the server's own certificate. */
+  readonly tls: () => RequestOptions
+  readonly timeoutMs: number
+  readonly isJson: boolean
+}
+
 export const health = async (
-  args: readonly string[],
-  { env = process.env, timeoutMs = TIMEOUT_MS, print = printed }: HealthOptions = {},
+  words: readonly string[],
+  { env = process.env, print = printed }: HealthOptions = {},
 ): Promise<number> => {
-  const [url = ownUrl(env), ...others] = args
-  if (['-h', '-help', '--help'].includes(url)) {
-    print(USAGE, 'stdout')
+  const parsed = parseWords(words, env)
+  if (parsed.kind === 'help') {
+    print(helpText(NAME, HELP), 'stdout')
     return 0
   }
-  if (others.length > 0 || !SCHEMES.test(url) || !URL.canParse(url)) {
-    print(
-      `quorate health: one URL with http, https, unix or unixs, not ${JSON.stringify(args.join(' '))}\n\n${USAGE}`,
-      'stderr',
-    )
-    return 2
+  if (parsed.kind === 'wrong') {
+    print(wrongFlagText(parsed, NAME, usageText(NAME, HELP)), 'stderr')
+    return WRONG_ARGUMENTS
   }
-  const target = new URL(url)
-  if (target.pathname === '/') target.pathname = READINESS
+  let checks: Checks
   try {
-    const { status, text } = await ask(target, env, timeoutMs)
-    print(`${text.trimEnd()}\n`, status === 200 ? 'stdout' : 'stderr')
-    return status === 200 ? 0 : 1
+    checks = await checksOf(parsed.flags, parsed.args, env)
   } catch (error) {
-    print(`${target.href}: ${causeOf(error)}\n`, 'stderr')
-    return 1
+    print(`Error: ${errorText(error)}\n`, 'stderr')
+    return WRONG_ARGUMENTS
+  }
+  const { endpoints, tls, timeoutMs, isJson } = checks
+  const results = await Promise.all(
+    endpoints.map(async ({ endpoint, url }) => {
+      try {
+        const { status, text } = await ask(url, tls, timeoutMs)
+        const prefix = endpoints.length > 1 ? `${endpoint}: ` : ''
+        return { endpoint, health: status === 200, text: text.trimEnd(), prefix }
+      } catch (error) {
+        return { endpoint, health: false, text: causeOf(error), prefix: `${url.href}: ` }
+      }
+    }),
+  )
+  if (isJson) {
+    const rows = results.map(({ endpoint, health, text }) => ({ endpoint, health, ...(!health && { error: text }) }))
+    print(`${JSON.stringify(rows)}\n`, 'stdout')
+  } else for (const { health, text, prefix } of results) print(`${prefix}${text}\n`, health ? 'stdout' : 'stderr')
+  return results.every((result) => result.health) ? 0 : 1
+}
+
+/** Reads the ETCDCTL_ variables only for endpoints: a container's check of itself must not follow them to others. */
+function parseWords(words: readonly string[], env: Environment): ParsedFlags {
+  const parsed = parseFlags(FLAGS, words)
+  if (parsed.kind !== 'ok' || parsed.args.length > 0) return parsed
+  const hasEndpoints = parsed.flags.isGiven('endpoints')
+    ? parsed.flags.text('endpoints') !== ''
+    : Boolean(env['ETCDCTL_ENDPOINTS']) && !LISTENERS.some((name) => env[name])
+  return hasEndpoints ? parseFlags(FLAGS, words, { prefix: 'ETCDCTL', variables: env }) : parsed
+}
+
+/** @throws Error for wrong arguments */
+async function checksOf(flags: FlagValues, args: readonly string[], env: Environment): Promise<Checks> {
+  const listed = flags.list('endpoints')
+  if (args.length > (listed.length > 0 ? 0 : 1)) throw new Error('health takes either one URL or --endpoints')
+  const given = await tlsOf(flags)
+  const { ca, cert, key, skipVerify = false } = given ?? {}
+  const endpoints = (listed.length > 0 ? listed : [args[0] ?? ownUrl(env)]).map((endpoint) => {
+    const text = /^(?:\[.*\]|[\w.-]+):\d+(?:\/|$)/.test(endpoint) ? `http${given ? 's' : ''}://${endpoint}` : endpoint
+    if (!SCHEMES.test(text) || !URL.canParse(text)) {
+      throw new Error(`${JSON.stringify(endpoint)} is neither host:port nor a URL with http, https, unix or unixs`)
+    }
+    const url = new URL(text)
+    if (url.pathname === '/') url.pathname = READINESS
+    return { endpoint, url }
+  })
+  // A member's certificate names it as other machines know it, not its loopback address. Kubernetes' probes do not
+  // verify it either.
+  const tls = (): RequestOptions => ({
+    ca,
+    ...(cert === undefined && listed.length === 0 ? ownPair(env) : { cert, key }),
+    rejectUnauthorized: !skipVerify && (listed.length > 0 || ca !== undefined),
+  })
+  const timeoutMs = Math.ceil(flags.durationMs('command-timeout'))
+  return {
+    endpoints,
+    tls,
+    timeoutMs: timeoutMs > 0 ? Math.min(timeoutMs, TIMER_MAX_MS) : TIMER_MAX_MS,
+    isJson: wantsJson(flags),
   }
 }
 
@@ -78,13 +158,11 @@ export const ownUrl = (env: Environment, listeners: readonly string[] = LISTENER
   return url.replace('//0.0.0.0:', '//127.0.0.1:').replace('//[::]:', '//[::1]:')
 }
 
-const ask = async (url: URL, env: Environment, timeoutMs: number): Promise<{ status: number; text: string }> => {
+const ask = async (url: URL, tls: Checks['tls'], timeoutMs: number): Promise<{ status: number; text: string }> => {
   const signal = AbortSignal.timeout(timeoutMs)
   const options: RequestOptions = { agent: false, signal }
   const isTls = url.protocol === 'https:' || url.protocol === 'unixs:'
-  // The certificate names the member as other machines know it, not its loopback address. Kubernetes' probes do not
-  // check it either.
-  if (isTls) Object.assign(options, ownPair(env), { rejectUnauthorized: false })
+  if (isTls) Object.assign(options, tls())
   const { get } = isTls ? await import('node:https') : http
   const file = url.protocol.startsWith('unix')
     ? { socketPath: decodeURIComponent(url.host + url.pathname), path: READINESS }

@@ -1,6 +1,7 @@
 // Commands of the program. Each is loaded only when it is used, so that it does not slow down the start of the others.
 
 import type { Command } from './command.js'
+import { expandHelp } from './common/split-command.js'
 import { endEarlyAsProcessOne, ignoreSignals } from './signals.js'
 
 /** Maps the first argument to a command. Any other argument is a flag of the server. */
@@ -15,6 +16,7 @@ export const SUBCOMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   snapshot: async () => (await import('./snapshot.js')).snapshot,
   status: async () => (await import('./status.js')).status,
   verify: async () => (await import('./verify.js')).verify,
+  version: async () => (await import('./version.js')).version,
 }
 
 const server: Command = async (args) => {
@@ -30,11 +32,11 @@ const server: Command = async (args) => {
 /** `args` are the words after the program's name. */
 export const runCommand = async (args: readonly string[]): Promise<number | undefined> => {
   ignoreSignals()
-  const [name, ...rest] = args
+  const [name, ...rest] = expandHelp(args)
   const load = name !== undefined && Object.hasOwn(SUBCOMMANDS, name) ? SUBCOMMANDS[name] : undefined
   if (load !== undefined) return (await load())(rest)
-  if (name === 'help') return server(['--help'])
-  if (!name || name.startsWith('-')) return server(args)
+  if (name === undefined) return server([])
+  if (name === '' || name.startsWith('-')) return server([name, ...rest])
   const { unknownCommand } = await import('./common/unknown-command.js')
   process.stderr.write(unknownCommand('quorate', name, Object.keys(SUBCOMMANDS)))
   return 1

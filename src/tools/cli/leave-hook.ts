@@ -1,5 +1,6 @@
-// Keeps a removed member's container alive while `quorate leave` runs in it. The end of process 1 kills all other processes
-// of a container, and Kubernetes reports a killed preStop hook as FailedPreStopHook although the member has left.
+// Keeps a removed member's container alive while `quorate leave` runs in it. The exit of process 1 kills all other
+// processes of a container, and Kubernetes reports a killed preStop hook as FailedPreStopHook although the member has
+// left.
 
 import { readFile, readdir } from 'node:fs/promises'
 import { setTimeout as delay } from 'node:timers/promises'
@@ -22,7 +23,7 @@ export const outliveLeave = async (): Promise<void> => {
 
 const isLeaveRunning = async (): Promise<boolean> => {
   for (const name of await readdir('/proc').catch(() => [])) {
-    // A process may end between the two reads.
+    // A process may exit between the two reads.
     if (/^\d+$/.test(name) && LEAVE.test(await readFile(`/proc/${name}/cmdline`, 'latin1').catch(() => ''))) return true
   }
   return false

@@ -1,5 +1,7 @@
-// `quorate leave`: ends the membership of one member in order, by etcd's own API. The server process ends by itself then.
+// `quorate leave`: removes one member gracefully through etcd's API. The member's process then exits.
 
+// Unlike those of `systemClock`, these timers keep the process alive.
+import { setTimeout as delay } from 'node:timers/promises'
 import { hexId } from '../../base/index.js'
 import { Client, callFailure } from '../../client/index.js'
 import { etcdserverpb } from '../../proto/index.js'
@@ -8,20 +10,20 @@ import { CONNECTION_FLAGS, connectionOf } from './common/connection.js'
 import type { FlagValues } from './common/flags.js'
 import { plainText } from './common/format.js'
 import { eventHistoryAt } from './common/journal-page.js'
-import { type Answer, askAt, membersOf, reasonOf, statusOf } from './common/members.js'
+import { type MemberResponse, askAt, membersOf, reasonOf, statusOf } from './common/members.js'
 import { type OwnServer, ownServer } from './common/own-server.js'
-import { CommandFailed, Exit, type Subcommand, exitWith, runSubcommand } from './common/run.js'
+import { CommandFailed, Exit, type Subcommand, exitWith, refuseArguments, runSubcommand } from './common/run.js'
 import { SERVICE_ACCOUNT, reasonToStay } from './common/stateful-set.js'
 
 const { ClusterService, MaintenanceService } = etcdserverpb
 
-/** Limit for the request to Kubernetes, unless --dial-timeout is longer. */
+/** Timeout of the request to Kubernetes, unless --dial-timeout is longer. */
 const KUBERNETES_MS = 5_000
-/** Limit of one attempt to hand over the leadership, or to leave. Consensus drops a change while another is under way. */
+/** Timeout of one attempt to transfer the leadership or to leave. Raft drops a change while another is pending. */
 const ATTEMPT_MS = 3_000
-/** Limit for questions to other members, which may be down. */
-const LOOK_MS = 1_000
-/** Limit for a login, which costs the server much processor time. */
+/** Timeout of requests to other members, which may be down. */
+const PROBE_MS = 1_000
+/** Timeout of a login, which costs the server much CPU time. */
 const LOGIN_MS = 10_000
 const PAUSE_MS = 250
 /** Connections count as healthy after five seconds. */
@@ -32,9 +34,10 @@ const LEARNER_OF_ETCD = 'etcd removes a learner only at another member: etcdctl 
 /** `serviceAccount`: directory with the credentials for Kubernetes. */
 export const leaveCommand = (serviceAccount = SERVICE_ACCOUNT): Subcommand => ({
   usage: '[--endpoints {member}] [flags]',
-  summary:
-    'Ends the membership of one member; a leader hands over first. The server process then ends with code 0.\n' +
-    'Without --endpoints: the member that the ETCD_ variables of this environment configure, else 127.0.0.1:2379',
+  summary: 'Removes one member from its cluster gracefully',
+  details:
+    'A leader transfers its leadership first. The server process then exits with code 0.\n' +
+    'Without --endpoints, it connects to the server that ETCD_LISTEN_CLIENT_URLS configures, else to 127.0.0.1:2379.',
   environment: 'ETCDCTL',
   flags: [
     { name: 'endpoints', kind: 'string', value: '', help: 'gRPC endpoint of the member that leaves' },
@@ -42,14 +45,14 @@ export const leaveCommand = (serviceAccount = SERVICE_ACCOUNT): Subcommand => ({
       name: 'if-scaled-down',
       kind: 'bool',
       value: 'false',
-      help: 'leave only if the StatefulSet of this pod wants fewer pods; otherwise, and in doubt, do nothing',
+      help: 'leave only if the StatefulSet was scaled down below this pod; in any doubt, do nothing',
     },
     ...CONNECTION_FLAGS,
     { name: 'command-timeout', kind: 'duration', value: '20s', help: 'timeout of the whole command' },
-    { name: 'keepalive-time', kind: 'duration', value: '2s', help: 'keepalive time of the connection' },
+    { name: 'keepalive-time', kind: 'duration', value: '2s', help: 'interval of keepalive pings' },
   ],
   run: async (flags, args) => {
-    if (args.length > 0) throw new CommandFailed('leave takes no arguments', Exit.badArguments)
+    refuseArguments('leave', args)
     const endMs = performance.now() + (flags.durationMs('command-timeout') || Infinity)
     const isHook = flags.isOn('if-scaled-down')
     if (isHook) {
@@ -97,27 +100,27 @@ class Departure {
   /** The other members that vote. */
   #others: readonly etcdserverpb.Member[] = []
 
-  /** `endMs`: when to give up, in the time of `performance.now`. `unsettledMs`: how long to retry in an unhealthy cluster. */
+  /** `endMs` is the deadline, as a `performance.now`. `unsettledMs` limits the retries in an unhealthy cluster. */
   constructor(servers: OwnServer, endMs: number, unsettledMs: number) {
     this.#unsettledMs = unsettledMs
     this.#servers = servers
     this.#endMs = endMs
   }
 
-  /** Resolves with a line for people once the member is gone from the list. */
+  /** Resolves with the line to print once the member is gone from the list. */
   async run(): Promise<string> {
     // Logging in may take longer than a connection may.
-    const client = (this.#client = await this.#patiently(() => Client.connect(this.#servers.own)))
-    const found = await this.#patiently(() => statusOf(client, this.#leftMs()))
+    const client = (this.#client = await this.#withRetries(() => Client.connect(this.#servers.own)))
+    const found = await this.#withRetries(() => statusOf(client, this.#leftMs()))
     const id = found.header!.memberId
     this.#self.id = id
-    const members = await this.#patiently(() => membersOf(client, this.#leftMs(), !found.isLearner))
+    const members = await this.#withRetries(() => membersOf(client, this.#leftMs(), !found.isLearner))
     this.#self = members.find((member) => member.id === id) ?? this.#self
     this.#others = members.filter((member) => member.id !== id && !member.isLearner)
     if (this.#others.length === 0) {
       throw new CommandFailed('this is the only voting member: without it there is no cluster, and its data is lost')
     }
-    if (found.leader === id) await this.#handOver(client)
+    if (found.leader === id) await this.#transferLeadership(client)
     await this.#remove(client)
     return `${nameOf(this.#self)} has left the cluster`
   }
@@ -126,20 +129,20 @@ class Departure {
     this.#client?.close()
   }
 
-  /** Repeats what fails for a moment only, such as during an election. */
-  async #patiently<T>(ask: () => Promise<T>): Promise<T> {
+  /** Retries transient failures, such as those during an election, until the deadline. */
+  async #withRetries<T>(ask: () => Promise<T>): Promise<T> {
     for (;;) {
       try {
         return await ask()
       } catch (error) {
-        if (!isPassing(error) || this.#leftMs() <= PAUSE_MS) throw error
-        await pause()
+        if (!isTransient(error) || this.#leftMs() <= PAUSE_MS) throw error
+        await delay(PAUSE_MS)
       }
     }
   }
 
-  /** Tries those first that answer, the most advanced one before others. A removed leader would cost an election. */
-  async #handOver(client: Client): Promise<void> {
+  /** Prefers members that respond, the most up-to-date one first. Removing a leader would cost an election. */
+  async #transferLeadership(client: Client): Promise<void> {
     const { moveLeader } = MaintenanceService.methods
     const answers = await Promise.all(this.#others.map((other) => this.#statusOf(other)))
     const targets = this.#others
@@ -152,7 +155,7 @@ class Departure {
         await client.unary(MaintenanceService.name, moveLeader, request, timeoutMs)
         return
       } catch (error) {
-        // Somebody else leads already.
+        // Another member is the leader already.
         if (detailsOf(error) === 'etcdserver: not leader') return
         if (detailsOf(error).includes('permission denied')) throw error
       }
@@ -174,14 +177,14 @@ class Departure {
           refusedMs = Math.min(refusedMs, performance.now())
           const isOver = performance.now() - refusedMs > this.#unsettledMs || this.#leftMs() <= 2 * PAUSE_MS
           if (isOver) throw await this.#unhealthy()
-        } else if (!isPassing(error)) throw error
-        // The answer may be lost, and the server has ended since.
+        } else if (!isTransient(error)) throw error
+        // The response may have been lost, and the server may have exited since.
         else if (await this.#isGone()) return
         if (this.#leftMs() <= PAUSE_MS) {
           throw new CommandFailed(`the member could not leave in time: ${reasonOf(error)}`)
         }
       }
-      await pause()
+      await delay(PAUSE_MS)
     }
   }
 
@@ -195,13 +198,13 @@ class Departure {
     return new CommandFailed(`the cluster could lose its quorum without this member: ${who}`)
   }
 
-  /** Asks the other members, as this one may have ended. Some of them may be leaving too. */
+  /** Asks the other members, as this one may have exited. Some of them may be leaving too. */
   async #isGone(): Promise<boolean> {
     const timeoutMs = Math.min(LOGIN_MS, this.#leftMs())
     const asked = this.#others.map(async ({ clientUrls }) => {
       const options = { ...this.#servers.others, dialTimeoutMs: timeoutMs }
       if (this.#servers.isAnonymous === true) {
-        // The member list needs a user. The journal has a link to each other member.
+        // The member list needs a user. The event history has a link to each other member.
         const pages = await Promise.all(clientUrls.map((url) => eventHistoryAt(url, options.tls, timeoutMs)))
         if (pages.some((page) => page?.links?.every(({ id }) => id !== hexId(this.#self.id)))) return
       }
@@ -214,9 +217,9 @@ class Departure {
     )
   }
 
-  #statusOf({ clientUrls }: etcdserverpb.Member): Promise<Answer<etcdserverpb.StatusResponse>> {
-    const options = { ...this.#servers.others, dialTimeoutMs: LOOK_MS }
-    return askAt(clientUrls, options, (client) => statusOf(client, LOOK_MS))
+  #statusOf({ clientUrls }: etcdserverpb.Member): Promise<MemberResponse<etcdserverpb.StatusResponse>> {
+    const options = { ...this.#servers.others, dialTimeoutMs: PROBE_MS }
+    return askAt(clientUrls, options, (client) => statusOf(client, PROBE_MS))
   }
 
   #leftMs(): number {
@@ -224,11 +227,9 @@ class Departure {
   }
 }
 
-const pause = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, PAUSE_MS))
-
 const nameOf = ({ id, name }: etcdserverpb.Member): string => plainText(name || hexId(id))
 
 /** gRPC's codes DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED and UNAVAILABLE. */
-const isPassing = (error: unknown): boolean => [4, 8, 14].includes(callFailure(error)?.code ?? -1)
+const isTransient = (error: unknown): boolean => [4, 8, 14].includes(callFailure(error)?.code ?? -1)
 
 const detailsOf = (error: unknown): string => callFailure(error)?.details ?? ''

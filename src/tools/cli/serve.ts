@@ -60,7 +60,7 @@ async function run({ config, lines }: RunOutcome): Promise<void> {
   boundFullCollections(memory.garbageBytes)
   const logger = mustOpenLogger(config.logging)
   write(logger, lines)
-  const onFatal = (error: Error): void => logger.fatal('the server cannot go on', { error })
+  const onFatal = (error: Error): void => logger.fatal('fatal error; shutting down', { error })
   process.on('uncaughtException', onFatal)
   const metrics = new MetricsRegistry()
   addProcessMetrics(metrics, { openFileCount, openFileLimit }, loopDelay())

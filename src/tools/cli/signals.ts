@@ -40,8 +40,8 @@ export const ignoreSignals = (target: SignalTarget = process): void => {
 const UNKILLED_EXIT = 2
 
 /**
- * Makes SIGINT and SIGTERM end process 1, on which they have no effect by default, while the server's code loads. Returns
- * a function that undoes it.
+ * Makes SIGINT and SIGTERM end process 1, on which they have no effect by default, while the server's code loads.
+ * Returns a function that undoes it.
  */
 export const endEarlyAsProcessOne = (
   target: Pick<NodeJS.Process, 'pid' | 'on' | 'off' | 'exit'> = process,

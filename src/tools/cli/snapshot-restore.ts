@@ -3,29 +3,30 @@ import { restoreSnapshot } from '../../backup/snapshot/index.js'
 import { mustBeFile } from './common/file-error.js'
 import { FORMAT_FLAG, IGNORED_FLAGS } from './common/format.js'
 import { NEW_MEMBER_FLAGS, newMemberOf } from './common/new-member.js'
-import { Progress } from './common/progress.js'
+import { ProgressLine } from './common/progress.js'
 import { CommandFailed, Exit, type Subcommand } from './common/run.js'
 
 export const restore: Subcommand = {
-  usage: '<filename> --data-dir {output dir} [options] [flags]',
-  summary: 'Makes a data directory from a snapshot, for a member of a new cluster',
+  usage: '<filename> --data-dir {output dir} [flags]',
+  summary: 'Creates a data directory from a snapshot, for a member of a new cluster',
+  details: 'Without --data-dir, the directory is <name>.etcd.',
   flags: [
     FORMAT_FLAG,
     ...IGNORED_FLAGS,
-    { name: 'initial-memory-map-size', kind: 'uint', value: '0', help: 'accepted for scripts; does nothing' },
+    { name: 'initial-memory-map-size', kind: 'uint', value: '0', help: 'no effect; accepted as in etcdutl' },
     ...NEW_MEMBER_FLAGS,
     {
       name: 'skip-hash-check',
       kind: 'bool',
       value: 'false',
-      help: 'Ignore the hash of the snapshot (required if copied from a data directory)',
+      help: 'ignore the hash of the snapshot (required if copied from a data directory)',
     },
-    { name: 'bump-revision', kind: 'uint', value: '0', help: 'How much to increase the latest revision after restore' },
+    { name: 'bump-revision', kind: 'uint', value: '0', help: 'how much to increase the latest revision after restore' },
     {
       name: 'mark-compacted',
       kind: 'bool',
       value: 'false',
-      help: 'Compact everything before the increased revision (required if --bump-revision > 0, disallowed otherwise)',
+      help: 'compact everything before the increased revision (required if --bump-revision > 0, disallowed otherwise)',
     },
   ],
   run: async (flags, args) => {
@@ -41,9 +42,9 @@ export const restore: Subcommand = {
     await mustBeFile(path, 'open')
     const { dataDir, walDir } = member
     const logger = openLogger({ level: 'info', format: 'console', outputs: ['stderr'], rotation: undefined })
-    const places = { path, 'data-dir': dataDir, 'wal-dir': walDir ?? `${dataDir}/member/wal` }
-    logger.info('restoring snapshot', places)
-    const progress = new Progress()
+    const paths = { path, 'data-dir': dataDir, 'wal-dir': walDir ?? `${dataDir}/member/wal` }
+    logger.info('restoring snapshot', paths)
+    const progress = new ProgressLine()
     try {
       await restoreSnapshot({
         fs: nodeFileSystem(),
@@ -59,6 +60,6 @@ export const restore: Subcommand = {
     } finally {
       progress.end()
     }
-    logger.info('restored snapshot', places)
+    logger.info('restored snapshot', paths)
   },
 }

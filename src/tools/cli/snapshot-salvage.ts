@@ -24,7 +24,7 @@ export async function salvage(flags: FlagValues, args: readonly string[]): Promi
     )
   }
   const walDir = flags.text('wal-dir') || `${dataDir}/member/wal`
-  if (!(await isDirectory(`${dataDir}/member`))) throw new CommandFailed(`${dataDir}: no data directory of a member`)
+  if (!(await isDirectory(`${dataDir}/member`))) throw new CommandFailed(`${dataDir}: not a data directory of a member`)
   await checkOutput(path, [dataDir, walDir])
   const print = (line: string): void => void process.stdout.write(`${line}\n`)
   const { revision, sizeBytes, lost, history, doubts } = await salvageDataDir({

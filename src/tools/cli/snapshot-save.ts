@@ -7,7 +7,7 @@ import { etcdserverpb } from '../../proto/index.js'
 import { CONNECTION_FLAGS, connectionOf } from './common/connection.js'
 import { KEYS_FLAG } from './common/encryption-keys.js'
 import type { Flag, FlagValues } from './common/flags.js'
-import { Progress } from './common/progress.js'
+import { ProgressLine } from './common/progress.js'
 import { CommandFailed, Exit, type Subcommand } from './common/run.js'
 import { salvage } from './snapshot-salvage.js'
 
@@ -16,25 +16,26 @@ const duration = (name: string, value: string, help: string): Flag => ({ name, k
 
 export const save: Subcommand = {
   usage: '{<filename> | --data-dir {dir} | <filename> --data-dir {dir} --salvage} [flags]',
-  summary:
-    'Saves a snapshot of a running member to a file.\n' +
-    "With --data-dir, writes etcd's database into the data directory of a stopped member, so that etcd can go on as that member.\n" +
-    'With --salvage, saves what is readable in the corrupt data directory of a stopped member, and lists what is lost',
+  summary: 'Saves a snapshot of a running member, or of the data directory of a stopped one',
+  details:
+    "With --data-dir alone, it writes etcd's database into that directory, so that etcd can take over the member.\n" +
+    'With --salvage, it saves what is readable in a corrupt data directory, and lists what is lost.\n' +
+    'A salvage exits with 2 if the listed values are lost, and with 3 if more may be lost.',
   environment: 'ETCDCTL',
   flags: [
     text('endpoints', '127.0.0.1:2379', 'gRPC endpoint of the member'),
     ...CONNECTION_FLAGS,
-    duration('command-timeout', '0s', 'timeout of the whole command; 0 is none'),
-    duration('keepalive-time', '2s', 'keepalive time of the connection'),
+    duration('command-timeout', '0s', 'timeout of the whole command; 0 disables it'),
+    duration('keepalive-time', '2s', 'interval of keepalive pings'),
     text('data-dir', '', 'data directory of a stopped member'),
-    text('wal-dir', '', 'its WAL directory, if it has one of its own'),
-    { name: 'salvage', kind: 'bool', value: 'false', help: 'exit code 2: listed values are lost; 3: more may be lost' },
+    text('wal-dir', '', 'WAL directory of that member, if it is separate'),
+    { name: 'salvage', kind: 'bool', value: 'false', help: 'save what is readable in a corrupt --data-dir' },
     KEYS_FLAG,
   ],
   run: async (flags, args) => {
     if (flags.isOn('salvage')) return salvage(flags, args)
     if (flags.isGiven(KEYS_FLAG.name)) process.stderr.write('Warning: the snapshot is not encrypted\n')
-    if (flags.isGiven('data-dir')) return leave(flags, args)
+    if (flags.isGiven('data-dir')) return writeEtcdDatabase(flags, args)
     const [path] = args
     if (path === undefined || args.length !== 1) {
       throw new CommandFailed('snapshot save expects one argument <filename>', Exit.badArguments)
@@ -43,7 +44,7 @@ export const save: Subcommand = {
     // gRPC sends the host name in TLS even for an IP address, and Node.js would print a deprecation warning that
     // operators cannot act on.
     process.noDeprecation = true
-    const progress = new Progress()
+    const progress = new ProgressLine()
     let client: Client | undefined
     try {
       client = await Client.connect(options)
@@ -66,7 +67,7 @@ export const save: Subcommand = {
   },
 }
 
-const leave = async (flags: FlagValues, args: readonly string[]): Promise<void> => {
+const writeEtcdDatabase = async (flags: FlagValues, args: readonly string[]): Promise<void> => {
   if (args.length > 0)
     throw new CommandFailed('snapshot save --data-dir takes no file name, except with --salvage', Exit.badArguments)
   const memberDir = `${flags.text('data-dir')}/member`

@@ -1,14 +1,15 @@
 import { nodeFileSystem } from '../../host/index.js'
 import { type SnapshotStatus, snapshotStatus } from '../../backup/snapshot/index.js'
+import { humanBytes } from '../../server/config/index.js'
 import { fileSource } from '../../storage/index.js'
 import { mustBeFile } from './common/file-error.js'
-import { type Field, FORMAT_FLAG, IGNORED_FLAGS, checkFormat, formatRow, humanBytes } from './common/format.js'
-import { Progress } from './common/progress.js'
+import { type Field, FORMAT_FLAG, IGNORED_FLAGS, checkFormat, formatRow } from './common/format.js'
+import { ProgressLine } from './common/progress.js'
 import { CommandFailed, Exit, type Subcommand } from './common/run.js'
 
 export const status: Subcommand = {
   usage: '<filename> [flags]',
-  summary: 'Checks a snapshot file and tells what is in it',
+  summary: 'Checks a snapshot file and prints its hash, revision, number of keys and size',
   flags: [FORMAT_FLAG, ...IGNORED_FLAGS],
   run: async (flags, args) => {
     const [path] = args
@@ -28,7 +29,7 @@ const read = async (path: string): Promise<SnapshotStatus> => {
   const fs = nodeFileSystem()
   await mustBeFile(path, 'stat')
   const file = await fs.open(path, 'read')
-  const progress = new Progress()
+  const progress = new ProgressLine()
   try {
     const source = await fileSource(path, file)
     let bytes = 0

@@ -1,4 +1,4 @@
-// `quorate status`: the members of a cluster, their state, and what they do by themselves, for people.
+// `quorate status`: the members of a cluster, their health and their automatic actions.
 
 import { hexId } from '../../base/index.js'
 import type { ClientOptions } from '../../client/index.js'
@@ -6,52 +6,53 @@ import type { etcdserverpb } from '../../proto/index.js'
 import type { Command } from './command.js'
 import { CONNECTION_FLAGS, connectionOf } from './common/connection.js'
 import type { FlagValues } from './common/flags.js'
-import { plainText } from './common/format.js'
+import { JSON_FLAG, plainText, wantsJson } from './common/format.js'
 import { type MemberPage, isHealthyAt, eventHistoryAt } from './common/journal-page.js'
 import { askAt, membersOf, statusOf } from './common/members.js'
 import { ownServer } from './common/own-server.js'
-import { CommandFailed, Exit, type Subcommand, exitWith, runSubcommand } from './common/run.js'
+import { CommandFailed, type Subcommand, exitWith, refuseArguments, runSubcommand } from './common/run.js'
 import { LinkMap, type LinkedMember } from './common/status-links.js'
 import { type ClusterState, type MemberState, statusText } from './common/status-text.js'
 
 const command: Subcommand = {
   usage: '[flags]',
-  summary:
-    'Shows the members of a cluster with their state and broken links, whether each can be stopped now,\n' +
-    'and what they do and wait for by themselves.\n' +
-    'Exit code 0: the cluster is healthy, with all members at work; 1: it is not',
+  summary: 'Shows the members of a cluster, their health and their automatic actions',
+  details:
+    'It also shows alarms, broken links, and whether each member can be stopped now.\n' +
+    'Without --endpoints, it connects to the server that ETCD_LISTEN_CLIENT_URLS configures, else to 127.0.0.1:2379.\n' +
+    'Exit code 0: the cluster and all its members are healthy; 1: they are not.',
   environment: 'ETCDCTL',
   flags: [
-    { name: 'endpoints', kind: 'string', value: '', help: 'gRPC endpoints, each of any member' },
-    { name: 'write-out', short: 'w', kind: 'string', value: 'simple', help: 'set the output format (json, simple)' },
+    { name: 'endpoints', kind: 'string', value: '', help: 'comma-separated gRPC endpoints of any members' },
+    JSON_FLAG,
     ...CONNECTION_FLAGS,
-    { name: 'command-timeout', kind: 'duration', value: '5s', help: 'timeout of each question' },
-    { name: 'keepalive-time', kind: 'duration', value: '2s', help: 'keepalive time of the connection' },
+    { name: 'command-timeout', kind: 'duration', value: '5s', help: 'timeout of each request' },
+    { name: 'keepalive-time', kind: 'duration', value: '2s', help: 'interval of keepalive pings' },
   ],
   run: async (flags, args) => {
-    if (args.length > 0) throw new CommandFailed('status takes no arguments', Exit.badArguments)
-    const format = flags.text('write-out')
-    if (format !== 'simple' && format !== 'json') throw new CommandFailed('unsupported output format', Exit.badFormat)
+    refuseArguments('status', args)
+    const isJson = wantsJson(flags)
     // gRPC sends the host name in TLS even for an IP address, for which Node.js would print a warning.
     process.noDeprecation = true
     const state = await new Survey(flags, await connectionOf(flags)).run()
     const { stdout } = process
     const isPlain = !stdout.isTTY || Boolean(process.env['NO_COLOR']) || process.env['TERM'] === 'dumb'
-    const shape = { columns: stdout.isTTY ? stdout.columns : Infinity, colours: !isPlain, nowMs: Date.now() }
-    stdout.write(format === 'json' ? `${JSON.stringify(state)}\n` : statusText(state, shape))
+    const terminal = { columns: stdout.isTTY ? stdout.columns : Infinity, colours: !isPlain, nowMs: Date.now() }
+    stdout.write(isJson ? `${JSON.stringify(state)}\n` : statusText(state, terminal))
     if (!state.healthy) throw new CommandFailed(state.problem)
   },
 }
 
 export const status: Command = (words) => runSubcommand('quorate status', command, words).then(exitWith)
 
-interface Look {
+/** Result of querying one member. */
+interface Probe {
   readonly status: etcdserverpb.StatusResponse | undefined
-  /** Undefined if the member does not answer. */
+  /** Endpoint that responded; undefined if none did. */
   readonly endpoint: string | undefined
-  /** Why there is no status. */
+  /** Reason why there is no status. */
   readonly reason: string
-  /** False if the member refuses to tell. */
+  /** Whether the member did not respond at all, as opposed to refusing the request. */
   readonly isSilent: boolean
   readonly eventHistory: MemberPage | undefined
   /** Result of /health, for a member that was sent no password and therefore gives no status. */
@@ -60,16 +61,15 @@ interface Look {
 
 class Survey {
   readonly #endpoints: readonly string[]
-  /** For the endpoints. */
+  /** Connection to the endpoints. */
   readonly #options: Omit<ClientOptions, 'endpoint'>
-  /** For members of the list that none of the endpoints is. */
+  /** Connection to the members that are not among the endpoints. */
   readonly #others: Omit<ClientOptions, 'endpoint'>
   readonly #isAnonymous: boolean
   readonly #timeoutMs: number
 
   constructor(flags: FlagValues, connection: Omit<ClientOptions, 'endpoint'>) {
-    const given = flags.text('endpoints').split(',')
-    const endpoints = given.map((endpoint) => endpoint.trim()).filter((endpoint) => endpoint !== '')
+    const endpoints = flags.list('endpoints')
     const { own, others, isAnonymous = false } = ownServer(connection, flags)
     const isGiven = endpoints.length > 0
     this.#endpoints = isGiven ? [...new Set(endpoints)] : [own.endpoint]
@@ -80,36 +80,41 @@ class Survey {
   }
 
   async run(): Promise<ClusterState> {
-    const given = await Promise.all(this.#endpoints.map((endpoint) => this.#look([endpoint])))
+    const given = await Promise.all(this.#endpoints.map((endpoint) => this.#probe([endpoint])))
     const members = await this.#members(given)
-    const looks = await Promise.all(
+    const probes = await Promise.all(
       members.map(async (member) => {
         const known = given.find(({ status }) => status?.header?.memberId === member.id)
-        return known ?? this.#look(member.clientUrls, member.id)
+        return known ?? this.#probe(member.clientUrls, member.id)
       }),
     )
-    const states = members.map((member, i) => stateOf(member, looks[i]!, looks))
+    const states = members.map((member, i) => stateOf(member, probes[i]!, probes))
     const linked = await Promise.all(
-      members.map((member, i) => this.#linked(member, states[i]!, looks[i]!, given.includes(looks[i]!))),
+      members.map((member, i) => this.#linked(member, states[i]!, probes[i]!, given.includes(probes[i]!))),
     )
     const map = new LinkMap(linked)
     const known = states.map((state, i) => ({ ...state, ...map.verdictOf(linked[i]!) }))
-    // Endpoints of nobody in the list: members that wait for their place, or do not answer.
-    const others = given.flatMap((look, i) => {
+    // Endpoints of no listed member: servers that wait to bootstrap or join, or do not respond.
+    const others = given.flatMap((probe, i) => {
       const endpoint = this.#endpoints[i]!
       const isListed = members.some(
         ({ id, clientUrls }) =>
-          id === look.status?.header?.memberId ||
-          hexId(id) === look.eventHistory?.id ||
+          id === probe.status?.header?.memberId ||
+          hexId(id) === probe.eventHistory?.id ||
           clientUrls.some((url) => isSame(url, endpoint)),
       )
-      return isListed ? [] : [strangerAt(endpoint, look)]
+      return isListed ? [] : [unlistedState(endpoint, probe)]
     })
-    return clusterOf([...known, ...others], looks, map)
+    return clusterOf([...known, ...others], probes, map)
   }
 
-  async #linked(member: etcdserverpb.Member, state: MemberState, look: Look, isGiven: boolean): Promise<LinkedMember> {
-    const { endpoint, eventHistory, isSilent } = look
+  async #linked(
+    member: etcdserverpb.Member,
+    state: MemberState,
+    probe: Probe,
+    isGiven: boolean,
+  ): Promise<LinkedMember> {
+    const { endpoint, eventHistory, isSilent } = probe
     const links = eventHistory?.id === state.id ? eventHistory.links : undefined
     const read = () =>
       askAt([endpoint!], isGiven ? this.#options : this.#others, (client) => membersOf(client, this.#timeoutMs, true))
@@ -123,15 +128,15 @@ class Survey {
       isLeader: state.role === 'leader',
       lag: state.lag ?? 0,
       answers:
-        links !== undefined || (!isSilent && state.health !== 'new' && !look.reason.startsWith('another member')),
+        links !== undefined || (!isSilent && state.health !== 'new' && !probe.reason.startsWith('another member')),
       reachesLeader: isAsked && (await read()).kind === 'ok',
     }
   }
 
-  /** Serializable, so that it works without a quorum. Learners of etcd do not tell. */
-  async #members(looks: readonly Look[]): Promise<readonly etcdserverpb.Member[]> {
-    const voters = looks.filter(({ status }) => status?.isLearner === false)
-    const learners = looks.filter(({ status }) => status?.isLearner === true)
+  /** Lists the members with a serializable read, which needs no quorum. etcd's learners refuse it. */
+  async #members(probes: readonly Probe[]): Promise<readonly etcdserverpb.Member[]> {
+    const voters = probes.filter(({ status }) => status?.isLearner === false)
+    const learners = probes.filter(({ status }) => status?.isLearner === true)
     const endpoints = [...voters, ...learners].flatMap(({ endpoint }) => endpoint ?? [])
     if (endpoints.length === 0) return []
     const answer = await askAt(endpoints, this.#options, (client) => membersOf(client, this.#timeoutMs, false))
@@ -139,8 +144,8 @@ class Survey {
     return [...found].sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }))
   }
 
-  /** `id`: the member that should answer. */
-  async #look(endpoints: readonly string[], id?: bigint): Promise<Look> {
+  /** `id`: the member that should respond. */
+  async #probe(endpoints: readonly string[], id?: bigint): Promise<Probe> {
     const options = id === undefined ? this.#options : this.#others
     const [answer, eventHistories] = await Promise.all([
       askAt(endpoints, options, async (client) => {
@@ -171,21 +176,26 @@ class Survey {
 const isSame = (url: string, endpoint: string): boolean => hostOf(url) === hostOf(endpoint)
 const hostOf = (url: string): string => url.replace(/^\w+:\/\//, '').replace(/\/$/, '')
 
-const eventHistoryOf = ({ eventHistory }: Look): Pick<MemberState, 'steps' | 'waits'> => ({
+const eventHistoryOf = ({ eventHistory }: Probe): Pick<MemberState, 'program' | 'build' | 'steps' | 'waits'> => ({
+  ...(eventHistory !== undefined && { program: 'quorate' }),
+  ...(eventHistory?.build !== undefined && { build: eventHistory.build }),
   steps: eventHistory?.steps ?? [],
   waits: eventHistory?.waits ?? [],
 })
 
-const stateOf = (member: etcdserverpb.Member, look: Look, all: readonly Look[]): MemberState => {
-  const { status, endpoint = member.clientUrls[0] ?? '', reason } = look
+const stateOf = (member: etcdserverpb.Member, probe: Probe, all: readonly Probe[]): MemberState => {
+  const { status, endpoint = member.clientUrls[0] ?? '', reason } = probe
+  const id = hexId(member.id)
+  const isEtcd = all.some(({ eventHistory }) => eventHistory?.links?.some((link) => link.id === id && link.isEtcd))
   const base = {
-    id: hexId(member.id),
+    id,
     name: plainText(member.name),
     endpoint: plainText(endpoint),
-    ...eventHistoryOf(look),
+    ...(isEtcd && status !== undefined && { program: 'etcd' as const }),
+    ...eventHistoryOf(probe),
   }
   const role = member.isLearner ? 'learner' : 'voter'
-  if (look.isHealthy === true) {
+  if (probe.isHealthy === true) {
     const isLeader = all.some((other) => other.status?.leader === member.id)
     return { ...base, role: isLeader ? 'leader' : role, health: 'ok', problem: '' }
   }
@@ -194,7 +204,7 @@ const stateOf = (member: etcdserverpb.Member, look: Look, all: readonly Look[]):
     return {
       ...base,
       role,
-      health: isNew ? 'new' : look.isSilent ? 'down' : 'ill',
+      health: isNew ? 'new' : probe.isSilent ? 'down' : 'ill',
       problem: isNew ? 'it has not started yet' : reason,
     }
   }
@@ -207,7 +217,7 @@ const stateOf = (member: etcdserverpb.Member, look: Look, all: readonly Look[]):
     health: problem === '' ? 'ok' : 'ill',
     problem,
     version: plainText(status.version),
-    // Members of etcd 3.3 do not tell what they have applied.
+    // etcd 3.3 does not report its applied index.
     ...(status.raftAppliedIndex > 0 && { lag: Math.max(0, committed - status.raftAppliedIndex) }),
     sizeBytes: status.dbSize,
     ...(status.dbSizeInUse > 0 && { usedBytes: status.dbSizeInUse }),
@@ -215,17 +225,17 @@ const stateOf = (member: etcdserverpb.Member, look: Look, all: readonly Look[]):
   }
 }
 
-const strangerAt = (endpoint: string, look: Look): MemberState => {
-  const { eventHistory, status, reason } = look
-  const base = { endpoint: plainText(endpoint), ...eventHistoryOf(look) }
+const unlistedState = (endpoint: string, probe: Probe): MemberState => {
+  const { eventHistory, status, reason } = probe
+  const base = { endpoint: plainText(endpoint), ...eventHistoryOf(probe) }
   if (status === undefined) {
     const { id, name } = eventHistory ?? { id: '', name: '' }
     const isWaiting = eventHistory !== undefined && id === ''
-    const problem = isWaiting ? 'it has no place in a cluster yet' : reason
-    return { ...base, id, name, role: '', health: isWaiting ? 'waiting' : look.isSilent ? 'down' : 'ill', problem }
+    const problem = isWaiting ? 'it has not bootstrapped or joined a cluster yet' : reason
+    return { ...base, id, name, role: '', health: isWaiting ? 'waiting' : probe.isSilent ? 'down' : 'ill', problem }
   }
   const id = status.header === undefined ? '' : hexId(status.header.memberId)
-  const problem = 'no member tells who belongs to its cluster'
+  const problem = 'the members of its cluster cannot be listed'
   const role = status.isLearner ? 'learner' : ''
   return {
     ...base,
@@ -240,24 +250,24 @@ const strangerAt = (endpoint: string, look: Look): MemberState => {
 
 const ALARM = /^memberID:(\d+) alarm:(\w+)/
 
-const clusterOf = (members: readonly MemberState[], looks: readonly Look[], map: LinkMap): ClusterState => {
-  const headers = looks.flatMap(({ status }) => status?.header ?? [])
-  const texts = new Set(looks.flatMap(({ status }) => status?.errors ?? []))
+const clusterOf = (members: readonly MemberState[], probes: readonly Probe[], map: LinkMap): ClusterState => {
+  const headers = probes.flatMap(({ status }) => status?.header ?? [])
+  const texts = new Set(probes.flatMap(({ status }) => status?.errors ?? []))
   const alarms = [...texts].flatMap((text) => {
     const [, id, alarm] = ALARM.exec(text) ?? []
     if (id === undefined || alarm === undefined) return []
     const member = hexId(BigInt(id))
     return [{ alarm, member: members.find((one) => one.id === member)?.name || member }]
   })
-  const ill = members.filter(({ health }) => health !== 'ok')
-  const leaders = new Set(looks.flatMap(({ status }) => (status === undefined ? [] : [status.leader])))
+  const unhealthy = members.filter(({ health }) => health !== 'ok')
+  const leaders = new Set(probes.flatMap(({ status }) => (status === undefined ? [] : [status.leader])))
   const links = map.broken
   const cut = links.find(({ works }) => !works)
-  const heldVersion = looks.find(({ eventHistory }) => eventHistory?.heldVersion !== undefined)?.eventHistory
+  const heldVersion = probes.find(({ eventHistory }) => eventHistory?.heldVersion !== undefined)?.eventHistory
     ?.heldVersion
   const problem =
-    ill.length > 0
-      ? `${ill.length} of ${members.length} members ${ill.length === 1 ? 'is' : 'are'} not well`
+    unhealthy.length > 0
+      ? `${unhealthy.length} of ${members.length} members ${unhealthy.length === 1 ? 'is' : 'are'} not healthy`
       : alarms.length > 0
         ? `alarm ${alarms.map(({ alarm }) => alarm).join(', ')}`
         : leaders.size > 1

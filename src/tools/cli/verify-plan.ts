@@ -13,7 +13,7 @@ import { loadServerConfig } from './common/server-config.js'
 export async function verifyPlan(words: readonly string[]): Promise<number> {
   try {
     const outcome = loadServerConfig(words)
-    if (outcome.kind === 'exit') throw new Error(problemOf(outcome))
+    if (outcome.kind === 'exit') throw new Error(exitReason(outcome))
     const { config } = outcome
     const forecast = await forecastStart(config, {
       clock: systemClock,
@@ -53,9 +53,9 @@ function planText(dataDir: string, { isInUse, steps }: Forecast): string {
 }
 
 /** Returns the reason why the server would exit with these flags. */
-function problemOf({ earlyLines, lines, stderr }: ExitOutcome): string {
+function exitReason({ earlyLines, lines, stderr }: ExitOutcome): string {
   const last = [...earlyLines, ...lines].findLast(({ level }) => level !== 'info')
-  if (last === undefined) return stderr.split('\n')[0] || 'these flags start no server'
+  if (last === undefined) return stderr.replace(/\nUsage:.*/s, '').trimEnd() || 'these flags start no server'
   const { error } = last.fields
   return typeof error === 'string' ? error : last.message
 }

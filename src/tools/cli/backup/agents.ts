@@ -1,5 +1,5 @@
-// The connections to a store of objects, and to the services that give credentials for it: all trust the same authorities, and each goes
-// through the proxy that the environment names for its server.
+// HTTP agents for object storage and for the services that issue its credentials. All connections trust the same CAs,
+// and each goes through the proxy that the environment names for its server.
 
 import { once } from 'node:events'
 import { Agent as HttpAgent, type ClientRequest } from 'node:http'
@@ -11,7 +11,7 @@ import { HttpProxyAgent } from 'http-proxy-agent'
 import { HttpsProxyAgent } from 'https-proxy-agent'
 import { proxyFor } from '../../../client/index.js'
 
-/** `ca`: authorities in place of the system's. */
+/** `ca` replaces the system's CAs. */
 export const storeAgents = (ca: Uint8Array | undefined): { readonly httpAgent: Agent; readonly httpsAgent: Agent } => ({
   httpAgent: new RoutedAgent(false, undefined),
   httpsAgent: new RoutedAgent(true, ca && Buffer.from(ca)),
@@ -50,7 +50,7 @@ class RoutedAgent extends Agent {
   }
 }
 
-/** Tells why a proxy refuses, in place of showing its page as an answer of the store. */
+/** Reports a proxy's refusal as an error, so that its error page is not mistaken for a response of the store. */
 class TunnelAgent extends HttpsProxyAgent<string> {
   readonly #ca: Buffer | undefined
 
@@ -72,7 +72,7 @@ class TunnelAgent extends HttpsProxyAgent<string> {
         throw problem(error.message, error)
       })
     if (refusal !== undefined) throw problem(refusal)
-    // Node.js 24 takes the answer of an unfinished handshake for data that nobody asked for, and ends the connection.
+    // Node.js 24 mistakes the response of an unfinished handshake for unsolicited data, and closes the connection.
     if (socket instanceof TLSSocket) {
       await once(socket, 'secureConnect').catch((error: Error) => {
         throw problem(error.message, error)

@@ -1,15 +1,16 @@
 import { Archive, isoTime, listSpans, type SpanRange } from '../../../backup/archive/index.js'
+import { humanBytes } from '../../../server/config/index.js'
 import { KEYS_FLAG } from '../common/encryption-keys.js'
-import { checkFormat, type Field, FORMAT_FLAG, formatRows, humanBytes } from '../common/format.js'
-import { CommandFailed, Exit, type Subcommand } from '../common/run.js'
+import { checkFormat, type Field, FORMAT_FLAG, formatRows } from '../common/format.js'
+import { CommandFailed, type Subcommand, refuseArguments } from '../common/run.js'
 import { FROM_FLAG, openSource } from './place.js'
 
 export const list: Subcommand = {
   usage: '--from {archive} [flags]',
-  summary: 'Tells which moments an archive can restore',
+  summary: 'Lists the revisions and times to which an archive can be restored',
   flags: [FROM_FLAG, KEYS_FLAG, FORMAT_FLAG],
   run: async (flags, args) => {
-    if (args.length > 0) throw new CommandFailed('backup list takes no arguments', Exit.badArguments)
+    refuseArguments('backup list', args)
     const format = flags.text(FORMAT_FLAG.name)
     checkFormat(format)
     const store = await openSource(flags)

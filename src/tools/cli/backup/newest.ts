@@ -1,4 +1,5 @@
-// The state of an archive with which a new cluster begins (--quorate-restore-from): the newest, or that of a given time.
+// Restores the state from which a new cluster bootstraps (--quorate-restore-from): the newest one of an archive, or
+// that of a given time.
 
 import { createHash } from 'node:crypto'
 import {
@@ -41,27 +42,27 @@ export const newestStates: Archives = {
       await checkNames(store)
       const archive = await Archive.open(new SealedStore(store, await keysIn(keyFile)))
       if (timeMs === undefined) await checkLastLog(archive)
-      const moment = await openPointInTime({
+      const point = await openPointInTime({
         archive,
         target: timeMs === undefined ? { kind: 'newest' } : { kind: 'time', timeMs },
         bumpRevision: BUMP,
-        onCorruption: (error) => logger.warn('damaged snapshot, taking an older one', { error }),
+        onCorruption: (error) => logger.warn('corrupt snapshot, using an older one', { error }),
       })
       try {
         // Only a time that reaches the last readable change can depend on those after it.
-        const isEnd = timeMs !== undefined && moment.revision === (await archive.reachOf(moment.span)).revision
+        const isEnd = timeMs !== undefined && point.revision === (await archive.reachOf(point.span)).revision
         if (isEnd) await checkLastLog(archive)
-        const { timeMs: endMs } = await archive.endOf(moment.span)
+        const { timeMs: endMs } = await archive.endOf(point.span)
         checkEnd(endMs)
         for (const { id, fulls, logs } of timeMs === undefined ? archive.spans : []) {
           if (fulls.length > 0 || logs.every(({ timeMs }) => timeMs < endMs)) continue
           logger.warn('later changes cannot be restored: their span has no full snapshot', { span: id })
         }
-        const { buckets } = bumpedState(moment.state, BUMP)
+        const { buckets } = bumpedState(point.state, BUMP)
         await saveSnapshot(fs, path, partsOfFile(await planSnapshotFile(buckets)))
-        return moment.revision
+        return point.revision
       } finally {
-        await moment.close()
+        await point.close()
       }
     }),
 }
@@ -73,7 +74,10 @@ const checkLastLog = async (archive: Archive): Promise<void> => {
   }
 }
 
-/** Other files beside a complete archive do no harm. @throws if a copy is in progress, or there are only other files */
+/**
+ * Other files beside a complete archive do no harm.
+ * @throws if a copy is in progress, or there are only other files
+ */
 const checkNames = async (store: Store): Promise<void> => {
   const others = await store.listOthers()
   const names = new Set((await store.list()).map(({ name }) => name))
@@ -82,7 +86,9 @@ const checkNames = async (store: Store): Promise<void> => {
     return name !== undefined && !names.has(name)
   })
   if (copied !== undefined) {
-    throw new Error(`${store.place}: a copy is in progress, or broke off: ${copied}; finish it, or remove that file`)
+    throw new Error(
+      `${store.place}: a copy is in progress, or was interrupted: ${copied}; finish it, or remove that file`,
+    )
   }
   if (names.size > 0 || others.length === 0) return
   const named = others.slice(0, NAMED_MAX).join(', ') + (others.length > NAMED_MAX ? ', ...' : '')

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import t from 'tap'
 import { temporaryDirectory } from './place.js'
 
-t.test('full snapshots lie on a disk on their way, unless a variable names a directory', async (t) => {
+t.test('full snapshots are staged on disk, unless a variable names another directory', async (t) => {
   t.equal(await temporaryDirectory({}), existsSync('/var/tmp') ? '/var/tmp' : tmpdir())
   t.equal(await temporaryDirectory({ TMPDIR: '/x' }), tmpdir())
 })

@@ -56,7 +56,7 @@ export const openArchive = async (flag: string, path: string): Promise<Directory
 const checkDirectory = async (flag: string, path: string): Promise<void> => {
   if ((await nodeFileSystem().exists(path)) && !(await isDirectory(path))) {
     throw new CommandFailed(
-      `--${flag}: ${path} is no directory; an archive is the directory with all its files`,
+      `--${flag}: ${path} is not a directory; an archive is the directory with all its files`,
       Exit.badArguments,
     )
   }
@@ -100,7 +100,7 @@ const openS3 = async (flag: string, url: string, writer: string | undefined): Pr
 
 const DISK_DIRECTORY = '/var/tmp'
 
-/** Full snapshots are large, and `/tmp` often lies in memory: `/var/tmp` is for such files (file-hierarchy(7)). TMPDIR names another. */
+/** Prefers `/var/tmp` (file-hierarchy(7)): full snapshots are large, and `/tmp` is often in memory. TMPDIR wins. */
 export const temporaryDirectory = async (
   env: Readonly<Record<string, string | undefined>> = process.env,
 ): Promise<string> => {

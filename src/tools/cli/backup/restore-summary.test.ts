@@ -19,8 +19,8 @@ const rangeOf = (
   sizeBytes: 1,
 })
 
-/** Moment at revision 20, seen at minute 10, in the span `a`. */
-const momentOf = (state: Partial<OpenPointInTime['state']> = {}): OpenPointInTime =>
+/** Point in time at revision 20, seen at minute 10, in the span `a`. */
+const pointOf = (state: Partial<OpenPointInTime['state']> = {}): OpenPointInTime =>
   ({
     revision: 20,
     seenMs: START_MS + 10 * MINUTE_MS,
@@ -32,24 +32,24 @@ const momentOf = (state: Partial<OpenPointInTime['state']> = {}): OpenPointInTim
 t.test('describes what was restored and what is missing', async (t) => {
   const spans = [rangeOf('a', [1, 20], [0, 10])]
   t.equal(
-    summaryOf(momentOf(), { kind: 'newest' }, spans, 'x.db'),
+    summaryOf(pointOf(), { kind: 'newest' }, spans, 'x.db'),
     [
       'Restored revision 20, archived at 2026-01-31T00:10:00.000Z, to x.db',
-      '3 keys, 2 leases, from full.db and 5 revisions behind it, span a',
-      'With its history\n',
+      '3 keys, 2 leases, from full.db and 5 revisions after it, span a',
+      'History is included\n',
     ].join('\n'),
   )
-  const kubernetes = momentOf({ bumpRevision: 1e9, isCompacted: true, isKubernetes: true, guessedLeases: 1 })
+  const kubernetes = pointOf({ bumpRevision: 1e9, isCompacted: true, isKubernetes: true, guessedLeases: 1 })
   t.match(
     summaryOf(kubernetes, { kind: 'newest' }, spans, 'x.db'),
     /\n1 leases ended .*\nRevision increased by 1000000000 .* \(a store of Kubernetes\)\n$/,
   )
   const at = (minute: number) => ({ kind: 'time', timeMs: START_MS + minute * MINUTE_MS }) as const
-  t.notMatch(summaryOf(momentOf(), at(10.1), spans, 'x.db'), /Nothing is known/)
-  t.match(summaryOf(momentOf(), at(11), spans, 'x.db'), /Nothing is known of the time from 2026-01-31T00:10:00.000Z on/)
+  t.notMatch(summaryOf(pointOf(), at(10.1), spans, 'x.db'), /Nothing is known/)
+  t.match(summaryOf(pointOf(), at(11), spans, 'x.db'), /Nothing is known of the time from 2026-01-31T00:10:00.000Z on/)
 })
 
-t.test('names other histories with the same moment', async (t) => {
+t.test('names other histories with the same point in time', async (t) => {
   const spans = [
     rangeOf('a', [1, 20], [0, 10]),
     rangeOf('b', [18, 25], [20, 30]),
@@ -57,7 +57,7 @@ t.test('names other histories with the same moment', async (t) => {
     rangeOf('d', [21, 25], [20, 30]),
   ]
   const othersOf = (target: Parameters<typeof summaryOf>[1]): string[] =>
-    [...summaryOf(momentOf(), target, spans, 'x.db').matchAll(/--span (\w)/g)].map(([, id]) => id!)
+    [...summaryOf(pointOf(), target, spans, 'x.db').matchAll(/--span (\w)/g)].map(([, id]) => id!)
   t.same(othersOf({ kind: 'revision', revision: 20 }), ['b', 'c'])
   t.same(othersOf({ kind: 'time', timeMs: START_MS + 10 * MINUTE_MS }), ['c'])
 })

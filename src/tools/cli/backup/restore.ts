@@ -23,8 +23,8 @@ import type { Flag, FlagValues } from '../common/flags.js'
 import { fileError, isDirectory } from '../common/file-error.js'
 import { interruptible } from '../common/interruption.js'
 import { NEW_MEMBER_FLAGS, type NewMember, newMemberOf } from '../common/new-member.js'
-import { Progress } from '../common/progress.js'
-import { CommandFailed, Exit, type Subcommand } from '../common/run.js'
+import { ProgressLine } from '../common/progress.js'
+import { CommandFailed, Exit, type Subcommand, refuseArguments } from '../common/run.js'
 import { FROM_FLAG, openSource } from './place.js'
 import { summaryOf } from './restore-summary.js'
 
@@ -32,29 +32,29 @@ const text = (name: string, help: string): Flag => ({ name, kind: 'string', valu
 
 export const restore: Subcommand = {
   usage: '--from {archive} (--output {file} | --data-dir {output dir}) [--to-revision {n} | --to-time {time}] [flags]',
-  summary: 'Makes a snapshot file or a data directory of one moment, the newest unless told',
+  summary: 'Restores a point in time, by default the newest, to a snapshot file or a data directory',
   flags: [
     FROM_FLAG,
-    { name: 'to-revision', kind: 'uint', value: '0', help: 'as of this revision' },
-    text('to-time', 'as of this time with its zone, for example 2026-01-31T18:00:00Z, or seconds since 1970'),
-    text('span', 'only from this span of `backup list`'),
-    text('output', 'snapshot file to write, for `snapshot restore` of any etcd'),
+    { name: 'to-revision', kind: 'uint', value: '0', help: 'restore as of this revision' },
+    text('to-time', 'restore as of this time: with a zone, such as 2026-01-31T18:00:00Z, or seconds since 1970'),
+    text('span', 'restore only from this span of "backup list"'),
+    text('output', 'snapshot file to write, for "snapshot restore" of quorate or etcd'),
     ...NEW_MEMBER_FLAGS,
     {
       name: 'bump-revision',
       kind: 'uint',
       value: '0',
-      help: 'How much to increase the revision (1000000000 for a store of Kubernetes if not given)',
+      help: 'how much to increase the revision; the default for the data of Kubernetes is 1000000000',
     },
     {
       name: 'mark-compacted',
       kind: 'bool',
       value: 'false',
-      help: 'Compact everything before the increased revision (goes with --bump-revision)',
+      help: 'compact everything before the increased revision; required with --bump-revision',
     },
   ],
   run: async (flags, args) => {
-    if (args.length > 0) throw new CommandFailed('backup restore takes no arguments', Exit.badArguments)
+    refuseArguments('backup restore', args)
     const output = flags.text('output')
     if ((output !== '') === (flags.text('data-dir') !== '')) {
       throw new CommandFailed('one of --output and --data-dir is required', Exit.badArguments)
@@ -62,38 +62,38 @@ export const restore: Subcommand = {
     const target = targetOf(flags)
     const bumpRevision = bumpOf(flags)
     const member = output === '' ? await newMemberOf(flags) : await checkOutput(output)
-    await interruptible((signal) => restoreMoment(flags, { target, bumpRevision, output, member, signal }))
+    await interruptible((signal) => restorePointInTime(flags, { target, bumpRevision, output, member, signal }))
   },
 }
 
-interface Order {
+interface RestoreRequest {
   readonly target: Target
   readonly bumpRevision: number | undefined
-  /** Empty for `member`. */
+  /** Snapshot file to write; empty if `member` is set. */
   readonly output: string
   readonly member: NewMember | undefined
   /** Aborts the restore, which then leaves nothing behind. */
   readonly signal: AbortSignal
 }
 
-const restoreMoment = async (
+const restorePointInTime = async (
   flags: FlagValues,
-  { target, bumpRevision, output, member, signal }: Order,
+  { target, bumpRevision, output, member, signal }: RestoreRequest,
 ): Promise<void> => {
   const logger = openLogger({ level: 'warn', format: 'console', outputs: ['stderr'], rotation: undefined })
   const archive = await Archive.open(stoppableSource(await openSource(flags), signal))
-  const onCorruption = (error: Error): void => logger.warn('damaged snapshot, taking an older one', { error })
+  const onCorruption = (error: Error): void => logger.warn('corrupt snapshot, using an older one', { error })
   const span = flags.text('span') || undefined
   const fs = nodeFileSystem()
-  const progress = new Progress()
+  const progress = new ProgressLine()
   const show = (share: number): void => progress.show(`writing ${output || member!.dataDir}`, share)
-  let moment: OpenPointInTime | undefined
+  let point: OpenPointInTime | undefined
   const open = async (): Promise<StoredState> => {
-    moment = await openPointInTime({ archive, target, span, bumpRevision, onCorruption })
-    const isEnd = target.kind !== 'revision' && moment.revision === (await archive.reachOf(moment.span)).revision
+    point = await openPointInTime({ archive, target, span, bumpRevision, onCorruption })
+    const isEnd = target.kind !== 'revision' && point.revision === (await archive.reachOf(point.span)).revision
     const lostEnd = isEnd ? await findLostEnd(archive) : undefined
     if (lostEnd !== undefined) logger.warn('the end of the archive is corrupt', { error: lostEnd })
-    return bumpedState(moment.state, moment.state.bumpRevision)
+    return bumpedState(point.state, point.state.bumpRevision)
   }
   try {
     if (member === undefined) {
@@ -106,12 +106,12 @@ const restoreMoment = async (
     progress.end()
     // The restore has succeeded, even if the other spans cannot be read.
     const spans = await listSpans(archive).catch(() => [])
-    process.stdout.write(summaryOf(moment!, target, spans, output || member!.dataDir))
+    process.stdout.write(summaryOf(point!, target, spans, output || member!.dataDir))
   } catch (error) {
     throw fileError(error, output || member!.dataDir)
   } finally {
     progress.end()
-    await moment?.close()
+    await point?.close()
   }
 }
 
@@ -134,14 +134,14 @@ const targetOf = (flags: FlagValues): Target => {
   const timeMs = parsePointInTime(time)
   if (timeMs === undefined) {
     const isLocal = parsePointInTime(`${time}Z`) !== undefined
-    const problem = isLocal ? 'has no zone: add Z for UTC, or an offset as in' : 'is no time with a zone, such as'
+    const problem = isLocal ? 'has no zone: add Z for UTC, or an offset as in' : 'is not a time with a zone, such as'
     const example = isLocal ? `${time.trim()}+01:00` : isoTime(systemClock.wallMs())
     throw new CommandFailed(`--to-time: ${JSON.stringify(time)} ${problem} ${example}`, Exit.badArguments)
   }
   return { kind: 'time', timeMs }
 }
 
-/** Undefined lets the restore decide by the content of the store. */
+/** Returns the revision bump; undefined lets the restore choose it from the content of the store. */
 const bumpOf = (flags: FlagValues): number | undefined => {
   if (!flags.isGiven('bump-revision') && !flags.isGiven('mark-compacted')) return undefined
   const by = flags.count('bump-revision')

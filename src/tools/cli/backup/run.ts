@@ -10,7 +10,7 @@ import { MetricsRegistry } from '../../../telemetry/metrics/index.js'
 import { CONNECTION_FLAGS, connectionOf, tlsOf } from '../common/connection.js'
 import { KEYS_FLAG } from '../common/encryption-keys.js'
 import type { Flag, FlagValues } from '../common/flags.js'
-import { CommandFailed, Exit, type Subcommand } from '../common/run.js'
+import { CommandFailed, Exit, type Subcommand, refuseArguments } from '../common/run.js'
 import { openTarget, TO_FLAG } from './place.js'
 
 const duration = (name: string, value: string, help: string): Flag => ({ name, kind: 'duration', value, help })
@@ -22,26 +22,31 @@ export const run: Subcommand = {
   summary: 'Archives a cluster: a full snapshot, then every change as it happens',
   environment: 'ETCDCTL',
   flags: [
-    { name: 'endpoints', kind: 'string', value: '127.0.0.1:2379', help: 'members to begin with; others are learned' },
+    {
+      name: 'endpoints',
+      kind: 'string',
+      value: '127.0.0.1:2379',
+      help: 'comma-separated members to start with; the others are discovered',
+    },
     TO_FLAG,
     KEYS_FLAG,
     ...CONNECTION_FLAGS,
-    duration('keepalive-time', '10s', 'keepalive time of the connection'),
-    duration('full-every', '24h', 'time between two full snapshots'),
-    duration('keep', '168h', 'moments younger than this can be restored; 0 keeps everything'),
-    duration('sync-interval', '100ms', 'changes are on the disk within this time'),
-    duration('lease-interval', '5s', 'time between two looks at the leases'),
+    duration('keepalive-time', '10s', 'interval of keepalive pings'),
+    duration('full-every', '24h', 'interval of full snapshots'),
+    duration('keep', '168h', 'how far back the archive can be restored; 0 keeps everything'),
+    duration('sync-interval', '100ms', 'longest time until a change is on disk'),
+    duration('lease-interval', '5s', 'interval at which leases are polled'),
     { name: 'metrics-listen', kind: 'string', value: '', help: 'host:port on which /metrics is served' },
   ],
   run: async (flags, args) => {
-    if (args.length > 0) throw new CommandFailed('backup run takes no arguments', Exit.badArguments)
+    refuseArguments('backup run', args)
     const endpoints = flags.text('endpoints').split(',').filter(Boolean)
     if (endpoints.length === 0) throw new CommandFailed('--endpoints is empty', Exit.badArguments)
     const connection = await connectionOf(flags)
     const metrics = new MetricsRegistry(new Map())
     const writer = randomId()
     const store = await openTarget(flags, writer)
-    const page = await servePage(flags, metrics)
+    const metricsServer = await serveMetrics(flags, metrics)
     // gRPC sends the host name in TLS even for an IP address, and Node.js would print a deprecation warning that
     // operators cannot act on.
     process.noDeprecation = true
@@ -57,17 +62,17 @@ export const run: Subcommand = {
       newSpan: randomId,
       endpoints,
       connect: async (endpoint) => Client.connect({ ...connection, tls: await tlsOf(flags), endpoint }),
-      fullEveryMs: atLeast(flags, 'full-every', 1_000),
+      fullEveryMs: durationAtLeast(flags, 'full-every', 1_000),
       keepMs: flags.durationMs('keep'),
-      syncIntervalMs: atLeast(flags, 'sync-interval', 0),
-      leaseIntervalMs: atLeast(flags, 'lease-interval', 200),
+      syncIntervalMs: durationAtLeast(flags, 'sync-interval', 0),
+      leaseIntervalMs: durationAtLeast(flags, 'lease-interval', 200),
     })
     await archiver.open().catch((error: unknown) => {
-      page?.close()
+      metricsServer?.close()
       throw error
     })
     const parts = { fs: nodeFileSystem(), clock: systemClock, logger, metrics }
-    const endKeys =
+    const stopWatchingKeys =
       keyFile === ''
         ? undefined
         : await followKeyFile(keyFile, parts, async (keys) => archiver.noteKeys(store.useKeys(keys)))
@@ -76,8 +81,8 @@ export const run: Subcommand = {
     await new Promise<void>((resolve) => {
       onStopSignal(logger, async () => {
         await archiver.close()
-        await endKeys?.()
-        page?.close()
+        await stopWatchingKeys?.()
+        metricsServer?.close()
         clearInterval(alive)
         resolve()
       })
@@ -87,7 +92,7 @@ export const run: Subcommand = {
 
 const randomId = (): string => randomBytes(4).toString('hex')
 
-const atLeast = (flags: FlagValues, name: string, leastMs: number): number => {
+const durationAtLeast = (flags: FlagValues, name: string, leastMs: number): number => {
   const valueMs = flags.durationMs(name)
   if (valueMs < leastMs || valueMs > TIMER_MAX_MS) {
     throw new CommandFailed(`--${name} must be between ${leastMs}ms and ${TIMER_MAX_MS}ms`, Exit.badArguments)
@@ -95,7 +100,7 @@ const atLeast = (flags: FlagValues, name: string, leastMs: number): number => {
   return valueMs
 }
 
-const servePage = async (flags: FlagValues, metrics: MetricsRegistry): Promise<Server | undefined> => {
+const serveMetrics = async (flags: FlagValues, metrics: MetricsRegistry): Promise<Server | undefined> => {
   const address = flags.text('metrics-listen')
   if (address === '') return undefined
   const split = splitHostPort(address)

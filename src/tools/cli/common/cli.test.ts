@@ -1,7 +1,8 @@
 import t from 'tap'
+import { humanBytes } from '../../../server/config/index.js'
 import { CommandFailed, type Subcommand, runGroup, runSubcommand } from './run.js'
-import { type Field, formatRow, humanBytes } from './format.js'
-import { Progress } from './progress.js'
+import { type Field, formatRow } from './format.js'
+import { ProgressLine } from './progress.js'
 
 t.test('prints sizes as etcd does', async (t) => {
   const cases: [number, string][] = [
@@ -61,7 +62,7 @@ t.test('a subcommand exits with its code and prints errors in one line', async (
   t.equal(await runGroup('q', { go: failing(new Error('ran')) }, ['--x', 'y', 'go'], output), 1)
   t.match(err, /Error: unknown flag: --x\n[^]*$/, 'flags before the name are its own')
   for (const [word, advice] of [
-    ['toString', 'It has: go'],
+    ['toString', 'Available commands: go'],
     ['g', 'Did you mean "q go"?'],
   ] as const) {
     out = err = ''
@@ -79,7 +80,7 @@ t.test('progress takes one line of a terminal', async (t) => {
   for (const isTTY of [true, false]) {
     let text = ''
     let nowMs = 0
-    const progress = new Progress({ isTTY, write: (more) => (text += more) }, () => nowMs)
+    const progress = new ProgressLine({ isTTY, write: (more) => (text += more) }, () => nowMs)
     progress.show('reading', 0.111)
     progress.show('reading', 0.2)
     nowMs = 500

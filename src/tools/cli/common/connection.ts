@@ -18,14 +18,14 @@ export const CONNECTION_FLAGS: readonly Flag[] = [
   text('user', '', 'username[:password] for authentication (prompt if password is not supplied)'),
   text('password', '', 'password for authentication (if this option is used, --user should not include one)'),
   { name: 'insecure-skip-tls-verify', kind: 'bool', value: 'false', help: 'skip server certificate verification' },
-  { name: 'insecure-transport', kind: 'bool', value: 'true', help: 'without certificates, use no TLS' },
-  duration('dial-timeout', '2s', 'timeout of the connection'),
-  duration('keepalive-timeout', '6s', 'keepalive timeout of the connection'),
+  { name: 'insecure-transport', kind: 'bool', value: 'true', help: 'connect without TLS unless a TLS flag is given' },
+  duration('dial-timeout', '2s', 'timeout for connecting'),
+  duration('keepalive-timeout', '6s', 'timeout of a keepalive ping'),
 ]
 
 /**
- * Reads the files, and prompts for a missing password. The command itself handles the flag `keepalive-time`. @throws
- * CommandFailed
+ * Reads the files, and prompts for a missing password. The command itself handles the flag `keepalive-time`.
+ * @throws CommandFailed
  */
 export const connectionOf = async (flags: FlagValues): Promise<Omit<ClientOptions, 'endpoint'>> => ({
   clock: systemClock,
@@ -36,9 +36,12 @@ export const connectionOf = async (flags: FlagValues): Promise<Omit<ClientOption
   keepaliveTimeoutMs: flags.durationMs('keepalive-timeout'),
 })
 
-/** Reads the current files, since certificates are renewed. @throws CommandFailed */
+/**
+ * Reads the current files, since certificates are renewed.
+ * @throws CommandFailed
+ */
 export const tlsOf = async (flags: FlagValues): Promise<ClientOptions['tls']> => {
-  const [ca, cert, key] = await Promise.all(['cacert', 'cert', 'key'].map((name) => fileOf(flags.text(name))))
+  const [ca, cert, key] = await Promise.all(['cacert', 'cert', 'key'].map((name) => readOptionalFile(flags.text(name))))
   if ((cert === undefined) !== (key === undefined)) {
     throw new CommandFailed('KeyFile and CertFile must both be present', Exit.badArguments)
   }
@@ -47,7 +50,7 @@ export const tlsOf = async (flags: FlagValues): Promise<ClientOptions['tls']> =>
   return isSecure ? { ca, cert, key, skipVerify } : undefined
 }
 
-const fileOf = async (path: string): Promise<Buffer | undefined> => {
+const readOptionalFile = async (path: string): Promise<Buffer | undefined> => {
   if (path === '') return undefined
   try {
     return await readFile(path)

@@ -11,7 +11,10 @@ export const KEYS_FLAG: Flag = {
   help: 'file with the keys of encrypted archives and data directories',
 }
 
-/** Returns no keys for an empty path. @throws KeyRefused */
+/**
+ * Returns no keys for an empty path.
+ * @throws KeyRefused
+ */
 export const keysIn = async (path: string): Promise<readonly SecretKey[]> =>
   path === '' ? [] : readKeyFile(nodeFileSystem(), path)
 

@@ -16,7 +16,10 @@ export const fileError = (error: unknown, path: string): unknown => {
   return reason === undefined ? error : new CommandFailed(`${named ?? path}: ${reason}`)
 }
 
-/** For a file that is read in any order. @throws CommandFailed as etcdutl puts it, where `operation` was refused */
+/**
+ * Checks that `path` is a readable file with random access.
+ * @throws CommandFailed in etcdutl's words, which name the failed `operation`
+ */
 export const mustBeFile = async (path: string, operation: 'open' | 'stat'): Promise<void> => {
   const found = await stat(path).catch((error: unknown) => refuse(error, operation, path))
   if (found.isDirectory()) throw new CommandFailed(`read ${path}: is a directory`)

@@ -36,7 +36,7 @@ t.test('accepts flags and arguments in any order', async (t) => {
   t.same(values(parse('-w=x', '--data-dir=', '--data-dir=a=b', '-')), ['a=b', 'x', false, 0, 2000, ['-']])
 })
 
-t.test('errors have the words of the replaced tools', async (t) => {
+t.test('errors match those of etcdctl and etcdutl', async (t) => {
   const cases: [string[], string][] = [
     [['--nosuch'], 'unknown flag: --nosuch'],
     [['-xyz'], "unknown shorthand flag: 'x' in -xyz"],
@@ -67,7 +67,7 @@ t.test('variables replace flags that are not given', async (t) => {
   })
 })
 
-t.test('reads back all flags as written, and answers any other words', async (t) => {
+t.test('reads back all flags as written, and never throws for other words', async (t) => {
   const { below, pick } = seededRandom()
   const texts = ['', 'a', '-', '--', '-w', '--skip', 'a b', '=', 'é\n"', '0']
   for (let round = 0; round < 5000; round++) {
@@ -115,7 +115,7 @@ t.test('prints help in columns', async (t) => {
   )
 })
 
-t.test('a flag that is repeated', async (t) => {
+t.test('a repeated flag keeps all its values', async (t) => {
   const texts = (words: readonly string[], variables = {}) => {
     const parsed = parseFlags(KNOWN, words, { prefix: 'X', variables })
     return parsed.kind === 'ok' ? [parsed.flags.text('write-out'), ...parsed.flags.texts('write-out')] : parsed

@@ -1,11 +1,11 @@
 // Parses flags of subcommands as etcdctl and etcdutl do: `--name value`, `--name=value`, `-w value`, mixed with
 // arguments, in any order.
 
-import { parseBoolean, parseDuration, parseInteger, quote } from '../../../server/config/index.js'
+import { parseBoolean, parseDuration, parseInteger, quote, suggestionFor } from '../../../server/config/index.js'
 
 export interface Flag {
   readonly name: string
-  /** A single letter. */
+  /** Shorthand of one letter. */
   readonly short?: string
   readonly kind: 'string' | 'bool' | 'int' | 'uint' | 'duration'
   /** Default in the form in which it would be given. */
@@ -16,7 +16,15 @@ export interface Flag {
 export type ParsedFlags =
   | { readonly kind: 'ok'; readonly flags: FlagValues; readonly args: readonly string[] }
   | { readonly kind: 'help' }
-  | { readonly kind: 'wrong'; readonly message: string }
+  | WrongFlag
+
+export interface WrongFlag {
+  readonly kind: 'wrong'
+  /** Error in the words of etcd's tools. */
+  readonly message: string
+  /** Name of the flag that an unknown one probably means. */
+  readonly suggestion?: string
+}
 
 /** Given values, with defaults for the rest. Reading an undeclared flag, or one of another kind, is a bug. */
 export class FlagValues {
@@ -36,6 +44,11 @@ export class FlagValues {
   /** All values of a flag that may be repeated; its default when it was not given. */
   texts(name: string): readonly string[] {
     return this.#given.get(name) ?? [this.text(name)]
+  }
+
+  /** Items of a comma-separated flag that may be repeated, without empty ones. */
+  list(name: string): string[] {
+    return this.texts(name).flatMap((text) => text.split(',').flatMap((item) => item.trim() || []))
   }
 
   text(name: string): string {
@@ -74,7 +87,7 @@ export const parseFlags = (
     const variable = `${environment!.prefix}_${name.toUpperCase().replaceAll('-', '_')}`
     const text = environment!.variables[variable]
     if (text === undefined || text === '') continue
-    const problem = problemOf(kind, text)
+    const problem = valueError(kind, text)
     if (problem !== undefined) return wrong(`invalid value ${quote(text)} for ${variable}: ${problem}`)
     texts.set(name, text)
     given.set(name, [text])
@@ -97,19 +110,21 @@ export const parseFlags = (
     const flag = known.find(({ name, short }) => (isShort ? short : name) === split.name)
     if (flag === undefined) {
       if (split.name === (isShort ? 'h' : 'help')) return { kind: 'help' }
-      return wrong(isShort ? `unknown shorthand flag: '${split.name}' in ${word}` : `unknown flag: --${split.name}`)
+      const message = isShort ? `unknown shorthand flag: '${split.name}' in ${word}` : `unknown flag: --${split.name}`
+      const suggestion = suggestionFor(word.replace(/^-+|=.*/gs, ''), [...known.map(({ name }) => name), 'help'])
+      return suggestion === undefined ? wrong(message) : { kind: 'wrong', message, suggestion }
     }
     const text = split.value ?? (flag.kind === 'bool' ? 'true' : words[++i])
     if (text === undefined) {
       return wrong(`flag needs an argument: ${isShort ? `'${split.name}' in ${word}` : `--${split.name}`}`)
     }
-    const problem = problemOf(flag.kind, text)
+    const problem = valueError(flag.kind, text)
     if (problem !== undefined) {
       const shown = flag.short === undefined ? `--${flag.name}` : `-${flag.short}, --${flag.name}`
       return wrong(`invalid argument ${quote(text)} for "${shown}" flag: ${problem}`)
     }
     texts.set(flag.name, text)
-    // The command line takes the place of the environment.
+    // The command line overrides the environment.
     if (named.has(flag.name)) given.get(flag.name)!.push(text)
     else given.set(flag.name, [text])
     named.add(flag.name)
@@ -128,7 +143,7 @@ const splitFlag = (word: string): { readonly name: string; readonly value: strin
 }
 
 /** Returns Go's error for an invalid value. */
-const problemOf = (kind: Flag['kind'], text: string): string | undefined => {
+const valueError = (kind: Flag['kind'], text: string): string | undefined => {
   switch (kind) {
     case 'string':
       return undefined
@@ -147,7 +162,12 @@ const problemOf = (kind: Flag['kind'], text: string): string | undefined => {
   }
 }
 
-/** Lines below "Flags:", in cobra's layout. */
+/** Returns the error output of `command`. A suggestion replaces the usage, which could push it off the screen. */
+export const wrongFlagText = ({ message, suggestion }: WrongFlag, command: string, usage: string): string =>
+  `Error: ${message}\n` +
+  (suggestion === undefined ? usage : `Did you mean --${suggestion}? "${command} --help" lists all flags.\n`)
+
+/** Returns the lines below "Flags:", in cobra's layout. */
 export const flagHelp = (known: readonly Flag[]): string => {
   const help: Flag = { name: 'help', short: 'h', kind: 'bool', value: 'false', help: 'show this help' }
   const rows = [...known, help]

@@ -1,6 +1,6 @@
 // Prints results in the formats of etcd's tools: simple, json, table, fields.
 
-import type { Flag } from './flags.js'
+import type { Flag, FlagValues } from './flags.js'
 import { CommandFailed, Exit } from './run.js'
 
 /** A value with its names and forms for all formats. */
@@ -22,16 +22,32 @@ export const FORMAT_FLAG: Flag = {
   help: 'set the output format (fields, json, simple, table)',
 }
 
-/** Flags of etcdutl's commands that have no use here, as nothing waits for a lock of bbolt. */
+/** `FORMAT_FLAG` for output that is not a table. */
+export const JSON_FLAG: Flag = { ...FORMAT_FLAG, help: 'set the output format (json, simple)' }
+
+/** Reads `JSON_FLAG`. Throws `CommandFailed` for another format. */
+export function wantsJson(flags: FlagValues): boolean {
+  const format = flags.text(JSON_FLAG.name)
+  if (format !== 'simple' && format !== 'json') throw new CommandFailed('unsupported output format', Exit.badFormat)
+  return format === 'json'
+}
+
+/** Flags of etcdutl that have no effect, since no command waits for a bbolt lock. */
 export const IGNORED_FLAGS: readonly Flag[] = [
-  { name: 'timeout', kind: 'duration', value: '10s', help: 'accepted for scripts; does nothing' },
+  { name: 'timeout', kind: 'duration', value: '10s', help: 'no effect; accepted as in etcdutl' },
 ]
 
-/** `format` is the value of `FORMAT_FLAG`. @throws CommandFailed */
+/**
+ * `format` is the value of `FORMAT_FLAG`.
+ * @throws CommandFailed
+ */
 export const formatRow = (format: string, fields: readonly Field[]): string =>
   format === 'json' ? `${JSON.stringify(jsonOf(fields))}\n` : formatRows(format, [fields])
 
-/** All rows need the same fields. JSON is an array of rows. @throws CommandFailed */
+/**
+ * All rows need the same fields. JSON is an array of rows.
+ * @throws CommandFailed
+ */
 export const formatRows = (format: string, rows: readonly (readonly Field[])[]): string => {
   switch (format) {
     case 'simple':
@@ -48,7 +64,10 @@ export const formatRows = (format: string, rows: readonly (readonly Field[])[]):
   }
 }
 
-/** Checks the format before any work is done. @throws CommandFailed */
+/**
+ * Checks the format before any work is done.
+ * @throws CommandFailed
+ */
 export const checkFormat = (format: string): void => {
   if (['simple', 'json', 'fields', 'table'].includes(format)) return
   const message = format === 'protobuf' ? 'protobuf not supported as output format' : 'unsupported output format'
@@ -76,18 +95,5 @@ const table = (rows: readonly (readonly Field[])[]): string => {
   return `${line('┌', '┬', '┐')}${cells(titles)}${line('├', '┼', '┤')}${lines.join('')}${line('└', '┴', '┘')}`
 }
 
-const UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB', 'EB']
-
-/** `20 kB`, `8.2 kB`: powers of 1000, with one decimal place below ten. */
-export const humanBytes = (bytes: number): string => {
-  if (bytes < 10) return `${bytes} B`
-  let power = 0
-  while (bytes >= 1000 ** (power + 1) && power < UNITS.length - 1) power++
-  const value = Math.floor((bytes / 1000 ** power) * 10 + 0.5) / 10
-  // Go rounds halves to even.
-  const whole = Math.abs(value % 1) === 0.5 ? 2 * Math.round(value / 2) : Math.round(value)
-  return `${value < 10 ? value.toFixed(1) : whole} ${UNITS[power]}`
-}
-
-/** Text of others for one line of a terminal: characters that control it, or the direction of text, are replaced. */
+/** Makes untrusted text safe for one line of a terminal: replaces control characters and direction marks. */
 export const plainText = (text: string): string => text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, '\uFFFD')

@@ -1,16 +1,18 @@
-// Reads /quorate/journal of a member: what it does by itself and waits for, and the state of its links.
+// Reads a member's /quorate/journal: its automatic actions, what it waits for, the state of its links, and its build.
 
+import type { Build } from '../../../base/index.js'
 import type { ClientOptions } from '../../../client/index.js'
 import type { EventHistoryBody, LinksPage } from '../../../server/index.js'
 import { fetchPage } from '../../../net/index.js'
 import { plainText } from './format.js'
 
-export type Step = EventHistoryBody['steps'][number]
-export type Wait = EventHistoryBody['waits'][number]
-export type Link = NonNullable<LinksPage['links']>[number]
-export type MemberPage = EventHistoryBody & LinksPage
+export type HistoryStep = EventHistoryBody['steps'][number]
+export type HistoryWait = EventHistoryBody['waits'][number]
+export type ReportedLink = NonNullable<LinksPage['links']>[number]
+/** Older releases report no `build`. */
+export type MemberPage = EventHistoryBody & LinksPage & { readonly build?: Build }
 
-/** Undefined without such a page, as at an etcd member, and for socket files. Never rejects. */
+/** Fetches the event history. Returns undefined for etcd members, which have none, and for sockets. Never rejects. */
 export const eventHistoryAt = async (
   endpoint: string,
   tls: ClientOptions['tls'],
@@ -20,7 +22,7 @@ export const eventHistoryAt = async (
   return value === undefined ? undefined : pageOf(value)
 }
 
-/** Tells whether the member has a leader and serves reads, which needs no user. Alarms do not count. Never rejects. */
+/** Reports whether the member has a leader and serves reads. Needs no user, ignores alarms, and never rejects. */
 export const isHealthyAt = async (endpoint: string, tls: ClientOptions['tls'], timeoutMs: number): Promise<boolean> =>
   recordOf(await jsonAt(endpoint, '/health?exclude=NOSPACE&exclude=CORRUPT', tls, timeoutMs))['health'] === 'true'
 
@@ -42,38 +44,42 @@ const jsonAt = async (
   }
 }
 
-/** Takes what has the right form: the page may be that of another release. */
+/** Keeps only well-formed fields, since the response may come from another release. */
 export const pageOf = (value: unknown): MemberPage => {
-  const { name, id, steps, waits, links, heldVersion } = recordOf(value)
+  const { name, id, steps, waits, links, heldVersion, build } = recordOf(value)
+  const { version, commit } = recordOf(build)
   return {
-    name: textOf(name),
-    id: textOf(id),
+    name: stringIn(name),
+    id: stringIn(id),
     steps: listOf(steps).map(({ time, step, fields }) => ({
-      time: textOf(time),
-      step: textOf(step),
-      fields: Object.fromEntries(Object.entries(recordOf(fields)).map(([key, text]) => [textOf(key), textOf(text)])),
+      time: stringIn(time),
+      step: stringIn(step),
+      fields: Object.fromEntries(
+        Object.entries(recordOf(fields)).map(([key, text]) => [stringIn(key), stringIn(text)]),
+      ),
     })),
     waits: listOf(waits).map(({ since, task, why }) => ({
-      since: textOf(since),
-      task: textOf(task),
-      why: textOf(why),
+      since: stringIn(since),
+      task: stringIn(task),
+      why: stringIn(why),
     })),
     ...(Array.isArray(links) && { links: listOf(links).map(linkOf) }),
-    ...(textOf(heldVersion) !== '' && { heldVersion: textOf(heldVersion) }),
+    ...(stringIn(heldVersion) !== '' && { heldVersion: stringIn(heldVersion) }),
+    ...(stringIn(version) !== '' && { build: { version: stringIn(version), commit: stringIn(commit) } }),
   }
 }
 
-const linkOf = (link: Readonly<Record<string, unknown>>): Link => {
+const linkOf = (link: Readonly<Record<string, unknown>>): ReportedLink => {
   const { id, name, urls, isEtcd, works, dialError, detour, dialsUs } = link
   return {
-    id: textOf(id),
-    name: textOf(name),
-    urls: Array.isArray(urls) ? urls.map(textOf) : [],
+    id: stringIn(id),
+    name: stringIn(name),
+    urls: Array.isArray(urls) ? urls.map(stringIn) : [],
     isEtcd: isEtcd === true,
     works: works === true,
     dialsUs: dialsUs === true,
-    dialError: textOf(dialError),
-    detour: textOf(detour),
+    dialError: stringIn(dialError),
+    detour: stringIn(detour),
   }
 }
 
@@ -81,4 +87,4 @@ const recordOf = (value: unknown): Readonly<Record<string, unknown>> =>
   typeof value === 'object' && value !== null ? (value as Readonly<Record<string, unknown>>) : {}
 const listOf = (value: unknown): Readonly<Record<string, unknown>>[] =>
   Array.isArray(value) ? value.map(recordOf) : []
-const textOf = (value: unknown): string => (typeof value === 'string' ? plainText(value) : '')
+const stringIn = (value: unknown): string => (typeof value === 'string' ? plainText(value) : '')

@@ -1,4 +1,4 @@
-// Questions to single members of a cluster, for commands that look at all of them.
+// Requests to single members, for commands that inspect a whole cluster.
 
 import { errorText } from '../../../base/index.js'
 import { Client, type ClientOptions, callFailure } from '../../../client/index.js'
@@ -9,17 +9,17 @@ const { ClusterService, MaintenanceService } = etcdserverpb
 /** gRPC's codes DEADLINE_EXCEEDED and UNAVAILABLE. */
 const SILENT = [4, 14]
 
-export type Answer<T> =
+export type MemberResponse<T> =
   | { readonly kind: 'ok'; readonly endpoint: string; readonly value: T }
   | { readonly kind: 'failed'; readonly reason: string; readonly isSilent: boolean }
 
-/** Asks at the first of `endpoints` that answers. Never rejects. */
+/** Runs `ask` on each of `endpoints` in turn until it succeeds. Never rejects. */
 export const askAt = async <T>(
   endpoints: readonly string[],
   options: Omit<ClientOptions, 'endpoint'>,
   ask: (client: Client) => Promise<T>,
-): Promise<Answer<T>> => {
-  let failed: Answer<T> = { kind: 'failed', reason: 'it has no client URL', isSilent: true }
+): Promise<MemberResponse<T>> => {
+  let failed: MemberResponse<T> = { kind: 'failed', reason: 'it has no client URL', isSilent: true }
   for (const endpoint of endpoints) {
     let client: Client | undefined
     try {
@@ -35,10 +35,10 @@ export const askAt = async <T>(
   return failed
 }
 
-/** Text for one line of a terminal. */
+/** Returns the cause of a failed call, as one line for a terminal. */
 export const reasonOf = (error: unknown): string => {
   const text = callFailure(error)?.details ?? errorText(error)
-  // gRPC wraps the system's error in its own story.
+  // gRPC wraps the system's error in a longer message.
   const [, cause = text] = /Last error: (?:Error: )?(.*?)\. Resolution note/s.exec(text) ?? []
   return plainText(cause)
 }
@@ -46,7 +46,7 @@ export const reasonOf = (error: unknown): string => {
 export const statusOf = (client: Client, timeoutMs: number): Promise<etcdserverpb.StatusResponse> =>
   client.unary(MaintenanceService.name, MaintenanceService.methods.status, new etcdserverpb.StatusRequest(), timeoutMs)
 
-/** `linearizable`: the newest list, for which the cluster needs a quorum. */
+/** Lists the members. A `linearizable` list is up to date, but needs a quorum. */
 export const membersOf = async (
   client: Client,
   timeoutMs: number,

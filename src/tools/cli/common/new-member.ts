@@ -11,12 +11,12 @@ import { CommandFailed } from './run.js'
 const text = (name: string, value: string, help: string): Flag => ({ name, kind: 'string', value, help })
 
 export const NEW_MEMBER_FLAGS: readonly Flag[] = [
-  text('name', 'default', 'Human-readable name for this member'),
-  text('data-dir', '', 'Path to the output data directory (<name>.etcd if none given)'),
-  text('wal-dir', '', 'Path to the WAL directory (use --data-dir if none given)'),
-  text('initial-cluster', 'default=http://localhost:2380', 'Members of the new cluster, each with its peer URLs'),
-  text('initial-cluster-token', 'etcd-cluster', 'Token of the new cluster'),
-  text('initial-advertise-peer-urls', 'http://localhost:2380', "This member's peer URLs"),
+  text('name', 'default', 'name of the restored member'),
+  text('data-dir', '', 'data directory to create'),
+  text('wal-dir', '', 'WAL directory, if it is to be outside of --data-dir'),
+  text('initial-cluster', 'default=http://localhost:2380', 'members of the new cluster, each with its peer URLs'),
+  text('initial-cluster-token', 'etcd-cluster', 'token of the new cluster'),
+  text('initial-advertise-peer-urls', 'http://localhost:2380', 'peer URLs of the restored member'),
   KEYS_FLAG,
 ]
 

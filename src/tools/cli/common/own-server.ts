@@ -14,14 +14,14 @@ export interface OwnServer {
   readonly own: ClientOptions
   /** Connection to the other members. */
   readonly others: Connection
-  /** True if `others` lacks the user, because no CA can verify them. They then only serve their HTTP endpoints. */
+  /** Whether `others` lacks the user because no CA can verify them. They then serve only their HTTP endpoints. */
   readonly isAnonymous?: boolean
 }
 
 /**
- * As `quorate health` does, uses the server's own certificate where the flags name none. That of the server itself is not
- * checked, since it need not name the loopback. Those of others are, by the server's authority; without one, no password
- * is sent to them.
+ * Like `quorate health`, presents the server's own certificate if the flags name none. The server's certificate is not
+ * verified, since it need not name the loopback address. Other members are verified with the server's CA; without a
+ * CA, they get no password.
  */
 export const ownServer = (connection: Connection, flags: FlagValues, env: Environment = process.env): OwnServer => {
   const endpoint = ownUrl(env, LISTENERS)
@@ -30,12 +30,12 @@ export const ownServer = (connection: Connection, flags: FlagValues, env: Enviro
     return { own: { ...connection, endpoint }, others: connection }
   }
   const unchecked = { ...ownPair(env), skipVerify: true }
-  const { ETCD_TRUSTED_CA_FILE: authority } = env
+  const { ETCD_TRUSTED_CA_FILE: caFile } = env
   return {
     own: { ...connection, endpoint, tls: unchecked },
-    others: authority
-      ? { ...connection, tls: { ...ownPair(env), ca: readFileSync(authority) } }
+    others: caFile
+      ? { ...connection, tls: { ...ownPair(env), ca: readFileSync(caFile) } }
       : { ...connection, tls: unchecked, user: undefined },
-    isAnonymous: !authority && connection.user !== undefined,
+    isAnonymous: !caFile && connection.user !== undefined,
   }
 }

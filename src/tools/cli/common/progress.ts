@@ -2,7 +2,7 @@
 
 const PERIOD_MS = 200
 
-export class Progress {
+export class ProgressLine {
   readonly #stream: { readonly isTTY?: boolean; write(text: string): unknown }
   readonly #nowMs: () => number
   #shownMs = -Infinity

@@ -1,14 +1,14 @@
 // Selects and runs subcommands, and determines the exit code.
 
 import { errorText } from '../../../base/index.js'
-import { type Flag, type FlagValues, flagHelp, parseFlags } from './flags.js'
-import { splitCommand } from './split-command.js'
+import { type Flag, type FlagValues, flagHelp, parseFlags, wrongFlagText } from './flags.js'
+import { expandHelp, splitCommand } from './split-command.js'
 import { unknownCommand } from './unknown-command.js'
 
 /** Exit codes of etcd's tools. */
 export const Exit = { ok: 0, failed: 1, badFormat: 4, interrupted: 5, badArguments: 128 } as const
 
-/** Ends the command with one line on standard error; `exitCode` is that of the process. */
+/** Makes the command print one line to standard error and exit with `exitCode`. */
 export class CommandFailed extends Error {
   override readonly name = 'CommandFailed'
   readonly exitCode: number
@@ -19,25 +19,46 @@ export class CommandFailed extends Error {
   }
 }
 
-export interface Subcommand {
+export interface CommandHelp {
   /** Text after the command's name in its usage, for example `<filename> [flags]`. */
   readonly usage: string
+  /** One line, which also stands in the table of the command's group. */
   readonly summary: string
+  /** Further lines of the help. */
+  readonly details?: string
   readonly flags: readonly Flag[]
   /** Prefix of the variables that replace flags. */
   readonly environment?: string
+}
+
+export interface Subcommand extends CommandHelp {
   /** @throws CommandFailed, or any other error for exit code 1 */
   run(flags: FlagValues, args: readonly string[]): Promise<void>
 }
 
-export interface Output {
+export interface CommandOutput {
   out(text: string): void
   err(text: string): void
 }
 
-const standard: Output = {
+const standard: CommandOutput = {
   out: (text) => void process.stdout.write(text),
   err: (text) => void process.stderr.write(text),
+}
+
+export const usageText = (name: string, { usage, flags }: CommandHelp): string =>
+  `Usage:\n  ${name} ${usage}\n\nFlags:\n${flagHelp(flags)}`
+
+export function helpText(name: string, command: CommandHelp): string {
+  const { summary, details, environment: prefix } = command
+  const variables = `\nEach flag can also be set by a variable, such as ${prefix}_ENDPOINTS for --endpoints.\n`
+  const head = details === undefined ? summary : `${summary}\n\n${details}`
+  return `${head}\n\n${usageText(name, command)}${prefix === undefined ? '' : variables}`
+}
+
+/** @throws CommandFailed if the command `name`, which takes only flags, is given `args` */
+export function refuseArguments(name: string, args: readonly string[]): void {
+  if (args.length > 0) throw new CommandFailed(`${name} takes no arguments`, Exit.badArguments)
 }
 
 /** Runs a subcommand and resolves with the exit code. `name` is the full command, for example `quorate verify`. */
@@ -45,17 +66,16 @@ export const runSubcommand = async (
   name: string,
   command: Subcommand,
   words: readonly string[],
-  { out, err }: Output = standard,
+  { out, err }: CommandOutput = standard,
 ): Promise<number> => {
-  const usage = `Usage:\n  ${name} ${command.usage}\n\nFlags:\n${flagHelp(command.flags)}`
   const { environment: prefix } = command
   const parsed = parseFlags(command.flags, words, prefix === undefined ? undefined : { prefix, variables: process.env })
   if (parsed.kind === 'help') {
-    out(`${command.summary}\n\n${usage}`)
+    out(helpText(name, command))
     return Exit.ok
   }
   if (parsed.kind === 'wrong') {
-    err(`Error: ${parsed.message}\n${usage}`)
+    err(wrongFlagText(parsed, name, usageText(name, command)))
     return Exit.failed
   }
   try {
@@ -68,22 +88,22 @@ export const runSubcommand = async (
 }
 
 /**
- * Ends the process with `code` once its output is written. `@grpc/grpc-js` leaves the socket of an unfinished connection open
- * when its channel closes, so an unreachable member would keep a finished command alive for minutes.
+ * Exits with `code` once the output is written. `@grpc/grpc-js` leaves the socket of an unfinished connection open when
+ * its channel closes, so an unreachable member would keep a finished command alive for minutes.
  */
 export const exitWith = async (code: number): Promise<never> => {
   for (const stream of [process.stdout, process.stderr]) await new Promise((resolve) => stream.write('', resolve))
   process.exit(code)
 }
 
-/** Chooses among several; without a name, tells which there are. */
+/** Runs the subcommand that `words` name, or lists `commands` if they name none. */
 export const runGroup = async (
   name: string,
   commands: Readonly<Record<string, Subcommand>>,
   words: readonly string[],
-  output: Output = standard,
+  output: CommandOutput = standard,
 ): Promise<number> => {
-  const { name: first = '', rest } = splitCommand(words)
+  const { name: first = '', rest } = splitCommand(expandHelp(words))
   const command = Object.hasOwn(commands, first) ? commands[first] : undefined
   if (command !== undefined) return runSubcommand(`${name} ${first}`, command, rest, output)
   if (first !== '' && first !== 'help') {

@@ -1,13 +1,18 @@
-/** Splits off the name of the subcommand, which may follow flags: `gateway --endpoints a:1 start`. */
+// Finds the name of a subcommand among the words of a command line.
+
+/** Rewrites `help snapshot save` as `snapshot save --help`. Other words are returned unchanged. */
+export const expandHelp = (words: readonly string[]): readonly string[] =>
+  words[0] === 'help' ? [...words.filter((word) => word !== 'help' && !word.startsWith('-')), '--help'] : words
+
 export interface SplitWords {
-  /** Undefined if there is none. */
+  /** Name of the subcommand; undefined if there is none. */
   readonly name: string | undefined
   readonly rest: readonly string[]
 }
 
 /**
- * Like etcd's library, takes the word after a flag without `=` as its value, because the flags of the subcommand are
- * not known yet.
+ * Splits off the name of the subcommand, which may follow flags: `gateway --endpoints a:1 start`. Like cobra, takes the
+ * word after a flag without `=` as its value, because the flags of the subcommand are not known yet.
  */
 export const splitCommand = (words: readonly string[]): SplitWords => {
   let at = 0

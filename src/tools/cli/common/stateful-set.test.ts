@@ -49,10 +49,10 @@ t.test('only a pod beyond the wanted ones leaves', { skip: missingOpenssl }, asy
     ['etcd-6', { spec: { replicas: 3, ordinals: { start: 3 } } }, undefined],
     ['etcd-0', { spec: { replicas: 0 } }, /scaled to 0: the cluster stops as a whole/],
     ['etcd-3', { metadata: { deletionTimestamp: 'x' }, spec: { replicas: 3 } }, /being deleted as a whole/],
-    ['etcd-3', { spec: { replicas: '3' } }, /does not tell how many/],
-    ['etcd-3', {}, /does not tell how many/],
-    ['etcd-3', null, /^Kubernetes does not tell/],
-    ['etcd-3', '<html>', /^Kubernetes does not tell.*JSON/],
+    ['etcd-3', { spec: { replicas: '3' } }, /has no valid number of replicas/],
+    ['etcd-3', {}, /has no valid number of replicas/],
+    ['etcd-3', null, /^cannot get the number of replicas/],
+    ['etcd-3', '<html>', /^cannot get the number of replicas.*JSON/],
   ]
   for (const [name, found, expected] of cases) {
     answer = found
@@ -85,5 +85,9 @@ t.test('a member stays in any doubt, and does not wait for long', { skip: missin
   for (const name of ['', 'etcd', 'etcd-', 'etcd-x7', '../x-3']) t.match(await ask(name), /not the name of a pod/, name)
   lab.authority('other')
   writeFileSync(lab.path('ca.crt'), lab.read('other.crt'))
-  t.match(await ask('etcd-3'), /^Kubernetes does not tell .*certificate/, 'an API server that the pod does not trust')
+  t.match(
+    await ask('etcd-3'),
+    /^cannot get the number of replicas .*certificate/,
+    'an API server that the pod does not trust',
+  )
 })

@@ -24,25 +24,25 @@ interface StatefulSet {
 }
 
 /**
- * Undefined if the StatefulSet wants fewer pods than the ordinal of this one; otherwise the reason why its member stays.
- * Whatever is unclear is such a reason. Never rejects.
+ * Returns the reason why the member of this pod stays, or undefined if the StatefulSet was scaled down below its
+ * ordinal. Any doubt is a reason to stay. Never rejects.
  */
 export const reasonToStay = async (pod: Pod): Promise<string | undefined> => {
   const { POD_NAME, HOSTNAME, KUBERNETES_SERVICE_HOST: host } = pod.env
   const name = POD_NAME || HOSTNAME || ''
   const [, set, digits] = /^([a-z0-9][a-z0-9.-]*)-(\d{1,9})$/.exec(name) ?? []
-  if (!host) return 'KUBERNETES_SERVICE_HOST is not set: this is no pod of Kubernetes'
+  if (!host) return 'KUBERNETES_SERVICE_HOST is not set: this is not a Kubernetes pod'
   if (set === undefined) return `${JSON.stringify(name)} is not the name of a pod of a StatefulSet`
   try {
     return verdictOn(await read(pod, host, set), set, Number(digits))
   } catch (error) {
-    return `Kubernetes does not tell how many members are wanted: ${errorText(error)}`
+    return `cannot get the number of replicas from Kubernetes: ${errorText(error)}`
   }
 }
 
 const verdictOn = ({ metadata, spec }: StatefulSet, set: string, ordinal: number): string | undefined => {
   const [replicas, start] = [spec?.replicas, spec?.ordinals?.start ?? 0]
-  if (!isCount(replicas) || !isCount(start)) return `StatefulSet ${set} does not tell how many pods it wants`
+  if (!isCount(replicas) || !isCount(start)) return `StatefulSet ${set} has no valid number of replicas`
   if (metadata?.deletionTimestamp !== undefined) return `StatefulSet ${set} is being deleted as a whole`
   if (replicas === 0) return `StatefulSet ${set} is scaled to 0: the cluster stops as a whole`
   if (ordinal >= start + replicas) return undefined

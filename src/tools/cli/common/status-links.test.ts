@@ -1,6 +1,6 @@
 import t from 'tap'
 import { seededRandom } from '../../../base/testing.js'
-import { type Link, pageOf } from './journal-page.js'
+import { type ReportedLink, pageOf } from './journal-page.js'
 import { LinkMap, type LinkedMember } from './status-links.js'
 
 interface Scene {
@@ -12,7 +12,7 @@ interface Scene {
 }
 
 function membersOf({ names, cut = [], changes = {} }: Scene): LinkedMember[] {
-  const linkOf = (from: string, id: string): Link => {
+  const linkOf = (from: string, id: string): ReportedLink => {
     const works = !cut.includes(from + id) && !cut.includes(id + from)
     return {
       id,
@@ -91,7 +91,7 @@ t.test('names broken and unknown links', async (t) => {
   t.same(map.unknown, [['c', 'd']])
 })
 
-t.test('a page of any form gives links without control characters', async (t) => {
+t.test('any response gives links without control characters', async (t) => {
   const random = seededRandom()
   const keys = ['links', 'heldVersion', 'id', 'urls', 'works', 'dialError', 'detour']
   const any = (depth: number): unknown => {

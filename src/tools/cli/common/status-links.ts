@@ -3,22 +3,22 @@
 // One report describes a link in both directions. etcd members and older releases report nothing, so a link between two
 // of them is known only if one is the leader and the other has just served a linearizable read.
 
-import type { Link } from './journal-page.js'
+import type { ReportedLink } from './journal-page.js'
 
 export interface LinkedMember {
-  /** Hex text. */
+  /** Member ID in hex. */
   readonly id: string
   readonly name: string
   readonly peerUrls: readonly string[]
   readonly isVoter: boolean
   readonly isLeader: boolean
-  /** True when it has answered this command. */
+  /** Whether the member has responded to this command. */
   readonly answers: boolean
   /** Committed entries that it has not applied; 0 when unknown. */
   readonly lag: number
-  /** Undefined when it does not report them. */
-  readonly links: readonly Link[] | undefined
-  /** True when a member without `links` has served a linearizable read. */
+  /** Links to the other members; undefined if the member does not report them. */
+  readonly links: readonly ReportedLink[] | undefined
+  /** Whether a member without `links` has served a linearizable read. */
   readonly reachesLeader: boolean
 }
 
@@ -28,22 +28,22 @@ export interface BrokenLink {
   readonly to: string
   readonly urls: readonly string[]
   readonly error: string
-  /** True when messages travel in both directions nevertheless. */
+  /** Whether messages travel in both directions nevertheless. */
   readonly works: boolean
-  /** Another URL, or `callback`; empty without one. */
+  /** Route that messages take instead: another URL, or `callback`; empty if there is none. */
   readonly detour: string
 }
 
 export interface StopVerdict {
   /** Whether the other voters have a quorum without the member. */
   readonly canStop: 'yes' | 'no' | 'unknown'
-  /** Empty for `yes`. */
+  /** Reason for the verdict; empty for `yes`. */
   readonly canStopReason: string
 }
 
 type LinkState = 'works' | 'broken' | 'unknown'
 
-/** In entries; a member that lags more needs a snapshot before it counts for a quorum. */
+/** Lag in entries beyond which a member needs a snapshot before it counts toward a quorum. */
 const FAR_BEHIND = 5000
 const NOT_REPORTED = 'it does not report why; see its log'
 
@@ -113,7 +113,7 @@ export class LinkMap {
     })
   }
 
-  /** A member may be out of this command's reach, and at work. */
+  /** A member may be running although this command cannot reach it. */
   #isUp(member: LinkedMember): boolean {
     return member.answers || this.#members.some((other) => reportOf(other, member)?.works === true)
   }
@@ -130,6 +130,7 @@ export class LinkMap {
   }
 }
 
-const reportOf = (from: LinkedMember, to: LinkedMember): Link | undefined => from.links?.find(({ id }) => id === to.id)
+const reportOf = (from: LinkedMember, to: LinkedMember): ReportedLink | undefined =>
+  from.links?.find(({ id }) => id === to.id)
 
 const namesOf = (members: readonly LinkedMember[]): string => members.map(({ name }) => name).join(', ')

@@ -24,7 +24,7 @@ const down = { id: 'am3', name: 'm3', endpoint: 'http://m3:2379', role: 'voter',
 const STATE: ClusterState = {
   clusterId: 'cafe',
   healthy: false,
-  problem: '1 of 3 members is not well',
+  problem: '1 of 3 members is not healthy',
   alarms: [{ alarm: 'NOSPACE', member: 'm2' }],
   links: [
     { from: 'm1', to: 'm2', urls: ['http://old:2380'], error: 'i/o timeout', works: true, detour: 'callback' },
@@ -37,11 +37,14 @@ const STATE: ClusterState = {
       canStop: 'no',
       canStopReason: 'too few',
       role: 'leader',
+      program: 'quorate',
+      build: { version: '0.2.0', commit: '0123abcd' },
       steps: [{ time: at(5), step: 'removed a member', fields: { id: 'abc' } }],
       waits: [{ since: at(600), task: 'replace m3', why: 'the others are not healthy without it' }],
     }),
     member('m2', {
       lag: 1234,
+      program: 'etcd',
       canStop: 'yes',
       canStopReason: '',
       steps: [{ time: at(9), step: 'joined', fields: {} }],
@@ -56,10 +59,10 @@ t.test('shows a cluster as a table', async (t) => {
   t.same(lines.map(clock), [
     'Cluster cafe: not healthy',
     '',
-    '  NAME  ROLE    HEALTH  VERSION   LAG  DATA                   ENDPOINT',
-    '  m1    leader  ok      3.7.1       0  20 kB of 2.1 GB (0 %)  http://m1:2379',
-    '  m2    voter   ok      3.7.1    1234  20 kB of 2.1 GB (0 %)  http://m2:2379',
-    '  m3    voter   down    -           -  -                      http://m3:2379',
+    '  NAME  ROLE    HEALTH  VERSION                     LAG  DB SIZE                ENDPOINT',
+    '  m1    leader  ok      quorate 0.2.0 (0123abcd)      0  20 KiB of 2 GiB (0 %)  http://m1:2379',
+    '  m2    voter   ok      etcd 3.7.1                1,234  20 KiB of 2 GiB (0 %)  http://m2:2379',
+    '  m3    voter   down    -                             -  -                      http://m3:2379',
     '',
     'Problems',
     '  m3: connect ECONNREFUSED',
@@ -77,12 +80,12 @@ t.test('shows a cluster as a table', async (t) => {
     '  m2: yes',
     '',
     'Cluster version',
-    '  held at 3.5.0, so that etcd members can come back; "etcdctl downgrade cancel" raises it',
+    '  held at 3.5.0, so that etcd members can rejoin; "etcdctl downgrade cancel" raises it',
     '',
     'Waiting',
     '  m1 to replace m3, for 10 min: the others are not healthy without it',
     '',
-    'Last steps',
+    'Automatic actions',
     '  TIME m2: joined',
     '  TIME m1: removed a member (id abc)',
     '',
@@ -94,13 +97,13 @@ t.test('fits into narrow terminals', async (t) => {
     const text = statusText(STATE, { columns, colours: false, nowMs: AT_MS })
     const widest = Math.max(...text.split('\n').map(({ length }) => length))
     t.ok(widest <= columns, `${widest} in ${columns}`)
-    for (const word of ['m1', 'm2', 'm3', 'leader', 'down', '1234', 'NOSPACE', 'http://m3:2379']) t.match(text, word)
+    for (const word of ['m1', 'm2', 'm3', 'leader', 'down', '1,234', 'NOSPACE', 'http://m3:2379']) t.match(text, word)
   }
 })
 
 t.test('colours change nothing else', async (t) => {
-  const shape = { columns: 60, colours: true, nowMs: AT_MS }
-  const coloured = statusText(STATE, shape)
+  const terminal = { columns: 60, colours: true, nowMs: AT_MS }
+  const coloured = statusText(STATE, terminal)
   t.match(coloured, '\x1b[31mnot healthy\x1b[0m')
-  t.equal(coloured.replace(/\x1b\[\d+m/g, ''), statusText(STATE, { ...shape, colours: false }))
+  t.equal(coloured.replace(/\x1b\[\d+m/g, ''), statusText(STATE, { ...terminal, colours: false }))
 })

@@ -1,28 +1,33 @@
 // Text of `quorate status` for a terminal of any width.
 
-import { humanBytes } from './format.js'
-import type { Step, Wait } from './journal-page.js'
+import type { Build } from '../../../base/index.js'
+import type { HistoryStep, HistoryWait } from './journal-page.js'
 import type { BrokenLink, StopVerdict } from './status-links.js'
 
-/** Also the content of `-w json`; what a member does not tell is left out. */
+/** State of a member, also as printed by `-w json`. Fields that the member does not report are left out. */
 export interface MemberState extends Partial<StopVerdict> {
-  /** Hex text; empty for somebody without a place. */
+  /** Member ID in hex; empty for a server that belongs to no cluster yet. */
   readonly id: string
   readonly name: string
   readonly endpoint: string
   readonly role: 'leader' | 'voter' | 'learner' | ''
-  /** `waiting`: for a place in a cluster. `new`: a member that has not started yet. */
+  /** Health: `waiting` has yet to bootstrap or join a cluster; `new` was added, but has not started yet. */
   readonly health: 'ok' | 'down' | 'waiting' | 'new' | 'ill'
-  /** Empty if there is none. */
+  /** Reason why the member is not healthy; empty if it is. */
   readonly problem: string
+  /** Version of etcd that the member reports to clients. */
   readonly version?: string
+  /** Program that the member runs; left out if neither it nor another member reports that. */
+  readonly program?: 'quorate' | 'etcd'
+  /** Release of quorate; older releases do not report it. */
+  readonly build?: Build
   /** Committed log entries that it has not applied. */
   readonly lag?: number
   readonly sizeBytes?: number
   readonly usedBytes?: number
   readonly quotaBytes?: number
-  readonly waits: readonly Wait[]
-  readonly steps: readonly Step[]
+  readonly waits: readonly HistoryWait[]
+  readonly steps: readonly HistoryStep[]
 }
 
 export interface ClusterState {
@@ -38,7 +43,7 @@ export interface ClusterState {
   readonly heldVersion?: string
 }
 
-export interface Shape {
+export interface Terminal {
   readonly columns: number
   readonly colours: boolean
   readonly nowMs: number
@@ -50,12 +55,12 @@ const GAP = '  '
 const [RED, YELLOW, GREEN, BOLD] = ['31', '33', '32', '1']
 const COLOURS = { ok: GREEN, down: RED, waiting: YELLOW, new: YELLOW, ill: RED }
 
-export const statusText = (state: ClusterState, shape: Shape): string => {
-  const paint = (code: string, text: string): string => (shape.colours ? `\x1b[${code}m${text}\x1b[0m` : text)
+export const statusText = (state: ClusterState, terminal: Terminal): string => {
+  const paint = (code: string, text: string): string => (terminal.colours ? `\x1b[${code}m${text}\x1b[0m` : text)
   const { members, alarms } = state
   const title = state.healthy ? paint(GREEN, 'healthy') : paint(RED, 'not healthy')
   const parts = [`Cluster${state.clusterId === '' ? '' : ` ${state.clusterId}`}: ${title}\n`]
-  if (members.length > 0) parts.push(membersText(members, shape, paint))
+  if (members.length > 0) parts.push(membersText(members, terminal, paint))
   const section = (heading: string, lines: readonly string[]): void => {
     if (lines.length > 0) parts.push(`${paint(BOLD, heading)}\n${lines.join('')}`)
   }
@@ -63,13 +68,13 @@ export const statusText = (state: ClusterState, shape: Shape): string => {
     'Problems',
     members
       .filter(({ problem }) => problem !== '')
-      .map((member) => wrapped(`${titleOf(member)}: ${member.problem}`, shape.columns)),
+      .map((member) => wrapped(`${titleOf(member)}: ${member.problem}`, terminal.columns)),
   )
   section(
     'Alarms',
     alarms.map(({ alarm, member }) => `${GAP}${paint(RED, alarm)} at ${member}\n`),
   )
-  const lines = (texts: readonly string[]): string[] => texts.map((text) => wrapped(text, shape.columns))
+  const lines = (texts: readonly string[]): string[] => texts.map((text) => wrapped(text, terminal.columns))
   section('Links', lines([...state.links.map(linkText), ...unknownText(state)]))
   section('Can be stopped now', lines(stopTexts(members)))
   section('Cluster version', lines(heldText(state)))
@@ -77,7 +82,7 @@ export const statusText = (state: ClusterState, shape: Shape): string => {
   section(
     'Waiting',
     waits.map(({ who, task, why, since }) =>
-      wrapped(`${who} to ${task}, for ${spanText(shape.nowMs - Date.parse(since))}: ${why}`, shape.columns),
+      wrapped(`${who} to ${task}, for ${durationText(terminal.nowMs - Date.parse(since))}: ${why}`, terminal.columns),
     ),
   )
   const steps = members
@@ -85,11 +90,11 @@ export const statusText = (state: ClusterState, shape: Shape): string => {
     .sort((a, b) => Date.parse(a.time) - Date.parse(b.time))
     .slice(-STEPS_SHOWN)
   section(
-    'Last steps',
+    'Automatic actions',
     steps.map(({ time, who, step, fields }) => {
       const details = Object.entries(fields).map(([name, text]) => `${name} ${text}`)
-      const text = `${clockText(time, shape.nowMs)} ${who}: ${step}${details.length > 0 ? ` (${details.join(', ')})` : ''}`
-      return wrapped(text, shape.columns)
+      const text = `${clockText(time, terminal.nowMs)} ${who}: ${step}${details.length > 0 ? ` (${details.join(', ')})` : ''}`
+      return wrapped(text, terminal.columns)
     }),
   )
   return parts.join('\n')
@@ -123,16 +128,20 @@ const stopTexts = (members: readonly MemberState[]): string[] => {
 const heldText = ({ heldVersion }: ClusterState): string[] =>
   heldVersion === undefined
     ? []
-    : [`held at ${heldVersion}, so that etcd members can come back; "etcdctl downgrade cancel" raises it`]
+    : [`held at ${heldVersion}, so that etcd members can rejoin; "etcdctl downgrade cancel" raises it`]
 
 type Paint = (code: string, text: string) => string
 
-/** A table, or a few lines for each member where it does not fit. */
-const membersText = (members: readonly MemberState[], { columns }: Shape, paint: Paint): string => {
-  const titles = ['NAME', 'ROLE', 'HEALTH', 'VERSION', 'LAG', 'DATA', 'ENDPOINT']
+/** Returns a table, or a few lines for each member if the table does not fit. */
+const membersText = (members: readonly MemberState[], { columns }: Terminal, paint: Paint): string => {
+  const titles = ['NAME', 'ROLE', 'HEALTH', 'VERSION', 'LAG', 'DB SIZE', 'ENDPOINT']
   const rows = members.map((member) => [
     titleOf(member),
-    ...[member.role || '-', member.health, member.version ?? '-', member.lag?.toString() ?? '-', dataOf(member) || '-'],
+    member.role || '-',
+    healthText(member),
+    versionText(member) || '-',
+    member.lag?.toLocaleString('en') ?? '-',
+    sizeText(member) || '-',
     member.endpoint,
   ])
   const widths = titles.map((title, i) => Math.max(title.length, ...rows.map((row) => row[i]!.length)))
@@ -154,13 +163,44 @@ const blockOf = (member: MemberState, row: readonly string[], columns: number, p
   const [name = '', role, , version, lag, data, endpoint = ''] = row
   const facts = [role, version, lag === '-' ? lag : `lag ${lag}`, data].filter((fact) => fact !== '-').join(', ')
   const lines = [facts, endpoint].filter((line) => line !== '').map((line) => wrapped(line, columns))
-  return `${paint(BOLD, name)} ${paint(COLOURS[member.health], member.health)}\n${lines.join('')}`
+  return `${paint(BOLD, name)} ${paint(COLOURS[member.health], healthText(member))}\n${lines.join('')}`
 }
 
-const dataOf = ({ sizeBytes, quotaBytes }: MemberState): string => {
+const healthText = ({ health }: MemberState): string => (health === 'ill' ? 'unhealthy' : health)
+
+// The next three functions have twins in src/api/ui/words.ts, which imports nothing. A test compares them.
+
+/** Returns an empty text if nothing is known. */
+export function versionText({
+  program,
+  build,
+  version = '',
+}: Pick<MemberState, 'program' | 'build' | 'version'>): string {
+  if (build !== undefined) return `quorate ${build.version} (${build.commit})`
+  if (program === 'quorate') return 'quorate (older release)'
+  return program === 'etcd' && version !== '' ? `etcd ${version}` : version
+}
+
+const UNITS = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB']
+
+export function bytesText(bytes: number): string {
+  let [value, unit] = [bytes, 0]
+  for (; value >= 1024 && unit < UNITS.length - 1; unit++) value /= 1024
+  return `${value.toLocaleString('en', { maximumFractionDigits: value < 10 ? 1 : 0 })} ${UNITS[unit]}`
+}
+
+export function durationText(ms: number): string {
+  const seconds = Math.max(0, Math.floor(ms / 1000))
+  if (!Number.isFinite(seconds)) return 'some time'
+  if (seconds < 120) return `${seconds} s`
+  if (seconds < 7200) return `${Math.floor(seconds / 60)} min`
+  return seconds < 172_800 ? `${Math.floor(seconds / 3600)} h` : `${Math.floor(seconds / 86_400)} days`
+}
+
+const sizeText = ({ sizeBytes, quotaBytes }: MemberState): string => {
   if (sizeBytes === undefined) return ''
-  if (quotaBytes === undefined) return humanBytes(sizeBytes)
-  return `${humanBytes(sizeBytes)} of ${humanBytes(quotaBytes)} (${Math.floor((100 * sizeBytes) / quotaBytes)} %)`
+  if (quotaBytes === undefined) return bytesText(sizeBytes)
+  return `${bytesText(sizeBytes)} of ${bytesText(quotaBytes)} (${Math.floor((100 * sizeBytes) / quotaBytes)} %)`
 }
 
 /** Breaks at spaces; further lines are indented. A word that is too long is left to the terminal. */
@@ -175,13 +215,6 @@ const wrapped = (text: string, columns: number): string => {
     line += ` ${word}`
   }
   return `${[...lines, line].join('\n')}\n`
-}
-
-const spanText = (ms: number): string => {
-  const seconds = Math.max(0, Math.floor(ms / 1000))
-  if (!Number.isFinite(seconds)) return 'some time'
-  if (seconds < 120) return `${seconds} s`
-  return seconds < 7200 ? `${Math.floor(seconds / 60)} min` : `${Math.floor(seconds / 3600)} h`
 }
 
 /** Local time, with the date for older ones. */

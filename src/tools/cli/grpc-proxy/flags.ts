@@ -13,7 +13,7 @@ const ROWS: readonly (readonly [name: string, kind: Flag['kind'], value: string,
   ['discovery-srv-name', 'string', '', 'suffix of the SRV service name'],
   ['insecure-discovery', 'bool', 'false', 'accept SRV records of plain endpoints'],
   ['dial-keepalive-time', 'duration', '0', 'interval of pings to members, at least 10s; 0 sends none'],
-  ['dial-keepalive-timeout', 'duration', '20s', 'time in which a member has to answer a ping'],
+  ['dial-keepalive-timeout', 'duration', '20s', 'timeout of a ping to a member'],
   ['permit-without-stream', 'bool', 'false', 'ping members also while no call is open'],
   [
     'advertise-client-url',
@@ -29,17 +29,17 @@ const ROWS: readonly (readonly [name: string, kind: Flag['kind'], value: string,
   ['max-recv-bytes', 'int', '2147483647', 'largest message from a member'],
   ['max-concurrent-streams', 'uint', '4294967295', 'open calls on one connection of a client'],
   ['grpc-keepalive-min-time', 'duration', '5s', 'shortest interval at which clients may ping'],
-  ['grpc-keepalive-interval', 'duration', '2h0m0s', 'silence after which a client is pinged; 0 for never'],
-  ['grpc-keepalive-timeout', 'duration', '20s', 'time in which a client has to answer a ping'],
-  ['cert', 'string', '', 'certificate shown to members, without a common name'],
+  ['grpc-keepalive-interval', 'duration', '2h0m0s', 'idle time after which a client is pinged; 0 for never'],
+  ['grpc-keepalive-timeout', 'duration', '20s', 'timeout of a ping to a client'],
+  ['cert', 'string', '', 'certificate presented to members, without a common name'],
   ['key', 'string', '', 'key of --cert'],
-  ['cacert', 'string', '', 'authorities that members are verified with'],
+  ['cacert', 'string', '', 'CA bundle that verifies members'],
   ['insecure-skip-tls-verify', 'bool', 'false', 'accept any certificate of a member'],
-  ['cert-file', 'string', '', 'certificate shown to clients'],
+  ['cert-file', 'string', '', 'certificate presented to clients'],
   ['key-file', 'string', '', 'key of --cert-file'],
-  ['trusted-ca-file', 'string', '', 'require client certificates of these authorities'],
+  ['trusted-ca-file', 'string', '', 'require client certificates signed by these CAs'],
   ['client-crl-file', 'string', '', 'list of revoked client certificates'],
-  ['auto-tls', 'bool', 'false', 'show clients a self-signed certificate'],
+  ['auto-tls', 'bool', 'false', 'present a self-signed certificate to clients'],
   ['self-signed-cert-validity', 'uint', '1', 'years for which that certificate is valid'],
   ['listen-cipher-suites', 'string', '', 'comma-separated TLS 1.2 cipher suites for clients'],
   ['tls-min-version', 'string', 'TLS1.2', 'lowest version for clients: TLS1.2 or TLS1.3'],
@@ -52,14 +52,6 @@ const ROWS: readonly (readonly [name: string, kind: Flag['kind'], value: string,
 ]
 
 export const FLAGS: readonly Flag[] = ROWS.map(([name, kind, value, help]) => ({ name, kind, value, help }))
-
-/** Returns the values of a flag that takes a list and may be repeated. */
-export const listOf = (flags: FlagValues, name: string): string[] =>
-  flags
-    .texts(name)
-    .flatMap((text) => text.split(','))
-    .map((text) => text.trim())
-    .filter((text) => text !== '')
 
 /** Returns a duration within the range of timers. */
 export const timerMsOf = (flags: FlagValues, name: string): number =>
@@ -93,7 +85,7 @@ function tlsProblem(flags: FlagValues): string | undefined {
   }
   const [min, max] = [flags.text('tls-min-version'), flags.text('tls-max-version')]
   if (max !== '' && min > max) return `min version (${min}) is greater than max version (${max})`
-  const suites = listOf(flags, 'listen-cipher-suites')
+  const suites = flags.list('listen-cipher-suites')
   if (min === 'TLS1.3' && suites.length > 0) return 'cipher suites cannot be configured when only TLS1.3 is enabled'
   const unknown = suites.find((suite) => !CIPHER_SUITES.has(suite))
   return unknown === undefined ? undefined : `unexpected TLS cipher suite ${quote(unknown)}`
@@ -102,7 +94,7 @@ function tlsProblem(flags: FlagValues): string | undefined {
 function addressProblem(flags: FlagValues): string | undefined {
   const listenAddr = flags.text('listen-addr')
   if (hostAndPort(listenAddr) === undefined) return `invalid listen-addr ${quote(listenAddr)}: expected host:port`
-  for (const endpoint of listOf(flags, 'endpoints')) {
+  for (const endpoint of flags.list('endpoints')) {
     const { target, fileName } = parseEndpoint(endpoint)
     if (target === listenAddr) return `endpoint ${quote(endpoint)} is the proxy itself`
     const isValid = fileName !== undefined || /^[\w.-]+$/.test(target) || hostAndPort(target) !== undefined

@@ -33,12 +33,12 @@ import {
 import type { FlagValues } from '../common/flags.js'
 import { CommandFailed, type Subcommand, runGroup } from '../common/run.js'
 import { discoverEndpoints } from '../tcp-gateway/discover.js'
-import { FLAGS, flagProblem, hostAndPort, listOf, timerMsOf } from './flags.js'
+import { FLAGS, flagProblem, hostAndPort, timerMsOf } from './flags.js'
 import { PING_TIMEOUT_MS, keepaliveOf, tunnelTo, urlOf } from './members.js'
 import { proxyPages } from './pages.js'
 import { listenTls, memberTls, ownTls } from './tls.js'
 
-/** Time for calls under way after a stop signal. */
+/** Time for calls in flight after a stop signal. */
 const GRACE_MS = 5000
 /** Share of the open files that clients may take. */
 const CLIENT_SHARE = 0.9
@@ -103,7 +103,7 @@ async function run(flags: FlagValues): Promise<void> {
       http,
       grpc: serverOf(flags, new Invoker({ services: proxy.open(), clock, gate: proxy.gate, observer }), http),
     })
-    // With TLS, clients may ask for pages over HTTP/2.
+    // With TLS, clients may request the HTTP endpoints over HTTP/2.
     metricsPort.serve({ http, grpc: serverOf(flags, new Invoker({ services: [], clock }), http) })
     addProcessMetrics(metrics, { openFileCount, openFileLimit }, loopDelay())
     onStopSignal(logger, close)
@@ -158,7 +158,7 @@ async function endpointsOf(flags: FlagValues, logger: Logger): Promise<string[]>
     caFile: flags.text('cacert'),
   }
   const found = discovery.domain === '' ? [] : await discoverEndpoints(discovery, { resolver: systemResolver, logger })
-  const endpoints = found.length > 0 ? found.map(({ url }) => url) : listOf(flags, 'endpoints')
+  const endpoints = found.length > 0 ? found.map(({ url }) => url) : flags.list('endpoints')
   if (endpoints.length === 0) throw new CommandFailed('etcdclient: no available endpoints')
   return endpoints
 }

@@ -9,7 +9,7 @@ import { timerMsOf } from './flags.js'
 const PING_MS_MIN = 10_000
 export const PING_TIMEOUT_MS = 20_000
 
-/** Returns the URL of an endpoint. Without a scheme it has TLS if `prefersTls`; without a port it has gRPC's default. */
+/** Returns the URL of an endpoint. Without a scheme it uses TLS if `prefersTls`; the default port is gRPC's. */
 export function urlOf(endpoint: string, prefersTls: boolean): string {
   const { target, fileName, secure = prefersTls } = parseEndpoint(endpoint)
   const s = secure ? 's' : ''

@@ -1,4 +1,4 @@
-// HTTP pages of the proxy: health and metrics of the cluster, and below `/proxy/` its own.
+// HTTP endpoints of the proxy: health and metrics of the cluster, and below `/proxy/` its own.
 
 import {
   type Respond,
@@ -32,7 +32,7 @@ const METRICS_MS = 5000
 const key = bytesOfText('a')
 const READ = Object.assign(new RangeRequest(), { key })
 const WATCH = Object.assign(new WatchRequest(), { createRequest: Object.assign(new WatchCreateRequest(), { key }) })
-/** Answers of a working cluster with authentication. */
+/** Errors of a healthy cluster with authentication. */
 const REFUSALS = [errors.permissionDenied.message, errors.userNameEmpty.message]
 
 export function proxyPages(parts: PageParts): Respond {
@@ -50,7 +50,7 @@ export function proxyPages(parts: PageParts): Respond {
   return route(pages, notFound)
 }
 
-/** `problem` resolves with an empty text when all is well. */
+/** `problem` resolves with an empty text if the check passes. */
 const healthPage = (problem: () => Promise<string>): Respond =>
   onlyGet((_request, response) => {
     void problem().then((reason) => {
@@ -85,7 +85,7 @@ async function watchProblem(self: Upstream): Promise<string> {
   }
 }
 
-/** Sends the metrics of the first endpoint that answers. */
+/** Sends the metrics of the first endpoint that responds. */
 async function memberMetrics({ upstream, memberTls }: PageParts, response: Parameters<Respond>[1]): Promise<void> {
   for (const endpoint of upstream.links.endpoints) {
     const url = urlOf(endpoint, memberTls.isWanted)

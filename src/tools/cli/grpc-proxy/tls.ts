@@ -1,4 +1,4 @@
-// TLS of the proxy, toward clients and toward members. Replaced files are in force for new connections.
+// TLS of the proxy, toward clients and toward members. Replaced files take effect for new connections.
 
 import { X509Certificate } from 'node:crypto'
 import { join } from 'node:path'
@@ -17,9 +17,11 @@ import {
   tlsFiles,
 } from '../../../net/index.js'
 import type { FlagValues } from '../common/flags.js'
-import { listOf } from './flags.js'
 
-/** Returns undefined without TLS. @throws Error when files cannot be used */
+/**
+ * Returns undefined without TLS.
+ * @throws Error when files cannot be used
+ */
 export async function listenTls(flags: FlagValues, host: string, logger: Logger): Promise<TlsSettings | undefined> {
   const [caFile, crlFile] = [flags.text('trusted-ca-file'), flags.text('client-crl-file')]
   let files = { certFile: flags.text('cert-file'), keyFile: flags.text('key-file') }
@@ -35,7 +37,7 @@ export async function listenTls(flags: FlagValues, host: string, logger: Logger)
     requireClientCert: caFile !== '',
     minVersion: flags.text('tls-min-version') === 'TLS1.3' ? 'TLSv1.3' : 'TLSv1.2',
     maxVersion: flags.text('tls-max-version') === 'TLS1.2' ? 'TLSv1.2' : 'TLSv1.3',
-    ciphers: opensslCiphers(listOf(flags, 'listen-cipher-suites')),
+    ciphers: opensslCiphers(flags.list('listen-cipher-suites')),
     revoked: crlFile === '' ? undefined : await revokedSerials(crlFile),
     allowedCommonNames: [],
     allowedHostnames: [],
@@ -45,7 +47,7 @@ export async function listenTls(flags: FlagValues, host: string, logger: Logger)
 
 export interface MemberTls {
   readonly settings: PeerDialTls
-  /** True when a flag asks for TLS: endpoints without a scheme then use it. */
+  /** Whether a flag asks for TLS: endpoints without a scheme then use it. */
   readonly isWanted: boolean
 }
 
@@ -55,7 +57,8 @@ export function memberTls(flags: FlagValues, logger: Logger): MemberTls {
   const skipVerify = flags.isOn('insecure-skip-tls-verify')
   if (skipVerify) logger.warn('certificates of members are not verified (--insecure-skip-tls-verify)')
   const cas = caFile === '' ? undefined : trustedCas(caFile, logging(logger))
-  const pair = certFile + keyFile === '' ? undefined : nameless(pairOf(certFile, keyFile, logger), certFile, logger)
+  const pair =
+    certFile + keyFile === '' ? undefined : withoutCommonName(pairOf(certFile, keyFile, logger), certFile, logger)
   // A common name is refused at the start, not at the first connection.
   pair?.()
   return {
@@ -85,7 +88,7 @@ function pairOf(certFile: string, keyFile: string, logger: Logger): () => TlsMat
 }
 
 /** Refuses a common name, also in a replaced file: members would take every client without a token for that user. */
-function nameless(pair: () => TlsMaterial, certFile: string, logger: Logger): () => TlsMaterial {
+function withoutCommonName(pair: () => TlsMaterial, certFile: string, logger: Logger): () => TlsMaterial {
   let good: TlsMaterial | undefined
   return () => {
     const now = pair()

@@ -13,7 +13,7 @@ export interface DiscoveryOptions {
   readonly serviceName: string
   /** Accepts endpoints without TLS, and does not check the others. */
   readonly insecure: boolean
-  /** Empty uses the authorities of Node.js. */
+  /** Path of a CA bundle; empty for the CAs of Node.js. */
   readonly caFile: string
 }
 
@@ -28,7 +28,10 @@ interface Found {
   readonly url: string
 }
 
-/** Returns the usable endpoints, possibly none. @throws Error with etcd's message when there are no records */
+/**
+ * Returns the usable endpoints, possibly none.
+ * @throws Error with etcd's message when there are no records
+ */
 export const discoverEndpoints = async (
   options: DiscoveryOptions,
   { resolver, logger }: { readonly resolver: Resolver; readonly logger: Logger },
@@ -75,10 +78,10 @@ const validate = async (
       return problem === undefined ? undefined : `${quote(url)} failed to dial (${problem})`
     }),
   )
-  const told = problems.filter((problem) => problem !== undefined)
+  const reasons = problems.filter((problem) => problem !== undefined)
   return {
     valid: found.filter((_, i) => problems[i] === undefined),
-    error: told.length === 0 ? undefined : told.join(','),
+    error: reasons.length === 0 ? undefined : reasons.join(','),
   }
 }
 

@@ -16,7 +16,7 @@ import {
 } from '../../../host/index.js'
 import { type DiscoveryOptions, discoverEndpoints } from './discover.js'
 import { EndpointPool, PooledEndpoint } from './endpoint-pool.js'
-import { type Endpoint, type GatewayOptions, gatewayOptions, parseGatewayArgs } from './options.js'
+import { type GatewayEndpoint, type GatewayOptions, gatewayOptions, parseGatewayArgs } from './options.js'
 import { TcpProxy } from './tcp-proxy.js'
 
 const DIAL_TIMEOUT_MS = 5_000
@@ -35,7 +35,7 @@ export const gateway = async (args: readonly string[]): Promise<number | undefin
   const logger = openLogger(EARLY_LOGGING)
   logger.info('Running: ', { args: ['etcd', 'gateway', ...args] })
   const { discovery } = request.values
-  let discovered: readonly Endpoint[] = []
+  let discovered: readonly GatewayEndpoint[] = []
   try {
     if (discovery.domain !== '') discovered = await endpointsFromDns(discovery, logger)
   } catch (error) {
@@ -71,10 +71,10 @@ export const gateway = async (args: readonly string[]): Promise<number | undefin
   return undefined
 }
 
-const pooled = ({ hostname, port, priority = 0, weight = 0 }: Endpoint): PooledEndpoint =>
+const pooled = ({ hostname, port, priority = 0, weight = 0 }: GatewayEndpoint): PooledEndpoint =>
   new PooledEndpoint(hostname, port, joinHostPort(hostname, String(port)), { priority, weight })
 
-const endpointsFromDns = async (options: DiscoveryOptions, logger: Logger): Promise<Endpoint[]> => {
+const endpointsFromDns = async (options: DiscoveryOptions, logger: Logger): Promise<GatewayEndpoint[]> => {
   const records = await discoverEndpoints(options, { resolver: systemResolver, logger })
   return records.map(({ host: hostname, port, priority, weight }) => ({ hostname, port, priority, weight }))
 }
@@ -88,7 +88,7 @@ const hostProblem = async (
 ): Promise<string | undefined> => {
   const own = await addressesOf(listenHost)
   if (own.length === 0) return `failed to resolve listen host: ${listenHost}`
-  const problemOf = async ({ hostname, port }: Endpoint): Promise<string | undefined> => {
+  const problemOf = async ({ hostname, port }: GatewayEndpoint): Promise<string | undefined> => {
     const addresses = await addressesOf(hostname)
     if (addresses.length === 0) return `failed to resolve endpoint host: ${hostname}`
     const same = String(port) === listenPort ? addresses.find((address) => own.includes(address)) : undefined

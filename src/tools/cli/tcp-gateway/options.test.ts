@@ -10,12 +10,13 @@ const read = (...args: string[]): unknown => {
 }
 
 t.test('prints help', async (t) => {
-  for (const args of [[], ['--help'], ['-h'], ['help', 'start'], ['--help', 'start'], ['--', 'start']]) {
+  for (const args of [[], ['--help'], ['-h'], ['help'], ['--help', 'start'], ['--', 'start']]) {
     t.same(parseGatewayArgs(args), { kind: 'exit', code: 0, stdout: GROUP_HELP, stderr: '' }, args.join(' '))
   }
   const stderr = 'Error: unknown command "strt" for "etcd gateway". Did you mean "etcd gateway start"?\n'
   t.same(parseGatewayArgs(['strt']), { kind: 'exit', code: 1, stdout: '', stderr })
   t.equal(read('--help'), '0 start the gateway')
+  t.same(parseGatewayArgs(['help', 'start']), parseGatewayArgs(['start', '--help']))
   t.equal(read('--endpoints', 'x', '-h'), '0 start the gateway')
 })
 

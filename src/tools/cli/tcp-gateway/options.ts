@@ -1,16 +1,16 @@
 // The command line of `etcd gateway`, and checks of its values.
 
 import type { DiscoveryOptions } from './discover.js'
-import { type Flag, parseFlags } from '../common/flags.js'
-import { splitCommand } from '../common/split-command.js'
+import { type Flag, parseFlags, wrongFlagText } from '../common/flags.js'
+import { expandHelp, splitCommand } from '../common/split-command.js'
 import { unknownCommand } from '../common/unknown-command.js'
 import { type Parsed, quote, splitHostPort } from '../../../server/config/index.js'
 
-export interface Endpoint {
-  /** Without brackets. */
+export interface GatewayEndpoint {
+  /** Host name, or an address without brackets. */
   readonly hostname: string
   readonly port: number
-  /** As in SRV records. */
+  /** Priority and weight as in SRV records. */
   readonly priority?: number
   readonly weight?: number
 }
@@ -18,7 +18,7 @@ export interface Endpoint {
 export interface GatewayOptions {
   readonly listenHost: string
   readonly listenPort: string
-  readonly endpoints: readonly Endpoint[]
+  readonly endpoints: readonly GatewayEndpoint[]
   /** Pause before a failed endpoint is retried. */
   readonly retryDelayMs: number
 }
@@ -53,7 +53,7 @@ Flags:
       --insecure-discovery          accept SRV records of plain endpoints, with --discovery-srv
       --listen-addr string          address to listen on (default "127.0.0.1:23790")
       --retry-delay duration        pause before a failed endpoint is tried again (default 1m0s)
-      --trusted-ca-file string      authorities that discovered endpoints are verified with, with --discovery-srv
+      --trusted-ca-file string      CA bundle that verifies discovered endpoints, with --discovery-srv
 `
 
 /** Replaces a delay that is not positive. */
@@ -71,14 +71,13 @@ export interface GatewayValues {
 
 /** `args` are the words after `gateway`. */
 export const parseGatewayArgs = (args: readonly string[]): GatewayRequest => {
-  const { name, rest } = splitCommand(args)
+  const { name, rest } = splitCommand(expandHelp(args))
   if (name === 'start') return parseStartArgs(rest)
   if (name === undefined || name === 'help') return exit(0, { stdout: GROUP_HELP })
   return exit(1, { stderr: unknownCommand('etcd gateway', name, ['start']) })
 }
 
 const exit = (code: number, { stdout = '', stderr = '' }): GatewayRequest => ({ kind: 'exit', code, stdout, stderr })
-const refuse = (why: string): GatewayRequest => exit(1, { stderr: `Error: ${why}\n${START_USAGE}\n` })
 
 /** Their help is in `START_USAGE`, in the form that etcd gives to lists. */
 const FLAGS: readonly Flag[] = (
@@ -96,7 +95,8 @@ const FLAGS: readonly Flag[] = (
 const parseStartArgs = (args: readonly string[]): GatewayRequest => {
   const parsed = parseFlags(FLAGS, args)
   if (parsed.kind === 'help') return exit(0, { stdout: `start the gateway\n\n${START_USAGE}` })
-  if (parsed.kind === 'wrong') return refuse(parsed.message)
+  if (parsed.kind === 'wrong')
+    return exit(1, { stderr: wrongFlagText(parsed, 'etcd gateway start', `${START_USAGE}\n`) })
   const { flags } = parsed // further words have no meaning, and do no harm
   const values: GatewayValues = {
     listenAddr: flags.text('listen-addr'),
@@ -113,7 +113,10 @@ const parseStartArgs = (args: readonly string[]): GatewayRequest => {
 }
 
 /** Checks the values. Errors are etcd's, for standard output. `discovered` endpoints precede those of the flag. */
-export const gatewayOptions = (values: GatewayValues, discovered: readonly Endpoint[]): Parsed<GatewayOptions> => {
+export const gatewayOptions = (
+  values: GatewayValues,
+  discovered: readonly GatewayEndpoint[],
+): Parsed<GatewayOptions> => {
   const failed = (error: string): Parsed<GatewayOptions> => ({ ok: false, error })
   const endpoints = [...discovered]
   for (const text of discovered.length > 0 ? [] : values.endpoints) {

@@ -1,0 +1,25 @@
+// `quorate version`: the release of quorate, and the version of etcd that it reports to clients.
+
+import { BUILD } from '../../base/index.js'
+import { goArch, goOs } from '../../host/index.js'
+import { BUILD_LINES, SERVER_VERSION } from '../../server/config/index.js'
+import type { Command } from './command.js'
+import { JSON_FLAG, wantsJson } from './common/format.js'
+import { type Subcommand, refuseArguments, runSubcommand } from './common/run.js'
+
+const command: Subcommand = {
+  usage: '[flags]',
+  summary: 'Prints the version and the commit of quorate',
+  flags: [JSON_FLAG],
+  run: async (flags, args) => {
+    refuseArguments('version', args)
+    const [nodeVersion, os, arch] = [process.version, goOs(), goArch()]
+    process.stdout.write(
+      wantsJson(flags)
+        ? `${JSON.stringify({ ...BUILD, etcdVersion: SERVER_VERSION, nodeVersion, os, arch })}\n`
+        : `${BUILD_LINES}etcd API Version: ${SERVER_VERSION}\nNode.js Version: ${nodeVersion}\nOS/Arch: ${os}/${arch}\n`,
+    )
+  },
+}
+
+export const version: Command = (words) => runSubcommand('quorate version', command, words)

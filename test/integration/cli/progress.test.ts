@@ -1,0 +1,36 @@
+// `verify` and `backup verify` show their progress on a terminal, and nowhere else.
+import { readdirSync } from 'node:fs'
+import t from 'tap'
+import { quorateCommand } from '../../support/quorate-command.js'
+import { serverCommand } from '../../support/server.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+
+const ON_TERMINAL = { NODE_OPTIONS: '--import=data:text/javascript,process.stderr.isTTY=true' }
+
+t.test('shows progress on a terminal, and clears its line', async (t) => {
+  const workbench = new Workbench(t)
+  const member = (await workbench.startCluster({ size: 1 })).members[0]!
+  const archive = workbench.directory()
+  const [path, first] = serverCommand('quorate')
+  const archiver = workbench.spawn(path, [
+    ...first,
+    'backup',
+    'run',
+    `--to=${archive}`,
+    `--endpoints=${member.endpoint}`,
+  ])
+  await waitFor('a full snapshot', () => readdirSync(archive).some((name) => name.endsWith('.db')), {
+    timeoutMs: 30_000,
+  })
+  await archiver.kill()
+  await member.kill()
+  for (const args of [
+    ['verify', `--data-dir=${member.dataDir}`],
+    ['backup', 'verify', `--from=${archive}`],
+  ]) {
+    const shown = await quorateCommand(workbench, args, ON_TERMINAL)
+    t.match(shown.stderr.replaceAll('\r\x1b[K', '|'), /^(?:\|+verifying \S+ \d+ %)+\|$/, args.join(' '))
+    t.same(await quorateCommand(workbench, args), { code: 0, stdout: shown.stdout, stderr: '' })
+  }
+})
