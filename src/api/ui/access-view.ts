@@ -1,21 +1,21 @@
 // Access to the data: the sign-in form when authentication is on, and explanations of refusals.
 
 import { part, setText } from './dom.js'
-import { type Gateway, Refused } from './gateway.js'
+import { type GatewayClient, Refused } from './gateway.js'
 import type { Picture } from './picture.js'
 
 const REFUSALS: Readonly<Record<string, string>> = {
-  off: 'The JSON gateway of this member is off (--enable-grpc-gateway=false): names of members and the state of others are missing.',
-  denied: 'This user may not see the members.',
+  off: 'The JSON gateway of this member is off (--enable-grpc-gateway=false): member names and the state of the other members are unavailable.',
+  denied: 'This user has no permission to list the members.',
 }
 
 export class AccessView {
-  readonly #gateway: Gateway
+  readonly #gateway: GatewayClient
   readonly #onChange: () => void
   /** Whether the next picture may be older than the session. */
   #isFresh = false
 
-  constructor(gateway: Gateway, onChange: () => void) {
+  constructor(gateway: GatewayClient, onChange: () => void) {
     this.#gateway = gateway
     this.#onChange = onChange
     part('sign-in').addEventListener('submit', (event) => {
@@ -57,7 +57,7 @@ export class AccessView {
     } catch (error) {
       if (!(error instanceof Refused)) throw error
       const isWrong = /authentication failed/.test(error.message)
-      setText(part('sign-in-error'), isWrong ? 'User or password is wrong.' : error.message)
+      setText(part('sign-in-error'), isWrong ? 'Wrong user name or password.' : error.message)
       password.select()
     } finally {
       button.ariaDisabled = 'false'
@@ -68,5 +68,5 @@ export class AccessView {
 const input = (id: string): HTMLInputElement => {
   const found = part(id)
   if (found instanceof HTMLInputElement) return found
-  throw new TypeError(`#${id} is no input`)
+  throw new TypeError(`#${id} is not an input`)
 }

@@ -21,18 +21,18 @@ export const setText = (node: Node, text: string): void => {
   if (node.textContent !== text) node.textContent = text
 }
 
-export interface Row<T> {
+export interface DomRow<T> {
   readonly root: HTMLElement
   readonly show: (item: T) => void
 }
 
 /** Children of one element, one for each item; an element stays as long as its key does. */
-export class Rows<T> {
+export class DomRows<T> {
   readonly #parent: HTMLElement
-  readonly #make: () => Row<T>
-  readonly #rows = new Map<string, Row<T>>()
+  readonly #make: () => DomRow<T>
+  readonly #rows = new Map<string, DomRow<T>>()
 
-  constructor(parent: HTMLElement, make: () => Row<T>) {
+  constructor(parent: HTMLElement, make: () => DomRow<T>) {
     this.#parent = parent
     this.#make = make
   }

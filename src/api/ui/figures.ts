@@ -1,7 +1,7 @@
 // Figures of the last seconds, computed from the metrics of one member.
 
 import { type Latency, latencyBetween } from './latency.js'
-import type { Histogram, MetricsText } from './metrics-text.js'
+import type { Buckets, MetricsText } from './metrics-text.js'
 
 /** Period of rates and latencies before the newest reading. */
 export const WINDOW_MS = 10_000
@@ -59,7 +59,7 @@ export function figuresBetween(earlier: Reading, later: Reading): Figures {
   const seconds = (later.atMs - earlier.atMs) / 1000
   const grown = (name: string, labels?: Record<string, string>): number =>
     later.metrics.total(name, labels) - earlier.metrics.total(name, labels)
-  const latency = (read: (metrics: MetricsText) => Histogram): Latency =>
+  const latency = (read: (metrics: MetricsText) => Buckets): Latency =>
     latencyBetween(read(earlier.metrics), read(later.metrics))
   const ofKind = (kind: string): KindFigures => {
     const answered = latency((metrics) => metrics.histogram(DURATIONS, { type: kind }))
@@ -79,7 +79,7 @@ export function figuresBetween(earlier: Reading, later: Reading): Figures {
 }
 
 /** Merges histograms with the same bounds; empty ones are ignored. */
-const merged = (histograms: readonly Histogram[]): Histogram => {
+const merged = (histograms: readonly Buckets[]): Buckets => {
   const filled = histograms.filter(({ bounds }) => bounds.length > 0)
   const bounds = filled[0]?.bounds ?? []
   return { bounds, counts: bounds.map((_bound, i) => filled.reduce((sum, { counts }) => sum + (counts[i] ?? 0), 0)) }

@@ -26,18 +26,18 @@ const TIMEOUT_MS = 4000
 /** Such names refer to the member's machine, not to the browser's. */
 const isLocal = (url: string): boolean => /^(localhost|127\..*|\[::1\]|0\.0\.0\.0|\[::\])$/.test(new URL(url).hostname)
 
-/** Tells whether a browser that opened `page` reaches the same member at this URL. */
+/** Reports whether a browser that opened `page` reaches the same member at this URL. */
 export const isReachable = (url: string, page: string): boolean =>
   /^https?:/.test(url) && URL.canParse(url) && (!isLocal(url) || isLocal(page))
 
-/** Fetches the text of a page of this member. `path` is relative to the page, which may be behind a proxy. */
+/** Fetches a path of this member as text. `path` is relative to the page, which may be behind a proxy. */
 export async function fetchText(path: string): Promise<string> {
   const response = await ask(path, {})
-  if (!response.ok) throw new Refused('failed', `${path} answers with status ${response.status}.`)
+  if (!response.ok) throw new Refused('failed', `${path} responded with status ${response.status}.`)
   return response.text()
 }
 
-export class Gateway {
+export class GatewayClient {
   #token: string | undefined
 
   get isSignedIn(): boolean {
@@ -56,8 +56,8 @@ export class Gateway {
 
   async signIn(name: string, password: string): Promise<void> {
     this.#token = undefined
-    const answer = await this.call('', 'auth/authenticate', { name, password })
-    this.#token = textOf(answer, 'token')
+    const body = await this.call('', 'auth/authenticate', { name, password })
+    this.#token = textField(body, 'token')
   }
 
   signOut(): void {
@@ -70,7 +70,7 @@ async function ask(url: string, options: RequestInit): Promise<Response> {
     return await fetch(url, { ...options, cache: 'no-store', signal: AbortSignal.timeout(TIMEOUT_MS) })
   } catch (error) {
     const isSlow = error instanceof DOMException && error.name === 'TimeoutError'
-    throw new Refused('lost', isSlow ? `No answer within ${TIMEOUT_MS / 1000} s.` : 'No connection.')
+    throw new Refused('lost', isSlow ? `No response within ${TIMEOUT_MS / 1000} s.` : 'No connection.')
   }
 }
 
@@ -85,25 +85,23 @@ function refusalOf(status: number, text: string): Refused {
 
 const messageOf = (text: string): string => {
   try {
-    const answer: unknown = JSON.parse(text)
-    return textOf(answer, 'message') || textOf(answer, 'error')
+    const body: unknown = JSON.parse(text)
+    return textField(body, 'message') || textField(body, 'error')
   } catch {
     return text.trim()
   }
 }
 
 /** Returns a field of a response as text; empty when it is missing, as JSON leaves out zeros. */
-export const textOf = (answer: unknown, field: string): string => {
-  const value = fieldOf(answer, field)
+export const textField = (body: unknown, field: string): string => {
+  const value = fieldOf(body, field)
   return typeof value === 'string' || typeof value === 'number' ? String(value) : ''
 }
 
-export const fieldOf = (answer: unknown, field: string): unknown =>
-  typeof answer === 'object' && answer !== null
-    ? new Map<string, unknown>(Object.entries(answer)).get(field)
-    : undefined
+export const fieldOf = (body: unknown, field: string): unknown =>
+  typeof body === 'object' && body !== null ? new Map<string, unknown>(Object.entries(body)).get(field) : undefined
 
-export const listOf = (answer: unknown, field: string): readonly unknown[] => {
-  const value = fieldOf(answer, field)
+export const listField = (body: unknown, field: string): readonly unknown[] => {
+  const value = fieldOf(body, field)
   return Array.isArray(value) ? value : []
 }

@@ -3,11 +3,11 @@
 import { fetchText } from './gateway.js'
 import { latencyBetween } from './latency.js'
 
-export interface Moment {
+export interface HistoryPoint {
   readonly atMs: number
   readonly requestsPerSecond: number
-  /** Undefined without observations. */
-  readonly answerSeconds: number | undefined
+  /** 99th percentiles of request and WAL sync latency; undefined without observations. */
+  readonly requestSeconds: number | undefined
   readonly syncSeconds: number | undefined
 }
 
@@ -22,11 +22,11 @@ interface Counts {
   readonly logSync: readonly number[]
 }
 
-export async function fetchHistory(): Promise<readonly Moment[]> {
-  return momentsOf(JSON.parse(await fetchText('ui/history.json')) as History)
+export async function fetchHistory(): Promise<readonly HistoryPoint[]> {
+  return historyPoints(JSON.parse(await fetchText('ui/history.json')) as History)
 }
 
-export function momentsOf({ bounds, points }: History): readonly Moment[] {
+export function historyPoints({ bounds, points }: History): readonly HistoryPoint[] {
   return points.slice(1).map((later, i) => {
     const earlier = points[i] ?? later
     const between = (name: keyof Counts) => {
@@ -37,7 +37,7 @@ export function momentsOf({ bounds, points }: History): readonly Moment[] {
     return {
       atMs: later.atMs,
       requestsPerSecond: (requests.count * 1000) / (later.atMs - earlier.atMs),
-      answerSeconds: requests.p99?.seconds,
+      requestSeconds: requests.p99?.seconds,
       syncSeconds: between('logSync').p99?.seconds,
     }
   })

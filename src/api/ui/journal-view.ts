@@ -1,26 +1,26 @@
-// The list of what members wait for, and of their last steps, the newest first.
+// The lists of what members wait for and of their automatic actions, newest first.
 
-import { Rows, element, part, setText } from './dom.js'
-import type { Step, Wait } from './journal.js'
+import { DomRows, element, part, setText } from './dom.js'
+import type { HistoryStep, HistoryWait } from './journal.js'
 import type { Picture } from './picture.js'
-import { momentText, spanText } from './words.js'
+import { durationText, timeText } from './words.js'
 
 const STEPS_SHOWN = 10
 
 export class EventHistoryView {
   #atMs = 0
-  readonly #waits = new Rows<Wait>(part('waits'), () => {
+  readonly #waits = new DomRows<HistoryWait>(part('waits'), () => {
     const [title, why] = [element('strong'), element('span')]
-    const show = ({ member, task, sinceMs, why: reason }: Wait): void => {
-      setText(title, `${member} waits to ${task}, for ${spanText((this.#atMs - sinceMs) / 1000)}:`)
+    const show = ({ member, task, sinceMs, why: reason }: HistoryWait): void => {
+      setText(title, `${member} waits to ${task}, for ${durationText(this.#atMs - sinceMs)}:`)
       setText(why, reason)
     }
     return { root: element('li', '', title, ' ', why), show }
   })
-  readonly #steps = new Rows<Step>(part('steps'), () => {
+  readonly #steps = new DomRows<HistoryStep>(part('steps'), () => {
     const [time, text, details] = [element('span', 'note'), element('span'), element('small')]
-    const show = (step: Step): void => {
-      setText(time, momentText(step.atMs, this.#atMs))
+    const show = (step: HistoryStep): void => {
+      setText(time, timeText(step.atMs, this.#atMs))
       setText(text, `${step.member}: ${step.text}`)
       setText(details, step.details)
     }

@@ -1,15 +1,16 @@
-// Reads the steps, waits and broken links of all members that the browser reaches, from their pages `quorate/journal`.
+// Reads the actions, waits, broken links and build of each member that the browser reaches, from `quorate/journal`.
 
-import { fetchText, fieldOf, isReachable, listOf, textOf } from './gateway.js'
+import { fetchText, fieldOf, isReachable, listField, textField } from './gateway.js'
+import type { Release } from './words.js'
 
-export interface Step {
+export interface HistoryStep {
   readonly atMs: number
   readonly member: string
   readonly text: string
   readonly details: string
 }
 
-export interface Wait {
+export interface HistoryWait {
   readonly sinceMs: number
   readonly member: string
   readonly task: string
@@ -23,19 +24,25 @@ export interface BrokenLink {
   readonly toId: string
   readonly urls: string
   readonly error: string
-  /** True when messages travel in both directions nevertheless. */
+  /** Whether messages travel in both directions nevertheless. */
   readonly works: boolean
 }
 
 export interface EventHistory {
+  /** Member ID in hex; empty without a response. */
+  readonly id: string
+  readonly build: Release['build']
   readonly links: readonly BrokenLink[]
-  /** Empty unless the cluster version is held for etcd members. */
+  /** Cluster version while it is held for etcd members; otherwise empty. */
   readonly heldVersion: string
-  readonly steps: readonly Step[]
-  readonly waits: readonly Wait[]
+  readonly steps: readonly HistoryStep[]
+  readonly waits: readonly HistoryWait[]
 }
 
-/** `urls`: client URLs of one member; empty text stands for the one that served the page. Empty without an answer. */
+/**
+ * Returns an empty history if the member does not respond. `urls` are its client URLs; an empty text stands for the
+ * member that served the page.
+ */
 export async function readEventHistory(urls: readonly string[]): Promise<EventHistory> {
   const reachable = urls.filter((url) => url === '' || isReachable(url, location.href))
   const read = async (url: string): Promise<EventHistory> => {
@@ -46,31 +53,35 @@ export async function readEventHistory(urls: readonly string[]): Promise<EventHi
 }
 
 export function eventHistoryOf(page: unknown): EventHistory {
-  const member = textOf(page, 'name')
-  const broken = listOf(page, 'links').filter((link) => textOf(link, 'dialError') !== '')
+  const member = textField(page, 'name')
+  const broken = listField(page, 'links').filter((link) => textField(link, 'dialError') !== '')
+  const build = fieldOf(page, 'build')
   return {
+    id: textField(page, 'id'),
+    build:
+      build === undefined ? undefined : { version: textField(build, 'version'), commit: textField(build, 'commit') },
     links: broken.map((link) => ({
       from: member,
-      to: textOf(link, 'name') || textOf(link, 'id'),
-      toId: textOf(link, 'id'),
-      urls: listOf(link, 'urls').join(', '),
-      error: textOf(link, 'dialError'),
+      to: textField(link, 'name') || textField(link, 'id'),
+      toId: textField(link, 'id'),
+      urls: listField(link, 'urls').join(', '),
+      error: textField(link, 'dialError'),
       works: fieldOf(link, 'works') === true,
     })),
-    heldVersion: textOf(page, 'heldVersion'),
-    steps: listOf(page, 'steps').map((step) => ({
-      atMs: Date.parse(textOf(step, 'time')),
+    heldVersion: textField(page, 'heldVersion'),
+    steps: listField(page, 'steps').map((step) => ({
+      atMs: Date.parse(textField(step, 'time')),
       member,
-      text: textOf(step, 'step'),
+      text: textField(step, 'step'),
       details: Object.entries(Object(fieldOf(step, 'fields')) as object)
         .map(([name, value]) => `${name} ${String(value)}`)
         .join(', '),
     })),
-    waits: listOf(page, 'waits').map((wait) => ({
-      sinceMs: Date.parse(textOf(wait, 'since')),
+    waits: listField(page, 'waits').map((wait) => ({
+      sinceMs: Date.parse(textField(wait, 'since')),
       member,
-      task: textOf(wait, 'task'),
-      why: textOf(wait, 'why'),
+      task: textField(wait, 'task'),
+      why: textField(wait, 'why'),
     })),
   }
 }

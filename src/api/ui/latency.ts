@@ -1,22 +1,22 @@
 // Latencies between two readings of a histogram.
 
-import type { Histogram } from './metrics-text.js'
+import type { Buckets } from './metrics-text.js'
 
 export interface Latency {
   /** Number of observations between the readings. */
   readonly count: number
-  /** Undefined without observations. */
+  /** Percentiles; undefined without observations. */
   readonly p50: Quantile | undefined
   readonly p99: Quantile | undefined
 }
 
 export interface Quantile {
   readonly seconds: number
-  /** The first and last buckets only tell that the value is below their upper bound, or above the last one. */
+  /** The first and last buckets only show that the value is below their upper bound, or above the last one. */
   readonly side: 'below' | 'within' | 'above'
 }
 
-export function latencyBetween(earlier: Histogram, later: Histogram): Latency {
+export function latencyBetween(earlier: Buckets, later: Buckets): Latency {
   const before = new Map(earlier.bounds.map((bound, i) => [bound, earlier.counts[i] ?? 0]))
   const counts = later.bounds.map((bound, i) => (later.counts[i] ?? 0) - (before.get(bound) ?? 0))
   const between = { bounds: later.bounds, counts }
@@ -24,7 +24,7 @@ export function latencyBetween(earlier: Histogram, later: Histogram): Latency {
 }
 
 /** Interpolates linearly within a bucket, like Prometheus' `histogram_quantile`. */
-export function quantile({ bounds, counts }: Histogram, share: number): Quantile | undefined {
+export function quantile({ bounds, counts }: Buckets, share: number): Quantile | undefined {
   const count = counts.at(-1) ?? 0
   if (count <= 0) return undefined
   const rank = share * count

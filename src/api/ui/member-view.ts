@@ -1,22 +1,21 @@
 // Figures of the member that served the page: store, requests, charts and counters.
 
 import { Chart } from './chart.js'
-import { Rows, element, part, setText } from './dom.js'
+import { DomRows, element, part, setText } from './dom.js'
 import type { KindFigures } from './figures.js'
-import type { Moment } from './history.js'
+import type { HistoryPoint } from './history.js'
 import type { MetricsText } from './metrics-text.js'
 import type { Picture } from './picture.js'
 import { quotaOf } from './problems.js'
-import { NOTHING, bytesText, countText, quantileText, secondsText, shortText, spanText } from './words.js'
+import { NOTHING, bytesText, countText, durationText, quantileText, secondsText, shortText } from './words.js'
 
 const KIND_NAMES: Readonly<Record<string, string>> = {
   Range: 'Get',
   DeleteRange: 'Delete',
   Txn: 'Transaction',
-  ReadonlyTxn: 'Transaction, reads only',
-  LeaseGrant: 'Grant a lease',
-  LeaseRevoke: 'Revoke a lease',
-  Compaction: 'Compact',
+  ReadonlyTxn: 'Read-only transaction',
+  LeaseGrant: 'Lease grant',
+  LeaseRevoke: 'Lease revoke',
 }
 
 interface Fact {
@@ -25,7 +24,7 @@ interface Fact {
 }
 
 export class OwnView {
-  readonly #kinds = new Rows<KindFigures>(part('kinds'), () => {
+  readonly #kinds = new DomRows<KindFigures>(part('kinds'), () => {
     const head = element('th')
     head.setAttribute('scope', 'row')
     const cells = [1, 2, 3].map(() => element('td', 'number'))
@@ -36,7 +35,7 @@ export class OwnView {
     }
     return { root: element('tr', '', head, ...cells), show }
   })
-  readonly #facts = new Rows<Fact>(part('facts'), () => {
+  readonly #facts = new DomRows<Fact>(part('facts'), () => {
     const [name, value] = [element('dt'), element('dd')]
     const show = (fact: Fact): void => {
       setText(name, fact.name)
@@ -45,18 +44,18 @@ export class OwnView {
     return { root: element('div', '', name, value), show }
   })
   readonly #requests = new Chart({ title: 'Requests per second', of: shortText })
-  readonly #answers = new Chart({ title: 'Time to answer, p99', of: secondsText })
-  readonly #syncs = new Chart({ title: 'Sync of the log, p99', of: secondsText })
+  readonly #latencies = new Chart({ title: 'Request latency, p99', of: secondsText })
+  readonly #syncs = new Chart({ title: 'WAL sync, p99', of: secondsText })
 
   constructor() {
-    part('charts').append(this.#requests.root, this.#answers.root, this.#syncs.root)
+    part('charts').append(this.#requests.root, this.#latencies.root, this.#syncs.root)
   }
 
-  /** Replaces the content of the charts by `moments`, which are ordered by time. */
-  remember(moments: readonly Moment[]): void {
-    this.#requests.restart(moments.map(({ atMs, requestsPerSecond }) => ({ atMs, value: requestsPerSecond })))
-    this.#answers.restart(moments.map(({ atMs, answerSeconds }) => ({ atMs, value: answerSeconds })))
-    this.#syncs.restart(moments.map(({ atMs, syncSeconds }) => ({ atMs, value: syncSeconds })))
+  /** Replaces the content of the charts by `recorded`, which are ordered by time. */
+  remember(recorded: readonly HistoryPoint[]): void {
+    this.#requests.restart(recorded.map(({ atMs, requestsPerSecond }) => ({ atMs, value: requestsPerSecond })))
+    this.#latencies.restart(recorded.map(({ atMs, requestSeconds }) => ({ atMs, value: requestSeconds })))
+    this.#syncs.restart(recorded.map(({ atMs, syncSeconds }) => ({ atMs, value: syncSeconds })))
   }
 
   show({ lost, metrics, figures, heardMs, members }: Picture): void {
@@ -71,7 +70,7 @@ export class OwnView {
     part('no-requests').hidden = kinds.length > 0
     part('requests').hidden = kinds.length === 0
     this.#requests.add(heardMs, requests.perSecond, shortText(requests.perSecond))
-    this.#answers.add(heardMs, requests.p99?.seconds, quantileText(requests.p99))
+    this.#latencies.add(heardMs, requests.p99?.seconds, quantileText(requests.p99))
     this.#syncs.add(heardMs, logSync.p99?.seconds, quantileText(logSync.p99))
   }
 }
@@ -89,24 +88,27 @@ function showStore(metrics: MetricsText): void {
   bar.ariaValueText = text
   bar.dataset['level'] = share >= 0.95 ? 'critical' : share >= 0.8 ? 'warning' : 'well'
   setText(part('store-text'), text)
-  setText(part('store-note'), `${bytesText(Math.max(0, used - live))} of it can be won back by defragmenting`)
+  setText(part('store-note'), `${bytesText(Math.max(0, used - live))} of it can be reclaimed by defragmentation`)
 }
 
 function factsOf(metrics: MetricsText, nowMs: number): Fact[] {
   const count = (name: string): string => countText(metrics.total(name))
   const slow = metrics.total('etcd_debugging_mvcc_slow_watcher_total')
+  const build = metrics.samples('quorate_build_info')[0]?.labels
   const leases = metrics.samples('quorate_leases')
   return [
     { name: 'Keys', value: count('etcd_debugging_mvcc_keys_total') },
     { name: 'Revision', value: count('etcd_debugging_mvcc_current_revision') },
     {
-      name: 'Watches',
-      value: `${count('etcd_debugging_mvcc_watcher_total')}${slow === 0 ? '' : `, ${countText(slow)} behind`}`,
+      name: 'Watchers',
+      value: `${count('etcd_debugging_mvcc_watcher_total')}${slow === 0 ? '' : `, ${countText(slow)} slow`}`,
     },
     { name: 'Leases', value: leases.length === 0 ? NOTHING : count('quorate_leases') },
-    { name: 'Waiting writes', value: count('etcd_server_proposals_pending') },
+    { name: 'Pending proposals', value: count('etcd_server_proposals_pending') },
     { name: 'Memory', value: bytesText(metrics.total('process_resident_memory_bytes')) },
-    { name: 'Version', value: metrics.samples('etcd_server_version')[0]?.labels['server_version'] ?? NOTHING },
-    { name: 'Running for', value: spanText(nowMs / 1000 - metrics.total('process_start_time_seconds')) },
+    { name: 'Version', value: build?.['version'] ?? NOTHING },
+    { name: 'Commit', value: build?.['commit'] ?? NOTHING },
+    { name: 'etcd API', value: metrics.samples('etcd_server_version')[0]?.labels['server_version'] ?? NOTHING },
+    { name: 'Uptime', value: durationText(nowMs - 1000 * metrics.total('process_start_time_seconds')) },
   ]
 }

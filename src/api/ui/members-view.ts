@@ -1,10 +1,10 @@
 // The table of members.
 
-import { type Row, Rows, element, part, setText } from './dom.js'
+import { type DomRow, DomRows, element, part, setText } from './dom.js'
 import type { MemberView } from './members.js'
 import type { Picture } from './picture.js'
 import { behindOf, isDown, leaderOf, nameOf } from './problems.js'
-import { NOTHING, bytesText, countText } from './words.js'
+import { NOTHING, bytesText, countText, versionText } from './words.js'
 
 interface Shown {
   readonly member: MemberView
@@ -12,7 +12,7 @@ interface Shown {
 }
 
 export class MembersView {
-  readonly #rows = new Rows<Shown>(part('members'), makeRow)
+  readonly #rows = new DomRows<Shown>(part('members'), makeRow)
 
   show(picture: Picture): void {
     this.#rows.show(
@@ -34,41 +34,36 @@ export class MembersView {
   }
 }
 
-function makeRow(): Row<Shown> {
-  const [name, note, state, index, behind] = [
-    element('b'),
-    element('small'),
-    element('span', 'state'),
-    element('span'),
-    element('small'),
-  ]
-  const [store, version] = [element('td', 'wide number'), element('td', 'wide')]
+function makeRow(): DomRow<Shown> {
+  const [name, note, role, health] = [element('b'), element('small'), element('td'), element('span', 'state')]
+  const [lag, size, version] = [element('td', 'number'), element('td', 'wide number'), element('td', 'wide')]
   const head = element('th', '', name, note)
   head.setAttribute('scope', 'row')
-  const root = element('tr', '', head, element('td', '', state), element('td', 'number', index, behind), store, version)
+  const root = element('tr', '', head, role, element('td', '', health), lag, size, version)
   const show = ({ member, picture }: Shown): void => {
     const { status } = member
-    const missing = behindOf(member, picture)
     setText(name, nameOf(member))
     note.className = member.isSelf ? '' : 'wide'
     setText(note, member.isSelf ? 'serves this page' : member.name === '' ? '' : member.id)
-    const [kind, text] = stateOf(member, picture)
-    state.dataset['kind'] = kind
-    setText(state, text)
-    const reached = status?.applied ?? member.matched
-    setText(index, reached === undefined ? 'not known' : countText(reached))
-    setText(behind, missing === undefined ? '' : missing === 0 ? 'up to date' : `${countText(missing)} behind`)
-    setText(store, status === undefined ? NOTHING : bytesText(status.storeBytes))
-    const program = member.isEtcd ? 'etcd ' : ''
-    setText(version, status === undefined ? NOTHING : program + status.version)
+    const isLeader = member.id === leaderOf(picture) && !isDown(member)
+    setText(role, isLeader ? 'leader' : member.isLearner ? 'learner' : 'voter')
+    const word = healthOf(member)
+    health.dataset['kind'] = isLeader && word === 'ok' ? 'leader' : word
+    setText(health, word)
+    const entries = behindOf(member, picture)
+    setText(lag, entries === undefined ? NOTHING : countText(entries))
+    setText(size, status === undefined ? NOTHING : bytesText(status.storeBytes))
+    const history = picture.eventHistories.find(({ id }) => id === member.id)
+    const program = history !== undefined ? 'quorate' : member.isEtcd ? 'etcd' : undefined
+    setText(version, versionText({ program, build: history?.build, version: status?.version }) || NOTHING)
   }
   return { root, show }
 }
 
-function stateOf(member: MemberView, picture: Picture): readonly [kind: string, text: string] {
-  if (isDown(member)) return ['down', 'Not connected']
-  if (member.status === undefined && member.isLinked === undefined) return ['unknown', 'No answer']
-  if (member.id === leaderOf(picture)) return ['leader', 'Leader']
-  const role = member.isLearner ? 'Learner' : 'Follower'
-  return ['follower', role]
+/** Uses the words of `quorate status`. `unknown` is a member that the browser cannot reach. */
+function healthOf(member: MemberView): 'ok' | 'unhealthy' | 'down' | 'unknown' {
+  const { status, isLinked } = member
+  if (status === undefined) return isDown(member) ? 'down' : isLinked === undefined ? 'unknown' : 'ok'
+  // A status from the metrics has no term, and names a leader only on the leader itself.
+  return status.term > 0 && status.leader === undefined ? 'unhealthy' : 'ok'
 }

@@ -1,13 +1,13 @@
 // The members of the cluster, combined from this member's list, the status of each member that the browser reaches, and
 // this member's metrics about the others.
 
-import { type Gateway, Refused, fieldOf, isReachable, listOf, textOf } from './gateway.js'
+import { type GatewayClient, Refused, fieldOf, isReachable, listField, textField } from './gateway.js'
 import type { MetricsText } from './metrics-text.js'
 
-export interface Status {
+export interface MemberStatus {
   readonly version: string
   readonly term: number
-  /** Hex; undefined when the member knows no leader. */
+  /** ID of the leader in hex; undefined when the member knows none. */
   readonly leader: string | undefined
   readonly committed: number
   readonly applied: number
@@ -15,14 +15,14 @@ export interface Status {
 }
 
 export interface MemberView {
-  /** Hex, as in logs and metrics. */
+  /** Member ID in hex, as in logs and metrics. */
   readonly id: string
-  /** Empty while unknown. */
+  /** Name; empty while it is unknown. */
   readonly name: string
   readonly isLearner: boolean
   readonly isSelf: boolean
-  /** Undefined when the browser got no status. */
-  readonly status: Status | undefined
+  /** Status that the member reported; undefined when the browser got none. */
+  readonly status: MemberStatus | undefined
   /** Whether this member is connected to it; undefined when unknown. */
   readonly isLinked: boolean | undefined
   /** Whether it is an etcd member. */
@@ -41,13 +41,13 @@ export interface Listed {
 export const hexOf = (id: string): string => BigInt(id === '' ? 0 : id).toString(16)
 
 /** Lists the members, sorted by name. */
-export async function listMembers(gateway: Gateway): Promise<readonly Listed[]> {
-  const answer = await gateway.call('', 'cluster/member/list')
-  const members = listOf(answer, 'members').map((member) => ({
-    id: hexOf(textOf(member, 'ID')),
-    name: textOf(member, 'name'),
+export async function listMembers(gateway: GatewayClient): Promise<readonly Listed[]> {
+  const body = await gateway.call('', 'cluster/member/list')
+  const members = listField(body, 'members').map((member) => ({
+    id: hexOf(textField(member, 'ID')),
+    name: textField(member, 'name'),
     isLearner: fieldOf(member, 'isLearner') === true,
-    clientUrls: listOf(member, 'clientURLs').map(String),
+    clientUrls: listField(member, 'clientURLs').map(String),
   }))
   return members.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }))
 }
@@ -63,29 +63,33 @@ export const selfOf = (metrics: MetricsText): string =>
   metrics.samples('etcd_server_id').find(({ value }) => value === 1)?.labels['server_id'] ?? ''
 
 /** Returns the status of the member with this id; undefined when it does not respond, or another server does. */
-export async function askStatus(gateway: Gateway, urls: readonly string[], id: string): Promise<Status | undefined> {
+export async function askStatus(
+  gateway: GatewayClient,
+  urls: readonly string[],
+  id: string,
+): Promise<MemberStatus | undefined> {
   const asked = urls
     .filter((url) => url === '' || isReachable(url, location.href))
     .map((url) => askOne(gateway, url, id))
   return Promise.any(asked).catch(() => undefined)
 }
 
-async function askOne(gateway: Gateway, url: string, id: string): Promise<Status> {
-  const answer = await gateway.call(url, 'maintenance/status')
-  if (hexOf(textOf(fieldOf(answer, 'header'), 'member_id')) !== id) throw new Refused('failed', 'another member')
-  const leader = hexOf(textOf(answer, 'leader'))
+async function askOne(gateway: GatewayClient, url: string, id: string): Promise<MemberStatus> {
+  const body = await gateway.call(url, 'maintenance/status')
+  if (hexOf(textField(fieldOf(body, 'header'), 'member_id')) !== id) throw new Refused('failed', 'another member')
+  const leader = hexOf(textField(body, 'leader'))
   return {
-    version: textOf(answer, 'version'),
-    term: Number(textOf(answer, 'raftTerm')),
+    version: textField(body, 'version'),
+    term: Number(textField(body, 'raftTerm')),
     leader: leader === '0' ? undefined : leader,
-    committed: Number(textOf(answer, 'raftIndex')),
-    applied: Number(textOf(answer, 'raftAppliedIndex')),
-    storeBytes: Number(textOf(answer, 'dbSize')),
+    committed: Number(textField(body, 'raftIndex')),
+    applied: Number(textField(body, 'raftAppliedIndex')),
+    storeBytes: Number(textField(body, 'dbSize')),
   }
 }
 
 /** Returns this member's status from its metrics, which do not include the term. */
-export const statusOfMetrics = (metrics: MetricsText, self: string): Status => ({
+export const statusOfMetrics = (metrics: MetricsText, self: string): MemberStatus => ({
   version: metrics.samples('etcd_server_version')[0]?.labels['server_version'] ?? '',
   term: 0,
   leader: metrics.total('etcd_server_is_leader') === 1 ? self : undefined,

@@ -8,7 +8,7 @@ export interface Sample {
 }
 
 /** Cumulative counts by bound, ascending; the last bound is infinite. */
-export interface Histogram {
+export interface Buckets {
   readonly bounds: readonly number[]
   readonly counts: readonly number[]
 }
@@ -44,7 +44,7 @@ export class MetricsText {
   }
 
   /** Returns the sum of all histograms with these labels. */
-  histogram(name: string, labels?: Labels): Histogram {
+  histogram(name: string, labels?: Labels): Buckets {
     const counts = new Map<number, number>()
     for (const { labels: own, value } of this.samples(`${name}_bucket`, labels)) {
       const bound = numberOf(own['le'] ?? '')

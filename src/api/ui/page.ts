@@ -2,7 +2,7 @@
 
 import { AccessView } from './access-view.js'
 import { part } from './dom.js'
-import { Gateway } from './gateway.js'
+import { GatewayClient } from './gateway.js'
 import { fetchHistory } from './history.js'
 import { EventHistoryView } from './journal-view.js'
 import { OwnView } from './member-view.js'
@@ -11,10 +11,10 @@ import { Observer } from './picture.js'
 import { VerdictView } from './verdict-view.js'
 
 const INTERVAL_MS = 2000
-/** After a longer pause the charts are drawn anew. */
+/** After a longer pause the charts are redrawn. */
 const SILENCE_MS = 10_000
 
-const gateway = new Gateway()
+const gateway = new GatewayClient()
 const observer = new Observer(gateway)
 let wake = (): void => undefined
 const own = new OwnView()
@@ -32,7 +32,7 @@ window.addEventListener('online', () => wake())
 
 for (;;) {
   const startedMs = performance.now()
-  const picture = await observer.look()
+  const picture = await observer.observe()
   if (picture.lost === undefined) {
     // A member of an earlier release has no history.
     if (picture.heardMs - heardMs > SILENCE_MS) own.remember(await fetchHistory().catch(() => []))

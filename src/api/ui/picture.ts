@@ -1,12 +1,12 @@
 // A snapshot of the cluster's state, taken every two seconds.
 
 import { type Figures, Readings } from './figures.js'
-import { type Gateway, type Obstacle, Refused, fetchText } from './gateway.js'
+import { type GatewayClient, type Obstacle, Refused, fetchText } from './gateway.js'
 import { type EventHistory, readEventHistory } from './journal.js'
 import {
   type Listed,
   type MemberView,
-  type Status,
+  type MemberStatus,
   askStatus,
   listMembers,
   membersOfMetrics,
@@ -31,26 +31,26 @@ export interface Picture {
   /** Id of the member that served the page. */
   readonly self: string
   readonly members: readonly MemberView[]
-  /** One for each member that answered; the first is that of the member that served the page. */
+  /** Event history of each member that was asked; the first is that of the member that served the page. */
   readonly eventHistories: readonly EventHistory[]
   /** Metrics of this member; undefined before its first response. */
   readonly metrics: MetricsText | undefined
-  /** Undefined before its second response. */
+  /** Rates and latencies of this member; undefined before its second response. */
   readonly figures: Figures | undefined
 }
 
 export class Observer {
-  readonly #gateway: Gateway
+  readonly #gateway: GatewayClient
   readonly #readings = new Readings()
   #figures: Figures | undefined
   /** The last list from the gateway. */
   #listed: readonly Listed[] = []
 
-  constructor(gateway: Gateway) {
+  constructor(gateway: GatewayClient) {
     this.#gateway = gateway
   }
 
-  async look(): Promise<Picture> {
+  async observe(): Promise<Picture> {
     const [lost, refused, statuses, eventHistories] = await Promise.all([
       troubleOf(this.#readMetrics()),
       troubleOf(this.#readList()),
@@ -95,7 +95,7 @@ export class Observer {
     this.#listed = await listMembers(this.#gateway)
   }
 
-  /** etcd members have none. */
+  /** Skips etcd members, which have no event history. */
   #readEventHistories(members: readonly Listed[]): Promise<readonly EventHistory[]> {
     const metrics = this.#readings.newest?.metrics
     const self = metrics === undefined ? '' : selfOf(metrics)
@@ -103,7 +103,7 @@ export class Observer {
     return Promise.all([readEventHistory(['']), ...others.map(({ clientUrls }) => readEventHistory(clientUrls))])
   }
 
-  async #askAll(members: readonly Listed[]): Promise<Map<string, Status | undefined>> {
+  async #askAll(members: readonly Listed[]): Promise<Map<string, MemberStatus | undefined>> {
     const metrics = this.#readings.newest?.metrics
     const self = metrics === undefined ? '' : selfOf(metrics)
     const ask = async ({ id, clientUrls }: Listed) =>

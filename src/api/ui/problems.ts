@@ -6,41 +6,41 @@ import { bytesText, countText, listText, quantileText } from './words.js'
 
 export interface Problem {
   readonly isCritical: boolean
-  /** Without changing numbers: screen readers announce new titles. */
+  /** Headline without changing numbers, because screen readers announce each new title. */
   readonly title: string
   readonly advice: string
   /** Page below `ui/manual/`, with a heading, that explains the problem. */
-  readonly manual: Page
+  readonly manual: ManualLink
 }
 
 /** Pages of the manual, each with a heading. */
 export const MANUAL = {
   lostMajority: 'lost-majority',
-  damaged: 'lost-majority#a-damaged-member',
-  space: 'operating#space',
-  replace: 'operating#replace-a-member',
-  links: 'operating#broken-links',
-  wrong: 'operating#when-something-is-wrong',
+  corrupt: 'lost-majority#a-damaged-member',
+  space: 'space#out-of-space',
+  replace: 'cluster#replace-a-member',
+  links: 'cluster#broken-links',
+  troubleshooting: 'cluster#when-something-is-wrong',
 } as const
 
-type Page = (typeof MANUAL)[keyof typeof MANUAL]
+type ManualLink = (typeof MANUAL)[keyof typeof MANUAL]
 
 const QUOTA_SHARE = 0.8
 const SLOW_SYNC_SECONDS = 0.5
 const FAILED_SHARE = 0.01
-/** In entries; a member that lags more gets a snapshot instead (`--snapshot-catchup-entries`). */
+/** Lag in entries beyond which a member gets a snapshot instead (`--snapshot-catchup-entries`). */
 const FAR_BEHIND = 5000
 
-/** True when the member does not respond, and this member is not connected to it. */
+/** Reports whether the member does not respond, and this member is not connected to it. */
 export const isDown = (member: MemberView): boolean => member.status === undefined && member.isLinked === false
 
 export const nameOf = ({ name, id }: Pick<MemberView, 'name' | 'id'>): string => (name === '' ? id : name)
 
 /** Returns the leader according to the response with the newest term. */
 export function leaderOf({ members }: Picture): string | undefined {
-  const told = members.flatMap(({ status }) => status ?? [])
-  const newest = Math.max(...told.map(({ term }) => term))
-  return told.find(({ term, leader }) => term === newest && leader !== undefined)?.leader
+  const statuses = members.flatMap(({ status }) => status ?? [])
+  const newest = Math.max(...statuses.map(({ term }) => term))
+  return statuses.find(({ term, leader }) => term === newest && leader !== undefined)?.leader
 }
 
 /**
@@ -67,21 +67,27 @@ function contact({ lost, members, self }: Picture): Problem[] {
   const own = members.find(({ id }) => id === self)
   const who = own === undefined ? 'This member' : nameOf(own)
   if (!navigator.onLine)
-    return [critical('This device is offline', 'Figures are old. They go on when the network is back.', MANUAL.wrong)]
+    return [
+      critical(
+        'This device is offline',
+        'The data is stale. Updates resume when the network is back.',
+        MANUAL.troubleshooting,
+      ),
+    ]
   if (others.length === 0)
     return [
       critical(
-        `${who} does not answer`,
-        `${lost.text} It has stopped, or the network to it is cut: look at its process and the last lines of its log. Trying again every 2 seconds.`,
-        MANUAL.wrong,
+        `${who} does not respond`,
+        `${lost.text} It has stopped, or it is unreachable: check its process and the last lines of its log. Retrying every 2 seconds.`,
+        MANUAL.troubleshooting,
       ),
     ]
-  const rest = `${listText(others.map(nameOf))} still ${others.length === 1 ? 'answers' : 'answer'}`
-  const advice = `${lost.text} ${rest}. Start it again; the last lines of its log tell why it stopped. Trying again every 2 seconds.`
-  return [critical(`${who} has stopped or is cut off`, advice, MANUAL.wrong)]
+  const rest = `${listText(others.map(nameOf))} still ${others.length === 1 ? 'responds' : 'respond'}`
+  const advice = `${lost.text} ${rest}. Start it again; the last lines of its log say why it stopped. Retrying every 2 seconds.`
+  return [critical(`${who} has stopped or is unreachable`, advice, MANUAL.troubleshooting)]
 }
 
-/** Tells whether a leader is known to this member or to any that responds. */
+/** Reports whether a leader is known to this member or to any that responds. */
 function hasLeader(picture: Picture): boolean {
   const { metrics, lost, members } = picture
   if (lost === undefined) return metrics?.total('etcd_server_has_leader') === 1
@@ -93,21 +99,21 @@ function leadership(picture: Picture): Problem[] {
   const down = picture.members.filter(isDown)
   const advice =
     down.length === 0
-      ? 'Writes and linearizable reads wait. An election takes a few seconds; if it lasts, look at the links between the members and at their disks.'
+      ? 'Writes and linearizable reads wait. An election takes a few seconds; if it takes longer, check the links between the members and their disks.'
       : `Writes and linearizable reads fail until a majority of the members is connected: start ${listText(down.map(nameOf))} again.`
   return [critical('No leader', advice, MANUAL.lostMajority)]
 }
 
-const ALARMS: Readonly<Record<string, readonly [string, string, Page]>> = {
+const ALARMS: Readonly<Record<string, readonly [string, string, ManualLink]>> = {
   NOSPACE: [
     'is out of space',
     'The cluster refuses writes. Compact and defragment, or raise the quota; then run: etcdctl alarm disarm',
     MANUAL.space,
   ],
   CORRUPT: [
-    'has other data than the rest',
+    'has data that differs from the other members',
     'The cluster refuses requests. Replace the member, then run: etcdctl alarm disarm',
-    MANUAL.damaged,
+    MANUAL.corrupt,
   ],
 }
 
@@ -115,7 +121,11 @@ function alarms({ metrics, members }: Picture): Problem[] {
   const active = metrics?.samples('etcd_debugging_server_alarms').filter(({ value }) => value === 1) ?? []
   return active.map(({ labels }) => {
     const { server_id: id = '', alarm_type: type = '' } = labels
-    const [what, advice, page] = ALARMS[type] ?? ['has raised an alarm', 'Run: etcdctl alarm list', MANUAL.wrong]
+    const [what, advice, page] = ALARMS[type] ?? [
+      'has raised an alarm',
+      'Run: etcdctl alarm list',
+      MANUAL.troubleshooting,
+    ]
     const name = nameOf(members.find((member) => member.id === id) ?? { name: '', id })
     return critical(`Alarm ${type}: ${name} ${what}`, advice, page)
   })
@@ -127,7 +137,7 @@ function absent(picture: Picture): Problem[] {
   if (down.length === 0 || lost !== undefined) return []
   const voters = members.filter(({ isLearner }) => !isLearner)
   const spare = Math.ceil(voters.length / 2) - 1 - down.filter(({ isLearner }) => !isLearner).length
-  const title = `${listText(down.map(nameOf))} ${down.length === 1 ? 'is' : 'are'} not connected`
+  const title = `${listText(down.map(nameOf))} ${down.length === 1 ? 'is' : 'are'} down`
   const start = `Start ${down.length === 1 ? 'it' : 'them'} again`
   if (spare < 0)
     return [
@@ -138,7 +148,7 @@ function absent(picture: Picture): Problem[] {
     ? ''
     : spare === 0
       ? ' Losing one more voting member stops all writes.'
-      : ` Writes go on with ${spare} more lost.`
+      : ` The cluster tolerates the loss of ${spare} more.`
   return [warning(title, `${start}, or replace ${down.length === 1 ? 'it' : 'them'}.${left}`, MANUAL.replace)]
 }
 
@@ -160,8 +170,8 @@ function capacity({ metrics }: Picture): Problem[] {
   const [used, quota] = [metrics?.total('etcd_mvcc_db_total_size_in_bytes') ?? 0, quotaOf(metrics)]
   const isFull = metrics?.total('etcd_debugging_server_alarms', { alarm_type: 'NOSPACE' }) !== 0
   if (quota === undefined || used < quota * QUOTA_SHARE || isFull) return []
-  const left = `${bytesText(Math.max(0, quota - used))} are left before writes are refused. Compact and defragment, or raise the quota.`
-  return [warning('The store is nearly full', left, MANUAL.space)]
+  const left = `${bytesText(Math.max(0, quota - used))} left before writes are refused. Compact and defragment, or raise the quota.`
+  return [warning('The DB size is near its quota', left, MANUAL.space)]
 }
 
 /** Returns undefined without a quota. */
@@ -179,8 +189,8 @@ function pace(picture: Picture): Problem[] {
       found.push(
         warning(
           `${nameOf(member)} is far behind`,
-          `${countText(behind)} entries of the log are missing there.`,
-          MANUAL.wrong,
+          `${countText(behind)} committed entries are not applied there yet.`,
+          MANUAL.troubleshooting,
         ),
       )
   }
@@ -190,18 +200,32 @@ function pace(picture: Picture): Problem[] {
     found.push(
       warning(
         'The disk is slow',
-        `Syncing the log takes up to ${quantileText(logSync.p99)}; each write waits for that.`,
-        MANUAL.wrong,
+        `Syncing the WAL takes up to ${quantileText(logSync.p99)}; each write waits for that.`,
+        MANUAL.troubleshooting,
       ),
     )
   if (failedShare > FAILED_SHARE)
     found.push(
-      warning('Calls fail', `${countText(failedShare * 100)} % of them, for reasons of the server.`, MANUAL.wrong),
+      warning(
+        'Requests are failing',
+        `${countText(failedShare * 100)} % of them fail with a server error.`,
+        MANUAL.troubleshooting,
+      ),
     )
   if (leaderChanges > 0 && hasLeader(picture))
-    found.push(warning('The leader has just changed', 'Writes stood still for a moment.', MANUAL.wrong))
+    found.push(warning('The leader has just changed', 'Writes paused during the election.', MANUAL.troubleshooting))
   return found
 }
 
-const critical = (title: string, advice: string, manual: Page): Problem => ({ isCritical: true, title, advice, manual })
-const warning = (title: string, advice: string, manual: Page): Problem => ({ isCritical: false, title, advice, manual })
+const critical = (title: string, advice: string, manual: ManualLink): Problem => ({
+  isCritical: true,
+  title,
+  advice,
+  manual,
+})
+const warning = (title: string, advice: string, manual: ManualLink): Problem => ({
+  isCritical: false,
+  title,
+  advice,
+  manual,
+})

@@ -1,17 +1,17 @@
 // The summary at the top of the page: whether the cluster is healthy, and otherwise what to do.
 
-import { Rows, element, part, setText } from './dom.js'
+import { DomRows, element, part, setText } from './dom.js'
 import { type Problem, isDown, leaderOf, nameOf, problemsOf } from './problems.js'
 import type { Picture } from './picture.js'
 import { clockText } from './words.js'
 
-/** Shorter states are not announced to screen readers. */
+/** Time that a state must last before screen readers announce it. */
 const ANNOUNCED_AFTER_MS = 3000
-/** The announcement is removed afterwards: the list of the page has the same text. */
+/** Time after which an announcement is removed, since the list of problems has the same text. */
 const FORGOTTEN_AFTER_MS = 15_000
 
 export class VerdictView {
-  readonly #problems = new Rows<Problem>(part('problems'), () => {
+  readonly #problems = new DomRows<Problem>(part('problems'), () => {
     const [title, advice, link] = [element('strong'), element('span'), document.createElement('a')]
     link.textContent = 'Manual'
     const root = element('li', '', title, ' ', advice, ' ', link)
@@ -31,7 +31,8 @@ export class VerdictView {
     const problems = problemsOf(picture)
     const [worst] = problems
     const level = worst === undefined ? 'well' : worst.isCritical ? 'critical' : 'warning'
-    const title = worst === undefined ? 'All is well' : worst.isCritical ? 'Act now' : 'Needs attention'
+    const isUnhealthy = worst?.isCritical === true || picture.members.some(isDown)
+    const title = isUnhealthy ? 'Not healthy' : worst === undefined ? 'Healthy' : 'Needs attention'
     part('verdict').dataset['level'] = level
     document.documentElement.dataset['contact'] = picture.lost === undefined ? 'live' : 'lost'
     setText(part('verdict-title'), title)
@@ -41,7 +42,7 @@ export class VerdictView {
     const self = picture.members.find(({ isSelf }) => isSelf)
     document.title = `${worst?.title ?? title} · ${self === undefined ? 'etcd' : nameOf(self)}`
     const { lost, heardMs } = picture
-    setText(part('contact'), lost === undefined ? `Live, ${clockText(heardMs)}` : `Figures of ${clockText(heardMs)}`)
+    setText(part('contact'), lost === undefined ? `Live, ${clockText(heardMs)}` : `Data from ${clockText(heardMs)}`)
     this.#announce([title, ...problems.map((problem) => problem.title)].join('. '), picture.atMs)
   }
 
@@ -57,18 +58,18 @@ export class VerdictView {
 
 function summaryOf(picture: Picture): string {
   const { members } = picture
-  if (members.length === 0) return 'Nothing is known of the cluster yet.'
+  if (members.length === 0) return 'No data from the cluster yet.'
   const present = members.filter((member) => member.status !== undefined || member.isLinked === true).length
   const count = members.some(isDown) || present < members.length ? `${present} of ${members.length}` : `${present}`
   const leader = leaderOf(picture)
   const leading = members.find(({ id }) => id === leader)
-  const led = leading === undefined ? '' : ` ${nameOf(leading)} leads.`
-  return `${count} member${members.length === 1 ? '' : 's'} at work.${led}${heldText(picture)}`
+  const led = leading === undefined ? '' : ` ${nameOf(leading)} is the leader.`
+  return `${count} member${members.length === 1 ? '' : 's'} up.${led}${heldText(picture)}`
 }
 
 /** The cluster waits for an operator to raise its version. */
 function heldText({ metrics }: Picture): string {
   if (metrics?.total('quorate_cluster_version_held') !== 1) return ''
   const version = metrics.samples('etcd_cluster_version').find(({ value }) => value === 1)?.labels['cluster_version']
-  return ` The cluster keeps version ${version ?? ''}, so that etcd members can come back. To end that, run: etcdctl downgrade cancel`
+  return ` The cluster version is held at ${version ?? ''}, so that etcd members can rejoin. To raise it, run: etcdctl downgrade cancel`
 }

@@ -1,4 +1,4 @@
-// Formats numbers for display.
+// Formats values for display. Sizes, durations and versions look as in `quorate status`; a test compares the two.
 
 import type { Quantile } from './latency.js'
 
@@ -17,7 +17,23 @@ const UNITS = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB']
 export const bytesText = (bytes: number): string => {
   let [value, unit] = [bytes, 0]
   for (; value >= 1024 && unit < UNITS.length - 1; unit++) value /= 1024
-  return `${unit === 0 ? value : shortText(value)} ${UNITS[unit]}`
+  return `${value.toLocaleString('en', { maximumFractionDigits: value < 10 ? 1 : 0 })} ${UNITS[unit]}`
+}
+
+export interface Release {
+  /** Program that the member runs, if it is known. */
+  readonly program?: 'quorate' | 'etcd' | undefined
+  /** Release of quorate; older releases do not report it. */
+  readonly build?: { readonly version: string; readonly commit: string } | undefined
+  /** Version of etcd that the member reports to clients. */
+  readonly version?: string | undefined
+}
+
+/** Returns an empty text if nothing is known. */
+export function versionText({ program, build, version = '' }: Release): string {
+  if (build !== undefined) return `quorate ${build.version} (${build.commit})`
+  if (program === 'quorate') return 'quorate (older release)'
+  return program === 'etcd' && version !== '' ? `etcd ${version}` : version
 }
 
 export const secondsText = (seconds: number): string =>
@@ -28,23 +44,18 @@ const SIGNS = { below: '< ', within: '', above: '> ' } as const
 export const quantileText = (quantile: Quantile | undefined): string =>
   quantile === undefined ? NOTHING : SIGNS[quantile.side] + secondsText(quantile.seconds)
 
-/** Returns only the largest unit: `3 days`. */
-export const spanText = (seconds: number): string => {
-  for (const [name, length] of [
-    ['day', 86_400],
-    ['hour', 3600],
-    ['minute', 60],
-  ] as const) {
-    const count = Math.floor(seconds / length)
-    if (count > 0) return `${count} ${name}${count === 1 ? '' : 's'}`
-  }
-  return 'under a minute'
+export function durationText(ms: number): string {
+  const seconds = Math.max(0, Math.floor(ms / 1000))
+  if (!Number.isFinite(seconds)) return 'some time'
+  if (seconds < 120) return `${seconds} s`
+  if (seconds < 7200) return `${Math.floor(seconds / 60)} min`
+  return seconds < 172_800 ? `${Math.floor(seconds / 3600)} h` : `${Math.floor(seconds / 86_400)} days`
 }
 
 export const clockText = (atMs: number): string => new Date(atMs).toLocaleTimeString([], { hour12: false })
 
-/** With the date if it was not today. */
-export const momentText = (atMs: number, nowMs: number): string => {
+/** Returns the time of day, with the date if it is not today's. */
+export const timeText = (atMs: number, nowMs: number): string => {
   const [then, now] = [atMs, nowMs].map((ms) => new Date(ms).toLocaleDateString())
   return then === now ? clockText(atMs) : `${then} ${clockText(atMs)}`
 }

@@ -3,7 +3,7 @@ import t from 'tap'
 import { seededRandom } from '#src/base/testing.js'
 import { MetricsRegistry, RecentFigures } from '#src/telemetry/metrics/index.js'
 import { figuresBetween } from '#src/api/ui/figures.js'
-import { momentsOf } from '#src/api/ui/history.js'
+import { historyPoints } from '#src/api/ui/history.js'
 import { latencyBetween } from '#src/api/ui/latency.js'
 import { MetricsText } from '#src/api/ui/metrics-text.js'
 
@@ -82,8 +82,8 @@ t.test('the recorded hour has the same figures as the page would compute', async
   const random = seededRandom()
   const answered = registry.histograms('etcd_server_request_duration_seconds', '', BOUNDS, ['type', 'success'])
   const seen: { readonly atMs: number; readonly metrics: MetricsText }[] = []
-  const moments = () => momentsOf(JSON.parse(JSON.stringify(recent)) as Parameters<typeof momentsOf>[0])
-  t.same(moments(), [], 'nothing yet')
+  const recorded = () => historyPoints(JSON.parse(JSON.stringify(recent)) as Parameters<typeof historyPoints>[0])
+  t.same(recorded(), [], 'nothing yet')
   for (let i = 0; i <= 400; i++) {
     const atMs = 1000 + i * 10_000
     for (let n = i < 5 ? 0 : random.below(20); n > 0; n--)
@@ -91,12 +91,12 @@ t.test('the recorded hour has the same figures as the page would compute', async
     recent.take(atMs)
     seen.push({ atMs, metrics: new MetricsText(registry.render()) })
   }
-  const found = moments()
+  const found = recorded()
   t.equal(found.length, 359, 'an hour at most')
-  for (const [i, { atMs, requestsPerSecond, answerSeconds, syncSeconds }] of found.entries()) {
+  for (const [i, { atMs, requestsPerSecond, requestSeconds, syncSeconds }] of found.entries()) {
     const [earlier, later] = seen.slice(i + 41, i + 43) as [(typeof seen)[0], (typeof seen)[0]]
     const { requests } = figuresBetween(earlier, later)
-    t.same([atMs, requestsPerSecond, answerSeconds], [later.atMs, requests.perSecond, requests.p99?.seconds])
+    t.same([atMs, requestsPerSecond, requestSeconds], [later.atMs, requests.perSecond, requests.p99?.seconds])
     t.equal(syncSeconds, undefined)
   }
 })

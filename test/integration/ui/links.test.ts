@@ -1,10 +1,10 @@
-// Broken links on the status page, from the members' pages /quorate/journal.
+// Broken links on the status page, from the members' /quorate/journal.
 import t from 'tap'
 import { eventHistoryOf } from '#src/api/ui/journal.js'
 import type { Picture } from '#src/api/ui/picture.js'
 import { problemsOf } from '#src/api/ui/problems.js'
 
-t.test('names broken links, but not those to a member that does not answer', async (t) => {
+t.test('names broken links, but not those to a member that does not respond', async (t) => {
   const link = (id: string, works: boolean, dialError: string) => ({ id, urls: [`http://${id}`], works, dialError })
   const links = [link('b', true, ''), link('c', true, 'i/o timeout'), link('d', false, 'EOF'), link('e', false, 'EOF')]
   const eventHistory = eventHistoryOf({ name: 'a', links, heldVersion: '3.5.0' })

@@ -1,8 +1,9 @@
 // The status page in a real browser: one cluster, whose first member serves it, under load, with a lost member, unusual
-// names and accounts.
+// names and authentication.
 import t from 'tap'
 import { MANUAL } from '#src/api/ui/problems.js'
 import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { bundledBuild } from '../cli/build.js'
 import { Browser, missingBrowser } from '../../support/browser.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { waitFor } from '../../support/wait.js'
@@ -17,21 +18,21 @@ const post = async ({ clientUrl }: ClusterMember, path: string, body: object): P
   await response.arrayBuffer()
 }
 
-const JOURNAL = {
+const EVENT_HISTORY = {
   name: ODD,
   steps: [{ time: new Date().toISOString(), step: 'removed a member', fields: { id: 'abc', name: ODD } }],
   waits: [{ since: new Date(Date.now() - 9_000_000).toISOString(), task: 'replace m3', why: 'm2 does not answer' }],
 }
 
 /**
- * Records every response of /metrics with its time: the displayed figures must follow from them. The members do nothing by
- * themselves here, so the journal of the first one is made up.
+ * Records every response of /metrics with its time: the displayed figures must follow from them. The members take
+ * no automatic actions here, so the event history of the first one is made up.
  */
 const RECORD = `
   window.seen = []
   const ask = window.fetch
   window.fetch = async (url, options) => {
-    if (url === 'quorate/journal') return new Response(${JSON.stringify(JSON.stringify(JOURNAL))})
+    if (url === 'quorate/journal') return new Response(${JSON.stringify(JSON.stringify(EVENT_HISTORY))})
     const response = await ask(url, options)
     if (url === 'metrics') seen.push({ atMs: Date.now(), text: await response.clone().text() })
     return response
@@ -68,7 +69,7 @@ t.test('shows the status page', { skip: missingBrowser || missingOpenssl }, asyn
       }
     }
     const loads = Promise.all([load(), load()])
-    await browser.waitForText(/3 members at work\. m\d leads[^]*\bPut\s/)
+    await browser.waitForText(/3 members up\. m\d is the leader[^]*\bPut\s/)
     await waitFor('some readings', async () => Number(await browser.read('seen.length')) >= 3, { timeoutMs: 30_000 })
     isLoading = false
     await loads
@@ -97,8 +98,12 @@ t.test('shows the status page', { skip: missingBrowser || missingOpenssl }, asyn
     t.ok(keys > 1)
     t.equal(shown['Keys'], keys.toLocaleString('en'))
     t.equal(shown['Revision'], valueOf(last.text, 'etcd_debugging_mvcc_current_revision ').toLocaleString('en'))
+    const { version, commit } = bundledBuild()
+    t.same([shown['Version'], shown['Commit']], [version, commit])
+    const table = String(await browser.read(`document.getElementById('members').textContent`))
+    t.match(table, `quorate ${version} (${commit})`, 'the release of other members')
     const eventHistory = String(await browser.read(`document.getElementById('journal').innerText`))
-    t.match(eventHistory, `${ODD} waits to replace m3, for 2 hours: m2 does not answer`)
+    t.match(eventHistory, `${ODD} waits to replace m3, for 2 h: m2 does not answer`)
     t.match(eventHistory, `${ODD}: removed a member id abc, name ${ODD}`)
     t.equal(await browser.read('document.images.length'), 0)
     t.equal(await browser.read('document.documentElement.scrollWidth'), 360, 'nothing sticks out')
@@ -107,9 +112,9 @@ t.test('shows the status page', { skip: missingBrowser || missingOpenssl }, asyn
 
   await t.test('reports a stopped member, and shows names as text when it returns', async (t) => {
     await first.kill()
-    await browser.waitForText(/m1 has stopped or is cut off[^]*m2 and m3 still answer/)
+    await browser.waitForText(/m1 has stopped or is unreachable[^]*m2 and m3 still respond/)
     await first.start({ extra: ['--name', ODD] })
-    await browser.waitForText(/All is well|Needs attention/)
+    await browser.waitForText(/Healthy|Needs attention/)
     await waitFor('the new name', async () => String(await browser.text()).includes(ODD), { timeoutMs: 30_000 })
     t.equal(await browser.read('document.images.length'), 0)
     t.equal(await browser.read('window.hurt'), undefined)
@@ -119,7 +124,7 @@ t.test('shows the status page', { skip: missingBrowser || missingOpenssl }, asyn
     await post(first, 'auth/user/add', { name: 'root', password: 'right' })
     await post(first, 'auth/user/grant', { user: 'root', role: 'root' })
     await post(first, 'auth/enable', {})
-    await browser.waitForText(/Accounts are on/)
+    await browser.waitForText(/Authentication is enabled/)
     const enter = async (password: string): Promise<void> => {
       await browser.read(`document.getElementById('user').select()`)
       await browser.type('root')
@@ -128,12 +133,12 @@ t.test('shows the status page', { skip: missingBrowser || missingOpenssl }, asyn
       await browser.press('Enter')
     }
     await enter('wrong')
-    await browser.waitForText(/User or password is wrong/)
+    await browser.waitForText(/Wrong user name or password/)
     await enter('right')
-    await browser.waitForText(/^(?![^]*Accounts are on)[^]*Sign out/)
+    await browser.waitForText(/^(?![^]*Authentication is enabled)[^]*Sign out/)
     t.same(await browser.read('[localStorage.length, sessionStorage.length, document.cookie]'), [0, 0, ''])
     await third.kill()
-    await browser.waitForText(/m3 is not connected\. Start it again, or replace it\. Losing one more/)
+    await browser.waitForText(/m3 is down\. Start it again, or replace it\. Losing one more/)
     t.match(await browser.read(`document.querySelector('#problems a').href`), `/ui/manual/${MANUAL.replace}`)
   })
 
@@ -150,13 +155,13 @@ t.test('shows the status page', { skip: missingBrowser || missingOpenssl }, asyn
     await browser.open(`${url}/ui`)
     t.equal(await browser.read(`performance.getEntriesByType('navigation')[0].nextHopProtocol`), 'h2')
     const text = await browser.waitForText(/The JSON gateway of this member is off/)
-    t.match(text, /Store\s+[\d.]+ \w+ of 2 GiB/)
+    t.match(text, /DB size\s+[\d.]+ \w+ of 2 GiB/)
   })
 
-  for (const place of Object.values(MANUAL)) {
-    const [page, heading] = place.split('#')
+  for (const link of Object.values(MANUAL)) {
+    const [page, heading] = link.split('#')
     const text = await (await fetch(`${first.clientUrl}/ui/manual/${page}`)).text()
-    t.match(text, heading === undefined ? /<h1 id=/ : `id="${heading}"`, place)
+    t.match(text, heading === undefined ? /<h1 id=/ : `id="${heading}"`, link)
   }
   const { headers } = await fetch(`${first.clientUrl}/ui`)
   t.match(headers.get('content-security-policy'), /default-src 'none'.*script-src 'self'/)
