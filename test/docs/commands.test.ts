@@ -31,7 +31,7 @@ function flagsInHelp(help: string): Flags {
 }
 
 function flagsInSection(section = ''): Flags {
-  const rows = section.replace(/[`\\]/g, '').matchAll(/^\| (-[^|]*?) +\| *([^|]*?) +\| (.*?) +\|$/gm)
+  const rows = section.replace(/[`\\]/g, '').matchAll(/^\| (--?\w[^|]*?) +\| *([^|]*?) +\| (.*?) +\|$/gm)
   const own = Object.fromEntries(
     [...rows].map(([, flag = '', initial = '', text = '']) => [flag, [initial, text] as const]),
   )
