@@ -16,6 +16,8 @@ WORKDIR /src
 COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts --no-audit --no-fund
 COPY . .
+# The context has no .git: --build-arg QUORATE_COMMIT=$(git rev-parse HEAD) names the commit for `quorate version`.
+ARG QUORATE_COMMIT
 RUN mkdir -p /opt/quorate/lib/node_modules/quorate \
   && tar -xzf "$(npm pack --silent --ignore-scripts=false | tail -n 1)" -C /opt/quorate/lib/node_modules/quorate --strip-components=1
 WORKDIR /opt/quorate/lib/node_modules/quorate
@@ -44,6 +46,7 @@ USER 1000:1000
 WORKDIR /var/lib/etcd
 VOLUME /var/lib/etcd
 EXPOSE 2379 2380
-HEALTHCHECK --interval=10s --timeout=10s --start-period=60s --retries=3 CMD ["quorate", "health"]
+# The empty flag checks this member even where ETCDCTL_ENDPOINTS names others.
+HEALTHCHECK --interval=10s --timeout=10s --start-period=60s --retries=3 CMD ["quorate", "health", "--endpoints="]
 # No entry point, as in etcd's own image: `docker run quorate etcd --name a` works in both.
 CMD ["etcd"]

@@ -10,7 +10,7 @@ import { TIME_BANNER, TIME_FILE, timeDefines, timeFile } from './time.mjs'
 export async function library(root, options, outside) {
   const common = { ...options, splitting: false, format: 'cjs', sourcemap: false }
   const [code, loader] = await Promise.all([
-    script(root, { ...common, define: timeDefines, banner: TIME_BANNER, isLate: true }, outside, 'src/index.ts', 'library'),
+    script(root, { ...common, define: { ...options.define, ...timeDefines }, banner: TIME_BANNER, isLate: true }, outside, 'src/index.ts', 'library'),
     build({
       ...common,
       // Old versions of Node.js have to read the file to refuse it.

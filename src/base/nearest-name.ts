@@ -16,15 +16,18 @@ export const nearestName = (given: string, names: Iterable<string>): string | un
 
 const lettersOf = (name: string): string => name.toLowerCase().replaceAll(/[^a-z0-9]/g, '')
 
-/** Edit distance: letters to add, remove and replace. */
+/** Edit distance: letters to add, remove and replace, and neighbours to swap. */
 const distanceOf = (a: string, b: string): number => {
+  let twoAbove: number[] = []
   let above = Array.from({ length: b.length + 1 }, (_, i) => i)
   for (let i = 1; i <= a.length; i++) {
     const row = [i]
     for (let j = 1; j <= b.length; j++) {
       const replaced = above[j - 1]! + (a[i - 1] === b[j - 1] ? 0 : 1)
-      row.push(Math.min(replaced, above[j]! + 1, row[j - 1]! + 1))
+      const swapped = j > 1 && a[i - 1] === b[j - 2] && a[i - 2] === b[j - 1] ? twoAbove[j - 2]! + 1 : Infinity
+      row.push(Math.min(replaced, swapped, above[j]! + 1, row[j - 1]! + 1))
     }
+    twoAbove = above
     above = row
   }
   return above[b.length]!

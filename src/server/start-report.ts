@@ -1,6 +1,6 @@
 // Log lines of the server's start and stop, in etcd's words and order, for which scripts and test frameworks wait.
 
-import { hexId, formatMs } from '../base/index.js'
+import { BUILD, hexId, formatMs } from '../base/index.js'
 import { SERVER_VERSION, type ServerConfig, urlTexts } from './config/index.js'
 import type { Clock, Logger } from '../env/index.js'
 import type { Member, Started } from '../member/index.js'
@@ -57,6 +57,8 @@ export class StartReport {
     this.#logger.info('starting an etcd server', {
       'etcd-version': SERVER_VERSION,
       'git-sha': 'quorate',
+      'quorate-version': BUILD.version,
+      'quorate-commit': BUILD.commit,
       'go-version': `node ${nodeVersion}`,
       'go-os': os,
       'go-arch': arch,

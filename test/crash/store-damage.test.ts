@@ -145,7 +145,7 @@ t.test(
     // The check may end a slow start before it is ready.
     await server.restart().catch(() => undefined)
     t.equal((await server.exited).code, 1)
-    t.match(server.log, /the server cannot go on.*damaged record at offset/)
+    t.match(server.log, /fatal error; shutting down.*damaged record at offset/)
     for (let attempt = 0; attempt < 2; attempt++) {
       const refusal = await server.restart().then(
         () => 'started',

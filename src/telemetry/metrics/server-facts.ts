@@ -1,6 +1,6 @@
 // Facts about the server that are labels of metrics with the value 1.
 
-import { hexId } from '../../base/index.js'
+import { BUILD, hexId } from '../../base/index.js'
 import type { MetricsRegistry } from './metrics-registry.js'
 
 export interface ServerFacts {
@@ -18,6 +18,8 @@ export const addServerFacts = (
   { version, serverId, runtimeVersion, quotaBytes, gates }: ServerFacts,
 ): { setClusterVersion(version: string): void } => {
   registry.gauges('etcd_server_version', '', ['server_version'])(version).set(1)
+  const buildHelp = 'Version and commit of quorate, as labels.'
+  registry.gauges('quorate_build_info', buildHelp, ['version', 'commit'])(BUILD.version, BUILD.commit).set(1)
   registry.gauges('etcd_server_id', '', ['server_id'])(hexId(serverId)).set(1)
   registry.gauges('etcd_server_go_version', '', ['server_go_version'])(runtimeVersion).set(1)
   registry.gauge('etcd_server_quota_backend_bytes', '').set(quotaBytes)

@@ -31,7 +31,7 @@ const looksAt = async (t: Test, workbench: Workbench, cluster: Cluster, version:
   await m3!.kill()
   const endpoints = cluster.members.map(({ endpoint }) => endpoint).join()
   const ill = await quorateCommand(workbench, ['status', `--endpoints=${endpoints}`])
-  t.match(ill, { code: 1, stdout: /: not healthy\n/, stderr: 'Error: 1 of 3 members is not well\n' })
+  t.match(ill, { code: 1, stdout: /: not healthy\n/, stderr: 'Error: 1 of 3 members is not healthy\n' })
   t.match(ill.stdout, row('m3', 'voter', 'down'))
   t.match(ill.stdout, /^Problems\n {2}m3: .*ECONNREFUSED/m)
   t.match(ill.stdout, /^ {2}m1: no, a quorum needs 2 of 3, and only m2 would run$/m)
@@ -43,7 +43,7 @@ const looksAt = async (t: Test, workbench: Workbench, cluster: Cluster, version:
 
 t.test('a cluster with a member down', async (t) => {
   const workbench = new Workbench(t)
-  await looksAt(t, workbench, await workbench.startCluster({ size: 3 }), / of 2\.1 GB \(0 %\)/)
+  await looksAt(t, workbench, await workbench.startCluster({ size: 3 }), / of 2 GiB \(0 %\)/)
 })
 
 t.test('a cluster of etcd', { skip: missing('etcd') }, async (t) => {
@@ -69,7 +69,7 @@ t.test('with TLS and accounts', { skip: missingOpenssl }, async (t) => {
   })
   const args = ['status', `--endpoints=${m1!.endpoint}`, ...tls]
   const wrong = await quorateCommand(workbench, args, { ETCDCTL_USER: 'root:wrong' })
-  t.match(wrong, { code: 1, stdout: / ill .*^Problems\n.*: etcdserver: authentication failed/ms })
+  t.match(wrong, { code: 1, stdout: / unhealthy .*^Problems\n.*: etcdserver: authentication failed/ms })
   const known = await quorateCommand(workbench, args, { ETCDCTL_USER: 'root:pass' })
   t.match(known, { code: 0, stdout: row('m1', 'leader', 'ok') })
   // As in the container of the server.

@@ -114,7 +114,7 @@ t.test(
     t.same(acknowledged, [])
     const fatal = server.log.split('\n').filter((line) => line.includes('"level":"fatal"'))
     t.equal(fatal.length, 1)
-    t.match(fatal[0], '"msg":"the server cannot go on"')
+    t.match(fatal[0], '"msg":"fatal error; shutting down"')
     // Depends on which of the two files is written first.
     t.match(fatal[0], /"error":"[^"]*(the log failed: EFBIG|member\/store\/[^"]*: File too large)/)
     await server.restart()
