@@ -6,10 +6,23 @@ export { BLOCK_BYTES, BlockPool, type LentBytes } from './block-pool.js'
 export * from './bytes.js'
 export { formatDuration, formatMs } from './duration.js'
 export { asError, errorText } from './errors.js'
+export * from './host-port.js'
 export * from './ids.js'
 export { escapeKey, unescapeKey } from './key-text.js'
 export { nearestName, unknownOption } from './nearest-name.js'
+export * from './parsed.js'
 export { quote, quotedCharacter } from './quote.js'
 export { RingQueue } from './ring-queue.js'
 export { parsePointInTime } from './time-text.js'
+export {
+  type ClientEndpoint,
+  type HostPort,
+  type MemberAddress,
+  authorityOf,
+  endpointHost,
+  memberAddress,
+  parseEndpoint,
+  parseSocketUrl,
+  parseUrl,
+} from './url.js'
 export { putVarint, varintSize } from './varint.js'

@@ -4,12 +4,11 @@
 // A name with at most one address of each IP version counts as one server, and gRPC resolves it. So does a name behind a
 // proxy, which only the proxy may be able to resolve.
 
+import { endpointHost, isIp, parseEndpoint } from '../base/index.js'
 import type { Clock, Timer } from '../env/index.js'
-import { hostOf, parseEndpoint } from './endpoint.js'
 import type { Link } from './link.js'
 import type { ServerLinks } from './links.js'
-import { addressOf } from './proxy.js'
-import { proxyOf } from './tunnel.js'
+import { proxyOf } from './proxy.js'
 
 const INTERVAL_MS = 30_000
 /** Shortest time between two lookups: a lost server causes one too. */
@@ -93,6 +92,6 @@ export class Addresses {
 
 const nameIn = (text: string): string | undefined => {
   const endpoint = parseEndpoint(text)
-  const host = hostOf(endpoint)?.host
-  return host === undefined || addressOf(host) !== undefined || proxyOf(endpoint) !== undefined ? undefined : host
+  const host = endpointHost(endpoint)?.host
+  return host === undefined || isIp(host) || proxyOf(endpoint) !== undefined ? undefined : host
 }

@@ -8,6 +8,7 @@
 // that key never gets its old revision back, so only one of the two commits can succeed. A missing key gives no such
 // guarantee, since another client may delete it again.
 
+import { untilAborted } from '../base/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import type { Atomic, CallOptions, Data, EtcdClient, KeyValue, KeyValues, Operation, PutOptions } from './api.js'
 import { type ErrorCode, EtcdError } from './api.js'
@@ -16,7 +17,6 @@ import type { Links } from './links.js'
 import { OPTIONS_OF, checked } from './options.js'
 import { comparesOf, operationOf } from './requests.js'
 import { backOff, hasCode, isTransient } from './retry.js'
-import { unlessAborted } from './signals.js'
 import { guardedTxn } from './guarded-txn.js'
 
 const PAUSE_MS_MAX = 64
@@ -90,7 +90,7 @@ export class Transactions {
     const end = before === undefined ? own : before.then(() => own)
     this.#lines.set(line, end)
     try {
-      if (before !== undefined) await (signal === undefined ? before : unlessAborted(before, signal))
+      if (before !== undefined) await untilAborted(signal, before)
       return await run()
     } finally {
       leave()

@@ -1,52 +1,52 @@
-// Client of one etcd server of any version, over gRPC.
+// Client for the commands, the archiver and discovery: one server, no failover, and gRPC's own errors.
 
-import { type ChannelCredentials, type ServiceError, status } from '@grpc/grpc-js'
-import type { Clock } from '../env/index.js'
+import { parseEndpoint } from '../base/index.js'
+import { type Clock, Code } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
-import { credentialsOf } from './credentials.js'
-import { type ClientTls, parseEndpoint } from './endpoint.js'
-import { type ChannelMethod, type User, UserChannel, callFailure } from './user-channel.js'
+import { GrpcChannel, callFailure } from './grpc/channel.js'
+import type { ClientTls, TlsHandshake } from './grpc/credentials.js'
+import type { MethodOf } from './link.js'
+import { type User, UserChannel } from './user-channel.js'
 
 export interface ClientOptions {
   readonly clock: Pick<Clock, 'wallMs'>
   readonly endpoint: string
   readonly tls?: ClientTls | undefined
-  /** Overrides the credentials that follow from `tls` and the endpoint's scheme. */
-  readonly credentials?: ChannelCredentials | undefined
-  /** Undefined connects without authentication. */
+  /** TLS by the caller's own rules, in place of `tls`. */
+  readonly handshake?: TlsHandshake | undefined
+  /** User to log in as; undefined connects without authentication. */
   readonly user?: User | undefined
   /** Timeout of the connection. */
   readonly dialTimeoutMs: number
-  /** 0 sends no pings. */
+  /** Interval of pings; 0 sends none. */
   readonly keepaliveTimeMs?: number | undefined
   readonly keepaliveTimeoutMs?: number | undefined
 }
 
-export type CallFailure = ServiceError
-
+/** Timeout of the call that finds out why there is no connection. */
 const REASON_MS = 500
 /** Servers close connections with more frequent pings. Go's clients raise shorter intervals in the same way. */
 const KEEPALIVE_MIN_MS = 10_000
 
-/** The server's version does not implement the method. */
-export const isUnimplemented = (error: unknown): boolean => callFailure(error)?.code === status.UNIMPLEMENTED
+/** Tells whether the server's version lacks the method. */
+export const isUnimplemented = (error: unknown): boolean => callFailure(error)?.code === Code.unimplemented
 
 export class Client {
-  readonly #channel: UserChannel
+  readonly #channel: GrpcChannel
+  readonly #calls: UserChannel
 
-  private constructor(channel: UserChannel) {
+  private constructor(channel: GrpcChannel, calls: UserChannel) {
     this.#channel = channel
+    this.#calls = calls
   }
 
   /** Resolves when the server has answered and accepted the user, if there is one. */
   static async connect(options: ClientOptions): Promise<Client> {
     const { clock, dialTimeoutMs, keepaliveTimeMs = 0, keepaliveTimeoutMs, user } = options
-    const endpoint = parseEndpoint(options.endpoint)
-    const channel = new UserChannel({
+    const channel = new GrpcChannel({
       clock,
-      endpoint,
-      credentials: options.credentials ?? credentialsOf(endpoint, options.tls),
-      user,
+      endpoint: parseEndpoint(options.endpoint),
+      tls: options.handshake ?? options.tls,
       settings: {
         ...(keepaliveTimeMs > 0 && { 'grpc.keepalive_time_ms': Math.max(KEEPALIVE_MIN_MS, keepaliveTimeMs) }),
         ...(keepaliveTimeoutMs !== undefined && { 'grpc.keepalive_timeout_ms': keepaliveTimeoutMs }),
@@ -54,8 +54,9 @@ export class Client {
     })
     try {
       await ready(channel, options)
-      await channel.login(dialTimeoutMs)
-      return new Client(channel)
+      const calls = new UserChannel(channel, user)
+      await calls.login(dialTimeoutMs)
+      return new Client(channel, calls)
     } catch (error) {
       channel.close()
       throw error
@@ -65,12 +66,12 @@ export class Client {
   /** `timeoutMs` limits the whole call, which `signal` cancels. */
   unary<Req, Res>(
     service: string,
-    method: ChannelMethod<Req, Res, 'unary'>,
+    method: MethodOf<Req, Res, 'unary'>,
     request: Req,
     timeoutMs: number,
     signal?: AbortSignal,
   ): Promise<Res> {
-    return this.#channel.unary(service, method, request, { timeoutMs, signal })
+    return this.#calls.unary(service, method, request, { timeoutMs, signal })
   }
 
   /**
@@ -79,13 +80,13 @@ export class Client {
    */
   stream<Req, Res>(
     service: string,
-    method: ChannelMethod<Req, Res, 'server_stream' | 'bidi_stream'>,
+    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
     request: Req,
     timeoutMs = Infinity,
     signal?: AbortSignal,
     headers?: Readonly<Record<string, string>>,
   ): AsyncGenerator<Res, void, void> {
-    return this.#channel.stream(service, method, request, { timeoutMs, signal, headers })
+    return this.#calls.stream(service, method, request, { timeoutMs, signal, headers })
   }
 
   close(): void {
@@ -93,14 +94,12 @@ export class Client {
   }
 }
 
-async function ready(channel: UserChannel, { clock, endpoint, dialTimeoutMs }: ClientOptions): Promise<void> {
-  const deadline = new Date(clock.wallMs() + dialTimeoutMs)
-  const late = await new Promise((resolve) => channel.channel.waitForReady(deadline, resolve))
-  if (late === undefined) return
+async function ready(channel: GrpcChannel, { endpoint, dialTimeoutMs }: ClientOptions): Promise<void> {
+  if (await channel.waitForReady(dialTimeoutMs)) return
   try {
     // Only the error of a call has the reason why there is no connection.
     const { name, methods } = etcdserverpb.MaintenanceService
-    await channel.unaryAsNobody(name, methods.status, new etcdserverpb.StatusRequest(), { timeoutMs: REASON_MS })
+    await channel.unary(name, methods.status, new etcdserverpb.StatusRequest(), { timeoutMs: REASON_MS })
   } catch (cause) {
     throw new Error(`no connection to ${endpoint}: ${callFailure(cause)?.details ?? String(cause)}`, { cause })
   }

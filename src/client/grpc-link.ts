@@ -1,12 +1,12 @@
 // Link to an etcd server over gRPC.
 
-import { connectivityState } from '@grpc/grpc-js'
+import { parseEndpoint } from '../base/index.js'
 import { type Clock, Code } from '../env/index.js'
 import type { ClientEvent } from './api.js'
-import { credentialsOf } from './credentials.js'
-import { type ClientTls, parseEndpoint } from './endpoint.js'
+import { GrpcChannel, callFailure } from './grpc/channel.js'
+import type { ClientTls } from './grpc/credentials.js'
 import { type Link, type LinkOptions, type MethodOf, NotSent, type ServiceName, errorOf } from './link.js'
-import { type User, UserChannel, callFailure } from './user-channel.js'
+import { type User, UserChannel } from './user-channel.js'
 
 export interface GrpcLinkOptions {
   readonly clock: Pick<Clock, 'wallMs'>
@@ -37,48 +37,16 @@ const BROKEN_OFF =
   /^(?:Received RST_STREAM|Call cancelled$|Bandwidth exhausted or memory limit exceeded$|No status information in HTTP trailers)/
 
 export class GrpcLink implements Link {
-  readonly #options: GrpcLinkOptions
-  readonly #channel: UserChannel
+  readonly endpoint: string
+  readonly #channel: GrpcChannel
+  readonly #calls: UserChannel
 
-  constructor(options: GrpcLinkOptions) {
-    this.#options = options
-    const endpoint = parseEndpoint(options.endpoint)
-    const { clock, user, tls, onEvent } = options
-    const credentials = credentialsOf(endpoint, tls)
-    this.#channel = new UserChannel({
-      clock,
-      endpoint,
-      address: options.address,
-      credentials,
-      user,
-      settings: SETTINGS,
-    })
-    if (onEvent !== undefined) this.#report(onEvent)
-  }
-
-  get endpoint(): string {
-    return this.#options.endpoint
-  }
-
-  /** Tells whether there is a connection, and starts one if there is none. */
-  connect(): boolean {
-    return this.#channel.channel.getChannel().getConnectivityState(true) === connectivityState.READY
-  }
-
-  /** Tells of each connection and of its end, until the link is closed. */
-  #report(onEvent: (event: ClientEvent) => void): void {
-    const { endpoint } = this
-    const channel = this.#channel.channel.getChannel()
-    let isConnected = false
-    const look = (): void => {
-      const state = channel.getConnectivityState(false)
-      if ((state === connectivityState.READY) !== isConnected) {
-        isConnected = !isConnected
-        onEvent({ type: isConnected ? 'connected' : 'disconnected', endpoint })
-      }
-      if (state !== connectivityState.SHUTDOWN) channel.watchConnectivityState(state, Infinity, look)
-    }
-    look()
+  constructor({ clock, endpoint, address, tls, user, onEvent }: GrpcLinkOptions) {
+    this.endpoint = endpoint
+    this.#channel = new GrpcChannel({ clock, endpoint: parseEndpoint(endpoint), address, tls, settings: SETTINGS })
+    this.#calls = new UserChannel(this.#channel, user)
+    if (onEvent === undefined) return
+    this.#channel.onConnectivity((isUp) => onEvent({ type: isUp ? 'connected' : 'disconnected', endpoint }))
   }
 
   async unary<Req, Res>(
@@ -87,9 +55,9 @@ export class GrpcLink implements Link {
     request: Req,
     options: LinkOptions,
   ): Promise<Res> {
-    if (!this.connect()) await this.#connected(options)
+    if (!this.#channel.connect()) await this.#connected(options)
     try {
-      return await this.#channel.unary(service.name, method, request, options)
+      return await this.#calls.unary(service.name, method, request, options)
     } catch (error) {
       throw this.#failureOf(error)
     }
@@ -104,7 +72,7 @@ export class GrpcLink implements Link {
   ): AsyncGenerator<Res, void, void> {
     await this.#connected(options)
     try {
-      yield* this.#channel.stream(service.name, method, request, options, onOpen)
+      yield* this.#calls.stream(service.name, method, request, options, onOpen)
     } catch (error) {
       throw this.#failureOf(error)
     }
@@ -114,28 +82,20 @@ export class GrpcLink implements Link {
     this.#channel.close()
   }
 
-  /** Returns when a call would be sent, or told why not. @throws NotSent */
+  /** @throws NotSent */
   async #connected({ timeoutMs = CONNECT_MS, connectMs = CONNECT_MS }: LinkOptions): Promise<void> {
-    const channel = this.#channel.channel.getChannel()
-    const deadline = this.#options.clock.wallMs() + Math.min(connectMs, timeoutMs)
-    for (;;) {
-      const state = channel.getConnectivityState(true)
-      if (state === connectivityState.SHUTDOWN) throw new NotSent(`${this.#options.endpoint} is no longer in use`)
-      if (state !== connectivityState.IDLE && state !== connectivityState.CONNECTING) return
-      const late = await new Promise<Error | undefined>((resolve) =>
-        channel.watchConnectivityState(state, deadline, resolve),
-      )
-      if (late !== undefined) throw new NotSent(`no connection to ${this.#options.endpoint}: no answer`)
-    }
+    const outcome = await this.#channel.waitForDial(Math.min(connectMs, timeoutMs))
+    if (outcome === 'closed') throw new NotSent(`${this.endpoint} is no longer in use`)
+    if (outcome === 'late') throw new NotSent(`no connection to ${this.endpoint}: no answer`)
   }
 
   #failureOf(error: unknown): unknown {
     const failure = callFailure(error)
     if (failure === undefined) return error
     const { code, details } = failure
-    if (Number(code) === Code.unavailable && NOT_CONNECTED.test(details)) {
+    if (code === Code.unavailable && NOT_CONNECTED.test(details)) {
       const reason = reasonIn(details)
-      return new NotSent(`no connection to ${this.#options.endpoint}: ${reason}`, /certificate/i.test(reason))
+      return new NotSent(`no connection to ${this.endpoint}: ${reason}`, /certificate/i.test(reason))
     }
     return errorOf(BROKEN_OFF.test(details) ? Code.unavailable : code, details)
   }

@@ -1,7 +1,7 @@
 // Keeps a lease alive by renewing it after a third of its TTL. It is lost when the server no longer knows it, or when
 // no server was reached before it expired.
 
-import type { LeaseId } from '../base/index.js'
+import { type LeaseId, untilAborted } from '../base/index.js'
 import type { Timer } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import {
@@ -15,7 +15,6 @@ import {
 import { dataOf, withJson } from './data.js'
 import type { Links } from './links.js'
 import type { Renewed } from './renewals.js'
-import { unlessAborted } from './signals.js'
 
 const RETRY_MS = 500
 const NOT_FOUND = 'etcdserver: requested lease not found'
@@ -87,7 +86,7 @@ export class KeptLease implements Lease {
         over!.throwIfAborted()
         const nowMs = links.clock.monotonicMs()
         const untilMs = Math.min(nowMs + timeoutMs, this.#untilMs > nowMs ? this.#untilMs : Infinity)
-        return unlessAborted(links.renewals.renew(this.id as LeaseId, untilMs, over!), over!)
+        return untilAborted(over, links.renewals.renew(this.id as LeaseId, untilMs, over!))
       }),
     )
     this.#renewed(renewed)

@@ -7,11 +7,10 @@
 // The search needs a quorum, a connection does not: without an answer the client begins with the caller's endpoints, and
 // the search goes on beside its work.
 
-import type { LeaseId } from '../base/index.js'
+import { type LeaseId, parseEndpoint } from '../base/index.js'
 import type { Random, Timer } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import { type ClientEvent, EtcdError } from './api.js'
-import { parseEndpoint } from './endpoint.js'
 import { revokeLease } from './lease.js'
 import { type Link, NotSent } from './link.js'
 import type { ServerLinks } from './links.js'

@@ -1,6 +1,9 @@
 // The proxy that leads to a server, from the environment. The rules are Go's (golang.org/x/net/http/httpproxy), so that the same variables
 // mean the same to etcdctl and to us.
 
+import type { Socket } from 'node:net'
+import { type ClientEndpoint, ipBytes } from '../base/index.js'
+
 type Environment = Readonly<Record<string, string | undefined>>
 
 /** Undefined: there is a direct way. `url` is the server's. */
@@ -11,15 +14,56 @@ export const proxyFor = (url: string, env: Environment = process.env): URL | und
   const proxy = parseProxy(settingOf(env, isSecure ? 'HTTPS_PROXY' : 'HTTP_PROXY'))
   if (proxy === undefined) return undefined
   const host = hostname.replace(/^\[|\]$/g, '')
-  const address = addressOf(host)
+  const address = ipBits(host)
   const server = { host, address, port: port === '' ? (isSecure ? '443' : '80') : port }
   if (host === 'localhost' || LOOPBACK.some((range) => isWithin(range, address))) return undefined
   return settingOf(env, 'NO_PROXY').split(',').some(excludes(server)) ? undefined : proxy
 }
 
+/** Returns the proxy of a gRPC endpoint; undefined if it is dialed directly. */
+export const proxyOf = ({ target, fileName }: ClientEndpoint): URL | undefined =>
+  fileName === undefined ? proxyFor(`https://${target}`) : undefined
+
+/** grpc-go's timeout of a connection. */
+const CONNECT_MS = 20_000
+const HEAD_BYTES_MAX = 65_536
+
+/** Resolves when the socket leads to `target`. The caller closes it after a failure. */
+export const openTunnel = (socket: Socket, { host, username, password }: URL, target: string): Promise<void> =>
+  new Promise((resolve, reject) => {
+    let head = Buffer.alloc(0)
+    const end = (problem?: string): void => {
+      socket.off('data', onData).off('error', onError).off('close', onClose).off('timeout', onTimeout).setTimeout(0)
+      if (problem === undefined) resolve()
+      else reject(new Error(`the proxy ${host} opens no way to ${target}: ${problem}`))
+    }
+    const onData = (bytes: Buffer): void => {
+      head = Buffer.concat([head, bytes])
+      const length = head.indexOf('\r\n\r\n') + 4
+      if (length < 4) return head.length > HEAD_BYTES_MAX ? end('its answer has no end') : undefined
+      const [line = ''] = head.toString('latin1', 0, length).split('\r\n')
+      if (!/^HTTP\/1\.\d 200\b/.test(line)) return end(line)
+      socket.pause()
+      // A server without TLS speaks first.
+      if (head.length > length) socket.unshift(head.subarray(length))
+      end()
+    }
+    const onError = (error: Error): void => end(error.message)
+    const onClose = (): void => end('it closed the connection')
+    const onTimeout = (): void => end('no answer')
+    socket.on('data', onData).once('error', onError).once('close', onClose).once('timeout', onTimeout)
+    socket.setTimeout(CONNECT_MS)
+    const user = `${username}:${password}`.replace(/%([\da-f]{2})/gi, (_, hex: string) =>
+      String.fromCharCode(parseInt(hex, 16)),
+    )
+    const basic = Buffer.from(user, 'latin1').toString('base64')
+    const credentials = user === ':' ? '' : `Proxy-Authorization: Basic ${basic}\r\n`
+    socket.write(`CONNECT ${target} HTTP/1.1\r\nHost: ${target}\r\n${credentials}\r\n`)
+  })
+
 interface Server {
   readonly host: string
-  /** See `addressOf`. */
+  /** See `ipBits`. */
   readonly address: bigint | undefined
   readonly port: string
 }
@@ -41,7 +85,7 @@ const excludes =
     const [, inBrackets, plain = entry, entryPort = ''] = /^(?:\[(.*)\]|([^:]*)):(\d*)$/.exec(entry) ?? []
     const name = inBrackets ?? plain
     if (name === '' || (entryPort !== '' && entryPort !== port)) return false
-    const entryAddress = addressOf(name)
+    const entryAddress = ipBits(name)
     if (entryAddress !== undefined) return entryAddress === address
     const domain = asciiOf(name.replace(/^\*(?=\.)/, ''))
     return domain.startsWith('.') ? host.endsWith(domain) : host === domain || host.endsWith(`.${domain}`)
@@ -58,25 +102,18 @@ const BITS = 128
 const IPV4_BITS = 32
 /** IPv4 addresses lie below `::ffff:0:0`. */
 const IPV4_PREFIX = 0xffffn
-const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/
 
-/** The bits of an IP address, of either kind; undefined for a name. */
-export const addressOf = (text: string): bigint | undefined => {
-  if (IPV4.test(text)) return text.split('.').reduce((bits, part) => (bits << 8n) | BigInt(part), IPV4_PREFIX)
-  if (!/^[\da-f:.]*:[\da-f:.]*$/i.test(text) || !URL.canParse(`http://[${text}]`)) return undefined
-  const [head = [], tail = []] = new URL(`http://[${text}]`).hostname
-    .slice(1, -1)
-    .split('::')
-    .map((part) => part.split(':').filter((group) => group !== ''))
-  const zeros = Array.from({ length: 8 - head.length - tail.length }, () => '0')
-  return [...head, ...zeros, ...tail].reduce((bits, group) => (bits << 16n) | BigInt(`0x${group}`), 0n)
+/** Returns the 128 bits of an IP address of either version; undefined for a name. */
+const ipBits = (text: string): bigint | undefined => {
+  const bytes = ipBytes(text)
+  return bytes?.reduce((bits, byte) => (bits << 8n) | BigInt(byte), bytes.length === 4 ? IPV4_PREFIX : 0n)
 }
 
 const isIpv4 = (address: bigint): boolean => address >> BigInt(IPV4_BITS) === IPV4_PREFIX
 
 const isWithin = (range: string, address: bigint | undefined): boolean => {
   const [, text = '', length = ''] = /^(.*)\/(\d{1,3})$/.exec(range) ?? []
-  const first = addressOf(text)
+  const first = ipBits(text)
   if (first === undefined || address === undefined || isIpv4(first) !== isIpv4(address)) return false
   const rest = (isIpv4(first) ? IPV4_BITS : BITS) - Number(length)
   return rest >= 0 && first >> BigInt(rest) === address >> BigInt(rest)

@@ -17,13 +17,14 @@
 // Invariant: a deletion names one revision of the key, and no turn starts before that revision is known to be gone. So a
 // deletion that arrives late never hits a later turn.
 
+import { untilAborted } from '../base/index.js'
 import type { Timer } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import { EtcdError, type Lease } from './api.js'
 import type { MethodOf, ServiceName } from './link.js'
 import { comparesOf, keyValueIn, operationOf } from './requests.js'
 import { type Pausing, persist } from './retry.js'
-import { shared, unlessAborted } from './signals.js'
+import { shared } from './signals.js'
 
 const PAUSE_MS = 250
 const RETRY_MS_MAX = 2_000
@@ -218,7 +219,7 @@ export class QueueKeys {
         throw new EtcdError('FAILED_PRECONDITION', `the lease already has or awaits its turn: ${key}`)
       }
       await persist(this.#links, { signal }, async () => {
-        if (known.state === 'withdrawing' || known.state === 'failed') await unlessAborted(known.withdraw(), signal)
+        if (known.state === 'withdrawing' || known.state === 'failed') await untilAborted(signal, known.withdraw())
       })
     }
   }

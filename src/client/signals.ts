@@ -10,16 +10,6 @@ export const shared = <T extends AbortSignal | undefined>(signal: T): T => {
   return signal
 }
 
-/** Rejects as soon as the signal aborts, even if `answer` is still pending. */
-export const unlessAborted = <T>(answer: Promise<T>, signal: AbortSignal): Promise<T> =>
-  new Promise((resolve, reject) => {
-    const abort = (): void => reject(signal.reason as Error)
-    const over = (): void => signal.removeEventListener('abort', abort)
-    signal.addEventListener('abort', abort)
-    if (signal.aborted) abort()
-    answer.finally(over).then(resolve, reject)
-  })
-
 /**
  * Runs `run` with a signal that aborts with the first of `signals`. Unlike `AbortSignal.any`, it leaves nothing at signals
  * that outlive the call.

@@ -8,7 +8,7 @@
 // Any state leads to `ended`: the caller gives up or releases, the lease or the key is lost, or the client closes. The
 // signal aborts first, and then the key is withdrawn (`queue-key.ts`).
 
-import { hexId } from '../base/index.js'
+import { hexId, untilAborted } from '../base/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import {
   type Data,
@@ -28,7 +28,7 @@ import { OPTIONS_OF, checked } from './options.js'
 import { OwnKey, type QueueKey } from './queue-key.js'
 import { comparesOf, keyValueIn, operationOf } from './requests.js'
 import { type Persistence, hasCode, persist } from './retry.js'
-import { shared, unlessAborted, untilFirstOf } from './signals.js'
+import { shared, untilFirstOf } from './signals.js'
 import { Watcher } from './watch.js'
 
 const { KVService, TxnRequest } = etcdserverpb
@@ -169,7 +169,7 @@ class Turn {
   /** Like `release`, but leaves a slow withdrawal to the background. */
   async giveUp(): Promise<void> {
     const released = this.release()
-    await this.#links.within({ timeoutMs: LEAVE_MS }, (late) => unlessAborted(released, late!)).catch(() => undefined)
+    await this.#links.within({ timeoutMs: LEAVE_MS }, (late) => untilAborted(late, released)).catch(() => undefined)
   }
 
   /** @throws the reason of the signal, which includes the end of the turn */
@@ -222,7 +222,7 @@ class Turn {
       const isOwn = found === undefined || Buffer.compare(found.valueBytes, bytesOf(this.#claim.value)) === 0
       if (isOwn || queueKey instanceof OwnKey) return position
       // The key is from an earlier campaign of the lease, and has its value.
-      await persist(links, { signal }, () => unlessAborted(queueKey.withdraw(), signal))
+      await persist(links, { signal }, () => untilAborted(signal, queueKey.withdraw()))
       this.#queueKey = undefined
     }
   }

@@ -16,6 +16,7 @@
 // Proxies end long streams in many ways. Every end counts as a lost connection unless the same request would always be
 // refused.
 
+import { untilAborted } from '../base/index.js'
 import { Code } from '../env/index.js'
 import { etcdserverpb, mvccpb } from '../proto/index.js'
 import { type ErrorCode, EtcdError, type Watch, type WatchEvent, type WatchOptions } from './api.js'
@@ -25,7 +26,7 @@ import { errorOf } from './link.js'
 import type { Follower, Links } from './links.js'
 import { rangeRequest } from './requests.js'
 import { backOff, isTransient } from './retry.js'
-import { shared, unlessAborted } from './signals.js'
+import { shared } from './signals.js'
 
 /** Without news for so long, a watch asks how far the store is. */
 const QUIET_MS = 5_000
@@ -257,7 +258,7 @@ export class Watcher implements Watch, Follower {
       timer = clock.after(SILENT_MS, () => cancel.abort(new EtcdError('UNAVAILABLE', 'the server is silent')))
     })
     try {
-      const next = await unlessAborted(responses.next(), cancel.signal)
+      const next = await untilAborted(cancel.signal, responses.next())
       if (next.done === true) throw new EtcdError('UNAVAILABLE', 'the server ended the watch')
       return next.value
     } finally {

@@ -1,7 +1,7 @@
 // Listen addresses: parses client URLs and chooses the hosts to bind.
 
 import { lookup } from 'node:dns/promises'
-import { hostPortOf, joinHostPort, urlParts } from './url-parts.js'
+import { isIp, joinHostPort, parseSocketUrl } from '../base/index.js'
 
 export type ListenAddress =
   | { readonly kind: 'tcp'; readonly host: string; readonly port: number }
@@ -19,21 +19,17 @@ export class BadListenUrl extends Error {
 }
 
 /**
- * Parses `http://host:port`, `https://host:port`, `unix://path`, `unixs://path`. The host is an IP literal or
- * `localhost`. For unix sockets the file is host and path together: `unix:///run/e.sock`, or `unix://name:1` for the
- * file `name:1`.
+ * Parses a listen URL. Its host is an IP literal or `localhost`.
  * @throws BadListenUrl with etcd's message.
  */
 export function listenSpecOf(url: string): ListenSpec {
-  const parts = urlParts(url)
-  if (parts === undefined) throw new BadListenUrl(`URL scheme must be http, https, unix, or unixs: ${url}`)
-  const { secure, isUnix, authority, path } = parts
-  if (isUnix) return { address: { kind: 'unix', path: authority + path }, plain: !secure, secure }
-  const place = hostPortOf(authority)
-  if (place === undefined) throw new BadListenUrl(`URL address does not have the form "host:port": ${url}`)
-  const { port } = place
+  const parts = parseSocketUrl(url)
+  if (!parts.ok) throw new BadListenUrl(parts.error)
+  const { secure, socket } = parts.value
+  if ('socketPath' in socket) return { address: { kind: 'unix', path: socket.socketPath }, plain: !secure, secure }
+  const { port } = socket
   // Like Go, treat an IPv4-mapped IPv6 address as IPv4.
-  const host = place.host.replace(/^::ffff:(?=\d+\.)/i, '')
+  const host = socket.host.replace(/^::ffff:(?=\d+\.)/i, '')
   if (!isIpLiteral(host) && host !== 'localhost') throw new BadListenUrl(`expected IP in URL for binding (${url})`)
   if (port > 65535) throw new BadListenUrl(`listen tcp: address ${port}: invalid port`)
   return { address: { kind: 'tcp', host, port }, plain: !secure, secure }
@@ -60,7 +56,7 @@ export function listenSpecs(urls: readonly string[]): ListenSpec[] {
 }
 
 export const addressText = (address: ListenAddress): string =>
-  address.kind === 'unix' ? address.path : joinHostPort(address)
+  address.kind === 'unix' ? address.path : joinHostPort(address.host, address.port)
 
 export interface BindChoice {
   readonly host: string
@@ -83,16 +79,5 @@ export async function bindChoices(host: string): Promise<BindChoice[]> {
   return [{ host: address?.address ?? '127.0.0.1', ipv6Only: false }]
 }
 
-const isIpLiteral = (host: string): boolean => isIpv4(host) || (host.includes(':') && isIpv6(host))
-
-const isIpv4 = (host: string): boolean =>
-  /^\d{1,3}(\.\d{1,3}){3}$/.test(host) && host.split('.').every((part) => Number(part) <= 255)
-
-const isIpv6 = (host: string): boolean => {
-  try {
-    return new URL(`http://[${host.split('%')[0]}]/`).hostname.length > 0
-  } catch (error) {
-    if (error instanceof TypeError) return false
-    throw error
-  }
-}
+/** An IPv6 address may have a zone. */
+const isIpLiteral = (host: string): boolean => isIp(host.includes(':') ? host.replace(/%.*$/, '') : host)

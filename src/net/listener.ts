@@ -5,7 +5,7 @@
 import { type AddressInfo, type Server, type Socket, createServer } from 'node:net'
 import tls from 'node:tls'
 import type { TlsMaterial } from './tls/tls-files.js'
-import { invariant, errorText } from '../base/index.js'
+import { errorText, invariant, joinHostPort } from '../base/index.js'
 import type { Clock, LogFields, Logger } from '../env/index.js'
 import { type BindChoice, type ListenSpec, addressText, bindChoices } from './address.js'
 import { alternativeNames } from './tls/client-names.js'
@@ -13,7 +13,6 @@ import { acceptFailure } from './tls/handshake-text.js'
 import { addressOf } from './remote.js'
 import { protocolOf } from './sniff.js'
 import { clearSocketPath } from './socket-file.js'
-import { joinHostPort } from './url-parts.js'
 import {
   INTERNAL_ERROR_ALERT,
   NOT_TLS,
@@ -182,7 +181,7 @@ export class Listener {
     return new Promise((resolve, reject) => {
       // A name is reported by its address, as in Go; the wildcard keeps its original form.
       const isName = 'host' in target && !isWildcard(target.host)
-      const address = isName ? joinHostPort(target) : this.#address
+      const address = isName ? joinHostPort(target.host, target.port) : this.#address
       const fail = (error: NodeJS.ErrnoException): void => reject(new ListenFailed(address, kind, error))
       this.#server.once('error', fail)
       // The option is missing in the type declarations.

@@ -1,6 +1,7 @@
 // Formats the remote address of a connection.
 
 import type { Socket } from 'node:net'
+import { joinHostPort } from '../base/index.js'
 
 const MAPPED_IPV4 = '::ffff:'
 
@@ -8,5 +9,5 @@ const MAPPED_IPV4 = '::ffff:'
 export function addressOf({ remoteAddress, remotePort }: Pick<Socket, 'remoteAddress' | 'remotePort'>): string {
   if (remoteAddress === undefined) return '@'
   const address = remoteAddress.startsWith(MAPPED_IPV4) ? remoteAddress.slice(MAPPED_IPV4.length) : remoteAddress
-  return address.includes(':') ? `[${address}]:${remotePort ?? 0}` : `${address}:${remotePort ?? 0}`
+  return joinHostPort(address, remotePort ?? 0)
 }

@@ -4,12 +4,11 @@
 
 import type { LookupAddress } from 'node:dns'
 import { type NetConnectOpts, type Socket, connect, isIP } from 'node:net'
+import type { HostPort, MemberAddress } from '../../base/index.js'
 import type { Timer } from '../../env/index.js'
 import { DialedConnection, type DialedOwner, ProtocolError, type Turns } from '../http2/index.js'
-import type { MemberAddress } from '../member-address.js'
 import { memberAddresses } from '../name-lookup.js'
 import { secured } from '../tls/peer-tls.js'
-import type { HostPort } from '../url-parts.js'
 import { closedFailure, connectFailure, handshakeFailure } from './dial-failure.js'
 import type { PeerNetworkOptions } from './options.js'
 
@@ -86,12 +85,12 @@ export class Dial {
   }
 
   async #targets(): Promise<NetConnectOpts[]> {
-    const { place } = this.#options.tunnel ?? this.#address
-    if ('socketPath' in place) return [{ path: place.socketPath }]
+    const target = this.#options.tunnel?.place ?? this.#address.socket
+    if ('socketPath' in target) return [{ path: target.socketPath }]
     const { localAddress, addressesOf = memberAddresses } = this.#options
-    const hosts = isIP(place.host) === 0 ? alternating(await addressesOf(place.host)) : [place.host]
+    const hosts = isIP(target.host) === 0 ? alternating(await addressesOf(target.host)) : [target.host]
     const from = localAddress === undefined ? {} : { localAddress }
-    return hosts.map((host) => ({ host, port: place.port, noDelay: true, ...from }))
+    return hosts.map((host) => ({ host, port: target.port, noDelay: true, ...from }))
   }
 
   #tryNext(): void {

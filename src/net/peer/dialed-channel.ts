@@ -1,9 +1,9 @@
 // A connection to one URL of a member, with its gRPC calls. It is dialled once: its owner replaces a spent channel.
 
+import { authorityOf, memberAddress } from '../../base/index.js'
 import { Code, type Status } from '../../env/index.js'
 import { PreparedField } from '../hpack/index.js'
 import type { DialedConnection } from '../http2/index.js'
-import { authorityOf, memberAddress } from '../member-address.js'
 import { Dial, type DialOptions, type DialOwner } from './dial.js'
 
 export interface ChannelCall {

@@ -3,12 +3,11 @@
 import { Agent, type ClientRequest, type OutgoingHttpHeaders, request as httpRequest } from 'node:http'
 import { Agent as SecureAgent, type RequestOptions, request as httpsRequest } from 'node:https'
 import { isIP } from 'node:net'
-import { type MemberId, hexId } from '../../base/index.js'
-import { memberAddress } from '../member-address.js'
+import { type MemberId, hexId, memberAddress } from '../../base/index.js'
+import { type HttpResponse, requestMember } from '../http-client.js'
 import { socketLookup } from '../name-lookup.js'
 import type { PeerContext } from '../peer/context.js'
-import { handshakeFailure } from '../peer/dial-failure.js'
-import { connectFailure } from '../peer/dial-failure.js'
+import { connectFailure, handshakeFailure } from '../peer/dial-failure.js'
 import { OWN_PROTOCOL } from './headers.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
 
@@ -38,10 +37,10 @@ export class Dialer {
    */
   optionsFor(url: string): RequestOptions {
     const { requestOptions, localAddress } = this.#context.options
-    const { secure, name, place } = memberAddress(url)
+    const { secure, name, socket } = memberAddress(url)
     return {
       host: name,
-      ...place,
+      ...socket,
       lookup: socketLookup(isIP(localAddress ?? '')),
       ...(localAddress !== undefined && { localAddress }),
       ...(secure && requestOptions?.()),
@@ -49,7 +48,16 @@ export class Dialer {
     }
   }
 
-  /** Begins a request to a member; `isAlone` gives it a connection of its own. @throws like `optionsFor` */
+  /** Gets a short response on a kept connection. */
+  async get(url: string, path: string, to: MemberId, timeoutMs: number): Promise<HttpResponse> {
+    const bytesMax = ETCD_LINK_LIMITS.responseBytes
+    return requestMember(url, timeoutMs, { ...this.optionsFor(url), path, headers: this.#headers(to), bytesMax })
+  }
+
+  /**
+   * Begins a request that its caller streams or cancels. `isAlone` gives it a connection of its own.
+   * @throws like `optionsFor`
+   */
   request(url: string, path: string, method: 'GET' | 'POST', to: MemberId, isAlone: boolean): ClientRequest {
     const options = {
       ...this.optionsFor(url),

@@ -146,7 +146,7 @@ export class EtcdPeer implements StreamOwner {
     }
     if (nowMs - this.#probedMs >= ETCD_LINK_LIMITS.probeMs) {
       this.#probedMs = nowMs
-      probe(this.#parts, this.id, this.urls.current, this.#health)
+      void probe(this.#parts, this.id, this.urls.current, this.#health)
     }
     if (this.activeSinceMs !== undefined || nowMs - this.#complainedMs < UNHEALTHY_AGAIN_MS) return
     this.#complainedMs = nowMs

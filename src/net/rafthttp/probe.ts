@@ -1,55 +1,32 @@
 // Measures the round trip to an etcd member, and how far its clock is off.
 
-import type { ClientRequest } from 'node:http'
 import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import type { LinkHealth } from '../peer/link-health.js'
 import { isFromQuorate } from './headers.js'
-import { textOf } from './response-text.js'
 import type { ReaderParts } from './stream-reader.js'
 
+const PATH = '/raft/probing'
 const NOW = /"Now":"([^"]+)"/
 
-/** Sends one probe. Its failure says nothing that the streams do not tell. */
-export function probe({ context, dialer }: ReaderParts, id: MemberId, url: string, health: LinkHealth): void {
-  const { clock } = context.options
+/** Sends one probe. Never rejects: the streams report the same failures. */
+export async function probe(
+  { context, dialer }: ReaderParts,
+  id: MemberId,
+  url: string,
+  health: LinkHealth,
+): Promise<void> {
   const startMs = context.nowMs()
-  let request: ClientRequest
-  try {
-    request = dialer.request(url, '/raft/probing', 'GET', id, false)
-  } catch {
-    return // the streams log it
-  }
-  const timer = clock.after(context.readTimeoutMs, () => request.destroy())
-  request.on('close', () => timer.cancel())
-  request.on('error', () => undefined)
-  request.on('response', (response) => {
-    const roundTripMs = context.nowMs() - startMs
-    const wallMs = clock.wallMs() - roundTripMs / 2
-    void textOf(response).then((text) => {
-      const theirMs = Date.parse(NOW.exec(text)?.[1] ?? '')
-      if (response.statusCode === 200 && !Number.isNaN(theirMs))
-        health.onRoundTrip(roundTripMs / 1000, wallMs - theirMs)
-    })
-  })
-  request.end()
+  const response = await dialer.get(url, PATH, id, context.readTimeoutMs).catch(() => undefined)
+  if (response?.status !== 200) return
+  const roundTripMs = context.nowMs() - startMs
+  const wallMs = context.options.clock.wallMs() - roundTripMs / 2
+  const theirMs = Date.parse(NOW.exec(response.body.toString())?.[1] ?? '')
+  if (!Number.isNaN(theirMs)) health.onRoundTrip(roundTripMs / 1000, wallMs - theirMs)
 }
 
-/** Tells whether an etcd member of any cluster answers at `url`. Never rejects. */
-export function isEtcdAt({ context, dialer }: ReaderParts, url: string): Promise<boolean> {
-  return new Promise((resolve) => {
-    let request: ClientRequest
-    try {
-      context.closed.signal.throwIfAborted()
-      request = dialer.request(url, '/raft/probing', 'GET', NO_MEMBER, false)
-    } catch {
-      return resolve(false)
-    }
-    const timer = context.options.clock.after(context.options.dialTimeoutMs, () => request.destroy())
-    request.on('close', () => timer.cancel())
-    request.on('error', () => resolve(false))
-    request.on('response', (response) => {
-      void textOf(response).then((text) => resolve(NOW.test(text) && !isFromQuorate(response.headers)))
-    })
-    request.end()
-  })
+/** Tells whether an etcd member of any cluster responds at `url`. Never rejects. */
+export async function isEtcdAt({ context, dialer }: ReaderParts, url: string): Promise<boolean> {
+  if (context.closed.signal.aborted) return false
+  const response = await dialer.get(url, PATH, NO_MEMBER, context.options.dialTimeoutMs).catch(() => undefined)
+  return response !== undefined && NOW.test(response.body.toString()) && !isFromQuorate(response.headers)
 }

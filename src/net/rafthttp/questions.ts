@@ -12,7 +12,7 @@ import {
   leasepb,
   quoratepeer,
 } from '../../proto/index.js'
-import { type PageRequest, requestPage } from '../page-client.js'
+import { type HttpResponse, requestMember } from '../http-client.js'
 
 const { QueryCode, QueryService, QueryStatus } = quoratepeer
 const { methods } = QueryService
@@ -23,13 +23,13 @@ export interface EtcdAsker {
   readonly optionsFor: (url: string) => RequestOptions
 }
 
-/** Limit of answers, which may hold all keys of a lease. */
-const ANSWER_BYTES_MAX = 100 * 1024 * 1024
+/** Limit of responses, which may hold all keys of a lease. */
+const RESPONSE_BYTES_MAX = 100 * 1024 * 1024
 
 /**
  * Asks the etcd member at `urls`, which are tried in turn. Errors have the form that quorate members give them:
  * anything that another attempt may cure reads as `NOT_LEADER`.
- * @throws PeerUnavailable when no URL gives an answer in time, and for methods that etcd does not know.
+ * @throws PeerUnavailable when no URL responds in time, and for methods that etcd does not know.
  */
 export async function askEtcd<Req, Res>(
   asker: EtcdAsker,
@@ -40,21 +40,16 @@ export async function askEtcd<Req, Res>(
 ): Promise<Res> {
   const translation = TRANSLATIONS.get(method.name)
   if (translation === undefined) throw new PeerUnavailable(`etcd members have no ${method.name}`)
-  const { read, ...page } = translation(method.request.encode(request))
-  const headers = { ...page.headers, 'X-Etcd-Cluster-ID': hexId(asker.clusterId) }
+  const { read, ...query } = translation(method.request.encode(request))
+  const headers = { ...query.headers, 'X-Etcd-Cluster-ID': hexId(asker.clusterId) }
   const deadlineMs = performance.now() + timeoutMs
   let cause: unknown
   for (const [i, url] of urls.entries()) {
     // An address that swallows packets leaves time for the others.
     const shareMs = Math.max(1, Math.ceil((deadlineMs - performance.now()) / (urls.length - i)))
     try {
-      const answer = await requestPage(
-        url,
-        { ...page, headers, bytesMax: ANSWER_BYTES_MAX },
-        shareMs,
-        asker.optionsFor(url),
-      )
-      const bytes = read(answer)
+      const options = { ...asker.optionsFor(url), ...query, headers, bytesMax: RESPONSE_BYTES_MAX, retriesStale: true }
+      const bytes = read(await requestMember(url, shareMs, options))
       return method.response.decode(bytes, 0, bytes.length)
     } catch (error) {
       cause = error
@@ -63,16 +58,17 @@ export async function askEtcd<Req, Res>(
   throw new PeerUnavailable(cause instanceof Error ? cause.message : 'no address', { cause })
 }
 
-interface Answer {
-  readonly status: number
-  readonly body: Buffer
+interface HttpQuery<Res> {
+  readonly method: 'GET' | 'POST'
+  readonly path: string
+  readonly headers: Readonly<Record<string, string>>
+  readonly body: string | Uint8Array
+  /** @throws Error when the response is not one of etcd's: another address may give a better one. */
+  read(reply: HttpResponse): Res
 }
 
-/** `read` throws when the answer is not one of etcd's: another address may give a better one. */
-type Question<Res> = Omit<PageRequest, 'bytesMax'> & { read(answer: Answer): Res }
-
-/** From an encoded request of the query service to an encoded response. */
-type Translation = (request: Uint8Array) => Question<Uint8Array>
+/** Translates an encoded request of the query service, and encodes its response. */
+type Translation = (request: Uint8Array) => HttpQuery<Uint8Array>
 
 interface FullMethod<Req, Res> {
   readonly name: string
@@ -82,13 +78,13 @@ interface FullMethod<Req, Res> {
 
 function translation<Req, Res>(
   { name, request, response }: FullMethod<Req, Res>,
-  ask: (request: Req) => Question<Res>,
+  ask: (request: Req) => HttpQuery<Res>,
 ): [string, Translation] {
   return [
     name,
     (bytes) => {
-      const question = ask(request.decode(bytes))
-      return { ...question, read: (answer) => response.encode(question.read(answer)) }
+      const query = ask(request.decode(bytes))
+      return { ...query, read: (reply) => response.encode(query.read(reply)) }
     },
   ]
 }
@@ -102,14 +98,14 @@ const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map([
     request.id = id
     return {
       method: 'POST',
-      page: '/leases',
+      path: '/leases',
       headers: PROTOBUF,
       body: etcdserverpb.LeaseKeepAliveRequestCodec.encode(request),
-      read: (answer) => {
+      read: (reply) => {
         const response = new quoratepeer.LeaseRenewResponse()
-        response.status = leaseStatus(answer)
-        if (answer.status !== 200) return response
-        const renewed = etcdserverpb.LeaseKeepAliveResponseCodec.decode(answer.body)
+        response.status = leaseStatus(reply)
+        if (reply.status !== 200) return response
+        const renewed = etcdserverpb.LeaseKeepAliveResponseCodec.decode(reply.body)
         if (renewed.id !== id) throw new Error('lease: renew id mismatch')
         response.ttl = renewed.ttl
         return response
@@ -123,15 +119,15 @@ const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map([
     request.leaseTimeToLiveRequest.keys = keys
     return {
       method: 'POST',
-      page: '/leases/internal',
+      path: '/leases/internal',
       headers: PROTOBUF,
       body: leasepb.LeaseInternalRequestCodec.encode(request),
-      read: (answer) => {
+      read: (reply) => {
         const response = new quoratepeer.LeaseTimeToLiveResponse()
-        response.status = leaseStatus(answer)
+        response.status = leaseStatus(reply)
         response.ttl = -1
-        if (answer.status !== 200) return response
-        const found = leasepb.LeaseInternalResponseCodec.decode(answer.body).leaseTimeToLiveResponse
+        if (reply.status !== 200) return response
+        const found = leasepb.LeaseInternalResponseCodec.decode(reply.body).leaseTimeToLiveResponse
         if (found?.id !== id) throw new Error('lease: TTL id mismatch')
         const { ttl, grantedTtl } = found
         return Object.assign(response, { ttl, grantedTtl, keys: found.keys })
@@ -140,11 +136,11 @@ const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map([
   }),
   translation(methods.version, () => ({
     method: 'GET',
-    page: '/version',
+    path: '/version',
     headers: {},
     body: '',
-    read: (answer) => {
-      const { etcdserver: server, etcdcluster: cluster } = jsonOf(answer)
+    read: (reply) => {
+      const { etcdserver: server, etcdcluster: cluster } = jsonOf(reply)
       if (typeof server !== 'string') throw new Error('no version')
       const response = new quoratepeer.VersionResponse()
       response.status = statusOf(QueryCode.OK)
@@ -157,27 +153,27 @@ const TRANSLATIONS: ReadonlyMap<string, Translation> = new Map([
   })),
   translation(methods.promoteMember, ({ id, token }) => ({
     method: 'POST',
-    page: `/members/promote/${id}`,
+    path: `/members/promote/${id}`,
     body: '',
     headers: token === '' ? {} : { Authorization: token },
-    read: (answer) => {
+    read: (reply) => {
       const response = new quoratepeer.PromoteMemberResponse()
-      response.status = promoteStatus(answer)
-      if (answer.status === 200) response.members = decodeMemberListJson(answer.body.toString()).map(memberMessage)
+      response.status = promoteStatus(reply)
+      if (reply.status === 200) response.members = decodeMemberListJson(reply.body.toString()).map(memberMessage)
       return response
     },
   })),
   translation(methods.hashKv, ({ revision }) => ({
     method: 'GET',
-    page: '/members/hashkv',
+    path: '/members/hashkv',
     headers: JSON_TYPE,
     body: JSON.stringify({ revision }),
-    read: (answer) => {
+    read: (reply) => {
       const response = new quoratepeer.HashKVResponse()
-      response.status = hashStatus(answer)
+      response.status = hashStatus(reply)
       if (response.status.code !== QueryCode.OK) return response
       // Go leaves out zeros.
-      const { header, hash = 0, compact_revision: compacted = 0, hash_revision: at = 0 } = jsonOf(answer)
+      const { header, hash = 0, compact_revision: compacted = 0, hash_revision: at = 0 } = jsonOf(reply)
       response.hash = numberOf(hash)
       response.compactRevision = numberOf(compacted)
       response.hashRevision = numberOf(at)
@@ -198,15 +194,15 @@ function statusOf(code: quoratepeer.QueryCode, refusal?: Status): quoratepeer.Qu
 }
 
 /**
- * An unknown lease is no error, but has no time left. Only etcd's own words say so: any other page that is missing means
+ * An unknown lease is no error, but has no time left. Only etcd's own words say so: any other 404 means
  * nothing, and clients give up the keys of a lost lease.
  */
-function leaseStatus({ status, body }: Answer): quoratepeer.QueryStatus {
+function leaseStatus({ status, body }: HttpResponse): quoratepeer.QueryStatus {
   if (status === 200 || (status === 404 && body.toString().trim() === 'lease not found')) return statusOf(QueryCode.OK)
   return statusOf(status === 408 ? QueryCode.APPLY_TIMEOUT : QueryCode.NOT_LEADER)
 }
 
-function promoteStatus({ status, body }: Answer): quoratepeer.QueryStatus {
+function promoteStatus({ status, body }: HttpResponse): quoratepeer.QueryStatus {
   if (status === 200) return statusOf(QueryCode.OK)
   const text = body.toString()
   if (status === 404 && text.includes('ID not found')) return statusOf(QueryCode.NOT_FOUND)
@@ -219,7 +215,7 @@ function promoteStatus({ status, body }: Answer): quoratepeer.QueryStatus {
   return statusOf(QueryCode.NOT_LEADER)
 }
 
-function hashStatus({ status, body }: Answer): quoratepeer.QueryStatus {
+function hashStatus({ status, body }: HttpResponse): quoratepeer.QueryStatus {
   if (status === 200) return statusOf(QueryCode.OK)
   const text = body.toString()
   for (const refusal of [errors.compacted, errors.futureRevision]) {
@@ -229,9 +225,9 @@ function hashStatus({ status, body }: Answer): quoratepeer.QueryStatus {
   throw new Error(`unknown error: ${text}`)
 }
 
-function jsonOf({ status, body }: Answer): Readonly<Record<string, unknown>> {
+function jsonOf({ status, body }: HttpResponse): Readonly<Record<string, unknown>> {
   const value: unknown = status === 200 ? JSON.parse(body.toString()) : undefined
-  if (!isRecord(value)) throw new Error(`unexpected answer with status ${status}`)
+  if (!isRecord(value)) throw new Error(`unexpected response with status ${status}`)
   return value
 }
 

@@ -1,6 +1,6 @@
 import t from 'tap'
+import { ipBytes, sameIp } from '../../base/index.js'
 import { type NameLookup, addressRefusal, alternativeNames } from './client-names.js'
-import { ipBytes, sameIp } from '../ip-address.js'
 
 const names = (
   reverse: readonly string[] | Error,

@@ -2,8 +2,7 @@
 
 import { lookup, reverse } from 'node:dns/promises'
 import type { PeerCertificate } from 'node:tls'
-import { errorText } from '../../base/index.js'
-import { ipBytes, sameIp } from '../ip-address.js'
+import { errorText, ipBytes, sameIp } from '../../base/index.js'
 
 export interface NameLookup {
   /** Returns the names of an address. @throws Error with Go's text */

@@ -1,19 +1,19 @@
-import { Client } from '@grpc/grpc-js'
 import { copyFileSync, rmSync, writeFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
+import { type CallFailure, GrpcChannel } from '../../client/index.js'
 import { silentLogger } from '../../env/index.js'
 import { listenSpecs } from '../address.js'
 import { opensslCiphers } from './cipher-suites.js'
 import { ServicePort } from '../service-port.js'
 import { createGrpcServer } from '../grpc/index.js'
 import { Turns } from '../http2/index.js'
-import { fetchPage } from '../page-client.js'
+import { fetchPage } from '../http-client.js'
 import { DialedCall } from '../peer/dialed-call.js'
 import { DialedChannel } from '../peer/dialed-channel.js'
-import { type PeerDialTls, peerCredentials, peerRequestOptions } from './peer-tls.js'
+import { type PeerDialTls, peerRequestOptions, secured } from './peer-tls.js'
 import { selfSignedPair } from './self-signed.js'
 import { CertificateLab, missingOpenssl } from './testing-certificates.js'
-import { echoService, grpcOptions, path, realClock, say, textCodec } from '../testing.js'
+import { echoService, grpcOptions, path, realClock, textCodec } from '../testing.js'
 import { trustedCas, tlsFiles } from './tls-files.js'
 import type { TlsSettings } from './tls-settings.js'
 
@@ -78,13 +78,24 @@ const sayAsMember = (url: string, tls: PeerDialTls): Promise<string> => {
   }).finally(() => channel.cut())
 }
 
+/** Returns a channel of grpc-js as discovery makes it. */
+const channelTo = (host: string, tcpPort: number, tls: PeerDialTls, backoffMs: number): GrpcChannel =>
+  new GrpcChannel({
+    clock: realClock,
+    endpoint: { target: `${host}:${tcpPort}`, secure: true },
+    tls: (socket) => secured(socket, tls, host),
+    settings: { 'grpc.initial_reconnect_backoff_ms': backoffMs, 'grpc.max_reconnect_backoff_ms': backoffMs },
+  })
+
+const say = (channel: GrpcChannel): Promise<string> =>
+  channel
+    .unary(path('Say').split('/')[1]!, { name: 'Say', kind: 'unary', request: textCodec, response: textCodec }, 'hello', {})
+    .catch(({ code, details }: CallFailure) => `${code} ${details}`)
+
 /** Makes a gRPC call and fetches a page over HTTPS, and returns both responses or errors. */
 const dial = async (tcpPort: number, tls: PeerDialTls, host = '127.0.0.1'): Promise<string> => {
-  const client = new Client(`${host}:${tcpPort}`, peerCredentials(tls, host), {
-    'grpc.use_local_subchannel_pool': 1,
-    'grpc.initial_reconnect_backoff_ms': 60_000,
-  })
-  const call = await say(client, 'Say', 'hello')
+  const client = channelTo(host, tcpPort, tls, 60_000)
+  const call = await say(client)
   client.close()
   const own = await sayAsMember(`https://${host}:${tcpPort}`, tls)
   if ((own === 'hello') !== (call === 'hello')) throw new Error(`a member got "${own}", grpc-js "${call}"`)
@@ -170,18 +181,14 @@ t.test('replaced files are used for the next connection of the same channel', sk
   const tcpPort = await serve(t, listening())
   for (const end of ['crt', 'key']) copyFileSync(lab.path(`stranger.${end}`), lab.path(`own.${end}`))
   const tls = dialling({ material: pair('own') })
-  const client = new Client(`127.0.0.1:${tcpPort}`, peerCredentials(tls, '127.0.0.1'), {
-    'grpc.use_local_subchannel_pool': 1,
-    'grpc.initial_reconnect_backoff_ms': 10,
-    'grpc.max_reconnect_backoff_ms': 10,
-  })
+  const client = channelTo('127.0.0.1', tcpPort, tls, 10)
   t.teardown(() => client.close())
-  t.match(await say(client, 'Say', 'hello'), /^14 /)
+  t.match(await say(client), /^14 /)
   rmSync(lab.path('own.key'))
-  t.match(await say(client, 'Say', 'hello'), /^14 /)
+  t.match(await say(client), /^14 /)
   for (const end of ['crt', 'key']) copyFileSync(lab.path(`two.${end}`), lab.path(`own.${end}`))
   for (let attempt = 0; ; attempt++) {
-    const answer = await say(client, 'Say', 'hello')
+    const answer = await say(client)
     if (answer === 'hello') break
     if (attempt === 500) throw new Error(answer)
     await new Promise((resolve) => setTimeout(resolve, 10))
@@ -190,14 +197,4 @@ t.test('replaced files are used for the next connection of the same channel', sk
     () => peerRequestOptions(dialling({ material: pair('none') })),
     /open .*none\.crt: no such file or directory/,
   )
-})
-
-t.test('credentials are equal only for the same settings and host', async (t) => {
-  const names = { allowedCommonNames: [], allowedHostnames: [], serverName: undefined }
-  const tls: PeerDialTls = { ...common, ...names, material: undefined, cas: undefined, verifyServer: true }
-  const credentials = peerCredentials(tls, 'a')
-  t.equal(credentials._isSecure(), true)
-  t.equal(credentials._equals(peerCredentials(tls, 'a')), true)
-  t.equal(credentials._equals(peerCredentials(tls, 'b')), false)
-  t.equal(credentials._equals(peerCredentials({ ...tls }, 'a')), false)
 })

@@ -1,12 +1,10 @@
 // TLS for outgoing calls to other members, with the same rules for gRPC channels and for pages over HTTPS.
 
-import { ChannelCredentials } from '@grpc/grpc-js'
 import type { RequestOptions } from 'node:https'
 import { type Socket, isIP } from 'node:net'
 import { type PeerCertificate, type SecureVersion, checkServerIdentity, connect, createSecureContext } from 'node:tls'
 import type { TlsMaterial } from './tls-files.js'
 import { type AllowedNames, REJECTED, namesAdmit } from './tls-settings.js'
-import { LateCredentials } from './late-credentials.js'
 
 export interface PeerDialTls extends AllowedNames {
   /** The pair to present, asked for every connection; undefined: none. */
@@ -23,45 +21,6 @@ export interface PeerDialTls extends AllowedNames {
   readonly maxVersion: SecureVersion
   /** Cipher list for OpenSSL. */
   readonly ciphers: string
-}
-
-type SecureConnector = ReturnType<ChannelCredentials['_createSecureConnector']>
-type ConnectorParameters = Parameters<ChannelCredentials['_createSecureConnector']>
-
-/**
- * Returns credentials for a channel of grpc-js to `host` (without port). Files are read for each connection,
- * so a channel uses replaced certificates by itself.
- */
-export const peerCredentials = (tls: PeerDialTls, host: string): ChannelCredentials => new PeerCredentials(tls, host)
-
-class PeerCredentials extends LateCredentials {
-  readonly #tls: PeerDialTls
-  readonly #host: string
-  readonly #plain = ChannelCredentials.createInsecure()
-
-  constructor(tls: PeerDialTls, host: string) {
-    super()
-    this.#tls = tls
-    this.#host = host
-  }
-
-  override _isSecure(): boolean {
-    return true
-  }
-
-  override _equals(other: ChannelCredentials): boolean {
-    return other instanceof PeerCredentials && other.#tls === this.#tls && other.#host === this.#host
-  }
-
-  override _createSecureConnector(...parameters: ConnectorParameters): SecureConnector {
-    const plain = this.#plain._createSecureConnector(...parameters)
-    return {
-      connect: async (socket) => ({ socket: await secured(socket, this.#tls, this.#host), secure: true }),
-      waitForReady: () => plain.waitForReady(),
-      getCallCredentials: () => plain.getCallCredentials(),
-      destroy: () => plain.destroy(),
-    }
-  }
 }
 
 /** Makes the handshake for HTTP/2 on a connected socket, with the files as they are now. */

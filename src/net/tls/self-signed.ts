@@ -3,8 +3,8 @@
 import { KeyObject, randomBytes, webcrypto } from 'node:crypto'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
+import { ipBytes } from '../../base/index.js'
 import type { Clock, Logger } from '../../env/index.js'
-import { ipBytes } from '../ip-address.js'
 
 export interface SelfSignedRequest {
   /** Directory with `cert.pem` and `key.pem`; created when it is missing. */

@@ -1,21 +1,22 @@
-// Parses URLs as etcd does (Go's net/url plus its own rules). WHATWG URLs would not do: their normalisation would show
-// in the member list and in ids that are hashed from the text.
+// etcd's rules for the URLs and lists of URLs in flags.
 
-import { compareText, quote } from './go-text.js'
-import { type Parsed, failed, parsed } from './go-number.js'
+import { type Parsed, failed, parseUrl, parsed, splitHostPort } from '../../base/index.js'
+import { compareText } from './go-text.js'
+
+export { canonicalHost, isIp, joinHostPort, splitHostPort } from '../../base/index.js'
 
 export type Scheme = 'http' | 'https' | 'unix' | 'unixs'
 
-/** URL of a list. Frozen. */
+/** One URL of a flag's list. Frozen. */
 export interface ListenUrl {
   readonly scheme: Scheme
   /** Everything between `//` and the path, without user: `127.0.0.1:2379`, `[::1]:2379`, empty for `unix:///run/x`. */
   readonly host: string
-  /** Without brackets; empty if there is no host. */
+  /** Host without port and brackets; empty if there is none. */
   readonly hostname: string
-  /** As text, possibly `0`; empty if there is no port. */
+  /** Port as text, possibly `0`; empty if there is none. */
   readonly port: string
-  /** Only unix sockets have one. */
+  /** Path of a unix socket; empty for other schemes. */
   readonly path: string
   /** Canonical text, which is sorted, published and hashed. */
   readonly text: string
@@ -32,7 +33,7 @@ export const urlTexts = (urls: readonly ListenUrl[]): string[] => urls.map((url)
 /** Parses a URL as the lists accept it. Errors have etcd's text. */
 export const parseListenUrl = (input: string): Parsed<ListenUrl> => {
   const text = input.trim()
-  const generic = splitUrl(text)
+  const generic = parseUrl(text)
   if (!generic.ok) return generic
   const { scheme, host, path, rest } = generic.value
   switch (scheme) {
@@ -52,7 +53,7 @@ export const parseListenUrl = (input: string): Parsed<ListenUrl> => {
   return parsed({ scheme, host, hostname, port, path, text: `${scheme}:${rest}` })
 }
 
-/** A comma-separated list, sorted by text; `unique` drops repetitions (flags do, the config file does not). */
+/** Parses a comma-separated list and sorts it. `unique` drops repetitions (flags do, the config file does not). */
 export const parseUrlList = (text: string, unique: boolean): Parsed<readonly ListenUrl[]> => {
   const urls: ListenUrl[] = []
   for (const item of text.split(',')) {
@@ -63,7 +64,7 @@ export const parseUrlList = (text: string, unique: boolean): Parsed<readonly Lis
   return parsed(urls.sort((a, b) => compareText(a.text, b.text)))
 }
 
-/** The canonical texts of a member's peer URLs, sorted; undefined when one is malformed or there is none. */
+/** Returns the sorted canonical texts of a member's peer URLs; undefined when one is malformed or there is none. */
 export const parsePeerUrls = (texts: readonly string[]): readonly string[] | undefined => {
   const urls: string[] = []
   for (const text of texts) {
@@ -74,7 +75,7 @@ export const parsePeerUrls = (texts: readonly string[]): readonly string[] | und
   return urls.length === 0 ? undefined : urls.sort(compareText)
 }
 
-/** `name=url,name=url,...` to each name's URLs, in order of appearance; a name may repeat, empty items are skipped. */
+/** Parses `name=url,...` to each name's URLs, in order of appearance. A name may repeat; empty items are skipped. */
 export const parseCluster = (text: string): Parsed<ReadonlyMap<string, readonly ListenUrl[]>> => {
   const members = new Map<string, ListenUrl[]>()
   for (const item of text.split(',')) {
@@ -89,106 +90,4 @@ export const parseCluster = (text: string): Parsed<ReadonlyMap<string, readonly 
   }
   for (const urls of members.values()) urls.sort((a, b) => compareText(a.text, b.text))
   return parsed(members)
-}
-
-/** Go's net.SplitHostPort. */
-export const splitHostPort = (host: string): Parsed<{ readonly hostname: string; readonly port: string }> => {
-  const colon = host.lastIndexOf(':')
-  const problem = (why: string) => failed(`address ${host}: ${why}`)
-  if (colon < 0) return problem('missing port in address')
-  let hostname = host.slice(0, colon)
-  if (host.startsWith('[')) {
-    const close = host.indexOf(']')
-    if (close < 0) return problem("missing ']' in address")
-    if (close + 1 === host.length) return problem('missing port in address')
-    if (close + 1 !== colon) {
-      return problem(host[close + 1] === ':' ? 'too many colons in address' : 'missing port in address')
-    }
-    hostname = host.slice(1, close)
-  } else if (hostname.includes(':')) return problem('too many colons in address')
-  if (hostname.includes('[')) return problem("unexpected '[' in address")
-  if (hostname.includes(']')) return problem("unexpected ']' in address")
-  return parsed({ hostname, port: host.slice(colon + 1) })
-}
-
-export const joinHostPort = (hostname: string, port: string): string =>
-  hostname.includes(':') ? `[${hostname}]:${port}` : `${hostname}:${port}`
-
-/** Whether the text is an IPv4 or IPv6 literal without a zone. */
-export const isIp = (host: string): boolean =>
-  IPV4.test(host) || (/^[0-9a-fA-F:.]*:[0-9a-fA-F:.]*$/.test(host) && URL.canParse(`http://[${host}]/`))
-
-const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/
-
-/** Canonical form of IP addresses, so that `::1` equals `0:0::1`. */
-export const canonicalHost = (host: string): string =>
-  host.includes(':') && isIp(host) ? new URL(`http://[${host}]/`).hostname : host
-
-interface GenericUrl {
-  readonly scheme: string
-  readonly host: string
-  readonly path: string
-  /** Everything after the scheme's colon. */
-  readonly rest: string
-}
-
-/** Implements the part of Go's url.Parse that flags can reach. */
-const splitUrl = (text: string): Parsed<GenericUrl> => {
-  const problem = (why: string) => failed(`parse ${quote(text)}: ${why}`)
-
-  if (/[\x00-\x1f\x7f]/.test(text)) return problem('net/url: invalid control character in URL')
-  if (text.startsWith(':')) return problem('missing protocol scheme')
-  const match = /^([a-zA-Z][a-zA-Z0-9+.-]*):(.*)$/s.exec(text)
-  if (match === null) {
-    if (/^[^/?#]*:/.test(text)) return problem('first path segment in URL cannot contain colon')
-    return parsed({ scheme: '', host: '', path: text, rest: text })
-  }
-  const scheme = (match[1] ?? '').toLowerCase()
-  const rest = match[2] ?? ''
-  const beforeQuery = rest.replace(/[?#].*$/s, '')
-  if (!beforeQuery.startsWith('//')) return parsed({ scheme, host: '', path: beforeQuery, rest })
-  const slash = beforeQuery.indexOf('/', 2)
-  const authority = slash < 0 ? beforeQuery.slice(2) : beforeQuery.slice(2, slash)
-  const path = slash < 0 ? '' : beforeQuery.slice(slash)
-  const host = authority.slice(authority.lastIndexOf('@') + 1)
-  const why = hostProblem(host) ?? escapeProblem(path)
-  return why === undefined ? parsed({ scheme, host, path, rest }) : problem(why)
-}
-
-const hostProblem = (host: string): string | undefined => {
-  if (host.startsWith('[')) {
-    const close = host.lastIndexOf(']')
-    if (close < 0) return "missing ']' in host"
-    return portProblem(host.slice(close + 1)) ?? literalProblem(host.slice(1, close))
-  }
-  const colon = host.indexOf(':')
-  return (colon < 0 ? undefined : portProblem(host.slice(colon))) ?? nameProblem(host)
-}
-
-const nameProblem = (host: string): string | undefined => {
-  // Only a percent sign and bytes beyond ASCII may be escaped.
-  const escape = /%(?!25|[89a-fA-F][0-9a-fA-F]).{0,2}/s.exec(host)
-  if (escape !== null) return `invalid URL escape ${quote(escape[0])}`
-  // Everything else below 0x80 that is neither a name character nor a sub-delimiter.
-  const bad = /[\s"\\^`{|}]/.exec(host)
-  return bad === null ? undefined : `invalid character ${quote(bad[0])} in host name`
-}
-
-/** Checks the content of brackets: an IPv6 address, optionally with a zone after an escaped `%`. */
-const literalProblem = (text: string): string | undefined => {
-  const name = nameProblem(text)
-  if (name !== undefined) return name
-  const [address = '', zone] = text.split('%25')
-  if (IPV4.test(text)) return 'invalid IP-literal'
-  if (isIp(address) && zone !== '') return undefined
-  const why = isIp(address) ? 'zone must be a non-empty string' : 'unable to parse IP'
-  return `invalid host: ParseAddr(${quote(text.replace('%25', '%'))}): ${why}`
-}
-
-const portProblem = (port: string): string | undefined =>
-  port === '' || /^:\d*$/.test(port) ? undefined : `invalid port ${quote(port)} after host`
-
-const escapeProblem = (text: string): string | undefined => {
-  const bad = /%(?![0-9a-fA-F]{2}).{0,2}/s.exec(text)
-  return bad === null ? undefined : `invalid URL escape ${quote(bad[0])}`
 }

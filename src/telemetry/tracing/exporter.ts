@@ -1,10 +1,10 @@
 // Sends spans to a collector in batches, without delaying requests. While the collector is unavailable, one line is
 // logged and spans wait in a bounded queue.
 
-import { Client, Metadata, type ServiceError, credentials } from '@grpc/grpc-js'
 import { RingQueue } from '../../base/index.js'
+import { type CallFailure, GrpcChannel, type MethodOf } from '../../client/index.js'
 import type { Clock, Logger, Timer } from '../../env/index.js'
-import { EXPORT_PATH, encodeSpans } from './otlp.js'
+import { TRACE_SERVICE, encodeSpans } from './otlp.js'
 import type { Attribute } from '../../proto/index.js'
 import { refusalOf } from './refusal.js'
 import type { Span } from './span.js'
@@ -26,6 +26,17 @@ export const EXPORT_LIMITS = {
   closeMs: 1000,
 } as const
 
+const SETTINGS = {
+  'grpc.service_config_disable_resolution': 1,
+  'grpc.enable_retries': 0,
+  'grpc.max_reconnect_backoff_ms': EXPORT_LIMITS.retryMs,
+  'grpc.max_receive_message_length': 4 * 1024 * 1024,
+}
+
+/** The response is not decoded: a collector that rejects some of the spans logs its reasons itself. */
+const BYTES = { encode: (bytes: Uint8Array) => bytes, decode: (bytes: Uint8Array) => bytes }
+const EXPORT: MethodOf<Uint8Array, Uint8Array, 'unary'> = { name: 'Export', kind: 'unary', request: BYTES, response: BYTES }
+
 export interface ExporterOptions {
   /** Host and port, or any other target of gRPC. */
   readonly address: string
@@ -38,7 +49,7 @@ export interface ExporterOptions {
 export class SpanExporter {
   readonly #options: ExporterOptions
   readonly #queue = new RingQueue<Span>()
-  #client: Client | undefined
+  #channel: GrpcChannel | undefined
   #timer: Timer | undefined
   #sending: Promise<boolean> | undefined
   /** The last request failed temporarily, and spans wait for the next one. */
@@ -79,7 +90,7 @@ export class SpanExporter {
     let isTaken = (await Promise.race([this.#sending, isLate])) ?? true
     while (isTaken && this.#queue.length > 0) isTaken = await Promise.race([this.#send(), isLate])
     late?.cancel()
-    this.#client?.close()
+    this.#channel?.close()
   }
 
   #sendSoon(delayMs: number): void {
@@ -125,25 +136,15 @@ export class SpanExporter {
     for (const span of [...batch, ...later].slice(0, EXPORT_LIMITS.queue)) this.#queue.push(span)
   }
 
-  #export(spans: readonly Span[]): Promise<ServiceError | undefined> {
+  #export(spans: readonly Span[]): Promise<CallFailure | undefined> {
     const { address, resource, scope, clock } = this.#options
-    this.#client ??= new Client(address, credentials.createInsecure(), {
-      'grpc.enable_http_proxy': 0,
-      'grpc.service_config_disable_resolution': 1,
-      'grpc.enable_retries': 0,
-      'grpc.max_reconnect_backoff_ms': EXPORT_LIMITS.retryMs,
-    })
-    return new Promise((resolve) => {
-      this.#client!.makeUnaryRequest(
-        EXPORT_PATH,
-        (batch: readonly Span[]) => Buffer.from(encodeSpans(batch, resource, scope)),
-        // A collector that rejects some of the spans logs its reasons itself.
-        () => true,
-        spans,
-        new Metadata(),
-        { deadline: clock.wallMs() + EXPORT_LIMITS.timeoutMs },
-        (error) => resolve(error ?? undefined),
+    const endpoint = { target: address, secure: false }
+    this.#channel ??= new GrpcChannel({ clock, endpoint, isDirect: true, settings: SETTINGS })
+    return this.#channel
+      .unary(TRACE_SERVICE, EXPORT, encodeSpans(spans, resource, scope), { timeoutMs: EXPORT_LIMITS.timeoutMs })
+      .then(
+        () => undefined,
+        (error: CallFailure) => error,
       )
-    })
   }
 }

@@ -1,8 +1,8 @@
 // The proxy's way to the cluster: calls with decoded messages, inside the namespace, on top of exchanges and links.
 
 import { RingQueue, untilAborted } from '../../base/index.js'
-import { type EtcdError, type MethodOf, type ServiceName, errorOf, pause } from '../../client/index.js'
-import { type CallHeaders, type Clock, Code, type MemberLink, type Status } from '../../env/index.js'
+import { type EtcdError, type MethodOf, type ServiceName, errorOf } from '../../client/index.js'
+import { type CallHeaders, type Clock, Code, type MemberLink, type Status, sleep } from '../../env/index.js'
 import { type ExchangeContext, type Outcome, type Route, UnaryExchange, isLost, isRefusal } from './exchange.js'
 import type { LargeResponses } from './large-responses.js'
 import { PROXY_LIMITS } from './limits.js'
@@ -31,7 +31,7 @@ export const failure = ({ code, message }: Status): EtcdError => errorOf(code, m
 
 /** Resolves after `ms`, or early when `signal` aborts. */
 export const rest = (clock: Clock, ms: number, signal: AbortSignal): Promise<void> =>
-  pause({ clock, stayAwake: () => () => undefined }, ms, signal)
+  sleep(clock, ms, signal).catch(() => undefined)
 
 export const message = <T extends object>(Message: new () => T, fields: Partial<T>): T =>
   Object.assign(new Message(), fields)

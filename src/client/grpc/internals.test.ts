@@ -3,7 +3,7 @@ import { type ServerHttp2Stream, createServer } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { Client, credentials } from '@grpc/grpc-js'
 import t from 'tap'
-import { onHalfEnd } from './half-end.js'
+import { onHalfEnd } from './internals.js'
 
 const HEADERS = { ':status': 200, 'content-type': 'application/grpc' }
 
@@ -20,7 +20,7 @@ const halfEnds = async (end: (stream: ServerHttp2Stream) => void): Promise<unkno
       call.once('error', ({ code }: Error & { code: number }) => resolve(code))
       call.once('metadata', () => {
         const isDetected = onHalfEnd(call, () => resolve('without a status'))
-        if (!isDetected) resolve('the fields of grpc-js have changed: half-end.ts has to follow')
+        if (!isDetected) resolve('the fields of grpc-js have changed: internals.ts has to follow')
       })
     })
   } finally {

@@ -1,28 +1,28 @@
-// Detects streams that a server, or a proxy before it, ends without a status. grpc-js waits for the status as long as the
-// client's side is open, and that of a watch always is. It has no event for this, so its innermost call is looked up.
+// Reads private fields of grpc-js to reach the HTTP/2 stream of a call.
 //
-// Another grpc-js may have other fields. Then nothing is detected, and a watch goes on after the server was silent for too
-// long. The test of this file fails in that case.
+// The main use is to detect a stream that a server, or a proxy before it, ends without a status. grpc-js waits for the
+// status as long as the client's side is open, and that of a watch always is. It has no event for this.
 //
-// `sessionOf` and `writerOf` use the same lookup, so that only this file knows those fields.
+// Another version of grpc-js may have other fields. Then nothing is detected, and a watch resumes only after the server
+// was silent for too long. The test of this file fails in that case.
 
 import type { Writable } from 'node:stream'
 
-/** Node's `Http2Session`. */
-export interface Session {
+/** The part of Node's session that is used. */
+export interface Http2Session {
   ref(): void
   unref(): void
 }
 
 /** grpc-js' `Http2SubchannelCall`. */
 interface InnermostCall {
-  readonly http2Stream: Writable & { readonly session?: Session | undefined }
-  /** Null: no status has come. */
+  readonly http2Stream: Writable & { readonly session?: Http2Session | undefined }
+  /** Status of the call; null until it arrives. */
   readonly finalStatus: object | null
 }
 
 const INNER_CALLS = ['call', 'nextCall', 'child', 'underlyingCalls']
-/** Objects of another version may form circles. */
+/** Objects of another version may form cycles. */
 const DEPTH_MAX = 20
 
 /**
@@ -38,7 +38,7 @@ export const onHalfEnd = (call: object, onEnd: () => void): boolean => {
 }
 
 /** Returns the connection of a call that has received its metadata. grpc-js has no option to `unref` a call. */
-export const sessionOf = (call: object): Session | undefined => innermostOf(call, DEPTH_MAX)?.http2Stream.session
+export const sessionOf = (call: object): Http2Session | undefined => innermostOf(call, DEPTH_MAX)?.http2Stream.session
 
 /**
  * Returns a function that writes messages straight to the HTTP/2 stream of a call that has received its metadata. grpc-js

@@ -1,6 +1,33 @@
 import t from 'tap'
-import { seededRandom } from '../base/testing.js'
-import { parseEndpoint } from './endpoint.js'
+import { joinHostPort } from './host-port.js'
+import { seededRandom } from './testing.js'
+import { authorityOf, memberAddress, parseEndpoint } from './url.js'
+
+t.test('converts URLs of members to addresses', async (t) => {
+  for (const [url, target, name, secure] of [
+    ['http://10.0.0.1:2380', '10.0.0.1:2380', '10.0.0.1', false],
+    ['https://a.example:2380', 'a.example:2380', 'a.example', true],
+    ['https://[::1]:2380', '[::1]:2380', '::1', true],
+    ['http://[fe80::1%25eth0]:2380', '[fe80::1%eth0]:2380', 'fe80::1', false],
+    ['http://user@a:1?x=y#z', 'a:1', 'a', false],
+    ['unix://name:1', 'name:1', 'name', false],
+    ['unixs:///run/a%20b/e.sock:12', '/run/a b/e.sock:12', 'e.sock', true],
+    ['unix:/run/e.sock', '/run/e.sock', 'e.sock', false],
+    ['unix:////run/e.sock', '//run/e.sock', 'e.sock', false],
+    ['unix:///run/%zz', '/run/%zz', '%zz', false],
+  ] as const) {
+    const address = memberAddress(url)
+    const { socket } = address
+    t.same(
+      ['socketPath' in socket ? socket.socketPath : joinHostPort(socket.host, socket.port), address.name, address.secure],
+      [target, name, secure],
+      url,
+    )
+  }
+  t.equal(authorityOf(memberAddress('http://[fe80::1%25eth0]:2380')), '[fe80::1]:2380')
+  t.equal(authorityOf(memberAddress('unix:/run/e.sock')), 'localhost')
+  for (const url of ['', 'ftp://a:1', 'http://a', 'a:1', 'http://::1:1']) t.throws(() => memberAddress(url), url)
+})
 
 t.test('parses endpoints with and without a scheme', async (t) => {
   const cases: [string, string, boolean | undefined, string?][] = [

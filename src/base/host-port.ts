@@ -1,0 +1,53 @@
+// IP addresses and `host:port`, by the rules and with the error texts of Go's package net.
+
+import { type Parsed, failed, parsed } from './parsed.js'
+
+/** Go's net.SplitHostPort. */
+export const splitHostPort = (host: string): Parsed<{ readonly hostname: string; readonly port: string }> => {
+  const colon = host.lastIndexOf(':')
+  const problem = (why: string) => failed(`address ${host}: ${why}`)
+  if (colon < 0) return problem('missing port in address')
+  let hostname = host.slice(0, colon)
+  if (host.startsWith('[')) {
+    const close = host.indexOf(']')
+    if (close < 0) return problem("missing ']' in address")
+    if (close + 1 === host.length) return problem('missing port in address')
+    if (close + 1 !== colon) {
+      return problem(host[close + 1] === ':' ? 'too many colons in address' : 'missing port in address')
+    }
+    hostname = host.slice(1, close)
+  } else if (hostname.includes(':')) return problem('too many colons in address')
+  if (hostname.includes('[')) return problem("unexpected '[' in address")
+  if (hostname.includes(']')) return problem("unexpected ']' in address")
+  return parsed({ hostname, port: host.slice(colon + 1) })
+}
+
+/** Go's net.JoinHostPort: adds brackets to IPv6 addresses. */
+export const joinHostPort = (hostname: string, port: string | number): string =>
+  hostname.includes(':') ? `[${hostname}]:${port}` : `${hostname}:${port}`
+
+const IPV4 = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/
+
+/** Tells whether the text is an IPv4 or IPv6 literal without a zone. */
+export const isIp = (host: string): boolean =>
+  IPV4.test(host) || (/^[\da-f:.]*:[\da-f:.]*$/i.test(host) && URL.canParse(`http://[${host}]/`))
+
+/** Returns the canonical form of an IPv6 address, in brackets, so that `::1` equals `0:0::1`. Other hosts stay. */
+export const canonicalHost = (host: string): string =>
+  host.includes(':') && isIp(host) ? new URL(`http://[${host}]/`).hostname : host
+
+/** Returns the 4 or 16 bytes of an IP address; undefined unless `isIp`. */
+export function ipBytes(text: string): Uint8Array | undefined {
+  if (!isIp(text)) return undefined
+  if (!text.includes(':')) return Uint8Array.from(text.split('.'), Number)
+  const [head = [], tail = []] = canonicalHost(text)
+    .split('::')
+    .map((part) => (part.match(/[\da-f]+/g) ?? []).map((group) => parseInt(group, 16)))
+  const groups = [...head, ...new Array<number>(8 - head.length - tail.length).fill(0), ...tail]
+  return Uint8Array.from(groups.flatMap((group) => [group >> 8, group & 0xff]))
+}
+
+export function sameIp(a: string, b: string): boolean {
+  const [left, right] = [ipBytes(a), ipBytes(b)]
+  return left !== undefined && left.join() === right?.join()
+}

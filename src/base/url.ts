@@ -1,0 +1,164 @@
+// URLs as Go's net/url reads them, and the addresses in them. WHATWG URLs would not do: their normalisation would show
+// in the member list and in ids that are hashed from the text.
+
+import { isIp, joinHostPort, splitHostPort } from './host-port.js'
+import { type Parsed, failed, parsed } from './parsed.js'
+import { quote } from './quote.js'
+
+/** Parts of a URL, with their escapes. */
+export interface UrlParts {
+  /** Scheme in lower case; empty if there is none. */
+  readonly scheme: string
+  /** Host and port without user: `127.0.0.1:2379`, `[::1]:2379`, `name:1`; empty for `unix:///run/x`. */
+  readonly host: string
+  readonly path: string
+  /** Everything after the scheme's colon. */
+  readonly rest: string
+}
+
+/** Splits a URL without checking it. All parts are empty for a text without a scheme. */
+const splitUrl = (text: string): UrlParts => {
+  const [, scheme = '', rest = '', host = '', path = ''] =
+    /^([a-z][a-z\d+.-]*):((?:\/\/([^/?#]*))?([^?#]*).*)$/is.exec(text) ?? []
+  return { scheme: scheme.toLowerCase(), host: host.slice(host.lastIndexOf('@') + 1), path, rest }
+}
+
+/** Implements the part of Go's url.Parse that flags can reach, with its error texts. */
+export const parseUrl = (text: string): Parsed<UrlParts> => {
+  const parts = splitUrl(text)
+  const why = urlProblem(text, parts)
+  return why === undefined ? parsed(parts) : failed(`parse ${quote(text)}: ${why}`)
+}
+
+export interface HostPort {
+  /** Host without brackets. An IPv6 address may have a zone. */
+  readonly host: string
+  readonly port: number
+}
+
+/** Address in the form of `node:net` and `node:http`. */
+export type SocketAddress = HostPort | { readonly socketPath: string }
+
+/**
+ * Returns the address of an `http`, `https`, `unix` or `unixs` URL, with escapes decoded. A socket file is host and
+ * path together: `unix:///run/e.sock`, or `unix://name:1` for the file `name:1`. Errors have etcd's text.
+ */
+export function parseSocketUrl(url: string): Parsed<{ readonly secure: boolean; readonly socket: SocketAddress }> {
+  const { scheme, host, path } = splitUrl(url)
+  if (!/^(?:http|unix)s?$/.test(scheme)) return failed(`URL scheme must be http, https, unix, or unixs: ${url}`)
+  const secure = scheme.endsWith('s')
+  if (scheme.startsWith('unix')) return parsed({ secure, socket: { socketPath: unescaped(host) + unescaped(path) } })
+  const address = splitHostPort(unescaped(host))
+  if (!address.ok || /\D/.test(address.value.port)) {
+    return failed(`URL address does not have the form "host:port": ${url}`)
+  }
+  // An empty port is 0, as in Go.
+  return parsed({ secure, socket: { host: address.value.hostname, port: Number(address.value.port) } })
+}
+
+/** Address at which a member is dialed. */
+export interface MemberAddress {
+  readonly secure: boolean
+  /** Name that the member's certificate must contain. */
+  readonly name: string
+  readonly socket: SocketAddress
+}
+
+/** @throws Error when `url` is not a valid URL of a member. */
+export function memberAddress(url: string): MemberAddress {
+  const address = parseSocketUrl(url)
+  if (!address.ok) throw new Error(`not a member's URL: ${url}`)
+  const { secure, socket } = address.value
+  // Certificates contain no zones.
+  const name = 'socketPath' in socket ? socketName(socket.socketPath) : socket.host.replace(/%.*$/, '')
+  return { secure, name, socket }
+}
+
+/** Returns the `:authority` of gRPC calls. */
+export const authorityOf = ({ name, socket }: MemberAddress): string =>
+  'socketPath' in socket ? 'localhost' : joinHostPort(name, socket.port)
+
+/** Endpoint that a client is given. */
+export interface ClientEndpoint {
+  /** Target for gRPC. */
+  readonly target: string
+  /** Whether the scheme demands TLS or forbids it. Undefined leaves that to the other options. */
+  readonly secure: boolean | undefined
+  /** Name that the certificate of a server behind a socket file must contain. */
+  readonly fileName?: string
+}
+
+/** Parses an endpoint as etcd's clients do: with a scheme, or host and port alone. */
+export const parseEndpoint = (text: string): ClientEndpoint => {
+  const [, scheme = '', slashes, rest = ''] = /^(https?|unixs?):(\/\/)?(.*)$/i.exec(text) ?? []
+  const kind = scheme.toLowerCase()
+  if (kind.startsWith('unix')) {
+    // For `unix` the other options decide about TLS, as in etcd's clients.
+    const secure = kind === 'unixs' ? true : undefined
+    return { target: `unix:${rest.replace(/^\/+/, '/')}`, secure, fileName: socketName(rest) }
+  }
+  if (kind === '' || slashes === undefined) return { target: text, secure: undefined }
+  return { target: rest.replace(/\/.*$/, ''), secure: kind === 'https' }
+}
+
+/** Returns host and port, by default gRPC's; undefined for a socket file and for a target in gRPC's own notation. */
+export const endpointHost = ({ target, fileName }: ClientEndpoint): HostPort | undefined => {
+  const [, host, port = '443'] = /^([\w.-]+)(?::(\d+))?$/.exec(target) ?? []
+  return host === undefined || fileName !== undefined ? undefined : { host, port: Number(port) }
+}
+
+/** Returns the name of a socket file, without a suffix that looks like a port. */
+const socketName = (path: string): string => path.slice(path.lastIndexOf('/') + 1).replace(/:\d*$/, '')
+
+const unescaped = (text: string): string => {
+  try {
+    return decodeURIComponent(text)
+  } catch {
+    return text // not UTF-8: Node.js could open no file with this name
+  }
+}
+
+const urlProblem = (text: string, { scheme, host, path, rest }: UrlParts): string | undefined => {
+  if (/[\x00-\x1f\x7f]/.test(text)) return 'net/url: invalid control character in URL'
+  if (text.startsWith(':')) return 'missing protocol scheme'
+  if (scheme === '' && /^[^/?#]*:/.test(text)) return 'first path segment in URL cannot contain colon'
+  return rest.startsWith('//') ? (hostProblem(host) ?? escapeProblem(path)) : undefined
+}
+
+const hostProblem = (host: string): string | undefined => {
+  if (host.startsWith('[')) {
+    const close = host.lastIndexOf(']')
+    if (close < 0) return "missing ']' in host"
+    return portProblem(host.slice(close + 1)) ?? literalProblem(host.slice(1, close))
+  }
+  const colon = host.indexOf(':')
+  return (colon < 0 ? undefined : portProblem(host.slice(colon))) ?? nameProblem(host)
+}
+
+const nameProblem = (host: string): string | undefined => {
+  // Only a percent sign and bytes beyond ASCII may be escaped.
+  const escape = /%(?!25|[89a-fA-F][0-9a-fA-F]).{0,2}/s.exec(host)
+  if (escape !== null) return `invalid URL escape ${quote(escape[0])}`
+  // Everything else below 0x80 that is neither a name character nor a sub-delimiter.
+  const bad = /[\s"\\^`{|}]/.exec(host)
+  return bad === null ? undefined : `invalid character ${quote(bad[0])} in host name`
+}
+
+/** Checks the content of brackets: an IPv6 address, optionally with a zone after an escaped `%`. */
+const literalProblem = (text: string): string | undefined => {
+  const name = nameProblem(text)
+  if (name !== undefined) return name
+  const [address = '', zone] = text.split('%25')
+  if (isIp(text) && !text.includes(':')) return 'invalid IP-literal'
+  if (isIp(address) && zone !== '') return undefined
+  const why = isIp(address) ? 'zone must be a non-empty string' : 'unable to parse IP'
+  return `invalid host: ParseAddr(${quote(text.replace('%25', '%'))}): ${why}`
+}
+
+const portProblem = (port: string): string | undefined =>
+  port === '' || /^:\d*$/.test(port) ? undefined : `invalid port ${quote(port)} after host`
+
+const escapeProblem = (text: string): string | undefined => {
+  const bad = /%(?![0-9a-fA-F]{2}).{0,2}/s.exec(text)
+  return bad === null ? undefined : `invalid URL escape ${quote(bad[0])}`
+}

@@ -1,0 +1,267 @@
+// The facade over grpc-js: a channel to one server, and calls on it. No file outside this directory imports grpc-js.
+
+import {
+  Client,
+  type ClientDuplexStream,
+  type ClientReadableStream,
+  Metadata,
+  connectivityState,
+  status,
+} from '@grpc/grpc-js'
+import type { ClientEndpoint } from '../../base/index.js'
+import type { Clock, Codec } from '../../env/index.js'
+import type { MethodOf } from '../link.js'
+import { type ClientTls, type TlsHandshake, credentialsOf } from './credentials.js'
+import { type Http2Session, onHalfEnd, sessionOf, writerOf } from './internals.js'
+import { type ChannelRoute, routeTo } from './route.js'
+
+export interface ChannelOptions {
+  readonly clock: Pick<Clock, 'wallMs'>
+  readonly endpoint: ClientEndpoint
+  /** IP address to dial in place of the endpoint's host. */
+  readonly address?: string | undefined
+  /** Ignores the proxy of the environment. */
+  readonly isDirect?: boolean
+  readonly tls?: ClientTls | TlsHandshake | undefined
+  /** Channel options of gRPC. */
+  readonly settings: Readonly<Record<string, number>>
+}
+
+export interface ChannelCall {
+  readonly signal?: AbortSignal | undefined
+  /** Timeout of the whole call. Default: none. */
+  readonly timeoutMs?: number | undefined
+  readonly headers?: Readonly<Record<string, string>> | undefined
+  /** Runs when the response of a unary call begins to arrive. */
+  readonly onBegin?: (() => void) | undefined
+  /** A background stream does not keep the process alive. */
+  readonly isBackground?: boolean | undefined
+}
+
+/** Error of the server or the connection. */
+export interface CallFailure extends Error {
+  readonly code: number
+  readonly details: string
+  /** Trailers of the response. */
+  readonly metadata: { get(name: string): readonly (string | Buffer)[] }
+}
+
+export interface ResponseStream<Res> {
+  /** Responses, which are read only as fast as they are consumed. */
+  readonly responses: AsyncIterable<Res>
+  /** Cancels the call unless it has ended. Must be called in any case. */
+  close(): void
+}
+
+/** Flow-control window of the connection and of each stream. HTTP/2's 64 KiB would cost a round trip per 64 KiB. */
+const WINDOW_BYTES = 4 * 1024 * 1024
+
+/** Returns undefined for errors of another kind. */
+export const callFailure = (error: unknown): CallFailure | undefined =>
+  error instanceof Error && 'code' in error && 'details' in error ? (error as CallFailure) : undefined
+
+/** Calls fail with `CallFailure`, or with the reason of a signal that aborted before they were sent. */
+export class GrpcChannel {
+  readonly #client: Client
+  readonly #clock: Pick<Clock, 'wallMs'>
+  /** Number of open calls that keep the process alive. */
+  #foreground = 0
+  /** Connections of the open background streams. grpc-js itself would hold the process for every open call. */
+  readonly #background = new Map<object, Http2Session>()
+
+  /** @throws Error for bad PEM */
+  constructor({ clock, endpoint, address, isDirect = false, tls, settings }: ChannelOptions) {
+    this.#clock = clock
+    const credentials = credentialsOf(endpoint, tls)
+    const route: ChannelRoute = isDirect ? { target: endpoint.target, credentials } : routeTo(endpoint, credentials, address)
+    this.#client = new Client(route.target, route.credentials, {
+      'grpc.enable_http_proxy': 0,
+      'grpc.max_receive_message_length': -1,
+      'grpc.enable_channelz': 0,
+      'grpc-node.flow_control_window': WINDOW_BYTES,
+      ...(route.authority !== undefined && { 'grpc.default_authority': route.authority }),
+      ...(endpoint.fileName !== undefined && { 'grpc.ssl_target_name_override': endpoint.fileName }),
+      ...settings,
+    })
+  }
+
+  /** Tells whether there is a connection, and starts one if there is none. */
+  connect(): boolean {
+    return this.#client.getChannel().getConnectivityState(true) === connectivityState.READY
+  }
+
+  /** Dials, also after failures, until there is a connection. Resolves with false after `timeoutMs`. */
+  waitForReady(timeoutMs: number): Promise<boolean> {
+    const deadline = this.#clock.wallMs() + timeoutMs
+    return new Promise((resolve) => this.#client.waitForReady(deadline, (late) => resolve(late === undefined)))
+  }
+
+  /** Waits until a dial has succeeded or failed: a call is then sent, or fails with the reason. */
+  async waitForDial(timeoutMs: number): Promise<'done' | 'closed' | 'late'> {
+    const channel = this.#client.getChannel()
+    const deadline = this.#clock.wallMs() + timeoutMs
+    for (;;) {
+      const state = channel.getConnectivityState(true)
+      if (state === connectivityState.SHUTDOWN) return 'closed'
+      if (state !== connectivityState.IDLE && state !== connectivityState.CONNECTING) return 'done'
+      const late = await new Promise((resolve) => channel.watchConnectivityState(state, deadline, resolve))
+      if (late !== undefined) return 'late'
+    }
+  }
+
+  /** Reports each connection and its end, until the channel is closed. */
+  onConnectivity(listener: (isConnected: boolean) => void): void {
+    const channel = this.#client.getChannel()
+    let isConnected = false
+    const check = (): void => {
+      const state = channel.getConnectivityState(false)
+      if ((state === connectivityState.READY) !== isConnected) listener((isConnected = !isConnected))
+      if (state !== connectivityState.SHUTDOWN) channel.watchConnectivityState(state, Infinity, check)
+    }
+    check()
+  }
+
+  /** Bypasses `makeUnaryRequest`, which adds a stack trace, an emitter and interceptors to each call. */
+  unary<Req, Res>(
+    service: string,
+    method: MethodOf<Req, Res, 'unary'>,
+    request: Req,
+    call: ChannelCall,
+    token = '',
+  ): Promise<Res> {
+    const { signal } = call
+    return new Promise((resolve, reject) => {
+      // A call that was canceled during the login has sent nothing.
+      signal?.throwIfAborted()
+      const [bytes, metadata] = [encode(method.request, request), metadataOf(call, token)]
+      const { deadline = Infinity } = this.#deadline(call)
+      const sent = this.#client.getChannel().createCall(`/${service}/${method.name}`, deadline, null, null, null)
+      const cancel = (): void => sent.cancelWithStatus(status.CANCELLED, 'Cancelled on client')
+      let received: Buffer | undefined
+      this.#hold(1)
+      sent.start(metadata, {
+        onReceiveMetadata: () => call.onBegin?.(),
+        onReceiveMessage: (message: Buffer) => void (received = message),
+        onReceiveStatus: ({ code, details, metadata: trailers }) => {
+          this.#hold(-1)
+          signal?.removeEventListener('abort', cancel)
+          if (code !== status.OK) return reject(failureOf(code, details, trailers))
+          if (received === undefined) return reject(failureOf(status.UNIMPLEMENTED, 'No message received'))
+          try {
+            resolve(decode(method.response, received))
+          } catch (error) {
+            reject(failureOf(status.INTERNAL, `Response message parsing error: ${(error as Error).message}`))
+          }
+        },
+      })
+      sent.startRead()
+      sent.sendMessageWithContext({}, bytes)
+      sent.halfClose()
+      signal?.addEventListener('abort', cancel)
+    })
+  }
+
+  /** Sends the first request. `onOpen` receives a function that sends further ones, and does nothing after the end. */
+  open<Req, Res>(
+    service: string,
+    method: MethodOf<Req, Res, 'server_stream' | 'bidi_stream'>,
+    request: Req,
+    call: ChannelCall,
+    token: string,
+    onOpen?: (send: (request: Req) => void) => void,
+  ): ResponseStream<Res> {
+    call.signal?.throwIfAborted()
+    const path = `/${service}/${method.name}`
+    const encoder = (message: Req): Buffer => encode(method.request, message)
+    const decoder = (bytes: Buffer): Res => decode(method.response, bytes)
+    const [metadata, options] = [metadataOf(call, token), this.#deadline(call)]
+    const duplex =
+      method.kind === 'bidi_stream' ? this.#client.makeBidiStreamRequest(path, encoder, decoder, metadata, options) : undefined
+    // Keep the request side open, since etcd's proxy ends a watch when it closes.
+    duplex?.write(request)
+    const responses = duplex ?? this.#client.makeServerStreamRequest(path, encoder, decoder, request, metadata, options)
+    this.#count(responses, call)
+    const cancel = (): void => responses.cancel()
+    call.signal?.addEventListener('abort', cancel)
+    if (duplex !== undefined) {
+      const send = keptOpen(duplex, method.request)
+      onOpen?.(send)
+    }
+    const close = (): void => {
+      call.signal?.removeEventListener('abort', cancel)
+      cancel()
+    }
+    return { responses, close }
+  }
+
+  close(): void {
+    this.#client.close()
+  }
+
+  /** Lets the process exit while only background streams are open. */
+  #count(stream: ClientReadableStream<unknown>, { isBackground = false }: ChannelCall): void {
+    if (!isBackground) {
+      this.#hold(1)
+      stream.once('status', () => this.#hold(-1))
+      return
+    }
+    stream.once('metadata', () => {
+      const session = sessionOf(stream)
+      if (session === undefined) return
+      this.#background.set(stream, session)
+      if (this.#foreground === 0) session.unref()
+    })
+    stream.once('status', () => this.#background.delete(stream))
+  }
+
+  #hold(change: 1 | -1): void {
+    this.#foreground += change
+    if (this.#foreground !== (change === 1 ? 1 : 0)) return
+    for (const session of this.#background.values()) {
+      if (change === 1) session.ref()
+      else session.unref()
+    }
+  }
+
+  #deadline({ timeoutMs = Infinity }: ChannelCall): { readonly deadline?: number } {
+    return timeoutMs === Infinity ? {} : { deadline: this.#clock.wallMs() + timeoutMs }
+  }
+}
+
+/** Fails `stream` if the server ends it without a status. Returns the function that sends further requests. */
+const keptOpen = <Req>(stream: ClientDuplexStream<Req, unknown>, codec: Codec<Req>): ((request: Req) => void) => {
+  let write: ((message: Uint8Array) => void) | undefined
+  stream.once('metadata', () => {
+    write = writerOf(stream)
+    onHalfEnd(stream, () => {
+      const failure = { code: status.UNAVAILABLE, details: 'the stream ended without a status' }
+      stream.prependOnceListener('error', (error) => Object.assign(error, failure))
+      stream.cancel()
+    })
+  })
+  return (request) => {
+    // Requests keep their order: none overtakes those that grpc-js still holds.
+    if (write !== undefined && stream.writableLength === 0) write(codec.encode(request))
+    else if (stream.writable) stream.write(request)
+  }
+}
+
+const metadataOf = ({ headers = {} }: ChannelCall, token: string): Metadata => {
+  const metadata = new Metadata()
+  for (const [name, value] of Object.entries(headers)) metadata.set(name, value)
+  if (token !== '') metadata.set('token', token)
+  return metadata
+}
+
+/** Returns the same error as grpc-js makes of a status. */
+export const failureOf = (code: number, details: string, metadata = new Metadata()): CallFailure =>
+  Object.assign(new Error(`${code} ${status[code]}: ${details}`), { code, details, metadata })
+
+const encode = <T>(codec: Codec<T>, message: T): Buffer => {
+  const bytes = codec.encode(message)
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+}
+
+/** Decodes into a `Uint8Array`, not a `Buffer`, like a server in the same process. */
+const decode = <T>(codec: Codec<T>, bytes: Buffer): T =>
+  codec.decode(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length), 0, bytes.length)

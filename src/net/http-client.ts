@@ -1,0 +1,101 @@
+// HTTP/1.1 requests whose response is read as a whole. Redirects are not followed.
+
+import { type IncomingHttpHeaders, type IncomingMessage, request as plainRequest } from 'node:http'
+import { type RequestOptions, request as secureRequest } from 'node:https'
+import { isIP } from 'node:net'
+import { urlToHttpOptions } from 'node:url'
+import { memberAddress } from '../base/index.js'
+import { memberAddresses, socketLookup } from './name-lookup.js'
+
+export interface HttpOptions extends RequestOptions {
+  readonly body?: string | Uint8Array
+  /** Limit of the response's body. Default: 8 MiB. */
+  readonly bytesMax?: number
+  /** Repeats the request if the server has just closed the connection that `agent` kept. */
+  readonly retriesStale?: boolean
+}
+
+export interface HttpResponse<Body = Buffer> {
+  readonly status: number
+  readonly headers: IncomingHttpHeaders
+  readonly body: Body
+}
+
+export type Page = HttpResponse<string>
+
+const BODY_BYTES_MAX = 8 * 1024 * 1024
+/** Errors of a kept connection that the other side has closed. */
+const STALE: ReadonlySet<unknown> = new Set(['ECONNRESET', 'EPIPE'])
+
+/**
+ * Gets `url` on a connection of its own.
+ * @throws Error when the response is not complete within `timeoutMs`, or is too long.
+ */
+export const httpGet = (url: URL, timeoutMs: number, options: HttpOptions): Promise<HttpResponse> =>
+  send({ ...urlToHttpOptions(url), agent: false, ...options }, timeoutMs, `no answer within ${timeoutMs} ms`)
+
+/**
+ * Sends a request to the member at `url`, which may name a socket file. A timeout has Go's text.
+ * @throws like `httpGet`
+ */
+export async function requestMember(url: string, timeoutMs: number, options: HttpOptions): Promise<HttpResponse> {
+  const { secure, name, socket } = memberAddress(url)
+  return send({ protocol: secure ? 'https:' : 'http:', host: name, ...socket, ...options }, timeoutMs, 'i/o timeout')
+}
+
+/**
+ * Gets the text at `path` from the member at `url`, on a connection of its own.
+ * @throws like `httpGet`
+ */
+export async function fetchPage(
+  url: string,
+  path: string,
+  timeoutMs: number,
+  options: RequestOptions = {},
+): Promise<Page> {
+  const response = await requestMember(url, timeoutMs, { ...options, path, agent: false })
+  return { ...response, body: response.body.toString() }
+}
+
+/** Like `fetchPage`, but waits for the lookup of the member's name, however slow: `timeoutMs` starts after it. */
+export async function fetchPageAfterLookup(
+  url: string,
+  path: string,
+  timeoutMs: number,
+  options: RequestOptions,
+): Promise<Page> {
+  const { socket } = memberAddress(url)
+  const found = 'host' in socket && isIP(socket.host) === 0 ? await memberAddresses(socket.host) : []
+  const lookup = socketLookup(isIP(options.localAddress ?? ''), async () => found)
+  return fetchPage(url, path, timeoutMs, { ...options, lookup })
+}
+
+async function send(options: HttpOptions, timeoutMs: number, timeoutText: string): Promise<HttpResponse> {
+  const { body = '', bytesMax = BODY_BYTES_MAX, retriesStale = false } = options
+  const signal = AbortSignal.timeout(timeoutMs)
+  const attempt = (): Promise<IncomingMessage> =>
+    new Promise((resolve, reject) => {
+      const request = (options.protocol === 'https:' ? secureRequest : plainRequest)({ ...options, signal }, resolve)
+      request.on('error', (error: NodeJS.ErrnoException) => {
+        const isStale = request.reusedSocket && STALE.has(error.code) && !signal.aborted
+        if (retriesStale && isStale) attempt().then(resolve, reject)
+        else reject(error)
+      })
+      // Node.js sets no length for the body of a GET.
+      if (body.length > 0) request.setHeader('Content-Length', Buffer.byteLength(body))
+      request.end(body)
+    })
+  try {
+    const response = await attempt()
+    const parts: Buffer[] = []
+    let sizeBytes = 0
+    for await (const part of response as AsyncIterable<Buffer>) {
+      parts.push(part)
+      sizeBytes += part.length
+      if (sizeBytes > bytesMax) throw new Error(`a response of more than ${bytesMax} bytes`)
+    }
+    return { status: response.statusCode ?? 0, headers: response.headers, body: Buffer.concat(parts) }
+  } catch (error) {
+    throw signal.aborted ? new Error(timeoutText, { cause: error }) : error
+  }
+}
