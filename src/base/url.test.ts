@@ -19,7 +19,11 @@ t.test('converts URLs of members to addresses', async (t) => {
     const address = memberAddress(url)
     const { socket } = address
     t.same(
-      ['socketPath' in socket ? socket.socketPath : joinHostPort(socket.host, socket.port), address.name, address.secure],
+      [
+        'socketPath' in socket ? socket.socketPath : joinHostPort(socket.host, socket.port),
+        address.name,
+        address.secure,
+      ],
       [target, name, secure],
       url,
     )

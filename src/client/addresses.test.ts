@@ -1,5 +1,5 @@
 import t from 'tap'
-import { Addresses } from './addresses.js'
+import { EndpointAddresses } from './addresses.js'
 import { FakeMember, fakeCluster } from './testing-links.js'
 
 const setUp = async (endpoint: string, first: readonly string[] | Error | 'never') => {
@@ -13,7 +13,7 @@ const setUp = async (endpoint: string, first: readonly string[] | Error | 'never
   }
   const linkTo = (name: string, address: string | undefined): FakeMember =>
     made.set(address, new FakeMember(name, cluster.clock)).get(address)!
-  const { ms } = await cluster.timed(new Addresses({ links: cluster.links, lookup, linkTo }).follow(10_000))
+  const { ms } = await cluster.timed(new EndpointAddresses({ links: cluster.links, lookup, linkTo }).start(10_000))
   const inUse = () => [...made].filter(([, { isClosed }]) => !isClosed).map(([address]) => address)
   return { ...cluster, dns, made, inUse, ms }
 }

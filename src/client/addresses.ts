@@ -1,8 +1,8 @@
 // Makes each address behind a name an endpoint of its own. gRPC would stay with the first one that accepts connections,
 // also when its member hangs.
 //
-// A name with at most one address of each IP version counts as one server, and gRPC resolves it. So does a name behind a
-// proxy, which only the proxy may be able to resolve.
+// A name with at most one address of each IP version counts as one server, and gRPC resolves it. So does a name behind
+// a proxy, which only the proxy may be able to resolve.
 
 import { endpointHost, isIp, parseEndpoint } from '../base/index.js'
 import type { Clock, Timer } from '../env/index.js'
@@ -15,7 +15,7 @@ const INTERVAL_MS = 30_000
 const PAUSE_MS = 1_000
 /** Time that a new client gives the first lookup. */
 const FIRST_MS = 1_000
-/** Addresses of one name; the others are ignored. */
+/** Maximum number of addresses of one name; the others are ignored. */
 const ADDRESSES_MAX = 32
 
 export interface AddressesOptions {
@@ -25,20 +25,20 @@ export interface AddressesOptions {
 }
 
 /** One endpoint of the caller. */
-interface Name {
+interface NamedEndpoint {
   readonly endpoint: string
-  /** Undefined: there is nothing to look up. */
+  /** Host name to look up; undefined if there is none. */
   readonly host: string | undefined
-  /** By address; undefined is the key of the link that dials the name. */
+  /** Links by address; undefined is the key of the link that dials the name. */
   links: Map<string | undefined, Link>
   isLooking: boolean
 }
 
-export class Addresses {
+export class EndpointAddresses {
   readonly #options: AddressesOptions
   readonly #clock: Pick<Clock, 'monotonicMs' | 'after'>
-  readonly #names: readonly Name[]
-  #lookedMs = 0
+  readonly #names: readonly NamedEndpoint[]
+  #refreshedMs = 0
   #timer: Timer | undefined
 
   constructor(options: AddressesOptions) {
@@ -53,28 +53,30 @@ export class Addresses {
   }
 
   /** Resolves after the first lookups, or after a second or `limitMs`. Repeats them until the client closes. */
-  async follow(limitMs: number): Promise<void> {
+  async start(limitMs: number): Promise<void> {
     if (this.#names.every(({ host }) => host === undefined)) return
     const { links } = this.#options
-    links.servers.onLost.add(() => this.#lookIn(Math.max(0, this.#lookedMs + PAUSE_MS - this.#clock.monotonicMs())))
+    links.servers.onLost.add(() =>
+      this.#refreshIn(Math.max(0, this.#refreshedMs + PAUSE_MS - this.#clock.monotonicMs())),
+    )
     links.closed.addEventListener('abort', () => this.#timer?.cancel())
     const done = new AbortController()
-    void this.#look().then(() => done.abort())
+    void this.#refresh().then(() => done.abort())
     await links.pause(Math.min(FIRST_MS, limitMs), done.signal)
   }
 
-  #lookIn(ms: number): void {
+  #refreshIn(ms: number): void {
     this.#timer?.cancel()
-    if (!this.#options.links.closed.aborted) this.#timer = this.#clock.after(ms, () => void this.#look())
+    if (!this.#options.links.closed.aborted) this.#timer = this.#clock.after(ms, () => void this.#refresh())
   }
 
-  async #look(): Promise<void> {
-    this.#lookedMs = this.#clock.monotonicMs()
-    this.#lookIn(INTERVAL_MS)
+  async #refresh(): Promise<void> {
+    this.#refreshedMs = this.#clock.monotonicMs()
+    this.#refreshIn(INTERVAL_MS)
     await Promise.all(this.#names.map((name) => this.#resolve(name)))
   }
 
-  async #resolve(name: Name): Promise<void> {
+  async #resolve(name: NamedEndpoint): Promise<void> {
     const { links, lookup, linkTo } = this.#options
     if (name.host === undefined || name.isLooking) return
     name.isLooking = true

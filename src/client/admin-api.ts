@@ -41,14 +41,14 @@ export interface AuthApi {
 
 export interface MemberInfo {
   readonly id: bigint
-  /** Empty until the member has started once. */
+  /** Name of the member; empty until it has started once. */
   readonly name: string
   readonly peerUrls: readonly string[]
   readonly clientUrls: readonly string[]
   readonly isLearner: boolean
 }
 
-/** Status of the member that answers. */
+/** Status of the member that responds. */
 export interface MemberStatus {
   readonly id: bigint
   readonly version: string
@@ -80,7 +80,7 @@ export interface ClusterApi {
   moveLeader(to: bigint, options?: CallOptions): Promise<void>
   /** Disarms all alarms. After NOSPACE this enables writes again, once there is free space. */
   disarm(options?: CallOptions): Promise<void>
-  /** Returns free space to the disk. Blocks the member that answers meanwhile. */
+  /** Returns free space to the disk. Blocks the member that handles the call meanwhile. */
   defragment(options?: CallOptions): Promise<void>
   /** Returns a file for `etcdutl snapshot restore`, in parts. */
   snapshot(options?: Pick<CallOptions, 'signal'>): AsyncGenerator<Uint8Array, void, void>

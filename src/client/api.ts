@@ -50,14 +50,14 @@ export type KeyValues = readonly KeyValue[] & {
 export interface GetOptions extends CallOptions {
   /** Reads the keys as of this revision. Default: the newest one. */
   readonly revision?: number | undefined
-  /** Lets one member answer alone: fast and available without a leader, but possibly outdated. */
+  /** Lets one member respond alone: fast and available without a leader, but possibly outdated. */
   readonly serializable?: boolean | undefined
 }
 
 export interface ListOptions extends GetOptions {
   readonly limit?: number | undefined
   readonly keysOnly?: boolean | undefined
-  /** Default: `key`. */
+  /** Field to sort by. Default: `key`. */
   readonly sortBy?: 'key' | 'version' | 'createRevision' | 'modRevision' | 'value' | undefined
   readonly descending?: boolean | undefined
 }
@@ -138,8 +138,8 @@ export type TxnResult<Then extends readonly Operation[], Else extends readonly O
   | { readonly ok: false; readonly revision: number; readonly results: ResultsOf<Else> }
 
 /**
- * Every `Txn` can be used as one, and none is a subtype, because of the optional property. That is how TypeScript learns that `await` does not
- * mean the `then` with operations.
+ * Every `Txn` can be used as one, and none is a subtype, because of the optional property. That is how TypeScript
+ * learns that `await` does not mean the `then` with operations.
  */
 interface Begun {
   readonly if: unknown
@@ -207,8 +207,8 @@ export interface FollowOptions extends CallOptions {
 }
 
 /**
- * The keys with a prefix, as they are now. A key that is not valid UTF-8 is found by its bytes; in its name, each byte from
- * 0x80 on is the character 0xDC00 + byte.
+ * The keys with a prefix, as they are now. A key that is not valid UTF-8 is found by its bytes; in its name, each byte
+ * from 0x80 on is the character 0xDC00 + byte.
  */
 export interface LiveMap extends ReadonlyMap<string, KeyValue>, AsyncDisposable {
   get(key: Data): KeyValue | undefined
@@ -225,7 +225,10 @@ export interface LiveMap extends ReadonlyMap<string, KeyValue>, AsyncDisposable 
 export interface Atomic {
   get(key: Data): Promise<KeyValue | undefined>
   getPrefix(prefix: Data): Promise<readonly KeyValue[]>
-  /** Parses the value as JSON. @throws SyntaxError if it is invalid */
+  /**
+   * Parses the value as JSON.
+   * @throws SyntaxError if it is invalid
+   */
   getJson<T = unknown>(key: Data): Promise<T | undefined>
   put(key: Data, value: Data, options?: Pick<PutOptions, 'lease' | 'keepLease'>): void
   putJson(key: Data, value: unknown, options?: Pick<PutOptions, 'lease' | 'keepLease'>): void
@@ -238,7 +241,7 @@ export interface CloseOptions {
 }
 
 /**
- * Client for a server in this process or any other etcd. Methods named `...Prefix` take the beginning of keys, those
+ * Client for a server in this process or any other etcd. Methods named `...Prefix` take a key prefix, those
  * named `...All` also a range, and the others one key.
  */
 export interface EtcdClient extends AsyncDisposable {
@@ -249,7 +252,10 @@ export interface EtcdClient extends AsyncDisposable {
   scan(keys: Keys, options?: ScanOptions): AsyncGenerator<KeyValue, void, void>
   count(keys: Keys, options?: GetOptions): Promise<number>
   put(key: Data, value: Data, options?: PutOptions): Promise<PutResult>
-  /** Parses the value as JSON. @throws SyntaxError if it is invalid */
+  /**
+   * Parses the value as JSON.
+   * @throws SyntaxError if it is invalid
+   */
   getJson<T = unknown>(key: Data, options?: GetOptions): Promise<T | undefined>
   putJson(key: Data, value: unknown, options?: PutOptions): Promise<PutResult>
   delete(key: Data, options?: DeleteOptions): Promise<DeleteResult>
@@ -263,8 +269,8 @@ export interface EtcdClient extends AsyncDisposable {
     parts: TxnParts<Then, Else>,
   ): Promise<TxnResult<Then, Else>>
   /**
-   * Runs `change`, and writes its changes in one transaction if nothing that it has read changed meanwhile. Otherwise it
-   * runs again, so it must have no other effects. The changes are written at most once; if the response is lost, the
+   * Runs `change`, and writes its changes in one transaction if nothing that it has read changed meanwhile. Otherwise
+   * it runs again, so it must have no other effects. The changes are written at most once; if the response is lost, the
    * call may fail with "the outcome of the commit is unknown".
    */
   atomically<T>(change: (store: Atomic) => Promise<T> | T, options?: CallOptions): Promise<T>
@@ -273,11 +279,11 @@ export interface EtcdClient extends AsyncDisposable {
   watchAll(keys: Keys, options?: WatchOptions): Watch
   /** Resolves with all keys that have the prefix, in a map that stays up to date until it is closed. */
   follow(prefix: Data, options?: FollowOptions): Promise<LiveMap>
-  /** `ttl` in seconds. */
+  /** Grants a lease of `ttl` seconds. */
   lease(ttl: number, options?: LeaseOptions): Promise<Lease>
   /** Ids of all leases, of any client. */
   leases(options?: CallOptions): Promise<readonly bigint[]>
-  /** Undefined if the lease has expired. */
+  /** Returns the status of a lease; undefined if it has expired. */
   leaseStatus(lease: Lease | bigint, options?: LeaseStatusOptions): Promise<LeaseStatus | undefined>
   /** Revokes a lease of any client. */
   revokeLease(lease: Lease | bigint, options?: CallOptions): Promise<void>
@@ -286,7 +292,7 @@ export interface EtcdClient extends AsyncDisposable {
    * Go's `concurrency.Mutex`.
    */
   lock(name: string, options?: TurnOptions): Promise<Lock>
-  /** Acquires the lock if it is free. Undefined if it is not. */
+  /** Acquires the lock if it is free. Returns undefined if it is not. */
   tryLock(name: string, options?: TurnOptions): Promise<Lock | undefined>
   /** Waits until this candidate leads. Compatible with `etcdctl elect` and Go's `concurrency.Election`. */
   elect(name: string, value: Data, options?: TurnOptions): Promise<Leadership>
@@ -308,7 +314,7 @@ export interface EtcdClient extends AsyncDisposable {
   readonly auth: AuthApi
   /** Members, their status, and snapshots of the store. */
   readonly cluster: ClusterApi
-  /** Ends watches; calls under way still get their answers. Leases are no longer renewed and expire. */
+  /** Ends watches; calls in flight still get their responses. Leases are no longer renewed and expire. */
   close(options?: CloseOptions): Promise<void> // eslint-disable-line @typescript-eslint/unified-signatures -- see the next one
   /** Lets `close` be a listener of any event: an `Event` does not fit the optional parameter. */
   close(): Promise<void>

@@ -4,15 +4,15 @@
 // All reads are as of the revision of the first one. The condition for a list has two parts: no key of the range is
 // newer, and each key found is still there.
 //
-// A commit takes effect at most once. One of unknown outcome is sent again only if it writes a key that the run has found:
-// that key never gets its old revision back, so only one of the two commits can succeed. A missing key gives no such
-// guarantee, since another client may delete it again.
+// A commit takes effect at most once. One of unknown outcome is sent again only if it writes a key that the run has
+// found: that key never gets its old revision back, so only one of the two commits can succeed. A missing key gives no
+// such guarantee, since another client may delete it again.
 
 import { untilAborted } from '../base/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import type { Atomic, CallOptions, Data, EtcdClient, KeyValue, KeyValues, Operation, PutOptions } from './api.js'
 import { type ErrorCode, EtcdError } from './api.js'
-import { type KeyRange, bytesOf, jsonIn, jsonOf, keyAfter, prefixOf, textOf, withJson } from './data.js'
+import { type KeyRange, bytesOf, jsonIn, jsonOf, keyAfter, prefixOf, utf8Text, withJson } from './data.js'
 import type { Links } from './links.js'
 import { OPTIONS_OF, checked } from './options.js'
 import { comparesOf, operationOf } from './requests.js'
@@ -20,7 +20,10 @@ import { backOff, hasCode, isTransient } from './retry.js'
 import { guardedTxn } from './guarded-txn.js'
 
 const PAUSE_MS_MAX = 64
-/** Errors of a request that was not executed. RESOURCE_EXHAUSTED is none: the write that exceeds the quota is applied. */
+/**
+ * Errors of a request that was not executed. RESOURCE_EXHAUSTED is not one: the write that exceeds the quota is
+ * applied.
+ */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'FAILED_PRECONDITION',
   'INVALID_ARGUMENT',
@@ -29,7 +32,7 @@ const REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'UNAUTHENTICATED',
 ])
 
-type Write = Extract<Operation, { readonly put: Data } | { readonly delete: Data }>
+type AtomicWrite = Extract<Operation, { readonly put: Data } | { readonly delete: Data }>
 
 /** Text with one character for each byte, so that keys compare as on the server. */
 const nameOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1')
@@ -37,8 +40,8 @@ const nameOf = (key: Uint8Array): string => Buffer.from(key).toString('latin1')
 export class Transactions {
   readonly #client: EtcdClient
   readonly #links: Links
-  /** Ends of the lines, by the first key that their runs write. */
-  readonly #lines = new Map<string, Promise<void>>()
+  /** Tails of the queues of retries, by the first key that their runs write. */
+  readonly #queues = new Map<string, Promise<void>>()
 
   constructor(client: EtcdClient, links: Links) {
     this.#client = client
@@ -50,7 +53,7 @@ export class Transactions {
     return this.#links.within({ signal, timeoutMs }, async (over) => {
       const first = await this.#attempt(change, over, signal)
       if (first.isDone) return first.result
-      return this.#inLine(first.line, over, async () => {
+      return this.#inQueue(first.queue, over, async () => {
         for (let attempt = 0; ; attempt++) {
           const next = await this.#attempt(change, over, signal)
           if (next.isDone) return next.result
@@ -65,41 +68,41 @@ export class Transactions {
     change: (store: Atomic) => Promise<T> | T,
     over: AbortSignal | undefined,
     given: AbortSignal | undefined,
-  ): Promise<{ readonly isDone: true; readonly result: T } | { readonly isDone: false; readonly line: string }> {
+  ): Promise<{ readonly isDone: true; readonly result: T } | { readonly isDone: false; readonly queue: string }> {
     over?.throwIfAborted()
-    const run = new Run(this.#client, this.#links, over)
+    const run = new AtomicRun(this.#client, this.#links, over)
     let result: T
     try {
       result = await change(run)
     } catch (error) {
       over?.throwIfAborted()
       // The revision was compacted between two reads.
-      if (hasCode(error, 'OUT_OF_RANGE')) return { isDone: false, line: run.firstKey }
+      if (hasCode(error, 'OUT_OF_RANGE')) return { isDone: false, queue: run.firstKey }
       throw error
     } finally {
       run.isOver = true
     }
-    return (await run.commit(given)) ? { isDone: true, result } : { isDone: false, line: run.firstKey }
+    return (await run.commit(given)) ? { isDone: true, result } : { isDone: false, queue: run.firstKey }
   }
 
   /** After a conflict, runs of one client go one by one: together, each would disturb all others. */
-  async #inLine<T>(line: string, signal: AbortSignal | undefined, run: () => Promise<T>): Promise<T> {
-    const before = this.#lines.get(line)
+  async #inQueue<T>(queue: string, signal: AbortSignal | undefined, run: () => Promise<T>): Promise<T> {
+    const before = this.#queues.get(queue)
     let leave = (): void => undefined
     const own = new Promise<void>((resolve) => (leave = resolve))
     const end = before === undefined ? own : before.then(() => own)
-    this.#lines.set(line, end)
+    this.#queues.set(queue, end)
     try {
       if (before !== undefined) await untilAborted(signal, before)
       return await run()
     } finally {
       leave()
-      if (this.#lines.get(line) === end) this.#lines.delete(line)
+      if (this.#queues.get(queue) === end) this.#queues.delete(queue)
     }
   }
 }
 
-class Run implements Atomic {
+class AtomicRun implements Atomic {
   readonly #client: EtcdClient
   readonly #links: Links
   readonly #signal: AbortSignal | undefined
@@ -107,7 +110,7 @@ class Run implements Atomic {
   #revision: Promise<number> | undefined
   readonly #pairs = new Map<string, KeyValue | undefined>()
   readonly #ranges: KeyRange[] = []
-  readonly #writes = new Map<string, Write>()
+  readonly #writes = new Map<string, AtomicWrite>()
   isOver = false
 
   constructor(client: EtcdClient, links: Links, signal: AbortSignal | undefined) {
@@ -230,7 +233,7 @@ class Run implements Atomic {
     }
     const first = this.#client.getAll(keys, { signal })
     this.#revision = first.then(({ revision }) => revision)
-    // The reader hears of a failure too.
+    // The reader gets the failure too.
     this.#revision.catch(() => undefined)
     return first
   }
@@ -241,13 +244,13 @@ class Run implements Atomic {
 }
 
 /** The pair as the run has written it. Revisions are those before. */
-const pairAfter = (write: Write, before: KeyValue | undefined): KeyValue | undefined => {
+const pairAfter = (write: AtomicWrite, before: KeyValue | undefined): KeyValue | undefined => {
   if ('delete' in write) return undefined
   const { put, value, lease = 0n, keepLease = false } = write
   const [keyBytes, valueBytes] = [bytesOf(put), bytesOf(value)]
   return withJson({
-    key: textOf(keyBytes),
-    value: textOf(valueBytes),
+    key: utf8Text(keyBytes),
+    value: utf8Text(valueBytes),
     keyBytes,
     valueBytes,
     createRevision: before?.createRevision ?? 0,

@@ -19,8 +19,8 @@ const ACCESSES: Readonly<Record<Access, number>> = {
 }
 
 /**
- * Replaces halves of characters in names, as every connection does. In a log they would stand for bytes that are no
- * UTF-8, which end members of etcd 3.7.
+ * Replaces lone surrogates in names, as every connection does. In the log they would become invalid UTF-8, which
+ * crashes etcd 3.7 members.
  */
 const sendable = <Req>(request: Req): Req => {
   const fields = request as Record<string, unknown>
@@ -44,8 +44,7 @@ export const authOf = (links: Links): AuthApi => {
 
   const allow = (role: string, access: Access, keys: KeyRange, options?: CallOptions): Promise<void> => {
     const permType = ACCESSES[access]
-    if (permType === undefined)
-      throw new TypeError(`a right is one of read, write and readwrite, not ${String(access)}`)
+    if (permType === undefined) throw new TypeError(`access is one of read, write and readwrite, not ${String(access)}`)
     const perm = Object.assign(new authpb.Permission(), { permType, ...keys })
     const request = Object.assign(new etcdserverpb.AuthRoleGrantPermissionRequest(), { name: role, perm })
     return change(methods.roleGrantPermission, request, options)

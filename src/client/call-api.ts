@@ -32,8 +32,8 @@ export type ErrorCode =
   | 'UNAUTHENTICATED'
 
 /**
- * Error with the server's message, or with the reason why no server could be reached. `instanceof` also holds for errors
- * of another copy of this package.
+ * Error with the server's message, or with the reason why no server could be reached. `instanceof` also holds for
+ * errors of another copy of this package.
  */
 export class EtcdError extends Error {
   override readonly name = 'EtcdError'

@@ -4,7 +4,7 @@ import { parseEndpoint } from '../base/index.js'
 import { type Clock, Code } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import { GrpcChannel, callFailure } from './grpc/channel.js'
-import type { ClientTls, TlsHandshake } from './grpc/credentials.js'
+import { type ClientTls, type TlsHandshake, handshakeCredentials } from './grpc/credentials.js'
 import type { MethodOf } from './link.js'
 import { type User, UserChannel } from './user-channel.js'
 
@@ -40,13 +40,14 @@ export class Client {
     this.#calls = calls
   }
 
-  /** Resolves when the server has answered and accepted the user, if there is one. */
+  /** Resolves when the server has responded and accepted the user, if there is one. */
   static async connect(options: ClientOptions): Promise<Client> {
     const { clock, dialTimeoutMs, keepaliveTimeMs = 0, keepaliveTimeoutMs, user } = options
     const channel = new GrpcChannel({
       clock,
       endpoint: parseEndpoint(options.endpoint),
-      tls: options.handshake ?? options.tls,
+      tls: options.tls,
+      credentials: options.handshake && handshakeCredentials(options.handshake),
       settings: {
         ...(keepaliveTimeMs > 0 && { 'grpc.keepalive_time_ms': Math.max(KEEPALIVE_MIN_MS, keepaliveTimeMs) }),
         ...(keepaliveTimeoutMs !== undefined && { 'grpc.keepalive_timeout_ms': keepaliveTimeoutMs }),
@@ -95,7 +96,7 @@ export class Client {
 }
 
 async function ready(channel: GrpcChannel, { endpoint, dialTimeoutMs }: ClientOptions): Promise<void> {
-  if (await channel.waitForReady(dialTimeoutMs)) return
+  if ((await channel.waitForDial(dialTimeoutMs, true)) === 'done') return
   try {
     // Only the error of a call has the reason why there is no connection.
     const { name, methods } = etcdserverpb.MaintenanceService

@@ -5,33 +5,37 @@ import { etcdserverpb } from '../proto/index.js'
 import type { ClusterApi, MemberInfo } from './admin-api.js'
 import { type CallOptions, EtcdError } from './api.js'
 import { withJson } from './data.js'
-import type { MethodOf } from './link.js'
-import type { Links } from './links.js'
+import type { MethodOf, ServiceName } from './link.js'
+import type { Links, UnaryOptions } from './links.js'
 import { OPTIONS_OF, checked } from './options.js'
 
 const { AlarmAction, ClusterService, MaintenanceService } = etcdserverpb
 
 export const clusterOf = (links: Links): ClusterApi => {
-  const change = async <Req, Res>(
-    method: MethodOf<Req, Res, 'unary'>,
-    request: Req,
-    options?: CallOptions,
-  ): Promise<Res> => links.ask(ClusterService, method, request, checked(options, OPTIONS_OF.call))
+  const callsOf =
+    (service: ServiceName) =>
+    async <Req, Res>(
+      method: MethodOf<Req, Res, 'unary'>,
+      request: Req,
+      options?: CallOptions,
+      kind?: UnaryOptions,
+    ): Promise<Res> =>
+      links.ask(service, method, request, { ...checked(options, OPTIONS_OF.call), ...kind })
+  const [cluster, maintenance] = [callsOf(ClusterService), callsOf(MaintenanceService)]
+  const { alarm, defragment, moveLeader, snapshot, status } = MaintenanceService.methods
   const { methods } = ClusterService
 
   return {
     members: async (options) => {
       const request = Object.assign(new etcdserverpb.MemberListRequest(), { linearizable: true })
-      const { members } = await links.ask(ClusterService, methods.memberList, request, {
-        ...checked(options, OPTIONS_OF.call),
-        repeatable: true,
-      })
+      const { members } = await cluster(methods.memberList, request, options, { repeatable: true })
       return members.map(infoOf)
     },
     status: async (options) => {
-      const asked = { ...checked(options, OPTIONS_OF.call), repeatable: true, local: true }
-      const { status } = MaintenanceService.methods
-      const found = await links.ask(MaintenanceService, status, new etcdserverpb.StatusRequest(), asked)
+      const found = await maintenance(status, new etcdserverpb.StatusRequest(), options, {
+        repeatable: true,
+        local: true,
+      })
       const { version, leader, isLearner, raftTerm, raftIndex, errors } = found
       return withJson({
         id: found.header?.memberId ?? 0n,
@@ -49,52 +53,39 @@ export const clusterOf = (links: Links): ClusterApi => {
     addMember: async (peerUrls, given = {}) => {
       const { isLearner = false, ...options } = checked(given, OPTIONS_OF.addMember)
       const request = Object.assign(new etcdserverpb.MemberAddRequest(), { peerUrls: [...peerUrls], isLearner })
-      const { member } = await change(methods.memberAdd, request, options)
+      const { member } = await cluster(methods.memberAdd, request, options)
       return infoOf(member ?? new etcdserverpb.Member())
     },
     removeMember: async (id, options) => {
       const request = Object.assign(new etcdserverpb.MemberRemoveRequest(), { id })
-      await change(methods.memberRemove, request, options)
+      await cluster(methods.memberRemove, request, options)
     },
     updateMember: async (id, peerUrls, options) => {
       const request = Object.assign(new etcdserverpb.MemberUpdateRequest(), { id, peerUrls: [...peerUrls] })
-      await change(methods.memberUpdate, request, options)
+      await cluster(methods.memberUpdate, request, options)
     },
     promoteMember: async (id, options) => {
       const request = Object.assign(new etcdserverpb.MemberPromoteRequest(), { id })
-      await change(methods.memberPromote, request, options)
+      await cluster(methods.memberPromote, request, options)
     },
     moveLeader: async (to, options) => {
       const request = new etcdserverpb.MoveLeaderRequest()
       request.targetId = to as MemberId
-      await links.ask(
-        MaintenanceService,
-        MaintenanceService.methods.moveLeader,
-        request,
-        checked(options, OPTIONS_OF.call),
-      )
+      await maintenance(moveLeader, request, options)
     },
     disarm: async (options) => {
-      const ask = (action: number, of: etcdserverpb.AlarmMember): Promise<etcdserverpb.AlarmResponse> => {
+      const send = (action: number, of: etcdserverpb.AlarmMember): Promise<etcdserverpb.AlarmResponse> => {
         const request = Object.assign(new etcdserverpb.AlarmRequest(), { action, ...of })
-        return links.ask(MaintenanceService, MaintenanceService.methods.alarm, request, {
-          ...checked(options, OPTIONS_OF.call),
-          repeatable: true,
-        })
+        return maintenance(alarm, request, options, { repeatable: true })
       }
-      const { alarms } = await ask(AlarmAction.GET, new etcdserverpb.AlarmMember())
-      for (const alarm of alarms) await ask(AlarmAction.DEACTIVATE, alarm)
+      const { alarms } = await send(AlarmAction.GET, new etcdserverpb.AlarmMember())
+      for (const raised of alarms) await send(AlarmAction.DEACTIVATE, raised)
     },
     defragment: async (options) => {
-      const { defragment } = MaintenanceService.methods
-      await links.ask(MaintenanceService, defragment, new etcdserverpb.DefragmentRequest(), {
-        ...checked(options, OPTIONS_OF.call),
-        local: true,
-      })
+      await maintenance(defragment, new etcdserverpb.DefragmentRequest(), options, { local: true })
     },
     snapshot: async function* (options = {}) {
       const { signal } = checked(options, OPTIONS_OF.signal)
-      const { snapshot } = MaintenanceService.methods
       const over = signal ?? new AbortController().signal
       const parts = links.stream(MaintenanceService, snapshot, new etcdserverpb.SnapshotRequest(), over)
       let leftBytes = Infinity

@@ -1,9 +1,6 @@
-// Types for `connect`: the servers, and what a program wants to hear of them.
+// Types for `connect`: the servers, and the events that a program gets about them.
 
-/**
- * PEM, or paths of PEM files, which are read again for each connection. Without `ca`, the authorities of Node.js are
- * used.
- */
+/** PEM, or paths of PEM files, which are read again for each connection. Without `ca`, the CAs of Node.js are used. */
 export interface TlsOptions {
   readonly ca?: string | Uint8Array | undefined
   readonly cert?: string | Uint8Array | undefined
@@ -42,13 +39,14 @@ export type CallHook = <T>(call: Call, run: () => Promise<T>) => Promise<T>
 
 export interface ConnectOptions {
   /**
-   * `http://`, `https://` or `unix://` URLs, or host and port. When one is lost, the next one is used. Each address behind
-   * a name is an endpoint of its own.
+   * `http://`, `https://` or `unix://` URLs, or host and port. When one is lost, the next one is used. Each address
+   * behind a name is an endpoint of its own.
    */
   readonly endpoints: string | readonly string[]
   /**
-   * Takes further endpoints from the cluster's member list, now and whenever it changes, and begins with any of them, so
-   * that clients spread over the members. For members whose advertised URLs can be reached from here. Default: false.
+   * Takes further endpoints from the cluster's member list, now and whenever it changes, and begins with any of them,
+   * so that clients spread over the members. For members whose advertised URLs can be reached from here. Default:
+   * false.
    */
   readonly discoverMembers?: boolean | undefined
   /** A function as password runs before each login, so that the password can change while the client runs. */
@@ -56,7 +54,7 @@ export interface ConnectOptions {
   readonly tls?: TlsOptions | undefined
   /** Timeout in milliseconds of a call with all its attempts, and of the first connection. Default: 10,000. */
   readonly timeoutMs?: number | undefined
-  /** Hears of connections and of attempts that fail, for logs. */
+  /** Called for connections and for attempts that fail, for logs. */
   readonly onEvent?: ((event: ClientEvent) => void) | undefined
   /** Runs around each call, for metrics and traces. */
   readonly onCall?: CallHook | undefined

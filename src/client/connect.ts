@@ -3,14 +3,14 @@
 import { X509Certificate } from 'node:crypto'
 import { unknownOption, errorText } from '../base/index.js'
 import type { Clock, Random, Timer } from '../env/index.js'
-import { Addresses } from './addresses.js'
+import { EndpointAddresses } from './addresses.js'
 import type { ConnectOptions, EtcdClient, TlsOptions } from './api.js'
 import { LinkedClient } from './etcd-client.js'
 import { GrpcLink } from './grpc-link.js'
 import type { ClientTls } from './grpc/credentials.js'
 import { type Link, NotSent } from './link.js'
 import { ServerLinks } from './links.js'
-import { MemberList } from './member-list.js'
+import { MemberDiscovery } from './member-list.js'
 import { checkConnectOptions } from './options.js'
 import type { User } from './user-channel.js'
 
@@ -25,7 +25,10 @@ export interface ClientEnvironment {
   readonly lookup: (host: string) => Promise<readonly string[]>
 }
 
-/** Resolves when a server has answered and accepted the user. @throws EtcdError, TypeError */
+/**
+ * Resolves when a server has responded and accepted the user.
+ * @throws EtcdError, TypeError
+ */
 export async function connectWith(env: ClientEnvironment, options: ConnectOptions): Promise<EtcdClient> {
   checkConnectOptions(options)
   const { timeoutMs = TIMEOUT_MS, onEvent, onCall, discoverMembers = false } = options
@@ -43,11 +46,11 @@ export async function connectWith(env: ClientEnvironment, options: ConnectOption
   const client = new LinkedClient(links)
   const untilMs = env.clock.monotonicMs() + timeoutMs
   try {
-    await new Addresses({ links, lookup: env.lookup, linkTo }).follow(timeoutMs)
+    await new EndpointAddresses({ links, lookup: env.lookup, linkTo }).start(timeoutMs)
     await client.probe()
     if (discoverMembers) {
       const leftMs = Math.max(0, untilMs - env.clock.monotonicMs())
-      await new MemberList({ ...env, links, linkTo, onEvent }).follow(leftMs)
+      await new MemberDiscovery({ ...env, links, linkTo, onEvent }).start(leftMs)
     }
     return client
   } catch (error) {
@@ -56,7 +59,10 @@ export async function connectWith(env: ClientEnvironment, options: ConnectOption
   }
 }
 
-/** Other fields of `given` are ignored: it may be a record of the program. @throws TypeError */
+/**
+ * Ignores other fields of `given`, which may be a record of the program.
+ * @throws TypeError
+ */
 const userOf = (given: NonNullable<ConnectOptions['user']>, env: ClientEnvironment, timeoutMs: number): User => {
   const { name, password } = given
   if (typeof name !== 'string' || !['string', 'function'].includes(typeof password)) {
@@ -143,7 +149,7 @@ const readTls = async (options: TlsOptions, { readFile }: ClientEnvironment): Pr
   return { ca, cert, key, skipVerify: options.skipVerify }
 }
 
-/** OpenSSL skips what it cannot read, and then trusts nobody. */
+/** Checks that a CA file is usable. OpenSSL skips what it cannot read, and then trusts no server. */
 const holdsCertificate = (pem: string): boolean =>
   (pem.match(/-----BEGIN ([A-Z0-9 ]*)CERTIFICATE-----[^]*?-----END \1CERTIFICATE-----/g) ?? []).some((block) => {
     try {

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { seededRandom } from '../base/testing.js'
-import { bytesOf, rangeOf, textOf } from './data.js'
+import { bytesOf, rangeOf, utf8Text } from './data.js'
 
 t.test('a prefix covers exactly the keys that start with it', async (t) => {
   const { below } = seededRandom()
@@ -20,7 +20,7 @@ t.test('a prefix covers exactly the keys that start with it', async (t) => {
 })
 
 t.test('ranges have one or two ends', async (t) => {
-  const text = (keys: Parameters<typeof rangeOf>[0]) => Object.values(rangeOf(keys)).map(textOf)
+  const text = (keys: Parameters<typeof rangeOf>[0]) => Object.values(rangeOf(keys)).map(utf8Text)
   t.same(text({ from: 'a', to: 'c' }), ['a', 'c'])
   t.same(text({ from: 'a' }), ['a', '\0'])
   t.same(text({ from: '' }), ['\0', '\0'])

@@ -15,11 +15,11 @@ export const bytesOf = (data: Data): Uint8Array => {
   throw new TypeError('keys and values are strings or Uint8Arrays')
 }
 
-export const textOf = (bytes: Uint8Array): string =>
+export const utf8Text = (bytes: Uint8Array): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('utf8')
 
-/** Text where the bytes are valid UTF-8. */
-export const dataOf = (bytes: Uint8Array): Data => (isUtf8(bytes) ? textOf(bytes) : bytes)
+/** Returns text if the bytes are valid UTF-8, otherwise the bytes. */
+export const dataOf = (bytes: Uint8Array): Data => (isUtf8(bytes) ? utf8Text(bytes) : bytes)
 
 /** Key fields of a request or of a part of it. */
 export interface KeyRange {
@@ -27,7 +27,10 @@ export interface KeyRange {
   rangeEnd: Uint8Array
 }
 
-/** All keys that begin so. @throws TypeError for anything but text or bytes */
+/**
+ * Returns the range of all keys with the prefix.
+ * @throws TypeError for anything but text or bytes
+ */
 export const prefixOf = (prefix: Data): KeyRange => {
   const key = bytesOf(prefix)
   // A single zero byte means "all keys" as the key, and "up to the last one" as the end.
@@ -94,8 +97,8 @@ export const one = (key: Data): KeyRange => ({ key: bytesOf(key), rangeEnd: EMPT
 export const keyValueOf = (encoded: Uint8Array): KeyValue => {
   const kv = mvccpb.KeyValueCodec.decode(encoded, 0, encoded.length)
   return withJson({
-    key: textOf(kv.key),
-    value: textOf(kv.value),
+    key: utf8Text(kv.key),
+    value: utf8Text(kv.value),
     keyBytes: kv.key,
     valueBytes: kv.value,
     createRevision: kv.createRevision,

@@ -2,51 +2,50 @@
 
 import type { LeaseId } from '../base/index.js'
 import { etcdserverpb } from '../proto/index.js'
-import {
-  type Atomic,
-  type AuthApi,
-  type CallOptions,
-  type CloseOptions,
-  type ClusterApi,
-  type Data,
-  type DeleteOptions,
-  type DeletePrefixOptions,
-  type DeleteResult,
-  type EtcdClient,
-  EtcdError,
-  type FollowOptions,
-  type GetOptions,
-  type KeyValue,
-  type KeyValues,
-  type Keys,
-  type Leadership,
-  type Lease,
-  type LeaseOptions,
-  type LeaseStatus,
-  type LeaseStatusOptions,
-  type ListOptions,
-  type LiveMap,
-  type Lock,
-  type Operation,
-  type PutOptions,
-  type PutResult,
-  type ScanOptions,
-  type TurnOptions,
-  type Txn,
-  type TxnParts,
-  type TxnResult,
-  type Watch,
-  type WatchOptions,
+import type {
+  Atomic,
+  AuthApi,
+  CallOptions,
+  CloseOptions,
+  ClusterApi,
+  Data,
+  DeleteOptions,
+  DeletePrefixOptions,
+  DeleteResult,
+  EtcdClient,
+  FollowOptions,
+  GetOptions,
+  KeyValue,
+  KeyValues,
+  Keys,
+  Leadership,
+  Lease,
+  LeaseOptions,
+  LeaseStatus,
+  LeaseStatusOptions,
+  ListOptions,
+  LiveMap,
+  Lock,
+  Operation,
+  PutOptions,
+  PutResult,
+  ScanOptions,
+  TurnOptions,
+  Txn,
+  TxnParts,
+  TxnResult,
+  Watch,
+  WatchOptions,
 } from './api.js'
 import { Transactions } from './atomic.js'
 import { authOf } from './auth.js'
 import { clusterOf } from './cluster.js'
 import { type KeyRange, bytesOf, jsonIn, jsonOf, keyAfter, leaseOf, one, prefixOf, rangeOf } from './data.js'
-import { follow } from './follow.js'
+import { openLiveMap } from './live-map.js'
 import { leaderOf, observe } from './leader.js'
 import { KeptLease, leaseIds, leaseStatus, revokeLease } from './lease.js'
 import type { MethodOf, ServiceName } from './link.js'
-import type { AskOptions, Links } from './links.js'
+import type { UnaryOptions, Links } from './links.js'
 import { NamespaceLinks } from './namespace.js'
 import {
   deleteRequest,
@@ -59,6 +58,7 @@ import {
   rangeRequest,
 } from './requests.js'
 import { OPTIONS_OF, checkLease, checkRevision, checked, checkedClose } from './options.js'
+import { hasCode } from './retry.js'
 import { elect, lock, tryLock } from './turn.js'
 import { txnOf } from './txn.js'
 import { Watcher } from './watch.js'
@@ -167,7 +167,7 @@ export class LinkedClient implements EtcdClient {
   }
 
   follow(prefix: Data, options?: FollowOptions): Promise<LiveMap> {
-    return follow(this.#links, prefix, options)
+    return openLiveMap(this.#links, prefix, options)
   }
 
   async lease(ttl: number, options: LeaseOptions = {}): Promise<Lease> {
@@ -230,7 +230,7 @@ export class LinkedClient implements EtcdClient {
     return this.close()
   }
 
-  /** Resolves when a server has answered and accepted the user. */
+  /** Resolves when a server has responded and accepted the user. */
   async probe(): Promise<void> {
     const { MaintenanceService, StatusRequest } = etcdserverpb
     const options = { repeatable: true, local: true }
@@ -238,7 +238,7 @@ export class LinkedClient implements EtcdClient {
       await this.ask(MaintenanceService, MaintenanceService.methods.status, new StatusRequest(), options)
     } catch (error) {
       // etcd 3.5.30 returns its status only to `root`, but has checked the user by then.
-      if (!(error instanceof EtcdError && error.code === 'PERMISSION_DENIED')) throw error
+      if (!hasCode(error, 'PERMISSION_DENIED')) throw error
     }
   }
 
@@ -247,7 +247,7 @@ export class LinkedClient implements EtcdClient {
     service: ServiceName,
     method: MethodOf<Req, Res, 'unary'>,
     request: Req,
-    options?: AskOptions,
+    options?: UnaryOptions,
   ): Promise<Res> {
     return this.#links.ask(service, method, request, options)
   }

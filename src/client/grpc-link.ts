@@ -32,7 +32,7 @@ const SETTINGS = {
 const CONNECT_MS = 2_000
 /** gRPC's message when it found no connection for a call. */
 const NOT_CONNECTED = /No connection established/
-/** gRPC's words for streams that the other side, often a proxy, has reset or ended without a status. */
+/** gRPC's messages for streams that the other side, often a proxy, has reset or ended without a status. */
 const BROKEN_OFF =
   /^(?:Received RST_STREAM|Call cancelled$|Bandwidth exhausted or memory limit exceeded$|No status information in HTTP trailers)/
 

@@ -2,8 +2,8 @@
 //
 // No comparison detects that some key of a range was deleted, so a list needs one for each key. Servers allow 128, but
 // count nested transactions by their longest path only. The comparisons therefore go into a tree of them. A nested
-// transaction cannot choose its parent's branch, but it can fail the whole request: each leaf whose comparisons do not hold
-// reads a future revision, which the server refuses with OUT_OF_RANGE before it writes anything.
+// transaction cannot choose its parent's branch, but it can fail the whole request: each leaf whose comparisons do not
+// hold reads a future revision, which the server refuses with OUT_OF_RANGE before it writes anything.
 
 import { etcdserverpb } from '../proto/index.js'
 import { rangeRequest } from './requests.js'

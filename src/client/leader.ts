@@ -3,14 +3,17 @@
 import { etcdserverpb } from '../proto/index.js'
 import { type CallOptions, EtcdError, type KeyValue } from './api.js'
 import { one, prefixOf } from './data.js'
-import { type Position, isHistoryLost, positionOf } from './history.js'
+import { type HistoryPosition, isHistoryLost, positionOf } from './history.js'
 import type { Links } from './links.js'
 import { OPTIONS_OF, checked } from './options.js'
 import { keyValueIn, rangeRequest } from './requests.js'
 import { persist } from './retry.js'
 import { Watcher } from './watch.js'
 
-/** Every key of a queue has a lease. One without would block the queue for ever. @throws EtcdError */
+/**
+ * Every key of a queue has a lease. One without would block the queue for ever.
+ * @throws EtcdError
+ */
 export const checkQueued = ({ key, lease }: KeyValue, name: string): void => {
   if (lease !== 0n) return
   throw new EtcdError(
@@ -24,7 +27,7 @@ export const leaderOf = async (
   links: Links,
   name: string,
   { signal, timeoutMs }: CallOptions = {},
-): Promise<{ readonly leader: KeyValue | undefined; readonly position: Position }> => {
+): Promise<{ readonly leader: KeyValue | undefined; readonly position: HistoryPosition }> => {
   const { KVService } = etcdserverpb
   const request = rangeRequest(prefixOf(`${name}/`), { sortBy: 'createRevision', limit: 1 })
   const response = await links.ask(KVService, KVService.methods.range, request, { signal, timeoutMs, repeatable: true })

@@ -30,14 +30,14 @@ export interface LeaseStatus {
   readonly ttl: number
   /** Seconds until it expires unless it is renewed. */
   readonly remaining: number
-  /** Empty unless they were asked for. Keys that are not valid UTF-8 are bytes. */
+  /** Keys of the lease, if they were requested. Keys that are not valid UTF-8 are bytes. */
   readonly keys: readonly Data[]
 }
 
 export interface TurnOptions extends CallOptions {
-  /** TTL of the lease in seconds, after which the turn of a crashed holder ends. Default: 10. */
+  /** TTL of the lease in seconds, after which a crashed holder loses the lock or leadership. Default: 10. */
   readonly ttl?: number | undefined
-  /** Uses this lease, which may serve many locks and elections, in place of an own one. All end with it. */
+  /** Uses this lease, which may serve many locks and elections, in place of a new one. All end with it. */
   readonly lease?: Lease | undefined
 }
 

@@ -15,6 +15,7 @@ import {
 import { dataOf, withJson } from './data.js'
 import type { Links } from './links.js'
 import type { Renewed } from './renewals.js'
+import { hasCode } from './retry.js'
 
 const RETRY_MS = 500
 const NOT_FOUND = 'etcdserver: requested lease not found'
@@ -30,7 +31,7 @@ export class KeptLease implements Lease {
   readonly #over = new AbortController()
   /** Time at which the lease expires unless it is renewed. */
   #untilMs = 0
-  /** Undefined while nothing refers to the lease. */
+  /** Timer of the next renewal or the expiry; undefined while nothing refers to the lease. */
   #timer: Timer | undefined
   /** Refusal of the last renewal. */
   #problem: unknown
@@ -173,7 +174,7 @@ export const revokeLease = async (links: Links, id: LeaseId, options?: CallOptio
   try {
     await links.ask(LeaseService, LeaseService.methods.leaseRevoke, request, { ...options, repeatable: true })
   } catch (error) {
-    if (!(error instanceof EtcdError && error.code === 'NOT_FOUND')) throw error
+    if (!hasCode(error, 'NOT_FOUND')) throw error
   }
 }
 
@@ -185,7 +186,7 @@ export const leaseIds = async (links: Links, options?: CallOptions): Promise<Lea
   return leases.map(({ id }) => id)
 }
 
-/** Undefined: the lease has ended. */
+/** Returns undefined if the lease has ended. */
 export const leaseStatus = async (
   links: Links,
   id: LeaseId,

@@ -23,7 +23,7 @@ export interface LinkOptions {
   readonly connectMs?: number | undefined
   /** Metadata of the request. */
   readonly headers: Readonly<Record<string, string>>
-  /** Runs when the response of a unary call begins to arrive, if the link can tell. */
+  /** Runs when the response of a unary call begins to arrive, if the link can detect that. */
   readonly onBegin?: (() => void) | undefined
   /** A background stream does not keep the process alive. */
   readonly isBackground?: boolean | undefined
@@ -31,7 +31,7 @@ export interface LinkOptions {
 
 /** Calls fail with `EtcdError` or `NotSent`. They neither modify nor retain the requests. */
 export interface Link {
-  /** As the caller has named the server. */
+  /** Endpoint as the caller gave it. */
   readonly endpoint: string
   unary<Req, Res>(
     service: ServiceName,
@@ -58,7 +58,7 @@ export class NotSent extends Error {
   override readonly name = 'NotSent'
   /** Error for the caller if there is no further attempt. */
   readonly reason: EtcdError
-  /** A certificate is refused, so that another attempt would end likewise. */
+  /** Set if a certificate was refused, so that another attempt would fail too. */
   readonly isLasting: boolean
 
   constructor(message: string, isLasting = false) {

@@ -7,14 +7,14 @@ import { ServerLinks } from './links.js'
 const { KVService } = etcdserverpb
 const UNAVAILABLE = 14
 
-/** Servers that answer each call with the next of `answers`. */
-function setUp(...answers: (Error | 'ok')[][]) {
+/** Servers that respond to each call with the next of `responses`. */
+function setUp(...responses: (Error | 'ok')[][]) {
   const asked: string[] = []
-  const links = answers.map((own, i): Link => {
+  const links = responses.map((own, i): Link => {
     const unary = async (_service: unknown, _method: unknown, _request: unknown, { headers }: LinkOptions) => {
       asked.push(`${i}${headers['hasleader'] === 'true' ? '' : ' any'}`)
-      const answer = own.shift() ?? 'ok'
-      if (answer !== 'ok') throw answer
+      const response = own.shift() ?? 'ok'
+      if (response !== 'ok') throw response
       return new etcdserverpb.PutResponse()
     }
     return {
@@ -31,7 +31,7 @@ function setUp(...answers: (Error | 'ok')[][]) {
     monotonicMs: () => nowMs,
     after: (ms: number, callback: () => void) => {
       let isOver = false
-      // Answers are quicker than any time.
+      // Responses come before any timer fires.
       setImmediate(() => {
         if (isOver) return
         nowMs += ms

@@ -1,4 +1,4 @@
-// A client's way to its servers, and the client's lifetime: what is under way when it closes still gets its answers.
+// A client's links to its servers, and its lifetime: calls in flight when it closes still get their responses.
 
 import type { Clock } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
@@ -9,19 +9,19 @@ import { Renewals } from './renewals.js'
 import { Servers, type ServersOptions } from './servers.js'
 import { pause, shared, untilFirstOf } from './signals.js'
 
-export interface AskOptions {
+export interface UnaryOptions {
   readonly signal?: AbortSignal | undefined
-  /** Whether the call may be executed twice. */
+  /** Allows the call to be executed twice. */
   readonly repeatable?: boolean
-  /** Whether one member may answer alone. */
+  /** Lets one member respond without a quorum. */
   readonly local?: boolean
-  /** Default: the client's timeout. */
+  /** Timeout with all attempts. Default: the client's. */
   readonly timeoutMs?: number | undefined
 }
 
 /** A watch that would miss events if history were compacted before it has caught up. */
 export interface Follower {
-  /** Resolves when it is told how far the store is, or soon without that. */
+  /** Resolves when the watch has passed `revision`, or after a short time. */
   catchUp(revision: number): Promise<void>
 }
 
@@ -35,19 +35,19 @@ export interface Links {
   readonly renewals: Renewals
   readonly followers: Set<Follower>
   readonly queueKeys: QueueKeys
-  /** Beginning of all keys, which callers do not see; empty for none. */
+  /** Prefix of all keys, which callers do not see; empty for none. */
   readonly prefix: Uint8Array
   /** @throws EtcdError, or the reason of the signal */
   ask<Req, Res>(
     service: ServiceName,
     method: MethodOf<Req, Res, 'unary'>,
     request: Req,
-    options?: AskOptions,
+    options?: UnaryOptions,
   ): Promise<Res>
   /**
-   * Makes a single attempt; the caller knows how to continue. A bidirectional stream fails with UNAVAILABLE when its first
-   * response is late, or when its server hangs. `onOpen` receives a function that sends further requests. A background
-   * stream does not keep the process alive.
+   * Makes a single attempt; the caller knows how to continue. A bidirectional stream fails with UNAVAILABLE when its
+   * first response is late, or when its server hangs. `onOpen` receives a function that sends further requests. A
+   * background stream does not keep the process alive.
    * @throws EtcdError, or the reason of the signal
    */
   stream<Req, Res>(
@@ -58,24 +58,27 @@ export interface Links {
     onOpen?: (send: (request: Req) => void) => void,
     isBackground?: boolean,
   ): AsyncGenerator<Res, void, void>
-  /** Runs `run` with a signal that also aborts after `timeoutMs`, if it is given. @throws RangeError */
+  /**
+   * Runs `run` with a signal that also aborts after `timeoutMs`, if it is given.
+   * @throws RangeError
+   */
   within<T>(
-    limits: Pick<AskOptions, 'signal' | 'timeoutMs'>,
+    limits: Pick<UnaryOptions, 'signal' | 'timeoutMs'>,
     run: (signal: AbortSignal | undefined) => Promise<T>,
   ): Promise<T>
   /** Resolves early when `signal` or `close` aborts. Keeps the process alive. */
   pause(ms: number, signal?: AbortSignal): Promise<void>
-  /** Takes no more calls, ends what waits for news, and resolves when the calls under way have their answers. */
+  /** Refuses new calls, ends watches and waits, and resolves when the calls in flight have their responses. */
   close(): Promise<void>
 }
 
-/** References to inner lifetimes, above which those that are over are removed. */
+/** Number of references to inner lifetimes above which the ended ones are removed. */
 const INNER_MIN = 64
 
 /** Takes calls until it ends. */
 export class Lifetime {
   readonly #over = new AbortController()
-  /** Weak, since programs make a namespace for each request and never close it. */
+  /** Inner lifetimes, held weakly since programs make a namespace for each request and never close it. */
   #inner: WeakRef<Lifetime>[] = []
   #innerMax = INNER_MIN
   #inFlight = 0
@@ -189,7 +192,7 @@ export class ServerLinks implements Links {
     service: ServiceName,
     method: MethodOf<Req, Res, 'unary'>,
     request: Req,
-    options: AskOptions = {},
+    options: UnaryOptions = {},
   ): Promise<Res> {
     const { repeatable = false, local = false, timeoutMs = this.timeoutMs } = options
     const { closed } = this
@@ -204,7 +207,7 @@ export class ServerLinks implements Links {
   }
 
   async within<T>(
-    { signal, timeoutMs }: Pick<AskOptions, 'signal' | 'timeoutMs'>,
+    { signal, timeoutMs }: Pick<UnaryOptions, 'signal' | 'timeoutMs'>,
     run: (signal: AbortSignal | undefined) => Promise<T>,
   ): Promise<T> {
     if (timeoutMs === undefined) return run(signal)
@@ -264,7 +267,7 @@ export class ServerLinks implements Links {
     const ended = new Promise<void>((resolve, reject) => {
       end = (error) => (error === undefined ? resolve() : reject(error))
     })
-    // The hook may not look at it.
+    // The hook may ignore it.
     ended.catch(() => undefined)
     await new Promise<void>((resolve, reject) => {
       const run = (): Promise<void> => {

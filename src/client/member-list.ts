@@ -1,11 +1,11 @@
 // Endpoints from the cluster's member list, for `discoverMembers`.
 //
 // A member may advertise an address that leads elsewhere from here, such as `localhost`, and ids of clusters are not
-// unique. So an endpoint is used only once it has shown that it knows a lease granted a moment ago. The endpoints of the
-// caller need no proof, and stay in use beside those of the members.
+// unique. So an endpoint is used only once it has shown that it knows a lease granted a moment ago. The endpoints of
+// the caller need no proof, and stay in use beside those of the members.
 //
-// The search needs a quorum, a connection does not: without an answer the client begins with the caller's endpoints, and
-// the search goes on beside its work.
+// The search needs a quorum, a connection does not: without a response the client begins with the caller's endpoints,
+// and the search goes on beside its work.
 
 import { type LeaseId, parseEndpoint } from '../base/index.js'
 import type { Random, Timer } from '../env/index.js'
@@ -16,71 +16,71 @@ import { type Link, NotSent } from './link.js'
 import type { ServerLinks } from './links.js'
 
 const INTERVAL_MS = 60_000
-/** Shortest time between two looks: lost servers cause one too. */
+/** Shortest time between two refreshes: lost servers cause one too. */
 const PAUSE_MS = 5_000
-/** Time that a new client gives the first look. */
+/** Time that a new client gives the first refresh. */
 const FIRST_MS = 1_000
-const ANSWER_MS = 2_000
+const RESPONSE_MS = 2_000
 const PROOF_TTL_S = 5
 
 const { ClusterService, LeaseService, MemberListRequest } = etcdserverpb
 
-export interface MemberListParts {
+export interface DiscoveryParts {
   readonly links: ServerLinks
   readonly linkTo: (endpoint: string) => Link
   readonly random: Random
   readonly onEvent?: ((event: ClientEvent) => void) | undefined
 }
 
-export class MemberList {
-  readonly #parts: MemberListParts
+export class MemberDiscovery {
+  readonly #parts: DiscoveryParts
   /** Links to members, by endpoint. */
   #found = new Map<string, Link>()
-  #lookedMs = 0
-  #isLooking = false
+  #refreshedMs = 0
+  #isRefreshing = false
   #timer: Timer | undefined
 
-  constructor(parts: MemberListParts) {
+  constructor(parts: DiscoveryParts) {
     this.#parts = parts
   }
 
   /**
    * Resolves when the members are in use, or without them after a second or `limitMs`. Goes on until the client closes.
-   * @throws EtcdError if the cluster refuses to tell its members
+   * @throws EtcdError if the cluster refuses to list its members
    */
-  async follow(limitMs: number): Promise<void> {
+  async start(limitMs: number): Promise<void> {
     const { links } = this.#parts
     links.servers.onLost.add(() => {
-      if (!this.#isLooking && links.clock.monotonicMs() - this.#lookedMs > PAUSE_MS) this.#lookIn(0)
+      if (!this.#isRefreshing && links.clock.monotonicMs() - this.#refreshedMs > PAUSE_MS) this.#refreshIn(0)
     })
     links.closed.addEventListener('abort', () => this.#timer?.cancel())
     await new Promise<void>((resolve, reject) => {
       const late = links.clock.after(Math.min(FIRST_MS, limitMs), resolve)
-      this.#look()
+      this.#refresh()
         .finally(() => late.cancel())
         .then(resolve, reject)
     })
   }
 
-  #lookIn(ms: number): void {
+  #refreshIn(ms: number): void {
     this.#timer?.cancel()
     if (this.#parts.links.closed.aborted) return
-    this.#timer = this.#parts.links.clock.after(ms, () => void this.#lookAgain())
+    this.#timer = this.#parts.links.clock.after(ms, () => void this.#refreshAgain())
   }
 
-  /** Refused: the endpoints of before stay. */
-  async #lookAgain(): Promise<void> {
+  /** After a refusal the previous endpoints stay in use. */
+  async #refreshAgain(): Promise<void> {
     try {
-      await this.#look()
+      await this.#refresh()
     } catch (error) {
       if (!(error instanceof EtcdError)) throw error
     }
   }
 
-  /** @throws EtcdError unless the cluster just gives no answer */
-  async #look(): Promise<void> {
-    this.#isLooking = true
-    this.#lookedMs = this.#parts.links.clock.monotonicMs()
+  /** @throws EtcdError unless the cluster is merely unavailable */
+  async #refresh(): Promise<void> {
+    this.#isRefreshing = true
+    this.#refreshedMs = this.#parts.links.clock.monotonicMs()
     let nextMs = PAUSE_MS
     try {
       await this.#update()
@@ -88,8 +88,8 @@ export class MemberList {
     } catch (error) {
       if (!isLost(error)) throw error
     } finally {
-      this.#isLooking = false
-      this.#lookIn(nextMs)
+      this.#isRefreshing = false
+      this.#refreshIn(nextMs)
     }
   }
 
@@ -138,11 +138,11 @@ export class MemberList {
     return (await this.#parts.links.ask(LeaseService, LeaseService.methods.leaseGrant, request, REPEATABLE)).id
   }
 
-  /** Undefined: no server of this cluster answers there. */
+  /** Returns a link; undefined if no server of this cluster responds at `endpoint`. */
   async #reach(endpoint: string, id: LeaseId): Promise<Link | undefined> {
     const link = this.#parts.linkTo(endpoint)
     const request = Object.assign(new etcdserverpb.LeaseTimeToLiveRequest(), { id })
-    const options = { timeoutMs: ANSWER_MS, headers: {} }
+    const options = { timeoutMs: RESPONSE_MS, headers: {} }
     try {
       const { ttl } = await link.unary(LeaseService, LeaseService.methods.leaseTimeToLive, request, options)
       if (ttl >= 0) return link

@@ -8,7 +8,7 @@ import { etcdserverpb, mvccpb } from '../proto/index.js'
 import { EtcdError } from './api.js'
 import { type KeyRange, endOfPrefix } from './data.js'
 import type { MethodOf, ServiceName } from './link.js'
-import type { AskOptions, Follower, Lifetime, Links } from './links.js'
+import type { UnaryOptions, Follower, Lifetime, Links } from './links.js'
 
 const EMPTY_KEY = 'etcdserver: key is not provided'
 
@@ -54,7 +54,7 @@ export class NamespaceLinks implements Links {
     service: ServiceName,
     method: MethodOf<Req, Res, 'unary'>,
     request: Req,
-    options?: AskOptions,
+    options?: UnaryOptions,
   ): Promise<Res> {
     return this.life.run(async () =>
       within(await this.#outer.ask(service, method, prefixed(request, this.#own), options), this.#own),
@@ -70,12 +70,12 @@ export class NamespaceLinks implements Links {
     isBackground?: boolean,
   ): AsyncGenerator<Res, void, void> {
     this.closed.throwIfAborted()
-    const answers = this.#outer.stream(service, method, prefixed(request, this.#own), signal, onOpen, isBackground)
-    for await (const answer of answers) yield within(answer, this.#own)
+    const responses = this.#outer.stream(service, method, prefixed(request, this.#own), signal, onOpen, isBackground)
+    for await (const response of responses) yield within(response, this.#own)
   }
 
   within<T>(
-    limits: Pick<AskOptions, 'signal' | 'timeoutMs'>,
+    limits: Pick<UnaryOptions, 'signal' | 'timeoutMs'>,
     run: (signal: AbortSignal | undefined) => Promise<T>,
   ): Promise<T> {
     return this.#outer.within(limits, run)
@@ -131,7 +131,7 @@ const {
   WatchResponse,
 } = etcdserverpb
 
-/** The request for the whole store. The given one is not modified. */
+/** Returns the request for the whole store. The given one is not modified. */
 export const prefixed = <T>(request: T, prefix: Uint8Array): T => {
   const inner = <U>(part: U): U => prefixed(part, prefix)
   const change = (message: unknown): unknown => {
@@ -162,7 +162,7 @@ export const prefixed = <T>(request: T, prefix: Uint8Array): T => {
   return change(request) as T
 }
 
-/** The response as the namespace sees it. A server in this process may keep the given one. */
+/** Returns the response as the namespace sees it. A server in this process may keep the given one. */
 export const within = <T>(response: T, prefix: Uint8Array): T => {
   const inner = <U>(part: U): U => within(part, prefix)
   const pair = (encoded: Uint8Array): Uint8Array => {

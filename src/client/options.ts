@@ -22,46 +22,46 @@ import type {
   WatchOptions,
 } from './api.js'
 
-interface Kind {
+interface ValueKind {
   readonly words: string
   readonly holds: (value: unknown) => boolean
 }
 
-const FLAG: Kind = { words: 'true or false', holds: (value) => typeof value === 'boolean' }
-const INTEGER: Kind = { words: 'a whole number', holds: Number.isSafeInteger }
+const FLAG: ValueKind = { words: 'true or false', holds: (value) => typeof value === 'boolean' }
+const INTEGER: ValueKind = { words: 'a whole number', holds: Number.isSafeInteger }
 /** A fraction below 1 would become 0, which means no limit. */
-const LIMIT: Kind = {
+const LIMIT: ValueKind = {
   words: 'a number of keys',
   holds: (value) => Number.isInteger(value) || (typeof value === 'number' && value >= 1),
 }
-const REVISION: Kind = { words: 'a revision', holds: (value) => Number.isSafeInteger(value) && Number(value) >= 0 }
-const MILLISECONDS: Kind = {
+const REVISION: ValueKind = { words: 'a revision', holds: (value) => Number.isSafeInteger(value) && Number(value) >= 0 }
+const MILLISECONDS: ValueKind = {
   words: '0 or more milliseconds',
   holds: (value) => typeof value === 'number' && value >= 0,
 }
-const SIGNAL: Kind = {
+const SIGNAL: ValueKind = {
   words: 'an AbortSignal',
   holds: (value) => typeof value === 'object' && value !== null && 'aborted' in value,
 }
-const LEASE: Kind = {
+const LEASE: ValueKind = {
   words: 'a lease or its id, a bigint',
   holds: (value) =>
     typeof (typeof value === 'object' && value !== null && 'id' in value ? value.id : value) === 'bigint',
 }
-/** For locks and elections, which watch it. */
-const KEPT_LEASE: Kind = {
+/** Lease for locks and elections, which watch its signal. */
+const KEPT_LEASE: ValueKind = {
   words: 'a lease of a client',
   holds: (value) => typeof value === 'object' && value !== null && 'id' in value && 'signal' in value,
 }
-const FUNCTION: Kind = { words: 'a function', holds: (value) => typeof value === 'function' }
-const LIST: Kind = { words: 'an array', holds: Array.isArray }
-const ANYTHING: Kind = { words: '', holds: () => true }
-const oneOf = (...names: readonly unknown[]): Kind => ({
+const FUNCTION: ValueKind = { words: 'a function', holds: (value) => typeof value === 'function' }
+const LIST: ValueKind = { words: 'an array', holds: Array.isArray }
+const ANYTHING: ValueKind = { words: '', holds: () => true }
+const oneOf = (...names: readonly unknown[]): ValueKind => ({
   words: `one of ${names.join(', ')}`,
   holds: (value) => names.includes(value),
 })
 
-type Kinds<Options> = Readonly<Record<keyof Options, Kind>>
+type Kinds<Options> = Readonly<Record<keyof Options, ValueKind>>
 
 const CALL: Kinds<CallOptions> = { signal: SIGNAL, timeoutMs: MILLISECONDS }
 const GET_PARTS = { revision: REVISION, serializable: FLAG }
@@ -93,7 +93,7 @@ export const OPTIONS_OF = {
   delete: { ...CALL, ...DELETE_PARTS } satisfies Kinds<DeleteOptions>,
   deletePrefix: { ...CALL, ...DELETE_PREFIX_PARTS } satisfies Kinds<DeletePrefixOptions>,
   atomicPut: LEASE_PARTS,
-  // The loop of a watch tells what is wrong with `only`.
+  // The loop of a watch reports what is wrong with `only`.
   watch: { signal: SIGNAL, from: REVISION, previous: FLAG, only: ANYTHING } satisfies Kinds<WatchOptions>,
   lease: { ...CALL, keepAlive: FLAG } satisfies Kinds<LeaseOptions>,
   leaseStatus: { ...CALL, keys: FLAG } satisfies Kinds<LeaseStatusOptions>,
@@ -115,7 +115,7 @@ const CONNECT_OPTIONS: Kinds<ConnectOptions> = {
   onCall: FUNCTION,
 }
 
-const PARTS_OF: Readonly<Record<string, Readonly<Record<string, Kind>>>> = {
+const PARTS_OF: Readonly<Record<string, Readonly<Record<string, ValueKind>>>> = {
   put: { put: ANYTHING, value: ANYTHING, ...PUT_PARTS },
   get: { get: ANYTHING, ...GET_PARTS },
   getPrefix: { getPrefix: ANYTHING, ...LIST_PARTS },
@@ -142,8 +142,11 @@ const OF_PAIRS: ReadonlySet<string> = new Set([...Object.keys(CONDITION), 'keyBy
 const OF_ANY_OPERATION: ReadonlySet<string> = new Set([...OF_ANY_CALL, ...OF_PAIRS])
 const NONE: ReadonlySet<string> = new Set()
 
-/** Returns the options without those of other calls. @throws TypeError, RangeError that name the option */
-export const checked = <T extends object | undefined>(options: T, kinds: Readonly<Record<string, Kind>>): T => {
+/**
+ * Returns the options without those of other calls.
+ * @throws TypeError, RangeError that name the option
+ */
+export const checked = <T extends object | undefined>(options: T, kinds: Readonly<Record<string, ValueKind>>): T => {
   const given: unknown = options
   if (given === undefined) return options
   // A method that is the callback of `map` or `forEach` gets an index or a key here.
@@ -177,7 +180,11 @@ export const checkOperation = (operation: Operation): void => {
 export const checkCondition = (condition: Condition): void => void checkFields(condition, CONDITION, OF_PAIRS)
 
 /** Returns false if a field was ignored. */
-const checkFields = (given: object, kinds: Readonly<Record<string, Kind>>, ignored: ReadonlySet<string>): boolean => {
+const checkFields = (
+  given: object,
+  kinds: Readonly<Record<string, ValueKind>>,
+  ignored: ReadonlySet<string>,
+): boolean => {
   let areAllUsed = true
   for (const [name, value] of Object.entries(given)) {
     if (Object.hasOwn(kinds, name)) {
@@ -197,7 +204,7 @@ export const checkRevision = (value: unknown): void => checkValue('revision', va
 /** @throws TypeError for a lease that is neither an object nor an id */
 export const checkLease = (value: unknown): void => checkValue('lease', value, LEASE)
 
-const checkValue = (name: string, value: unknown, { words, holds }: Kind): void => {
+const checkValue = (name: string, value: unknown, { words, holds }: ValueKind): void => {
   if (holds(value)) return
   const problem = `${name}: ${typeof value === 'string' ? JSON.stringify(value) : String(value)} is not ${words}`
   throw typeof value === 'number' ? new RangeError(problem) : new TypeError(problem)

@@ -1,8 +1,9 @@
-// Tells a member that hangs from one that is busy with a large request, and moves the streams away from the former.
+// Distinguishes a member that hangs from one that is busy with a large request, and moves the streams away from the
+// former.
 //
-// A probe is a linearizable `MemberList`: it is small, needs no permissions, and gets a response only from a member that
-// reaches the leader and applies entries. Pings of HTTP/2 would not do, since a proxy or a stalled member answers them.
-// A member is probed when a call to it is late or fails, and while its streams are quiet.
+// A probe is a linearizable `MemberList`: it is small, needs no permissions, and gets a response only from a member
+// that reaches the leader and applies entries. Pings of HTTP/2 would not do, since a proxy or a stalled member
+// acknowledges them. A member is probed when a call to it is late or fails, and while its streams are quiet.
 
 import type { Clock, Timer } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
@@ -20,7 +21,9 @@ const QUEUED_MS = 5_000
 const STALL_MS = 100
 const { ClusterService, MemberListRequest } = etcdserverpb
 
-/** Wait for a response. It doubles with each miss, since the round trip may be long, and shrinks with quick responses. */
+/**
+ * Wait for a response. It doubles with each miss, since the round trip may be long, and shrinks with quick responses.
+ */
 export class Patience {
   #ms = ATTEMPT_MS
 
@@ -33,7 +36,7 @@ export class Patience {
     this.#ms = Math.min(PATIENCE_MS_MAX, Math.max(this.#ms, 2 * limitMs))
   }
 
-  answered(tookMs: number): void {
+  responded(tookMs: number): void {
     this.#ms = Math.min(this.#ms, Math.max(ATTEMPT_MS, 4 * tookMs))
   }
 }
@@ -44,7 +47,7 @@ export type Move = (error: EtcdError) => void
 /** Observations of one member. */
 export class Health {
   readonly streams = new Set<Move>()
-  /** Whether a response has arrived since the last interval or probe began. */
+  /** Set if a response has arrived since the last interval or probe began. */
   isHeard = false
   /** Large responses that have begun to arrive. */
   receiving = 0
@@ -54,7 +57,7 @@ export class Health {
 
 export interface ProbesOptions {
   readonly clock: Pick<Clock, 'monotonicMs' | 'after'>
-  /** Whether there is another member to move to. */
+  /** Tells whether there is another member to move to. */
   readonly hasChoice: () => boolean
   /** Runs before the streams of the member are moved. */
   readonly onSilent: (link: Link) => void
@@ -160,7 +163,7 @@ export class Probes {
         if (over.signal.aborted) return
         if (isAlive) {
           health.isHeard = true
-          this.#patience.answered(clock.monotonicMs() - startMs)
+          this.#patience.responded(clock.monotonicMs() - startMs)
         }
         end(isAlive)
       })

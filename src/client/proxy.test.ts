@@ -66,7 +66,7 @@ t.test('the variable follows the scheme, in capitals or not', async (t) => {
   for (const [env, url, expected] of cases) t.equal(proxyFor(url, env)?.href, expected, JSON.stringify(env))
 })
 
-t.test('any text is taken', async (t) => {
+t.test('accepts any text', async (t) => {
   const { below } = seededRandom()
   const parts = [
     '*',

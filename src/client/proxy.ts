@@ -1,12 +1,12 @@
-// The proxy that leads to a server, from the environment. The rules are Go's (golang.org/x/net/http/httpproxy), so that the same variables
-// mean the same to etcdctl and to us.
+// HTTP proxies: choosing one from the environment, and opening a tunnel through it. The rules are Go's
+// (golang.org/x/net/http/httpproxy), so that the same variables mean the same to etcdctl and to us.
 
 import type { Socket } from 'node:net'
 import { type ClientEndpoint, ipBytes } from '../base/index.js'
 
 type Environment = Readonly<Record<string, string | undefined>>
 
-/** Undefined: there is a direct way. `url` is the server's. */
+/** Returns the proxy for the server at `url`; undefined if it is dialed directly. */
 export const proxyFor = (url: string, env: Environment = process.env): URL | undefined => {
   if (!URL.canParse(url)) return undefined
   const { protocol, hostname, port } = new URL(url)
@@ -40,7 +40,7 @@ export const openTunnel = (socket: Socket, { host, username, password }: URL, ta
     const onData = (bytes: Buffer): void => {
       head = Buffer.concat([head, bytes])
       const length = head.indexOf('\r\n\r\n') + 4
-      if (length < 4) return head.length > HEAD_BYTES_MAX ? end('its answer has no end') : undefined
+      if (length < 4) return head.length > HEAD_BYTES_MAX ? end('its response headers are too long') : undefined
       const [line = ''] = head.toString('latin1', 0, length).split('\r\n')
       if (!/^HTTP\/1\.\d 200\b/.test(line)) return end(line)
       socket.pause()
@@ -61,7 +61,7 @@ export const openTunnel = (socket: Socket, { host, username, password }: URL, ta
     socket.write(`CONNECT ${target} HTTP/1.1\r\nHost: ${target}\r\n${credentials}\r\n`)
   })
 
-interface Server {
+interface ProxiedServer {
   readonly host: string
   /** See `ipBits`. */
   readonly address: bigint | undefined
@@ -75,9 +75,12 @@ const parseProxy = (text: string): URL | undefined => {
   return text !== '' && URL.canParse(url) ? new URL(url) : undefined
 }
 
-/** Entries of NO_PROXY: `*`, a range such as 10.0.0.0/8, an address, `example.com` with all below it, or `.example.com` for these alone. */
+/**
+ * Matches one entry of NO_PROXY: `*`, a range such as 10.0.0.0/8, an address, `example.com` with all below it, or
+ * `.example.com` for these alone.
+ */
 const excludes =
-  ({ host, address, port }: Server) =>
+  ({ host, address, port }: ProxiedServer) =>
   (text: string): boolean => {
     const entry = text.trim().toLowerCase()
     if (entry === '*') return true
@@ -91,7 +94,7 @@ const excludes =
     return domain.startsWith('.') ? host.endsWith(domain) : host === domain || host.endsWith(`.${domain}`)
   }
 
-/** As `URL` writes the hosts of servers. */
+/** Converts a domain to ASCII, as `URL` does with the hosts of servers. */
 const asciiOf = (domain: string): string => {
   const [, dot = '', name = ''] = /^(\.?)(.*)$/s.exec(domain) ?? []
   return /[^\0-\x7f]/.test(name) && URL.canParse(`http://${name}`) ? dot + new URL(`http://${name}`).hostname : domain
@@ -100,7 +103,7 @@ const asciiOf = (domain: string): string => {
 const LOOPBACK = ['127.0.0.0/8', '::1/128']
 const BITS = 128
 const IPV4_BITS = 32
-/** IPv4 addresses lie below `::ffff:0:0`. */
+/** IPv4 addresses are mapped to `::ffff:0:0/96`. */
 const IPV4_PREFIX = 0xffffn
 
 /** Returns the 128 bits of an IP address of either version; undefined for a name. */

@@ -1,7 +1,7 @@
-// Key of a turn in its queue (`turn.ts`), and its withdrawal.
+// Key of a turn in a lock queue (`turn.ts`), and its withdrawal.
 //
-// A key with a lease of its own is withdrawn by revoking the lease, which also refuses every request that is still on its way.
-// A key on a shared lease has to be deleted, and later turns of that lease have the same key:
+// A key with a lease of its own is withdrawn by revoking the lease, which also refuses every request that is still on
+// its way. A key on a shared lease has to be deleted, and later turns of that lease have the same key:
 //
 //   in use -> withdrawing -> gone
 //     ^         |     ^
@@ -10,12 +10,12 @@
 //     |       failed, or suspect
 //     |____________________|  next turn
 //
-// `failed`: the key may exist, and no server could be reached. `suspect`: the key is deleted, but a request to create it got
-// no response, and may still arrive. Nothing can refuse that request without leaving a key of its own, so the client looks
-// for the key again, at growing intervals.
+// `failed`: the key may exist, and no server could be reached. `suspect`: the key is deleted, but a request to create
+// it got no response, and may still arrive. Nothing can refuse that request without leaving a key of its own, so the
+// client checks for the key again, at growing intervals.
 //
-// Invariant: a deletion names one revision of the key, and no turn starts before that revision is known to be gone. So a
-// deletion that arrives late never hits a later turn.
+// Invariant: a deletion names one revision of the key, and no turn starts before that revision is known to be gone. So
+// a deletion that arrives late never hits a later turn.
 
 import { untilAborted } from '../base/index.js'
 import type { Timer } from '../env/index.js'
@@ -28,12 +28,12 @@ import { shared } from './signals.js'
 
 const PAUSE_MS = 250
 const RETRY_MS_MAX = 2_000
-const LOOK_MS_MAX = 30_000
+const CHECK_MS_MAX = 30_000
 /** Time for which a request without a response is expected to arrive. */
 const SUSPECT_MS = 3_600_000
 
-/** The part of `Links` that withdrawals need. */
-interface Links extends Pausing {
+/** The part of `WithdrawalLinks` that withdrawals need. */
+interface WithdrawalLinks extends Pausing {
   ask<Req, Res>(
     service: ServiceName,
     method: MethodOf<Req, Res, 'unary'>,
@@ -55,12 +55,12 @@ const pauseAfter = (times: number, maxMs: number): number => Math.min(maxMs, PAU
 
 /** Key that is the only purpose of its lease. */
 export class OwnKey implements QueueKey {
-  readonly #links: Links
+  readonly #links: WithdrawalLinks
   readonly #lease: Lease
   #revoked: Promise<void> | undefined
   #failures = 0
 
-  constructor(links: Links, lease: Lease) {
+  constructor(links: WithdrawalLinks, lease: Lease) {
     this.#links = links
     this.#lease = lease
   }
@@ -88,7 +88,7 @@ type State =
   | { readonly name: 'failed' | 'suspect'; readonly timer: Timer }
 
 class SharedKey {
-  readonly #links: Links
+  readonly #links: WithdrawalLinks
   readonly #key: Uint8Array
   /** Signals after which the lease ends, and the key with it. */
   readonly #ends: readonly AbortSignal[]
@@ -102,7 +102,7 @@ class SharedKey {
   /** Number of turns whose key is known to be gone. */
   #withdrawnTurns = 0
 
-  constructor(links: Links, key: Uint8Array, lease: Lease, onGone: () => void) {
+  constructor(links: WithdrawalLinks, key: Uint8Array, lease: Lease, onGone: () => void) {
     this.#links = links
     this.#key = key
     this.#ends = [shared(lease.signal), links.closed]
@@ -132,7 +132,7 @@ class SharedKey {
     const done = this.#delete().then(
       () => {
         this.#withdrawnTurns++
-        if (this.#isSuspect) this.#wait('suspect', LOOK_MS_MAX)
+        if (this.#isSuspect) this.#wait('suspect', CHECK_MS_MAX)
         else this.#forget()
       },
       (error: unknown) => {
@@ -190,17 +190,18 @@ class SharedKey {
 
 /** Keys on shared leases, of a client and all its namespaces. Withdrawals go on when a namespace is closed. */
 export class QueueKeys {
-  readonly #links: Links
-  /** By key, with one character for each byte. */
+  readonly #links: WithdrawalLinks
+  /** Shared keys by name, with one character for each byte. */
   readonly #keys = new Map<string, SharedKey>()
 
-  constructor(links: Links) {
+  constructor(links: WithdrawalLinks) {
     this.#links = links
   }
 
   /**
    * Reserves a key for one turn, as soon as the previous turn's is withdrawn. `signal` must abort with the lease.
-   * @throws EtcdError if the key is in use: a second turn of one lease would have the same key, and so be a second holder
+   * @throws EtcdError if the key is in use: a second turn of one lease would have the same key, and so be a second
+   * holder
    */
   async reserve(prefix: Uint8Array, key: string, lease: Lease, signal: AbortSignal): Promise<QueueKey> {
     const whole = Buffer.concat([prefix, Buffer.from(key)])

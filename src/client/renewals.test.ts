@@ -44,7 +44,7 @@ t.test('after a pause of the cluster, a short lease still outlives two hung memb
   }
 })
 
-t.test('the response of a slow member counts', async (t) => {
+t.test('accepts the response of a slow member', async (t) => {
   for (const size of [1, 3]) {
     const cluster = fakeCluster(size)
     const lease = await grant(cluster, 2)
@@ -54,7 +54,7 @@ t.test('the response of a slow member counts', async (t) => {
   }
 })
 
-t.test('a lease ends exactly one TTL after the last answered request was sent', async (t) => {
+t.test('a lease ends exactly one TTL after the last successful renewal was sent', async (t) => {
   const cluster = fakeCluster(1)
   const { members, clock } = cluster
   const lease = await grant(cluster, 9)
@@ -70,7 +70,7 @@ t.test('a lease ends exactly one TTL after the last answered request was sent', 
   t.strictSame([streamsOf(cluster), clock.timers], [[0, 0, 0], 0])
 })
 
-t.test('members that are down are tried with pauses, and the lease tells why it was lost', async (t) => {
+t.test('members that are down are tried with pauses, and the lease reports why it was lost', async (t) => {
   const cluster = fakeCluster()
   const lease = await grant(cluster, 9)
   for (const member of cluster.members) member.isDown = true

@@ -1,11 +1,11 @@
 // Renews all leases of a client over one stream.
 //
 // When the stream is silent for too long, a second one is opened at the next member, and both get every renewal that
-// waits: the first response counts, and closes the older streams. The wait is at most a third of the time that the most
+// waits: the first response wins, and closes the older streams. The wait is at most a third of the time that the most
 // urgent lease has left. Closing the silent stream at once would lose the response of a member that is merely slow.
 //
-// Invariant: a response is credited to the oldest unanswered request for its lease on its stream, so a lease never seems
-// to last longer than it does.
+// Invariant: a response is credited to the oldest unanswered request for its lease on its stream, so a lease never
+// seems to last longer than it does.
 
 import type { LeaseId } from '../base/index.js'
 import type { Clock, Timer } from '../env/index.js'
@@ -18,7 +18,7 @@ import { type Servers, pauseAfter } from './servers.js'
 type Request = etcdserverpb.LeaseKeepAliveRequest
 type Response = etcdserverpb.LeaseKeepAliveResponse
 
-const LOOK_MS = 100
+const CHECK_MS = 100
 const WAIT_MS_MIN = 200
 /** Streams that are open at one time; the oldest is closed. */
 const STREAMS_MAX = 3
@@ -55,13 +55,13 @@ interface Sent {
   readonly sentMs: number
 }
 
-class Stream {
+class RenewalStream {
   readonly link: Link
   readonly over = new AbortController()
   /** Unanswered requests, oldest first. */
   readonly unanswered = new Set<Sent>()
   readonly #byLease = new Map<LeaseId, Sent[]>()
-  /** Undefined until the stream is open. */
+  /** Sends another request; undefined until the stream is open. */
   send: ((request: Request) => void) | undefined
   /** Time since which a response is owed. */
   silentSinceMs = 0
@@ -102,11 +102,11 @@ export class Renewals {
   readonly #patience = new Patience()
   readonly #leases = new Set<object>()
   readonly #waiting = new Set<Renewal>()
-  /** Oldest first. */
-  #streams: Stream[] = []
+  /** Ordered oldest first. */
+  #streams: RenewalStream[] = []
   /** Streams that have failed since the last response. */
   #failures = 0
-  /** Set after a failure: time of the next stream. */
+  /** Time of the next stream; set after a failure. */
   #reopenMs: number | undefined
   #timer: Timer | undefined
   #problem: EtcdError | undefined
@@ -127,7 +127,7 @@ export class Renewals {
 
   release(lease: object): void {
     this.#leases.delete(lease)
-    if (this.#leases.size === 0) this.#look()
+    if (this.#leases.size === 0) this.#check()
   }
 
   /**
@@ -140,17 +140,17 @@ export class Renewals {
       this.#waiting.add(renewal)
       for (const stream of this.#streams) this.#send(stream, renewal)
       if (this.#reopenMs === undefined && this.#streams.at(-1)?.link !== this.#options.servers.inUse) this.#open()
-      this.#lookLater()
+      this.#checkLater()
     })
   }
 
   close(reason: unknown): void {
     for (const renewal of this.#waiting) this.#refuse(renewal, reason)
     this.#leases.clear()
-    this.#look()
+    this.#check()
   }
 
-  #send(stream: Stream, renewal: Renewal): void {
+  #send(stream: RenewalStream, renewal: Renewal): void {
     if (stream.send === undefined) return
     stream.expect(renewal, this.#options.clock.monotonicMs())
     stream.send(requestOf(renewal))
@@ -160,13 +160,13 @@ export class Renewals {
     this.#reopenMs = undefined
     const [first] = this.#waiting
     if (first === undefined) return
-    const stream = new Stream(this.#options.servers.inUse)
+    const stream = new RenewalStream(this.#options.servers.inUse)
     stream.expect(first, this.#options.clock.monotonicMs())
     if (this.#streams.push(stream) > STREAMS_MAX) this.#drop(this.#streams[0]!)
     void this.#read(stream, first)
   }
 
-  async #read(stream: Stream, first: Renewal): Promise<void> {
+  async #read(stream: RenewalStream, first: Renewal): Promise<void> {
     const { signal } = stream.over
     // The link opens the stream again after a new login, with the first request only.
     const onOpen = (send: (request: Request) => void): void => {
@@ -185,11 +185,11 @@ export class Renewals {
     }
   }
 
-  #onResponse(stream: Stream, { id, ttl }: Response): void {
+  #onResponse(stream: RenewalStream, { id, ttl }: Response): void {
     const sent = stream.take(id)
     if (sent === undefined) return
     const nowMs = this.#options.clock.monotonicMs()
-    this.#patience.answered(nowMs - sent.sentMs)
+    this.#patience.responded(nowMs - sent.sentMs)
     stream.silentSinceMs = nowMs
     stream.hasResponded = true
     this.#failures = 0
@@ -198,7 +198,7 @@ export class Renewals {
     if (this.#waiting.delete(sent.renewal)) sent.renewal.resolve({ ttl, sentMs: sent.sentMs })
   }
 
-  #onFailure(stream: Stream, error: unknown): void {
+  #onFailure(stream: RenewalStream, error: unknown): void {
     const wasNewest = stream === this.#streams.at(-1)
     this.#drop(stream)
     const code = error instanceof EtcdError ? error.code : undefined
@@ -221,12 +221,12 @@ export class Renewals {
     this.#reopenMs = clock.monotonicMs() + pauseMs
   }
 
-  #lookLater(): void {
-    this.#timer ??= this.#options.clock.after(LOOK_MS, () => this.#look())
+  #checkLater(): void {
+    this.#timer ??= this.#options.clock.after(CHECK_MS, () => this.#check())
   }
 
   /** Drops the renewals that nobody waits for, and opens another stream when it is time. */
-  #look(): void {
+  #check(): void {
     this.#timer?.cancel()
     this.#timer = undefined
     const nowMs = this.#options.clock.monotonicMs()
@@ -248,14 +248,14 @@ export class Renewals {
       if (this.#waiting.size === 0) this.#drop(newest)
       else this.#open()
     }
-    if (this.#waiting.size > 0 || this.#streams.some(({ unanswered }) => unanswered.size > 0)) this.#lookLater()
+    if (this.#waiting.size > 0 || this.#streams.some(({ unanswered }) => unanswered.size > 0)) this.#checkLater()
   }
 
   #refuse(renewal: Renewal, reason: unknown): void {
     if (this.#waiting.delete(renewal)) renewal.reject(reason)
   }
 
-  #drop(stream: Stream): void {
+  #drop(stream: RenewalStream): void {
     this.#streams = this.#streams.filter((other) => other !== stream)
     stream.over.abort()
   }

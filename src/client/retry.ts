@@ -9,7 +9,7 @@ const PAUSE_MS_MAX = 2000
 /** A link logs in again after these, but only once for each call. */
 const TOKEN_REFUSED = /invalid auth token|revision of auth store is old/
 
-/** Whether the same call may succeed later without anybody's help. */
+/** Tells whether the same call may succeed later without intervention. */
 export const isTransient = (error: unknown): error is EtcdError =>
   error instanceof EtcdError &&
   (error.code === 'UNAVAILABLE' || error.code === 'DEADLINE_EXCEEDED' || TOKEN_REFUSED.test(error.message))
@@ -39,7 +39,10 @@ export const backOff = (links: Pausing, failures: number, { signal, isBackground
   return pause({ clock: links.clock, stayAwake: NOT_AWAKE }, ms, links.closed, signal)
 }
 
-/** Repeats `attempt` after each transient failure. @throws any other failure, or the reason of the signal */
+/**
+ * Repeats `attempt` after each transient failure.
+ * @throws any other failure, or the reason of the signal
+ */
 export async function persist<T>(
   links: Pausing,
   persistence: Persistence,

@@ -35,7 +35,7 @@ t.test('all attempts end with the signal of the caller', async (t) => {
   )
 })
 
-t.test('a large read stays with a member that answers probes', async (t) => {
+t.test('a large read stays with a member that responds to probes', async (t) => {
   const { members, client, timed } = fakeCluster()
   members[0].delayMs = (method) => (method === 'Range' ? 5000 : 1)
   t.equal((await timed(client.getPrefix('a'))).ms, 5000)

@@ -4,9 +4,9 @@
 // server cannot have executed them. Every other call fails with UNAVAILABLE, and may have happened.
 //
 // A server that hangs refuses nothing. After `ATTEMPT_MS` without a response, later calls use the next server, and a
-// repeatable call is also sent there; the first response counts, and the other attempts are canceled. A read of many keys
-// may be slow because it is large, so it stays where it is as long as that server answers probes (`probes.ts`). Streams
-// leave a server that fails a probe.
+// repeatable call is also sent there; the first response wins, and the other attempts are canceled. A read of many keys
+// may be slow because it is large, so it stays where it is as long as that server responds to probes (`probes.ts`).
+// Streams leave a server that fails a probe.
 
 import type { Clock, Timer } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
@@ -15,7 +15,7 @@ import { type Link, type MethodOf, NotSent, type ServiceName } from './link.js'
 import { ATTEMPT_MS, Patience, Probes } from './probes.js'
 import { pause, shared } from './signals.js'
 
-/** Time in which a server that gave no answer is asked only when all others are lost. */
+/** Time for which a server that did not respond is used only when all others are lost. */
 const REST_MS = 10_000
 /** A read of more keys than this may be large. */
 const FEW_KEYS = 10
@@ -23,12 +23,15 @@ const PAUSE_MS_MIN = 25
 const PAUSE_MS_MAX = 500
 /** The server returns this error before it executes the request. */
 const NO_LEADER = 'etcdserver: no leader'
-/** A member without a vote returns it before it executes the request. Members that lost their data have none for a while. */
+/**
+ * A member without a vote returns it before it executes the request. Members that lost their data have none for a
+ * while.
+ */
 const LEARNER = 'etcdserver: rpc not supported for learner'
 /** Makes a member without a leader refuse the call, so that another one can be used. */
 const REQUIRE_LEADER = { hasleader: 'true' }
 const ANY_MEMBER = {}
-const NO_ANSWER = 'no answer yet'
+const NO_RESPONSE = 'no answer yet'
 /** Reason with which a stream is canceled after its last read. Nobody sees it. */
 const ENDED = Symbol('ended')
 
@@ -42,14 +45,14 @@ export interface ServersOptions {
 
 export interface Attempts {
   readonly signal: AbortSignal | undefined
-  /** Whether the call may be executed twice. */
+  /** Allows the call to be executed twice. */
   readonly repeatable: boolean
-  /** Whether one member may answer alone. */
+  /** Lets one member respond without a quorum. */
   readonly local: boolean
   readonly timeoutMs: number
   /** Added to the metadata of the request. */
   readonly headers: Readonly<Record<string, string>>
-  /** After it has aborted, a call still waits for answers, but not for servers to come back. */
+  /** Signal of the client. Once it has aborted, a call still waits for responses, but not for servers to return. */
   readonly closed: AbortSignal
 }
 
@@ -62,8 +65,8 @@ export interface StreamOptions<Req> {
 }
 
 /** The end of one attempt. */
-type Outcome<Res> = { readonly link: Link; readonly attempt: Promise<Outcome<Res>> } & (
-  { readonly answer: Res } | { readonly error: unknown }
+type AttemptOutcome<Res> = { readonly link: Link; readonly attempt: Promise<AttemptOutcome<Res>> } & (
+  { readonly response: Res } | { readonly error: unknown }
 )
 
 type Named = { readonly name: string }
@@ -77,7 +80,7 @@ export class Servers {
   #sources: { readonly given: readonly Link[]; readonly found: readonly Link[] }
   #links: readonly Link[]
   #inUse: Link
-  /** For each link that gave no answer: when it may be asked again. */
+  /** Time at which each link that did not respond may be used again. */
   readonly #restUntilMs = new WeakMap<Link, number>()
   /** Called when the server in use is lost. */
   readonly onLost = new Set<() => void>()
@@ -139,7 +142,7 @@ export class Servers {
     const headers = { ...given, ...(local ? ANY_MEMBER : REQUIRE_LEADER) }
     const isLarge = repeatable && mayBeLarge(request)
     /** Attempts without an outcome, with the means to cancel those that may get a rival. */
-    const open = new Map<Promise<Outcome<Res>>, AbortController | undefined>()
+    const open = new Map<Promise<AttemptOutcome<Res>>, AbortController | undefined>()
     const send = (link: Link): void => {
       const hasChoice = this.#links.length > 1
       const own = hasChoice && repeatable ? new AbortController() : undefined
@@ -155,11 +158,11 @@ export class Servers {
         headers,
         onBegin: isLarge ? onBegin : undefined,
       }
-      const attempt: Promise<Outcome<Res>> = link.unary(service, method, request, options).then(
-        (answer) => {
+      const attempt: Promise<AttemptOutcome<Res>> = link.unary(service, method, request, options).then(
+        (response) => {
           health.receiving -= receiving
           if (!local) health.isHeard = true
-          return { link, attempt, answer }
+          return { link, attempt, response }
         },
         (error: unknown) => {
           health.receiving -= receiving
@@ -168,7 +171,7 @@ export class Servers {
       )
       open.set(attempt, own)
     }
-    /** Links that will never lead anywhere. */
+    /** Links that have failed permanently. */
     let useless: readonly Link[] = []
     try {
       for (let attempt = 0; ; attempt++) {
@@ -178,11 +181,11 @@ export class Servers {
         const isLast = !repeatable || attempt + 1 >= this.#links.length
         const outcome = await this.#firstOf([...open.keys()], link, attempt, isLast, isLarge, signal)
         if (outcome === undefined) {
-          this.#retry(link, service, method, new EtcdError('UNAVAILABLE', NO_ANSWER))
+          this.#retry(link, service, method, new EtcdError('UNAVAILABLE', NO_RESPONSE))
           continue
         }
         open.delete(outcome.attempt)
-        if ('answer' in outcome) return outcome.answer
+        if ('response' in outcome) return outcome.response
         const { error } = outcome
         const reason = this.#lost(outcome.link, error)
         const isRefused = reason?.message === LEARNER || (reason?.message === NO_LEADER && !local)
@@ -202,7 +205,7 @@ export class Servers {
     }
   }
 
-  /** Undefined: no answer yet, and it is time to ask another server too. */
+  /** Resolves with the first outcome, or with undefined when it is time to try another server too. */
   #firstOf<T>(
     open: readonly Promise<T>[],
     link: Link,
@@ -283,16 +286,16 @@ export class Servers {
         this.leaveAlone(link)
       })
     }
-    const answers = this.streamAt(link, service, method, request, { ...options, signal: over.signal })
+    const responses = this.streamAt(link, service, method, request, { ...options, signal: over.signal })
     try {
       for (;;) {
         over.signal.throwIfAborted()
         const next = await new Promise<IteratorResult<Res, void>>((resolve, reject) => {
           failRead = reject
-          answers.next().then(resolve, reject)
+          responses.next().then(resolve, reject)
         })
         if (next.done === true) return
-        if (timer !== undefined) this.#patience.answered(clock.monotonicMs() - startMs)
+        if (timer !== undefined) this.#patience.responded(clock.monotonicMs() - startMs)
         timer?.cancel()
         timer = undefined
         health.isHeard = true
@@ -300,11 +303,14 @@ export class Servers {
       }
     } finally {
       end(ENDED)
-      answers.return().catch(() => undefined)
+      responses.return().catch(() => undefined)
     }
   }
 
-  /** Opens a stream that stays at `link` until it fails. @throws EtcdError */
+  /**
+   * Opens a stream that stays at `link` until it fails.
+   * @throws EtcdError
+   */
   async *streamAt<Req, Res>(
     link: Link,
     service: ServiceName,
@@ -327,7 +333,7 @@ export class Servers {
   /** Reports that a response on a stream of `streamAt` is overdue. */
   onLate(link: Link, service: ServiceName, method: Named): void {
     this.leaveAlone(link)
-    this.#retry(link, service, method, new EtcdError('UNAVAILABLE', NO_ANSWER))
+    this.#retry(link, service, method, new EtcdError('UNAVAILABLE', NO_RESPONSE))
   }
 
   close(): void {
@@ -370,7 +376,7 @@ export class Servers {
     this.#moveFrom(link)
   }
 
-  /** To the next one that does not rest, or that has rested longest. */
+  /** Switches to the next server that does not rest, or to the one that has rested longest. */
   #moveFrom(link: Link): void {
     if (this.#inUse !== link) return
     const links = this.#links

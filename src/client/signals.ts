@@ -11,8 +11,8 @@ export const shared = <T extends AbortSignal | undefined>(signal: T): T => {
 }
 
 /**
- * Runs `run` with a signal that aborts with the first of `signals`. Unlike `AbortSignal.any`, it leaves nothing at signals
- * that outlive the call.
+ * Runs `run` with a signal that aborts with the first of `signals`. Unlike `AbortSignal.any`, it leaves nothing at
+ * signals that outlive the call.
  */
 export const untilFirstOf = async <T>(
   signals: readonly AbortSignal[],

@@ -4,7 +4,10 @@ import type { TestHooks } from './api.js'
 
 type Step = () => Promise<void>
 
-/** The result gets what runs before each test, and after the last one. @throws TypeError for anything but hooks */
+/**
+ * Returns a function that registers the steps to run before each test and after the last one.
+ * @throws TypeError for anything but hooks
+ */
 export const tieTo = (hooks: TestHooks): ((empty: Step, close: Step) => void) => {
   const { beforeEach, afterAll = hooks.after } = hooks
   if (typeof beforeEach !== 'function' || typeof afterAll !== 'function') {

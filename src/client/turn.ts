@@ -1,4 +1,4 @@
-// Turn in a queue, on which locks and elections are based. They use the same keys as etcd's other clients.
+// Turn in a lock queue, on which locks and elections are based. They use the same keys as etcd's other clients.
 //
 // Each participant has a key below `name/` with its own lease. The oldest key has its turn; each of the others waits
 // until the one before it is deleted. The key of a participant that has crashed is deleted with its lease.
@@ -21,7 +21,7 @@ import {
   type TurnOptions,
 } from './api.js'
 import { bytesOf, one, prefixOf } from './data.js'
-import { type Position, checkHistory, positionOf } from './history.js'
+import { type HistoryPosition, checkHistory, positionOf } from './history.js'
 import { checkQueued, leaderOf } from './leader.js'
 import type { Links } from './links.js'
 import { OPTIONS_OF, checked } from './options.js'
@@ -51,7 +51,7 @@ export const lock = async (client: EtcdClient, links: Links, name: string, given
   return lockOf((await links.within({ signal, timeoutMs }, (over) => takeTurn(client, links, claim, options, over)))!)
 }
 
-/** Undefined if somebody else holds the lock or waits for it. */
+/** Returns undefined if another client holds the lock or waits for it. */
 export const tryLock = async (
   client: EtcdClient,
   links: Links,
@@ -92,7 +92,7 @@ export const elect = async (
   return { key, revision, signal, proclaim, resign, [Symbol.asyncDispose]: resign }
 }
 
-/** Undefined only for a claim that does not wait. `over` limits the wait, not the turn. */
+/** Returns undefined only for a claim that does not wait. `over` limits the wait, not the turn. */
 async function takeTurn(
   client: EtcdClient,
   links: Links,
@@ -124,7 +124,7 @@ class Turn {
   readonly #claim: Claim
   readonly #over = new AbortController()
   #state: State = 'joining'
-  /** Undefined until a key on a shared lease is reserved. */
+  /** Handle for withdrawing the key. On a shared lease it is undefined until the key is reserved. */
   #queueKey: QueueKey | undefined
 
   constructor(links: Links, claim: Claim, lease: Lease, ownsLease: boolean) {
@@ -198,8 +198,8 @@ class Turn {
     if (aborted !== undefined) this.#lose(aborted.reason)
   }
 
-  /** Creates the key. Undefined if a claim that does not wait finds the queue taken. */
-  async #join(signal: AbortSignal): Promise<Position | undefined> {
+  /** Creates the key. Returns undefined if a claim that does not wait finds the queue taken. */
+  async #join(signal: AbortSignal): Promise<HistoryPosition | undefined> {
     const [links, { key, lease }] = [this.#links, this]
     const request = this.#joinRequest()
     for (;;) {
@@ -238,10 +238,10 @@ class Turn {
     return request
   }
 
-  /** Resolves with a read in which the key is the oldest. Undefined if the claim does not wait for that. */
-  async #wait(joined: Position, signal: AbortSignal): Promise<Position | undefined> {
+  /** Resolves with a read in which the key is the oldest, or with undefined if the claim does not wait for that. */
+  async #wait(joined: HistoryPosition, signal: AbortSignal): Promise<HistoryPosition | undefined> {
     for (;;) {
-      const { position, previous } = await this.#look(joined, { signal })
+      const { position, previous } = await this.#readQueue(joined, { signal })
       if (previous === undefined) return position
       if (!this.#claim.waits) return undefined
       checkQueued(previous, this.#claim.name)
@@ -249,19 +249,25 @@ class Turn {
     }
   }
 
-  /** Follows the key. @throws the reason why the turn is lost */
-  async #hold(first: Position): Promise<never> {
+  /**
+   * Watches the key.
+   * @throws the reason why the turn is lost
+   */
+  async #hold(first: HistoryPosition): Promise<never> {
     const persistence = { signal: this.signal, isBackground: true }
-    for (let position = first; ; { position } = await this.#look(position, persistence)) {
+    for (let position = first; ; { position } = await this.#readQueue(position, persistence)) {
       if (await this.#untilDeleted(this.key, position, persistence)) throw this.#gone()
     }
   }
 
-  /** Reads the own key and the one before it, as of one revision. @throws EtcdError if the own key is gone */
-  async #look(
-    known: Position,
+  /**
+   * Reads the own key and the one before it, as of one revision.
+   * @throws EtcdError if the own key is gone
+   */
+  async #readQueue(
+    known: HistoryPosition,
     persistence: Persistence,
-  ): Promise<{ position: Position; previous: KeyValue | undefined }> {
+  ): Promise<{ position: HistoryPosition; previous: KeyValue | undefined }> {
     const before = operationOf({
       getPrefix: `${this.#claim.name}/`,
       sortBy: 'createRevision',
@@ -283,7 +289,11 @@ class Turn {
   }
 
   /** Returns false if a compaction may have hidden the deletion. */
-  async #untilDeleted(key: Data, after: Position, { signal, isBackground = false }: Persistence): Promise<boolean> {
+  async #untilDeleted(
+    key: Data,
+    after: HistoryPosition,
+    { signal, isBackground = false }: Persistence,
+  ): Promise<boolean> {
     try {
       for await (const _ of new Watcher(this.#links, one(key), { signal, only: 'delete' }, { after, isBackground })) {
         return true

@@ -19,7 +19,7 @@ interface Parts {
 const READS = ['get', 'getPrefix', 'getAll']
 
 /** Immutable: a partial transaction can be kept and completed in several ways. */
-class Sentence {
+class TxnBuilder {
   readonly #links: Links
   readonly #options: CallOptions
   readonly #parts: Parts
@@ -31,7 +31,7 @@ class Sentence {
     this.#parts = parts
   }
 
-  if(...conditions: readonly Condition[]): Sentence {
+  if(...conditions: readonly Condition[]): TxnBuilder {
     return this.#with({ conditions: [...this.#parts.conditions, ...conditions] })
   }
 
@@ -43,38 +43,33 @@ class Sentence {
     return this.#sent.then(resolve, reject)
   }
 
-  else(...operations: readonly Operation[]): Sentence {
+  else(...operations: readonly Operation[]): TxnBuilder {
     return this.#with({ else: operations })
   }
 
-  #with(parts: Partial<Parts>): Sentence {
-    return new Sentence(this.#links, this.#options, { ...this.#parts, ...parts })
+  #with(parts: Partial<Parts>): TxnBuilder {
+    return new TxnBuilder(this.#links, this.#options, { ...this.#parts, ...parts })
   }
 
   async send(): Promise<Result> {
     const { conditions, then, else: otherwise } = this.#parts
-    return sendTxn(this.#links, this.#options, conditions.flatMap(comparesOf), then, otherwise)
+    const { KVService, TxnRequest } = etcdserverpb
+    const request = new TxnRequest()
+    request.compare = conditions.flatMap(comparesOf)
+    request.success = then.map(operationOf)
+    request.failure = otherwise.map(operationOf)
+    const isRead = [...then, ...otherwise].every((operation) => READS.some((name) => name in operation))
+    const { signal, timeoutMs } = this.#options
+    const response = await this.#links.ask(KVService, KVService.methods.txn, request, {
+      signal,
+      timeoutMs,
+      repeatable: isRead,
+    })
+    const revision = revisionOf(response)
+    const taken = response.succeeded ? then : otherwise
+    const results = response.responses.map((each, i) => resultOf(taken[i]!, each, revision))
+    return { ok: response.succeeded, revision, results }
   }
-}
-
-const sendTxn = async (
-  links: Links,
-  { signal, timeoutMs }: CallOptions,
-  compare: etcdserverpb.Compare[],
-  then: readonly Operation[],
-  otherwise: readonly Operation[] = [],
-): Promise<Result> => {
-  const { KVService, TxnRequest } = etcdserverpb
-  const request = new TxnRequest()
-  request.compare = compare
-  request.success = then.map(operationOf)
-  request.failure = otherwise.map(operationOf)
-  const isRead = [...then, ...otherwise].every((operation) => READS.some((name) => name in operation))
-  const response = await links.ask(KVService, KVService.methods.txn, request, { signal, timeoutMs, repeatable: isRead })
-  const revision = revisionOf(response)
-  const taken = response.succeeded ? then : otherwise
-  const results = response.responses.map((each, i) => resultOf(taken[i]!, each, revision))
-  return { ok: response.succeeded, revision, results }
 }
 
 /** @throws TypeError, RangeError */
@@ -88,7 +83,7 @@ export const txnOf = (
     else: otherwise = [],
     ...options
   } = checked(given as TxnParts<[], []>, OPTIONS_OF.txn)
-  const sentence = new Sentence(links, options, { conditions, then, else: otherwise })
+  const builder = new TxnBuilder(links, options, { conditions, then, else: otherwise })
   const isWhole = 'if' in given || 'then' in given || 'else' in given
-  return isWhole ? sentence.send() : (sentence as unknown as Txn)
+  return isWhole ? builder.send() : (builder as unknown as Txn)
 }

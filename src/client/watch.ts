@@ -9,9 +9,9 @@
 // Invariant: a watch has at most one stream. `#enter` cancels that of the state which it leaves.
 //
 // The server sends all events of a revision in one response, so the watch resumes after the last delivered revision.
-// Progress notifications without events advance it too. A quiet watch requests them, so that it survives a compaction, and
-// notices a stream that is dead. Servers send none before the store has reached the watch's first revision, so on an idle
-// store a watch replaces its stream from time to time.
+// Progress notifications without events advance it too. A quiet watch requests them, so that it survives a compaction,
+// and notices a stream that is dead. Servers send none before the store has reached the watch's first revision, so on
+// an idle store a watch replaces its stream from time to time.
 //
 // Proxies end long streams in many ways. Every end counts as a lost connection unless the same request would always be
 // refused.
@@ -21,16 +21,16 @@ import { Code } from '../env/index.js'
 import { etcdserverpb, mvccpb } from '../proto/index.js'
 import { type ErrorCode, EtcdError, type Watch, type WatchEvent, type WatchOptions } from './api.js'
 import { type KeyRange, keyValueOf, one, withJson } from './data.js'
-import { NO_POSITION, type Position, checkCluster, checkHistory, positionOf } from './history.js'
+import { NO_POSITION, type HistoryPosition, checkCluster, checkHistory, positionOf } from './history.js'
 import { errorOf } from './link.js'
 import type { Follower, Links } from './links.js'
 import { rangeRequest } from './requests.js'
 import { backOff, isTransient } from './retry.js'
 import { shared } from './signals.js'
 
-/** Without news for so long, a watch asks how far the store is. */
+/** Silence after which a watch requests a progress notification. */
 const QUIET_MS = 5_000
-/** Time for the answer. Servers give none while they still have events to send. */
+/** Timeout of that notification. Servers send none while they still have events to send. */
 const SILENT_MS = 15_000
 const CATCH_UP_MS = 50
 const CATCH_UP_ATTEMPTS = 6
@@ -53,14 +53,14 @@ const LEFT = new EtcdError('CANCELLED', 'the watch has left the stream')
 const DONE: IteratorReturnResult<undefined> = { done: true, value: undefined }
 
 /** Settings of the watches that the client makes for itself. */
-export interface Inner {
+export interface InternalOptions {
   /** Read after which the watch begins, in place of `from`. */
-  readonly after?: Position
+  readonly after?: HistoryPosition
   /** A background watch does not keep the process alive. */
   readonly isBackground?: boolean
 }
 
-interface Stream {
+interface OpenWatch {
   readonly responses: AsyncGenerator<etcdserverpb.WatchResponse, void, void>
   /** Cancels the call. `responses.return()` would first wait for a pending read. */
   readonly cancel: AbortController
@@ -70,7 +70,7 @@ interface Stream {
 
 type State =
   | { readonly name: 'disconnected' | 'ended'; readonly stream?: undefined }
-  | { readonly name: 'creating' | 'streaming'; readonly stream: Stream }
+  | { readonly name: 'creating' | 'streaming'; readonly stream: OpenWatch }
 
 const DISCONNECTED: State = { name: 'disconnected' }
 const ENDED: State = { name: 'ended' }
@@ -87,7 +87,7 @@ export class Watcher implements Watch, Follower {
   /** First revision that was not delivered; 0 if not known yet. */
   #from: number
   /** Newest revision that the watch relies on. `#from` does not tell, since a caller may start in the future. */
-  #known: Position
+  #known: HistoryPosition
   #onMoved: (() => void) | undefined
   #events: WatchEvent[] = []
   #at = 0
@@ -96,7 +96,12 @@ export class Watcher implements Watch, Follower {
   /** Serializes the reads in the order of the calls. */
   #last: Promise<unknown>
 
-  constructor(links: Links, keys: KeyRange, options: WatchOptions = {}, { after, isBackground = false }: Inner = {}) {
+  constructor(
+    links: Links,
+    keys: KeyRange,
+    options: WatchOptions = {},
+    { after, isBackground = false }: InternalOptions = {},
+  ) {
     this.#links = links
     this.#keys = keys
     this.#options = options
@@ -160,13 +165,13 @@ export class Watcher implements Watch, Follower {
     this.#onMoved = () => {
       if (this.#from > revision) over.abort()
     }
-    // A server that still has events to send gives no answer.
+    // A server that still has events to send does not respond.
     for (
       let attempt = 0;
       attempt < CATCH_UP_ATTEMPTS && this.#from <= revision && !this.#over.signal.aborted;
       attempt++
     ) {
-      this.#askProgress()
+      this.#requestProgress()
       await this.#links.pause(CATCH_UP_MS, over.signal)
     }
     this.#onMoved = undefined
@@ -233,7 +238,7 @@ export class Watcher implements Watch, Follower {
     return true
   }
 
-  #connect(): Stream {
+  #connect(): OpenWatch {
     const { WatchService, WatchRequest, WatchCreateRequest } = etcdserverpb
     const create = Object.assign(new WatchCreateRequest(), this.#keys)
     create.startRevision = this.#from
@@ -243,18 +248,18 @@ export class Watcher implements Watch, Follower {
     const request = new WatchRequest()
     request.createRequest = create
     const cancel = new AbortController()
-    const onOpen = (send: Stream['send']): void => void (stream.send = send)
+    const onOpen = (send: OpenWatch['send']): void => void (stream.send = send)
     const method = WatchService.methods.watch
     const responses = this.#links.stream(WatchService, method, request, cancel.signal, onOpen, this.#isBackground)
-    const stream: Stream = { responses, cancel, send: undefined }
+    const stream: OpenWatch = { responses, cancel, send: undefined }
     return stream
   }
 
   /** @throws EtcdError when the stream ends or stays silent */
-  async #receive({ responses, cancel }: Stream): Promise<etcdserverpb.WatchResponse> {
+  async #receive({ responses, cancel }: OpenWatch): Promise<etcdserverpb.WatchResponse> {
     const { clock } = this.#links
     let timer = clock.after(QUIET_MS, () => {
-      this.#askProgress()
+      this.#requestProgress()
       timer = clock.after(SILENT_MS, () => cancel.abort(new EtcdError('UNAVAILABLE', 'the server is silent')))
     })
     try {
@@ -266,13 +271,13 @@ export class Watcher implements Watch, Follower {
     }
   }
 
-  #askProgress(): void {
+  #requestProgress(): void {
     const { WatchRequest, WatchProgressRequest } = etcdserverpb
     this.#state.stream?.send?.(Object.assign(new WatchRequest(), { progressRequest: new WatchProgressRequest() }))
   }
 
   /** @throws EtcdError DATA_LOSS after a restore */
-  async #onResponse(stream: Stream, response: etcdserverpb.WatchResponse): Promise<void> {
+  async #onResponse(stream: OpenWatch, response: etcdserverpb.WatchResponse): Promise<void> {
     const position = positionOf(response)
     checkCluster(this.#known, position)
     // The member may only lag behind the previous one.
@@ -312,7 +317,7 @@ export class Watcher implements Watch, Follower {
     return { error: errorOf(Code.unknown, text || 'the server canceled the watch'), isFinal }
   }
 
-  async #readPosition(keys: KeyRange): Promise<Position> {
+  async #readPosition(keys: KeyRange): Promise<HistoryPosition> {
     const { KVService } = etcdserverpb
     const request = rangeRequest(keys, { limit: 1, keysOnly: true })
     const options = { signal: this.#over.signal, repeatable: true }

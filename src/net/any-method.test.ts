@@ -9,14 +9,14 @@ import { realClock } from './testing.js'
 /** Responds with `METHOD URL host`; below `/slow` with a delay. */
 async function serve(t: Test): Promise<number> {
   const listener: RequestListener = (request, response) => {
-    const answer = (): void => {
+    const reply = (): void => {
       const text = `${request.method} ${request.url} ${request.headers.host}`
       response.writeHead(request.method === 'GET' ? 200 : 405, { 'content-length': text.length })
       response.end(text)
     }
     request.resume()
-    if (request.url?.startsWith('/slow') === true) setTimeout(answer, 30)
-    else answer()
+    if (request.url?.startsWith('/slow') === true) setTimeout(reply, 30)
+    else reply()
   }
   const http = new HttpServer({ listener, clock: realClock, headerTimeoutMs: 10_000 })
   const sockets = new Set<Socket>()
@@ -58,7 +58,7 @@ const exchange = (port: number, ...pieces: string[]): Promise<string> =>
   })
 
 /** Status and body of each response. */
-const answersIn = (text: string): string[] =>
+const responsesIn = (text: string): string[] =>
   [...text.matchAll(/HTTP\/1\.1 (\d+)[^]*?\r\n\r\n([^]*?)(?=HTTP\/1\.1 |$)/g)].map((match) => `${match[1]} ${match[2]}`)
 
 const request = (method: string, url = '/a'): string => `${method} ${url} HTTP/1.1\r\nHost: h\r\n\r\n`
@@ -70,21 +70,21 @@ t.test('a request with any token as method reaches the handler', async (t) => {
   await Promise.all(
     [...odd, ...known].map(async (method) => {
       const last = known.includes(method) ? [request('Z')] : []
-      const [answer] = answersIn(await exchange(port, request(method), ...last))
-      t.equal(answer, `405 ${method} /a h`)
+      const [reply] = responsesIn(await exchange(port, request(method), ...last))
+      t.equal(reply, `405 ${method} /a h`)
     }),
   )
-  t.same(answersIn(await exchange(port, 'CONNECT example.com:443 HTTP/1.1\r\nHost: h\r\n\r\n')), ['405 CONNECT  h'])
+  t.same(responsesIn(await exchange(port, 'CONNECT example.com:443 HTTP/1.1\r\nHost: h\r\n\r\n')), ['405 CONNECT  h'])
 })
 
 t.test('responses keep their order, and one to an unknown method is the last', async (t) => {
   const port = await serve(t)
   for (const method of ['FOO', 'CONNECT']) {
     const text = await exchange(port, request('GET', '/slow') + request('GET') + request(method) + request('GET'))
-    t.same(answersIn(text), ['200 GET /slow h', '200 GET /a h', `405 ${method} /a h`])
+    t.same(responsesIn(text), ['200 GET /slow h', '200 GET /a h', `405 ${method} /a h`])
   }
   const withBody = 'FOO /slow HTTP/1.1\r\nHost: h\r\nContent-Length: 6\r\n\r\nabc'
-  t.same(answersIn(await exchange(port, withBody, 'def', 'garbage\r\n\r\n')), ['405 FOO /slow h'])
+  t.same(responsesIn(await exchange(port, withBody, 'def', 'garbage\r\n\r\n')), ['405 FOO /slow h'])
 })
 
 t.test('refuses invalid requests', async (t) => {
@@ -95,7 +95,7 @@ t.test('refuses invalid requests', async (t) => {
     'FOO /a HTTP/1.1\r\nno field\r\n\r\n',
     'GET /a HTTP/1.1\r\nno field\r\n\r\n',
   ]) {
-    t.same(answersIn(await exchange(port, bytes)), ['400 400 Bad Request'], JSON.stringify(bytes))
+    t.same(responsesIn(await exchange(port, bytes)), ['400 400 Bad Request'], JSON.stringify(bytes))
   }
   const long = `GET /a HTTP/1.1\r\na: ${'b'.repeat(100_000)}\r\n\r\n`
   t.match(await exchange(port, long), /^(?:HTTP\/1.1 431 |$)/)
@@ -126,8 +126,8 @@ t.test('survives random input and serves other clients', async (t) => {
         return exchange(port, text.slice(0, cut), text.slice(cut), request('Z'))
       }),
     )
-    const [answer] = answersIn(await exchange(port, request('GET'), request('Z')))
-    t.equal(answer, '200 GET /a h')
+    const [reply] = responsesIn(await exchange(port, request('GET'), request('Z')))
+    t.equal(reply, '200 GET /a h')
   }
 })
 
@@ -137,12 +137,12 @@ t.test('ignores offers of other protocols than websockets', async (t) => {
     [`${method} /a HTTP/1.1`, 'Host: h', `Connection: Upgrade`, `Upgrade: ${protocol}`, ...lines, '', ''].join('\r\n')
   const h2c = offer('POST', 'h2c', 'Content-Length: 3') + 'abc'
   // Each gets a response, in order, and the connection stays open.
-  t.same(answersIn(await exchange(port, request('GET', '/slow') + h2c + request('GET') + h2c.replace('/a', '/b'))), [
+  t.same(responsesIn(await exchange(port, request('GET', '/slow') + h2c + request('GET') + h2c.replace('/a', '/b'))), [
     '200 GET /slow h',
     '405 POST /a h',
     '200 GET /a h',
     '405 POST /b h',
   ])
   // A handler that does not take over the socket responds as usual.
-  t.same(answersIn(await exchange(port, offer('GET', 'websocket'), request('GET', '/b'))), ['200 GET /a h'])
+  t.same(responsesIn(await exchange(port, offer('GET', 'websocket'), request('GET', '/b'))), ['200 GET /a h'])
 })

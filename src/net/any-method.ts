@@ -29,41 +29,41 @@ const REASONS: Readonly<Record<string, string>> = {
 export function createAnyMethodServer(options: ServerOptions, listener: RequestListener): Server {
   const server = createServer(options)
   /** The newest pending response of each connection. Responses are sent in order, so it is the last one to close. */
-  const answers = new WeakMap<Duplex, ServerResponse>()
+  const responses = new WeakMap<Duplex, ServerResponse>()
   /** Connections whose last request was read: later bytes are ignored. */
   const ending = new WeakSet<Duplex>()
   server.on('request', (request, response) => {
     const { socket } = request
-    answers.set(socket, response)
+    responses.set(socket, response)
     response.once('close', () => {
-      if (answers.get(socket) === response) answers.delete(socket)
+      if (responses.get(socket) === response) responses.delete(socket)
     })
     listener(request, response)
   })
-  const afterAnswers = (socket: Duplex, act: () => void): void => {
-    const before = answers.get(socket)
+  const afterResponses = (socket: Duplex, act: () => void): void => {
+    const before = responses.get(socket)
     if (before === undefined) act()
     else before.once('close', act)
   }
-  const answerLast = (request: IncomingMessage, socket: Duplex): void => {
+  const respondLast = (request: IncomingMessage, socket: Duplex): void => {
     ending.add(socket)
-    afterAnswers(socket, () => answerNow(listener, request, socket))
+    afterResponses(socket, () => respondNow(listener, request, socket))
   }
   server.on('upgrade', (request, socket, head) => {
     socket.unshift(head)
-    answerLast(request, socket)
+    respondLast(request, socket)
   })
   server.on('connect', (request, socket) => {
-    // The target is a host to connect to, and no path.
+    // The target is a host to connect to, not a path.
     if (request.url?.startsWith('/') === false) request.url = ''
-    answerLast(request, socket)
+    respondLast(request, socket)
   })
   server.on('clientError', (error: ParseError, socket) => {
     if (ending.has(socket)) return
     if (error instanceof RefusedRequest) {
       ending.add(socket)
-      const begun = error.isBegun ? answers.get(socket) : undefined
-      if (begun === undefined) afterAnswers(socket, () => refuse(socket, error))
+      const begun = error.isBegun ? responses.get(socket) : undefined
+      if (begun === undefined) afterResponses(socket, () => refuse(socket, error))
       else if (begun.headersSent) socket.destroy()
       else {
         const fields = { ...REFUSAL_FIELDS, 'Content-Length': error.body.length }
@@ -72,8 +72,8 @@ export function createAnyMethodServer(options: ServerOptions, listener: RequestL
       return
     }
     const request = isSocket(socket) ? oddRequest(error, socket) : undefined
-    if (request !== undefined) answerLast(request, socket)
-    else if (answers.has(socket) || !socket.writable) socket.destroy()
+    if (request !== undefined) respondLast(request, socket)
+    else if (responses.has(socket) || !socket.writable) socket.destroy()
     else {
       ending.add(socket)
       refuse(socket, new RefusedRequest(REASONS[error.code ?? '']))
@@ -95,7 +95,7 @@ function refuse(socket: Duplex, { status, body }: RefusedRequest): void {
   endSocket(socket, head + body)
 }
 
-function answerNow(listener: RequestListener, request: IncomingMessage, socket: Duplex): void {
+function respondNow(listener: RequestListener, request: IncomingMessage, socket: Duplex): void {
   if (!isSocket(socket) || !socket.writable) {
     socket.destroy()
     return

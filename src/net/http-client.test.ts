@@ -1,16 +1,28 @@
 import { type RequestListener, createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
 import { temporaryDirectory } from '../host/testing.js'
-import { fetchPage } from './http-client.js'
+import { fetchPage, httpGet } from './http-client.js'
 
-t.test('fetches pages from a member behind a socket file', async (t) => {
+t.test('gets an endpoint of a member behind a socket file', async (t) => {
   const directory = temporaryDirectory(t)
-  const answer: RequestListener = (request, response) => void response.end(`${request.headers.host} ${request.url}`)
-  const server = createServer(answer)
+  const reply: RequestListener = (request, response) => void response.end(`${request.headers.host} ${request.url}`)
+  const server = createServer(reply)
   const path = join(directory, 'e.sock:1')
   await new Promise<void>((resolve) => server.listen(path, resolve))
   t.teardown(() => void server.close())
   t.match(await fetchPage(`unix://${path}`, '/members', 10_000), { status: 200, body: 'e.sock /members' })
   await t.rejects(fetchPage(`unix://${path}.gone`, '/members', 10_000), { code: 'ENOENT' })
+})
+
+t.test('limits the time and the size of a whole response', async (t) => {
+  const server = createServer(({ url }, response) => void (url === '/stuck' ? response.write('a') : response.end(url)))
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve))
+  t.teardown(() => void server.close())
+  const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+  t.equal((await httpGet(new URL('/a?b', origin), 10_000, { bytesMax: 4 })).body.toString(), '/a?b')
+  await t.rejects(httpGet(new URL('/a?bc', origin), 10_000, { bytesMax: 4 }), /more than 4 bytes/)
+  await t.rejects(httpGet(new URL('/stuck', origin), 50, {}), { message: 'no response within 50 ms' })
+  await t.rejects(fetchPage(origin, '/stuck', 50), { message: 'i/o timeout' })
 })

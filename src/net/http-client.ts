@@ -32,7 +32,7 @@ const STALE: ReadonlySet<unknown> = new Set(['ECONNRESET', 'EPIPE'])
  * @throws Error when the response is not complete within `timeoutMs`, or is too long.
  */
 export const httpGet = (url: URL, timeoutMs: number, options: HttpOptions): Promise<HttpResponse> =>
-  send({ ...urlToHttpOptions(url), agent: false, ...options }, timeoutMs, `no answer within ${timeoutMs} ms`)
+  send({ ...urlToHttpOptions(url), agent: false, ...options }, timeoutMs, `no response within ${timeoutMs} ms`)
 
 /**
  * Sends a request to the member at `url`, which may name a socket file. A timeout has Go's text.
@@ -57,7 +57,7 @@ export async function fetchPage(
   return { ...response, body: response.body.toString() }
 }
 
-/** Like `fetchPage`, but waits for the lookup of the member's name, however slow: `timeoutMs` starts after it. */
+/** Like `getFromMember`, but waits for the lookup of the member's name, however slow: `timeoutMs` starts after it. */
 export async function fetchPageAfterLookup(
   url: string,
   path: string,

@@ -7,13 +7,13 @@ import { HandClock } from '../env/testing.js'
 import { RequestText } from './request-text.js'
 import { realClock } from './testing.js'
 
-/** Bytes of one connection, and the answers that Go's net/http gave to them: status and body of each. Made with Go 1.26. */
+/** Bytes of one connection, and the responses of Go's net/http to them: status and body of each. Made with Go 1.26. */
 const CASES = readFileSync(join(import.meta.dirname, '../../src/net/testdata/go-requests.jsonl'), 'utf8')
   .trimEnd()
   .split('\n')
-  .map((line) => JSON.parse(line) as [sent: string, answers: string[]])
+  .map((line) => JSON.parse(line) as [sent: string, responses: string[]])
 
-/** Answers `METHOD URL host body|` when the whole request is there. */
+/** Responds with `METHOD URL host body|` when the whole request is there. */
 async function serve(t: Test, clock = realClock): Promise<number> {
   const http = new HttpServer({
     clock,
@@ -64,7 +64,7 @@ const exchange = (port: number, pieces: readonly Buffer[]): Promise<string> =>
     socket.end()
   })
 
-const answersIn = (text: string): string[] =>
+const responsesIn = (text: string): string[] =>
   [...text.matchAll(/HTTP\/1\.[01] (\d+)[^]*?\r\n\r\n([^]*?)(?=HTTP\/1\.[01] \d|$)/g)].map(
     ([, status, body]) => `${status} ${body}`,
   )
@@ -78,8 +78,8 @@ const piecesOf = (text: string, length: number): Buffer[] => {
 
 t.test('requests are served and refused as in Go, however their lines end', async (t) => {
   const port = await serve(t)
-  for (const [sent, answers] of CASES) {
-    t.same(answersIn(await exchange(port, piecesOf(sent, 65_536))), answers, JSON.stringify(sent))
+  for (const [sent, responses] of CASES) {
+    t.same(responsesIn(await exchange(port, piecesOf(sent, 65_536))), responses, JSON.stringify(sent))
   }
 })
 

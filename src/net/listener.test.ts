@@ -58,12 +58,12 @@ const bare = (
 t.test('gRPC and HTTP/1.1 share a port', async (t) => {
   const served = await serve()
   t.teardown(() => served.close())
-  const answers = await Promise.all([
+  const responses = await Promise.all([
     say(served.client, 'Say', 'hello'),
     get({ host: '127.0.0.1', port: served.tcpPort, path: '/health' }),
     say(served.client, 'Say', 'again'),
   ])
-  t.same(answers, ['hello', '200 you want /health', 'again'])
+  t.same(responses, ['hello', '200 you want /health', 'again'])
   const upgrade = await get({
     host: '127.0.0.1',
     port: served.tcpPort,
@@ -77,7 +77,7 @@ t.test('reassembles a request that arrives byte by byte', async (t) => {
   const served = await serve()
   t.teardown(() => served.close())
   const socket = await opened(served.tcpPort)
-  const answer = new Promise<string>((resolve) => {
+  const reply = new Promise<string>((resolve) => {
     let text = ''
     socket.on('data', (chunk) => (text += String(chunk)))
     socket.on('end', () => resolve(text))
@@ -87,7 +87,7 @@ t.test('reassembles a request that arrives byte by byte', async (t) => {
     socket.write(byte)
     await realClock.yieldTurn()
   }
-  t.match(await answer, /^HTTP\/1\.1 200 OK[\s\S]*you want \/slow/)
+  t.match(await reply, /^HTTP\/1\.1 200 OK[\s\S]*you want \/slow/)
   socket.destroy()
 })
 
@@ -166,13 +166,13 @@ t.test('closes half-open connections', async (t) => {
   await until(() => served.grpc.connectionCount === 0)
 
   const asking = await opened(served.tcpPort)
-  const answer = new Promise<string>((resolve) => {
+  const reply = new Promise<string>((resolve) => {
     let text = ''
     asking.on('data', (chunk) => (text += String(chunk)))
     asking.on('end', () => resolve(text))
   })
   asking.end('GET /half HTTP/1.0\r\n\r\n')
-  t.match(await answer, /you want \/half/, 'HTTP/1 clients may close their side after the request')
+  t.match(await reply, /you want \/half/, 'HTTP/1 clients may close their side after the request')
   await closed(asking)
   t.equal(served.port.listeners[0]!.unclaimedCount, 0)
 })
@@ -197,11 +197,11 @@ t.test('closes connections beyond the limit, and keeps serving the others', asyn
 t.test('clients may connect before the server serves, and get their response then', async (t) => {
   const port = bare(['http://127.0.0.1:0'])
   await port.open()
-  const answer = get({ host: '127.0.0.1', port: port.listeners[0]!.port, path: '/early' })
+  const reply = get({ host: '127.0.0.1', port: port.listeners[0]!.port, path: '/early' })
   await until(() => port.listeners[0]!.unclaimedCount === 1)
   await realClock.yieldTurn()
   port.serve({ http: (request, response) => response.end(`at last ${request.url}`) })
-  t.equal(await answer, '200 at last /early')
+  t.equal(await reply, '200 at last /early')
   await port.close(1000)
 })
 
@@ -260,20 +260,20 @@ t.test('unix sockets: replaces a stale file, and removes it at close', async (t)
 })
 
 t.test('unix sockets: refuses a path that the system would cut', async (t) => {
-  const place = temporaryDirectory(t)
+  const directory = temporaryDirectory(t)
   const max = process.platform === 'linux' ? 107 : 103
-  const longest = join(place, 'ä').padEnd(max - 1, 's')
+  const longest = join(directory, 'ä').padEnd(max - 1, 's')
   t.equal(Buffer.byteLength(longest), max)
   const port = bare([`unix://${longest}`])
   await port.open()
-  t.same(readdirSync(place), [longest.slice(place.length + 1)])
+  t.same(readdirSync(directory), [longest.slice(directory.length + 1)])
   await port.close(1000)
   const path = `${longest}s`
   await t.rejects(bare([`unix://${path}`]).open(), {
     message: `listen unix ${path}: bind: invalid argument`,
     code: 'EINVAL',
   })
-  t.same(readdirSync(place), [])
+  t.same(readdirSync(directory), [])
 })
 
 t.test("reports a port in use with Go's text, and leaves nothing open", async (t) => {
@@ -346,7 +346,7 @@ t.test('an open chat keeps the port open until the time limit', async (t) => {
   t.equal(served.grpc.connectionCount, 0)
 })
 
-t.test('answers HTTP while gRPC waits for its server', async (t) => {
+t.test('serves HTTP while gRPC waits for its server', async (t) => {
   const clock = new HandClock()
   const port = bare(['http://127.0.0.1:0'], { clock })
   await port.open()
@@ -354,8 +354,8 @@ t.test('answers HTTP while gRPC waits for its server', async (t) => {
   const client = new Client(listener!.address, credentials.createInsecure())
   const early = say(client, 'Say', 'early')
   port.serve({ grpc: 'later', http: (_request, response) => response.end('alive') })
-  const page = { host: '127.0.0.1', port: listener!.port, path: '/livez' }
-  t.equal(await get(page), '200 alive')
+  const livez = { host: '127.0.0.1', port: listener!.port, path: '/livez' }
+  t.equal(await get(livez), '200 alive')
   const forgotten = await opened(listener!.port)
   forgotten.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n')
   await until(() => listener!.unclaimedCount === 2)
@@ -364,7 +364,7 @@ t.test('answers HTTP while gRPC waits for its server', async (t) => {
   const { service } = echoService()
   port.serve({ grpc: createGrpcServer(grpcOptions([service])), http: (_request, response) => response.end('serves') })
   t.equal(await early, 'early')
-  t.equal(await get(page), '200 serves')
+  t.equal(await get(livez), '200 serves')
   client.close()
   forgotten.destroy()
   await port.close(1000)

@@ -63,7 +63,7 @@ const REASONS: Readonly<Record<string, string>> = {
 
 const KEEPALIVE_MS = 30_000
 const HANDSHAKE_TIMEOUT_MS = 10_000
-/** Clients of gRPC give up a connection that is not answered in 20 s, and open another one. */
+/** Clients of gRPC give up a connection that gets no response in 20 s, and open another one. */
 const WAIT_MAX_MS = 30_000
 
 export class Listener {
@@ -248,7 +248,7 @@ export class Listener {
       this.#reject(socket, NOT_TLS)
       return
     }
-    // Only etcd's plain client port looks at what it does not know; everywhere else its HTTP server answers that with 400.
+    // Only etcd's plain client port inspects unknown protocols; everywhere else its HTTP server responds with 400.
     const isHttp1 = protocol === 'http1' || (protocol === 'unknown' && (secured || this.#options.endpoint !== 'client'))
     const server = protocol === 'http2' ? this.#servers?.grpc : isHttp1 ? this.#servers?.http : undefined
     if (server === undefined) {
@@ -285,7 +285,7 @@ export class Listener {
       const [material, cas] = [pair(), clientCas?.()]
       if (material !== this.#material || cas !== this.#cas) {
         this.#material = undefined
-        // Tickets of earlier sessions do not count in a new context, so every client is verified again.
+        // Tickets of earlier sessions are not valid in a new context, so every client is verified again.
         server.setSecureContext(this.#contextOptions(material, cas))
         this.#material = material
         this.#cas = cas
@@ -356,7 +356,7 @@ export class Listener {
     return {
       cert: Buffer.from(material.cert),
       key: Buffer.from(material.key),
-      // An empty list trusts no authority; without one the runtime's own would be used.
+      // An empty list trusts no CA; without one the runtime's own would be used.
       ...(cas !== undefined && { ca: [...cas] }),
       ...(settings.ciphers !== undefined && { ciphers: settings.ciphers }),
       minVersion: settings.minVersion,

@@ -1,6 +1,6 @@
 // Looks up the host names of members. The system's resolver blocks a thread of libuv's pool, which also does the disk's
-// work, and cannot be cancelled. A search domain that does not answer makes each lookup take ten seconds or more, while
-// members dial every few hundred milliseconds. So:
+// work, and cannot be cancelled. A search domain that does not respond makes each lookup take ten seconds or more,
+// while members dial every few hundred milliseconds. So:
 //
 // - all callers share one lookup per name;
 // - two lookups run at a time, and only one of them for a name that was slow before;
@@ -26,7 +26,7 @@ export const LOOKUP_LIMITS = {
 
 type Addresses = readonly LookupAddress[]
 
-interface Name {
+interface NameState {
   readonly host: string
   /** Lookup that runs or waits. */
   next: Promise<Addresses> | undefined
@@ -37,10 +37,10 @@ interface Name {
 export class NameLookups {
   readonly #lookup: (host: string) => Promise<Addresses>
   readonly #clock: Pick<Clock, 'monotonicMs' | 'after'>
-  readonly #names = new Map<string, Name>()
+  readonly #names = new Map<string, NameState>()
   /** Starts the lookup of each waiting name, oldest first. */
-  readonly #waiting = new Map<Name, () => void>()
-  readonly #running = new Set<Name>()
+  readonly #waiting = new Map<NameState, () => void>()
+  readonly #running = new Set<NameState>()
 
   constructor(lookup: (host: string) => Promise<Addresses>, clock: Pick<Clock, 'monotonicMs' | 'after'>) {
     this.#lookup = lookup
@@ -65,18 +65,18 @@ export class NameLookups {
     })
   }
 
-  #add(host: string): Name | undefined {
+  #add(host: string): NameState | undefined {
     if (this.#names.size >= LOOKUP_LIMITS.names) {
       const idle = [...this.#names.values()].find(({ next }) => next === undefined)
       if (idle === undefined) return undefined
       this.#names.delete(idle.host)
     }
-    const name: Name = { host, next: undefined, last: undefined }
+    const name: NameState = { host, next: undefined, last: undefined }
     this.#names.set(host, name)
     return name
   }
 
-  #enqueue(name: Name): Promise<Addresses> {
+  #enqueue(name: NameState): Promise<Addresses> {
     let startedMs = 0
     const result = new Promise<void>((start) => this.#waiting.set(name, start)).then(() => {
       startedMs = this.#clock.monotonicMs()
@@ -105,7 +105,7 @@ export class NameLookups {
   }
 }
 
-const wasSlow = ({ last }: Name): boolean => last?.isSlow === true
+const wasSlow = ({ last }: NameState): boolean => last?.isSlow === true
 
 /** One for the process, as the thread pool is. */
 const system = new NameLookups((host) => lookup(host, { all: true }), {

@@ -11,7 +11,7 @@ export class RefusedRequest extends Error {
   /** Status code and text. */
   readonly status: string
   readonly body: string
-  /** True when the head was valid, so that a handler may already be running. */
+  /** Set when the head was valid, so that a handler may already be running. */
   readonly isBegun: boolean
   constructor(status = '400 Bad Request', body = status, isBegun = false) {
     super(body)
@@ -35,7 +35,7 @@ const TOKEN = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/
 const CONTROL = /[\0-\x08\x0a-\x1f\x7f]/
 const HOST = /^[!$%&()*+,\-.:;=[\]'_~0-9A-Za-z]*$/
 
-interface Field {
+interface HeadField {
   readonly name: string
   /** `name` in lower case. */
   readonly known: string
@@ -47,7 +47,7 @@ interface Head {
   readonly target: string
   readonly major: number
   readonly minor: number
-  readonly fields: Field[]
+  readonly fields: HeadField[]
 }
 
 /**
@@ -70,17 +70,17 @@ export class RequestText {
   #bytesLeft = 0
   #chunkExcess = 0
   #breaksAllowed = 0
-  /** True when the connection closes after the current request. */
+  /** Set when the connection closes after the current request. */
   #isLast = false
   #refusal: RefusedRequest | undefined
   #out: Buffer[] = []
 
-  /** True when no further request is read from the connection. */
+  /** Tells whether no further request is read from the connection. */
   get isOver(): boolean {
     return this.#state === 'over' || this.#state === 'handed'
   }
 
-  /** True while a head is incomplete. */
+  /** Tells whether a head is incomplete. */
   get isInHead(): boolean {
     return this.#state === 'head' && this.#headBytes > 0
   }
@@ -189,12 +189,12 @@ export class RequestText {
     const isUpgrade = method === 'GET' && hasToken(values.get('upgrade'), 'websocket')
     const takesOver = method === 'CONNECT' || (isUpgrade && hasToken(values.get('connection'), 'upgrade'))
     // The authority of an absolute URL takes precedence over the `Host` field.
-    const place = target.startsWith('/') ? undefined : PLACE.exec(target)?.[1]
+    const authority = target.startsWith('/') ? undefined : URL_AUTHORITY.exec(target)?.[1]
     let text = `${method} ${target} HTTP/1.${minor === 0 ? 0 : 1}\r\n`
-    if (place !== undefined) text += `Host: ${place}\r\n`
+    if (authority !== undefined) text += `Host: ${authority}\r\n`
     for (const { name, known, value } of fields) {
       // Upgrades to other protocols are ignored.
-      if (FRAMING.has(known) || (known === 'upgrade' && !takesOver) || (known === 'host' && place !== undefined))
+      if (FRAMING.has(known) || (known === 'upgrade' && !takesOver) || (known === 'host' && authority !== undefined))
         continue
       text += `${name}: ${value}\r\n`
     }
@@ -270,7 +270,7 @@ export class RequestText {
 }
 
 /** Matches the authority of an absolute URL. */
-const PLACE = /^[a-zA-Z][a-zA-Z0-9+\-.]*:\/\/(?:[^/?@]*@)?([^/?]+)/
+const URL_AUTHORITY = /^[a-zA-Z][a-zA-Z0-9+\-.]*:\/\/(?:[^/?@]*@)?([^/?]+)/
 
 /** Fields that determine the length of a body. */
 const FRAMING = new Set(['content-length', 'transfer-encoding', 'trailer'])
@@ -304,7 +304,7 @@ const AUTHORITY =
   /^(?:[A-Za-z0-9\-._:~!$&'()*+,;=%@]*@)?(?:\[[0-9a-fA-F:.]*(?:%25[^\]]*)?\]|(?:[A-Za-z0-9\-_.~!$&'()*+,;=<>"\x80-\xff]|%[89a-fA-F][0-9a-fA-F])*)(?::\d*)?$/
 
 /** A line that begins with a blank continues the one before. */
-const addFieldLine = (fields: Field[], line: string): void => {
+const addFieldLine = (fields: HeadField[], line: string): void => {
   if (line.startsWith(' ') || line.startsWith('\t')) {
     const last = fields.at(-1)
     if (last === undefined) throw new RefusedRequest()
@@ -320,7 +320,7 @@ const addFieldLine = (fields: Field[], line: string): void => {
 const trimmed = (text: string): string => text.replace(/^[ \t]+|[ \t]+$/g, '')
 
 /** Returns values by lower-case name. `checkSupport` refuses blanks in names later. */
-const valuesIn = (fields: readonly Field[]): Map<string, string[]> => {
+const valuesIn = (fields: readonly HeadField[]): Map<string, string[]> => {
   const values = new Map<string, string[]>()
   for (const { name, known, value } of fields) {
     if (!(TOKEN.test(name) || TOKEN.test(name.replaceAll(' ', 'x'))) || CONTROL.test(value)) throw new RefusedRequest()
@@ -371,7 +371,7 @@ const hasToken = (values: readonly string[] | undefined, ...tokens: readonly str
 
 /** Returns the position after the trailer. */
 const trailerEnd = (text: string): number => {
-  const fields: Field[] = []
+  const fields: HeadField[] = []
   for (let start = 0; ;) {
     const end = text.indexOf('\n', start)
     const line = text.slice(start, end).replace(/\r$/, '')

@@ -16,7 +16,7 @@ export interface ServicePortOptions {
   readonly connectionsMax: number
   /** SO_REUSEPORT on TCP listeners. */
   readonly reusePort?: boolean
-  /** Default 5 minutes. */
+  /** Time within which a connection must send its headers. Default: 5 minutes. */
   readonly headerTimeoutMs?: number
 }
 
@@ -64,8 +64,8 @@ export class ServicePort {
 
   /**
    * Starts serving clients. Takes ownership of `grpc`. Without a handler, connections of that protocol are closed
-   * unanswered; with `later`, those of gRPC wait for the next call. Called again, replaces the handlers; open connections
-   * end with their request.
+   * without a response; with `later`, those of gRPC wait for the next call. Called again, replaces the handlers; open
+   * connections end with their request.
    */
   serve(handlers: { grpc?: GrpcServer | 'later' | undefined; http?: RequestListener | undefined }): void {
     for (const before of [this.#grpc, this.#http]) void before?.close(REPLACED_GRACE_MS)

@@ -20,13 +20,13 @@ export async function clearSocketPath(path: string): Promise<string | undefined>
   if (length === 0 || length > PATH_BYTES_MAX) return 'EINVAL'
   // Node.js would report a missing permission.
   if (!existsSync(dirname(path))) return 'ENOENT'
-  if (statSync(path, { throwIfNoEntry: false })?.isSocket() === true && !(await isAnswered(path))) {
+  if (statSync(path, { throwIfNoEntry: false })?.isSocket() === true && !(await isListening(path))) {
     rmSync(path, { force: true })
   }
   return undefined
 }
 
-const isAnswered = (path: string): Promise<boolean> =>
+const isListening = (path: string): Promise<boolean> =>
   new Promise((resolve) => {
     const probe = connect(path, () => {
       probe.destroy()

@@ -285,7 +285,7 @@ export async function serve(
 const asIs = (bytes: Buffer): Buffer => bytes
 export const path = (method: string): string => `/test.Echo/${method}`
 
-/** One unary call; the answer or `code text`. */
+/** One unary call; returns the response or `code text`. */
 export function say(client: Client, method: string, request: string | Buffer, deadlineMs?: number): Promise<string> {
   return new Promise((resolve) => {
     client.makeUnaryRequest(

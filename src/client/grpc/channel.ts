@@ -1,6 +1,7 @@
 // The facade over grpc-js: a channel to one server, and calls on it. No file outside this directory imports grpc-js.
 
 import {
+  type ChannelCredentials,
   Client,
   type ClientDuplexStream,
   type ClientReadableStream,
@@ -11,7 +12,7 @@ import {
 import type { ClientEndpoint } from '../../base/index.js'
 import type { Clock, Codec } from '../../env/index.js'
 import type { MethodOf } from '../link.js'
-import { type ClientTls, type TlsHandshake, credentialsOf } from './credentials.js'
+import { type ClientTls, credentialsOf } from './credentials.js'
 import { type Http2Session, onHalfEnd, sessionOf, writerOf } from './internals.js'
 import { type ChannelRoute, routeTo } from './route.js'
 
@@ -22,7 +23,9 @@ export interface ChannelOptions {
   readonly address?: string | undefined
   /** Ignores the proxy of the environment. */
   readonly isDirect?: boolean
-  readonly tls?: ClientTls | TlsHandshake | undefined
+  readonly tls?: ClientTls | undefined
+  /** Result of `handshakeCredentials`, in place of `tls`. */
+  readonly credentials?: ChannelCredentials | undefined
   /** Channel options of gRPC. */
   readonly settings: Readonly<Record<string, number>>
 }
@@ -70,10 +73,12 @@ export class GrpcChannel {
   readonly #background = new Map<object, Http2Session>()
 
   /** @throws Error for bad PEM */
-  constructor({ clock, endpoint, address, isDirect = false, tls, settings }: ChannelOptions) {
-    this.#clock = clock
-    const credentials = credentialsOf(endpoint, tls)
-    const route: ChannelRoute = isDirect ? { target: endpoint.target, credentials } : routeTo(endpoint, credentials, address)
+  constructor(options: ChannelOptions) {
+    const { endpoint, address, isDirect, settings, credentials = credentialsOf(endpoint, options.tls) } = options
+    this.#clock = options.clock
+    const route: ChannelRoute = isDirect
+      ? { target: endpoint.target, credentials }
+      : routeTo(endpoint, credentials, address)
     this.#client = new Client(route.target, route.credentials, {
       'grpc.enable_http_proxy': 0,
       'grpc.max_receive_message_length': -1,
@@ -90,20 +95,15 @@ export class GrpcChannel {
     return this.#client.getChannel().getConnectivityState(true) === connectivityState.READY
   }
 
-  /** Dials, also after failures, until there is a connection. Resolves with false after `timeoutMs`. */
-  waitForReady(timeoutMs: number): Promise<boolean> {
-    const deadline = this.#clock.wallMs() + timeoutMs
-    return new Promise((resolve) => this.#client.waitForReady(deadline, (late) => resolve(late === undefined)))
-  }
-
-  /** Waits until a dial has succeeded or failed: a call is then sent, or fails with the reason. */
-  async waitForDial(timeoutMs: number): Promise<'done' | 'closed' | 'late'> {
+  /** Waits for a connection. Unless `redials`, a failed dial ends the wait too: a call then fails with its reason. */
+  async waitForDial(timeoutMs: number, redials = false): Promise<'done' | 'closed' | 'late'> {
     const channel = this.#client.getChannel()
     const deadline = this.#clock.wallMs() + timeoutMs
     for (;;) {
       const state = channel.getConnectivityState(true)
       if (state === connectivityState.SHUTDOWN) return 'closed'
-      if (state !== connectivityState.IDLE && state !== connectivityState.CONNECTING) return 'done'
+      if (state === connectivityState.READY || (state === connectivityState.TRANSIENT_FAILURE && !redials))
+        return 'done'
       const late = await new Promise((resolve) => channel.watchConnectivityState(state, deadline, resolve))
       if (late !== undefined) return 'late'
     }
@@ -134,8 +134,9 @@ export class GrpcChannel {
       // A call that was canceled during the login has sent nothing.
       signal?.throwIfAborted()
       const [bytes, metadata] = [encode(method.request, request), metadataOf(call, token)]
-      const { deadline = Infinity } = this.#deadline(call)
-      const sent = this.#client.getChannel().createCall(`/${service}/${method.name}`, deadline, null, null, null)
+      const sent = this.#client
+        .getChannel()
+        .createCall(`/${service}/${method.name}`, this.#deadline(call), null, null, null)
       const cancel = (): void => sent.cancelWithStatus(status.CANCELLED, 'Cancelled on client')
       let received: Buffer | undefined
       this.#hold(1)
@@ -174,23 +175,22 @@ export class GrpcChannel {
     const path = `/${service}/${method.name}`
     const encoder = (message: Req): Buffer => encode(method.request, message)
     const decoder = (bytes: Buffer): Res => decode(method.response, bytes)
-    const [metadata, options] = [metadataOf(call, token), this.#deadline(call)]
+    const [metadata, options] = [metadataOf(call, token), { deadline: this.#deadline(call) }]
     const duplex =
-      method.kind === 'bidi_stream' ? this.#client.makeBidiStreamRequest(path, encoder, decoder, metadata, options) : undefined
+      method.kind === 'bidi_stream'
+        ? this.#client.makeBidiStreamRequest(path, encoder, decoder, metadata, options)
+        : undefined
     // Keep the request side open, since etcd's proxy ends a watch when it closes.
     duplex?.write(request)
     const responses = duplex ?? this.#client.makeServerStreamRequest(path, encoder, decoder, request, metadata, options)
     this.#count(responses, call)
-    const cancel = (): void => responses.cancel()
-    call.signal?.addEventListener('abort', cancel)
-    if (duplex !== undefined) {
-      const send = keptOpen(duplex, method.request)
-      onOpen?.(send)
-    }
     const close = (): void => {
-      call.signal?.removeEventListener('abort', cancel)
-      cancel()
+      call.signal?.removeEventListener('abort', close)
+      responses.cancel()
     }
+    call.signal?.addEventListener('abort', close)
+    const send = duplex && keptOpen(duplex, method.request)
+    if (send !== undefined) onOpen?.(send)
     return { responses, close }
   }
 
@@ -223,8 +223,8 @@ export class GrpcChannel {
     }
   }
 
-  #deadline({ timeoutMs = Infinity }: ChannelCall): { readonly deadline?: number } {
-    return timeoutMs === Infinity ? {} : { deadline: this.#clock.wallMs() + timeoutMs }
+  #deadline({ timeoutMs = Infinity }: ChannelCall): number {
+    return this.#clock.wallMs() + timeoutMs
   }
 }
 

@@ -26,16 +26,8 @@ type Connector = ReturnType<ChannelCredentials['_createSecureConnector']>
  * Uses TLS if the endpoint demands it, or leaves it open and `tls` is given.
  * @throws Error for bad PEM
  */
-export const credentialsOf = (
-  { secure }: ClientEndpoint,
-  tls: ClientTls | TlsHandshake | undefined,
-): ChannelCredentials => {
+export const credentialsOf = ({ secure }: ClientEndpoint, tls: ClientTls | undefined): ChannelCredentials => {
   if (!(secure ?? tls !== undefined)) return credentials.createInsecure()
-  if (typeof tls === 'function') {
-    const own = connectingBy(credentials.createInsecure(), async (socket) => ({ socket: await tls(socket), secure: true }))
-    own._isSecure = () => true
-    return own
-  }
   let last = sslOf(tls ?? {})
   return connectingBy(last, async (socket, connector, parts) => {
     if (tls?.again === undefined) return withoutIpName(connector).connect(socket)
@@ -46,6 +38,16 @@ export const credentialsOf = (
     }
     return withoutIpName(last._createSecureConnector(...parts)).connect(socket)
   })
+}
+
+/** Returns credentials whose TLS is the caller's own. */
+export const handshakeCredentials = (handshake: TlsHandshake): ChannelCredentials => {
+  const own = connectingBy(credentials.createInsecure(), async (socket) => ({
+    socket: await handshake(socket),
+    secure: true,
+  }))
+  own._isSecure = () => true
+  return own
 }
 
 /** Returns credentials like `inner` that connect by `connect`. `target` replaces the channel's as the name for TLS. */

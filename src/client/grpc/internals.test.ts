@@ -30,7 +30,7 @@ const halfEnds = async (end: (stream: ServerHttp2Stream) => void): Promise<unkno
   }
 }
 
-t.test('a stream that ends without a status is told from others', async (t) => {
+t.test('a stream that ends without a status is distinguished from others', async (t) => {
   const withoutStatus = await halfEnds((stream) => {
     stream.respond(HEADERS)
     stream.end()
@@ -44,7 +44,7 @@ t.test('a stream that ends without a status is told from others', async (t) => {
   t.equal(refused, 7)
 })
 
-t.test('calls with other fields than today are left alone', async (t) => {
+t.test('ignores calls without the expected fields', async (t) => {
   const circle: Record<string, unknown> = {}
   circle['call'] = circle
   const stream = { once: () => t.fail('it is not looked at') }

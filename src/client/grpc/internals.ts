@@ -26,8 +26,8 @@ const INNER_CALLS = ['call', 'nextCall', 'child', 'underlyingCalls']
 const DEPTH_MAX = 20
 
 /**
- * Runs `onEnd` when the server has ended its side without a status. `call` must have received its metadata. Returns false
- * if that cannot be detected.
+ * Runs `onEnd` when the server has ended its side without a status. `call` must have received its metadata. Returns
+ * false if that cannot be detected.
  */
 export const onHalfEnd = (call: object, onEnd: () => void): boolean => {
   const innermost = innermostOf(call, DEPTH_MAX)
@@ -41,8 +41,8 @@ export const onHalfEnd = (call: object, onEnd: () => void): boolean => {
 export const sessionOf = (call: object): Http2Session | undefined => innermostOf(call, DEPTH_MAX)?.http2Stream.session
 
 /**
- * Returns a function that writes messages straight to the HTTP/2 stream of a call that has received its metadata. grpc-js
- * sends a message only after the one before has left, which costs a system call for each.
+ * Returns a function that writes messages straight to the HTTP/2 stream of a call that has received its metadata.
+ * grpc-js sends a message only after the one before has left, which costs a system call for each.
  */
 export const writerOf = (call: object): ((message: Uint8Array) => void) | undefined => {
   const stream = innermostOf(call, DEPTH_MAX)?.http2Stream

@@ -4,9 +4,9 @@ import type { Status } from '../../env/index.js'
 import { grpcText } from './grpc-text.js'
 import { quoted } from './header-text.js'
 import { corruptBase64At } from '../hpack/index.js'
-import type { Request } from '../http2/index.js'
+import type { Http2Request } from '../http2/index.js'
 
-export interface Refusal {
+export interface RequestRefusal {
   readonly httpStatus: number
   readonly status: Status
 }
@@ -15,7 +15,7 @@ export interface Refusal {
 const TIMEOUT_MIN_MS = 1e-3
 
 /** Returns the timeout of the call in milliseconds (Infinity without a limit), or a refusal. */
-export function admit(request: Request): number | Refusal {
+export function admit(request: Http2Request): number | RequestRefusal {
   const { badBinary, grpcTimeout, hosts, method } = request
   if (hosts > 1) return refusal(400, grpcText.manyHosts(request.hasAuthority ? 1 : 0, hosts))
   if (!request.isGrpc) return refusal(415, grpcText.badContentType(request.contentType))
@@ -33,9 +33,12 @@ export function admit(request: Request): number | Refusal {
   return timeoutMs < TIMEOUT_MIN_MS ? refusal(200, grpcText.deadline) : timeoutMs
 }
 
-const refusal = (httpStatus: number, status: Status): Refusal => ({ httpStatus, status })
+const refusal = (httpStatus: number, status: Status): RequestRefusal => ({ httpStatus, status })
 
-/** The `grpc-timeout` header: one to eight digits and a unit. `reason` is the text of grpc-go after `malformed grpc-timeout: `. */
+/**
+ * The `grpc-timeout` header: one to eight digits and a unit. `reason` is the text of grpc-go after `malformed
+ * grpc-timeout: `.
+ */
 type TimeoutHeader =
   { readonly kind: 'ok'; readonly ms: number } | { readonly kind: 'malformed'; readonly reason: string }
 

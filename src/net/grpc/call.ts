@@ -14,8 +14,8 @@ import {
   type Status,
 } from '../../env/index.js'
 import { grpcText } from './grpc-text.js'
-import { ErrorCode, type Http2Stream, type Request, type StreamReader } from '../http2/index.js'
-import { ANSWER_FIELDS, failureFields, trailersOf } from './answers.js'
+import { ErrorCode, type Http2Stream, type Http2Request, type StreamReader } from '../http2/index.js'
+import { RESPONSE_FIELDS, failureFields, trailersOf } from './response-fields.js'
 import { Deadline, type DeadlineOwner, type Deadlines } from './deadlines.js'
 import { MESSAGE_HEAD_BYTES, isStatus, unpack } from './framing.js'
 import { GRPC_LIMITS } from './limits.js'
@@ -40,14 +40,14 @@ export interface ConnectionContext {
   partialBytes: number
   /** Calls that wait until the client has read more of the earlier responses, oldest first. */
   readonly waiting: Set<Sliced>
-  /** True while a new call that may have a large response has to join `waiting`. */
+  /** Set while a new call that may have a large response has to join `waiting`. */
   readonly isFull: boolean
   /** Returns the metadata of a request; requests with equal header blocks share it. */
-  metadataOf(request: Request): CallMetadata
+  metadataOf(request: Http2Request): CallMetadata
 }
 
 /** A decoded request, with its bytes after removing framing and compression. */
-export interface Received {
+export interface ReceivedRequest {
   readonly message: unknown
   readonly bytes: Uint8Array
   readonly start: number
@@ -60,26 +60,26 @@ const MALFORMED: unique symbol = Symbol('malformed')
 
 export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
   readonly #stream: Http2Stream
-  readonly #request: Request
+  readonly #request: Http2Request
   readonly #endpoint: Endpoint
   readonly #context: ConnectionContext
   /** Set by the invoker. */
   startedMs = NOT_STARTED
   trail: unknown = undefined
   #deadline: Deadline | undefined = undefined
-  #hasAnswered = false
+  #hasSentHeaders = false
   #isEnded = false
   /** Status that follows the sources of an ended call. */
   #lastStatus: Status | undefined = undefined
   #heldBytes = 0
 
-  /** True for streams without a natural end: a stopping server does not wait for them. */
+  /** Set for streams without a natural end: a stopping server does not wait for them. */
   abstract readonly isEndless: boolean
 
   /** `deadlineMs` is on the clock's monotonic scale. */
   constructor(
     stream: Http2Stream,
-    request: Request,
+    request: Http2Request,
     endpoint: Endpoint,
     context: ConnectionContext,
     deadlineMs: number,
@@ -183,7 +183,7 @@ export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
     start: number,
     end: number,
     malformed: Status,
-  ): Received | undefined {
+  ): ReceivedRequest | undefined {
     if (flag !== 0) {
       const plain = unpack(flag, this.#request.grpcEncoding, bytes, start, end, this.server.receiveBytesMax)
       if (isStatus(plain)) {
@@ -200,7 +200,9 @@ export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
     return undefined
   }
 
-  /** Sends one message, preceded by the headers if they were not sent yet. After the end it only releases the message. */
+  /**
+   * Sends one message, preceded by the headers if they were not sent yet. After the end it only releases the message.
+   */
   protected sendMessage(message: unknown, codec: Codec<unknown>): void {
     const source = codec.source?.(message)
     if (this.#isEnded) source?.close()
@@ -219,9 +221,9 @@ export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
 
   #writeHead(sizeBytes: number): void {
     this.server.invoker.sent(this.#endpoint, sizeBytes)
-    if (!this.#hasAnswered) {
-      this.#hasAnswered = true
-      this.#stream.respond(ANSWER_FIELDS, false)
+    if (!this.#hasSentHeaders) {
+      this.#hasSentHeaders = true
+      this.#stream.respond(RESPONSE_FIELDS, false)
     }
     HEAD[1] = sizeBytes >>> 24
     HEAD[2] = sizeBytes >>> 16
@@ -254,10 +256,10 @@ export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
 
   #close(status: Status): void {
     this.#settle(status)
-    if (this.#hasAnswered) this.#stream.end(trailersOf(status))
+    if (this.#hasSentHeaders) this.#stream.end(trailersOf(status))
     else if (status.code !== Code.ok) this.#refuse(failureFields(status))
     else {
-      this.#stream.respond(ANSWER_FIELDS, false)
+      this.#stream.respond(RESPONSE_FIELDS, false)
       this.#stream.end(trailersOf(status))
     }
   }

@@ -7,9 +7,15 @@ import type { CallMetadata, Status, Timer } from '../../env/index.js'
 import type { GrpcServerOptions } from '../grpc-server.js'
 import { admit } from './admission.js'
 import { grpcText } from './grpc-text.js'
-import { type ConnectionOwner, Http2Connection, type Http2Stream, type Request, type Turns } from '../http2/index.js'
+import {
+  type ConnectionOwner,
+  Http2Connection,
+  type Http2Stream,
+  type Http2Request,
+  type Turns,
+} from '../http2/index.js'
 import { PingPolicy } from './ping-policy.js'
-import { failureFields } from './answers.js'
+import { failureFields } from './response-fields.js'
 import { BaseCall, type ConnectionContext, type ServerContext } from './call.js'
 import { isKnownEncoding } from './framing.js'
 import type { HttpBridge } from './http-bridge.js'
@@ -35,7 +41,7 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext, Slice
   readonly waiting = new Set<Sliced>()
   readonly #setup: ConnectionSetup
   readonly #http2: Http2Connection
-  /** Undefined on TLS, where etcd serves gRPC without this policy. */
+  /** Limit of the client's pings; undefined on TLS, where etcd serves gRPC without this policy. */
   readonly #pings: PingPolicy | undefined
   readonly #http: HttpBridge | undefined
   #sliceDue = false
@@ -85,7 +91,7 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext, Slice
     return Number.POSITIVE_INFINITY
   }
 
-  metadataOf(request: Request): CallMetadata {
+  metadataOf(request: Http2Request): CallMetadata {
     if (request.fields !== this.#metadata.fields) this.#metadata = new FieldMetadata(request.fields)
     return this.#metadata
   }
@@ -115,7 +121,7 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext, Slice
     return calls
   }
 
-  onRequest(stream: Http2Stream, request: Request): void {
+  onRequest(stream: Http2Stream, request: Http2Request): void {
     if (!request.isGrpc && this.#http !== undefined) {
       this.#http.serve(stream, request)
       return
@@ -153,7 +159,7 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext, Slice
   }
 
   /** Ends a request before it becomes a call. */
-  #refuse(stream: Http2Stream, request: Request, httpStatus: number, status: Status): void {
+  #refuse(stream: Http2Stream, request: Http2Request, httpStatus: number, status: Status): void {
     const { invoker } = this.server
     const endpoint = invoker.find(request.path)
     if (endpoint !== undefined) {
@@ -173,18 +179,18 @@ export class GrpcConnection implements ConnectionOwner, ConnectionContext, Slice
       : grpcText.unknownService(service)
   }
 
-  /** Checks again when the silence may have lasted too long; then the client has to answer a ping. */
+  /** Checks again when the silence may have lasted too long; then the client has to acknowledge a ping. */
   #watchSilence(afterMs: number): void {
     const { clock } = this.server
     const { keepaliveTimeMs } = this.#setup.options
     this.#keepalive = clock.after(Math.min(afterMs, TIMER_MAX_MS), () => {
       const leftMs = this.#http2.lastReceivedMs + keepaliveTimeMs - clock.monotonicMs()
       if (leftMs > 0) this.#watchSilence(leftMs)
-      else this.#askForLife()
+      else this.#pingSilentClient()
     })
   }
 
-  #askForLife(): void {
+  #pingSilentClient(): void {
     if (this.#http2.isLeaving) return
     const { clock } = this.server
     const { keepaliveTimeMs, keepaliveTimeoutMs } = this.#setup.options

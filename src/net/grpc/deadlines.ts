@@ -13,7 +13,7 @@ export interface DeadlineOwner {
 
 /** One deadline; held by its call, linked into the wheel. */
 export class Deadline {
-  /** On the clock's monotonic scale. */
+  /** Time on the clock's monotonic scale. */
   readonly atMs: number
   readonly owner: DeadlineOwner
   previous: Deadline | undefined = undefined

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { gzipSync } from 'node:zlib'
 import { framed } from '../testing.js'
-import { encodeText } from './answers.js'
+import { encodeText } from './response-fields.js'
 import { MessageReader, isStatus, unpack } from './framing.js'
 import { GRPC_LIMITS } from './limits.js'
 

@@ -37,7 +37,7 @@ export class MessageReader {
     return this.#headBytes + (this.#body?.length ?? 0)
   }
 
-  /** True within a message. */
+  /** Tells whether the reader is within a message. */
   get isPartial(): boolean {
     return this.#headBytes > 0
   }

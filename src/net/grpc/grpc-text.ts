@@ -1,24 +1,24 @@
 // Statuses that the gRPC server itself returns, with the texts of grpc-go, which clients of etcd see.
 
 import { Code, type Status } from '../../env/index.js'
-import { quoted, textOf } from './header-text.js'
+import { quoted, headerText } from './header-text.js'
 
 const status = (code: Code, message: string): Status => ({ code, message })
 
 /** Values from header fields have one code unit per byte. */
 export const grpcText = {
-  unknownService: (service: string) => status(Code.unimplemented, `unknown service ${textOf(service)}`),
+  unknownService: (service: string) => status(Code.unimplemented, `unknown service ${headerText(service)}`),
   unknownMethod: (service: string, method: string) =>
-    status(Code.unimplemented, `unknown method ${textOf(method)} for service ${textOf(service)}`),
+    status(Code.unimplemented, `unknown method ${headerText(method)} for service ${headerText(service)}`),
   malformedMethod: (path: string) => status(Code.unimplemented, `malformed method name: ${quoted(path)}`),
   badContentType: (contentType: string) =>
     status(Code.invalidArgument, `invalid gRPC request content-type ${quoted(contentType)}`),
   notPost: (method: string) =>
     status(Code.internal, `Received a HEADERS frame with :method ${quoted(method)} which should be POST`),
-  manyHosts: (cas: number, hosts: number) =>
+  manyHosts: (authorities: number, hosts: number) =>
     status(
       Code.internal,
-      `num values of :authority: ${cas}, num values of host: ${hosts}, both must only have 1 value as per HTTP/2 spec`,
+      `num values of :authority: ${authorities}, num values of host: ${hosts}, both must only have 1 value as per HTTP/2 spec`,
     ),
   badBinary: (name: string, value: string, at: number) =>
     status(

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { quoted, textOf } from './header-text.js'
+import { quoted, headerText } from './header-text.js'
 
 const latin1 = (text: string): string => Buffer.from(text, 'utf8').toString('latin1')
 
@@ -26,7 +26,7 @@ t.test('quotes values like Go', async (t) => {
 })
 
 t.test('decodes values as UTF-8, with replacements for invalid bytes', async (t) => {
-  t.equal(textOf('plain'), 'plain')
-  t.equal(textOf(latin1('größe')), 'größe')
-  t.equal(textOf('a\xe4b'), 'a\ufffdb')
+  t.equal(headerText('plain'), 'plain')
+  t.equal(headerText(latin1('größe')), 'größe')
+  t.equal(headerText('a\xe4b'), 'a\ufffdb')
 })

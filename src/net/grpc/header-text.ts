@@ -3,7 +3,7 @@
 import { quotedCharacter } from '../../base/index.js'
 
 /** Replaces invalid UTF-8 by U+FFFD. */
-export function textOf(value: string): string {
+export function headerText(value: string): string {
   for (let i = 0; i < value.length; i++) {
     if (value.charCodeAt(i) > 0x7f) return Buffer.from(value, 'latin1').toString('utf8')
   }
@@ -27,5 +27,5 @@ export const quoted = (value: string): string => `"${value.replace(CHARACTER, es
 
 function escaped(bytes: string): string {
   const unit = bytes.charCodeAt(0)
-  return bytes.length === 1 && unit >= 0x80 ? `\\x${unit.toString(16)}` : quotedCharacter(textOf(bytes))
+  return bytes.length === 1 && unit >= 0x80 ? `\\x${unit.toString(16)}` : quotedCharacter(headerText(bytes))
 }

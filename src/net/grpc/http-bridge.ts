@@ -8,7 +8,7 @@ import { PreparedField } from '../hpack/index.js'
 import { createAnyMethodServer } from '../any-method.js'
 import type { RequestListener } from '../grpc-server.js'
 import { ErrorCode } from '../http2/protocol.js'
-import type { Http2Stream, Request, StreamReader } from '../http2/index.js'
+import type { Http2Stream, Http2Request, StreamReader } from '../http2/index.js'
 
 /** Maximum of response bytes queued at a stream before its handler has to wait. */
 const QUEUED_BYTES_MAX = 256 * 1024
@@ -33,11 +33,11 @@ export class HttpBridge {
     this.#listener = listener
   }
 
-  serve(stream: Http2Stream, request: Request): void {
+  serve(stream: Http2Stream, request: Http2Request): void {
     const [near, far] = pair(stream.owner)
     this.#server ??= createAnyMethodServer({ maxHeaderSize: 2 * HEADER_BYTES_MAX, requestTimeout: 0 }, this.#listener)
     this.#server.emit('connection', far)
-    stream.reader = new Exchange(stream, request, near)
+    stream.reader = new BridgedRequest(stream, request, near)
   }
 
   close(): Promise<void> {
@@ -46,7 +46,7 @@ export class HttpBridge {
   }
 }
 
-class Exchange implements StreamReader {
+class BridgedRequest implements StreamReader {
   readonly #stream: Http2Stream
   readonly #request: ReturnType<typeof httpRequest>
   readonly #isHead: boolean
@@ -55,7 +55,7 @@ class Exchange implements StreamReader {
   /** Runs from the end of the response to that of the request. */
   #linger: NodeJS.Timeout | undefined
 
-  constructor(stream: Http2Stream, { method, path, authority, fields }: Request, near: Duplex) {
+  constructor(stream: Http2Stream, { method, path, authority, fields }: Http2Request, near: Duplex) {
     this.#stream = stream
     this.#isHead = method === 'HEAD'
     const headers: [string, string][] = [['host', authority]]

@@ -1,7 +1,7 @@
 // Request metadata from header fields.
 
 import type { CallMetadata } from '../../env/index.js'
-import { textOf } from './header-text.js'
+import { headerText } from './header-text.js'
 import type { HeaderField } from '../hpack/index.js'
 
 export class FieldMetadata implements CallMetadata {
@@ -17,7 +17,7 @@ export class FieldMetadata implements CallMetadata {
     for (let i = 0; i < fields.length; i++) {
       const field = fields[i]!
       if (field.name !== name) continue
-      return name.endsWith('-bin') ? Buffer.from(field.value, 'base64').toString('utf8') : textOf(field.value)
+      return name.endsWith('-bin') ? Buffer.from(field.value, 'base64').toString('utf8') : headerText(field.value)
     }
     return undefined
   }

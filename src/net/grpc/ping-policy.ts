@@ -22,7 +22,7 @@ export class PingPolicy {
     this.#sentSincePing = true
   }
 
-  /** True when the connection must end (GOAWAY, ENHANCE_YOUR_CALM, `too_many_pings`). */
+  /** Returns true when the connection must end (GOAWAY, ENHANCE_YOUR_CALM, `too_many_pings`). */
   onPing(nowMs: number, openCalls: number): boolean {
     const sinceLastMs = nowMs - this.#lastPingMs
     this.#lastPingMs = nowMs

@@ -7,7 +7,7 @@ import { HandClock } from '../../env/testing.js'
 import { GRPC_LIMITS } from './limits.js'
 import { createGrpcServer } from './server.js'
 
-interface RawAnswer {
+interface RawResponse {
   readonly headers: http2.IncomingHttpHeaders
   readonly trailers: http2.IncomingHttpHeaders
   readonly body: Buffer
@@ -29,7 +29,7 @@ function raw(session: http2.ClientHttp2Session, headers: http2.OutgoingHttpHeade
     if (open) stream.write(body)
     else stream.end(body)
   }
-  return new Promise<RawAnswer>((resolve, reject) => {
+  return new Promise<RawResponse>((resolve, reject) => {
     const chunks: Buffer[] = []
     let first: http2.IncomingHttpHeaders = {}
     let trailers: http2.IncomingHttpHeaders = {}
@@ -118,9 +118,9 @@ t.test('handles requests that no client library sends', async (t) => {
   t.match(get.headers, { ':status': 405, 'grpc-status': '13' })
 
   for (const timeout of ['1', '5x', '123456789S', 'aS']) {
-    const answer = await raw(session, { 'grpc-timeout': timeout }, hello)
-    t.match(answer.headers, { ':status': 400, 'grpc-status': '13' }, timeout)
-    t.match(decodeURIComponent(String(answer.headers['grpc-message'])), /^malformed grpc-timeout: /)
+    const reply = await raw(session, { 'grpc-timeout': timeout }, hello)
+    t.match(reply.headers, { ':status': 400, 'grpc-status': '13' }, timeout)
+    t.match(decodeURIComponent(String(reply.headers['grpc-message'])), /^malformed grpc-timeout: /)
   }
   const long = await raw(session, { 'grpc-timeout': '99999999H' }, hello)
   t.equal(long.trailers['grpc-status'], '0', 'eleven thousand years are no overflow')
@@ -138,7 +138,11 @@ t.test('handles requests that no client library sends', async (t) => {
   t.match(bomb.headers, { 'grpc-status': '8' }, 'the limit holds after decompression too')
 
   const open = await raw(session, {}, hello, true)
-  t.equal(open.trailers['grpc-status'], '0', 'a unary call needs no half-close to be answered, and its stream is freed')
+  t.equal(
+    open.trailers['grpc-status'],
+    '0',
+    'a unary call needs no half-close to get its response, and its stream is freed',
+  )
   await until(() => served.grpc.openCallCount === 0)
 })
 
@@ -168,9 +172,9 @@ t.test('a deadline ends a call and tells the service why', async (t) => {
   t.teardown(() => served.close())
   const session = http2.connect(`http://127.0.0.1:${served.tcpPort}`)
   t.teardown(() => session.destroy())
-  const answer = await raw(session, { ':path': path('Hang'), 'grpc-timeout': '20m' }, framed(Buffer.from('x')))
-  t.match(answer.headers, { 'grpc-status': '4' })
-  t.equal(decodeURIComponent(String(answer.headers['grpc-message'])), 'context deadline exceeded')
+  const reply = await raw(session, { ':path': path('Hang'), 'grpc-timeout': '20m' }, framed(Buffer.from('x')))
+  t.match(reply.headers, { 'grpc-status': '4' })
+  t.equal(decodeURIComponent(String(reply.headers['grpc-message'])), 'context deadline exceeded')
   await served.echo.events.until('hang deadline')
   t.equal(served.echo.hanging[0]!.canceled, true)
   served.echo.hanging[0]!.respond('too late')
@@ -233,7 +237,7 @@ t.test('streams keep their order, and end by half-close, status or failure', asy
   await late
   const stayingEnd = ended(staying)
   served.echo.streams.at(-1)!.end()
-  t.equal(await stayingEnd, '0 OK', 'a half-closed stream stays open for answers')
+  t.equal(await stayingEnd, '0 OK', 'a half-closed stream stays open for responses')
 
   const failing = chat(served.client)
   const failed = ended(failing)
@@ -283,8 +287,8 @@ t.test('stops reading from a client that sends requests without reading response
   for (let i = 0; i < total; i++) stream.write(message)
   await until(() => (served.echo.streams[0]?.bufferedBytes ?? 0) > GRPC_LIMITS.highWaterBytes)
   for (let i = 0; i < 20; i++) await realClock.yieldTurn()
-  const answered = served.echo.events.count('chat long')
-  t.ok(answered < total / 2, `stopped after ${answered} of ${total}`)
+  const echoed = served.echo.events.count('chat long')
+  t.ok(echoed < total / 2, `stopped after ${echoed} of ${total}`)
   t.ok(served.echo.streams[0]!.bufferedBytes < GRPC_LIMITS.highWaterBytes + 2 * message.length)
   let bytes = 0
   stream.on('data', (chunk: Buffer) => (bytes += chunk.length))
@@ -490,15 +494,15 @@ t.test('pings a silent connection, and closes it without an acknowledgement', as
   t.equal(served.grpc.connectionCount, 2, 'the time for a sign of life is not over')
   clock.tick(1)
   await until(() => served.grpc.connectionCount === 1)
-  t.equal(await say(served.client, 'Say', 'hello'), 'hello', 'the client that answers stays')
+  t.equal(await say(served.client, 'Say', 'hello'), 'hello', 'the client that acknowledges stays')
 })
 
 t.test('transfers large messages both ways, in many streams at once', async (t) => {
   const served = await serve({ receiveBytesMax: 2 ** 22 })
   t.teardown(() => served.close())
   const texts = Array.from({ length: 30 }, (_, i) => String.fromCharCode(97 + (i % 26)).repeat(1_000_000 + i))
-  const answers = await Promise.all(texts.map((text) => say(served.client, 'Say', text)))
-  t.ok(answers.every((answer, i) => answer === texts[i]))
+  const replies = await Promise.all(texts.map((text) => say(served.client, 'Say', text)))
+  t.ok(replies.every((reply, i) => reply === texts[i]))
 })
 
 t.test('decodes binary metadata', async (t) => {

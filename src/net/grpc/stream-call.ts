@@ -3,7 +3,7 @@
 import type { InvokedStream, Sliced, StreamEndpoint } from '../../api/invoker/index.js'
 import type { CancelCause, Status, StreamHandler, StreamMethod } from '../../env/index.js'
 import { grpcText } from './grpc-text.js'
-import type { Http2Stream, Request } from '../http2/index.js'
+import type { Http2Stream, Http2Request } from '../http2/index.js'
 import { BaseCall, type ConnectionContext } from './call.js'
 import { MessageReader } from './framing.js'
 import { GRPC_LIMITS } from './limits.js'
@@ -23,13 +23,13 @@ export class StreamRpc extends BaseCall implements InvokedStream, Sliced {
   #isReceived = false
   #isEndedByClient = false
   #isReading = false
-  /** True while the reader's current message, which is compressed, waits for its slice. */
+  /** Set while the reader's current message, which is compressed, waits for its slice. */
   #isInflating = false
   #isHalfClosed = false
 
   constructor(
     stream: Http2Stream,
-    request: Request,
+    request: Http2Request,
     endpoint: StreamEndpoint,
     context: ConnectionContext,
     deadlineMs: number,
@@ -116,7 +116,7 @@ export class StreamRpc extends BaseCall implements InvokedStream, Sliced {
     handler?.onCancel(cause)
   }
 
-  /** True while the client sends requests without reading their responses: it is not read either. Also while a request waits for its slice. */
+  /** Reading pauses while the client does not read its responses, and while a request waits for its slice. */
   get #isPaused(): boolean {
     return this.#isInflating || (this.#isBlocked && this.#method.kind === 'bidi_stream')
   }

@@ -1,4 +1,4 @@
-// Test support: a gRPC server on a hand clock, with connections in memory and calls that the test answers.
+// Test support: a gRPC server on a hand clock, with connections in memory and calls that the test responds to.
 
 import { EventEmitter } from 'node:events'
 import type { Socket } from 'node:net'
@@ -30,7 +30,7 @@ const BYTES: Codec<Message> = {
 const LARGE: Codec<Message> = { ...BYTES, source: (message) => (message instanceof Uint8Array ? undefined : message) }
 export const OPEN_WINDOW = 2 ** 30
 
-/** Methods: `Put` answers at once with its request; the test answers `List` (unary) and `Watch` (a stream). */
+/** Methods: `Put` returns its request at once; the test responds to `List` (unary) and `Watch` (a stream). */
 export class Bench {
   readonly clock = new HandClock()
   readonly server: GrpcServer

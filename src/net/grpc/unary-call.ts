@@ -3,7 +3,7 @@
 import type { InvokedUnary, Sliced, UnaryEndpoint } from '../../api/invoker/index.js'
 import type { AnswerWatcher, CancelCause, Status } from '../../env/index.js'
 import { grpcText } from './grpc-text.js'
-import type { Http2Stream, Request } from '../http2/index.js'
+import type { Http2Stream, Http2Request } from '../http2/index.js'
 import { readUint32 } from '../http2/protocol.js'
 import { BaseCall, type ConnectionContext } from './call.js'
 import { MESSAGE_HEAD_BYTES, MessageReader } from './framing.js'
@@ -27,7 +27,7 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, Sliced {
 
   constructor(
     stream: Http2Stream,
-    request: Request,
+    request: Http2Request,
     endpoint: UnaryEndpoint,
     context: ConnectionContext,
     deadlineMs: number,
@@ -48,12 +48,12 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, Sliced {
   respond(message: unknown): void {
     this.sendMessage(message, this.#endpoint.method.response)
     this.finishOk()
-    this.#tellAnswered(message, undefined)
+    this.#reportResponse(message, undefined)
   }
 
   fail(status: Status): void {
     this.finish(status)
-    this.#tellAnswered(undefined, status)
+    this.#reportResponse(undefined, status)
   }
 
   decodeRequest(): unknown {
@@ -134,7 +134,7 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, Sliced {
     return received.end - received.start
   }
 
-  #tellAnswered(response: unknown, status: Status | undefined): void {
+  #reportResponse(response: unknown, status: Status | undefined): void {
     this.server.invoker.answered(this, response, status)
     this.#bytes = NO_BYTES
   }

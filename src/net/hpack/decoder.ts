@@ -41,7 +41,7 @@ export class HpackDecoder {
     return this.#generation
   }
 
-  /** True when the last list exceeded the limit. */
+  /** Tells whether the last list exceeded the limit. */
   get oversize(): boolean {
     return this.#oversize
   }

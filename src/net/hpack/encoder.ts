@@ -31,7 +31,7 @@ export class HpackEncoder {
   readonly #kept: PreparedField[] = []
   #keptBytes = 0
   #mayKeep = true
-  /** True when the next block must start with the new table size. */
+  /** Set when the next block must start with the new table size. */
   #resizeDue = false
 
   /**

@@ -26,7 +26,7 @@ const CODES = assignCodes()
 //   bits 0..7   next state
 //   bits 8..15  symbol
 //   bit 16      a symbol was completed
-//   bit 17      no such code (only EOS lies there)
+//   bit 17      no such code (only EOS is there)
 const EMITS = 1 << 16
 const FAILS = 1 << 17
 const { transitions: TRANSITIONS, mayEnd: MAY_END } = buildTransitions()
@@ -37,7 +37,8 @@ let scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
 
 /**
  * Decodes `bytes[start, end)` into one code unit per byte.
- * @throws CompressionError when a code is unknown, EOS appears, or the padding is not the beginning of EOS of at most 7 bits.
+ * @throws CompressionError when a code is unknown, EOS appears, or the padding is not the beginning of EOS of at most 7
+ * bits.
  */
 export function huffmanDecode(bytes: Uint8Array, start: number, end: number): string {
   // The shortest code has 5 bits.

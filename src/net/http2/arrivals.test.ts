@@ -73,7 +73,7 @@ t.test('delivers unshifted bytes first; a pause stops reading, and the end is re
   t.equal(Buffer.concat(chunks).toString(), 'first second third')
 })
 
-t.test('reads a stream that is no socket of Node.js as usual', async (t) => {
+t.test('reads a stream that is not a socket of Node.js as usual', async (t) => {
   const stream = new PassThrough()
   const chunks: Buffer[] = []
   new Arrivals().listen(stream as unknown as Socket, (chunk) => chunks.push(chunk))

@@ -28,7 +28,7 @@ const IDLE_FLOODS: readonly [name: string, frame: Buffer, first?: Buffer][] = [
   ['SETTINGS with values', frame(4, 0, 0, setting(4, 1000))],
   ['acknowledgements of SETTINGS', frame(4, 1, 0)],
   ['PING', frame(6, 0, 0, Buffer.alloc(8))],
-  ['answers to PING', frame(6, 1, 0, Buffer.alloc(8))],
+  ['acknowledgements of PING', frame(6, 1, 0, Buffer.alloc(8))],
   ['PRIORITY', frame(2, 0, 1, hex('00000003 01'))],
   ['WINDOW_UPDATE', frame(8, 0, 0, uint32(1))],
   ['unknown frames', frame(99, 0, 0)],
@@ -142,7 +142,7 @@ t.test('a client that does not read holds little memory, and is disconnected', a
   const [connection] = server.connections
   await until(() => server.streams.length === 100)
   for (let i = 0; i < 50; i++) await clock.yieldTurn()
-  t.ok(connection!.sender.queuedBytes > 10_000_000, 'answers wait at their streams')
+  t.ok(connection!.sender.queuedBytes > 10_000_000, 'responses wait at their streams')
   connection!.check(clock.monotonicMs())
   t.equal(server.connections.size, 1)
   offsetMs = HTTP2_LIMITS.stalledWriteMs + 1000

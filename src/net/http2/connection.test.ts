@@ -41,7 +41,7 @@ const ask = (id: number, value: string, flags = WHOLE | END): Buffer =>
 const request = (...fields: Buffer[]): Buffer => frame(HEADERS, WHOLE | END, 1, Buffer.concat(fields))
 
 /** Frames of a complete response to `/`. */
-const answer = (id: number): string[] => [`HEADERS ${id}`, `DATA ${id} 44`, `DATA ${id} 0 end`]
+const reply = (id: number): string[] => [`HEADERS ${id}`, `DATA ${id} 44`, `DATA ${id} 0 end`]
 
 async function withServer(
   t: Test,
@@ -202,7 +202,7 @@ t.test('stream errors end one stream, while the others continue', async (t) => {
         await client.until(({ texts }) => texts.includes(`RST 1 ${code}`))
         client.send(get(9))
         await client.until(({ texts }) => texts.includes('DATA 9 0 end'))
-        t.same(client.texts, [`RST 1 ${code}`, ...answer(9)], rule)
+        t.same(client.texts, [`RST 1 ${code}`, ...reply(9)], rule)
       }),
     )
   })
@@ -255,7 +255,7 @@ t.test('accepts unusual but valid frames', async (t) => {
       const client = connect()
       client.start(...frames)
       await client.until(({ texts }) => texts.includes('DATA 1 0 end'))
-      t.same(client.texts, [...answer(1)], rule)
+      t.same(client.texts, [...reply(1)], rule)
     }
   })
 })
@@ -276,7 +276,7 @@ t.test('bytes mean the same in chunks of any size', async (t) => {
       await realClock.yieldTurn()
     }
     await client.until(({ texts }) => texts.includes('DATA 3 0 end'))
-    t.same(client.texts, [...answer(1), ...answer(3)])
+    t.same(client.texts, [...reply(1), ...reply(3)])
   })
 })
 
@@ -325,7 +325,7 @@ t.test('streams take turns', async (t) => {
     client.send(frame(WINDOW, 0, 0, uint32(1_000_000)))
     await client.until(({ frames }) => bodyBytes(frames, 1) === 300_000 && bodyBytes(frames, 3) === 300_000)
     const order = client.frames.filter(({ type }) => type === DATA).map(({ id }) => id)
-    t.ok(order.indexOf(5) < 6, 'a small answer does not wait for large ones')
+    t.ok(order.indexOf(5) < 6, 'a small response does not wait for large ones')
     const firstDone = client.frames.findIndex(({ type, id, flags }) => type === DATA && id === 1 && flags === 1)
     t.ok(bodyBytes(client.frames.slice(0, firstDone), 3) > 200_000, 'neither of two large ones waits for the other')
   })
@@ -415,7 +415,7 @@ t.test('refuses more streams than allowed', async (t) => {
       await client.until(({ texts }) => texts.includes(`RST 5 ${E.refusedStream}`))
       client.send(frame(DATA, END, 1, hex('01')), post(7))
       await client.settled()
-      t.same(client.texts.slice(1), [...answer(1), 'PING ack'], 'one that ended makes room')
+      t.same(client.texts.slice(1), [...reply(1), 'PING ack'], 'one that ended makes room')
       t.same(client.frames[0]!.payload.subarray(12), setting(3, 2))
     },
     2,
@@ -440,7 +440,7 @@ t.test('a leaving server sends GOAWAY twice, finishes open streams and serves no
     t.same([first, second], [2 ** 31 - 1, 3], 'a stream that crossed the first one is served')
     client.send(get(5), frame(DATA, END, 3, hex('01')), frame(DATA, END, 1, hex('01')))
     await client.untilClosed()
-    t.same(client.texts.slice(-6), [...answer(3), ...answer(1)])
+    t.same(client.texts.slice(-6), [...reply(3), ...reply(1)])
     t.notOk(server.events.includes('5 request /'))
   })
 })
@@ -462,7 +462,7 @@ t.test('a leaving client gets its responses, then the connection ends', async (t
     const client = connect()
     client.start(post(1), frame(GOAWAY, 0, 0, uint32(0, 0)), frame(DATA, END, 1, hex('01')))
     await client.untilClosed()
-    t.same(client.texts, [...answer(1)])
+    t.same(client.texts, [...reply(1)])
   })
 })
 
@@ -500,7 +500,7 @@ t.test('header compression of responses follows the client’s table size', asyn
     const blocks = client.frames.filter(({ type }) => type === HEADERS)
     const fields = blocks.map((block) => client.fieldsOf(block).join(', '))
     t.same(fields, [...new Array<string>(4).fill(':status: 200, content-type: text/plain'), 'x-end: yes'])
-    t.equal(blocks[1]!.payload.length, 2, 'the second answer refers to the first')
+    t.equal(blocks[1]!.payload.length, 2, 'the second response refers to the first')
     t.equal(blocks[2]!.payload[0], 0x20, 'the smaller table is announced')
   })
 })

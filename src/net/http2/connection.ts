@@ -1,5 +1,6 @@
 // One HTTP/2 connection, the server's side (RFC 9113): owns the socket and the streams, and writes output once per
-// turn: small messages at its end, large ones in slices that all connections share. receiver.ts parses frames, sender.ts creates them, and requests go to the owner.
+// turn: small messages at its end, large ones in slices that all connections share. receiver.ts parses frames,
+// sender.ts creates them, and requests go to the owner.
 
 import type { Socket } from 'node:net'
 import type { Sliced } from '../../api/invoker/index.js'
@@ -15,7 +16,7 @@ import { Output, type Turns } from './output.js'
 import { ErrorCode, INITIAL_WINDOW_BYTES, STREAM_ID_MAX } from './protocol.js'
 import type { ChunkReader } from './read-turns.js'
 import { Receiver, type ReceiverHost } from './receiver.js'
-import type { Request } from './request.js'
+import type { Http2Request } from './request.js'
 import { Sender, type SenderOwner } from './sender.js'
 import { settingsFrame } from './settings.js'
 import { StreamTable } from './stream-table.js'
@@ -23,9 +24,9 @@ import { Http2Stream, type SourceWriter, type StreamOwner } from './stream.js'
 
 export interface ConnectionOwner {
   /** Called for a new request; the owner sets the stream's reader unless it ends the stream at once. */
-  onRequest(stream: Http2Stream, request: Request): void
+  onRequest(stream: Http2Stream, request: Http2Request): void
   /**
-   * Called for a PING of the client, which is already answered. A returned text ends the connection
+   * Called for a PING of the client, which is already acknowledged. A returned text ends the connection
    * (ENHANCE_YOUR_CALM).
    */
   onPing(connection: Http2Connection): string | undefined
@@ -57,7 +58,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
   readonly control: ControlFrames
   /** Time on the clock's monotonic scale. */
   lastReceivedMs: number
-  /** True when HEADERS or DATA were sent since the owner last cleared it. */
+  /** Set when HEADERS or DATA were sent since the owner last cleared it. */
   hasSent = false
 
   readonly #socket: Socket
@@ -132,7 +133,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     return this.sender.queuedBytes + this.#output.heldBytes
   }
 
-  /** True while calls that may have large responses have to wait. */
+  /** Tells whether calls that may have large responses have to wait. */
   get isFull(): boolean {
     return this.sender.isFull(this.streams)
   }
@@ -251,7 +252,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
 
   // ---- calls of the receiver
 
-  openStream(id: number, request: Request, ended: boolean): void {
+  openStream(id: number, request: Http2Request, ended: boolean): void {
     const stream = new Http2Stream(id, this, this.sender.streamWindow, request.contentLength, ended)
     this.streams.add(stream)
     this.#owner.onRequest(stream, request)

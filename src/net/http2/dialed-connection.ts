@@ -49,7 +49,7 @@ export class ProtocolError extends Error {
   override readonly message = 'Protocol error'
 }
 
-interface Exchange {
+interface DialedStream {
   readonly stream: Http2Stream
   readonly reader: ResponseReader
 }
@@ -72,9 +72,9 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
   readonly #sender: Sender
   readonly #frames = new FrameReader(this, HTTP2_LIMITS.frameBytes)
   readonly #decoder = new HpackDecoder(HTTP2_LIMITS.headerTableBytes, HTTP2_LIMITS.headerListBytes)
-  readonly #exchanges = new Map<number, Exchange>()
+  readonly #exchanges = new Map<number, DialedStream>()
   /** Exchanges whose readers wait for `onDrained`. */
-  readonly #undrained = new Set<Exchange>()
+  readonly #undrained = new Set<DialedStream>()
   readonly #blocks = new BlockCache<readonly HeaderField[]>()
   readonly #windowBytes: number
   #block: HeaderBlock | undefined
@@ -124,7 +124,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
     this.#control.windowUpdate(0, HTTP2_LIMITS.connectionWindowBytes - INITIAL_WINDOW_BYTES)
   }
 
-  /** True once no further stream will ever be opened. */
+  /** Tells whether no further stream will ever be opened. */
   get isLeaving(): boolean {
     return this.#isLeaving || this.#socket.destroyed
   }
@@ -256,7 +256,10 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
     this.#socket.destroy(new ProtocolError())
   }
 
-  /** False for an invalid frame, as the methods below. Frames of closed streams and of unknown types are skipped. */
+  /**
+   * Returns false for an invalid frame, as the methods below. Frames of closed streams and of unknown types are
+   * skipped.
+   */
   #read(type: number, flags: number, id: number, bytes: Buffer, start: number, end: number): boolean {
     const block = this.#block
     if (block !== undefined) {

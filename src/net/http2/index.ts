@@ -3,5 +3,5 @@ export { DialedConnection, type DialedOwner, ProtocolError, type ResponseReader 
 export { HTTP2_LIMITS } from './limits.js'
 export { Turns } from './output.js'
 export { ErrorCode } from './protocol.js'
-export type { Request } from './request.js'
+export type { Http2Request } from './request.js'
 export type { Http2Stream, StreamReader } from './stream.js'

@@ -37,8 +37,8 @@ export const HTTP2_LIMITS = {
   /** Cost of a reset caused by the client's own error, in resets. */
   errorResetCost: 10,
   /**
-   * Bytes of responses in memory, without the largest one, that wait for a client to open its windows. Beyond: calls that
-   * may have large responses wait. Beyond it without the responses of such calls: new streams get REFUSED_STREAM.
+   * Bytes of responses in memory, without the largest one, that wait for a client to open its windows. Beyond: calls
+   * that may have large responses wait. Beyond it without the responses of such calls: new streams get REFUSED_STREAM.
    */
   queuedBytes: 128 * 1024 * 1024,
   /** Streams with at most this many queued bytes go first; larger ones get one frame after each such amount. */
@@ -47,16 +47,20 @@ export const HTTP2_LIMITS = {
   reservedWindowBytes: 4096,
   /** Bytes of large responses that one connection writes before the next one has its turn. */
   sliceBytes: 256 * 1024,
-  /** Unanswered pulls of a connection's large sources, and pulls of its small ones per turn. Beyond: the others wait. */
+  /**
+   * Unanswered pulls of a connection's large sources, and pulls of its small ones per turn. Beyond: the others wait.
+   */
   pulls: 8,
   /** Pulled bytes of a connection that wait for windows. Beyond: no source is pulled. */
   pulledBytes: 32 * 1024 * 1024,
   /**
-   * Output of a TLS connection that may follow a write before it is reported. Node.js reports such writes a turn later at
-   * best, so one at a time would limit a connection to 64 KiB in a turn ...
+   * Output of a TLS connection that may follow a write before it is reported. Node.js reports such writes a turn later
+   * at best, so one at a time would limit a connection to 64 KiB in a turn ...
    */
   aheadBytes: 768 * 1024,
-  /** ... unless a write has taken this long within the last second: small responses would then wait behind that output. */
+  /**
+   * ... unless a write has taken this long within the last second: small responses would then wait behind that output.
+   */
   slowWriteMs: 100,
   /** Time after which the next output acknowledges a bandwidth probe of grpc-go; without output the next check does. */
   probeHoldMs: 50,
@@ -80,7 +84,10 @@ export const HTTP2_LIMITS = {
   sharedBytes: 16 * 1024,
   /** Bytes written to one socket per turn; the rest follows in the next turn, after the other connections. */
   turnBytes: 1024 * 1024,
-  /** Time after which a socket that takes none of the waiting bytes is closed, and a stream with a lazy source is reset whose window stays closed. */
+  /**
+   * Time after which a socket that takes none of the waiting bytes is closed, and a stream with a lazy source is reset
+   * whose window stays closed.
+   */
   stalledWriteMs: 120_000,
   /**
    * Time after which a connection is closed that has sent its preface but no SETTINGS, or an unfinished header block.

@@ -116,7 +116,7 @@ export class Output {
   /** Full buffers that wait for the write before them. */
   readonly #waiting = new RingQueue<{ readonly chunk: Buffer; readonly sizeBytes: number }>(4)
   readonly #isSecure: boolean
-  /** True while the client is taken for slow, see `slowWriteMs`. */
+  /** Set while the client counts as slow, see `slowWriteMs`. */
   #isSlow = false
   #slowUntilMs = 0
   /** Buffers of writes that were not reported yet, in order. */
@@ -141,7 +141,7 @@ export class Output {
     return this.#length + this.#inFlightBytes + this.#waiting.length * CHUNK_BYTES
   }
 
-  /** True while the socket is behind: new output has to wait. */
+  /** Tells whether the socket is behind: new output has to wait. */
   get isBlocked(): boolean {
     return this.#inFlightBytes > 0 && (!this.#isSecure || this.#isSlow || this.heldBytes >= HTTP2_LIMITS.aheadBytes)
   }
@@ -156,7 +156,9 @@ export class Output {
     return this.#chunk!
   }
 
-  /** Makes room for `sizeBytes` (at most `CHUNK_BYTES`) at the returned position of `chunk`, and counts them as written. */
+  /**
+   * Makes room for `sizeBytes` (at most `CHUNK_BYTES`) at the returned position of `chunk`, and counts them as written.
+   */
   reserve(sizeBytes: number): number {
     if (this.#chunk === undefined) this.#chunk = this.#turns.take()
     else if (this.#length + sizeBytes > CHUNK_BYTES) {

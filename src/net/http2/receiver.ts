@@ -13,7 +13,7 @@ import { FrameReader, type FrameSink } from './frame-reader.js'
 import { HeaderBlock, SELF_DEPENDENT, headerFragment } from './header-block.js'
 import { HTTP2_LIMITS } from './limits.js'
 import { ErrorCode, Flag, FrameType, STREAM_ID_MAX, readUint31, readUint32 } from './protocol.js'
-import { Request, areTrailersValid } from './request.js'
+import { Http2Request, areTrailersValid } from './request.js'
 import type { Sender } from './sender.js'
 import { applySettings } from './settings.js'
 import type { StreamTable } from './stream-table.js'
@@ -25,7 +25,7 @@ export interface ReceiverHost {
   readonly sender: Sender
   readonly control: ControlFrames
   /** Creates the stream and passes it to the owner. */
-  openStream(id: number, request: Request, ended: boolean): void
+  openStream(id: number, request: Http2Request, ended: boolean): void
   /** Removes a stream that has ended. */
   closeStream(stream: Http2Stream, end: StreamEnd): void
   giveCredit(stream: Http2Stream): void
@@ -44,7 +44,7 @@ export class Receiver implements FrameSink {
   readonly #streamsMax: number
   readonly #reader: FrameReader
   readonly #decoder = new HpackDecoder(HTTP2_LIMITS.headerTableBytes, HTTP2_LIMITS.headerListBytes)
-  readonly #requests = new BlockCache<Request>()
+  readonly #requests = new BlockCache<Http2Request>()
   readonly #closedStreams = new ClosedStreams()
   readonly #guard: FloodGuard
   readonly #openedMs: number
@@ -81,7 +81,7 @@ export class Receiver implements FrameSink {
     this.#reader.stop()
   }
 
-  /** True when the client has not sent an expected frame in time. */
+  /** Returns true when the client has not sent an expected frame in time. */
   isOverdue(nowMs: number): boolean {
     const sinceMs = this.#hasSettings ? this.#block?.startedMs : this.#openedMs
     return sinceMs !== undefined && nowMs - sinceMs > HTTP2_LIMITS.settingsTimeoutMs
@@ -223,7 +223,7 @@ export class Receiver implements FrameSink {
 
   #onHeaders(flags: number, id: number, bytes: Buffer, start: number, end: number): void {
     if (id % 2 === 0) {
-      this.#fail(ErrorCode.protocolError, 'HEADERS on a stream that is no client’s')
+      this.#fail(ErrorCode.protocolError, 'HEADERS on a stream that is not the client’s')
       return
     }
     if ((flags & (Flag.padded | Flag.priority)) !== 0) {
@@ -293,19 +293,19 @@ export class Receiver implements FrameSink {
   }
 
   /** Returns the request, or the code to reset its stream with; undefined when the connection failed. */
-  #request(bytes: Buffer, start: number, end: number): Request | ErrorCode | undefined {
+  #request(bytes: Buffer, start: number, end: number): Http2Request | ErrorCode | undefined {
     const { generation } = this.#decoder
     const fields = this.#decode(bytes, start, end)
     if (fields === undefined) return undefined
     if (this.#decoder.oversize) return ErrorCode.enhanceYourCalm
-    const request = Request.parse(fields)
+    const request = Http2Request.parse(fields)
     if (typeof request === 'string') return ErrorCode.protocolError
     // Cache the block only if it left the table unchanged: otherwise it has to be decoded again.
     if (this.#decoder.generation === generation) this.#requests.add(generation, bytes, start, end, request)
     return request
   }
 
-  #open(id: number, ended: boolean, request: Request | ErrorCode, dependsOnItself: boolean): void {
+  #open(id: number, ended: boolean, request: Http2Request | ErrorCode, dependsOnItself: boolean): void {
     const { streams, sender } = this.#host
     if (typeof request === 'number') this.#refuse(id, request)
     else if (dependsOnItself || (ended && request.contentLength > 0)) this.#refuse(id, ErrorCode.protocolError)
@@ -412,7 +412,7 @@ export class Receiver implements FrameSink {
 
   // ---- errors
 
-  /** Counts a useless frame. False when the flood was answered with GOAWAY. */
+  /** Counts a useless frame. False when the flood has led to GOAWAY. */
   #countIdleFrame(): boolean {
     if (this.#guard.onIdleFrame()) return true
     this.#fail(ErrorCode.enhanceYourCalm, 'too many frames without use')

@@ -7,7 +7,7 @@
 import { FieldKind, type HeaderField } from '../hpack/index.js'
 
 /** Frozen: requests with equal header blocks share one instance. Values hold one code unit per byte. */
-export class Request {
+export class Http2Request {
   readonly fields: readonly HeaderField[]
   readonly method: string
   readonly scheme: string
@@ -27,7 +27,7 @@ export class Request {
   /** A field that must be base64 and is not. */
   readonly badBinary: HeaderField | undefined
 
-  private constructor(fields: readonly HeaderField[], found: Found, isGrpc: boolean) {
+  private constructor(fields: readonly HeaderField[], found: RequestFields, isGrpc: boolean) {
     const { parts } = found
     this.fields = fields
     this.method = parts[FieldKind.method] ?? ''
@@ -45,18 +45,18 @@ export class Request {
   }
 
   /** Parses `fields`, which the request then owns. A text describes an error in them. */
-  static parse(fields: readonly HeaderField[]): Request | string {
-    const found = new Found()
+  static parse(fields: readonly HeaderField[]): Http2Request | string {
+    const found = new RequestFields()
     const problem = found.read(fields)
     if (problem !== undefined) return problem
     const isGrpc = isGrpcContent(found.parts[FieldKind.contentType])
     const flaw = isGrpc ? undefined : (found.flaw ?? missingPart(found.parts))
-    return flaw ?? new Request(fields, found, isGrpc)
+    return flaw ?? new Http2Request(fields, found, isGrpc)
   }
 }
 
 /** Values found in the fields of one request. */
-class Found {
+class RequestFields {
   /** Values by field kind. */
   readonly parts = new Array<string | undefined>(PARTS).fill(undefined)
   contentLength = -1

@@ -8,8 +8,8 @@
 //   pulled   its source has delivered bytes
 //   starved  its source has to be pulled       is pulled once `pulled` is empty
 //
-// Invariant: while windows are open, the results of at most `pulls` large pulls are in memory, however many streams there are.
-// Pulling each stream at its place in one common queue would keep one result for every stream.
+// Invariant: while windows are open, the results of at most `pulls` large pulls are in memory, however many streams
+// there are. Pulling each stream at its place in one common queue would keep one result for every stream.
 
 import { RingQueue } from '../../base/index.js'
 import { HTTP2_LIMITS } from './limits.js'
@@ -42,7 +42,7 @@ export class SendOrder {
     return this.#starved.length > 0 && this.#pulled.length === 0
   }
 
-  /** True when large messages have waited long enough to get one frame ahead of small ones. */
+  /** Tells whether large messages have waited long enough to get one frame ahead of small ones. */
   get isLargeOverdue(): boolean {
     return this.#overtakenBytes >= HTTP2_LIMITS.smallBytes
   }

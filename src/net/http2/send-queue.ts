@@ -38,7 +38,7 @@ export class SendQueue {
     return source === undefined || isHeld(source) ? 0 : source.readyBytes
   }
 
-  /** True when a part of a source's message was taken, but not all of it. */
+  /** Tells whether a part of a source's message was taken, but not all of it. */
   get isWithinSource(): boolean {
     const { source } = this
     return source !== undefined && source.leftBytes < source.sizeBytes

@@ -43,7 +43,9 @@ export class Sender implements SourceWriter {
   #window = INITIAL_WINDOW_BYTES
   #streamWindow = INITIAL_WINDOW_BYTES
   #frameBytes = FRAME_BYTES_MIN
-  /** Totals of the streams' queues, see `SendQueue`; `#admittedBytes` is the part of `#heldBytes` at admitted streams. */
+  /**
+   * Totals of the streams' queues, see `SendQueue`; `#admittedBytes` is the part of `#heldBytes` at admitted streams.
+   */
   #heldBytes = 0
   #admittedBytes = 0
   #pulledBytes = 0
@@ -78,7 +80,7 @@ export class Sender implements SourceWriter {
     return this.#window
   }
 
-  /** True when only `reservedBytes` keeps a large message from being sent. */
+  /** Tells whether only `reservedBytes` keeps a large message from being sent. */
   get isHeldByReserve(): boolean {
     return this.#order.hasLarge && this.#window > 0 && this.#window <= this.reservedBytes
   }
@@ -89,8 +91,8 @@ export class Sender implements SourceWriter {
   }
 
   /**
-   * True when too many response bytes wait for the client. The largest response does not count: one long list must not
-   * block other calls on the connection. Searches `streams` only when the largest one has ended.
+   * Returns true when too many response bytes wait for the client. The largest response does not count: one long list
+   * must not block other calls on the connection. Searches `streams` only when the largest one has ended.
    */
   isFull(streams: Iterable<Http2Stream>): boolean {
     if (this.#heldBytes <= HTTP2_LIMITS.queuedBytes) return false
@@ -244,8 +246,9 @@ export class Sender implements SourceWriter {
   }
 
   /**
-   * Moves queued bytes into the output, one frame per stream and round, until the current buffer is full. Large messages
-   * follow the small ones if `withLarge`, otherwise they get only their guaranteed share. True when bytes were moved.
+   * Moves queued bytes into the output, one frame per stream and round, until the current buffer is full. Large
+   * messages follow the small ones if `withLarge`, otherwise they get only their guaranteed share. True when bytes were
+   * moved.
    */
   pump(withLarge = true): boolean {
     const order = this.#order
@@ -261,7 +264,7 @@ export class Sender implements SourceWriter {
     return moved
   }
 
-  /** True when `pump` could move bytes of small messages. */
+  /** Tells whether `pump` could move bytes of small messages. */
   get canPumpSmall(): boolean {
     return this.#order.hasSmall && this.#window > 0
   }
@@ -270,7 +273,7 @@ export class Sender implements SourceWriter {
     return this.#order.hasLarge && this.#window > this.reservedBytes
   }
 
-  /** True when `pump` could move bytes. */
+  /** Tells whether `pump` could move bytes. */
   get canPump(): boolean {
     return this.canPumpSmall || this.canPumpLarge
   }

@@ -32,7 +32,7 @@ export interface StreamOwner {
   readonly commonName: string | undefined
   writeHeaders(stream: Http2Stream, fields: readonly PreparedField[], end: boolean): void
   writeBody(stream: Http2Stream, prefix: Uint8Array, bytes: Uint8Array): void
-  /** Undefined where no sources are sent. */
+  /** Writer of sources; undefined where none are sent. */
   readonly sources?: SourceWriter
   endStream(stream: Http2Stream, trailers: readonly PreparedField[] | undefined): void
   resetStream(stream: Http2Stream, code: ErrorCode): void
@@ -48,7 +48,7 @@ export class Http2Stream {
   readonly id: number
   readonly owner: StreamOwner
   reader: StreamReader | undefined = undefined
-  /** True when the call waited for room on the connection, or would have: its bytes make no other stream be refused. */
+  /** Set when the call waited for room on the connection, or would have: its bytes make no other stream be refused. */
   isAdmitted = false
 
   // The fields below are used by the connection.
@@ -57,12 +57,12 @@ export class Http2Stream {
   receiveWindow: number = HTTP2_LIMITS.streamWindowBytes
   /** Received bytes for which the client has not got its credit back. */
   owedBytes = 0
-  /** True while credit is held back because the reader has enough. */
+  /** Set while credit is held back because the reader has enough. */
   isHeld = false
   /** Bytes still missing according to the content-length field; -1 without one. */
   promisedBytes: number
   queue: SendQueue | undefined = undefined
-  /** True while the stream is in the queue of those that may send. */
+  /** Set while the stream is in the queue of those that may send. */
   isReady = false
   /** Trailers to send after the queue; undefined for none. */
   trailers: readonly PreparedField[] | undefined = undefined
@@ -88,7 +88,7 @@ export class Http2Stream {
     return this.queue === undefined ? 0 : this.queue.sizeBytes
   }
 
-  /** True until the last byte of every source was sent. */
+  /** Tells whether a source still has bytes to send. */
   get hasSources(): boolean {
     return this.queue !== undefined && this.queue.sourceCount > 0
   }

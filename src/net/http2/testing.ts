@@ -8,7 +8,7 @@ import { Http2Connection } from './connection.js'
 import { HTTP2_LIMITS } from './limits.js'
 import { Turns } from './output.js'
 import { FRAME_HEAD_BYTES, readUint31, readUint32, writeFrameHead, writeUint32 } from './protocol.js'
-import type { Request } from './request.js'
+import type { Http2Request } from './request.js'
 import type { Http2Stream } from './stream.js'
 
 export const hex = (text: string): Buffer => Buffer.from(text.replaceAll(/\s/g, ''), 'hex')
@@ -170,7 +170,7 @@ export class RawClient {
   }
 }
 
-const ANSWER = [new PreparedField(':status', '200'), new PreparedField('content-type', 'text/plain', true)]
+const RESPONSE_FIELDS = [new PreparedField(':status', '200'), new PreparedField('content-type', 'text/plain', true)]
 const TRAILERS = [new PreparedField('x-end', 'yes')]
 
 export interface BareServer {
@@ -194,26 +194,26 @@ export async function serveBare(clock: Clock, concurrentStreamsMax = 100): Promi
   const events: string[] = []
   const streams: Http2Stream[] = []
   const turns = new Turns(clock)
-  const answer = (stream: Http2Stream, sizeBytes: number, trailers: boolean): void => {
-    stream.respond(ANSWER, false)
+  const respond = (stream: Http2Stream, sizeBytes: number, trailers: boolean): void => {
+    stream.respond(RESPONSE_FIELDS, false)
     stream.write(Buffer.alloc(0), Buffer.alloc(sizeBytes, 'x'))
     stream.end(trailers ? TRAILERS : undefined)
   }
   const owner = {
-    onRequest: (stream: Http2Stream, { path }: Request) => {
+    onRequest: (stream: Http2Stream, { path }: Http2Request) => {
       streams.push(stream)
       events.push(`${stream.id} request ${path}`)
       stream.reader = {
         onData: (_bytes: Buffer, start: number, end: number) => events.push(`${stream.id} data ${end - start}`),
         onEnd: () => {
           events.push(`${stream.id} end`)
-          if (path === '/' || path === '/trailers') answer(stream, 44, path === '/trailers')
+          if (path === '/' || path === '/trailers') respond(stream, 44, path === '/trailers')
         },
         onReset: (lost: boolean) => events.push(`${stream.id} ${lost ? 'lost' : 'reset'}`),
         onTaken: () => undefined,
       }
-      if (path === '/large') answer(stream, 300_000, false)
-      if (path === '/huge') answer(stream, HUGE_BYTES, false)
+      if (path === '/large') respond(stream, 300_000, false)
+      if (path === '/huge') respond(stream, HUGE_BYTES, false)
     },
     onPing: () => undefined,
     onClosed: (connection: Http2Connection) => connections.delete(connection),

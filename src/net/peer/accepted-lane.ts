@@ -132,7 +132,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
     if (code === PeerCode.ACCEPTED) this.#instruments = this.#context.metrics.of(hello.fromId)
     if (code === PeerCode.ACCEPTED && this.#isControl) {
       const tunnels = new Tunnels()
-      this.control = { hello, tunnels, connect: () => this.#askCallback(tunnels) }
+      this.control = { hello, tunnels, connect: () => this.#requestCallback(tunnels) }
     }
     const reply = new quoratepeer.LaneReply()
     reply.ack = ackOf(this.#context.options, code, code === PeerCode.ACCEPTED ? this.#creditBytes : 0)
@@ -141,7 +141,7 @@ export class AcceptedLane implements StreamHandler<ReceivedFrame>, BatchSource, 
     if (code !== PeerCode.ACCEPTED) this.#leave(() => this.#call.end())
   }
 
-  #askCallback(tunnels: Tunnels): Socket {
+  #requestCallback(tunnels: Tunnels): Socket {
     const tunnel = tunnels.add()
     if (tunnel === undefined) throw new Error('too many callbacks')
     const reply = new quoratepeer.LaneReply()

@@ -258,7 +258,7 @@ t.test('refuses a snapshot that differs from the announced one', async (t) => {
     'the last chunk left out': [(f) => f.splice(4, 1), SnapshotCode.SNAPSHOT_CHECKSUM],
     'another length': [(f) => f[5]!.end!.totalBytes++, SnapshotCode.SNAPSHOT_CHECKSUM],
     'another hash': [(f) => (f[5]!.end!.sha256[0]! ^= 1), SnapshotCode.SNAPSHOT_CHECKSUM],
-    'another sender': [(f) => (f[1]!.begin!.raftMessage[5]! ^= 7), 'a message that is no snapshot'],
+    'another sender': [(f) => (f[1]!.begin!.raftMessage[5]! ^= 7), 'a message that is not a snapshot'],
     'no message': [(f) => (f[1]!.begin!.raftMessage = Uint8Array.of(255)), 'a malformed message'],
     'no begin': [(f) => f.splice(1, 1), 'no begin'],
     'no hello': [(f) => f.splice(0, 1), 'no hello'],

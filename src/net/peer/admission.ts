@@ -4,12 +4,12 @@ import type { MemberId } from '../../base/index.js'
 import type { quoratepeer } from '../../proto/index.js'
 import { Complaints } from './complaints.js'
 import type { PeerContext } from './context.js'
-import { type Judge, Lane, PeerCode, judge, refusalLog } from './handshake.js'
+import { type ClusterView, Lane, PeerCode, checkHello, refusalLog } from './handshake.js'
 import { PEER_LIMITS } from './limits.js'
 import type { AcceptedControl } from './tunnel.js'
 
 /** The list of members, as seen by the handshake. */
-export interface MemberList {
+export interface ListedMembers {
   isRemoved(id: MemberId): boolean
   isMember(id: MemberId): boolean
   /**
@@ -20,7 +20,9 @@ export interface MemberList {
   dropStranger(id: MemberId): void
   /** Called when a member has reached us, so that its lanes are dialled without delay. */
   onHeard(id: MemberId): void
-  /** Returns the process to which a lane is open at a listed URL of the member; 0 without one, or when it does not tell. */
+  /**
+   * Returns the process to which a lane is open at a listed URL of the member; 0 without one, or when it sends no id.
+   */
   listedIncarnationOf(id: MemberId): bigint
 }
 
@@ -34,14 +36,14 @@ export interface AcceptedStream {
   /** Ends the stream and tells its dialer the reason. Idempotent. */
   goAway(code: PeerCode): void
   /**
-   * Ends a stream that has been silent for too long, not counting `pausedMs` in which this process itself stood still.
+   * Ends a stream that has been silent for too long, not counting `pausedMs` in which this process itself was stalled.
    */
   check(nowMs: number, pausedMs: number): void
 }
 
-export class AdmittedStreams implements Judge {
+export class AdmittedStreams implements ClusterView {
   readonly #context: PeerContext
-  readonly #members: MemberList
+  readonly #members: ListedMembers
   /** Streams without a finished handshake. */
   readonly #nameless = new Set<AcceptedStream>()
   readonly #streams = new Map<MemberId, Set<AcceptedStream>>()
@@ -49,7 +51,7 @@ export class AdmittedStreams implements Judge {
   isReady = false
   #isClosed = false
 
-  constructor(context: PeerContext, members: MemberList) {
+  constructor(context: PeerContext, members: ListedMembers) {
     this.#context = context
     this.#members = members
     this.#complaints = new Complaints(context)
@@ -66,7 +68,7 @@ export class AdmittedStreams implements Judge {
   admit(stream: AcceptedStream, hello: quoratepeer.Hello): PeerCode {
     const { options } = this.#context
     const isBarred = hello.isDetour && this.#context.isCopy
-    const code = isBarred ? PeerCode.DUPLICATE_INCARNATION : judge(options, hello, stream.lane, this)
+    const code = isBarred ? PeerCode.DUPLICATE_INCARNATION : checkHello(options, hello, stream.lane, this)
     if (code !== PeerCode.ACCEPTED) {
       this.#complain(code, hello)
       return code

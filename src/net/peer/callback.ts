@@ -26,7 +26,7 @@ const PATH = `/${RaftService.name}/${RaftService.methods.callback.name}`
 
 const frameOf = (fields: Partial<CallbackFrame>): CallbackFrame => Object.assign(new CallbackFrame(), fields)
 
-/** The dialling end: calls a member back, and lets our gRPC server answer what comes through the tunnel. */
+/** The dialling end: calls a member back, and lets our gRPC server serve the tunnel. */
 export class DialedCallback implements CallListener<CallbackFrame>, Carrier {
   readonly #context: PeerContext
   readonly #to: MemberId

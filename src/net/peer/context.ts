@@ -14,12 +14,15 @@ import type { KnownEntries, PeerNetworkOptions, TunnelServer } from './options.j
 import { PeerMetrics } from './peer-metrics.js'
 import type { AcceptedControl } from './tunnel.js'
 
-/** One way to connect to a member. */
+/** One route to a member. */
 export interface Route {
   readonly url: string
-  /** True when the member list does not have this route. */
+  /** Set when the member list does not have this route. */
   readonly isDetour: boolean
-  /** Makes the connection instead of a dial of `url`. @throws Error when it cannot */
+  /**
+   * Makes the connection instead of a dial of `url`.
+   * @throws Error when it cannot
+   */
   readonly connect?: () => Socket
 }
 
@@ -37,9 +40,11 @@ export class PeerContext {
   readonly queued = { bytes: 0 }
   /** Aborted when the network closes. */
   readonly closed = new AbortController()
-  /** Answers what arrives through callbacks; set when the network opens. Undefined: this member does not call back. */
+  /**
+   * Server for connections through callbacks; set when the network opens. Without one, this member does not call back.
+   */
   server: TunnelServer | undefined
-  /** True once another running process is known to be this member. From then on it is reached by no detour. */
+  /** Set once another running process is known to be this member. From then on it is reached by no detour. */
   isCopy = false
   #turns: Turns | undefined
 
@@ -54,7 +59,10 @@ export class PeerContext {
     this.writeTimeoutMs = options.writeTimeoutMs ?? PEER_LIMITS.silenceMs
   }
 
-  /** Opens a channel whose calls carry `metadata`. @throws as the constructor of `DialedChannel` */
+  /**
+   * Opens a channel whose calls carry `metadata`.
+   * @throws as the constructor of `DialedChannel`
+   */
   dial(
     { url, connect }: Route,
     receiveBytesMax: number = PEER_LIMITS.replyBytes,
@@ -103,7 +111,7 @@ export interface NetworkHooks {
   onRemoved(): void
   /** Returns the control lane that the member has opened to us. */
   controlOf(id: MemberId): AcceptedControl | undefined
-  /** The process `incarnationId` answers at a listed URL of the member. */
+  /** The process `incarnationId` responds at a listed URL of the member. */
   onListed(id: MemberId, incarnationId: bigint): void
   /** Another running process is this member. */
   onCopy(): void

@@ -110,7 +110,7 @@ t.test('callbacks carry messages, queries and snapshots of the member that canno
   await travels(a, b)
 })
 
-t.test('the lanes return to the listed URL when it answers again', async (t) => {
+t.test('the lanes return to the listed URL when it responds again', async (t) => {
   const { a, b, gate } = await oneWay(t)
   await connected(a, b)
   const sinceMs = b.network.activeSinceMs(a.id)
@@ -202,7 +202,7 @@ t.test('a tunnel that is not read closes at its limit', async (t) => {
   t.ok(tunnel.destroyed)
 })
 
-t.test('the process at the listed URL takes the place back from a copy', async (t) => {
+t.test('the process at the listed URL takes over again from a copy', async (t) => {
   const { a: copy, b, gate } = await oneWay(t)
   await connected(copy, b)
   const original = await start(t, 1, { random: seededRandom(77) })

@@ -1,5 +1,5 @@
 // Makes one HTTP/2 connection to a member: name lookup, TCP, TLS, the server's SETTINGS. The addresses of a name are
-// tried side by side, each a little after the one before (RFC 8305), and the first that answers wins.
+// tried side by side, each a little after the one before (RFC 8305), and the first that responds wins.
 // `autoSelectFamily` of Node.js would give up slow addresses, and does nothing when a local address is given.
 
 import type { LookupAddress } from 'node:dns'
@@ -14,13 +14,16 @@ import type { PeerNetworkOptions } from './options.js'
 
 export interface DialOptions extends Pick<PeerNetworkOptions, 'clock' | 'tls' | 'localAddress'> {
   readonly turns: Turns
-  /** Makes the connection instead of a dial. @throws Error when it cannot */
+  /**
+   * Makes the connection instead of a dial.
+   * @throws Error when it cannot
+   */
   readonly connect?: (() => Socket) | undefined
   /** Initial flow-control window of each response. Default: as for requests to our server. */
   readonly windowBytes?: number
   /** HTTP proxy that is dialled instead of the member. */
   readonly tunnel?: Tunnel | undefined
-  /** Default: the system's resolver. */
+  /** Looks up a host name. Default: the system's resolver. */
   readonly addressesOf?: (host: string) => Promise<readonly LookupAddress[]>
 }
 
@@ -42,7 +45,7 @@ const NEXT_ADDRESS_MS = 250
 
 export class Dial {
   connection: DialedConnection | undefined
-  /** True once an address has accepted the TCP connection. */
+  /** Set once an address has accepted the TCP connection. */
   isConnected = false
   readonly #address: MemberAddress
   readonly #options: DialOptions
@@ -113,7 +116,7 @@ export class Dial {
     }
     this.#sockets.add(socket)
     const error = await new Promise<Error | undefined>((resolve) => socket.on('error', resolve).on('connect', resolve))
-    // The failure of an address that took the connection tells more.
+    // The failure of an address that took the connection is more informative.
     if (error !== undefined)
       return this.#onFailed(socket, this.isConnected ? this.#failure : connectFailure(error.message))
     this.isConnected = true

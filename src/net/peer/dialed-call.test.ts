@@ -58,13 +58,13 @@ function call(channel: DialedChannel, request = 'x', isLast = true) {
   return { dialed, ended }
 }
 
-/** Answers the first request of each connection with `answer()`, and closes. */
-const serveBytes = (t: Test, answer: () => Buffer): Promise<number> =>
+/** Responds to the first request of each connection with `reply()`, and closes. */
+const serveBytes = (t: Test, reply: () => Buffer): Promise<number> =>
   listen(
     t,
     createServer((socket) => {
       socket.write(SETTINGS)
-      socket.on('data', (bytes) => bytes.includes('/a/B') && socket.end(answer()))
+      socket.on('data', (bytes) => bytes.includes('/a/B') && socket.end(reply()))
     }),
   )
 
@@ -94,7 +94,7 @@ t.test('calls wait for the server’s limit of streams', async (t) => {
   t.same(await Promise.all(calls), [`a ${OK}`, `b ${OK}`, `c ${OK}`])
 })
 
-t.test('answers pings; after GOAWAY an open call finishes and the channel is spent', async (t) => {
+t.test('acknowledges pings; after GOAWAY an open call finishes and the channel is spent', async (t) => {
   const leave = (stream: ServerHttp2Stream): void => {
     stream.session!.goaway()
     echo(stream)
@@ -109,7 +109,7 @@ const data = (bytes: Buffer): Buffer => frame(0, 0, 1, bytes)
 const trailers = (code: string, text = ''): Buffer =>
   frame(1, 5, 1, Buffer.concat([literal('grpc-status', code), literal('grpc-message', text)]))
 const BROKEN = '14 Protocol error'
-const ANSWERS: readonly (readonly [string, ...Buffer[]])[] = [
+const RESPONSES: readonly (readonly [string, ...Buffer[]])[] = [
   [`a b ${OK}`, HEAD, data(hex('00 00000001 61 0000')), frame(0, 8, 1, hex('01 000001 62 00')), trailers('0')],
   ['7 é 100% %zz', trailers('7', '%C3%A9 100%25 %zz')],
   ['2 odd', trailers('99', 'odd')],
@@ -134,7 +134,7 @@ const ANSWERS: readonly (readonly [string, ...Buffer[]])[] = [
 ]
 
 t.test('each end of a call has its code and text', async (t) => {
-  for (const [expected, ...frames] of ANSWERS) {
+  for (const [expected, ...frames] of RESPONSES) {
     t.equal(await call(dial(await serveBytes(t, () => Buffer.concat(frames)))).ended, expected)
   }
 })
@@ -142,7 +142,7 @@ t.test('each end of a call has its code and text', async (t) => {
 t.test(`a call ends whatever the server sends, SEED=${SEED}`, async (t) => {
   const next = seededRandom(SEED).uint32
   const below = (limit: number): number => next() % limit
-  const frames = ANSWERS.flatMap(([, ...some]) => some)
+  const frames = RESPONSES.flatMap(([, ...some]) => some)
   const port = await serveBytes(t, () => {
     const bytes = Buffer.concat(Array.from({ length: 1 + below(5) }, () => frames[below(frames.length)]!))
     for (let left = below(3); left > 0; left--) bytes[below(bytes.length)]! ^= 1 << below(8)

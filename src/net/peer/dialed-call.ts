@@ -46,7 +46,9 @@ export class DialedCall<Reply> implements ChannelCall, ResponseReader {
     channel.add(this)
   }
 
-  /** One write at a time: the next is possible when the receiver's window and the socket have taken the previous one. */
+  /**
+   * One write at a time: the next is possible when the receiver's window and the socket have taken the previous one.
+   */
   get isWritable(): boolean {
     return this.#unsent === undefined && !this.#isOver
   }
@@ -120,7 +122,7 @@ export class DialedCall<Reply> implements ChannelCall, ResponseReader {
       reply = this.#codec.decode(bytes, start, end)
     } catch (error) {
       if (!(error instanceof Error) || error.name !== 'MalformedMessage') throw error
-      return this.finish({ code: Code.internal, message: 'malformed answer' })
+      return this.finish({ code: Code.internal, message: 'malformed response' })
     }
     this.#listener.onReply(reply)
   }

@@ -26,7 +26,7 @@ export class DialedChannel implements DialOwner {
   readonly #waiting = new Set<ChannelCall>()
   #isClosed = false
 
-  /** @throws Error when `url` is no address of a member, or needs TLS and `options` have none. */
+  /** @throws Error when `url` is not a member's URL, or needs TLS and `options` have none. */
   constructor(url: string, options: DialOptions, receiveBytesMax: number, metadata: readonly PreparedField[] = []) {
     const address = memberAddress(url)
     if (address.secure && options.tls === undefined) throw new Error(`no TLS for ${url}`)
@@ -48,17 +48,17 @@ export class DialedChannel implements DialOwner {
     return this
   }
 
-  /** True once the other side has accepted the connection. */
+  /** Tells whether the other side has accepted the connection. */
   get isConnected(): boolean {
     return this.#dial.isConnected
   }
 
-  /** Undefined until the server's SETTINGS have arrived. */
+  /** The connection; undefined until the server's SETTINGS have arrived. */
   get connection(): DialedConnection | undefined {
     return this.#dial.connection
   }
 
-  /** True once the channel takes no new calls. */
+  /** Tells whether the channel takes no more calls. */
   get isSpent(): boolean {
     return this.#isClosed || this.#dial.connection?.isLeaving === true
   }

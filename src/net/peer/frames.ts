@@ -125,7 +125,10 @@ export class ReceivedBatch {
   readonly #end: number
   readonly #reader: Reader
 
-  /** The frame is `bytes[start, end)`, frozen. @throws MalformedMessage when it is not a single batch. */
+  /**
+   * The frame is `bytes[start, end)`, frozen.
+   * @throws MalformedMessage when it is not a single batch.
+   */
   constructor(bytes: Uint8Array, start: number, end: number) {
     this.sizeBytes = end - start
     this.#bytes = bytes
@@ -140,7 +143,10 @@ export class ReceivedBatch {
     return this.#bytes.subarray(this.#start, this.#end)
   }
 
-  /** Returns the next message, undefined after the last. Byte fields are views. @throws MalformedMessage */
+  /**
+   * Returns the next message, undefined after the last. Byte fields are views.
+   * @throws MalformedMessage
+   */
   next(): raftpb.Message | undefined {
     const reader = this.#reader
     const end = this.#end

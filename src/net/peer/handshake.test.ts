@@ -1,13 +1,13 @@
 import t from 'tap'
 import { clusterId } from '../../base/index.js'
 import { raftpb } from '../../proto/index.js'
-import { type Judge, PeerCode, ackOf, helloOf, judge } from './handshake.js'
+import { type ClusterView, PeerCode, ackOf, helloOf, checkHello } from './handshake.js'
 import type { PeerNetworkOptions } from './options.js'
 import { type TestMember, connected, join, message, startMember, until } from './testing.js'
 
 const { MessageType } = raftpb
 
-const open: Judge = {
+const open: ClusterView = {
   isReady: true,
   isRemoved: () => false,
   isMember: () => true,
@@ -26,7 +26,7 @@ t.test('each check comes before those below it', (t) => {
   }
   const self = options as unknown as PeerNetworkOptions
   const other = { ...options, memberId: 2n } as unknown as PeerNetworkOptions
-  const everythingWrong: Judge = {
+  const everythingWrong: ClusterView = {
     isReady: false,
     isRemoved: () => true,
     isMember: () => false,
@@ -34,7 +34,7 @@ t.test('each check comes before those below it', (t) => {
     hasOtherIncarnation: () => true,
   }
   const hello = helloOf(other, 1, 1n as never, 5n)
-  t.equal(judge(self, hello, 1, open), PeerCode.ACCEPTED)
+  t.equal(checkHello(self, hello, 1, open), PeerCode.ACCEPTED)
   const worst = Object.assign(helloOf(other, 1, 9n as never, 5n), { serverVersion: '3.3.9', clusterId: 8n })
   const cluster = { ...everythingWrong }
   const steps: [number, () => void][] = [
@@ -48,11 +48,11 @@ t.test('each check comes before those below it', (t) => {
     [PeerCode.ACCEPTED, () => undefined],
   ]
   for (const [code, mend] of steps) {
-    t.equal(judge(self, worst, 1, cluster), code)
-    t.equal(ackOf(self, judge(self, worst, 1, cluster), 0).code, code)
+    t.equal(checkHello(self, worst, 1, cluster), code)
+    t.equal(ackOf(self, checkHello(self, worst, 1, cluster), 0).code, code)
     mend()
   }
-  const with_ = (fields: object) => judge(self, Object.assign(helloOf(other, 1, 1n as never, 5n), fields), 1, open)
+  const with_ = (fields: object) => checkHello(self, Object.assign(helloOf(other, 1, 1n as never, 5n), fields), 1, open)
   t.equal(with_({ minClusterVersion: '3.8.0' }), PeerCode.INCOMPATIBLE_VERSION)
   t.equal(with_({ minClusterVersion: '3.7.9' }), PeerCode.ACCEPTED)
   t.equal(with_({ serverVersion: '' }), PeerCode.INCOMPATIBLE_VERSION)
@@ -67,7 +67,7 @@ t.test('each check comes before those below it', (t) => {
     Array.from({ length: 9 }, () => 'http://a:1'),
   ]) {
     t.equal(
-      judge(self, Object.assign(helloOf(other, 1, 1n as never, 5n), { peerUrls }), 1, stranger),
+      checkHello(self, Object.assign(helloOf(other, 1, 1n as never, 5n), { peerUrls }), 1, stranger),
       PeerCode.UNKNOWN_MEMBER,
     )
   }

@@ -62,18 +62,23 @@ export function ackOf(options: PeerNetworkOptions, code: PeerCode, creditBytes: 
 }
 
 /** The accepting member's view of the cluster. */
-export interface Judge {
+export interface ClusterView {
   readonly isReady: boolean
   isRemoved(id: quoratepeer.Hello['fromId']): boolean
   isMember(id: quoratepeer.Hello['fromId']): boolean
   /** Adds a member that is not in the list, to respond to it at its URLs. False when there are too many. */
   adopt(hello: quoratepeer.Hello): boolean
-  /** Tells whether another process with that member id has an open stream, or answers at its listed URL. */
+  /** Tells whether another process with that member id has an open stream, or responds at its listed URL. */
   hasOtherIncarnation(id: quoratepeer.Hello['fromId'], incarnationId: bigint): boolean
 }
 
 /** Checks a hello, in etcd's order where etcd has the check. */
-export function judge(options: PeerNetworkOptions, hello: quoratepeer.Hello, lane: number, cluster: Judge): PeerCode {
+export function checkHello(
+  options: PeerNetworkOptions,
+  hello: quoratepeer.Hello,
+  lane: number,
+  cluster: ClusterView,
+): PeerCode {
   const { fromId } = hello
   if (!isCompatible(options, hello)) return PeerCode.INCOMPATIBLE_VERSION
   if (hello.clusterId !== options.clusterId) return PeerCode.CLUSTER_ID_MISMATCH

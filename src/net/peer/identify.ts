@@ -1,4 +1,4 @@
-// Asks who answers at a peer URL, without opening a lane: every release refuses the handshake with its identity.
+// Identifies the member at a peer URL, without opening a lane: every release refuses the handshake with its identity.
 
 import { NO_MEMBER, errorText } from '../../base/index.js'
 import { quoratepeer } from '../../proto/index.js'
@@ -9,7 +9,7 @@ import { helloFrame } from './frames.js'
 import { Lane } from './handshake.js'
 import { CONTROL_LANE } from './lane.js'
 
-/** Resolves with the answer, or with the reason why there is none. Never rejects. */
+/** Resolves with the response, or with the reason why there is none. Never rejects. */
 export function identify(context: PeerContext, url: string): Promise<quoratepeer.HelloAck | string> {
   const { clock, dialTimeoutMs } = context.options
   const { signal } = context.closed
@@ -22,12 +22,12 @@ export function identify(context: PeerContext, url: string): Promise<quoratepeer
     } catch (error) {
       return resolve(errorText(error))
     }
-    const settle = (answer: quoratepeer.HelloAck | string): void => {
+    const settle = (response: quoratepeer.HelloAck | string): void => {
       timer.cancel()
       signal.removeEventListener('abort', giveUp)
       call.cancel()
       channel.cut()
-      resolve(answer)
+      resolve(response)
     }
     const giveUp = (): void => settle(`dial ${url}: i/o timeout`)
     let timer = clock.after(dialTimeoutMs, () => {
@@ -37,7 +37,7 @@ export function identify(context: PeerContext, url: string): Promise<quoratepeer
     })
     signal.addEventListener('abort', giveUp)
     const call = new DialedCall(channel, CONTROL_LANE.path, quoratepeer.LaneReplyCodec, {
-      onReply: ({ ack }) => settle(ack ?? 'bad answer'),
+      onReply: ({ ack }) => settle(ack ?? 'bad response'),
       onWritable: () => undefined,
       onEnd: (reason) => settle(reason),
     })

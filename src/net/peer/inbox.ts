@@ -88,7 +88,7 @@ export class Inbox {
     if (messages.length > 0) receiver.onMessages(messages)
   }
 
-  /** True when the batch is done. */
+  /** Returns true when the batch is done. */
   #take({ source, batch }: Item, messages: raftpb.Message[], endMs: number): boolean {
     if (!source.isOpen) return true
     try {

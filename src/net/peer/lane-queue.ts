@@ -22,7 +22,7 @@ export class LaneQueue {
     return this.#messages.length
   }
 
-  /** False when the queue is full. A single message of any size fits into an empty queue. */
+  /** Returns false when the queue is full. A single message of any size fits into an empty queue. */
   push(message: raftpb.Message): boolean {
     const size = messageBytes(message)
     const length = this.#messages.length

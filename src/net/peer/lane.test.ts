@@ -171,7 +171,7 @@ t.test('refuses the response of another member or cluster', async (t) => {
   t.equal(a.receiver.removed, 0)
 })
 
-t.test('pings a silent lane, and breaks it without an answer', async (t) => {
+t.test('pings a silent lane, and breaks it without a pong', async (t) => {
   const { a, b, clock, stream } = await setup(t)
   const control = await stream('Control')
   control.ack()
@@ -214,7 +214,7 @@ t.test('a stalled loop does not break the lanes', async (t) => {
   t.not(a.network.activeSinceMs(b), undefined)
 })
 
-t.test('dials again when a dial is not answered in time', async (t) => {
+t.test('dials again when a dial gets no response in time', async (t) => {
   const { a, b, clock, stream } = await setup(t)
   const first = await stream('Control')
   a.network.send([message(MessageType.MsgVote, a, b)])

@@ -31,16 +31,19 @@ export interface LaneOwner {
   /** Routes to try in turn. */
   readonly routes: readonly Route[]
   onOpen(lane: Lane): void
-  /** Called when the member itself has answered a dial, with any code. */
-  onAnswered(lane: Lane, route: Route, ack: quoratepeer.HelloAck): void
-  /** Called when a dial has failed. `isAnswered`: the member itself has refused it. */
-  onFailed(lane: Lane, route: Route, reason: string, isAnswered: boolean): void
+  /** Called when the member itself has responded to a dial, with any code. */
+  onResponded(lane: Lane, route: Route, ack: quoratepeer.HelloAck): void
+  /** Called when a dial has failed. `hasResponded`: the member itself has refused it. */
+  onFailed(lane: Lane, route: Route, reason: string, hasResponded: boolean): void
   /** Called when an open lane broke. */
   onBroken(lane: Lane, reason: string): void
   /** Called when a message was dropped; once per break. */
   onDropped(): void
-  /** Asks for the release of a member whose handshake does not tell it. @throws PeerUnavailable */
-  askRelease(): Promise<KnownEntries>
+  /**
+   * Queries the release of a member whose handshake does not include it.
+   * @throws PeerUnavailable
+   */
+  queryRelease(): Promise<KnownEntries>
   /** Called when the lane was not opened, or was closed, because the other member's release is too old. */
   onTooOld(): void
   onRemoved(): void
@@ -53,7 +56,7 @@ export interface LaneKind {
   readonly name: string
   readonly path: string
   readonly queueBytesMax: number
-  /** True for the lane whose heartbeats and votes do not wait for credit. */
+  /** Set for the lane whose heartbeats and votes do not wait for credit. */
   readonly hasUrgent: boolean
 }
 
@@ -97,7 +100,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   #redial: Timer | undefined
   #routePos = 0
   #route: Route | undefined
-  /** The member's answer to the last dial. */
+  /** The member's response to the last dial. */
   #ack: quoratepeer.HelloAck | undefined
   readonly #tunnels = new Tunnels()
   /** Time of the last received frame, or of the start of the dial. */
@@ -113,10 +116,10 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
   #complaint = ''
   #complainedMs = 0
   #failure = ''
-  /** Kinds of entries known to the member at the other end, as far as it has told them. */
+  /** Kinds of entries known to the member at the other end, as far as it has reported them. */
   #known: KnownEntries = { hasAccounts: false, hasDowngrades: false }
   /** The call whose other end is being asked for its release. */
-  #asked: DialedCall<quoratepeer.LaneReply> | undefined
+  #queried: DialedCall<quoratepeer.LaneReply> | undefined
 
   constructor(context: PeerContext, owner: LaneOwner, kind: LaneKind) {
     this.#context = context
@@ -137,17 +140,17 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     return this.#route
   }
 
-  /** The process at the other end of an open lane; 0 when it does not tell. */
+  /** Id of the process at the other end of an open lane; 0 when it sends none. */
   get incarnationId(): bigint {
     return this.#ack?.incarnationId ?? 0n
   }
 
-  /** Why the lane is not open: the last failed dial, or its end. Empty before. */
+  /** Reason why the lane is not open: the last failed dial, or its end. Empty at first. */
   get failure(): string {
     return this.#failure
   }
 
-  /** True before the first dial. */
+  /** Tells whether the lane is stopped, as it is before the first dial. */
   get isStopped(): boolean {
     return this.#state === 'stopped'
   }
@@ -209,7 +212,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     }
   }
 
-  /** Called periodically. For `pausedMs` of the time since the last call this process itself stood still. */
+  /** Called periodically. For `pausedMs` of the time since the last call this process itself was stalled. */
   check(nowMs: number, pausedMs: number): void {
     this.#heardMs += pausedMs
     this.#writtenMs += pausedMs
@@ -221,8 +224,8 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     } else if (this.#state === 'open') {
       const { readTimeoutMs, writeTimeoutMs } = this.#context
       const isStuck = this.#call?.isWritable === false && nowMs - this.#writtenMs > writeTimeoutMs
-      // The lane was opened before this member had heard of the first account.
-      if (!this.#context.isEnough(this.#known)) void this.#askRelease()
+      // The lane was opened before this member had learned of the first user or role.
+      if (!this.#context.isEnough(this.#known)) void this.#queryRelease()
       if (nowMs - this.#heardMs > readTimeoutMs) this.#fail('no answer', PEER_LIMITS.redialMs)
       else if (isStuck) this.#fail('the connection takes nothing', PEER_LIMITS.redialMs)
       else if (nowMs - this.#pingSentMs >= PEER_LIMITS.pingMs) {
@@ -242,7 +245,7 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     } else if (goAway !== undefined) {
       // Before the ack it is not certain that the other end belongs to our cluster.
       if (this.#state === 'open') this.#onRefusal(goAway.code, goAway.message, 0)
-      else this.#fail('bad answer', PEER_LIMITS.redialMs)
+      else this.#fail('bad response', PEER_LIMITS.redialMs)
     } else if (this.#state === 'open' && credit !== undefined) {
       this.#creditBytes += credit.addBytes
       this.flush()
@@ -299,43 +302,46 @@ export class Lane implements CallListener<quoratepeer.LaneReply> {
     const isOurs = ack.clusterId === options.clusterId && ack.memberId === this.#owner.id
     if (isOurs) {
       this.#ack = ack
-      this.#owner.onAnswered(this, this.#route!, ack)
+      this.#owner.onResponded(this, this.#route!, ack)
     }
     if (ack.code !== PeerCode.ACCEPTED) {
-      if (ack.code === PeerCode.MEMBER_REMOVED && !isOurs) this.#fail('bad answer', PEER_LIMITS.refusedRedialMs)
+      if (ack.code === PeerCode.MEMBER_REMOVED && !isOurs) this.#fail('bad response', PEER_LIMITS.refusedRedialMs)
       else this.#onRefusal(ack.code, ack.message, ack.retryAfterMs, ack)
       return
     }
     if (!isOurs) {
-      this.#fail('answer of another member', PEER_LIMITS.redialMs)
+      this.#fail('response from another member', PEER_LIMITS.redialMs)
       return
     }
     if (this.#context.isEnough(ack)) this.#open(ack, ack.creditBytes)
-    else void this.#askRelease(ack.creditBytes)
+    else void this.#queryRelease(ack.creditBytes)
   }
 
   /**
    * Asks for the member's release when the handshake did not show that it applies all kinds of entries that this
-   * cluster has. Releases that apply them may not tell so in the handshake, so an open link stays open until the member
-   * has answered.
+   * cluster has. Releases that apply them may not report that in the handshake, so an open link stays open until the
+   * member has responded.
    */
-  async #askRelease(creditBytes = 0): Promise<void> {
+  async #queryRelease(creditBytes = 0): Promise<void> {
     const call = this.#call
-    if (this.#asked === call) return
-    this.#asked = call
-    const known = await this.#owner.askRelease().catch(() => undefined)
-    if (this.#asked === call) this.#asked = undefined
+    if (this.#queried === call) return
+    this.#queried = call
+    const known = await this.#owner.queryRelease().catch(() => undefined)
+    if (this.#queried === call) this.#queried = undefined
     if (this.#call !== call) return
     if (known !== undefined && !this.#context.isEnough(known)) this.#keepAway()
     else if (this.#state === 'open') this.#known = known ?? this.#known
-    else if (known === undefined) this.#fail('the member does not tell its release', PEER_LIMITS.redialMs)
+    else if (known === undefined) this.#fail('the member does not report its release', PEER_LIMITS.redialMs)
     else this.#open(known, creditBytes)
   }
 
   #keepAway(): void {
-    this.#complain('kept a member away whose release knows no accounts or downgrades, which this cluster has', {
-      'remote-peer-id': hexId(this.#owner.id),
-    })
+    this.#complain(
+      'refused a member whose release does not support authentication or downgrades, which this cluster uses',
+      {
+        'remote-peer-id': hexId(this.#owner.id),
+      },
+    )
     this.#fail(codeText(PeerCode.INCOMPATIBLE_VERSION), PEER_LIMITS.refusedRedialMs)
     this.#owner.onTooOld()
   }

@@ -48,15 +48,17 @@ export const PEER_LIMITS = {
   redialMs: 100,
   /** The same after a refusal that will not pass by itself. */
   refusedRedialMs: 1000,
-  /** Interval at which a better route to a member is probed, while it does not answer at its listed URLs. */
+  /** Interval at which a better route to a member is probed, while it does not respond at its listed URLs. */
   probeMs: 1000,
   /** Callbacks on one control lane. Beyond: the dial fails. */
   tunnels: 8,
-  /** Bytes that a callback has delivered and HTTP/2 has not read: twice its window. Beyond: the connection is closed. */
+  /**
+   * Bytes that a callback has delivered and HTTP/2 has not read: twice its window. Beyond: the connection is closed.
+   */
   tunnelUnreadBytes: 16 * MIB,
   /** Streams without a finished handshake. Beyond: refused with RESOURCE_EXHAUSTED. */
   nameless: 256,
-  /** Members that are not in our list, but tell their addresses. Beyond: refused as unknown. */
+  /** Members that are not in our list, but report their addresses. Beyond: refused as unknown. */
   strangers: 16,
   /** Addresses of one such member, and characters of each. Beyond: refused as unknown. */
   strangerUrls: 8,

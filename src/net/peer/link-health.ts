@@ -1,4 +1,5 @@
-// Health of the link to one member: since when it is up, round trips and clock drift, with etcd's metrics and log lines.
+// Health of the link to one member: since when it is up, round trips and clock drift, with etcd's metrics and log
+// lines.
 
 import { type MemberId, formatMs, hexId } from '../../base/index.js'
 import type { PeerContext } from './context.js'
@@ -21,7 +22,7 @@ export class LinkHealth {
     this.#id = id
   }
 
-  /** Undefined while the link is down. */
+  /** Time since which the link is up; undefined while it is down. */
   get activeSinceMs(): number | undefined {
     return this.#activeSinceMs
   }

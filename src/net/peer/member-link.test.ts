@@ -58,12 +58,12 @@ function respond(stream: ServerHttp2Stream, body: Buffer): void {
   stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' })).end(body)
 }
 
-/** Answers each request with the frames of `answer`. */
-const serverOfFrames = (answer: (id: number) => Buffer[]): Server =>
+/** Responds to each request with the frames of `reply`. */
+const serverOfFrames = (reply: (id: number) => Buffer[]): Server =>
   createServer({ noDelay: true }, (socket) => {
     let id = -1
     socket.write(SETTINGS)
-    socket.on('data', (bytes) => bytes.includes('token') && socket.write(Buffer.concat(answer((id += 2)))))
+    socket.on('data', (bytes) => bytes.includes('token') && socket.write(Buffer.concat(reply((id += 2)))))
   })
 
 t.test(`messages are found however frames cut them, and a cut one fails, SEED=${SEED}`, async (t) => {
@@ -170,7 +170,7 @@ for (const withoutCalls of [false, true]) {
   })
 }
 
-t.test('an answered ping keeps the connection', async (t) => {
+t.test('an acknowledged ping keeps the connection', async (t) => {
   let pings = 0
   const server = createHttp2Server().on('session', (session) => session.on('ping', () => pings++))
   server.on('stream', (stream) => respond(stream, Buffer.alloc(0)))

@@ -1,4 +1,5 @@
-// A link to the client port of one member: dials when asked, again after a failure or GOAWAY, and sends keepalive pings.
+// A link to the client port of one member: dials when asked, again after a failure or GOAWAY, and sends keepalive
+// pings.
 
 import type { CallHeaders, Clock, MemberCall, MemberLink, ResponseListener, Timer } from '../../env/index.js'
 import { PreparedField } from '../hpack/index.js'
@@ -12,7 +13,7 @@ export interface Keepalive {
   readonly timeMs: number
   /** Further silence after which the connection is closed. */
   readonly timeoutMs: number
-  /** True to ping also while no call is open. */
+  /** Sends pings also while no call is open. */
   readonly withoutCalls: boolean
 }
 

@@ -270,7 +270,7 @@ t.test('a member whose peer cannot dial back logs that too', async (t) => {
     )
   clock.tick(2000)
   t.same(causes(), [], 'it may still come')
-  // Advance in small steps, so that pings are answered in between.
+  // Advance in small steps, so that pongs arrive in between.
   await until(() => {
     clock.tick(100)
     return causes().some((cause) => cause.endsWith('does not reach this one: check --initial-advertise-peer-urls'))

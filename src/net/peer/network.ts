@@ -17,7 +17,7 @@ import {
 } from '../../env/index.js'
 import { quoratepeer, type raftpb } from '../../proto/index.js'
 import { AcceptedLane } from './accepted-lane.js'
-import { type AcceptedStream, AdmittedStreams, type MemberList } from './admission.js'
+import { type AcceptedStream, AdmittedStreams, type ListedMembers } from './admission.js'
 import { AcceptedCallback } from './callback.js'
 import { type NetworkHooks, PeerContext } from './context.js'
 import { type ReceivedFrame, receivedFrameCodec } from './frames.js'
@@ -28,17 +28,17 @@ import { PEER_LIMITS } from './limits.js'
 import { isForLanes } from './messages.js'
 import type { LinkReport, LinkSurvey, Occupant, PeerNetworkOptions, RaftNetwork, TunnelServer } from './options.js'
 import { Peer } from './peer.js'
-import { AcceptedSnapshot, SnapshotDesk } from './snapshot-receiver.js'
-import { SnapshotUpload } from './snapshot-upload.js'
+import { AcceptedSnapshot, IncomingSnapshots } from './snapshot-receiver.js'
+import { SnapshotSender } from './snapshot-sender.js'
 import type { AcceptedControl } from './tunnel.js'
-import { Turns, type TurnsOwner } from './turns.js'
+import { LinkTurns, type TurnsOwner } from './turns.js'
 
 const { RaftService, QueryService } = quoratepeer
 
 export const createPeerNetwork = (options: PeerNetworkOptions): RaftNetwork =>
   new GrpcPeerNetwork(new PeerContext(options))
 
-export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, MemberList, TurnsOwner {
+export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, ListedMembers, TurnsOwner {
   readonly services: readonly Service[]
   readonly survey: LinkSurvey = this
   readonly #context: PeerContext
@@ -47,9 +47,9 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, M
   readonly #peers = new Map<MemberId, Peer>()
   #removed: ReadonlySet<MemberId> = new Set()
   #receiver: PeerReceiver<raftpb.Message> | undefined
-  readonly #turns: Turns
-  readonly #desk = new SnapshotDesk()
-  readonly #senders = new Map<MemberId, { readonly sender: SnapshotUpload; readonly task: Promise<boolean> }>()
+  readonly #turns: LinkTurns
+  readonly #snapshots = new IncomingSnapshots()
+  readonly #senders = new Map<MemberId, { readonly sender: SnapshotSender; readonly task: Promise<boolean> }>()
   #isClosed = false
   #closing: Promise<void> | undefined
   #wasRemoved = false
@@ -57,7 +57,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, M
   constructor(context: PeerContext) {
     const { options } = context
     this.#context = context
-    this.#turns = new Turns(context, this)
+    this.#turns = new LinkTurns(context, this)
     this.#inbox = new Inbox(options.memberId, options.clock)
     this.#admitted = new AdmittedStreams(this.#context, this)
     this.services = [this.#raftService()]
@@ -68,7 +68,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, M
     this.#context.server = server
     this.#receiver = receiver
     this.#inbox.open(receiver)
-    this.#desk.receiver = receiver
+    this.#snapshots.receiver = receiver
     this.#admitted.isReady = true
     this.#turns.open()
     for (const peer of this.#peers.values()) peer.start()
@@ -116,7 +116,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, M
       }
       return refuseChunks(chunks)
     }
-    const sender = new SnapshotUpload(this.#context, message.to, route)
+    const sender = new SnapshotSender(this.#context, message.to, route)
     const { snapshotsSending } = this.#context.metrics.of(message.to)
     const task = sender.run(message, chunks, signal)
     this.#senders.set(message.to, { sender, task })
@@ -141,10 +141,10 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, M
 
   async occupantOf(url: string): Promise<Occupant> {
     const { options, incarnationId } = this.#context
-    const answer = await identify(this.#context, url)
-    if (typeof answer === 'string' || answer.clusterId !== options.clusterId) return 'nobody'
-    if (answer.memberId !== options.memberId) return 'member'
-    if (answer.incarnationId === incarnationId) return 'self'
+    const response = await identify(this.#context, url)
+    if (typeof response === 'string' || response.clusterId !== options.clusterId) return 'nobody'
+    if (response.memberId !== options.memberId) return 'member'
+    if (response.incarnationId === incarnationId) return 'self'
     this.onCopy()
     return 'twin'
   }
@@ -162,7 +162,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, M
       if (wanted.has(peer.id) || (peer.isStranger && !this.#removed.has(peer.id))) continue
       this.#peers.delete(peer.id)
       peer.stop()
-      this.#senders.get(peer.id)?.sender.end('the member is no peer any more')
+      this.#senders.get(peer.id)?.sender.end('the member is no longer a peer')
       options.logger.info('removed remote peer', {
         'local-member-id': hexId(options.memberId),
         'removed-remote-peer-id': hexId(peer.id),
@@ -295,14 +295,14 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, M
     this.#isClosed = true
     this.#context.closed.abort()
     this.#turns.close()
-    this.#receiver = this.#desk.receiver = undefined
+    this.#receiver = this.#snapshots.receiver = undefined
     this.#inbox.close()
     this.#admitted.close()
     for (const peer of this.#peers.values()) peer.stop()
     this.#peers.clear()
     for (const { sender } of this.#senders.values()) sender.end('the network is closed')
     await Promise.all([...this.#senders.values()].map(({ task }) => task))
-    await this.#desk.idle()
+    await this.#snapshots.idle()
   }
 
   // ---- accepting
@@ -329,7 +329,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, M
           endless: true,
           request: quoratepeer.SnapshotFrameCodec,
           response: quoratepeer.SnapshotReplyCodec,
-          open: (call) => this.#add(call, new AcceptedSnapshot(this.#context, call, this.#admitted, this.#desk)),
+          open: (call) => this.#add(call, new AcceptedSnapshot(this.#context, call, this.#admitted, this.#snapshots)),
         }),
         streamMethod<quoratepeer.CallbackFrame, quoratepeer.CallbackFrame>({
           name: callback.name,

@@ -8,17 +8,17 @@ import { CLUSTER, connected, join, message, startMember, until } from './testing
 
 const { QueryService, VersionResponse } = quoratepeer
 
-/** `knowledge` is the second member's answer when it is asked. Its handshake tells the first member nothing. */
+/** `knowledge` is the second member's response to the query. Its handshake tells the first member nothing. */
 const pair = async (
   t: { teardown(run: () => unknown): void },
   knowledge: { hasAccounts: boolean },
   cluster = { hasAccounts: true },
 ) => {
-  let questions = 0
+  let queryCount = 0
   const isEnough = (known: KnownEntries): boolean =>
     !cluster.hasAccounts || (known instanceof VersionResponse && known.hasAccounts)
   const handle = (_request: unknown, call: UnaryCall<quoratepeer.VersionResponse>): void => {
-    questions++
+    queryCount++
     call.respond(Object.assign(new VersionResponse(), knowledge))
   }
   const queries = {
@@ -30,7 +30,7 @@ const pair = async (
   const b = await startMember(2, { services: () => [guardedQueries(queries, guard)] })
   t.teardown(() => Promise.all([a.close(), b.close()]))
   join(a, b)
-  return { a, b, cluster, questions: () => questions }
+  return { a, b, cluster, queryCount: () => queryCount }
 }
 
 const REFUSED = 'request sent was ignored by remote peer due to server version incompatibility'
@@ -42,13 +42,13 @@ t.test('asks for the release after a handshake that does not tell it', async (t)
   await until(() => b.receiver.messages.length === 1)
 })
 
-t.test('the first account breaks no link to a member that knows accounts', async (t) => {
-  const { a, b, cluster, questions } = await pair(t, { hasAccounts: true }, { hasAccounts: false })
+t.test('the first user breaks no link to a member that supports authentication', async (t) => {
+  const { a, b, cluster, queryCount } = await pair(t, { hasAccounts: true }, { hasAccounts: false })
   await connected(a, b)
-  t.equal(questions(), 0)
+  t.equal(queryCount(), 0)
   cluster.hasAccounts = true
   // Both lanes ask.
-  await until(() => questions() === 2)
+  await until(() => queryCount() === 2)
   a.network.send([message(raftpb.MessageType.MsgApp, a, b)])
   await until(() => b.receiver.messages.length === 1)
   t.equal(a.log.count('lost TCP streaming connection with remote peer'), 0)

@@ -21,15 +21,18 @@ export interface TunnelServer {
 export interface LinkReport {
   readonly id: MemberId
   readonly isEtcd: boolean
-  /** True when messages travel in both directions. */
+  /** Set when messages travel in both directions. */
   readonly works: boolean
-  /** Why this member cannot dial the listed URLs of the other one; empty when it can, or has not tried yet. */
+  /** Reason why this member cannot dial the listed URLs of the other one; empty when it can, or has not tried yet. */
   readonly dialError: string
   /** Route in use instead of the listed URLs: another URL, or `callback`. Empty without one. */
   readonly detour: string
-  /** URL at which the other member has dialled this one; empty for a listed one that it does not name. Undefined: none. */
+  /**
+   * URL at which the other member has dialled this one; empty for a listed one that it does not name, undefined for
+   * none.
+   */
   readonly dialedAt: string | undefined
-  /** True when the other member refuses this one because another process has its ID, or one is known to have had it. */
+  /** Set when the other member refuses this one because another process has its ID, or one is known to have had it. */
   readonly isDuplicate: boolean
 }
 
@@ -55,7 +58,7 @@ export interface PeerNetworkOptions {
   readonly minClusterVersion: string
   /** URLs at which other members reach this one. */
   readonly peerUrls: readonly string[]
-  /** Returns URLs to try for a member that does not answer at its listed ones. */
+  /** Returns URLs to try for a member that does not respond at its listed ones. */
   readonly otherUrlsOf?: ((id: MemberId) => readonly string[]) | undefined
   /** Time in which a member has to take a connection; for its response it has `readTimeoutMs`. */
   readonly dialTimeoutMs: number
@@ -99,13 +102,13 @@ export interface RaftNetwork extends PeerNetwork<raftpb.Message> {
    */
   readonly services: readonly Service[]
   /**
-   * Handles requests of etcd members, below `/raft` on the peer port; false for other paths. Undefined in networks without members of
-   * etcd.
+   * Handles requests of etcd members, below `/raft` on the peer port; false for other paths. Missing in networks
+   * without etcd members.
    */
   readonly respond?: (request: IncomingMessage, response: ServerResponse) => boolean
   /** Bytes of messages that wait for their lanes. */
   readonly queuedBytes?: number
-  /** Undefined in networks without peer ports. */
+  /** State of the links; undefined in networks without peer ports. */
   readonly survey?: LinkSurvey
   /**
    * Starts delivering messages to `receiver`, and dialling. Called once. With `server`, which has `services`, it calls

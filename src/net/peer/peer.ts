@@ -89,8 +89,8 @@ export class Peer implements LaneOwner, RoutesOwner {
   }
 
   /**
-   * Returns the route for a snapshot: one that works, or the first one to try. Undefined when the member may have to
-   * be kept away.
+   * Returns the route for a snapshot: one that works, or the first one to try. Returns undefined when the member's
+   * release may be too old.
    */
   get snapshotRoute(): Route | undefined {
     if (this.#control.isOpen) return this.#control.route
@@ -175,10 +175,10 @@ export class Peer implements LaneOwner, RoutesOwner {
   }
 
   async probe(url: string): Promise<string | undefined> {
-    const answer = await identify(this.#context, url)
-    if (typeof answer === 'string') return answer
-    if (answer.clusterId !== this.#context.options.clusterId) return 'cluster ID mismatch'
-    return answer.memberId === this.id ? undefined : `member ${hexId(answer.memberId)} answers at ${url}`
+    const response = await identify(this.#context, url)
+    if (typeof response === 'string') return response
+    if (response.clusterId !== this.#context.options.clusterId) return 'cluster ID mismatch'
+    return response.memberId === this.id ? undefined : `member ${hexId(response.memberId)} responds at ${url}`
   }
 
   onDetour(): void {
@@ -204,21 +204,21 @@ export class Peer implements LaneOwner, RoutesOwner {
     this.#append.start()
   }
 
-  onAnswered(lane: Lane, route: Route, { code }: quoratepeer.HelloAck): void {
+  onResponded(lane: Lane, route: Route, { code }: quoratepeer.HelloAck): void {
     if (lane !== this.#control) return
-    this.#routes.onAnswered(route)
+    this.#routes.onResponded(route)
     const nowMs = this.#context.nowMs()
     this.#duplicateSinceMs = code === PeerCode.DUPLICATE_INCARNATION ? (this.#duplicateSinceMs ?? nowMs) : undefined
     // The streams of a process that has ended expire after one read timeout.
     if (nowMs - (this.#duplicateSinceMs ?? nowMs) > 2 * this.#context.readTimeoutMs) this.#hooks.onCopy()
   }
 
-  onFailed(lane: Lane, route: Route, reason: string, isAnswered: boolean): void {
+  onFailed(lane: Lane, route: Route, reason: string, hasResponded: boolean): void {
     if (lane !== this.#control) return
     // The link stays active while its lanes change their route.
     this.#health.deactivate(reason)
-    if (!isAnswered) this.#duplicateSinceMs = undefined
-    if (!isAnswered || route.isDetour) this.#routes.onFailed(route, reason)
+    if (!hasResponded) this.#duplicateSinceMs = undefined
+    if (!hasResponded || route.isDetour) this.#routes.onFailed(route, reason)
   }
 
   onBroken(lane: Lane, reason: string): void {
@@ -230,7 +230,7 @@ export class Peer implements LaneOwner, RoutesOwner {
   }
 
   /** @throws PeerUnavailable */
-  askRelease(): Promise<KnownEntries> {
+  queryRelease(): Promise<KnownEntries> {
     const { name, methods } = quoratepeer.QueryService
     const { dialTimeoutMs } = this.#context.options
     return this.queries.ask(name, methods.version, new quoratepeer.VersionRequest(), dialTimeoutMs)

@@ -25,9 +25,9 @@ const asked = async (t: { teardown(run: () => unknown): void }, clock?: HandCloc
             unaryMethod({
               ...version,
               handle: (_request, call: UnaryCall<quoratepeer.VersionResponse>) => {
-                const answer = new quoratepeer.VersionResponse()
-                answer.server = '3.7.0'
-                call.respond(answer)
+                const reply = new quoratepeer.VersionResponse()
+                reply.server = '3.7.0'
+                call.respond(reply)
               },
             }),
             unaryMethod({
@@ -52,7 +52,7 @@ const ask = (from: TestMember, to: TestMember) =>
 const renew = (from: TestMember, to: TestMember, timeoutMs = 5000) =>
   from.network.query(to.id, leaseRenew, new quoratepeer.LeaseRenewRequest(), timeoutMs)
 
-t.test('answers a query', async (t) => {
+t.test('responds to a query', async (t) => {
   const { a, b } = await asked(t)
   t.equal((await ask(a, b)).server, '3.7.0')
   await t.rejects(ask(b, a), PeerUnavailable, 'who does not offer the service')
@@ -62,8 +62,8 @@ t.test('answers a query', async (t) => {
 t.test('a query times out', async (t) => {
   const clock = new HandClock({ turns: 'process' })
   const { a, b, hanging } = await asked(t, clock)
-  const answer = renew(a, b, 700)
-  const failed = t.rejects(answer, { name: 'PeerUnavailable', message: 'no answer in time' })
+  const reply = renew(a, b, 700)
+  const failed = t.rejects(reply, { name: 'PeerUnavailable', message: 'no answer in time' })
   await until(() => hanging.length === 1)
   clock.tick(699)
   t.equal(hanging[0]!.canceled, false)
@@ -96,7 +96,7 @@ t.test('after an unanswered query the next one dials again, and pending ones con
 t.test('limits pending queries', async (t) => {
   const { a, b, hanging } = await asked(t)
   const waiting = Array.from({ length: PEER_LIMITS.queries }, () => renew(a, b))
-  await t.rejects(renew(a, b), { name: 'PeerUnavailable', message: 'too many questions wait for an answer' })
+  await t.rejects(renew(a, b), { name: 'PeerUnavailable', message: 'too many pending queries' })
   await until(() => hanging.length === PEER_LIMITS.queries)
   for (const call of hanging) call.respond(new quoratepeer.LeaseRenewResponse())
   await Promise.all(waiting)
@@ -115,7 +115,7 @@ t.test('reaches a member again after its return', async (t) => {
   const again = await startMember(2, { port: b.port })
   t.teardown(() => again.close())
   await connected(a, again)
-  await t.rejects(ask(a, b), /unknown service/, 'it answers, though it does not know')
+  await t.rejects(ask(a, b), /unknown service/, 'it responds, though without the service')
 })
 
 t.test('the first query after a restart of the other member dials again', async (t) => {
@@ -128,7 +128,7 @@ t.test('the first query after a restart of the other member dials again', async 
   await t.rejects(ask(a, b), { message: /unknown service/, code: 12 })
 })
 
-t.test('answers only members that address this one', async (t) => {
+t.test('responds only to members that address this one', async (t) => {
   const { b, removed } = await asked(t)
   const client = new Client(b.url.slice(7), credentials.createInsecure())
   t.teardown(() => client.close())

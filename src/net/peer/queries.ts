@@ -73,7 +73,7 @@ export class QueryLane {
   readonly #context: PeerContext
   readonly #routes: () => readonly Route[]
   readonly #metadata: readonly PreparedField[]
-  #connection: Connection | undefined
+  #connection: QueryConnection | undefined
   #routePos = 0
   readonly #waiting = new Set<() => void>()
   #isStopped = false
@@ -92,11 +92,11 @@ export class QueryLane {
   ask<Req, Res>(service: string, method: QueryMethod<Req, Res>, request: Req, timeoutMs: number): Promise<Res> {
     return new Promise((resolve, reject) => {
       if (this.#isStopped || this.#waiting.size >= PEER_LIMITS.queries) {
-        reject(new PeerUnavailable(this.#isStopped ? 'the link is closed' : 'too many questions wait for an answer'))
+        reject(new PeerUnavailable(this.#isStopped ? 'the link is closed' : 'too many pending queries'))
         return
       }
       const bytes = method.request.encode(request)
-      let connection: Connection
+      let connection: QueryConnection
       try {
         connection = this.#open()
       } catch (error) {
@@ -105,7 +105,7 @@ export class QueryLane {
       }
       const settle = (): void => {
         timer.cancel()
-        this.#waiting.delete(give)
+        this.#waiting.delete(abandon)
         connection.leave()
       }
       const giveUp = (reason: string): void => {
@@ -113,13 +113,13 @@ export class QueryLane {
         call.cancel()
         reject(new PeerUnavailable(reason))
       }
-      const give = (): void => giveUp('the link is closed')
+      const abandon = (): void => giveUp('the link is closed')
       // The connection may be dead without an error, and would stay so for minutes: the next query dials again.
       const timer = this.#context.options.clock.after(timeoutMs, () => {
         giveUp('no answer in time')
         this.#hangUp(connection)
       })
-      this.#waiting.add(give)
+      this.#waiting.add(abandon)
       connection.enter()
       let response: Res | undefined
       const call = new DialedCall(connection.channel, `/${service}/${method.name}`, method.response, {
@@ -149,23 +149,23 @@ export class QueryLane {
   /** Fails all pending queries. Idempotent. */
   stop(): void {
     this.#isStopped = true
-    for (const give of [...this.#waiting]) give()
+    for (const abandon of [...this.#waiting]) abandon()
     this.#connection?.retire()
     this.#connection = undefined
   }
 
-  #open(): Connection {
+  #open(): QueryConnection {
     if (this.#connection?.channel.isSpent === false) return this.#connection
     this.#connection?.retire()
     const routes = this.#routes()
     const route = routes[this.#routePos % Math.max(1, routes.length)]
     if (route === undefined) throw new Error('no address')
-    this.#connection = new Connection(this.#context.dial(route, this.#context.frameBytesMax, this.#metadata))
+    this.#connection = new QueryConnection(this.#context.dial(route, this.#context.frameBytesMax, this.#metadata))
     return this.#connection
   }
 
   /** Makes the next query dial the next address; pending ones finish on their connection. */
-  #hangUp(connection: Connection): void {
+  #hangUp(connection: QueryConnection): void {
     if (this.#connection !== connection) return
     this.#routePos++
     connection.retire()
@@ -174,9 +174,9 @@ export class QueryLane {
 }
 
 /** A connection to one address; once retired, it closes with its last query. */
-class Connection {
+class QueryConnection {
   readonly channel: DialedChannel
-  #questions = 0
+  #queries = 0
   #isRetired = false
 
   constructor(channel: DialedChannel) {
@@ -184,11 +184,11 @@ class Connection {
   }
 
   enter(): void {
-    this.#questions++
+    this.#queries++
   }
 
   leave(): void {
-    this.#questions--
+    this.#queries--
     this.#cutIfUnused()
   }
 
@@ -199,12 +199,12 @@ class Connection {
   }
 
   #cutIfUnused(): void {
-    if (this.#isRetired && this.#questions === 0) this.channel.cut()
+    if (this.#isRetired && this.#queries === 0) this.channel.cut()
   }
 }
 
 /**
- * Sends one query from a server that is no member yet and has no links; `options.memberId` is the sender.
+ * Sends one query from a server that is not a member yet and has no links; `options.memberId` is the sender.
  * @throws PeerUnavailable
  */
 export async function askPeer<Req, Res>(

@@ -1,7 +1,7 @@
 // Reads the status of a dialled call from its header fields, or from the reset of its stream.
 
 import { Code, type Status } from '../../env/index.js'
-import { textOf } from '../grpc/header-text.js'
+import { headerText } from '../grpc/header-text.js'
 import type { HeaderField } from '../hpack/index.js'
 import { ErrorCode } from '../http2/index.js'
 
@@ -64,4 +64,4 @@ const codeOf = (text: string): Code => (/^(?:\d|1[0-6])$/.test(text) ? (Number(t
 
 /** Decodes the percent-encoding of a grpc-message; an invalid sequence stays as it is. */
 const decodeText = (text: string): string =>
-  textOf(text.replace(/%([0-9a-f]{2})/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16))))
+  headerText(text.replace(/%([0-9a-f]{2})/gi, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16))))

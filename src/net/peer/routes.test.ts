@@ -5,12 +5,12 @@ import { Routes } from './routes.js'
 const CALLBACK = { url: 'callback', isDetour: true, connect: () => undefined as never }
 
 function make(listed: string[], others: string[] = []) {
-  const world = { answering: new Set<string>(), probed: [] as string[], callsBack: true, nowMs: 0 }
+  const world = { responding: new Set<string>(), probed: [] as string[], callsBack: true, nowMs: 0 }
   const routes = new Routes(
     {
       otherUrls: () => others,
       callback: () => (world.callsBack ? CALLBACK : undefined),
-      probe: async (url) => (world.probed.push(url) > 0 && world.answering.has(url) ? undefined : 'silent'),
+      probe: async (url) => (world.probed.push(url) > 0 && world.responding.has(url) ? undefined : 'silent'),
       onDetour: () => undefined,
     },
     listed,
@@ -31,9 +31,9 @@ t.test('nothing is probed while a listed URL may work', async (t) => {
   fail()
   await wait(3)
   t.same([urls(), world.probed, routes.failure], [['a', 'b'], [], ''])
-  routes.onAnswered(routes.current[1]!)
+  routes.onResponded(routes.current[1]!)
   fail(1)
-  t.same(urls(), ['a', 'b'], 'an answer cancels earlier failures')
+  t.same(urls(), ['a', 'b'], 'a response cancels earlier failures')
   fail()
   t.same(urls(), ['callback'])
 })
@@ -43,10 +43,10 @@ t.test('a detour gives way to better routes, which are probed in turn', async (t
   fail()
   await wait(4)
   t.same(world.probed, ['a', 'c', 'a', 'c'])
-  world.answering.add('c')
+  world.responding.add('c')
   await wait(2)
   t.same(urls(), ['c'])
-  world.answering.add('a')
+  world.responding.add('a')
   await wait(1)
   t.same(urls(), ['a'])
   world.probed.length = 0
@@ -54,26 +54,26 @@ t.test('a detour gives way to better routes, which are probed in turn', async (t
   t.same(world.probed, [])
 })
 
-t.test('another URL is used only after it has answered, and left when it fails', async (t) => {
+t.test('another URL is used only after it has responded, and left when it fails', async (t) => {
   const { world, wait, fail, urls } = make(['a'], ['c'])
   world.callsBack = false
   fail()
   await wait(2)
   t.same(urls(), ['a'])
-  world.answering.add('c')
+  world.responding.add('c')
   await wait(1)
   t.same(urls(), ['c'])
   fail()
   t.same(urls(), ['a'])
 })
 
-t.test('a detour outlasts a new list until that answers', async (t) => {
+t.test('a detour outlasts a new list until that responds', async (t) => {
   const { routes, world, wait, fail, urls } = make(['a'])
   fail()
   routes.setUrls(['b'])
   await wait(1)
   t.same([urls(), routes.failure], [['callback'], 'silent'])
-  world.answering.add('b')
+  world.responding.add('b')
   await wait(1)
   t.same([urls(), routes.failure], [['b'], ''])
 })

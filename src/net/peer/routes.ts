@@ -4,7 +4,7 @@
 //   2. a URL that the member advertises, or that --initial-cluster has for its name
 //   3. a callback: the member dials us (`callback.ts`)
 //
-// The last two are detours. One begins only after the member has answered at none of its listed URLs, and while it
+// The last two are detours. One begins only after the member has responded at none of its listed URLs, and while it
 // lasts, the better routes are probed one at a time. A URL of the second kind is probed before a lane uses it, so that
 // an outdated one never delays a link.
 
@@ -19,7 +19,7 @@ export interface RoutesOwner {
   otherUrls(): readonly string[]
   /** Returns the route of a callback, if the member offers one now. */
   callback(): Route | undefined
-  /** Resolves with undefined when the member answers at `url`, otherwise with the reason. Never rejects. */
+  /** Resolves with undefined when the member responds at `url`, otherwise with the reason. Never rejects. */
   probe(url: string): Promise<string | undefined>
   /** Called when a detour begins, changes or ends. */
   onDetour(detour: Route | undefined): void
@@ -29,7 +29,7 @@ export class Routes {
   readonly #owner: RoutesOwner
   #listed: readonly Route[] = []
   #detour: Route | undefined
-  /** Reasons by listed URL, since the member last answered at one. */
+  /** Reasons by listed URL, since the member last responded at one. */
   readonly #failures = new Map<string, string>()
   #probes = 0
   #isProbing = false
@@ -49,7 +49,7 @@ export class Routes {
     return this.#detour
   }
 
-  /** Why the listed URLs do not lead to the member; empty when one does, or may. */
+  /** Reason why the listed URLs do not lead to the member; empty when one does, or may. */
   get failure(): string {
     return this.#isLost ? [...this.#failures.values()].join('; ') : ''
   }
@@ -58,7 +58,7 @@ export class Routes {
     return this.#listed.every(({ url }) => this.#failures.has(url))
   }
 
-  /** A detour lasts until one of the new URLs answers. */
+  /** A detour lasts until one of the new URLs responds. */
   setUrls(urls: readonly string[]): void {
     this.#listed = urls.map((url) => ({ url, isDetour: false }))
     this.#failures.clear()
@@ -66,8 +66,8 @@ export class Routes {
     this.#probedMs = Number.NEGATIVE_INFINITY
   }
 
-  /** The member has answered a dial on `route`, if only with a refusal. */
-  onAnswered(route: Route): void {
+  /** The member has responded to a dial on `route`, if only with a refusal. */
+  onResponded(route: Route): void {
     if (!route.isDetour) this.#failures.clear()
   }
 

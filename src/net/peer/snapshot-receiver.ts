@@ -21,9 +21,9 @@ import { PEER_LIMITS } from './limits.js'
 const { SnapshotCode, SnapshotReply } = quoratepeer
 
 /** State shared by all incoming snapshots of a server. */
-export class SnapshotDesk {
+export class IncomingSnapshots {
   readonly #tasks = new Set<Promise<void>>()
-  /** Undefined before the network is open, and after it is closed. */
+  /** Receiver of the snapshots; undefined while the network is not open. */
   receiver: PeerReceiver<raftpb.Message> | undefined
   active = 0
 
@@ -57,12 +57,12 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
   readonly #context: PeerContext
   readonly #call: StreamCall<quoratepeer.SnapshotReply>
   readonly #admission: AdmittedStreams
-  readonly #desk: SnapshotDesk
+  readonly #snapshots: IncomingSnapshots
   readonly #queue = new RingQueue<Step>()
   #queuedBytes = 0
   #isAdmitted = false
   #hasBegun = false
-  /** True when the stream has ended. */
+  /** Set when the stream has ended. */
   #isOver = false
   #problem: TransferFailed | undefined
   #wake: (() => void) | undefined
@@ -74,12 +74,12 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
     context: PeerContext,
     call: StreamCall<quoratepeer.SnapshotReply>,
     admission: AdmittedStreams,
-    desk: SnapshotDesk,
+    snapshots: IncomingSnapshots,
   ) {
     this.#context = context
     this.#call = call
     this.#admission = admission
-    this.#desk = desk
+    this.#snapshots = snapshots
     this.#progressMs = context.nowMs()
   }
 
@@ -153,10 +153,10 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
     }
     const isSnapshot = message.type === raftpb.MessageType.MsgSnap && message.snapshot?.metadata !== undefined
     if (!isSnapshot || message.to !== memberId || message.from !== this.from) {
-      this.#refuse('a message that is no snapshot, not for this member, or not of its sender')
+      this.#refuse('a message that is not a snapshot, not for this member, or not of its sender')
       return
     }
-    this.#desk.track(this.#receive(message, begin.transferId))
+    this.#snapshots.track(this.#receive(message, begin.transferId))
   }
 
   /** Receives the snapshot. Never rejects. */
@@ -169,13 +169,13 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
       'remote-snapshot-sender-id': hexId(this.from),
       'incoming-snapshot-index': message.snapshot?.metadata?.index ?? 0,
     }
-    const desk = this.#desk
+    const snapshots = this.#snapshots
     instruments.snapshotsReceiving.set(1)
-    desk.active++
+    snapshots.active++
     try {
-      if (desk.active > PEER_LIMITS.snapshots)
+      if (snapshots.active > PEER_LIMITS.snapshots)
         throw new TransferFailed(SnapshotCode.SNAPSHOT_BUSY, 'too many snapshots')
-      const receipt = await desk.receiver?.beginSnapshot(message)
+      const receipt = await snapshots.receiver?.beginSnapshot(message)
       if (receipt === undefined) throw new TransferFailed(SnapshotCode.SNAPSHOT_REFUSED, 'the snapshot is not wanted')
       logger.info('receiving database snapshot', fields)
       const sizeBytes = await this.#write(receipt, transferId)
@@ -189,7 +189,7 @@ export class AcceptedSnapshot implements StreamHandler<quoratepeer.SnapshotFrame
       instruments.snapshotReceiveFailures.inc()
       this.#finish(error instanceof TransferFailed ? error.code : SnapshotCode.SNAPSHOT_IO_ERROR, text, 0)
     } finally {
-      desk.active--
+      snapshots.active--
       instruments.snapshotsReceiving.set(0)
     }
   }

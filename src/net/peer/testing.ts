@@ -114,7 +114,7 @@ export async function startMember(
     /** False: like a release without callbacks. */
     readonly callsBack?: boolean
     readonly services?: (network: RaftNetwork) => readonly Service[]
-    /** Default: links in our own protocol alone. */
+    /** Creates the network. Default: links in our own protocol alone. */
     readonly create?: (options: PeerNetworkOptions) => RaftNetwork
   } = {},
 ): Promise<TestMember> {

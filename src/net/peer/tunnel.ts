@@ -113,6 +113,9 @@ export class Tunnels {
 export interface AcceptedControl {
   readonly hello: quoratepeer.Hello
   readonly tunnels: Tunnels
-  /** Asks the member for a callback, and returns its connection. @throws Error when there are too many */
+  /**
+   * Asks the member for a callback, and returns its connection.
+   * @throws Error when there are too many
+   */
   connect(): Socket
 }

@@ -5,19 +5,19 @@ import type { Timer } from '../../env/index.js'
 import type { PeerContext } from './context.js'
 import { PEER_LIMITS } from './limits.js'
 
-/** If the loop itself stood still for longer than this, apparent silence of other members does not count. */
+/** If the loop itself was stalled for longer than this, apparent silence of other members does not count. */
 const OWN_PAUSE_MS = 1000
 
 export interface TurnsOwner {
   /** Sends everything that is queued. */
   flush(): void
-  /** Checks all links. `pausedMs`: time for which this process stood still, and neither read nor sent anything. */
+  /** Checks all links. `pausedMs`: time for which this process was stalled, and neither read nor sent anything. */
   check(nowMs: number, pausedMs: number): void
   /** Reports a member to consensus. */
   reportUnreachable(id: MemberId): void
 }
 
-export class Turns {
+export class LinkTurns {
   readonly #context: PeerContext
   readonly #owner: TurnsOwner
   readonly #unreachable = new Set<MemberId>()

@@ -1,4 +1,4 @@
-// One other member, as far as it speaks etcd's protocol: the streams in both directions, and posts while there are none.
+// One other member, when it speaks etcd's protocol: the streams in both directions, and posts while there are none.
 
 import type { ServerResponse } from 'node:http'
 import { type MemberId, hexId } from '../../base/index.js'
@@ -11,8 +11,8 @@ import { ETCD_LINK_LIMITS } from './limits.js'
 import { Posts } from './posts.js'
 import { probe } from './probe.js'
 import type { StreamKind } from './stream-codecs.js'
-import { type ReaderParts, type StreamOwner, StreamReader } from './stream-reader.js'
-import { StreamWriter } from './stream-writer.js'
+import { type ReaderParts, type EtcdStreamOwner, EtcdStreamReader } from './stream-reader.js'
+import { EtcdStreamWriter } from './stream-writer.js'
 import { UrlPicker } from './url-picker.js'
 
 const { MessageType } = raftpb
@@ -22,23 +22,23 @@ export interface PeerEvents {
   /** A message for the member was lost. */
   onUnreachable(id: MemberId): void
   /** The member has turned out to speak etcd's protocol, or no longer to do so. */
-  onLanguage(id: MemberId, isEtcd: boolean): void
+  onProtocol(id: MemberId, isEtcd: boolean): void
   /** A member of our cluster reports that this member was removed. */
   onRemoved(): void
 }
 
-export class EtcdPeer implements StreamOwner {
+export class EtcdPeer implements EtcdStreamOwner {
   readonly id: MemberId
   readonly urls: UrlPicker
   /** The member is in no list; it is known only from its own requests, and gets posts alone. */
   isStranger: boolean
-  /** Time of its last request, of a stranger. */
+  /** Time of the last request of an unlisted member. */
   heardMs: number
   version: string | undefined
   readonly #parts: ReaderParts
   readonly #events: PeerEvents
-  readonly #readers: Readonly<Record<StreamKind, StreamReader>>
-  readonly #writers: Readonly<Record<StreamKind, StreamWriter>>
+  readonly #readers: Readonly<Record<StreamKind, EtcdStreamReader>>
+  readonly #writers: Readonly<Record<StreamKind, EtcdStreamWriter>>
   readonly #posts: Posts
   readonly #health: LinkHealth
   #isEtcd: boolean
@@ -57,12 +57,12 @@ export class EtcdPeer implements StreamOwner {
     this.heardMs = this.#triedMs = this.#complainedMs = context.nowMs()
     const onLost = (): void => events.onUnreachable(id)
     this.#readers = {
-      message: new StreamReader(parts, this, 'message'),
-      msgapp: new StreamReader(parts, this, 'msgapp'),
+      message: new EtcdStreamReader(parts, this, 'message'),
+      msgapp: new EtcdStreamReader(parts, this, 'msgapp'),
     }
     this.#writers = {
-      message: new StreamWriter(context, id, 'message', onLost),
-      msgapp: new StreamWriter(context, id, 'msgapp', onLost),
+      message: new EtcdStreamWriter(context, id, 'message', onLost),
+      msgapp: new EtcdStreamWriter(context, id, 'msgapp', onLost),
     }
     this.#posts = new Posts(context, parts.dialer, this)
     this.#health = new LinkHealth(context, id)
@@ -127,8 +127,9 @@ export class EtcdPeer implements StreamOwner {
   }
 
   /**
-   * Called periodically. Dials a member whose protocol is unknown, unless `isLinked`: it speaks ours. `isHeard`: it has dialled us in ours. For `pausedMs` of the time since the
-   * last call this process itself stood still.
+   * Called periodically. Dials a member whose protocol is unknown, unless it is linked in ours (`isLinked`). `isHeard`
+   * tells whether it has dialled us in ours. For `pausedMs` of the time since the last call this process itself was
+   * stalled.
    */
   check(nowMs: number, pausedMs: number, isLinked: boolean, isHeard: boolean): void {
     for (const kind of ['message', 'msgapp'] as const) {
@@ -138,8 +139,8 @@ export class EtcdPeer implements StreamOwner {
     if (this.isStranger) return
     // A member that cannot be dialled shows its protocol only by its own streams.
     if (this.#writers.message.isOpen) {
-      if (!isLinked) this.onLanguage(true)
-    } else if (isHeard && !this.#readers.message.isOpen) this.onLanguage(false)
+      if (!isLinked) this.onProtocol(true)
+    } else if (isHeard && !this.#readers.message.isOpen) this.onProtocol(false)
     if (!this.#isEtcd) {
       this.#try(nowMs, isLinked)
       return
@@ -195,17 +196,17 @@ export class EtcdPeer implements StreamOwner {
   onBroken(kind: StreamKind, reason: string): void {
     this.#failure = reason
     if (kind === 'message') this.#health.deactivate(reason)
-    // One dial at a time is enough to find the protocol, and the interval of trials counts.
+    // One dial at a time is enough to find the protocol, and `trialMs` spaces the dials.
     if (!this.#isEtcd) this.#readers[kind].stop()
   }
 
-  onLanguage(isEtcd: boolean): void {
+  onProtocol(isEtcd: boolean): void {
     if (isEtcd === this.#isEtcd) return
     this.#isEtcd = isEtcd
     this.#triedMs = this.#parts.context.nowMs()
     if (!isEtcd) this.#rest()
     else if (!this.isStranger) this.#read()
-    this.#events.onLanguage(this.id, isEtcd)
+    this.#events.onProtocol(this.id, isEtcd)
   }
 
   onLost(): void {

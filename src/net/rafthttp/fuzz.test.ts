@@ -1,5 +1,5 @@
-// Sends mutated requests to all paths below `/raft`, and garbage on the streams that the member reads. It must neither crash nor leak, and its
-// other links must keep working.
+// Sends mutated requests to all paths below `/raft`, and garbage on the streams that the member reads. It must neither
+// crash nor leak, and its other links must keep working.
 
 import t from 'tap'
 import { hexId, index, memberId } from '../../base/index.js'
@@ -71,7 +71,7 @@ t.test('survives mutated requests and streams', async (t) => {
     const asked = etcd.ask(member, pick(['GET', 'POST', 'POST']), path, headers, bodyFor(path))
     const hangUp = setTimeout(() => etcd.hangUp(), 50)
     const status = await asked.then(
-      (answer) => answer.status,
+      (reply) => reply.status,
       () => 0,
     )
     clearTimeout(hangUp)

@@ -1,23 +1,24 @@
-// Headers by which members identify themselves below `/raft`, and the sign that tells quorate members from those of etcd.
+// Headers by which members identify themselves below `/raft`, and the marker that distinguishes quorate members from
+// etcd members.
 
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { clusterId, memberId } from '../../base/index.js'
 import { quoratepeer } from '../../proto/index.js'
 import { PROTOCOL_VERSION } from '../peer/handshake.js'
 
-const SIGN = 'X-Quorate-Peer-Protocol'
+const MARKER = 'X-Quorate-Peer-Protocol'
 
 /**
- * Header of all our requests and responses below `/raft`: this member has a protocol of its own, which other quorate members use
- * instead. etcd ignores it.
+ * Header of all our requests and responses below `/raft`: this member has a protocol of its own, which other quorate
+ * members use instead. etcd ignores it.
  */
-export const OWN_PROTOCOL: Readonly<Record<string, string>> = { [SIGN]: String(PROTOCOL_VERSION) }
+export const OWN_PROTOCOL: Readonly<Record<string, string>> = { [MARKER]: String(PROTOCOL_VERSION) }
 
-export const isFromQuorate = (headers: IncomingHttpHeaders): boolean => headers[SIGN.toLowerCase()] !== undefined
+export const isFromQuorate = (headers: IncomingHttpHeaders): boolean => headers[MARKER.toLowerCase()] !== undefined
 
 /**
- * Tells from a response below `/raft` whether the member there is one of etcd. Undefined when something else has responded, such as a proxy.
- * Releases of quorate without the sign know no such paths.
+ * Tells from a response below `/raft` whether the sender is an etcd member. Returns undefined when something else has
+ * responded, such as a proxy. Releases of quorate without the marker know no such paths.
  */
 export function speaksEtcd({ headers, statusCode }: IncomingMessage): boolean | undefined {
   if (isFromQuorate(headers)) return false
@@ -25,7 +26,9 @@ export function speaksEtcd({ headers, statusCode }: IncomingMessage): boolean | 
   return statusCode === 404 ? false : undefined
 }
 
-/** Returns the identity of the sender of a request, in the form of our own handshake. Missing and malformed ids are 0. */
+/**
+ * Returns the identity of the sender of a request, in the form of our own handshake. Missing and malformed ids are 0.
+ */
 export function helloIn({ headers }: IncomingMessage): quoratepeer.Hello {
   const text = (name: string): string => {
     const value = headers[name]

@@ -1,4 +1,5 @@
-// Limits of the links to etcd members, where they differ from those among our own, and the consequence of exceeding each.
+// Limits of the links to etcd members, where they differ from those among our own, and the consequence of exceeding
+// each.
 
 const MIB = 1024 * 1024
 
@@ -18,5 +19,5 @@ export const ETCD_LINK_LIMITS = {
   /** Interval of the round trips that are measured. */
   probeMs: 4000,
   /** Time for a member to make a received snapshot durable. Beyond: the transfer counts as failed. */
-  snapshotAnswerMs: 300_000,
+  snapshotResponseMs: 300_000,
 } as const

@@ -1,4 +1,4 @@
-// Links between quorate members and of etcd, on loopback sockets.
+// Links between quorate and etcd members, on loopback sockets.
 
 import t, { type Test } from 'tap'
 import { hexId, index, memberId, term } from '../../base/index.js'
@@ -9,7 +9,7 @@ import { FakeEtcd, startSwitched } from './testing.js'
 
 const { MessageType } = raftpb
 
-/** Starts member 1 of quorate, and member 2 of etcd, which know each other. */
+/** Starts quorate member 1 and etcd member 2, which know each other. */
 const startBoth = async (t: Test): Promise<readonly [TestMember, FakeEtcd]> => {
   const [member, etcd] = [await startSwitched(1), await FakeEtcd.start(2)]
   t.teardown(() => Promise.all([member.close(), etcd.close()]))
@@ -19,7 +19,7 @@ const startBoth = async (t: Test): Promise<readonly [TestMember, FakeEtcd]> => {
 
 const typesOf = (messages: readonly raftpb.Message[]): number[] => messages.map(({ type }) => type)
 
-t.test('finds out that a member is of etcd, and uses its streams', async (t) => {
+t.test('detects an etcd member, and uses its streams', async (t) => {
   const [member, etcd] = await startBoth(t)
   const { network, receiver, metrics, log } = member
   t.notOk(network.isEtcd(etcd.id), 'nothing is known yet')
@@ -126,9 +126,9 @@ t.test('refuses as etcd does', async (t) => {
     ['POST', '/raft', {}, 500, 'error processing raft message'],
     ['POST', '/raft/snapshot', {}, 400, 'failed to decode raft message (unexpected EOF)'],
   ] as const) {
-    const answer = await etcd.ask(member, method, path, headers)
-    t.same([answer.status, answer.text], [status, `${text}\n`], `${method} ${path} ${JSON.stringify(headers)}`)
-    if (status === 405) t.equal(answer.headers.allow, method === 'GET' ? 'POST' : 'GET')
+    const reply = await etcd.ask(member, method, path, headers)
+    t.same([reply.status, reply.text], [status, `${text}\n`], `${method} ${path} ${JSON.stringify(headers)}`)
+    if (status === 405) t.equal(reply.headers.allow, method === 'GET' ? 'POST' : 'GET')
   }
   const probe = await etcd.ask(member, 'GET', '/raft/probing', { 'X-Etcd-Cluster-ID': '' })
   t.match(JSON.parse(probe.text), { OK: true, Now: /^\d{4}-\d\d-\d\dT/ })
@@ -140,13 +140,13 @@ t.test('refuses as etcd does', async (t) => {
   t.same(member.receiver.messages, [])
 })
 
-t.test('answers members that no list has, by posts', async (t) => {
+t.test('responds to unlisted members, by posts', async (t) => {
   const [member, stranger] = [await startSwitched(1), await FakeEtcd.start(9)]
   t.teardown(() => Promise.all([member.close(), stranger.close()]))
   member.network.send([message(MessageType.MsgVoteResp, member, stranger.id)])
   const vote = raftpb.MessageCodec.encode(message(MessageType.MsgVote, stranger.id, member))
   t.equal((await stranger.ask(member, 'POST', '/raft', {}, vote)).status, 204)
-  t.equal(member.receiver.messages.length, 1, 'consensus had it before the answer')
+  t.equal(member.receiver.messages.length, 1, 'consensus had it before the response')
   member.network.send([message(MessageType.MsgVoteResp, member, stranger.id)])
   await until(() => stranger.received.length === 1)
   t.same(stranger.paths, ['/raft'], 'without streams')
@@ -198,7 +198,7 @@ t.test('reports lost messages, and the end of the membership', async (t) => {
   await until(() => receiver.unreachable.includes(etcd.id))
 })
 
-t.test('asks only what etcd answers', async (t) => {
+t.test('sends only queries that etcd supports', async (t) => {
   const [member, etcd] = await startBoth(t)
   await until(() => member.network.isEtcd(etcd.id))
   const { rebuild } = quoratepeer.QueryService.methods

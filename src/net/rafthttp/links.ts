@@ -1,5 +1,6 @@
-// Links to members that speak etcd's protocol (etcd's server/etcdserver/api/rafthttp). Whoever wants to hear another member opens streams to
-// it, and each member sends on those that the others have opened. Which members speak it is found out here; `switch.ts` acts on it.
+// Links to members that speak etcd's protocol (etcd's server/etcdserver/api/rafthttp). A member opens streams to
+// receive messages, and sends on those that the others have opened. This file detects which members speak the protocol;
+// `switch.ts` acts on that.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type MemberId, NO_TERM } from '../../base/index.js'
@@ -11,14 +12,14 @@ import type { PeerContext } from '../peer/context.js'
 import { PEER_LIMITS } from '../peer/limits.js'
 import { isForLanes, isForwarded, isProposal } from '../peer/messages.js'
 import type { LinkReport } from '../peer/options.js'
-import { SnapshotDesk } from '../peer/snapshot-receiver.js'
-import { Turns, type TurnsOwner } from '../peer/turns.js'
+import { IncomingSnapshots } from '../peer/snapshot-receiver.js'
+import { LinkTurns, type TurnsOwner } from '../peer/turns.js'
 import { Dialer } from './dialer.js'
 import { EtcdPeer, type PeerEvents } from './etcd-peer.js'
-import { type PageOwner, type StreamTaker, respond } from './pages.js'
+import { type EndpointOwner, type StreamTaker, respond } from './endpoints.js'
 import { isEtcdAt } from './probe.js'
 import { askEtcd } from './questions.js'
-import { postSnapshot } from './snapshot-post.js'
+import { postSnapshot } from './snapshot-sender.js'
 import type { ReaderParts } from './stream-reader.js'
 
 export interface LinksOwner {
@@ -27,18 +28,18 @@ export interface LinksOwner {
   /** Tells whether the member has dialled us in our own protocol. */
   isHeard(id: MemberId): boolean
   /** A member has turned out to speak etcd's protocol, or no longer to do so. */
-  onLanguage(id: MemberId, isEtcd: boolean): void
+  onProtocol(id: MemberId, isEtcd: boolean): void
 }
 
-export class EtcdLinks implements PeerEvents, PageOwner, TurnsOwner {
+export class EtcdLinks implements PeerEvents, EndpointOwner, TurnsOwner {
   readonly #context: PeerContext
   readonly #owner: LinksOwner
   readonly #parts: ReaderParts
-  readonly #desk = new SnapshotDesk()
+  readonly #snapshots = new IncomingSnapshots()
   readonly #peers = new Map<MemberId, EtcdPeer>()
   #removed: ReadonlySet<MemberId> = new Set()
   #receiver: PeerReceiver<raftpb.Message> | undefined
-  readonly #turns: Turns
+  readonly #turns: LinkTurns
   readonly #uploads = new Set<Promise<boolean>>()
   readonly #closed = new AbortController()
   #wasRemoved = false
@@ -46,12 +47,12 @@ export class EtcdLinks implements PeerEvents, PageOwner, TurnsOwner {
   constructor(context: PeerContext, owner: LinksOwner) {
     this.#context = context
     this.#owner = owner
-    this.#turns = new Turns(context, this)
+    this.#turns = new LinkTurns(context, this)
     this.#parts = { context, dialer: new Dialer(context), complaints: new Complaints(context) }
   }
 
   open(receiver: PeerReceiver<raftpb.Message>): void {
-    this.#receiver = this.#desk.receiver = receiver
+    this.#receiver = this.#snapshots.receiver = receiver
     this.#turns.open()
   }
 
@@ -78,8 +79,8 @@ export class EtcdLinks implements PeerEvents, PageOwner, TurnsOwner {
 
   /** Sends one message to an etcd member. */
   send(message: raftpb.Message): void {
-    // A proposal that is bound to a term is for a leader of quorate, whose place etcd has taken: etcd would pass it on to a leader of any term,
-    // and its owner makes it again.
+    // A proposal that is bound to a term is for a quorate leader that etcd has replaced: etcd would pass it on to a
+    // leader of any term, and its owner makes it again.
     const isBound = isProposal(message.type) && message.logTerm !== NO_TERM
     if (isBound || !isForLanes(message.type)) return
     this.#peers.get(message.to)?.send(message)
@@ -112,7 +113,7 @@ export class EtcdLinks implements PeerEvents, PageOwner, TurnsOwner {
   }
 
   respond(request: IncomingMessage, response: ServerResponse): boolean {
-    return respond({ ...this.#parts, desk: this.#desk }, this, request, response)
+    return respond({ ...this.#parts, snapshots: this.#snapshots }, this, request, response)
   }
 
   setPeers(peers: readonly PeerEndpoint[], removed: readonly MemberId[]): void {
@@ -135,20 +136,20 @@ export class EtcdLinks implements PeerEvents, PageOwner, TurnsOwner {
   async close(): Promise<void> {
     this.#closed.abort(new Error('the network is closed'))
     this.#turns.close()
-    this.#receiver = this.#desk.receiver = undefined
+    this.#receiver = this.#snapshots.receiver = undefined
     for (const peer of this.#peers.values()) this.#drop(peer)
     this.#parts.dialer.close()
     await Promise.all(this.#uploads)
-    await this.#desk.idle()
+    await this.#snapshots.idle()
   }
 
   #drop(peer: EtcdPeer): void {
     this.#peers.delete(peer.id)
     peer.stop()
-    if (peer.isEtcd) this.#owner.onLanguage(peer.id, false)
+    if (peer.isEtcd) this.#owner.onProtocol(peer.id, false)
   }
 
-  // ---- calls of the pages
+  // ---- calls of the endpoints
 
   isRemoved(id: MemberId): boolean {
     return this.#removed.has(id)
@@ -157,13 +158,13 @@ export class EtcdLinks implements PeerEvents, PageOwner, TurnsOwner {
   find(id: MemberId): StreamTaker | undefined {
     const peer = this.#peers.get(id)
     if (peer === undefined || peer.isStranger) return undefined
-    if (!this.#owner.isLinked(id)) peer.onLanguage(true)
+    if (!this.#owner.isLinked(id)) peer.onProtocol(true)
     return peer
   }
 
   /**
-   * Notes a member that is in no list: its log, or ours, is behind. It gets what consensus has for it, until the list names it. The one that
-   * was silent for longest makes room.
+   * Notes a member that is in no list: its log, or ours, is behind. It gets raft's messages until the list names it. At
+   * the limit, the one that was silent for longest is dropped.
    */
   adopt(id: MemberId, urls: readonly string[]): void {
     if (this.#closed.signal.aborted || id === this.#context.options.memberId) return
@@ -177,7 +178,7 @@ export class EtcdLinks implements PeerEvents, PageOwner, TurnsOwner {
       this.#drop(strangers.reduce((oldest, peer) => (peer.heardMs < oldest.heardMs ? peer : oldest)))
     }
     this.#peers.set(id, new EtcdPeer(this.#parts, this, id, urls, true))
-    this.#owner.onLanguage(id, true)
+    this.#owner.onProtocol(id, true)
   }
 
   onPosted(message: raftpb.Message): boolean {
@@ -202,11 +203,11 @@ export class EtcdLinks implements PeerEvents, PageOwner, TurnsOwner {
     this.#turns.noteUnreachable(id)
   }
 
-  onLanguage(id: MemberId, isEtcd: boolean): void {
+  onProtocol(id: MemberId, isEtcd: boolean): void {
     const peer = this.#peers.get(id)
     // Our own links know unlisted members by themselves.
     if (peer?.isStranger === true && !isEtcd) this.#drop(peer)
-    this.#owner.onLanguage(id, isEtcd)
+    this.#owner.onProtocol(id, isEtcd)
   }
 
   onRemoved(): void {

@@ -7,13 +7,13 @@ import type { PeerContext } from '../peer/context.js'
 import { type Dialer, requestFailure } from './dialer.js'
 import { speaksEtcd } from './headers.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
-import { textOf } from './response-text.js'
+import { readText } from './response-text.js'
 import type { UrlPicker } from './url-picker.js'
 
 export interface PostOwner {
   readonly id: MemberId
   readonly urls: UrlPicker
-  onLanguage(isEtcd: boolean): void
+  onProtocol(isEtcd: boolean): void
   /** Called when a message was lost. */
   onLost(): void
 }
@@ -32,7 +32,7 @@ export class Posts {
     this.#owner = owner
   }
 
-  /** False when too many wait already. */
+  /** Queues a message. Returns false when the queue is full. */
   push(message: raftpb.Message): boolean {
     if (this.#waiting.length >= ETCD_LINK_LIMITS.posts) return false
     this.#waiting.push(message)
@@ -73,18 +73,18 @@ export class Posts {
     this.#inFlight.add(request)
     request.on('error', (error: NodeJS.ErrnoException) => {
       if (!settle()) return
-      // The member closed an idle connection in this very moment.
+      // The member closed an idle connection just then.
       if (mayRepeat && request.reusedSocket && error.code === 'ECONNRESET') this.#post(bytes, false)
       else this.#lose(url, requestFailure(error))
       this.#next()
     })
     request.on('response', (response) => {
-      void textOf(response).then((text) => {
+      void readText(response).then((text) => {
         if (!settle()) return
         const isEtcd = speaksEtcd(response)
         if (response.statusCode === 204) this.#context.metrics.of(id).sentBytes.inc(bytes.length)
         else this.#lose(url, `unexpected http status ${response.statusCode}: ${text}`)
-        if (isEtcd !== undefined) this.#owner.onLanguage(isEtcd)
+        if (isEtcd !== undefined) this.#owner.onProtocol(isEtcd)
         this.#next()
       })
     })

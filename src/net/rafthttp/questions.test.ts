@@ -16,8 +16,8 @@ interface Canned {
   readonly body?: string | Uint8Array
 }
 
-/** An etcd member that gives one answer and records the requests. */
-const serve = async (t: Test, answer: () => Canned, onRequestOf: (socket: Socket) => void = () => undefined) => {
+/** An etcd member that gives one response and records the requests. */
+const serve = async (t: Test, reply: () => Canned, onRequestOf: (socket: Socket) => void = () => undefined) => {
   const requests: string[] = []
   const onRequest = (request: IncomingMessage, response: ServerResponse): void => {
     onRequestOf(request.socket)
@@ -27,7 +27,7 @@ const serve = async (t: Test, answer: () => Canned, onRequestOf: (socket: Socket
       const { method, url, headers } = request
       const body = Buffer.concat(parts).toString(url === '/members/hashkv' ? 'utf8' : 'hex')
       requests.push([method, url, headers['x-etcd-cluster-id'], headers.authorization, body].join(' '))
-      const { status = 200, body: bytes = '' } = answer()
+      const { status = 200, body: bytes = '' } = reply()
       response.writeHead(status, { Location: '/elsewhere' }).end(bytes)
     })
   }
@@ -53,7 +53,7 @@ const ask = <Req extends object, Res>(
 const LEASE = { id: leaseId(0x1f90a2a755415004n) }
 const hex = (text: string): Canned => ({ body: Buffer.from(text, 'hex') })
 
-t.test('asks as etcd does, and reads its recorded answers', async (t) => {
+t.test('queries as etcd does, and reads its recorded responses', async (t) => {
   let canned: Canned = hex('1084a085aaf5d4a8c81f18ac02')
   const { url, requests } = await serve(t, () => canned)
   const renewed = await ask([url], methods.leaseRenew, quoratepeer.LeaseRenewRequest, LEASE)
@@ -90,7 +90,7 @@ t.test('asks as etcd does, and reads its recorded answers', async (t) => {
   ])
 })
 
-t.test('only the words of etcd say that a lease is gone', async (t) => {
+t.test('only the exact text of etcd means that a lease is gone', async (t) => {
   let canned: Canned = {}
   const { url } = await serve(t, () => canned)
   const cases: [number, string, quoratepeer.QueryCode][] = [
@@ -152,7 +152,7 @@ t.test('tries each address, and leaves time for the later ones', async (t) => {
     new PeerUnavailable('i/o timeout'),
   )
   await t.rejects(ask([], methods.version, quoratepeer.VersionRequest), new PeerUnavailable('no address'))
-  await t.rejects(ask([url], methods.rebuild, quoratepeer.RebuildRequest), PeerUnavailable, 'etcd has no such question')
+  await t.rejects(ask([url], methods.rebuild, quoratepeer.RebuildRequest), PeerUnavailable, 'etcd has no such query')
 })
 
 t.test('repeats a request that met a closed connection', async (t) => {
@@ -178,7 +178,7 @@ t.test('repeats a request that met a closed connection', async (t) => {
   t.equal(closed, 3)
 })
 
-t.test('any answer reads as an outcome or as no answer', async (t) => {
+t.test('any response gives an outcome or PeerUnavailable', async (t) => {
   let canned: Canned = {}
   const { url } = await serve(t, () => canned)
   const random = seededRandom().below
@@ -192,7 +192,7 @@ t.test('any answer reads as an outcome or as no answer', async (t) => {
     '{"header":null,"hash":1e99}',
     '',
   ]
-  const questions = [
+  const queries = [
     () => ask([url], methods.leaseRenew, quoratepeer.LeaseRenewRequest, LEASE),
     () => ask([url], methods.leaseTimeToLive, quoratepeer.LeaseTimeToLiveRequest, LEASE),
     () => ask([url], methods.version, quoratepeer.VersionRequest),
@@ -206,10 +206,10 @@ t.test('any answer reads as an outcome or as no answer', async (t) => {
       status: [200, 200, 200, 400, 404, 412, 500][random(7)]!,
       body: random(2) === 0 ? noise : texts[random(8)]!,
     }
-    const outcome = await questions[random(5)]!().catch((error: unknown) => error)
+    const outcome = await queries[random(5)]!().catch((error: unknown) => error)
     if (outcome instanceof PeerUnavailable) silent++
     const isFine = outcome instanceof PeerUnavailable || (outcome as { status?: unknown }).status !== undefined
     if (!isFine) t.fail(`seed 7, round ${i}: ${String(outcome)}`)
   }
-  t.ok(silent > 30 && silent < 270, `${silent} of 300 answers were none of etcd's`)
+  t.ok(silent > 30 && silent < 270, `${silent} of 300 responses were invalid`)
 })

@@ -27,7 +27,7 @@ export interface EtcdAsker {
 const RESPONSE_BYTES_MAX = 100 * 1024 * 1024
 
 /**
- * Asks the etcd member at `urls`, which are tried in turn. Errors have the form that quorate members give them:
+ * Queries the etcd member at `urls`, which are tried in turn. Errors have the form that quorate members give them:
  * anything that another attempt may cure reads as `NOT_LEADER`.
  * @throws PeerUnavailable when no URL responds in time, and for methods that etcd does not know.
  */
@@ -236,7 +236,7 @@ const isRecord = (value: unknown): value is Readonly<Record<string, unknown>> =>
 
 function numberOf(value: unknown): number {
   if (Number.isSafeInteger(value)) return value as number
-  throw new Error(`no whole number: ${String(value)}`)
+  throw new Error(`not an integer: ${String(value)}`)
 }
 
 function memberMessage(record: MemberRecord): etcdserverpb.Member {

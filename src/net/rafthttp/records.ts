@@ -14,7 +14,7 @@ export class RecordReader {
   #needed: number
   #chunks: Uint8Array[] = []
   #length = 0
-  /** True once the parser has read all that it wants. */
+  /** Set once the parser has read all that it wants. */
   isDone = false
 
   constructor(parser: RecordParser) {
@@ -23,8 +23,8 @@ export class RecordReader {
   }
 
   /**
-   * Passes bytes to the parser, which may keep views of them. Memory grows with what has arrived, never with a length that is only
-   * announced.
+   * Passes bytes to the parser, which may keep views of them. Memory grows with what has arrived, never with a length
+   * that is only announced.
    * @throws MalformedMessage, or errors of the parser. The reader is unusable after that.
    */
   push(chunk: Uint8Array): void {
@@ -71,7 +71,10 @@ export class RecordReader {
   }
 }
 
-/** Reads 8 bytes, big endian. @throws MalformedMessage beyond `max` */
+/**
+ * Reads 8 bytes, big endian.
+ * @throws MalformedMessage beyond `max`
+ */
 export function readNumber(bytes: Uint8Array, max: number = Number.MAX_SAFE_INTEGER): number {
   const view = new DataView(bytes.buffer, bytes.byteOffset, LENGTH_BYTES)
   const value = view.getUint32(0) * HALF + view.getUint32(4)

@@ -24,7 +24,7 @@ export class RequestBody {
 
   /**
    * Returns undefined at the end. A request that is not read to its end still gets a response.
-   * @throws Error when the connection breaks or stands still
+   * @throws Error when the connection breaks or stalls
    */
   async next(): Promise<Uint8Array | undefined> {
     const { clock } = this.#context.options

@@ -2,10 +2,10 @@ import type { IncomingMessage } from 'node:http'
 import { ETCD_LINK_LIMITS } from './limits.js'
 
 /**
- * Reads the text of a short response, without the line feed at its end. Resolves with what has arrived when the connection breaks. Never
- * rejects.
+ * Reads the text of a short response, without the line feed at its end. Resolves with what has arrived when the
+ * connection breaks. Never rejects.
  */
-export function textOf(response: IncomingMessage): Promise<string> {
+export function readText(response: IncomingMessage): Promise<string> {
   return new Promise((resolve) => {
     const parts: Buffer[] = []
     let bytes = 0

@@ -1,4 +1,4 @@
-// Snapshots between quorate members and of etcd.
+// Snapshots between quorate and etcd members.
 
 import { createHash } from 'node:crypto'
 import t, { type Test } from 'tap'
@@ -78,9 +78,9 @@ t.test('receives the message and the file', async (t) => {
   const parts: Uint8Array[] = []
   writeLong(snapshotMessage(etcd.id, member), parts)
   const body = Buffer.concat([...parts, database])
-  const answer = await etcd.ask(member, 'POST', '/raft/snapshot', {}, body)
-  t.equal(answer.status, 204)
-  t.equal(receipt.ended, 'finished', 'before the answer')
+  const reply = await etcd.ask(member, 'POST', '/raft/snapshot', {}, body)
+  t.equal(reply.status, 204)
+  t.equal(receipt.ended, 'finished', 'before the response')
   t.equal(receipt.hash.digest('hex'), hashOf(database))
   t.equal(member.receiver.messages.at(-1)?.type, raftpb.MessageType.MsgSnap)
 

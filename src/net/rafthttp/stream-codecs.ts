@@ -1,13 +1,13 @@
-// Bytes of the two endless streams between members (etcd's server/etcdserver/api/rafthttp/msg_codec.go, msgappv2_codec.go). All lengths and
-// indexes have 8 bytes, big endian.
+// Bytes of the two endless streams between members (etcd's server/etcdserver/api/rafthttp/msg_codec.go,
+// msgappv2_codec.go). All lengths and indexes have 8 bytes, big endian.
 //
 //   message   {length, raftpb.Message}*
 //   msgapp    00                                             link heartbeat
 //             01 count {length, raftpb.Entry}* commit        entries that follow those before
 //             02 length raftpb.Message                       any append
 //
-// Both ends of a `msgapp` stream keep the term and the last index of what went through it, so that most appends need no message around their
-// entries.
+// Both ends of a `msgapp` stream keep the term and the last index of what went through it, so that most appends need no
+// message around their entries.
 
 import {
   type MemberId,

@@ -17,12 +17,12 @@ import { PEER_LIMITS } from '../peer/limits.js'
 import { type Dialer, requestFailure } from './dialer.js'
 import { speaksEtcd, versionIn } from './headers.js'
 import { RecordReader } from './records.js'
-import { textOf } from './response-text.js'
+import { readText } from './response-text.js'
 import { type StreamKind, parserOf } from './stream-codecs.js'
 import { STREAM_NAMES } from './stream-writer.js'
 import type { UrlPicker } from './url-picker.js'
 
-export interface StreamOwner {
+export interface EtcdStreamOwner {
   readonly id: MemberId
   readonly urls: UrlPicker
   /** Server version that the member gave when a stream last opened. */
@@ -33,7 +33,7 @@ export interface StreamOwner {
   /** Called when an open stream has ended, or a dial has failed. */
   onBroken(kind: StreamKind, reason: string): void
   /** A member has responded that speaks etcd's protocol, or our own one. */
-  onLanguage(isEtcd: boolean): void
+  onProtocol(isEtcd: boolean): void
   /** A member of our cluster reports that this member was removed. */
   onRemoved(): void
 }
@@ -44,9 +44,9 @@ export interface ReaderParts {
   readonly complaints: Complaints
 }
 
-export class StreamReader {
+export class EtcdStreamReader {
   readonly #parts: ReaderParts
-  readonly #owner: StreamOwner
+  readonly #owner: EtcdStreamOwner
   readonly #kind: StreamKind
   #request: ClientRequest | undefined
   #url = ''
@@ -56,7 +56,7 @@ export class StreamReader {
   #heardMs = 0
   #redial: Timer | undefined
 
-  constructor(parts: ReaderParts, owner: StreamOwner, kind: StreamKind) {
+  constructor(parts: ReaderParts, owner: EtcdStreamOwner, kind: StreamKind) {
     this.#parts = parts
     this.#owner = owner
     this.#kind = kind
@@ -80,7 +80,7 @@ export class StreamReader {
     this.#hangUp()
   }
 
-  /** Called periodically. For `pausedMs` of the time since the last call this process itself stood still. */
+  /** Called periodically. For `pausedMs` of the time since the last call this process itself was stalled. */
   check(nowMs: number, pausedMs: number): void {
     if (this.#request === undefined) return
     this.#heardMs += pausedMs
@@ -111,7 +111,7 @@ export class StreamReader {
       response.on('error', () => undefined) // 'close' follows
       if (!isCurrent()) response.destroy()
       else if (response.statusCode === 200 && speaksEtcd(response) === true) this.#open(response, isCurrent)
-      else void textOf(response).then((text) => isCurrent() && this.#onRefused(response, text))
+      else void readText(response).then((text) => isCurrent() && this.#onRefused(response, text))
     })
     request.end()
   }
@@ -128,7 +128,7 @@ export class StreamReader {
     this.#heardMs = context.nowMs()
     context.options.logger.info('established TCP streaming connection with remote peer', this.#fields())
     this.#owner.version = versionIn(response)
-    this.#owner.onLanguage(true)
+    this.#owner.onProtocol(true)
     this.#owner.onOpen(this.#kind)
     response.on('data', (chunk: Buffer) => {
       if (!isCurrent()) return
@@ -158,7 +158,7 @@ export class StreamReader {
     const isEtcd = speaksEtcd(response)
     const local = { 'local-member-id': hexId(context.options.memberId), 'remote-peer-id': hexId(this.#owner.id) }
     this.#fail(`unhandled http status ${statusCode}: ${text}`)
-    if (isEtcd !== undefined) this.#owner.onLanguage(isEtcd)
+    if (isEtcd !== undefined) this.#owner.onProtocol(isEtcd)
     if (isEtcd !== true) return
     const cluster = headers['x-etcd-cluster-id']
     if (statusCode === 410 && cluster === hexId(context.options.clusterId)) {

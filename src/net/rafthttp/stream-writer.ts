@@ -16,7 +16,7 @@ export const STREAM_NAMES: Readonly<Record<StreamKind, string>> = {
 
 const NO_ENCODER: StreamEncoder = { heartbeat: new Uint8Array(0), encode: () => undefined }
 
-export class StreamWriter {
+export class EtcdStreamWriter {
   readonly #context: PeerContext
   readonly #to: MemberId
   readonly #kind: StreamKind
@@ -43,7 +43,7 @@ export class StreamWriter {
     return this.#response !== undefined
   }
 
-  /** Sends on `response` from now on, which takes the place of an earlier one: its reader has given that up. */
+  /** Sends on `response` from now on, which replaces an earlier one: its reader has given that up. */
   attach(response: ServerResponse): void {
     this.#drop(this.#response)
     this.#response = response
@@ -74,7 +74,7 @@ export class StreamWriter {
     this.#write(bytes)
   }
 
-  /** Called periodically. For `pausedMs` of the time since the last call this process itself stood still. */
+  /** Called periodically. For `pausedMs` of the time since the last call this process itself was stalled. */
   check(nowMs: number, pausedMs: number): void {
     const response = this.#response
     if (response === undefined) return

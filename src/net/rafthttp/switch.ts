@@ -1,5 +1,5 @@
-// Chooses the protocol for each member: our own one among quorate members, and etcd's for etcd members. A member is taken for one of
-// quorate until its peer port shows another one; either may take the place of the other under the same id.
+// Chooses the protocol for each member: our own one among quorate members, and etcd's for etcd members. A member counts
+// as a quorate member until its peer port shows otherwise; either program may replace the other under the same id.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { MemberId } from '../../base/index.js'
@@ -17,7 +17,7 @@ import type {
 } from '../peer/options.js'
 import { EtcdLinks, type LinksOwner } from './links.js'
 
-/** Returns links to quorate members and of etcd. */
+/** Returns links to both quorate and etcd members. */
 export const createPeerNetwork = (options: PeerNetworkOptions): RaftNetwork =>
   new SwitchedNetwork(new PeerContext(options))
 
@@ -116,7 +116,7 @@ class SwitchedNetwork implements RaftNetwork, LinkSurvey, LinksOwner {
     return this.#own.controlOf(id) !== undefined
   }
 
-  onLanguage(id: MemberId, isEtcd: boolean): void {
+  onProtocol(id: MemberId, isEtcd: boolean): void {
     if (isEtcd) this.#etcdMembers.add(id)
     else this.#etcdMembers.delete(id)
     this.#own.rest(id, isEtcd)

@@ -22,7 +22,7 @@ import { createPeerNetwork } from './switch.js'
 export const startSwitched = (id: number, overrides: Parameters<typeof startMember>[1] = {}): Promise<TestMember> =>
   startMember(id, { create: createPeerNetwork, ...overrides })
 
-export interface Answer {
+export interface EtcdReply {
   readonly status: number
   readonly headers: IncomingMessage['headers']
   readonly text: string
@@ -84,7 +84,7 @@ export class FakeEtcd {
     await closed
   }
 
-  /** True once the other member reads that stream. */
+  /** Returns true once the other member reads that stream. */
   isHeard(kind: StreamKind): boolean {
     return this.#streams.has(kind)
   }
@@ -103,9 +103,9 @@ export class FakeEtcd {
   }
 
   /** Opens a stream to a member, and records what it sends. Resolves with its refusal, or with undefined. */
-  async listen(to: TestMember, kind: StreamKind, headers: Record<string, string> = {}): Promise<Answer | undefined> {
+  async listen(to: TestMember, kind: StreamKind, headers: Record<string, string> = {}): Promise<EtcdReply | undefined> {
     const response = await this.#ask(to, 'GET', `/raft/stream/${kind}/${hexId(this.id)}`, headers)
-    if (response.statusCode !== 200) return answerOf(response)
+    if (response.statusCode !== 200) return replyOf(response)
     const reader = new RecordReader(parserOf(kind, to.id, this.id, (message) => this.received.push(message)))
     this.#heard.push(response)
     response.on('data', (chunk: Buffer) => {
@@ -133,8 +133,8 @@ export class FakeEtcd {
     path: string,
     headers: Record<string, string> = {},
     body?: Uint8Array,
-  ): Promise<Answer> {
-    return answerOf(await this.#ask(to, method, path, headers, body))
+  ): Promise<EtcdReply> {
+    return replyOf(await this.#ask(to, method, path, headers, body))
   }
 
   #ask(
@@ -200,7 +200,7 @@ export class FakeEtcd {
   }
 }
 
-async function answerOf(response: IncomingMessage): Promise<Answer> {
+async function replyOf(response: IncomingMessage): Promise<EtcdReply> {
   const parts: Buffer[] = []
   for await (const part of response) parts.push(part as Buffer)
   return { status: response.statusCode ?? 0, headers: response.headers, text: Buffer.concat(parts).toString() }

@@ -1,4 +1,4 @@
-// Streams with an etcd member that stands still, or that a clock of the test ends.
+// Streams with an etcd member that stalls, or that a clock of the test ends.
 import { type AddressInfo, type Socket, createServer } from 'node:net'
 import t, { type Test } from 'tap'
 import { HandClock } from '../../env/testing.js'

@@ -11,7 +11,7 @@ export class UrlPicker {
     return this.#urls
   }
 
-  /** Empty without URLs. */
+  /** URL in use; empty without URLs. */
   get current(): string {
     return this.#urls[this.#pos % Math.max(1, this.#urls.length)] ?? ''
   }

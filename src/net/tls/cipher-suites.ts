@@ -38,7 +38,7 @@ export const opensslCiphers = (names: readonly string[]): string => {
   return [...TLS13, ...new Set(suites)].join(':')
 }
 
-/** Whether TLS 1.2 has a suite among these (none: the default) for the kind of key in a certificate. */
+/** Tells whether TLS 1.2 has a suite among these (none: the default) for the kind of key in a certificate. */
 export const suitesFit = (names: readonly string[], certificate: Uint8Array): boolean => {
   const isRsa = new X509Certificate(certificate).publicKey.asymmetricKeyType === 'rsa'
   return opensslCiphers(names)

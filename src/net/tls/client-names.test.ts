@@ -1,5 +1,4 @@
 import t from 'tap'
-import { ipBytes, sameIp } from '../../base/index.js'
 import { type NameLookup, addressRefusal, alternativeNames } from './client-names.js'
 
 const names = (
@@ -15,23 +14,6 @@ const names = (
     if (found === undefined) throw new Error(`lookup ${name}: no such host`)
     return found
   },
-})
-
-t.test('formats addresses', async (t) => {
-  for (const [a, b, same] of [
-    ['127.0.0.1', '127.0.0.1', true],
-    ['127.0.0.1', '127.0.0.2', false],
-    ['::1', '0:0:0:0:0:0:0:1', true],
-    ['FE80::1:0', 'fe80:0:0:0:0:0:1:0', true],
-    ['::', '0:0:0:0:0:0:0:0', true],
-    ['1::', '1:0:0:0:0:0:0:0', true],
-    ['::ffff:1.2.3.4', '::ffff:102:304', true],
-    ['localhost', 'localhost', false],
-    ['fe80::1%eth0', 'fe80::1', false],
-  ] as const) {
-    t.equal(sameIp(a, b), same, `${a} ${b}`)
-  }
-  t.same([...(ipBytes('10.0.255.1') ?? [])], [10, 0, 255, 1])
 })
 
 t.test('reads the names in a certificate', async (t) => {

@@ -5,9 +5,15 @@ import type { PeerCertificate } from 'node:tls'
 import { errorText, ipBytes, sameIp } from '../../base/index.js'
 
 export interface NameLookup {
-  /** Returns the names of an address. @throws Error with Go's text */
+  /**
+   * Returns the names of an address.
+   * @throws Error with Go's text
+   */
   reverse(address: string): Promise<readonly string[]>
-  /** Returns the addresses of a name. @throws Error with Go's text */
+  /**
+   * Returns the addresses of a name.
+   * @throws Error with Go's text
+   */
   addresses(name: string): Promise<readonly string[]>
 }
 

@@ -57,7 +57,7 @@ const serve = async (t: { teardown(close: () => Promise<void>): void }, requireC
       'grpc.use_local_subchannel_pool': 1,
     })
   }
-  /** Starts a call that the service does not answer. */
+  /** Starts a call that the service does not respond to. */
   const hang = async (client: Client) => {
     const count = echo.hanging.length
     const ended = say(client, 'Hang', 'x').catch(() => undefined)

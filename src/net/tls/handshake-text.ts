@@ -9,7 +9,7 @@ export interface TlsError extends Error {
   readonly reason?: string
 }
 
-const UNKNOWN_AUTHORITY = 'certificate signed by unknown authority'
+const UNKNOWN_CA = 'certificate signed by unknown authority'
 
 /** Go's texts for failed verifications, by the code of Node.js. */
 const UNVERIFIED: Readonly<Record<string, string>> = {
@@ -19,12 +19,12 @@ const UNVERIFIED: Readonly<Record<string, string>> = {
   INVALID_CA: 'invalid signature: parent certificate cannot sign this kind of certificate',
   PATH_LENGTH_EXCEEDED: 'too many intermediates for path length constraint',
   // Go checks only the signature in this case, so its text alone would not explain the refusal.
-  DEPTH_ZERO_SELF_SIGNED_CERT: `${UNKNOWN_AUTHORITY}: self-signed, or named like its authority and without authority key identifier`,
-  UNABLE_TO_VERIFY_LEAF_SIGNATURE: UNKNOWN_AUTHORITY,
-  UNABLE_TO_GET_ISSUER_CERT: UNKNOWN_AUTHORITY,
-  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: UNKNOWN_AUTHORITY,
-  SELF_SIGNED_CERT_IN_CHAIN: UNKNOWN_AUTHORITY,
-  CERT_SIGNATURE_FAILURE: UNKNOWN_AUTHORITY,
+  DEPTH_ZERO_SELF_SIGNED_CERT: `${UNKNOWN_CA}: self-signed, or named like its CA and without authority key identifier`,
+  UNABLE_TO_VERIFY_LEAF_SIGNATURE: UNKNOWN_CA,
+  UNABLE_TO_GET_ISSUER_CERT: UNKNOWN_CA,
+  UNABLE_TO_GET_ISSUER_CERT_LOCALLY: UNKNOWN_CA,
+  SELF_SIGNED_CERT_IN_CHAIN: UNKNOWN_CA,
+  CERT_SIGNATURE_FAILURE: UNKNOWN_CA,
 }
 
 /** Alerts that Go and OpenSSL name differently. */

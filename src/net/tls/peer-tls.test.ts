@@ -1,6 +1,7 @@
 import { copyFileSync, rmSync, writeFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
 import { type CallFailure, GrpcChannel } from '../../client/index.js'
+import { handshakeCredentials } from '../../client/grpc/credentials.js'
 import { silentLogger } from '../../env/index.js'
 import { listenSpecs } from '../address.js'
 import { opensslCiphers } from './cipher-suites.js'
@@ -41,7 +42,7 @@ const listening = (overrides: Partial<TlsSettings> = {}): TlsSettings => ({
   clientNames: undefined,
   ...overrides,
 })
-const dialling = (overrides: Partial<PeerDialTls> = {}): PeerDialTls => ({
+const dialing = (overrides: Partial<PeerDialTls> = {}): PeerDialTls => ({
   ...common,
   material: pair('two'),
   cas: () => [lab.text('ca.crt')],
@@ -83,71 +84,76 @@ const channelTo = (host: string, tcpPort: number, tls: PeerDialTls, backoffMs: n
   new GrpcChannel({
     clock: realClock,
     endpoint: { target: `${host}:${tcpPort}`, secure: true },
-    tls: (socket) => secured(socket, tls, host),
+    credentials: handshakeCredentials((socket) => secured(socket, tls, host)),
     settings: { 'grpc.initial_reconnect_backoff_ms': backoffMs, 'grpc.max_reconnect_backoff_ms': backoffMs },
   })
 
 const say = (channel: GrpcChannel): Promise<string> =>
   channel
-    .unary(path('Say').split('/')[1]!, { name: 'Say', kind: 'unary', request: textCodec, response: textCodec }, 'hello', {})
+    .unary(
+      path('Say').split('/')[1]!,
+      { name: 'Say', kind: 'unary', request: textCodec, response: textCodec },
+      'hello',
+      {},
+    )
     .catch(({ code, details }: CallFailure) => `${code} ${details}`)
 
-/** Makes a gRPC call and fetches a page over HTTPS, and returns both responses or errors. */
+/** Makes a gRPC call and an HTTPS request, and returns both responses or errors. */
 const dial = async (tcpPort: number, tls: PeerDialTls, host = '127.0.0.1'): Promise<string> => {
   const client = channelTo(host, tcpPort, tls, 60_000)
   const call = await say(client)
   client.close()
   const own = await sayAsMember(`https://${host}:${tcpPort}`, tls)
   if ((own === 'hello') !== (call === 'hello')) throw new Error(`a member got "${own}", grpc-js "${call}"`)
-  const page = await fetchPage(`https://${host}:${tcpPort}`, '/', 10_000, peerRequestOptions(tls)).then(
+  const https = await fetchPage(`https://${host}:${tcpPort}`, '/', 10_000, peerRequestOptions(tls)).then(
     ({ body }) => body,
     (error: Error) => error.message,
   )
-  return `${call} | ${page}`
+  return `${call} | ${https}`
 }
 
 const WELCOME = 'hello | a page'
 
-t.test('members accept each other with a common authority', skip, async (t) => {
+t.test('members accept each other with a common CA', skip, async (t) => {
   const tcpPort = await serve(t, listening())
-  t.equal(await dial(tcpPort, dialling()), WELCOME)
-  t.equal(await dial(tcpPort, dialling(), 'localhost'), WELCOME, 'by name')
-  t.equal(await dial(tcpPort, dialling({ minVersion: 'TLSv1.3' })), WELCOME)
-  t.equal(await dial(tcpPort, dialling({ maxVersion: 'TLSv1.2' })), WELCOME)
+  t.equal(await dial(tcpPort, dialing()), WELCOME)
+  t.equal(await dial(tcpPort, dialing(), 'localhost'), WELCOME, 'by name')
+  t.equal(await dial(tcpPort, dialing({ minVersion: 'TLSv1.3' })), WELCOME)
+  t.equal(await dial(tcpPort, dialing({ maxVersion: 'TLSv1.2' })), WELCOME)
 })
 
 t.test('a dial fails without a certificate, or with a foreign one', skip, async (t) => {
   const tcpPort = await serve(t, listening())
-  t.notMatch(await dial(tcpPort, dialling({ material: undefined })), /hello|page/)
-  t.notMatch(await dial(tcpPort, dialling({ material: pair('stranger') })), /hello|page/)
+  t.notMatch(await dial(tcpPort, dialing({ material: undefined })), /hello|https/)
+  t.notMatch(await dial(tcpPort, dialing({ material: pair('stranger') })), /hello|https/)
 })
 
-t.test('verifies authority, name and allowed names of the other side', skip, async (t) => {
+t.test('verifies CA, name and allowed names of the other side', skip, async (t) => {
   const tcpPort = await serve(t, listening())
   const failed = async (overrides: Partial<PeerDialTls>, why: RegExp): Promise<void> => {
-    const answer = await dial(tcpPort, dialling(overrides))
-    t.match(answer, why)
-    t.notMatch(answer, /hello|page/)
+    const response = await dial(tcpPort, dialing(overrides))
+    t.match(response, why)
+    t.notMatch(response, /hello|https/)
   }
   await failed({ cas: () => [lab.text('other-ca.crt')] }, /self-signed certificate in certificate chain/)
   await failed({ cas: () => [] }, /self-signed certificate in certificate chain/)
   await failed({ cas: undefined }, /self-signed certificate in certificate chain/)
   await failed({ serverName: 'two.example' }, /two\.example/)
   await failed({ serverName: 'two.example', otherName: 'three.example' }, /two\.example/)
-  t.equal(await dial(tcpPort, dialling({ serverName: 'two.example', otherName: 'one.example' })), WELCOME)
-  t.equal(await dial(tcpPort, dialling({ serverName: 'one.example' })), WELCOME)
-  t.equal(await dial(tcpPort, dialling({ allowedCommonNames: ['x', 'one'] })), WELCOME)
-  t.equal(await dial(tcpPort, dialling({ allowedHostnames: ['one.example'] })), WELCOME)
+  t.equal(await dial(tcpPort, dialing({ serverName: 'two.example', otherName: 'one.example' })), WELCOME)
+  t.equal(await dial(tcpPort, dialing({ serverName: 'one.example' })), WELCOME)
+  t.equal(await dial(tcpPort, dialing({ allowedCommonNames: ['x', 'one'] })), WELCOME)
+  t.equal(await dial(tcpPort, dialing({ allowedHostnames: ['one.example'] })), WELCOME)
   await failed({ allowedCommonNames: ['two'] }, /client certificate authentication failed/)
   await failed({ allowedHostnames: ['two.example'] }, /client certificate authentication failed/)
 })
 
-t.test('replaced authorities count for new dials', skip, async (t) => {
+t.test('replaced CA files take effect for new dials', skip, async (t) => {
   const trusted = lab.path('trusted.crt')
   copyFileSync(lab.path('other-ca.crt'), trusted)
-  const tls = dialling({ cas: trustedCas(trusted) })
+  const tls = dialing({ cas: trustedCas(trusted) })
   const tcpPort = await serve(t, listening())
-  t.notMatch(await dial(tcpPort, tls), /hello|page/)
+  t.notMatch(await dial(tcpPort, tls), /hello|https/)
   writeFileSync(trusted, lab.text('other-ca.crt') + lab.text('ca.crt'))
   t.equal(await dial(tcpPort, tls), WELCOME)
 })
@@ -173,14 +179,18 @@ t.test('accepts any self-signed certificates when verification is off', async (t
     serverName: undefined,
   }
   t.equal(await dial(tcpPort, tls), WELCOME)
-  t.notMatch(await dial(tcpPort, { ...tls, verifyServer: true }), /hello|page/)
-  t.notMatch(await dial(tcpPort, { ...tls, allowedCommonNames: ['one'] }), /hello|page/, 'who is nobody has no name')
+  t.notMatch(await dial(tcpPort, { ...tls, verifyServer: true }), /hello|https/)
+  t.notMatch(
+    await dial(tcpPort, { ...tls, allowedCommonNames: ['one'] }),
+    /hello|https/,
+    'an unverified certificate has no allowed name',
+  )
 })
 
 t.test('replaced files are used for the next connection of the same channel', skip, async (t) => {
   const tcpPort = await serve(t, listening())
   for (const end of ['crt', 'key']) copyFileSync(lab.path(`stranger.${end}`), lab.path(`own.${end}`))
-  const tls = dialling({ material: pair('own') })
+  const tls = dialing({ material: pair('own') })
   const client = channelTo('127.0.0.1', tcpPort, tls, 10)
   t.teardown(() => client.close())
   t.match(await say(client), /^14 /)
@@ -188,13 +198,10 @@ t.test('replaced files are used for the next connection of the same channel', sk
   t.match(await say(client), /^14 /)
   for (const end of ['crt', 'key']) copyFileSync(lab.path(`two.${end}`), lab.path(`own.${end}`))
   for (let attempt = 0; ; attempt++) {
-    const answer = await say(client)
-    if (answer === 'hello') break
-    if (attempt === 500) throw new Error(answer)
+    const response = await say(client)
+    if (response === 'hello') break
+    if (attempt === 500) throw new Error(response)
     await new Promise((resolve) => setTimeout(resolve, 10))
   }
-  t.throws(
-    () => peerRequestOptions(dialling({ material: pair('none') })),
-    /open .*none\.crt: no such file or directory/,
-  )
+  t.throws(() => peerRequestOptions(dialing({ material: pair('none') })), /open .*none\.crt: no such file or directory/)
 })

@@ -1,4 +1,4 @@
-// TLS for outgoing calls to other members, with the same rules for gRPC channels and for pages over HTTPS.
+// TLS for outgoing calls to other members, with the same rules for gRPC channels and for HTTPS requests.
 
 import type { RequestOptions } from 'node:https'
 import { type Socket, isIP } from 'node:net'
@@ -7,13 +7,13 @@ import type { TlsMaterial } from './tls-files.js'
 import { type AllowedNames, REJECTED, namesAdmit } from './tls-settings.js'
 
 export interface PeerDialTls extends AllowedNames {
-  /** The pair to present, asked for every connection; undefined: none. */
+  /** Returns the certificate and key to present, for each connection. Undefined presents none. */
   readonly material: (() => TlsMaterial) | undefined
-  /** PEM of the authorities that the other's certificate is checked against, asked for every connection; undefined: the runtime's own. */
+  /** Returns the CAs (PEM) that verify the peer's certificate, for each connection. Undefined uses the runtime's. */
   readonly cas: (() => readonly string[]) | undefined
-  /** False accepts any certificate: members sign generated ones themselves. */
+  /** Verifies the peer's certificate. Off for generated certificates, which are self-signed. */
   readonly verifyServer: boolean
-  /** The name that the other's certificate must have; undefined: the host of its URL. */
+  /** Name that the peer's certificate must contain. Default: the host of its URL. */
   readonly serverName: string | undefined
   /** An alternative name that is accepted too. */
   readonly otherName?: string | undefined

@@ -34,8 +34,8 @@ const OID = {
 const KEY_USAGE = 0b1010_0010
 
 /**
- * Returns the existing pair of the directory, which is never renewed, or creates a new one. @throws Error with etcd's
- * text.
+ * Returns the existing pair of the directory, which is never renewed, or creates a new one.
+ * @throws Error with etcd's text.
  */
 export async function selfSignedPair(
   { directory, hosts, validityYears }: SelfSignedRequest,

@@ -1,4 +1,4 @@
-// Test support: creates authorities and certificates as files with the openssl command.
+// Test support: creates CAs and certificates as files with the openssl command.
 
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -14,7 +14,7 @@ export interface CertificateOptions {
   readonly usage?: string
   /** As openssl reads them; default: 127.0.0.1, localhost and `<name>.example`. Empty: none. */
   readonly names?: string
-  /** Default: the name of its files. */
+  /** Common name. Default: the name of its files. */
   readonly commonName?: string
   /** Lines beside those for usage and names. */
   readonly extensions?: readonly string[]

@@ -100,7 +100,7 @@ t.test('suites of TLS 1.2 have to fit the key', { skip: missingOpenssl }, async 
   t.equal(suitesFit(['TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256', 'TLS_AES_128_GCM_SHA256'], certificate), false)
 })
 
-t.test('the last good files stay in force until others can be used', { skip: missingOpenssl }, async (t) => {
+t.test('the last good files stay in use until others can be used', { skip: missingOpenssl }, async (t) => {
   const lab = new CertificateLab()
   t.teardown(() => lab.close())
   for (const name of ['ca', 'ca2']) lab.authority(name)

@@ -1,4 +1,4 @@
-// Loads certificates, keys, authorities and revocation lists from files, again after each change. Errors have Go's
+// Loads certificates, keys, CAs and revocation lists from files, again after each change. Errors have Go's
 // text.
 
 import { type KeyObject, X509Certificate, createPrivateKey } from 'node:crypto'
@@ -33,7 +33,8 @@ export function tlsFiles(certFile: string, keyFile: string, onReplaced?: OnRepla
 
 /**
  * Returns a function for the certificates in a file, each as PEM, read again like `tlsFiles`. An empty list trusts no
- * client. @throws with Go's text
+ * client.
+ * @throws with Go's text
  */
 export function trustedCas(path: string, onReplaced?: OnReplaced): () => readonly string[] {
   const readWhole = (): readonly string[] => {

@@ -20,17 +20,19 @@ export interface AllowedNames {
 }
 
 export interface TlsSettings extends AllowedNames {
-  /** Asked for every connection. Gives the same object until there are other files that can be used. */
+  /** Returns the certificate and key, for each connection: the same object until valid new files appear. */
   readonly material: () => TlsMaterial
-  /** PEM of the authorities that client certificates are checked against, asked for like `material`; undefined: the runtime's. */
+  /** Returns the CAs (PEM) that verify client certificates, like `material`. Undefined uses the runtime's. */
   readonly clientCas: (() => readonly string[]) | undefined
-  /** True with `--client-cert-auth` or `--trusted-ca-file`. */
+  /** Set with `--client-cert-auth` or `--trusted-ca-file`. */
   readonly requireClientCert: boolean
   readonly minVersion: SecureVersion
   readonly maxVersion: SecureVersion
   /** Cipher list of OpenSSL for TLS 1.2; undefined: the default. */
   readonly ciphers: string | undefined
-  /** Returns the revoked serial numbers (lower-case hex), for every connection with a certificate. Undefined: none. */
+  /**
+   * Returns the revoked serial numbers (lower-case hex), for every connection with a certificate, if there is a list.
+   */
   readonly revoked: (() => ReadonlySet<string>) | undefined
   /** If set, names in a client's certificate must belong to its address. */
   readonly clientNames: NameLookup | undefined

@@ -282,9 +282,9 @@ t.test('admits only allowed names', skip, async (t) => {
       clientCas: () => [read('ca.crt').toString()],
       ...settings,
     })
-    const answer = await getHttps(served.tcpPort, { key: read('client.key'), cert: read('client.crt') })
+    const reply = await getHttps(served.tcpPort, { key: read('client.key'), cert: read('client.crt') })
     await served.port.close(1000)
-    return `${answer} ${served.logger.lines.join()}`
+    return `${reply} ${served.logger.lines.join()}`
   }
   t.match(await ask({ allowedCommonNames: ['nobody', 'client'] }), /^200/)
   t.match(await ask({ allowedCommonNames: ['nobody'] }), /^error .*client certificate authentication failed/)
@@ -298,7 +298,7 @@ t.test('checks names only where certificates are required', skip, async (t) => {
   t.equal(await getHttps(served.tcpPort), '200 you want /health')
 })
 
-t.test('an authority file without certificates trusts no client', skip, async (t) => {
+t.test('a CA file without certificates trusts no client', skip, async (t) => {
   const served = await serveTls({ requireClientCert: true, clientCas: () => [] })
   t.teardown(() => served.port.close(1000))
   t.match(await getHttps(served.tcpPort, { key: read('client.key'), cert: read('client.crt') }), /^error /)
@@ -317,8 +317,8 @@ t.test('refuses revoked certificates, and reads the list again when it changes',
   t.teardown(() => served.port.close(1000))
   const ask = async (name: string): Promise<string> => {
     served.logger.lines.length = 0
-    const answer = await getHttps(served.tcpPort, { key: read(`${name}.key`), cert: read(`${name}.crt`) })
-    return `${answer}${served.logger.lines.join().replace('warn rejected connection on client endpoint', '')}`
+    const reply = await getHttps(served.tcpPort, { key: read(`${name}.key`), cert: read(`${name}.crt`) })
+    return `${reply}${served.logger.lines.join().replace('warn rejected connection on client endpoint', '')}`
   }
   t.equal(await ask('lost'), '200 you want /health')
   lab.revoke('ca', 'lost')
@@ -343,8 +343,8 @@ t.test('accepts a certificate only from an address that belongs to its names', s
   t.teardown(() => served.port.close(1000))
   const ask = async (name: string): Promise<string> => {
     served.logger.lines.length = 0
-    const answer = await getHttps(served.tcpPort, { key: read(`${name}.key`), cert: read(`${name}.crt`) })
-    return `${answer}${served.logger.lines.join().replace('warn rejected connection on client endpoint', '')}`
+    const reply = await getHttps(served.tcpPort, { key: read(`${name}.key`), cert: read(`${name}.crt`) })
+    return `${reply}${served.logger.lines.join().replace('warn rejected connection on client endpoint', '')}`
   }
   t.match(await ask('nameless'), /^200/)
   t.match(await ask('client'), /^200/)
@@ -365,17 +365,17 @@ t.test('a client can be closed during the lookup of its names', skip, async (t) 
     clientNames: { reverse: () => (asked++, new Promise(() => undefined)), addresses: async () => [] },
   })
   lab.certificate('ca', 'slow', { names: 'DNS:slow.example' })
-  const answer = getHttps(served.tcpPort, { key: read('slow.key'), cert: read('slow.crt') })
+  const reply = getHttps(served.tcpPort, { key: read('slow.key'), cert: read('slow.crt') })
   await until(() => asked === 1)
   await served.port.close(1000)
-  t.match(await answer, /^error/)
+  t.match(await reply, /^error/)
   // The server's end of the socket closes a little later.
   const [listener] = served.port.listeners
   await until(() => listener!.unclaimedCount === 0)
   t.equal(listener!.unclaimedCount, 0, 'nothing is left')
 })
 
-t.test('replaced files count for new connections; the last good pair serves meanwhile', skip, async (t) => {
+t.test('replaced files take effect for new connections; the last good pair serves meanwhile', skip, async (t) => {
   const served = await serveTls()
   t.teardown(() => served.port.close(1000))
   const name = (): Promise<string> =>
@@ -400,7 +400,7 @@ t.test('replaced files count for new connections; the last good pair serves mean
   t.equal(await name(), 'server')
 })
 
-t.test('replaced authorities count for new connections, for resumed sessions too', skip, async (t) => {
+t.test('replaced CA files take effect for new connections, for resumed sessions too', skip, async (t) => {
   const trusted = file('trusted.crt')
   copyFileSync(file('ca.crt'), trusted)
   const served = await serveTls({ requireClientCert: true, clientCas: trustedCas(trusted) })
@@ -420,14 +420,14 @@ t.test('replaced authorities count for new connections, for resumed sessions too
         ...(session !== undefined && { session }),
       })
       socket.on('session', (ticket: Buffer) => (session = ticket))
-      let answer = ''
+      let reply = ''
       socket.on('secureConnect', () => {
-        answer = `${socket.isSessionReused()} `
+        reply = `${socket.isSessionReused()} `
         socket.write('GET / HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n')
       })
-      socket.on('data', (chunk) => (answer += String(chunk)))
+      socket.on('data', (chunk) => (reply += String(chunk)))
       socket.on('error', () => undefined)
-      socket.on('close', () => resolve(answer.slice(0, 17).trim()))
+      socket.on('close', () => resolve(reply.slice(0, 17).trim()))
     })
   t.equal(await resumed(), 'false HTTP/1.1 20')
   t.equal(await resumed(), 'true HTTP/1.1 200')
@@ -440,7 +440,7 @@ t.test('replaced authorities count for new connections, for resumed sessions too
   t.match(await ask('stranger'), /^200/)
 })
 
-t.test("a refused client is named by its address, and alerts by Go's words", skip, async (t) => {
+t.test("a refused client is named by its address, and alerts by Go's texts", skip, async (t) => {
   const served = await serveTls({ requireClientCert: true, clientCas: () => [read('ca.crt').toString()] })
   t.teardown(() => served.port.close(1000))
   for (const [options, error] of [

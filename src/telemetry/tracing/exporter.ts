@@ -16,7 +16,7 @@ export const EXPORT_LIMITS = {
   batch: 512,
   /** Longest time that a span waits for others. */
   delayMs: 1000,
-  /** The next try after a failed one, unless the collector wants a longer pause. */
+  /** Pause after a failed request, unless the collector wants a longer one. */
   retryMs: 5000,
   /** The longest pause. */
   retryMaxMs: 300_000,
@@ -35,7 +35,12 @@ const SETTINGS = {
 
 /** The response is not decoded: a collector that rejects some of the spans logs its reasons itself. */
 const BYTES = { encode: (bytes: Uint8Array) => bytes, decode: (bytes: Uint8Array) => bytes }
-const EXPORT: MethodOf<Uint8Array, Uint8Array, 'unary'> = { name: 'Export', kind: 'unary', request: BYTES, response: BYTES }
+const EXPORT: MethodOf<Uint8Array, Uint8Array, 'unary'> = {
+  name: 'Export',
+  kind: 'unary',
+  request: BYTES,
+  response: BYTES,
+}
 
 export interface ExporterOptions {
   /** Host and port, or any other target of gRPC. */
@@ -105,7 +110,10 @@ export class SpanExporter {
     })
   }
 
-  /** One batch. False: the collector takes nothing at the moment, and the batch waits again. Never rejects. */
+  /**
+   * Sends one batch. Resolves with false if the collector is unavailable; the batch is then queued again. Never
+   * rejects.
+   */
   #send(): Promise<boolean> {
     const batch: Span[] = []
     while (batch.length < this.#batchMax && this.#queue.length > 0) batch.push(this.#queue.shift()!)

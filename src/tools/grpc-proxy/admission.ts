@@ -1,4 +1,4 @@
-// Limits the ranges and transactions of one connection that are at a member, or answered and not yet read. The size of
+// Limits the ranges and transactions of one connection that are at a member, or whose responses are unread. The size of
 // a response is unknown before it arrives, so a client that asks for many and reads none would fill the memory.
 // Its further calls wait here, where they hold only their requests.
 
@@ -18,17 +18,17 @@ import type { Encoded } from './relay.js'
 /** Smaller responses count as read at once. The server's own limit bounds them. */
 const COUNTED_BYTES_MIN = 4096
 
-interface Client {
+interface ClientCalls {
   readonly peer: string
   admitted: number
-  /** Oldest first. */
+  /** Ordered oldest first. */
   readonly waiting: Set<() => void>
 }
 
 export class Admission {
   readonly #clock: Clock
-  readonly #clients = new Map<string, Client>()
-  /** Calls that were admitted without a look at their client. */
+  readonly #clients = new Map<string, ClientCalls>()
+  /** Calls that were admitted without checking their client. */
   #common = 0
   #waitingCalls = 0
   #waitingBytes = 0
@@ -55,13 +55,13 @@ export class Admission {
     }
   }
 
-  #clientOf(peer: string): Client {
+  #clientOf(peer: string): ClientCalls {
     let client = this.#clients.get(peer)
     if (client === undefined) this.#clients.set(peer, (client = { peer, admitted: 0, waiting: new Set() }))
     return client
   }
 
-  #wait(client: Client, call: UnaryCall<Encoded>, sizeBytes: number, start: () => void): void {
+  #wait(client: ClientCalls, call: UnaryCall<Encoded>, sizeBytes: number, start: () => void): void {
     if (this.#waitingCalls >= PROXY_LIMITS.calls || this.#waitingBytes >= PROXY_LIMITS.callBytes) {
       return call.fail(errors.tooManyRequests)
     }
@@ -80,7 +80,7 @@ export class Admission {
     call.onCancel(stopWaiting)
   }
 
-  #leave(client: Client): void {
+  #leave(client: ClientCalls): void {
     // Later, since a source is closed in the middle of writing a frame.
     this.#clock.soon(() => {
       client.admitted--

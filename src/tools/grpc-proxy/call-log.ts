@@ -55,7 +55,7 @@ export const loggedService = ({ name, methods }: Service, logger: Logger): Servi
   }),
 })
 
-/** Unary calls of the KV service are answered with encoded responses. */
+/** Unary calls of the KV service have encoded responses. */
 function decoded(methodName: string, message: unknown): unknown {
   if (!(message instanceof Uint8Array)) return message
   const method = Object.values(etcdserverpb.KVService.methods).find(({ name }) => name === methodName)

@@ -1,4 +1,4 @@
-// Unary calls on links that the test answers by hand: repeats, and the memory of large responses.
+// Unary calls on links that the test responds to by hand: repeats, and the memory of large responses.
 import t from 'tap'
 import { Code, type MemberCall, type MemberLink, type ResponseListener, type Status } from '../../env/index.js'
 import { HandClock } from '../../env/testing.js'
@@ -6,7 +6,7 @@ import { errors } from '../../proto/index.js'
 import { type ExchangeContext, UnaryExchange } from './exchange.js'
 import { LargeResponse, LargeResponses } from './large-responses.js'
 import { PROXY_LIMITS } from './limits.js'
-import { Links } from './links.js'
+import { UpstreamLinks } from './links.js'
 
 const { windowBytes, readAheadBytes, responseBytes, unreadMs } = PROXY_LIMITS
 const OK: Status = { code: Code.ok, message: '' }
@@ -60,7 +60,7 @@ class Scene implements ExchangeContext {
   readonly receiveBytesMax = Infinity
   readonly sent: Call[] = []
   readonly outcomes: (Uint8Array | LargeResponse | Status)[] = []
-  readonly links = new Links({
+  readonly links = new UpstreamLinks({
     clock: this.clock,
     logger: { warn: () => undefined } as never,
     linkTo: (endpoint) => this.#link(endpoint),
@@ -104,7 +104,7 @@ class Scene implements ExchangeContext {
   }
 }
 
-/** Returns the bytes of one pull, or its failure; undefined without an answer. */
+/** Returns the bytes of one pull, or its failure; undefined while it is pending. */
 function pull(response: unknown): number | Status | undefined {
   let result: number | Status | undefined
   ;(response as LargeResponse).pull({
@@ -212,20 +212,20 @@ t.test('a response that is gathered waits for memory, which an unread one has to
   t.same([scene.outcomes, scene.clock.timers], [[PIECE], 0])
 })
 
-t.test('a pull is answered while the member is silent, and fails with the member', async (t) => {
+t.test('a pull completes while the member is silent, and fails with the member', async (t) => {
   const scene = new Scene()
   scene.start()
   const { listener } = scene.sent[0]!
   listener.onBegun!(2 * windowBytes)
-  const answers: unknown[] = []
+  const results: unknown[] = []
   const sink = {
-    onPieces: (pieces: unknown) => answers.push(pieces),
-    onFailure: (status: Status) => answers.push(status),
+    onPieces: (pieces: unknown) => results.push(pieces),
+    onFailure: (status: Status) => results.push(status),
   }
   const response = scene.outcomes[0] as LargeResponse
   response.pull(sink)
   scene.clock.tick(100)
   response.pull(sink)
   listener.onEnd(errors.stopped, true)
-  t.same([answers, scene.sent.length], [[[], errors.stopped], 1])
+  t.same([results, scene.sent.length], [[[], errors.stopped], 1])
 })

@@ -14,11 +14,11 @@ import {
 import { errors } from '../../proto/index.js'
 import { LargeResponse, type LargeResponses, type Share } from './large-responses.js'
 import { PROXY_LIMITS } from './limits.js'
-import type { LinkWaiter, Links } from './links.js'
+import type { LinkWaiter, UpstreamLinks } from './links.js'
 
 /** State that all unary calls share. */
 export interface ExchangeContext {
-  readonly links: Links
+  readonly links: UpstreamLinks
   readonly large: LargeResponses
   readonly receiveBytesMax: number
   /** Calls without an outcome, and the bytes of their requests. */
@@ -26,16 +26,16 @@ export interface ExchangeContext {
   callBytes: number
 }
 
-export interface Route {
+export interface MethodRoute {
   readonly path: string
-  /** True for a method that changes nothing. */
+  /** Set for a method that changes nothing. */
   readonly isRepeatable: boolean
-  /** True if the response may well be large: it then needs no round trip to get its window. */
+  /** Set if the response may well be large: it then needs no round trip to get its window. */
   readonly isList?: boolean
 }
 
 /** Receives the outcome of a call: one method is called once, unless the call is canceled. */
-export interface Outcome {
+export interface OutcomeListener {
   /** Size up to which the response is needed in one piece. */
   readonly wholeBytesMax: number
   /** Bytes are frozen, and may share memory with others. A `LargeResponse` is owned. */
@@ -58,11 +58,11 @@ export const isRefusal = ({ message }: Status, headers: CallHeaders): boolean =>
 
 export class UnaryExchange implements ResponseListener, LinkWaiter {
   readonly #context: ExchangeContext
-  readonly #route: Route
+  readonly #route: MethodRoute
   readonly #request: Uint8Array
   readonly #headers: CallHeaders
-  /** Undefined once it has been told, or the call was canceled. */
-  #outcome: Outcome | undefined
+  /** Receiver of the outcome; undefined once it has been called, or the call was canceled. */
+  #outcome: OutcomeListener | undefined
   #tried = NONE_TRIED
   #unsent = 0
   #link: MemberLink | undefined = undefined
@@ -73,7 +73,13 @@ export class UnaryExchange implements ResponseListener, LinkWaiter {
   /** Memory for a window that was widened with the request. */
   #advance: Share | undefined = undefined
 
-  constructor(context: ExchangeContext, route: Route, request: Uint8Array, headers: CallHeaders, outcome: Outcome) {
+  constructor(
+    context: ExchangeContext,
+    route: MethodRoute,
+    request: Uint8Array,
+    headers: CallHeaders,
+    outcome: OutcomeListener,
+  ) {
     this.#context = context
     this.#route = route
     this.#request = request
@@ -162,7 +168,7 @@ export class UnaryExchange implements ResponseListener, LinkWaiter {
   }
 
   /** Ends the wait for an outcome. Returns its receiver, the first time only. */
-  #settle(): Outcome | undefined {
+  #settle(): OutcomeListener | undefined {
     const outcome = this.#outcome
     if (outcome === undefined) return undefined
     this.#outcome = undefined

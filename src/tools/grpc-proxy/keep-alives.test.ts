@@ -18,7 +18,7 @@ async function renew(calls: readonly (readonly number[])[]): Promise<string[][]>
     for (const [i, request] of requests.entries()) yield { ...request, ttl: i }
   }
   const keepAlives = new KeepAlives({ stream } as unknown as Upstream, new HandClock())
-  const answersTo = (ids: readonly number[]) =>
+  const responsesTo = (ids: readonly number[]) =>
     new Promise<string[]>((resolve, fail) => {
       const got: string[] = []
       const call = { metadata: new Map<string, string>(), peer: '', deadlineMs: undefined, bufferedBytes: 0, fail }
@@ -30,14 +30,14 @@ async function renew(calls: readonly (readonly number[])[]): Promise<string[][]>
       for (const id of ids) handler.onMessage({ id: BigInt(id) as LeaseId })
       handler.onHalfClose()
     })
-  return Promise.all(calls.map(answersTo))
+  return Promise.all(calls.map(responsesTo))
 }
 
-t.test('requests behind a renewal under way share the next one, and are answered in order', async (t) => {
+t.test('requests behind a renewal under way share the next one, and get their responses in order', async (t) => {
   t.same(await renew([[7], [7, 8], [7, 7]]), [['7:0'], ['7:2', '8:1'], ['7:2', '7:2']])
 })
 
-t.test('more leases than fit on the way are all renewed', async (t) => {
+t.test('renews more leases than the limit of renewals in flight', async (t) => {
   const ids = Array.from({ length: 3000 }, (_, i) => i)
   for (const got of await renew([ids, ids])) t.equal(got.map((text) => parseInt(text)).join(), ids.join())
 })

@@ -1,7 +1,7 @@
 // Renewals of leases. All calls with the same headers share one stream to the cluster (a lane), on which each lease has
 // at most one renewal under way; the requests that arrive meanwhile share the next one.
 //
-// Invariant: a request is answered by a renewal that was sent after it, with its own token, so its TTL can be trusted.
+// Invariant: a request is served by a renewal that was sent after it, with its own token, so its TTL can be trusted.
 // Differs: etcd's proxy renews on a schedule of its own, which keeps a lease alive after its client has fallen silent.
 
 import { type LeaseId, RingQueue } from '../../base/index.js'
@@ -10,7 +10,7 @@ import { errors, etcdserverpb } from '../../proto/index.js'
 import { isLost, isRefusal } from './exchange.js'
 import { PROXY_LIMITS } from './limits.js'
 import { headersOf, statusFor } from './relay.js'
-import { type Upstream, rest } from './upstream.js'
+import { type Upstream, pause } from './upstream.js'
 
 type Request = etcdserverpb.LeaseKeepAliveRequest
 type Response = etcdserverpb.LeaseKeepAliveResponse
@@ -20,7 +20,7 @@ const REOPEN_MS = 50
 /** Renewals under way on one lane. The others wait where a client that leaves can take them back. */
 const SENT_MAX = 1024
 
-interface Renewal {
+interface RelayedRenewal {
   readonly id: LeaseId
   readonly onOutcome: () => void
   outcome: Response | Status | undefined
@@ -29,21 +29,21 @@ interface Renewal {
 export class KeepAlives {
   readonly #upstream: Upstream
   readonly #clock: Clock
-  readonly #lanes = new Map<string, Lane>()
+  readonly #lanes = new Map<string, KeepAliveLane>()
 
   constructor(upstream: Upstream, clock: Clock) {
     this.#upstream = upstream
     this.#clock = clock
   }
 
-  /** Answers the requests of one call in their order; the first failure ends it. */
+  /** Responds to the requests of one call in their order; the first failure ends it. */
   open(call: StreamCall<Response>): StreamHandler<Request> {
     const headers = headersOf(call)
     const name = JSON.stringify(headers)
-    const lane = this.#lanes.get(name) ?? new Lane(this.#upstream, this.#clock, headers)
+    const lane = this.#lanes.get(name) ?? new KeepAliveLane(this.#upstream, this.#clock, headers)
     this.#lanes.set(name, lane)
     lane.calls.add(call)
-    const renewals = new RingQueue<Renewal>()
+    const renewals = new RingQueue<RelayedRenewal>()
     let isHalfClosed = false
     const leave = (): void => {
       for (const renewal of renewals.drain()) lane.withdraw(renewal)
@@ -82,15 +82,15 @@ export class KeepAlives {
   }
 }
 
-class Lane {
+class KeepAliveLane {
   readonly calls = new Set<object>()
   readonly #upstream: Upstream
   readonly #clock: Clock
   readonly #headers: CallHeaders
   readonly #closed = new AbortController()
-  /** Renewals under way, in the order in which the member answers. */
-  readonly #sent = new Map<LeaseId, Set<Renewal>>()
-  readonly #waiting = new Map<LeaseId, Set<Renewal>>()
+  /** Renewals under way, in the order in which the member responds. */
+  readonly #sent = new Map<LeaseId, Set<RelayedRenewal>>()
+  readonly #waiting = new Map<LeaseId, Set<RelayedRenewal>>()
   #send: ((request: Request) => void) | undefined
   #isRunning = false
 
@@ -100,14 +100,14 @@ class Lane {
     this.#headers = headers
   }
 
-  renew(renewal: Renewal): void {
+  renew(renewal: RelayedRenewal): void {
     const { id } = renewal
-    this.#waiting.set(id, (this.#waiting.get(id) ?? new Set<Renewal>()).add(renewal))
+    this.#waiting.set(id, (this.#waiting.get(id) ?? new Set<RelayedRenewal>()).add(renewal))
     if (this.#sent.size < SENT_MAX && !this.#sent.has(id)) this.#start(id)
     if (!this.#isRunning) void this.#run()
   }
 
-  withdraw(renewal: Renewal): void {
+  withdraw(renewal: RelayedRenewal): void {
     this.#sent.get(renewal.id)?.delete(renewal)
     const waiting = this.#waiting.get(renewal.id)
     if (waiting?.delete(renewal) === true && waiting.size === 0) this.#waiting.delete(renewal.id)
@@ -146,7 +146,7 @@ class Lane {
         this.#send = send
         for (const other of this.#sent.keys()) if (other !== id) send({ id: other })
       }
-      let isAnswered = false
+      let hasResponded = false
       try {
         for await (const response of this.#upstream.stream(
           LeaseService,
@@ -155,13 +155,13 @@ class Lane {
           origin,
           onOpen,
         )) {
-          isAnswered = true
+          hasResponded = true
           this.#settle(response.id, response)
         }
       } catch (error) {
         const ids = [...this.#sent.keys()]
         const status = statusFor(error)
-        if (!isAnswered && isRefusal(status, this.#headers)) {
+        if (!hasResponded && isRefusal(status, this.#headers)) {
           for (const each of ids) this.#settle(each, status)
         } else if (!isLost(status) && ids[0] !== undefined) {
           // A member ends the stream at the first renewal that it refuses. The others may still be allowed.
@@ -171,7 +171,7 @@ class Lane {
       } finally {
         this.#send = undefined
       }
-      await rest(this.#clock, REOPEN_MS, origin.signal)
+      await pause(this.#clock, REOPEN_MS, origin.signal)
     }
     this.#isRunning = false
   }

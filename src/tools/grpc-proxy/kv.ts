@@ -15,7 +15,7 @@ import {
 } from '../../env/index.js'
 import { MalformedMessage, etcdserverpb, requestKindOf } from '../../proto/index.js'
 import type { Admission } from './admission.js'
-import { type Outcome, type Route, UnaryExchange } from './exchange.js'
+import { type OutcomeListener, type MethodRoute, UnaryExchange } from './exchange.js'
 import type { Leasing } from './leasing.js'
 import { PROXY_LIMITS } from './limits.js'
 import type { KeyRange, RangeCache } from './range-cache.js'
@@ -28,7 +28,7 @@ const NO_GREATER_REVISION =
   'etcdclient: no cluster members have a revision higher than the previously received revision'
 
 const RANGE = routeOf(KVService, methods.range)
-const LIST: Route = { ...RANGE, isList: true }
+const LIST: MethodRoute = { ...RANGE, isList: true }
 
 export interface KvParts {
   readonly upstream: Upstream
@@ -40,7 +40,7 @@ export interface KvParts {
   readonly isOrdered: boolean
 }
 
-interface Answer {
+interface Headed {
   readonly header: etcdserverpb.ResponseHeader | undefined
 }
 
@@ -121,7 +121,7 @@ export class KvProxy {
     })
   }
 
-  #pass<Req>(route: Route, method: MethodOf<Req, unknown>, request: Req, passed: Passed): void {
+  #pass<Req>(route: MethodRoute, method: MethodOf<Req, unknown>, request: Req, passed: Passed): void {
     try {
       passed.start(this.#parts.upstream, route, this.#parts.upstream.encode(method, request))
     } catch (error) {
@@ -139,7 +139,7 @@ export class KvProxy {
   }
 
   /** Repeats the read of a member that is behind as a linearizable one. The first read after a start is one too. */
-  async #read<Req, Res extends Answer>(
+  async #read<Req, Res extends Headed>(
     method: MethodOf<Req, Res, 'unary'>,
     request: Req,
     origin: Origin,
@@ -155,7 +155,7 @@ export class KvProxy {
     return response
   }
 
-  #writing<Req extends object, Res extends Answer>(
+  #writing<Req extends object, Res extends Headed>(
     method: MethodOf<Req, Res, 'unary'>,
     field: keyof etcdserverpb.RequestOp,
     responseIn: (op: etcdserverpb.ResponseOp) => Res | undefined,
@@ -198,7 +198,10 @@ export class KvProxy {
       : unaryMethod({ ...method, response: ENCODED, handle: this.#admitted(method, handle) })
   }
 
-  /** Called after a failure too: the write may have happened. Compared keys count: a client that lost a race reads them again. */
+  /**
+   * Called after a failure too: the write may have happened. Compared keys count: a client that lost a race reads them
+   * again.
+   */
   #invalidate(request: object): void {
     const { cache } = this.#parts
     if (cache.isEmpty) return
@@ -207,20 +210,20 @@ export class KvProxy {
     else for (const range of touched) cache.invalidate(range)
   }
 
-  #note(response: Answer): void {
+  #note(response: Headed): void {
     if (this.#parts.isOrdered) this.#revision = Math.max(this.#revision, revisionOf(response))
   }
 }
 
 /** A call whose response goes to the client unchanged. */
-class Passed implements Outcome {
+class Passed implements OutcomeListener {
   readonly wholeBytesMax: number
   readonly #call: UnaryCall<Encoded>
   readonly #onEnd: ((response: Uint8Array | undefined) => void) | undefined
   /** Set for responses that were gathered for the cache. */
   #large: Upstream['large'] | undefined = undefined
 
-  /** `onEnd` runs before the client hears of any end, with the response if that is in one piece. */
+  /** `onEnd` runs before the client gets any end, with the response if that is in one piece. */
   constructor(
     call: UnaryCall<Encoded>,
     wholeBytesMax: number,
@@ -231,7 +234,7 @@ class Passed implements Outcome {
     this.#onEnd = onEnd
   }
 
-  start(upstream: Upstream, route: Route, request: Uint8Array): void {
+  start(upstream: Upstream, route: MethodRoute, request: Uint8Array): void {
     const exchange = new UnaryExchange(upstream, route, request, headersOf(this.#call), this)
     if (route.path === RANGE.path) this.#large = upstream.large
     this.#call.onCancel(() => {
@@ -267,7 +270,7 @@ function revisionIn(bytes: Uint8Array): number | undefined {
 /** Ranges of one transaction above which emptying the cache is cheaper than searching it for each. */
 const RANGES_MAX = 64
 
-const revisionOf = ({ header }: Answer): number => header?.revision ?? 0
+const revisionOf = ({ header }: Headed): number => header?.revision ?? 0
 
 function rangesOf(request: object): { touched: KeyRange[]; written: KeyRange[] } {
   const touched: KeyRange[] = []

@@ -2,7 +2,8 @@
 //
 // Most are passed on piece by piece: the member is held back while the client is behind. A response that the proxy has
 // to change or cache is gathered first, and waits at the member until its whole size fits into the budget. Clients that
-// do not read would keep that budget, and memory of the member, so they lose their responses when others are short of it.
+// do not read would keep that budget, and memory of the member, so they lose their responses when others are short of
+// it.
 
 import { RingQueue } from '../../base/index.js'
 import {
@@ -17,7 +18,10 @@ import {
 import { PROXY_LIMITS } from './limits.js'
 
 const PULL_BYTES = 128 * 1024
-/** Time after which a pull is answered with few bytes or none: the member may be waiting for the pull of another response. */
+/**
+ * Time after which a pull completes with few bytes or none: the member may be waiting for the pull of another
+ * response.
+ */
 const PULL_MS = 20
 const CHECK_MS = 1000
 const UNREAD: Status = { code: Code.resourceExhausted, message: 'grpc-proxy: the response was not read in time' }
@@ -34,7 +38,7 @@ export interface Share {
 export class LargeResponses {
   readonly clock: Clock
   readonly #granted = new Set<Share>()
-  /** Oldest first. */
+  /** Ordered oldest first. */
   readonly #waiting = new Set<Share>()
   #grantedBytes = 0
   #check: Timer | undefined
@@ -54,7 +58,9 @@ export class LargeResponses {
     return Math.max(0, Math.min(wantedBytes, PROXY_LIMITS.readAheadBytes, freeBytes))
   }
 
-  /** Returns the bytes by which a window may grow before the size of its response is known: only for a few at a time. */
+  /**
+   * Returns the bytes by which a window may grow before the size of its response is known: only for a few at a time.
+   */
   get advanceBytes(): number {
     return this.#grantedBytes < PROXY_LIMITS.readAheadBytes ? this.spareBytes(PROXY_LIMITS.readAheadBytes / 2) : 0
   }
@@ -145,8 +151,8 @@ export class LargeResponse implements MessageSource {
     for (let pos = 0; pos < piece.length; pos += PULL_BYTES) this.#pieces.push(piece.subarray(pos, pos + PULL_BYTES))
     this.#heldBytes += piece.length
     this.#missingBytes -= piece.length
-    // Each answer costs a write.
-    if (this.#heldBytes >= PULL_BYTES || this.#missingBytes === 0) this.#answer()
+    // Each delivery costs a write.
+    if (this.#heldBytes >= PULL_BYTES || this.#missingBytes === 0) this.#deliver()
     if (this.#heldBytes > PULL_BYTES) this.#call?.hold()
   }
 
@@ -160,8 +166,8 @@ export class LargeResponse implements MessageSource {
     this.#widen()
     this.#sink = sink
     this.#pulledMs = clock.monotonicMs()
-    if (this.#heldBytes > 0 || this.#failure !== undefined) this.#answer()
-    else this.#pullTimer = clock.after(PULL_MS, () => this.#answer())
+    if (this.#heldBytes > 0 || this.#failure !== undefined) this.#deliver()
+    else this.#pullTimer = clock.after(PULL_MS, () => this.#deliver())
   }
 
   close(): void {
@@ -186,10 +192,10 @@ export class LargeResponse implements MessageSource {
     this.#budget.remove(this.#share)
     // After the last byte the member ends the stream by itself.
     if (this.#missingBytes > 0) this.#call?.cancel()
-    this.#answer()
+    this.#deliver()
   }
 
-  #answer(): void {
+  #deliver(): void {
     const sink = this.#sink
     this.#sink = undefined
     this.#pullTimer?.cancel()

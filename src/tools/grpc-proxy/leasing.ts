@@ -13,9 +13,9 @@ import { bytesOfText, createRevisionOf, etcdserverpb, keyBytesOf, leaseOf, value
 import { PROXY_LIMITS } from './limits.js'
 import { type OwnLease, type OwnParts, holdLease, ownCall } from './own-lease.js'
 import type { KeyRange } from './range-cache.js'
-import { type Origin, failure, message, rest } from './upstream.js'
+import { type Origin, failure, message, pause } from './upstream.js'
 import type { WatchFeeds } from './watch-feeds.js'
-import { Watcher, type WatcherStream } from './watcher.js'
+import { ProxyWatcher, type WatcherStream } from './watcher.js'
 
 const { Compare, CompareTarget, DeleteRangeRequest, KVService, PutRequest, RangeRequest, RequestOp, TxnRequest } =
   etcdserverpb
@@ -26,9 +26,9 @@ const TTL_SECONDS = 60
 const BACK_OFF_MS = 2000
 const POLL_MS_MAX = 250
 
-interface Claim {
+interface KeyClaim {
   readonly lease: OwnLease
-  /** Undefined while the key is being claimed, and during the back-off. */
+  /** Cached response; undefined while the key is being claimed, and during the back-off. */
   response: etcdserverpb.RangeResponse | undefined
 }
 
@@ -36,7 +36,7 @@ export class Leasing {
   readonly #parts: OwnParts
   readonly #feeds: WatchFeeds
   readonly #prefix: Uint8Array
-  readonly #claims = new Map<string, Claim>()
+  readonly #claims = new Map<string, KeyClaim>()
   #sizeBytes = 0
   #lease: OwnLease | undefined
 
@@ -87,7 +87,7 @@ export class Leasing {
           origin,
         )
       }
-      await rest(this.#parts.clock, pauseMs, origin.signal)
+      await pause(this.#parts.clock, pauseMs, origin.signal)
     }
   }
 
@@ -99,11 +99,11 @@ export class Leasing {
   async #claim(
     request: etcdserverpb.RangeRequest,
     lease: OwnLease,
-    onRead: (response: Claim['response']) => void,
+    onRead: (response: KeyClaim['response']) => void,
   ): Promise<void> {
     const name = keyOf(request.key)
     const key = concatBytes([this.#prefix, request.key])
-    const claim: Claim = { lease, response: undefined }
+    const claim: KeyClaim = { lease, response: undefined }
     const own = (txn: Partial<etcdserverpb.TxnRequest>) => ownCall(this.#parts, (origin) => this.#txn(txn, origin))
     this.#claims.set(name, claim)
     try {
@@ -128,14 +128,14 @@ export class Leasing {
       lease.giveUp()
       onRead(undefined)
     }
-    await rest(this.#parts.clock, BACK_OFF_MS, lease.lost)
+    await pause(this.#parts.clock, BACK_OFF_MS, lease.lost)
     this.#claims.delete(name)
   }
 
   /** Serves `response` until the claim at `key` changes, or can no longer be watched. */
-  async #serve(claim: Claim, key: Uint8Array, response: etcdserverpb.RangeResponse): Promise<void> {
+  async #serve(claim: KeyClaim, key: Uint8Array, response: etcdserverpb.RangeResponse): Promise<void> {
     const request = message(WatchCreateRequest, { key, startRevision: response.header!.revision + 1 })
-    let watcher: Watcher | undefined
+    let watcher: ProxyWatcher | undefined
     const sizeBytes = key.length + (response.kvs[0]?.length ?? 0)
     claim.response = response
     this.#sizeBytes += sizeBytes
@@ -155,7 +155,7 @@ export class Leasing {
           onCanceled: () => resolve(),
           fail: (status) => reject(failure(status)),
         }
-        this.#feeds.add((watcher = new Watcher(stream, request)))
+        this.#feeds.add((watcher = new ProxyWatcher(stream, request)))
       })
       await untilAborted(claim.lease.lost, changed)
     } finally {

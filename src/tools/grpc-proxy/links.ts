@@ -13,17 +13,17 @@ export interface LinkWaiter {
   onConnected(): void
 }
 
-const LOOK_MS = 10
+const POLL_MS = 10
 const COMPLAIN_MS = 2000
-/** Waiting calls that start after one look. */
+/** Waiting calls that start after one check. */
 const WAKES_MAX = 1024
 
-export class Links {
+export class UpstreamLinks {
   readonly #options: LinksOptions
   #links: readonly MemberLink[] = []
   #turn = 0
   readonly #waiting = new Set<LinkWaiter>()
-  #looking: Timer | undefined
+  #polling: Timer | undefined
 
   constructor(options: LinksOptions) {
     this.#options = options
@@ -64,7 +64,7 @@ export class Links {
 
   wait(waiter: LinkWaiter): void {
     this.#waiting.add(waiter)
-    this.#looking ??= this.#look()
+    this.#polling ??= this.#poll()
   }
 
   withdraw(waiter: LinkWaiter): void {
@@ -72,16 +72,16 @@ export class Links {
   }
 
   close(): void {
-    this.#looking?.cancel()
+    this.#polling?.cancel()
     this.use([])
   }
 
   /** Starts the one timer that looks for a connection on behalf of all waiting calls. */
-  #look(): Timer {
+  #poll(): Timer {
     const { clock, logger } = this.#options
     let pauseMs = COMPLAIN_MS
     let complainMs = clock.monotonicMs() + pauseMs / 2
-    return clock.every(LOOK_MS, () => {
+    return clock.every(POLL_MS, () => {
       if (this.hasOther([])) this.#wake()
       else if (clock.monotonicMs() >= complainMs) {
         complainMs += pauseMs *= 2
@@ -98,7 +98,7 @@ export class Links {
       this.#waiting.delete(waiter)
       waiter.onConnected()
     }
-    this.#looking?.cancel()
-    this.#looking = undefined
+    this.#polling?.cancel()
+    this.#polling = undefined
   }
 }

@@ -10,7 +10,10 @@ const { CampaignRequest, CampaignResponse, LeaderRequest, LeaderResponse, Procla
   v3electionpb
 const { LockRequest, LockResponse, UnlockRequest } = v3lockpb
 
-/** Returns the request for the whole store; the given one is not modified. @throws EtcdError for an empty key */
+/**
+ * Returns the request for the whole store; the given one is not modified.
+ * @throws EtcdError for an empty key
+ */
 export function intoNamespace<T>(request: T, prefix: Uint8Array): T {
   if (prefix.length === 0) return request
   const named = (name: Uint8Array): Uint8Array => concatBytes([prefix, name])

@@ -4,7 +4,7 @@ import type { LeaseId } from '../../base/index.js'
 import { shared, untilFirstOf } from '../../client/index.js'
 import type { Clock, Logger } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { type Origin, type Upstream, message, rest } from './upstream.js'
+import { type Origin, type Upstream, message, pause } from './upstream.js'
 
 const { LeaseService, LeaseGrantRequest } = etcdserverpb
 const { leaseGrant, leaseKeepAlive, leaseRevoke } = LeaseService.methods
@@ -67,7 +67,7 @@ export async function holdLease(
     }
     lost.abort()
     if (lease !== undefined) await revoke(parts, lease)
-    await rest(clock, RETRY_MS, closed)
+    await pause(clock, RETRY_MS, closed)
   }
 }
 
@@ -82,7 +82,7 @@ async function renew(parts: OwnParts, lease: OwnLease, ttl: number): Promise<voi
     }
   }
   do {
-    await rest(clock, Math.min((ttl * 1000) / 3, RENEW_MS_MAX), closed)
+    await pause(clock, Math.min((ttl * 1000) / 3, RENEW_MS_MAX), closed)
     if (closed.aborted) return
     await ownCall(parts, once).catch((error: unknown) => logger.debug('failed to renew a session', { error }))
   } while (clock.monotonicMs() < lease.untilMs)

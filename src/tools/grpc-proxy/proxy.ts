@@ -1,4 +1,4 @@
-// The gRPC proxy: etcd's services, answered from a cluster. A method without a part of its own is passed on.
+// The gRPC proxy: etcd's services, served from a cluster. A method without a part of its own is passed on.
 
 import { type MethodOf, type ServiceName, shared } from '../../client/index.js'
 import { type Method, type Metrics, type Service, streamMethod, unaryMethod } from '../../env/index.js'
@@ -11,15 +11,15 @@ import { LargeResponses } from './large-responses.js'
 import { Leasing } from './leasing.js'
 import { type OwnParts, ownCall } from './own-lease.js'
 import { RangeCache } from './range-cache.js'
-import { type Registration, Registry } from './registry.js'
+import { type Registration, ProxyRegistry } from './registry.js'
 import { relayStream, relayUnary, tokenGate } from './relay.js'
-import { type Origin, Upstream, type UpstreamOptions, rest } from './upstream.js'
-import { WatchCall } from './watch-call.js'
+import { type Origin, Upstream, type UpstreamOptions, pause } from './upstream.js'
+import { ProxyWatchCall } from './watch-call.js'
 import { WatchFeeds } from './watch-feeds.js'
 
 const { AuthService, ClusterService, KVService, LeaseService, MaintenanceService, WatchService } = etcdserverpb
 
-/** Methods that change rights, history or keys which the request does not name. Each empties the cache. */
+/** Methods that change permissions, history or keys which the request does not name. Each empties the cache. */
 const CHANGES_ANYTHING =
   /^(Compact|LeaseRevoke|Lock|Unlock|Campaign|Proclaim|Resign|Auth(En|Dis)able|(User|Role)(Delete|Revoke|Grant|Change).*)$/
 /** Methods that wait for other clients. */
@@ -30,9 +30,9 @@ export interface ProxyOptions extends UpstreamOptions {
   readonly endpoints: readonly string[]
   /** Interval at which the members' client URLs replace the endpoints; 0 for never. */
   readonly syncMs: number
-  /** Undefined lists the members of the cluster instead of proxies. */
+  /** Registration of this proxy. Without it, clients see the cluster's members instead of proxies. */
   readonly registration: Registration | undefined
-  /** Empty for none. */
+  /** Prefix of the claims of leased keys; empty disables leasing. */
   readonly leasingPrefix: Uint8Array
   readonly isOrdered: boolean
   readonly logsCalls: boolean
@@ -52,7 +52,7 @@ export class GrpcProxy {
   readonly #own: OwnParts
   readonly #cache: RangeCache
   readonly #feeds: WatchFeeds
-  readonly #registry: Registry | undefined
+  readonly #registry: ProxyRegistry | undefined
   readonly #leasing: Leasing | undefined
   #running: Promise<unknown> | undefined
 
@@ -65,7 +65,7 @@ export class GrpcProxy {
     this.#feeds = new WatchFeeds({ ...options, upstream: this.#watchUpstream })
     this.#own = { upstream: this.upstream, clock, logger, closed: shared(this.#closed.signal) }
     this.#cache = new RangeCache(clock)
-    this.#registry = registration && new Registry(this.#own, registration)
+    this.#registry = registration && new ProxyRegistry(this.#own, registration)
     this.#leasing = leasingPrefix.length > 0 ? new Leasing(this.#own, this.#feeds, leasingPrefix) : undefined
   }
 
@@ -90,7 +90,7 @@ export class GrpcProxy {
         ...WatchService.methods.watch,
         response: WatchAnswerCodec,
         endless: true,
-        open: (call) => new WatchCall(call, this.#feeds),
+        open: (call) => new ProxyWatchCall(call, this.#feeds),
       }),
       streamMethod({ ...LeaseService.methods.leaseKeepAlive, endless: true, open: (call) => keepAlives.open(call) }),
       registry &&
@@ -122,12 +122,12 @@ export class GrpcProxy {
     const { kind, name } = method
     const endless = ENDLESS.has(name)
     if (kind !== 'unary') {
-      const answers = (request: unknown, origin: Origin) =>
+      const responses = (request: unknown, origin: Origin) =>
         this.upstream.stream(service, { ...method, kind }, request, origin)
-      return streamMethod({ ...method, kind, endless, open: (call) => relayStream(call, answers) })
+      return streamMethod({ ...method, kind, endless, open: (call) => relayStream(call, responses) })
     }
     const changesAnything = CHANGES_ANYTHING.test(name)
-    const answer = async (request: unknown, origin: Origin): Promise<unknown> => {
+    const respond = async (request: unknown, origin: Origin): Promise<unknown> => {
       try {
         const response = await this.upstream.ask(service, { ...method, kind }, request, origin)
         if (
@@ -145,7 +145,7 @@ export class GrpcProxy {
     return unaryMethod({
       ...method,
       endless,
-      handle: (request, call) => relayUnary(call, (origin) => answer(request, origin)),
+      handle: (request, call) => relayUnary(call, (origin) => respond(request, origin)),
     })
   }
 
@@ -163,7 +163,7 @@ export class GrpcProxy {
     const list = (origin: Origin) =>
       this.upstream.ask(ClusterService, ClusterService.methods.memberList, { linearizable: true }, origin)
     while (syncMs > 0 && !closed.aborted) {
-      await rest(clock, syncMs, closed)
+      await pause(clock, syncMs, closed)
       try {
         const { members } = await ownCall(this.#own, list)
         const found = [...new Set(members.flatMap(({ isLearner, clientUrls }) => (isLearner ? [] : clientUrls)))].sort()

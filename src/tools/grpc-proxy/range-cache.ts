@@ -4,7 +4,7 @@
 // through this proxy. A read reserves its entry before it is sent; a write removes reserved entries too, so a response
 // that the write has overtaken is not kept.
 //
-// Differs: etcd's cache is common to all users, and never learns of writes that take another way.
+// Differs: etcd's cache is common to all users, and never learns of writes that bypass it.
 
 import { keyOf } from '../../base/index.js'
 import type { Clock } from '../../env/index.js'
@@ -17,12 +17,12 @@ export interface KeyRange {
 }
 
 /** Keys `[lo, hi)`. */
-interface Span {
+interface KeyInterval {
   readonly lo: string
   readonly hi: string
 }
 
-interface Entry extends Span {
+interface CacheEntry extends KeyInterval {
   readonly untilMs: number
   response: CachedRange | undefined
   sizeBytes: number
@@ -37,7 +37,7 @@ export interface CachedRange {
 /** Above all keys, whose code units are bytes. */
 const OPEN_END = '\u0100'
 
-function spanOf({ key, rangeEnd }: KeyRange): Span {
+function intervalOf({ key, rangeEnd }: KeyRange): KeyInterval {
   const [lo, hi] = [keyOf(key), keyOf(rangeEnd)]
   return { lo, hi: hi === '' ? `${lo}\0` : hi === '\0' ? OPEN_END : hi }
 }
@@ -48,8 +48,8 @@ const nameOf = (token: string | undefined, request: etcdserverpb.RangeRequest): 
 
 export class RangeCache {
   readonly #clock: Clock
-  /** Oldest first. */
-  readonly #entries = new Map<string, Entry>()
+  /** Ordered oldest first. */
+  readonly #entries = new Map<string, CacheEntry>()
   #sizeBytes = 0
 
   constructor(clock: Clock) {
@@ -61,7 +61,7 @@ export class RangeCache {
     return this.#entries.size
   }
 
-  /** True when a write has nothing to invalidate. */
+  /** Tells whether a write has nothing to invalidate. */
   get isEmpty(): boolean {
     return this.#entries.size === 0
   }
@@ -75,7 +75,7 @@ export class RangeCache {
   reserve(token: string | undefined, request: etcdserverpb.RangeRequest): (response: CachedRange) => void {
     this.#trim()
     const name = nameOf(token, request)
-    const entry = this.#entries.get(name) ?? this.#add(name, spanOf(request))
+    const entry = this.#entries.get(name) ?? this.#add(name, intervalOf(request))
     return (response) => {
       if (this.#entries.get(name) !== entry || response.revision < (entry.response?.revision ?? 0)) return
       if (response.bytes.length > PROXY_LIMITS.cacheEntryBytes) return this.#remove(name, entry)
@@ -97,7 +97,7 @@ export class RangeCache {
 
   invalidate(range: KeyRange): void {
     if (this.size === 0) return
-    const { lo, hi } = spanOf(range)
+    const { lo, hi } = intervalOf(range)
     this.#entries.forEach((entry, name) => {
       if (entry.lo < hi && lo < entry.hi) this.#remove(name, entry)
     })
@@ -108,7 +108,7 @@ export class RangeCache {
     this.#sizeBytes = 0
   }
 
-  #add(name: string, { lo, hi }: Span): Entry {
+  #add(name: string, { lo, hi }: KeyInterval): CacheEntry {
     const untilMs = this.#clock.monotonicMs() + PROXY_LIMITS.cacheAgeMs
     const entry = { lo, hi, untilMs, response: undefined, sizeBytes: name.length + lo.length + hi.length }
     this.#entries.set(name, entry)
@@ -125,7 +125,7 @@ export class RangeCache {
     }
   }
 
-  #remove(name: string, entry: Entry): void {
+  #remove(name: string, entry: CacheEntry): void {
     this.#entries.delete(name)
     this.#sizeBytes -= entry.sizeBytes
   }

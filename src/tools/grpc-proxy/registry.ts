@@ -14,15 +14,15 @@ export interface Registration {
   readonly hostName: string
   /** Address under which clients reach this proxy. */
   readonly address: string
-  /** Empty: the proxy does not register, and lists only itself. */
+  /** Prefix of the registrations. If it is empty, the proxy does not register, and lists only itself. */
   readonly prefix: string
   readonly ttlSeconds: number
 }
 
-export class Registry {
+export class ProxyRegistry {
   readonly #parts: OwnParts
   readonly #own: Registration
-  /** Result of the last read; it serves while the cluster does not answer. */
+  /** Result of the last read; it serves while the cluster does not respond. */
   #known: etcdserverpb.Member[] = []
 
   constructor(parts: OwnParts, own: Registration) {
@@ -71,7 +71,7 @@ export class Registry {
   }
 }
 
-/** Returns undefined for a value that is no registration. */
+/** Returns undefined for a value that is not a registration. */
 export function memberOf(value: Uint8Array): etcdserverpb.Member | undefined {
   try {
     const { Addr, Metadata } = JSON.parse(textOf(value)) as Record<string, unknown>

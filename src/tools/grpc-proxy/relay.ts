@@ -1,4 +1,4 @@
-// Ties a call of a client to the work that answers it: headers, cancellation, back-pressure and errors.
+// Ties a call of a client to the work that serves it: headers, cancellation, back-pressure and errors.
 
 import { EtcdError, statusOf } from '../../client/index.js'
 import {
@@ -25,7 +25,7 @@ export const tokenOf = (metadata: CallMetadata): string | undefined =>
 const NO_HEADERS: CallHeaders = {}
 const NEEDS_LEADER: CallHeaders = { hasleader: 'true' }
 
-/** Returns the headers that decide a member's answer. */
+/** Returns the headers that affect a member's response. */
 export function headersOf({ metadata }: Call): CallHeaders {
   const token = tokenOf(metadata)
   const headers = metadata.get('hasleader') === 'true' ? NEEDS_LEADER : NO_HEADERS
@@ -67,10 +67,10 @@ export function statusFor(error: unknown): Status {
     : { code: Code.unavailable, message: `grpc-proxy: ${String(error)}` }
 }
 
-export function relayUnary<Res>(call: UnaryCall<Res>, answer: (origin: Origin) => Promise<Res>): void {
+export function relayUnary<Res>(call: UnaryCall<Res>, respond: (origin: Origin) => Promise<Res>): void {
   const gone = new AbortController()
   call.onCancel(() => gone.abort())
-  answer({ headers: headersOf(call), signal: gone.signal }).then(
+  respond({ headers: headersOf(call), signal: gone.signal }).then(
     (response) => call.respond(response),
     (error: unknown) => call.fail(statusFor(error)),
   )
@@ -79,12 +79,12 @@ export function relayUnary<Res>(call: UnaryCall<Res>, answer: (origin: Origin) =
 /** Passes the responses to one request on, no faster than the client reads them. */
 export function relayStream<Req, Res>(
   call: StreamCall<Res>,
-  answers: (request: Req, origin: Origin) => AsyncIterable<Res>,
+  responses: (request: Req, origin: Origin) => AsyncIterable<Res>,
 ): StreamHandler<Req> {
   const gone = new AbortController()
   let goOn = (): void => undefined
   const pump = async (request: Req): Promise<void> => {
-    for await (const response of answers(request, { headers: headersOf(call), signal: gone.signal })) {
+    for await (const response of responses(request, { headers: headersOf(call), signal: gone.signal })) {
       if (!call.send(response)) await new Promise<void>((resolve) => (goOn = resolve))
     }
     call.end()

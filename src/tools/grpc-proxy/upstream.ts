@@ -1,12 +1,19 @@
-// The proxy's way to the cluster: calls with decoded messages, inside the namespace, on top of exchanges and links.
+// The proxy's client of the cluster: calls with decoded messages, inside the namespace, on top of exchanges and links.
 
 import { RingQueue, untilAborted } from '../../base/index.js'
 import { type EtcdError, type MethodOf, type ServiceName, errorOf } from '../../client/index.js'
 import { type CallHeaders, type Clock, Code, type MemberLink, type Status, sleep } from '../../env/index.js'
-import { type ExchangeContext, type Outcome, type Route, UnaryExchange, isLost, isRefusal } from './exchange.js'
+import {
+  type ExchangeContext,
+  type OutcomeListener,
+  type MethodRoute,
+  UnaryExchange,
+  isLost,
+  isRefusal,
+} from './exchange.js'
 import type { LargeResponses } from './large-responses.js'
 import { PROXY_LIMITS } from './limits.js'
-import { Links, type LinksOptions } from './links.js'
+import { UpstreamLinks, type LinksOptions } from './links.js'
 import { intoNamespace, outOfNamespace } from './namespace.js'
 
 /** The caller of a request. */
@@ -30,19 +37,19 @@ const BULKY = /\/(Snapshot|RangeStream|Watch)$/
 export const failure = ({ code, message }: Status): EtcdError => errorOf(code, message)
 
 /** Resolves after `ms`, or early when `signal` aborts. */
-export const rest = (clock: Clock, ms: number, signal: AbortSignal): Promise<void> =>
+export const pause = (clock: Clock, ms: number, signal: AbortSignal): Promise<void> =>
   sleep(clock, ms, signal).catch(() => undefined)
 
 export const message = <T extends object>(Message: new () => T, fields: Partial<T>): T =>
   Object.assign(new Message(), fields)
 
-export const routeOf = (service: ServiceName, { name }: { readonly name: string }): Route => ({
+export const routeOf = (service: ServiceName, { name }: { readonly name: string }): MethodRoute => ({
   path: `/${service.name}/${name}`,
   isRepeatable: REPEATABLE.has(name),
 })
 
 export class Upstream implements ExchangeContext {
-  readonly links: Links
+  readonly links: UpstreamLinks
   readonly large: LargeResponses
   readonly receiveBytesMax: number
   calls = 0
@@ -51,7 +58,7 @@ export class Upstream implements ExchangeContext {
 
   constructor(options: UpstreamOptions, large: LargeResponses) {
     this.#options = options
-    this.links = new Links(options)
+    this.links = new UpstreamLinks(options)
     this.large = large
     this.receiveBytesMax = options.receiveBytesMax
   }
@@ -60,7 +67,10 @@ export class Upstream implements ExchangeContext {
     return this.#options.namespace.length > 0
   }
 
-  /** Encodes a request for the members. @throws EtcdError */
+  /**
+   * Encodes a request for the members.
+   * @throws EtcdError
+   */
   encode<Req>(method: MethodOf<Req, unknown>, request: Req): Uint8Array {
     const { namespace, sendBytesMax } = this.#options
     const bytes = method.request.encode(intoNamespace(request, namespace))
@@ -81,8 +91,8 @@ export class Upstream implements ExchangeContext {
     const bytes = this.encode(method, request)
     origin.signal.throwIfAborted()
     let exchange: UnaryExchange | undefined
-    const answered = new Promise<Uint8Array>((resolve, reject) => {
-      const outcome: Outcome = {
+    const responded = new Promise<Uint8Array>((resolve, reject) => {
+      const outcome: OutcomeListener = {
         wholeBytesMax: Infinity,
         onResponse: (response) => resolve(response as Uint8Array),
         onFailure: (status) => reject(failure(status)),
@@ -91,7 +101,7 @@ export class Upstream implements ExchangeContext {
       exchange.start()
     })
     try {
-      return this.#decode(method, await untilAborted(origin.signal, answered))
+      return this.#decode(method, await untilAborted(origin.signal, responded))
     } finally {
       exchange?.cancel()
     }
@@ -118,7 +128,7 @@ export class Upstream implements ExchangeContext {
         tried = []
         continue
       }
-      const inbox = new Inbox(this, link, routeOf(service, method).path, headers, signal)
+      const inbox = new ResponseInbox(this, link, routeOf(service, method).path, headers, signal)
       try {
         if (bytes !== undefined) inbox.call.write(bytes, method.kind === 'server_stream')
         onOpen?.((more) => inbox.call.write(this.encode(method, more), false))
@@ -133,12 +143,12 @@ export class Upstream implements ExchangeContext {
       const status = inbox.status!
       if (status.code === Code.ok) return
       const isRefused = isRefusal(status, headers)
-      if (inbox.isAnswered || !(isRefused || isLost(status))) throw failure(status)
+      if (inbox.hasResponded || !(isRefused || isLost(status))) throw failure(status)
       tried.push(link)
       if (this.links.hasOther(tried)) continue
       if (isRefused) throw failure(status)
       tried = []
-      await rest(this.#options.clock, REOPEN_MS, signal)
+      await pause(this.#options.clock, REOPEN_MS, signal)
     }
   }
 
@@ -158,10 +168,10 @@ export class Upstream implements ExchangeContext {
 }
 
 /** Responses of one stream that wait for their consumer. The member is held back while there are any. */
-class Inbox {
+class ResponseInbox {
   readonly call
   status: Status | undefined
-  isAnswered = false
+  hasResponded = false
   readonly #large: LargeResponses
   readonly #signal: AbortSignal
   readonly #messages = new RingQueue<Uint8Array>()
@@ -210,7 +220,7 @@ class Inbox {
   }
 
   onMessage(bytes: Uint8Array): void {
-    this.isAnswered = true
+    this.hasResponded = true
     this.#messages.push(bytes)
     this.call.hold()
     this.#count(bytes.length)

@@ -10,29 +10,29 @@ import { PROXY_LIMITS } from './limits.js'
 import { headersOf } from './relay.js'
 import { message } from './upstream.js'
 import type { WatchFeeds } from './watch-feeds.js'
-import { NO_WATCH, Watcher, type WatcherStream } from './watcher.js'
+import { NO_WATCH, ProxyWatcher, type WatcherStream } from './watcher.js'
 
 /** A watcher to create, the id of one to cancel, or a progress request. */
-type Request = Watcher | bigint | 'progress'
+type QueuedRequest = ProxyWatcher | bigint | 'progress'
 type WatchResponse = etcdserverpb.WatchResponse
 
 const DUPLICATE_ID = 'mvcc: duplicate watch ID provided on the WatchStream'
 
-export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, WatcherStream {
+export class ProxyWatchCall implements StreamHandler<etcdserverpb.WatchRequest>, WatcherStream {
   readonly headers: CallHeaders
   readonly #call: StreamCall<WatchResponse>
   readonly #feeds: WatchFeeds
-  readonly #watchers = new Map<bigint, Watcher>()
+  readonly #watchers = new Map<bigint, ProxyWatcher>()
   /** Requests behind the watchers that are being created: clients match responses by their order. */
-  readonly #requests = new RingQueue<Request>()
+  readonly #requests = new RingQueue<QueuedRequest>()
   #requestBytes = 0
-  readonly #creating = new Set<Watcher>()
+  readonly #creating = new Set<ProxyWatcher>()
   #nextId = 0n
   /** Watchers that have missed events, longest waiting first, and those that are fetching them. */
-  readonly #paused = new Set<Watcher>()
-  readonly #catchingUp = new Set<Watcher>()
-  /** Watchers that the answer to a progress request waits for. */
-  readonly #unreported = new Set<Watcher>()
+  readonly #paused = new Set<ProxyWatcher>()
+  readonly #catchingUp = new Set<ProxyWatcher>()
+  /** Watchers that the response to a progress request waits for. */
+  readonly #unreported = new Set<ProxyWatcher>()
   /** Newest header of a member. */
   #header = new etcdserverpb.ResponseHeader()
   #lastEventRevision = 0
@@ -45,7 +45,7 @@ export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, Watc
 
   onMessage({ createRequest, cancelRequest, progressRequest }: etcdserverpb.WatchRequest): void {
     const request = createRequest
-      ? new Watcher(this, createRequest)
+      ? new ProxyWatcher(this, createRequest)
       : (cancelRequest?.watchId ?? (progressRequest && 'progress'))
     if (request === undefined) return
     this.#requests.push(request)
@@ -82,7 +82,7 @@ export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, Watc
     this.#call.fail(status)
   }
 
-  onCreated(watcher: Watcher, response: WatchResponse): void {
+  onCreated(watcher: ProxyWatcher, response: WatchResponse): void {
     if (watcher.isCreated) {
       // Only the client can renew its token. After UNAVAILABLE it does, and watches again from its last revision.
       if (response.canceled)
@@ -99,12 +99,12 @@ export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, Watc
       watcher.isCreated = true
       this.#watchers.set(watcher.id, watcher)
       this.#send(watcher.id, response)
-      if (this.#unreported.size > 0) this.#askProgress(watcher)
+      if (this.#unreported.size > 0) this.#requestProgress(watcher)
     }
     this.#work()
   }
 
-  onEvents(watcher: Watcher, pieces: readonly WatchResponse[], lastRevision: number): boolean {
+  onEvents(watcher: ProxyWatcher, pieces: readonly WatchResponse[], lastRevision: number): boolean {
     const isTaken = !this.#isFull
     if (isTaken) {
       this.#lastEventRevision = Math.max(this.#lastEventRevision, lastRevision)
@@ -117,7 +117,7 @@ export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, Watc
     return isTaken
   }
 
-  onProgress(watcher: Watcher, response: WatchResponse): void {
+  onProgress(watcher: ProxyWatcher, response: WatchResponse): void {
     this.#endTurn(watcher)
     if (response.watchId === NO_WATCH) {
       this.#header = response.header ?? this.#header
@@ -126,7 +126,7 @@ export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, Watc
   }
 
   /** After a compaction the id stays in use until the client cancels it, as on a member. */
-  onCanceled(watcher: Watcher, response: WatchResponse): void {
+  onCanceled(watcher: ProxyWatcher, response: WatchResponse): void {
     this.#send(watcher.id, response)
     this.#endTurn(watcher)
     if (response.compactRevision > 0) return
@@ -140,16 +140,16 @@ export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, Watc
 
   #work(): void {
     for (let request = this.#requests.peek(); request !== undefined; request = this.#requests.peek()) {
-      if (this.#creating.size >= (request instanceof Watcher ? PROXY_LIMITS.openingWatches : 1)) return
+      if (this.#creating.size >= (request instanceof ProxyWatcher ? PROXY_LIMITS.openingWatches : 1)) return
       this.#requests.shift()
       this.#requestBytes -= sizeOf(request)
-      if (request instanceof Watcher) this.#create(request)
+      if (request instanceof ProxyWatcher) this.#create(request)
       else if (request !== 'progress') this.#cancel(request)
-      else for (const watcher of this.#watchers.values()) this.#askProgress(watcher)
+      else for (const watcher of this.#watchers.values()) this.#requestProgress(watcher)
     }
   }
 
-  #create(watcher: Watcher): void {
+  #create(watcher: ProxyWatcher): void {
     if (this.#feeds.watcherCount >= PROXY_LIMITS.watchers) return this.fail(errors.tooManyRequests)
     this.#feeds.watcherCount++
     this.#creating.add(watcher)
@@ -165,7 +165,7 @@ export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, Watc
     this.#onReported(watcher)
   }
 
-  #drop(watcher: Watcher): void {
+  #drop(watcher: ProxyWatcher): void {
     this.#feeds.watcherCount--
     this.#feeds.remove(watcher)
     this.#paused.delete(watcher)
@@ -173,20 +173,20 @@ export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, Watc
   }
 
   /** Lets the next paused watcher catch up, if this one was doing so. */
-  #endTurn(watcher: Watcher): void {
+  #endTurn(watcher: ProxyWatcher): void {
     if (this.#catchingUp.delete(watcher)) this.onDrain()
   }
 
-  #askProgress(watcher: Watcher): void {
+  #requestProgress(watcher: ProxyWatcher): void {
     this.#unreported.add(watcher)
-    this.#feeds.askProgress(watcher)
+    this.#feeds.requestProgress(watcher)
   }
 
   /**
-   * Answers a progress request after its last report. Feeds do not move in step, and clients resume behind the revision
-   * that they are told: if an event has passed the common one, each watcher is told its own.
+   * Responds to a progress request after its last report. Feeds do not move in step, and clients resume after the
+   * revision that they are told: if an event has passed the common one, each watcher is told its own.
    */
-  #onReported(watcher: Watcher): void {
+  #onReported(watcher: ProxyWatcher): void {
     if (!this.#unreported.delete(watcher) || this.#unreported.size > 0 || this.#watchers.size === 0) return
     const tell = (id: bigint, revision: number): void =>
       this.#send(id, message(etcdserverpb.WatchResponse, { header: { ...this.#header, revision } }))
@@ -207,7 +207,7 @@ export class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, Watc
   }
 }
 
-const sizeOf = (request: Request): number => (request instanceof Watcher ? request.spec.length : 0)
+const sizeOf = (request: QueuedRequest): number => (request instanceof ProxyWatcher ? request.spec.length : 0)
 
 function withId(response: WatchResponse, watchId: bigint): WatchResponse {
   const own = new etcdserverpb.WatchResponse()

@@ -8,7 +8,7 @@ import { HandClock } from '../../env/testing.js'
 import { encodeDeletion, errors, etcdserverpb, keyOfKeyValue, modRevisionOf, mvccpb } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 import { type Origin, type Upstream, failure, message } from './upstream.js'
-import { WatchCall } from './watch-call.js'
+import { ProxyWatchCall } from './watch-call.js'
 import { WatchFeeds } from './watch-feeds.js'
 
 t.setTimeout(600_000)
@@ -160,7 +160,7 @@ class Client implements StreamCall<etcdserverpb.WatchResponse> {
   readonly peer = ''
   readonly deadlineMs = undefined
   readonly metadata
-  readonly call: WatchCall
+  readonly call: ProxyWatchCall
   readonly asked: etcdserverpb.WatchCreateRequest[] = []
   readonly watchers = new Map<bigint, { key: Key; from: number; got: number[] }>()
   readonly failures: unknown[] = []
@@ -173,7 +173,7 @@ class Client implements StreamCall<etcdserverpb.WatchResponse> {
   constructor(members: Members, token: string) {
     this.#members = members
     this.metadata = new Map([['token', token]])
-    this.call = new WatchCall(this, members.feeds)
+    this.call = new ProxyWatchCall(this, members.feeds)
   }
 
   watch(key: string, fields: Partial<etcdserverpb.WatchCreateRequest> = {}): void {
@@ -182,7 +182,7 @@ class Client implements StreamCall<etcdserverpb.WatchResponse> {
     this.call.onMessage(message(WatchRequest, { createRequest }))
   }
 
-  askProgress(): void {
+  requestProgress(): void {
     this.call.onMessage(message(WatchRequest, { progressRequest: {} }))
   }
 
@@ -242,13 +242,13 @@ async function run(seed: number): Promise<void> {
   for (let i = 0; i < 300; i++) {
     const [client, key, choice] = [clients[below(5)]!, 'ab'[below(2)]!, below(100)]
     if (choice < writePercent) members.keys.push(key)
-    else if (choice < 40) client.askProgress()
+    else if (choice < 40) client.requestProgress()
     else if (choice < 60) {
       const startRevision = below(2) * Math.max(1, members.keys.length + 2 - below(20))
       client.watch(key, { startRevision, fragment: key === 'a', progressNotify: below(2) > 0 })
     } else if (choice < 65)
       client.call.onMessage(message(WatchRequest, { cancelRequest: { watchId: BigInt(below(8)) } }))
-    else if (choice < 75) client.askProgress()
+    else if (choice < 75) client.requestProgress()
     else if (choice < 76) members.compacted = members.keys.length - 3
     else client.drain()
     for (const stream of members.streams) stream.isBroken ||= below(100) < 2
@@ -335,7 +335,7 @@ t.test('a watcher that starts in the future blocks no progress of other clients'
   const [early, other] = [new Client(members, 'ann'), new Client(members, 'ann')]
   early.watch('a', { startRevision: 100 })
   other.watch('b', { startRevision: 2 })
-  for (const client of [early, other]) client.askProgress()
+  for (const client of [early, other]) client.requestProgress()
   await members.move(30)
   t.same([early.reports, other.reports], [[], ['-1 at 1']])
 })
@@ -347,10 +347,10 @@ t.test('a late progress response does not cover a newer watch', async (t) => {
   first.watch('a')
   await members.move(5)
   const [stream] = members.streams
-  first.askProgress()
+  first.requestProgress()
   await members.move(1, () => false)
   second.watch('b', { startRevision: 1 })
-  second.askProgress()
+  second.requestProgress()
   await members.move(2, () => false)
   // The member handles both requests, confirms the watch first, and has not read its history yet.
   const steps = [true, true, false, false, true]
@@ -376,7 +376,7 @@ t.test('progress is not reported behind an event that has passed it', async (t) 
   client.drain()
   await members.move(5)
   const [live, behind] = members.streams
-  client.askProgress()
+  client.requestProgress()
   await members.move(1, () => false)
   live!.step(() => true)
   await members.move(1, () => false)

@@ -10,14 +10,14 @@
 // Invariant: a watcher has got all its events below `next`, and its feed will bring all from `next` on.
 //
 // Rejected: checking a joining watcher with a read, as etcd does. That costs a call, counts all keys of the range, and
-// judges another request than the one that was made.
+// authorizes a different request from the one that was made.
 
 import type { Clock, Counter, Metrics } from '../../env/index.js'
 import { SharedWatchResponse, type etcdserverpb, modRevisionOf, mvccpb } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 import { type Upstream, message } from './upstream.js'
-import { Lane, type LaneOwner, type Steps } from './watch-lane.js'
-import type { Feed, Watcher } from './watcher.js'
+import { WatchLane, type WatchLaneOwner, type Steps } from './watch-lane.js'
+import type { Feed, ProxyWatcher } from './watcher.js'
 
 type WatchResponse = etcdserverpb.WatchResponse
 
@@ -28,13 +28,13 @@ export interface FeedParts {
   readonly receiveBytesMax: number
 }
 
-export class WatchFeeds implements LaneOwner {
+export class WatchFeeds implements WatchLaneOwner {
   readonly upstream: Pick<Upstream, 'stream'>
   readonly clock: Clock
   readonly receiveBytesMax: number
   /** Watchers of all streams, with or without a feed; kept by the streams. */
   watcherCount = 0
-  readonly #lanes = new Map<string, Lane>()
+  readonly #lanes = new Map<string, WatchLane>()
   readonly #joinable = new Map<string, Feed>()
   /** Users by the tokens that they got through this proxy, oldest first. */
   readonly #users = new Map<string, string>()
@@ -66,17 +66,19 @@ export class WatchFeeds implements LaneOwner {
     if (this.#users.size > PROXY_LIMITS.logins) this.#users.delete(this.#users.keys().next().value!)
   }
 
-  /** Starts a watcher at its next revision. Those that are `behind` get a lane of their own, where they delay no other. */
-  add(watcher: Watcher, isBehind = false): void {
+  /**
+   * Starts a watcher at its next revision. Those that are `behind` get a lane of their own, where they delay no other.
+   */
+  add(watcher: ProxyWatcher, isBehind = false): void {
     const { headers } = watcher.stream
     const name = `${isBehind ? 'b' : 'a'}${headers.hasleader ?? ''}${headers.token === undefined ? '' : `=${headers.token}`}`
     let lane = this.#lanes.get(name)
-    if (lane === undefined) this.#lanes.set(name, (lane = new Lane(this, name, headers)))
+    if (lane === undefined) this.#lanes.set(name, (lane = new WatchLane(this, name, headers)))
     this.#move(watcher, lane.feedFor(watcher))
   }
 
   /** Idempotent. */
-  remove(watcher: Watcher): void {
+  remove(watcher: ProxyWatcher): void {
     const { feed } = watcher
     if (feed === undefined) return
     watcher.feed = undefined
@@ -88,8 +90,8 @@ export class WatchFeeds implements LaneOwner {
   }
 
   /** Leads to `onProgress`, unless the watcher is paused or starts in the future. */
-  askProgress(watcher: Watcher): void {
-    watcher.feed?.lane.askProgress(watcher)
+  requestProgress(watcher: ProxyWatcher): void {
+    watcher.feed?.lane.requestProgress(watcher)
   }
 
   // ---- calls of the lanes
@@ -103,7 +105,7 @@ export class WatchFeeds implements LaneOwner {
     return this.#spent < PROXY_LIMITS.watchersPerTurn ? undefined : this.#nextTurn
   }
 
-  onClosed(lane: Lane): void {
+  onClosed(lane: WatchLane): void {
     this.#lanes.delete(lane.name)
   }
 
@@ -221,14 +223,14 @@ export class WatchFeeds implements LaneOwner {
     }
   }
 
-  #move(watcher: Watcher, feed: Feed): void {
+  #move(watcher: ProxyWatcher, feed: Feed): void {
     const isAsking = watcher.feed?.lane.forget(watcher) === true
     this.remove(watcher)
     if (feed.watchers.add(watcher).size > 1) this.#sharing++
     watcher.feed = feed
     // One string for all.
     watcher.spec = feed.spec
-    if (isAsking) this.askProgress(watcher)
+    if (isAsking) this.requestProgress(watcher)
   }
 
   #hide(feed: Feed): void {

@@ -1,8 +1,8 @@
 // One Watch stream to a member (a lane), which carries the feeds of all clients with the same headers.
 //
-// A feed waits, is being opened, then is open. Members answer create requests in order, so both stages are queues, and
-// a broken stream leaves their order as it was. Responses are handled one after the other, in slices; meanwhile flow
-// control holds the member back. No client can: watchers that are behind leave their feeds.
+// A feed waits, is being opened, then is open. Members respond to create requests in order, so both stages are queues,
+// and a broken stream leaves their order as it was. Responses are handled one after the other, in slices; meanwhile
+// flow control holds the member back. No client can: watchers that are behind leave their feeds.
 
 import { RingQueue } from '../../base/index.js'
 import { type CallHeaders, type Clock, Code, type Codec, type Status, type Timer } from '../../env/index.js'
@@ -10,8 +10,8 @@ import { etcdserverpb } from '../../proto/index.js'
 import { isLost, isRefusal } from './exchange.js'
 import { PROXY_LIMITS } from './limits.js'
 import { statusFor } from './relay.js'
-import { type Upstream, message, rest } from './upstream.js'
-import { Feed, type FeedLane, NO_WATCH, type Watcher } from './watcher.js'
+import { type Upstream, message, pause } from './upstream.js'
+import { Feed, type FeedLane, NO_WATCH, type ProxyWatcher } from './watcher.js'
 
 const { WatchRequest, WatchResponseCodec, WatchService } = etcdserverpb
 type WatchResponse = etcdserverpb.WatchResponse
@@ -20,7 +20,7 @@ type WatchResponse = etcdserverpb.WatchResponse
 export type Steps = Generator<number, void, void>
 
 /** Handles the responses of all lanes. */
-export interface LaneOwner {
+export interface WatchLaneOwner {
   readonly upstream: Pick<Upstream, 'stream'>
   readonly clock: Clock
   readonly receiveBytesMax: number
@@ -31,7 +31,7 @@ export interface LaneOwner {
   onBroken(feed: Feed): Steps
   /** Counts a step. Returns a promise to wait for when this turn's budget is spent. */
   spend(cost: number): Promise<void> | undefined
-  onClosed(lane: Lane): void
+  onClosed(lane: WatchLane): void
 }
 
 const REOPEN_MS = 50
@@ -40,10 +40,10 @@ const LINGER_MS = 1000
 /** Time after which a progress request is repeated: members ignore it while any watch of the stream is behind. */
 const PROGRESS_MS = 200
 
-export class Lane implements FeedLane {
+export class WatchLane implements FeedLane {
   readonly name: string
   readonly headers: CallHeaders
-  readonly #owner: LaneOwner
+  readonly #owner: WatchLaneOwner
   readonly #closed = new AbortController()
   readonly #waiting = new RingQueue<Feed>()
   #lastWaiting: Feed | undefined
@@ -58,23 +58,23 @@ export class Lane implements FeedLane {
   #isRunning = false
   #linger: Timer | undefined
   /** Watchers whose progress request is under way, and those that wait for the next one. */
-  readonly #asked = new Set<Watcher>()
-  readonly #toAsk = new Set<Watcher>()
-  #asking: Timer | undefined
-  /** Progress requests sent, and a lower bound for the number of the last one that was answered. */
-  #asks = 0
-  #answered = 0
+  readonly #awaitingProgress = new Set<ProxyWatcher>()
+  readonly #wantingProgress = new Set<ProxyWatcher>()
+  #progressTimer: Timer | undefined
+  /** Progress requests sent, and a lower bound for the number of the last one with a response. */
+  #progressSent = 0
+  #progressReceived = 0
   /** Sizes of the decoded responses are noted here, since one that is too large must not end the stream. */
   #sizeBytes = 0
 
-  constructor(owner: LaneOwner, name: string, headers: CallHeaders) {
+  constructor(owner: WatchLaneOwner, name: string, headers: CallHeaders) {
     this.#owner = owner
     this.name = name
     this.headers = headers
   }
 
   /** Returns a waiting feed for the watcher. Only the last one can take a new watcher without changing the order. */
-  feedFor({ spec, next, isCreated }: Watcher): Feed {
+  feedFor({ spec, next, isCreated }: ProxyWatcher): Feed {
     let feed = isCreated ? this.#resuming.get(spec) : this.#lastWaiting
     if (feed === undefined || (!isCreated && (feed.spec !== spec || feed.from !== next))) {
       this.#enqueue((feed = new Feed(this, spec, next)))
@@ -103,17 +103,17 @@ export class Lane implements FeedLane {
     this.#closeIfEmpty()
   }
 
-  askProgress(watcher: Watcher): void {
-    this.#toAsk.add(watcher)
+  requestProgress(watcher: ProxyWatcher): void {
+    this.#wantingProgress.add(watcher)
     // Later, so that one request serves all watchers of the client.
-    this.#asking ??= this.#owner.clock.after(0, () => this.#ask())
+    this.#progressTimer ??= this.#owner.clock.after(0, () => this.#sendProgressRequest())
   }
 
   /** Withdraws the watcher's progress request. Returns whether it had one. */
-  forget(watcher: Watcher): boolean {
-    if (this.#asking === undefined) return false
-    const wasAsked = this.#asked.delete(watcher)
-    return this.#toAsk.delete(watcher) || wasAsked
+  forget(watcher: ProxyWatcher): boolean {
+    if (this.#progressTimer === undefined) return false
+    const wasAsked = this.#awaitingProgress.delete(watcher)
+    return this.#wantingProgress.delete(watcher) || wasAsked
   }
 
   #enqueue(feed: Feed): void {
@@ -145,7 +145,7 @@ export class Lane implements FeedLane {
   #create(feed: Feed, send: (request: etcdserverpb.WatchRequest) => void): void {
     const request = new WatchRequest()
     request.createRequest = feed.createRequest()
-    feed.asksBefore = this.#asks
+    feed.progressBefore = this.#progressSent
     try {
       send(request)
       this.#opening.push(feed)
@@ -161,7 +161,7 @@ export class Lane implements FeedLane {
       this.#linger = undefined
       if (this.#open.size > 0 || this.#hasWatchers(this.#opening) || this.#hasWatchers(this.#waiting)) return
       if (this.#unanswered.some(({ watchers }) => watchers.size > 0)) return
-      this.#asking?.cancel()
+      this.#progressTimer?.cancel()
       this.#closed.abort()
       this.#owner.onClosed(this)
     })
@@ -186,13 +186,13 @@ export class Lane implements FeedLane {
     }
     const method = { ...WatchService.methods.watch, response }
     while (!origin.signal.aborted) {
-      let isAnswered = false
+      let hasResponded = false
       let status: Status | undefined
       try {
         for await (const next of upstream.stream(WatchService, method, undefined, origin, (send) =>
           this.#onOpen(send),
         )) {
-          isAnswered = true
+          hasResponded = true
           for (const cost of this.#stepsFor(next)) {
             const turn = this.#owner.spend(cost)
             if (turn !== undefined) await turn
@@ -203,12 +203,12 @@ export class Lane implements FeedLane {
       }
       this.#send = undefined
       if (origin.signal.aborted) return
-      for (const cost of this.#onEnd(status, isAnswered)) {
+      for (const cost of this.#onEnd(status, hasResponded)) {
         const turn = this.#owner.spend(cost)
         if (turn !== undefined) await turn
       }
       this.#closeIfEmpty()
-      await rest(clock, REOPEN_MS, origin.signal)
+      await pause(clock, REOPEN_MS, origin.signal)
     }
   }
 
@@ -216,7 +216,7 @@ export class Lane implements FeedLane {
     this.#send = send
     this.#unanswered = [...this.#opening.drain(), ...this.#unanswered]
     for (const feed of this.#unanswered) feed.isReopening = false
-    this.#asks = this.#answered = 0
+    this.#progressSent = this.#progressReceived = 0
     this.#sendSoon()
   }
 
@@ -236,7 +236,7 @@ export class Lane implements FeedLane {
     return failing([feed], { code: Code.resourceExhausted, message: text })
   }
 
-  *#onEnd(status: Status | undefined, isAnswered: boolean): Steps {
+  *#onEnd(status: Status | undefined, hasResponded: boolean): Steps {
     if (
       status?.code === Code.resourceExhausted &&
       status.message.includes('larger than max') &&
@@ -245,7 +245,7 @@ export class Lane implements FeedLane {
       // The member's limit is below the proxy's. Only the longest request is certain to be above it.
       const feeds = Array.from({ length: this.#opening.length }, (_, i) => this.#opening.at(i))
       yield* failing([feeds.reduce((a, b) => (b.spec.length > a.spec.length ? b : a))], status)
-    } else if (status !== undefined && !isAnswered && (!isLost(status) || isRefusal(status, this.headers))) {
+    } else if (status !== undefined && !hasResponded && (!isLost(status) || isRefusal(status, this.headers))) {
       // The stream itself is refused, and all that wait for it have its headers.
       this.#resuming.clear()
       this.#lastWaiting = undefined
@@ -254,41 +254,41 @@ export class Lane implements FeedLane {
     for (const feed of this.#open.values()) yield* this.#owner.onBroken(feed)
   }
 
-  #ask(): void {
-    this.#asking?.cancel()
-    this.#asking = undefined
-    for (const watcher of this.#toAsk) this.#asked.add(watcher)
-    this.#toAsk.clear()
-    if (this.#asked.size === 0) return
-    this.#asking = this.#owner.clock.after(PROGRESS_MS, () => this.#ask())
+  #sendProgressRequest(): void {
+    this.#progressTimer?.cancel()
+    this.#progressTimer = undefined
+    for (const watcher of this.#wantingProgress) this.#awaitingProgress.add(watcher)
+    this.#wantingProgress.clear()
+    if (this.#awaitingProgress.size === 0) return
+    this.#progressTimer = this.#owner.clock.after(PROGRESS_MS, () => this.#sendProgressRequest())
     if (this.#open.size === 0) return
-    this.#asks++
+    this.#progressSent++
     this.#send?.(message(WatchRequest, { progressRequest: {} }))
   }
 
   /**
-   * Handles the answer to a progress request. It covers the watches that the member had when it was made, but etcd may
-   * deliver it after the confirmation of a later one, whose history is still to come.
+   * Handles the response to a progress request. It covers the watches that the member had when it was made, but etcd
+   * may deliver it after the confirmation of a later one, whose history is still to come.
    */
   *#onProgress(response: WatchResponse): Steps {
     const revision = response.header?.revision ?? 0
-    this.#answered++
+    this.#progressReceived++
     let isIncomplete = false
-    for (const watcher of [...this.#asked]) {
+    for (const watcher of [...this.#awaitingProgress]) {
       const { feed } = watcher
-      if (feed?.id === undefined || !this.#asked.has(watcher)) continue
-      if (revision > feed.createdAt) this.#answered = Math.max(this.#answered, feed.asksBefore + 1)
-      if (!feed.isLive && this.#answered <= feed.asksBefore) {
+      if (feed?.id === undefined || !this.#awaitingProgress.has(watcher)) continue
+      if (revision > feed.createdAt) this.#progressReceived = Math.max(this.#progressReceived, feed.progressBefore + 1)
+      if (!feed.isLive && this.#progressReceived <= feed.progressBefore) {
         isIncomplete = true
         continue
       }
-      this.#asked.delete(watcher)
+      this.#awaitingProgress.delete(watcher)
       if (watcher.next > revision + 1) continue
       watcher.next = revision + 1
       watcher.stream.onProgress(watcher, response)
       yield 1
     }
-    if (isIncomplete || this.#toAsk.size > 0 || this.#asked.size === 0) this.#ask()
+    if (isIncomplete || this.#wantingProgress.size > 0 || this.#awaitingProgress.size === 0) this.#sendProgressRequest()
   }
 }
 

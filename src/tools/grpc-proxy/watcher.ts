@@ -15,26 +15,29 @@ export const NO_WATCH = -1n
 export interface WatcherStream {
   readonly headers: CallHeaders
   /**
-   * Called when a member has accepted or refused the watcher, also after it has started again. New watchers are answered
-   * in the order in which they were added.
+   * Called when a member has accepted or refused the watcher, also after it has started again. New watchers get this
+   * call in the order in which they were added.
    */
-  onCreated(watcher: Watcher, response: WatchResponse): void
+  onCreated(watcher: ProxyWatcher, response: WatchResponse): void
   /** Called with whole revisions, in one response or in fragments. Returns whether they were taken. */
-  onEvents(watcher: Watcher, pieces: readonly WatchResponse[], lastRevision: number): boolean
-  onProgress(watcher: Watcher, response: WatchResponse): void
+  onEvents(watcher: ProxyWatcher, pieces: readonly WatchResponse[], lastRevision: number): boolean
+  onProgress(watcher: ProxyWatcher, response: WatchResponse): void
   /** Called when a member has ended the watcher: its history is compacted, or its permission is gone. */
-  onCanceled(watcher: Watcher, response: WatchResponse): void
+  onCanceled(watcher: ProxyWatcher, response: WatchResponse): void
   fail(status: Status): void
 }
 
-export class Watcher {
+export class ProxyWatcher {
   readonly stream: WatcherStream
-  /** Equal for watchers that want the same events: one character of options, the key's length, a colon, key and range end. */
+  /**
+   * Equal for watchers that want the same events: one character of options, the key's length, a colon, key and range
+   * end.
+   */
   spec: string
   readonly progressNotify: boolean
   /** The id that the client has asked for, until `isCreated`. */
   id: bigint
-  /** True once a member has accepted it. */
+  /** Set once a member has accepted it. */
   isCreated = false
   /** Lowest revision that it has not got; 0 until a member has said which one "now" is. */
   next: number
@@ -63,25 +66,25 @@ export interface FeedLane {
   readonly headers: CallHeaders
   reopen(feed: Feed): void
   cancel(feed: Feed): void
-  askProgress(watcher: Watcher): void
-  forget(watcher: Watcher): boolean
+  requestProgress(watcher: ProxyWatcher): void
+  forget(watcher: ProxyWatcher): boolean
 }
 
 export class Feed {
   readonly lane: FeedLane
   readonly spec: string
-  readonly watchers = new Set<Watcher>()
+  readonly watchers = new Set<ProxyWatcher>()
   /** The member's id for it; undefined until it is accepted. */
   id: bigint | undefined = undefined
-  /** It has passed no event from this revision on; 0 for "now". */
+  /** Revision from which the feed has passed no event; 0 for "now". */
   from: number
-  /** True while it is opened again without a start revision. */
+  /** Set while it is opened again without a start revision. */
   isReopening = false
   /** Revision of the member when it was accepted. */
   createdAt = 0
   /** Progress requests that the lane had sent before this feed's request. */
-  asksBefore = 0
-  /** It is not busy with history, so that it holds up nobody who joins. */
+  progressBefore = 0
+  /** Set when the feed is not busy with history, so that it delays no watcher that joins. */
   isLive = false
   /** Equal for feeds whose watchers may be merged. */
   kind = ''

@@ -22,7 +22,7 @@ const CHECK_MS = 500
 /** More than the overhead of a frame besides the data of its chunk. */
 const FRAME_HEAD_BYTES = 64
 
-export class SnapshotUpload implements CallListener<quoratepeer.SnapshotReply> {
+export class SnapshotSender implements CallListener<quoratepeer.SnapshotReply> {
   readonly #context: PeerContext
   readonly #to: MemberId
   readonly #route: Route
@@ -46,8 +46,8 @@ export class SnapshotUpload implements CallListener<quoratepeer.SnapshotReply> {
   }
 
   /**
-   * Sends the snapshot; called once. True when the receiver has everything durably and has stepped the message. Never
-   * rejects.
+   * Sends the snapshot; called once. Resolves with true when the receiver has everything durably and has stepped the
+   * message. Never rejects.
    */
   async run(message: raftpb.Message, chunks: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<boolean> {
     const { logger, memberId, clock } = this.#context.options
@@ -170,7 +170,10 @@ export class SnapshotUpload implements CallListener<quoratepeer.SnapshotReply> {
     return filled
   }
 
-  /** Waits until `condition` holds. @throws when the transfer ends before. */
+  /**
+   * Waits until `condition` holds.
+   * @throws when the transfer ends before.
+   */
   async #until(condition: () => boolean): Promise<void> {
     while (this.#problem === undefined && !condition()) {
       await new Promise<void>((resolve) => {
@@ -225,7 +228,7 @@ class ChunkSource {
   readonly #iterator: AsyncIterator<Uint8Array>
   #rest: Uint8Array | undefined
   #isEnded = false
-  /** True while `next` is pending. */
+  /** Set while `next` is pending. */
   isPending = false
 
   constructor(chunks: AsyncIterable<Uint8Array>) {

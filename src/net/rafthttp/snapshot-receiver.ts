@@ -5,7 +5,7 @@ import type { SnapshotReceipt } from '../../env/index.js'
 import { MalformedMessage, raftpb } from '../../proto/index.js'
 import type { PeerContext } from '../peer/context.js'
 import { PEER_LIMITS } from '../peer/limits.js'
-import type { SnapshotDesk } from '../peer/snapshot-receiver.js'
+import type { IncomingSnapshots } from '../peer/snapshot-receiver.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
 import { LENGTH_BYTES, type RecordParser, RecordReader, readNumber } from './records.js'
 import type { RequestBody } from './request-body.js'
@@ -17,16 +17,16 @@ export interface UploadRefusal {
 
 interface UploadParts {
   readonly context: PeerContext
-  readonly desk: SnapshotDesk
+  readonly snapshots: IncomingSnapshots
 }
 
 /** Returns undefined once the snapshot is durable and consensus has its message. Never rejects. */
-export async function takeSnapshot(
+export async function receiveSnapshot(
   parts: UploadParts,
   isWelcome: (from: MemberId) => boolean,
   body: RequestBody,
 ): Promise<UploadRefusal | undefined> {
-  const { context, desk } = parts
+  const { context, snapshots } = parts
   let message: raftpb.Message
   let rest: Uint8Array
   try {
@@ -43,7 +43,7 @@ export async function takeSnapshot(
     return { status: 500, text: 'error processing raft message' }
   }
   const receiving = receive(parts, message, rest, body)
-  desk.track(receiving.then(() => undefined))
+  snapshots.track(receiving.then(() => undefined))
   return receiving
 }
 
@@ -63,7 +63,7 @@ async function readHead(body: RequestBody): Promise<{ readonly message: raftpb.M
 }
 
 async function receive(
-  { context, desk }: UploadParts,
+  { context, snapshots }: UploadParts,
   message: raftpb.Message,
   rest: Uint8Array,
   body: RequestBody,
@@ -77,10 +77,10 @@ async function receive(
     'incoming-snapshot-index': message.snapshot?.metadata?.index ?? 0,
   }
   instruments.snapshotsReceiving.set(1)
-  desk.active++
+  snapshots.active++
   try {
-    if (desk.active > PEER_LIMITS.snapshots) throw new Error('too many snapshots')
-    const receipt = await desk.receiver?.beginSnapshot(message)
+    if (snapshots.active > PEER_LIMITS.snapshots) throw new Error('too many snapshots')
+    const receipt = await snapshots.receiver?.beginSnapshot(message)
     if (receipt === undefined) throw new Error('the snapshot is not wanted')
     logger.info('receiving database snapshot', fields)
     const sizeBytes = await copy(receipt, rest, body)
@@ -95,7 +95,7 @@ async function receive(
     instruments.snapshotReceiveFailures.inc()
     return { status: 500, text: `failed to save KV snapshot (${text})` }
   } finally {
-    desk.active--
+    snapshots.active--
     instruments.snapshotsReceiving.set(0)
   }
 }

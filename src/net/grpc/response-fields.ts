@@ -8,7 +8,7 @@ const STATUS_200 = new PreparedField(':status', '200')
 const CONTENT_TYPE = new PreparedField('content-type', 'application/grpc', true)
 
 /** Headers before the first message. */
-export const ANSWER_FIELDS: readonly PreparedField[] = [STATUS_200, CONTENT_TYPE]
+export const RESPONSE_FIELDS: readonly PreparedField[] = [STATUS_200, CONTENT_TYPE]
 const OK_TRAILERS: readonly PreparedField[] = [new PreparedField('grpc-status', '0', true)]
 
 /** Prepared fields by status. Statuses of the catalogue are reused; entries for others are collected with them. */

@@ -1,5 +1,6 @@
-// Responses to etcd members on the peer port, with etcd's codes and texts (server/etcdserver/api/rafthttp/http.go). Two of them end the
-// process of the member that gets them: 403, which is never sent, and 410, for members that were removed.
+// The HTTP endpoints for etcd members on the peer port, with etcd's codes and texts
+// (server/etcdserver/api/rafthttp/http.go). Two of them make the member that gets them exit: 403, which is never sent,
+// and 410, for members that were removed.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type MemberId, hexId, memberId } from '../../base/index.js'
@@ -8,21 +9,21 @@ import type { Complaints } from '../peer/complaints.js'
 import type { PeerContext } from '../peer/context.js'
 import { PeerCode, areUrls, isCompatible, refusalLog } from '../peer/handshake.js'
 import { PEER_LIMITS } from '../peer/limits.js'
-import type { SnapshotDesk } from '../peer/snapshot-receiver.js'
+import type { IncomingSnapshots } from '../peer/snapshot-receiver.js'
 import { OWN_PROTOCOL, helloIn, idIn, isFromQuorate } from './headers.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
 import { RequestBody } from './request-body.js'
-import { takeSnapshot } from './snapshot-upload.js'
+import { receiveSnapshot } from './snapshot-receiver.js'
 import type { StreamKind } from './stream-codecs.js'
 
-/** The links, as these pages use them. */
-export interface PageOwner {
+/** The links, as these endpoints use them. */
+export interface EndpointOwner {
   isRemoved(id: MemberId): boolean
   /** Called for a member that names its URLs. */
   adopt(id: MemberId, urls: readonly string[]): void
-  /** Undefined when the list has no such member. */
+  /** Returns the member; undefined when the list does not have it. */
   find(id: MemberId): StreamTaker | undefined
-  /** Delivers one message that was posted. False when it is not for this member, or not to be had from its sender. */
+  /** Delivers one message that was posted. False when it is not for this member, or not acceptable from its sender. */
   onPosted(message: raftpb.Message): boolean
 }
 
@@ -31,40 +32,40 @@ export interface StreamTaker {
   attach(kind: StreamKind, response: ServerResponse): void
 }
 
-export interface PageParts {
+export interface EndpointParts {
   readonly context: PeerContext
   readonly complaints: Complaints
-  readonly desk: SnapshotDesk
+  readonly snapshots: IncomingSnapshots
 }
 
 const STREAM = /^\/raft\/stream\/(.*)\/([^/]*)$/
 
 /** Handles one request. False for paths that are not below `/raft`. */
 export function respond(
-  parts: PageParts,
-  owner: PageOwner,
+  parts: EndpointParts,
+  owner: EndpointOwner,
   request: IncomingMessage,
   response: ServerResponse,
 ): boolean {
   const [path = ''] = (request.url ?? '').split('?')
   if (path !== '/raft' && !path.startsWith('/raft/')) return false
   for (const [name, value] of Object.entries(OWN_PROTOCOL)) response.setHeader(name, value)
-  const page = new Page(parts, owner, request, response)
-  if (path === '/raft/probing') page.probing()
-  else if (path === '/raft') page.message().catch(() => response.destroy())
-  else if (path === '/raft/snapshot') page.snapshot().catch(() => response.destroy())
-  else if (path.startsWith('/raft/stream/')) page.stream(path)
-  else page.refuse(404, '404 page not found')
+  const handler = new RaftRequest(parts, owner, request, response)
+  if (path === '/raft/probing') handler.probing()
+  else if (path === '/raft') handler.message().catch(() => response.destroy())
+  else if (path === '/raft/snapshot') handler.snapshot().catch(() => response.destroy())
+  else if (path.startsWith('/raft/stream/')) handler.stream(path)
+  else handler.refuse(404, '404 page not found')
   return true
 }
 
-class Page {
-  readonly #parts: PageParts
-  readonly #owner: PageOwner
+class RaftRequest {
+  readonly #parts: EndpointParts
+  readonly #owner: EndpointOwner
   readonly #request: IncomingMessage
   readonly #response: ServerResponse
 
-  constructor(parts: PageParts, owner: PageOwner, request: IncomingMessage, response: ServerResponse) {
+  constructor(parts: EndpointParts, owner: EndpointOwner, request: IncomingMessage, response: ServerResponse) {
     this.#parts = parts
     this.#owner = owner
     this.#request = request
@@ -94,7 +95,7 @@ class Page {
     if (hello === undefined) return
     const [, kind, name = ''] = STREAM.exec(path) ?? []
     const from = idIn(name)
-    // Members of quorate use their own protocol among themselves, and learn it from this response.
+    // quorate members use their own protocol among themselves, and learn it from this response.
     if ((kind !== 'message' && kind !== 'msgapp') || isFromQuorate(this.#request.headers)) {
       this.refuse(404, 'invalid path')
       return
@@ -160,7 +161,7 @@ class Page {
     const hello = this.#poster()
     if (hello === undefined) return
     const body = this.#body(PEER_LIMITS.snapshotStallMs)
-    const refusal = await takeSnapshot(this.#parts, (from) => !this.#owner.isRemoved(from), body)
+    const refusal = await receiveSnapshot(this.#parts, (from) => !this.#owner.isRemoved(from), body)
     if (refusal === undefined) this.#response.writeHead(204).end()
     else this.refuse(refusal.status, refusal.text)
   }

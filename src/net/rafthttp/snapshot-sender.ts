@@ -8,7 +8,7 @@ import type { PeerContext } from '../peer/context.js'
 import { PEER_LIMITS } from '../peer/limits.js'
 import { type Dialer, requestFailure } from './dialer.js'
 import { ETCD_LINK_LIMITS } from './limits.js'
-import { textOf } from './response-text.js'
+import { readText } from './response-text.js'
 import { writeLong } from './stream-codecs.js'
 
 /** Position and bytes of the magic number in a bbolt file. */
@@ -21,7 +21,8 @@ export interface SnapshotTarget {
 }
 
 /**
- * True when the member has the file durably and has stepped the message. Never rejects, and always ends `chunks`.
+ * Resolves with true when the member has the file durably and has stepped the message. Never rejects, and always ends
+ * `chunks`.
  */
 export async function postSnapshot(
   context: PeerContext,
@@ -48,9 +49,10 @@ export async function postSnapshot(
     for await (const chunk of chunks) {
       signal.throwIfAborted()
       if (upload === undefined) {
-        // A member that was of quorate a moment ago would have got rows. etcd checks nothing, and ends at each start with such a file.
+        // A member that ran quorate a moment ago would have been sent rows. etcd checks nothing, and exits at each
+        // start with such a file.
         if (!isDatabase(chunk)) throw new Error('the member has changed its protocol')
-        // Only now: etcd gives up an upload that stands still for 5 s.
+        // Only now: etcd gives up an upload that stalls for 5 s.
         upload = new Upload(context, dialer.request(url, '/raft/snapshot', 'POST', id, true), signal)
         const head: Uint8Array[] = []
         writeLong(message, head)
@@ -86,7 +88,7 @@ class Upload {
   readonly #request: ClientRequest
   /** Settles with the member's response, which before the end of the request is a refusal. */
   readonly #accepted: Promise<void>
-  /** Why the request has ended early. */
+  /** Reason why the request ended early. */
   failure: string | undefined
 
   constructor(context: PeerContext, request: ClientRequest, signal: AbortSignal) {
@@ -105,12 +107,15 @@ class Upload {
         reject(new Error('the connection was closed'))
       })
     })
-    this.#accepted = response.then((arrived) => this.#judge(arrived))
+    this.#accepted = response.then((arrived) => this.#checkResponse(arrived))
     this.#accepted.catch(() => undefined)
     request.setHeader('Content-Type', 'application/octet-stream')
   }
 
-  /** Resolves when the connection takes more. @throws Error when the request has ended */
+  /**
+   * Resolves when the connection takes more.
+   * @throws Error when the request has ended
+   */
   async write(bytes: Uint8Array): Promise<void> {
     const taken = new Promise<void>((resolve, reject) => {
       this.#request.write(bytes, (error) => (error ? reject(error) : resolve()))
@@ -118,18 +123,21 @@ class Upload {
     await this.#within(PEER_LIMITS.snapshotStallMs, Promise.race([taken, this.#accepted]))
   }
 
-  /** Resolves when the member has everything. @throws Error with its refusal */
+  /**
+   * Resolves when the member has everything.
+   * @throws Error with its refusal
+   */
   async finish(): Promise<void> {
     this.#request.end()
-    await this.#within(ETCD_LINK_LIMITS.snapshotAnswerMs, this.#accepted)
+    await this.#within(ETCD_LINK_LIMITS.snapshotResponseMs, this.#accepted)
   }
 
   end(): void {
     this.#request.destroy()
   }
 
-  async #judge(response: IncomingMessage): Promise<void> {
-    const text = await textOf(response)
+  async #checkResponse(response: IncomingMessage): Promise<void> {
+    const text = await readText(response)
     if (response.statusCode === 204) return
     this.failure ??= `unexpected http status ${response.statusCode}: ${text}`
     throw new Error(this.failure)

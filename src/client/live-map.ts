@@ -1,11 +1,12 @@
 // Map of all keys with a prefix. It is read once, and then changed by a watch from the next revision on. When the watch
-// has lost its history to a compaction or a restore, the map is read again, and the differences are reported as changes.
+// has lost its history to a compaction or a restore, the map is read again, and the differences are reported as
+// changes.
 
 import { isUtf8 } from 'node:buffer'
 import { etcdserverpb } from '../proto/index.js'
 import { type Data, EtcdError, type FollowOptions, type KeyValue, type LiveMap, type WatchEvent } from './api.js'
-import { type KeyRange, keyAfter, prefixOf, textOf, withJson } from './data.js'
-import { type Position, checkHistory, isHistoryLost, positionOf } from './history.js'
+import { type KeyRange, keyAfter, prefixOf, utf8Text, withJson } from './data.js'
+import { type HistoryPosition, checkHistory, isHistoryLost, positionOf } from './history.js'
 import type { Links } from './links.js'
 import { OPTIONS_OF, checked } from './options.js'
 import { keyValuesIn, rangeRequest } from './requests.js'
@@ -17,34 +18,34 @@ const PAGE_SIZE = 1000
 const ESCAPED_BYTE = 0xdc00
 
 /** Resolves when the map is complete. */
-export const follow = async (links: Links, prefix: Data, options: FollowOptions = {}): Promise<LiveMap> => {
+export const openLiveMap = async (links: Links, prefix: Data, options: FollowOptions = {}): Promise<LiveMap> => {
   const { signal, timeoutMs = links.timeoutMs, onChange } = checked(options, OPTIONS_OF.follow)
   const keys = prefixOf(prefix)
   const first = await links.within({ signal, timeoutMs }, (over) => read(links, keys, over))
-  return new Followed(links, keys, first, signal, onChange)
+  return new WatchedMap(links, keys, first, signal, onChange)
 }
 
-interface Reading {
-  readonly position: Position
+interface Listing {
+  readonly position: HistoryPosition
   readonly pairs: Map<string, KeyValue>
 }
 
 /**
- * Name of a key in the map: its text. Decoding would give many binary keys the same text, so their bytes from 0x80 on become
- * lone surrogates, which no valid UTF-8 decodes to.
+ * Name of a key in the map: its text. Decoding would give many binary keys the same text, so their bytes from 0x80 on
+ * become lone surrogates, which no valid UTF-8 decodes to.
  */
 const nameOf = (key: Data): string => {
   if (!(key instanceof Uint8Array)) return key
-  if (isUtf8(key)) return textOf(key)
+  if (isUtf8(key)) return utf8Text(key)
   return Array.from(key, (byte) => String.fromCharCode(byte < 0x80 ? byte : ESCAPED_BYTE + byte)).join('')
 }
 
-/** With bytes of its own: those of the response would keep all of it in memory. */
+/** Copies the bytes of a pair: views would keep the whole response in memory. */
 const owned = (pair: KeyValue): KeyValue =>
   withJson({ ...pair, keyBytes: new Uint8Array(pair.keyBytes), valueBytes: new Uint8Array(pair.valueBytes) })
 
-/** All pairs as of one revision, however many there are. */
-const read = async (links: Links, keys: KeyRange, signal: AbortSignal | undefined): Promise<Reading> => {
+/** Reads all pairs as of one revision, however many there are. */
+const read = async (links: Links, keys: KeyRange, signal: AbortSignal | undefined): Promise<Listing> => {
   for (;;) {
     try {
       return await readPages(links, keys, signal)
@@ -54,10 +55,10 @@ const read = async (links: Links, keys: KeyRange, signal: AbortSignal | undefine
   }
 }
 
-const readPages = async (links: Links, keys: KeyRange, signal: AbortSignal | undefined): Promise<Reading> => {
+const readPages = async (links: Links, keys: KeyRange, signal: AbortSignal | undefined): Promise<Listing> => {
   const { KVService } = etcdserverpb
   const pairs = new Map<string, KeyValue>()
-  let position: Position | undefined
+  let position: HistoryPosition | undefined
   for (let { key } = keys; ;) {
     const request = rangeRequest({ ...keys, key }, { revision: position?.revision, limit: PAGE_SIZE })
     const response = await links.ask(KVService, KVService.methods.range, request, { signal, repeatable: true })
@@ -70,7 +71,7 @@ const readPages = async (links: Links, keys: KeyRange, signal: AbortSignal | und
   }
 }
 
-class Followed implements LiveMap {
+class WatchedMap implements LiveMap {
   readonly #links: Links
   readonly #keys: KeyRange
   /** Signals that end the map: that of the client, and the caller's. */
@@ -83,7 +84,7 @@ class Followed implements LiveMap {
   constructor(
     links: Links,
     keys: KeyRange,
-    { pairs, position }: Reading,
+    { pairs, position }: Listing,
     signal: AbortSignal | undefined,
     onChange: ((change: WatchEvent) => void) | undefined,
   ) {
@@ -156,8 +157,11 @@ class Followed implements LiveMap {
     if (!this.signal.aborted) this.#over.abort(reason)
   }
 
-  /** Alternates between watching and reading. @throws the reason why the map cannot be kept current */
-  async #run(first: Position): Promise<never> {
+  /**
+   * Alternates between watching and reading.
+   * @throws the reason why the map cannot be kept current
+   */
+  async #run(first: HistoryPosition): Promise<never> {
     const { signal } = this
     for (let after = first; ;) {
       try {
@@ -165,15 +169,15 @@ class Followed implements LiveMap {
       } catch (error) {
         if (!isHistoryLost(error)) throw error
       }
-      const reading = await persist(this.#links, { signal }, () => read(this.#links, this.#keys, signal))
+      const listing = await persist(this.#links, { signal }, () => read(this.#links, this.#keys, signal))
       signal.throwIfAborted()
-      after = reading.position
-      this.#apply(after.revision, differences(this.#pairs, reading))
+      after = listing.position
+      this.#apply(after.revision, differences(this.#pairs, listing))
     }
   }
 
   /** Applies changes until the watch ends. */
-  async #watch(after: Position): Promise<void> {
+  async #watch(after: HistoryPosition): Promise<void> {
     const watch = new Watcher(this.#links, this.#keys, { signal: this.signal }, { after })
     let changes: WatchEvent[] = []
     for await (const change of watch) {
@@ -212,7 +216,7 @@ const isSame = (a: KeyValue | undefined, b: KeyValue): boolean =>
   a.lease === b.lease &&
   Buffer.compare(a.valueBytes, b.valueBytes) === 0
 
-const differences = (before: ReadonlyMap<string, KeyValue>, { position, pairs }: Reading): WatchEvent[] => {
+const differences = (before: ReadonlyMap<string, KeyValue>, { position, pairs }: Listing): WatchEvent[] => {
   const gone = [...before].filter(([name]) => !pairs.has(name))
   const changed = [...pairs].filter(([name, pair]) => !isSame(before.get(name), pair))
   return [
