@@ -88,6 +88,16 @@ export default tseslint.config(
     },
   },
   {
+    files: ['src/**/*.ts'],
+    ignores: ['src/client/grpc/**', 'src/**/*.test.ts', 'src/**/testing*.ts'],
+    rules: {
+      '@typescript-eslint/no-restricted-imports': [
+        'error',
+        { patterns: [{ group: ['@grpc/*'], message: 'Use GrpcChannel of client/.' }] },
+      ],
+    },
+  },
+  {
     files: ['src/**/*.test.ts', 'test/**/*.ts'],
     rules: {
       // tap returns promises from t.test() that the runner itself awaits.

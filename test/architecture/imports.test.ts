@@ -34,7 +34,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'api/ui': [],
   net: [...basics, 'api/invoker'],
   'telemetry/metrics': [...basics, 'member'],
-  'telemetry/tracing': [...basics, 'member'],
+  'telemetry/tracing': [...basics, 'member', 'client'],
   'telemetry/request-log': [...basics, 'member', 'host'],
   'telemetry/audit': [...basics, 'core/mvcc', 'api/invoker', 'member', 'host'],
   client: basics,
@@ -64,6 +64,7 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
 const OTHER_ENTRY_POINTS: ReadonlySet<string> = new Set([
   'proto/json/index.js',
   'client/api.js',
+  'net/http-client.js',
   'backup/archive/s3/index.js',
   'base/testing.js',
   'env/testing.js',

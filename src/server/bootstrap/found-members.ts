@@ -6,7 +6,7 @@ import { type ServerConfig, clusterText, duplicateUrl, parseCluster, quote, urlT
 import type { RegistryAccess, RegistryView } from '../discovery/index.js'
 import type { Clock, Logger, Resolver } from '../../env/index.js'
 import { initialMembers } from '../../member/index.js'
-import { type PeerDialTls, opensslCiphers, peerCredentials, trustedCas, tlsFiles } from '../../net/index.js'
+import { type PeerDialTls, opensslCiphers, secured, trustedCas, tlsFiles } from '../../net/index.js'
 import { DiscoveryFailed } from '../start-failed.js'
 
 export interface MembersFromDns {
@@ -124,7 +124,7 @@ const accessTo = (discovery: ServerConfig['discovery']): RegistryAccess => {
     isSecure: !insecureTransport || skipVerify || [caFile, certFile, keyFile].some((path) => path !== ''),
     openTls: () => {
       const tls = registryTls(discovery)
-      return (host: string) => peerCredentials(tls, host)
+      return (host) => (socket) => secured(socket, tls, host)
     },
   }
 }

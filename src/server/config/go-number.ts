@@ -1,9 +1,6 @@
 // Booleans and integers as Go's flag package reads them.
 
-export type Parsed<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly error: string }
-
-export const parsed = <T>(value: T): Parsed<T> => ({ ok: true, value })
-export const failed = (error: string): { readonly ok: false; readonly error: string } => ({ ok: false, error })
+export { type Parsed, failed, parsed } from '../../base/index.js'
 
 const TRUE = new Set(['1', 't', 'T', 'TRUE', 'true', 'True'])
 const FALSE = new Set(['0', 'f', 'F', 'FALSE', 'false', 'False'])

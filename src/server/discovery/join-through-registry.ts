@@ -1,15 +1,14 @@
 // Opens the registry that the flags configure and joins a new cluster through it.
 
 import { posix } from 'node:path'
-import type { ChannelCredentials } from '@grpc/grpc-js'
 import { errorText } from '../../base/index.js'
-import { Client, parseEndpoint } from '../../client/index.js'
+import { Client, type TlsHandshake, parseEndpoint } from '../../client/index.js'
 import { splitHostPort } from '../config/index.js'
 import type { Clock, LogFields, Logger } from '../../env/index.js'
 import { type JoinRequest, type Registered, joinCluster, registerAndList } from './join-cluster.js'
 import { RemoteRegistry } from './registry.js'
 
-type HostCredentials = (host: string) => ChannelCredentials
+type HostCredentials = (host: string) => TlsHandshake
 
 export interface RegistryAccess {
   readonly endpoints: readonly string[]
@@ -105,7 +104,7 @@ const connect = (
   return Client.connect({
     clock,
     endpoint,
-    credentials: secure ? credentials(hostOf(target)) : undefined,
+    handshake: secure ? credentials(hostOf(target)) : undefined,
     user: access.user,
     dialTimeoutMs: timeoutMs,
     keepaliveTimeMs: access.keepaliveTimeMs,

@@ -11,7 +11,7 @@
 import { type Attribute, Writer } from '../../proto/index.js'
 import type { Span } from './span.js'
 
-export const EXPORT_PATH = '/opentelemetry.proto.collector.trace.v1.TraceService/Export'
+export const TRACE_SERVICE = 'opentelemetry.proto.collector.trace.v1.TraceService'
 
 const STATUS_ERROR = 2
 const VARINT = 0

@@ -1,24 +1,25 @@
 // Whether a collector that refused spans may get them again: the table of OTLP's specification, "OTLP/gRPC Response", "Failures".
 
-import { type ServiceError, status as Code } from '@grpc/grpc-js'
+import type { CallFailure } from '../../client/index.js'
+import { Code } from '../../env/index.js'
 import { DEPTH_MAX, MalformedMessage, Reader } from '../../proto/index.js'
 
 /** `afterMs`: the collector's own wish, if it has one. */
 export type Refusal = { readonly kind: 'later'; readonly afterMs: number } | { readonly kind: 'too large' | 'final' }
 
 const PASSING: ReadonlySet<number> = new Set([
-  Code.CANCELLED,
-  Code.DEADLINE_EXCEEDED,
-  Code.ABORTED,
-  Code.OUT_OF_RANGE,
-  Code.UNAVAILABLE,
-  Code.DATA_LOSS,
+  Code.canceled,
+  Code.deadlineExceeded,
+  Code.aborted,
+  Code.outOfRange,
+  Code.unavailable,
+  Code.dataLoss,
 ])
 /** In the words of gRPC for Go, Node.js, C++ and Java. */
 const TOO_LARGE = /larger than max|exceeds maximum size/i
 
-export const refusalOf = ({ code, details, metadata }: ServiceError): Refusal => {
-  const isExhausted = code === Code.RESOURCE_EXHAUSTED
+export const refusalOf = ({ code, details, metadata }: CallFailure): Refusal => {
+  const isExhausted = code === Code.resourceExhausted
   if (!isExhausted && !PASSING.has(code)) return { kind: 'final' }
   const afterMs = retryDelayMs(metadata.get('grpc-status-details-bin')[0])
   if (!isExhausted || afterMs !== undefined) return { kind: 'later', afterMs: afterMs ?? 0 }

@@ -62,7 +62,7 @@ t.test('the exit code tells whether the member is healthy', async (t) => {
     stderr: '',
   })
   t.same(await run([`${url}/livez?verbose`]), { code: 1, stdout: '', stderr: '/livez?verbose\n' })
-  t.match(await run([`${url}/stuck`], { timeoutMs: 20 }), { code: 1, stderr: /\/stuck: no answer within 20 ms/ })
+  t.match(await run([`${url}/stuck`], { timeoutMs: 20 }), { code: 1, stderr: /\/stuck: no response within 20 ms/ })
 })
 
 t.test('checks a member behind a socket file', async (t) => {

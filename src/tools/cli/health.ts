@@ -4,9 +4,8 @@
 // It runs every few seconds next to the server, so it loads only built-in modules of Node.js.
 
 import { readFileSync } from 'node:fs'
-import http, { type IncomingMessage } from 'node:http'
-import type { RequestOptions } from 'node:https'
 import { errorText } from '../../base/index.js'
+import { httpGet } from '../../net/http-client.js'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
@@ -79,27 +78,14 @@ export const ownUrl = (env: Environment, listeners: readonly string[] = LISTENER
 }
 
 const ask = async (url: URL, env: Environment, timeoutMs: number): Promise<{ status: number; text: string }> => {
-  const signal = AbortSignal.timeout(timeoutMs)
-  const options: RequestOptions = { agent: false, signal }
   const isTls = url.protocol === 'https:' || url.protocol === 'unixs:'
   // The certificate names the member as other machines know it, not its loopback address. Kubernetes' probes do not
   // check it either.
-  if (isTls) Object.assign(options, ownPair(env), { rejectUnauthorized: false })
-  const { get } = isTls ? await import('node:https') : http
-  const file = url.protocol.startsWith('unix')
-    ? { socketPath: decodeURIComponent(url.host + url.pathname), path: READINESS }
-    : undefined
-  try {
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      const request = file === undefined ? get(url, options, resolve) : get({ ...options, ...file }, resolve)
-      request.on('error', reject)
-    })
-    let text = ''
-    for await (const part of response.setEncoding('utf8')) text = (text + String(part)).slice(0, PRINTED_MAX)
-    return { status: response.statusCode ?? 0, text }
-  } catch (error) {
-    throw signal.aborted ? new Error(`no answer within ${timeoutMs} ms`, { cause: error }) : error
-  }
+  const tls = isTls && { ...ownPair(env), protocol: 'https:', rejectUnauthorized: false }
+  const socketPath = url.protocol.startsWith('unix') ? decodeURIComponent(url.host + url.pathname) : undefined
+  const target = socketPath === undefined ? url : new URL(READINESS, 'http://localhost')
+  const { status, body } = await httpGet(target, timeoutMs, { socketPath, ...tls })
+  return { status, text: body.toString().slice(0, PRINTED_MAX) }
 }
 
 /** The error for a name with several addresses has no text of its own, but an error for each address. */

@@ -57,7 +57,7 @@ t.test('logs the cause of each unreachable member repeatedly', { skip: missingOp
     [
       createTlsServer(pairOf('namesake')),
       'tls: failed to verify certificate: x509: certificate signed by unknown authority: ' +
-        'self-signed, or named like its authority and without authority key identifier',
+        'self-signed, or named like its CA and without authority key identifier',
     ],
     [createTlsServer({ ...pairOf('peer'), ...authority }), 'remote error: tls: bad certificate'],
     [createServer((socket) => socket.end('no TLS')), 'tls: first record does not look like a TLS handshake'],

@@ -53,7 +53,7 @@ t.test('starts at the same time leave one whole file; a damaged or foreign one i
   const script = join(root, 'bundle/server.cjs')
   const code = readFileSync(file)
   t.ok(
-    code.length > statSync(script).size && code.includes('too many questions wait'),
+    code.length > statSync(script).size && code.includes('too many pending queries'),
     'with functions that have not run',
   )
 
@@ -70,7 +70,7 @@ t.test('starts at the same time leave one whole file; a damaged or foreign one i
     writeFileSync(file, damaged)
     t.same([await start(), await start()], ['compiled', 'cached'])
   }
-  writeFileSync(script, readFileSync(script, 'utf8').replace('too many questions', 'TOO MANY QUESTIONS'))
+  writeFileSync(script, readFileSync(script, 'utf8').replace('too many pending', 'TOO MANY PENDING'))
   t.equal(await start(), 'compiled', 'another source of the same length')
 
   rmSync(file)

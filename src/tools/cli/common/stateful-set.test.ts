@@ -78,7 +78,7 @@ t.test('a member stays in any doubt, and does not wait for long', { skip: missin
   status = 404
   t.match(await ask('etcd-3'), /there is no StatefulSet etcd/)
   status = 0
-  t.match(await ask('etcd-3', {}, 300), /no answer within 300 ms/)
+  t.match(await ask('etcd-3', {}, 300), /no response within 300 ms/)
   status = 200
   t.match(await ask('etcd-3', { KUBERNETES_SERVICE_PORT_HTTPS: '1' }), /ECONNREFUSED/)
   t.match(await ask('etcd-3', { KUBERNETES_SERVICE_HOST: '' }), /is not set/)

@@ -1,10 +1,9 @@
 // Asks Kubernetes how many pods the StatefulSet of this pod is meant to have, with the pod's service account.
 
 import { readFile } from 'node:fs/promises'
-import type { IncomingMessage } from 'node:http'
-import { request } from 'node:https'
 import { isIPv6 } from 'node:net'
 import { errorText } from '../../../base/index.js'
+import { httpGet } from '../../../net/http-client.js'
 
 /** Directory that Kubernetes mounts into each pod with a service account. */
 export const SERVICE_ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount'
@@ -59,26 +58,12 @@ const read = async ({ env, serviceAccount, timeoutMs }: Pod, host: string, set: 
   const path = `apis/apps/v1/namespaces/${encodeURIComponent(namespace!.trim())}/statefulsets/${set}`
   const url = new URL(path, `https://${isIPv6(host) ? `[${host}]` : host}:${port}`)
   const headers = { authorization: `Bearer ${token!.trim()}`, accept: 'application/json' }
-  const signal = AbortSignal.timeout(timeoutMs)
-  try {
-    const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      request(url, { ca, headers, signal, agent: false }, resolve).on('error', reject).end()
-    })
-    const chunks: Buffer[] = []
-    let sizeBytes = 0
-    for await (const chunk of response) {
-      chunks.push(chunk as Buffer)
-      sizeBytes += (chunk as Buffer).length
-      if (sizeBytes > ANSWER_BYTES_MAX) throw new Error(`an answer of more than ${ANSWER_BYTES_MAX} bytes`)
-    }
-    if (response.statusCode !== 200) throw new Error(refusalOf(response.statusCode, set))
-    return JSON.parse(Buffer.concat(chunks).toString()) as StatefulSet
-  } catch (error) {
-    throw signal.aborted ? new Error(`no answer within ${timeoutMs} ms`, { cause: error }) : error
-  }
+  const { status, body } = await httpGet(url, timeoutMs, { ca, headers, bytesMax: ANSWER_BYTES_MAX })
+  if (status !== 200) throw new Error(refusalOf(status, set))
+  return JSON.parse(body.toString()) as StatefulSet
 }
 
-const refusalOf = (status = 0, set: string): string => {
+const refusalOf = (status: number, set: string): string => {
   if (status === 403) return `the service account of this pod may not read StatefulSet ${set} (status 403)`
   return status === 404 ? `there is no StatefulSet ${set} (status 404)` : `status ${status}`
 }
