@@ -1,7 +1,7 @@
 // Keeps a lease alive by renewing it after a third of its TTL. It is lost when the server no longer knows it, or when
 // no server was reached before it expired.
 
-import type { LeaseId } from '../base/index.js'
+import { type LeaseId, untilAborted } from '../base/index.js'
 import type { Timer } from '../env/index.js'
 import { etcdserverpb } from '../proto/index.js'
 import {
@@ -15,7 +15,7 @@ import {
 import { dataOf, withJson } from './data.js'
 import type { Links } from './links.js'
 import type { Renewed } from './renewals.js'
-import { unlessAborted } from './signals.js'
+import { hasCode } from './retry.js'
 
 const RETRY_MS = 500
 const NOT_FOUND = 'etcdserver: requested lease not found'
@@ -31,7 +31,7 @@ export class KeptLease implements Lease {
   readonly #over = new AbortController()
   /** Time at which the lease expires unless it is renewed. */
   #untilMs = 0
-  /** Undefined while nothing refers to the lease. */
+  /** Timer of the next renewal or the expiry; undefined while nothing refers to the lease. */
   #timer: Timer | undefined
   /** Refusal of the last renewal. */
   #problem: unknown
@@ -87,7 +87,7 @@ export class KeptLease implements Lease {
         over!.throwIfAborted()
         const nowMs = links.clock.monotonicMs()
         const untilMs = Math.min(nowMs + timeoutMs, this.#untilMs > nowMs ? this.#untilMs : Infinity)
-        return unlessAborted(links.renewals.renew(this.id as LeaseId, untilMs, over!), over!)
+        return untilAborted(over, links.renewals.renew(this.id as LeaseId, untilMs, over!))
       }),
     )
     this.#renewed(renewed)
@@ -174,7 +174,7 @@ export const revokeLease = async (links: Links, id: LeaseId, options?: CallOptio
   try {
     await links.ask(LeaseService, LeaseService.methods.leaseRevoke, request, { ...options, repeatable: true })
   } catch (error) {
-    if (!(error instanceof EtcdError && error.code === 'NOT_FOUND')) throw error
+    if (!hasCode(error, 'NOT_FOUND')) throw error
   }
 }
 
@@ -186,7 +186,7 @@ export const leaseIds = async (links: Links, options?: CallOptions): Promise<Lea
   return leases.map(({ id }) => id)
 }
 
-/** Undefined: the lease has ended. */
+/** Returns undefined if the lease has ended. */
 export const leaseStatus = async (
   links: Links,
   id: LeaseId,

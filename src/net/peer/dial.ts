@@ -1,27 +1,29 @@
 // Makes one HTTP/2 connection to a member: name lookup, TCP, TLS, the server's SETTINGS. The addresses of a name are
-// tried side by side, each a little after the one before (RFC 8305), and the first that answers wins.
+// tried side by side, each a little after the one before (RFC 8305), and the first that responds wins.
 // `autoSelectFamily` of Node.js would give up slow addresses, and does nothing when a local address is given.
 
 import type { LookupAddress } from 'node:dns'
 import { type NetConnectOpts, type Socket, connect, isIP } from 'node:net'
+import type { HostPort, MemberAddress } from '../../base/index.js'
 import type { Timer } from '../../env/index.js'
 import { DialedConnection, type DialedOwner, ProtocolError, type Turns } from '../http2/index.js'
-import type { MemberAddress } from '../member-address.js'
 import { memberAddresses } from '../name-lookup.js'
 import { secured } from '../tls/peer-tls.js'
-import type { HostPort } from '../url-parts.js'
 import { closedFailure, connectFailure, handshakeFailure } from './dial-failure.js'
 import type { PeerNetworkOptions } from './options.js'
 
 export interface DialOptions extends Pick<PeerNetworkOptions, 'clock' | 'tls' | 'localAddress'> {
   readonly turns: Turns
-  /** Makes the connection instead of a dial. @throws Error when it cannot */
+  /**
+   * Makes the connection instead of a dial.
+   * @throws Error when it cannot
+   */
   readonly connect?: (() => Socket) | undefined
   /** Initial flow-control window of each response. Default: as for requests to our server. */
   readonly windowBytes?: number
   /** HTTP proxy that is dialled instead of the member. */
   readonly tunnel?: Tunnel | undefined
-  /** Default: the system's resolver. */
+  /** Looks up a host name. Default: the system's resolver. */
   readonly addressesOf?: (host: string) => Promise<readonly LookupAddress[]>
 }
 
@@ -43,7 +45,7 @@ const NEXT_ADDRESS_MS = 250
 
 export class Dial {
   connection: DialedConnection | undefined
-  /** True once an address has accepted the TCP connection. */
+  /** Set once an address has accepted the TCP connection. */
   isConnected = false
   readonly #address: MemberAddress
   readonly #options: DialOptions
@@ -86,12 +88,12 @@ export class Dial {
   }
 
   async #targets(): Promise<NetConnectOpts[]> {
-    const { place } = this.#options.tunnel ?? this.#address
-    if ('socketPath' in place) return [{ path: place.socketPath }]
+    const target = this.#options.tunnel?.place ?? this.#address.socket
+    if ('socketPath' in target) return [{ path: target.socketPath }]
     const { localAddress, addressesOf = memberAddresses } = this.#options
-    const hosts = isIP(place.host) === 0 ? alternating(await addressesOf(place.host)) : [place.host]
+    const hosts = isIP(target.host) === 0 ? alternating(await addressesOf(target.host)) : [target.host]
     const from = localAddress === undefined ? {} : { localAddress }
-    return hosts.map((host) => ({ host, port: place.port, noDelay: true, ...from }))
+    return hosts.map((host) => ({ host, port: target.port, noDelay: true, ...from }))
   }
 
   #tryNext(): void {
@@ -114,7 +116,7 @@ export class Dial {
     }
     this.#sockets.add(socket)
     const error = await new Promise<Error | undefined>((resolve) => socket.on('error', resolve).on('connect', resolve))
-    // The failure of an address that took the connection tells more.
+    // The failure of an address that took the connection is more informative.
     if (error !== undefined)
       return this.#onFailed(socket, this.isConnected ? this.#failure : connectFailure(error.message))
     this.isConnected = true

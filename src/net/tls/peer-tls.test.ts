@@ -1,19 +1,20 @@
-import { Client } from '@grpc/grpc-js'
 import { copyFileSync, rmSync, writeFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
+import { type CallFailure, GrpcChannel } from '../../client/index.js'
+import { handshakeCredentials } from '../../client/grpc/credentials.js'
 import { silentLogger } from '../../env/index.js'
 import { listenSpecs } from '../address.js'
 import { opensslCiphers } from './cipher-suites.js'
 import { ServicePort } from '../service-port.js'
 import { createGrpcServer } from '../grpc/index.js'
 import { Turns } from '../http2/index.js'
-import { fetchPage } from '../page-client.js'
+import { fetchPage } from '../http-client.js'
 import { DialedCall } from '../peer/dialed-call.js'
 import { DialedChannel } from '../peer/dialed-channel.js'
-import { type PeerDialTls, peerCredentials, peerRequestOptions } from './peer-tls.js'
+import { type PeerDialTls, peerRequestOptions, secured } from './peer-tls.js'
 import { selfSignedPair } from './self-signed.js'
 import { CertificateLab, missingOpenssl } from './testing-certificates.js'
-import { echoService, grpcOptions, path, realClock, say, textCodec } from '../testing.js'
+import { echoService, grpcOptions, path, realClock, textCodec } from '../testing.js'
 import { trustedCas, tlsFiles } from './tls-files.js'
 import type { TlsSettings } from './tls-settings.js'
 
@@ -41,7 +42,7 @@ const listening = (overrides: Partial<TlsSettings> = {}): TlsSettings => ({
   clientNames: undefined,
   ...overrides,
 })
-const dialling = (overrides: Partial<PeerDialTls> = {}): PeerDialTls => ({
+const dialing = (overrides: Partial<PeerDialTls> = {}): PeerDialTls => ({
   ...common,
   material: pair('two'),
   cas: () => [lab.text('ca.crt')],
@@ -78,65 +79,81 @@ const sayAsMember = (url: string, tls: PeerDialTls): Promise<string> => {
   }).finally(() => channel.cut())
 }
 
-/** Makes a gRPC call and fetches a page over HTTPS, and returns both responses or errors. */
-const dial = async (tcpPort: number, tls: PeerDialTls, host = '127.0.0.1'): Promise<string> => {
-  const client = new Client(`${host}:${tcpPort}`, peerCredentials(tls, host), {
-    'grpc.use_local_subchannel_pool': 1,
-    'grpc.initial_reconnect_backoff_ms': 60_000,
+/** Returns a channel of grpc-js as discovery makes it. */
+const channelTo = (host: string, tcpPort: number, tls: PeerDialTls, backoffMs: number): GrpcChannel =>
+  new GrpcChannel({
+    clock: realClock,
+    endpoint: { target: `${host}:${tcpPort}`, secure: true },
+    credentials: handshakeCredentials((socket) => secured(socket, tls, host)),
+    settings: { 'grpc.initial_reconnect_backoff_ms': backoffMs, 'grpc.max_reconnect_backoff_ms': backoffMs },
   })
-  const call = await say(client, 'Say', 'hello')
+
+const say = (channel: GrpcChannel): Promise<string> =>
+  channel
+    .unary(
+      path('Say').split('/')[1]!,
+      { name: 'Say', kind: 'unary', request: textCodec, response: textCodec },
+      'hello',
+      {},
+    )
+    .catch(({ code, details }: CallFailure) => `${code} ${details}`)
+
+/** Makes a gRPC call and an HTTPS request, and returns both responses or errors. */
+const dial = async (tcpPort: number, tls: PeerDialTls, host = '127.0.0.1'): Promise<string> => {
+  const client = channelTo(host, tcpPort, tls, 60_000)
+  const call = await say(client)
   client.close()
   const own = await sayAsMember(`https://${host}:${tcpPort}`, tls)
   if ((own === 'hello') !== (call === 'hello')) throw new Error(`a member got "${own}", grpc-js "${call}"`)
-  const page = await fetchPage(`https://${host}:${tcpPort}`, '/', 10_000, peerRequestOptions(tls)).then(
+  const https = await fetchPage(`https://${host}:${tcpPort}`, '/', 10_000, peerRequestOptions(tls)).then(
     ({ body }) => body,
     (error: Error) => error.message,
   )
-  return `${call} | ${page}`
+  return `${call} | ${https}`
 }
 
 const WELCOME = 'hello | a page'
 
-t.test('members accept each other with a common authority', skip, async (t) => {
+t.test('members accept each other with a common CA', skip, async (t) => {
   const tcpPort = await serve(t, listening())
-  t.equal(await dial(tcpPort, dialling()), WELCOME)
-  t.equal(await dial(tcpPort, dialling(), 'localhost'), WELCOME, 'by name')
-  t.equal(await dial(tcpPort, dialling({ minVersion: 'TLSv1.3' })), WELCOME)
-  t.equal(await dial(tcpPort, dialling({ maxVersion: 'TLSv1.2' })), WELCOME)
+  t.equal(await dial(tcpPort, dialing()), WELCOME)
+  t.equal(await dial(tcpPort, dialing(), 'localhost'), WELCOME, 'by name')
+  t.equal(await dial(tcpPort, dialing({ minVersion: 'TLSv1.3' })), WELCOME)
+  t.equal(await dial(tcpPort, dialing({ maxVersion: 'TLSv1.2' })), WELCOME)
 })
 
 t.test('a dial fails without a certificate, or with a foreign one', skip, async (t) => {
   const tcpPort = await serve(t, listening())
-  t.notMatch(await dial(tcpPort, dialling({ material: undefined })), /hello|page/)
-  t.notMatch(await dial(tcpPort, dialling({ material: pair('stranger') })), /hello|page/)
+  t.notMatch(await dial(tcpPort, dialing({ material: undefined })), /hello|https/)
+  t.notMatch(await dial(tcpPort, dialing({ material: pair('stranger') })), /hello|https/)
 })
 
-t.test('verifies authority, name and allowed names of the other side', skip, async (t) => {
+t.test('verifies CA, name and allowed names of the other side', skip, async (t) => {
   const tcpPort = await serve(t, listening())
   const failed = async (overrides: Partial<PeerDialTls>, why: RegExp): Promise<void> => {
-    const answer = await dial(tcpPort, dialling(overrides))
-    t.match(answer, why)
-    t.notMatch(answer, /hello|page/)
+    const response = await dial(tcpPort, dialing(overrides))
+    t.match(response, why)
+    t.notMatch(response, /hello|https/)
   }
   await failed({ cas: () => [lab.text('other-ca.crt')] }, /self-signed certificate in certificate chain/)
   await failed({ cas: () => [] }, /self-signed certificate in certificate chain/)
   await failed({ cas: undefined }, /self-signed certificate in certificate chain/)
   await failed({ serverName: 'two.example' }, /two\.example/)
   await failed({ serverName: 'two.example', otherName: 'three.example' }, /two\.example/)
-  t.equal(await dial(tcpPort, dialling({ serverName: 'two.example', otherName: 'one.example' })), WELCOME)
-  t.equal(await dial(tcpPort, dialling({ serverName: 'one.example' })), WELCOME)
-  t.equal(await dial(tcpPort, dialling({ allowedCommonNames: ['x', 'one'] })), WELCOME)
-  t.equal(await dial(tcpPort, dialling({ allowedHostnames: ['one.example'] })), WELCOME)
+  t.equal(await dial(tcpPort, dialing({ serverName: 'two.example', otherName: 'one.example' })), WELCOME)
+  t.equal(await dial(tcpPort, dialing({ serverName: 'one.example' })), WELCOME)
+  t.equal(await dial(tcpPort, dialing({ allowedCommonNames: ['x', 'one'] })), WELCOME)
+  t.equal(await dial(tcpPort, dialing({ allowedHostnames: ['one.example'] })), WELCOME)
   await failed({ allowedCommonNames: ['two'] }, /client certificate authentication failed/)
   await failed({ allowedHostnames: ['two.example'] }, /client certificate authentication failed/)
 })
 
-t.test('replaced authorities count for new dials', skip, async (t) => {
+t.test('replaced CA files take effect for new dials', skip, async (t) => {
   const trusted = lab.path('trusted.crt')
   copyFileSync(lab.path('other-ca.crt'), trusted)
-  const tls = dialling({ cas: trustedCas(trusted) })
+  const tls = dialing({ cas: trustedCas(trusted) })
   const tcpPort = await serve(t, listening())
-  t.notMatch(await dial(tcpPort, tls), /hello|page/)
+  t.notMatch(await dial(tcpPort, tls), /hello|https/)
   writeFileSync(trusted, lab.text('other-ca.crt') + lab.text('ca.crt'))
   t.equal(await dial(tcpPort, tls), WELCOME)
 })
@@ -162,42 +179,29 @@ t.test('accepts any self-signed certificates when verification is off', async (t
     serverName: undefined,
   }
   t.equal(await dial(tcpPort, tls), WELCOME)
-  t.notMatch(await dial(tcpPort, { ...tls, verifyServer: true }), /hello|page/)
-  t.notMatch(await dial(tcpPort, { ...tls, allowedCommonNames: ['one'] }), /hello|page/, 'who is nobody has no name')
+  t.notMatch(await dial(tcpPort, { ...tls, verifyServer: true }), /hello|https/)
+  t.notMatch(
+    await dial(tcpPort, { ...tls, allowedCommonNames: ['one'] }),
+    /hello|https/,
+    'an unverified certificate has no allowed name',
+  )
 })
 
 t.test('replaced files are used for the next connection of the same channel', skip, async (t) => {
   const tcpPort = await serve(t, listening())
   for (const end of ['crt', 'key']) copyFileSync(lab.path(`stranger.${end}`), lab.path(`own.${end}`))
-  const tls = dialling({ material: pair('own') })
-  const client = new Client(`127.0.0.1:${tcpPort}`, peerCredentials(tls, '127.0.0.1'), {
-    'grpc.use_local_subchannel_pool': 1,
-    'grpc.initial_reconnect_backoff_ms': 10,
-    'grpc.max_reconnect_backoff_ms': 10,
-  })
+  const tls = dialing({ material: pair('own') })
+  const client = channelTo('127.0.0.1', tcpPort, tls, 10)
   t.teardown(() => client.close())
-  t.match(await say(client, 'Say', 'hello'), /^14 /)
+  t.match(await say(client), /^14 /)
   rmSync(lab.path('own.key'))
-  t.match(await say(client, 'Say', 'hello'), /^14 /)
+  t.match(await say(client), /^14 /)
   for (const end of ['crt', 'key']) copyFileSync(lab.path(`two.${end}`), lab.path(`own.${end}`))
   for (let attempt = 0; ; attempt++) {
-    const answer = await say(client, 'Say', 'hello')
-    if (answer === 'hello') break
-    if (attempt === 500) throw new Error(answer)
+    const response = await say(client)
+    if (response === 'hello') break
+    if (attempt === 500) throw new Error(response)
     await new Promise((resolve) => setTimeout(resolve, 10))
   }
-  t.throws(
-    () => peerRequestOptions(dialling({ material: pair('none') })),
-    /open .*none\.crt: no such file or directory/,
-  )
-})
-
-t.test('credentials are equal only for the same settings and host', async (t) => {
-  const names = { allowedCommonNames: [], allowedHostnames: [], serverName: undefined }
-  const tls: PeerDialTls = { ...common, ...names, material: undefined, cas: undefined, verifyServer: true }
-  const credentials = peerCredentials(tls, 'a')
-  t.equal(credentials._isSecure(), true)
-  t.equal(credentials._equals(peerCredentials(tls, 'a')), true)
-  t.equal(credentials._equals(peerCredentials(tls, 'b')), false)
-  t.equal(credentials._equals(peerCredentials({ ...tls }, 'a')), false)
+  t.throws(() => peerRequestOptions(dialing({ material: pair('none') })), /open .*none\.crt: no such file or directory/)
 })

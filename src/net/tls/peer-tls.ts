@@ -1,21 +1,19 @@
-// TLS for outgoing calls to other members, with the same rules for gRPC channels and for pages over HTTPS.
+// TLS for outgoing calls to other members, with the same rules for gRPC channels and for HTTPS requests.
 
-import { ChannelCredentials } from '@grpc/grpc-js'
 import type { RequestOptions } from 'node:https'
 import { type Socket, isIP } from 'node:net'
 import { type PeerCertificate, type SecureVersion, checkServerIdentity, connect, createSecureContext } from 'node:tls'
 import type { TlsMaterial } from './tls-files.js'
 import { type AllowedNames, REJECTED, namesAdmit } from './tls-settings.js'
-import { LateCredentials } from './late-credentials.js'
 
 export interface PeerDialTls extends AllowedNames {
-  /** The pair to present, asked for every connection; undefined: none. */
+  /** Returns the certificate and key to present, for each connection. Undefined presents none. */
   readonly material: (() => TlsMaterial) | undefined
-  /** PEM of the authorities that the other's certificate is checked against, asked for every connection; undefined: the runtime's own. */
+  /** Returns the CAs (PEM) that verify the peer's certificate, for each connection. Undefined uses the runtime's. */
   readonly cas: (() => readonly string[]) | undefined
-  /** False accepts any certificate: members sign generated ones themselves. */
+  /** Verifies the peer's certificate. Off for generated certificates, which are self-signed. */
   readonly verifyServer: boolean
-  /** The name that the other's certificate must have; undefined: the host of its URL. */
+  /** Name that the peer's certificate must contain. Default: the host of its URL. */
   readonly serverName: string | undefined
   /** An alternative name that is accepted too. */
   readonly otherName?: string | undefined
@@ -23,45 +21,6 @@ export interface PeerDialTls extends AllowedNames {
   readonly maxVersion: SecureVersion
   /** Cipher list for OpenSSL. */
   readonly ciphers: string
-}
-
-type SecureConnector = ReturnType<ChannelCredentials['_createSecureConnector']>
-type ConnectorParameters = Parameters<ChannelCredentials['_createSecureConnector']>
-
-/**
- * Returns credentials for a channel of grpc-js to `host` (without port). Files are read for each connection,
- * so a channel uses replaced certificates by itself.
- */
-export const peerCredentials = (tls: PeerDialTls, host: string): ChannelCredentials => new PeerCredentials(tls, host)
-
-class PeerCredentials extends LateCredentials {
-  readonly #tls: PeerDialTls
-  readonly #host: string
-  readonly #plain = ChannelCredentials.createInsecure()
-
-  constructor(tls: PeerDialTls, host: string) {
-    super()
-    this.#tls = tls
-    this.#host = host
-  }
-
-  override _isSecure(): boolean {
-    return true
-  }
-
-  override _equals(other: ChannelCredentials): boolean {
-    return other instanceof PeerCredentials && other.#tls === this.#tls && other.#host === this.#host
-  }
-
-  override _createSecureConnector(...parameters: ConnectorParameters): SecureConnector {
-    const plain = this.#plain._createSecureConnector(...parameters)
-    return {
-      connect: async (socket) => ({ socket: await secured(socket, this.#tls, this.#host), secure: true }),
-      waitForReady: () => plain.waitForReady(),
-      getCallCredentials: () => plain.getCallCredentials(),
-      destroy: () => plain.destroy(),
-    }
-  }
 }
 
 /** Makes the handshake for HTTP/2 on a connected socket, with the files as they are now. */
