@@ -255,7 +255,7 @@ t.test('an exhausted collector gets spans again only if it says when, and large 
 t.test('without the flag no tracing code runs', async (t) => {
   // The bundler wraps a module in a function `init_...`, which each importer calls.
   const script = readFileSync(join(repositoryRoot, 'bundle/server.cjs'), 'utf8')
-  const [, init] = /var (\w+) = __esm\(\{\s*"src\/tracing\/index\.ts"/.exec(script) ?? []
+  const [, init] = /var (\w+) = __esm\(\{\s*"src\/telemetry\/tracing\/index\.ts"/.exec(script) ?? []
   const calls = script.split('\n').filter((line) => line.includes(`${init}()`))
   t.equal(calls.length, 1)
   t.match(calls[0], /Tracing.* = await /)
