@@ -10,11 +10,11 @@ import {
   unaryMethod,
 } from '../../env/index.js'
 import type { MemberApi, ApplyOutcome, ProposalWaiter } from '../../member/index.js'
-import { etcdserverpb } from '../../proto/index.js'
+import { etcdserverpb, isReadOnly } from '../../proto/index.js'
 import { ProposalAnswer, ReadCall, failForSpace } from './answers.js'
 import { lazyCodec } from './lazy-codecs.js'
 import { RangeStream } from './range-stream.js'
-import { checkDeleteRange, checkPut, checkRange, checkTxn, isReadOnly, isSerializable } from './validate.js'
+import { checkDeleteRange, checkPut, checkRange, checkTxn, isSerializable } from './validate.js'
 
 export interface KvOptions {
   readonly member: MemberApi

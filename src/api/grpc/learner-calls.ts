@@ -3,9 +3,8 @@
 import type { MemberId } from '../../base/index.js'
 import type { MethodInfo, Status } from '../../env/index.js'
 import type { MemberApi } from '../../member/index.js'
-import { etcdserverpb } from '../../proto/index.js'
+import { etcdserverpb, isReadOnly } from '../../proto/index.js'
 import { errors } from './error-catalogue.js'
-import { isReadOnly } from './validate.js'
 
 /** Calls that a replica serves only within its bound on the lag. */
 const READS: ReadonlyMap<string, readonly string[]> = new Map([

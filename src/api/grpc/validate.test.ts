@@ -1,18 +1,10 @@
 import t from 'tap'
 import type { Key, LeaseId } from '../../base/index.js'
 import { seededRandom } from '../../base/testing.js'
-import { errors, etcdserverpb } from '../../proto/index.js'
+import { errors, etcdserverpb, isReadOnly } from '../../proto/index.js'
 import { bytes, make } from './testing.js'
 import { KeyRanges, opsConflict } from './txn-conflicts.js'
-import {
-  checkDeleteRange,
-  checkPut,
-  checkRange,
-  checkRangeStream,
-  checkTxn,
-  isReadOnly,
-  isSerializable,
-} from './validate.js'
+import { checkDeleteRange, checkPut, checkRange, checkRangeStream, checkTxn, isSerializable } from './validate.js'
 
 const { RangeRequest, PutRequest, DeleteRangeRequest, TxnRequest, RequestOp, Compare } = etcdserverpb
 

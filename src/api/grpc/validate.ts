@@ -90,13 +90,8 @@ function checkOp(op: etcdserverpb.RequestOp, budget: number): Status | undefined
   return errors.keyNotFound
 }
 
-/** True when no branch writes. A nested transaction counts as a write, even if it only reads (as in etcd). */
-export const isReadOnly = ({ success, failure }: etcdserverpb.TxnRequest): boolean =>
-  success.every(isRange) && failure.every(isRange)
-
 /** True when no operation needs the newest state of the cluster, also without any operation. */
 export const isSerializable = ({ success, failure }: etcdserverpb.TxnRequest): boolean =>
   success.every(isSerializableRange) && failure.every(isSerializableRange)
 
-const isRange = (op: etcdserverpb.RequestOp): boolean => op.requestRange !== undefined
 const isSerializableRange = (op: etcdserverpb.RequestOp): boolean => op.requestRange?.serializable === true

@@ -1,10 +1,14 @@
-// Properties of each kind of request, in one table: cost for the quota, required permissions, text in log lines, and
-// span. A new write needs a row here, a call in rpc/ and its effect in core/apply/state-machine.ts.
+// Properties of each kind of request, in one table: quota cost, required permissions, text in log lines, and trace
+// span. A new write needs a row here, a call in api/grpc/ and its effect in core/apply/state-machine.ts. Tables in
+// telemetry/ are keyed by `ClientMethod` or `Operation`, so the type checker reports a missing entry.
 //
 // A request without a row needs root, so new ones are closed by default.
 
 import { EMPTY_BYTES, type LeaseId, NO_LEASE } from '../../base/index.js'
 import * as etcdserverpb from '../generated/etcdserverpb.js'
+import type * as v3electionpb from '../generated/v3electionpb.js'
+import type * as v3lockpb from '../generated/v3lockpb.js'
+import type { WireCodec } from '../wire.js'
 import {
   type Attribute,
   compactionText,
@@ -47,6 +51,23 @@ export interface AccessVisitor {
   leases(right: Right): boolean
 }
 
+const { KVService, WatchService, LeaseService, ClusterService, MaintenanceService, AuthService } = etcdserverpb
+
+/** Services of etcd's main API; Lock and Election are built on them. */
+export const ETCD_SERVICES = [KVService, WatchService, LeaseService, ClusterService, MaintenanceService, AuthService]
+
+type MethodNames<Service> = Service extends { readonly methods: Record<string, { readonly name: infer Name }> }
+  ? Name
+  : never
+
+/** Name of a method of the client port, apart from health checks. */
+export type ClientMethod = MethodNames<
+  (typeof ETCD_SERVICES)[number] | typeof v3lockpb.LockService | typeof v3electionpb.ElectionService
+>
+
+/** etcd's name for a request about keys or leases, in traces. */
+export type Operation = 'range' | 'put' | 'delete_range' | 'txn' | 'compact' | 'lease_grant' | 'lease_revoke'
+
 export interface RequestKind<Req = object> {
   readonly need: Need | ((request: Req) => Need)
   readonly judge?: Judge
@@ -62,8 +83,10 @@ export interface RequestKind<Req = object> {
   /** Keys and options for log lines, never values. */
   readonly text?: (request: Req) => string
   /** Name of the span that etcd puts below that of the call. */
-  readonly span?: string
+  readonly span?: Operation
   readonly attributes?: (request: Req) => Attribute[]
+  /** Codecs of the request and its response, if log lines state their sizes. */
+  readonly codecs?: { readonly request: WireCodec<Req>; readonly response: Pick<WireCodec<never>, 'encode'> }
 }
 
 /** Fixed overheads stand for index and page costs (etcd server/storage/quota.go). Deletes cost nothing: they empty a full store. */
@@ -75,7 +98,7 @@ const FIRST_KEY = new Uint8Array([0])
 const row = <Req extends object>(
   Message: new () => Req,
   kind: RequestKind<Req>,
-): readonly [message: unknown, kind: RequestKind] => [Message, kind as RequestKind<never> as RequestKind]
+): readonly [message: unknown, kind: RequestKind] => [Message, kind as unknown as RequestKind]
 
 const ACCOUNTS: RequestKind = { need: 'root', judge: 'appliers' }
 
@@ -87,6 +110,7 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
     costBytes: costOfPut,
     text: putText,
     span: 'put',
+    codecs: KVService.methods.put,
     attributes: ({ key }) => [['key', text(key)]],
   }),
   row(etcdserverpb.DeleteRangeRequest, {
@@ -96,6 +120,7 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
       visitor.range('write', key, rangeEnd) && (!prevKv || visitor.range('read', key, rangeEnd)),
     text: deleteText,
     span: 'delete_range',
+    codecs: KVService.methods.deleteRange,
     attributes: ({ key, rangeEnd }) => [
       ['range_begin', text(key)],
       ['range_end', text(rangeEnd)],
@@ -108,6 +133,7 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
     costBytes: costOfTxn,
     text: txnText,
     span: 'txn',
+    codecs: KVService.methods.txn,
     attributes: txnAttributes,
   }),
   row(etcdserverpb.CompactionRequest, {
@@ -116,6 +142,7 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
     isWrite: true,
     text: compactionText,
     span: 'compact',
+    codecs: KVService.methods.compact,
     attributes: ({ physical, revision }) => [
       ['is_physical', physical],
       ['rev', revision],
@@ -128,6 +155,7 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
     costBytes: () => LEASE_OVERHEAD_BYTES,
     text: ({ id, ttl }) => `ttl:${ttl}-second id:${hexLease(id)}`,
     span: 'lease_grant',
+    codecs: LeaseService.methods.leaseGrant,
     // Without an id the member chooses one later.
     attributes: ({ id, ttl }) => [...(id === NO_LEASE ? [] : [['id', id] as const]), ['ttl', ttl]],
   }),
@@ -138,18 +166,25 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
     visitKeys: ({ id }, visitor) => visitor.lease('write', id),
     text: ({ id }) => `id:${hexLease(id)}`,
     span: 'lease_revoke',
+    codecs: LeaseService.methods.leaseRevoke,
     attributes: ({ id }) => [['id', id]],
+  }),
+  row(etcdserverpb.LeaseCheckpointRequest, {
+    need: 'root',
+    codecs: { request: etcdserverpb.LeaseCheckpointRequestCodec, response: etcdserverpb.LeaseCheckpointResponseCodec },
   }),
   row(etcdserverpb.AlarmRequest, {
     // Every user may list alarms, but not change them.
     need: ({ action }) => (action === etcdserverpb.AlarmAction.GET ? 'user' : 'root'),
     judge: 'receiver',
+    codecs: MaintenanceService.methods.alarm,
   }),
   row(etcdserverpb.RangeRequest, {
     need: 'nothing',
     visitKeys: ({ key, rangeEnd }, visitor) => visitor.range('read', key, rangeEnd),
     text: rangeText,
     span: 'range',
+    codecs: KVService.methods.range,
     attributes: rangeAttributes,
   }),
   row(etcdserverpb.WatchCreateRequest, {

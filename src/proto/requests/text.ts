@@ -25,7 +25,12 @@ export const rangeAttributes = (request: etcdserverpb.RangeRequest): Attribute[]
 
 const isRange = (op: etcdserverpb.RequestOp): boolean => op.requestRange !== undefined
 
-export function txnAttributes({ compare, success, failure }: etcdserverpb.TxnRequest): Attribute[] {
+/** Reports whether no branch writes. A nested transaction counts as a write, even if it only reads (as in etcd). */
+export const isReadOnly = ({ success, failure }: etcdserverpb.TxnRequest): boolean =>
+  success.every(isRange) && failure.every(isRange)
+
+export function txnAttributes(txn: etcdserverpb.TxnRequest): Attribute[] {
+  const { compare, success, failure } = txn
   const keys = success.map(({ requestPut, requestRange, requestDeleteRange }) =>
     text((requestPut ?? requestRange ?? requestDeleteRange)?.key ?? new Uint8Array()),
   )
@@ -37,7 +42,7 @@ export function txnAttributes({ compare, success, failure }: etcdserverpb.TxnReq
     ['compare_len', compare.length],
     ['success_len', success.length],
     ['failure_len', failure.length],
-    ['read_only', success.every(isRange) && failure.every(isRange)],
+    ['read_only', isReadOnly(txn)],
   ]
 }
 

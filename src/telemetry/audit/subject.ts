@@ -5,6 +5,7 @@ import { EMPTY_BYTES, type LeaseId, NO_LEASE, bytesOfKey, hexId, keyOf, type Key
 import type { MethodInfo } from '../../env/index.js'
 import {
   type AccessVisitor,
+  type ClientMethod,
   authpb,
   etcdserverpb as pb,
   hexLease,
@@ -16,21 +17,27 @@ import { field } from './line.js'
 
 export type Kind = 'write' | 'read' | 'lease' | 'auth' | 'admin' | 'status'
 type Op = 'put' | 'delete' | 'get' | 'compare' | 'watch' | 'queue' | 'permission'
+type AuthMethod = (typeof pb.AuthService.methods)[keyof typeof pb.AuthService.methods]['name']
 
-const METHODS: readonly (readonly [Kind, readonly string[]])[] = [
-  ['write', ['Put', 'DeleteRange', 'Txn', 'LeaseRevoke', 'Lock', 'Unlock', 'Campaign', 'Proclaim', 'Resign']],
-  ['read', ['Range', 'RangeStream', 'Watch', 'Leader', 'Observe']],
-  ['lease', ['LeaseGrant', 'LeaseKeepAlive', 'LeaseTimeToLive', 'LeaseLeases']],
-  ['status', ['Status', 'MemberList', 'AuthStatus']],
-]
-const KINDS = new Map(METHODS.flatMap(([kind, names]) => names.map((name) => [name, kind] as const)))
+const each = <Name extends ClientMethod>(kind: Kind, ...names: Name[]) =>
+  Object.fromEntries(names.map((name) => [name, kind])) as Record<Name, Kind>
+
+/** Kind of each method. All other methods of the Auth service are `auth`. */
+const KINDS: Readonly<Record<Exclude<ClientMethod, AuthMethod> | 'AuthStatus', Kind>> = {
+  ...each('write', 'Put', 'DeleteRange', 'Txn', 'LeaseRevoke', 'Lock', 'Unlock', 'Campaign', 'Proclaim', 'Resign'),
+  ...each('read', 'Range', 'RangeStream', 'Watch', 'Leader', 'Observe'),
+  ...each('lease', 'LeaseGrant', 'LeaseKeepAlive', 'LeaseTimeToLive', 'LeaseLeases'),
+  ...each('status', 'Status', 'MemberList', 'AuthStatus'),
+  ...each('admin', 'Compact', 'Alarm', 'Defragment', 'Hash', 'HashKV', 'Snapshot', 'MoveLeader', 'Downgrade'),
+  ...each('admin', 'MemberAdd', 'MemberRemove', 'MemberUpdate', 'MemberPromote'),
+}
+const KIND_BY_METHOD: ReadonlyMap<string, Kind> = new Map(Object.entries(KINDS))
 const READS_ONLY: AccessVisitor = { range: (right) => right === 'read', lease: () => true, leases: () => true }
 
-/** A method that is not listed is `admin`, so new ones are logged by default. */
 export function kindOf({ service, method }: MethodInfo, request: unknown): Kind {
   if (request instanceof pb.TxnRequest && requestKindOf(request).visitKeys!(request, READS_ONLY)) return 'read'
   if (request instanceof pb.AlarmRequest && request.action === pb.AlarmAction.GET) return 'status'
-  return KINDS.get(method) ?? (service === pb.AuthService.name ? 'auth' : 'admin')
+  return KIND_BY_METHOD.get(method) ?? (service === pb.AuthService.name ? 'auth' : 'admin')
 }
 
 export class Subject {

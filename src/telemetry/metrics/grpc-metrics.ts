@@ -1,8 +1,9 @@
 // Metrics of gRPC calls. All methods with all codes exist from the start, since dashboards and alerts divide by them.
 
-import { Code, type CallObserver, type MethodInfo } from '../../env/index.js'
+import { type CallObserver, Code, type Method, type MethodInfo } from '../../env/index.js'
 import type { Counter, Histogram } from '../../env/index.js'
 import type { MetricsRegistry } from './metrics-registry.js'
+import { ETCD_SERVICES, healthpb } from '../../proto/index.js'
 
 export interface GrpcMethods {
   /** Full name of the service. */
@@ -117,46 +118,10 @@ export class GrpcMetrics implements CallObserver {
   }
 }
 
-const unary = (...methods: string[]): GrpcMethods['methods'] => methods.map((method) => ({ method, kind: 'unary' }))
-
 /** Services whose methods exist from the start in etcd. */
-export const STANDARD_METHODS: readonly GrpcMethods[] = [
-  {
-    name: 'etcdserverpb.KV',
-    methods: [
-      ...unary('Range', 'Put', 'DeleteRange', 'Txn', 'Compact'),
-      { method: 'RangeStream', kind: 'server_stream' },
-    ],
-  },
-  { name: 'etcdserverpb.Watch', methods: [{ method: 'Watch', kind: 'bidi_stream' }] },
-  {
-    name: 'etcdserverpb.Lease',
-    methods: [
-      ...unary('LeaseGrant', 'LeaseRevoke', 'LeaseTimeToLive', 'LeaseLeases'),
-      { method: 'LeaseKeepAlive', kind: 'bidi_stream' },
-    ],
-  },
-  {
-    name: 'etcdserverpb.Cluster',
-    methods: unary('MemberAdd', 'MemberRemove', 'MemberUpdate', 'MemberList', 'MemberPromote'),
-  },
-  {
-    name: 'etcdserverpb.Maintenance',
-    methods: [
-      ...unary('Alarm', 'Status', 'Defragment', 'Hash', 'HashKV', 'MoveLeader', 'Downgrade'),
-      { method: 'Snapshot', kind: 'server_stream' },
-    ],
-  },
-  {
-    name: 'etcdserverpb.Auth',
-    methods: unary(
-      ...['AuthEnable', 'AuthDisable', 'AuthStatus', 'Authenticate'],
-      ...['UserAdd', 'UserGet', 'UserList', 'UserDelete', 'UserChangePassword', 'UserGrantRole', 'UserRevokeRole'],
-      ...['RoleAdd', 'RoleGet', 'RoleList', 'RoleDelete', 'RoleGrantPermission', 'RoleRevokePermission'],
-    ),
-  },
-  {
-    name: 'grpc.health.v1.Health',
-    methods: [...unary('Check', 'List'), { method: 'Watch', kind: 'server_stream' }],
-  },
-]
+export const STANDARD_METHODS: readonly GrpcMethods[] = [...ETCD_SERVICES, healthpb.HealthService].map(
+  ({ name, methods }) => ({
+    name,
+    methods: Object.values<Pick<Method, 'name' | 'kind'>>(methods).map(({ name: method, kind }) => ({ method, kind })),
+  }),
+)

@@ -10,8 +10,8 @@ import {
   type Status,
   exponentialBuckets,
 } from '../../env/index.js'
-import { type ApplyObserver, type ApplyOutcome, kindOf } from '../../member/index.js'
-import { decodeLogged, errors, etcdserverpb, proposalText, type raftpb } from '../../proto/index.js'
+import { type ApplyOutcome, type MemberObserver, kindOf } from '../../member/index.js'
+import { bodyOf, decodeLogged, errors, etcdserverpb, proposalText, type raftpb } from '../../proto/index.js'
 import { responseBytes } from './response-text.js'
 
 export interface ApplyWatchOptions {
@@ -24,18 +24,6 @@ export interface ApplyWatchOptions {
   readonly onSlow: () => void
 }
 
-/** Response classes that determine the kind of request, so that the request need not be inspected. */
-const KINDS: ReadonlyMap<unknown, string> = new Map<unknown, string>([
-  [etcdserverpb.PutResponse, 'Put'],
-  [etcdserverpb.DeleteRangeResponse, 'DeleteRange'],
-  [etcdserverpb.TxnResponse, 'Txn'],
-  [etcdserverpb.CompactionResponse, 'Compaction'],
-  [etcdserverpb.LeaseGrantResponse, 'LeaseGrant'],
-  [etcdserverpb.LeaseRevokeResponse, 'LeaseRevoke'],
-  [etcdserverpb.LeaseCheckpointResponse, 'LeaseCheckpoint'],
-  [etcdserverpb.AlarmResponse, 'Alarm'],
-])
-
 /** Within the server, etcd has other messages for these errors than for clients. */
 const INNER_TEXTS: ReadonlyMap<Status, string> = new Map<Status, string>([
   [errors.compacted, 'mvcc: required revision has been compacted'],
@@ -46,10 +34,10 @@ const INNER_TEXTS: ReadonlyMap<Status, string> = new Map<Status, string>([
   [errors.noSpace, 'etcdserver: no space'],
 ])
 
-export class ApplyWatch implements ApplyObserver {
+export class ApplyWatch implements MemberObserver {
   readonly #options: ApplyWatchOptions
   readonly #histograms: (...labels: string[]) => Histogram
-  /** Histograms of successful requests by the class of their response. */
+  /** Histograms of successful requests by the class of their response, so that only the first one is decoded. */
   readonly #bySuccess = new Map<unknown, Histogram>()
   #entries: readonly raftpb.Entry[] = []
   #lastMs = 0
@@ -102,7 +90,7 @@ export class ApplyWatch implements ApplyObserver {
     }
     let histogram = this.#bySuccess.get(response.constructor)
     if (histogram === undefined) {
-      histogram = this.#histograms('v3', KINDS.get(response.constructor) ?? kindOf(this.#requestOf(index)), 'true')
+      histogram = this.#histograms('v3', kindOf(this.#requestOf(index)), 'true')
       this.#bySuccess.set(response.constructor, histogram)
     }
     return histogram
@@ -120,9 +108,10 @@ export class ApplyWatch implements ApplyObserver {
   }
 
   #textsOf(index: number, { response, status }: ApplyOutcome): Readonly<Record<string, string>> {
+    const request = this.#requestOf(index)
     return {
-      request: proposalText(this.#requestOf(index)),
-      response: response === undefined ? '' : `size:${responseBytes(response)}`,
+      request: proposalText(request),
+      response: response === undefined ? '' : `size:${responseBytes(response, bodyOf(request))}`,
       ...(status !== undefined && { error: INNER_TEXTS.get(status) ?? status.message }),
     }
   }

@@ -14,8 +14,8 @@ import {
   type WatchedCall,
 } from '../../env/index.js'
 import { type KindDurations, RequestDurations } from '../../member/index.js'
-import { errors, etcdserverpb, requestText } from '../../proto/index.js'
-import { readResponseText, responseBytes } from './response-text.js'
+import { type Operation, errors, etcdserverpb, isReadOnly, requestKindOf, requestText } from '../../proto/index.js'
+import { readResponseText, requestBytes, responseBytes } from './response-text.js'
 import { TRACE_MS, type TraceLines } from './trace-lines.js'
 
 export interface RequestLogOptions {
@@ -114,16 +114,17 @@ class KindOfRequest implements AnswerWatcher {
   }
 
   #stats(call: WatchedCall, response: unknown, tookMs: number): Readonly<Record<string, unknown>> {
-    const request = call.decodeRequest()
-    const counts = countsOf(request, response)
+    const request = call.decodeRequest() as object
+    const { span } = requestKindOf(request)
+    const counts = span && response !== undefined ? COUNTS[span]?.(response as never, request as never) : undefined
     return {
       'start time': new Date(this.#options.clock.wallMs() - tookMs).toISOString(),
       'time spent': formatMs(tookMs),
       remote: call.peer,
       'response type': this.#path,
-      'request count': counts?.request ?? -1,
+      'request count': counts?.[0] ?? -1,
       'request size': counts === undefined ? -1 : requestBytes(request),
-      'response count': counts?.response ?? -1,
+      'response count': counts?.[1] ?? -1,
       'response size': counts === undefined ? -1 : responseBytes(response as object),
       'request content': counts === undefined ? '' : requestText(request),
     }
@@ -132,29 +133,18 @@ class KindOfRequest implements AnswerWatcher {
 
 const isTxn = (request: unknown): request is etcdserverpb.TxnRequest => request instanceof etcdserverpb.TxnRequest
 
-const isReadOnly = (request: etcdserverpb.TxnRequest): boolean =>
-  request.success.every(isRange) && request.failure.every(isRange)
+type Counts = (response: never, request: never) => readonly [request: number, response: number]
 
-const isRange = (op: etcdserverpb.RequestOp): boolean => op.requestRange !== undefined
-
-/** Counts that etcd logs for a request and its response; undefined for other kinds and for failed calls. */
-function countsOf(
-  request: unknown,
-  response: unknown,
-): { readonly request: number; readonly response: number } | undefined {
-  if (response instanceof etcdserverpb.RangeResponse) return { request: 0, response: response.count }
-  if (response instanceof etcdserverpb.PutResponse) return { request: 1, response: 0 }
-  if (response instanceof etcdserverpb.DeleteRangeResponse) return { request: 0, response: response.deleted }
-  if (response instanceof etcdserverpb.TxnResponse && isTxn(request)) {
-    return { request: (response.succeeded ? request.success : request.failure).length, response: 0 }
-  }
-  return undefined
-}
-
-function requestBytes(request: unknown): number {
-  if (request instanceof etcdserverpb.RangeRequest) return etcdserverpb.RangeRequestCodec.encode(request).length
-  if (request instanceof etcdserverpb.PutRequest) return etcdserverpb.PutRequestCodec.encode(request).length
-  if (request instanceof etcdserverpb.DeleteRangeRequest)
-    return etcdserverpb.DeleteRangeRequestCodec.encode(request).length
-  return isTxn(request) ? etcdserverpb.TxnRequestCodec.encode(request).length : 0
+/** Counts that etcd logs for a successful request and its response. */
+const COUNTS: Readonly<Record<Operation, Counts | undefined>> = {
+  range: ({ count }: etcdserverpb.RangeResponse) => [0, count],
+  put: () => [1, 0],
+  delete_range: ({ deleted }: etcdserverpb.DeleteRangeResponse) => [0, deleted],
+  txn: ({ succeeded }: etcdserverpb.TxnResponse, { success, failure }: etcdserverpb.TxnRequest) => [
+    (succeeded ? success : failure).length,
+    0,
+  ],
+  compact: undefined,
+  lease_grant: undefined,
+  lease_revoke: undefined,
 }

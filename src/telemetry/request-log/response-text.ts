@@ -1,29 +1,21 @@
 // Describes responses in log lines by count and size.
 
-import type { Codec } from '../../env/index.js'
-import { encodedSize, etcdserverpb, type KvResponse, pairCount } from '../../proto/index.js'
+import { type KvResponse, encodedSize, etcdserverpb, pairCount, requestKindOf } from '../../proto/index.js'
 
 const { DeleteRangeResponse, PutResponse, RangeResponse, TxnResponse } = etcdserverpb
 const KV_RESPONSES = [RangeResponse, PutResponse, DeleteRangeResponse, TxnResponse]
 
-const CODECS: readonly [new () => object, Codec<never>][] = [
-  [etcdserverpb.CompactionResponse, etcdserverpb.CompactionResponseCodec as Codec<never>],
-  [etcdserverpb.LeaseGrantResponse, etcdserverpb.LeaseGrantResponseCodec as Codec<never>],
-  [etcdserverpb.LeaseRevokeResponse, etcdserverpb.LeaseRevokeResponseCodec as Codec<never>],
-  [etcdserverpb.LeaseCheckpointResponse, etcdserverpb.LeaseCheckpointResponseCodec as Codec<never>],
-  [etcdserverpb.AlarmResponse, etcdserverpb.AlarmResponseCodec as Codec<never>],
-]
-
 /**
- * Encoded size of a response of the KV, lease or alarm calls; 0 for any other. It encodes the response but for
- * its lazy pairs, so it is only
- * for slow requests.
+ * Returns the encoded size of a response; 0 unless it is about keys, or the kind of `request` has codecs. It encodes
+ * everything but the lazy pairs, so use it only for slow requests.
  */
-export function responseBytes(response: object): number {
+export function responseBytes(response: object, request: object = {}): number {
   if (KV_RESPONSES.some((type) => response instanceof type)) return encodedSize(response as KvResponse)
-  const codec = CODECS.find(([type]) => response instanceof type)?.[1]
-  return codec === undefined ? 0 : codec.encode(response as never).length
+  return requestKindOf(request).codecs?.response.encode(response as never).length ?? 0
 }
+
+export const requestBytes = (request: object): number =>
+  requestKindOf(request).codecs?.request.encode(request).length ?? 0
 
 /** Text of a read's response, as etcd logs it. */
 export function readResponseText(response: object): string {

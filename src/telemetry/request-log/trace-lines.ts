@@ -5,7 +5,8 @@ import { formatMs } from '../../base/index.js'
 import type { Clock, Logger, Random, WatchedCall } from '../../env/index.js'
 import { formatLogTime } from '../../host/index.js'
 import type { LongBarrier } from '../../member/index.js'
-import { etcdserverpb, pairCount } from '../../proto/index.js'
+import { type Operation, type etcdserverpb, isReadOnly, pairCount, requestKindOf } from '../../proto/index.js'
+import { requestBytes } from './response-text.js'
 
 /** Calls that took longer are traced. */
 export const TRACE_MS = 100
@@ -25,14 +26,50 @@ type Detail = [name: string, value: string | number | boolean][]
 interface Trace {
   readonly operation: string
   readonly detail: Detail
-  /** Names of the steps before and after `beganMs`. */
+  /** Names of the steps before and after the read or the apply began. */
   readonly steps: readonly [before: string, after: string] | undefined
-  readonly beganMs: number
 }
 
 const WRITTEN = ['process raft request', 'apply the request'] as const
 const CONFIRMED = ['read index received', 'applied index is now lower than readState.Index'] as const
 const READ = ['agreement among raft nodes before linearized reading', 'range keys'] as const
+
+/** Traces of successful calls. */
+const TRACES: Readonly<Record<Operation, ((request: never, response: never) => Trace) | undefined>> = {
+  range: rangeTrace,
+  put: (request: etcdserverpb.PutRequest, response: etcdserverpb.PutResponse) => ({
+    operation: 'put',
+    detail: [['key', text(request.key)], ['req_size', requestBytes(request)], revisionDetail(response)],
+    steps: WRITTEN,
+  }),
+  txn: (request: etcdserverpb.TxnRequest, response: etcdserverpb.TxnResponse) => {
+    const count: Detail[number] = ['number_of_response', response.responses.length]
+    const revision = revisionDetail(response)
+    // Transactions with a put list the revision first.
+    const hasPut = response.responses.some(({ responsePut }) => responsePut !== undefined)
+    const detail: Detail = [['read_only', isReadOnly(request)], ...(hasPut ? [revision, count] : [count, revision])]
+    return { operation: 'transaction', detail, steps: isReadOnly(request) ? READ : WRITTEN }
+  },
+  compact: ({ revision, physical }: etcdserverpb.CompactionRequest, response: etcdserverpb.CompactionResponse) => ({
+    operation: 'compact',
+    detail: [['revision', revision], revisionDetail(response)],
+    // A physical compaction is answered long after it was applied.
+    steps: physical ? undefined : WRITTEN,
+  }),
+  delete_range: undefined,
+  lease_grant: undefined,
+  lease_revoke: undefined,
+}
+
+/** Ranges are also traced when they fail. */
+function rangeTrace({ key, rangeEnd }: etcdserverpb.RangeRequest, response?: etcdserverpb.RangeResponse): Trace {
+  const detail: Detail = [
+    ['range_begin', text(key)],
+    ['range_end', text(rangeEnd)],
+  ]
+  if (response !== undefined) detail.push(['response_count', pairCount(response)], revisionDetail(response))
+  return { operation: 'range', detail, steps: response && READ }
+}
 
 export class TraceLines {
   readonly #options: TraceLinesOptions
@@ -43,9 +80,13 @@ export class TraceLines {
 
   /** Call it while the response is sent. `response` is undefined if the call failed. */
   write(call: WatchedCall, response: unknown, tookMs: number): void {
-    const trace = this.#traceOf(call.decodeRequest(), response)
+    const request = call.decodeRequest() as object
+    const { span } = requestKindOf(request)
+    if (span === undefined || (response === undefined && span !== 'range')) return
+    const trace = TRACES[span]?.(request as never, response as never)
     if (trace === undefined) return
-    this.#log(trace, tookMs, stepsOf(trace, call.startedMs, tookMs))
+    const beganMs = trace.steps === READ ? this.#options.readBeganMs() : this.#options.applyBeganMs(response)
+    this.#log(trace, tookMs, stepsOf(trace, beganMs, call.startedMs, tookMs))
   }
 
   /** Logs a read barrier that took long. */
@@ -72,56 +113,10 @@ export class TraceLines {
       step_count: steps.length,
     })
   }
-
-  #traceOf(request: unknown, response: unknown): Trace | undefined {
-    const { applyBeganMs, readBeganMs } = this.#options
-    if (request instanceof etcdserverpb.RangeRequest) {
-      const detail: Detail = [
-        ['range_begin', text(request.key)],
-        ['range_end', text(request.rangeEnd)],
-      ]
-      if (!(response instanceof etcdserverpb.RangeResponse)) {
-        return { operation: 'range', detail, steps: undefined, beganMs: 0 }
-      }
-      detail.push(['response_count', pairCount(response)], revisionOf(response))
-      return { operation: 'range', detail, steps: READ, beganMs: readBeganMs() }
-    }
-    if (request instanceof etcdserverpb.PutRequest && response instanceof etcdserverpb.PutResponse) {
-      const detail: Detail = [
-        ['key', text(request.key)],
-        ['req_size', etcdserverpb.PutRequestCodec.encode(request).length],
-        revisionOf(response),
-      ]
-      return { operation: 'put', detail, steps: WRITTEN, beganMs: applyBeganMs(response) }
-    }
-    if (request instanceof etcdserverpb.TxnRequest && response instanceof etcdserverpb.TxnResponse) {
-      const isReadOnly = [...request.success, ...request.failure].every(
-        ({ requestRange }) => requestRange !== undefined,
-      )
-      const count: Detail[number] = ['number_of_response', response.responses.length]
-      const revision = revisionOf(response)
-      // Transactions with a put list the revision first.
-      const hasPut = response.responses.some(({ responsePut }) => responsePut !== undefined)
-      const detail: Detail = [['read_only', isReadOnly], ...(hasPut ? [revision, count] : [count, revision])]
-      if (!isReadOnly) return { operation: 'transaction', detail, steps: WRITTEN, beganMs: applyBeganMs(response) }
-      return { operation: 'transaction', detail, steps: READ, beganMs: readBeganMs() }
-    }
-    if (request instanceof etcdserverpb.CompactionRequest && response instanceof etcdserverpb.CompactionResponse) {
-      const detail: Detail = [['revision', request.revision], revisionOf(response)]
-      // A physical compaction is answered long after it was applied.
-      return {
-        operation: 'compact',
-        detail,
-        steps: request.physical ? undefined : WRITTEN,
-        beganMs: applyBeganMs(response),
-      }
-    }
-    return undefined
-  }
 }
 
 /** As in etcd, leaves out short steps: each listed one took more than an even share of the limit. */
-function stepsOf({ steps, beganMs }: Trace, startedMs: number, tookMs: number): string[] {
+function stepsOf({ steps }: Trace, beganMs: number, startedMs: number, tookMs: number): string[] {
   if (steps === undefined || beganMs < startedMs) return []
   const beforeMs = beganMs - startedMs
   return [beforeMs, tookMs - beforeMs].flatMap((ms, i) =>
@@ -134,8 +129,7 @@ const stepText = (name: string, ms: number): string => `'${name}'  (duration: ${
 const decoder = new TextDecoder()
 const text = (bytes: Uint8Array): string => decoder.decode(bytes)
 
-const revisionOf = ({
-  header,
-}: {
-  readonly header: etcdserverpb.ResponseHeader | undefined
-}): [name: string, value: number] => ['response_revision', header?.revision ?? 0]
+const revisionDetail = ({ header }: Pick<etcdserverpb.PutResponse, 'header'>): Detail[number] => [
+  'response_revision',
+  header?.revision ?? 0,
+]
