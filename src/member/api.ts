@@ -5,12 +5,16 @@
 
 import type { Index, Key, LeaseId, MemberId, Term } from '../base/index.js'
 import type { ApplyOutcome } from '../core/apply/index.js'
-import type { Call, Caller, Status } from '../env/index.js'
+import type { Call, Caller, LogEntry, Status } from '../env/index.js'
 import type { WatchSink } from '../core/mvcc/index.js'
 import type { etcdserverpb, raftpb } from '../proto/index.js'
 
-/** Observes applied entries. Runs for every write, so both calls must be cheap. */
-export interface ApplyObserver {
+/** Observes requests on their way through the log. Runs for every write, so all calls must be cheap. */
+export interface MemberObserver {
+  /** Called within the call that proposes a request, before consensus has it. */
+  onProposed?(requestId: bigint): void
+  /** Called when the write of `entries` to the log starts; `written` may reject. */
+  onAppend?(entries: readonly LogEntry[], written: Promise<void>): void
   /** Called before `entries` are applied. They are borrowed until the next call. */
   onBatch(entries: readonly raftpb.Entry[]): void
   /** Called when the request of entry `index` was applied, just before its response is sent. */

@@ -7,7 +7,7 @@ import { errors, etcdserverpb } from '../proto/index.js'
 import { peerQueryService } from '../api/grpc/index.js'
 import { compactionRequest } from './requests.js'
 import { type ClusterNode, SimCluster } from './testing-cluster.js'
-import { Told } from './testing.js'
+import { Told, proposeAsMember } from './testing.js'
 
 const WORLD = { serve: peerQueryService, newBackend: () => new MemoryBackend(), newRandom: seededRandom }
 
@@ -30,7 +30,7 @@ const burst = async (compacts: boolean) => {
   for (let i = 0; i < 1100; i++) put(leader, `k${i}`, 1)
   for (let i = 0; i < 44; i++) put(leader, 'large', 50_000)
   await clock.advance(500)
-  if (compacts) void leader.member.proposeAsync(compactionRequest(leader.member.revision))
+  if (compacts) void proposeAsMember(leader.member, compactionRequest(leader.member.revision))
   await clock.settle()
   const told = nodes.flatMap((node) => Array.from({ length: 10 }, () => put(node, 'large', 50_000)))
   await clock.advance(1000)

@@ -8,7 +8,7 @@ import { MemoryBackend } from '../core/mvcc/testing.js'
 import { peerQueryService } from '../api/grpc/index.js'
 import type { MembersOutcome } from './api.js'
 import { type ClusterNode, SimCluster, type SimWorld } from './testing-cluster.js'
-import { Told } from './testing.js'
+import { Told, proposeAsMember } from './testing.js'
 
 const WORLD: SimWorld = {
   serve: peerQueryService,
@@ -326,7 +326,7 @@ t.test('the leader keeps the deadlines of leases, and every member answers for i
   grant.leaseGrant = new etcdserverpb.LeaseGrantRequest()
   grant.leaseGrant.id = 7n as LeaseId
   grant.leaseGrant.ttl = 10
-  await cluster.drive(followers[0]!.member.proposeAsync(grant))
+  await cluster.drive(proposeAsMember(followers[0]!.member, grant))
   const [a, b] = [new Told(), new Told()]
   for (let i = 0; i < 5; i++) {
     await clock.advance(5000)
@@ -342,7 +342,7 @@ t.test('the leader keeps the deadlines of leases, and every member answers for i
   })
   await clock.settle()
   t.same(left, [9])
-  t.same([...followers[1]!.member.parts.lessor.ids()], [7n])
+  t.same([...followers[1]!.member.state.lessor.ids()], [7n])
 
   // The new leader restarts every lease with its full TTL.
   await cluster.stop(leader)

@@ -11,6 +11,7 @@ import { Downgrades } from './cluster/downgrades.js'
 import { downgradeRequest } from './requests.js'
 import { type ClusterNode, SimCluster } from './testing-cluster.js'
 import { HandClock } from '../env/testing.js'
+import { proposeAsMember } from './testing.js'
 
 /** The leader checks versions every 4 s and the end of a downgrade every 5 s; their effects take a moment more. */
 const VERSIONS_LOOKED_AT_MS = 4200
@@ -66,7 +67,7 @@ t.test('the leader ends a downgrade once all members run the target version', as
   const { cluster, clock, nodes } = await booted('a', 'b', 'c')
   const away = cluster.followers[0]!
   // Leaves the downgrade as members of the next version do.
-  await cluster.drive(cluster.leader!.member.proposeAsync(downgradeRequest('3.7.0')))
+  await cluster.drive(proposeAsMember(cluster.leader!.member, downgradeRequest('3.7.0')))
   cluster.cut(away, ...nodes.filter((node) => node !== away))
   await clock.advance(3 * END_LOOKED_AT_MS)
   t.equal(cluster.leader!.member.status().downgradeTarget, '3.7.0', 'nobody knows what is away')
@@ -98,7 +99,7 @@ t.test('downgrades are refused before a cluster version is decided', async (t) =
     clock: new HandClock(),
     logger: silentLogger,
     leadership: { isLeader: true },
-    questions: { serverVersionOf: async () => undefined },
+    queries: { serverVersionOf: async () => undefined },
     releases: { whyNot: async () => undefined },
     version: { isHeld: false, raise: async () => undefined },
     barrier: { passed: async () => undefined },

@@ -1,6 +1,6 @@
 export type {
   AuthApi,
-  ApplyObserver,
+  MemberObserver,
   ClusterApi,
   DowngradeApi,
   DowngradeOutcome,
@@ -35,13 +35,13 @@ export {
   pointBehind,
   startLog,
 } from './state/bootstrap.js'
-export { quorumOf } from './cluster/connectivity.js'
+export { quorumOf } from './consensus/connectivity.js'
 export type { VersionMark } from './cluster/held-version.js'
 export { DataInconsistent } from './cluster/corruption-checks.js'
 export { VersionTooLow } from './cluster/cluster-version.js'
 export { isLowerVersion } from './cluster/version-rules.js'
 export { CannotStandAlone, forceNewCluster, withoutUnfinished } from './state/force-new-cluster.js'
-export { type DatabaseWrite, type LeftDatabase, asCompleted, leaveDatabase } from './state/left-database.js'
+export { type DatabaseWrite, type LeftDatabase, asCompleted, leaveDatabase } from './snapshot/left-database.js'
 export { type LoadedState, type LoadOptions, loadState } from './state/load-state.js'
 export { Member } from './member.js'
 export type { LoginParts, MemberOptions, MemberParts } from './member-parts.js'

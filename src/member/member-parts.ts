@@ -19,7 +19,7 @@ import type {
 import type { Lessor } from '../core/lease/index.js'
 import type { Steps, Store } from '../core/mvcc/index.js'
 import type { etcdserverpb, raftpb } from '../proto/index.js'
-import type { ApplyObserver } from './api.js'
+import type { MemberObserver } from './api.js'
 import type { LogMemory } from './consensus/start-node.js'
 import type { CommitPacing } from './state/backend-committer.js'
 import type { Started } from './state/bootstrap.js'
@@ -80,6 +80,20 @@ export interface LoginParts {
   readonly certificatesNameUsers: boolean
 }
 
+/** Read-only view of the replicated state, for metrics, monitoring and the start. */
+export interface StateView {
+  readonly store: Pick<Store, StoreFigure | `${'allocated' | 'inUse' | 'pending' | 'writing' | 'ahead'}Bytes`>
+  readonly lessor: Pick<Lessor, 'size' | 'ids'>
+  readonly alarms: Pick<AlarmSet, 'has' | 'list'>
+  readonly membership: Pick<
+    Membership,
+    'get' | 'members' | 'isRemoved' | 'removedIds' | 'clusterVersion' | 'downgradeTarget'
+  >
+  readonly authStore: Pick<AuthStore, 'enabled' | 'revision' | 'isRoot' | 'user' | 'userNames'>
+}
+
+type StoreFigure = 'revision' | 'compactRevision' | 'liveKeys' | 'counts'
+
 export interface MemberParts {
   readonly started: Started
   readonly applied: AppliedPoint
@@ -122,11 +136,10 @@ export interface MemberParts {
   readonly admit?: ((request: etcdserverpb.InternalRaftRequest) => Steps<Status | undefined> | undefined) | undefined
   /** Undefined for a member without a disk. */
   readonly disk?: DiskRoom | undefined
-  readonly applyObserver?: ApplyObserver
+  /** Observers of writes, called in this order. */
+  readonly observers?: readonly MemberObserver[]
   /** Called after linearizable readers waited long. */
   readonly onLongBarrier?: ((barrier: LongBarrier) => void) | undefined
-  /** Called when a request is proposed, within the call that proposes it. */
-  readonly onProposed?: ((requestId: bigint) => void) | undefined
   /** Undefined disables logins. */
   readonly login?: LoginParts | undefined
   /** Undefined: this member neither sends nor receives snapshots. */

@@ -11,7 +11,15 @@ import { loadState } from './state/load-state.js'
 import { Member } from './member.js'
 import type { MemberOptions } from './member-parts.js'
 import { clusterVersionRequest, compactionRequest, noSpaceAlarmRequest, publishRequest } from './requests.js'
-import { LogLines, MemoryLog, MemoryLogProvider, Told, SilentNetwork, planTextFile } from './testing.js'
+import {
+  LogLines,
+  MemoryLog,
+  MemoryLogProvider,
+  SilentNetwork,
+  Told,
+  planTextFile,
+  proposeAsMember,
+} from './testing.js'
 import { HandClock } from '../env/testing.js'
 
 /** Holds appends from the first request on; the vote and the empty entry before it are durable. */
@@ -547,7 +555,7 @@ t.test('leases restart with their full TTL after a restart, and are revoked when
   grant.leaseGrant.ttl = 10
   const first = await setup()
   await first.open()
-  await first.drive(first.member.proposeAsync(grant))
+  await first.drive(proposeAsMember(first.member, grant))
   await first.clock.advance(9000)
   await first.drive(first.member.close())
   const again = await setup({}, first.provider, first.backend)
@@ -562,7 +570,7 @@ t.test('leases restart with their full TTL after a restart, and are revoked when
 t.test('a member whose version is below the cluster version does not open', async (t) => {
   const first = await setup()
   await first.open()
-  await first.drive(first.member.proposeAsync(clusterVersionRequest('3.8.0')))
+  await first.drive(proposeAsMember(first.member, clusterVersionRequest('3.8.0')))
   await first.drive(first.member.close())
   const again = await setup({}, first.provider, first.backend)
   await t.rejects(again.member.open(), { name: 'VersionTooLow' })

@@ -142,7 +142,7 @@ async function watching() {
     }
     const sink = { send, bufferedBytes: 0, onOverflow: () => told.push('overflow') }
     const caller = { kind: 'user', name, authRevision: authStore.revision } as const
-    const stream = new CheckedWatches(permissions, caller, (permission) => pump.openStream(sink, permission))
+    const stream = new CheckedWatches(permissions, caller, pump.openStream(sink))
     for (const [from, end] of ranges) {
       const createRequest = make(pb.WatchCreateRequest, { key: value(from), rangeEnd: value(end), startRevision })
       stream.onRequest(make(pb.WatchRequest, { createRequest }))

@@ -72,6 +72,8 @@ export interface ClusterNode {
   readonly name: string
   readonly member: Member
   readonly state: LoadedState
+  /** Backend in use, which a received snapshot replaces. */
+  readonly backend: Backend
   readonly network: ClusterNetwork
   readonly logger: LogLines
   readonly fatal: Error[]
@@ -181,6 +183,7 @@ export class SimCluster {
       name,
       member,
       state,
+      backend: switched ?? backend,
       network,
       logger,
       fatal,

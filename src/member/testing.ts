@@ -1,7 +1,7 @@
 // Test support for this directory and for simulations: a log in memory, and waiters and loggers that record their calls.
 
 import { type ClusterId, type Index, type MemberId, NO_INDEX, NO_MEMBER, NO_TERM } from '../base/index.js'
-import { PeerUnavailable, type PlanDatabaseFile } from '../env/index.js'
+import { MEMBER, PeerUnavailable, type PlanDatabaseFile } from '../env/index.js'
 import type {
   LogEntry,
   LogHardState,
@@ -15,8 +15,9 @@ import type {
   RecoveredLog,
   Status,
 } from '../env/index.js'
+import type { etcdserverpb } from '../proto/index.js'
+import type { MemberApi } from './api.js'
 
-/** A log in memory. Appends complete by themselves, or one by one while `isHeld`. */
 /** Writes a database file as text: a chunk for each row, then `end`. */
 export const planTextFile: PlanDatabaseFile = async (buckets) => {
   let sizeBytes = 0
@@ -33,6 +34,7 @@ export const planTextFile: PlanDatabaseFile = async (buckets) => {
   return { sizeBytes, chunks }
 }
 
+/** A log in memory. Appends complete by themselves, or one by one while `isHeld`. */
 export class MemoryLog implements LogStorage {
   hardState: LogHardState = { term: NO_TERM, vote: NO_MEMBER, commit: NO_INDEX }
   entries: LogEntry[] = []
@@ -219,3 +221,10 @@ export class Told {
     this.answers.push(message)
   }
 }
+
+/** Proposes a request as the member itself, and resolves when it is applied or has failed. */
+export const proposeAsMember = (
+  member: Pick<MemberApi, 'propose'>,
+  request: etcdserverpb.InternalRaftRequest,
+): Promise<unknown> =>
+  new Promise((resolve) => member.propose(request, MEMBER, { onApplied: resolve, onFailed: resolve }))

@@ -5,16 +5,9 @@
 // permission that is revoked and granted in one batch (accounts.ts).
 
 import { type AuthStore, type Permissions, singleKey } from '../core/auth/index.js'
-import type { Caller, Clock, Random, Status, Timer } from '../env/index.js'
-import {
-  type HubStream,
-  OPEN_END,
-  type Store,
-  WatchHub,
-  type WatchPermission,
-  type WatchSink,
-} from '../core/mvcc/index.js'
-import { errors, type etcdserverpb } from '../proto/index.js'
+import type { Caller, Clock, Random, Timer } from '../env/index.js'
+import { type HubStream, OPEN_END, type Store, WatchHub, type WatchSink } from '../core/mvcc/index.js'
+import type { etcdserverpb } from '../proto/index.js'
 import type { WatchRequests } from './api.js'
 
 /** Units of each kind of work per turn, which take two to four milliseconds (WatchHub.catchUp). */
@@ -90,8 +83,8 @@ export class WatchPump {
     this.hub.restored(this.#store)
   }
 
-  openStream(responses: WatchSink, permission?: WatchPermission): HubStream {
-    return this.hub.openStream(responses, this.#clock.monotonicMs(), permission)
+  openStream(responses: WatchSink): HubStream {
+    return this.hub.openStream(responses, this.#clock.monotonicMs())
   }
 
   #tick(): void {
@@ -124,21 +117,18 @@ export class CheckedWatches implements WatchRequests {
   readonly #permissions: Permissions
   readonly #opener: Caller
   readonly #stream: HubStream
-  #caller: Caller
-  #request: etcdserverpb.WatchCreateRequest | undefined
 
-  constructor(permissions: Permissions, opener: Caller, open: (permission: WatchPermission) => HubStream) {
+  constructor(permissions: Permissions, opener: Caller, stream: HubStream) {
     this.#permissions = permissions
     this.#opener = opener
-    this.#caller = opener
-    this.#stream = open(() => this.#check())
+    this.#stream = stream
   }
 
   onRequest(request: etcdserverpb.WatchRequest, caller = this.#opener): void {
-    this.#caller = caller
-    this.#request = request.createRequest
-    this.#stream.onRequest(request, caller.kind === 'user' ? caller.name : undefined)
-    this.#request = undefined
+    const { createRequest: create } = request
+    if (create === undefined) return this.#stream.onRequest(request)
+    const user = caller.kind === 'user' ? caller.name : undefined
+    this.#stream.create(create, user, () => this.#permissions.check(caller, create))
   }
 
   drained(): void {
@@ -147,10 +137,5 @@ export class CheckedWatches implements WatchRequests {
 
   close(): void {
     this.#stream.close()
-  }
-
-  #check(): Status | undefined {
-    // Only create requests check permissions.
-    return this.#request === undefined ? errors.permissionDenied : this.#permissions.check(this.#caller, this.#request)
   }
 }

@@ -33,12 +33,12 @@ export async function serveClients(
   const invoker = createInvoker(config, env, { member, health, traces, tracing, audit, resources, onSlowRead })
   const channel = new LocalChannel(invoker, clock)
   if (rootPassword !== undefined) {
-    const parts = { member, clock, authStore: member.parts.authStore, channel, eventHistory }
-    await untilAborted(env.signal, openInitialAuth(parts, rootPassword))
+    const { authStore } = member.state
+    await untilAborted(env.signal, openInitialAuth({ member, authStore, channel, clock, eventHistory }, rootPassword))
     if (member.isClosing) return undefined
     const read = (): Promise<string> => readRootPassword(env.fs, config.rootPasswordFile)
-    const { hasher } = member.parts.login!
-    resources.defer(watchRootPassword({ ...parts, hasher, read, logger, metrics: env.metrics }))
+    const { hasher } = wiring
+    resources.defer(watchRootPassword({ authStore, hasher, read, clock, eventHistory, logger, metrics: env.metrics }))
   }
   const gateway = createGateway(context, invoker, member)
   const figures = recordFigures(context)
@@ -67,7 +67,7 @@ function createGateway({ config, env }: StartContext, invoker: Invoker, member: 
     logger,
     receiveBytesMax: config.maxRequestBytes + GRPC_OVERHEAD_BYTES,
     partialRequestBytes: memory.partialRequestBytes,
-    namesCount: () => config.tls.client.clientCertAuth && member.parts.authStore.enabled,
+    namesCount: () => config.tls.client.clientCertAuth && member.state.authStore.enabled,
   })
 }
 

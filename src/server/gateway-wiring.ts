@@ -63,8 +63,15 @@ export class LateGateway {
       this.#wiring.partialRequestBytes ?? Infinity,
       GATEWAY_LIMITS.partialRequestBytes,
     )
-    const options = { clock, invoker, receiveBytesMax, stoppedStatus: errors.stopped, peerOf: addressOf, commonNameOf }
-    this.#gateway = new Gateway({ ...options, partialRequestBytes })
+    this.#gateway = new Gateway({
+      clock,
+      invoker,
+      receiveBytesMax,
+      partialRequestBytes,
+      stoppedStatus: errors.stopped,
+      peerOf: addressOf,
+      commonNameOf,
+    })
     if (this.#isClosed) this.#gateway.close()
     return this.#gateway
   }

@@ -7,14 +7,14 @@ import type { Member } from '../member/index.js'
 import { etcdserverpb } from '../proto/index.js'
 
 export function addServerGauges(metrics: MetricsRegistry, config: ServerConfig, member: Member): void {
-  const { store } = member.parts
+  const { store } = member.state
   const { hub } = member.watches
   const gauge = (name: string, read: () => number): void => metrics.gaugeFrom(name, '', read)
   const counter = (name: string, read: () => number): void => metrics.counterFrom(name, '', read)
   gauge('etcd_server_proposals_committed_total', () => member.committedIndex)
   gauge('etcd_server_proposals_applied_total', () => member.applied.index)
   gauge('etcd_server_proposals_pending', () => member.pendingProposals)
-  gauge('etcd_server_is_learner', () => (member.parts.membership.get(member.id)?.isLearner === true ? 1 : 0))
+  gauge('etcd_server_is_learner', () => (member.state.membership.get(member.id)?.isLearner === true ? 1 : 0))
   gauge('etcd_mvcc_db_total_size_in_bytes', () => store.allocatedBytes)
   gauge('etcd_mvcc_db_total_size_in_use_in_bytes', () => store.inUseBytes)
   gauge('etcd_debugging_mvcc_keys_total', () => store.liveKeys)
@@ -31,8 +31,8 @@ export function addServerGauges(metrics: MetricsRegistry, config: ServerConfig, 
   gauge('etcd_debugging_mvcc_watcher_total', () => hub.watcherCount)
   gauge('etcd_debugging_mvcc_watch_stream_total', () => hub.streamCount)
   gauge('etcd_debugging_mvcc_slow_watcher_total', () => hub.behindCount)
-  gauge('etcd_debugging_auth_revision', () => member.parts.authStore.revision)
-  metrics.gaugeFrom('quorate_leases', 'Leases that are not over.', () => member.parts.lessor.size)
+  gauge('etcd_debugging_auth_revision', () => member.state.authStore.revision)
+  metrics.gaugeFrom('quorate_leases', 'Leases that are not over.', () => member.state.lessor.size)
   const held = 'Whether the cluster keeps its version until an operator raises it: 1 if so.'
   metrics.gaugeFrom('quorate_cluster_version_held', held, () => (member.cluster.version.isHeld ? 1 : 0))
   if (config.readReplica !== undefined) {
@@ -55,7 +55,7 @@ function addFacts(metrics: MetricsRegistry, config: ServerConfig, member: Member
     gates: [...config.gates, ...wholeStages(config)],
   })
   metrics.beforeRender(() => {
-    const { clusterVersion } = member.parts.membership
+    const { clusterVersion } = member.state.membership
     if (clusterVersion !== undefined) setClusterVersion(clusterVersion)
   })
 }
@@ -102,7 +102,7 @@ function addAlarms(metrics: MetricsRegistry, member: Member): void {
   let known: string[][] = []
   metrics.beforeRender(() => {
     for (const labels of known) gauges(...labels).set(0)
-    const active = member.parts.alarms.list().map(({ memberId, alarm }) => [hexId(memberId), alarmName(alarm)])
+    const active = member.state.alarms.list().map(({ memberId, alarm }) => [hexId(memberId), alarmName(alarm)])
     for (const labels of active) gauges(...labels).set(1)
     known = [...new Map([...known, ...active].map((labels) => [labels.join(), labels])).values()]
   })
@@ -113,7 +113,7 @@ function addKnownPeers(metrics: MetricsRegistry, member: Member): void {
   const gauges = metrics.gauges('etcd_network_known_peers', '', ['Local', 'Remote'])
   const known = new Set<string>()
   metrics.beforeRender(() => {
-    const present = new Set(member.parts.membership.members().map(({ id }) => hexId(id)))
+    const present = new Set(member.state.membership.members().map(({ id }) => hexId(id)))
     for (const id of present) known.add(id)
     for (const id of known) gauges(hexId(member.id), id).set(present.has(id) ? 1 : 0)
   })

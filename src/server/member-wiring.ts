@@ -5,10 +5,9 @@ import { exponentialBuckets } from '../env/index.js'
 import { createPeerHandler } from '../api/http/index.js'
 import {
   DataInconsistent,
-  type LoadedState,
   type LoginParts,
-  type LongBarrier,
   Member,
+  type MemberParts,
   SnapshotSpace,
   type VersionMark,
 } from '../member/index.js'
@@ -72,7 +71,7 @@ export class MemberWiring {
 
   private constructor(context: StartContext, data: Bootstrapped, opened: Opened, owner: MemberOwner) {
     const { config, env } = context
-    const { clock, logger, metrics } = env
+    const { clock, random, logger, metrics } = env
     this.#context = context
     this.#data = data
     this.#owner = owner
@@ -80,7 +79,9 @@ export class MemberWiring {
     const onSlow = (): void => this.countSlowApply()
     const applies = new ApplyWatch({ clock, logger, metrics, warningMs: config.warningApplyMs, onSlow })
     this.traces = new TraceLines({
-      ...env,
+      clock,
+      random,
+      logger,
       applyBeganMs: (response) => applies.beganMsOf(response) ?? 0,
       readBeganMs: () => this.member.readBeganMs,
     })
@@ -100,6 +101,10 @@ export class MemberWiring {
     const parts = { isOnDisk: dataDir.isOnDisk, backend, started, state, network }
     const database = resources.use(await openEtcdDatabase(config, env, parts))
     return new MemberWiring(context, data, { login, network, versionMark, database }, owner)
+  }
+
+  get hasher(): LoginParts['hasher'] {
+    return this.#opened.login.hasher
   }
 
   get links(): LinksPage {
@@ -126,7 +131,7 @@ export class MemberWiring {
     if (dataDir.space !== undefined) resources.defer(gatherDiskMetrics(config, env, dataDir.space))
     // Consensus has its own list, and drops entries as they are applied. This one would keep them all.
     Object.assign(started.recovered, { entries: [] })
-    const http = peerListener(network, createPeerHandler(peerPages(member, env.logger, pages)))
+    const http = peerListener(network, createPeerHandler(peerPages(member, config.requestTimeoutMs, env.logger, pages)))
     env.peers?.answer(member.id, peerQueryService(member))
     const grpc = createPeerGrpc(config, env, [...network.services, queriesOf(member)], http)
     ports.peer.serve({ grpc, http })
@@ -151,20 +156,37 @@ export class MemberWiring {
     if (!member.isClosing) await known.follow(member)
   }
 
-  #createMember(applyObserver: ApplyWatch): Member {
+  #createMember(applyWatch: ApplyWatch): Member {
     const { config, env, dataDir, eventHistory, indexes, tracing, audit, resources } = this.#context
-    const { store, backend, state, started, known } = this.#data
+    const { store: opened, backend, state, started, known } = this.#data
+    const { applied, rows, store, lessor, alarms, membership, authStore } = state
+    const { clock, random, busyPoll, logger, metrics } = env
     const { stores: directories, receiveDatabase, space: disk } = dataDir
     const { login, network, versionMark, database } = this.#opened
     const load = snapshotLoader(config, env, indexes, () => this.member.noteRows())
-    const space = disk && new SnapshotSpace(env.clock, config.memberDir, disk.spareBytes)
-    const parts = {
-      ...env,
-      ...state,
+    const space = disk && new SnapshotSpace(clock, config.memberDir, disk.spareBytes)
+    const observers = [
+      applyWatch,
+      tracing?.observe(started.memberId, (request) => network.sendTraced(request)),
+      audit?.observe({ store, authStore, membership, started, clock }),
+    ].filter((observer) => observer !== undefined)
+    const parts: MemberParts = {
+      clock,
+      random,
+      busyPoll,
+      logger,
+      metrics,
+      applied,
+      rows,
+      store,
+      lessor,
+      alarms,
+      membership,
+      authStore,
       backend,
       snapshots: {
         directories,
-        store,
+        store: opened,
         switched: backend,
         indexes,
         load,
@@ -174,31 +196,23 @@ export class MemberWiring {
       },
       started: { ...started, log: database?.log ?? started.log },
       eventHistory,
-      applyObserver,
+      observers,
       disk,
-      admit: limitIndex(env, indexes, state.store, disk?.data, resources),
-      onFatal: (error: Error) => this.#end(error),
+      admit: limitIndex(env, indexes, store, disk?.data, resources),
+      onFatal: (error) => this.#end(error),
       onRemoved: () => void this.#endAsRemoved(),
-      onLongBarrier: (barrier: LongBarrier) => this.traces.writeBarrier(barrier),
+      onLongBarrier: (barrier) => this.traces.writeBarrier(barrier),
       network,
       login,
       versionMark,
       clusterFacts: known,
       onDiffers: () => this.#endToRebuild(),
-      aroundDefragment: (run: () => Promise<void>) => this.#defragment(run),
-      membershipData: (membership: LoadedState['membership']) =>
-        encodeV2Store({
-          members: membership.members(),
-          removed: membership.removedIds(),
-          clusterVersion: membership.clusterVersion,
-        }),
+      aroundDefragment: (run) => this.#defragment(run),
+      membershipData: (of) =>
+        encodeV2Store({ members: of.members(), removed: of.removedIds(), clusterVersion: of.clusterVersion }),
       planDatabaseFile: planSnapshotFile,
     }
-    const followed = tracing?.follow(parts, (request) => network.sendTraced(request)) ?? parts
-    return new Member(
-      audit?.follow(followed) ?? followed,
-      memberOptions(config, env.memory.shares, disk?.data.unitBytes),
-    )
+    return new Member(parts, memberOptions(config, env.memory.shares, disk?.data.unitBytes))
   }
 
   /** Called when the other members report that the data of this member differs from theirs. */

@@ -50,7 +50,7 @@ export function limitIndex(
 }
 
 export function meterMember(budget: MemoryBudget, member: Member, network: RaftNetwork): void {
-  const { store } = member.parts
+  const { store } = member.state
   const logMax = budget.shares.raft_log
   budget.meter('unflushed', () => store.pendingBytes + store.writingBytes)
   budget.meter('page_lists', () => store.aheadBytes)

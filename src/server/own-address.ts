@@ -148,16 +148,21 @@ export class OwnAddress {
 /** Starts an `OwnAddress`, if the flags ask for one. */
 export function keepOwnAddress(
   config: ServerConfig,
-  parts: Pick<AddressHost, 'clock' | 'eventHistory'> & { readonly member: Member; readonly network: RaftNetwork },
+  {
+    clock,
+    eventHistory,
+    member,
+    network,
+  }: Pick<AddressHost, 'clock' | 'eventHistory'> & { readonly member: Member; readonly network: RaftNetwork },
 ): OwnAddress | undefined {
-  const { member, network } = parts
   if (!findsCluster(config) || !config.arePeerUrlsGiven || network.survey === undefined) return undefined
   return new OwnAddress({
-    ...parts,
+    clock,
+    eventHistory,
     advertised: urlTexts(config.advertisePeerUrls).sort(),
     survey: network.survey,
     entry: () => {
-      const members = member.parts.membership.members()
+      const members = member.state.membership.members()
       const pos = members.findIndex(({ id }) => id === member.id)
       const taken = members.flatMap(({ id, peerUrls }) => (id === member.id ? [] : peerUrls))
       return pos === -1 ? undefined : { listed: members[pos]!.peerUrls, taken, pos }

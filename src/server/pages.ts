@@ -52,7 +52,7 @@ export function memberHealth(member: Member, isServing: () => boolean): HealthSo
       member.range(request, MEMBER, { onResult: () => resolve(), onFailed: (status) => reject(asError(status)) })
     })
   return {
-    alarms: () => [...new Set(member.parts.alarms.list().map(({ alarm }) => alarmName(alarm)))],
+    alarms: () => [...new Set(member.state.alarms.list().map(({ alarm }) => alarmName(alarm)))],
     leaderKnown: () => member.leader !== 0n,
     isLearner: () => member.isLearner && !member.isReadReplica,
     refusal: () =>
@@ -69,7 +69,7 @@ export function memberHealth(member: Member, isServing: () => boolean): HealthSo
 
 /** `server` is the version that the page names for this one. */
 function versionsOf(member: Member, server: () => string): VersionSource {
-  const cluster = (): string | undefined => member.parts.membership.clusterVersion
+  const cluster = (): string | undefined => member.state.membership.clusterVersion
   return { server, cluster, storage: cluster }
 }
 
@@ -109,12 +109,17 @@ export const accessTo = ({ corsOrigins, hostWhitelist }: ServerConfig, logger: L
 })
 
 const clientUrlsOf = (member: Member): readonly string[] =>
-  member.parts.membership.members().flatMap(({ clientUrls }) => clientUrls)
+  member.state.membership.members().flatMap(({ clientUrls }) => clientUrls)
 
-export function peerPages(member: Member, logger: Logger, pages: PeerHttpDeps['pages'] = new Map()): PeerHttpDeps {
-  const { membership } = member.parts
+export function peerPages(
+  member: Member,
+  requestTimeoutMs: number,
+  logger: Logger,
+  pages: PeerHttpDeps['pages'] = new Map(),
+): PeerHttpDeps {
+  const { membership } = member.state
   return {
-    requestTimeoutMs: member.options.requestTimeoutMs,
+    requestTimeoutMs,
     versions: versionsOf(member, () => member.cluster.standsFor),
     member,
     logger,

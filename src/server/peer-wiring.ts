@@ -61,7 +61,10 @@ export function networkOptions(
   tls: PeerDialTls,
 ): PeerNetworkOptions {
   return {
-    ...env,
+    clock: env.clock,
+    random: env.random,
+    logger: env.logger,
+    metrics: env.metrics,
     memberId,
     clusterId,
     serverVersion: SERVER_VERSION,
@@ -115,7 +118,7 @@ export interface LinksPage {
 export function linksPage(member: Member, { survey }: RaftNetwork): LinksPage {
   const { standsFor } = member.cluster
   const links = survey?.links().map(({ id, isEtcd, works, dialError, detour, dialedAt }) => {
-    const { name = '', peerUrls: urls = [] } = member.parts.membership.get(id) ?? {}
+    const { name = '', peerUrls: urls = [] } = member.state.membership.get(id) ?? {}
     return { id: hexId(id), name, urls, isEtcd, works, dialError, detour, dialsUs: dialedAt !== undefined }
   })
   return { ...(links !== undefined && { links }), ...(standsFor !== SERVER_VERSION && { heldVersion: standsFor }) }
@@ -134,7 +137,7 @@ export const queriesOf = (member: Member): Service =>
   guardedQueries(peerQueryService(member), {
     memberId: member.id,
     clusterId: member.clusterId,
-    isRemoved: (id) => member.parts.membership.isRemoved(id),
+    isRemoved: (id) => member.state.membership.isRemoved(id),
   })
 
 /** `http` handles requests other than gRPC, over TLS. */

@@ -85,7 +85,7 @@ export class Server {
     reportBudget(env)
     const tracing = resources.use(await openTracing(config, env))
     const audit = resources.use(await openAudit(config, env))
-    const login = await openLogin(config, env, () => this.#wiring?.member.parts.authStore.revision ?? FIRST_REVISION)
+    const login = await openLogin(config, env, () => this.#wiring?.member.state.authStore.revision ?? FIRST_REVISION)
     resources.use(login.tokens)
     const context = { ...early, config, dial, tracing, audit }
 

@@ -81,10 +81,10 @@ export class StartReport {
     this.#logger.info('starting etcd server', {
       'local-member-id': hexId(memberId),
       'local-server-version': SERVER_VERSION,
-      'cluster-version': member.parts.membership.clusterVersion?.replace(/\.\d+$/, '') ?? 'to_be_decided',
+      'cluster-version': member.state.membership.clusterVersion?.replace(/\.\d+$/, '') ?? 'to_be_decided',
     })
     // On a first start the members are still in the log, with one entry for each. A joining member has none.
-    const known = member.parts.membership.members().length || recovered.entries.length
+    const known = member.state.membership.members().length || recovered.entries.length
     this.#electionAdvance(memberId, known || this.#config.initialCluster.size)
     for (const { dir, suffix, max } of [
       { dir: snapDir, suffix: 'snap', max: maxSnapshots },

@@ -8,7 +8,7 @@ export async function openTracing(config: ServerConfig, env: ServerEnvironment):
   if (!enabled) return undefined
   const { Tracing } = await import('../telemetry/tracing/index.js')
   const { clock, random, logger } = env
-  const options = { address, serviceName, instanceId, samplesPerMillion, serverVersion: SERVER_VERSION }
   logger.info('distributed tracing setup enabled')
-  return new Tracing({ ...options, clock, random, logger })
+  const serverVersion = SERVER_VERSION
+  return new Tracing({ address, serviceName, instanceId, samplesPerMillion, serverVersion, clock, random, logger })
 }

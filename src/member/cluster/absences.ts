@@ -6,7 +6,7 @@ import { type MemberId, hexId } from '../../base/index.js'
 import type { Clock, EventHistory, Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
 import type { Leadership } from '../consensus/leadership.js'
-import type { LinkActivity } from './connectivity.js'
+import type { LinkActivity } from '../consensus/connectivity.js'
 import type { OwnChanges } from './own-changes.js'
 import { describeMembers, unsteadyOf } from './reconfig-checks.js'
 

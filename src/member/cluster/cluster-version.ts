@@ -42,7 +42,7 @@ export interface ClusterVersionOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly leadership: Pick<Leadership, 'isLeader' | 'leader'>
-  readonly questions: Pick<Questions, 'versionsOf'>
+  readonly queries: Pick<Questions, 'versionsOf'>
   readonly etcdMembers: Pick<EtcdMembers, 'any' | 'check'>
   readonly held: Pick<HeldVersion, 'isHeld' | 'standsFor' | 'hold' | 'check'>
   readonly proposer: Pick<Proposer, 'submitAsync'>
@@ -209,12 +209,12 @@ export class ClusterVersion {
    * who met etcd have left. A leader learns it from the answers of all others.
    */
   async #learnHold(): Promise<void> {
-    const { etcdMembers, held, leadership, membership, questions } = this.#options
+    const { etcdMembers, held, leadership, membership, queries } = this.#options
     if (etcdMembers.any) return held.hold()
     const decided = membership.clusterVersion
     if (decided === undefined || held.isHeld || !isLowerVersion(decided, this.#own)) return
     if (leadership.isLeader || leadership.leader === NO_MEMBER) return
-    const versions = await questions.versionsOf(leadership.leader)
+    const versions = await queries.versionsOf(leadership.leader)
     if (versions !== undefined && isHolding(versions, decided)) await held.hold()
   }
 
@@ -236,9 +236,9 @@ export class ClusterVersion {
    * does not answer.
    */
   async #lowestOfAll(versionOf: (versions: PeerVersions) => string, own: string): Promise<string | undefined> {
-    const { held, self, membership, questions, logger } = this.#options
+    const { held, self, membership, queries, logger } = this.#options
     const others = membership.members().filter(({ id }) => id !== self)
-    const answers = await Promise.all(others.map(({ id }) => questions.versionsOf(id)))
+    const answers = await Promise.all(others.map(({ id }) => queries.versionsOf(id)))
     const decided = membership.clusterVersion
     if (answers.some((versions) => versions !== undefined && isHolding(versions, decided))) await held.hold()
     let lowest = own

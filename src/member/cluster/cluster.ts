@@ -33,9 +33,7 @@ import { type ReleaseFeature, ReleaseSupport } from './release-support.js'
 import { Removal } from './removal.js'
 import { Replacements } from './replacements.js'
 
-export interface ClusterOptions {
-  readonly self: MemberId
-  readonly clusterId: ClusterId
+export interface ClusterSettings {
   readonly name: string
   readonly clientUrls: readonly string[]
   readonly heartbeatMs: number
@@ -48,6 +46,11 @@ export interface ClusterOptions {
   readonly removeAfterMs: number
   readonly corruption: CorruptionOptions
   readonly downgradeCheckMs: number
+}
+
+export interface ClusterParts {
+  readonly self: MemberId
+  readonly clusterId: ClusterId
   readonly membership: Membership
   readonly backend: Pick<Backend, 'get'>
   readonly rows: Pick<RowBuffer, 'put'>
@@ -87,9 +90,7 @@ export class Cluster implements ClusterApi {
   readonly etcdMembers: EtcdMembers
   readonly #held: HeldVersion
   readonly #releases: ReleaseSupport
-  readonly #self: MemberId
-  readonly #membership: Membership
-  readonly #logger: Logger
+  readonly #parts: ClusterParts
   readonly #config: ConfigProposals
   readonly #changes: MemberChanges
   readonly #transfer: LeaderTransfer
@@ -97,42 +98,108 @@ export class Cluster implements ClusterApi {
   readonly #replacements: Replacements
   readonly #absences: Absences
   readonly #joins: Joins
-  readonly #questions: Questions
-  readonly #leadership: Leadership
-  readonly #facts: ClusterFacts | undefined
+  readonly #queries: Questions
 
-  constructor(options: ClusterOptions) {
-    const { metrics, network, requestTimeoutMs: timeoutMs } = options
-    this.#self = options.self
-    this.#membership = options.membership
-    this.#logger = options.logger
-    this.#facts = options.clusterFacts
-    const config = (this.#config = new ConfigProposals({ ...options, timeoutMs }))
-    const releases = (this.#releases = new ReleaseSupport(options))
-    const questions = (this.#questions = new Questions(options))
-    this.#leadership = options.leadership
-    const etcdMembers = (this.etcdMembers = new EtcdMembers(options))
-    const held = (this.#held = new HeldVersion(options))
-    const links = network
-    const own = new OwnChanges({ ...options, links, config, etcdMembers })
-    const parts = { ...options, links, timeoutMs, config, questions, releases, etcdMembers, held, own }
-    const replacements = (this.#replacements = new Replacements(parts))
-    this.leaderCalls = new LeaderCalls(parts)
-    const failures = metrics.counters('etcd_server_learner_promote_failures', 'Refused promotions.', ['Reason'])
-    this.#changes = new MemberChanges({
-      ...parts,
-      leaderCalls: this.leaderCalls,
+  constructor(settings: ClusterSettings, parts: ClusterParts) {
+    const { name, clientUrls, serverVersion, heartbeatMs, electionTicks, requestTimeoutMs } = settings
+    const { self, clusterId, membership, network, clock, logger, metrics, eventHistory, clusterFacts } = parts
+    const { driver, leadership, barrier, proposer, ids, causes, versionMark, onDiffers } = parts
+    const [links, timeoutMs, electionMs] = [network, requestTimeoutMs, electionTicks * heartbeatMs]
+    this.#parts = parts
+    const config = (this.#config = new ConfigProposals({ clock, ids, timeoutMs, leadership, driver, causes }))
+    const releases = (this.#releases = new ReleaseSupport({ self, membership, network, requestTimeoutMs }))
+    const queries = (this.#queries = new Questions({ self, network, logger, requestTimeoutMs }))
+    const etcdMembers = (this.etcdMembers = new EtcdMembers({ membership, network, logger }))
+    const held = (this.#held = new HeldVersion({ membership, serverVersion, versionMark, logger }))
+    const own = new OwnChanges({ self, membership, links, clock, logger, leadership, barrier, config, etcdMembers })
+    this.#replacements = new Replacements({ self, membership, links, logger, own, queries, etcdMembers, onDiffers })
+    const leaderCalls = (this.leaderCalls = new LeaderCalls({ self, leadership, network, clock, timeoutMs }))
+    const changes = (this.#changes = new MemberChanges({
+      self,
+      membership,
+      links,
+      clock,
+      logger,
+      leaderCalls,
+      config,
+      driver,
+      appliedWaits: parts.appliedWaits,
+      strictReconfigCheck: settings.strictReconfigCheck,
       promotions: metrics.counter('etcd_server_learner_promote_successes', 'Learners promoted on this member.'),
-      promotionFailures: (reason) => failures(reason),
+      promotionFailures: metrics.counters('etcd_server_learner_promote_failures', 'Refused promotions.', ['Reason']),
+    }))
+    const { removeAfterMs } = settings
+    const absences = new Absences({ self, removeAfterMs, membership, links, clock, eventHistory, leadership, own })
+    this.#absences = absences
+    this.#joins = new Joins({ self, membership, links, clock, eventHistory, own, absences, changes, clusterFacts })
+    this.#transfer = new LeaderTransfer({
+      self,
+      membership,
+      links,
+      clock,
+      logger,
+      electionMs,
+      timeoutMs,
+      leadership,
+      driver,
     })
-    const absences = (this.#absences = new Absences(parts))
-    this.#joins = new Joins({ ...parts, absences, changes: this.#changes })
-    this.#transfer = new LeaderTransfer({ ...parts, electionMs: options.electionTicks * options.heartbeatMs })
-    this.#removal = new Removal(options)
-    this.version = new ClusterVersion(parts)
-    this.downgrades = new Downgrades({ ...parts, version: this.version })
-    this.corruption = new CorruptionChecks({ ...parts, replacements })
-    this.publisher = new Publisher(options)
+    this.#removal = new Removal({ clock, logger, onRemoved: parts.onRemoved })
+    this.version = new ClusterVersion({
+      self,
+      membership,
+      serverVersion,
+      clock,
+      logger,
+      leadership,
+      queries,
+      etcdMembers,
+      held,
+      proposer,
+      backend: parts.backend,
+      rows: parts.rows,
+      committer: parts.committer,
+      onFatal: parts.onFatal,
+    })
+    this.downgrades = new Downgrades({
+      self,
+      membership,
+      serverVersion,
+      clock,
+      logger,
+      leadership,
+      queries,
+      releases,
+      barrier,
+      proposer,
+      version: this.version,
+      downgradeCheckMs: settings.downgradeCheckMs,
+    })
+    this.corruption = new CorruptionChecks({
+      self,
+      clock,
+      logger,
+      membership,
+      leadership,
+      queries,
+      barrier,
+      proposer,
+      etcdMembers,
+      store: parts.store,
+      replacements: this.#replacements,
+      corruption: settings.corruption,
+    })
+    this.publisher = new Publisher({
+      self,
+      clusterId,
+      name,
+      clientUrls,
+      heartbeatMs,
+      requestTimeoutMs,
+      clock,
+      logger,
+      proposer,
+      membership,
+    })
   }
 
   /** Returns the reason why a feature cannot be used yet; undefined when every member supports it. */
@@ -187,8 +254,8 @@ export class Cluster implements ClusterApi {
    * not yet; `errors.memberNotFound` when it was removed.
    */
   async becomeVoter(): Promise<Status | undefined> {
-    const { leader } = this.#leadership
-    return leader === NO_MEMBER ? errors.noLeader : this.#questions.becomeVoter(leader)
+    const { leader } = this.#parts.leadership
+    return leader === NO_MEMBER ? errors.noLeader : this.#queries.becomeVoter(leader)
   }
 
   rebuildHere(): Promise<Status | undefined> {
@@ -204,7 +271,7 @@ export class Cluster implements ClusterApi {
     try {
       await this.corruption.initialCheck()
     } catch (error) {
-      this.#logger.error('checkInitialHashKV failed', { error })
+      this.#parts.logger.error('checkInitialHashKV failed', { error })
       throw error
     }
   }
@@ -213,11 +280,12 @@ export class Cluster implements ClusterApi {
 
   /** A committed configuration change was accepted or rejected. The membership already includes it. */
   onDecided(change: raftpb.ConfChange, decision: ConfigDecision): void {
-    this.#config.onDecided(change, decision, this.#membership.members())
+    const { self, membership, clusterFacts } = this.#parts
+    this.#config.onDecided(change, decision, membership.members())
     const isRemoval = change.type === raftpb.ConfChangeType.ConfChangeRemoveNode
     if (decision.kind !== 'accepted' || !isRemoval) return
-    this.#facts?.noteRemoval(decision.member, isAutomaticRemoval(change))
-    if (decision.member !== this.#self) return
+    clusterFacts?.noteRemoval(decision.member, isAutomaticRemoval(change))
+    if (decision.member !== self) return
     this.#removal.onApplied()
     this.#transfer.onRemoved()
   }

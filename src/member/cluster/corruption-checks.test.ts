@@ -73,7 +73,7 @@ const setup = (
       },
       compactionHashes: () => state.compactions,
     },
-    questions: {
+    queries: {
       hashOf: async (id, revision) => {
         asked.push(`${id}@${revision}`)
         return peers[Number(id) - 2]

@@ -43,7 +43,7 @@ export interface CorruptionHost {
   readonly membership: Pick<Membership, 'members'>
   readonly store: Pick<Store, 'hashKv' | 'compactionHashes'>
   readonly leadership: Pick<Leadership, 'isLeader'>
-  readonly questions: Pick<Questions, 'hashOf'>
+  readonly queries: Pick<Questions, 'hashOf'>
   readonly barrier: Pick<ReadBarrier, 'passed'>
   readonly proposer: Pick<Proposer, 'submitAsync'>
   readonly replacements: Pick<Replacements, 'rebuild'>
@@ -218,11 +218,11 @@ export class CorruptionChecks {
   }
 
   async #ask(own: OwnHash): Promise<Answer[]> {
-    const { etcdMembers, membership, questions, self } = this.#host
+    const { etcdMembers, membership, queries, self } = this.#host
     const others = membership.members().filter(({ id }) => id !== self)
     return Promise.all(
       others.map(async ({ id }) => {
-        const hash = await questions.hashOf(id, own.hashRevision)
+        const hash = await queries.hashOf(id, own.hashRevision)
         const isEqual = hash?.kind === 'ok' && hash.hash === own.etcdHash && etcdMembers.ids().includes(id)
         return { id, hash: isEqual ? { ...hash, hash: own.hash } : hash }
       }),

@@ -26,7 +26,7 @@ export interface DowngradeOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly leadership: Pick<Leadership, 'isLeader'>
-  readonly questions: Pick<Questions, 'serverVersionOf'>
+  readonly queries: Pick<Questions, 'serverVersionOf'>
   readonly releases: Pick<ReleaseSupport, 'whyNot'>
   readonly barrier: Pick<ReadBarrier, 'passed'>
   readonly proposer: Pick<Proposer, 'submitAsync'>
@@ -115,11 +115,11 @@ export class Downgrades implements DowngradeApi {
 
   /** Ends a downgrade once every member runs the target version. */
   async #endIfDone(): Promise<void> {
-    const { leadership, logger, membership, questions, self, serverVersion } = this.#options
+    const { leadership, logger, membership, queries, self, serverVersion } = this.#options
     const target = membership.downgradeTarget
     if (!leadership.isLeader || target === undefined || minorOf(serverVersion) !== minorOf(target)) return
     const others = membership.members().filter(({ id }) => id !== self)
-    const versions = await Promise.all(others.map(({ id }) => questions.serverVersionOf(id)))
+    const versions = await Promise.all(others.map(({ id }) => queries.serverVersionOf(id)))
     if (versions.some((version) => version === undefined || minorOf(version) !== minorOf(target))) return
     // Leadership or target may have changed while the members answered.
     if (!leadership.isLeader || membership.downgradeTarget !== target) return

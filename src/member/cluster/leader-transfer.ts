@@ -7,7 +7,7 @@ import { type Clock, type Logger, type Status, sleep } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { Leadership } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
-import { type LinkActivity, byConnection } from './connectivity.js'
+import { type LinkActivity, byConnection } from '../consensus/connectivity.js'
 
 /** Interval at which a transfer checks for the new leader. */
 const LOOK_MS = 20

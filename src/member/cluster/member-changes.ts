@@ -17,7 +17,7 @@ import {
 import type { MemberAddOutcome, MembersOutcome } from '../api.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { ConfigProposals } from './config-proposals.js'
-import type { LinkActivity } from './connectivity.js'
+import type { LinkActivity } from '../consensus/connectivity.js'
 import { type LeaderAnswer, type LeaderCalls, answered, refusedWith } from './leader-calls.js'
 import { readQueryStatus } from './query-status.js'
 import { type ReconfigFacts, mayAdd, mayPromote, mayRemove } from './reconfig-checks.js'

@@ -8,7 +8,7 @@ import { type MemberRecord, encodeMemberJson, errors, raftpb } from '../../proto
 import type { Leadership } from '../consensus/leadership.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
 import type { ConfigProposals } from './config-proposals.js'
-import type { LinkActivity } from './connectivity.js'
+import type { LinkActivity } from '../consensus/connectivity.js'
 import type { EtcdMembers } from './etcd-members.js'
 import type { ReconfigFacts } from './reconfig-checks.js'
 

@@ -2,7 +2,7 @@
 
 import { type ClusterId, type MemberId, formatMs, hexId } from '../../base/index.js'
 import type { Membership } from '../../core/apply/index.js'
-import type { Clock, Logger } from '../../env/index.js'
+import { type Clock, type Logger, sleep } from '../../env/index.js'
 import type { Proposer } from '../inflight/proposer.js'
 import { publishRequest } from '../requests.js'
 
@@ -22,8 +22,7 @@ export interface PublisherOptions {
 
 export class Publisher {
   readonly #options: PublisherOptions
-  #closed = false
-  #wake: (() => void) | undefined
+  readonly #closing = new AbortController()
   /** Ends the current attempt as successful. */
   #succeed: (() => void) | undefined
 
@@ -33,25 +32,27 @@ export class Publisher {
 
   /** Retries until it succeeds or `close` is called. */
   async publish(): Promise<void> {
-    const { self, clusterId, name, clientUrls, logger, proposer, requestTimeoutMs } = this.#options
+    const { self, clusterId, name, clientUrls, clock, logger, proposer, heartbeatMs, requestTimeoutMs } = this.#options
+    const { signal } = this.#closing
     const fields = {
       'local-member-id': hexId(self),
       'local-member-attributes': `{Name:${name} ClientURLs:[${clientUrls.join(' ')}]}`,
       'publish-timeout': formatMs(requestTimeoutMs),
     }
-    while (!this.#closed) {
+    while (!signal.aborted) {
       const succeeded = new Promise<{ readonly status: undefined }>(
         (resolve) => (this.#succeed = () => resolve({ status: undefined })),
       )
       const proposed = proposer.submitAsync(publishRequest(self, name, clientUrls))
       const { status: refusal } = await Promise.race([proposed, succeeded])
-      if (this.#closed) return
+      if (signal.aborted) return
       if (refusal === undefined) {
         logger.info('published local member to cluster through raft', { ...fields, 'cluster-id': hexId(clusterId) })
         return
       }
       logger.warn('failed to publish local member to cluster through raft', { ...fields, error: refusal.message })
-      await this.#pause()
+      // The sleep rejects only when `close` is called, which also ends the loop.
+      await sleep(clock, heartbeatMs, signal).catch(() => undefined)
     }
   }
 
@@ -66,18 +67,6 @@ export class Publisher {
   }
 
   close(): void {
-    this.#closed = true
-    this.#wake?.()
-  }
-
-  #pause(): Promise<void> {
-    const { clock, heartbeatMs } = this.#options
-    return new Promise((resolve) => {
-      const timer = clock.after(heartbeatMs, resolve)
-      this.#wake = () => {
-        timer.cancel()
-        resolve()
-      }
-    })
+    this.#closing.abort()
   }
 }

@@ -3,7 +3,7 @@ import { Membership, RowBuffer } from '../../core/apply/index.js'
 import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import { silentLogger } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
-import { byConnection } from './connectivity.js'
+import { byConnection } from '../consensus/connectivity.js'
 import { mayAdd, mayPromote, mayRemove } from './reconfig-checks.js'
 import { timeoutCause } from '../inflight/timeout-cause.js'
 

@@ -5,7 +5,7 @@ import type { Membership } from '../../core/apply/index.js'
 import { type MemberId, hexId } from '../../base/index.js'
 import type { Logger, Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
-import { type LinkActivity, countConnectedSince, quorumOf } from './connectivity.js'
+import { type LinkActivity, countConnectedSince, quorumOf } from '../consensus/connectivity.js'
 
 /** Minimum age of a healthy connection. */
 const HEALTH_INTERVAL_MS = 5000

@@ -13,7 +13,7 @@ const setup = (members: readonly MemberRecord[], silent: readonly bigint[] = [OL
   const { parts, membership, state } = leader
   const replacements = new Replacements({
     ...parts,
-    questions: { rebuild: async () => false },
+    queries: { rebuild: async () => false },
     onDiffers: async () => true,
   })
   return { membership, replacements, state }

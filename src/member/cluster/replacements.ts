@@ -9,7 +9,7 @@ import { type MemberId, hexId } from '../../base/index.js'
 import type { Logger, Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
 import type { Replacement } from '../api.js'
-import { type LinkActivity, countConnectedSince, quorumOf } from './connectivity.js'
+import { type LinkActivity, countConnectedSince, quorumOf } from '../consensus/connectivity.js'
 import type { EtcdMembers } from './etcd-members.js'
 import type { OwnChanges } from './own-changes.js'
 import type { Questions } from './questions.js'
@@ -21,7 +21,7 @@ export interface ReplacementsHost {
   readonly links: LinkActivity
   readonly logger: Logger
   readonly own: OwnChanges
-  readonly questions: Pick<Questions, 'rebuild'>
+  readonly queries: Pick<Questions, 'rebuild'>
   readonly etcdMembers: Pick<EtcdMembers, 'any'>
   /**
    * Called when this member's data alone differs from that of all others. True: the member stops soon and is rebuilt at
@@ -59,9 +59,9 @@ export class Replacements {
    * Asks a member to rebuild itself from the others, which all agree. False when it cannot or must not. Never rejects.
    */
   async rebuild(id: MemberId): Promise<boolean> {
-    const { questions, self } = this.#host
+    const { queries, self } = this.#host
     if (this.#host.etcdMembers.any || !this.isPossible(id)) return false
-    return id === self ? (await this.rebuildHere()) === undefined : questions.rebuild(id)
+    return id === self ? (await this.rebuildHere()) === undefined : queries.rebuild(id)
   }
 
   async rebuildHere(): Promise<Status | undefined> {

@@ -120,7 +120,7 @@ const versions = (options: VersionsOptions = {}) => {
         return (state.leads ? 1n : 2n) as MemberId
       },
     },
-    questions: {
+    queries: {
       versionsOf: async (id) => {
         const server = state.others[Number(id) - 2]
         return server === undefined ? undefined : { server, supported: state.supported }

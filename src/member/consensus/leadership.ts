@@ -5,10 +5,14 @@ import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import type { Clock } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { ReadWaiter } from '../api.js'
-import type { ReadBarrier } from '../inflight/read-barrier.js'
 
 /** Ticks by which the clock may be late before a leader has to confirm its leadership with the others. */
 const LATE_TICKS = 3
+
+/** Confirms with a quorum that this member leads; see `ReadBarrier`. */
+interface Barrier {
+  wait(waiter: ReadWaiter): void
+}
 
 export interface LeadershipChange {
   /** True when the new leader is known and differs from the last known one. */
@@ -21,7 +25,7 @@ export class Leadership {
   readonly #self: MemberId
   readonly #tickMs: number
   readonly #clock: Pick<Clock, 'monotonicMs'>
-  readonly #barrier: Pick<ReadBarrier, 'wait'>
+  readonly #barrier: Barrier
   #leader: MemberId = NO_MEMBER
   #lastKnown: MemberId = NO_MEMBER
   #electedMs = -Infinity
@@ -29,12 +33,7 @@ export class Leadership {
   /** Time at which the process was found to have paused, until the others confirm this leader. */
   #doubtSinceMs: number | undefined
 
-  constructor(options: {
-    self: MemberId
-    tickMs: number
-    clock: Pick<Clock, 'monotonicMs'>
-    barrier: Pick<ReadBarrier, 'wait'>
-  }) {
+  constructor(options: { self: MemberId; tickMs: number; clock: Pick<Clock, 'monotonicMs'>; barrier: Barrier }) {
     this.#self = options.self
     this.#tickMs = options.tickMs
     this.#clock = options.clock

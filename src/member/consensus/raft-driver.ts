@@ -2,13 +2,15 @@
 // everything that does not depend on them (docs/architecture.md, "the way of a write").
 
 import { type Index, type MemberId, type Term, asError } from '../../base/index.js'
-import type { Clock, LogSnapshot, LogStorage, Logger, Timer } from '../../env/index.js'
+import type { Clock, LogEntry, LogSnapshot, LogStorage, Logger, Timer } from '../../env/index.js'
 import { raftpb } from '../../proto/index.js'
 import type { Acceptance, AppendJob, RawNode, Ready } from '../../core/raft/index.js'
 import { CommitTimes } from './commit-times.js'
 import type { HeartbeatGaps } from './heartbeat-gaps.js'
 
 export interface RaftObserver {
+  /** Called when the write of `entries` to the log starts. */
+  onAppend?(entries: readonly LogEntry[], written: Promise<void>): void
   /** Applies entries in order, now or in later turns, and tells `node.onApplied`. */
   onCommitted(entries: readonly raftpb.Entry[]): void
   onReadIndex(context: Uint8Array, index: Index): void
@@ -269,6 +271,7 @@ export class RaftDriver {
     const { snapshot } = job
     if (snapshot === undefined) {
       const written = this.#log.append(job.hardState, job.entries)
+      this.#observer.onAppend?.(job.entries, written)
       return this.#installing === undefined ? written : this.#afterInstalling(both(this.#installing, written))
     }
     const written = this.#log.install(logSnapshot(snapshot), job.hardState, job.entries)

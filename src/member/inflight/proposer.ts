@@ -6,7 +6,7 @@ import { type AuthStore, ROOT } from '../../core/auth/index.js'
 import { NO_MEMBER, type Term } from '../../base/index.js'
 import { type Caller, type Clock, MEMBER, type Status } from '../../env/index.js'
 import { costOf, errors, etcdserverpb } from '../../proto/index.js'
-import type { ProposalWaiter } from '../api.js'
+import type { MemberObserver, ProposalWaiter } from '../api.js'
 import type { Leadership } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
@@ -43,8 +43,7 @@ export interface ProposerOptions {
   readonly causes: Pick<TimeoutCauses, 'of'>
   readonly durations: RequestDurations
   readonly authStore: Pick<AuthStore, 'enabled' | 'revision'>
-  /** Called within `submit`, before consensus has the request. */
-  readonly onProposed?: ((id: bigint) => void) | undefined
+  readonly observers: readonly MemberObserver[]
 }
 
 export class Proposer {
@@ -118,7 +117,7 @@ export class Proposer {
       durations,
       this.#mustHold(request, data.length),
     )
-    this.#options.onProposed?.(id)
+    for (const observer of this.#options.observers) observer.onProposed?.(id)
     this.#scheduleFlush()
   }
 

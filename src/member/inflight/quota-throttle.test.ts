@@ -39,6 +39,7 @@ const setup = () => {
   }
   const alarms = { has: () => facts.hasAlarm }
   const proposer = new Proposer({
+    observers: [],
     clock,
     ids: new RequestIds(1n as MemberId, 0),
     timeoutMs: 7000,

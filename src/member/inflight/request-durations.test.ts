@@ -33,6 +33,7 @@ t.test('only requests that consensus never accepted count as failed', async (t) 
   const world = { isOpen: true }
   const ids = new RequestIds(1n as never, 0)
   const proposer = new Proposer({
+    observers: [],
     clock,
     ids,
     timeoutMs: 1000,

@@ -5,7 +5,7 @@ import type { Status } from '../../env/index.js'
 import type { Membership } from '../../core/apply/index.js'
 import { errors } from '../../proto/index.js'
 import type { Leadership } from '../consensus/leadership.js'
-import { type LinkActivity, countConnectedSince, isConnectedSince, quorumOf } from '../cluster/connectivity.js'
+import { type LinkActivity, countConnectedSince, isConnectedSince, quorumOf } from '../consensus/connectivity.js'
 
 export interface TimeoutFacts {
   readonly self: MemberId

@@ -44,15 +44,13 @@ export interface SnapshotParts {
 
 export interface SnapshotTransfersOptions {
   readonly clusterId: ClusterId
-  /** The member's state, except for the state machine. */
-  readonly state: Omit<MemberState, 'machine'>
+  readonly state: MemberState
   /** Undefined: this member neither sends nor receives snapshots. */
   readonly snapshots: SnapshotParts | undefined
   readonly network: PeerNetwork<raftpb.Message>
   readonly planFile: PlanDatabaseFile
   readonly clock: Clock
   readonly logger: Logger
-  readonly machine: MemberState['machine']
   readonly committer: Pick<BackendCommitter, 'capture' | 'pause' | 'resume'>
   readonly driver: RaftDriver
   /** 1 while a snapshot is being installed. */
@@ -70,9 +68,9 @@ export class SnapshotTransfers {
 
   constructor(options: SnapshotTransfersOptions) {
     this.#options = options
-    const { clock, clusterId, committer, driver, logger, machine, network, planFile, snapshots, state } = options
+    const { clock, clusterId, committer, driver, logger, network, planFile, snapshots, state } = options
     if (snapshots === undefined) return
-    const { membership } = state
+    const { membership, machine } = state
     this.#sender = new SnapshotSender({ clock, logger, network, planFile, clusterId, committer, membership, driver })
     const installation = this.#installation
     const installer: SnapshotInstaller = new SnapshotInstaller({
@@ -83,7 +81,7 @@ export class SnapshotTransfers {
       store: snapshots.store,
       switched: snapshots.switched,
       load: snapshots.load,
-      state: { ...state, machine },
+      state,
       committer,
       onInstalled: (point) => {
         this.#sender?.forget()

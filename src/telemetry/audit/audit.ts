@@ -8,9 +8,9 @@ import { invariant } from '../../base/index.js'
 import type { Invoker, InvokerOptions } from '../../api/invoker/index.js'
 import type { Clock, Random } from '../../env/index.js'
 import type { RotationOptions } from '../../host/index.js'
-import type { MemberParts } from '../../member/index.js'
+import type { MemberObserver } from '../../member/index.js'
 import { AuditedInvoker, type Callers } from './audited-invoker.js'
-import { Effects } from './effects.js'
+import { Effects, type EffectsParts } from './effects.js'
 import { FileSink } from './file-sink.js'
 import { LineQueue, type QueueEnvironment, type Sink } from './line-queue.js'
 import { Recorder, type Selection } from './recorder.js'
@@ -45,11 +45,11 @@ export class Audit {
     return new Audit(lines, refusals, new Recorder(options, env.random, lines, refusals))
   }
 
-  /** Returns the parts for a member whose applied entries are audited. */
-  follow(parts: MemberParts): MemberParts {
-    const effects = (this.#effects = new Effects(parts, this.#recorder))
-    parts.store.onCommit(effects)
-    return { ...parts, applyObserver: effects, onProposed: (id) => effects.onProposed(id) }
+  /** Returns the observer that audits the entries applied by the member of `parts`. Call it once. */
+  observe(parts: EffectsParts): MemberObserver {
+    this.#effects = new Effects(parts, this.#recorder)
+    parts.store.onCommit(this.#effects)
+    return this.#effects
   }
 
   invoker(options: InvokerOptions, callers: Callers): Invoker {

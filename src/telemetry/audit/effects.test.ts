@@ -4,11 +4,10 @@ import { type Index, NO_LEASE } from '../../base/index.js'
 import { seededRandom } from '../../base/testing.js'
 import { noMetrics, silentLogger } from '../../env/index.js'
 import { HandClock } from '../../env/testing.js'
-import type { MemberParts } from '../../member/index.js'
 import { finish } from '../../core/mvcc/index.js'
 import { commit, key, MemoryBackend, openStore, sweep, value } from '../../core/mvcc/testing.js'
 import { etcdserverpb as pb, raftpb } from '../../proto/index.js'
-import { Effects, type Proposing } from './effects.js'
+import { Effects, type EffectsParts, type Proposing } from './effects.js'
 import { keyText } from './key-text.js'
 import { LineQueue } from './line-queue.js'
 import { ascii } from './line-writer.js'
@@ -41,7 +40,7 @@ async function setUp(keys: readonly string[], prefixes: string[] = []) {
     new Refusals(queue, BUFFER_BYTES, env),
   )
   const parts = { store, clock, started: { recovered: { entries: [] } }, membership: { members: () => [] } }
-  const effects = new Effects(parts as unknown as MemberParts, recorder)
+  const effects = new Effects(parts as unknown as EffectsParts, recorder)
   const filling = store.beginWrite()
   for (const name of keys) filling.put(key(name), value('v'), NO_LEASE)
   filling.end()

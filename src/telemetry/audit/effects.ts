@@ -10,7 +10,7 @@
 
 import type { Index } from '../../base/index.js'
 import type { Caller } from '../../env/index.js'
-import type { ApplyObserver, ApplyOutcome, MemberParts } from '../../member/index.js'
+import type { ApplyOutcome, MemberObserver, MemberParts } from '../../member/index.js'
 import type { Change } from '../../core/mvcc/index.js'
 import { bodyOf, decodeLogged, type etcdserverpb, type raftpb } from '../../proto/index.js'
 import { LargeChanges } from './large-changes.js'
@@ -32,10 +32,12 @@ export interface Proposing {
   changes: Changes | undefined
 }
 
-export class Effects implements ApplyObserver {
+export type EffectsParts = Pick<MemberParts, 'store' | 'authStore' | 'membership' | 'started' | 'clock'>
+
+export class Effects implements MemberObserver {
   /** Set while a service handles a call. A revocation that is proposed at another time is an expiry. */
   call: Proposing | undefined
-  readonly #parts: MemberParts
+  readonly #parts: EffectsParts
   readonly #recorder: Recorder
   /** Last index of the log at the start. */
   readonly #recoveredIndex: number
@@ -51,7 +53,7 @@ export class Effects implements ApplyObserver {
   #isSettling = false
   #response: unknown = undefined
 
-  constructor(parts: MemberParts, recorder: Recorder) {
+  constructor(parts: EffectsParts, recorder: Recorder) {
     this.#parts = parts
     this.#recorder = recorder
     this.#recoveredIndex = parts.started.recovered.entries.at(-1)?.index ?? 0
@@ -66,7 +68,6 @@ export class Effects implements ApplyObserver {
   }
 
   onProposed(id: bigint): void {
-    this.#parts.onProposed?.(id)
     if (this.call !== undefined) this.#calls.set((this.call.id ??= id), this.call)
     else if (this.#ownIds.add(id).size > OWN_IDS_MAX) this.#ownIds.delete(this.#ownIds.values().next().value!)
   }
@@ -74,7 +75,6 @@ export class Effects implements ApplyObserver {
   onBatch(entries: readonly raftpb.Entry[]): void {
     this.#settle()
     this.#entries = entries
-    this.#parts.applyObserver?.onBatch(entries)
   }
 
   onTxn(revision: number, changes: readonly Change[] | undefined): void {
@@ -83,7 +83,6 @@ export class Effects implements ApplyObserver {
   }
 
   onResult(index: Index, outcome: ApplyOutcome): void {
-    this.#parts.applyObserver?.onResult(index, outcome)
     this.#settle()
     this.#changes = this.#applying
     this.#applying = NO_CHANGES

@@ -1,1 +1,1 @@
-export { type FollowedParts, Tracing, type TracingOptions } from './tracing.js'
+export { Tracing, type TracingOptions } from './tracing.js'

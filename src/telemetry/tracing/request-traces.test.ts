@@ -30,28 +30,24 @@ const context = (id: number): SpanContext => ({
 const world = () => {
   const time = { ms: 0 }
   const spans: Span[] = []
-  const handedOn: string[] = []
   const clock = { monotonicMs: () => time.ms, wallMs: () => time.ms } as Clock
   const random = { below: () => 0, uint64: () => 7n }
   const tracer = new Tracer({ clock, random, samplesPerMillion: 0, onEnded: (span) => spans.push(span) })
-  const traces = new RequestTraces(tracer, 'a1', {
-    onBatch: (entries) => handedOn.push(`batch of ${entries.length}`),
-    onResult: (index) => handedOn.push(`result ${index}`),
-  })
+  const traces = new RequestTraces(tracer, 'a1', () => undefined)
   const apply = (entries: readonly raftpb.Entry[]): void => {
     traces.onBatch(entries)
     for (const { index } of entries) {
       time.ms++
-      traces.onResult(index, { response: undefined, status: undefined, swept: undefined })
+      traces.onResult(index)
     }
   }
   const texts = (): string[] =>
     spans.splice(0).map(({ name, traceId, startMs, endMs }) => `${name} of ${traceId[0]}: ${startMs} to ${endMs}`)
-  return { time, traces, apply, texts, handedOn }
+  return { time, traces, apply, texts }
 }
 
 t.test('the traced request of a batch gets its own times, once', async (t) => {
-  const { time, traces, apply, texts, handedOn } = world()
+  const { time, traces, apply, texts } = world()
   const entries = [entryOf(5, 50n), entryOf(6, 60n), entryOf(7, 70n)]
   traces.expect(60n, context(6), 1)
   time.ms = 2
@@ -63,7 +59,6 @@ t.test('the traced request of a batch gets its own times, once', async (t) => {
   time.ms = 10
   apply(entries)
   t.same(texts(), ['raft_commit of 6: 1 to 10', 'apply of 6: 11 to 12'])
-  t.same(handedOn, ['batch of 3', 'result 5', 'result 6', 'result 7'])
   apply(entries)
   t.same(texts(), [])
 })

@@ -9,13 +9,16 @@
 
 import type { Index } from '../../base/index.js'
 import type { LogEntry } from '../../env/index.js'
-import type { ApplyObserver, ApplyOutcome } from '../../member/index.js'
-import { type Attribute, DEPTH_MAX, MalformedMessage, Reader, type raftpb } from '../../proto/index.js'
+import type { MemberObserver } from '../../member/index.js'
+import { type Attribute, DEPTH_MAX, MalformedMessage, Reader, quoratepeer, type raftpb } from '../../proto/index.js'
 import type { SpanContext } from './span.js'
 import type { Tracer } from './tracer.js'
 
 /** Largest number of expected requests. Beyond it the oldest are forgotten, most of which will never arrive. */
 const EXPECTED_MAX = 4096
+
+/** Sends a traced request to all other members, before anything that is sent to them later. */
+export type Announce = (request: quoratepeer.TracedRequest) => void
 
 interface Expected {
   readonly context: SpanContext
@@ -23,21 +26,28 @@ interface Expected {
   readonly proposedMs: number | undefined
 }
 
-export class RequestTraces implements ApplyObserver {
+export class RequestTraces implements MemberObserver {
   readonly #tracer: Tracer
   /** Attributes that identify the member. */
   readonly #attributes: readonly Attribute[]
-  readonly #applies: ApplyObserver
+  readonly #announce: Announce
   readonly #expected = new Map<bigint, Expected>()
   /** Traced entries of the batch that is being applied. */
   readonly #due = new Map<Index, SpanContext>()
   #lastMs = 0
 
-  /** Forwards all events to `applies`. */
-  constructor(tracer: Tracer, memberId: string, applies: ApplyObserver) {
+  constructor(tracer: Tracer, memberId: string, announce: Announce) {
     this.#tracer = tracer
     this.#attributes = [['member_id', memberId]]
-    this.#applies = applies
+    this.#announce = announce
+  }
+
+  onProposed(requestId: bigint): void {
+    const context = this.#tracer.current
+    if (context === undefined) return
+    this.expect(requestId, context, this.#tracer.now())
+    const { traceId, spanId } = context
+    this.#announce(Object.assign(new quoratepeer.TracedRequest(), { requestId, traceId, spanId }))
   }
 
   expect(requestId: bigint, context: SpanContext, proposedMs?: number): void {
@@ -49,7 +59,6 @@ export class RequestTraces implements ApplyObserver {
     }
   }
 
-  /** Called when the write of `entries` starts; `written` may reject. */
   onAppend(entries: readonly LogEntry[], written: Promise<void>): void {
     if (this.#expected.size === 0) return
     const startMs = this.#tracer.now()
@@ -66,7 +75,6 @@ export class RequestTraces implements ApplyObserver {
   }
 
   onBatch(entries: readonly raftpb.Entry[]): void {
-    this.#applies.onBatch(entries)
     if (this.#due.size > 0) this.#due.clear()
     if (this.#expected.size === 0) return
     this.#lastMs = this.#tracer.now()
@@ -82,13 +90,9 @@ export class RequestTraces implements ApplyObserver {
     }
   }
 
-  onResult(index: Index, outcome: ApplyOutcome): void {
-    if (this.#due.size > 0) this.#applied(index)
-    this.#applies.onResult(index, outcome)
-  }
-
   /** The time since the previous result belongs to this request. */
-  #applied(index: Index): void {
+  onResult(index: Index): void {
+    if (this.#due.size === 0) return
     const nowMs = this.#tracer.now()
     const context = this.#due.get(index)
     if (context !== undefined) {

@@ -1,13 +1,12 @@
 // Distributed tracing of a server: creates the tracer and exporter and wraps the traced parts of the server.
 
-import { hexId } from '../../base/index.js'
+import { type MemberId, hexId } from '../../base/index.js'
 import type { CallGate, Clock, Logger, Random, Service } from '../../env/index.js'
-import type { ApplyObserver, MemberParts } from '../../member/index.js'
-import { type Attribute, quoratepeer } from '../../proto/index.js'
+import type { MemberObserver } from '../../member/index.js'
+import type { Attribute, quoratepeer } from '../../proto/index.js'
 import { SpanExporter } from './exporter.js'
-import { RequestTraces } from './request-traces.js'
+import { type Announce, RequestTraces } from './request-traces.js'
 import { TracedGate } from './traced-gate.js'
-import { TracedLog } from './traced-log.js'
 import { tracedServices } from './traced-services.js'
 import { Tracer } from './tracer.js'
 
@@ -28,19 +27,31 @@ export interface TracingOptions {
   readonly logger: Logger
 }
 
-/** Parts of a member, including the observer to wrap. */
-export type FollowedParts = MemberParts & { readonly applyObserver: ApplyObserver }
-
 export class Tracing {
   readonly #tracer: Tracer
   readonly #exporter: SpanExporter
   #requests: RequestTraces | undefined
 
-  constructor({ serviceName, instanceId, serverVersion, ...options }: TracingOptions) {
+  constructor({
+    address,
+    serviceName,
+    instanceId,
+    samplesPerMillion,
+    serverVersion,
+    clock,
+    random,
+    logger,
+  }: TracingOptions) {
     const resource: Attribute[] = [['service.name', serviceName]]
     if (instanceId !== '') resource.push(['service.instance.id', instanceId])
-    this.#exporter = new SpanExporter({ ...options, resource, scope: { name: SCOPE, version: serverVersion } })
-    this.#tracer = new Tracer({ ...options, onEnded: (span) => this.#exporter.add(span) })
+    this.#exporter = new SpanExporter({
+      address,
+      clock,
+      logger,
+      resource,
+      scope: { name: SCOPE, version: serverVersion },
+    })
+    this.#tracer = new Tracer({ clock, random, samplesPerMillion, onEnded: (span) => this.#exporter.add(span) })
   }
 
   services(services: readonly Service[]): readonly Service[] {
@@ -51,29 +62,10 @@ export class Tracing {
     return new TracedGate(gate, this.#tracer)
   }
 
-  /**
-   * Wraps the parts of a member to trace its requests. `tell` has to reach all other members before anything that is
-   * sent to them later. Call it once.
-   */
-  follow(parts: FollowedParts, tell: (request: quoratepeer.TracedRequest) => void): MemberParts {
-    const { started, applyObserver } = parts
-    const requests = new RequestTraces(this.#tracer, hexId(started.memberId), applyObserver)
-    this.#requests = requests
-    return {
-      ...parts,
-      started: { ...started, log: new TracedLog(started.log, requests) },
-      applyObserver: requests,
-      onProposed: (requestId) => {
-        const context = this.#tracer.current
-        if (context === undefined) return
-        requests.expect(requestId, context, this.#tracer.now())
-        const request = new quoratepeer.TracedRequest()
-        request.requestId = requestId
-        request.traceId = context.traceId
-        request.spanId = context.spanId
-        tell(request)
-      },
-    }
+  /** Returns the observer that traces the requests of a member. Call it once. */
+  observe(memberId: MemberId, announce: Announce): MemberObserver {
+    this.#requests = new RequestTraces(this.#tracer, hexId(memberId), announce)
+    return this.#requests
   }
 
   /** Called when another member proposes a request of a traced call. `request` is borrowed. */

@@ -1,5 +1,5 @@
-// The replicated state: passes the events of consensus to the parts of the member. Committed entries, a new leader, a
-// confirmed read and a received snapshot each concern several parts, and the order of the calls matters.
+// The member's loop: builds the parts around consensus and passes its events to them. Committed entries, a new leader,
+// a confirmed read and a received snapshot each concern several parts, and the order of the calls matters.
 //
 // Applied entries (`onApplied`), when the state machine has them:
 // 1. Consensus, then pending configuration changes: the next one may be proposed only after consensus knows that the
@@ -25,8 +25,9 @@ import {
   confStateOf,
 } from '../core/apply/index.js'
 import { EMPTY_BYTES, type Index, type MemberId, NO_INDEX, NO_MEMBER, type Term, hexId } from '../base/index.js'
-import { type LogSnapshot, noEventHistory } from '../env/index.js'
-import type { raftpb } from '../proto/index.js'
+import { type LogEntry, type LogSnapshot, noEventHistory } from '../env/index.js'
+import type { etcdserverpb, raftpb } from '../proto/index.js'
+import type { MemberObserver } from './api.js'
 import { Cluster } from './cluster/cluster.js'
 import { reachPeers } from './cluster/peers.js'
 import { Applier, type ApplierListener } from './consensus/applier.js'
@@ -53,21 +54,21 @@ import { SnapshotTransfers } from './snapshot/transfers.js'
 import { SpaceGuard } from './space-guard.js'
 import { BackendCommitter } from './state/backend-committer.js'
 import { LogSnapshots } from './state/log-snapshots.js'
+import { WatchPump } from './watch-pump.js'
 
 /** Maximum of readers that wait for a barrier. */
 const READERS_MAX = 100_000
 
-export interface ReplicaHost {
-  /** The state was replaced by that of another member's snapshot. */
-  onInstalled(): void
+export interface LoopHost {
+  header(revision: number): etcdserverpb.ResponseHeader
   /** This member was removed from the cluster for good. */
   onRemoved(): void
   /** Takes a snapshot of the log, and removes the segments before it. */
   shortenLog(): Promise<void>
 }
 
-/** Neither opens nor closes its parts: the member does, in its own order. */
-export class Replica implements StateMachineListener, RaftObserver, ApplierListener {
+/** Neither opens nor closes its parts: `Lifecycle` does, in its own order. */
+export class MemberLoop implements StateMachineListener, RaftObserver, ApplierListener {
   readonly ids: RequestIds
   readonly metrics: MemberMetrics
   readonly machine: StateMachine
@@ -85,21 +86,24 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
   readonly space: SpaceGuard | undefined
   readonly appliedWaits: AppliedWaits
   readonly logSnapshots: LogSnapshots
-  readonly snapshots: SnapshotTransfers
-  readonly databaseSnapshots: DatabaseSnapshots
+  readonly peerSnapshots: SnapshotTransfers
+  readonly clientSnapshots: DatabaseSnapshots
+  readonly watches: WatchPump
   readonly cluster: Cluster
   readonly #parts: MemberParts
   readonly #options: MemberOptions
-  readonly #host: ReplicaHost
+  readonly #observers: readonly MemberObserver[]
   readonly #retention: LogRetention
   #failed = false
 
-  constructor(parts: MemberParts, options: MemberOptions, host: ReplicaHost) {
+  constructor(parts: MemberParts, options: MemberOptions, host: LoopHost) {
+    const { store, lessor, alarms, membership, authStore, rows, backend } = parts
+    const { started, network, clock, random, logger, observers = [], planDatabaseFile: planFile } = parts
+    const { heartbeatMs, electionTicks, quotaBytes } = options
+    const { memberId: self, clusterId } = started
     this.#parts = parts
     this.#options = options
-    this.#host = host
-    const { started, clock, logger, membership, network } = parts
-    const self = started.memberId
+    this.#observers = observers
     const onFatal = (error: Error): void => this.onFatal(error)
     // The applied index with the configuration and membership at that index.
     const describe = (): LogSnapshot => ({
@@ -109,13 +113,19 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
     })
     const ids = (this.ids = new RequestIds(self, clock.wallMs()))
     const metrics = (this.metrics = memberMetrics(parts.metrics))
-    const leaseClock = (this.leaseClock = new LeaseClock(clock, options.heartbeatMs))
+    const leaseClock = (this.leaseClock = new LeaseClock(clock, heartbeatMs))
     const machine = (this.machine = new StateMachine(
       {
-        ...parts,
+        store,
+        lessor,
+        alarms,
+        membership,
+        authStore,
+        rows,
+        logger,
+        quotaBytes,
         tokens: parts.login?.tokens ?? NO_TOKENS,
         hashNow: parts.login?.hashNow ?? (() => EMPTY_BYTES),
-        quotaBytes: options.quotaBytes,
         now: () => leaseClock.nowMs(),
       },
       parts.applied,
@@ -124,7 +134,7 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
     this.applier = new Applier(machine, clock, this)
     const driver = (this.driver = new RaftDriver({
       node: startNode(parts, options, {
-        snapshotSource: (floor) => this.snapshots.source(floor),
+        snapshotSource: (floor) => this.peerSnapshots.source(floor),
         unreadableIndex: (id) => this.#unreadableIndex(id),
       }),
       log: started.log,
@@ -133,7 +143,7 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
       logger,
       observer: this,
       logBytesMax: followerLogBytes(options.memory),
-      heartbeats: new HeartbeatGaps({ ...options, clock, late: metrics.lateHeartbeats }),
+      heartbeats: new HeartbeatGaps({ clock, heartbeatMs, late: metrics.lateHeartbeats }),
     }))
     const barrier = (this.barrier = new ReadBarrier({
       clock,
@@ -148,29 +158,38 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
       isMidEntry: () => machine.isMidEntry,
     }))
     this.lag = options.readReplica && new ReplicaLag({ clock, ids, driver, machine })
-    const leadership = (this.leadership = new Leadership({ self, clock, barrier, tickMs: options.heartbeatMs }))
+    const leadership = (this.leadership = new Leadership({ self, clock, barrier, tickMs: heartbeatMs }))
     const committer = (this.committer = new BackendCommitter({
-      ...parts,
+      store,
+      rows,
+      backend,
+      clock,
+      random,
       machine,
       pacing: options.commit,
       duration: metrics.backendCommitSeconds,
       describe,
       onFatal,
     }))
-    const causes = new TimeoutCauses({ ...options, self, leadership, membership, links: network })
+    const causes = new TimeoutCauses({ electionTicks, heartbeatMs, self, leadership, membership, links: network })
     this.space =
       parts.disk &&
       new SpaceGuard({
-        ...parts,
+        clock,
+        logger,
+        alarms,
+        membership,
+        store,
         disk: parts.disk,
         committer,
         barrier,
         proposer: () => this.proposer,
         noSpace: () => this.noSpace,
         hasLeader: () => leadership.leader !== NO_MEMBER,
-        isReceiving: () => this.snapshots.isReceiving,
+        isReceiving: () => this.peerSnapshots.isReceiving,
         shortenLog: () => host.shortenLog(),
       })
+    const throttle = new QuotaThrottle({ store, alarms, membership, quotaBytes })
     const proposer = (this.proposer = new Proposer({
       clock,
       ids,
@@ -182,23 +201,22 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
       requestBytesMax: options.maxRequestBytes,
       bytesMax: options.memory?.proposalBytes,
       durations: new RequestDurations(parts.metrics),
-      authStore: parts.authStore,
-      throttles: [new QuotaThrottle({ ...parts, quotaBytes: options.quotaBytes }), ...(this.space ? [this.space] : [])],
-      onProposed: parts.onProposed,
+      authStore,
+      throttles: this.space === undefined ? [throttle] : [throttle, this.space],
+      observers,
     }))
-    this.noSpace = new NoSpaceAlarm({ ...parts, self, proposer, quotaBytes: options.quotaBytes })
+    this.noSpace = new NoSpaceAlarm({ self, alarms, proposer, logger, quotaBytes })
     const appliedWaits = (this.appliedWaits = new AppliedWaits({ clock, driver, machine }))
-    const snapshots = (this.snapshots = new SnapshotTransfers({
+    const snapshots = (this.peerSnapshots = new SnapshotTransfers({
       clock,
       logger,
       network,
-      machine,
       committer,
       driver,
-      clusterId: started.clusterId,
-      state: parts,
+      clusterId,
+      state: { store, lessor, alarms, membership, authStore, rows, machine },
       snapshots: parts.snapshots,
-      planFile: parts.planDatabaseFile,
+      planFile,
       installing: metrics.installing,
       onInstalled: (point) => this.#installed(point),
     }))
@@ -215,16 +233,16 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
       bytesSinceLast: this.#retention.bytes,
     })
     this.#dropEntries()
-    this.databaseSnapshots = new DatabaseSnapshots({
+    const duration = metrics.backendSnapshotSeconds
+    this.clientSnapshots = new DatabaseSnapshots({ clock, logger, committer, planFile, duration })
+    this.cluster = new Cluster(options, {
+      membership,
+      backend,
+      rows,
+      store,
+      network,
       clock,
       logger,
-      committer,
-      planFile: parts.planDatabaseFile,
-      duration: metrics.backendSnapshotSeconds,
-    })
-    this.cluster = new Cluster({
-      ...parts,
-      ...options,
       self,
       ids,
       driver,
@@ -234,12 +252,18 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
       causes,
       proposer,
       appliedWaits,
-      clusterId: started.clusterId,
+      clusterId,
+      metrics: parts.metrics,
+      versionMark: parts.versionMark,
+      clusterFacts: parts.clusterFacts,
       eventHistory: parts.eventHistory ?? noEventHistory,
       onFatal,
       onRemoved: () => host.onRemoved(),
       onDiffers: parts.onDiffers ?? (async () => false),
     })
+    const { permissions } = machine
+    const header = (revision: number): etcdserverpb.ResponseHeader => host.header(revision)
+    this.watches = new WatchPump({ store, authStore, permissions, clock, random, header, watch: options.watch })
   }
 
   /** True once the member cannot continue and its owner has been told. */
@@ -248,6 +272,10 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
   }
 
   // --- events of consensus
+
+  onAppend(entries: readonly LogEntry[], written: Promise<void>): void {
+    for (const observer of this.#observers) observer.onAppend?.(entries, written)
+  }
 
   onCommitted(entries: readonly raftpb.Entry[]): void {
     this.applier.enqueue(entries)
@@ -277,13 +305,13 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
   }
 
   onSnapshotMessage(message: raftpb.Message): void {
-    this.snapshots.send(message)
+    this.peerSnapshots.send(message)
   }
 
   /** Consensus hands out no entry while it has a snapshot, so the applier stays idle. */
   async installSnapshot(snapshot: raftpb.Snapshot): Promise<void> {
     await this.applier.idle()
-    await this.snapshots.install(snapshot)
+    await this.peerSnapshots.install(snapshot)
   }
 
   /** Stops at once: state in memory must not reach the disk any more. */
@@ -313,13 +341,13 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
   }
 
   #entryReaders(): EntryReaders {
-    if (this.snapshots.isInFlight) return 'newcomer'
+    if (this.peerSnapshots.isInFlight) return 'newcomer'
     return this.#parts.membership.size > 1 ? 'laggards' : 'nobody'
   }
 
   #installed({ index }: AppliedPoint): void {
-    this.#host.onInstalled()
-    this.databaseSnapshots.forget()
+    this.watches.restored()
+    this.clientSnapshots.forget()
     this.logSnapshots.noteInstalled(index)
     this.cluster.onInstalled()
     this.#retention.restart(index)
@@ -332,7 +360,7 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
   // --- events of the applier
 
   onBatch(entries: readonly raftpb.Entry[]): void {
-    this.#parts.applyObserver?.onBatch(entries)
+    for (const observer of this.#observers) observer.onBatch(entries)
   }
 
   onEntryApplied(): void {
@@ -365,7 +393,7 @@ export class Replica implements StateMachineListener, RaftObserver, ApplierListe
   // --- events of the state machine
 
   onResult(id: bigint, outcome: ApplyOutcome): void {
-    this.#parts.applyObserver?.onResult(this.machine.appliedIndex, outcome)
+    for (const observer of this.#observers) observer.onResult(this.machine.appliedIndex, outcome)
     if (!this.noSpace.mustWait(outcome)) return this.proposer.resolve(id, outcome)
     this.proposer.noteApplied(id)
     void this.noSpace.raise().then(() => this.proposer.resolve(id, outcome))

@@ -3,11 +3,18 @@
 
 import { CONSISTENT_INDEX } from '../../core/apply/index.js'
 import { compareBytes } from '../../base/index.js'
-import type { BackendSlice, FileHandle, FileSystem, PlanDatabaseFile, RowSource } from '../../env/index.js'
+import {
+  type BackendSlice,
+  type FileHandle,
+  type FileSystem,
+  type PlanDatabaseFile,
+  type RowSource,
+  replaceFile,
+} from '../../env/index.js'
 import { hintsOf } from '../../core/mvcc/index.js'
-import { SLICE_BYTES } from '../snapshot/database-snapshots.js'
-import { planEtcdFile } from '../snapshot/etcd-file.js'
-import { RECEIVED_INDEX } from '../snapshot/stores.js'
+import { SLICE_BYTES } from './database-snapshots.js'
+import { planEtcdFile } from './etcd-file.js'
+import { RECEIVED_INDEX } from './stores.js'
 
 /** Size of a slice when nothing else has to run. */
 const UNPACED_SLICE_BYTES = 1024 * 1024
@@ -56,8 +63,7 @@ export async function leaveDatabase(
   await fs.makeDirectory(snapDir)
   await fs.remove(temporary)
   await checkSpace(0)
-  const file = await fs.open(temporary, 'create')
-  try {
+  const write = async (file: FileHandle): Promise<void> => {
     try {
       let position = 0
       for await (const bytes of pages) {
@@ -67,20 +73,13 @@ export async function leaveDatabase(
         if (pause !== undefined && hasPassed(SYNC_BYTES)) await file.syncData()
         if (hasPassed(CHECK_BYTES)) await checkSpace(position)
       }
-      await file.syncData()
     } catch (error) {
-      // The removal below frees what a failure here leaves.
+      // If this fails too, removing the file frees the rest.
       await empty(file).catch(() => undefined)
       throw error
-    } finally {
-      await file.close()
     }
-    await fs.rename(temporary, path)
-  } catch (error) {
-    await fs.remove(temporary)
-    throw error
   }
-  await fs.syncDirectory(snapDir)
+  await replaceFile(fs, path, write, temporary)
   return { path, sizeBytes }
 }
 

@@ -1,0 +1,242 @@
+// Opens and closes the parts of a member in order, and runs its periodic work.
+
+import { NO_MEMBER, type Term } from '../base/index.js'
+import { type Timer, noEventHistory } from '../env/index.js'
+import { errors } from '../proto/index.js'
+import { type PeriodicWork, startCompactor } from './auto-compactor.js'
+import { startAutoDisarm } from './auto-disarm.js'
+import { advanceTicks, reachPeers } from './cluster/peers.js'
+import { TickSource } from './consensus/tick-source.js'
+import { PROBE_MS } from './inflight/replica-lag.js'
+import { LeaseKeeper } from './leases/lease-keeper.js'
+import type { MemberLoop } from './member-loop.js'
+import type { MemberOptions, MemberParts } from './member-parts.js'
+
+const HOUSEKEEPING_MS = 100
+const PURGE_PERIOD_MS = 30_000
+
+export class Lifecycle {
+  readonly #parts: MemberParts
+  readonly #options: MemberOptions
+  readonly #loop: MemberLoop
+  readonly #leaseKeeper: LeaseKeeper
+  readonly #ticks: TickSource
+  readonly #timers: Timer[] = []
+  #compactor: PeriodicWork | undefined
+  #autoDisarm: PeriodicWork | undefined
+  #purging: Promise<void> | undefined
+  #isRemoved = false
+  #refuses = false
+  /** Term in which `handOver` was last called. */
+  #handedOverIn: Term | undefined
+  /** Last time at which a leader was known; undefined before `handOver`. */
+  #leaderlessSinceMs: number | undefined
+  #closing: Promise<void> | undefined
+
+  constructor(parts: MemberParts, options: MemberOptions, loop: MemberLoop) {
+    const { clock, lessor } = parts
+    const { leadership, proposer, leaseClock } = loop
+    this.#parts = parts
+    this.#options = options
+    this.#loop = loop
+    this.#ticks = new TickSource(clock, options.heartbeatMs, () => this.#tick())
+    this.#leaseKeeper = new LeaseKeeper({ lessor, leadership, proposer, clock, leaseClock })
+  }
+
+  /**
+   * Starts ticking. Resolves once the member has a leader and has published its name through the log, or when it is
+   * closed.
+   * @throws VersionTooLow, and DataInconsistent if the initial check is enabled
+   */
+  async open(): Promise<void> {
+    const { cluster, lag, space, driver, leadership, watches } = this.#loop
+    const { clock, membership, started } = this.#parts
+    cluster.version.verify()
+    reachPeers(this.#parts)
+    if (!started.isNew && this.#options.corruption.initialCheck) await cluster.checkBeforeServing()
+    if (this.isClosing) return
+    this.#ticks.open()
+    this.#timers.push(
+      clock.every(HOUSEKEEPING_MS, () => this.#housekeep()),
+      clock.every(PURGE_PERIOD_MS, () => this.#purge()),
+    )
+    if (lag !== undefined) this.#timers.push(clock.every(PROBE_MS, () => this.#probeLag()))
+    space?.open()
+    driver.pump()
+    // A single voter can elect itself at once, without an election timeout.
+    const members = membership.members()
+    if (members.length === 1 && members[0]!.id === started.memberId) driver.campaign()
+    else if (this.#options.initialTickAdvance) {
+      const tick = (): void => driver.tick()
+      this.#timers.push(advanceTicks(this.#parts, this.#options.electionTicks, () => leadership.leader, tick))
+    }
+    this.#leaseKeeper.open()
+    // Waits for a leader too, and logs each failed attempt.
+    await cluster.publisher.publish()
+    if (this.isClosing) return
+    cluster.version.verify()
+    await cluster.version.open()
+    if (this.isClosing) return
+    this.#startUpkeep()
+    cluster.corruption.open()
+    cluster.downgrades.open()
+    watches.open()
+  }
+
+  #startUpkeep(): void {
+    const { clock, logger, store, alarms, membership, started, eventHistory = noEventHistory } = this.#parts
+    const { leadership, proposer, noSpace, space } = this.#loop
+    const { autoCompaction, autoDisarm, quotaBytes } = this.#options
+    this.#compactor = startCompactor(autoCompaction, { clock, logger, store, leadership, proposer })
+    if (!autoDisarm) return
+    this.#autoDisarm = startAutoDisarm({
+      self: started.memberId,
+      clock,
+      logger,
+      eventHistory,
+      store,
+      alarms,
+      membership,
+      noSpace,
+      proposer,
+      quotaBytes,
+      space,
+      // All members do this at the same time, so unlike `Member.defragment` it does not fail health checks.
+      reclaim: () => this.reclaim(),
+    })
+  }
+
+  /**
+   * First step of a shutdown, while clients are still served: transfers the leadership. From now on requests that wait
+   * for a leader fail after an election timeout without one. Resolves soon, even when no other member responds.
+   */
+  async handOver(): Promise<void> {
+    this.#handedOverIn = this.#loop.driver.node.term
+    this.#leaderlessSinceMs ??= this.#parts.clock.monotonicMs()
+    if (!this.#loop.hasFailed && !this.#isRemoved) await this.#loop.cluster.beforeStop()
+  }
+
+  /** Fails pending calls, finishes running writes and closes the log. The backend belongs to the caller. Idempotent. */
+  close(): Promise<void> {
+    this.#loop.proposer.close()
+    this.#loop.barrier.refuse()
+    this.#closing ??= this.#close()
+    return this.#closing
+  }
+
+  async #close(): Promise<void> {
+    const { watches, leadership, driver, space, cluster, barrier, appliedWaits, applier, proposer } = this.#loop
+    const { peerSnapshots, clientSnapshots, logSnapshots, committer } = this.#loop
+    // `#closing` is set after this line, and refuses new calls.
+    await Promise.resolve()
+    watches.close()
+    // This member may have been elected since.
+    if (this.#handedOverIn === undefined || (leadership.isLeader && this.#handedOverIn !== driver.node.term))
+      await this.handOver()
+    this.#ticks.close()
+    for (const timer of this.#timers) timer.cancel()
+    this.#compactor?.close()
+    this.#autoDisarm?.close()
+    const spaceClosed = space?.close()
+    cluster.close()
+    this.#leaseKeeper.close()
+    barrier.close()
+    appliedWaits.close()
+    // Stop the driver first, so that an aborted installation is not reported as a failure.
+    const stopped = driver.stop()
+    await applier.close()
+    await peerSnapshots.close()
+    await clientSnapshots.close()
+    await stopped
+    proposer.failAll(errors.stopped)
+    this.#parts.lessor.demote()
+    await logSnapshots.close()
+    await spaceClosed
+    await this.#purging
+    // A failed committer has reported its error, and nothing more can be saved.
+    await committer.commit().catch(() => undefined)
+    await committer.close()
+    await this.#parts.started.log.close()
+  }
+
+  /** True when `close` was called or has to be called. */
+  get isClosing(): boolean {
+    return this.#closing !== undefined || this.#isRemoved
+  }
+
+  /** Refuses all calls after the member was removed; the owner closes it. */
+  onRemoved(): void {
+    this.#isRemoved = true
+    this.#refuse()
+    this.#loop.cluster.close()
+    this.#parts.onRemoved()
+  }
+
+  /** Fails pending and new calls with `errors.stopped`. */
+  #refuse(): void {
+    const { proposer, barrier, appliedWaits } = this.#loop
+    this.#refuses = true
+    proposer.close()
+    proposer.failAll(errors.stopped)
+    barrier.close()
+    appliedWaits.close()
+  }
+
+  #tick(): void {
+    const { machine, leaseClock, leadership, driver } = this.#loop
+    const { isMidEntry, appliedIndex } = machine
+    leaseClock.onTick(isMidEntry ? appliedIndex + 1 : undefined)
+    leadership.onTick(this.#parts.clock.monotonicMs())
+    driver.tick()
+  }
+
+  /** Also probes while a joining member is not in its own membership yet. */
+  #probeLag(): void {
+    if (this.#parts.membership.get(this.#parts.started.memberId)?.isLearner !== false) this.#loop.lag?.probe()
+  }
+
+  #housekeep(): void {
+    const { proposer, cluster, metrics, barrier, appliedWaits, leadership } = this.#loop
+    const nowMs = this.#parts.clock.monotonicMs()
+    const expired = proposer.tick(nowMs) + cluster.tick(nowMs)
+    if (expired > 0) metrics.proposalsFailed.inc(expired)
+    if (barrier.tick(nowMs)) metrics.readIndexesFailed.inc()
+    appliedWaits.tick(nowMs)
+    if (this.#leaderlessSinceMs === undefined) return
+    const electionMs = this.#options.electionTicks * this.#options.heartbeatMs
+    if (leadership.leader !== NO_MEMBER) this.#leaderlessSinceMs = nowMs
+    else if (!this.#refuses && nowMs - this.#leaderlessSinceMs >= electionMs) this.#refuse()
+  }
+
+  /** Keeps only the segments that a start needs, unless `--max-wals=0` asks for all. */
+  async shortenLog(): Promise<void> {
+    const { log } = this.#parts.started
+    await this.#loop.logSnapshots.take()
+    // Also while a snapshot is sent: the entries for its receiver are in memory.
+    await log.release(this.#loop.logSnapshots.lastIndex)
+    await this.#purging
+    this.#purge(Math.min(1, this.#options.segmentsMax))
+    await this.#purging
+  }
+
+  #purge(segmentsMax = this.#options.segmentsMax): void {
+    const { snapshotsMax } = this.#options
+    this.#purging ??= this.#parts.started.log
+      .purge(segmentsMax, snapshotsMax)
+      .catch((error: unknown) => this.#parts.logger.error('failed to purge files', { error }))
+      .finally(() => (this.#purging = undefined))
+  }
+
+  /** Returns the space of deleted data to the file system. */
+  reclaim(): Promise<void> {
+    const run = (): Promise<void> => this.#reclaimStore()
+    return this.#loop.space?.aroundReclaim(run) ?? run()
+  }
+
+  async #reclaimStore(): Promise<void> {
+    await this.#parts.store.defragment()
+    await this.#loop.committer.commit()
+    await this.#parts.backend.reclaim()
+    this.#parts.store.noteReclaimed()
+  }
+}
