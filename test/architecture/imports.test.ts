@@ -1,4 +1,5 @@
-// The import rules: a module imports only the modules of its row, through their `index.ts`, and there are no cycles.
+// The import rules: a module imports only the modules of its row, through their `index.ts`, and there are no cycles
+// between files or between the subdirectories of a module.
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import t from 'tap'
@@ -118,6 +119,23 @@ function cycleIn(graph: ReadonlyMap<string, readonly string[]>): readonly string
   return undefined
 }
 
+/**
+ * Returns the imports between sibling directories within each module, at any depth. Generated code is not a layer of
+ * its own: it may import the runtime of the directory that it is generated for.
+ */
+function directoryGraph(found: readonly Import[]): Map<string, string[]> {
+  const graph = new Map<string, string[]>()
+  for (const { file, path } of found) {
+    if (moduleOf(file) !== moduleOf(path) || file.includes('/generated/')) continue
+    const [from, to] = [dirname(file).split('/'), dirname(path).split('/')]
+    const fork = from.findIndex((name, i) => name !== to[i])
+    if (fork === -1 || fork >= to.length) continue
+    const sibling = (names: readonly string[]): string => names.slice(0, fork + 1).join('/')
+    graph.set(sibling(from), [...(graph.get(sibling(from)) ?? []), sibling(to)])
+  }
+  return graph
+}
+
 const sources = (readdirSync(root, { recursive: true }) as string[])
   .filter((name) => name.endsWith('.ts') && name.includes('/'))
   .map((name) => join(root, name))
@@ -138,6 +156,10 @@ t.test('there are no import cycles', async (t) => {
     product.map((file, i) => [relative(root, file), imports[i]!.map(({ path }) => path.replace(/\.js$/, '.ts'))]),
   )
   t.equal(cycleIn(graph)?.join(' -> '), undefined)
+})
+
+t.test('the subdirectories of a module do not import each other in a cycle', async (t) => {
+  t.equal(cycleIn(directoryGraph(imports.flat()))?.join(' -> '), undefined)
 })
 
 t.test('the rules name the existing modules, and so does the linter', async (t) => {
@@ -165,4 +187,8 @@ t.test('detects forbidden imports and cycles', async (t) => {
   ])
   t.same(cycleIn(graph), ['b', 'd', 'b'])
   t.equal(cycleIn(new Map([...graph, ['d', ['c']]])), undefined)
+  const there = { file: 'member/a/deep/x.ts', path: 'member/b/y.js' }
+  const back = { file: 'member/b/z.ts', path: 'member/a/w.js' }
+  t.same(cycleIn(directoryGraph([there, back])), ['member/a', 'member/b', 'member/a'])
+  t.equal(cycleIn(directoryGraph([there, { ...back, path: 'member/api.js' }])), undefined)
 })
