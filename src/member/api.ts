@@ -1,4 +1,4 @@
-// Interfaces of the running member for the services in rpc/ and the endpoints in http/.
+// Interfaces of the running member for the services in api/grpc/ and the endpoints in api/http/.
 //
 // Hot calls take waiter objects instead of returning promises, which would cost an allocation per request. A waiter is
 // called exactly once, possibly before the call that took it returns, and also after its client has gone.
@@ -28,7 +28,7 @@ export interface ProposalWaiter {
 }
 
 export interface ReadWaiter {
-  /** True when the waiter reads no data: it need not wait for the end of a large entry that is being applied. */
+  /** Whether the waiter reads no data: it need not wait for the end of a large entry that is being applied. */
   readonly isProbe?: boolean
   onReady(): void
   onFailed(status: Status): void
@@ -44,19 +44,16 @@ export interface ResultWaiter<T> {
 export interface MemberApi {
   readonly id: MemberId
   readonly clusterId: bigint
-  /** `NO_MEMBER` while no leader is known. */
+  /** Id of the leader; `NO_MEMBER` while none is known. */
   readonly leader: MemberId
   readonly isLearner: boolean
-  /** True for a learner that serves reads. */
+  /** Whether this member is a learner that serves reads. */
   readonly isReadReplica: boolean
   /** Refusal of reads while a read replica lags beyond its bound; otherwise undefined. */
   readonly lagRefusal: Status | undefined
-  /**
-   * False when the cluster version is one that this server does not support. True until the cluster has decided on a
-   * version.
-   */
+  /** Whether this server supports the cluster version; true until the cluster has decided on one. */
   readonly isCapable: boolean
-  /** `major.minor.0`; undefined until the leader has decided it. */
+  /** Cluster version, `major.minor.0`; undefined until the leader has decided it. */
   readonly clusterVersion: string | undefined
   /** Newest revision of the store. */
   readonly revision: number
@@ -67,7 +64,7 @@ export interface MemberApi {
   completeHeader(header: etcdserverpb.ResponseHeader, revision: number): etcdserverpb.ResponseHeader
 
   /**
-   * Tells whether the quota has room for `request`; checked before anything else. If not, the caller calls
+   * Reports whether the quota has room for `request`; checked before anything else. If not, the caller calls
    * `raiseNoSpace` and then answers with `errors.noSpace`.
    */
   hasRoomFor(request: etcdserverpb.InternalRaftRequest): boolean
@@ -92,9 +89,9 @@ export interface MemberApi {
 
   /**
    * Reads the current local state, without a barrier. The request must be validated. The response's header holds the
-   * store's revision at the time of the read; the service fills in the rest. A large response has lazy pairs: send it, or
-   * call `closeResponse`. With `needsCount` false (default true) the response's `count` is not needed, and the read may
-   * stop one key past the limit.
+   * store's revision at the time of the read; the service fills in the rest. A large response has lazy pairs: send it,
+   * or call `closeResponse`. With `needsCount` false (default true) the response's `count` is not needed, and the read
+   * may stop one key past the limit.
    */
   range(
     request: etcdserverpb.RangeRequest,
@@ -129,7 +126,7 @@ export interface MemberApi {
 }
 
 export interface SnapshotBlob {
-  /** Owned. */
+  /** Next bytes of the file; owned. */
   readonly blob: Uint8Array
   /** Database bytes after this blob. */
   readonly remainingBytes: number
@@ -139,7 +136,7 @@ export interface SnapshotBlob {
 
 export interface AuthApi {
   /**
-   * Identifies the caller of `call`. Undefined when the token needs a longer check: use `callerLater`. With
+   * Identifies the caller of `call`. Returns undefined when the token needs a longer check: use `callerLater`. With
    * authentication off every caller is anonymous.
    */
   callerNow(call: Call): Caller | undefined
@@ -150,7 +147,7 @@ export interface AuthApi {
   callerLater(call: Call, gaveUp: AbortSignal): Promise<Caller>
   /** Checks a password and returns a token. Abort `gaveUp` to stop waiting. */
   authenticate(name: string, password: string, gaveUp: AbortSignal): Promise<etcdserverpb.AuthenticateResponse | Status>
-  /** Like `propose`, for requests about accounts. Passwords are hashed first. */
+  /** Like `propose`, for requests of the Auth service. Passwords are hashed first. */
   submit(request: etcdserverpb.InternalRaftRequest, caller: Caller): Promise<ApplyOutcome>
 }
 
@@ -190,18 +187,18 @@ export interface ClusterApi {
   /** Like `promote`, but never forwarded: refused with `errors.notLeader` on a member that does not lead. */
   promoteHere(id: MemberId): Promise<MembersOutcome>
   /**
-   * Replaces a member that lost its data by a new one. Never forwarded, like `promoteHere`. Undefined once the new
-   * member exists.
+   * Replaces a member that lost its data by a new one. Never forwarded, like `promoteHere`. Returns undefined once the
+   * new member exists.
    */
   replaceHere(replacement: Replacement): Promise<Status | undefined>
   /**
-   * Gives a member that starts without data a place, or promotes it when it runs. Never forwarded, like `promoteHere`.
+   * Admits a member that starts without data, or promotes it when it runs. Never forwarded, like `promoteHere`.
    * Refused with `errors.memberNotFound` when its id was removed.
    */
   joinHere(request: JoinRequest): Promise<MembersOutcome>
   /**
-   * Rebuilds this member, whose data alone differs from that of all others. Undefined: it stops soon, and its next
-   * start rebuilds it.
+   * Rebuilds this member, whose data alone differs from that of all others. Returns undefined if it will stop soon, and
+   * be rebuilt at its next start.
    */
   rebuildHere(): Promise<Status | undefined>
   /**
@@ -211,18 +208,18 @@ export interface ClusterApi {
   moveLeader(target: MemberId, signal: AbortSignal): Promise<Status | undefined>
   readonly downgrades: DowngradeApi
   /**
-   * Version that other members take for this server's, `major.minor.patch`: the cluster's while that is held, so that
-   * no leader raises it.
+   * Version that this server reports to other members, `major.minor.patch`. While the cluster version is held, it is
+   * that version, so that no leader raises it.
    */
   readonly standsFor: string
 }
 
 export interface JoinRequest {
-  /** New with every lost disk, and the same in all requests of one join. */
+  /** Id of the joining member: new after every lost disk, and the same in all requests of one join. */
   readonly id: MemberId
   readonly name: string
   readonly peerUrls: readonly string[]
-  /** The member runs, and asks to become a voter. */
+  /** Whether the member runs, and asks to become a voter. */
   readonly isRunning: boolean
   /** `--max-learners` of a read replica, which stays a learner; 0 for a member that will vote. */
   readonly replicaLearnersMax: number
@@ -240,7 +237,7 @@ export interface Replacement {
 
 /** Downgrades of the cluster version. Any member serves them. `target` is the operator's text. */
 export interface DowngradeApi {
-  /** Tells whether `enable` would be accepted. */
+  /** Reports whether `enable` would be accepted. */
   validate(target: string): Promise<DowngradeOutcome>
   enable(target: string): Promise<DowngradeOutcome>
   /** Succeeds also when no downgrade is under way. */
@@ -291,11 +288,11 @@ export interface MemberStatus {
   readonly committedIndex: Index
   readonly appliedIndex: Index
   readonly term: Term
-  /** `major.minor.patch`; empty while undecided. */
+  /** Storage version, `major.minor.patch`; empty while undecided. */
   readonly storageVersion: string
-  /** The configured value: 0 for the default, negative for no quota. */
+  /** Configured quota: 0 for the default, negative for none. */
   readonly quotaBytes: number
-  /** `major.minor.0`; undefined when no downgrade is under way. */
+  /** Target of a downgrade, `major.minor.0`; undefined when none is under way. */
   readonly downgradeTarget: string | undefined
   readonly alarms: readonly { readonly memberId: MemberId; readonly alarm: number }[]
 }
@@ -304,7 +301,7 @@ export type HashKvAnswer =
   | {
       readonly kind: 'ok'
       readonly hash: number
-      /** For other members of this program, instead of `hash`; see `HashKvResult`. */
+      /** Hash that other quorate members compare instead of `hash`; see `HashKvResult`. */
       readonly wholeHash?: number | undefined
       readonly compactRevision: number
       readonly hashRevision: number

@@ -16,7 +16,7 @@ export interface CompactorOptions {
   readonly proposer: Pick<Proposer, 'submitAsync'>
 }
 
-/** Work that goes on until it is closed. */
+/** Work that repeats until it is closed. */
 export interface PeriodicWork {
   close(): void
 }
@@ -27,7 +27,7 @@ const REVISION_CHECK_MS = 5 * 60_000
 
 export interface Retention {
   readonly mode: 'periodic' | 'revision'
-  /** Milliseconds, or revisions. */
+  /** History to keep, in milliseconds or revisions. */
   readonly retention: number
 }
 
@@ -85,13 +85,13 @@ async function attempt(revision: number, mode: string, { logger, proposer }: Com
   return done
 }
 
-/** Calls `look` every `periodMs`; the time begins anew when the promise settles. */
-export function repeat(clock: Clock, periodMs: number, look: () => Promise<void>): PeriodicWork {
+/** Calls `check` every `periodMs`; the next period starts when its promise settles. */
+export function repeat(clock: Clock, periodMs: number, check: () => Promise<void>): PeriodicWork {
   let timer: Timer
   let closed = false
   const arm = (): void => {
     timer = clock.after(periodMs, () => {
-      void look().finally(() => {
+      void check().finally(() => {
         if (!closed) arm()
       })
     })

@@ -49,22 +49,25 @@ const setup = (alarms: readonly (readonly [MemberId, number])[] = [[SELF, AlarmT
   return { clock, store, steps, state, set, types, work }
 }
 
-t.test('waits for room and for the end of the compaction, then gives space back once and ends the alarm', async (t) => {
-  const { clock, store, steps, types, work } = setup()
-  await clock.advance(10_000)
-  t.same(steps.splice(0), ['the live data fills the quota: compact, or delete keys'])
-  for (store.inUseBytes = 790; store.inUseBytes > 300; store.inUseBytes -= 100) {
-    await clock.advance(1000)
-    t.same(types(), ['1/1'], 'rows are still being removed')
-  }
-  await clock.advance(2000)
-  t.same(steps, [`gave back ${995 - store.inUseBytes}`, 'ended the alarm NOSPACE of 1'])
-  t.same(types(), [])
-  await clock.advance(10_000)
-  t.equal(steps.length, 2)
-  work.close()
-  t.equal(clock.timers, 0)
-})
+t.test(
+  'waits for room and for the end of the compaction, then reclaims space once and disarms the alarm',
+  async (t) => {
+    const { clock, store, steps, types, work } = setup()
+    await clock.advance(10_000)
+    t.same(steps.splice(0), ['the live data fills the quota: compact, or delete keys'])
+    for (store.inUseBytes = 790; store.inUseBytes > 300; store.inUseBytes -= 100) {
+      await clock.advance(1000)
+      t.same(types(), ['1/1'], 'rows are still being removed')
+    }
+    await clock.advance(2000)
+    t.same(steps, [`gave back ${995 - store.inUseBytes}`, 'ended the alarm NOSPACE of 1'])
+    t.same(types(), [])
+    await clock.advance(10_000)
+    t.equal(steps.length, 2)
+    work.close()
+    t.equal(clock.timers, 0)
+  },
+)
 
 t.test('live data between four fifths and the whole quota keeps the alarm', async (t) => {
   const { clock, store, types } = setup()
@@ -76,7 +79,7 @@ t.test('live data between four fifths and the whole quota keeps the alarm', asyn
   t.same(types(), [])
 })
 
-t.test('tries again when the cluster did not take the request', async (t) => {
+t.test('tries again when the cluster did not accept the request', async (t) => {
   const { clock, store, steps, state, types } = setup()
   store.inUseBytes = 100
   state.isReachable = false
@@ -88,7 +91,7 @@ t.test('tries again when the cluster did not take the request', async (t) => {
   t.same(types(), [])
 })
 
-t.test('ends alarms of members that are gone, not those of others, and never CORRUPT', async (t) => {
+t.test('disarms alarms of members that are gone, not those of others, and never CORRUPT', async (t) => {
   const { clock, store, steps, types } = setup([
     [OTHER, AlarmType.NOSPACE],
     [GONE, AlarmType.NOSPACE],

@@ -1,8 +1,8 @@
-// Ends the NOSPACE alarm once there is room again (--quorate-auto-disarm), in place of `etcdctl defrag` and
-// `etcdctl alarm disarm`. Each member judges its own store and ends its own alarm; nobody can ask a member that has left
-// the cluster, so any other ends that one's.
+// Disarms the NOSPACE alarm once there is room again (--quorate-auto-disarm), instead of `etcdctl defrag` and
+// `etcdctl alarm disarm`. Each member checks its own store and disarms its own alarm. A member that has left the
+// cluster cannot, so any other member disarms it.
 //
-// The quota counts the most bytes that the store has held since space was last given back. So one write can find one
+// The quota counts the most bytes that the store has held since space was last reclaimed. So one write can find one
 // member full and leave the others as full, but without an alarm: they raise theirs too, and the cluster takes writes
 // again when the last member has room. Otherwise the next write would bring the alarm back.
 
@@ -18,10 +18,10 @@ import { endNoSpaceRequest } from './requests.js'
 
 const { NOSPACE } = etcdserverpb.AlarmType
 
-const LOOK_EVERY_MS = 1000
-/** A disk without room fails every look. */
+const CHECK_EVERY_MS = 1000
+/** Interval between warnings: a full disk fails every check. */
 const WARN_EVERY_MS = 60_000
-/** Shares of the quota. The distance between them, and to the whole, keeps the alarm from coming and going in turns. */
+/** Shares of the quota. The gaps between them, and to the whole quota, keep the alarm from flapping. */
 const ROOM_BELOW = 0.8
 const FULL_FROM = 0.9
 const TASK = 'end the alarm NOSPACE'
@@ -37,9 +37,9 @@ export interface AutoDisarmOptions {
   readonly noSpace: Pick<NoSpaceAlarm, 'raiseOwn'>
   readonly proposer: Pick<Proposer, 'submitAsync'>
   readonly quotaBytes: number
-  /** Undefined without a disk. */
+  /** Free space on the disk; undefined without a disk. */
   readonly space?: { readonly hasRoom: boolean } | undefined
-  /** Gives the space of deleted data back. */
+  /** Reclaims the space of deleted data. */
   readonly reclaim: () => Promise<void>
 }
 
@@ -47,18 +47,18 @@ export function startAutoDisarm(options: AutoDisarmOptions): PeriodicWork {
   const { clock, logger } = options
   const disarm = new AutoDisarm(options)
   let warnedMs = -Infinity
-  return repeat(clock, LOOK_EVERY_MS, () =>
-    disarm.look().catch((error: unknown) => {
+  return repeat(clock, CHECK_EVERY_MS, () =>
+    disarm.check().catch((error: unknown) => {
       if (clock.monotonicMs() - warnedMs < WARN_EVERY_MS) return
       warnedMs = clock.monotonicMs()
-      logger.warn('failed to give space back', { error })
+      logger.warn('failed to reclaim disk space', { error })
     }),
   )
 }
 
 class AutoDisarm {
   readonly #options: AutoDisarmOptions
-  /** Size at the last look; undefined without an alarm. */
+  /** Size at the last check; undefined without an alarm. */
   #lastBytes: number | undefined
   /** Size at which a further defragmentation would free nothing. */
   #reclaimedAtBytes: number | undefined
@@ -67,7 +67,7 @@ class AutoDisarm {
     this.#options = options
   }
 
-  async look(): Promise<void> {
+  async check(): Promise<void> {
     const { alarms, store, self, noSpace, quotaBytes, reclaim, space } = this.#options
     if (!alarms.has(NOSPACE)) {
       this.#lastBytes = this.#reclaimedAtBytes = undefined
@@ -76,7 +76,7 @@ class AutoDisarm {
     const isFull = store.allocatedBytes >= FULL_FROM * quotaBytes
     if (isFull && !alarms.has(NOSPACE, self)) await noSpace.raiseOwn()
     const { inUseBytes } = store
-    // A compaction removes rows piece by piece: the space is given back once, after the last one.
+    // A compaction removes rows piece by piece: the space is reclaimed once, after the last one.
     const isShrinking = this.#lastBytes === undefined || inUseBytes < this.#lastBytes
     this.#lastBytes = inUseBytes
     if (inUseBytes >= ROOM_BELOW * quotaBytes)
@@ -97,7 +97,7 @@ class AutoDisarm {
     const { self, membership, proposer, eventHistory, store, quotaBytes } = this.#options
     if (id !== self && membership.get(id) !== undefined) return
     const { response } = await proposer.submitAsync(endNoSpaceRequest(id))
-    // Another member may have ended it first.
+    // Another member may have disarmed it first.
     if (!(response instanceof etcdserverpb.AlarmResponse) || response.alarms.length === 0) return
     const sizes = { 'in-use-bytes': store.inUseBytes, 'quota-bytes': quotaBytes }
     eventHistory.did('ended the alarm NOSPACE', { 'alarm-member-id': hexId(id), ...sizes })

@@ -1,4 +1,4 @@
-// Writers beside background work, in a cluster: a compaction near the quota, and the hash of the whole store.
+// Writers during background work, in a cluster: a compaction near the quota, and the hash of the whole store.
 import t from 'tap'
 import { seededRandom } from '../base/testing.js'
 import { MEMBER } from '../env/index.js'

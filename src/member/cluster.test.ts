@@ -163,7 +163,7 @@ t.test('strict checks: a voter that was added and never started blocks the next 
   t.equal((await cluster.drive(leader.member.cluster.add(['http://b:1'], false))).kind, 'ok')
   const refused = await leader.member.cluster.add(['http://c:1'], false)
   t.equal(refused.kind === 'refused' && refused.status, errors.notEnoughStarted)
-  // One of two voters is no quorum, so no later write succeeds.
+  // One of two voters is not a quorum, so no later write succeeds.
   const told = put(leader)
   await clock.advance(8000)
   t.same(told.answers, [errors.timeout.message], 'it leads no more, and knows nobody who does')

@@ -36,7 +36,7 @@ const shownBy = async ({ member, disk }: ClusterNode): Promise<unknown[]> => {
   return [member.clusterVersion, mark && Buffer.from(mark).toString(), member.status().downgradeTarget]
 }
 
-t.test('a downgrade lowers the version on all members until it is cancelled', async (t) => {
+t.test('a downgrade lowers the version on all members until it is canceled', async (t) => {
   const { cluster, clock, nodes, ask } = await booted('a', 'b', 'c')
   const [one, other] = cluster.followers as [ClusterNode, ClusterNode]
   const everywhere = async (...expected: unknown[]): Promise<void> => {

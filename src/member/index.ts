@@ -23,7 +23,7 @@ export type { ApplyOutcome } from '../core/apply/index.js'
 export type { WatchSink } from '../core/mvcc/index.js'
 export { type KindDurations, RequestDurations, kindOf } from './inflight/request-durations.js'
 export type { LongBarrier } from './inflight/read-barrier.js'
-export type { SnapshotParts } from './snapshot/transfers.js'
+export type { PeerSnapshotParts } from './snapshot/peer-snapshots.js'
 export { type Capture, CommitFailed } from './state/backend-committer.js'
 export {
   BootstrapFailed,
@@ -45,7 +45,7 @@ export { type DatabaseWrite, type LeftDatabase, asCompleted, leaveDatabase } fro
 export { type LoadedState, type LoadOptions, loadState } from './state/load-state.js'
 export { Member } from './member.js'
 export type { LoginParts, MemberOptions, MemberParts } from './member-parts.js'
-export { tokenOf } from './accounts.js'
+export { tokenOf } from './auth-calls.js'
 export { queryStatus, readQueryStatus } from './cluster/query-status.js'
 export type { PeerSender } from './consensus/raft-driver.js'
 export {

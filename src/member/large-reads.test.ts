@@ -403,7 +403,7 @@ t.test('while the budget is used up, small reads pass, lists are refused in the 
   const into = new pb.RangeResponse()
   reads.complete<pb.RangeResponse>(into, [{ query: rangeQuery(all()), into }], write)
   await world.until(() => small.isOver)
-  // The client takes nothing, but it is the server that keeps it waiting.
+  // The client reads nothing, but only because the server keeps it waiting.
   slow.pull()
   clock.tick(READ_QUEUE.waitMs + 1000)
   t.same(

@@ -159,7 +159,7 @@ export class Lifecycle {
     await this.#parts.started.log.close()
   }
 
-  /** True when `close` was called or has to be called. */
+  /** Whether `close` was called or has to be called. */
   get isClosing(): boolean {
     return this.#closing !== undefined || this.#isRemoved
   }

@@ -49,8 +49,8 @@ import { LeaseClock } from './leases/lease-clock.js'
 import { type MemberMetrics, memberMetrics } from './member-metrics.js'
 import type { MemberOptions, MemberParts } from './member-parts.js'
 import { NoSpaceAlarm } from './no-space.js'
-import { DatabaseSnapshots } from './snapshot/database-snapshots.js'
-import { SnapshotTransfers } from './snapshot/transfers.js'
+import { ClientSnapshots } from './snapshot/client-snapshots.js'
+import { PeerSnapshots } from './snapshot/peer-snapshots.js'
 import { SpaceGuard } from './space-guard.js'
 import { BackendCommitter } from './state/backend-committer.js'
 import { LogSnapshots } from './state/log-snapshots.js'
@@ -76,18 +76,18 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   readonly leaseClock: LeaseClock
   readonly driver: RaftDriver
   readonly barrier: ReadBarrier
-  /** Undefined unless the member serves reads as a learner. */
+  /** Lag of a read replica; undefined on other members. */
   readonly lag: ReplicaLag | undefined
   readonly leadership: Leadership
   readonly committer: BackendCommitter
   readonly proposer: Proposer
   readonly noSpace: NoSpaceAlarm
-  /** Undefined without a disk. */
+  /** Guard against a full disk; undefined without a disk. */
   readonly space: SpaceGuard | undefined
   readonly appliedWaits: AppliedWaits
   readonly logSnapshots: LogSnapshots
-  readonly peerSnapshots: SnapshotTransfers
-  readonly clientSnapshots: DatabaseSnapshots
+  readonly peerSnapshots: PeerSnapshots
+  readonly clientSnapshots: ClientSnapshots
   readonly watches: WatchPump
   readonly cluster: Cluster
   readonly #parts: MemberParts
@@ -207,7 +207,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     }))
     this.noSpace = new NoSpaceAlarm({ self, alarms, proposer, logger, quotaBytes })
     const appliedWaits = (this.appliedWaits = new AppliedWaits({ clock, driver, machine }))
-    const snapshots = (this.peerSnapshots = new SnapshotTransfers({
+    const snapshots = (this.peerSnapshots = new PeerSnapshots({
       clock,
       logger,
       network,
@@ -234,7 +234,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     })
     this.#dropEntries()
     const duration = metrics.backendSnapshotSeconds
-    this.clientSnapshots = new DatabaseSnapshots({ clock, logger, committer, planFile, duration })
+    this.clientSnapshots = new ClientSnapshots({ clock, logger, committer, planFile, duration })
     this.cluster = new Cluster(options, {
       membership,
       backend,
@@ -266,7 +266,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
     this.watches = new WatchPump({ store, authStore, permissions, clock, random, header, watch: options.watch })
   }
 
-  /** True once the member cannot continue and its owner has been told. */
+  /** Whether the member cannot continue and its owner has been told. */
   get hasFailed(): boolean {
     return this.#failed
   }

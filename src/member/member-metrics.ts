@@ -18,9 +18,9 @@ export const memberMetrics = (metrics: Metrics): MemberMetrics => ({
   hasLeader: metrics.gauge('etcd_server_has_leader', 'Whether a leader is known: 1 yes, 0 no.'),
   isLeader: metrics.gauge('etcd_server_is_leader', 'Whether this member leads: 1 yes, 0 no.'),
   leaderChanges: metrics.counter('etcd_server_leader_changes_seen_total', 'Leader changes seen.'),
-  proposalsFailed: metrics.counter('etcd_server_proposals_failed_total', 'Proposals that got no answer in time.'),
+  proposalsFailed: metrics.counter('etcd_server_proposals_failed_total', 'Proposals that timed out.'),
   readIndexesFailed: metrics.counter('etcd_server_read_indexes_failed_total', 'Read barriers that timed out.'),
-  slowReadIndexes: metrics.counter('etcd_server_slow_read_indexes_total', 'Read barriers that had to ask again.'),
+  slowReadIndexes: metrics.counter('etcd_server_slow_read_indexes_total', 'Read barriers that had to be retried.'),
   lateHeartbeats: metrics.counter(
     'etcd_server_heartbeat_send_failures_total',
     'Heartbeats that the leader could not send in time.',

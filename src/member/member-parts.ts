@@ -1,7 +1,7 @@
 // Options and parts from which a member is built.
 
 import type { WatchOptions } from './watch-pump.js'
-import type { SnapshotParts } from './snapshot/transfers.js'
+import type { PeerSnapshotParts } from './snapshot/peer-snapshots.js'
 import type { AlarmSet, AppliedPoint, Membership, RowBuffer } from '../core/apply/index.js'
 import type { AuthStore, HashNow, PasswordHasher, TokenKeeper } from '../core/auth/index.js'
 import type {
@@ -42,17 +42,17 @@ export interface MemberOptions {
   readonly requestTimeoutMs: number
   /** Largest encoded proposal, bytes. */
   readonly maxRequestBytes: number
-  /** Bytes; Infinity: no quota. */
+  /** Storage quota in bytes; Infinity disables it. */
   readonly quotaBytes: number
   /** The operator's value, for Status: 0 is the default, negative means no quota. */
   readonly quotaConfiguredBytes: number
   readonly commit: CommitPacing
   readonly snapshot: SnapshotPolicy
-  /** Undefined: no limits in bytes. */
+  /** Memory limits of the log; undefined for none. */
   readonly memory?: LogMemory
   readonly segmentsMax: number
   readonly snapshotsMax: number
-  /** Ends NOSPACE alarms once there is room again. */
+  /** Disarms NOSPACE alarms once there is room again. */
   readonly autoDisarm: boolean
   readonly autoCompaction: { readonly mode: 'periodic' | 'revision'; readonly retention: number } | undefined
   /** `major.minor.patch` of this server. */
@@ -61,7 +61,7 @@ export interface MemberOptions {
   readonly strictReconfigCheck: boolean
   /** Time after which the leader removes an absent member; 0: never. */
   readonly removeAfterMs: number
-  /** Serve reads as a learner, up to a lag that may be Infinity. Undefined: a learner serves as little as etcd's. */
+  /** Set for a learner that serves reads, up to a lag that may be Infinity. Other learners serve what etcd's do. */
   readonly readReplica?: { readonly lagMaxMs: number } | undefined
   /** Memory of all large reads together. Default 256 MiB. */
   readonly largeReadBytes?: number | undefined
@@ -111,37 +111,37 @@ export interface MemberParts {
   readonly planDatabaseFile: PlanDatabaseFile
   readonly clock: Clock
   readonly random: Random
-  /** Undefined disables busy polling. */
+  /** Polls for the response to a lone reader; undefined disables busy polling. */
   readonly busyPoll?: BusyPoll | undefined
   readonly logger: Logger
-  /** Default: records nothing. */
+  /** Records automatic actions; by default nothing is recorded. */
   readonly eventHistory?: EventHistory | undefined
   readonly metrics: LabelledMetrics
-  /** Called once, when the member cannot continue and the process has to end. */
+  /** Called once, when the member cannot continue and the process has to exit. */
   readonly onFatal: (error: Error) => void
   /** Called once, when the member was removed from the cluster for good. It refuses all calls; the owner closes it. */
   readonly onRemoved: () => void
   /**
-   * Called when this member's data alone differs from that of all others. True: the owner stops it soon and rebuilds
-   * it. Default: false.
+   * Called when this member's data alone differs from that of all others. Resolves with true if the owner will stop it
+   * soon and rebuild it. Default: false.
    */
   readonly onDiffers?: () => Promise<boolean>
-  /** Keeps the cluster version that is held; undefined: until the process ends. */
+  /** Stores the held cluster version. Without it the hold ends with the process. */
   readonly versionMark?: VersionMark | undefined
-  /** Undefined: members join with any token, and nobody records who removed a member. */
+  /** Checks cluster tokens and records removals. Without it members join with any token. */
   readonly clusterFacts?: ClusterFacts | undefined
   /** Wraps a defragmentation; must call `run` once. */
   readonly aroundDefragment?: (run: () => Promise<void>) => Promise<void>
   /** Returns a check that may refuse a client's write for lack of memory; undefined admits it at once. */
   readonly admit?: ((request: etcdserverpb.InternalRaftRequest) => Steps<Status | undefined> | undefined) | undefined
-  /** Undefined for a member without a disk. */
+  /** Free space on the member's disks; undefined without a disk. */
   readonly disk?: DiskRoom | undefined
   /** Observers of writes, called in this order. */
   readonly observers?: readonly MemberObserver[]
   /** Called after linearizable readers waited long. */
   readonly onLongBarrier?: ((barrier: LongBarrier) => void) | undefined
-  /** Undefined disables logins. */
+  /** Tokens and password hashing; undefined disables logins. */
   readonly login?: LoginParts | undefined
-  /** Undefined: this member neither sends nor receives snapshots. */
-  readonly snapshots?: SnapshotParts
+  /** Stores for snapshots between members. Without them this member neither sends nor receives any. */
+  readonly snapshots?: PeerSnapshotParts
 }

@@ -339,36 +339,43 @@ t.test('NOSPACE: a write over the quota is applied and answered once the alarm i
   await drive(member.close())
 })
 
-t.test('compactions and changes of alarms are judged by the member that is asked, and logged as root', async (t) => {
-  const { clock, member, log, state, open, drive } = await setup()
-  await open()
-  const hashedPassword = Buffer.from('hash').toString('base64')
-  const { authStore } = state
-  for (const name of ['root', 'ann', 'bob'])
-    addUser(authStore, Object.assign(new etcdserverpb.AuthUserAddRequest(), { name, hashedPassword }), () => NOTHING)
-  for (const user of ['root', 'ann'])
-    grantRole(authStore, Object.assign(new etcdserverpb.AuthUserGrantRoleRequest(), { user, role: 'root' }))
-  t.equal(enableAuth(authStore), undefined)
-  const { revision } = authStore
-  for (const make of [() => compactionRequest(1), () => noSpaceAlarmRequest(member.id)]) {
-    const entries = log.entries.length
-    const propose = (name: string): Told => {
-      const told = new Told()
-      member.propose(make(), { kind: 'user', name, authRevision: revision }, told)
-      return told
+t.test(
+  'compactions and changes of alarms are authorized by the member that receives them, and logged as root',
+  async (t) => {
+    const { clock, member, log, state, open, drive } = await setup()
+    await open()
+    const hashedPassword = Buffer.from('hash').toString('base64')
+    const { authStore } = state
+    for (const name of ['root', 'ann', 'bob'])
+      addUser(authStore, Object.assign(new etcdserverpb.AuthUserAddRequest(), { name, hashedPassword }), () => NOTHING)
+    for (const user of ['root', 'ann'])
+      grantRole(authStore, Object.assign(new etcdserverpb.AuthUserGrantRoleRequest(), { user, role: 'root' }))
+    t.equal(enableAuth(authStore), undefined)
+    const { revision } = authStore
+    for (const make of [() => compactionRequest(1), () => noSpaceAlarmRequest(member.id)]) {
+      const entries = log.entries.length
+      const propose = (name: string): Told => {
+        const told = new Told()
+        member.propose(make(), { kind: 'user', name, authRevision: revision }, told)
+        return told
+      }
+      t.equal(propose('bob').last, errors.permissionDenied.message)
+      propose('ann')
+      await clock.settle()
+      t.equal(log.entries.length, entries + 1, 'only the permitted request is logged')
+      const { data } = log.entries.at(-1)!
+      const { header } = etcdserverpb.InternalRaftRequestCodec.decode(data, 0, data.length)
+      t.match(
+        header,
+        { username: 'root', authRevision: revision },
+        'members of earlier releases authorize this name again',
+      )
     }
-    t.equal(propose('bob').last, errors.permissionDenied.message)
-    propose('ann')
-    await clock.settle()
-    t.equal(log.entries.length, entries + 1, 'only the permitted request is logged')
-    const { data } = log.entries.at(-1)!
-    const { header } = etcdserverpb.InternalRaftRequestCodec.decode(data, 0, data.length)
-    t.match(header, { username: 'root', authRevision: revision }, 'members of earlier releases judge this name again')
-  }
-  await drive(member.close())
-})
+    await drive(member.close())
+  },
+)
 
-t.test('a limited user needs rights to a range that is turned around before its transaction is logged', async (t) => {
+t.test('a limited user needs permission for an inverted range before its transaction is logged', async (t) => {
   const { clock, member, log, state, open, drive } = await setup()
   await open()
   const hashedPassword = Buffer.from('hash').toString('base64')
@@ -394,7 +401,7 @@ t.test('a limited user needs rights to a range that is turned around before its 
   const [all, later] = [propose('\0'), propose('c')]
   await clock.settle()
   t.same([all.last, later.last], [errors.permissionDenied.message, errors.permissionDenied.message])
-  t.equal(log.entries.length, entries + 2, 'all members judge other ranges alike')
+  t.equal(log.entries.length, entries + 2, 'all members authorize other ranges alike')
   await drive(member.close())
 })
 

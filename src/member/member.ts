@@ -7,7 +7,7 @@ import { type Caller, Code, MEMBER, type SnapshotReceipt, type Status } from '..
 import { bodyOf, costOf, errors, etcdserverpb, type raftpb, requestKindOf } from '../proto/index.js'
 import { SliceRunner, type Steps, type WatchSink } from '../core/mvcc/index.js'
 import type { PeerStatus } from '../core/raft/index.js'
-import { AuthCalls } from './accounts.js'
+import { AuthCalls } from './auth-calls.js'
 import type {
   HashKvAnswer,
   MemberApi,
@@ -21,7 +21,7 @@ import type {
 import type { Cluster } from './cluster/cluster.js'
 import { memberMessage } from './cluster/member-changes.js'
 import { ResponseCompletion, mayRead } from './inflight/response-completion.js'
-import { TxnRanges, isAnyTurnedAround } from './inflight/txn-ranges.js'
+import { TxnRanges, hasInvertedRange } from './inflight/txn-ranges.js'
 import { LeaseRequests } from './leases/lease-requests.js'
 import { Lifecycle } from './lifecycle.js'
 import { MemberLoop } from './member-loop.js'
@@ -202,7 +202,7 @@ export class Member implements MemberApi {
   // --- client calls
 
   propose(request: etcdserverpb.InternalRaftRequest, caller: Caller, waiter: ProposalWaiter): void {
-    const refusal = this.#parts.authStore.enabled ? this.#refusalOf(request, caller) : undefined
+    const refusal = this.#parts.authStore.enabled ? this.#authorize(request, caller) : undefined
     if (refusal !== undefined) return waiter.onFailed(refusal)
     const admission = this.#parts.admit?.(request)
     if (admission === undefined) this.#submit(request, caller, waiter)
@@ -228,23 +228,23 @@ export class Member implements MemberApi {
     if (mayRead(request)) waiter = new ResponseCompletion(this.#reads, waiter)
     if (request.txn !== undefined && this.#needsCheck(request.txn))
       return this.#txnRanges.propose(request, caller, waiter)
-    // Root's right to these is judged above. Earlier releases judge a named user again when they apply them, and would
-    // differ from the others if his right ended meanwhile.
-    const isJudged = request.compaction !== undefined || request.alarm !== undefined
-    this.#loop.proposer.submit(request, isJudged ? MEMBER : caller, waiter)
+    // The root permission for these is checked above. Earlier releases check a named user again when they apply them,
+    // and would diverge from the others if the user lost the permission meanwhile.
+    const isAuthorized = request.compaction !== undefined || request.alarm !== undefined
+    this.#loop.proposer.submit(request, isAuthorized ? MEMBER : caller, waiter)
   }
 
-  /** Tells whether members may disagree about the ranges of a transaction. */
+  /** Reports whether members may disagree about the ranges of a transaction. */
   #needsCheck(txn: etcdserverpb.TxnRequest): boolean {
     const { authStore, membership } = this.#parts
-    return membership.release < NEWEST_RELEASE || (authStore.enabled && isAnyTurnedAround(txn))
+    return membership.release < NEWEST_RELEASE || (authStore.enabled && hasInvertedRange(txn))
   }
 
   /**
-   * Checks permissions that etcd checks before the log. Permissions for keys and accounts are checked when the request
-   * is applied.
+   * Checks permissions that etcd checks before the log. Permissions for keys, users and roles are checked when the
+   * request is applied.
    */
-  #refusalOf(request: etcdserverpb.InternalRaftRequest, caller: Caller): Status | undefined {
+  #authorize(request: etcdserverpb.InternalRaftRequest, caller: Caller): Status | undefined {
     const body = bodyOf(request)
     if (body !== undefined && requestKindOf(body).judge === 'receiver')
       return this.#loop.machine.permissions.checkNeed(caller, body)
@@ -349,12 +349,15 @@ export class Member implements MemberApi {
     return this.#loop.logSnapshots.take()
   }
 
-  /** Returns the state of one applied index, soon after the call. The caller closes its view. @throws CommitFailed */
+  /**
+   * Returns the state of one applied index, soon after the call. The caller closes its view.
+   * @throws CommitFailed
+   */
   capture(): Promise<Capture> {
     return this.#loop.committer.capture()
   }
 
-  /** Background work left rows to commit. */
+  /** Reports that background work has left rows to commit. */
   noteRows(): void {
     this.#loop.committer.noteRows()
   }

@@ -50,7 +50,9 @@ export class NoSpaceAlarm {
     return this.#raising
   }
 
-  /** Tells whether the result must wait for the alarm: a client that receives "no space" must find the alarm active. */
+  /**
+   * Reports whether the result must wait for the alarm: a client that receives "no space" must find the alarm active.
+   */
   mustWait({ status }: ApplyOutcome): boolean {
     return status === errors.noSpace && !this.#alarms.has(NOSPACE)
   }

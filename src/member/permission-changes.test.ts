@@ -21,7 +21,7 @@ import { MEMBER, silentLogger } from '../env/index.js'
 import { HandClock } from '../env/testing.js'
 import { MemoryBackend, key, openStore, value } from '../core/mvcc/testing.js'
 import { authpb, errors, etcdserverpb as pb } from '../proto/index.js'
-import { AuthCalls } from './accounts.js'
+import { AuthCalls } from './auth-calls.js'
 import { CheckedWatches, WatchPump } from './watch-pump.js'
 
 const { READ, WRITE, READWRITE } = authpb.PermissionType
@@ -89,7 +89,7 @@ function granting(others: { before?: (authStore: AuthStore) => void; after?: (au
   return { authStore, batches, grant, permissions }
 }
 
-t.test('after any grants, each range has exactly the rights of its last one', async (t) => {
+t.test('after any grants, each range has exactly the permissions of its last one', async (t) => {
   const random = seededRandom()
   const { grant, batches, permissions } = granting()
   const last = new Map<string, number>()

@@ -5,7 +5,7 @@ import type { Clock, Timer } from '../env/index.js'
 
 export const LARGE_READ_BYTES = 256 * 1024 * 1024
 export const READ_QUEUE = {
-  /** Reads that wait and can be refused. Beyond that the client with the most of them loses its newest. */
+  /** Maximum of waiting reads that can be refused. Beyond it the client with the most of them loses its newest. */
   lengthMax: 1024,
   waitMs: 30_000,
   /** A read whose client has taken nothing for this long loses its memory to one that waits. */
@@ -20,17 +20,17 @@ const CHECK_MS = 500
 export interface LargeRead {
   /** Address and port of the client. */
   readonly client: string
-  /** False for the response of a write, which waits as long as it takes. */
+  /** Whether the read may be refused. The response of a write may not, and waits as long as it takes. */
   readonly isRefusable: boolean
   readonly canceled: boolean
   /** Time since which the read waits for its client; undefined while the client waits for the read. */
   readonly idleSinceMs: number | undefined
   onAdmitted(): void
-  /** Called when the read has lost its place in the queue, or its memory. */
+  /** Called when the read has lost its position in the queue, or its memory. */
   onDropped(cause: 'refused' | 'stalled' | 'canceled'): void
 }
 
-interface Waiting {
+interface QueuedRead {
   readonly read: LargeRead
   readonly sizeBytes: number
   readonly sinceMs: number
@@ -42,9 +42,9 @@ export class ReadBudget {
   readonly #held = new Map<LargeRead, number>()
   readonly #heldByClient = new Map<string, number>()
   #heldBytes = 0
-  /** Oldest first. */
-  #queue: Waiting[] = []
-  /** Runs while reads wait. */
+  /** Waiting reads, oldest first. */
+  #queue: QueuedRead[] = []
+  /** Timer that runs while reads wait. */
   #timer: Timer | undefined
 
   constructor(clock: Clock, bytesMax = LARGE_READ_BYTES) {
@@ -52,7 +52,7 @@ export class ReadBudget {
     this.#bytesMax = bytesMax
   }
 
-  /** Above the limit only while a single read needs more than that. */
+  /** Reserved bytes; above the limit only while a single read needs more than that. */
   get heldBytes(): number {
     return this.#heldBytes
   }
@@ -68,7 +68,7 @@ export class ReadBudget {
     if (this.#queue.length > READ_QUEUE.lengthMax) this.#refuseOne()
   }
 
-  /** Changes what an admitted read holds. False when it asks for more, and that cannot be spared. */
+  /** Changes the reservation of an admitted read. Returns false if it asks for more than can be spared. */
   resize(read: LargeRead, sizeBytes: number): boolean {
     const change = sizeBytes - this.#held.get(read)!
     if (change === 0) return true
@@ -109,8 +109,8 @@ export class ReadBudget {
     }
   }
 
-  #next(): Waiting | undefined {
-    let next: Waiting | undefined
+  #next(): QueuedRead | undefined {
+    let next: QueuedRead | undefined
     let leastBytes = Infinity
     for (const waiting of this.#queue) {
       const heldBytes = this.#heldBy(waiting.read)
@@ -120,7 +120,7 @@ export class ReadBudget {
     return next
   }
 
-  #fits({ read, sizeBytes }: Waiting): boolean {
+  #fits({ read, sizeBytes }: QueuedRead): boolean {
     const ownBytes = this.#heldBy(read)
     if (ownBytes > 0 && ownBytes + sizeBytes > this.#bytesMax * CLIENT_SHARE) return false
     return this.#heldBytes === 0 || this.#heldBytes + sizeBytes <= this.#bytesMax
@@ -141,7 +141,8 @@ export class ReadBudget {
 
   #check(): void {
     const nowMs = this.#clock.monotonicMs()
-    const isOverdue = ({ read, sinceMs }: Waiting): boolean => read.isRefusable && nowMs - sinceMs >= READ_QUEUE.waitMs
+    const isOverdue = ({ read, sinceMs }: QueuedRead): boolean =>
+      read.isRefusable && nowMs - sinceMs >= READ_QUEUE.waitMs
     const dropped = new Set(this.#queue.filter((waiting) => waiting.read.canceled || isOverdue(waiting)))
     this.#queue = this.#queue.filter((waiting) => !dropped.has(waiting))
     for (const { read } of dropped) read.onDropped(read.canceled ? 'canceled' : 'refused')

@@ -1,4 +1,4 @@
-// Reads of the local store: ranges, read-only transactions, and what the responses of writes contain of it. A large
+// Reads of the local store: ranges, read-only transactions, and the pairs in the responses of writes. A large
 // response has lazy pairs (proto/lazy-response.ts): its waiter must send it, or call `closeResponse`.
 
 import {

@@ -28,7 +28,7 @@ export function clusterVersionRequest(version: string): etcdserverpb.InternalRaf
   return request
 }
 
-/** `target` undefined ends the downgrade. */
+/** Starts a downgrade to `target`, or ends it if `target` is undefined. */
 export function downgradeRequest(target: string | undefined): etcdserverpb.InternalRaftRequest {
   const request = new InternalRaftRequest()
   request.downgradeInfoSet = new membershippb.DowngradeInfoSetRequest()
@@ -47,7 +47,7 @@ export const endNoSpaceRequest = (id: MemberId): etcdserverpb.InternalRaftReques
 export const listAlarmsRequest = (): etcdserverpb.InternalRaftRequest =>
   alarmRequest(NO_MEMBER, etcdserverpb.AlarmType.NONE, etcdserverpb.AlarmAction.GET)
 
-/** `NO_MEMBER`: a member is corrupt, but it is unknown which one. */
+/** `id` is `NO_MEMBER` if a member is corrupt, but it is unknown which one. */
 export const corruptAlarmRequest = (id: MemberId): etcdserverpb.InternalRaftRequest =>
   alarmRequest(id, etcdserverpb.AlarmType.CORRUPT)
 

@@ -2,7 +2,7 @@
 // size, reserves memory (read-budget.ts), and gets lazy pairs, which are read as fast as its client takes them.
 //
 //   preparing   counts, ranks, waits in the queue; a failure goes to the waiter
-//   answered    the waiter has the response; a failure goes to whoever pulls its pairs
+//   answered    the waiter has the response; a failure goes to the caller that pulls its pairs
 //   ended       view and memory are released: all pairs are in the response or closed, or it has failed
 
 import type { ResponseRead } from '../core/apply/index.js'
@@ -22,7 +22,9 @@ import { attachPairs, errors, etcdserverpb, type LazyPairs, pairTagOf } from '..
 import type { ResultWaiter } from './api.js'
 import type { LargeRead, ReadBudget } from './read-budget.js'
 
-/** Responses with up to this many bytes of pairs, or with one pair, never wait for memory. Nor do rankings of this size. */
+/**
+ * Responses with up to this many bytes of pairs, or with one pair, never wait for memory. Nor do rankings of this size.
+ */
 export const SMALL_READ_BYTES = 64 * 1024
 /** Several ranges keep their rankings from sizing to encoding only if each is this small. */
 const KEPT_RANKING_BYTES = 4 * 1024
@@ -63,7 +65,7 @@ export class ResponseReader implements ViewHolder, LargeRead {
   readonly #waiter: Pick<ResultWaiter<never>, 'call' | 'onFailed'>
   #stage: 'preparing' | 'answered' | 'ended' = 'preparing'
   #failure: Status | undefined
-  /** Memory for rankings, and all that was asked of the budget. */
+  /** Memory for rankings, and the total requested from the budget. */
   #rankingBytes = 0
   #reservedBytes = 0
   /** Ends the wait in the queue. */
@@ -90,7 +92,7 @@ export class ResponseReader implements ViewHolder, LargeRead {
     return this.#waiter.call?.peer ?? ''
   }
 
-  /** Afterwards the transport closes the pairs that it does not need. */
+  /** Only a preparing read can be canceled. Afterwards the transport closes the pairs that it does not need. */
   get canceled(): boolean {
     return this.#stage === 'preparing' && this.#waiter.call?.canceled === true
   }
@@ -148,7 +150,7 @@ export class ResponseReader implements ViewHolder, LargeRead {
     this.#fail(FAILURES[cause])
   }
 
-  /** Returns what the steps yield: after a refusal they do not go on. */
+  /** Returns a promise for the steps to yield; after a refusal they do not continue. */
   #reserve(reads: readonly RangeRead[]): Promise<void> | undefined {
     this.#reservedBytes = this.#rankingBytes + reads.reduce((most, read) => Math.max(most, encodingBytes(read)), 0)
     const admitted = new Promise<void>((resolve) => (this.#wake = resolve))
@@ -163,7 +165,7 @@ export class ResponseReader implements ViewHolder, LargeRead {
     attachPairs(into, pairs)
   }
 
-  /** Only for `PulledPairs`, as the next one. The pairs of a response are pulled one after the other. */
+  /** Called only by `PulledPairs`, like `close`. The pairs of a response are pulled one after the other. */
   pull(pairs: LazyPairs, sink: MessageSink): void {
     if (this.#failure !== undefined) return sink.onFailure(this.#failure)
     const { read, encoder } = this.#open!.get(pairs)!

@@ -4,8 +4,8 @@
 //   short   proposals that add data wait, so that those under way fit
 //   low     shortening the log has left no room: NOSPACE is raised, and again if it is disarmed too early
 //
-// While any member has NOSPACE, writes that add data are refused before the proposal. Otherwise clients that retry would
-// fill the log of that member with refused entries. Applying an entry never depends on the disk.
+// While any member has NOSPACE, writes that add data are refused before the proposal. Otherwise clients that retry
+// would fill the log of that member with refused entries. Applying an entry never depends on the disk.
 
 import type { AlarmSet, Membership } from '../core/apply/index.js'
 import type { Clock, Logger, Timer } from '../env/index.js'
@@ -17,16 +17,21 @@ import { listAlarmsRequest } from './requests.js'
 
 const { CORRUPT, NOSPACE } = etcdserverpb.AlarmType
 
-const LOOK_EVERY_MS = 1000
+const CHECK_EVERY_MS = 1000
 /** Writes, in units, after which the log of a tight disk is shortened again. */
 const SHORTEN_UNITS = 1 / 8
-/** Room, in units, with which writes go on after a shortening. With less they would wait for the next one at once. */
-const GO_ON_UNITS = 1 / 8
-/** Room, in units, from which the alarm may end by itself. */
+/**
+ * Room, in units, with which writes continue after a shortening. With less they would wait for the next one at once.
+ */
+const RESUME_UNITS = 1 / 8
+/** Room, in units, from which the alarm may be disarmed automatically. */
 const DISARM_UNITS = 1 / 2
 /** Lack of room, in units, at which the alarm does not wait for the log: a follower cannot slow the writers. */
 const URGENT_UNITS = 1 / 4
-/** Entries that free a segment: one ends it, and the snapshot must lie behind the first one of the next (`segmentsFrom`). */
+/**
+ * Entries that free a segment: one ends it, and the snapshot must come after the first one of the next
+ * (`segmentsFrom`).
+ */
 const ENTRIES_TO_RELEASE = 3
 
 /** Log fields of the disk with the least room. */
@@ -39,12 +44,14 @@ export interface DiskRoom {
   readonly isLogTight: boolean
   /** All writes to the log's disk so far, in its units. */
   readonly logWrittenUnits: number
-  /** Returns the space for new data once the store has written `unflushedBytes`; negative when the reserve is needed. */
+  /**
+   * Returns the space for new data once the store has written `unflushedBytes`; negative when the reserve is needed.
+   */
   roomBytes(unflushedBytes: number): number
   shortage(): DiskShortage
   /** Never rejects. */
   measure(): Promise<void>
-  /** Takes the reserves a step towards their size for `dataBytes` of data. Never rejects. */
+  /** Grows the reserves a step towards their size for `dataBytes` of data. Never rejects. */
   refill(dataBytes: number): Promise<void>
 }
 
@@ -60,7 +67,7 @@ export interface SpaceGuardOptions {
   readonly proposer: () => Pick<Proposer, 'flush' | 'isIdle' | 'markHeld' | 'submitAsync'>
   readonly noSpace: () => Pick<NoSpaceAlarm, 'raiseOwn'>
   readonly hasLeader: () => boolean
-  /** True while a snapshot arrives. It checks its own space, and gives back as much as it takes. */
+  /** Reports whether a snapshot is arriving. It checks its own space, and frees as much as it takes. */
   readonly isReceiving: () => boolean
   /** Takes a snapshot of the log, and removes the segments before it. */
   readonly shortenLog: () => Promise<void>
@@ -70,8 +77,8 @@ export class SpaceGuard implements Throttle {
   readonly isActive = true
   readonly #options: SpaceGuardOptions
   #timer: Timer | undefined
-  /** The look in progress, and the refill. They never reject. */
-  #looking: Promise<void> | undefined
+  /** The check in progress, and the refill. They never reject. */
+  #checking: Promise<void> | undefined
   #refilling: Promise<void> | undefined
   /** `logWrittenUnits` at the last shortening, and at the last one that freed all it could. */
   #shortenedAt = -Infinity
@@ -84,7 +91,7 @@ export class SpaceGuard implements Throttle {
     this.#options = options
   }
 
-  /** True when an alarm that ended now would not come back at once. */
+  /** Whether an alarm that ended now would not come back at once. */
   get hasRoom(): boolean {
     return this.#roomUnits >= DISARM_UNITS
   }
@@ -100,18 +107,18 @@ export class SpaceGuard implements Throttle {
   open(): void {
     const { clock, disk, store } = this.#options
     const periodic = (): void => {
-      void this.#look()
+      void this.#check()
       this.#refilling ??= disk.refill(store.allocatedBytes).finally(() => (this.#refilling = undefined))
     }
-    this.#timer = clock.every(LOOK_EVERY_MS, periodic)
+    this.#timer = clock.every(CHECK_EVERY_MS, periodic)
     periodic()
   }
 
-  /** Starts nothing more. A look under way ends once its proposals have failed. */
+  /** Starts nothing more. A check under way ends once its proposals have failed. */
   async close(): Promise<void> {
     this.#timer?.cancel()
     this.#timer = undefined
-    await this.#looking
+    await this.#checking
     await this.#refilling
   }
 
@@ -123,34 +130,34 @@ export class SpaceGuard implements Throttle {
       this.#refuseHeld()
       return false
     }
-    // The log and the store each hold a copy, and the other members may have as much on their way.
+    // The log and the store each hold a copy, and the other members may have as much in flight.
     const roomBytes = this.#roomBytes
     if (2 * bytes * membership.size < roomBytes) return true
     if (roomBytes > 0) return proposer().isIdle
-    void this.#look()
+    void this.#check()
     return false
   }
 
   /** Called after each applied batch, and periodically. */
   tick(): void {
     const isNewlyShort = !this.#isLow && this.#roomBytes <= 0
-    if (isNewlyShort && this.#looking !== undefined && this.#lacks(-URGENT_UNITS)) this.#raise()
-    if (isNewlyShort || this.#isShorteningDue) void this.#look()
+    if (isNewlyShort && this.#checking !== undefined && this.#lacks(-URGENT_UNITS)) this.#raise()
+    if (isNewlyShort || this.#isShorteningDue) void this.#check()
   }
 
   /** Runs a defragmentation. It gets the space of the log first, and the copy that it makes raises no alarm. */
   async aroundReclaim(run: () => Promise<void>): Promise<void> {
     this.#reclaims++
     try {
-      await this.#lookAgain()
+      await this.#checkAgain()
       await run()
     } finally {
       this.#reclaims--
-      await this.#lookAgain()
+      await this.#checkAgain()
     }
   }
 
-  /** Tells whether the room is below `units` for good. A defragmentation holds the copy of one file for a while. */
+  /** Reports whether the room is below `units` for good. A defragmentation holds the copy of one file for a while. */
   #lacks(units: number): boolean {
     return !this.#options.isReceiving() && this.#roomUnits + Math.min(1, this.#reclaims) < units
   }
@@ -160,27 +167,27 @@ export class SpaceGuard implements Throttle {
     return disk.isLogTight && disk.logWrittenUnits - this.#shortenedAt >= SHORTEN_UNITS
   }
 
-  async #lookAgain(): Promise<void> {
-    await this.#looking
-    await this.#look()
+  async #checkAgain(): Promise<void> {
+    await this.#checking
+    await this.#check()
   }
 
-  #look(): Promise<void> {
+  #check(): Promise<void> {
     if (this.#timer === undefined) return Promise.resolve()
-    this.#looking ??= this.#judge()
+    this.#checking ??= this.#assess()
       .catch((error: unknown) => this.#options.logger.warn('failed to make room on the disk', { error }))
-      .finally(() => (this.#looking = undefined))
-    return this.#looking
+      .finally(() => (this.#checking = undefined))
+    return this.#checking
   }
 
-  async #judge(): Promise<void> {
+  async #assess(): Promise<void> {
     const { disk, logger, proposer } = this.#options
     await disk.measure()
     const isShort = this.#roomBytes <= 0
     if (isShort && disk.isLogTight && disk.logWrittenUnits - this.#emptiedAt >= SHORTEN_UNITS) await this.#emptyLog()
     else if (this.#isShorteningDue) await this.#shorten()
     if (this.#timer === undefined) return
-    if (isShort && this.#lacks(GO_ON_UNITS)) return this.#raise()
+    if (isShort && this.#lacks(RESUME_UNITS)) return this.#raise()
     if (this.#roomBytes <= 0) return
     if (this.#isLow) logger.info('the disk has room again', disk.shortage())
     this.#isLow = false
@@ -214,7 +221,9 @@ export class SpaceGuard implements Throttle {
     if (hasLeader()) void noSpace().raiseOwn(disk.shortage())
   }
 
-  /** Fails the proposals that wait now, if the alarm is still active after a barrier: it may just have been disarmed. */
+  /**
+   * Fails the proposals that wait now, if the alarm is still active after a barrier: it may just have been disarmed.
+   */
   #refuseHeld(): void {
     if (this.#isRefusing) return
     this.#isRefusing = true

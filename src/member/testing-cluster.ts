@@ -58,13 +58,13 @@ export interface SimWorld {
   serve(member: Member): Service
   newBackend(): Backend
   newRandom(seed: number): Random
-  /** Creates the places for the stores of one member. Without them no snapshots are sent. */
+  /** Creates the directories for the stores of one member. Without them no snapshots are sent. */
   newDirectories?(): BackendDirectories
   /** Metrics of all members; undefined disables them. */
   readonly metrics?: LabelledMetrics
   /** Limit of the cache of rows. */
   readonly cacheBytes?: number
-  /** Default: 1. */
+  /** Maximum of learners; default 1. */
   readonly learnersMax?: number
 }
 

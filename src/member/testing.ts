@@ -1,4 +1,5 @@
-// Test support for this directory and for simulations: a log in memory, and waiters and loggers that record their calls.
+// Test support for this directory and for simulations: a log in memory, and waiters and loggers that record their
+// calls.
 
 import { type ClusterId, type Index, type MemberId, NO_INDEX, NO_MEMBER, NO_TERM } from '../base/index.js'
 import { MEMBER, PeerUnavailable, type PlanDatabaseFile } from '../env/index.js'

@@ -2,7 +2,7 @@
 //
 // Differs: etcd checks a watcher only at its creation. Here the hub checks all again when users or roles have changed:
 // before it gets the next revision, or else when they have been unchanged for a tick. The delay lets watchers survive a
-// permission that is revoked and granted in one batch (accounts.ts).
+// permission that is revoked and granted in one batch (auth-calls.ts).
 
 import { type AuthStore, type Permissions, singleKey } from '../core/auth/index.js'
 import type { Caller, Clock, Random, Timer } from '../env/index.js'
@@ -30,7 +30,7 @@ export class WatchPump {
   readonly #clock: Clock
   readonly #store: Store
   readonly #authStore: AuthStore
-  /** `Accounts.changes` as the hub knows it, and at the last tick. */
+  /** `AuthStore.changes` as the hub knows it, and at the last tick. */
   #toldChanges: number
   #tickChanges = 0
   #uncheckedTicks = 0

@@ -3,7 +3,10 @@ import type { ServerConfig } from './config/index.js'
 import type { ServerEnvironment } from './environment.js'
 import { StartFailed } from './start-failed.js'
 
-/** Returns undefined without an audit log, whose code is then not loaded. @throws StartFailed */
+/**
+ * Returns undefined without an audit log, whose code is then not loaded.
+ * @throws StartFailed
+ */
 export async function openAudit({ audit, name }: ServerConfig, env: ServerEnvironment): Promise<Audit | undefined> {
   if (audit === undefined) return undefined
   const { Audit } = await import('../telemetry/audit/index.js')

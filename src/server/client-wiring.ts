@@ -13,12 +13,12 @@ import { createInvoker } from './invoker-wiring.js'
 import { GRPC_OVERHEAD_BYTES } from './member-options.js'
 import type { MemberWiring } from './member-wiring.js'
 import { meterClients } from './memory-wiring.js'
-import { clientPages } from './pages.js'
+import { clientEndpoints } from './pages.js'
 import { grpcOptions, serveHttp } from './ports.js'
 import { watchRootPassword } from './root-password.js'
 import type { StartContext } from './start-context.js'
 
-/** Returns the way to all services for code in the same process; undefined if the member was removed meanwhile. */
+/** Returns a channel to all services for code in the same process; undefined if the member was removed meanwhile. */
 export async function serveClients(
   context: StartContext,
   wiring: MemberWiring,
@@ -42,13 +42,13 @@ export async function serveClients(
   }
   const gateway = createGateway(context, invoker, member)
   const figures = recordFigures(context)
-  const pages = createClientHandler(clientPages(config, member, monitoring, logger, gateway?.respond, figures))
+  const pages = createClientHandler(clientEndpoints(config, member, monitoring, logger, gateway?.respond, figures))
   // Clients close before the member, so that their calls can still complete.
   resources.defer(async () => {
     gateway?.close()
     await Promise.all([ports.client, ports.http].map((port) => port.close(config.requestTimeoutMs)))
   })
-  // The leadership goes before them: the clients of other members must not wait for these.
+  // Leadership is transferred first: the clients of other members must not wait for this member's clients.
   resources.defer(() => member.handOver())
   const http = ports.http.listeners.length > 0 ? undefined : pages
   const grpc = createGrpcServer({ ...grpcOptions(invoker, config, env), http })
@@ -67,7 +67,7 @@ function createGateway({ config, env }: StartContext, invoker: Invoker, member: 
     logger,
     receiveBytesMax: config.maxRequestBytes + GRPC_OVERHEAD_BYTES,
     partialRequestBytes: memory.partialRequestBytes,
-    namesCount: () => config.tls.client.clientCertAuth && member.state.authStore.enabled,
+    usesCommonNames: () => config.tls.client.clientCertAuth && member.state.authStore.enabled,
   })
 }
 

@@ -30,7 +30,7 @@ export interface StateStorage {
 export interface ProcessPeers {
   /** Returns this member's end of the links. `onTraced`: see `PeerNetworkOptions`. */
   connect(id: MemberId, onTraced?: PeerNetworkOptions['onTraced']): RaftNetwork
-  /** Registers the queries that the member answers to the others. */
+  /** Registers the service that answers this member's peer queries. */
   answer(id: MemberId, queries: Service): void
 }
 
@@ -45,7 +45,7 @@ export interface Archives {
    * Saves the state that `source` names as a snapshot file, with a revision above all that clients can have seen.
    * Returns the archived revision. `checkEnd` gets the time up to which the archive is
    * complete, before anything is written, and may throw.
-   * @throws Error if a part that it needs is missing or damaged
+   * @throws Error if a part that it needs is missing or corrupt
    */
   saveState(
     source: Pick<ServerConfig, 'restoreFrom' | 'restoreToTimeMs' | 'encryptionKeys'>,
@@ -60,7 +60,7 @@ export interface ServerEnvironment {
   readonly random: Random
   readonly busyPoll: BusyPoll
   readonly fs: FileSystem
-  /** Replaces the files in the data directory. */
+  /** Storage that replaces the files in the data directory. */
   readonly storage?: StateStorage
   readonly peers?: ProcessPeers
   /** Wraps the gate of the clients' calls. */
@@ -72,7 +72,7 @@ export interface ServerEnvironment {
   readonly memory: MemoryBudget
   readonly logger: Logger
   readonly metrics: MetricsRegistry
-  /** For `--quorate-restore-from`; undefined: the flag is refused. */
+  /** Loads the reader of archives for `--quorate-restore-from`. Without it the flag is refused. */
   readonly archives?: () => Promise<Archives>
   /** Limit of the process's open files, which bounds the number of client connections. */
   readonly openFilesMax: number

@@ -14,7 +14,10 @@ interface Known {
 /** Another member has taken the step first. */
 const TOO_LATE = new CallFailed(errors.userExists)
 
-/** Runs the steps against accounts that change as etcd's do. `fails` has the errors of the first calls. Returns the names of the calls, and when clients were let in before the last. */
+/**
+ * Runs the steps against an auth store that changes as etcd's does. `fails` has the errors of the first calls. Returns
+ * the names of the calls, and when clients were let in before the last.
+ */
 const run = async (known: Partial<Known>, { fails = [] as unknown[] } = {}): Promise<string[]> => {
   const state: Known = { enabled: false, revision: 1, users: [], isRoot: false, ...known }
   const member = { isClosing: false }
@@ -61,22 +64,22 @@ const ALL = ['AuthStatus', 'UserAdd', 'UserGrantRole', 'AuthEnable']
 
 t.test('creates root and switches authentication on', async (t) => t.same(await run({}), ALL))
 
-t.test('goes on where another member ended', async (t) => {
+t.test('continues where another member stopped', async (t) => {
   t.same(await run({ revision: 2, users: ['root'] }), ['AuthStatus', 'UserGrantRole', 'AuthEnable'])
   t.same(await run({ revision: 3, users: ['root'], isRoot: true }), ['AuthStatus', 'AuthEnable'])
 })
 
-t.test('known accounts stay as they are, and need no quorum', async (t) => {
+t.test('existing users and roles stay as they are, and need no quorum', async (t) => {
   t.same(await run({ enabled: true, revision: 3, users: ['root'] }), [])
   t.same(await run({ revision: 2, users: ['ann'] }), [])
   t.same(await run({ revision: 4, users: ['root'], isRoot: true }), [], 'switched off by people')
 })
 
-t.test('goes on when another member has added root first', async (t) => {
+t.test('continues when another member has added root first', async (t) => {
   t.same(await run({}, { fails: [undefined, TOO_LATE] }), ALL)
 })
 
-t.test('serves beside a release without authentication, and creates root once that is gone', async (t) => {
+t.test('serves while a member runs a release without authentication, and creates root once that is gone', async (t) => {
   const fails = [undefined, new CallFailed(errors.notCapable)]
   t.same(await run({}, { fails }), ['AuthStatus', 'UserAdd', 'serves', ...ALL])
 })

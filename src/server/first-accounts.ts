@@ -1,4 +1,5 @@
-// Accounts of a new cluster (`--quorate-root-password-file`): the user root, and authentication, before clients are served.
+// Initial authentication of a new cluster (`--quorate-root-password-file`): creates the user root and enables
+// authentication before clients are served.
 
 import { errorText } from '../base/index.js'
 import { type AuthStore, FIRST_REVISION, ROOT } from '../core/auth/index.js'
@@ -11,13 +12,16 @@ import { StartFailed } from './start-failed.js'
 const { AuthService } = etcdserverpb
 const ORIGIN: Call = { metadata: { get: () => undefined }, peer: 'member', deadlineMs: undefined }
 const PAUSE_MS = 100
-/** Pause while members of a release without authentication are waited for. Each attempt adds a log entry. */
+/** Pause while waiting for members whose release has no authentication. Each attempt adds a log entry. */
 const UPGRADE_PAUSE_MS = 1000
-/** Auth revision after the last step. People who use accounts, or switch authentication off, raise it further. */
+/** Auth revision after the last step. Any change of users or roles, or disabling authentication, raises it further. */
 const LAST_REVISION = FIRST_REVISION + 2
 const TASK = 'create the user root'
 
-/** Reads the password from its file, without a line end after it. @throws StartFailed */
+/**
+ * Reads the password from its file, without a line end after it.
+ * @throws StartFailed
+ */
 export async function readRootPassword(fs: FileSystem, path: string): Promise<string> {
   try {
     const text = Buffer.from(await fs.readFile(path)).toString()
@@ -38,12 +42,12 @@ export interface InitialAuthParts {
 }
 
 /**
- * Resolves when clients may be served: authentication is on, or the cluster has accounts of its own, which stay as they
- * are. Waits while there is no quorum. Never rejects.
+ * Resolves when clients may be served: authentication is on, or the cluster has users or roles of its own, which stay
+ * as they are. Waits while there is no quorum. Never rejects.
  *
  * Every member with the flag takes the missing steps, which are idempotent: during a rolling update the leader may not
- * have the flag yet. Beside a release without authentication the cluster is open to everybody anyway, and the update
- * needs this member to be ready. It then resolves at once, and goes on until the last such member is replaced.
+ * have the flag yet. While a member's release has no authentication, the cluster is open to everybody anyway, and the
+ * update needs this member to be ready. It then resolves at once, and continues until the last such member is replaced.
  */
 export const openInitialAuth = (parts: InitialAuthParts, password: string): Promise<void> =>
   new Promise((serve) => void settle(parts, password, serve).then(serve))
@@ -51,7 +55,7 @@ export const openInitialAuth = (parts: InitialAuthParts, password: string): Prom
 async function settle(parts: InitialAuthParts, password: string, serve: () => void): Promise<void> {
   const { member, authStore, clock, eventHistory } = parts
   let pauseMs = PAUSE_MS
-  // Without a quorum, a member that knows the accounts serves all that needs none.
+  // Without a quorum, a member that knows the users and roles still serves the calls that need no quorum.
   while (!member.isClosing && !isSettled(authStore)) {
     try {
       if (await takeSteps(parts, password)) break
@@ -76,12 +80,15 @@ const isSettled = (authStore: InitialAuthParts['authStore']): boolean =>
 
 const isRefusal = (error: unknown, status: Status): boolean => error instanceof CallFailed && error.status === status
 
-/** Returns false if a member does not support authentication. @throws CallFailed */
+/**
+ * Returns false if a member does not support authentication.
+ * @throws CallFailed
+ */
 async function takeSteps({ authStore, channel, eventHistory }: InitialAuthParts, password: string): Promise<boolean> {
   const { authStatus, userAdd, userGrantRole, authEnable } = AuthService.methods
   const call = <Req, Res>(method: MethodDescriptor<Req, Res, 'unary'>, request: Req): Promise<Res> =>
     channel.unary(AuthService, method, request, { origin: ORIGIN, caller: MEMBER })
-  // The response comes through the log: after it, `accounts` are as new as the request.
+  // The response comes through the log: after it, `authStore` is as new as the request.
   await call(authStatus, new etcdserverpb.AuthStatusRequest())
   if (isSettled(authStore)) return true
   try {

@@ -12,7 +12,7 @@ export interface GatewayWiring extends Pick<
 > {
   readonly logger: Logger
   /** Whether gRPC authenticates users by certificates. The gateway does not, and tells clients that rely on it. */
-  readonly namesCount: () => boolean
+  readonly usesCommonNames: () => boolean
 }
 
 const NAME_IGNORED = 'CommonName of client sending a request against gateway will be ignored and not used as expected'
@@ -33,8 +33,8 @@ export class LateGateway {
   }
 
   readonly respond: RespondAt = (request, response, path) => {
-    const { logger, namesCount } = this.#wiring
-    if (namesCount() && (commonNameOf(request.socket) ?? '') !== '') sendError(response, 400, NAME_IGNORED)
+    const { logger, usesCommonNames } = this.#wiring
+    if (usesCommonNames() && (commonNameOf(request.socket) ?? '') !== '') sendError(response, 400, NAME_IGNORED)
     else if (this.#gateway !== undefined) this.#gateway.respond(request, response, path)
     else {
       this.#respondLater(request, response, path).catch((error: unknown) => {

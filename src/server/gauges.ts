@@ -32,7 +32,7 @@ export function addServerGauges(metrics: MetricsRegistry, config: ServerConfig, 
   gauge('etcd_debugging_mvcc_watch_stream_total', () => hub.streamCount)
   gauge('etcd_debugging_mvcc_slow_watcher_total', () => hub.behindCount)
   gauge('etcd_debugging_auth_revision', () => member.state.authStore.revision)
-  metrics.gaugeFrom('quorate_leases', 'Leases that are not over.', () => member.state.lessor.size)
+  metrics.gaugeFrom('quorate_leases', 'Number of leases.', () => member.state.lessor.size)
   const held = 'Whether the cluster keeps its version until an operator raises it: 1 if so.'
   metrics.gaugeFrom('quorate_cluster_version_held', held, () => (member.cluster.version.isHeld ? 1 : 0))
   if (config.readReplica !== undefined) {

@@ -16,7 +16,7 @@ export const INDEX_CHECK_MS = 200
 const ROOMY = 0
 const WARNING = 1
 const NO_KEYS = 2
-/** Only history that is not compacted leads here, or keys that other members accepted. */
+/** This stage is reached only by history that is not compacted, or by keys that other members accepted. */
 const NO_PUTS = 3
 const STAGE_STARTS = [0, 0.8, 1, 1.5]
 /** A stage ends this far below its start, so that it does not flap. */
@@ -25,9 +25,12 @@ const HYSTERESIS = 0.98
 /** Keys that one request may delete however large the index is, so that an operator can always make room. */
 const DELETABLE_MIN = 20_000
 
-/** The same on a full disk. */
+/** Keys that one request may delete on a full disk. */
 const DELETABLE_ON_DISK_MIN = 100
-/** Bound of the index's bytes for each live key. Beyond it they are mostly history, which says nothing about a key's length. */
+/**
+ * Bound of the index's bytes for each live key. Beyond it they are mostly history, which says nothing about a key's
+ * length.
+ */
 const KEY_BYTES_MAX = 600
 
 const LOG_LINES = [
@@ -56,7 +59,7 @@ export class IndexLimit {
   #refusal: Status | undefined
   /** Keys that one request may delete; Infinity while all of them would fit. */
   #deletable = Infinity
-  /** True when the disk sets that bound. */
+  /** Whether the disk sets that bound. */
   #isDiskBound = false
   #refused = 0
 
@@ -105,7 +108,10 @@ export class IndexLimit {
     else logger[this.#stage === WARNING ? 'warn' : 'error'](LOG_LINES[this.#stage]!, { ...fields, remedy })
   }
 
-  /** Returns the check of a client's request, which ends with its refusal or undefined. Undefined: no check is needed. */
+  /**
+   * Returns the check of a client's request, which ends with its refusal or undefined. Returns undefined if no check is
+   * needed.
+   */
   readonly admit = (request: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> | undefined =>
     this.#refusal === undefined && this.#deletable === Infinity ? undefined : this.#checkSteps(request);
 

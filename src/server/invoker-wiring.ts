@@ -19,7 +19,7 @@ export interface InvokerParts {
   readonly traces: TraceLines
   readonly tracing: Tracing | undefined
   readonly audit: Audit | undefined
-  /** Gets the gates. */
+  /** Takes ownership of the gates. */
   readonly resources: Resources
   readonly onSlowRead: () => void
 }

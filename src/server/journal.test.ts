@@ -12,7 +12,7 @@ const setUp = () => {
   return { lines, clock, metrics, eventHistory }
 }
 
-t.test('keeps steps and waits with their times, and tells the log and the metrics', async (t) => {
+t.test('keeps steps and waits with their times, and reports them to the log and the metrics', async (t) => {
   const { lines, clock, metrics, eventHistory } = setUp()
   eventHistory.waits('begin a cluster', 'm2 does not answer')
   clock.skip(30_000)

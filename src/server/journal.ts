@@ -1,5 +1,5 @@
-// Journal of the member: each step, and each change of what is waited for, goes to the log; the last ones are kept for
-// the page /quorate/journal, from which the status page and `quorate status` take them.
+// Event history of the member. Each automatic step, and each change of what it waits for, goes to the log. The last
+// ones are kept for the endpoint /quorate/journal, which the status page and `quorate status` read.
 
 import { hexId } from '../base/index.js'
 import type { Clock, Counter, EventHistory, LogFields, Logger } from '../env/index.js'
@@ -16,19 +16,19 @@ export interface EventHistoryParts {
   readonly metrics: Pick<MetricsRegistry, 'counters' | 'gaugeFrom'>
 }
 
-/** Content of the page; times in the form of RFC 3339. */
+/** Response of the endpoint; times are in RFC 3339 format. */
 export interface EventHistoryBody {
   readonly name: string
-  /** Hex text; empty until the member has a place in a cluster. */
+  /** Member id in hex; empty until the member belongs to a cluster. */
   readonly id: string
-  /** Oldest first. */
+  /** Automatic steps, oldest first. */
   readonly steps: readonly { readonly time: string; readonly step: string; readonly fields: FieldTexts }[]
   readonly waits: readonly { readonly since: string; readonly task: string; readonly why: string }[]
 }
 
 type FieldTexts = Readonly<Record<string, string>>
 
-interface Wait {
+interface TaskWait {
   readonly sinceMs: number
   why: string
 }
@@ -37,8 +37,8 @@ export class LoggedEventHistory implements EventHistory {
   readonly #parts: EventHistoryParts
   readonly #counts: (...labels: string[]) => Counter
   readonly #steps: { readonly atMs: number; readonly step: string; readonly fields: FieldTexts }[] = []
-  /** By task, the longest first. */
-  readonly #waits = new Map<string, Wait>()
+  /** Waits by task, the longest first. */
+  readonly #waits = new Map<string, TaskWait>()
 
   constructor(parts: EventHistoryParts) {
     this.#parts = parts
@@ -53,7 +53,7 @@ export class LoggedEventHistory implements EventHistory {
     logger.info(step, fields)
     this.#counts(step).inc()
     if (this.#steps.length === STEPS_MAX) this.#steps.shift()
-    this.#steps.push({ atMs: clock.wallMs(), step, fields: textsOf(fields) })
+    this.#steps.push({ atMs: clock.wallMs(), step, fields: fieldTexts(fields) })
   }
 
   waits(task: string, why: string | undefined): void {
@@ -90,16 +90,16 @@ export class LoggedEventHistory implements EventHistory {
 
 const timeText = (atMs: number): string => new Date(atMs).toISOString()
 
-const textsOf = (fields: LogFields = {}): FieldTexts =>
+const fieldTexts = (fields: LogFields = {}): FieldTexts =>
   Object.fromEntries(
     Object.entries(fields)
       .slice(0, FIELDS_MAX)
-      .map(([name, value]) => [name, textOf(value).slice(0, TEXT_MAX)]),
+      .map(([name, value]) => [name, fieldText(value).slice(0, TEXT_MAX)]),
   )
 
-const textOf = (value: unknown): string => {
+const fieldText = (value: unknown): string => {
   if (value instanceof Error) return value.message
-  if (Array.isArray(value)) return value.map(textOf).join(', ')
+  if (Array.isArray(value)) return value.map(fieldText).join(', ')
   return typeof value === 'string'
     ? value
     : typeof value === 'bigint'

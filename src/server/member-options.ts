@@ -9,7 +9,7 @@ const SNAPSHOT_BYTES = 128 * 1024 * 1024
 /** Most log bytes in memory while another member receives a snapshot. */
 const HELD_BYTES = 512 * 1024 * 1024
 
-/** Added by etcd to max-request-bytes for the gRPC receive limit and for splitting watch responses. */
+/** Bytes that etcd adds to max-request-bytes, for the gRPC receive limit and for splitting watch responses. */
 export const GRPC_OVERHEAD_BYTES = 512 * 1024
 
 /** `fileBytes`: size of the store's files, which a batch should not exceed by much. */

@@ -1,4 +1,5 @@
-// Builds a member from its open data, connects it with the other members, and handles the ways in which it ends by itself.
+// Builds a member from its open data, connects it with the other members, and handles the cases in which it stops by
+// itself.
 
 import { untilAborted } from '../base/index.js'
 import { exponentialBuckets } from '../env/index.js'
@@ -24,7 +25,7 @@ import { gatherDiskMetrics } from './disk/disk-metrics.js'
 import { memberOptions } from './member-options.js'
 import { limitIndex, meterMember } from './memory-wiring.js'
 import { keepOwnAddress } from './own-address.js'
-import { peerPages } from './pages.js'
+import { peerEndpoints } from './pages.js'
 import {
   type LinksPage,
   createNetwork,
@@ -39,7 +40,7 @@ import { TraceLines } from '../telemetry/request-log/index.js'
 import { openEtcdDatabase } from './way-back.js'
 
 /** Time for the response to a member that has reported different data, before this one closes. */
-const ANSWER_MS = 100
+const RESPONSE_MS = 100
 
 /** The server around the member. */
 export interface MemberOwner {
@@ -53,7 +54,7 @@ interface Opened {
   readonly login: LoginParts
   readonly network: RaftNetwork
   readonly versionMark: VersionMark | undefined
-  /** Undefined for a member whose directory etcd cannot take over. */
+  /** etcd's database file; undefined for a member whose directory etcd cannot take over. */
   readonly database: KeptDatabase | undefined
 }
 
@@ -131,7 +132,10 @@ export class MemberWiring {
     if (dataDir.space !== undefined) resources.defer(gatherDiskMetrics(config, env, dataDir.space))
     // Consensus has its own list, and drops entries as they are applied. This one would keep them all.
     Object.assign(started.recovered, { entries: [] })
-    const http = peerListener(network, createPeerHandler(peerPages(member, config.requestTimeoutMs, env.logger, pages)))
+    const http = peerListener(
+      network,
+      createPeerHandler(peerEndpoints(member, config.requestTimeoutMs, env.logger, pages)),
+    )
     env.peers?.answer(member.id, peerQueryService(member))
     const grpc = createPeerGrpc(config, env, [...network.services, queriesOf(member)], http)
     ports.peer.serve({ grpc, http })
@@ -222,12 +226,12 @@ export class MemberWiring {
     const end = (): void =>
       onFatal(new Error('the data of this member differs from that of all others; the next start rebuilds it'))
     // A leader transfers its leadership as it closes.
-    clock.after(ANSWER_MS, () => void this.#owner.close().finally(end))
+    clock.after(RESPONSE_MS, () => void this.#owner.close().finally(end))
     return true
   }
 
   /**
-   * Ends the process with success, as etcd does. A member that finds its cluster by itself fails instead, so that its
+   * Exits the process with success, as etcd does. A member that finds its cluster by itself fails instead, so that its
    * supervisor restarts it and it joins anew, unless an operator removed it while it served.
    */
   async #endAsRemoved(): Promise<void> {
@@ -245,7 +249,7 @@ export class MemberWiring {
       .finally(() => env.onFatal(error))
   }
 
-  /** Ends the process. If acknowledged log entries were lost, prepares a rebuild first. */
+  /** Exits the process. If acknowledged log entries were lost, prepares a rebuild first. */
   #end(error: Error): void {
     const { logger, onFatal } = this.#context.env
     const { rebuild } = this.#data

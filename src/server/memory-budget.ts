@@ -1,8 +1,8 @@
-// Divides a member's memory limit into shares, and reports who holds what.
+// Divides a member's memory limit into shares, and reports their use.
 //
-// Node.js and its garbage come first. Each holder gets a percentage of the rest, up to the size beyond which it gains nothing.
-// The key index takes what the others leave. It exists twice while a member receives a snapshot, so the share of
-// snapshots is as large; a leader uses that share for the log that the receiver will need.
+// Node.js and its garbage come first. Each holder gets a percentage of the rest, up to the size beyond which it gains
+// nothing. The key index takes what the others leave. It exists twice while a member receives a snapshot, so the share
+// of snapshots is as large; a leader uses that share for the log that the receiver will need.
 //
 // Rejected: one pool that all holders draw from. A burst of one kind would starve the others, and no operator could
 // calculate how many keys fit.
@@ -35,7 +35,7 @@ const BUFFERS = {
   partial_requests: [3, 256],
 } as const
 
-/** These hold two requests of the largest size under any limit. */
+/** Buffers that hold two requests of the largest size under any limit. */
 const OF_REQUESTS: readonly Holder[] = ['unflushed', 'proposals', 'partial_requests']
 
 export type Holder = keyof typeof BUFFERS | 'audit' | 'key_index' | 'snapshots' | 'runtime'
@@ -69,7 +69,7 @@ export class MemoryBudget {
   }
 
   /**
-   * Limit of incomplete requests. They are refused at it, not delayed, and last for moments: so that a burst of large
+   * Limit of incomplete requests. They are refused at it, not delayed, and are short-lived: so that a burst of large
    * writes passes, they may borrow from the share of snapshots.
    */
   get partialRequestBytes(): number {

@@ -125,7 +125,7 @@ for (const listed of [OLD, NEW]) {
   })
 }
 
-t.test('judges the list only when it has caught up', async (t) => {
+t.test('checks the list only when it has caught up', async (t) => {
   const { world, wait } = start(NEW, false)
   await wait(2000)
   world.listed = OLD
@@ -152,7 +152,7 @@ t.test('acts only with auto, and only for URLs that were given', async (t) => {
   const acts = (...argv: string[]): boolean => {
     const outcome = loadConfig(argv, {}, () => new Uint8Array(), UNKNOWN_PLATFORM)
     if (outcome.kind !== 'run') throw new Error(outcome.stderr)
-    const member = { leader: 0n, parts: { membership: { members: () => [] } } } as never
+    const member = { leader: 0n, state: { membership: { members: () => [] } } } as never
     const parts = { clock: new HandClock(), eventHistory: noEventHistory, member, network: { survey: {} } as never }
     const keeper = keepOwnAddress(outcome.config, parts)
     keeper?.close()

@@ -1,9 +1,9 @@
 // Updates the peer URLs of a member that has moved, with --initial-cluster-state=auto or join.
 //
 // The member compares its advertised URLs with the member list once it has caught up. It changes the list only after
-// `decide` has found for `STEADY_MS` that nobody reaches it at the listed URLs, and that it is reached at the advertised
-// ones. It does so at most once in a process, and never after somebody else has changed its URLs: an operator who
-// announces a move with `etcdctl member update` is not overruled.
+// `decide` has found for `STEADY_MS` that nobody reaches it at the listed URLs, and that it is reached at the
+// advertised ones. It does so at most once in a process, and never after somebody else has changed its URLs: an
+// operator who announces a move with `etcdctl member update` is not overruled.
 
 import { type ServerConfig, urlTexts } from './config/index.js'
 import type { Clock, EventHistory, Status, Timer } from '../env/index.js'
@@ -39,7 +39,7 @@ export function decide({ listed, advertised, taken, atListed, atAdvertised, link
     return { kind: 'refuse', why }
   }
   if (links.some(({ isDuplicate }) => isDuplicate)) {
-    return { kind: 'wait', why: 'other members have met another process with the ID of this one' }
+    return { kind: 'wait', why: 'other members have seen another process with the ID of this one' }
   }
   const dialed = links.flatMap(({ dialedAt }) => dialedAt ?? [])
   const isAside = isSame(listed, advertised.map(respelled))
@@ -48,7 +48,7 @@ export function decide({ listed, advertised, taken, atListed, atAdvertised, link
   if (isListedReached && !isAside) return { kind: 'keep' }
   if (atListed.includes('etcd'))
     return { kind: 'wait', why: `an etcd member answers at ${old}, and may be this member` }
-  // etcd members dial only listed URLs. Beside them, and alone, the member's own dial is the only evidence.
+  // etcd members dial only listed URLs. With them, and alone, the member's own dial is the only evidence.
   const isOwnReached = links.some(({ isEtcd, works }) => works && !isEtcd)
     ? dialed.some((url) => advertised.includes(url))
     : atAdvertised.includes('self')

@@ -15,7 +15,7 @@ t.test('a start is alive while it makes progress', async (t) => {
     report.progress()
   }
   clock.tick(241_000)
-  await t.rejects(read(), { message: 'the start has stood still for 4m1s' })
+  await t.rejects(read(), { message: 'startup has made no progress for 4m1s' })
   await t.rejects(health.linearizableRead(), {
     message: 'etcdserver: no leader',
   })

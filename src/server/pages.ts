@@ -1,4 +1,4 @@
-// Connects the HTTP pages to the running server.
+// Connects the HTTP endpoints to the running server.
 
 import { formatMs, hexId } from '../base/index.js'
 import { SERVER_VERSION, type ServerConfig } from './config/index.js'
@@ -23,12 +23,13 @@ const HEALTH_KEY = Buffer.from('health')
 
 const NOT_SERVING = 'the client ports are not serving'
 
-/** The whole patience of kubeadm's startup probe. */
-const STILL_MAX_MS = 240_000
+/** Longest start without progress: the total timeout of kubeadm's startup probe. */
+const STALLED_MAX_MS = 240_000
 
 /**
- * Before the member runs: monitoring pages are served from the beginning. `/livez` answers well as long as the start makes progress, however
- * much data it imports. `movedMs`: when it did last; undefined where only the other members are waited for.
+ * Returns the health before the member runs, since monitoring is served from the beginning. `/livez` succeeds as long
+ * as the start makes progress, however much data it imports. `movedMs` returns the time of the last progress; undefined
+ * while the member only waits for the others.
  */
 export const startingHealth = (clock: Pick<Clock, 'monotonicMs'>, movedMs: () => number | undefined): HealthSource => ({
   alarms: () => [],
@@ -36,8 +37,8 @@ export const startingHealth = (clock: Pick<Clock, 'monotonicMs'>, movedMs: () =>
   isLearner: () => false,
   refusal: () => NOT_SERVING,
   serializableRead: async () => {
-    const stillMs = clock.monotonicMs() - (movedMs() ?? Infinity)
-    if (stillMs > STILL_MAX_MS) throw new Error(`the start has stood still for ${formatMs(stillMs)}`)
+    const stalledMs = clock.monotonicMs() - (movedMs() ?? Infinity)
+    if (stalledMs > STALLED_MAX_MS) throw new Error(`startup has made no progress for ${formatMs(stalledMs)}`)
   },
   linearizableRead: () => Promise.reject(new Error('etcdserver: no leader')),
 })
@@ -49,7 +50,7 @@ export function memberHealth(member: Member, isServing: () => boolean): HealthSo
       const request = new etcdserverpb.RangeRequest()
       request.key = HEALTH_KEY
       request.keysOnly = true
-      member.range(request, MEMBER, { onResult: () => resolve(), onFailed: (status) => reject(asError(status)) })
+      member.range(request, MEMBER, { onResult: () => resolve(), onFailed: (status) => reject(statusError(status)) })
     })
   return {
     alarms: () => [...new Set(member.state.alarms.list().map(({ alarm }) => alarmName(alarm)))],
@@ -60,20 +61,20 @@ export function memberHealth(member: Member, isServing: () => boolean): HealthSo
     serializableRead: read,
     linearizableRead: async () => {
       const { lagRefusal } = member
-      if (lagRefusal !== undefined) throw asError(lagRefusal)
+      if (lagRefusal !== undefined) throw statusError(lagRefusal)
       await barrierOf(member, true)
       await read()
     },
   }
 }
 
-/** `server` is the version that the page names for this one. */
+/** `server` returns the version that the endpoint reports for this server. */
 function versionsOf(member: Member, server: () => string): VersionSource {
   const cluster = (): string | undefined => member.state.membership.clusterVersion
   return { server, cluster, storage: cluster }
 }
 
-export function clientPages(
+export function clientEndpoints(
   config: ServerConfig,
   member: Member,
   monitoring: MonitoringDeps,
@@ -111,7 +112,7 @@ export const accessTo = ({ corsOrigins, hostWhitelist }: ServerConfig, logger: L
 const clientUrlsOf = (member: Member): readonly string[] =>
   member.state.membership.members().flatMap(({ clientUrls }) => clientUrls)
 
-export function peerPages(
+export function peerEndpoints(
   member: Member,
   requestTimeoutMs: number,
   logger: Logger,
@@ -134,7 +135,7 @@ export function peerPages(
 
 const barrierOf = (member: Pick<Member, 'readBarrier'>, isProbe = false): Promise<void> =>
   new Promise((resolve, reject) => {
-    member.readBarrier({ isProbe, onReady: resolve, onFailed: (status) => reject(asError(status)) })
+    member.readBarrier({ isProbe, onReady: resolve, onFailed: (status) => reject(statusError(status)) })
   })
 
-const asError = (status: Status): Error => new Error(status.message)
+const statusError = (status: Status): Error => new Error(status.message)

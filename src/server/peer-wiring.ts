@@ -1,4 +1,4 @@
-// Sets up the peer port, which serves the links between members, their queries, and plain HTTP pages.
+// Sets up the peer port, which serves the links between members, their queries, and plain HTTP endpoints.
 
 import type { ServerEnvironment } from './environment.js'
 import { FIRST_REVISION } from '../core/auth/index.js'
@@ -82,11 +82,11 @@ export function networkOptions(
   }
 }
 
-/** Fetches pages from the peer ports of other members. */
+/** Fetches HTTP endpoints on the peer ports of other members. */
 export const pageFetcher =
   ({ peerLocalAddress }: ServerConfig, { peers }: ServerEnvironment, dial: PeerDialTls): FetchPage =>
   async (url, page, limitMs) => {
-    if (peers !== undefined) throw new Error('members of one process have no pages for each other')
+    if (peers !== undefined) throw new Error('members of one process have no peer HTTP endpoints')
     return fetchPageAfterLookup(url, page, limitMs, {
       ...(/^(?:https|unixs):/.test(url) ? peerRequestOptions(dial) : {}),
       localAddress: peerLocalAddress,
@@ -102,13 +102,13 @@ export const peerListener =
 
 /** The member's view of its cluster, as a part of /quorate/journal. */
 export interface LinksPage {
-  /** One for each other member; `id` is hex text. */
+  /** One link for each other member; `id` is in hex. */
   readonly links?: readonly (Omit<LinkReport, 'id' | 'dialedAt' | 'isDuplicate'> & {
     readonly id: string
     readonly name: string
     /** Peer URLs in the member list. */
     readonly urls: readonly string[]
-    /** True when the other member has dialled this one. */
+    /** Whether the other member has dialled this one. */
     readonly dialsUs: boolean
   })[]
   /** The cluster version, while this member holds it for etcd members. */
@@ -161,11 +161,12 @@ export function createPeerGrpc(
   })
 }
 
-const NO_PLACE: Status = { code: Code.unavailable, message: 'the member has not joined its cluster yet' }
+const NOT_JOINED: Status = { code: Code.unavailable, message: 'the member has not joined its cluster yet' }
 
 /**
- * Refuses every call of other members while this one looks for its place. After a TLS handshake they would take a closed
- * connection for a refusal of their certificate; an unanswered one would hold up those that ask all members.
+ * Refuses every call of other members while this one bootstraps or joins its cluster. After a TLS handshake they would
+ * take a closed connection for a refusal of their certificate; an unanswered one would hold up those that ask all
+ * members.
  */
 export function createWaitingGrpc(config: ServerConfig, env: ServerEnvironment, http: RequestListener): GrpcServer {
   const ignore = (): void => undefined
@@ -178,7 +179,7 @@ export function createWaitingGrpc(config: ServerConfig, env: ServerEnvironment, 
       request: unused,
       response: unused,
       open: (call) => {
-        call.fail(NO_PLACE)
+        call.fail(NOT_JOINED)
         return { onMessage: ignore, onHalfClose: ignore, onCancel: ignore, onDrain: ignore }
       },
     })

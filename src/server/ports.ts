@@ -1,5 +1,5 @@
-// The ports of a server. They are bound before the data directory changes, so that a taken port costs nothing, and their
-// connections wait until something serves them.
+// The ports of a server. They are bound before the data directory changes, so that a taken port costs nothing, and
+// their connections wait until something serves them.
 
 import { Invoker } from '../api/invoker/index.js'
 import type { ListenUrl, ServerConfig } from './config/index.js'
@@ -78,7 +78,7 @@ export async function openPorts(
   }
 }
 
-/** Over TLS the pages are also available by HTTP/2, which browsers and curl choose by default. */
+/** Over TLS the endpoints are also available by HTTP/2, which browsers and curl choose by default. */
 export function serveHttp(
   port: ServicePort,
   http: RequestListener,

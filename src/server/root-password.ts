@@ -1,5 +1,5 @@
-// Compares --quorate-root-password-file with the password of root. The file only sets the password of a cluster without users,
-// so old volumes, a restored archive or `user passwd` leave a file with which nobody can log in.
+// Compares --quorate-root-password-file with the password of root. The file only sets the password of a cluster without
+// users, so old volumes, a restored archive or `user passwd` leave a file with which nobody can log in.
 
 import { type AuthStore, type PasswordHasher, ROOT } from '../core/auth/index.js'
 import type { Clock, EventHistory, Logger, Metrics } from '../env/index.js'
@@ -20,8 +20,9 @@ export interface RootPasswordParts {
 }
 
 /**
- * Reports a mismatch in the log, the journal and a metric, and returns the function that ends the checks. The member stays
- * ready: its other users are not affected. A hash is computed only when the file or the stored password has changed.
+ * Reports a mismatch in the log, the event history and a metric, and returns the function that ends the checks. The
+ * member stays ready: its other users are not affected. A hash is computed only when the file or the stored password
+ * has changed.
  */
 export function watchRootPassword(parts: RootPasswordParts): () => void {
   const { authStore, hasher, eventHistory, logger } = parts

@@ -34,7 +34,7 @@ export class Server {
   #opening: Promise<void> | undefined
   #closing: Promise<void> | undefined
   #wiring: MemberWiring | undefined
-  /** Undefined until clients are served. */
+  /** State of a server that serves clients; undefined before. */
   #serving: { readonly channel: LocalChannel; readonly config: ServerConfig; readonly health: HealthSource } | undefined
 
   constructor(config: ServerConfig, env: ServerEnvironment) {
@@ -49,8 +49,8 @@ export class Server {
   }
 
   /**
-   * Resolves when clients are served, or when the server was closed before. If a part cannot be opened, or the signal of
-   * the environment aborts, the parts before it are closed again.
+   * Resolves when clients are served, or when the server was closed before. If a part cannot be opened, or the signal
+   * of the environment aborts, the parts before it are closed again.
    */
   async open(): Promise<void> {
     const { signal } = this.#env
@@ -123,7 +123,7 @@ export class Server {
     logger.info('closed etcd server', fields)
   }
 
-  /** True from the end of a successful start on. */
+  /** Whether the start has succeeded. */
   get isServing(): boolean {
     return this.#serving !== undefined
   }
@@ -132,7 +132,7 @@ export class Server {
     return this.#closing !== undefined
   }
 
-  /** Client access to all services for code in the same process. Undefined until `open` resolves. */
+  /** Client access to all services for code in the same process; undefined until `open` resolves. */
   get channel(): LocalChannel | undefined {
     return this.#serving?.channel
   }

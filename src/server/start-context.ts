@@ -26,10 +26,10 @@ export interface StartContext {
   readonly eventHistory: LoggedEventHistory
   readonly indexes: StoreMemory
   readonly monitoring: MonitoringDeps
-  /** Undefined without tracing. */
+  /** Distributed tracing; undefined when it is disabled. */
   readonly tracing: Tracing | undefined
-  /** Undefined without an audit log. */
+  /** Audit log; undefined when it is disabled. */
   readonly audit: Audit | undefined
-  /** Gets all that a stage opens. The order of shutdown is the reverse of this. */
+  /** Takes ownership of all that a stage opens, and closes it in reverse order. */
   readonly resources: Resources
 }

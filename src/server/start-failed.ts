@@ -27,7 +27,7 @@ export class StartFailed extends Error {
   }
 }
 
-/** The registry of `--discovery-endpoints` does not admit this member to the cluster. */
+/** The discovery service of `--discovery-endpoints` does not admit this member to the cluster. */
 export class DiscoveryFailed extends Error {
   override readonly name = 'DiscoveryFailed'
   readonly fields: LogFields
@@ -44,7 +44,7 @@ export function startFailure(error: unknown): StartFailed {
   if (error instanceof KeyRefused) return new StartFailed('missing or wrong encryption key', { error })
   if (error instanceof WalCorrupt) return new StartFailed('failed to read WAL, cannot be repaired', { error })
   if (error instanceof ImportRefused || error instanceof BboltCorrupt) {
-    return new StartFailed('failed to import the data of etcd', { error })
+    return new StartFailed('failed to import etcd data', { error })
   }
   if (error instanceof FileLocked) return new StartFailed('failed to open WAL', { error })
   if (error instanceof DiscoveryFailed) {

@@ -18,7 +18,7 @@ t.test('reports how the first election is accelerated', (t) => {
     const report = new StartReport(config as never, { info } as Logger, { monotonicMs: () => 0 })
     const membership = { members: () => Array.from({ length: members }), clusterVersion: undefined }
     const started = { isNew: true, clusterId: 1n, memberId: 2n, recovered: { entries: [] } }
-    report.bootstrapped(started as never, { parts: { membership } } as never)
+    report.bootstrapped(started as never, { state: { membership } } as never)
     return found
   }
   const alone = [['started as single-node; fast-forwarding election ticks', 9, '900ms']]

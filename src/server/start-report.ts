@@ -8,9 +8,9 @@ import type { ServicePort } from '../net/index.js'
 
 /** Properties of the machine for the start line. */
 export interface MachineFacts {
-  /** For example `v20.20.2`. */
+  /** Version of Node.js, for example `v20.20.2`. */
   readonly nodeVersion: string
-  /** Go's names. */
+  /** Operating system and architecture, by Go's names. */
   readonly os: string
   readonly arch: string
   readonly processors: { readonly usable: number; readonly present: number }
@@ -32,7 +32,7 @@ export class StartReport {
     this.progress()
   }
 
-  /** When the work on this member's own data last went on; undefined while only other members are waited for. */
+  /** Time of the last progress on this member's own data; undefined while it only waits for other members. */
   get movedMs(): number | undefined {
     return this.#movedMs
   }

@@ -1,5 +1,5 @@
-// Builds key indexes within the memory budget, at a start and from a received snapshot. One that cannot fit ends with an
-// error that names the memory it needs, before the system or V8 ends the process.
+// Builds key indexes within the memory budget, at a start and from a received snapshot. One that cannot fit ends with
+// an error that names the memory it needs, before the system or V8 ends the process.
 
 import type { Key } from '../base/index.js'
 import type { Backend, Logger } from '../env/index.js'
@@ -28,7 +28,7 @@ export class StoreMemory implements IndexBuilder {
   readonly #budget: MemoryBudget
   readonly #logger: Logger
   #current: Restore | undefined
-  /** Weak, because the index of an aborted transfer holds its memory until it is collected, and no longer. */
+  /** Index of an arriving snapshot. Weak, so that an aborted transfer holds its memory only until it is collected. */
   #arriving: WeakRef<Restore> | undefined
   #leases: LeaseCounts = { size: 0, attachedKeys: 0 }
 

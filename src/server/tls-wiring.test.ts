@@ -46,7 +46,7 @@ const failureOf = async (side: 'client' | 'peer', flags: readonly string[]): Pro
   }
 }
 
-t.test('unusable files end the start', skip, async (t) => {
+t.test('unusable files fail the start', skip, async (t) => {
   const [crt, key] = [at('a.crt'), at('a.key')]
   const missing = `open ${at('none')}: no such file or directory`
   const half = `ClientKeyFile and ClientCertFile must both be present or both absent: key: , cert: ${crt}]`
@@ -81,7 +81,7 @@ t.test('unusable files end the start', skip, async (t) => {
   t.equal(await failureOf('client', [`--cert-file=${at('none')}`]), 'none', 'not looked at without a URL that needs it')
 })
 
-t.test('a pair that no handshake can succeed with ends the start', skip, async (t) => {
+t.test('a pair that no handshake can succeed with fails the start', skip, async (t) => {
   const files = ['-keyout', 'odd.key', '-out', 'odd.crt', '-subj', '/CN=odd']
   lab.openssl('req', '-x509', '-nodes', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:secp256k1', ...files)
   const rsaOnly = ['--tls-max-version=TLS1.2', '--cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256']
@@ -97,7 +97,7 @@ t.test('a pair that no handshake can succeed with ends the start', skip, async (
   }
 })
 
-t.test('replaced files are used on both ways, and told once', skip, async (t) => {
+t.test('replaced files are used in both directions, and logged once', skip, async (t) => {
   const now = (name: string): string => at(`now.${name}`)
   const put = (name: string, content: string): void => writeFileSync(now(name), content)
   for (const name of ['crt', 'key']) put(name, lab.text(`a.${name}`))

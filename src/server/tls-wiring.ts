@@ -23,9 +23,9 @@ export interface TlsParts {
 }
 
 export interface PeerTls {
-  /** Undefined without a pair; every URL is then plain. */
+  /** TLS of the listeners; undefined without a key pair, and every URL is then plain. */
   readonly listen: TlsSettings | undefined
-  /** Used for https URLs of other members. */
+  /** TLS for the https URLs of other members. */
   readonly dial: PeerDialTls
 }
 
@@ -63,7 +63,10 @@ export async function openPeerTls(config: ServerConfig, parts: TlsParts): Promis
   }
 }
 
-/** Differs: unusable files end the start here; etcd detects them when its member already runs. @throws StartFailed */
+/**
+ * Differs: unusable files end the start here; etcd detects them when its member already runs.
+ * @throws StartFailed
+ */
 export async function openClientTls(config: ServerConfig, parts: TlsParts): Promise<ClientTls> {
   const { logger } = parts
   const clientUrls = [...config.listenClientUrls, ...config.listenClientHttpUrls]
@@ -141,7 +144,7 @@ async function effectiveFiles(
 }
 
 interface EffectiveFiles extends TlsFiles {
-  /** The certificate is self-signed, so that others cannot verify it. */
+  /** Whether the certificate is self-signed, so that others cannot verify it. */
   readonly selfMade: boolean
 }
 
@@ -158,7 +161,7 @@ const tlsFields = (files: TlsFiles, { tls }: ServerConfig): Record<string, unkno
 /** Content of the files, as it is now. */
 interface FilesInUse {
   readonly pair: (() => TlsMaterial) | undefined
-  /** Shown to other servers. */
+  /** Key pair presented to other servers. */
   readonly clientPair: (() => TlsMaterial) | undefined
   readonly cas: (() => readonly string[]) | undefined
 }

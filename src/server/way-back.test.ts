@@ -1,6 +1,6 @@
 import t from 'tap'
 import { type MemberId, memberId } from '../base/index.js'
-import { type WayBackParts, wayBack } from './way-back.js'
+import { type RollbackParts, rollbackWish } from './way-back.js'
 
 type Other = 'etcd' | 'quorate' | 'absent'
 
@@ -15,7 +15,7 @@ const CASES: readonly [string, string | undefined, readonly Other[], readonly st
 ]
 
 for (const [name, clusterVersion, others, files, keep] of CASES) {
-  t.test(`the way back is ${name}`, async (t) => {
+  t.test(`the rollback to etcd is ${name}`, async (t) => {
     const kindOf = (id: MemberId): Other | undefined => others[Number(id) - 2]
     const members = [0, ...others].map((_, i) => ({ id: memberId(BigInt(i + 1)) }))
     const parts = {
@@ -25,7 +25,7 @@ for (const [name, clusterVersion, others, files, keep] of CASES) {
         isEtcd: (id: MemberId) => kindOf(id) === 'etcd',
         activeSinceMs: (id: MemberId) => (kindOf(id) === 'quorate' ? 0 : undefined),
       },
-    } as unknown as WayBackParts
-    t.equal((await wayBack({ list: async () => [...files] }, '/member', parts))?.keep, keep)
+    } as unknown as RollbackParts
+    t.equal((await rollbackWish({ list: async () => [...files] }, '/member', parts))?.keep, keep)
   })
 }

@@ -9,7 +9,7 @@ import type { ServerEnvironment } from './environment.js'
 /** A new cluster has a lower version until all members have reported theirs. */
 const OLDEST_ETCD = '3.4.0'
 
-export interface WayBackParts {
+export interface RollbackParts {
   readonly isOnDisk: boolean
   readonly backend: Backend
   readonly started: Pick<Started, 'memberId' | 'log' | 'recovered'>
@@ -19,12 +19,13 @@ export interface WayBackParts {
 
 /**
  * Called before the member is created. Returns undefined for a member in memory or an encrypted one, whose log etcd
- * cannot read. @throws Error if the flag asks for the file nevertheless
+ * cannot read.
+ * @throws Error if the flag asks for the file nevertheless
  */
 export async function openEtcdDatabase(
   config: ServerConfig,
   env: ServerEnvironment,
-  parts: WayBackParts,
+  parts: RollbackParts,
 ): Promise<KeptDatabase | undefined> {
   const { etcdDatabaseMs, memberDir, snapDir, walDir } = config
   const { fs, directories, metrics } = env
@@ -44,7 +45,7 @@ export async function openEtcdDatabase(
       backend: parts.backend,
       freeBytes: (path) => directories.freeBytes(path),
       intervalMs: isAuto || etcdDatabaseMs === 0 ? undefined : etcdDatabaseMs,
-      wish: async () => (isAuto ? wayBack(fs, memberDir, parts) : fixed),
+      wish: async () => (isAuto ? rollbackWish(fs, memberDir, parts) : fixed),
     },
     parts.started,
   )
@@ -53,11 +54,11 @@ export async function openEtcdDatabase(
   return database
 }
 
-/** Reports whether the cluster may go back to etcd; undefined while the member cannot know. */
-export async function wayBack(
+/** Reports whether the cluster may roll back to etcd; undefined while the member cannot know. */
+export async function rollbackWish(
   fs: Pick<FileSystem, 'list'>,
   memberDir: string,
-  { started, state: { membership }, network }: Omit<WayBackParts, 'backend' | 'isOnDisk'>,
+  { started, state: { membership }, network }: Omit<RollbackParts, 'backend' | 'isOnDisk'>,
 ): Promise<DatabaseWish | undefined> {
   const open = (reason: string): DatabaseWish => ({ keep: true, reason })
   const others = membership.members().filter(({ id }) => id !== started.memberId)

@@ -3,7 +3,7 @@
 import { type Caller, type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
 import type { MemberApi } from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { ProposalAnswer, completeResponse } from './answers.js'
+import { ProposalResponder, completeResponse } from './responses.js'
 import { unmappedError } from './error-catalogue.js'
 import { checkGrant } from './validate.js'
 
@@ -19,7 +19,7 @@ export function authService(member: MemberApi): Service {
   const submit =
     <Req, Res extends Headed>(fieldOf: (request: Req) => Partial<etcdserverpb.InternalRaftRequest>) =>
     (request: Req, call: UnaryCall<Res>, caller: Caller): void => {
-      const answer = new ProposalAnswer(member, call)
+      const answer = new ProposalResponder(member, call)
       const proposal = Object.assign(new InternalRaftRequest(), fieldOf(request))
       member.authStore.submit(proposal, caller).then(
         (outcome) => answer.onApplied(outcome),

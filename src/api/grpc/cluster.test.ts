@@ -41,7 +41,7 @@ const BAD_URLS = [
   ['http://a:1', 'nonsense'],
 ]
 
-t.test('MemberUpdate refuses addresses that would end etcd members', async (t) => {
+t.test('MemberUpdate refuses addresses that would crash etcd members', async (t) => {
   const { member, ask } = cluster()
   for (const peerUrls of BAD_URLS) {
     const { status } = await ask('MemberUpdate', make(MemberUpdateRequest, { id: id(5n), peerUrls }))

@@ -3,7 +3,7 @@
 import { type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
 import { type MemberApi, type MembersOutcome, tokenOf } from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { checked } from './answers.js'
+import { checked } from './responses.js'
 import { errors, unmappedError } from './error-catalogue.js'
 
 const { ClusterService, MemberAddResponse, MemberListResponse } = etcdserverpb
@@ -24,7 +24,7 @@ export function clusterService({ member, parsePeerUrls }: ClusterServiceOptions)
   const updateChecked = checked(
     member,
     ({ id, peerUrls }: etcdserverpb.MemberUpdateRequest, call: UnaryCall<etcdserverpb.MemberUpdateResponse>) =>
-      answer(member, member.cluster.update(id, peerUrls), new MemberUpdateResponse(), call),
+      respondAfter(member, member.cluster.update(id, peerUrls), new MemberUpdateResponse(), call),
   )
   return {
     name: ClusterService.name,
@@ -42,12 +42,12 @@ export function clusterService({ member, parsePeerUrls }: ClusterServiceOptions)
       unaryMethod({
         ...methods.memberRemove,
         handle: checked(member, ({ id }, call) =>
-          answer(member, member.cluster.remove(id), new MemberRemoveResponse(), call),
+          respondAfter(member, member.cluster.remove(id), new MemberRemoveResponse(), call),
         ),
       }),
       unaryMethod({
         ...methods.memberUpdate,
-        // Differs: etcd logs any text, and each of its members that applies it then ends, at every restart again.
+        // Differs: etcd logs any text, and each etcd member that applies it then exits, also at every restart.
         handle: (request, call, caller) =>
           parsePeerUrls(request.peerUrls) === undefined
             ? call.fail(errors.memberBadUrls)
@@ -64,7 +64,7 @@ export function clusterService({ member, parsePeerUrls }: ClusterServiceOptions)
       unaryMethod({
         ...methods.memberPromote,
         handle: checked(member, ({ id }, call) =>
-          answer(member, member.cluster.promote(id, tokenOf(call)), new MemberPromoteResponse(), call),
+          respondAfter(member, member.cluster.promote(id, tokenOf(call)), new MemberPromoteResponse(), call),
         ),
       }),
     ],
@@ -98,7 +98,7 @@ function add(
 }
 
 /** Fills in `response`, which is owned, and sends it when the change is done. */
-function answer<Res extends ListsMembers>(
+function respondAfter<Res extends ListsMembers>(
   member: MemberApi,
   change: Promise<MembersOutcome>,
   response: Res,

@@ -138,7 +138,7 @@ t.test('a deadline ends the wait, and the abandoned key blocks no other client',
   t.equal(next.now, 'ok')
 })
 
-t.test('waiting clients keep their place when the leader changes', async (t) => {
+t.test('waiting clients keep their queue entries when the leader changes', async (t) => {
   const { cluster, clock, sites, leases } = await setUp('a')
   const [site] = sites as [Site]
   const [first, second] = (await leases(2)) as [LeaseId, LeaseId]
@@ -220,7 +220,7 @@ t.test('a client that disconnects while its member has no leader leaves no key',
   t.equal(next.now, 'ok')
 })
 
-t.test('a client that returns to its member before its key was removed keeps its place', async (t) => {
+t.test('a client that returns to its member before its key was removed keeps its queue entry', async (t) => {
   const { cluster, clock, sites, leases } = await setUp('a', 'b', 'c')
   const [first, second, third] = (await leases(3)) as [LeaseId, LeaseId, LeaseId]
   const leader = sites.find(({ node }) => node === cluster.leader)!
@@ -273,7 +273,7 @@ t.test('random clients: one holder at a time, in the order of their keys, and no
     const { cluster, clock, sites, leases } = await setUp('a', 'b', 'c')
     const ids = await leases(8)
     let holder: string | undefined
-    let lastPlace = 0
+    let lastCreatedAt = 0
     const seen = { locked: 0, canceled: 0 }
     const problems: string[] = []
     const sleep = (ms: number): Promise<void> => new Promise((resolve) => void clock.after(ms, resolve))
@@ -290,9 +290,9 @@ t.test('random clients: one holder at a time, in the order of their keys, and no
           patience?.cancel()
           if (holder !== undefined) problems.push(`${holder} and ${lease} hold the lock`)
           holder = String(lease)
-          const place = await site.createRevision(key)
-          if (place <= lastPlace) problems.push(`the key of revision ${place} after that of ${lastPlace}`)
-          lastPlace = place
+          const createdAt = await site.createRevision(key)
+          if (createdAt <= lastCreatedAt) problems.push(`the key of revision ${createdAt} after that of ${lastCreatedAt}`)
+          lastCreatedAt = createdAt
           seen.locked++
           await sleep(random.below(15))
           holder = undefined

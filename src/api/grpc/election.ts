@@ -1,20 +1,20 @@
-// v3electionpb.Election: the candidates of an election form a queue of keys (turn-queue.ts). The owner of the oldest
+// v3electionpb.Election: the candidates of an election form a queue of keys (lock-queue.ts). The owner of the oldest
 // key is the leader, and the key's value is its announcement.
 
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
 import { equalBytes } from '../../base/index.js'
 import { type Service, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
 import { errors, valueOf, v3electionpb } from '../../proto/index.js'
-import { InnerCalls, answerWith } from './inner-calls.js'
+import { InnerCalls, respondWith } from './inner-calls.js'
 import { Observation } from './observe.js'
 import { createdAt, deletion, oldestIn, onlyIf, put, queueOf } from './queue-requests.js'
-import { Participant, type Place, type TurnQueueOptions, openSession } from './turn-queue.js'
+import { Participant, type QueueEntry, type LockQueueOptions, openSession } from './lock-queue.js'
 
 const { CampaignResponse, ElectionService, LeaderKey, LeaderResponse } = v3electionpb
 const { ProclaimResponse, ResignResponse } = v3electionpb
 const { methods } = ElectionService
 
-export function electionService(options: TurnQueueOptions): Service {
+export function electionService(options: LockQueueOptions): Service {
   const { channel } = options
   return {
     name: ElectionService.name,
@@ -22,20 +22,20 @@ export function electionService(options: TurnQueueOptions): Service {
       unaryMethod({
         ...methods.campaign,
         endless: true,
-        handle: (request, call) => answerWith(call, (signal) => campaign(options, request, call, signal)),
+        handle: (request, call) => respondWith(call, (signal) => campaign(options, request, call, signal)),
       }),
       unaryMethod({
         ...methods.proclaim,
-        handle: (request, call) => answerWith(call, () => proclaim(new InnerCalls(channel, call), request)),
+        handle: (request, call) => respondWith(call, () => proclaim(new InnerCalls(channel, call), request)),
       }),
       unaryMethod({
         ...methods.leader,
-        handle: (request, call) => answerWith(call, (signal) => leader(channel, request, call, signal)),
+        handle: (request, call) => respondWith(call, (signal) => leader(channel, request, call, signal)),
       }),
       streamMethod({ ...methods.observe, endless: true, open: (call) => new Observation(channel, call) }),
       unaryMethod({
         ...methods.resign,
-        handle: (request, call) => answerWith(call, () => resign(new InnerCalls(channel, call), request)),
+        handle: (request, call) => respondWith(call, () => resign(new InnerCalls(channel, call), request)),
       }),
     ],
   }
@@ -43,30 +43,30 @@ export function electionService(options: TurnQueueOptions): Service {
 
 /** The response has the header of the candidacy, however late the candidate is elected (as in etcd). */
 async function campaign(
-  options: TurnQueueOptions,
+  options: LockQueueOptions,
   { name, lease, value }: v3electionpb.CampaignRequest,
   call: UnaryCall<v3electionpb.CampaignResponse>,
   signal: AbortSignal,
 ): Promise<v3electionpb.CampaignResponse> {
   const participant = new Participant(options, call, name, signal)
-  const place = await participant.takeTurn(lease, value, async (entered) => {
+  const queued = await participant.acquire(lease, value, async (entered) => {
     if (entered.found === undefined || equalBytes(valueOf(entered.found), value)) return
     await announce(participant.calls, leaderKeyOf(participant, entered), value)
   })
   // Differs: etcd elects a candidate whose key was deleted during the wait.
-  if (place === undefined) throw new CallFailed(errors.electionNotLeader)
+  if (queued === undefined) throw new CallFailed(errors.electionNotLeader)
   const response = new CampaignResponse()
-  response.header = place.header
-  response.leader = leaderKeyOf(participant, place)
+  response.header = queued.header
+  response.leader = leaderKeyOf(participant, queued)
   return response
 }
 
-function leaderKeyOf({ name }: Participant, place: Place): v3electionpb.LeaderKey {
+function leaderKeyOf({ name }: Participant, queued: QueueEntry): v3electionpb.LeaderKey {
   const leaderKey = new LeaderKey()
   leaderKey.name = name
-  leaderKey.key = place.key
-  leaderKey.rev = place.createRevision
-  leaderKey.lease = place.session.lease
+  leaderKey.key = queued.key
+  leaderKey.rev = queued.createRevision
+  leaderKey.lease = queued.session.lease
   return leaderKey
 }
 

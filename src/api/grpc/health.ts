@@ -53,14 +53,14 @@ export function healthService(state: HealthState): Service {
         ...methods.check,
         isPublic: true,
         handle: ({ service }, call) =>
-          service === '' ? call.respond(answerOf(statusOf(state))) : call.fail(UNKNOWN_SERVICE),
+          service === '' ? call.respond(healthResponse(statusOf(state))) : call.fail(UNKNOWN_SERVICE),
       }),
       unaryMethod({
         ...methods.list,
         isPublic: true,
         handle: (_request, call) => {
           const entry = new StatusesEntry()
-          entry.value = answerOf(statusOf(state))
+          entry.value = healthResponse(statusOf(state))
           const response = new HealthListResponse()
           response.statuses = [entry]
           call.respond(response)
@@ -86,7 +86,7 @@ class HealthWatch implements StreamHandler<healthpb.HealthCheckRequest> {
     if (service === '') {
       this.#state.add(this)
       this.tell()
-    } else this.#call.send(answerOf(ServingStatus.SERVICE_UNKNOWN)) // the service may appear later
+    } else this.#call.send(healthResponse(ServingStatus.SERVICE_UNKNOWN)) // the service may appear later
   }
 
   onHalfClose(): void {
@@ -106,7 +106,7 @@ class HealthWatch implements StreamHandler<healthpb.HealthCheckRequest> {
     const status = statusOf(this.#state)
     if (status === this.#told || this.#call.bufferedBytes > BUFFERED_MAX_BYTES) return
     this.#told = status
-    this.#call.send(answerOf(status))
+    this.#call.send(healthResponse(status))
   }
 }
 
@@ -115,7 +115,7 @@ const BUFFERED_MAX_BYTES = 4096
 const statusOf = (state: HealthState): healthpb.ServingStatus =>
   state.serving ? ServingStatus.SERVING : ServingStatus.NOT_SERVING
 
-function answerOf(status: healthpb.ServingStatus): healthpb.HealthCheckResponse {
+function healthResponse(status: healthpb.ServingStatus): healthpb.HealthCheckResponse {
   const response = new HealthCheckResponse()
   response.status = status
   return response

@@ -50,7 +50,7 @@ export class InnerCalls {
     return (await this.#channel.unary(LeaseService, leaseGrant, request, { origin: this.#origin })).id
   }
 
-  /** Yields the responses that have events. Ends when a compaction has cancelled the watcher. */
+  /** Yields the responses that have events. Ends when a compaction has canceled the watcher. */
   async *watch(
     create: etcdserverpb.WatchCreateRequest,
     signal: AbortSignal,
@@ -70,7 +70,7 @@ export class InnerCalls {
  * Responds to a call with the result of `work`. `signal` aborts when the client disconnects; `work` then cleans up
  * after itself.
  */
-export function answerWith<Res>(call: UnaryCall<Res>, work: (signal: AbortSignal) => Promise<Res>): void {
+export function respondWith<Res>(call: UnaryCall<Res>, work: (signal: AbortSignal) => Promise<Res>): void {
   const gone = new AbortController()
   call.onCancel(() => gone.abort())
   work(gone.signal).then(
@@ -80,7 +80,7 @@ export function answerWith<Res>(call: UnaryCall<Res>, work: (signal: AbortSignal
 }
 
 /** @throws CallFailed when the client has disconnected. */
-export function mustBeThere(signal: AbortSignal): void {
+export function throwIfDisconnected(signal: AbortSignal): void {
   if (signal.aborted) throw new CallFailed(errors.contextCanceled)
 }
 

@@ -1,7 +1,7 @@
 // Shares one key between calls with the same lease in the same queue. When one call gives up, the others keep the key.
-// The last one removes it, unless one of them got its turn with it. A later call enters anew, since its write comes
-// after the removal in the log. If the removal failed, the call finds the key and uses it, and the removal is not
-// retried.
+// The last one removes it, unless one of them acquired the lock or leadership with it. A later call enters anew, since
+// its write comes after the removal in the log. If the removal failed, the call finds the key and uses it, and the
+// removal is not retried.
 //
 // This covers the calls of one member; withdrawals.ts handles calls through other members.
 
@@ -9,7 +9,7 @@ import { type Key, keyOf } from '../../base/index.js'
 import type { LeftKey, Withdrawals } from './withdrawals.js'
 
 class KeyUse {
-  /** True when a call got its turn with the key: its client then releases the turn. */
+  /** Whether a call acquired the lock or leadership with the key, which its client then releases. */
   isGranted = false
   calls = 0
   readonly #onEnd: (use: KeyUse, left: LeftKey | undefined) => Promise<void>

@@ -11,7 +11,7 @@ import {
 } from '../../env/index.js'
 import type { MemberApi, ApplyOutcome, ProposalWaiter } from '../../member/index.js'
 import { etcdserverpb, isReadOnly } from '../../proto/index.js'
-import { ProposalAnswer, ReadCall, failForSpace } from './answers.js'
+import { ProposalResponder, ReadCall, failForSpace } from './responses.js'
 import { lazyCodec } from './lazy-codecs.js'
 import { RangeStream } from './range-stream.js'
 import { checkDeleteRange, checkPut, checkRange, checkTxn, isSerializable } from './validate.js'
@@ -88,7 +88,7 @@ function put(
   if (!member.hasRoomFor(proposal)) return failForSpace(member, call)
   const refusal = checkPut(request)
   if (refusal !== undefined) return call.fail(refusal)
-  member.propose(proposal, caller, new ProposalAnswer(member, call))
+  member.propose(proposal, caller, new ProposalResponder(member, call))
 }
 
 function deleteRange(
@@ -101,7 +101,7 @@ function deleteRange(
   if (refusal !== undefined) return call.fail(refusal)
   const proposal = new InternalRaftRequest()
   proposal.deleteRange = request
-  member.propose(proposal, caller, new ProposalAnswer(member, call))
+  member.propose(proposal, caller, new ProposalResponder(member, call))
 }
 
 function txn(
@@ -115,7 +115,7 @@ function txn(
   if (!member.hasRoomFor(proposal)) return failForSpace(member, call)
   const refusal = checkTxn(request, txnOpsMax)
   if (refusal !== undefined) return call.fail(refusal)
-  if (!isReadOnly(request)) return member.propose(proposal, caller, new ProposalAnswer(member, call))
+  if (!isReadOnly(request)) return member.propose(proposal, caller, new ProposalResponder(member, call))
   // Compares need no read barrier: such a transaction runs on local, possibly stale state (as in etcd).
   new ReadTxnCall(member, request, call, caller).start(isSerializable(request))
 }
@@ -134,24 +134,24 @@ function compact(
 ): void {
   const proposal = new InternalRaftRequest()
   proposal.compaction = request
-  const answer = new ProposalAnswer(member, call)
-  member.propose(proposal, caller, request.physical ? new AfterSweep(answer) : answer)
+  const responder = new ProposalResponder(member, call)
+  member.propose(proposal, caller, request.physical ? new AfterSweep(responder) : responder)
 }
 
 /** Responds when old revisions are removed, even with a refusal: another removal may be running then. */
 class AfterSweep implements ProposalWaiter {
-  readonly #answer: ProposalWaiter
+  readonly #responder: ProposalWaiter
 
-  constructor(answer: ProposalWaiter) {
-    this.#answer = answer
+  constructor(responder: ProposalWaiter) {
+    this.#responder = responder
   }
 
   onApplied(outcome: ApplyOutcome): void {
-    if (outcome.swept === undefined) this.#answer.onApplied(outcome)
-    else void outcome.swept.then(() => this.#answer.onApplied(outcome))
+    if (outcome.swept === undefined) this.#responder.onApplied(outcome)
+    else void outcome.swept.then(() => this.#responder.onApplied(outcome))
   }
 
   onFailed(status: Status): void {
-    this.#answer.onFailed(status)
+    this.#responder.onFailed(status)
   }
 }

@@ -1,4 +1,5 @@
-// Calls that a member without a vote serves: a few as a plain learner, and reads as a read replica (docs/operating/replicas.md).
+// Calls that a member without a vote serves: a few as a plain learner, and reads as a read replica
+// (docs/operating/replicas.md).
 
 import type { MemberId } from '../../base/index.js'
 import type { MethodInfo, Status } from '../../env/index.js'
@@ -6,7 +7,7 @@ import type { MemberApi } from '../../member/index.js'
 import { etcdserverpb, isReadOnly } from '../../proto/index.js'
 import { errors } from './error-catalogue.js'
 
-/** Calls that a replica serves only within its bound on the lag. */
+/** Calls that a replica serves only within its lag bound. */
 const READS: ReadonlyMap<string, readonly string[]> = new Map([
   ['etcdserverpb.KV', ['Range', 'RangeStream']],
   ['etcdserverpb.Watch', ['Watch']],
@@ -20,7 +21,7 @@ export function learnerRefusal(member: MemberApi, method: MethodInfo, request: u
   if (member.isReadReplica) {
     // A login needs the leader, and would wait for it until the request timeout.
     if (isRead(method, request) || request instanceof etcdserverpb.AuthenticateRequest) return member.lagRefusal
-    if (isUpkeep(request)) return undefined
+    if (isMaintenance(request)) return undefined
   }
   return isForLearners(method, request, member.id) ? undefined : errors.notSupportedForLearner
 }
@@ -28,15 +29,18 @@ export function learnerRefusal(member: MemberApi, method: MethodInfo, request: u
 export const isRead = ({ service, method }: MethodInfo, request?: unknown): boolean =>
   request instanceof etcdserverpb.TxnRequest ? isReadOnly(request) : READS.get(service)?.includes(method) === true
 
-/** Calls by which operators look after a replica, whatever its lag. */
-const isUpkeep = (request: unknown): boolean =>
+/** Reports whether a call is maintenance of a replica, which is served whatever its lag. */
+const isMaintenance = (request: unknown): boolean =>
   request instanceof etcdserverpb.MemberListRequest ||
   request instanceof etcdserverpb.HashRequest ||
   request instanceof etcdserverpb.HashKVRequest ||
   request instanceof etcdserverpb.AuthStatusRequest ||
   (request instanceof etcdserverpb.AlarmRequest && request.action === etcdserverpb.AlarmAction.GET)
 
-/** Differs: etcd's learner takes no login, does not list the members, and refuses to defragment or to leave its cluster. */
+/**
+ * Differs: etcd's learner accepts no login, does not list the members, and refuses to defragment or to leave its
+ * cluster.
+ */
 const isForLearners = ({ service, method }: MethodInfo, request: unknown, self: MemberId): boolean =>
   (service === 'etcdserverpb.Maintenance' && method === 'Snapshot') ||
   request instanceof etcdserverpb.StatusRequest ||

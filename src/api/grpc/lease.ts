@@ -15,7 +15,7 @@ import {
 } from '../../env/index.js'
 import type { MemberApi, ResultWaiter } from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { ProposalAnswer, failForSpace } from './answers.js'
+import { ProposalResponder, failForSpace } from './responses.js'
 import { errors } from './error-catalogue.js'
 import { type ListField, LongLists } from './long-lists.js'
 
@@ -73,7 +73,7 @@ function grant(
   proposal.leaseGrant = request
   if (!member.hasRoomFor(proposal)) return failForSpace(member, call)
   if (request.id === NO_LEASE) request.id = member.leases.newId()
-  member.propose(proposal, caller, new ProposalAnswer(member, call))
+  member.propose(proposal, caller, new ProposalResponder(member, call))
 }
 
 function revoke(
@@ -84,7 +84,7 @@ function revoke(
 ): void {
   const proposal = new InternalRaftRequest()
   proposal.leaseRevoke = request
-  member.propose(proposal, caller, new ProposalAnswer(member, call))
+  member.propose(proposal, caller, new ProposalResponder(member, call))
 }
 
 function timeToLive(

@@ -1,27 +1,27 @@
-// v3lockpb.Lock: a lock is a queue of keys (turn-queue.ts), and the owner of the oldest key holds it.
+// v3lockpb.Lock: a lock is a queue of keys (lock-queue.ts), and the owner of the oldest key holds it.
 
 import { type Service, type UnaryCall, unaryMethod } from '../../env/index.js'
 import { CallFailed } from '../invoker/index.js'
 import { errors, v3lockpb } from '../../proto/index.js'
-import { InnerCalls, answerWith } from './inner-calls.js'
-import { Participant, type TurnQueueOptions } from './turn-queue.js'
+import { InnerCalls, respondWith } from './inner-calls.js'
+import { Participant, type LockQueueOptions } from './lock-queue.js'
 
 const { LockResponse, LockService, UnlockResponse } = v3lockpb
 const { methods } = LockService
 
-export function lockService(options: TurnQueueOptions): Service {
+export function lockService(options: LockQueueOptions): Service {
   return {
     name: LockService.name,
     methods: [
       unaryMethod({
         ...methods.lock,
         endless: true,
-        handle: (request, call) => answerWith(call, (signal) => lock(options, request, call, signal)),
+        handle: (request, call) => respondWith(call, (signal) => lock(options, request, call, signal)),
       }),
       unaryMethod({
         ...methods.unlock,
         handle: ({ key }, call) =>
-          answerWith(call, async () => {
+          respondWith(call, async () => {
             const response = new UnlockResponse()
             response.header = (await new InnerCalls(options.channel, call).delete(key)).header
             return response
@@ -32,16 +32,16 @@ export function lockService(options: TurnQueueOptions): Service {
 }
 
 async function lock(
-  options: TurnQueueOptions,
+  options: LockQueueOptions,
   { name, lease }: v3lockpb.LockRequest,
   call: UnaryCall<v3lockpb.LockResponse>,
   signal: AbortSignal,
 ): Promise<v3lockpb.LockResponse> {
-  const place = await new Participant(options, call, name, signal).takeTurn(lease, NO_VALUE)
-  if (place === undefined) throw new CallFailed(errors.sessionExpired)
+  const queued = await new Participant(options, call, name, signal).acquire(lease, NO_VALUE)
+  if (queued === undefined) throw new CallFailed(errors.sessionExpired)
   const response = new LockResponse()
-  response.key = place.key
-  response.header = place.turnHeader
+  response.key = queued.key
+  response.header = queued.acquiredHeader
   return response
 }
 

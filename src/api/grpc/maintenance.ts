@@ -4,7 +4,7 @@ import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import { type Service, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
 import type { DowngradeOutcome, MemberApi, MemberStatus } from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { ProposalAnswer, checked } from './answers.js'
+import { ProposalResponder, checked } from './responses.js'
 import { errors, unmappedError } from './error-catalogue.js'
 import { SnapshotStream } from './snapshot-stream.js'
 import { checkAlarm } from './validate.js'
@@ -24,7 +24,7 @@ export function maintenanceService(member: MemberApi): Service {
           if (refusal !== undefined) return call.fail(refusal)
           const proposal = new InternalRaftRequest()
           proposal.alarm = request
-          member.propose(proposal, caller, new ProposalAnswer(member, call))
+          member.propose(proposal, caller, new ProposalResponder(member, call))
         },
       }),
       unaryMethod({ ...methods.status, handle: checked(member, (_, call) => call.respond(statusResponse(member))) }),
@@ -136,7 +136,7 @@ function downgrade(
   request: etcdserverpb.DowngradeRequest,
   call: UnaryCall<etcdserverpb.DowngradeResponse>,
 ): void {
-  const answer = answerDowngrade(member, request)
+  const answer = runDowngrade(member, request)
   if (answer === undefined) return call.fail(errors.unknownMethod)
   answer.then(
     (outcome) => {
@@ -151,7 +151,7 @@ function downgrade(
 }
 
 /** Returns undefined for an unknown action. */
-function answerDowngrade(
+function runDowngrade(
   { cluster: { downgrades } }: MemberApi,
   { action, version }: etcdserverpb.DowngradeRequest,
 ): Promise<DowngradeOutcome> | undefined {

@@ -6,7 +6,7 @@ import type { StreamCall, StreamHandler } from '../../env/index.js'
 import { etcdserverpb, keyBytesOf, modRevisionOf, mvccpb, v3electionpb } from '../../proto/index.js'
 import { InnerCalls } from './inner-calls.js'
 import { type Queue, oldestIn, queueOf } from './queue-requests.js'
-import { isDeletion } from './turn-queue.js'
+import { isDeletion } from './lock-queue.js'
 
 const { LeaderResponse } = v3electionpb
 
@@ -46,15 +46,15 @@ export class Observation implements StreamHandler<v3electionpb.LeaderRequest> {
     const { signal } = this.#gone
     while (!signal.aborted) {
       const { header, kvs } = await this.#calls.range(oldestIn(queue), signal)
-      const first = kvs[0] === undefined ? await this.#firstPut(queue, revisionOf(header)) : { header, kv: kvs[0] }
+      const first = kvs[0] === undefined ? await this.#firstPut(queue, headerRevision(header)) : { header, kv: kvs[0] }
       if (first === undefined) return
       await this.#send(first.header, first.kv)
-      if (!(await this.#follow(keyBytesOf(first.kv), revisionOf(first.header)))) return
+      if (!(await this.#sendUpdates(keyBytesOf(first.kv), headerRevision(first.header)))) return
     }
   }
 
   /**
-   * Returns the first announcement after `revision`, as if it had been read at its own revision. Undefined when it was
+   * Returns the first announcement after `revision`, as if it had been read at its own revision; undefined if it was
    * missed.
    */
   async #firstPut(queue: Queue, revision: number): Promise<Announcement | undefined> {
@@ -70,8 +70,11 @@ export class Observation implements StreamHandler<v3electionpb.LeaderRequest> {
     return undefined
   }
 
-  /** Sends every new value of the leader's key. True when the key was deleted, false when its history is compacted. */
-  async #follow(key: Uint8Array, revision: number): Promise<boolean> {
+  /**
+   * Sends every new value of the leader's key. Returns true when the key was deleted, false when its history is
+   * compacted.
+   */
+  async #sendUpdates(key: Uint8Array, revision: number): Promise<boolean> {
     for await (const { header, events } of this.#calls.watch(watchAfter(revision, key), this.#gone.signal)) {
       for (const event of events) {
         if (isDeletion(event)) return true
@@ -97,7 +100,7 @@ interface Announcement {
   readonly kv: Uint8Array
 }
 
-const revisionOf = (header: etcdserverpb.ResponseHeader | undefined): number => header?.revision ?? 0
+const headerRevision = (header: etcdserverpb.ResponseHeader | undefined): number => header?.revision ?? 0
 
 function watchAfter(revision: number, key: Uint8Array): etcdserverpb.WatchCreateRequest {
   const create = new etcdserverpb.WatchCreateRequest()

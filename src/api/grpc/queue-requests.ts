@@ -1,4 +1,4 @@
-// Requests for the queue of a lock or an election (turn-queue.ts).
+// Requests for the queue of a lock or an election (lock-queue.ts).
 
 import { type LeaseId, concatBytes } from '../../base/index.js'
 import { etcdserverpb } from '../../proto/index.js'
@@ -38,7 +38,7 @@ export function onlyIf(compare: etcdserverpb.Compare, op: etcdserverpb.RequestOp
   return request
 }
 
-/** Satisfied when `key` was created at `revision`; with 0 when it does not exist. */
+/** Returns a compare that holds when `key` was created at `revision`; with 0, when it does not exist. */
 export function createdAt(key: Uint8Array, revision: number): etcdserverpb.Compare {
   const compare = new etcdserverpb.Compare()
   compare.target = CompareTarget.CREATE
@@ -48,7 +48,7 @@ export function createdAt(key: Uint8Array, revision: number): etcdserverpb.Compa
   return compare
 }
 
-/** Reads the key whose owner has its turn. */
+/** Reads the key whose owner holds the lock or leads. */
 export function oldestIn({ prefix, end }: Queue): etcdserverpb.RangeRequest {
   const request = exactly(prefix)
   request.rangeEnd = end

@@ -4,7 +4,7 @@ import { concatBytes, type LentBytes, RingQueue } from '../../base/index.js'
 import type { MessageSink, Status } from '../../env/index.js'
 import { etcdserverpb, type LazyPairs, lazyPairsOf } from '../../proto/index.js'
 
-/** Each `next` is answered by one call, at once or later. */
+/** Receives one call for each `next`, at once or later. */
 export interface PartListener {
   /** Only the last part has more than pairs. */
   onPart(part: etcdserverpb.RangeResponse, isLast: boolean): void

@@ -18,7 +18,7 @@ import {
 } from '../../env/index.js'
 import type { MemberApi, ResultWaiter } from '../../member/index.js'
 import { closeResponse, encodedSize, etcdserverpb, keyBytesOf, lazyPairsOf, pairCount } from '../../proto/index.js'
-import { completeResponse } from './answers.js'
+import { completeResponse } from './responses.js'
 import { RangeParts } from './range-parts.js'
 import { checkRangeStream } from './validate.js'
 
@@ -114,8 +114,8 @@ export class RangeStream implements StreamHandler<etcdserverpb.RangeRequest> {
   }
 
   #sendChunk(chunks: RangeChunks, read: etcdserverpb.RangeResponse): void {
-    // The permission was checked for the whole range with the first chunk; later changes of the accounts do not affect
-    // the rest.
+    // The permission was checked for the whole range with the first chunk; later changes of users and roles do not
+    // affect the rest.
     this.#caller = MEMBER
     this.#send(chunks.take(read), chunks.done)
   }
@@ -165,7 +165,7 @@ export class RangeChunks {
     return this.#done
   }
 
-  /** True once the first chunk has returned the total count, so that later ones need not count again. */
+  /** Whether the first chunk has returned the total count, so that later ones need not count again. */
   get counted(): boolean {
     return this.#started
   }

@@ -18,7 +18,7 @@ export interface RequestGateOptions {
 const API_VERSION = 'client-api-version'
 const REQUIRE_LEADER = 'hasleader'
 /** Number of consecutive checks without a leader after which streams that require one are ended. */
-const LEADERLESS_LOOKS_MAX = 3
+const LEADERLESS_CHECKS_MAX = 3
 /** Replacement for bytes in metadata that are not UTF-8. */
 const REPLACEMENT = '\uFFFD'
 
@@ -28,7 +28,7 @@ export class RequestGate implements CallGate {
   readonly #streams = new Set<GatedStream>()
   /** Open streams that end when this read replica lags beyond its bound. */
   readonly #readers = new Set<GatedStream>()
-  #leaderlessLooks = 0
+  #leaderlessChecks = 0
   #timer: Timer | undefined
 
   constructor(options: RequestGateOptions) {
@@ -41,7 +41,7 @@ export class RequestGate implements CallGate {
   }
 
   open(): void {
-    this.#timer ??= this.#options.clock.every(this.#options.electionTimeoutMs, () => this.#look())
+    this.#timer ??= this.#options.clock.every(this.#options.electionTimeoutMs, () => this.#checkStreams())
   }
 
   close(): void {
@@ -82,17 +82,17 @@ export class RequestGate implements CallGate {
   }
 
   /** Reopening streams costs clients much more than a refused call, so a short time without leader is tolerated. */
-  #look(): void {
+  #checkStreams(): void {
     const { lagRefusal, leader } = this.#options.member
     if (lagRefusal !== undefined) {
       for (const stream of [...this.#readers])
         stream.abort(leader === NO_MEMBER && this.#streams.has(stream) ? errors.noLeader : lagRefusal)
     }
     if (leader !== NO_MEMBER) {
-      this.#leaderlessLooks = 0
+      this.#leaderlessChecks = 0
       return
     }
-    if (++this.#leaderlessLooks < LEADERLESS_LOOKS_MAX) return
+    if (++this.#leaderlessChecks < LEADERLESS_CHECKS_MAX) return
     for (const stream of [...this.#streams]) stream.abort(errors.noLeader)
     this.#streams.clear()
   }

@@ -95,7 +95,7 @@ const requestWith = (table: FieldTable, [name, ...inner]: readonly string[], num
   return Object.assign(table.create(), { [name!]: inner.length === 0 ? number : requestWith(type.type, inner, number) })
 }
 
-t.test('no number that its enumeration lacks gets into the log', (t) => {
+t.test('unknown enum values never reach the log', (t) => {
   const { member, unary } = setUp()
   const guarded: string[] = []
   const isLogged = (path: string, request: object): boolean => {

@@ -91,7 +91,7 @@ export class StreamProbe<Res> implements StreamCall<Res> {
 
 interface Version {
   readonly revision: number
-  /** Undefined for a deletion. */
+  /** Encoded pair; undefined for a deletion. */
   readonly kv: Uint8Array | undefined
 }
 
@@ -131,9 +131,9 @@ export class FakeMember implements MemberApi {
   revision = 1
   compactRevision = -1
   hasRoom = true
-  /** Undefined: the alarm is raised at once; otherwise its waiters are collected here. */
+  /** Collects the waiters for the alarm. Without it the alarm is raised at once. */
   noSpaceWaiters: (() => void)[] | undefined
-  /** Undefined: barriers pass at once; otherwise their waiters are collected here. */
+  /** Collects the waiters of barriers. Without it barriers pass at once. */
   barriers: ReadWaiter[] | undefined
   barrierFailure: Status | undefined
   readonly proposals: { readonly request: etcdserverpb.InternalRaftRequest; readonly waiter: ProposalWaiter }[] = []
@@ -364,7 +364,7 @@ export class FakeLeases {
 export class FakeCluster implements ClusterApi {
   readonly calls: string[] = []
   standsFor = '3.7.1'
-  /** Undefined for success. */
+  /** Refusal of all calls; undefined for success. */
   refusal: Status | undefined
   /** Signal of the last `moveLeader`. */
   signal: AbortSignal | undefined

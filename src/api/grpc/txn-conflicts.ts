@@ -7,8 +7,9 @@
 //   Then and Else of one nested   may both put k, or one delete what the other puts: only one of them runs
 //   delete with range_end 0x00    meets the puts that run after it
 //
-// Differs: etcd takes the open end for the byte 0x00, so the last line never meets a put there. Such a put ends every
-// member when it keeps the value or lease of a deleted key. Any other loses its key in a compaction at its revision.
+// Differs: etcd takes the open end for the byte 0x00, so the last line never meets a put there. Such a put crashes
+// every member when it keeps the value or lease of a deleted key. Any other loses its key in a compaction at its
+// revision.
 
 import sortedBtree from 'sorted-btree'
 import { type Key, keyOf } from '../../base/index.js'
@@ -18,12 +19,12 @@ export function opsConflict(ops: readonly etcdserverpb.RequestOp[]): boolean {
   return writesOf(ops) === undefined || openStart(ops, NO_START) === undefined
 }
 
-/** Above every key. */
+/** A key above every other. */
 const NO_START = '\u0100' as Key
 
 /**
  * Returns the lowest key from which an open-ended delete may have run when `ops` end; `start` is that before them.
- * Undefined when a put can follow a delete of its key.
+ * Returns undefined when a put can follow a delete of its key.
  */
 function openStart(ops: readonly etcdserverpb.RequestOp[], start: Key): Key | undefined {
   let lowest = start
@@ -69,7 +70,7 @@ function writesOf(ops: readonly etcdserverpb.RequestOp[]): Writes | undefined {
   return writes
 }
 
-/** Adds the writes of a nested transaction. False on a conflict. */
+/** Adds the writes of a nested transaction. Returns false on a conflict. */
 function joinNested(writes: Writes, txn: etcdserverpb.TxnRequest): boolean {
   const then = writesOf(txn.success)
   if (then === undefined) return false

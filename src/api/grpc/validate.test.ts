@@ -162,7 +162,7 @@ function slowConflict(
   return { puts, deletes }
 }
 
-/** Tells by brute force whether some path runs an open-ended delete, and later a put of a key in it. */
+/** Determines by brute force whether some path runs an open-ended delete, and later a put of a key in it. */
 function slowOpenConflict(ops: readonly etcdserverpb.RequestOp[]): boolean {
   const text = (b: Uint8Array): string => Buffer.from(b).toString('latin1')
   /** Positions in the lists, with the branch taken between two of them. */

@@ -1,4 +1,5 @@
-// Validates requests without any state, in etcd's order (server/etcdserver/api/v3rpc/key.go). Undefined means valid.
+// Validates requests without any state, in etcd's order (server/etcdserver/api/v3rpc/key.go). All checks return
+// undefined for a valid request.
 
 import { NO_LEASE } from '../../base/index.js'
 import type { Status } from '../../env/index.js'
@@ -46,7 +47,7 @@ export function checkDeleteRange(request: etcdserverpb.DeleteRangeRequest): Stat
 }
 
 /**
- * Differs: etcd logs numbers that the enumeration does not have. Its members then end, at once or when the cluster's
+ * Differs: etcd logs numbers that the enumeration does not have. Its members then exit, at once or when the cluster's
  * version goes down (server/storage/wal/version.go, `visitEnumNumber`).
  */
 export function checkAlarm({ action, alarm }: etcdserverpb.AlarmRequest): Status | undefined {
@@ -90,7 +91,7 @@ function checkOp(op: etcdserverpb.RequestOp, budget: number): Status | undefined
   return errors.keyNotFound
 }
 
-/** True when no operation needs the newest state of the cluster, also without any operation. */
+/** Whether no operation needs the newest state of the cluster, also without any operation. */
 export const isSerializable = ({ success, failure }: etcdserverpb.TxnRequest): boolean =>
   success.every(isSerializableRange) && failure.every(isSerializableRange)
 

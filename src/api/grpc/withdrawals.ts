@@ -3,8 +3,8 @@
 //
 // Without a leader a removal fails and is retried. Meanwhile the client may have returned through another member with
 // the same lease, found its key, and acquired the lock with it. So a late removal spares, in one transaction, a key
-// that is the oldest of its queue: that one ends with its lease. A key with an older one before it gives no right, and
-// a client that waits behind it with the same lease is told that the session has expired.
+// that is the oldest of its queue: that one ends with its lease. A key with an older one before it grants nothing, and
+// a client that waits on it with the same lease is told that the session has expired.
 
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
 import { type Call, type Clock, MEMBER, sleep } from '../../env/index.js'
@@ -50,18 +50,18 @@ export class Withdrawals {
   async withdraw(left: LeftKey, isUsedAgain: () => boolean): Promise<void> {
     if (this.#inFlight >= REMOVALS_MAX) return
     this.#inFlight++
-    if (await this.#isThrough(left, left.reuse === 'now')) this.#inFlight--
+    if (await this.#tryRemove(left, left.reuse === 'now')) this.#inFlight--
     else void this.#retry(left, isUsedAgain)
   }
 
   async #retry(left: LeftKey, isUsedAgain: () => boolean): Promise<void> {
     do await sleep(this.#clock, RETRY_MS)
-    while (!isUsedAgain() && !(await this.#isThrough(left, left.reuse !== 'never')))
+    while (!isUsedAgain() && !(await this.#tryRemove(left, left.reuse !== 'never')))
     this.#inFlight--
   }
 
   /** Returns false when another attempt is needed. */
-  async #isThrough(left: LeftKey, sparesOldest: boolean): Promise<boolean> {
+  async #tryRemove(left: LeftKey, sparesOldest: boolean): Promise<boolean> {
     const request = sparesOldest ? removalUnlessOldest(left) : removal(left)
     try {
       await this.#channel.unary(KVService, KVService.methods.txn, request, { origin: ORIGIN, caller: MEMBER })

@@ -14,7 +14,7 @@ import type {
 interface EndpointOf<M extends Method> {
   readonly method: M
   readonly info: MethodInfo
-  /** Nobody looks at who calls. */
+  /** Whether the method is served without identifying its caller. */
   readonly isPublic: boolean
   /** Returns the watcher to notify of a request's answer; calls may share one. */
   readonly watch: ((request: unknown) => AnswerWatcher) | undefined

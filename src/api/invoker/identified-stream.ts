@@ -1,6 +1,6 @@
-// Stream that identifies its caller again for each request: while it is open, tokens expire, accounts change, and
-// authentication is enabled or disabled. Requests reach the service in order; one whose caller takes long to identify
-// delays those after it.
+// Stream that identifies its caller again for each request: while it is open, tokens expire, users and roles change,
+// and authentication is enabled or disabled. Requests reach the service in order; one whose caller takes long to
+// identify delays those after it.
 
 import { type CancelCause, type Caller, Code, type Status, type StreamHandler } from '../../env/index.js'
 

@@ -1,5 +1,5 @@
-// The only way to call a service. The gRPC transport and every other source of calls is an adapter around an `Invoker`,
-// so that gate, caller, metrics and request log are the same for all of them.
+// The single entry point to all services. The gRPC transport and every other source of calls is an adapter around an
+// `Invoker`, so that gate, caller, metrics and request log are the same for all of them.
 //
 // An adapter decodes a request, creates the object that the service answers (`InvokedUnary`, `InvokedStream`), and
 // calls `invoke` or `open`. It then reports the progress to the invoker: `received` and `sent` for messages, `answered`
@@ -128,7 +128,7 @@ export class Invoker {
     endpoint.method.handle(request, call, caller)
   }
 
-  /** Undefined: it takes a while, and `#callerLater` tells. */
+  /** Returns undefined if identifying takes a while; `#callerLater` then does it. */
   #callerNow({ isPublic }: Endpoint, call: Invoked & Call): Caller | undefined {
     return call.caller ?? (isPublic ? ANONYMOUS : this.#identify(call))
   }

@@ -5,7 +5,7 @@ import { PART_BYTES, PartDecoder, PartJoiner, type PartReceiver } from './part-d
 import type { SliceQueue, Sliced } from './slice-queue.js'
 import { type PullListener, SourceReader } from './source-reader.js'
 
-/** Takes a large response part by part, in place of the whole message. */
+/** Takes a large response part by part, instead of the whole message. */
 export interface LargeReceiver extends PartReceiver {
   /** Called after each slice but the last. */
   onSliceEnd(): void
@@ -14,7 +14,7 @@ export interface LargeReceiver extends PartReceiver {
 }
 
 export interface LargeOwner {
-  /** True while no slice may run; `resume` follows. */
+  /** Whether no slice may run; `resume` follows. */
   readonly isPaused: boolean
   /** Called once, unless the response was closed before. Without `failure` the receiver is to be completed. */
   onLargeEnd(receiver: LargeReceiver, failure: Status | undefined): void

@@ -21,7 +21,7 @@ export interface LocalCallOptions {
   readonly caller?: Caller | undefined
   /** Cancels the call. */
   readonly signal?: AbortSignal | undefined
-  /** On the clock's monotonic scale. */
+  /** Deadline on the clock's monotonic scale. */
   readonly deadlineMs?: number | undefined
 }
 
@@ -37,7 +37,7 @@ export class CallFailed extends Error {
 }
 
 export abstract class LocalCall implements Call {
-  /** Set by the invoker. */
+  /** Start time; set by the invoker. */
   startedMs = NOT_STARTED
   trail: unknown = undefined
   readonly caller: Caller | undefined
@@ -84,7 +84,7 @@ export abstract class LocalCall implements Call {
   abstract cut(cause: CancelCause, status: Status): void
 
   /** Starts to observe signal and deadline. Returns false if the call was canceled before it began. */
-  protected follow(): boolean {
+  protected armCancellation(): boolean {
     if (this.#signal?.aborted === true) {
       this.#onAbort()
       return false

@@ -31,8 +31,8 @@ export class LocalChannel {
   }
 
   /**
-   * Resolves with the response, which the caller owns. Takes ownership of `request`. @throws CallFailed with any status
-   * other than OK
+   * Resolves with the response, which the caller owns. Takes ownership of `request`.
+   * @throws CallFailed with any status other than OK
    */
   unary<Req, Res>(
     service: ServiceName,
@@ -52,8 +52,8 @@ export class LocalChannel {
   }
 
   /**
-   * Opens a stream; `receiver` gets its first event after this call has returned. @throws CallFailed when no service
-   * implements `method`
+   * Opens a stream; `receiver` gets its first event after this call has returned.
+   * @throws CallFailed when no service implements `method`
    */
   stream<Req, Res>(
     service: ServiceName,
@@ -74,7 +74,8 @@ export class LocalChannel {
 
   /**
    * Iterates over the responses to one request. Leaving the loop cancels the stream. `onOpen` receives a function that
-   * sends further requests. @throws CallFailed unless the status is OK
+   * sends further requests.
+   * @throws CallFailed unless the status is OK
    */
   async *messages<Req, Res>(
     service: ServiceName,

@@ -2,8 +2,8 @@
 // neither side runs within the other's call.
 //
 // Back-pressure: while a receiver pauses, messages wait here in encoded form. Above `HIGH_WATER_BYTES` the service is
-// told to stop, and to continue when all of them were taken. A stream that its service has ended stays open for deadline
-// and signal until its large messages are delivered.
+// told to stop, and to continue when all of them were taken. A stream that its service has ended stays open for
+// deadline and signal until its large messages are delivered.
 
 import { RingQueue } from '../../base/index.js'
 import type { CancelCause, Clock, MessageSource, Status, StreamHandler } from '../../env/index.js'
@@ -19,13 +19,13 @@ import {
 } from './large-response.js'
 import { CANCELED, LocalCall, type LocalCallOptions, OK } from './local-call.js'
 
-/** The same as for a connection. */
+/** Buffered bytes above which the service has to stop; the same as for a connection. */
 const HIGH_WATER_BYTES = 1024 * 1024
 
 export interface StreamReceiver<Res> {
   /** Called in order; the receiver owns the message. */
   onMessage(message: Res): void
-  /** Returns the receiver of the next message, a large one, in place of `onMessage`. `onEnd` may interrupt it. */
+  /** Returns the receiver of the next message, a large one, instead of `onMessage`. `onEnd` may interrupt it. */
   receiveLarge?(): LargeReceiver
   /**
    * Called once after the last message, unless the receiver itself canceled the stream. `code` is 0 for a successful
@@ -51,7 +51,7 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
   readonly #invoker: Invoker
   readonly #endpoint: StreamEndpoint
   readonly #clock: Clock
-  /** Undefined after the end of the delivery. */
+  /** Receiver of the messages; undefined after the end of the delivery. */
   #receiver: StreamReceiver<unknown> | undefined
   readonly #waiting = new RingQueue<Uint8Array | MessageSource>(4)
   /** Delivers the first waiting message, if that is a source. */
@@ -63,7 +63,7 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
   #bufferedBytes = 0
   #isPaused = false
   #isDue = false
-  /** `send` has returned false. */
+  /** Whether `send` has returned false. */
   #isBlocked = false
   /** Status of the ended stream; reported after the waiting messages. */
   #end: Status | undefined
@@ -92,7 +92,7 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
 
   /** Call it once. */
   open(): void {
-    if (!this.follow()) return
+    if (!this.armCancellation()) return
     const handler = this.#invoker.open(this.#endpoint, this)
     if (!this.#isOver) this.#handler = handler
   }
@@ -169,12 +169,12 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
     this.#schedule()
   }
 
-  /** True once the service can send nothing more. */
+  /** Whether the service can send nothing more. */
   get #isOver(): boolean {
     return this.isEnded || this.#lastStatus !== undefined
   }
 
-  /** Closes all sources, and drops the first one with everything behind it. */
+  /** Closes all sources, and drops the first one with everything after it. */
   #dropSources(): void {
     if (this.#sourceCount === 0) return
     const large = this.#large

@@ -14,27 +14,33 @@ import {
 import { CallFailed, LocalCall, type LocalCallOptions, OK } from './local-call.js'
 
 /** Receives the result once, possibly before `start` returns. */
-export interface Outcome {
+export interface UnaryReceiver {
   /** The receiver owns `response`. */
   resolve(response: unknown): void
-  /** Returns the receiver of a large response, in place of `resolve`. `reject` may still follow. */
+  /** Returns the receiver of a large response, instead of `resolve`. `reject` may still follow. */
   receiveLarge?(): LargeReceiver
   reject(failure: CallFailed): void
 }
 
 export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
-  /** Set by the invoker. */
+  /** Watcher of the response; set by the invoker. */
   watcher: AnswerWatcher | undefined = undefined
   isPaused = false
   readonly #invoker: Invoker
   readonly #endpoint: UnaryEndpoint
-  readonly #outcome: Outcome
+  readonly #outcome: UnaryReceiver
   /** The call ends only after its large response has arrived. */
   #large: LargeResponse | undefined = undefined
   #request: unknown = undefined
   #cancelListener: ((cause: CancelCause) => void) | undefined = undefined
 
-  constructor(invoker: Invoker, endpoint: UnaryEndpoint, clock: Clock, options: LocalCallOptions, outcome: Outcome) {
+  constructor(
+    invoker: Invoker,
+    endpoint: UnaryEndpoint,
+    clock: Clock,
+    options: LocalCallOptions,
+    outcome: UnaryReceiver,
+  ) {
     super(clock, options)
     this.#invoker = invoker
     this.#endpoint = endpoint
@@ -49,7 +55,7 @@ export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
    * Call it once. Takes ownership of `request`. `sizeBytes`: size in which the client sent it, if there is a client.
    */
   start(request: unknown, sizeBytes = 0): void {
-    if (!this.follow()) return
+    if (!this.armCancellation()) return
     this.#request = request
     this.#invoker.invoke(this.#endpoint, request, sizeBytes, this)
   }

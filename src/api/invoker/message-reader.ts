@@ -21,7 +21,10 @@ export class MessageReader<Res> implements StreamReceiver<Res> {
     flow.pause()
   }
 
-  /** Returns the next message, or undefined after a successful end. Calls must not overlap. @throws CallFailed */
+  /**
+   * Returns the next message, or undefined after a successful end. Calls must not overlap.
+   * @throws CallFailed
+   */
   next(): Promise<Res | undefined> {
     return new Promise((resolve, reject) => {
       this.#resolve = resolve

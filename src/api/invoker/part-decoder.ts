@@ -23,7 +23,7 @@ export const PART_BYTES = 64 * 1024
 const Wire = { varint: 0, fixed64: 1, delimited: 2, fixed32: 5 } as const
 
 /** An entered field. */
-interface Level {
+interface EnteredField {
   readonly tag: number
   readonly name: string
   /** Position of its end in the whole message. */
@@ -33,7 +33,7 @@ interface Level {
 export class PartDecoder {
   readonly #codec: Codec<unknown>
   readonly #receiver: PartReceiver
-  readonly #levels: Level[] = []
+  readonly #levels: EnteredField[] = []
   /** Beginning of a field that is not complete yet, and its position in the whole message. */
   #rest: Uint8Array = EMPTY_BYTES
   #restPos = 0
@@ -52,12 +52,15 @@ export class PartDecoder {
     return Math.max(PART_BYTES, this.#fieldBytes - this.#rest.length)
   }
 
-  /** True when the bytes so far are a whole message. */
+  /** Whether the bytes so far are a whole message. */
   get isComplete(): boolean {
     return this.#rest.length === 0 && this.#levels.length === 0
   }
 
-  /** Decodes the next `sizeBytes`, which `fill` copies to `out` at `pos`. @throws when the encoding is malformed */
+  /**
+   * Decodes the next `sizeBytes`, which `fill` copies to `out` at `pos`.
+   * @throws when the encoding is malformed
+   */
   push(sizeBytes: number, fill: (out: Uint8Array, pos: number) => void): void {
     const bytes = new Uint8Array(this.#rest.length + sizeBytes)
     bytes.set(this.#rest)

@@ -21,7 +21,7 @@ export class SourceReader implements MessageSink {
   /** Bytes that were not taken yet, pulled or not. */
   leftBytes: number
   isPulling = false
-  /** Undefined once it is closed. */
+  /** The source; undefined once it is closed. */
   #source: MessageSource | undefined
   readonly #listener: PullListener
   readonly #pieces = new RingQueue<LentBytes>(4)
@@ -39,8 +39,8 @@ export class SourceReader implements MessageSink {
   }
 
   /**
-   * Allowed while no pull is unanswered and `readyBytes < leftBytes`. Returns the cost for a `SliceQueue`: the bytes that
-   * came at once, or `Infinity` if the source needs another turn.
+   * Allowed while no pull is unanswered and `readyBytes < leftBytes`. Returns the cost for a `SliceQueue`: the bytes
+   * that came at once, or `Infinity` if the source needs another turn.
    */
   pull(): number {
     const before = this.readyBytes

@@ -7,7 +7,7 @@ import type { Clock, EventHistory, Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
 import type { Leadership } from '../consensus/leadership.js'
 import type { LinkActivity } from '../consensus/connectivity.js'
-import type { OwnChanges } from './own-changes.js'
+import type { AutomaticChanges } from './automatic-changes.js'
 import { describeMembers, unsteadyOf } from './reconfig-checks.js'
 
 const CHECK_MS = 1000
@@ -20,14 +20,14 @@ const TASK = 'remove absent members'
 
 export interface AbsencesHost {
   readonly self: MemberId
-  /** 0: nobody is removed. */
+  /** Absence after which a member is removed; 0 disables removals. */
   readonly removeAfterMs: number
   readonly membership: Pick<Membership, 'members'>
   readonly links: LinkActivity
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly eventHistory: EventHistory
   readonly leadership: Pick<Leadership, 'isLeader'>
-  readonly own: OwnChanges
+  readonly own: AutomaticChanges
 }
 
 export class Absences {
@@ -90,7 +90,7 @@ export class Absences {
     return membership.members().filter(({ id }) => this.lengthMs(id) >= removeAfterMs)
   }
 
-  /** Voters are removed only if all that remain are healthy, and enough. */
+  /** Voters are removed only if enough remain, and all of those are healthy. */
   #whyNot(due: readonly MemberRecord[]): string | undefined {
     const voters = this.#host.membership.members().filter(({ isLearner }) => !isLearner)
     const staying = voters.filter((voter) => !due.includes(voter))

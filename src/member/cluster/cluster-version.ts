@@ -11,7 +11,7 @@ import { clusterVersionRequest } from '../requests.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
 import type { EtcdMembers } from './etcd-members.js'
 import type { HeldVersion } from './held-version.js'
-import type { PeerVersions, Questions } from './questions.js'
+import type { PeerVersions, PeerQueries } from './peer-queries.js'
 import { decideVersion, isLowerVersion, minorOf, shortVersion } from './version-rules.js'
 
 const CHECK_MS = 4000
@@ -32,17 +32,17 @@ export class VersionTooLow extends Error {
 export interface ClusterVersionOptions {
   readonly self: MemberId
   readonly membership: Membership
-  /** `major.minor.patch` */
+  /** Version of this server, `major.minor.patch`. */
   readonly serverVersion: string
   /** Holds the storage version. */
   readonly backend: Pick<Backend, 'get'>
-  /** Takes rows of the member itself, besides those of applied entries. */
+  /** Buffer for rows that the member writes itself, besides those of applied entries. */
   readonly rows: Pick<RowBuffer, 'put'>
   readonly committer: Pick<BackendCommitter, 'noteRows'>
   readonly clock: Clock
   readonly logger: Logger
   readonly leadership: Pick<Leadership, 'isLeader' | 'leader'>
-  readonly queries: Pick<Questions, 'versionsOf'>
+  readonly queries: Pick<PeerQueries, 'versionsOf'>
   readonly etcdMembers: Pick<EtcdMembers, 'any' | 'check'>
   readonly held: Pick<HeldVersion, 'isHeld' | 'standsFor' | 'hold' | 'check'>
   readonly proposer: Pick<Proposer, 'submitAsync'>
@@ -60,7 +60,7 @@ export class ClusterVersion {
   #proposing: Promise<void> | undefined
   #closed = false
   /** Cluster version at the last call of `isKnown`, and the result. */
-  #judged: string | undefined
+  #checkedVersion: string | undefined
   #isKnown = true
 
   constructor(options: ClusterVersionOptions) {
@@ -70,19 +70,19 @@ export class ClusterVersion {
   }
 
   /**
-   * Tells whether this server supports the cluster version. Called for every request, so the result is cached until the
-   * version changes.
+   * Reports whether this server supports the cluster version. Called for every request, so the result is cached until
+   * the version changes.
    */
   get isKnown(): boolean {
     const decided = this.#options.membership.clusterVersion
-    if (decided !== this.#judged) {
-      this.#judged = decided
+    if (decided !== this.#checkedVersion) {
+      this.#checkedVersion = decided
       this.#isKnown = !this.#isTooLow()
     }
     return this.#isKnown
   }
 
-  /** True when the cluster keeps its version until an operator raises it. */
+  /** Whether the cluster keeps its version until an operator raises it. */
   get isHeld(): boolean {
     return this.#options.held.isHeld
   }
@@ -121,8 +121,8 @@ export class ClusterVersion {
   }
 
   /**
-   * Raises a held version to the highest that all members support. Undefined on success, also when they support no
-   * higher one.
+   * Raises a held version to the highest that all members support. Returns undefined on success, also when they support
+   * no higher one.
    */
   async raise(): Promise<Status | undefined> {
     const { held, logger, membership, proposer } = this.#options
@@ -174,10 +174,13 @@ export class ClusterVersion {
     committer.noteRows()
     if (membership.downgradeTarget !== decided) return
     // Differs: etcd logs "The server is ready to downgrade", because an older server can take over its directory.
-    logger.info('snapshots for clients fit etcd of the target version from now on; this data directory does not', {
-      'target-version': decided,
-      'server-version': this.#options.serverVersion,
-    })
+    logger.info(
+      'snapshots for clients are now compatible with the target version of etcd; this data directory is not',
+      {
+        'target-version': decided,
+        'server-version': this.#options.serverVersion,
+      },
+    )
   }
 
   #isTooLow(): boolean {
@@ -205,8 +208,8 @@ export class ClusterVersion {
   }
 
   /**
-   * Holds the cluster's version beside etcd members, and wherever the leader holds it: then it stays held when those
-   * who met etcd have left. A leader learns it from the answers of all others.
+   * Holds the cluster version while there are etcd members, and whenever the leader holds it. It then stays held after
+   * the members that saw etcd have left. A leader learns of a hold from the responses of all others.
    */
   async #learnHold(): Promise<void> {
     const { etcdMembers, held, leadership, membership, queries } = this.#options
@@ -259,6 +262,6 @@ export class ClusterVersion {
   }
 }
 
-/** True for a member that could more, but stands for the cluster's version. */
+/** Reports whether a member supports a higher version, but reports the cluster's. */
 const isHolding = ({ server, supported }: PeerVersions, decided: string | undefined): boolean =>
   server === decided && supported !== '' && isLowerVersion(server, supported)

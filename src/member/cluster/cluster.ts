@@ -1,4 +1,5 @@
-// Cluster duties of a member: membership changes, calls to the leader, cluster version, leadership transfer, corruption checks, removal.
+// Cluster duties of a member: membership changes, calls to the leader, cluster version, leadership transfer, corruption
+// checks, removal.
 
 import type { ConfigDecision, Membership, RowBuffer } from '../../core/apply/index.js'
 import { type ClusterId, type MemberId, NO_MEMBER, type Term } from '../../base/index.js'
@@ -26,9 +27,9 @@ import { Joins } from './joins.js'
 import { LeaderCalls } from './leader-calls.js'
 import { LeaderTransfer } from './leader-transfer.js'
 import { MemberChanges } from './member-changes.js'
-import { OwnChanges, isAutomaticRemoval } from './own-changes.js'
+import { AutomaticChanges, isAutomaticRemoval } from './automatic-changes.js'
 import { Publisher } from './publisher.js'
-import { Questions } from './questions.js'
+import { PeerQueries } from './peer-queries.js'
 import { type ReleaseFeature, ReleaseSupport } from './release-support.js'
 import { Removal } from './removal.js'
 import { Replacements } from './replacements.js'
@@ -39,7 +40,7 @@ export interface ClusterSettings {
   readonly heartbeatMs: number
   readonly electionTicks: number
   readonly requestTimeoutMs: number
-  /** `major.minor.patch`. */
+  /** Version of this server, `major.minor.patch`. */
   readonly serverVersion: string
   readonly strictReconfigCheck: boolean
   /** Time after which the leader removes an absent member; 0: never. */
@@ -75,8 +76,8 @@ export interface ClusterParts {
   /** Called when the member was removed for good. */
   readonly onRemoved: () => void
   /**
-   * Called when this member's data alone differs from that of all others. True: the member stops soon and is rebuilt at
-   * its next start.
+   * Called when this member's data alone differs from that of all others. Resolves with true if the member will stop
+   * soon, and be rebuilt at its next start.
    */
   readonly onDiffers: () => Promise<boolean>
 }
@@ -98,7 +99,7 @@ export class Cluster implements ClusterApi {
   readonly #replacements: Replacements
   readonly #absences: Absences
   readonly #joins: Joins
-  readonly #queries: Questions
+  readonly #queries: PeerQueries
 
   constructor(settings: ClusterSettings, parts: ClusterParts) {
     const { name, clientUrls, serverVersion, heartbeatMs, electionTicks, requestTimeoutMs } = settings
@@ -108,10 +109,20 @@ export class Cluster implements ClusterApi {
     this.#parts = parts
     const config = (this.#config = new ConfigProposals({ clock, ids, timeoutMs, leadership, driver, causes }))
     const releases = (this.#releases = new ReleaseSupport({ self, membership, network, requestTimeoutMs }))
-    const queries = (this.#queries = new Questions({ self, network, logger, requestTimeoutMs }))
+    const queries = (this.#queries = new PeerQueries({ self, network, logger, requestTimeoutMs }))
     const etcdMembers = (this.etcdMembers = new EtcdMembers({ membership, network, logger }))
     const held = (this.#held = new HeldVersion({ membership, serverVersion, versionMark, logger }))
-    const own = new OwnChanges({ self, membership, links, clock, logger, leadership, barrier, config, etcdMembers })
+    const own = new AutomaticChanges({
+      self,
+      membership,
+      links,
+      clock,
+      logger,
+      leadership,
+      barrier,
+      config,
+      etcdMembers,
+    })
     this.#replacements = new Replacements({ self, membership, links, logger, own, queries, etcdMembers, onDiffers })
     const leaderCalls = (this.leaderCalls = new LeaderCalls({ self, leadership, network, clock, timeoutMs }))
     const changes = (this.#changes = new MemberChanges({
@@ -207,7 +218,7 @@ export class Cluster implements ClusterApi {
     return this.#releases.whyNot(feature)
   }
 
-  /** True when some members run etcd. */
+  /** Whether some members run etcd. */
   get hasEtcd(): boolean {
     return this.etcdMembers.any
   }
@@ -216,7 +227,7 @@ export class Cluster implements ClusterApi {
     return this.#held.standsFor
   }
 
-  /** True once this member is known to be removed; it stops soon. */
+  /** Whether this member is known to be removed; it stops soon. */
   get isRemoved(): boolean {
     return this.#removal.isKnown
   }
@@ -250,8 +261,8 @@ export class Cluster implements ClusterApi {
   }
 
   /**
-   * Asks the leader to promote this learner, once that makes the quorum no more fragile. Returns the reason why not, or
-   * not yet; `errors.memberNotFound` when it was removed.
+   * Asks the leader to promote this learner, once that does not weaken the quorum. Returns the reason for a refusal or
+   * delay; `errors.memberNotFound` if this member was removed.
    */
   async becomeVoter(): Promise<Status | undefined> {
     const { leader } = this.#parts.leadership
@@ -316,7 +327,7 @@ export class Cluster implements ClusterApi {
     this.#config.onTermStart(term)
   }
 
-  /** This leader's first commit: check the cluster version. */
+  /** Called at this leader's first commit. Checks the cluster version. */
   onLeading(): void {
     void this.version.check()
   }

@@ -17,11 +17,11 @@ export type ConfigOutcome =
   | { readonly kind: 'ok'; readonly members: readonly MemberRecord[] }
   | { readonly kind: 'refused'; readonly status: Status }
 
-interface Pending {
+interface PendingChange {
   readonly change: raftpb.ConfChange
   readonly startedMs: number
   readonly settle: (outcome: ConfigOutcome) => void
-  /** True once consensus has accepted the change. */
+  /** Whether consensus has accepted the change. */
   taken: boolean
   isUnsent: boolean
   /** Term in which consensus accepted it, as for other proposals. */
@@ -39,10 +39,10 @@ export class ConfigProposals {
   readonly #leadership: Pick<Leadership, 'leader'>
   readonly #driver: Pick<RaftDriver, 'proposeConfChange'>
   readonly #causes: Pick<TimeoutCauses, 'of'>
-  /** By id, in order of arrival and thus of expiry. */
-  readonly #pending = new Map<bigint, Pending>()
+  /** Pending changes by id, in order of arrival and thus of expiry. */
+  readonly #pending = new Map<bigint, PendingChange>()
   /** Applied changes that are not answered yet. */
-  #decided: { readonly pending: Pending; readonly outcome: ConfigOutcome }[] = []
+  #decided: { readonly pending: PendingChange; readonly outcome: ConfigOutcome }[] = []
   #closed = false
 
   constructor(options: {

@@ -3,7 +3,7 @@ import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import type { Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
 import { CorruptionChecks, type CorruptionOptions, DataInconsistent } from './corruption-checks.js'
-import type { PeerHash } from './questions.js'
+import type { PeerHash } from './peer-queries.js'
 import { LogLines } from '../testing.js'
 import { HandClock } from '../../env/testing.js'
 

@@ -10,7 +10,7 @@ import type { Proposer } from '../inflight/proposer.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
 import { corruptAlarmRequest } from '../requests.js'
 import type { EtcdMembers } from './etcd-members.js'
-import type { PeerHash, Questions } from './questions.js'
+import type { PeerHash, PeerQueries } from './peer-queries.js'
 import type { Replacements } from './replacements.js'
 
 export interface CorruptionOptions {
@@ -27,7 +27,7 @@ export interface CorruptionOptions {
 /** This member's data differs from that of its cluster. The message is etcd's. */
 export class DataInconsistent extends Error {
   override readonly name = 'DataInconsistent'
-  /** True when all other members agree with each other, and can rebuild this one: etcd members cannot. */
+  /** Whether all other members agree with each other and can rebuild this one, which etcd members cannot. */
   readonly isAlone: boolean
   constructor(id: MemberId, isAlone: boolean) {
     super(`${hexId(id)} found data inconsistency with peers`)
@@ -43,14 +43,14 @@ export interface CorruptionHost {
   readonly membership: Pick<Membership, 'members'>
   readonly store: Pick<Store, 'hashKv' | 'compactionHashes'>
   readonly leadership: Pick<Leadership, 'isLeader'>
-  readonly queries: Pick<Questions, 'hashOf'>
+  readonly queries: Pick<PeerQueries, 'hashOf'>
   readonly barrier: Pick<ReadBarrier, 'passed'>
   readonly proposer: Pick<Proposer, 'submitAsync'>
   readonly replacements: Pick<Replacements, 'rebuild'>
   readonly etcdMembers: Pick<EtcdMembers, 'any' | 'ids'>
 }
 
-interface Answer {
+interface HashReport {
   readonly id: MemberId
   readonly hash: PeerHash | undefined
 }
@@ -71,11 +71,11 @@ export class CorruptionChecks {
     const { periodMs, compactHashMs, compactHashBesideEtcd = false } = corruption
     if (periodMs > 0) {
       logger.info('enabled corruption checking', { 'local-member-id': hexId(self), interval: formatMs(periodMs) })
-      this.#timers.push(clock.every(periodMs, () => void this.#alone(() => this.periodicCheck())))
+      this.#timers.push(clock.every(periodMs, () => void this.#runExclusive(() => this.periodicCheck())))
     }
     if (compactHashMs > 0) {
       const check = (): void => {
-        if (compactHashBesideEtcd || !etcdMembers.any) void this.#alone(() => this.compactHashCheck())
+        if (compactHashBesideEtcd || !etcdMembers.any) void this.#runExclusive(() => this.compactHashCheck())
       }
       this.#timers.push(clock.every(compactHashMs, check))
     }
@@ -95,8 +95,8 @@ export class CorruptionChecks {
     logger.info('starting initial corruption check', fields)
     const own = await this.#own()
     let differs = false
-    const answers = await this.#ask(own)
-    for (const { id, hash } of answers) {
+    const reports = await this.#ask(own)
+    for (const { id, hash } of reports) {
       if (hash === undefined) continue
       const facts = { ...fields, ...ownFields(own), 'remote-peer-id': hexId(id), ...peerFields(hash) }
       if (hash.kind === 'refused') {
@@ -110,7 +110,7 @@ export class CorruptionChecks {
         differs ||= isSame
       }
     }
-    if (differs) throw new DataInconsistent(self, !etcdMembers.any && oddOneOf(self, own, answers) === self)
+    if (differs) throw new DataInconsistent(self, !etcdMembers.any && oddOneOf(self, own, reports) === self)
     logger.info('initial corruption checking passed; no corruption', fields)
   }
 
@@ -118,7 +118,7 @@ export class CorruptionChecks {
   async periodicCheck(): Promise<void> {
     const { barrier, logger, replacements, self } = this.#host
     const before = await this.#own()
-    const answers = await this.#ask(before)
+    const reports = await this.#ask(before)
     const late = await barrier.passed()
     if (late !== undefined) return logger.warn('failed to check hash KV', { error: late.message })
     const after = await this.#own()
@@ -132,7 +132,7 @@ export class CorruptionChecks {
       found(self, 'found hash mismatch', { ...ownFields(before), 'hash-2': after.hash })
     }
     let checked = 0
-    for (const { id, hash } of answers) {
+    for (const { id, hash } of reports) {
       if (hash?.kind !== 'ok') continue
       checked++
       const fields = { ...ownFields(after), 'follower-peer-id': hexId(id), ...peerFields(hash) }
@@ -148,7 +148,7 @@ export class CorruptionChecks {
     }
     logger.info('finished peer corruption check', { 'number-of-peers-checked': checked })
     if (corrupt === undefined) return
-    const oddOne = isSamePoint && before.hash === after.hash ? oddOneOf(self, before, answers) : undefined
+    const oddOne = isSamePoint && before.hash === after.hash ? oddOneOf(self, before, reports) : undefined
     if (oddOne === undefined || !(await replacements.rebuild(oddOne))) this.#raiseAlarm(corrupt)
   }
 
@@ -162,20 +162,20 @@ export class CorruptionChecks {
     let checked = 0
     for (const own of this.#host.store.compactionHashes().map(asCompared)) {
       if (own.hashRevision <= this.#checkedRevision) break
-      const answers = await this.#ask(own)
-      if (answers.length === 0) continue
+      const reports = await this.#ask(own)
+      if (reports.length === 0) continue
       checked++
-      if (await this.#judge(own, answers)) break
+      if (await this.#compare(own, reports)) break
     }
     logger.info('finished compaction hash check', { 'number-of-hashes-checked': checked })
   }
 
   /** Returns false when some members could not be compared: an older compaction may show more. */
-  async #judge(own: OwnHash, answers: readonly Answer[]): Promise<boolean> {
+  async #compare(own: OwnHash, reports: readonly HashReport[]): Promise<boolean> {
     const { logger, replacements, self } = this.#host
     const membersOf = new Map<number, MemberId[]>([[own.hash, [self]]])
     let skipped = 0
-    for (const { id, hash } of answers) {
+    for (const { id, hash } of reports) {
       if (hash?.kind !== 'ok' || hash.compactRevision !== own.compactRevision) {
         skipped++
         logger.warn("Skipped peer's hash", { 'leader-id': hexId(self), 'peer-id': hexId(id), ...ownFields(own) })
@@ -192,9 +192,9 @@ export class CorruptionChecks {
       this.#checkedRevision = Math.max(this.#checkedRevision, own.hashRevision)
       return true
     }
-    const quorum = Math.floor((answers.length + 1) / 2) + 1
+    const quorum = Math.floor((reports.length + 1) / 2) + 1
     const right = [...membersOf].find(([, members]) => members.length >= quorum)?.[0]
-    const oddOne = oddOneOf(self, own, answers)
+    const oddOne = oddOneOf(self, own, reports)
     const isRebuilt = oddOne !== undefined && (await replacements.rebuild(oddOne))
     for (const [hash, members] of membersOf) {
       if (hash === right) continue
@@ -217,7 +217,7 @@ export class CorruptionChecks {
     return asCompared(outcome)
   }
 
-  async #ask(own: OwnHash): Promise<Answer[]> {
+  async #ask(own: OwnHash): Promise<HashReport[]> {
     const { etcdMembers, membership, queries, self } = this.#host
     const others = membership.members().filter(({ id }) => id !== self)
     return Promise.all(
@@ -230,7 +230,7 @@ export class CorruptionChecks {
   }
 
   /** Runs `check` on the leader only, and one at a time, since hashing reads every key. */
-  async #alone(check: () => Promise<void>): Promise<void> {
+  async #runExclusive(check: () => Promise<void>): Promise<void> {
     if (this.#inFlight || !this.#host.leadership.isLeader) return
     this.#inFlight = true
     try {
@@ -247,9 +247,9 @@ export class CorruptionChecks {
  * Returns the only member with a different hash. Requires that all members answered for the same compaction and that
  * the others, at least two, agree.
  */
-function oddOneOf(self: MemberId, own: HashKvResult, answers: readonly Answer[]): MemberId | undefined {
+function oddOneOf(self: MemberId, own: HashKvResult, reports: readonly HashReport[]): MemberId | undefined {
   const membersOf = new Map<number, MemberId[]>([[own.hash, [self]]])
-  for (const { id, hash } of answers) {
+  for (const { id, hash } of reports) {
     if (hash?.kind !== 'ok' || hash.compactRevision !== own.compactRevision) return undefined
     membersOf.set(hash.hash, [...(membersOf.get(hash.hash) ?? []), id])
   }
@@ -257,7 +257,7 @@ function oddOneOf(self: MemberId, own: HashKvResult, answers: readonly Answer[])
   return membersOf.size === 2 && fewer!.length === 1 && more!.length > 1 ? fewer![0] : undefined
 }
 
-/** `hash` is the one that all members of this program have, whatever their release. */
+/** `hash` is the one that all quorate members have, whatever their release. */
 interface OwnHash extends HashKvResult {
   /** Hash that etcd members have of the same keys. */
   readonly etcdHash: number

@@ -12,21 +12,21 @@ import type { Proposer } from '../inflight/proposer.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
 import { downgradeRequest } from '../requests.js'
 import type { ClusterVersion } from './cluster-version.js'
-import type { Questions } from './questions.js'
+import type { PeerQueries } from './peer-queries.js'
 import type { ReleaseSupport } from './release-support.js'
 import { isDowngrade, minorOf, parseTargetVersion, shortVersion } from './version-rules.js'
 
 export interface DowngradeOptions {
   readonly self: MemberId
   readonly membership: Pick<Membership, 'members' | 'clusterVersion' | 'downgradeTarget'>
-  /** `major.minor.patch` */
+  /** Version of this server, `major.minor.patch`. */
   readonly serverVersion: string
   /** Interval of the leader's check whether a downgrade is complete; 0 disables it. */
   readonly downgradeCheckMs: number
   readonly clock: Clock
   readonly logger: Logger
   readonly leadership: Pick<Leadership, 'isLeader'>
-  readonly queries: Pick<Questions, 'serverVersionOf'>
+  readonly queries: Pick<PeerQueries, 'serverVersionOf'>
   readonly releases: Pick<ReleaseSupport, 'whyNot'>
   readonly barrier: Pick<ReadBarrier, 'passed'>
   readonly proposer: Pick<Proposer, 'submitAsync'>
@@ -53,7 +53,7 @@ export class Downgrades implements DowngradeApi {
 
   async validate(text: string): Promise<DowngradeOutcome> {
     const target = parseTargetVersion(text)
-    return this.#answer(target === undefined ? errors.downgradeFormat : await this.#refusalOf(target))
+    return this.#outcome(target === undefined ? errors.downgradeFormat : await this.#whyNot(target))
   }
 
   async enable(text: string): Promise<DowngradeOutcome> {
@@ -62,15 +62,15 @@ export class Downgrades implements DowngradeApi {
     const refusal =
       target === undefined
         ? errors.downgradeFormat
-        : ((await this.#refusalOf(target)) ?? (await releases.whyNot('hasDowngrades')))
-    if (refusal === undefined) return this.#answer(await this.#propose(target))
+        : ((await this.#whyNot(target)) ?? (await releases.whyNot('hasDowngrades')))
+    if (refusal === undefined) return this.#outcome(await this.#propose(target))
     logger.warn('reject downgrade request', { error: refusal.message })
-    return this.#answer(refusal)
+    return this.#outcome(refusal)
   }
 
   /**
-   * Ends the time at an older version, whether a downgrade or etcd members began it. Differs: etcd reports success
-   * even when it could not find out or could not end the downgrade.
+   * Returns to the newest version, whether a downgrade or etcd members lowered it. Differs: etcd reports success even
+   * when it could not determine the state or end the downgrade.
    */
   async cancel(): Promise<DowngradeOutcome> {
     const { barrier, logger, membership, version } = this.#options
@@ -78,7 +78,7 @@ export class Downgrades implements DowngradeApi {
     const isIdle = isLate === undefined && membership.downgradeTarget === undefined && !version.isHeld
     const refusal = isLate ?? (isIdle ? errors.noDowngrade : await this.#end())
     if (refusal !== undefined) logger.warn('failed to cancel downgrade', { error: refusal.message })
-    return this.#answer(isIdle ? undefined : refusal)
+    return this.#outcome(isIdle ? undefined : refusal)
   }
 
   async #end(): Promise<Status | undefined> {
@@ -87,7 +87,7 @@ export class Downgrades implements DowngradeApi {
     return refusal ?? version.raise()
   }
 
-  async #refusalOf(target: string): Promise<Status | undefined> {
+  async #whyNot(target: string): Promise<Status | undefined> {
     const { barrier, membership } = this.#options
     if (membership.clusterVersion === undefined) return errors.clusterVersionUnknown
     const refusal = await barrier.passed()
@@ -101,7 +101,7 @@ export class Downgrades implements DowngradeApi {
     return (await this.#options.proposer.submitAsync(downgradeRequest(target))).status
   }
 
-  #answer(refusal: Status | undefined): DowngradeOutcome {
+  #outcome(refusal: Status | undefined): DowngradeOutcome {
     const { clusterVersion } = this.#options.membership
     if (refusal !== undefined) return { kind: 'refused', status: refusal }
     if (clusterVersion === undefined) return { kind: 'refused', status: errors.clusterVersionUnknown }

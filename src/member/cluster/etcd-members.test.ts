@@ -3,7 +3,7 @@ import type { MemberId } from '../../base/index.js'
 import { LogLines } from '../testing.js'
 import { EtcdMembers } from './etcd-members.js'
 
-t.test('logs once when own ways go off, and once when they go on again', async (t) => {
+t.test('logs once when quorate-only features are disabled, and once when they are enabled again', async (t) => {
   const etcd = new Set<bigint>()
   const logger = new LogLines()
   const members = [1n, 2n, 3n].map((id) => ({

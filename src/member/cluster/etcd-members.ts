@@ -1,5 +1,5 @@
-// etcd members in this cluster. While there are some, this server does without its own ways that they cannot take
-// part in: rebuilding members, and comparing the hashes of compactions unless the operator asks for it.
+// etcd members in this cluster. While there are any, features that need every member to run quorate are disabled:
+// rebuilding members, and comparing the hashes of compactions unless the operator asks for it.
 
 import type { Membership } from '../../core/apply/index.js'
 import { type MemberId, hexId } from '../../base/index.js'

@@ -1,8 +1,8 @@
 // The cluster version that this member holds. A cluster that has or had etcd members keeps their version, so that
 // they can come back, until an operator raises it (docs/internals/design/0019-beside-etcd.md).
 //
-// Invariant: the mark names a version, and counts only while the cluster has that one. So raising the cluster ends the
-// hold on every member, also on those that were down or take their state from a snapshot.
+// Invariant: the mark names a version, and takes effect only while the cluster has that one. So raising the cluster
+// ends the hold on every member, also on those that were down or take their state from a snapshot.
 
 import type { Membership } from '../../core/apply/index.js'
 import type { Logger } from '../../env/index.js'
@@ -10,17 +10,17 @@ import { isLowerVersion, shortVersion } from './version-rules.js'
 
 /** Keeps the mark across restarts. */
 export interface VersionMark {
-  /** `major.minor.0`, as read at the start; undefined without a mark. */
+  /** Marked version at the start, `major.minor.0`; undefined without a mark. */
   readonly version: string | undefined
-  /** Durable when it resolves. */
+  /** Saves the mark; durable when it resolves. */
   save(version: string): Promise<void>
 }
 
 export interface HeldVersionOptions {
   readonly membership: Pick<Membership, 'clusterVersion'>
-  /** `major.minor.patch` */
+  /** Version of this server, `major.minor.patch`. */
   readonly serverVersion: string
-  /** Undefined: the mark ends with the process. */
+  /** Stores the mark. Without it the mark ends with the process. */
   readonly versionMark?: VersionMark | undefined
   readonly logger: Logger
 }
@@ -36,7 +36,7 @@ export class HeldVersion {
     this.#marked = options.versionMark?.version
   }
 
-  /** True when the cluster could have a higher version, but has to wait for an operator. */
+  /** Whether the cluster could have a higher version, but has to wait for an operator. */
   get isHeld(): boolean {
     const { membership, serverVersion } = this.#options
     const { clusterVersion } = membership
@@ -45,7 +45,7 @@ export class HeldVersion {
     )
   }
 
-  /** Version that other members take for this server's, so that no leader raises the cluster: `major.minor.patch`. */
+  /** Version that this server reports to other members, so that no leader raises the cluster's: `major.minor.patch`. */
   get standsFor(): string {
     return this.isHeld ? this.#marked! : this.#options.serverVersion
   }

@@ -5,11 +5,11 @@ import type { JoinRequest } from '../api.js'
 import { Joins } from './joins.js'
 import { OneLeader, record, urlOf } from './testing.js'
 
-/** Asks as the member `id` with the name and URL of member `place`. */
-const requestOf = (id: bigint, place: bigint, more: Partial<JoinRequest> = {}): JoinRequest => ({
+/** Asks as the member `id` with the name and URL of member `slot`. */
+const requestOf = (id: bigint, slot: bigint, more: Partial<JoinRequest> = {}): JoinRequest => ({
   id: id as MemberId,
-  name: `m${place}`,
-  peerUrls: [urlOf(place)],
+  name: `m${slot}`,
+  peerUrls: [urlOf(slot)],
   isRunning: false,
   replicaLearnersMax: 0,
   token: '',
@@ -51,14 +51,14 @@ const setup = (
 
 const THREE = [record(1n), record(2n), record(3n)]
 
-t.test('a member with a new place is added once, as a learner with its name', async (t) => {
+t.test('a member with a new name and URL is added once, as a learner with its name', async (t) => {
   const { ask, membership, leader } = setup(THREE)
   for (const _ of [1, 2]) t.equal(await ask(requestOf(40n, 4n)), 'ok')
   t.same(membership.get(40n as MemberId), { ...record(4n, true), id: 40n })
   t.equal(leader.state.changes, 1)
 })
 
-t.test('an empty member takes the place of its old self, as often as disks get lost', async (t) => {
+t.test('an empty member replaces its old id, however often its disk is lost', async (t) => {
   const { ask, ids, leader } = setup(THREE, { silent: [3n] })
   t.equal(await ask(requestOf(30n, 3n)), 'ok')
   t.same(ids(), [1, 2, 30])
@@ -79,7 +79,7 @@ t.test('a leader that fails after the removal leaves the addition to the next re
   t.same(ids(), [1, 2, 30])
 })
 
-t.test('a moved member takes its old place with new URLs, after more than a restart', async (t) => {
+t.test('a moved member replaces its old id with new URLs, after an absence longer than a restart', async (t) => {
   const moved = requestOf(30n, 3n, { peerUrls: [urlOf(9n)] })
   const early = setup(THREE, { silent: [3n], awayMs: 5_000 })
   t.match(await early.ask(moved), /m3 .* has the same name, and has not been away for 30 s/)
@@ -90,17 +90,17 @@ t.test('a moved member takes its old place with new URLs, after more than a rest
   t.same(membership.get(30n as MemberId)!.peerUrls, [urlOf(9n)])
 })
 
-t.test('running members keep their places', async (t) => {
-  for (const place of [1n, 2n]) {
+t.test('running members are not replaced', async (t) => {
+  for (const slot of [1n, 2n]) {
     const { ask, leader } = setup(THREE, { silent: [3n] })
-    t.match(await ask(requestOf(30n, place)), new RegExp(`m${place} .* is running with the same peer URL`))
-    const sameName = requestOf(30n, place, { peerUrls: [urlOf(9n)] })
-    t.match(await ask(sameName), new RegExp(`m${place} .* is running with the same name`))
+    t.match(await ask(requestOf(30n, slot)), new RegExp(`m${slot} .* is running with the same peer URL`))
+    const sameName = requestOf(30n, slot, { peerUrls: [urlOf(9n)] })
+    t.match(await ask(sameName), new RegExp(`m${slot} .* is running with the same name`))
     t.equal(leader.state.changes, 0)
   }
 })
 
-t.test('refuses a place that belongs to two members', async (t) => {
+t.test('refuses a join that matches two members', async (t) => {
   const { ask, leader } = setup([...THREE, record(4n), record(5n)], { silent: [4n, 5n] })
   t.match(await ask(requestOf(30n, 4n, { name: 'm5' })), /m4 .* and m5 .* have the same name or peer URL/)
   t.equal(leader.state.changes, 0)
@@ -125,7 +125,7 @@ t.test('joins queue up, and a lost disk cannot block them', async (t) => {
     /m3 .* must be connected for 5 s first/,
     'four voters, of which three run, are more fragile',
   )
-  // The old self makes room for the learner, which makes room for the new self.
+  // Removing the old id makes room for the learner, whose promotion makes room for the new id.
   t.match(await ask(requestOf(30n, 3n)), /m4 .* must be promoted first/)
   t.same(ids(), [1, 2, 40])
   leader.silent.delete(3n)
@@ -154,18 +154,21 @@ t.test('refuses incomplete requests, and those that it must not serve', async (t
   t.equal(leader.state.changes, 0)
 })
 
-t.test('read replicas leave a place for voters, take none of theirs, and agree on the number of places', async (t) => {
-  const { ask } = setup([record(1n), record(2n), record(3n), record(4n, true)], { silent: [3n, 4n], learnersMax: 3 })
-  const replica = { replicaLearnersMax: 3 }
-  t.match(await ask(requestOf(15n, 5n, { replicaLearnersMax: 2 })), 'is 2 on the read replica and 3 on the leader')
-  t.match(await ask(requestOf(13n, 3n, replica)), 'is a voter')
-  t.equal(await ask(requestOf(15n, 5n, replica)), 'ok')
-  t.match(await ask(requestOf(16n, 6n, replica)), 'the last place is kept')
-  t.equal(await ask(requestOf(14n, 4n, replica)), 'ok', 'one that lost its disk has its place again')
-  t.equal(await ask(requestOf(17n, 7n)), 'ok', 'a voter still joins')
-})
+t.test(
+  'read replicas leave a learner slot for voters, replace none of them, and agree on --max-learners',
+  async (t) => {
+    const { ask } = setup([record(1n), record(2n), record(3n), record(4n, true)], { silent: [3n, 4n], learnersMax: 3 })
+    const replica = { replicaLearnersMax: 3 }
+    t.match(await ask(requestOf(15n, 5n, { replicaLearnersMax: 2 })), 'is 2 on the read replica and 3 on the leader')
+    t.match(await ask(requestOf(13n, 3n, replica)), 'is a voter')
+    t.equal(await ask(requestOf(15n, 5n, replica)), 'ok')
+    t.match(await ask(requestOf(16n, 6n, replica)), 'the last slot is reserved')
+    t.equal(await ask(requestOf(14n, 4n, replica)), 'ok', 'one that lost its disk joins again')
+    t.equal(await ask(requestOf(17n, 7n)), 'ok', 'a voter still joins')
+  },
+)
 
-t.test('a member with another token neither joins nor takes a place', async (t) => {
+t.test('a member with another token neither joins nor replaces a member', async (t) => {
   const { ask } = setup([record(1n), record(2n), record(3n)], { silent: [3n] })
   t.equal(await ask(requestOf(7n, 3n, { hasToken: true, token: 'staging' })), 'another token')
   t.equal(await ask(requestOf(3n, 3n)), 'ok', 'the old member is still there; an earlier release sends no token')

@@ -1,5 +1,5 @@
-// Members that start without data and ask for a place in this cluster (docs/internals/design/0018). The leader removes the member
-// that had the place before, adds the new one as a learner, and promotes it when it asks again.
+// Members that start without data and ask to join this cluster (docs/internals/design/0018). The leader removes the
+// previous member with that name or peer URL, adds the new one as a learner, and promotes it when it asks again.
 //
 // Invariant: a member asks under one id until it is a voter, and a removed id is never used again. A repeated request,
 // here or on the next leader, therefore finds the member or adds the same one, never a second.
@@ -14,15 +14,15 @@ import type { ClusterFacts } from './cluster-facts.js'
 import type { LinkActivity } from '../consensus/connectivity.js'
 import { refusedWith } from './leader-calls.js'
 import { type MemberChanges, memberMessage } from './member-changes.js'
-import type { OwnChanges } from './own-changes.js'
+import type { AutomaticChanges } from './automatic-changes.js'
 import { describeMembers, whyNotReplace, whyNotVoter } from './reconfig-checks.js'
 
 /**
- * Shortest absence of a member whose name asks for a place at other peer URLs. A restart is shorter: it must not cost a
- * member its place if another one was given its name by mistake.
+ * Shortest absence after which a member is replaced by one with the same name at other peer URLs. A restart is shorter:
+ * it must not get a member removed if another one was given its name by mistake.
  */
 const MOVED_AFTER_MS = 30_000
-/** Time that a new member has for its first connection. Until then, nobody takes its place. */
+/** Time that a new member has for its first connection. Until then, it is not replaced. */
 const FIRST_CONNECTION_MS = 10_000
 
 export interface JoinsHost {
@@ -31,7 +31,7 @@ export interface JoinsHost {
   readonly links: LinkActivity
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly eventHistory: EventHistory
-  readonly own: OwnChanges
+  readonly own: AutomaticChanges
   readonly absences: Pick<Absences, 'lengthMs'>
   readonly changes: Pick<MemberChanges, 'promoteHere'>
   readonly clusterFacts?: Pick<ClusterFacts, 'whyNotToken'> | undefined
@@ -60,7 +60,7 @@ export class Joins {
     const { self, membership, clusterFacts } = this.#host
     const others = membership.members().flatMap(({ id, peerUrls }) => (id === self ? [] : [peerUrls]))
     const why = hasToken ? await clusterFacts?.whyNotToken(token, others) : undefined
-    return why === undefined ? undefined : refusalOf(why)
+    return why === undefined ? undefined : failedPrecondition(why)
   }
 
   async #admit({ id, name, peerUrls, replicaLearnersMax }: JoinRequest): Promise<Status | undefined> {
@@ -75,10 +75,10 @@ export class Joins {
       .filter((member) => name !== '' && member.name === name && !sameUrl.includes(member))
     const [old, ...more] = [...sameUrl, ...sameName]
     const whyNot = replicaLearnersMax === 0 ? undefined : this.#whyNoReplica(replicaLearnersMax, old)
-    if (whyNot !== undefined) return refusalOf(whyNot)
+    if (whyNot !== undefined) return failedPrecondition(whyNot)
     if (old !== undefined) {
-      const why = this.#whyStays(old, sameUrl.includes(old)) ?? whyUnclear([old, ...more])
-      if (why !== undefined) return refusalOf(why)
+      const why = this.#whyStays(old, sameUrl.includes(old)) ?? whyAmbiguous([old, ...more])
+      if (why !== undefined) return failedPrecondition(why)
       const removed = await own.remove(old.id)
       if (removed !== undefined) return removed
       eventHistory.did('removed a member whose place a new one takes', {
@@ -89,7 +89,7 @@ export class Joins {
     }
     const learners = membership.members().filter(({ isLearner }) => isLearner)
     if (learners.length >= membership.learnersMax)
-      return refusalOf(`${describeMembers(learners)} must be promoted first`)
+      return failedPrecondition(`${describeMembers(learners)} must be promoted first`)
     // The name is known from the start on, so that the next one with this name finds the member.
     const member: MemberRecord = { id, peerUrls, isLearner: true, name, clientUrls: [] }
     const refusal = membership.checkAdd(member) ?? (await own.addLearner(member))
@@ -103,21 +103,21 @@ export class Joins {
     return undefined
   }
 
-  /** Returns why a read replica cannot join, in the place of `old` if there is one. */
+  /** Returns why a read replica cannot join, as a replacement for `old` if there is one. */
   #whyNoReplica(itsLearnersMax: number, old: MemberRecord | undefined): string | undefined {
     const { membership } = this.#host
     const { learnersMax } = membership
-    // Each member judges additions in the log by its own value, so the replica would come to another membership.
+    // Each member checks additions in the log against its own value, so the replica's membership would diverge.
     if (itsLearnersMax !== learnersMax)
       return `--max-learners is ${itsLearnersMax} on the read replica and ${learnersMax} on the leader; they must be equal`
     if (old?.isLearner === false)
-      return `${describeMembers([old])} is a voter, whose place no read replica takes; remove it first`
+      return `${describeMembers([old])} is a voter, which a read replica cannot replace; remove it first`
     const learners = membership.members().filter(({ isLearner }) => isLearner).length
     if (old !== undefined || learners + 1 < learnersMax) return undefined
-    return `--max-learners is ${learnersMax}, and the last place is kept for voters that join or are rebuilt`
+    return `--max-learners is ${learnersMax}, and the last slot is reserved for voters that join or are rebuilt`
   }
 
-  /** Returns why `old` keeps its place. */
+  /** Returns why `old` cannot be replaced. */
   #whyStays(old: MemberRecord, hasSameUrl: boolean): string | undefined {
     const { self, links, clock, own, absences } = this.#host
     const isStarting = this.#newest?.id === old.id && clock.monotonicMs() - this.#newest.addedMs < FIRST_CONNECTION_MS
@@ -136,7 +136,7 @@ export class Joins {
     if (member === undefined) return errors.memberNotFound
     if (!member.isLearner) return undefined
     const why = whyNotVoter(id, own.facts())
-    if (why !== undefined) return refusalOf(why)
+    if (why !== undefined) return failedPrecondition(why)
     const outcome = await changes.promoteHere(id)
     if (outcome.kind === 'refused') return outcome.status
     eventHistory.did('promoted a member that joined by itself', { 'promoted-member-id': hexId(id) })
@@ -144,7 +144,7 @@ export class Joins {
   }
 }
 
-const whyUnclear = (old: readonly MemberRecord[]): string | undefined =>
+const whyAmbiguous = (old: readonly MemberRecord[]): string | undefined =>
   old.length < 2 ? undefined : `${describeMembers(old)} have the same name or peer URL; remove those that are gone`
 
-const refusalOf = (message: string): Status => ({ code: Code.failedPrecondition, message })
+const failedPrecondition = (message: string): Status => ({ code: Code.failedPrecondition, message })

@@ -1,7 +1,7 @@
 import t from 'tap'
 import type { MemberId } from '../../base/index.js'
 import { errors, quoratepeer } from '../../proto/index.js'
-import { type LeaderAnswer, LeaderCalls, answered, refusedWith } from './leader-calls.js'
+import { type LeaderResult, LeaderCalls, answered, refusedWith } from './leader-calls.js'
 import { queryStatus, readQueryStatus } from './query-status.js'
 import { FakeQueries } from '../testing.js'
 import { HandClock } from '../../env/testing.js'
@@ -15,8 +15,8 @@ const setup = () => {
   const leadership = { leader: OTHER }
   const calls = new LeaderCalls({ self: SELF, leadership, network, clock, timeoutMs: 1000 })
   const timer = clock.every(100, () => calls.tick(clock.monotonicMs()))
-  const ask = (): LeaderAnswer<string>[] => {
-    const answers: LeaderAnswer<string>[] = []
+  const ask = (): LeaderResult<string>[] => {
+    const answers: LeaderResult<string>[] = []
     const asked = calls.ask({
       method: quoratepeer.QueryService.methods.version,
       request: new quoratepeer.VersionRequest(),
@@ -57,7 +57,7 @@ t.test('48 calls run at once; further calls wait until the timeout', async (t) =
   await clock.settle()
   held[0]!(version('3.8.0'))
   await clock.settle()
-  t.same(next, [answered('3.8.0')], 'the places are free again')
+  t.same(next, [answered('3.8.0')], 'the slots are free again')
   calls.close()
   timer.cancel()
   t.equal(clock.timers, 0)
@@ -106,7 +106,7 @@ t.test('close ends waiting and later calls at once', async (t) => {
   t.equal(clock.timers, 0)
 })
 
-t.test('statuses survive the way between members', async (t) => {
+t.test('statuses survive a peer query', async (t) => {
   const { memberNotFound, learnerNotReady, notLeader, stopped, timeoutWaitAppliedIndex } = errors
   const passed = (status: Parameters<typeof queryStatus>[0]) =>
     readQueryStatus(queryStatus(status, memberNotFound), memberNotFound)

@@ -18,18 +18,18 @@ export interface Refused {
   readonly status: Status
 }
 
-export type LeaderAnswer<T> = { readonly kind: 'ok'; readonly value: T } | Refused
+export type LeaderResult<T> = { readonly kind: 'ok'; readonly value: T } | Refused
 
-export const answered = <T>(value: T): LeaderAnswer<T> => ({ kind: 'ok', value })
+export const answered = <T>(value: T): LeaderResult<T> => ({ kind: 'ok', value })
 export const refusedWith = (status: Status): Refused => ({ kind: 'refused', status })
 
-export interface LeaderQuestion<Req, Res, T> {
+export interface LeaderQuery<Req, Res, T> {
   readonly method: QueryMethod<Req, Res>
   readonly request: Req
-  /** Answers locally when this member leads. Undefined when it does not lead, or not yet. */
-  local(): Promise<LeaderAnswer<T> | undefined>
-  /** Reads the response of another member. Undefined when that one does not lead, or not yet. */
-  read(response: Res): LeaderAnswer<T> | undefined
+  /** Answers locally when this member leads. Returns undefined when it does not lead, or not yet. */
+  local(): Promise<LeaderResult<T> | undefined>
+  /** Reads the response of another member. Returns undefined when that one does not lead, or not yet. */
+  read(response: Res): LeaderResult<T> | undefined
 }
 
 export interface LeaderCallsOptions {
@@ -40,7 +40,7 @@ export interface LeaderCallsOptions {
   readonly timeoutMs: number
 }
 
-interface Waiting {
+interface WaitingCall {
   readonly deadlineMs: number
   /** Starts the call, or refuses it with a status. */
   readonly go: (refusal: Status | undefined) => void
@@ -48,7 +48,7 @@ interface Waiting {
 
 export class LeaderCalls {
   readonly #options: LeaderCallsOptions
-  readonly #waiting = new RingQueue<Waiting>()
+  readonly #waiting = new RingQueue<WaitingCall>()
   readonly #pauses = new Set<() => void>()
   #inFlight = 0
   #closed = false
@@ -57,13 +57,13 @@ export class LeaderCalls {
     this.#options = options
   }
 
-  /** Forwards `question` to the leader. Rejects only when `local` or `read` does. */
-  async ask<Req, Res, T>(question: LeaderQuestion<Req, Res, T>): Promise<LeaderAnswer<T>> {
+  /** Forwards `query` to the leader. Rejects only when `local` or `read` does. */
+  async ask<Req, Res, T>(query: LeaderQuery<Req, Res, T>): Promise<LeaderResult<T>> {
     const deadlineMs = this.#options.clock.monotonicMs() + this.#options.timeoutMs
-    const refusal = await this.#turn(deadlineMs)
+    const refusal = await this.#takeSlot(deadlineMs)
     if (refusal !== undefined) return refusedWith(refusal)
     try {
-      return await this.#askUntil(deadlineMs, question)
+      return await this.#askUntil(deadlineMs, query)
     } finally {
       this.#inFlight--
       this.#next()
@@ -86,22 +86,22 @@ export class LeaderCalls {
     for (const wake of [...this.#pauses]) wake()
   }
 
-  async #askUntil<Req, Res, T>(deadlineMs: number, question: LeaderQuestion<Req, Res, T>): Promise<LeaderAnswer<T>> {
+  async #askUntil<Req, Res, T>(deadlineMs: number, query: LeaderQuery<Req, Res, T>): Promise<LeaderResult<T>> {
     const { clock } = this.#options
     for (;;) {
       if (this.#closed) return refusedWith(errors.stopped)
       const leftMs = deadlineMs - clock.monotonicMs()
       if (leftMs <= 0) return refusedWith(this.#lateStatus())
-      const answer = await this.#try(question, leftMs)
+      const answer = await this.#try(query, leftMs)
       if (answer !== undefined) return answer
       await this.#pause(Math.min(PAUSE_MS, Math.max(0, deadlineMs - clock.monotonicMs())))
     }
   }
 
   async #try<Req, Res, T>(
-    { method, request, local, read }: LeaderQuestion<Req, Res, T>,
+    { method, request, local, read }: LeaderQuery<Req, Res, T>,
     leftMs: number,
-  ): Promise<LeaderAnswer<T> | undefined> {
+  ): Promise<LeaderResult<T> | undefined> {
     const { self, leadership, network } = this.#options
     const asked = leadership.leader
     if (asked === NO_MEMBER) return undefined
@@ -118,7 +118,7 @@ export class LeaderCalls {
     return this.#options.leadership.leader === NO_MEMBER ? errors.noLeader : errors.timeout
   }
 
-  #turn(deadlineMs: number): Promise<Status | undefined> {
+  #takeSlot(deadlineMs: number): Promise<Status | undefined> {
     if (this.#closed) return Promise.resolve(errors.stopped)
     if (this.#inFlight < IN_FLIGHT_MAX) {
       this.#inFlight++

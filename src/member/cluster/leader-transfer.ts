@@ -10,7 +10,7 @@ import type { RaftDriver } from '../consensus/raft-driver.js'
 import { type LinkActivity, byConnection } from '../consensus/connectivity.js'
 
 /** Interval at which a transfer checks for the new leader. */
-const LOOK_MS = 20
+const CHECK_MS = 20
 
 export interface LeaderTransferHost {
   readonly self: MemberId
@@ -18,7 +18,7 @@ export interface LeaderTransferHost {
   readonly links: LinkActivity
   readonly clock: Clock
   readonly logger: Logger
-  /** Consensus aborts a transfer after this time. */
+  /** Time after which consensus aborts a transfer. */
   readonly electionMs: number
   /** Limit for a transfer requested by an operator. */
   readonly timeoutMs: number
@@ -97,7 +97,7 @@ export class LeaderTransfer {
     this.#host.driver.transferLeader(target)
     while (!isOver()) {
       if (signal?.aborted === true || clock.monotonicMs() - startedMs >= limitMs) return false
-      await sleep(clock, LOOK_MS)
+      await sleep(clock, CHECK_MS)
     }
     logger.info('leadership transfer finished', {
       'local-member-id': hexId(self),

@@ -18,7 +18,7 @@ import type { MemberAddOutcome, MembersOutcome } from '../api.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { ConfigProposals } from './config-proposals.js'
 import type { LinkActivity } from '../consensus/connectivity.js'
-import { type LeaderAnswer, type LeaderCalls, answered, refusedWith } from './leader-calls.js'
+import { type LeaderResult, type LeaderCalls, answered, refusedWith } from './leader-calls.js'
 import { readQueryStatus } from './query-status.js'
 import { type ReconfigFacts, mayAdd, mayPromote, mayRemove } from './reconfig-checks.js'
 
@@ -71,7 +71,10 @@ export class MemberChanges {
     return this.#submit(ConfChangeRemoveNode, id, undefined)
   }
 
-  /** Like etcd, does not validate the URLs. The entry repeats that a learner is one: etcd 3.5 makes a voter of it otherwise. */
+  /**
+   * Like etcd, does not validate the URLs. The entry repeats that a learner is one: etcd 3.5 would otherwise make it a
+   * voter.
+   */
   async update(id: MemberId, peerUrls: readonly string[]): Promise<MembersOutcome> {
     const isLearner = this.#host.membership.get(id)?.isLearner === true
     const json = encodeMemberJson({ id, peerUrls, isLearner, name: '', clientUrls: [] })
@@ -84,17 +87,17 @@ export class MemberChanges {
     const request = new quoratepeer.PromoteMemberRequest()
     request.id = id
     request.token = token
-    const answer = await this.#host.leaderCalls.ask({
+    const result = await this.#host.leaderCalls.ask({
       method: quoratepeer.QueryService.methods.promoteMember,
       request,
-      local: async () => asAnswer(await this.promoteHere(id)),
-      read: (response): LeaderAnswer<etcdserverpb.Member[]> | undefined => {
+      local: async () => asLeaderResult(await this.promoteHere(id)),
+      read: (response): LeaderResult<etcdserverpb.Member[]> | undefined => {
         const status = readQueryStatus(response.status, errors.memberNotFound)
         if (status === 'ok') return answered(response.members)
         return status === 'again' ? undefined : refusedWith(status)
       },
     })
-    return answer.kind === 'ok' ? { kind: 'ok', members: answer.value } : answer
+    return result.kind === 'ok' ? { kind: 'ok', members: result.value } : result
   }
 
   /** Like `promote` on the leader; elsewhere refused with `errors.notLeader`. */
@@ -160,8 +163,8 @@ export function memberMessage(record: MemberRecord): etcdserverpb.Member {
   return member
 }
 
-/** Undefined when leadership was lost: the call is forwarded to the next leader. */
-const asAnswer = (outcome: MembersOutcome): LeaderAnswer<etcdserverpb.Member[]> | undefined => {
+/** Returns undefined when leadership was lost: the call is forwarded to the next leader. */
+const asLeaderResult = (outcome: MembersOutcome): LeaderResult<etcdserverpb.Member[]> | undefined => {
   if (outcome.kind === 'ok') return answered(outcome.members)
   return outcome.status === errors.notLeader ? undefined : outcome
 }

@@ -16,8 +16,8 @@ interface Reach {
 }
 
 /**
- * Connects to all other members. A joining member also connects to the remotes given at its start, which its log may not
- * contain yet.
+ * Connects to all other members. A joining member also connects to the remotes given at its start, which its log may
+ * not contain yet.
  */
 export function reachPeers({ membership, network, started }: Reach): void {
   const peers = new Map<MemberId, PeerEndpoint>()

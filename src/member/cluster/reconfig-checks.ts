@@ -113,7 +113,7 @@ export function mayReplace(id: MemberId, facts: ReconfigFacts): Status | undefin
   const { links, self, logger } = facts
   const isActive = id === self || links.activeSinceMs(id) !== undefined
   if (!isActive && whyNotReplace(id, facts) === undefined) return undefined
-  logger.warn('rejecting to replace a member; it is active, or the others have no quorum without it', {
+  logger.warn('rejecting member replace request; the member is active, or the others have no quorum without it', {
     'local-member-id': hexId(self),
     'requested-member-replace': hexId(id),
     'is-active': isActive,
@@ -132,9 +132,9 @@ export function whyNotReplace(id: MemberId, facts: ReconfigFacts): string | unde
 }
 
 /**
- * Returns undefined when a learner may become a voter without making the quorum more fragile. One more voter enlarges the
+ * Returns undefined when a learner may become a voter without weakening the quorum. One more voter enlarges the
  * quorum if their number was odd: then the others must have that quorum without the new one, which could fail at once.
- * A single voter has no other way to more.
+ * A single voter has no other way to grow.
  */
 export function whyNotVoter(id: MemberId, facts: ReconfigFacts): string | undefined {
   const voters = votersOf(facts.membership)

@@ -1,6 +1,6 @@
 // Checks that all members support a new kind of log entry. Earlier releases skip unknown entries, so their state would
-// diverge. The first account and every downgrade therefore wait until every member has reported support. Once accounts
-// exist, this has been checked.
+// diverge. The first user or role, and every downgrade, therefore wait until every member has reported support. Once
+// users or roles exist, this has been checked.
 
 import type { Membership } from '../../core/apply/index.js'
 import type { MemberId } from '../../base/index.js'
@@ -8,7 +8,7 @@ import type { PeerNetwork, Status } from '../../env/index.js'
 import { errors, quoratepeer } from '../../proto/index.js'
 
 /**
- * Fields of the response about versions that are empty in releases without a feature. `supported` stands for the order
+ * Fields of `VersionResponse` that are empty in releases without a feature. `supported` stands for the order
  * that etcd gives the permissions of a role: no release has one without the other.
  */
 export type ReleaseFeature = 'hasAccounts' | 'hasDowngrades' | 'supported'
@@ -36,7 +36,7 @@ export class ReleaseSupport {
     return answers.includes(undefined) ? errors.unhealthy : undefined
   }
 
-  /** Undefined when the member does not answer. */
+  /** Returns undefined when the member does not answer. */
   async #knows(id: MemberId, feature: ReleaseFeature): Promise<boolean | undefined> {
     const { network, requestTimeoutMs } = this.#options
     const { version } = quoratepeer.QueryService.methods

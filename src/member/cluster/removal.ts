@@ -20,7 +20,7 @@ export class Removal {
     this.#onRemoved = options.onRemoved
   }
 
-  /** True when this member has to stop, or is stopping, because it was removed. */
+  /** Whether this member has to stop, or is stopping, because it was removed. */
   get isKnown(): boolean {
     return this.#told || this.#timer !== undefined
   }

@@ -30,7 +30,7 @@ t.test('a disconnected member is replaced by a learner with its peer URLs, once'
   t.equal(state.changes, 2)
 })
 
-t.test('beside etcd members nobody is replaced or rebuilt', async (t) => {
+t.test('with etcd members nobody is replaced or rebuilt', async (t) => {
   const { replacements, state } = setup(THREE, [])
   t.equal(await replacements.rebuild(1n as MemberId), true)
   state.etcd = true
@@ -76,7 +76,7 @@ t.test('refusals come before any change', async (t) => {
   t.equal(removed.state.changes, 0)
 })
 
-t.test('a damaged learner can be replaced too', async (t) => {
+t.test('a corrupt learner can be replaced too', async (t) => {
   const { membership, replacements } = setup([record(1n), record(2n), record(OLD, true)])
   t.equal(await replacements.replaceHere(REPLACEMENT), undefined)
   t.same(

@@ -11,8 +11,8 @@ import { type MemberRecord, errors } from '../../proto/index.js'
 import type { Replacement } from '../api.js'
 import { type LinkActivity, countConnectedSince, quorumOf } from '../consensus/connectivity.js'
 import type { EtcdMembers } from './etcd-members.js'
-import type { OwnChanges } from './own-changes.js'
-import type { Questions } from './questions.js'
+import type { AutomaticChanges } from './automatic-changes.js'
+import type { PeerQueries } from './peer-queries.js'
 import { mayReplace } from './reconfig-checks.js'
 
 export interface ReplacementsHost {
@@ -20,12 +20,12 @@ export interface ReplacementsHost {
   readonly membership: Membership
   readonly links: LinkActivity
   readonly logger: Logger
-  readonly own: OwnChanges
-  readonly queries: Pick<Questions, 'rebuild'>
+  readonly own: AutomaticChanges
+  readonly queries: Pick<PeerQueries, 'rebuild'>
   readonly etcdMembers: Pick<EtcdMembers, 'any'>
   /**
-   * Called when this member's data alone differs from that of all others. True: the member stops soon and is rebuilt at
-   * its next start.
+   * Called when this member's data alone differs from that of all others. Resolves with true if the member will stop
+   * soon, and be rebuilt at its next start.
    */
   readonly onDiffers: () => Promise<boolean>
 }
@@ -45,18 +45,19 @@ export class Replacements {
     return this.#host.own.run(() => this.#replace(replacement))
   }
 
-  /** Tells whether the member could be replaced if it were unreachable and all connections were old enough. */
+  /** Reports whether the member could be replaced if it were unreachable and all connections were old enough. */
   isPossible(id: MemberId): boolean {
     const { membership, links, self } = this.#host
     const others = membership.members().filter((member) => member.id !== id)
     const voters = others.filter(({ isLearner }) => !isLearner).map((voter) => voter.id)
     const votersMax = voters.length + 1
-    const hasPlace = others.length - voters.length < membership.learnersMax
-    return hasPlace && countConnectedSince(links, Infinity, self, voters) >= quorumOf(votersMax)
+    const hasSlot = others.length - voters.length < membership.learnersMax
+    return hasSlot && countConnectedSince(links, Infinity, self, voters) >= quorumOf(votersMax)
   }
 
   /**
-   * Asks a member to rebuild itself from the others, which all agree. False when it cannot or must not. Never rejects.
+   * Asks a member to rebuild itself from the others, which all agree. Returns false when it cannot or must not. Never
+   * rejects.
    */
   async rebuild(id: MemberId): Promise<boolean> {
     const { queries, self } = this.#host
@@ -71,7 +72,7 @@ export class Replacements {
   async #replace({ oldId, newId, peerUrls }: Replacement): Promise<Status | undefined> {
     const { self, membership, logger, own } = this.#host
     if (membership.get(newId) !== undefined) return undefined
-    // Undefined when an earlier request already removed the old member.
+    // The old member is gone if an earlier request already removed it.
     const old = membership.get(oldId)
     const member: MemberRecord = {
       id: newId,

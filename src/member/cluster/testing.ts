@@ -7,7 +7,7 @@ import { HandClock } from '../../env/testing.js'
 import { type MemberRecord, decodeMemberJson, errors, raftpb } from '../../proto/index.js'
 import { LogLines } from '../testing.js'
 import type { ConfigProposals } from './config-proposals.js'
-import { OwnChanges } from './own-changes.js'
+import { AutomaticChanges } from './automatic-changes.js'
 
 export const urlOf = (id: bigint): string => `http://10.0.0.${id}:2380`
 
@@ -19,7 +19,9 @@ export const record = (id: bigint, isLearner = false): MemberRecord => ({
   clientUrls: [],
 })
 
-/** Member 1 leads. Its links are 6 s old, except to `silent` members. It loses the leadership after `submits` changes. */
+/**
+ * Member 1 leads. Its links are 6 s old, except to `silent` members. It loses the leadership after `submits` changes.
+ */
 export class OneLeader {
   readonly membership: Membership
   readonly clock = new HandClock({ startMs: 1_000_000 })
@@ -63,7 +65,7 @@ export class OneLeader {
         },
       },
     }
-    return { ...common, own: new OwnChanges(common) }
+    return { ...common, own: new AutomaticChanges(common) }
   }
 
   #apply({ type, nodeId, context }: raftpb.ConfChange): Awaited<ReturnType<ConfigProposals['submit']>> {

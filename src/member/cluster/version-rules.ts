@@ -18,13 +18,13 @@ export function isLowerVersion(version: string, other: string): boolean {
   return false
 }
 
-/** Tells whether a cluster may be downgraded from `from` to `to`: one minor version lower. */
+/** Reports whether a cluster may be downgraded from `from` to `to`: one minor version lower. */
 export function isDowngrade(from: string, to: string): boolean {
   const [[major, minor], [toMajor, toMinor]] = [numbersOf(from), numbersOf(to)]
   return major === toMajor && minor! - 1 === toMinor
 }
 
-/** Converts an operator's `X.Y` or `X.Y.Z` to `X.Y.0`; undefined when it is no version. */
+/** Converts an operator's `X.Y` or `X.Y.Z` to `X.Y.0`; undefined when it is not a version. */
 export function parseTargetVersion(text: string): string | undefined {
   const [, ...parts] = FULL_VERSION.exec(text) ?? FULL_VERSION.exec(`${text}.0`) ?? []
   const numbers = parts.map(Number)

@@ -1,5 +1,5 @@
-// Applies committed entries in order, in slices. Small entries are applied within the call that brings them. A large one
-// continues in later turns, and the entries after it wait here; consensus bounds their size.
+// Applies committed entries in order, in slices. Small entries are applied within the call that brings them. A large
+// one continues in later turns, and the entries after it wait here; consensus bounds their size.
 
 import type { StateMachine } from '../../core/apply/index.js'
 import { RingQueue } from '../../base/index.js'
@@ -23,7 +23,7 @@ export class Applier {
   readonly #listener: ApplierListener
   readonly #runner: SliceRunner
   readonly #batches = new RingQueue<readonly raftpb.Entry[]>()
-  /** Stays true after a failure, so that nothing more is applied. */
+  /** Whether a batch is being applied. Stays true after a failure, so that nothing more is applied. */
   #isRunning = false
   #isClosed = false
 

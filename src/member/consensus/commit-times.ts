@@ -20,7 +20,7 @@ export class CommitTimes {
     this.#clock = clock
   }
 
-  /** Moving average. It stands still while there are listeners, whose own work would raise it. */
+  /** Moving average of the commit time. It is frozen while there are listeners, whose own work would raise it. */
   get usualMs(): number {
     return this.#usualMs
   }

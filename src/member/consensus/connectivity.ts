@@ -10,7 +10,7 @@ export type LinkActivity = Pick<PeerNetwork<never>, 'activeSinceMs'>
 /** Returns the size of a quorum of `count` voters. */
 export const quorumOf = (count: number): number => Math.floor(count / 2) + 1
 
-/** Tells whether the link to `id` has been up since before `sinceMs`. */
+/** Reports whether the link to `id` has been up since before `sinceMs`. */
 export function isConnectedSince(links: LinkActivity, sinceMs: number, id: MemberId): boolean {
   const activeMs = links.activeSinceMs(id)
   return activeMs !== undefined && activeMs < sinceMs

@@ -184,7 +184,7 @@ t.test('a refused version is proposed again; a follower only marks its store', a
   version.close()
 })
 
-t.test('after a snapshot is installed, the mark of the new store counts', async (t) => {
+t.test('after a snapshot is installed, the mark of the new store takes effect', async (t) => {
   for (const [stored, expected] of [
     [undefined, ['3.7.0', '3.7.0']],
     ['3.6.0', ['3.7.0', '3.7.0']],
@@ -200,7 +200,7 @@ t.test('after a snapshot is installed, the mark of the new store counts', async 
   }
 })
 
-t.test('beside etcd members the version is held, until an operator raises it', async (t) => {
+t.test('with etcd members the version is held, until an operator raises it', async (t) => {
   const one = versions({ decided: '3.5.0', members: 2, others: ['3.5.30'] })
   one.state.etcd = true
   await one.version.open()

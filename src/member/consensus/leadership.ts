@@ -15,7 +15,7 @@ interface Barrier {
 }
 
 export interface LeadershipChange {
-  /** True when the new leader is known and differs from the last known one. */
+  /** Whether the new leader is known and differs from the last known one. */
   readonly isOther: boolean
   readonly gained: boolean
   readonly lost: boolean
@@ -41,7 +41,7 @@ export class Leadership {
     this.#lastTickMs = options.clock.monotonicMs()
   }
 
-  /** NO_MEMBER while no leader is known. */
+  /** Id of the leader; NO_MEMBER while none is known. */
   get leader(): MemberId {
     return this.#leader
   }
@@ -80,7 +80,7 @@ export class Leadership {
     this.#lastTickMs = nowMs
   }
 
-  /** True when this member leads and no pause casts doubt on it. */
+  /** Whether this member leads and no pause casts doubt on it. */
   isSure(nowMs: number): boolean {
     return this.isLeader && this.#doubtSinceMs === undefined && nowMs - this.#lastTickMs <= LATE_TICKS * this.#tickMs
   }

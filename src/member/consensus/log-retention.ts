@@ -4,7 +4,9 @@ import { type Index, NO_INDEX, RingQueue, index as toIndex } from '../../base/in
 import type { LogEntry } from '../../env/index.js'
 import { isLegacyRequest } from '../../proto/index.js'
 
-/** Approximate number of entries dropped at once, since dropping moves all remaining ones. Fewer where fewer are kept. */
+/**
+ * Approximate number of entries dropped at once, since dropping moves all remaining ones. Fewer where fewer are kept.
+ */
 const RUN = 100
 /** Estimated memory per entry besides its data. */
 const ENTRY_OVERHEAD_BYTES = 200

@@ -1,5 +1,5 @@
 // Drives consensus: feeds the pure core with input and carries out its `Ready` batches. Log writes overlap with
-// everything that does not depend on them (docs/architecture.md, "the way of a write").
+// everything that does not depend on them (see the write path in docs/architecture.md).
 
 import { type Index, type MemberId, type Term, asError } from '../../base/index.js'
 import type { Clock, LogEntry, LogSnapshot, LogStorage, Logger, Timer } from '../../env/index.js'
@@ -22,7 +22,7 @@ export interface RaftObserver {
   onSnapshotMessage(message: raftpb.Message): void
   /** The log now begins with this snapshot, durably. Resolves once the state machine holds its state. */
   installSnapshot(snapshot: raftpb.Snapshot): Promise<void>
-  /** The log failed. Nothing may be acknowledged any more, and the process has to end. */
+  /** The log failed. Nothing may be acknowledged any more, and the process has to exit. */
   onFatal(error: Error): void
 }
 
@@ -90,7 +90,7 @@ export class RaftDriver {
     return this.#node
   }
 
-  /** True while consensus leads. `Leadership` learns of a change with the next `Ready`. */
+  /** Whether consensus leads. `Leadership` learns of a change with the next `Ready`. */
   get isLeader(): boolean {
     return this.#node.role === 'leader'
   }
@@ -113,7 +113,7 @@ export class RaftDriver {
     this.pump()
   }
 
-  /** A follower that applies more slowly than its leader drops entries, which consensus takes for a lost message. */
+  /** A follower that applies more slowly than its leader drops entries, which consensus treats as a lost message. */
   #hasNoRoomFor({ type, entries }: raftpb.Message): boolean {
     const node = this.#node
     if (type !== raftpb.MessageType.MsgApp || node.logBytes <= this.#logBytesMax) return false

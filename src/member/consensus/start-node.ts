@@ -24,7 +24,9 @@ export interface LogMemory {
 
 const UNLIMITED: LogMemory = { proposalBytes: Infinity, logBytes: Infinity, heldLogBytes: Infinity }
 
-/** Returns the size of all entries that a follower may hold: the applied ones, and what its leader may have uncommitted. */
+/**
+ * Returns the size of all entries that a follower may hold: the applied ones, and what its leader may have uncommitted.
+ */
 export const followerLogBytes = ({ logBytes, proposalBytes } = UNLIMITED): number =>
   logBytes + PROPOSERS * proposalBytes
 

@@ -10,7 +10,7 @@ import type { RaftDriver } from '../consensus/raft-driver.js'
 /** The time limit of etcd's lease calls. */
 const LIMIT_MS = 1000
 
-interface Wait {
+interface IndexWait {
   readonly index: Index
   readonly startedMs: number
   readonly waiter: ReadWaiter
@@ -28,7 +28,7 @@ export interface AppliedWaitsOptions {
  */
 export class AppliedWaits {
   readonly #options: AppliedWaitsOptions
-  readonly #waits = new RingQueue<Wait>()
+  readonly #waits = new RingQueue<IndexWait>()
   #closed = false
 
   constructor(options: AppliedWaitsOptions) {

@@ -39,7 +39,7 @@ t.test('each proposal gets one result: applied, failed or expired', async (t) =>
   t.same([pending.count, pending.bytes], [0, 0])
 })
 
-t.test('proposals expire by age, also behind completed ones', async (t) => {
+t.test('proposals expire by age, also after completed ones', async (t) => {
   const pending = open()
   const told = Array.from({ length: 6 }, () => new Told())
   for (const [i, one] of told.entries()) pending.add(BigInt(i), data('x'), one, i * 10)

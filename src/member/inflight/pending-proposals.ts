@@ -14,15 +14,15 @@ class Pending {
   readonly sizeBytes: number
   readonly leaderOnly: boolean
   readonly durations: KindDurations | undefined
-  /** Undefined once it has been called. */
+  /** Receiver of the result; undefined once it has been called. */
   waiter: ProposalWaiter | undefined
   /** Encoded request, kept until the waiter is called because it may have to be proposed again. */
   data: Uint8Array | undefined
-  /** True once consensus has accepted it. */
+  /** Whether consensus has accepted it. */
   taken = false
   /** Term in which consensus accepted it. NO_TERM: it must not be proposed again. */
   boundTo: Term = NO_TERM
-  /** True while it waits for `release`. */
+  /** Whether it waits for `release`. */
   isHeld = false
 
   constructor(
@@ -66,7 +66,7 @@ export class PendingProposals {
   /** Number of proposals that are not completed. */
   #count = 0
   #bytes = 0
-  /** The part of them that is held. */
+  /** Number and size of the held proposals. */
   #heldCount = 0
   #heldBytes = 0
 
@@ -104,7 +104,7 @@ export class PendingProposals {
     return this.#bytes - this.#heldBytes
   }
 
-  /** True when proposals wait for consensus. */
+  /** Whether proposals wait for consensus. */
   get hasUnsent(): boolean {
     return this.#unsent.length > 0
   }
@@ -238,13 +238,13 @@ export class PendingProposals {
   failAll(status: Status): void {
     this.#unsent.clear()
     this.#held.clear()
-    for (const pending of this.#byAge.drain()) this.#tell(pending, false)?.onFailed(status)
+    for (const pending of this.#byAge.drain()) this.#complete(pending, false)?.onFailed(status)
   }
 
   #take(id: bigint, isApplied = false): ProposalWaiter | undefined {
     const pending = this.#find(id)
     if (pending === undefined) return undefined
-    const waiter = this.#tell(pending, isApplied)
+    const waiter = this.#complete(pending, isApplied)
     let head = this.#byAge.peek()
     while (head !== undefined && head.waiter === undefined) {
       this.#byAge.shift()
@@ -271,7 +271,7 @@ export class PendingProposals {
    * Completes a proposal and returns its waiter; undefined if it was completed before. Frees waiter and data at once,
    * since the record may stay in the queue for longer.
    */
-  #tell(pending: Pending, isApplied: boolean): ProposalWaiter | undefined {
+  #complete(pending: Pending, isApplied: boolean): ProposalWaiter | undefined {
     const { waiter, durations, taken, startedMs } = pending
     if (waiter === undefined) return undefined
     durations?.observe(isApplied || taken, (this.#nowMs() - startedMs) / 1000)

@@ -21,9 +21,9 @@ const PROPOSAL_BYTES_MAX = 256 * 1024 * 1024
 
 /** Holds back proposals that add data. */
 export interface Throttle {
-  /** False while no proposal has to wait. */
+  /** Whether any proposal may have to wait. */
   readonly isActive: boolean
-  /** Tells whether this member may have `bytes` of proposals on their way into the store. */
+  /** Reports whether this member may have `bytes` of proposals in flight. */
   admits(bytes: number): boolean
   tick(): void
 }
@@ -74,7 +74,7 @@ export class Proposer {
     return this.#pending.bytes
   }
 
-  /** True when all proposals without a result are held. */
+  /** Whether all proposals without a result are held. */
   get isIdle(): boolean {
     return this.#pending.releasedBytes === 0
   }
@@ -98,7 +98,7 @@ export class Proposer {
       request.header.username = caller.name
       request.header.authRevision = caller.authRevision
     } else if (caller.kind === 'member' && authStore.enabled) {
-      // Other members recognise the permission only by a user name.
+      // Other members recognize the permission only by a user name.
       request.header.username = ROOT
       request.header.authRevision = authStore.revision
     }
@@ -121,7 +121,7 @@ export class Proposer {
     this.#scheduleFlush()
   }
 
-  /** Tells whether a request adds data and has to wait for a throttle, or behind others that do. */
+  /** Reports whether a request adds data and has to wait for a throttle, or after others that do. */
   #mustHold(request: etcdserverpb.InternalRaftRequest, sizeBytes: number): boolean {
     const pending = this.#pending
     if (!pending.hasHeld && !this.#throttles.some(isActive)) return false

@@ -1,5 +1,5 @@
 // Slows writers while a compaction is about to free the space that they need. The quota counts the most bytes that the
-// store has ever held, so a write that comes a moment too early raises NOSPACE until an operator defragments.
+// store has ever held, so a write that comes slightly too early raises NOSPACE until an operator defragments.
 //
 // A proposal that adds data waits only while a compaction is under way, and only near the quota. Even there writers may
 // use a part of the room that is left: a store that is nearly full of live data does not stop them for each compaction.
@@ -18,7 +18,7 @@ export interface QuotaThrottleOptions {
   readonly store: Pick<Store, 'isCompacting' | 'bytesAddedWhileCompacting' | 'storedBytes' | 'hurryCompaction'>
   readonly alarms: Pick<AlarmSet, 'has'>
   readonly membership: Pick<Membership, 'size'>
-  /** Infinity: no quota. */
+  /** Storage quota; Infinity for none. */
   readonly quotaBytes: number
 }
 
@@ -29,16 +29,16 @@ export class QuotaThrottle {
     this.#options = options
   }
 
-  /** False while no proposal has to wait. */
+  /** Whether any proposal may have to wait. */
   get isActive(): boolean {
     return this.#options.store.isCompacting
   }
 
-  /** Tells whether this member may have `bytes` of proposals on their way into the store. */
+  /** Reports whether this member may have `bytes` of proposals in flight. */
   admits(bytes: number): boolean {
     const { store, alarms, membership, quotaBytes } = this.#options
     if (!store.isCompacting) return true
-    // Each member decides alone, and the others may have as much on their way.
+    // Each member decides alone, and the others may have as much in flight.
     const comingBytes = bytes * Math.max(1, membership.size)
     const { storedBytes } = store
     if (storedBytes + comingBytes < WAIT_FROM * quotaBytes) return true

@@ -21,7 +21,7 @@ export interface LongBarrier {
   readonly startedMs: number
   readonly confirmedMs: number
   readonly endedMs: number
-  /** `index` is the confirmed read index, `appliedIndex` the applied index at that moment. */
+  /** `index` is the confirmed read index, `appliedIndex` the applied index at that time. */
   readonly index: Index
   readonly appliedIndex: Index
 }
@@ -62,7 +62,7 @@ export class ReadBarrier {
   #confirmed: {
     readonly index: Index
     waiters: ReadWaiter[]
-    /** True once the probes among the waiters are released. */
+    /** Whether the probes among the waiters are released. */
     isProbed: boolean
     readonly startedMs: number
     readonly confirmedMs: number
@@ -73,7 +73,7 @@ export class ReadBarrier {
   #isReleasing = false
   #waiting = 0
   #scheduled = false
-  /** True when the last batch was confirmed before `ask` returned, because there is no other voter. */
+  /** Whether the last batch was confirmed before `ask` returned, because there is no other voter. */
   #isAnsweredAtOnce = false
   /** Moving average of the time until consensus confirms a batch. */
   #roundMs = 0
@@ -95,9 +95,9 @@ export class ReadBarrier {
     slow: Counter
     /** Called before the readers of the batch continue. */
     onLong?: ((barrier: LongBarrier) => void) | undefined
-    /** Undefined disables busy polling. */
+    /** Polls for the response to a lone reader; undefined disables busy polling. */
     busyPoll?: BusyPoll | undefined
-    /** Tells whether the state machine is at work on a large entry. */
+    /** Reports whether the state machine is in the middle of a large entry. */
     isMidEntry?: () => boolean
   }) {
     this.#clock = options.clock

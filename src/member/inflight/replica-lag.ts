@@ -1,11 +1,11 @@
-// Measures the lag of a read replica: the time since the last moment at which its state is known to have been complete.
+// Measures the lag of a read replica: the time since its state was last known to have been complete.
 //
 // The replica asks for a read index several times a second. Once it has applied that index, it has every write that was
 // acknowledged before it asked. The lag is an upper bound, needs no clock of another machine, and grows by itself when
 // no answers come.
 //
-// Rejected: the commit index of heartbeats. It is capped at the replica's own log, says nothing of the time that it was
-// on its way, and also comes from a leader that was replaced.
+// Rejected: the commit index of heartbeats. It is capped at the replica's own log, says nothing about its time in
+// transit, and also comes from a leader that was replaced.
 
 import { type Index, RingQueue } from '../../base/index.js'
 import type { Clock } from '../../env/index.js'

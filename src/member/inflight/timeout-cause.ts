@@ -9,7 +9,7 @@ import { type LinkActivity, countConnectedSince, isConnectedSince, quorumOf } fr
 
 export interface TimeoutFacts {
   readonly self: MemberId
-  /** NO_MEMBER while no leader is known. */
+  /** Id of the leader; NO_MEMBER while none is known. */
   readonly leader: MemberId
   /** Time of this member's last election; -Infinity if there was none. */
   readonly electedMs: number

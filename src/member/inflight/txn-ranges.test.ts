@@ -110,24 +110,27 @@ t.test('a range at revision -1 sees the writes before it', async (t) => {
   t.equal(logged[0]!.txn!.success[1]!.requestRange!.revision, 0)
 })
 
-t.test('rights to ranges are checked before the proposal, against accounts that the client may know', async (t) => {
-  const { machine, logged, propose } = await setUp('3.6.0')
-  for (const name of ['root', 'bob']) machine.apply(account.addUser(name, 'hash'))
-  for (const role of ['root', 'r']) machine.apply(account.addRole(role))
-  machine.apply(account.grantRole('root', 'root'))
-  machine.apply(account.grantRole('bob', 'r'))
-  machine.apply(account.grant('r', 2, 'b'))
-  machine.apply(account.enable())
-  const { revision } = machine.authStore
-  const txn = (key: string) => request.txn({ success: [op.range({ key }), op.put({ key: 'b' })] })
-  const bob = (authRevision: number): Caller => ({ kind: 'user', name: 'bob', authRevision })
-  t.equal(propose(txn('a'), bob(revision))?.status, errors.permissionDenied)
-  t.equal(propose(txn('b'), bob(revision - 1))?.status, errors.authRevisionOld)
-  t.equal(logged.length, 0)
-  t.equal(propose(txn('b'), bob(revision))?.status, undefined)
-  t.equal(propose(txn('b'), bob(revision + 1))?.status, undefined, 'after the barrier')
-  t.equal(machine.store.revision, 3)
-})
+t.test(
+  'permissions for ranges are checked before the proposal, against the users and roles that the client may know',
+  async (t) => {
+    const { machine, logged, propose } = await setUp('3.6.0')
+    for (const name of ['root', 'bob']) machine.apply(account.addUser(name, 'hash'))
+    for (const role of ['root', 'r']) machine.apply(account.addRole(role))
+    machine.apply(account.grantRole('root', 'root'))
+    machine.apply(account.grantRole('bob', 'r'))
+    machine.apply(account.grant('r', 2, 'b'))
+    machine.apply(account.enable())
+    const { revision } = machine.authStore
+    const txn = (key: string) => request.txn({ success: [op.range({ key }), op.put({ key: 'b' })] })
+    const bob = (authRevision: number): Caller => ({ kind: 'user', name: 'bob', authRevision })
+    t.equal(propose(txn('a'), bob(revision))?.status, errors.permissionDenied)
+    t.equal(propose(txn('b'), bob(revision - 1))?.status, errors.authRevisionOld)
+    t.equal(logged.length, 0)
+    t.equal(propose(txn('b'), bob(revision))?.status, undefined)
+    t.equal(propose(txn('b'), bob(revision + 1))?.status, undefined, 'after the barrier')
+    t.equal(machine.store.revision, 3)
+  },
+)
 
 t.test('a full cluster refuses nested puts before they are logged', async (t) => {
   const { machine, logged, propose } = await setUp('3.5.0')

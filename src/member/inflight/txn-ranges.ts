@@ -1,15 +1,15 @@
 // Ranges of transactions that write, in clusters of etcd before 3.7.
 //
 // Members of those releases disagree about such a transaction when one of its ranges cannot be read: the member whose
-// client waits refuses it, all others write. So this member looks at the ranges before it proposes, and logs a form that
-// all of them write alike:
+// client waits refuses it, all others write. So this member looks at the ranges before it proposes, and logs a form
+// that all of them write alike:
 //
-//   range of the newest state       stays; nothing but rights can refuse it, and those are checked here
+//   range of the newest state       stays; nothing but permissions can refuse it, and those are checked here
 //   range of a readable revision    is pinned now, left out, and put back into the response
 //   range of any other revision     its branch is logged empty; when that one is chosen, the client is refused
 //
-// Members also disagree about a limited user's rights to a range that is turned around, with its end before its key:
-// earlier releases of ours allow more. Such transactions come here in clusters of every version.
+// Members also disagree about a limited user's permission for an inverted range, whose end is before its key: earlier
+// quorate releases allow more. Such transactions come here in clusters of every version.
 
 import {
   type AlarmSet,
@@ -29,15 +29,15 @@ import type { Reads } from '../reads.js'
 
 const { RangeResponse, ResponseOp, TxnRequest, TxnResponse } = etcdserverpb
 
-const TURNED_AROUND: AccessVisitor = {
+const NOT_INVERTED: AccessVisitor = {
   range: (_, key, end) => end.length === 0 || !isTurnedAround(rangeOf(key, end)),
   lease: () => true,
   leases: () => true,
 }
 
-/** Tells whether a range of `txn` ends before its key. */
-export const isAnyTurnedAround = (txn: etcdserverpb.TxnRequest): boolean =>
-  requestKindOf(txn).visitKeys?.(txn, TURNED_AROUND) === false
+/** Reports whether a range of `txn` ends before its key. */
+export const hasInvertedRange = (txn: etcdserverpb.TxnRequest): boolean =>
+  requestKindOf(txn).visitKeys?.(txn, NOT_INVERTED) === false
 
 export interface TxnRangesOptions {
   readonly store: Pick<Store, 'revision' | 'compactRevision'>
@@ -123,7 +123,7 @@ interface Branch {
   readonly logged: etcdserverpb.RequestOp[]
   /** The others, by their positions. */
   readonly read: ReadonlyMap<number, TakenRange>
-  /** Why nothing of this branch may run. */
+  /** Reason why nothing of this branch may run. */
   readonly refusal: Status | undefined
 }
 
@@ -174,7 +174,7 @@ class Rejoined implements ProposalWaiter {
   }
 }
 
-/** Tells whether an operation has changed the store. */
+/** Reports whether an operation has changed the store. */
 const hasWritten = ({ responsePut, responseDeleteRange, responseTxn }: etcdserverpb.ResponseOp): boolean =>
   responsePut !== undefined ||
   (responseDeleteRange !== undefined && responseDeleteRange.deleted > 0) ||

@@ -1,9 +1,9 @@
-// The time against which leases expire. It stands still while the member cannot serve: while its process is paused or
-// starved, and while one entry takes many ticks to apply, since grants, logins and some renewals wait behind that entry.
+// The time against which leases expire. It stops while the member cannot serve: while its process is paused or starved,
+// and while one entry takes many ticks to apply, since grants, logins and some renewals wait behind that entry.
 
 import type { Clock } from '../../env/index.js'
 
-/** Of the time between two ticks, at most this many tick intervals count, and at least this time. */
+/** Bound of the time that counts between two ticks: this many tick intervals, but at least `COUNTED_MS_MIN`. */
 const COUNTED_TICKS = 3
 const COUNTED_MS_MIN = 300
 
@@ -22,7 +22,7 @@ export class LeaseClock {
     this.#tickMs = this.#livedMs()
   }
 
-  /** Never decreases. */
+  /** Returns the lease time, which never decreases. */
   nowMs(): number {
     return Math.min(this.#livedMs(), this.#tickMs + this.#countedMsMax) - this.#stalledMs + this.#skippedMs()
   }

@@ -26,7 +26,7 @@ export class LeaseKeeper {
   #timer: Timer | undefined
   #closed = false
   /**
-   * True while the loop runs. A refusal arrives before `submit` returns; the running loop then continues with the next
+   * Whether the loop runs. A refusal arrives before `submit` returns; the running loop then continues with the next
    * lease.
    */
   #revoking = false

@@ -8,7 +8,7 @@ import type { Lessor } from '../../core/lease/index.js'
 import { SliceRunner, type Steps } from '../../core/mvcc/index.js'
 import { errors, etcdserverpb, quoratepeer } from '../../proto/index.js'
 import type { LeaseApi, LeaseTimeToLive, MemberApi, ReadWaiter, ResultWaiter } from '../api.js'
-import { type LeaderAnswer, type LeaderCalls, answered, refusedWith } from '../cluster/leader-calls.js'
+import { type LeaderResult, type LeaderCalls, answered, refusedWith } from '../cluster/leader-calls.js'
 import { readQueryStatus } from '../cluster/query-status.js'
 import type { Leadership } from '../consensus/leadership.js'
 import type { AppliedWaits } from '../inflight/applied-waits.js'
@@ -114,8 +114,8 @@ export class LeaseRequests implements LeaseApi {
   }
 
   /**
-   * Comes before telling that a lease does not exist, because clients then give up its keys. The grant may be committed
-   * but not applied yet, or come from a newer leader that this member has not heard of.
+   * Runs before reporting that a lease does not exist, because clients then give up its keys. The grant may be
+   * committed but not applied yet, or come from a newer leader that this member has not heard of.
    */
   #whenCertain(waiter: ReadWaiter): void {
     const { appliedWaits, barrier } = this.#host
@@ -153,10 +153,10 @@ export class LeaseRequests implements LeaseApi {
     const asked = this.#host.leaderCalls.ask({
       method: quoratepeer.QueryService.methods.leaseRenew,
       request,
-      local: () => answerOf((here: ResultWaiter<number>) => this.renewHere(id, here)),
-      read: (response) => readAnswer(response.status, () => response.ttl),
+      local: () => askLocally((here: ResultWaiter<number>) => this.renewHere(id, here)),
+      read: (response) => readResult(response.status, () => response.ttl),
     })
-    void asked.then((answer) => tell(answer, waiter))
+    void asked.then((result) => deliver(result, waiter))
   }
 
   timeToLive(id: LeaseId, withKeys: boolean, caller: Caller, waiter: ResultWaiter<LeaseTimeToLive>): void {
@@ -184,12 +184,12 @@ export class LeaseRequests implements LeaseApi {
     const asked = leaderCalls.ask({
       method: quoratepeer.QueryService.methods.leaseTimeToLive,
       request,
-      local: () => answerOf((here: ResultWaiter<LeaseTimeToLive>) => this.timeToLiveHere(id, false, here)),
-      read: ({ status, ttl, grantedTtl }) => readAnswer(status, () => ({ ttl, grantedTtl, keys: [] })),
+      local: () => askLocally((here: ResultWaiter<LeaseTimeToLive>) => this.timeToLiveHere(id, false, here)),
+      read: ({ status, ttl, grantedTtl }) => readResult(status, () => ({ ttl, grantedTtl, keys: [] })),
     })
-    void asked.then((answer) => {
-      if (!withKeys || answer.kind !== 'ok' || answer.value.grantedTtl === 0) return tell(answer, waiter)
-      const onReady = (): void => this.#addKeys(id, answer.value, waiter)
+    void asked.then((result) => {
+      if (!withKeys || result.kind !== 'ok' || result.value.grantedTtl === 0) return deliver(result, waiter)
+      const onReady = (): void => this.#addKeys(id, result.value, waiter)
       barrier.wait({ onReady, onFailed: (status) => waiter.onFailed(status) })
     })
   }
@@ -259,7 +259,7 @@ type Failable = Pick<ReadWaiter, 'onFailed'>
 /** Errors after which the call is forwarded again, because this member does not lead, or not yet. */
 const NOT_NOW: ReadonlySet<Status> = new Set([errors.notPrimaryLessor, errors.leaderChanged])
 
-const answerOf = <T>(ask: (waiter: ResultWaiter<T>) => void): Promise<LeaderAnswer<T> | undefined> =>
+const askLocally = <T>(ask: (waiter: ResultWaiter<T>) => void): Promise<LeaderResult<T> | undefined> =>
   new Promise((resolve) =>
     ask({
       onResult: (result) => resolve(answered(result)),
@@ -267,13 +267,13 @@ const answerOf = <T>(ask: (waiter: ResultWaiter<T>) => void): Promise<LeaderAnsw
     }),
   )
 
-function readAnswer<T>(message: quoratepeer.QueryStatus | undefined, value: () => T): LeaderAnswer<T> | undefined {
+function readResult<T>(message: quoratepeer.QueryStatus | undefined, value: () => T): LeaderResult<T> | undefined {
   const status = readQueryStatus(message, errors.leaseNotFound)
   if (status === 'ok') return answered(value())
   return status === 'again' ? undefined : refusedWith(status)
 }
 
-function tell<T>(answer: LeaderAnswer<T>, waiter: ResultWaiter<T>): void {
-  if (answer.kind === 'ok') waiter.onResult(answer.value)
-  else waiter.onFailed(answer.status)
+function deliver<T>(result: LeaderResult<T>, waiter: ResultWaiter<T>): void {
+  if (result.kind === 'ok') waiter.onResult(result.value)
+  else waiter.onFailed(result.status)
 }

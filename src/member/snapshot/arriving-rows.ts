@@ -1,5 +1,5 @@
-// The content of an arriving snapshot on its way into a store: rows as they come (row-stream.ts), or etcd's database file, which is
-// kept as a file until it is whole, because its trees begin anywhere.
+// Writes the content of an arriving snapshot into a store. Rows (row-stream.ts) are written as they come. etcd's
+// database file is kept as a file until it is complete, because its trees may begin anywhere.
 
 import type { AppliedPoint } from '../../core/apply/index.js'
 import type { ClusterId } from '../../base/index.js'
@@ -9,12 +9,13 @@ import { encodeRows, isRowStream } from './row-stream.js'
 import type { ClaimSpace } from './snapshot-space.js'
 import { type ReceivedStore, StoreBuild } from './store-build.js'
 
-/** A database file of etcd while it arrives. */
+/** An etcd database file while it arrives. */
 export interface DatabaseReceipt {
   /** `chunk` is borrowed until the promise settles. */
   add(chunk: Uint8Array): Promise<void>
   /**
-   * Opens the whole file. @throws BboltCorrupt when it is damaged, and other errors when it is not the state of `snapshot`
+   * Opens the whole file.
+   * @throws BboltCorrupt when it is corrupt, and other errors when it is not the state of `snapshot`
    */
   rows(snapshot: raftpb.Snapshot): Promise<Pick<BackendView, 'scan'>>
   /** Removes the file. Idempotent. */
@@ -23,7 +24,7 @@ export interface DatabaseReceipt {
 
 export type ReceiveDatabase = () => Promise<DatabaseReceipt>
 
-/** Another snapshot than that of the raft message, or one that this member cannot take. */
+/** The snapshot is not that of the raft message, or this member cannot accept it. */
 export class SnapshotUnusable extends Error {
   override readonly name = 'SnapshotUnusable'
 }
@@ -42,11 +43,14 @@ export class ArrivingRows {
     this.#receiveDatabase = receiveDatabase
   }
 
-  /** Adds a chunk, borrowed until the promise settles. @throws MalformedRows, CorruptStore, SnapshotUnusable */
+  /**
+   * Adds a chunk, borrowed until the promise settles.
+   * @throws MalformedRows, CorruptStore, SnapshotUnusable
+   */
   async add(chunk: Uint8Array): Promise<void> {
     if (chunk.length === 0) return
     if (!this.#hasBegun && !isRowStream(chunk)) {
-      if (this.#receiveDatabase === undefined) throw new SnapshotUnusable('no disk for a database of etcd')
+      if (this.#receiveDatabase === undefined) throw new SnapshotUnusable('no disk for an etcd database')
       this.#database = await this.#receiveDatabase()
     }
     this.#hasBegun = true

@@ -1,9 +1,9 @@
-// A store as etcd's database file, without the checksum of snapshots for clients: for members that run etcd, and for an etcd that
+// A store as etcd's database file, without the checksum of client snapshots: for etcd members, and for an etcd that
 // takes over this member's data directory.
 
 import type { DatabaseFile, PlanDatabaseFile, RowSource } from '../../env/index.js'
 import { hintsOf } from '../../core/mvcc/index.js'
-import { databaseBuckets } from './database-snapshots.js'
+import { databaseBuckets } from './client-snapshots.js'
 
 export interface EtcdFile {
   readonly sizeBytes: number
@@ -12,8 +12,8 @@ export interface EtcdFile {
 }
 
 /**
- * Reads the sizes of all rows of `view`, and the rows while the pages are read. `pause` is called after each `sliceBytes` of stored bytes, for
- * other work of the process.
+ * Reads the sizes of all rows of `view`, and the rows while the pages are read. `pause` is called after each
+ * `sliceBytes` of stored bytes, for other work of the process.
  */
 export async function planEtcdFile(
   view: RowSource,

@@ -1,10 +1,10 @@
 export { type DatabaseReceipt, type ReceiveDatabase, SnapshotUnusable } from './arriving-rows.js'
 export { buildStore } from './copied-store.js'
-export { DatabaseSnapshots, SnapshotEnded, databaseBuckets } from './database-snapshots.js'
-export { SnapshotInstaller, type MemberState } from './installer.js'
-export { SnapshotReceiver } from './receiver.js'
+export { ClientSnapshots, SnapshotEnded, databaseBuckets } from './client-snapshots.js'
+export { PeerSnapshotInstaller, type MemberState } from './installer.js'
+export { PeerSnapshotReceiver } from './receiver.js'
 export { MalformedRows } from './row-stream.js'
-export { SnapshotSender } from './sender.js'
+export { PeerSnapshotSender } from './sender.js'
 export type { IndexBuilder, ReceivedStore } from './store-build.js'
 export {
   type LogReaches,

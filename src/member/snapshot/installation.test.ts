@@ -9,7 +9,7 @@ const walk = (...stages: InstallationStage[]): InstallationStage => {
 
 t.test('an installation allows only the defined transitions', async (t) => {
   t.equal(walk('receiving', 'waiting-for-log', 'switching', 'idle', 'receiving', 'idle'), 'idle')
-  t.equal(walk('receiving', 'waiting-for-log', 'receiving'), 'receiving', 'a newer one takes its place')
+  t.equal(walk('receiving', 'waiting-for-log', 'receiving'), 'receiving', 'a newer one replaces it')
   t.equal(walk('receiving', 'waiting-for-log', 'idle'), 'idle', 'consensus does not want it')
   for (const wrong of [
     ['waiting-for-log'],

@@ -3,12 +3,12 @@
 //
 //   idle --> receiving --> waiting-for-log --> switching --> idle
 //
-// - `receiving`: rows are written to a store in the unused place. An aborted transfer removes them: back to `idle`.
-// - `waiting-for-log`: the store is complete and does not count before the log begins with the snapshot. Consensus may
-//   not want it
-//   (`idle`), or reach that index by its log after all: then a newer snapshot may take the place of this one (`receiving`).
-// - `switching`: the log begins with it, durably. The state is read and exchanged in one turn, or the member cannot go
-//   on.
+// - `receiving`: rows are written to a store in the unused slot. An aborted transfer removes them: back to `idle`.
+// - `waiting-for-log`: the store is complete, and takes effect only when the log begins with the snapshot. Consensus
+//   may reject it (`idle`), or reach that index by its log after all: then a newer snapshot may replace it
+//   (`receiving`).
+// - `switching`: the log begins with it, durably. The state is read and exchanged in one turn, or the member cannot
+//   continue.
 
 import { invariant } from '../../base/index.js'
 

@@ -5,7 +5,7 @@ import { Restore } from '../../core/mvcc/index.js'
 import { MemoryBackend } from '../../core/mvcc/testing.js'
 import type { LoadedState } from '../state/load-state.js'
 import { Installation } from './installation.js'
-import { SnapshotInstaller } from './installer.js'
+import { PeerSnapshotInstaller } from './installer.js'
 import { SwitchedBackend } from './switched-backend.js'
 import { MemoryDirectories } from './testing.js'
 
@@ -22,7 +22,7 @@ t.test('an interrupted installation leaves the old state in use', async (t) => {
   let end = (_: LoadedState): void => undefined
   const loaded = new Promise<LoadedState>((resolve) => (end = resolve))
   const installation = new Installation()
-  const installer = new SnapshotInstaller({
+  const installer = new PeerSnapshotInstaller({
     directories: new MemoryDirectories(() => next),
     logger: silentLogger,
     installation,
@@ -51,5 +51,5 @@ t.test('an interrupted installation leaves the old state in use', async (t) => {
   await refused
   t.same(steps, ['took 20', 'paused', 'resumed as before', 'store closed', 'backend closed'])
   t.equal(installation.stage, 'idle')
-  t.equal(await installer.place(), 'store.next')
+  t.equal(await installer.freeSlot(), 'store.next')
 })

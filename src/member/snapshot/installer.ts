@@ -45,7 +45,7 @@ export interface InstallerOptions {
   readonly onInstalled: (point: AppliedPoint) => void
 }
 
-export class SnapshotInstaller {
+export class PeerSnapshotInstaller {
   readonly #options: InstallerOptions
   readonly #abort = new AbortController()
   #store: OpenStore
@@ -61,8 +61,8 @@ export class SnapshotInstaller {
     return this.#cleaning !== undefined
   }
 
-  /** Returns the unused place, once the store that was there has no readers and is removed. */
-  async place(): Promise<StoreDirectory> {
+  /** Returns the unused slot, once the store that was there has no readers and is removed. */
+  async freeSlot(): Promise<StoreDirectory> {
     await this.#cleaning
     return otherDirectory(this.#store.directory)
   }

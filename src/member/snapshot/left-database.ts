@@ -12,13 +12,13 @@ import {
   replaceFile,
 } from '../../env/index.js'
 import { hintsOf } from '../../core/mvcc/index.js'
-import { SLICE_BYTES } from './database-snapshots.js'
+import { SLICE_BYTES } from './client-snapshots.js'
 import { planEtcdFile } from './etcd-file.js'
 import { RECEIVED_INDEX } from './stores.js'
 
 /** Size of a slice when nothing else has to run. */
 const UNPACED_SLICE_BYTES = 1024 * 1024
-/** Bytes between two syncs beside a running member. A single sync at the end would delay the log's for seconds. */
+/** Bytes between two syncs while the member runs. A single sync at the end would delay the log's for seconds. */
 const SYNC_BYTES = 1024 * 1024
 /** Bytes between two checks of the free space, which others use too. */
 const CHECK_BYTES = 16 * 1024 * 1024
@@ -31,7 +31,7 @@ export interface DatabaseWrite {
   readonly freeBytes: (path: string) => Promise<number>
   /** Space that must stay free. Default: 0. */
   readonly reserveBytes?: number
-  /** Called after each small slice of work beside a running member; a rejection ends the write. */
+  /** Called after each small slice of work while the member runs; a rejection ends the write. */
   readonly pause?: (() => Promise<void>) | undefined
 }
 

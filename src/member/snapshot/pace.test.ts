@@ -65,7 +65,7 @@ t.test('stays near the speed at which writers are delayed', async (t) => {
   }
 })
 
-t.test('gives way to writers and to a late event loop, but ends in time', async (t) => {
+t.test('yields to writers and to a late event loop, but ends in time', async (t) => {
   const worlds: World[] = [{ commitMs: (speed) => (speed > 0 ? 30 : 2) }, { disturb: (clock) => clock.skip(15) }]
   for (const world of worlds) {
     const given = await send(world)

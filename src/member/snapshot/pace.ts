@@ -1,6 +1,6 @@
 // Sets the speed at which a member catches up, because that shares event loops, disks and links with clients.
 //
-// Ten times a second the leader judges whether clients are delayed: writes take much longer to commit than before the
+// Ten times a second the leader checks whether clients are delayed: writes take much longer to commit than before the
 // transfer, or its event loop, which every read waits for, is late. Then the speed drops by a third; otherwise it
 // rises by a quarter. Commits that do not happen at all delay nobody: the quorum may be waiting for this very member.
 //
@@ -11,7 +11,7 @@ import type { CommitTimes } from '../consensus/commit-times.js'
 
 /** One MiB/s in bytes per millisecond, the unit of all speeds here. */
 const MIB_S = (1024 * 1024) / 1000
-/** The receiver has often just started, and neither side has compiled this code yet. */
+/** Initial speed. The receiver has often just started, and neither side has compiled this code yet. */
 const FIRST_SPEED = 16 * MIB_S
 /**
  * Lowest speed at the start, and the time in which it doubles. The log after the snapshot is kept only up to a bound
@@ -23,13 +23,13 @@ const RISE = 1.25
 const DROP = 2 / 3
 
 /** Interval of the timer that shows the delay of the event loop. */
-const LOOK_MS = 10
-const JUDGE_MS = 100
+const CHECK_MS = 10
+const PERIOD_MS = 100
 /** Delay that is tolerated: of the event loop, and of commits beyond twice their usual time. */
 const TOLERATED_MS = 5
 /** Maximum time that a transfer makes up after waiting for the receiver, and the shortest pause. */
 const SLACK_MS = 5
-/** Time after a snapshot for which the log behind it gives way to clients. */
+/** Time after a snapshot for which the log after it yields to clients. */
 const LOG_PACED_MS = 10_000
 
 export type CommitSamples = Pick<CommitTimes, 'listen' | 'usualMs'>
@@ -46,7 +46,7 @@ export async function* paced(
   const startedMs = clock.monotonicMs()
   let speed = FIRST_SPEED
   let sentBytes = 0
-  const { cancel } = judgeDelays(clock, commits, Infinity, (isDelayed, periodMs) => {
+  const { cancel } = measureDelays(clock, commits, Infinity, (isDelayed, periodMs) => {
     // Stay near the speed that was reached: a limit far above it would take many steps to have an effect.
     const reached = sentBytes / periodMs
     const wanted = isDelayed ? Math.min(speed, Math.max(reached, speed / 2)) * DROP : speed * RISE
@@ -73,40 +73,40 @@ export async function* paced(
 
 /** Calls `slowDown` whenever clients are delayed, for some seconds after a snapshot. */
 export const paceLog = (clock: PaceClock, commits: CommitSamples, slowDown: () => void): Timer =>
-  judgeDelays(clock, commits, LOG_PACED_MS, (isDelayed) => {
+  measureDelays(clock, commits, LOG_PACED_MS, (isDelayed) => {
     if (isDelayed) slowDown()
   })
 
 /** Reports for each period whether clients were delayed in it, until `forMs` is over or it is canceled. */
-function judgeDelays(
+function measureDelays(
   clock: PaceClock,
   commits: CommitSamples,
   forMs: number,
   onPeriod: (isDelayed: boolean, periodMs: number) => void,
 ): { readonly cancel: () => void } {
-  let lookedMs = clock.monotonicMs()
-  const endMs = lookedMs + forMs
-  const newPeriod = () => ({ beganMs: lookedMs, looks: 0, commitsMs: 0, commitSquares: 0 })
+  let checkedMs = clock.monotonicMs()
+  const endMs = checkedMs + forMs
+  const newPeriod = () => ({ beganMs: checkedMs, checks: 0, commitsMs: 0, commitSquares: 0 })
   let period = newPeriod()
   const stopListening = commits.listen((ms) => {
     period.commitsMs += ms
     period.commitSquares += ms * ms
   })
-  const look = (): void => {
-    lookedMs = clock.monotonicMs()
-    if (lookedMs >= endMs) return stopListening()
-    timer = clock.after(LOOK_MS, look)
-    period.looks++
-    const { beganMs, looks, commitsMs, commitSquares } = period
-    const periodMs = lookedMs - beganMs
-    if (periodMs < JUDGE_MS) return
+  const check = (): void => {
+    checkedMs = clock.monotonicMs()
+    if (checkedMs >= endMs) return stopListening()
+    timer = clock.after(CHECK_MS, check)
+    period.checks++
+    const { beganMs, checks, commitsMs, commitSquares } = period
+    const periodMs = checkedMs - beganMs
+    if (periodMs < PERIOD_MS) return
     period = newPeriod()
     // Weigh each commit by its length: a long one holds up as many more clients.
     const commitMs = commitsMs === 0 ? 0 : commitSquares / commitsMs
-    const lateMs = periodMs / looks - LOOK_MS
+    const lateMs = periodMs / checks - CHECK_MS
     onPeriod(Math.max(commitMs - 2 * commits.usualMs, lateMs) > TOLERATED_MS, periodMs)
   }
-  let timer = clock.after(LOOK_MS, look)
+  let timer = clock.after(CHECK_MS, check)
   return {
     cancel: () => {
       timer.cancel()

@@ -6,7 +6,7 @@ import { MemoryBackend, commit, openStore } from '../../core/mvcc/testing.js'
 import type { raftpb } from '../../proto/index.js'
 import { SnapshotUnusable } from './arriving-rows.js'
 import { Installation } from './installation.js'
-import { SnapshotReceiver } from './receiver.js'
+import { PeerSnapshotReceiver } from './receiver.js'
 import { MalformedRows } from './row-stream.js'
 import { type IndexBuilder, unlimitedIndexes } from './store-build.js'
 import { SnapshotLost, appliedIndexOf, receivedPointOf } from './stores.js'
@@ -52,14 +52,14 @@ const setup = (indexes?: IndexBuilder) => {
   const directories = new MemoryDirectories(() => new MemoryBackend())
   const stepped: raftpb.Message[] = []
   const installation = new Installation()
-  const state = { committed: 10, applied: 10, accepts: true, place: Promise.resolve<StoreDirectory>('store.next') }
-  const receiver = new SnapshotReceiver({
+  const state = { committed: 10, applied: 10, accepts: true, freeSlot: Promise.resolve<StoreDirectory>('store.next') }
+  const receiver = new PeerSnapshotReceiver({
     directories,
     logger: silentLogger,
     clusterId: CLUSTER,
     installation,
     indexes,
-    place: () => state.place,
+    freeSlot: () => state.freeSlot,
     driver: {
       node: {
         get committed() {
@@ -217,10 +217,10 @@ t.test('a store that the log may begin with is not replaced', async (t) => {
   t.same(receivedPointOf(directories.places.get('store.next')!), pointAt(30))
 })
 
-t.test('waits until the unused place is free', async (t) => {
+t.test('waits until the unused slot is free', async (t) => {
   const { directories, receiver, state } = setup()
   let free = (_: StoreDirectory): void => undefined
-  state.place = new Promise((resolve) => (free = resolve))
+  state.freeSlot = new Promise((resolve) => (free = resolve))
   const beginning = receiver.begin(messageAt(20))
   await Promise.resolve()
   t.same(directories.steps, [])

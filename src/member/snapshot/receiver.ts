@@ -1,4 +1,4 @@
-// Receives a snapshot of another member into a store in the unused place. The store waits there until the log begins
+// Receives a snapshot of another member into a store in the unused slot. The store waits there until the log begins
 // with the snapshot.
 
 import type { AppliedPoint } from '../../core/apply/index.js'
@@ -15,13 +15,13 @@ import { SnapshotLost, completeStore, discard, isSamePoint } from './stores.js'
 export interface ReceiverOptions {
   readonly directories: BackendDirectories
   readonly logger: Logger
-  /** Default: no memory limit. */
+  /** Builds the key index; by default without a memory limit. */
   readonly indexes?: IndexBuilder | undefined
   readonly clusterId: ClusterId
   readonly installation: Installation
-  /** Returns the unused place, once the store that was there has no readers and is removed. */
-  readonly place: () => Promise<StoreDirectory>
-  /** Undefined refuses snapshots of members that run etcd. */
+  /** Returns the unused slot, once the store that was there has no readers and is removed. */
+  readonly freeSlot: () => Promise<StoreDirectory>
+  /** Receives the snapshots of etcd members. Without it they are refused. */
   readonly receiveDatabase?: ReceiveDatabase | undefined
   /** Called with a complete store before consensus hears of its snapshot. Never rejects. */
   readonly onReceived?: ((backend: Backend, point: AppliedPoint) => Promise<void>) | undefined
@@ -37,9 +37,9 @@ interface Received {
 }
 
 /** Refuses further snapshots during an installation; the leader then offers one again. */
-export class SnapshotReceiver {
+export class PeerSnapshotReceiver {
   readonly #options: ReceiverOptions
-  /** Set while the installation waits for the log. */
+  /** Complete store; set while the installation waits for the log. */
   #received: Received | undefined
   #arriving: ArrivingRows | undefined
   /** The last step that uses the disk. Never rejects. */
@@ -100,7 +100,7 @@ export class SnapshotReceiver {
   }
 
   /**
-   * True while a received store waits for the log, or is being removed. It waits no longer once this member has applied
+   * Whether a received store waits for the log, or is being removed. It waits no longer once this member has applied
    * everything up to its index.
    */
   #isWaiting(): boolean {
@@ -110,9 +110,9 @@ export class SnapshotReceiver {
   }
 
   async #begin(): Promise<ArrivingRows> {
-    const { directories, logger, place, receiveDatabase, space, indexes = unlimitedIndexes(logger) } = this.#options
+    const { directories, logger, freeSlot, receiveDatabase, space, indexes = unlimitedIndexes(logger) } = this.#options
     await this.#dropReceived()
-    const directory = await place()
+    const directory = await freeSlot()
     const claim = await space?.begin()
     const build = await StoreBuild.begin(directories, directory, indexes)
     this.#arriving = new ArrivingRows(build, receiveDatabase, claim)

@@ -110,9 +110,9 @@ t.test('detects every truncation and every flipped byte', async (t) => {
   for (let cut = 0; cut < bytes.length; cut++) t.throws(() => whole(bytes.subarray(0, cut)), MalformedRows)
   for (let at = 0; at < bytes.length; at++) {
     for (const flip of [1, 0x80, 0xff]) {
-      const damaged = Buffer.from(bytes)
-      damaged[at] = damaged[at]! ^ flip
-      t.throws(() => whole(damaged), MalformedRows, `byte ${at} ^ ${flip}`)
+      const corrupt = Buffer.from(bytes)
+      corrupt[at] = corrupt[at]! ^ flip
+      t.throws(() => whole(corrupt), MalformedRows, `byte ${at} ^ ${flip}`)
     }
   }
   t.throws(() => whole(Buffer.concat([bytes, Buffer.from('x')])), MalformedRows)

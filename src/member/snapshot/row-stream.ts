@@ -48,10 +48,10 @@ const CRC_BYTES = 4
 const VARINT_BYTES_MAX = 8
 /** Chunks end at the first row boundary at or after this size. */
 export const CHUNK_BYTES = 256 * 1024
-/** Longer rows are treated as damage. The limit is far above the size of any request. */
+/** Longer rows are treated as corruption. The limit is far above the size of any request. */
 const ROW_BYTES_MAX = 512 * 1024 * 1024
 
-/** Tells rows from a database of etcd, which begins with a zero, by the first byte of either. */
+/** Distinguishes rows from an etcd database, which begins with a zero, by the first byte of either. */
 export const isRowStream = (bytes: Uint8Array): boolean => bytes[0] === MAGIC >>> 24
 
 /** Encodes a view in chunks, each valid until the next one is requested. The view stays owned by the caller. */
@@ -160,7 +160,7 @@ export class RowStreamReader {
     this.#onRow = onRow
   }
 
-  /** Undefined until the header is complete. */
+  /** Header of the stream; undefined until it is complete. */
   get header(): RowStreamHeader | undefined {
     return this.#header
   }
@@ -169,9 +169,12 @@ export class RowStreamReader {
     return this.#rows
   }
 
-  /** Decodes the next piece. @throws MalformedRows; the reader is unusable afterwards. */
+  /**
+   * Decodes the next piece.
+   * @throws MalformedRows; the reader is unusable afterwards.
+   */
   push(piece: Uint8Array): void {
-    if (this.#ended && piece.length > 0) throw new MalformedRows('bytes behind the end of the rows')
+    if (this.#ended && piece.length > 0) throw new MalformedRows('bytes after the end of the rows')
     this.#append(piece)
     if (this.#length < this.#needed) return
     let at = 0
@@ -187,7 +190,10 @@ export class RowStreamReader {
     this.#length -= at
   }
 
-  /** Ends the stream. @throws MalformedRows when it is incomplete. */
+  /**
+   * Ends the stream.
+   * @throws MalformedRows when it is incomplete.
+   */
   finish(): void {
     if (!this.#ended) throw new MalformedRows('the rows end too early')
   }
@@ -205,7 +211,7 @@ export class RowStreamReader {
 
   #readHeader(): RowStreamHeader {
     const bytes = this.#bytes
-    if (bytes.readUInt32BE(0) !== MAGIC) throw new MalformedRows('no rows of a snapshot')
+    if (bytes.readUInt32BE(0) !== MAGIC) throw new MalformedRows('not a snapshot row stream')
     const version = bytes.readUInt8(4)
     if (version !== VERSION) throw new MalformedRows(`rows of unknown version ${version}`)
     const at = bytes.readBigUInt64BE(13)
@@ -248,11 +254,11 @@ export class RowStreamReader {
 
   #checkEnd(at: number): void {
     if (this.#bytes.readUInt32BE(at) !== this.#crc) throw new MalformedRows('the checksum of the rows is wrong')
-    if (this.#length > at + CRC_BYTES) throw new MalformedRows('bytes behind the end of the rows')
+    if (this.#length > at + CRC_BYTES) throw new MalformedRows('bytes after the end of the rows')
   }
 
   #wait(at: number, bytes: number): number {
-    if (bytes > ROW_BYTES_MAX) throw new MalformedRows('a row longer than any')
+    if (bytes > ROW_BYTES_MAX) throw new MalformedRows('a row exceeds the size limit')
     // An incomplete varint yields too small a size, which only costs another attempt.
     this.#needed = Math.max(bytes, this.#length - at + 1)
     return at

@@ -9,7 +9,7 @@ import type { Capture } from '../state/backend-committer.js'
 import { HandClock } from '../../env/testing.js'
 import { planTextFile } from '../testing.js'
 import { RowStreamReader } from './row-stream.js'
-import { SnapshotSender } from './sender.js'
+import { PeerSnapshotSender } from './sender.js'
 
 const confOf = (...voters: bigint[]) => ({
   voters: voters as MemberId[],
@@ -59,7 +59,7 @@ const setup = () => {
     }
     return { snapshot, view: { scan: (...range) => view.scan(...range), close } }
   }
-  const sender = new SnapshotSender({
+  const sender = new PeerSnapshotSender({
     clock,
     logger: silentLogger,
     network: {
@@ -126,7 +126,7 @@ t.test('one snapshot is prepared at a time, and serves all members that need it'
   t.same(reports, ['2 true', '3 false'])
 })
 
-t.test('a member that runs etcd gets a database file, without a checksum', async (t) => {
+t.test('an etcd member gets a database file, without a checksum', async (t) => {
   const { clock, sent, reports, state, sender, prepare, messageTo } = setup()
   state.etcd = 2n
   const snapshot = await prepare()
@@ -273,7 +273,7 @@ t.test('close ends transfers without a report, and closes every view', async (t)
   t.equal(clock.timers, 0)
 })
 
-t.test('the log behind a snapshot that has arrived gives way to clients', async (t) => {
+t.test('the log after a delivered snapshot yields to clients', async (t) => {
   const { clock, sent, reports, sender, prepare, messageTo } = setup()
   const snapshot = await prepare()
   for (const to of [2, 3, 4]) sender.send(messageTo(to, snapshot))
@@ -287,7 +287,7 @@ t.test('the log behind a snapshot that has arrived gives way to clients', async 
   t.equal(clock.timers, 0)
 })
 
-t.test('a snapshot below the floor is replaced, and its transfer goes on', async (t) => {
+t.test('a snapshot below the floor is replaced, and its transfer continues', async (t) => {
   const { sent, state, sender, prepare, messageTo } = setup()
   const old = await prepare()
   sender.send(messageTo(2, old))

@@ -1,5 +1,5 @@
 // Sends snapshots to members that need entries no longer in the log. One is prepared when consensus first requests it,
-// serves all members that need one, and is streamed row by row; as pages of a database file to members that run etcd.
+// serves all members that need one, and is streamed row by row; as pages of a database file to etcd members.
 
 import { type Membership, confStateJson, confStateOf } from '../../core/apply/index.js'
 import type { ClusterId, MemberId } from '../../base/index.js'
@@ -8,7 +8,7 @@ import type { BackendView, Clock, Logger, PeerNetwork, PlanDatabaseFile, Timer }
 import { raftpb } from '../../proto/index.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { BackendCommitter, Capture } from '../state/backend-committer.js'
-import { SLICE_BYTES } from './database-snapshots.js'
+import { SLICE_BYTES } from './client-snapshots.js'
 import { planEtcdFile } from './etcd-file.js'
 import { paceLog, paced } from './pace.js'
 import { encodeRows } from './row-stream.js'
@@ -19,8 +19,8 @@ const TRANSFERS_MAX = 16
 const UNUSED_MS = 30_000
 
 /**
- * Age from which a snapshot is not offered again after a failure. A receiver without disk space refuses it for good, while
- * a newer one may be smaller; and its view keeps the space of all that was deleted since.
+ * Age from which a snapshot is not offered again after a failure. A receiver without disk space refuses it for good,
+ * while a newer one may be smaller; and its view keeps the space of all that was deleted since.
  */
 const REFUSED_MS = 5000
 
@@ -45,7 +45,7 @@ interface Prepared {
   readonly preparedMs: number
   users: number
   timer: Timer | undefined
-  /** True once only running transfers use this snapshot. */
+  /** Whether only running transfers use this snapshot. */
   retired: boolean
 }
 
@@ -55,13 +55,13 @@ interface Transfer {
   superseded: boolean
 }
 
-export class SnapshotSender {
+export class PeerSnapshotSender {
   readonly #options: SenderOptions
   /** Snapshots with an open view. The last one is offered unless it is retired. */
   readonly #prepared: Prepared[] = []
   readonly #transfers = new Set<Transfer>()
-  /** Members that were sent a snapshot lately, and the timer that paces the log behind it. */
-  #following: { readonly ids: Set<MemberId>; readonly timer: Timer } | undefined
+  /** Members that were sent a snapshot lately, and the timer that paces the log after it. */
+  #catchingUp: { readonly ids: Set<MemberId>; readonly timer: Timer } | undefined
   #openViews = 0
   /** Number of calls of `forget`. A capture that began before the last one is not offered. */
   #forgotten = 0
@@ -74,15 +74,15 @@ export class SnapshotSender {
     this.#options = options
   }
 
-  /** True while the log in memory must be kept, because a member will need the entries after a snapshot. */
+  /** Whether the log in memory must be kept, because a member will need the entries after a snapshot. */
   get isInFlight(): boolean {
     if (this.#preparing !== undefined || this.#prepared.length > 0) return true
     return this.#options.clock.monotonicMs() < this.#holdUntilMs
   }
 
   /**
-   * Returns a snapshot for consensus, of index `floor` or later. When there is none it returns undefined and prepares one
-   * for the next call.
+   * Returns a snapshot for consensus, of index `floor` or later. When there is none it returns undefined and prepares
+   * one for the next call.
    */
   source(floor = 0): raftpb.Snapshot | undefined {
     if (this.#closed) return undefined
@@ -124,11 +124,11 @@ export class SnapshotSender {
 
   /**
    * The state was replaced by that of another member's snapshot: ends transfers and closes views. Open views would keep
-   * the replaced store, and the next installation needs its place.
+   * the replaced store, and the next installation needs its slot.
    */
   forget(): void {
     this.#forgotten++
-    this.#following?.timer.cancel()
+    this.#catchingUp?.timer.cancel()
     for (const { abort } of this.#transfers) abort.abort()
     for (const prepared of [...this.#prepared]) this.#retire(prepared)
   }
@@ -186,7 +186,7 @@ export class SnapshotSender {
         : encodeRows(prepared.view, { clusterId, index, term })
       ok = await network.sendSnapshot(message, paced(chunks, clock, driver.commitTimes, ended.signal), signal)
     } catch (error) {
-      if (!signal.aborted) logger.error('sending a snapshot broke off', { 'remote-peer-id': hexId(transfer.to), error })
+      if (!signal.aborted) logger.error('failed to send a snapshot', { 'remote-peer-id': hexId(transfer.to), error })
     }
     ended.abort()
     this.#transfers.delete(transfer)
@@ -203,11 +203,11 @@ export class SnapshotSender {
 
   #paceLogOf(id: MemberId): void {
     const { clock, driver } = this.#options
-    const earlier = clock.monotonicMs() < this.#holdUntilMs ? this.#following?.ids : undefined
+    const earlier = clock.monotonicMs() < this.#holdUntilMs ? this.#catchingUp?.ids : undefined
     const ids = new Set(earlier).add(id)
-    this.#following?.timer.cancel()
+    this.#catchingUp?.timer.cancel()
     const timer = paceLog(clock, driver.commitTimes, () => ids.forEach((each) => driver.node.slowDown(each)))
-    this.#following = { ids, timer }
+    this.#catchingUp = { ids, timer }
   }
 
   /** Plans the whole file before it is sent, because etcd ends a transfer that pauses for 5 seconds. */

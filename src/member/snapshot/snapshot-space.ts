@@ -7,7 +7,10 @@ const RETRY_MS = 30_000
 /** Disk space for each byte of rows, at most: the indexes of an encrypted store repeat each key twice. */
 const GROWTH = 3
 
-/** Checks the space for a chunk, and for the rows before it that are not written yet. @throws Error */
+/**
+ * Checks the space for a chunk, and for the rows before it that are not written yet.
+ * @throws Error
+ */
 export type ClaimSpace = (chunkBytes: number, waitingBytes: number) => Promise<void>
 
 /** Returns the space that a snapshot may take. An estimate will do if it is at least `enoughBytes`. */
@@ -26,7 +29,10 @@ export class SnapshotSpace {
     this.#spareBytes = spareBytes
   }
 
-  /** Begins a transfer. @throws Error if it would end like the last one */
+  /**
+   * Begins a transfer.
+   * @throws Error if it would end like the last one
+   */
   async begin(): Promise<ClaimSpace> {
     const spareBytes = await this.#spareBytes()
     const last = this.#refused

@@ -33,7 +33,10 @@ export interface ReceivedStore extends OpenStore {
 /** Makes the key index of an arriving store, within the member's memory. */
 export interface IndexBuilder {
   begin(backend: Backend): Restore
-  /** Called after each chunk. @throws Error when the index does not fit */
+  /**
+   * Called after each chunk.
+   * @throws Error when the index does not fit
+   */
   check(restore: Restore): void
 }
 
@@ -81,7 +84,10 @@ export class StoreBuild {
     return this.#arenaBytes
   }
 
-  /** Adds a chunk, borrowed until the promise settles. @throws MalformedRows, CorruptStore */
+  /**
+   * Adds a chunk, borrowed until the promise settles.
+   * @throws MalformedRows, CorruptStore
+   */
   async add(chunk: Uint8Array): Promise<void> {
     this.#reader.push(chunk)
     this.#restore.add(this.#revisions)

@@ -1,4 +1,4 @@
-// Choice of the member's store at a start, when stores are damaged or incomplete.
+// Choice of the member's store at a start, when stores are corrupt or incomplete.
 import t from 'tap'
 import { index, term } from '../../base/index.js'
 import { type Backend, type BackendRow, silentLogger, StoreCorrupt, type StoreDirectory } from '../../env/index.js'
@@ -11,27 +11,27 @@ const row: BackendRow = { bucket: 'lease', key: Buffer.from('l'), value: Buffer.
 const receivedRows = (at: number): BackendRow[] =>
   appliedRows(index(at), 1).map((row, i) => (i === 0 ? { ...row, key: RECEIVED_INDEX } : row))
 
-/** Directories with these rows; `undefined` stands for a damaged store. */
+/** Directories with these rows; `undefined` stands for a corrupt store. */
 const world = async (stores: Partial<Record<StoreDirectory, readonly BackendRow[] | undefined>>) => {
   const directories = new MemoryDirectories(() => new MemoryBackend())
-  const damaged = new Set<StoreDirectory>()
+  const corrupt = new Set<StoreDirectory>()
   for (const [name, rows] of Object.entries(stores)) {
     const directory = name as StoreDirectory
     const backend = new MemoryBackend()
     await backend.write(rows ?? [])
     directories.places.set(directory, backend)
-    if (rows === undefined) damaged.add(directory)
+    if (rows === undefined) corrupt.add(directory)
   }
   const open = directories.open.bind(directories)
   directories.open = async (directory): Promise<Backend> => {
-    if (damaged.has(directory) && directories.places.has(directory))
+    if (corrupt.has(directory) && directories.places.has(directory))
       throw new StoreCorrupt(`${directory}/000005.ldb`, 'damaged')
     return open(directory)
   }
   return { directories, parts: { directories, logger: silentLogger } }
 }
 
-t.test('a damaged store is replaced by the other one or a new one, if the log has all later entries', async (t) => {
+t.test('a corrupt store is replaced by the other one or a new one, if the log has all later entries', async (t) => {
   const cases: [Parameters<typeof world>[0], { directory: StoreDirectory; applied: number }][] = [
     [{ store: undefined }, { directory: 'store', applied: 0 }],
     [{ 'store.next': undefined }, { directory: 'store', applied: 0 }],
@@ -54,7 +54,7 @@ t.test('a damaged store is replaced by the other one or a new one, if the log ha
   }
 })
 
-t.test('a damaged store that the log cannot replace ends the start and is kept', async (t) => {
+t.test('a corrupt store that the log cannot replace fails the start and is kept', async (t) => {
   const { directories, parts } = await world({ store: appliedRows(index(7), 1), 'store.next': undefined })
   await t.rejects(openNewest(parts), { name: 'StoreDamaged', message: 'store.next/000005.ldb: damaged' })
   t.same(directories.steps, ['open store', 'close store'])

@@ -1,11 +1,13 @@
-// The two places for a store. One is in use; a received snapshot is written to the other (store-build.ts):
+// The two slots for a store. One is in use; a received snapshot is written to the other (store-build.ts):
 //
-//   receive   rows, each batch synced; last of all RECEIVED_INDEX; the directory synced; then consensus sees the message
+//   receive   rows, each batch synced; last of all RECEIVED_INDEX; the directory synced; then consensus sees the
+//             message
 //   log       the snapshot file and record are durable
-//   complete  RECEIVED_INDEX becomes CONSISTENT_INDEX, in one batch; then the store takes the place of the old one, which is removed
+//   complete  RECEIVED_INDEX becomes CONSISTENT_INDEX, in one batch; then the store replaces the old one, which is
+//             removed
 //
-// A store that was damaged and lost its end (docs/internals/design/0006) is brought up to date by the log, if that still holds
-// what follows. A store that cannot be opened is replaced by a new one if the log holds everything.
+// A store that was corrupt and lost its end (docs/internals/design/0006) is brought up to date by the log, if that
+// still holds what follows. A store that cannot be opened is replaced by a new one if the log holds everything.
 //
 // Invariants: of the stores with an applied index, the one with the highest is the member's. When the log begins with a
 // snapshot beyond that index, the other store was received for it.
@@ -55,7 +57,7 @@ export const receivedPointOf = (backend: Pick<Backend, 'get'>): AppliedPoint | u
 export const otherDirectory = (directory: StoreDirectory): StoreDirectory =>
   directory === 'store' ? 'store.next' : 'store'
 
-/** Tells whether the log holds every entry after an index. */
+/** Reports whether the log holds every entry after an index. */
 export type LogReaches = (from: Index) => Promise<boolean>
 
 /**
@@ -84,7 +86,7 @@ export async function openNewest(
 async function openAll(directories: BackendDirectories, logger: Logger, logReaches: LogReaches): Promise<OpenStore[]> {
   const found = await directories.list()
   const stores: OpenStore[] = []
-  const damaged: { readonly directory: StoreDirectory; readonly error: StoreCorrupt }[] = []
+  const corrupt: { readonly directory: StoreDirectory; readonly error: StoreCorrupt }[] = []
   for (const directory of found) {
     try {
       stores.push({ directory, backend: await directories.open(directory) })
@@ -93,15 +95,15 @@ async function openAll(directories: BackendDirectories, logger: Logger, logReach
         for (const { backend } of stores) await backend.close()
         throw error
       }
-      damaged.push({ directory, error })
+      corrupt.push({ directory, error })
     }
   }
   const applied = Math.max(NO_INDEX, ...stores.map(({ backend }) => appliedIndexOf(backend))) as Index
-  if (damaged.length > 0 && !(await logReaches(applied))) {
+  if (corrupt.length > 0 && !(await logReaches(applied))) {
     for (const { backend } of stores) await backend.close()
-    throw damaged[0]!.error
+    throw corrupt[0]!.error
   }
-  for (const { directory, error } of damaged) {
+  for (const { directory, error } of corrupt) {
     logger.warn('set a damaged store aside; its state is made again from the log', { error, 'applied-index': applied })
     await directories.setAside(directory)
   }

@@ -1,11 +1,12 @@
-// Test helpers for this directory and for crash tests: the two places of a store in memory, and snapshots in wire format.
+// Test helpers for this directory and for crash tests: the two slots of a store in memory, and snapshots in wire
+// format.
 
 import { type ClusterId, type Index, index, term } from '../../base/index.js'
 import type { Backend, BackendDirectories, BackendRow, BackendView, StoreDirectory } from '../../env/index.js'
 import { raftpb } from '../../proto/index.js'
 import { encodeRows } from './row-stream.js'
 
-/** Keeps the rows of a place after its backend is closed; `steps` lists the operations. */
+/** Keeps the rows of a slot after its backend is closed; `steps` lists the operations. */
 export class MemoryDirectories<B extends Backend> implements BackendDirectories {
   readonly places = new Map<StoreDirectory, B>()
   readonly steps: string[] = []

@@ -37,12 +37,12 @@ interface CaptureWaiter {
   readonly reject: (error: Error) => void
 }
 
-interface Wait {
+interface Latch {
   readonly over: Promise<void>
   readonly end: () => void
 }
 
-function newWait(): Wait {
+function newLatch(): Latch {
   let end = (): void => undefined
   const over = new Promise<void>((resolve) => (end = resolve))
   return { over, end }
@@ -78,10 +78,10 @@ export class BackendCommitter {
   #committed: AppliedPoint
   #onRelief: (() => void) | undefined
   #failure: CommitFailed | undefined
-  /** Set while no batch may begin. */
-  #paused: Wait | undefined
-  /** Set while a batch is due and waits for the end of a partly applied entry. */
-  #postponed: Wait | undefined
+  /** Wait that is set while no batch may begin. */
+  #paused: Latch | undefined
+  /** Wait that is set while a batch is due, until a partly applied entry ends. */
+  #postponed: Latch | undefined
   #closed = false
 
   /**
@@ -193,7 +193,7 @@ export class BackendCommitter {
 
   /** Stops new batches until `resume`. Resolves when none is running. */
   async pause(): Promise<void> {
-    this.#paused = newWait()
+    this.#paused = newLatch()
     this.#timer?.cancel()
     this.#timer = undefined
     await this.#running
@@ -259,7 +259,7 @@ export class BackendCommitter {
   #start(): Promise<void> {
     if (this.#running === undefined && this.#paused !== undefined) return this.#paused.over
     if (this.#running === undefined && this.#machine.isMidEntry && this.#failure === undefined) {
-      return (this.#postponed ??= newWait()).over
+      return (this.#postponed ??= newLatch()).over
     }
     this.#running ??= this.#write().finally(() => (this.#running = undefined))
     return this.#running

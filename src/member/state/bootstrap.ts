@@ -109,7 +109,7 @@ export function pointBehind(members: readonly MemberRecord[]): RestoredLog['poin
 
 /**
  * Creates the log of a new cluster whose first state comes from a backup: one snapshot, which includes the additions of
- * the members. `dataOf` encodes the membership for it. Nothing may take the log for one until this resolves.
+ * the members. `dataOf` encodes the membership for it. Nothing may use the log until this resolves.
  */
 export async function createRestoredLog(
   provider: LogProvider,

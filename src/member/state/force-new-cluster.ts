@@ -16,7 +16,8 @@ export class CannotStandAlone extends Error {
 /**
  * Returns the state to start with. The whole log is kept and committed, because the lost members may have acknowledged
  * any of it. Differs: etcd drops the entries that are not known to be committed. All changes become durable in one
- * write; if a crash interrupts it, the next start discards them (`withoutUnfinished`). @throws CannotStandAlone
+ * write; if a crash interrupts it, the next start discards them (`withoutUnfinished`).
+ * @throws CannotStandAlone
  */
 export async function forceNewCluster(
   started: Started,
@@ -54,7 +55,7 @@ export async function forceNewCluster(
 /**
  * Returns the log as it was before a `forceNewCluster` that a crash interrupted. Such a log holds some of the changes,
  * without the hard state that commits them and names their term; with them the member could remove the others from a
- * cluster that still runs. They are recognised by their missing request id and a term above that of the hard state. No
+ * cluster that still runs. They are recognized by their missing request id and a term above that of the hard state. No
  * entry of such a term was ever acknowledged, so dropping them is safe.
  */
 export function withoutUnfinished(started: Started, applied: Index): Started {

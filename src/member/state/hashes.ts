@@ -24,7 +24,7 @@ export class Hashes {
     this.#hashKvSeconds = histogram('etcd_mvcc_hash_rev_duration_seconds', 'Time to hash the store at a revision.')
   }
 
-  /** Hashes the state at one applied entry, after the compactions requested so far. Writes go on meanwhile. */
+  /** Hashes the state at one applied entry, after the compactions requested so far. Writes continue meanwhile. */
   async ofBackend(): Promise<number> {
     const startedMs = this.#clock.monotonicMs()
     await this.#store.compacted()

@@ -76,7 +76,7 @@ t.test('takes a snapshot when asked, unless nothing was applied since the last o
   t.equal(log.calls.length, 3)
 })
 
-t.test('index, configuration and membership belong to the same moment', async (t) => {
+t.test('index, configuration and membership belong to the same state', async (t) => {
   const { clock, log, state, commits, apply } = setup()
   apply(11)
   state.applied = 15

@@ -33,7 +33,7 @@ export class LogSnapshots {
   /**
    * `describe` returns the applied index with the configuration and membership at that index. `snapshots`: older
    * segments are kept while another member receives one. `onFatal` is called when a snapshot could not be saved; as in
-   * etcd the process has to end, before the log fills the disk.
+   * etcd the process has to exit, before the log fills the disk.
    */
   constructor(options: {
     committer: Pick<BackendCommitter, 'commit'>
@@ -42,7 +42,9 @@ export class LogSnapshots {
     policy: Pick<SnapshotPolicy, 'everyEntries' | 'everyBytes'>
     logger: Logger
     lastIndex: Index
-    /** Size of the entries after `lastIndex` that earlier runs applied. Without it each restart would lengthen the log. */
+    /**
+     * Size of the entries after `lastIndex` that earlier runs applied. Without it each restart would lengthen the log.
+     */
     bytesSinceLast?: number
     snapshots: { readonly isInFlight: boolean }
     onFatal: (error: Error) => void

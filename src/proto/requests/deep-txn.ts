@@ -1,8 +1,9 @@
-// Reads requests of the log whose transactions nest deeper than a decoder's stack allows. Clients of quorate cannot make
-// them, those of etcd can, with a high `--max-txn-ops`.
+// Reads requests of the log whose transactions nest deeper than a decoder's stack allows. quorate refuses them, but an
+// etcd member with a high `--max-txn-ops` accepts them.
 //
 // Nothing here recurses: a deep transaction becomes one of two levels that does the same. All compares of a transaction
-// are judged against the state before it, so the branches can be chosen while its bytes are read; compares come first.
+// are evaluated against the state before it, so the branches can be chosen while its bytes are read; compares come
+// first.
 
 import { MalformedMessage } from '../malformed.js'
 import * as etcdserverpb from '../generated/etcdserverpb.js'
@@ -18,13 +19,16 @@ const TXN_FAILURE = (3 << 3) | 2
 const OP_TXN = (4 << 3) | 2
 
 export interface DeepRequest {
-  /** The request with every compare and operation of every branch: for rights, costs and logs. */
+  /** The request with every compare and operation of every branch: for permissions, costs and logs. */
   readonly request: etcdserverpb.InternalRaftRequest
   /** The operations of the chosen branches, in order. */
   readonly chosen: etcdserverpb.TxnRequest
 }
 
-/** Decodes a request of the log; a deep transaction as in `DeepRequest.request`. @throws MalformedMessage */
+/**
+ * Decodes a request of the log; a deep transaction as in `DeepRequest.request`.
+ * @throws MalformedMessage
+ */
 export function decodeLogged(data: Uint8Array): etcdserverpb.InternalRaftRequest {
   try {
     return InternalRaftRequestCodec.decode(data, 0, data.length)
@@ -58,18 +62,18 @@ export function readDeepRequest(data: Uint8Array, holds: (position: number) => b
 }
 
 /** A transaction that is being read. */
-interface Level {
+interface OpenTxn {
   readonly end: number
-  /** All transactions around it have chosen the branch that it is in. */
+  /** Whether all transactions around it have chosen the branch that it is in. */
   readonly isChosen: boolean
-  /** All compares so far hold. */
+  /** Whether all compares so far hold. */
   holds: boolean
 }
 
 function readTxn(r: Reader, end: number, holds: (position: number) => boolean) {
   const all = new TwoLevels()
   const chosen = new TwoLevels()
-  const levels: Level[] = [{ end, isChosen: true, holds: true }]
+  const levels: OpenTxn[] = [{ end, isChosen: true, holds: true }]
   for (let level = levels[0]; level !== undefined; level = levels.at(-1)) {
     if (r.pos === level.end) {
       levels.pop()

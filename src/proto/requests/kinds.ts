@@ -29,15 +29,18 @@ export type Need =
   | 'nothing'
   /** Everybody with a token or a client certificate, even one without a name (etcd's `requireAuthInfo`). */
   | 'user'
-  /** Root, or a user who requests data about himself or one of his roles. */
+  /** Root, or a user who reads their own user record or one of their roles. */
   | 'own'
   | 'root'
 
-/** The members that compare a request of the log with the need of its kind. Rights to keys are always judged when a write is applied. */
-export type Judge =
-  /** The one that got the call. */
+/**
+ * Members that authorize a logged request by the need of its kind. Permissions for keys are always checked when a write
+ * is applied.
+ */
+export type Authorizer =
+  /** The member that received the call. */
   | 'receiver'
-  /** All that apply it. */
+  /** All members that apply it. */
   | 'appliers'
 
 export type Right = 'read' | 'write'
@@ -70,26 +73,29 @@ export type Operation = 'range' | 'put' | 'delete_range' | 'txn' | 'compact' | '
 
 export interface RequestKind<Req = object> {
   readonly need: Need | ((request: Req) => Need)
-  readonly judge?: Judge
+  readonly judge?: Authorizer
   /**
-   * Visits every range of keys that the request may read or write, in any branch, until the visitor stops it. Returns whether all were
-   * visited.
+   * Visits every range of keys that the request may read or write, in any branch, until the visitor stops it. Returns
+   * whether all were visited.
    */
   readonly visitKeys?: (request: Req, visitor: AccessVisitor) => boolean
-  /** Changes the store or leases: not while there is a CORRUPT alarm. */
+  /** Whether it changes the store or leases, which a CORRUPT alarm forbids. */
   readonly isWrite?: boolean
   /** Bytes that it may add to the store, in etcd's estimate; with any, it needs room and no NOSPACE alarm. */
   readonly costBytes?: (request: Req) => number
   /** Keys and options for log lines, never values. */
   readonly text?: (request: Req) => string
-  /** Name of the span that etcd puts below that of the call. */
+  /** Name of the trace span that etcd puts below that of the call. */
   readonly span?: Operation
   readonly attributes?: (request: Req) => Attribute[]
   /** Codecs of the request and its response, if log lines state their sizes. */
   readonly codecs?: { readonly request: WireCodec<Req>; readonly response: Pick<WireCodec<never>, 'encode'> }
 }
 
-/** Fixed overheads stand for index and page costs (etcd server/storage/quota.go). Deletes cost nothing: they empty a full store. */
+/**
+ * Fixed overheads stand for index and page costs (etcd server/storage/quota.go). Deletes cost nothing: they empty a
+ * full store.
+ */
 const PUT_OVERHEAD_BYTES = 256
 const LEASE_OVERHEAD_BYTES = 64
 /** The key that an empty key stands for in a watch. */
@@ -100,7 +106,7 @@ const row = <Req extends object>(
   kind: RequestKind<Req>,
 ): readonly [message: unknown, kind: RequestKind] => [Message, kind as unknown as RequestKind]
 
-const ACCOUNTS: RequestKind = { need: 'root', judge: 'appliers' }
+const AUTH_ADMIN: RequestKind = { need: 'root', judge: 'appliers' }
 
 const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
   row(etcdserverpb.PutRequest, {
@@ -207,19 +213,19 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
   row(etcdserverpb.AuthStatusRequest, { need: 'nothing', judge: 'appliers' }),
   row(etcdserverpb.AuthUserGetRequest, { need: 'own', judge: 'appliers' }),
   row(etcdserverpb.AuthRoleGetRequest, { need: 'own', judge: 'appliers' }),
-  row(etcdserverpb.AuthEnableRequest, ACCOUNTS),
-  row(etcdserverpb.AuthDisableRequest, ACCOUNTS),
-  row(etcdserverpb.AuthUserAddRequest, ACCOUNTS),
-  row(etcdserverpb.AuthUserDeleteRequest, ACCOUNTS),
-  row(etcdserverpb.AuthUserListRequest, ACCOUNTS),
-  row(etcdserverpb.AuthUserChangePasswordRequest, ACCOUNTS),
-  row(etcdserverpb.AuthUserGrantRoleRequest, ACCOUNTS),
-  row(etcdserverpb.AuthUserRevokeRoleRequest, ACCOUNTS),
-  row(etcdserverpb.AuthRoleAddRequest, ACCOUNTS),
-  row(etcdserverpb.AuthRoleDeleteRequest, ACCOUNTS),
-  row(etcdserverpb.AuthRoleListRequest, ACCOUNTS),
-  row(etcdserverpb.AuthRoleGrantPermissionRequest, ACCOUNTS),
-  row(etcdserverpb.AuthRoleRevokePermissionRequest, ACCOUNTS),
+  row(etcdserverpb.AuthEnableRequest, AUTH_ADMIN),
+  row(etcdserverpb.AuthDisableRequest, AUTH_ADMIN),
+  row(etcdserverpb.AuthUserAddRequest, AUTH_ADMIN),
+  row(etcdserverpb.AuthUserDeleteRequest, AUTH_ADMIN),
+  row(etcdserverpb.AuthUserListRequest, AUTH_ADMIN),
+  row(etcdserverpb.AuthUserChangePasswordRequest, AUTH_ADMIN),
+  row(etcdserverpb.AuthUserGrantRoleRequest, AUTH_ADMIN),
+  row(etcdserverpb.AuthUserRevokeRoleRequest, AUTH_ADMIN),
+  row(etcdserverpb.AuthRoleAddRequest, AUTH_ADMIN),
+  row(etcdserverpb.AuthRoleDeleteRequest, AUTH_ADMIN),
+  row(etcdserverpb.AuthRoleListRequest, AUTH_ADMIN),
+  row(etcdserverpb.AuthRoleGrantPermissionRequest, AUTH_ADMIN),
+  row(etcdserverpb.AuthRoleRevokePermissionRequest, AUTH_ADMIN),
 ])
 
 const CLOSED: RequestKind = { need: 'root' }
@@ -231,7 +237,7 @@ export function needOf(request: object): Need {
   return typeof need === 'string' ? need : need(request)
 }
 
-/** The message that a request of the log consists of, besides its header, and the field it stands in. */
+/** Returns the body of a logged request, which is its only message besides the header, and the name of its field. */
 export function fieldOf(request: etcdserverpb.InternalRaftRequest): readonly [name: string, body: object] | undefined {
   for (const [name, value] of Object.entries(request) as [string, unknown][]) {
     if (name !== 'header' && typeof value === 'object' && value !== null) return [name, value]
@@ -239,7 +245,7 @@ export function fieldOf(request: etcdserverpb.InternalRaftRequest): readonly [na
   return undefined
 }
 
-/** As `fieldOf`, cheap for nearly all requests. */
+/** Returns the body like `fieldOf`, but cheaply for nearly all requests. */
 export const bodyOf = (request: etcdserverpb.InternalRaftRequest): object | undefined =>
   request.put ??
   request.txn ??
@@ -258,7 +264,7 @@ function costOfPut({ key, value }: etcdserverpb.PutRequest): number {
   return PUT_OVERHEAD_BYTES + key.length + value.length
 }
 
-/** The dearer of the two branches, nested transactions included. */
+/** Returns the cost of the more expensive branch, nested transactions included. */
 function costOfTxn({ success, failure }: etcdserverpb.TxnRequest): number {
   return Math.max(costOfOps(success), costOfOps(failure))
 }
@@ -273,7 +279,8 @@ function costOfOps(ops: readonly etcdserverpb.RequestOp[]): number {
 }
 
 /**
- * Attaching a key to a lease needs the right to write all keys of that lease: a user who may not revoke a lease may not use it either.
+ * Attaching a key to a lease needs permission to write all keys of that lease: a user who may not revoke a lease may
+ * not use it either.
  */
 function visitPut({ key, lease, prevKv }: etcdserverpb.PutRequest, visitor: AccessVisitor): boolean {
   if (!visitor.range('write', key, EMPTY_BYTES) || (prevKv && !visitor.range('read', key, EMPTY_BYTES))) return false
@@ -293,20 +300,20 @@ function visitTxn(txn: etcdserverpb.TxnRequest, visitor: AccessVisitor): boolean
   )
 }
 
-/** Empty for requests whose log lines name no keys. */
+/** Returns a request's text for log lines; empty if they name no keys. */
 export function requestText(request: unknown): string {
-  return cutText(textOf(request))
+  return cutText(uncutText(request))
 }
 
-/** A request of the log, header first. */
+/** Returns the text of a logged request, header first. */
 export function proposalText(request: etcdserverpb.InternalRaftRequest): string {
   const header = `header:<ID:${request.header?.id ?? request.id}>`
   const found = fieldOf(request)
   if (found === undefined) return header
   const [name, body] = found
   const field = name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`)
-  return cutText(`${header} ${field}:<${textOf(body)}>`)
+  return cutText(`${header} ${field}:<${uncutText(body)}>`)
 }
 
-const textOf = (request: unknown): string =>
+const uncutText = (request: unknown): string =>
   typeof request === 'object' && request !== null ? (requestKindOf(request).text?.(request) ?? '') : ''

@@ -3,7 +3,7 @@
 import type { LeaseId } from '../../base/index.js'
 import * as etcdserverpb from '../generated/etcdserverpb.js'
 
-/** Longer texts are cut, since transactions may hold megabytes of keys. */
+/** Length at which texts are cut, since transactions may hold megabytes of keys. */
 const TEXT_MAX = 4096
 
 type Fields = readonly [name: string, value: string | number | boolean | bigint | Uint8Array][]
@@ -122,7 +122,7 @@ function opText(op: etcdserverpb.RequestOp, depth: number): string {
   return ''
 }
 
-/** `name:value ` for each field that differs from its default. */
+/** Returns `name:value ` for each field that differs from its default. */
 function fields(list: Fields): string {
   let text = ''
   for (const [name, value] of list) {
@@ -144,9 +144,9 @@ function quoted(bytes: Uint8Array): string {
   return `${text}"`
 }
 
-/** Empty for the default, whose field is then left out. */
+/** Returns an empty text for the default, whose field is then left out. */
 const enumName = (names: Readonly<Record<string, number>>, value: number): string =>
   value === 0 ? '' : (Object.keys(names).find((name) => names[name] === value) ?? String(value))
 
-/** Longer texts are cut. */
+/** Cuts a text at `TEXT_MAX`. */
 export const cutText = (text: string): string => (text.length > TEXT_MAX ? `${text.slice(0, TEXT_MAX)}...` : text)

@@ -28,18 +28,18 @@ import { AuditedStream } from './audited-stream.js'
 import type { Effects, Proposing } from './effects.js'
 import { Heads } from './heads.js'
 import { LargeChanges } from './large-changes.js'
-import { OK, type Outcome, outcomeOf } from './outcome.js'
-import type { Asked, Recorder } from './recorder.js'
-import { type Kind, kindOf } from './subject.js'
+import { OK, type AuditOutcome, outcomeOf } from './outcome.js'
+import type { AuditedRequest, Recorder } from './recorder.js'
+import { type AuditKind, kindOf } from './subject.js'
 
-/** `services`: Lock and Election, whose inner calls get a line only if they change a key. */
+/** Source of the calls. `services` are Lock and Election, whose inner calls get a line only if they change a key. */
 export type Callers = 'clients' | 'services'
 
 /** A unary call whose line is not written yet. */
-interface Trail extends Asked, Proposing {
-  /** Empty until the service has the call. */
+interface Trail extends AuditedRequest, Proposing {
+  /** Fields that name the call and its caller; empty until the service has the call. */
   head: Uint8Array
-  isStranger: boolean
+  isUnauthenticated: boolean
   request: unknown
 }
 
@@ -51,7 +51,7 @@ export class AuditedInvoker extends Invoker {
 
   constructor(options: InvokerOptions, callers: Callers, recorder: Recorder, effects: Effects) {
     const lines = new CallLines(callers, recorder, effects)
-    super({ ...options, services: options.services.map((service) => lines.follow(service)) })
+    super({ ...options, services: options.services.map((service) => lines.wrap(service)) })
     this.#lines = lines
     this.#identify = options.identify
   }
@@ -103,10 +103,10 @@ export class AuditedInvoker extends Invoker {
   }
 }
 
-const newTrail = (kind: Kind, request: unknown, isPlainPut: boolean): Trail => ({
+const newTrail = (kind: AuditKind, request: unknown, isPlainPut: boolean): Trail => ({
   kind,
   head: EMPTY_BYTES,
-  isStranger: false,
+  isUnauthenticated: false,
   request,
   isPlainPut,
   id: undefined,
@@ -129,39 +129,39 @@ class CallLines {
     this.#heads = new Heads(callers === 'services' ? 'service' : undefined)
   }
 
-  follow({ name, methods }: Service): Service {
-    return { name, methods: name === HEALTH ? methods : methods.map((method) => this.#follow(name, method)) }
+  wrap({ name, methods }: Service): Service {
+    return { name, methods: name === HEALTH ? methods : methods.map((method) => this.#wrap(name, method)) }
   }
 
-  ask(info: MethodInfo, request: unknown, call: Call, caller: Caller | undefined): Asked {
+  ask(info: MethodInfo, request: unknown, call: Call, caller: Caller | undefined): AuditedRequest {
     const kind = kindOf(info, request)
     return {
       kind,
       head: this.#heads.of(info.method, kind, call, caller),
-      isStranger: this.#effects.isStranger(caller),
+      isUnauthenticated: this.#effects.isUnauthenticated(caller),
       request,
     }
   }
 
-  readonly record = (asked: Asked & Partial<Proposing>, outcome: Outcome, response: unknown): void => {
+  readonly record = (asked: AuditedRequest & Partial<Proposing>, outcome: AuditOutcome, response: unknown): void => {
     const changes = this.#effects.claim(response, asked)
     if (!(changes instanceof LargeChanges)) {
       if (changes.length === 0 && this.#callers === 'services') return
       if (changes.length > 0 && asked.isPlainPut === true && outcome === OK)
         return this.#recorder.recordPut(asked.head, changes[0]!)
     }
-    this.#recorder.record(asked, outcome, response, revisionOf(response) || this.#effects.revision, changes)
+    this.#recorder.record(asked, outcome, response, responseRevision(response) || this.#effects.revision, changes)
   }
 
   // The casts are safe because an invoker passes its adapter's objects to the services.
-  #follow(service: string, method: Method): Method {
+  #wrap(service: string, method: Method): Method {
     if (method.kind === 'unary') {
       return {
         ...method,
         handle: (request, call, caller) => {
           const trail = trailOf(call as InvokedUnary)!
           trail.head = this.#heads.of(method.name, trail.kind, call, caller)
-          trail.isStranger = this.#effects.isStranger(caller)
+          trail.isUnauthenticated = this.#effects.isUnauthenticated(caller)
           const outer = this.#effects.call
           this.#effects.call = trail
           method.handle(request, call, caller)
@@ -173,7 +173,7 @@ class CallLines {
     return {
       ...method,
       open: (call, opener) => {
-        const ask = (request: unknown, caller: Caller): Asked => this.ask(info, request, call, caller)
+        const ask = (request: unknown, caller: Caller): AuditedRequest => this.ask(info, request, call, caller)
         const stream = new AuditedStream(call, opener, { ask, record: this.record })
         const invoked = call as InvokedStream
         invoked.trail = stream
@@ -183,5 +183,5 @@ class CallLines {
   }
 }
 
-const revisionOf = (response: unknown): number =>
+const responseRevision = (response: unknown): number =>
   (response as { readonly header?: etcdserverpb.ResponseHeader } | undefined)?.header?.revision ?? 0

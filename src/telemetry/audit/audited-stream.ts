@@ -3,14 +3,14 @@
 import { RingQueue } from '../../base/index.js'
 import type { Call, Caller, Status, StreamCall, StreamHandler, StreamMethod } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { OK, type Outcome, outcomeOf, refusedWatch } from './outcome.js'
-import type { Asked } from './recorder.js'
+import { OK, type AuditOutcome, outcomeOf, refusedWatch } from './outcome.js'
+import type { AuditedRequest } from './recorder.js'
 
 const { RangeStreamResponse, WatchRequest, WatchResponse } = etcdserverpb
 
 export interface StreamLines {
-  ask(request: unknown, caller: Caller): Asked
-  record(asked: Asked, outcome: Outcome, response: unknown): void
+  ask(request: unknown, caller: Caller): AuditedRequest
+  record(asked: AuditedRequest, outcome: AuditOutcome, response: unknown): void
 }
 
 export class AuditedStream implements StreamCall<unknown> {
@@ -22,7 +22,7 @@ export class AuditedStream implements StreamCall<unknown> {
   readonly #opener: Caller
   readonly #lines: StreamLines
   /** Requests without a response. Services answer in order, and end a stream on which too many wait. */
-  readonly #waiting = new RingQueue<Asked>(4)
+  readonly #waiting = new RingQueue<AuditedRequest>(4)
   #hasAsked = false
 
   constructor(call: StreamCall<unknown>, opener: Caller, lines: StreamLines) {
@@ -85,7 +85,7 @@ export class AuditedStream implements StreamCall<unknown> {
     } else this.#answer(OK, message instanceof RangeStreamResponse ? message.rangeResponse : message)
   }
 
-  #answer(outcome: Outcome, response: unknown): void {
+  #answer(outcome: AuditOutcome, response: unknown): void {
     this.#lines.record(this.#waiting.shift()!, outcome, response)
   }
 }

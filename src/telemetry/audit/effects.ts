@@ -28,14 +28,14 @@ const KEY_BYTES_MAX = 256 * 1024
 /** A call that may propose a request. */
 export interface Proposing {
   id: bigint | undefined
-  /** Set when its entry was applied before the call is answered. */
+  /** Changes of its entry, if that was applied before the call is answered. */
   changes: Changes | undefined
 }
 
 export type EffectsParts = Pick<MemberParts, 'store' | 'authStore' | 'membership' | 'started' | 'clock'>
 
 export class Effects implements MemberObserver {
-  /** Set while a service handles a call. A revocation that is proposed at another time is an expiry. */
+  /** Call that a service is handling. A revocation that is proposed at another time is an expiry. */
   call: Proposing | undefined
   readonly #parts: EffectsParts
   readonly #recorder: Recorder
@@ -63,7 +63,7 @@ export class Effects implements MemberObserver {
     return this.#parts.store.revision
   }
 
-  isStranger(caller: Caller | undefined): boolean {
+  isUnauthenticated(caller: Caller | undefined): boolean {
     return this.#parts.authStore.enabled && caller?.kind !== 'user' && caller?.kind !== 'member'
   }
 

@@ -26,7 +26,10 @@ export class FileSink implements Sink {
     this.#rotated = new RotatedFiles(this.#path, rotation, () => clock.wallMs())
   }
 
-  /** Opens the file at the path, unless it is open. @throws the error of opening it */
+  /**
+   * Opens the file at the path, unless it is open.
+   * @throws the error of opening it
+   */
   async open(): Promise<void> {
     // `open` reports the cause if the file cannot be created either.
     const found = await lstat(this.#path).catch(() => undefined)

@@ -1,16 +1,16 @@
-// Formats the fields that name a call and its caller, once for all like calls of a connection.
+// Formats the fields that name a call and its caller, once for all similar calls of a connection.
 
 import type { Call, CallMetadata, Caller } from '../../env/index.js'
 import { ascii } from './line-writer.js'
 import { field } from './line.js'
-import type { Kind } from './subject.js'
+import type { AuditKind } from './subject.js'
 
 /** Number of remembered clients; at the limit all are forgotten. */
 const CLIENTS_MAX = 4096
 /** Number of methods that are remembered for a client. */
 const HEADS_MAX = 4
 
-interface Client {
+interface ClientFields {
   /** Metadata of the last call. The same object means the same connection and headers. */
   metadata: CallMetadata
   readonly via: string
@@ -18,20 +18,20 @@ interface Client {
   readonly certificate: string | undefined
   readonly agent: string | undefined
   readonly fields: string
-  readonly heads: { readonly method: string; readonly kind: Kind; readonly bytes: Uint8Array }[]
+  readonly heads: { readonly method: string; readonly kind: AuditKind; readonly bytes: Uint8Array }[]
 }
 
 export class Heads {
   readonly #via: string | undefined
-  /** By address. */
-  readonly #clients = new Map<string, Client>()
+  /** Clients by address. */
+  readonly #clients = new Map<string, ClientFields>()
 
   /** `via` replaces that of the calls. */
   constructor(via: string | undefined) {
     this.#via = via
   }
 
-  of(method: string, kind: Kind, call: Call, caller: Caller | undefined): Uint8Array {
+  of(method: string, kind: AuditKind, call: Call, caller: Caller | undefined): Uint8Array {
     const client = this.#clientOf(call, caller?.kind === 'user' ? caller.name : undefined)
     for (const head of client.heads) if (head.method === method && head.kind === kind) return head.bytes
     const bytes = ascii(`,"call":"${method}","kind":"${kind}"${client.fields}`)
@@ -39,7 +39,7 @@ export class Heads {
     return bytes
   }
 
-  #clientOf(call: Call, user: string | undefined): Client {
+  #clientOf(call: Call, user: string | undefined): ClientFields {
     const { metadata, peer } = call
     const known = this.#clients.get(peer)
     if (known?.metadata === metadata && known.user === user) return known

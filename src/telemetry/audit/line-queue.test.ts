@@ -20,40 +20,43 @@ function setUp(write: Sink['write'], bufferBytes = 50_000) {
   return { clock, told, queue: new LineQueue({ write, close: async () => undefined }, 'm', bufferBytes, env) }
 }
 
-t.test('with failed and partial writes, each line arrives whole and in order or is counted at its place', async (t) => {
-  const random = seededRandom()
-  let text = ''
-  let failsPercent = 30
-  const { clock, told, queue } = setUp(async (blocks) => {
-    const bytes = Buffer.concat(blocks)
-    if (random.below(100) < failsPercent) throw new Error('full')
-    const taken = Math.min(bytes.length, 1 + random.below(40_000))
-    text += Buffer.from(bytes.subarray(0, taken)).toString()
-    return taken
-  })
-  for (let n = 0; n < 3000; n++) {
-    add(
-      queue,
-      `,"n":${n},"at":"${new Date(clock.wallMs()).toISOString()}","pad":"${'x'.repeat(n % 1000 === 0 ? 60_000 : random.below(1000))}"`,
-    )
-    if (n % 20 === 0) await clock.advance(random.below(100))
-  }
-  failsPercent = 0
-  await queue.close()
-  let [next, lastSeq, gaps] = [0, 0, 0]
-  for (const line of text.trimEnd().split('\n')) {
-    const { n = next, seq, dropped = 0 } = JSON.parse(line) as { n?: number; seq: number; dropped?: number }
-    if (n !== next || seq !== lastSeq + dropped + 1) t.fail(line)
-    if (dropped === 0 && !/^\{"time":("[^"]+").*"at":\1/.test(line)) t.fail(line)
-    next += dropped || 1
-    gaps += dropped
-    lastSeq = seq
-  }
-  t.equal(next, 3000)
-  t.ok(gaps > 100 && gaps < 2900, `${gaps} dropped`)
-  t.equal(told.dropped, gaps)
-  t.equal(clock.timers, 0)
-})
+t.test(
+  'with failed and partial writes, each line arrives whole and in order or is counted at its position',
+  async (t) => {
+    const random = seededRandom()
+    let text = ''
+    let failsPercent = 30
+    const { clock, told, queue } = setUp(async (blocks) => {
+      const bytes = Buffer.concat(blocks)
+      if (random.below(100) < failsPercent) throw new Error('full')
+      const taken = Math.min(bytes.length, 1 + random.below(40_000))
+      text += Buffer.from(bytes.subarray(0, taken)).toString()
+      return taken
+    })
+    for (let n = 0; n < 3000; n++) {
+      add(
+        queue,
+        `,"n":${n},"at":"${new Date(clock.wallMs()).toISOString()}","pad":"${'x'.repeat(n % 1000 === 0 ? 60_000 : random.below(1000))}"`,
+      )
+      if (n % 20 === 0) await clock.advance(random.below(100))
+    }
+    failsPercent = 0
+    await queue.close()
+    let [next, lastSeq, gaps] = [0, 0, 0]
+    for (const line of text.trimEnd().split('\n')) {
+      const { n = next, seq, dropped = 0 } = JSON.parse(line) as { n?: number; seq: number; dropped?: number }
+      if (n !== next || seq !== lastSeq + dropped + 1) t.fail(line)
+      if (dropped === 0 && !/^\{"time":("[^"]+").*"at":\1/.test(line)) t.fail(line)
+      next += dropped || 1
+      gaps += dropped
+      lastSeq = seq
+    }
+    t.equal(next, 3000)
+    t.ok(gaps > 100 && gaps < 2900, `${gaps} dropped`)
+    t.equal(told.dropped, gaps)
+    t.equal(clock.timers, 0)
+  },
+)
 
 t.test('an idle output keeps up with a burst of many times the buffer', async (t) => {
   const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
@@ -73,7 +76,7 @@ t.test('an idle output keeps up with a burst of many times the buffer', async (t
   t.same([lines, told.dropped], [200, 0])
 })
 
-t.test('closes beside a write that never ends, and tells its lines', async (t) => {
+t.test('closes beside a write that never ends, and reports its lines', async (t) => {
   const { clock, told, queue } = setUp(() => new Promise(() => undefined))
   add(queue, '')
   await clock.advance(100)

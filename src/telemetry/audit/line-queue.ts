@@ -1,8 +1,8 @@
 // Numbers the lines and holds them until their output takes them. `end` never waits: without room it drops the line,
-// and the loss is told in a metric, in the server's log, and in a line at the place of the gap.
+// and the loss is reported in a metric, in the server's log, and in a line at the position of the gap.
 //
-// Lines are gathered into blocks. One write at a time is under way, and is offered all of them: an idle output then keeps
-// up with any burst. A failed write is repeated, so an outage that fits into the buffer loses nothing.
+// Lines are gathered into blocks. One write at a time is under way, and is offered all of them: an idle output then
+// keeps up with any burst. A failed write is repeated, so an outage that fits into the buffer loses nothing.
 
 import { EMPTY_BYTES } from '../../base/index.js'
 import type { Clock, Counter, Logger, Metrics, Timer } from '../../env/index.js'
@@ -11,7 +11,10 @@ import { BLOCK_BYTES, LineWriter, ascii } from './line-writer.js'
 import { GAP, field } from './line.js'
 
 export interface Sink {
-  /** Resolves with the number of bytes taken, at least one. `blocks` end with lines, and are borrowed. One call at a time. */
+  /**
+   * Resolves with the number of bytes taken, at least one. `blocks` end with lines, and are borrowed. One call at a
+   * time.
+   */
   write(blocks: readonly Uint8Array[]): Promise<number>
   /** May be called during a write, and does not wait for it. */
   close(): Promise<void>
@@ -54,14 +57,14 @@ export class LineQueue {
   /** Beginning of the lines of the millisecond `#startMs`. */
   #start: Uint8Array = EMPTY_BYTES
   #startMs = -1
-  /** Dropped lines that the audit log has not told yet, and the time of the first. */
+  /** Dropped lines that the audit log has not reported yet, and the time of the first. */
   #gap = 0
   #gapSince = ''
-  /** Dropped lines that the server's log has not told yet. */
-  #untold = 0
+  /** Dropped lines that the server's log has not reported yet. */
+  #unreported = 0
   #warnTimer: Timer | undefined
   #failedMs = -Infinity
-  /** The last write failed. */
+  /** Whether the last write failed. */
   #isFailing = false
   #writeTimer: Timer | undefined
   #writing: Promise<void> | undefined
@@ -93,14 +96,14 @@ export class LineQueue {
   }
 
   end(): void {
-    // A gap lasts until the output has made room, so that one line tells of it.
+    // A gap lasts until the output has made room, so that one line reports it.
     if (this.#gap > 0 || this.#bytes + this.#writer.length - this.#linePos > this.#bytesMax) this.#drop()
     else this.#keep()
     if (this.#isBehind && !this.#isFailing) this.#writeNow()
     else this.#schedule(GATHER_MS)
   }
 
-  /** True when the rest of the buffer is reserved for lines other than refusals. */
+  /** Whether the rest of the buffer is reserved for lines other than refusals. */
   get isCrowded(): boolean {
     return this.#bytes > this.#bytesMax / 2
   }
@@ -146,7 +149,7 @@ export class LineQueue {
     this.#state = 'closed'
     this.#seal()
     for (const block of this.#blocks) {
-      for (let pos = block.indexOf(NEWLINE); pos >= 0; pos = block.indexOf(NEWLINE, pos + 1)) this.#untold++
+      for (let pos = block.indexOf(NEWLINE); pos >= 0; pos = block.indexOf(NEWLINE, pos + 1)) this.#unreported++
     }
     this.#warnTimer?.cancel()
     this.#warn()
@@ -177,16 +180,16 @@ export class LineQueue {
   #drop(): void {
     if (this.#gap++ === 0) this.#gapSince = new Date(this.#env.clock.wallMs()).toISOString()
     this.#writer.length = this.#linePos
-    this.#untold++
+    this.#unreported++
     this.#droppedTotal.inc()
     if (this.#warnTimer === undefined) this.#warn()
   }
 
   readonly #warn = (): void => {
     this.#warnTimer = undefined
-    if (this.#untold === 0) return
-    this.#env.logger.warn('dropped audit lines', { dropped: this.#untold })
-    this.#untold = 0
+    if (this.#unreported === 0) return
+    this.#env.logger.warn('dropped audit lines', { dropped: this.#unreported })
+    this.#unreported = 0
     if (this.#state === 'open') this.#warnTimer = this.#env.clock.after(WARN_MS, this.#warn)
   }
 

@@ -1,4 +1,5 @@
-// The format of the audit log: one JSON object a line, all in printable ASCII. docs/operating/audit.md explains the fields.
+// The format of the audit log: one JSON object a line, all in printable ASCII. docs/operating/audit.md explains the
+// fields.
 
 import type { Key } from '../../base/index.js'
 
@@ -31,15 +32,15 @@ export function field(name: string, value: string | number | boolean | undefined
   return `,"${name}":${asciiJson(isLong ? `${value.slice(0, TEXT_MAX)}...` : value)}`
 }
 
-/** Tells whether a range in etcd's form has `wanted`. An empty `end` means one key, `\0` all keys from `key` on. */
+/** Reports whether a range in etcd's form has `wanted`. An empty `end` means one key, `\0` all keys from `key` on. */
 export const hasKey = (key: Key, end: Key, wanted: Key): boolean =>
   end === '' ? key === wanted : key <= wanted && (end === '\0' || wanted < end)
 
-/** Tells whether such a range begins within `prefix` or reaches into it. */
+/** Reports whether such a range begins within `prefix` or reaches into it. */
 export const touchesPrefix = (key: Key, end: Key, prefix: Key): boolean =>
   key.startsWith(prefix) || hasKey(key, end, prefix)
 
-/** Returns undefined for a damaged line. */
+/** Returns undefined for a corrupt line. */
 export function parseLine(text: string): AuditLine | undefined {
   try {
     const value: unknown = JSON.parse(text)

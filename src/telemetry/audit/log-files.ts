@@ -7,7 +7,7 @@ import { backupsOf } from '../../host/index.js'
 export interface LogFile {
   readonly path: string
   readonly handle: FileHandle
-  /** False for a pipe, which can be read only once. */
+  /** Whether it is a regular file. A pipe can be read only once. */
   readonly isRegular: boolean
 }
 
@@ -17,7 +17,7 @@ const SUFFIX = /(\.\d+|[-_.]\d{4}-?\d\d-?\d\d[\dT_.-]*)$/
 /** Listings of a directory in which files keep being rotated. */
 const LISTINGS_MAX = 8
 
-/** Tells whether `path` is a rotated file of the log at `log`. */
+/** Reports whether `path` is a rotated file of the log at `log`. */
 export function isRotatedFrom(log: string, path: string): boolean {
   if (path === log || dirname(path) !== dirname(log)) return false
   const plain = basename(path).replace(COMPRESSED, '')

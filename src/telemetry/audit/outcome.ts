@@ -5,17 +5,17 @@ import { errors } from '../../proto/index.js'
 import { ascii } from './line-writer.js'
 import { field } from './line.js'
 
-export interface Outcome {
-  /** The caller was not identified or lacked a right. */
+export interface AuditOutcome {
+  /** Whether the caller was not identified or lacked a permission. */
   readonly isDenied: boolean
-  /** The call failed, but its entry may be in the log. */
+  /** Whether the call failed, but its entry may be in the log. */
   readonly mayTakeEffect: boolean
   readonly fields: Uint8Array
 }
 
-export const OK: Outcome = { isDenied: false, mayTakeEffect: false, fields: ascii(',"outcome":"ok"') }
+export const OK: AuditOutcome = { isDenied: false, mayTakeEffect: false, fields: ascii(',"outcome":"ok"') }
 
-/** Compared by text, because Lock, Election and Watch pass on only the text of an error. */
+/** Errors that deny access. Compared by text, because Lock, Election and Watch pass on only the text of an error. */
 const DENIALS = [
   errors.permissionDenied,
   errors.userNameEmpty,
@@ -31,22 +31,22 @@ const UNDECIDED = [
   errors.stopped,
   errors.noSpace,
 ]
-/** Other texts may quote the request, and so a value or a password. */
+/** Error texts that may be logged. Other texts may quote the request, and so a value or a password. */
 const FIXED_TEXTS: ReadonlySet<string> = new Set(Object.values(errors).map(({ message }) => message))
 const CODE_NAMES: ReadonlyMap<number, string> = new Map(Object.entries(Code).map(([name, code]) => [code, name]))
 
-export function outcomeOf(status: Status | undefined): Outcome {
+export function outcomeOf(status: Status | undefined): AuditOutcome {
   if (status === undefined || status.code === Code.ok) return OK
   return failure(status.code, FIXED_TEXTS.has(status.message) ? status.message : undefined)
 }
 
 /** Returns the outcome of a watcher that was canceled at its creation. All reasons are fixed texts. */
-export function refusedWatch(reason: string): Outcome {
+export function refusedWatch(reason: string): AuditOutcome {
   const denial = DENIALS.find(({ message }) => reason.endsWith(message))
   return denial === undefined ? failure(Code.canceled, reason) : outcomeOf(denial)
 }
 
-function failure(code: Code, text: string | undefined): Outcome {
+function failure(code: Code, text: string | undefined): AuditOutcome {
   const isDenied = DENIALS.some(({ message }) => message === text)
   const cause = field('code', CODE_NAMES.get(code)) + field('error', text)
   const mayTakeEffect = UNDECIDED.some(({ message }) => message === text)

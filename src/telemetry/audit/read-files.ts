@@ -11,25 +11,28 @@ import { type LogFile, isRotatedFrom, openLog } from './log-files.js'
 
 export interface ReadOptions {
   readonly isWanted: (line: AuditLine) => boolean
-  /** Called for each place where lines are missing or damaged. */
+  /** Called for each position where lines are missing or corrupt. */
   readonly onLoss: (text: string) => void
 }
 
 type Lines = AsyncGenerator<AuditLine, undefined>
 
 /** A file and its copies. */
-interface Part {
+interface LogPart {
   /** Time and number of the first line; empty and 0 if unknown. */
   readonly time: string
   readonly seq: number
   readonly files: LogFile[]
 }
 
-/** A longer line counts as damaged. */
+/** A longer line counts as corrupt. */
 const LINE_MAX = 128 * 1024 * 1024
 const CHUNK_BYTES = 64 * 1024
 
-/** Yields the wanted lines of all logs, merged by time. @throws if a log is missing or cannot be read */
+/**
+ * Yields the wanted lines of all logs, merged by time.
+ * @throws if a log is missing or cannot be read
+ */
 export async function* readLogs(paths: readonly string[], options: ReadOptions): Lines {
   const all = [...new Set(paths.map((path) => resolve(path)))]
   const files = new Map<string, LogFile>()
@@ -58,8 +61,8 @@ export async function* readLogs(paths: readonly string[], options: ReadOptions):
 }
 
 /** Returns the parts, oldest first. */
-async function partsOf(files: Iterable<LogFile>): Promise<Part[]> {
-  const parts = new Map<string, Part>()
+async function partsOf(files: Iterable<LogFile>): Promise<LogPart[]> {
+  const parts = new Map<string, LogPart>()
   // A plain file comes before its compressed copy, which may be incomplete.
   for (const file of [...files].sort((a, b) => Number(isCompressed(a)) - Number(isCompressed(b)))) {
     const first = file.isRegular ? await firstLine(file) : undefined
@@ -71,8 +74,8 @@ async function partsOf(files: Iterable<LogFile>): Promise<Part[]> {
 }
 
 async function firstLine(file: LogFile): Promise<AuditLine | undefined> {
-  // Damage is reported when the file is read.
-  for await (const texts of textsOf(file, () => undefined)) {
+  // Corruption is reported when the file is read.
+  for await (const texts of readLines(file, () => undefined)) {
     for (const text of texts) {
       const line = parseLine(text)
       if (line !== undefined) return line
@@ -82,21 +85,21 @@ async function firstLine(file: LogFile): Promise<AuditLine | undefined> {
 }
 
 /** Reads a file, and from each copy the lines that follow those already read. */
-async function* readPart({ files }: Part, { isWanted, onLoss }: ReadOptions): Lines {
+async function* readPart({ files }: LogPart, { isWanted, onLoss }: ReadOptions): Lines {
   let lastNumber = 0
   for (const file of files) {
     const { path } = file
     const known = lastNumber
-    let [number, damaged, firstCorrupt] = [0, 0, 0]
+    let [number, corrupt, firstCorrupt] = [0, 0, 0]
     const onCorruption = (cause: string): void => {
       if (number >= known) onLoss(`${path}: damaged after line ${number}: ${cause}`)
     }
-    for await (const texts of textsOf(file, onCorruption)) {
+    for await (const texts of readLines(file, onCorruption)) {
       for (const text of texts) {
         if (++number <= known) continue
         const line = parseLine(text)
         if (line === undefined) {
-          if (text.trim() !== '' && damaged++ === 0) firstCorrupt = number
+          if (text.trim() !== '' && corrupt++ === 0) firstCorrupt = number
           continue
         }
         lastNumber = number
@@ -104,8 +107,8 @@ async function* readPart({ files }: Part, { isWanted, onLoss }: ReadOptions): Li
         else if (isWanted(line)) yield line
       }
     }
-    if (damaged > 0)
-      onLoss(`${path}:${firstCorrupt}: skipped a damaged line${damaged > 1 ? ` and ${damaged - 1} more` : ''}`)
+    if (corrupt > 0)
+      onLoss(`${path}:${firstCorrupt}: skipped a damaged line${corrupt > 1 ? ` and ${corrupt - 1} more` : ''}`)
   }
 }
 
@@ -118,7 +121,7 @@ function lossText({ call, dropped = '?', omitted = '?', since = '?', time }: Aud
 const isCompressed = ({ path }: LogFile): boolean => path.endsWith('.gz')
 
 /** Yields the lines of a file from its start, some at a time, and leaves it open. */
-async function* textsOf(file: LogFile, onCorruption: (cause: string) => void): AsyncGenerator<string[]> {
+async function* readLines(file: LogFile, onCorruption: (cause: string) => void): AsyncGenerator<string[]> {
   const raw = chunksOf(file)
   try {
     // Errors of a pipeline reach the reader of its last stream.

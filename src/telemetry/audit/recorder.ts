@@ -8,38 +8,38 @@ import { LargeChanges } from './large-changes.js'
 import type { LineQueue } from './line-queue.js'
 import { type LineWriter, ascii } from './line-writer.js'
 import { touchesPrefix } from './line.js'
-import { OK, type Outcome } from './outcome.js'
+import { OK, type AuditOutcome } from './outcome.js'
 import type { Refusals } from './refusals.js'
-import { type Kind, type Subject, subjectOf } from './subject.js'
+import { type AuditKind, type Subject, subjectOf } from './subject.js'
 
 export interface Selection {
   readonly kinds: readonly string[]
-  /** Empty for all keys. */
+  /** Prefixes of the audited keys; empty for all keys. */
   readonly prefixes: readonly Key[]
   readonly readPercent: number
 }
 
 /** A request and its caller. */
-export interface Asked {
-  readonly kind: Kind
+export interface AuditedRequest {
+  readonly kind: AuditKind
   /** Fields from `call` to the caller. */
   readonly head: Uint8Array
-  /** Undefined if it could not be read. */
+  /** The request; undefined if it could not be read. */
   readonly request: unknown
-  /** True for a caller without a valid login while authentication is on. */
-  readonly isStranger?: boolean
-  /** True for a put without a lease. */
+  /** Whether the caller has no valid login while authentication is on. */
+  readonly isUnauthenticated?: boolean
+  /** Whether the request is a put without a lease. */
   readonly isPlainPut?: boolean
-  /** True for a log entry without a call, which gets a line only for its deletions. */
+  /** Whether it is a log entry without a call, which gets a line only for its deletions. */
   readonly isFromLog?: boolean
 }
 
 export type Changes = readonly Change[] | LargeChanges
 
 /** The fields that all lines of one event have. */
-interface Event {
+interface AuditEvent {
   readonly head: Uint8Array
-  readonly outcome: Outcome
+  readonly outcome: AuditOutcome
   readonly subject: Subject
   readonly before: number
   readonly revision: number
@@ -80,15 +80,16 @@ export class Recorder {
   }
 
   /** `changes` are those of the request; without any, the line has the revision `current`. All else is borrowed. */
-  record(asked: Asked, outcome: Outcome, response: unknown, current: number, changes: Changes): void {
+  record(asked: AuditedRequest, outcome: AuditOutcome, response: unknown, current: number, changes: Changes): void {
     const { kind, head, request } = asked
     const isLarge = changes instanceof LargeChanges
     if (!this.#wants(kind, outcome)) return isLarge ? changes.release() : undefined
     const subject = subjectOf(request, response)
     const made = isLarge ? changes.revision : changes[0]?.main
-    const isStranger = asked.isStranger === true
-    // A write that may take effect has no other line. A stranger's cannot take effect.
-    const isRefusal = outcome !== OK && made === undefined && (isStranger || !outcome.mayTakeEffect || kind === 'read')
+    const isUnauthenticated = asked.isUnauthenticated === true
+    // A write that may take effect has no other line. An unauthenticated one cannot take effect.
+    const isRefusal =
+      outcome !== OK && made === undefined && (isUnauthenticated || !outcome.mayTakeEffect || kind === 'read')
     const before = made === undefined ? current : made - 1
     const event = { head, outcome, subject, before, revision: made ?? current, isRefusal }
     if (isLarge) {
@@ -100,11 +101,11 @@ export class Recorder {
         .finally(() => (this.#lines.unformattedBytes -= PART_BYTES))
     }
     if (kind !== 'auth' && !this.#isInPrefixes(subject, changes)) return
-    if (isRefusal) this.#refusals.admit(isStranger, () => this.#write(event, changes))
+    if (isRefusal) this.#refusals.admit(isUnauthenticated, () => this.#write(event, changes))
     else this.#write(event, changes)
   }
 
-  #write(event: Event, changes: readonly Change[]): void {
+  #write(event: AuditEvent, changes: readonly Change[]): void {
     const deleted = changes.some(isDeletion) ? changes.filter(isDeletion) : undefined
     for (let part = 1, listed = 0; part === 1 || listed < (deleted?.length ?? 0); part++) {
       const line = this.#begin(event, part)
@@ -114,7 +115,7 @@ export class Recorder {
   }
 
   /** Reads the changes twice, since every line has the number of all deletions. */
-  *#largeSteps(event: Event, changes: LargeChanges, isFromLog: boolean): Steps<void> {
+  *#largeSteps(event: AuditEvent, changes: LargeChanges, isFromLog: boolean): Steps<void> {
     const lines = this.#lines
     let count = 0
     let isSelected = false as boolean
@@ -148,7 +149,7 @@ export class Recorder {
     yield* writeSteps(0)
   }
 
-  #begin({ head, outcome, subject, before, revision, isRefusal }: Event, part: number): LineWriter {
+  #begin({ head, outcome, subject, before, revision, isRefusal }: AuditEvent, part: number): LineWriter {
     const line = this.#lines.begin().bytes(head).bytes(outcome.fields)
     line.bytes(BEFORE).integer(before).bytes(REVISION).integer(revision).text(subject.fields)
     if (part === 1) writeKeys(line, subject, isRefusal ? REFUSED_KEYS_BYTES : Infinity)
@@ -166,14 +167,14 @@ export class Recorder {
     this.#lines.end()
   }
 
-  #wants(kind: Kind, { isDenied }: Outcome): boolean {
+  #wants(kind: AuditKind, { isDenied }: AuditOutcome): boolean {
     if (isDenied && this.#kinds.has('denied')) return true
     if (!this.#kinds.has(kind)) return false
     const { readPercent } = this.#selection
     return kind !== 'read' || readPercent === 100 || this.#random.below(100) < readPercent
   }
 
-  /** True also for a call without keys. */
+  /** Reports whether a call touches the selected prefixes; also true for a call without keys. */
   #isInPrefixes({ keys }: Subject, changes: readonly Change[]): boolean {
     if (this.#selection.prefixes.length === 0 || (keys.length === 0 && changes.length === 0)) return true
     return this.#selection.prefixes.some(

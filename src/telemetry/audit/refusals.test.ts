@@ -31,10 +31,16 @@ function setUp(fileBytes = FILE_BYTES, bufferBytes = 10_000_000) {
   return {
     clock,
     output,
-    /** The user `-` is a stranger. */
+    /** The user `-` is unauthenticated. */
     call(user: string, status: Status | undefined, request: object = put(ascii('k'))): void {
       const head = ascii(`,"call":"Put","user":"${user}"`)
-      recorder.record({ kind: 'write', head, request, isStranger: user === '-' }, outcomeOf(status), undefined, 1, [])
+      recorder.record(
+        { kind: 'write', head, request, isUnauthenticated: user === '-' },
+        outcomeOf(status),
+        undefined,
+        1,
+        [],
+      )
     },
     async lines(): Promise<AuditLine[]> {
       refusals.report()
@@ -70,7 +76,7 @@ t.test('a flood stays within its share, and every call has a line or is counted'
   t.equal(rig.clock.timers, 0)
 })
 
-t.test('strangers do not use up the lines of users, and time brings new ones', async (t) => {
+t.test('unauthenticated callers do not use up the lines of users, and time brings new ones', async (t) => {
   const rig = setUp()
   for (let i = 0; i < 1000; i++) rig.call('-', errors.userNameEmpty)
   rig.call('ann', errors.permissionDenied)
@@ -79,7 +85,7 @@ t.test('strangers do not use up the lines of users, and time brings new ones', a
   t.has((await rig.lines()).slice(-3), [{ user: 'ann' }, { call: REFUSALS }, { error: errors.authFailed.message }])
 })
 
-t.test('a failed write that may take effect always has its line, unless it is from a stranger', async (t) => {
+t.test('a failed write that may take effect always has its line, unless its caller is unauthenticated', async (t) => {
   const rig = setUp()
   for (let i = 0; i < 2000; i++) rig.call(i % 2 === 0 ? 'ann' : '-', errors.timeout)
   const lines = await rig.lines()

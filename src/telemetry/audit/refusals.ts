@@ -19,7 +19,7 @@ const MONTH_MS = 30 * 24 * 3600_000
 
 /** One half of the allowance. */
 class Allowance {
-  /** Negative after a line that was larger than the rest. */
+  /** Remaining bytes; negative after a line that was larger than the rest. */
   leftBytes = 0
   /** Value of `#earnedBytes` at the last use. */
   earnedBytes = -Infinity
@@ -31,7 +31,7 @@ export class Refusals {
   readonly #env: QueueEnvironment
   readonly #omittedTotal: Counter
   readonly #ofUsers = new Allowance()
-  readonly #ofStrangers = new Allowance()
+  readonly #ofUnauthenticated = new Allowance()
   /** Size of all lines of refusals and of their counts. */
   #spentBytes = 0
   /** Refusals that no line has counted yet, and the time of the first. */
@@ -51,8 +51,8 @@ export class Refusals {
   }
 
   /** Calls `write`, which makes the line of a refusal, or counts the refusal instead. */
-  admit(isStranger: boolean, write: () => void): void {
-    const allowance = isStranger ? this.#ofStrangers : this.#ofUsers
+  admit(isUnauthenticated: boolean, write: () => void): void {
+    const allowance = isUnauthenticated ? this.#ofUnauthenticated : this.#ofUsers
     const earnedBytes = this.#earnedBytes
     allowance.leftBytes = Math.min(this.#fileBytes / 8, allowance.leftBytes + earnedBytes - allowance.earnedBytes)
     allowance.earnedBytes = earnedBytes
@@ -68,7 +68,7 @@ export class Refusals {
   report(): void {
     this.#timer?.cancel()
     if (this.#omitted === 0) return
-    this.#spend(this.#ofStrangers, () => {
+    this.#spend(this.#ofUnauthenticated, () => {
       this.#lines.begin().text(field('call', REFUSALS) + field('omitted', this.#omitted) + field('since', this.#since))
       this.#lines.end()
     })

@@ -41,7 +41,7 @@ interface MethodCells {
   readonly received: Counter
   readonly sent: Counter
   readonly handled: readonly Counter[]
-  /** Only with extensive metrics. */
+  /** Handling time; only with extensive metrics. */
   readonly seconds: Histogram | undefined
 }
 

@@ -10,7 +10,7 @@ type LabelText = string
 
 export class CounterCell implements Counter {
   value = 0
-  /** Reads the value when metrics are collected, in place of `value`; it must never decrease. */
+  /** Reads the value when metrics are collected, instead of `value`; it must never decrease. */
   read: (() => number) | undefined = undefined
 
   inc(by = 1): void {
@@ -24,7 +24,7 @@ export class CounterCell implements Counter {
 
 export class GaugeCell implements Gauge {
   value = 0
-  /** Reads the value when metrics are collected, in place of `value`. */
+  /** Reads the value when metrics are collected, instead of `value`. */
   read: (() => number) | undefined = undefined
 
   set(value: number): void {

@@ -26,7 +26,7 @@ export const METRICS_CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8; e
  */
 export class MetricsRegistry implements LabelledMetrics {
   readonly #families = new Map<string, Family<Cell>>()
-  /** Sorted by name, as in Go; undefined after one was added. */
+  /** Families sorted by name, as in Go; undefined after one was added. */
   #order: readonly Family<Cell>[] | undefined = undefined
   readonly #refreshers: (() => void)[] = []
   readonly #enders: (() => void)[] = []

@@ -94,7 +94,7 @@ t.test('renders labels', async (t) => {
   t.ok(text.includes('took_count{To="z"} 1'))
 })
 
-t.test("sorts metrics, labels and rows by name, like etcd's page", async (t) => {
+t.test('sorts metrics, labels and rows by name, like etcd', async (t) => {
   const registry = new MetricsRegistry()
   const metrics = new GrpcMetrics(registry, STANDARD_METHODS, true)
   metrics.handled({ service: 'a.B', method: 'C', kind: 'unary' }, Code.ok, 1)

@@ -7,7 +7,7 @@ export interface ServerFacts {
   readonly version: string
   readonly serverId: bigint
   readonly runtimeVersion: string
-  /** As configured; negative means no limit. */
+  /** Configured quota; negative means no limit. */
   readonly quotaBytes: number
   readonly gates: readonly { readonly name: string; readonly stage: string; readonly enabled: boolean }[]
 }

@@ -54,8 +54,8 @@ const SERVER: Readonly<Record<string, StandardMetric>> = {
   etcd_server_snapshot_apply_in_progress_total: gauge('1 while a snapshot from the leader is applied, else 0.'),
   etcd_server_learner_promote_successes: counter('Learners promoted while this member led.'),
   etcd_server_learner_promote_failures: counter('Promotions of learners that failed.', 'Reason'),
-  etcd_server_health_success: counter('Successful answers of /health.'),
-  etcd_server_health_failures: counter('Failed answers of /health.'),
+  etcd_server_health_success: counter('Successful responses of /health.'),
+  etcd_server_health_failures: counter('Failed responses of /health.'),
   etcd_server_healthcheck: gauge('Result of a check when it last ran: 1 for success.', 'type', 'name'),
   etcd_server_healthchecks_total: counter('Runs of a check.', 'type', 'name', 'status'),
 }
@@ -172,7 +172,7 @@ const OTHERS: Readonly<Record<string, StandardMetric>> = {
   etcd_grpc_proxy_events_coalescing_total: counter('Always 0; of the gRPC proxy.'),
   os_fd_used: gauge('Open files of the process.'),
   os_fd_limit: gauge('Most files the process may open.'),
-  promhttp_metric_handler_requests_total: counter('Answers of /metrics.', 'code'),
+  promhttp_metric_handler_requests_total: counter('Responses of /metrics.', 'code'),
   promhttp_metric_handler_requests_in_flight: gauge('Requests of /metrics under way.'),
 }
 

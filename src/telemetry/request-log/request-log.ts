@@ -1,6 +1,6 @@
 // Measures unary calls from the service's start to its answer: a histogram for reads, and log lines for slow ones.
-// Writes are measured where they are proposed (member/request-durations.ts). No state is kept per call; the request of
-// a slow one is decoded again for its log line.
+// Writes are measured where they are proposed (member/inflight/request-durations.ts). No state is kept per call; the
+// request of a slow one is decoded again for its log line.
 
 import { formatMs } from '../../base/index.js'
 import {
@@ -66,7 +66,7 @@ export class RequestLog implements RequestWatcher {
   }
 }
 
-interface Reads {
+interface ReadMetrics {
   readonly durations: KindDurations
   readonly isUnread: (status: Status) => boolean
 }
@@ -77,11 +77,11 @@ const TXN = '/etcdserverpb.KV/Txn'
 /** State for all requests of one kind. */
 class KindOfRequest implements AnswerWatcher {
   readonly #options: RequestLogOptions
-  /** `/service/method`. */
+  /** Path of the method, `/service/method`. */
   readonly #path: string
-  readonly #reads: Reads | undefined
+  readonly #reads: ReadMetrics | undefined
 
-  constructor(options: RequestLogOptions, path: string, reads?: Reads) {
+  constructor(options: RequestLogOptions, path: string, reads?: ReadMetrics) {
     this.#options = options
     this.#path = path
     this.#reads = reads

@@ -1,5 +1,5 @@
 // Logs a trace with its steps for each slow KV call, like etcd's pkg/traceutil/trace.go. The steps have etcd's names,
-// unless those name a place that does not exist here.
+// unless those name a step that does not exist here.
 
 import { formatMs } from '../../base/index.js'
 import type { Clock, Logger, Random, WatchedCall } from '../../env/index.js'
@@ -8,7 +8,7 @@ import type { LongBarrier } from '../../member/index.js'
 import { type Operation, type etcdserverpb, isReadOnly, pairCount, requestKindOf } from '../../proto/index.js'
 import { requestBytes } from './response-text.js'
 
-/** Calls that took longer are traced. */
+/** Duration above which calls are traced. */
 export const TRACE_MS = 100
 
 export interface TraceLinesOptions {

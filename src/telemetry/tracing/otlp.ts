@@ -2,7 +2,8 @@
 //
 //   request 1 ResourceSpans     1 Resource{1 attributes}  2 ScopeSpans
 //   ScopeSpans                  1 InstrumentationScope{1 name 2 version}  2 spans
-//   Span                        1 trace id  2 span id  4 parent's id  5 name  6 kind  7 start  8 end (fixed64, ns)  9 attributes  15 Status
+//   Span                        1 trace id  2 span id  4 parent's id  5 name  6 kind
+//                               7 start  8 end (fixed64, ns)  9 attributes  15 Status
 //   Status                      2 message  3 code
 //   attribute                   1 key  2 value{1 string  2 bool  3 int}
 //

@@ -1,9 +1,9 @@
-// Whether a collector that refused spans may get them again: the table of OTLP's specification, "OTLP/gRPC Response", "Failures".
+// Decides whether to resend spans that a collector refused (OTLP specification, "OTLP/gRPC Response", "Failures").
 
 import { type ServiceError, status as Code } from '@grpc/grpc-js'
 import { DEPTH_MAX, MalformedMessage, Reader } from '../../proto/index.js'
 
-/** `afterMs`: the collector's own wish, if it has one. */
+/** `afterMs` is the delay that the collector asks for, if any. */
 export type Refusal = { readonly kind: 'later'; readonly afterMs: number } | { readonly kind: 'too large' | 'final' }
 
 const PASSING: ReadonlySet<number> = new Set([
@@ -14,7 +14,7 @@ const PASSING: ReadonlySet<number> = new Set([
   Code.UNAVAILABLE,
   Code.DATA_LOSS,
 ])
-/** In the words of gRPC for Go, Node.js, C++ and Java. */
+/** Matches the texts of gRPC for Go, Node.js, C++ and Java. */
 const TOO_LARGE = /larger than max|exceeds maximum size/i
 
 export const refusalOf = ({ code, details, metadata }: ServiceError): Refusal => {

@@ -5,9 +5,9 @@ import type { Attribute } from '../../proto/index.js'
 
 /** Identifies the trace and the parent span of further work. Frozen. */
 export interface SpanContext {
-  /** 16 bytes, not all 0. */
+  /** Id of the trace: 16 bytes, not all 0. */
   readonly traceId: Uint8Array
-  /** 8 bytes, not all 0. */
+  /** Id of the span: 8 bytes, not all 0. */
   readonly spanId: Uint8Array
 }
 
@@ -18,7 +18,7 @@ export type SpanKind = (typeof SpanKind)[keyof typeof SpanKind]
 export class Span implements SpanContext {
   readonly traceId: Uint8Array
   readonly spanId: Uint8Array
-  /** Undefined for the first span of a trace. */
+  /** Id of the parent span; undefined for the first span of a trace. */
   readonly parentId: Uint8Array | undefined
   readonly name: string
   readonly kind: SpanKind
@@ -26,7 +26,7 @@ export class Span implements SpanContext {
   readonly startMs: number
   endMs = 0
   readonly attributes: Attribute[]
-  /** Set when the work failed because of the server. */
+  /** Status of work that failed because of the server. */
   failure: Status | undefined = undefined
 
   constructor(

@@ -29,7 +29,7 @@ export class Tracer {
     this.#clock = new SpanClock(options.clock)
   }
 
-  /** Undefined outside of `during`. */
+  /** Span for which the code runs; undefined outside of `during`. */
   get current(): SpanContext | undefined {
     return this.#current
   }

@@ -18,7 +18,7 @@ export interface TracingOptions {
   /** Address of the collector. */
   readonly address: string
   readonly serviceName: string
-  /** Empty for none. */
+  /** Value of `service.instance.id`; empty for none. */
   readonly instanceId: string
   readonly samplesPerMillion: number
   readonly serverVersion: string

@@ -4,24 +4,24 @@ import { index, term } from '../../base/index.js'
 import { silentLogger } from '../../env/index.js'
 import { MemoryBackend } from '../../core/mvcc/testing.js'
 import { raftpb } from '../../proto/index.js'
-import { type SnapshotParts, SnapshotTransfers, type SnapshotTransfersOptions } from './transfers.js'
+import { type PeerSnapshotParts, PeerSnapshots, type PeerSnapshotsOptions } from './peer-snapshots.js'
 import { SnapshotLost, SwitchedBackend } from './index.js'
 
 t.test('an installation is under way until it has ended, also with a failure', async (t) => {
   const gauge: number[] = []
   const backend = new MemoryBackend()
   // Only the options that an installation without a store uses.
-  const work = new SnapshotTransfers({
+  const work = new PeerSnapshots({
     clusterId: 5n as ClusterId,
     logger: silentLogger,
     state: {},
     snapshots: {
       store: { directory: 'store', backend },
       switched: new SwitchedBackend(backend),
-    } as Partial<SnapshotParts> as SnapshotParts,
+    } as Partial<PeerSnapshotParts> as PeerSnapshotParts,
     machine: { applied: { index: index(3), term: term(1) }, adopt: () => undefined },
     installing: { set: (value: number) => gauge.push(value) },
-  } as unknown as SnapshotTransfersOptions)
+  } as unknown as PeerSnapshotsOptions)
   const snapshot = new raftpb.Snapshot()
   snapshot.metadata = new raftpb.SnapshotMetadata()
   snapshot.metadata.index = index(10)

@@ -17,7 +17,7 @@ export function completeResponse<Res extends Headed>(member: MemberApi, response
 }
 
 /** Responds to a call with the result of its proposal. */
-export class ProposalAnswer<Res extends Headed> implements ProposalWaiter {
+export class ProposalResponder<Res extends Headed> implements ProposalWaiter {
   readonly #member: MemberApi
   readonly call: UnaryCall<Res>
 

@@ -14,20 +14,20 @@ export type PeerVersions = Pick<quoratepeer.VersionResponse, 'server' | 'support
 
 const OLD_LEADER: Status = {
   code: Code.failedPrecondition,
-  message: 'the leader is of a release without members that join by themselves',
+  message: 'the leader runs a release that does not support automatic joining',
 }
 
-export interface QuestionsOptions {
+export interface PeerQueriesOptions {
   readonly self: MemberId
   readonly network: Pick<PeerNetwork<never>, 'query'>
   readonly logger: Logger
   readonly requestTimeoutMs: number
 }
 
-export class Questions {
-  readonly #options: QuestionsOptions
+export class PeerQueries {
+  readonly #options: PeerQueriesOptions
 
-  constructor(options: QuestionsOptions) {
+  constructor(options: PeerQueriesOptions) {
     this.#options = options
   }
 
@@ -73,8 +73,8 @@ export class Questions {
   }
 
   /**
-   * Asks the leader to promote this learner. Returns the reason why not, or not yet; `errors.memberNotFound` when it was
-   * removed.
+   * Asks the leader to promote this learner. Returns the reason for a refusal or delay; `errors.memberNotFound` if this
+   * member was removed.
    */
   async becomeVoter(leader: MemberId): Promise<Status | undefined> {
     const { network, requestTimeoutMs, self } = this.#options
@@ -102,10 +102,10 @@ export class Questions {
       const { status } = await network.query(id, rebuild, new quoratepeer.RebuildRequest(), requestTimeoutMs)
       const outcome = readQueryStatus(status, errors.memberNotFound)
       if (outcome === 'ok') {
-        logger.warn('a member with other data than the rest rebuilds itself', fields)
+        logger.warn('a member whose data has diverged is rebuilding itself', fields)
         return true
       }
-      logger.warn('a member with other data than the rest does not rebuild itself', fields)
+      logger.warn('a member whose data has diverged refused to rebuild itself', fields)
     } catch (error) {
       logger.warn('failed to have a member rebuild itself', { ...fields, error })
     }

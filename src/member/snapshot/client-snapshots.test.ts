@@ -7,7 +7,7 @@ import type { SnapshotBlob } from '../api.js'
 import type { Capture } from '../state/backend-committer.js'
 import { planTextFile } from '../testing.js'
 import { HandClock } from '../../env/testing.js'
-import { DatabaseSnapshots } from './database-snapshots.js'
+import { ClientSnapshots } from './client-snapshots.js'
 
 const setUp = async () => {
   const clock = new HandClock()
@@ -47,7 +47,7 @@ const setUp = async () => {
     monotonicMs: () => clock.monotonicMs(),
     yieldTurn: async () => void state.turns++,
   }
-  const snapshots = new DatabaseSnapshots({
+  const snapshots = new ClientSnapshots({
     clock: Object.assign(Object.create(clock) as HandClock, turning),
     logger: silentLogger,
     committer: { capture },

@@ -24,13 +24,13 @@ import type { BackendCommitter } from '../state/backend-committer.js'
  * queue.
  */
 const SNAPSHOTS_MAX = 16
-/** A turn takes further slices until it is this long. */
+/** Time after which a snapshot yields to the event loop. */
 const TURN_MS = 0.5
 /** Stored bytes processed at once: a turn's work if the values are small. */
 export const SLICE_BYTES = 32 * 1024
 const STORAGE_VERSION = Buffer.from('storageVersion')
 
-export interface DatabaseSnapshotsOptions {
+export interface ClientSnapshotsOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly committer: Pick<BackendCommitter, 'capture'>
@@ -49,15 +49,15 @@ export class SnapshotEnded extends Error {
   }
 }
 
-interface Reader {
+interface SnapshotRead {
   view: BackendView | undefined
   /** Error that ends the snapshot before its next read. */
   ended: SnapshotEnded | undefined
 }
 
-export class DatabaseSnapshots {
-  readonly #options: DatabaseSnapshotsOptions
-  readonly #readers = new Set<Reader>()
+export class ClientSnapshots {
+  readonly #options: ClientSnapshotsOptions
+  readonly #readers = new Set<SnapshotRead>()
   /**
    * Turn of the last slice of any snapshot. Snapshots take turns, so that many of them cost the event loop no more than
    * one.
@@ -65,7 +65,7 @@ export class DatabaseSnapshots {
   #turn: Promise<void> = Promise.resolve()
   #closed = false
 
-  constructor(options: DatabaseSnapshotsOptions) {
+  constructor(options: ClientSnapshotsOptions) {
     this.#options = options
   }
 
@@ -79,7 +79,7 @@ export class DatabaseSnapshots {
     if (this.#readers.size >= SNAPSHOTS_MAX) throw new SnapshotEnded(errors.tooManyRequests)
     const { clock, duration } = this.#options
     const startedMs = clock.monotonicMs()
-    const reader: Reader = { view: undefined, ended: undefined }
+    const reader: SnapshotRead = { view: undefined, ended: undefined }
     const leave = (): void => this.#end(reader, errors.requestCanceled)
     this.#readers.add(reader)
     signal.addEventListener('abort', leave)
@@ -111,7 +111,7 @@ export class DatabaseSnapshots {
     for (const { view } of this.#readers) await view?.close()
   }
 
-  async *#blobs(reader: Reader): AsyncGenerator<SnapshotBlob, void, undefined> {
+  async *#blobs(reader: SnapshotRead): AsyncGenerator<SnapshotBlob, void, undefined> {
     const { committer, planFile, logger, clock } = this.#options
     const startedMs = clock.monotonicMs()
     const { view, snapshot } = await committer.capture()
@@ -133,7 +133,7 @@ export class DatabaseSnapshots {
     logger.info('successfully sent database snapshot to client', { ...facts, took })
   }
 
-  async *#inTurns<T>(reader: Reader, slices: AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
+  async *#inTurns<T>(reader: SnapshotRead, slices: AsyncIterable<T>): AsyncGenerator<T, void, undefined> {
     const { clock } = this.#options
     let turnMs = clock.monotonicMs()
     for await (const slice of slices) {
@@ -146,7 +146,7 @@ export class DatabaseSnapshots {
     }
   }
 
-  #end(reader: Reader, status: Status): void {
+  #end(reader: SnapshotRead, status: Status): void {
     reader.ended ??= new SnapshotEnded(status)
     // Close the view now: the reader may be waiting for a slow client, and the store cannot be removed while the view
     // is open.
@@ -154,7 +154,7 @@ export class DatabaseSnapshots {
   }
 }
 
-/** Returns the contents of etcd's buckets. All except `key` have the same rows in this store, but for one of `meta`. */
+/** Returns the contents of etcd's buckets. All except `key` have the same rows in this store, except one of `meta`. */
 export const databaseBuckets = (source: RowSource): DatabaseBucket[] =>
   BUCKETS.map((name) =>
     name === 'key'

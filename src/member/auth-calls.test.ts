@@ -12,7 +12,7 @@ import {
 } from '../core/auth/index.js'
 import { ANONYMOUS, type Call, type Caller, type Status, UNKNOWN, silentLogger } from '../env/index.js'
 import { authpb, errors, etcdserverpb, quoratepeer } from '../proto/index.js'
-import { AuthCalls } from './accounts.js'
+import { AuthCalls } from './auth-calls.js'
 import type { ReadWaiter } from './api.js'
 import { type ReleaseFeature, ReleaseSupport } from './cluster/release-support.js'
 import { HandClock } from '../env/testing.js'
@@ -248,7 +248,7 @@ t.test('passwords are hashed before they reach the log', async (t) => {
   t.match(proposals.pop()!.authUserChangePassword, { password: '', hashedPassword: 'as sent' })
 })
 
-t.test('beside etcd members, a token names the index before its entry', async (t) => {
+t.test('with etcd members, a token names the index before its entry', async (t) => {
   const { calls, state, proposals } = setUp()
   const logIn = async () => {
     const response = await calls.authenticate('ann', 'ann', never)
@@ -259,7 +259,7 @@ t.test('beside etcd members, a token names the index before its entry', async (t
   t.equal(await logIn(), `p.${proposals.length - 1}`)
 })
 
-t.test('a grant that earlier releases order otherwise is refused while a member runs one', async (t) => {
+t.test('a grant that earlier releases order differently is refused while a member runs one', async (t) => {
   const { authStore, calls, proposals, state } = setUp()
   const ends = Array.from({ length: 12 }, (_, i) => `b${i}`)
   const permission = (key: string, rangeEnd = '') =>

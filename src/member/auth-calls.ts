@@ -20,24 +20,24 @@ import type { LoginParts } from './member-parts.js'
 
 export interface AuthHost {
   readonly authStore: AuthStore
-  /** Undefined disables logins. */
+  /** Tokens and password hashing; undefined disables logins. */
   readonly login: LoginParts | undefined
   readonly clock: Clock
   readonly logger: Logger
   readonly requestTimeoutMs: number
   readonly member: Pick<MemberApi, 'propose'>
   readonly barrier: Pick<ReadBarrier, 'passed'>
-  /** Tells why the cluster cannot have accounts yet, and whether etcd members have to know the tokens. */
+  /** Reports why the cluster cannot use authentication yet, and whether etcd members must accept the tokens. */
   readonly cluster: Pick<Cluster, 'whyNot' | 'hasEtcd'>
 }
 
-/** Aborted, so that the first check of a token does not wait. */
-const NOBODY_WAITS = AbortSignal.abort()
+/** An aborted signal, so that the first check of a token does not wait. */
+const NO_WAIT = AbortSignal.abort()
 const BEARER = 'Bearer '
 const FINGERPRINT_DIGITS = 12
 /** Attempts to narrow a permission that others widen meanwhile. */
 const GRANT_ATTEMPTS = 3
-/** Set by the JSON gateway, whose own certificate says nothing about its client. */
+/** Metadata key set by the JSON gateway, whose own certificate says nothing about its client. */
 const THROUGH_GATEWAY = 'grpcgateway-accept'
 
 export class AuthCalls implements AuthApi {
@@ -52,7 +52,7 @@ export class AuthCalls implements AuthApi {
     if (!authStore.enabled) return ANONYMOUS
     const token = tokenOf(call)
     if (token === undefined) return this.#callerByCertificate(call)
-    const checked = login?.tokens.check(token, NOBODY_WAITS)
+    const checked = login?.tokens.check(token, NO_WAIT)
     if (checked instanceof Promise) return undefined
     return checked === undefined ? this.#unknown(token) : { kind: 'user', ...checked }
   }
@@ -127,7 +127,7 @@ export class AuthCalls implements AuthApi {
         if (clock.monotonicMs() < deadlineMs) continue
         return errors.timeout
       }
-      // etcd members name a login by the index before its entry, older releases of ours only by that of the entry.
+      // etcd members name a login by the index before its entry; older quorate releases only by the entry's own.
       const index = this.#host.cluster.hasEtcd ? grant.index - 1 : grant.index
       const token = await login.tokens.issue({ ...grant, index })
       if (typeof token !== 'string') return token
@@ -175,7 +175,7 @@ export class AuthCalls implements AuthApi {
     const { authStore, cluster } = this.#host
     for (let attempt = 0; attempt < GRANT_ATTEMPTS; attempt++) {
       const mustRevoke = keepsWiderPermission(authStore, grant)
-      // A member of an earlier release would order the permissions otherwise: later grants could replace another one.
+      // A member of an earlier release would order the permissions differently: later grants could replace another one.
       if (
         reordersPermissions(authStore, grant, mustRevoke) &&
         (await cluster.whyNot('supported')) === errors.notCapable
@@ -191,7 +191,7 @@ export class AuthCalls implements AuthApi {
     return failed(errors.authRevisionOld)
   }
 
-  /** Reads work in every cluster. Once accounts exist, every member is known to support them. */
+  /** Reads work in every cluster. Once users or roles exist, every member is known to support them. */
   async #whyNot(request: etcdserverpb.InternalRaftRequest): Promise<Status | undefined> {
     const { authStore, cluster } = this.#host
     const reads =
@@ -201,7 +201,7 @@ export class AuthCalls implements AuthApi {
 
   async #hash(password: string): Promise<string> {
     const { login } = this.#host
-    if (login === undefined) throw new Error('no way to hash passwords')
+    if (login === undefined) throw new Error('this member has no password hasher')
     return Buffer.from(await login.hasher.hash(password)).toString('base64')
   }
 

@@ -1,9 +1,9 @@
 // Snapshots between members, in both directions.
 
-import { SnapshotSender } from './sender.js'
+import { PeerSnapshotSender } from './sender.js'
 import { Installation } from './installation.js'
-import { type ReceiverOptions, SnapshotReceiver } from './receiver.js'
-import { type MemberState, SnapshotInstaller } from './installer.js'
+import { type ReceiverOptions, PeerSnapshotReceiver } from './receiver.js'
+import { type MemberState, PeerSnapshotInstaller } from './installer.js'
 import type { AppliedPoint } from '../../core/apply/index.js'
 import type { ClusterId } from '../../base/index.js'
 import type {
@@ -26,54 +26,63 @@ import type { OpenStore } from './stores.js'
 import type { SwitchedBackend } from './switched-backend.js'
 
 /** Parts that snapshots need in addition to those of every member. */
-export interface SnapshotParts {
+export interface PeerSnapshotParts {
   readonly directories: BackendDirectories
   /** Store in use, and the backend through which all parts read it. */
   readonly store: OpenStore
   readonly switched: SwitchedBackend
-  /** Default: no memory limit. */
+  /** Builds the key index; by default without a memory limit. */
   readonly indexes?: IndexBuilder | undefined
   /** Loads a whole state from a received store, in slices and without metrics. */
   readonly load: (received: ReceivedStore) => Promise<LoadedState>
-  /** Undefined refuses snapshots of members that run etcd. */
+  /** Receives the snapshots of etcd members. Without it they are refused. */
   readonly receiveDatabase?: ReceiveDatabase | undefined
   readonly onReceived?: ReceiverOptions['onReceived']
-  /** Default: a snapshot always fits. */
+  /** Checks the disk space; by default a snapshot always fits. */
   readonly space?: SnapshotSpace | undefined
 }
 
-export interface SnapshotTransfersOptions {
+export interface PeerSnapshotsOptions {
   readonly clusterId: ClusterId
   readonly state: MemberState
-  /** Undefined: this member neither sends nor receives snapshots. */
-  readonly snapshots: SnapshotParts | undefined
+  /** Stores for snapshots. Without them this member neither sends nor receives any. */
+  readonly snapshots: PeerSnapshotParts | undefined
   readonly network: PeerNetwork<raftpb.Message>
   readonly planFile: PlanDatabaseFile
   readonly clock: Clock
   readonly logger: Logger
   readonly committer: Pick<BackendCommitter, 'capture' | 'pause' | 'resume'>
   readonly driver: RaftDriver
-  /** 1 while a snapshot is being installed. */
+  /** Gauge that is 1 while a snapshot is being installed. */
   readonly installing: Gauge
   /** Called right after the exchange, in the same turn. */
   readonly onInstalled: (point: AppliedPoint) => void
 }
 
-export class SnapshotTransfers {
-  readonly #options: SnapshotTransfersOptions
+export class PeerSnapshots {
+  readonly #options: PeerSnapshotsOptions
   readonly #installation = new Installation()
-  readonly #sender: SnapshotSender | undefined
-  readonly #receiver: SnapshotReceiver | undefined
-  readonly #installer: SnapshotInstaller | undefined
+  readonly #sender: PeerSnapshotSender | undefined
+  readonly #receiver: PeerSnapshotReceiver | undefined
+  readonly #installer: PeerSnapshotInstaller | undefined
 
-  constructor(options: SnapshotTransfersOptions) {
+  constructor(options: PeerSnapshotsOptions) {
     this.#options = options
     const { clock, clusterId, committer, driver, logger, network, planFile, snapshots, state } = options
     if (snapshots === undefined) return
     const { membership, machine } = state
-    this.#sender = new SnapshotSender({ clock, logger, network, planFile, clusterId, committer, membership, driver })
+    this.#sender = new PeerSnapshotSender({
+      clock,
+      logger,
+      network,
+      planFile,
+      clusterId,
+      committer,
+      membership,
+      driver,
+    })
     const installation = this.#installation
-    const installer: SnapshotInstaller = new SnapshotInstaller({
+    const installer: PeerSnapshotInstaller = new PeerSnapshotInstaller({
       directories: snapshots.directories,
       logger,
       installation,
@@ -88,13 +97,13 @@ export class SnapshotTransfers {
         options.onInstalled(point)
       },
     })
-    const receiver: SnapshotReceiver = new SnapshotReceiver({
+    const receiver: PeerSnapshotReceiver = new PeerSnapshotReceiver({
       directories: snapshots.directories,
       logger,
       installation,
       clusterId,
       indexes: snapshots.indexes,
-      place: () => installer.place(),
+      freeSlot: () => installer.freeSlot(),
       receiveDatabase: snapshots.receiveDatabase,
       onReceived: snapshots.onReceived,
       space: snapshots.space,
@@ -105,12 +114,12 @@ export class SnapshotTransfers {
     this.#receiver = receiver
   }
 
-  /** True while the log must be kept, because another member will need the entries after a snapshot. */
+  /** Whether the log must be kept, because another member will need the entries after a snapshot. */
   get isInFlight(): boolean {
     return this.#sender?.isInFlight ?? false
   }
 
-  /** True from the first chunk of a snapshot until the store that it replaces is removed. */
+  /** Whether a snapshot is being received: from its first chunk until the store that it replaces is removed. */
   get isReceiving(): boolean {
     return this.#installation.stage !== 'idle' || this.#installer?.isCleaning === true
   }
@@ -129,7 +138,7 @@ export class SnapshotTransfers {
   }
 
   async install(snapshot: raftpb.Snapshot): Promise<void> {
-    if (this.#installer === undefined) throw new Error('no snapshot was asked for')
+    if (this.#installer === undefined) throw new Error('this member does not receive snapshots')
     const { installing } = this.#options
     installing.set(1)
     try {

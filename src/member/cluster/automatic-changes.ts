@@ -1,4 +1,4 @@
-// Membership changes that no operator decides: a member lost its data, joins by itself, or was away for too long. The
+// Automatic membership changes: a member lost its data, joins by itself, or was away for too long. The
 // leader makes one at a time, after it has proved that it leads.
 
 import type { Membership } from '../../core/apply/index.js'
@@ -19,13 +19,15 @@ const BESIDE_ETCD: Status = {
   message: 'etcd members take part in this cluster, so an operator has to replace the member',
 }
 
-/** Context of a removal that no operator asked for. No state machine reads the context of a removal, etcd's included. */
+/**
+ * Context of a removal that no operator asked for. No state machine reads the context of a removal, etcd's included.
+ */
 const AUTOMATIC = '{"automatic":true}'
 
 export const isAutomaticRemoval = ({ context }: raftpb.ConfChange): boolean =>
   Buffer.from(context).toString() === AUTOMATIC
 
-export interface OwnChangesHost {
+export interface AutomaticChangesHost {
   readonly self: MemberId
   readonly membership: Membership
   readonly links: LinkActivity
@@ -37,17 +39,17 @@ export interface OwnChangesHost {
   readonly etcdMembers: Pick<EtcdMembers, 'any'>
 }
 
-export class OwnChanges {
-  readonly #host: OwnChangesHost
+export class AutomaticChanges {
+  readonly #host: AutomaticChangesHost
   #isInFlight = false
 
-  constructor(host: OwnChangesHost) {
+  constructor(host: AutomaticChangesHost) {
     this.#host = host
   }
 
   /**
-   * Runs `change` with the newest membership, alone. Undefined on success; `errors.notLeader` on a member that does not
-   * lead.
+   * Runs `change` with the newest membership, alone. Returns undefined on success; `errors.notLeader` on a member that
+   * does not lead.
    */
   async run(change: () => Promise<Status | undefined>): Promise<Status | undefined> {
     const { leadership, etcdMembers, barrier } = this.#host
