@@ -28,6 +28,9 @@ export { DEPTH_MARGIN, DEPTH_MAX, MalformedMessage, Reader, type WireCodec, Writ
 export * from './error-catalogue.js'
 export {
   type AccessVisitor,
+  type ClientMethod,
+  ETCD_SERVICES,
+  type Operation,
   type RequestKind,
   type Right,
   bodyOf,
@@ -38,7 +41,7 @@ export {
   requestKindOf,
   requestText,
 } from './requests/kinds.js'
-export { type Attribute, hexLease } from './requests/text.js'
+export { type Attribute, hexLease, isReadOnly } from './requests/text.js'
 export { decodeLogged, readDeepRequest } from './requests/deep-txn.js'
 export * from './downgrade-json.js'
 export * from './member-json.js'

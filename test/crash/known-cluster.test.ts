@@ -49,7 +49,7 @@ const start = (fs: SimFileSystem, token: string, peers: Peer[] = []) => {
 
 const memberWith = (...removed: bigint[]) => ({
   id: OWN.memberId,
-  parts: {
+  state: {
     membership: {
       members: () =>
         [1n, 2n, 3n].map((id) => ({

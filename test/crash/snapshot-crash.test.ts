@@ -5,7 +5,7 @@ import { type ClusterId, type Index, type MemberId, index, term } from '#src/bas
 import { seededRandom, seedsToRun } from '#src/base/testing.js'
 import { type Backend, type BackendDirectories, type BackendRow, BUCKETS, silentLogger } from '#src/env/index.js'
 import { appliedIndexOf, catchUpStore, discard, openNewest, otherDirectory } from '#src/member/snapshot/stores.js'
-import { SnapshotReceiver } from '#src/member/snapshot/receiver.js'
+import { PeerSnapshotReceiver } from '#src/member/snapshot/receiver.js'
 import { appliedRows, chunksOf, snapshotMessageAt } from '#src/member/snapshot/testing.js'
 import { MemoryBackend } from '#src/core/mvcc/testing.js'
 import { quickClock } from '#src/env/testing.js'
@@ -112,12 +112,12 @@ class Machine {
       await wal.install(snapshot, { term: term(2), vote: 0n as MemberId, commit: index(NEW) }, [entry(NEW + 1, 2)])
     }
     const node = { committed: index(OLD), termAt: () => undefined }
-    const receiver = new SnapshotReceiver({
+    const receiver = new PeerSnapshotReceiver({
       directories: this.directories,
       logger: silentLogger,
       clusterId: IDS.clusterId,
       installation: new Installation(),
-      place: async () => otherDirectory(opened.directory),
+      freeSlot: async () => otherDirectory(opened.directory),
       driver: { node, step: () => void (node.committed = index(NEW)) },
       machine: { applied: { index: index(OLD), term: term(1) } },
     })

@@ -220,13 +220,13 @@ t.test('a member marks a store received by snapshot without a mark', async (t) =
   const leader = cluster.leader!
   const [lagging, other] = cluster.followers as [ClusterNode, ClusterNode]
   const markOf = (node: ClusterNode): string | undefined => {
-    const mark = node.member.parts.backend.get('meta', MARK)
+    const mark = node.backend.get('meta', MARK)
     return mark && Buffer.from(mark).toString()
   }
   t.equal(markOf(lagging), '3.7.0')
   cluster.cut(lagging, leader, other)
   // As if the leader had not marked its store when the snapshot was taken.
-  leader.member.parts.rows.delete('meta', MARK)
+  leader.state.rows.delete('meta', MARK)
   for (let i = 0; i < 200; i++) await put(cluster, leader, `k${i}`, 'v')
   cluster.heal()
   await catchUp(cluster, lagging, leader)

@@ -38,7 +38,6 @@ export {
   WatchHub,
   type WatchHubLimits,
   type WatchHubOptions,
-  type WatchPermission,
   type WatchSink,
   type WatchSource,
 } from './watch/index.js'

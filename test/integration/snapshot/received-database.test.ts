@@ -6,9 +6,9 @@ import t from 'tap'
 import { type ClusterId, EMPTY_BYTES, type MemberId, index, term } from '#src/base/index.js'
 import { seededRandom } from '#src/base/testing.js'
 import { BUCKETS, type FileSystem, silentLogger } from '#src/env/index.js'
-import { databaseBuckets } from '#src/member/snapshot/database-snapshots.js'
+import { databaseBuckets } from '#src/member/snapshot/client-snapshots.js'
 import { Installation } from '#src/member/snapshot/installation.js'
-import { SnapshotReceiver } from '#src/member/snapshot/receiver.js'
+import { PeerSnapshotReceiver } from '#src/member/snapshot/receiver.js'
 import { MemoryDirectories, snapshotMessageAt } from '#src/member/snapshot/testing.js'
 import { ReceivedDatabase } from '#src/server/import/index.js'
 import { MemoryBackend } from '#src/core/mvcc/testing.js'
@@ -46,12 +46,12 @@ const world = (files?: (fs: FileSystem) => FileSystem) => {
   const disk = new SimFileSystem({ random: seededRandom(1) })
   const directories = new MemoryDirectories(() => new MemoryBackend())
   const state = { committed: index(0) }
-  const receiver = new SnapshotReceiver({
+  const receiver = new PeerSnapshotReceiver({
     directories,
     logger: silentLogger,
     clusterId: CLUSTER,
     installation: new Installation(),
-    place: async () => 'store.next',
+    freeSlot: async () => 'store.next',
     receiveDatabase: () => ReceivedDatabase.begin(files?.(disk) ?? disk, SNAP, 1),
     driver: {
       node: {

@@ -32,6 +32,7 @@ const POSITION = ['consistent_index', 'term', 'confState']
 
 export interface Node {
   readonly member: Member
+  readonly backend: VolatileBackend
   readonly clock: ProcessClock
   readonly channel: LocalChannel
   /** Breaks the calls under way, when the process ends. */
@@ -85,9 +86,9 @@ export class Cluster {
   }
 
   async snapshot(): Promise<BackendRow[]> {
-    const { member } = this.nodes[0]!
+    const { member, backend } = this.nodes[0]!
     await member.commitBackend()
-    const view = member.parts.backend.view()
+    const view = backend.view()
     const rows: BackendRow[] = []
     for (const bucket of RESTORED) {
       for await (const slice of view.scan(bucket, EMPTY_BYTES, undefined)) {
@@ -162,7 +163,7 @@ export class Cluster {
       onRemoved: () => undefined,
       beginSnapshot: () => Promise.resolve(undefined),
     })
-    return { member, clock, channel: channelTo(member, clock), calls: new Set() }
+    return { member, backend, clock, channel: channelTo(member, clock), calls: new Set() }
   }
 
   /** Tokens work like JWTs: they carry the auth revision of their login, so a new role makes them old. */

@@ -153,8 +153,8 @@ export class World {
     }
     this.#judge(member)
     if (this.#problem === undefined) await this.#compareWithReplay(life, member)
-    if (this.#problem === undefined && checksLeases && !member.parts.alarms.has(etcdserverpb.AlarmType.CORRUPT)) {
-      if (member.parts.lessor.size > 0) this.#fail(`${member.parts.lessor.size} leases never ended`)
+    if (this.#problem === undefined && checksLeases && !member.state.alarms.has(etcdserverpb.AlarmType.CORRUPT)) {
+      if (member.state.lessor.size > 0) this.#fail(`${member.state.lessor.size} leases never ended`)
     }
     if (this.#problem === undefined) await this.#close(life)
     this.#stop(life)
@@ -201,6 +201,7 @@ export class World {
     })
     if (!started.isNew) this.#recovered(started.recovered, state.applied.index)
     checkRecovered(started, state)
+    life.store = state.store
     this.#checkState(stateOf(state), state.applied.index, 'the backend')
     const parts: MemberParts = {
       ...state,
@@ -297,7 +298,7 @@ export class World {
       await new Promise<void>((resolve) => life.clock.after(1 + random.below(thinkMsMax + 1), resolve))
       if (life.isOver || life.isClosing) return
       const dice = random.below(100)
-      if (dice < 70) await this.#write(life, generator.next(life.member!.parts.store.revision))
+      if (dice < 70) await this.#write(life, generator.next(life.member!.state.store.revision))
       else if (dice < 95) await this.#read(life, random)
       else await this.#renew(life, random)
     }
@@ -413,7 +414,7 @@ export class World {
     if (life.isOver) return
     this.counts.closes++
     if (life.open.size > 0) this.#fail(`${life.open.size} calls were never told`)
-    await this.#drive(life, member!.parts.store.close())
+    await this.#drive(life, life.store!.close())
     // Give waiting clients time to notice the end.
     await clock.advance(2000)
     if (clock.timers > 0) this.#fail(`${clock.timers} timers run on after close`)
@@ -507,13 +508,13 @@ export class World {
       replayed.then(() => undefined),
     )
     const expected = await replayed
-    const hash = await this.#drive(life, member.parts.store.hashKv(0))
+    const hash = await this.#drive(life, life.store!.hashKv(0))
     if (asText(hash) !== asText(expected)) {
       this.#fail(`hash ${asText(hash)}, a replay has ${asText(expected)}`)
     }
-    const members = (machine: { readonly membership: MemberParts['membership'] }): string =>
+    const members = (machine: { readonly membership: Member['state']['membership'] }): string =>
       asText([machine.membership.members(), machine.membership.clusterVersion])
-    if (members(member.parts) !== members(replay)) this.#fail(`members ${members(member.parts)}`)
+    if (members(member.state) !== members(replay)) this.#fail(`members ${members(member.state)}`)
     await replay.store.close()
   }
 
@@ -550,6 +551,7 @@ class Life {
   readonly clock: HandClock
   readonly open = new Set<Call>()
   member: Member | undefined
+  store: MemberParts['store'] | undefined
   isOpen = false
   isOver = false
   isClosing = false

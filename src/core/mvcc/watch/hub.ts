@@ -7,7 +7,7 @@
 import { invariant } from '../../../base/index.js'
 import type { Random } from '../../../env/index.js'
 import { DEFAULT_CATCH_UP_LIMITS } from './catch-up.js'
-import type { WatchPermission, WatchRecheck } from './create.js'
+import type { WatchRecheck } from './create.js'
 import { type Chore, UNITS_PER_EVENT } from './chores.js'
 import { FanOut } from './fan-out.js'
 import type { etcdserverpb } from '../../../proto/index.js'
@@ -98,9 +98,9 @@ export class WatchHub {
   }
 
   /** Opens a stream for one Watch call. `nowMs` is monotonic and starts the timer of its progress notices. */
-  openStream(sink: WatchSink, nowMs: number, permission?: WatchPermission): HubStream {
+  openStream(sink: WatchSink, nowMs: number): HubStream {
     const jitterMs = (this.#progressIntervalMs / 10) * (this.#random.below(JITTER_STEPS) / JITTER_STEPS)
-    const stream = new HubStream(this.#registry, sink, permission, nowMs, this.#progressIntervalMs + jitterMs)
+    const stream = new HubStream(this.#registry, sink, nowMs, this.#progressIntervalMs + jitterMs)
     this.#registry.streams.add(stream)
     return stream
   }

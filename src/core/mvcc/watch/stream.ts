@@ -56,7 +56,6 @@ export class HubStream implements EventStream {
   largeCount = 0
   readonly #host: StreamHost
   readonly #sink: WatchSink
-  readonly #permission: WatchPermission | undefined
   readonly #progressPeriodMs: number
   readonly #watchers = new Map<bigint, Watcher>()
   /** Watchers whose start was in the future when it was last checked. */
@@ -76,16 +75,9 @@ export class HubStream implements EventStream {
   #controlWhileFull = 0
 
   /** Called by `WatchHub.openStream`. */
-  constructor(
-    host: StreamHost,
-    sink: WatchSink,
-    permission: WatchPermission | undefined,
-    nowMs: number,
-    progressPeriodMs: number,
-  ) {
+  constructor(host: StreamHost, sink: WatchSink, nowMs: number, progressPeriodMs: number) {
     this.#host = host
     this.#sink = sink
-    this.#permission = permission
     this.#progressPeriodMs = progressPeriodMs
     this.#nextProgressMs = nowMs + progressPeriodMs
   }
@@ -108,8 +100,8 @@ export class HubStream implements EventStream {
   }
 
   /** Handles one request; requests of unknown kinds are ignored. `user` has sent it. */
-  onRequest(request: etcdserverpb.WatchRequest, user?: string): void {
-    if (request.createRequest !== undefined) this.create(request.createRequest, user)
+  onRequest(request: etcdserverpb.WatchRequest): void {
+    if (request.createRequest !== undefined) this.create(request.createRequest)
     else if (request.cancelRequest !== undefined) this.cancel(request.cancelRequest.watchId)
     else if (request.progressRequest !== undefined) this.requestProgress()
   }
@@ -118,9 +110,9 @@ export class HubStream implements EventStream {
    * Answers with a created response, which also carries a refusal. Its header has the revision of the registration:
    * with `start_revision` 0 the first event has a higher one, and none is missed.
    */
-  create(request: etcdserverpb.WatchCreateRequest, user?: string): void {
+  create(request: etcdserverpb.WatchCreateRequest, user?: string, permission?: WatchPermission): void {
     if (this.#closed) return
-    const range = checkCreate(request, this.#permission)
+    const range = checkCreate(request, permission)
     if (typeof range === 'string') {
       this.#refuse(range)
       return

@@ -1,10 +1,10 @@
 // `Bench`: a hub on a store in memory, with responses written as short texts; for the tests of this directory.
 
-import type { Status } from '../../../env/index.js'
 import type { etcdserverpb } from '../../../proto/index.js'
 import { WatchHub, type WatchHubLimits } from './hub.js'
 import type { HubStream } from './stream.js'
 import { createRequest, eventText, headerFor, MemorySource, type Operation, TestSink } from './testing.js'
+import type { WatchPermission } from './create.js'
 
 /** Responses above this size are split for watchers that ask for it. */
 export const FRAGMENT_BYTES = 1000
@@ -30,9 +30,9 @@ export class Bench {
     if (changes.length > 0) this.hub.publish(this.source.revision, changes)
   }
 
-  open(markBytes?: number, permission?: (key: Uint8Array, end: Uint8Array) => Status | undefined): Client {
+  open(markBytes?: number, permission?: WatchPermission): Client {
     const sink = new TestSink(markBytes)
-    return new Client(sink, this.hub.openStream(sink, 0, permission))
+    return new Client(sink, this.hub.openStream(sink, 0), permission)
   }
 
   restored(): void {
@@ -48,14 +48,16 @@ export class Bench {
 export class Client {
   readonly sink: TestSink
   readonly stream: HubStream
+  readonly #permission: WatchPermission | undefined
 
-  constructor(sink: TestSink, stream: HubStream) {
+  constructor(sink: TestSink, stream: HubStream, permission?: WatchPermission) {
+    this.#permission = permission
     this.sink = sink
     this.stream = stream
   }
 
   watch(fields: Partial<etcdserverpb.WatchCreateRequest> & { on: string; end?: string }): this {
-    this.stream.create(createRequest(fields))
+    this.stream.create(createRequest(fields), undefined, this.#permission)
     return this
   }
 

@@ -30,7 +30,7 @@ export const REMOVALS_MAX = 1024
 type Environment = Pick<ServerEnvironment, 'clock' | 'fs' | 'logger' | 'peers'>
 type Identity = Pick<Started, 'memberId' | 'clusterId'>
 type RunningMember = Pick<Member, 'id'> & {
-  readonly parts: { readonly membership: Pick<Member['parts']['membership'], 'members' | 'removedIds'> }
+  readonly state: { readonly membership: Pick<Member['state']['membership'], 'members' | 'removedIds'> }
 }
 
 export class KnownCluster implements ClusterFacts {
@@ -183,7 +183,7 @@ export class KnownCluster implements ClusterFacts {
 
   /** A member misses the removals that a snapshot covered, and has no proof of the token unless it was an initial one. */
   async #fillGaps(member: RunningMember): Promise<void> {
-    const removed = member.parts.membership.removedIds()
+    const removed = member.state.membership.removedIds()
     const hasGap = removed.length !== this.#removedAsked && removed.some((id) => !this.#own?.removals.has(hexId(id)))
     if (!hasGap && this.#own?.proven !== undefined) return
     const answers = await Promise.all(othersOf(member).map((urls) => this.#learn(urls)))
@@ -243,8 +243,8 @@ export class KnownCluster implements ClusterFacts {
 }
 
 /** Peer URLs of each other member. */
-const othersOf = ({ id, parts }: RunningMember): (readonly string[])[] =>
-  parts.membership.members().flatMap((member) => (member.id === id ? [] : [member.peerUrls]))
+const othersOf = ({ id, state }: RunningMember): (readonly string[])[] =>
+  state.membership.members().flatMap((member) => (member.id === id ? [] : [member.peerUrls]))
 
 /** The state `new` and a restore derive the ids from the token, as etcd does. Equal ids therefore prove the flag. */
 function isDerivedFromFlags({ memberId, clusterId }: Identity, config: ServerConfig): boolean {

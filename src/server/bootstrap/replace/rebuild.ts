@@ -113,7 +113,7 @@ export class Rebuild {
   }
 
   /** Handles data of a running member that differs from all others'. Returns true if the next start rebuilds it. */
-  async afterDifference({ id, clusterId, parts }: Member): Promise<boolean> {
+  async afterDifference({ id, clusterId, state }: Member): Promise<boolean> {
     if (!this.#config.selfHealing) return false
     const nowMs = this.#env.clock.wallMs()
     const last = await this.#read()
@@ -121,7 +121,7 @@ export class Rebuild {
       this.reportRepeat(last)
       return false
     }
-    const members = parts.membership.members()
+    const members = state.membership.members()
     if (!members.some((member) => member.id === id)) return false
     await this.#writeNext(recordOf('different', id, clusterId, members, nowMs))
     return true
@@ -141,7 +141,7 @@ export class Rebuild {
     const { eventHistory } = this.#parts
     const isJoin = record.reason === 'empty'
     while (!member.isClosing) {
-      const known = member.parts.membership.get(member.id)
+      const known = member.state.membership.get(member.id)
       if (known !== undefined && (!known.isLearner || !record.isVoter)) {
         await this.#write({ ...record, stage: 'done' })
         const fields = { 'local-member-id': hexId(member.id) }
