@@ -1,6 +1,6 @@
 export type {
   AuthApi,
-  ApplyObserver,
+  MemberObserver,
   ClusterApi,
   DowngradeApi,
   DowngradeOutcome,
@@ -23,7 +23,7 @@ export type { ApplyOutcome } from '../core/apply/index.js'
 export type { WatchSink } from '../core/mvcc/index.js'
 export { type KindDurations, RequestDurations, kindOf } from './inflight/request-durations.js'
 export type { LongBarrier } from './inflight/read-barrier.js'
-export type { SnapshotParts } from './snapshot/transfers.js'
+export type { PeerSnapshotParts } from './snapshot/peer-snapshots.js'
 export { type Capture, CommitFailed } from './state/backend-committer.js'
 export {
   BootstrapFailed,
@@ -35,17 +35,17 @@ export {
   pointBehind,
   startLog,
 } from './state/bootstrap.js'
-export { quorumOf } from './cluster/connectivity.js'
+export { quorumOf } from './consensus/connectivity.js'
 export type { VersionMark } from './cluster/held-version.js'
 export { DataInconsistent } from './cluster/corruption-checks.js'
 export { VersionTooLow } from './cluster/cluster-version.js'
 export { isLowerVersion } from './cluster/version-rules.js'
 export { CannotStandAlone, forceNewCluster, withoutUnfinished } from './state/force-new-cluster.js'
-export { type DatabaseWrite, type LeftDatabase, asCompleted, leaveDatabase } from './state/left-database.js'
+export { type DatabaseWrite, type LeftDatabase, asCompleted, leaveDatabase } from './snapshot/left-database.js'
 export { type LoadedState, type LoadOptions, loadState } from './state/load-state.js'
 export { Member } from './member.js'
 export type { LoginParts, MemberOptions, MemberParts } from './member-parts.js'
-export { tokenOf } from './accounts.js'
+export { tokenOf } from './auth-calls.js'
 export { queryStatus, readQueryStatus } from './cluster/query-status.js'
 export type { PeerSender } from './consensus/raft-driver.js'
 export {

@@ -21,7 +21,7 @@ import { MEMBER, silentLogger } from '../env/index.js'
 import { HandClock } from '../env/testing.js'
 import { MemoryBackend, key, openStore, value } from '../core/mvcc/testing.js'
 import { authpb, errors, etcdserverpb as pb } from '../proto/index.js'
-import { AuthCalls } from './accounts.js'
+import { AuthCalls } from './auth-calls.js'
 import { CheckedWatches, WatchPump } from './watch-pump.js'
 
 const { READ, WRITE, READWRITE } = authpb.PermissionType
@@ -89,7 +89,7 @@ function granting(others: { before?: (authStore: AuthStore) => void; after?: (au
   return { authStore, batches, grant, permissions }
 }
 
-t.test('after any grants, each range has exactly the rights of its last one', async (t) => {
+t.test('after any grants, each range has exactly the permissions of its last one', async (t) => {
   const random = seededRandom()
   const { grant, batches, permissions } = granting()
   const last = new Map<string, number>()
@@ -142,7 +142,7 @@ async function watching() {
     }
     const sink = { send, bufferedBytes: 0, onOverflow: () => told.push('overflow') }
     const caller = { kind: 'user', name, authRevision: authStore.revision } as const
-    const stream = new CheckedWatches(permissions, caller, (permission) => pump.openStream(sink, permission))
+    const stream = new CheckedWatches(permissions, caller, pump.openStream(sink))
     for (const [from, end] of ranges) {
       const createRequest = make(pb.WatchCreateRequest, { key: value(from), rangeEnd: value(end), startRevision })
       stream.onRequest(make(pb.WatchRequest, { createRequest }))

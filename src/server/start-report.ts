@@ -8,9 +8,9 @@ import type { ServicePort } from '../net/index.js'
 
 /** Properties of the machine for the start line. */
 export interface MachineFacts {
-  /** For example `v20.20.2`. */
+  /** Version of Node.js, for example `v20.20.2`. */
   readonly nodeVersion: string
-  /** Go's names. */
+  /** Operating system and architecture, by Go's names. */
   readonly os: string
   readonly arch: string
   readonly processors: { readonly usable: number; readonly present: number }
@@ -32,7 +32,7 @@ export class StartReport {
     this.progress()
   }
 
-  /** When the work on this member's own data last went on; undefined while only other members are waited for. */
+  /** Time of the last progress on this member's own data; undefined while it only waits for other members. */
   get movedMs(): number | undefined {
     return this.#movedMs
   }
@@ -83,10 +83,10 @@ export class StartReport {
     this.#logger.info('starting etcd server', {
       'local-member-id': hexId(memberId),
       'local-server-version': SERVER_VERSION,
-      'cluster-version': member.parts.membership.clusterVersion?.replace(/\.\d+$/, '') ?? 'to_be_decided',
+      'cluster-version': member.state.membership.clusterVersion?.replace(/\.\d+$/, '') ?? 'to_be_decided',
     })
     // On a first start the members are still in the log, with one entry for each. A joining member has none.
-    const known = member.parts.membership.members().length || recovered.entries.length
+    const known = member.state.membership.members().length || recovered.entries.length
     this.#electionAdvance(memberId, known || this.#config.initialCluster.size)
     for (const { dir, suffix, max } of [
       { dir: snapDir, suffix: 'snap', max: maxSnapshots },

@@ -1,18 +1,10 @@
 import t from 'tap'
 import type { Key, LeaseId } from '../../base/index.js'
 import { seededRandom } from '../../base/testing.js'
-import { errors, etcdserverpb } from '../../proto/index.js'
+import { errors, etcdserverpb, isReadOnly } from '../../proto/index.js'
 import { bytes, make } from './testing.js'
 import { KeyRanges, opsConflict } from './txn-conflicts.js'
-import {
-  checkDeleteRange,
-  checkPut,
-  checkRange,
-  checkRangeStream,
-  checkTxn,
-  isReadOnly,
-  isSerializable,
-} from './validate.js'
+import { checkDeleteRange, checkPut, checkRange, checkRangeStream, checkTxn, isSerializable } from './validate.js'
 
 const { RangeRequest, PutRequest, DeleteRangeRequest, TxnRequest, RequestOp, Compare } = etcdserverpb
 
@@ -170,7 +162,7 @@ function slowConflict(
   return { puts, deletes }
 }
 
-/** Tells by brute force whether some path runs an open-ended delete, and later a put of a key in it. */
+/** Determines by brute force whether some path runs an open-ended delete, and later a put of a key in it. */
 function slowOpenConflict(ops: readonly etcdserverpb.RequestOp[]): boolean {
   const text = (b: Uint8Array): string => Buffer.from(b).toString('latin1')
   /** Positions in the lists, with the branch taken between two of them. */

@@ -1,4 +1,5 @@
-// Cluster duties of a member: membership changes, calls to the leader, cluster version, leadership transfer, corruption checks, removal.
+// Cluster duties of a member: membership changes, calls to the leader, cluster version, leadership transfer, corruption
+// checks, removal.
 
 import type { ConfigDecision, Membership, RowBuffer } from '../../core/apply/index.js'
 import { type ClusterId, type MemberId, NO_MEMBER, type Term } from '../../base/index.js'
@@ -26,28 +27,31 @@ import { Joins } from './joins.js'
 import { LeaderCalls } from './leader-calls.js'
 import { LeaderTransfer } from './leader-transfer.js'
 import { MemberChanges } from './member-changes.js'
-import { OwnChanges, isAutomaticRemoval } from './own-changes.js'
+import { AutomaticChanges, isAutomaticRemoval } from './automatic-changes.js'
 import { Publisher } from './publisher.js'
-import { Questions } from './questions.js'
+import { PeerQueries } from './peer-queries.js'
 import { type ReleaseFeature, ReleaseSupport } from './release-support.js'
 import { Removal } from './removal.js'
 import { Replacements } from './replacements.js'
 
-export interface ClusterOptions {
-  readonly self: MemberId
-  readonly clusterId: ClusterId
+export interface ClusterSettings {
   readonly name: string
   readonly clientUrls: readonly string[]
   readonly heartbeatMs: number
   readonly electionTicks: number
   readonly requestTimeoutMs: number
-  /** `major.minor.patch`. */
+  /** Version of this server, `major.minor.patch`. */
   readonly serverVersion: string
   readonly strictReconfigCheck: boolean
   /** Time after which the leader removes an absent member; 0: never. */
   readonly removeAfterMs: number
   readonly corruption: CorruptionOptions
   readonly downgradeCheckMs: number
+}
+
+export interface ClusterParts {
+  readonly self: MemberId
+  readonly clusterId: ClusterId
   readonly membership: Membership
   readonly backend: Pick<Backend, 'get'>
   readonly rows: Pick<RowBuffer, 'put'>
@@ -72,8 +76,8 @@ export interface ClusterOptions {
   /** Called when the member was removed for good. */
   readonly onRemoved: () => void
   /**
-   * Called when this member's data alone differs from that of all others. True: the member stops soon and is rebuilt at
-   * its next start.
+   * Called when this member's data alone differs from that of all others. Resolves with true if the member will stop
+   * soon, and be rebuilt at its next start.
    */
   readonly onDiffers: () => Promise<boolean>
 }
@@ -87,9 +91,7 @@ export class Cluster implements ClusterApi {
   readonly etcdMembers: EtcdMembers
   readonly #held: HeldVersion
   readonly #releases: ReleaseSupport
-  readonly #self: MemberId
-  readonly #membership: Membership
-  readonly #logger: Logger
+  readonly #parts: ClusterParts
   readonly #config: ConfigProposals
   readonly #changes: MemberChanges
   readonly #transfer: LeaderTransfer
@@ -97,42 +99,118 @@ export class Cluster implements ClusterApi {
   readonly #replacements: Replacements
   readonly #absences: Absences
   readonly #joins: Joins
-  readonly #questions: Questions
-  readonly #leadership: Leadership
-  readonly #facts: ClusterFacts | undefined
+  readonly #queries: PeerQueries
 
-  constructor(options: ClusterOptions) {
-    const { metrics, network, requestTimeoutMs: timeoutMs } = options
-    this.#self = options.self
-    this.#membership = options.membership
-    this.#logger = options.logger
-    this.#facts = options.clusterFacts
-    const config = (this.#config = new ConfigProposals({ ...options, timeoutMs }))
-    const releases = (this.#releases = new ReleaseSupport(options))
-    const questions = (this.#questions = new Questions(options))
-    this.#leadership = options.leadership
-    const etcdMembers = (this.etcdMembers = new EtcdMembers(options))
-    const held = (this.#held = new HeldVersion(options))
-    const links = network
-    const own = new OwnChanges({ ...options, links, config, etcdMembers })
-    const parts = { ...options, links, timeoutMs, config, questions, releases, etcdMembers, held, own }
-    const replacements = (this.#replacements = new Replacements(parts))
-    this.leaderCalls = new LeaderCalls(parts)
-    const failures = metrics.counters('etcd_server_learner_promote_failures', 'Refused promotions.', ['Reason'])
-    this.#changes = new MemberChanges({
-      ...parts,
-      leaderCalls: this.leaderCalls,
-      promotions: metrics.counter('etcd_server_learner_promote_successes', 'Learners promoted on this member.'),
-      promotionFailures: (reason) => failures(reason),
+  constructor(settings: ClusterSettings, parts: ClusterParts) {
+    const { name, clientUrls, serverVersion, heartbeatMs, electionTicks, requestTimeoutMs } = settings
+    const { self, clusterId, membership, network, clock, logger, metrics, eventHistory, clusterFacts } = parts
+    const { driver, leadership, barrier, proposer, ids, causes, versionMark, onDiffers } = parts
+    const [links, timeoutMs, electionMs] = [network, requestTimeoutMs, electionTicks * heartbeatMs]
+    this.#parts = parts
+    const config = (this.#config = new ConfigProposals({ clock, ids, timeoutMs, leadership, driver, causes }))
+    const releases = (this.#releases = new ReleaseSupport({ self, membership, network, requestTimeoutMs }))
+    const queries = (this.#queries = new PeerQueries({ self, network, logger, requestTimeoutMs }))
+    const etcdMembers = (this.etcdMembers = new EtcdMembers({ membership, network, logger }))
+    const held = (this.#held = new HeldVersion({ membership, serverVersion, versionMark, logger }))
+    const own = new AutomaticChanges({
+      self,
+      membership,
+      links,
+      clock,
+      logger,
+      leadership,
+      barrier,
+      config,
+      etcdMembers,
     })
-    const absences = (this.#absences = new Absences(parts))
-    this.#joins = new Joins({ ...parts, absences, changes: this.#changes })
-    this.#transfer = new LeaderTransfer({ ...parts, electionMs: options.electionTicks * options.heartbeatMs })
-    this.#removal = new Removal(options)
-    this.version = new ClusterVersion(parts)
-    this.downgrades = new Downgrades({ ...parts, version: this.version })
-    this.corruption = new CorruptionChecks({ ...parts, replacements })
-    this.publisher = new Publisher(options)
+    this.#replacements = new Replacements({ self, membership, links, logger, own, queries, etcdMembers, onDiffers })
+    const leaderCalls = (this.leaderCalls = new LeaderCalls({ self, leadership, network, clock, timeoutMs }))
+    const changes = (this.#changes = new MemberChanges({
+      self,
+      membership,
+      links,
+      clock,
+      logger,
+      leaderCalls,
+      config,
+      driver,
+      appliedWaits: parts.appliedWaits,
+      strictReconfigCheck: settings.strictReconfigCheck,
+      promotions: metrics.counter('etcd_server_learner_promote_successes', 'Learners promoted on this member.'),
+      promotionFailures: metrics.counters('etcd_server_learner_promote_failures', 'Refused promotions.', ['Reason']),
+    }))
+    const { removeAfterMs } = settings
+    const absences = new Absences({ self, removeAfterMs, membership, links, clock, eventHistory, leadership, own })
+    this.#absences = absences
+    this.#joins = new Joins({ self, membership, links, clock, eventHistory, own, absences, changes, clusterFacts })
+    this.#transfer = new LeaderTransfer({
+      self,
+      membership,
+      links,
+      clock,
+      logger,
+      electionMs,
+      timeoutMs,
+      leadership,
+      driver,
+    })
+    this.#removal = new Removal({ clock, logger, onRemoved: parts.onRemoved })
+    this.version = new ClusterVersion({
+      self,
+      membership,
+      serverVersion,
+      clock,
+      logger,
+      leadership,
+      queries,
+      etcdMembers,
+      held,
+      proposer,
+      backend: parts.backend,
+      rows: parts.rows,
+      committer: parts.committer,
+      onFatal: parts.onFatal,
+    })
+    this.downgrades = new Downgrades({
+      self,
+      membership,
+      serverVersion,
+      clock,
+      logger,
+      leadership,
+      queries,
+      releases,
+      barrier,
+      proposer,
+      version: this.version,
+      downgradeCheckMs: settings.downgradeCheckMs,
+    })
+    this.corruption = new CorruptionChecks({
+      self,
+      clock,
+      logger,
+      membership,
+      leadership,
+      queries,
+      barrier,
+      proposer,
+      etcdMembers,
+      store: parts.store,
+      replacements: this.#replacements,
+      corruption: settings.corruption,
+    })
+    this.publisher = new Publisher({
+      self,
+      clusterId,
+      name,
+      clientUrls,
+      heartbeatMs,
+      requestTimeoutMs,
+      clock,
+      logger,
+      proposer,
+      membership,
+    })
   }
 
   /** Returns the reason why a feature cannot be used yet; undefined when every member supports it. */
@@ -140,7 +218,7 @@ export class Cluster implements ClusterApi {
     return this.#releases.whyNot(feature)
   }
 
-  /** True when some members run etcd. */
+  /** Whether some members run etcd. */
   get hasEtcd(): boolean {
     return this.etcdMembers.any
   }
@@ -149,7 +227,7 @@ export class Cluster implements ClusterApi {
     return this.#held.standsFor
   }
 
-  /** True once this member is known to be removed; it stops soon. */
+  /** Whether this member is known to be removed; it stops soon. */
   get isRemoved(): boolean {
     return this.#removal.isKnown
   }
@@ -183,12 +261,12 @@ export class Cluster implements ClusterApi {
   }
 
   /**
-   * Asks the leader to promote this learner, once that makes the quorum no more fragile. Returns the reason why not, or
-   * not yet; `errors.memberNotFound` when it was removed.
+   * Asks the leader to promote this learner, once that does not weaken the quorum. Returns the reason for a refusal or
+   * delay; `errors.memberNotFound` if this member was removed.
    */
   async becomeVoter(): Promise<Status | undefined> {
-    const { leader } = this.#leadership
-    return leader === NO_MEMBER ? errors.noLeader : this.#questions.becomeVoter(leader)
+    const { leader } = this.#parts.leadership
+    return leader === NO_MEMBER ? errors.noLeader : this.#queries.becomeVoter(leader)
   }
 
   rebuildHere(): Promise<Status | undefined> {
@@ -204,7 +282,7 @@ export class Cluster implements ClusterApi {
     try {
       await this.corruption.initialCheck()
     } catch (error) {
-      this.#logger.error('checkInitialHashKV failed', { error })
+      this.#parts.logger.error('checkInitialHashKV failed', { error })
       throw error
     }
   }
@@ -213,11 +291,12 @@ export class Cluster implements ClusterApi {
 
   /** A committed configuration change was accepted or rejected. The membership already includes it. */
   onDecided(change: raftpb.ConfChange, decision: ConfigDecision): void {
-    this.#config.onDecided(change, decision, this.#membership.members())
+    const { self, membership, clusterFacts } = this.#parts
+    this.#config.onDecided(change, decision, membership.members())
     const isRemoval = change.type === raftpb.ConfChangeType.ConfChangeRemoveNode
     if (decision.kind !== 'accepted' || !isRemoval) return
-    this.#facts?.noteRemoval(decision.member, isAutomaticRemoval(change))
-    if (decision.member !== this.#self) return
+    clusterFacts?.noteRemoval(decision.member, isAutomaticRemoval(change))
+    if (decision.member !== self) return
     this.#removal.onApplied()
     this.#transfer.onRemoved()
   }
@@ -248,7 +327,7 @@ export class Cluster implements ClusterApi {
     this.#config.onTermStart(term)
   }
 
-  /** This leader's first commit: check the cluster version. */
+  /** Called at this leader's first commit. Checks the cluster version. */
   onLeading(): void {
     void this.version.check()
   }

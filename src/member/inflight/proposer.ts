@@ -6,7 +6,7 @@ import { type AuthStore, ROOT } from '../../core/auth/index.js'
 import { NO_MEMBER, type Term } from '../../base/index.js'
 import { type Caller, type Clock, MEMBER, type Status } from '../../env/index.js'
 import { costOf, errors, etcdserverpb } from '../../proto/index.js'
-import type { ProposalWaiter } from '../api.js'
+import type { MemberObserver, ProposalWaiter } from '../api.js'
 import type { Leadership } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
@@ -21,9 +21,9 @@ const PROPOSAL_BYTES_MAX = 256 * 1024 * 1024
 
 /** Holds back proposals that add data. */
 export interface Throttle {
-  /** False while no proposal has to wait. */
+  /** Whether any proposal may have to wait. */
   readonly isActive: boolean
-  /** Tells whether this member may have `bytes` of proposals on their way into the store. */
+  /** Reports whether this member may have `bytes` of proposals in flight. */
   admits(bytes: number): boolean
   tick(): void
 }
@@ -43,8 +43,7 @@ export interface ProposerOptions {
   readonly causes: Pick<TimeoutCauses, 'of'>
   readonly durations: RequestDurations
   readonly authStore: Pick<AuthStore, 'enabled' | 'revision'>
-  /** Called within `submit`, before consensus has the request. */
-  readonly onProposed?: ((id: bigint) => void) | undefined
+  readonly observers: readonly MemberObserver[]
 }
 
 export class Proposer {
@@ -75,7 +74,7 @@ export class Proposer {
     return this.#pending.bytes
   }
 
-  /** True when all proposals without a result are held. */
+  /** Whether all proposals without a result are held. */
   get isIdle(): boolean {
     return this.#pending.releasedBytes === 0
   }
@@ -99,7 +98,7 @@ export class Proposer {
       request.header.username = caller.name
       request.header.authRevision = caller.authRevision
     } else if (caller.kind === 'member' && authStore.enabled) {
-      // Other members recognise the permission only by a user name.
+      // Other members recognize the permission only by a user name.
       request.header.username = ROOT
       request.header.authRevision = authStore.revision
     }
@@ -118,11 +117,11 @@ export class Proposer {
       durations,
       this.#mustHold(request, data.length),
     )
-    this.#options.onProposed?.(id)
+    for (const observer of this.#options.observers) observer.onProposed?.(id)
     this.#scheduleFlush()
   }
 
-  /** Tells whether a request adds data and has to wait for a throttle, or behind others that do. */
+  /** Reports whether a request adds data and has to wait for a throttle, or after others that do. */
   #mustHold(request: etcdserverpb.InternalRaftRequest, sizeBytes: number): boolean {
     const pending = this.#pending
     if (!pending.hasHeld && !this.#throttles.some(isActive)) return false

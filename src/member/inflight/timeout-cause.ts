@@ -5,11 +5,11 @@ import type { Status } from '../../env/index.js'
 import type { Membership } from '../../core/apply/index.js'
 import { errors } from '../../proto/index.js'
 import type { Leadership } from '../consensus/leadership.js'
-import { type LinkActivity, countConnectedSince, isConnectedSince, quorumOf } from '../cluster/connectivity.js'
+import { type LinkActivity, countConnectedSince, isConnectedSince, quorumOf } from '../consensus/connectivity.js'
 
 export interface TimeoutFacts {
   readonly self: MemberId
-  /** NO_MEMBER while no leader is known. */
+  /** Id of the leader; NO_MEMBER while none is known. */
   readonly leader: MemberId
   /** Time of this member's last election; -Infinity if there was none. */
   readonly electedMs: number

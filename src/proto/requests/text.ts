@@ -3,7 +3,7 @@
 import type { LeaseId } from '../../base/index.js'
 import * as etcdserverpb from '../generated/etcdserverpb.js'
 
-/** Longer texts are cut, since transactions may hold megabytes of keys. */
+/** Length at which texts are cut, since transactions may hold megabytes of keys. */
 const TEXT_MAX = 4096
 
 type Fields = readonly [name: string, value: string | number | boolean | bigint | Uint8Array][]
@@ -25,7 +25,12 @@ export const rangeAttributes = (request: etcdserverpb.RangeRequest): Attribute[]
 
 const isRange = (op: etcdserverpb.RequestOp): boolean => op.requestRange !== undefined
 
-export function txnAttributes({ compare, success, failure }: etcdserverpb.TxnRequest): Attribute[] {
+/** Reports whether no branch writes. A nested transaction counts as a write, even if it only reads (as in etcd). */
+export const isReadOnly = ({ success, failure }: etcdserverpb.TxnRequest): boolean =>
+  success.every(isRange) && failure.every(isRange)
+
+export function txnAttributes(txn: etcdserverpb.TxnRequest): Attribute[] {
+  const { compare, success, failure } = txn
   const keys = success.map(({ requestPut, requestRange, requestDeleteRange }) =>
     text((requestPut ?? requestRange ?? requestDeleteRange)?.key ?? new Uint8Array()),
   )
@@ -37,7 +42,7 @@ export function txnAttributes({ compare, success, failure }: etcdserverpb.TxnReq
     ['compare_len', compare.length],
     ['success_len', success.length],
     ['failure_len', failure.length],
-    ['read_only', success.every(isRange) && failure.every(isRange)],
+    ['read_only', isReadOnly(txn)],
   ]
 }
 
@@ -117,7 +122,7 @@ function opText(op: etcdserverpb.RequestOp, depth: number): string {
   return ''
 }
 
-/** `name:value ` for each field that differs from its default. */
+/** Returns `name:value ` for each field that differs from its default. */
 function fields(list: Fields): string {
   let text = ''
   for (const [name, value] of list) {
@@ -139,9 +144,9 @@ function quoted(bytes: Uint8Array): string {
   return `${text}"`
 }
 
-/** Empty for the default, whose field is then left out. */
+/** Returns an empty text for the default, whose field is then left out. */
 const enumName = (names: Readonly<Record<string, number>>, value: number): string =>
   value === 0 ? '' : (Object.keys(names).find((name) => names[name] === value) ?? String(value))
 
-/** Longer texts are cut. */
+/** Cuts a text at `TEXT_MAX`. */
 export const cutText = (text: string): string => (text.length > TEXT_MAX ? `${text.slice(0, TEXT_MAX)}...` : text)
