@@ -62,26 +62,29 @@ export interface FileLock {
 
 /**
  * Creates or replaces the file at `path` atomically and durably: after a crash it has the old content or the new one.
- * `write` fills the file at `temporary`, which must be in the same directory; a failure removes it.
+ * `content` is the bytes, or a function that writes them. They go to `temporary` first, which must be in the same
+ * directory; a failure removes it.
  */
 export async function replaceFile(
   fs: FileSystem,
   path: string,
-  write: (file: FileHandle) => Promise<void>,
+  content: Uint8Array | ((file: FileHandle) => Promise<void>),
   temporary = `${path}.tmp`,
 ): Promise<void> {
   await fs.remove(temporary)
   const file = await fs.open(temporary, 'create')
   try {
     try {
-      await write(file)
-      await file.syncData()
+      // On a full disk a durable write is repeated with space from the reserve. A failed sync is final.
+      if (content instanceof Uint8Array) await file.writeDurably(content, 0)
+      else await content(file).then(() => file.syncData())
     } finally {
       await file.close()
     }
     await fs.rename(temporary, path)
   } catch (error) {
-    await fs.remove(temporary)
+    // The first error names the cause, and the next call removes what is left.
+    await fs.remove(temporary).catch(() => undefined)
     throw error
   }
   await fs.syncDirectory(dirname(path))

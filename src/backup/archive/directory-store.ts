@@ -1,7 +1,7 @@
 // Archive in a directory.
 
 import { writeBatched } from '../../base/index.js'
-import { type FileHandle, FileLocked, type FileSystem } from '../../env/index.js'
+import { type FileHandle, FileLocked, type FileSystem, isDiskFull } from '../../env/index.js'
 import { type ByteSource, fileSource } from '../../storage/index.js'
 import { isArchiveName } from './names.js'
 import type { ArchiveReader, ArchiveStore, ArchiveWriter } from './store.js'
@@ -12,8 +12,6 @@ const LOG_AGE_MAX_MS = 3_600_000
 const PART = /^\..+\.part$/
 
 const LOST_AND_FOUND = 'lost+found'
-
-const FULL = ['ENOSPC', 'EDQUOT']
 
 export interface DirectoryOptions {
   readonly fs: FileSystem
@@ -76,7 +74,7 @@ export class DirectoryStore implements ArchiveStore {
       await file.close()
       await this.#fs.remove(path)
     } catch (error) {
-      if (!FULL.includes((error as NodeJS.ErrnoException).code ?? '')) throw error
+      if (!isDiskFull(error)) throw error
     }
   }
 
@@ -125,6 +123,7 @@ export class DirectoryStore implements ArchiveStore {
     return new DirectoryWriter(file)
   }
 
+  /** Unlike `replaceFile`, it takes the name from the content, and holds a lock against `prepare` until the rename. */
   async save(chunks: AsyncIterable<Uint8Array>, nameOf: (content: ByteSource) => Promise<string>): Promise<string> {
     const part = this.#pathOf(`.${this.#writer}-${this.#parts++}.part`)
     const file = await this.#fs.open(part, 'create')

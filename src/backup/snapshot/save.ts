@@ -1,9 +1,8 @@
 // Saves a snapshot from a server to a file, which gets its name only when it is complete.
 
 import { createHash } from 'node:crypto'
-import { dirname } from 'node:path'
 import { equalBytes, writeBatched } from '../../base/index.js'
-import type { DatabaseFile, FileSystem } from '../../env/index.js'
+import { type DatabaseFile, type FileSystem, replaceFile } from '../../env/index.js'
 import { WrongChecksum } from './snapshot-status.js'
 
 const HASH_BYTES = 32
@@ -64,31 +63,16 @@ export const saveSnapshot = async (
   parts: AsyncIterable<SnapshotPart>,
   onProgress?: (share: number) => void,
 ): Promise<SavedFile> => {
-  const part = `${path}.part`
-  await fs.remove(part)
-  const file = await fs.open(part, 'create')
-  try {
-    let position = 0
-    let version = ''
-    const blobs = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
-      for await (const { blob, remainingBytes, version: told } of checkedBlobs(parts)) {
-        yield blob
-        position += blob.length
-        version ||= told
-        onProgress?.(position / (position + remainingBytes))
-      }
+  let position = 0
+  let version = ''
+  const blobs = async function* (): AsyncGenerator<Uint8Array, void, undefined> {
+    for await (const { blob, remainingBytes, version: reported } of checkedBlobs(parts)) {
+      yield blob
+      position += blob.length
+      version ||= reported
+      onProgress?.(position / (position + remainingBytes))
     }
-    try {
-      await writeBatched(file, blobs())
-      await file.syncData()
-    } finally {
-      await file.close()
-    }
-    await fs.rename(part, path)
-    await fs.syncDirectory(dirname(path))
-    return { sizeBytes: position, version }
-  } catch (error) {
-    await fs.remove(part)
-    throw error
   }
+  await replaceFile(fs, path, (file) => writeBatched(file, blobs()), `${path}.part`)
+  return { sizeBytes: position, version }
 }

@@ -4,7 +4,7 @@
 // Each start also looks at all other files. Those that neither etcd nor quorate has written are never opened or changed.
 
 import { basename, dirname, relative, resolve, sep } from 'node:path'
-import { type FileSystem, type Logger, SEAL_MARK, type Sealer, isSealed } from '../../env/index.js'
+import { type FileHandle, type FileSystem, type Logger, SEAL_MARK, type Sealer, isSealed, replaceFile } from '../../env/index.js'
 import { type ByteSource, withSource } from '../index.js'
 import { isSealedFile, openSealedFile, sealChunks } from './sealed-file.js'
 
@@ -196,22 +196,13 @@ async function* chunksOf(source: ByteSource, onChunk?: () => void): AsyncGenerat
   }
 }
 
-/** Creates or replaces a file atomically and durably. */
-async function putFile(fs: FileSystem, path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
-  const temporary = path + UNFINISHED
-  await fs.remove(temporary)
-  const file = await fs.open(temporary, 'create')
-  try {
+function putFile(fs: FileSystem, path: string, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  const write = async (file: FileHandle): Promise<void> => {
     let position = 0
     for await (const chunk of chunks) {
       await file.write(chunk, position)
       position += chunk.length
     }
-    await file.syncData()
-    await fs.rename(temporary, path)
-  } finally {
-    await file.close()
-    await fs.remove(temporary)
   }
-  await fs.syncDirectory(dirname(path))
+  return replaceFile(fs, path, write, path + UNFINISHED)
 }

@@ -55,6 +55,7 @@ const findManifest = async (
   const reason = text === undefined ? 'missing' : 'names no file of the store'
   const [manifest, ...others] = names.filter((name) => /^MANIFEST-\d+$/.test(name))
   if (manifest === undefined || others.length > 0) throw new StoreCorrupt(path, reason)
+  // LevelDB's files bypass `FileSystem`, so `replaceFile` cannot write this one.
   const apply = async (): Promise<void> => {
     await writeDurably(`${path}.new`, Buffer.from(`${manifest}\n`))
     await rename(`${path}.new`, path)

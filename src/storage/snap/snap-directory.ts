@@ -3,7 +3,7 @@
 // A checkpoint is such a file with the ending `.checkpoint`, and without a record in the log. etcd ignores it, and
 // starts from an older snapshot that its database contains (server/import/kept-database.ts).
 
-import { type FileSystem, type Logger, type LogSnapshot, isSealed, sealerFor } from '../../env/index.js'
+import { type FileSystem, type Logger, type LogSnapshot, isSealed, replaceFile, sealerFor } from '../../env/index.js'
 import { MalformedRecord, WalCorrupt } from '../wal/errors.js'
 import { hex16 } from '../wal/segment-name.js'
 import { decodeSnapFile, encodeSnapFile } from './snap-file.js'
@@ -57,16 +57,8 @@ export const saveSnapFile = async (
   // Every etcd removes files whose names begin with "tmp" when it starts.
   const temporary = `${directory}/tmp-${name}`
   await fs.makeDirectory(directory)
-  await fs.remove(temporary)
-  const file = await fs.open(temporary, 'create')
-  try {
-    const bytes = encodeSnapFile(snapshot)
-    await file.writeDurably(fs.sealer?.seal(bytes, SEAL_CONTEXT) ?? bytes, 0)
-  } finally {
-    await file.close()
-  }
-  await fs.rename(temporary, `${directory}/${name}`)
-  await fs.syncDirectory(directory)
+  const bytes = encodeSnapFile(snapshot)
+  await replaceFile(fs, `${directory}/${name}`, fs.sealer?.seal(bytes, SEAL_CONTEXT) ?? bytes, temporary)
 }
 
 /** Removes the checkpoints up to `index`. */

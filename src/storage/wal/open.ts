@@ -2,7 +2,7 @@
 
 import { dirname } from 'node:path'
 import { type Index, index, NO_INDEX, NO_TERM } from '../../base/index.js'
-import { type FileHandle, type FileSystem, LOG_RESERVE_FILE, type RecoveredLog, isDiskFull } from '../../env/index.js'
+import { type FileHandle, type FileSystem, LOG_RESERVE_FILE, type RecoveredLog, isDiskFull, replaceFile } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'
 import { removeCheckpoints } from '../snap/snap-directory.js'
 import { WalCorrupt } from './errors.js'
@@ -54,10 +54,11 @@ export const createWal = async (
 
   const name = segmentName(0, 0)
   const path = `${directory}/${name}`
-  const temporary = `${directory}/0.tmp`
-  await makeFirstSegment(fs, temporary, records, options)
-  await fs.rename(temporary, path)
-  await fs.syncDirectory(directory)
+  const writeHead = async (file: FileHandle): Promise<void> => {
+    await makeRoom(file, 0, options)
+    await file.write(records.view(), 0)
+  }
+  await replaceFile(fs, path, writeHead, `${directory}/0.tmp`)
   const lock = await fs.lock(path)
   let file: FileHandle | undefined
   try {
@@ -80,23 +81,6 @@ export const createWal = async (
     await file?.close()
     await lock.release()
     throw error
-  }
-}
-
-const makeFirstSegment = async (
-  fs: FileSystem,
-  path: string,
-  records: RecordBuffer,
-  options: WalOptions,
-): Promise<void> => {
-  await fs.remove(path)
-  const file = await fs.open(path, 'create')
-  try {
-    await makeRoom(file, 0, options)
-    await file.write(records.view(), 0)
-    await file.syncData()
-  } finally {
-    await file.close()
   }
 }
 

@@ -4,7 +4,7 @@
 // sequence number leaves a gap: readers take only the newest run of segments, so one rename replaces the whole log.
 
 import type { Index } from '../../base/index.js'
-import type { FileHandle, FileLock, FileSystem, Sealer } from '../../env/index.js'
+import { type FileHandle, type FileLock, type FileSystem, type Sealer, replaceFile } from '../../env/index.js'
 import { listSnapFiles, loadSnapFile, removeCheckpoints, saveSnapFile } from '../snap/snap-directory.js'
 import { WalCorrupt } from './errors.js'
 import { RecordType } from './frame.js'
@@ -32,14 +32,10 @@ export async function sealLog(
   const run = newestRun(all)
   if (run.length === 0) return
   const pathOf = ({ name }: SegmentName): string => `${directory}/${name}`
-  const temporary = `${directory}/sealed.tmp`
-  /** Returns the first segment that was copied. */
-  const copy = async (segments: readonly SegmentName[]): Promise<SegmentName> => {
-    await fs.remove(temporary)
-    const file = await fs.open(temporary, 'create')
+  const copy = async (segments: readonly SegmentName[]): Promise<void> => {
+    const path = `${directory}/${segmentName(run.at(-1)!.sequence + 2, segments[0]!.index)}`
     try {
-      await copyRecords(fs, segments.map(pathOf), file).finally(() => file.close())
-      return segments[0]!
+      await replaceFile(fs, path, (file) => copyRecords(fs, segments.map(pathOf), file), `${directory}/sealed.tmp`)
     } catch (error) {
       if (!(error instanceof WalCorrupt)) throw error
       const later = segments.filter((segment) => pathOf(segment) > error.path)
@@ -53,9 +49,7 @@ export async function sealLog(
   const locks: FileLock[] = []
   try {
     for (const segment of run) locks.push(await fs.lock(pathOf(segment)))
-    const { index } = await copy(run)
-    await fs.rename(temporary, `${directory}/${segmentName(run.at(-1)!.sequence + 2, index)}`)
-    await fs.syncDirectory(directory)
+    await copy(run)
   } finally {
     for (const lock of locks) await lock.release()
   }
@@ -96,5 +90,4 @@ async function copyRecords(
     offset += records.length
     records.clear()
   }
-  await file.syncData()
 }

@@ -1,7 +1,7 @@
 // Archive in a bucket. Objects cannot be appended to, so each append stores the whole log again, and logs are short.
 
 import { concatBytes, EMPTY_BYTES, writeBatched } from '../../../base/index.js'
-import type { FileHandle, FileSystem } from '../../../env/index.js'
+import { type FileHandle, type FileSystem, isDiskFull } from '../../../env/index.js'
 import { type ByteSource, fileSource, memorySource } from '../../../storage/index.js'
 import { isArchiveName } from '../names.js'
 import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from '../store.js'
@@ -134,7 +134,7 @@ export class S3Store implements ArchiveStore {
     try {
       await file.write(bytes, position)
     } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ENOSPC') throw error
+      if (!isDiskFull(error)) throw error
       const directory = this.#temporary.replace(/\/[^/]*$/, '')
       throw new Error(`${directory} has no room for a full snapshot; TMPDIR names another directory`, { cause: error })
     }
