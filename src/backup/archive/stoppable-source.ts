@@ -1,6 +1,7 @@
 // Lets a restore be aborted in every step, since all of them read the archive.
 
 import { setMaxListeners } from 'node:events'
+import { untilAborted } from '../../base/index.js'
 import type { ArchiveReader, ArchiveSource } from './store.js'
 
 /** After `signal` aborts, every call fails with its reason, calls under way too. */
@@ -11,11 +12,11 @@ export const stoppableSource = (source: ArchiveSource, signal: AbortSignal): Arc
     place: source.place,
     logAgeMaxMs: source.logAgeMaxMs,
     aheadBytesMax: source.aheadBytesMax,
-    list: () => orStopped(source.list(), signal),
+    list: () => untilAborted(signal, source.list()),
     open: async (name, bytesMax) => {
       const opening = source.open(name, bytesMax)
       try {
-        return stoppableReader(await orStopped(opening, signal), signal)
+        return stoppableReader(await untilAborted(signal, opening), signal)
       } catch (error) {
         void opening.then((reader) => reader.close()).catch(() => undefined)
         throw error
@@ -26,14 +27,6 @@ export const stoppableSource = (source: ArchiveSource, signal: AbortSignal): Arc
 
 const stoppableReader = (reader: ArchiveReader, signal: AbortSignal): ArchiveReader => ({
   ...reader,
-  read: (position, length) => orStopped(reader.read(position, length), signal),
+  read: (position, length) => untilAborted(signal, reader.read(position, length)),
   close: () => reader.close(),
 })
-
-const orStopped = <T>(work: Promise<T>, signal: AbortSignal): Promise<T> =>
-  new Promise((resolve, reject) => {
-    const stop = (): void => reject(signal.reason as Error)
-    signal.addEventListener('abort', stop)
-    work.then(resolve, reject).finally(() => signal.removeEventListener('abort', stop))
-    if (signal.aborted) stop()
-  })

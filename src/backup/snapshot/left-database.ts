@@ -25,7 +25,7 @@ export interface LeaveParts extends Pick<DatabaseWrite, 'fs' | 'freeBytes'> {
  * @throws Error without a store, a log or space; BackendLocked and FileLocked while a server runs; SnapshotLost
  */
 export async function leaveDatabaseIn(parts: LeaveParts, dataDir: string, walDir: string): Promise<LeftDatabase> {
-  const { fs, clock } = parts
+  const { fs, clock, freeBytes } = parts
   const [memberDir, snapDir] = [`${dataDir}/member`, `${dataDir}/member/snap`]
   if (await isEncrypted(fs, memberDir)) {
     throw new Error(
@@ -44,7 +44,7 @@ export async function leaveDatabaseIn(parts: LeaveParts, dataDir: string, walDir
     if (await fs.exists(`${snapDir}/db`)) await (await fs.lock(`${snapDir}/db`)).release()
     const rows = await stateForLog(fs, stores, walDir, snapDir)
     if (rows === undefined) throw new Error(`${memberDir}: the store is empty`)
-    return await leaveDatabase({ ...parts, planFile: planPlainFile }, snapDir, rows)
+    return await leaveDatabase({ fs, freeBytes, planFile: planPlainFile }, snapDir, rows)
   } finally {
     for (const store of stores) await store.close()
   }

@@ -111,8 +111,8 @@ export class DiskDataDir implements DataDir {
   }
 
   survey(): Promise<Survey> {
-    const parts = { fs: this.#env.fs, encryption: this.#encryption }
-    return surveyDirectory(this.#config, { ...parts, surveyStore: (directory) => this.#surveyStore(directory) })
+    const surveyStore = (directory: StoreDirectory) => this.#surveyStore(directory)
+    return surveyDirectory(this.#config, { fs: this.#env.fs, encryption: this.#encryption, surveyStore })
   }
 
   async needs(step: Step, survey: Survey): ReturnType<DataDir['needs']> {
@@ -231,7 +231,10 @@ export class DiskDataDir implements DataDir {
     return { ...options, openCatalogue: (directory) => space.openCatalogue(() => openCatalogue(directory, options)) }
   }
 
-  /** Repeats `open` while another process has the store open, as etcd waits for its database file. */
+  /**
+   * Repeats `open` while another process has the store open, as etcd waits for its database file. Unlike `retry`, it
+   * makes the first attempt even after an abort, because the cleanup of an aborted start opens stores too.
+   */
   async #whenFree<T>(path: string, open: () => Promise<T>): Promise<T> {
     const { clock, logger, signal } = this.#env
     const reportMs = clock.monotonicMs() + LOCK_REPORT_MS
@@ -243,10 +246,9 @@ export class DiskDataDir implements DataDir {
         // A store that this process has open would never become free.
         if (!(error instanceof BackendLocked) || (error.isHere && isLong)) throw error
       }
-      signal?.throwIfAborted()
       if (isLong && !isReported) logger.info('db file is flocked by another process, or taking too long', { path })
       isReported ||= isLong
-      await sleep(clock, LOCK_RETRY_MS)
+      await sleep(clock, LOCK_RETRY_MS, signal)
       await this.#encryption?.reread()
     }
   }

@@ -21,22 +21,6 @@ export interface DnsParts {
   readonly logger: Logger
 }
 
-/** Like `membersFromDns`, but looks again after each failure, when `wait` has resolved. */
-export async function membersFromDnsInTime(
-  config: ServerConfig,
-  hasLog: boolean,
-  parts: DnsParts,
-  wait: (why: string) => Promise<void>,
-): Promise<MembersFromDns> {
-  for (;;) {
-    try {
-      return await membersFromDns(config, hasLog, parts)
-    } catch (error) {
-      await wait(errorText(error))
-    }
-  }
-}
-
 /**
  * Finds the members by SRV records if the flags request it and there is no log.
  * @throws Error with etcd's message when this member is not among them
@@ -80,7 +64,7 @@ export async function membersFromDns(
 export async function registeredMembers(
   config: ServerConfig,
   memberId: MemberId,
-  parts: { readonly clock: Clock; readonly logger: Logger },
+  parts: { readonly clock: Clock; readonly logger: Logger; readonly signal?: AbortSignal | undefined },
 ): Promise<ServerConfig['initialCluster']> {
   const { name, advertisePeerUrls, discovery, initialCluster } = config
   const { token, endpoints } = discovery

@@ -11,7 +11,7 @@ import {
   urlInequality,
   urlTexts,
 } from '../config/index.js'
-import { type Clock, type Logger, sleep } from '../../env/index.js'
+import { type Clock, type Logger, retry } from '../../env/index.js'
 import { type FirstStart, type InitialMember, initialMembers } from '../../member/index.js'
 import { type MemberRecord, computeClusterId } from '../../proto/index.js'
 import { type ExistingCluster, type FetchPage, clusterFrom, downgradeFrom, versionsFrom } from './existing-cluster.js'
@@ -22,6 +22,7 @@ export interface StartCheckParts {
   readonly logger: Logger
   readonly lookup: LookupHost
   readonly fetch: FetchPage
+  readonly signal?: AbortSignal | undefined
 }
 
 /**
@@ -174,17 +175,14 @@ function describe({ clusterId, members }: ExistingCluster): string {
 }
 
 /** Retries each second for half a minute. */
-export function patientLookup({ clock, logger, lookup }: Omit<StartCheckParts, 'fetch'>): LookupHost {
+export function patientLookup({ clock, logger, lookup, signal }: Omit<StartCheckParts, 'fetch'>): LookupHost {
   const deadlineMs = clock.monotonicMs() + RESOLVE_LIMIT_MS
-  return async (hostname) => {
-    for (;;) {
-      try {
-        return await lookup(hostname)
-      } catch (error) {
-        if (clock.monotonicMs() >= deadlineMs) throw error
-        logger.warn('failed to resolve URL Host', { host: hostname, 'retry-interval': '1s', error })
-      }
-      await sleep(clock, RESOLVE_RETRY_MS)
+  return (host) => {
+    const shouldRetry = (error: unknown): boolean => {
+      logger.warn('failed to resolve URL Host', { host, 'retry-interval': '1s', error })
+      return true
     }
+    const timeoutMs = deadlineMs - clock.monotonicMs()
+    return retry(clock, { pauseMs: RESOLVE_RETRY_MS, timeoutMs, shouldRetry, signal }, () => lookup(host))
   }
 }

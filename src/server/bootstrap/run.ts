@@ -109,7 +109,7 @@ async function run(
     case 'bootstrap':
     case 'join': {
       const plan = step.kind === 'bootstrap' ? planNew : planJoin
-      const start = await untilAborted(signal, plan(config, { clock, logger, lookup, fetch }))
+      const start = await untilAborted(signal, plan(config, { clock, logger, lookup, fetch, signal }))
       // Nobody else bootstraps a cluster of one member, so it reads the archive by itself.
       while (start.kind === 'new' && (await firstState?.look()) === UNREAD) {
         await untilAborted(signal, firstState!.read('begin a cluster'))

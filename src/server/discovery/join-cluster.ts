@@ -21,6 +21,7 @@ export interface JoinParts {
   readonly registry: Registry
   readonly clock: Clock
   readonly logger: Logger
+  readonly signal?: AbortSignal | undefined
 }
 
 /** Contents of a registry, as a member finds them that does not wait for the others. */
@@ -195,10 +196,10 @@ class Joining {
   }
 
   async #pause(reason: string): Promise<void> {
-    const { clock, logger } = this.#parts
+    const { clock, logger, signal } = this.#parts
     this.#failures++
     const backoffMs = 1000 * 2 ** Math.min(this.#failures, BACKOFF_POWER_MAX)
     logger.warn('retry connecting to discovery service', { reason, backoff: formatMs(backoffMs) })
-    await sleep(clock, backoffMs)
+    await sleep(clock, backoffMs, signal)
   }
 }

@@ -6,7 +6,7 @@ import { errorText } from '../../base/index.js'
 import { Client, parseEndpoint } from '../../client/index.js'
 import { splitHostPort } from '../config/index.js'
 import type { Clock, LogFields, Logger } from '../../env/index.js'
-import { type JoinRequest, type Registered, joinCluster, registerAndList } from './join-cluster.js'
+import { type JoinParts, type JoinRequest, type Registered, joinCluster, registerAndList } from './join-cluster.js'
 import { RemoteRegistry } from './registry.js'
 
 type HostCredentials = (host: string) => ChannelCredentials
@@ -33,7 +33,7 @@ export interface RegistryAccess {
 export async function joinThroughRegistry(
   request: JoinRequest,
   access: RegistryAccess,
-  parts: { readonly clock: Clock; readonly logger: Logger },
+  parts: Omit<JoinParts, 'registry'>,
 ): Promise<string> {
   try {
     return await join(request, access, parts)
@@ -47,7 +47,7 @@ export async function joinThroughRegistry(
 async function join(
   request: JoinRequest,
   access: RegistryAccess,
-  { clock, logger: outer }: { readonly clock: Clock; readonly logger: Logger },
+  { clock, logger: outer, signal }: Omit<JoinParts, 'registry'>,
 ): Promise<string> {
   const { endpoints, dialTimeoutMs, user } = access
   const registry = openRegistry(access, clock)
@@ -58,11 +58,11 @@ async function join(
     'discovery-endpoints': endpoints.join(','),
   })
   try {
-    const cluster = await joinCluster(request, { registry, clock, logger })
+    const cluster = await joinCluster(request, { registry, clock, logger, signal })
     logger.info('discovery joined cluster successfully', { cluster })
     return cluster
   } catch (error) {
-    logger.error('discovery failed to join cluster', { cluster: '', error })
+    if (signal?.aborted !== true) logger.error('discovery failed to join cluster', { cluster: '', error })
     throw error
   } finally {
     registry.close()

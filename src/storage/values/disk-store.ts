@@ -76,16 +76,16 @@ export class DiskStore implements Backend {
   #closing: Promise<void> | undefined
 
   private constructor(catalogue: Backend, directory: string, options: DiskStoreOptions) {
-    const { fileBytes = FILE_BYTES, freeBytes = async () => Infinity } = options
+    const { fs, clock, logger, hintOf, renewal, fileBytes = FILE_BYTES, freeBytes = async () => Infinity } = options
     const onCorruption = (file: ValueFile, error: StoreCorrupt): void => this.#noteCorruption(file, error)
     this.#catalogue = catalogue
     this.#options = options
     this.#directory = directory
     this.#room = new DiskRoom(directory, fileBytes, freeBytes)
-    this.#fetches = new FetchQueue(options.clock, () => this.#upkeep.noteReleased())
+    this.#fetches = new FetchQueue(clock, () => this.#upkeep.noteReleased())
     const readAround = (file: ValueFile, start: number): boolean => this.#fetches.readAround(file, start)
-    this.#log = new ValueLog(catalogue, { ...options, directory, readAround, onCorruption }, fileBytes)
-    this.#upkeep = new Upkeep(this.#log, { ...options, room: this.#room, deadBytesMin: fileBytes / 16 })
+    this.#log = new ValueLog(catalogue, { fs, clock, logger, hintOf, directory, readAround, onCorruption }, fileBytes)
+    this.#upkeep = new Upkeep(this.#log, { clock, logger, renewal, room: this.#room, deadBytesMin: fileBytes / 16 })
   }
 
   /** Owns the catalogue `given`, also when it fails. @throws StoreDamaged */

@@ -80,10 +80,11 @@ async function sealedOver(catalogue: Backend, directory: string, options: DiskSt
     }
     const namesKey = sealer.open(value, SEALED_STORE_KEY, directory)
     if (namesKey === undefined) throw new StoreCorrupt(directory, 'the mark of encryption fails authentication')
-    const renewal = new Renewal({ clock: options.clock, directory, sealer })
+    const { clock, hintOf, onCorruption } = options
+    const renewal = new Renewal({ clock, directory, sealer })
     const store = await DiskStore.open(catalogue, directory, { ...options, hintOf: sealedHintOf, renewal })
     sealer.noteStore?.(directory, value)
-    return new SealedRows(store, { ...options, directory, sealer, namesKey })
+    return new SealedRows(store, { clock, hintOf, onCorruption, directory, sealer, namesKey })
   } catch (error) {
     await catalogue.close()
     throw error

@@ -63,7 +63,7 @@ export class FirstState {
 
   /** Saves the newest state beside the member's data. After a failure, `task` waits, and the promise resolves later. */
   async read(task: string): Promise<void> {
-    const { clock } = this.#env
+    const { clock, signal } = this.#env
     const { eventHistory, onProgress } = this.#parts
     if (!this.#hasFailed) eventHistory.waits(task, `reading ${this.#config.restoreFrom}`)
     // The archive has time limits of its own.
@@ -73,10 +73,11 @@ export class FirstState {
       this.#hasFailed = false
       eventHistory.waits(task, undefined)
     } catch (error) {
+      signal?.throwIfAborted()
       this.#hasFailed = true
       const why = errorText(error)
       eventHistory.waits(task, error instanceof ArchiveRefused ? why : `the archive cannot be read: ${why}`)
-      await sleep(clock, LOOK_EVERY_MS)
+      await sleep(clock, LOOK_EVERY_MS, signal)
     } finally {
       progress.cancel()
     }
@@ -126,8 +127,8 @@ export class FirstState {
   }
 
   async #mustStay(content: string, untilMs: number): Promise<void> {
-    const { clock } = this.#env
-    await sleep(clock, Math.max(0, untilMs - clock.monotonicMs()))
+    const { clock, signal } = this.#env
+    await sleep(clock, Math.max(0, untilMs - clock.monotonicMs()), signal)
     if ((await this.#contentOf()) === content) return
     throw new ArchiveRefused(`${this.#config.restoreFrom}: a copy is in progress: the files are changing`)
   }
@@ -149,8 +150,11 @@ export class FirstState {
   async restore(start: FirstStart & { readonly kind: 'new' }): Promise<void> {
     if (this.#state === '') return
     const { eventHistory, onProgress } = this.#parts
+    const { clock, fs, logger } = this.#env
     await restoreMember(this.#path, start, this.#config, {
-      ...this.#env,
+      clock,
+      fs,
+      logger,
       directories: this.#parts.stores,
       learnersMax: this.#config.maxLearners,
       serverVersion: SERVER_VERSION,

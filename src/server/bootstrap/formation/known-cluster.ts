@@ -27,7 +27,7 @@ const CAUSE_PAUSE_MS = 250
 /** Number of removals that are remembered; the oldest go first. */
 export const REMOVALS_MAX = 1024
 
-type Environment = Pick<ServerEnvironment, 'clock' | 'fs' | 'logger' | 'peers'>
+type Environment = Pick<ServerEnvironment, 'clock' | 'fs' | 'logger' | 'peers' | 'signal'>
 type Identity = Pick<Started, 'memberId' | 'clusterId'>
 type RunningMember = Pick<Member, 'id'> & {
   readonly parts: { readonly membership: Pick<Member['parts']['membership'], 'members' | 'removedIds'> }
@@ -152,7 +152,7 @@ export class KnownCluster implements ClusterFacts {
    * the answer is false, unless there are etcd members or releases that record no cause.
    */
   async isRemovedByOperator(member: RunningMember): Promise<boolean> {
-    const { clock } = this.#env
+    const { clock, signal } = this.#env
     const isAutomatic = (): boolean | undefined => this.#own?.removals.get(hexId(member.id))
     const listed = [...this.#config.initialCluster.values()].map(urlTexts)
     const places = new Map([...othersOf(member), ...listed].map((urls) => [urls.join(), urls]))
@@ -168,8 +168,8 @@ export class KnownCluster implements ClusterFacts {
       const ofMembers = await Promise.all(asked.slice(0, othersOf(member).length))
       const hasOlder = ofMembers.includes(undefined)
       const isFinal = ofMembers.every((answer) => answer === undefined)
-      if (isFinal || this.#isClosed || clock.monotonicMs() >= deadlineMs) return hasOlder
-      await sleep(clock, CAUSE_PAUSE_MS)
+      if (isFinal || this.#isClosed || signal?.aborted === true || clock.monotonicMs() >= deadlineMs) return hasOlder
+      await sleep(clock, CAUSE_PAUSE_MS, signal).catch(() => undefined)
     }
     return isAutomatic() === false
   }

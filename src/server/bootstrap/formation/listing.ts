@@ -33,13 +33,15 @@ export interface Listing {
 
 export type ListingOutcome = Listing | { readonly unknown: string }
 
+type Environment = Pick<ServerEnvironment, 'clock' | 'logger' | 'lookup' | 'resolver' | 'signal'>
+
 export class PlaceLists {
   readonly #config: ServerConfig
-  readonly #env: Pick<ServerEnvironment, 'clock' | 'logger' | 'lookup' | 'resolver'>
+  readonly #env: Environment
   #registry: RegistryView | undefined
   #registered: { readonly atMs: number; readonly outcome: ListingOutcome } | undefined
 
-  constructor(config: ServerConfig, env: Pick<ServerEnvironment, 'clock' | 'logger' | 'lookup' | 'resolver'>) {
+  constructor(config: ServerConfig, env: Environment) {
     this.#config = config
     this.#env = env
   }
@@ -50,7 +52,8 @@ export class PlaceLists {
     if (discovery.endpoints.length > 0) return this.#fromRegistry()
     if (discovery.srvDomain === '') return this.#checked(initialCluster)
     // SRV records may show more of the places each time.
-    const found = await membersFromDns(this.#config, false, { ...this.#env, logger: silentLogger }).catch(errorText)
+    const { resolver } = this.#env
+    const found = await membersFromDns(this.#config, false, { resolver, logger: silentLogger }).catch(errorText)
     return typeof found === 'string' ? { unknown: found } : this.#checked(found.config.initialCluster)
   }
 

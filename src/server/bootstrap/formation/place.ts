@@ -1,14 +1,14 @@
 // The place of this member in a cluster, with --initial-cluster-state=auto or join: asks the others, carries out
 // what beginning.ts decides, and tells the others about this member.
 
-import { hexId } from '../../../base/index.js'
+import { errorText, hexId, untilAborted } from '../../../base/index.js'
 import type { ServerConfig } from '../../config/index.js'
-import { type EventHistory, sleep } from '../../../env/index.js'
+import { type EventHistory, retry, sleep } from '../../../env/index.js'
 import { type Respond, onlyGet, sendError, sendJson } from '../../../api/http/index.js'
 import type { FirstStart, Member, Started } from '../../../member/index.js'
 import type { ServerEnvironment } from '../../environment.js'
 import { type ExistingCluster, type FetchPage, clusterWithId } from '../existing-cluster.js'
-import { type MembersFromDns, membersFromDnsInTime } from '../found-members.js'
+import { type MembersFromDns, membersFromDns } from '../found-members.js'
 import { writeWhole } from '../../../storage/index.js'
 import { ask } from './ask.js'
 import type { FirstState } from './first-state.js'
@@ -57,11 +57,12 @@ export function placesFromDns(
   env: Pick<ServerEnvironment, 'clock' | 'logger' | 'resolver' | 'signal'>,
   eventHistory: EventHistory,
 ): Promise<MembersFromDns> {
-  return membersFromDnsInTime(config, hasLog, env, async (why) => {
-    env.signal?.throwIfAborted()
-    eventHistory.waits(FIND, why)
-    await sleep(env.clock, DNS_PAUSE_MS)
-  })
+  const shouldRetry = (error: unknown): boolean => {
+    eventHistory.waits(FIND, errorText(error))
+    return true
+  }
+  const policy = { pauseMs: DNS_PAUSE_MS, shouldRetry, signal: env.signal }
+  return retry(env.clock, policy, () => membersFromDns(config, hasLog, env))
 }
 
 /** The cluster that this member began will never have a leader. Its log holds nothing, and can be removed. */
@@ -196,9 +197,11 @@ export class Place {
    * if not, calls `onLost`, and the next start finds another place.
    */
   async follow(member: Member, onLost: (error: Error) => void): Promise<void> {
+    const { clock, signal } = this.#env
     this.#member = member
     while (this.#answer()?.stage.kind === 'begun' && !member.isClosing) {
-      await sleep(this.#env.clock, WATCH_MS)
+      await sleep(clock, WATCH_MS, signal).catch(() => undefined)
+      if (signal?.aborted === true) return
       if (member.leader !== 0n || member.isClosing) continue
       // Only the write of `cluster.json` can fail.
       const decision = await this.#decide().catch((error: Error) => void onLost(error))
@@ -259,20 +262,7 @@ export class Place {
     const timer = clock.after(LATE_MS, () => {
       eventHistory.waits(FIND, `no answer yet from ${[...late].join(' and ')}; the lookup of a name may be slow`)
     })
-    let onAbort = (): void => undefined
-    try {
-      signal?.throwIfAborted()
-      await new Promise((resolve) => {
-        onAbort = () => resolve(undefined)
-        signal?.addEventListener('abort', onAbort)
-        void Promise.all(answers).then(resolve)
-      })
-      signal?.throwIfAborted()
-      return new Map(await Promise.all(answers))
-    } finally {
-      timer.cancel()
-      signal?.removeEventListener('abort', onAbort)
-    }
+    return new Map(await untilAborted(signal, Promise.all(answers)).finally(() => timer.cancel()))
   }
 
   /** A member promises only one plan under a nonce. */
@@ -318,7 +308,7 @@ export class Place {
   }
 
   #pause(): Promise<void> {
-    const { clock, random } = this.#env
-    return sleep(clock, PAUSE_MS + random.below(PAUSE_RANDOM_MS))
+    const { clock, random, signal } = this.#env
+    return sleep(clock, PAUSE_MS + random.below(PAUSE_RANDOM_MS), signal)
   }
 }

@@ -31,7 +31,6 @@ type JoinConfig = Pick<
 export interface JoinParts extends ReplaceParts {
   readonly random: Pick<Random, 'uint64'>
   readonly eventHistory: EventHistory
-  readonly signal?: AbortSignal | undefined
   /** Makes the record durable. */
   readonly write: (record: RebuildRecord) => Promise<void>
 }
@@ -68,7 +67,7 @@ export async function joinCluster(
     else if (answer.why !== errors.tooManyRequests.message) eventHistory.waits(TASK, answer.why)
     if (answer.kind !== 'silent') heardMs = clock.monotonicMs()
     else if (clock.monotonicMs() - heardMs >= GONE_MS) return eventHistory.waits(TASK, undefined)
-    await sleep(clock, PAUSE_MS)
+    await sleep(clock, PAUSE_MS, signal)
     // Members may have come, gone or moved meanwhile.
     const known = others.flatMap((peer) => peer.urls)
     const urls = urlsBeside(known, config)

@@ -14,7 +14,6 @@ import { setOldDataAside } from './old-data.js'
 import { type RebuildRecord, readRecord, writeRecord } from './record.js'
 import {
   NotReplaced,
-  type ReplaceParts,
   isOldLog,
   isRemoved,
   isReplaced,
@@ -36,7 +35,7 @@ type Environment = Pick<ServerEnvironment, 'clock' | 'directories' | 'fs' | 'log
 export class Rebuild {
   readonly #config: ServerConfig
   readonly #env: Environment
-  readonly #parts: ReplaceParts & Pick<JoinParts, 'eventHistory'>
+  readonly #parts: JoinParts
 
   constructor(
     config: ServerConfig,
@@ -45,7 +44,8 @@ export class Rebuild {
   ) {
     this.#config = config
     this.#env = env
-    this.#parts = { fs: env.fs, clock: env.clock, fetch, ask, eventHistory }
+    const { fs, clock, random, signal } = env
+    this.#parts = { fs, clock, random, signal, fetch, ask, eventHistory, write: (record) => this.#write(record) }
   }
 
   /** Asks the cluster whether it has removed this member, and records that. Returns true if it has. */
@@ -72,8 +72,7 @@ export class Rebuild {
    * cluster no longer answers.
    */
   async join(existing: ExistingCluster): Promise<boolean> {
-    const write = (record: RebuildRecord): Promise<void> => this.#write(record)
-    await joinCluster(existing, await this.#read(), this.#config, { ...this.#env, ...this.#parts, write })
+    await joinCluster(existing, await this.#read(), this.#config, this.#parts)
     return (await this.#read())?.stage === 'joining'
   }
 
@@ -137,10 +136,10 @@ export class Rebuild {
   async finish(member: Member): Promise<void> {
     const record = await this.#read()
     if (record?.stage !== 'joining') return
-    const { clock, logger } = this.#env
+    const { clock, logger, signal } = this.#env
     const { eventHistory } = this.#parts
     const isJoin = record.reason === 'empty'
-    while (!member.isClosing) {
+    while (!member.isClosing && signal?.aborted !== true) {
       const known = member.parts.membership.get(member.id)
       if (known !== undefined && (!known.isLearner || !record.isVoter)) {
         await this.#write({ ...record, stage: 'done' })
@@ -155,7 +154,7 @@ export class Rebuild {
         if (why !== errors.tooManyRequests) eventHistory.waits(VOTE, why?.message)
       } else if (known !== undefined) await member.cluster.promote(member.id)
       // The promotion is refused while the member lags behind. Its own log will soon tell whether it has succeeded.
-      await sleep(clock, isJoin ? VOTE_PAUSE_MS : PROMOTE_PAUSE_MS)
+      await sleep(clock, isJoin ? VOTE_PAUSE_MS : PROMOTE_PAUSE_MS, signal).catch(() => undefined)
     }
   }
 

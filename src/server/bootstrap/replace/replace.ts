@@ -45,6 +45,7 @@ export interface ReplaceParts {
   readonly clock: Clock
   readonly fetch: FetchPage
   readonly ask: AskPeer
+  readonly signal?: AbortSignal | undefined
 }
 
 /** This member cannot be rebuilt, or not now. */
@@ -117,14 +118,14 @@ export async function ownMembership(
 export async function isRemoved(
   own: OwnMembership,
   config: Pick<ServerConfig, 'advertisePeerUrls' | 'initialCluster'>,
-  parts: Pick<ReplaceParts, 'clock' | 'fetch' | 'ask'>,
+  parts: Pick<ReplaceParts, 'clock' | 'fetch' | 'ask' | 'signal'>,
 ): Promise<boolean> {
-  const { clock } = parts
+  const { clock, signal } = parts
   const deadlineMs = clock.monotonicMs() + REMOVED_LIMIT_MS
   for (;;) {
     const answer = await askIfRemoved(own, config, parts)
     if (answer !== undefined || clock.monotonicMs() >= deadlineMs) return answer ?? false
-    await sleep(clock, PAUSE_MS)
+    await sleep(clock, PAUSE_MS, signal)
   }
 }
 
@@ -204,7 +205,7 @@ export function recordOf(
 /** Resolves when the new member belongs to the cluster, possibly because of an earlier attempt. @throws NotReplaced */
 export async function replaceMember(
   record: RebuildRecord,
-  { clock, ask }: Pick<ReplaceParts, 'clock' | 'ask'>,
+  { clock, ask, signal }: Pick<ReplaceParts, 'clock' | 'ask' | 'signal'>,
   requestTimeoutMs: number,
 ): Promise<void> {
   const request = new quoratepeer.ReplaceMemberRequest()
@@ -232,7 +233,7 @@ export async function replaceMember(
     }
     if (tooOld.size === record.others.length) throw new NotReplaced('the other members are of an older release')
     if (clock.monotonicMs() >= deadlineMs) throw new NotReplaced(why)
-    await sleep(clock, PAUSE_MS)
+    await sleep(clock, PAUSE_MS, signal)
   }
 }
 
