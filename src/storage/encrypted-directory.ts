@@ -6,8 +6,8 @@ import { type FileSystem, STORE_DIRECTORIES } from '../env/index.js'
 export const KEYRING_FILES = ['keyring', 'keyring.copy'] as const
 
 /**
- * A directory with the name of the file by which etcd and older releases test whether they can write. They stop there, before
- * they could take encrypted files for damaged ones and replace them.
+ * A directory with the name of the file by which etcd and older releases test whether they can write. They stop there,
+ * before they could take encrypted files for corrupt ones and replace them.
  */
 export const ENCRYPTION_GUARD = '.touch'
 
@@ -26,7 +26,10 @@ export async function isEncrypted(fs: FileSystem, memberDir: string): Promise<bo
   return names.includes(ENCRYPTION_GUARD) && (await namesIn(`${memberDir}/${ENCRYPTION_GUARD}`)).length > 0
 }
 
-/** Puts the encrypted copy of the store in `directory` in its place, if the plain one has left it (values/sealed-store.ts). */
+/**
+ * Puts the encrypted copy of the store in `directory` in its place, if the plain one was renamed
+ * (values/sealed-store.ts).
+ */
 export async function finishSealing(fs: FileSystem, directory: string): Promise<void> {
   if (!(await fs.exists(`${directory}.plain`))) return
   if (!(await fs.exists(directory))) await fs.rename(`${directory}.sealing`, directory)

@@ -36,26 +36,29 @@ async function stateOf(fs: SimFileSystem): Promise<string> {
 
 for (const [name, content] of Object.entries(CONTENTS)) {
   for (const [before, old] of Object.entries({ old: OLD, missing: undefined })) {
-    t.test(`from ${name}: the file is ${before} or new after a crash, and new once the call has resolved`, async (t) => {
-      const [interrupted, resolved] = [new Set<string>(), new Set<string>()]
-      for (const seed of seedsToRun(50)) {
-        const random = seededRandom(seed)
-        for (let crashAt = 1, isDone = false; !isDone; crashAt++) {
-          const fs = await diskWith(old, random, { crashAt })
-          try {
-            await replaceFile(fs, PATH, content)
-            isDone = true
-          } catch (error) {
-            if (!(error instanceof SimCrashed)) throw error
+    t.test(
+      `from ${name}: the file is ${before} or new after a crash, and new once the call has resolved`,
+      async (t) => {
+        const [interrupted, resolved] = [new Set<string>(), new Set<string>()]
+        for (const seed of seedsToRun(50)) {
+          const random = seededRandom(seed)
+          for (let crashAt = 1, isDone = false; !isDone; crashAt++) {
+            const fs = await diskWith(old, random, { crashAt })
+            try {
+              await replaceFile(fs, PATH, content)
+              isDone = true
+            } catch (error) {
+              if (!(error instanceof SimCrashed)) throw error
+            }
+            fs.crash({ random })
+            const states = isDone ? resolved : interrupted
+            states.add(await stateOf(fs))
           }
-          fs.crash({ random })
-          const states = isDone ? resolved : interrupted
-          states.add(await stateOf(fs))
         }
-      }
-      interrupted.delete('new')
-      t.same([[...interrupted], [...resolved]], [[before], ['new']])
-    })
+        interrupted.delete('new')
+        t.same([[...interrupted], [...resolved]], [[before], ['new']])
+      },
+    )
   }
 
   t.test(`from ${name}: a failure is reported, and leaves no temporary file or open handle`, async (t) => {

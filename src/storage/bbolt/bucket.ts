@@ -3,10 +3,10 @@
 // The walk descends the branches with a stack. Each level has its own read-ahead, since the leaves of a bucket are
 // mostly adjacent in the file, with their branches elsewhere. Invariant: keys ascend over the whole walk, because each
 // page keeps to the bounds given by its branch, and no page is visited twice. So a walk visits at most all pages of the
-// file, even of a damaged one.
+// file, even of a corrupt one.
 
 import { compareBytes, copyBytes } from '../../base/index.js'
-import type { ReadAhead } from './byte-source.js'
+import type { ByteReadAhead } from './byte-source.js'
 import { BboltCorrupt } from './errors.js'
 import { BUCKET_FLAG, BUCKET_HEADER_BYTES, PageFlag, viewOf } from './format.js'
 import type { BranchPage, LeafPage, Row } from './page.js'
@@ -50,11 +50,14 @@ export class BboltBucket {
     return new BboltBucket('', pages, pages.meta.root, undefined, BUCKET_FLAG)
   }
 
-  /** Opens a bucket; `header` is its value in the tree of buckets. @throws BboltCorrupt */
+  /**
+   * Opens a bucket; `header` is its value in the tree of buckets.
+   * @throws BboltCorrupt
+   */
   static ofHeader(name: string, pages: PageReader, header: Uint8Array): BboltBucket {
-    const place = `bucket ${JSON.stringify(name)}`
+    const location = `bucket ${JSON.stringify(name)}`
     const refuse = (what: string): never => {
-      throw new BboltCorrupt(pages.path, place, what)
+      throw new BboltCorrupt(pages.path, location, what)
     }
     if (header.length < BUCKET_HEADER_BYTES) refuse(`header of ${header.length} bytes`)
     const root = Number(viewOf(header).getBigUint64(0, true))
@@ -63,7 +66,7 @@ export class BboltBucket {
       return new BboltBucket(name, pages, root, undefined, 0)
     }
     const bytes = header.subarray(BUCKET_HEADER_BYTES)
-    const page = pages.decode(place, bytes, 0)
+    const page = pages.decode(location, bytes, 0)
     if (page.flags !== PageFlag.LEAF) return refuse('the page in the header is no leaf')
     if (page.end !== bytes.length) refuse(`${bytes.length - page.end} bytes behind the page in the header`)
     return new BboltBucket(name, pages, root, page, 0)
@@ -71,7 +74,8 @@ export class BboltBucket {
 
   /**
    * Yields the rows of `[lo, hi)` in key order, one page at a time. Rows are views into blocks that stay in memory as
-   * long as one of their rows does, so copy rows that live long. @throws BboltCorrupt
+   * long as one of their rows does, so copy rows that live long.
+   * @throws BboltCorrupt
    */
   async *scan(lo?: Uint8Array, hi?: Uint8Array): AsyncGenerator<readonly Row[], void, undefined> {
     for await (const { rows } of this.leaves(lo, hi)) {
@@ -80,7 +84,10 @@ export class BboltBucket {
     }
   }
 
-  /** Returns a single value; owned. @throws BboltCorrupt */
+  /**
+   * Returns a single value; owned.
+   * @throws BboltCorrupt
+   */
   async get(key: Uint8Array): Promise<Uint8Array | undefined> {
     const behind = new Uint8Array(key.length + 1)
     behind.set(key)
@@ -88,7 +95,10 @@ export class BboltBucket {
     return undefined
   }
 
-  /** Returns the row with the highest key. @throws BboltCorrupt */
+  /**
+   * Returns the row with the highest key.
+   * @throws BboltCorrupt
+   */
   async last(): Promise<Row | undefined> {
     if (this.#inline !== undefined) return this.#inline.rows.at(-1)
     return this.#lastBelow(this.#root, NO_BOUNDS, 0, this.#pages.readAhead(), new PageSet(this.#pages.meta.highWater))
@@ -96,7 +106,8 @@ export class BboltBucket {
 
   /**
    * Yields the pages with the rows of `[lo, hi)`, perhaps with neighbouring rows. Marks the pages it reads in
-   * `reached`. @throws BboltCorrupt
+   * `reached`.
+   * @throws BboltCorrupt
    */
   async *leaves(
     lo?: Uint8Array,
@@ -108,7 +119,7 @@ export class BboltBucket {
       return
     }
     const stack: Level[] = []
-    const aheads: ReadAhead[] = []
+    const aheads: ByteReadAhead[] = []
     let id = this.#root
     let bounds = NO_BOUNDS
     for (;;) {
@@ -133,7 +144,7 @@ export class BboltBucket {
     id: number,
     bounds: Bounds,
     depth: number,
-    ahead: ReadAhead,
+    ahead: ByteReadAhead,
     reached: PageSet,
   ): Promise<Row | undefined> {
     const page = await this.#read(id, bounds, depth, ahead, reached)
@@ -147,7 +158,13 @@ export class BboltBucket {
     return undefined
   }
 
-  #read(id: number, bounds: Bounds, depth: number, ahead: ReadAhead, reached: PageSet): Promise<LeafPage | BranchPage> {
+  #read(
+    id: number,
+    bounds: Bounds,
+    depth: number,
+    ahead: ByteReadAhead,
+    reached: PageSet,
+  ): Promise<LeafPage | BranchPage> {
     if (depth > DEPTH_MAX) this.#pages.refuse(id, `tree is deeper than ${DEPTH_MAX} pages`)
     return this.#pages.readTreePage(id, this.#holds, bounds, ahead, reached)
   }

@@ -43,7 +43,7 @@ export const READ_AHEAD_BYTES = 256 * 1024
  * Reads pieces that are mostly adjacent. Each adjacent read doubles the read-ahead; a jump resets it. Results are views
  * into the block that was read, so each may keep `READ_AHEAD_BYTES` more in memory than its own size.
  */
-export class ReadAhead {
+export class ByteReadAhead {
   readonly #source: ByteSource
   /** Read-ahead stops here. */
   readonly #end: number

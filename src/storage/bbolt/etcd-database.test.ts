@@ -18,7 +18,7 @@ import {
   encodeRevisionKey,
 } from './etcd-rows.js'
 import type { Row } from './page.js'
-import { type Content, readContent, textOf, writeContent } from './testing.js'
+import { type Content, readContent, rowLines, writeContent } from './testing.js'
 
 const OWN_ID = 0x2e1259d415f2a040n
 const golden = (version: string): Buffer =>
@@ -104,7 +104,7 @@ for (const version of ['3.4', '3.5', '3.7']) {
     const database = await open(golden(version))
     const content = new Map(await readContent(database.file))
     const same = (bucket: string, rows: readonly Row[]): void => {
-      t.same(textOf([[bucket, rows]]), textOf([[bucket, content.get(bucket)!]]))
+      t.same(rowLines([[bucket, rows]]), rowLines([[bucket, content.get(bucket)!]]))
     }
     same('meta', encodeMetaRows(await database.meta()))
     same('members', (await database.members()).map(encodeMemberRow))
@@ -118,7 +118,7 @@ for (const version of ['3.4', '3.5', '3.7']) {
       })),
     )
     const copy = await writeContent([...content])
-    t.same(textOf(await readContent((await open(copy)).file)), textOf([...content]))
+    t.same(rowLines(await readContent((await open(copy)).file)), rowLines([...content]))
   })
 }
 

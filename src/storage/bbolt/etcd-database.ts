@@ -27,15 +27,15 @@ import {
   decodeUserRow,
   decodeVersion,
   type EtcdAuth,
-  type EtcdCluster,
+  type EtcdClusterRows,
   type EtcdMeta,
   MalformedRow,
-  type RevisionRow,
+  type EtcdRevisionRow,
 } from './etcd-rows.js'
 import type { Row } from './page.js'
 import { BboltReader } from './reader.js'
 
-/** Errors for rows that etcd never writes; `BboltCorrupt` adds their place. */
+/** Errors for rows that etcd never writes; `BboltCorrupt` adds their location. */
 const MALFORMED = [MalformedRow, MalformedMessage, MalformedMember, MalformedDowngrade]
 
 /** All methods throw BboltCorrupt with the file, the bucket and the key for rows that etcd never writes. */
@@ -57,12 +57,12 @@ export class EtcdDatabase {
   }
 
   /** Yields all rows of `key` from revision `from` on, ascending, one page at a time. */
-  async *revisions(from?: Uint8Array): AsyncGenerator<readonly RevisionRow[], void, undefined> {
+  async *revisions(from?: Uint8Array): AsyncGenerator<readonly EtcdRevisionRow[], void, undefined> {
     yield* this.#slices('key', decodeRevisionRow, from)
   }
 
   /** Returns the last row of `key`, which has the newest revision. Undefined for an empty store. */
-  async lastRevision(): Promise<RevisionRow | undefined> {
+  async lastRevision(): Promise<EtcdRevisionRow | undefined> {
     const row = await this.file.bucket('key')?.last()
     return row === undefined ? undefined : this.#decode('key', row, decodeRevisionRow)
   }
@@ -84,7 +84,7 @@ export class EtcdDatabase {
     return this.#all('members_removed', decodeRemovedRow)
   }
 
-  async cluster(): Promise<EtcdCluster> {
+  async cluster(): Promise<EtcdClusterRows> {
     return {
       clusterVersion: await this.#value('cluster', 'clusterVersion', decodeVersion),
       downgradeTarget: await this.#value('cluster', 'downgrade', decodeDowngrade),
@@ -133,8 +133,8 @@ export class EtcdDatabase {
       return decode(row)
     } catch (error) {
       if (error instanceof Error && MALFORMED.some((kind) => error instanceof kind)) {
-        const place = `bucket "${bucket}", key ${Buffer.from(row.key).toString('hex')}`
-        throw new BboltCorrupt(this.file.path, place, error.message, error)
+        const location = `bucket "${bucket}", key ${Buffer.from(row.key).toString('hex')}`
+        throw new BboltCorrupt(this.file.path, location, error.message, error)
       }
       throw error
     }

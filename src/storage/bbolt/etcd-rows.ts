@@ -39,7 +39,7 @@ export class MalformedRow extends Error {
   override readonly name = 'MalformedRow'
 }
 
-export interface RevisionRow {
+export interface EtcdRevisionRow {
   readonly main: number
   readonly sub: number
   readonly tombstone: boolean
@@ -64,7 +64,7 @@ export interface EtcdMeta {
   readonly storageVersion: string | undefined
 }
 
-export interface EtcdCluster {
+export interface EtcdClusterRows {
   /** `major.minor.0`. */
   readonly clusterVersion: string | undefined
   /** Target version of a downgrade in progress. */
@@ -94,8 +94,11 @@ export const encodeRevisionKey = (main: number, sub: number, tombstone: boolean)
   return key
 }
 
-/** Decodes a row of `key`, and checks that the value belongs to the revision. @throws MalformedRow MalformedMessage */
-export const decodeRevisionRow = ({ key, value }: Row): RevisionRow => {
+/**
+ * Decodes a row of `key`, and checks that the value belongs to the revision.
+ * @throws MalformedRow MalformedMessage
+ */
+export const decodeRevisionRow = ({ key, value }: Row): EtcdRevisionRow => {
   const tombstone = key.length === REVISION_BYTES + 1 && key[REVISION_BYTES] === TOMBSTONE
   if ((key.length !== REVISION_BYTES && !tombstone) || key[8] !== SEPARATOR) throw new MalformedRow('no revision key')
   const view = viewOf(key)
@@ -126,7 +129,7 @@ export const decodeAlarmRow = ({ key, value }: Row): etcdserverpb.AlarmMember =>
 
 /** @throws MalformedRow MalformedMember */
 export const decodeMemberRow = ({ key, value }: Row): MemberRecord => {
-  const { isPromote: _, ...member } = decodeMemberJson(textOf(value))
+  const { isPromote: _, ...member } = decodeMemberJson(utf8Of(value))
   if (member.id !== decodeMemberKey(key)) throw new MalformedRow(`member ${hexId(member.id)}`)
   return member
 }
@@ -147,14 +150,14 @@ export const encodeRemovedRow = (id: MemberId): Row => ({ key: memberKeyBytes(id
 /** @throws MalformedRow MalformedMessage */
 export const decodeUserRow = ({ key, value }: Row): authpb.User => {
   const user = authpb.UserCodec.decode(value)
-  if (!equalBytes(user.name, key)) throw new MalformedRow(`user ${JSON.stringify(textOf(user.name))}`)
+  if (!equalBytes(user.name, key)) throw new MalformedRow(`user ${JSON.stringify(utf8Of(user.name))}`)
   return user
 }
 
 /** @throws MalformedRow MalformedMessage */
 export const decodeRoleRow = ({ key, value }: Row): authpb.Role => {
   const role = authpb.RoleCodec.decode(value)
-  if (!equalBytes(role.name, key)) throw new MalformedRow(`role ${JSON.stringify(textOf(role.name))}`)
+  if (!equalBytes(role.name, key)) throw new MalformedRow(`role ${JSON.stringify(utf8Of(role.name))}`)
   return role
 }
 
@@ -177,7 +180,10 @@ export const encodeCounter = (value: number): Uint8Array => {
   return bytes
 }
 
-/** Decodes a row of `meta` about compactions. @throws MalformedRow */
+/**
+ * Decodes a row of `meta` about compactions.
+ * @throws MalformedRow
+ */
 export const decodeCompactRevision = (value: Uint8Array): number => {
   if (value.length !== REVISION_BYTES || value[8] !== SEPARATOR) throw new MalformedRow('no revision')
   return counterAt(viewOf(value), 0)
@@ -185,18 +191,21 @@ export const decodeCompactRevision = (value: Uint8Array): number => {
 
 /** @throws MalformedRow */
 export const decodeVersion = (value: Uint8Array): string => {
-  const text = textOf(value)
+  const text = utf8Of(value)
   if (!/^\d+\.\d+\.\d+$/.test(text)) throw new MalformedRow(`no version: ${JSON.stringify(text)}`)
   return text
 }
 
-/** Returns the target version of the downgrade in progress; undefined when there is none. @throws MalformedDowngrade */
-export const decodeDowngrade = (value: Uint8Array): string | undefined => decodeDowngradeJson(textOf(value))
+/**
+ * Returns the target version of the downgrade in progress; undefined when there is none.
+ * @throws MalformedDowngrade
+ */
+export const decodeDowngrade = (value: Uint8Array): string | undefined => decodeDowngradeJson(utf8Of(value))
 
 /** @throws MalformedRow */
 export const decodeConfState = (value: Uint8Array): LogConfState => {
   // Ids are u64 numbers, which JSON.parse would round: quote them. Nothing else in this text has digits.
-  const json = parseObject(textOf(value).replace(/\d+/g, '"$&"'))
+  const json = parseObject(utf8Of(value).replace(/\d+/g, '"$&"'))
   return {
     voters: memberIds(json.voters),
     learners: memberIds(json.learners),
@@ -238,7 +247,7 @@ const revisionOrNone = (main: number | undefined): Uint8Array | undefined =>
   main === undefined ? undefined : encodeRevisionKey(main, 0, false)
 
 const decodeMemberKey = (key: Uint8Array): MemberId => {
-  const text = textOf(key)
+  const text = utf8Of(key)
   if (!/^[0-9a-f]{1,16}$/.test(text)) throw new MalformedRow('no member id')
   return memberId(BigInt(`0x${text}`))
 }
@@ -269,4 +278,4 @@ const counterAt = (view: DataView, at: number): number => {
   return high * 2 ** 32 + view.getUint32(at + 4)
 }
 
-const textOf = (bytes: Uint8Array): string => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString()
+const utf8Of = (bytes: Uint8Array): string => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString()

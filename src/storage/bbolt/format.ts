@@ -24,8 +24,8 @@
 //                  4   4  key size
 //                  8   8  page id of the child; all its keys are >= this key
 //
-// Elements begin behind the page header. Every writer of the format puts the keys and values behind the elements in the same
-// order and without gaps.
+// Elements begin after the page header. Every writer of the format puts the keys and values after the elements in the
+// same order and without gaps.
 //
 //   bucket         0   8  root page id; 0: a leaf page, its header included, follows in the same value
 //                  8   8  sequence, never used by etcd
@@ -55,7 +55,7 @@ const FNV_PRIME = 0x100_0000_01b3n
 export interface Meta {
   readonly pageBytes: number
   readonly root: number
-  /** Undefined when the free list is not stored: etcd on Linux does not store it. */
+  /** Page of the free list; undefined when it is not stored. etcd on Linux does not store it. */
   readonly freelist: number | undefined
   readonly highWater: number
   readonly txid: bigint

@@ -18,7 +18,7 @@ export {
   encodeRemovedRow,
   encodeRevisionKey,
   type EtcdAuth,
-  type EtcdCluster,
+  type EtcdClusterRows,
   type EtcdMeta,
-  type RevisionRow,
+  type EtcdRevisionRow,
 } from './etcd-rows.js'

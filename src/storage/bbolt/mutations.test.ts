@@ -1,5 +1,5 @@
 // Mutates database files. The reader must either return the content as it stands, or refuse the file with its name and
-// the place. It must not hang, throw another error, or read more than the size of the file allows.
+// the location. It must not hang, throw another error, or read more than the size of the file allows.
 //   BBOLT_MUTATIONS=100000 node dist/storage/bbolt/mutations.test.js
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -21,13 +21,13 @@ interface Original {
   readonly bytes: Buffer
   readonly pageBytes: number
   readonly content: Content
-  /** True when free pages hold old rows, which a damaged file may bring back. */
+  /** Free pages hold old rows, which a corrupt file may bring back. */
   readonly hasOldPages: boolean
 }
 
 const INTERESTING = [0n, 1n, 2n, 3n, 4n, 16n, 0xffn, 0xffffn, 0x7fff_ffffn, 0xffff_ffffn, 2n ** 53n, 2n ** 64n - 1n]
 
-/** Damages a copy in one to three places and describes the damage. */
+/** Corrupts a copy in one to three places and describes the changes. */
 const mutate = (random: SeededRandom, { bytes: original, pageBytes }: Original): { bytes: Buffer; done: string[] } => {
   let bytes = Buffer.from(original)
   const done: string[] = []
@@ -115,7 +115,7 @@ const read = async (source: ByteSource): Promise<{ content: Content; meta: Meta 
     const database = await EtcdDatabase.open(source)
     await database.file.check()
     const content = await readContent(database.file)
-    // Rows may be damaged in intact pages.
+    // Rows may be corrupt in intact pages.
     await refusedOr(async () => {
       for await (const _ of database.revisions());
       await Promise.all([database.meta(), database.auth(), database.cluster(), database.members(), database.alarms()])
@@ -163,7 +163,7 @@ const originals = async (): Promise<Original[]> => {
   return [await small(512, 60, 60), await small(512, 10, 1500), await small(1024, 150, 20), await golden('3.5')]
 }
 
-/** Reads one damaged file. `wrong` describes a wrong answer; otherwise `refused` tells whether the file was refused. */
+/** Reads one corrupt file. `wrong` describes a wrong result; otherwise `refused` tells whether the file was refused. */
 const judge = async (seed: number, original: Original): Promise<{ refused: boolean; wrong?: string }> => {
   const { bytes, done } = mutate(seededRandom(seed), original)
   const source = countingSource(bytes)
@@ -200,7 +200,7 @@ for (let seed = 0; seed < MUTATIONS && mistakes.length < 10; seed++) {
 // Import tap only now: it tracks every promise from then on, which would take as long as everything above.
 const { default: t } = await import('tap')
 
-t.test(`reads ${MUTATIONS} damaged files as they stand, or refuses them`, async (t) => {
+t.test(`reads ${MUTATIONS} corrupt files as they stand, or refuses them`, async (t) => {
   t.same(mistakes, [])
   t.ok(refused > MUTATIONS / 4 && refused < MUTATIONS, 'some are refused, some are not')
   t.comment(`note: ${refused} refused`)

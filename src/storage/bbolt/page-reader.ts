@@ -1,7 +1,7 @@
 // Reads pages by id, and checks id and extent of each page, and that its bucket reaches it only once.
 
 import { compareBytes } from '../../base/index.js'
-import { type ByteSource, ReadAhead } from './byte-source.js'
+import { type ByteSource, ByteReadAhead } from './byte-source.js'
 import { BboltCorrupt } from './errors.js'
 import { type BUCKET_FLAG, type Meta, PAGE_HEADER_BYTES, PageFlag, viewOf } from './format.js'
 import { type BranchPage, contentEnd, decodeTreePage, type LeafPage, MalformedPage } from './page.js'
@@ -30,12 +30,15 @@ export class PageReader {
     this.#source = source
   }
 
-  readAhead(): ReadAhead {
-    return new ReadAhead(this.#source, this.meta.highWater * this.meta.pageBytes)
+  readAhead(): ByteReadAhead {
+    return new ByteReadAhead(this.#source, this.meta.highWater * this.meta.pageBytes)
   }
 
-  /** Reads a page with its overflow and marks its pages in `reached`. @throws BboltCorrupt */
-  async read(id: number, ahead: ReadAhead, reached: PageSet): Promise<Uint8Array> {
+  /**
+   * Reads a page with its overflow and marks its pages in `reached`.
+   * @throws BboltCorrupt
+   */
+  async read(id: number, ahead: ByteReadAhead, reached: PageSet): Promise<Uint8Array> {
     const { pageBytes, highWater } = this.meta
     if (!(id >= 2 && id < highWater)) this.refuse(id, `page id is not in 2..${highWater - 1}`)
     const position = id * pageBytes
@@ -64,12 +67,15 @@ export class PageReader {
     if ((contentEnd(first) ?? bytes) < bytes) this.refuse(id, 'overflow pages without content')
   }
 
-  /** Reads a page of a bucket, or of the tree of buckets (`holds`: see decodeTreePage). @throws BboltCorrupt */
+  /**
+   * Reads a page of a bucket, or of the tree of buckets (`holds`: see decodeTreePage).
+   * @throws BboltCorrupt
+   */
   async readTreePage(
     id: number,
     holds: 0 | typeof BUCKET_FLAG,
     bounds: Bounds,
-    ahead: ReadAhead,
+    ahead: ByteReadAhead,
     reached: PageSet,
   ): Promise<LeafPage | BranchPage> {
     const bytes = await this.read(id, ahead, reached)
@@ -86,11 +92,11 @@ export class PageReader {
   }
 
   /** @throws BboltCorrupt */
-  decode(place: string, bytes: Uint8Array, holds: 0 | typeof BUCKET_FLAG): LeafPage | BranchPage {
+  decode(location: string, bytes: Uint8Array, holds: 0 | typeof BUCKET_FLAG): LeafPage | BranchPage {
     try {
       return decodeTreePage(bytes, holds)
     } catch (error) {
-      if (error instanceof MalformedPage) throw new BboltCorrupt(this.path, place, error.message)
+      if (error instanceof MalformedPage) throw new BboltCorrupt(this.path, location, error.message)
       throw error
     }
   }

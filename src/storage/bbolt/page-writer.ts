@@ -3,7 +3,7 @@
 import { ELEMENT_BYTES, encodePageHeader, PAGE_HEADER_BYTES, PageFlag, pagesFor } from './format.js'
 import type { Row } from './page.js'
 
-export interface Child {
+export interface ChildPage {
   /** Smallest key of the child. */
   readonly key: Uint8Array
   readonly id: number
@@ -92,7 +92,7 @@ export const encodeLeaf = (
 }
 
 /** Encodes a branch into zeroed bytes. */
-export const encodeBranch = (page: Uint8Array, id: number, overflow: number, children: readonly Child[]): void => {
+export const encodeBranch = (page: Uint8Array, id: number, overflow: number, children: readonly ChildPage[]): void => {
   const view = encodePageHeader(page, id, PageFlag.BRANCH, children.length, overflow)
   let element = PAGE_HEADER_BYTES
   let pos = element + children.length * ELEMENT_BYTES

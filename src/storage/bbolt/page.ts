@@ -34,14 +34,15 @@ export interface BranchPage {
   readonly ids: readonly number[]
 }
 
-/** Thrown when the bytes are no page of a bucket; the reader adds the file and the page. */
+/** Thrown when the bytes are not a page of a bucket; the reader adds the file and the page. */
 export class MalformedPage extends Error {
   override readonly name = 'MalformedPage'
 }
 
 /**
  * Decodes `page`, with its overflow, or an inline bucket. The elements of a leaf are either all buckets (`holds` 1) or
- * all plain rows (0). @throws MalformedPage
+ * all plain rows (0).
+ * @throws MalformedPage
  */
 export const decodeTreePage = (page: Uint8Array, holds: 0 | typeof BUCKET_FLAG): LeafPage | BranchPage => {
   if (page.length < PAGE_HEADER_BYTES) throw new MalformedPage(`${page.length} bytes are no page`)

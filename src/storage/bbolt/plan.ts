@@ -27,7 +27,7 @@ export interface BucketPlan {
 
 export interface DatabasePlan {
   readonly pageBytes: number
-  /** Ascending by name, in byte order. */
+  /** Buckets, ascending by name, in byte order. */
   readonly buckets: readonly BucketPlan[]
   readonly root: number
   readonly highWater: number

@@ -7,7 +7,7 @@ import { type ByteSource, fileSource, memorySource, READ_AHEAD_BYTES } from './b
 import { decodeMeta, encodeMeta, encodePageHeader, type Meta, PageFlag } from './format.js'
 import type { Row } from './page.js'
 import { BboltReader } from './reader.js'
-import { type Content, readContent, textOf, writeContent } from './testing.js'
+import { type Content, readContent, rowLines, writeContent } from './testing.js'
 
 const rowsOf = (count: number, valueBytes: number): Row[] =>
   Array.from({ length: count }, (_, i) => ({
@@ -33,14 +33,14 @@ t.test('uses the valid meta with the higher transaction id', async (t) => {
     changeMeta(later, 1, { txid: 3n })
     t.equal((await open(later)).meta.txid, 3n)
 
-    // When one meta is damaged, the other one is used, at any page size.
+    // When one meta is corrupt, the other one is used, at any page size.
     for (const id of [0, 1]) {
       const damaged = Buffer.from(bytes)
       damaged[id * pageBytes + 40]! ^= 1
       const reader = await open(damaged)
       t.equal(reader.meta.txid, id === 0 ? 1n : 2n)
       t.equal(reader.meta.pageBytes, pageBytes)
-      t.same(textOf(await readContent(reader)), textOf(content))
+      t.same(rowLines(await readContent(reader)), rowLines(content))
     }
     const lost = Buffer.from(bytes)
     lost[40]! ^= 1
@@ -165,7 +165,7 @@ t.test('each page is either in use or free', async (t) => {
   await check(short)
 })
 
-t.test('allocates no memory for pages that a damaged page claims', async (t) => {
+t.test('allocates no memory for pages that a corrupt page claims', async (t) => {
   const bytes = await writeContent([['key', rowsOf(20_000, 300)]])
   bytes.writeUInt32LE(1000, 4 * 4096 + 12)
   const inner = memorySource('test.db', bytes)

@@ -31,7 +31,10 @@ export class BboltReader {
     this.#buckets = buckets
   }
 
-  /** Opens a file, which must not change while it is read: copy a file that a server has open. @throws BboltCorrupt */
+  /**
+   * Opens a file, which must not change while it is read: copy a file that a server has open.
+   * @throws BboltCorrupt
+   */
   static async open(source: ByteSource): Promise<BboltReader> {
     const pages = new PageReader(source, await findMeta(source))
     const buckets = new Map<string, BboltBucket>()
@@ -104,7 +107,7 @@ const findMeta = async (source: ByteSource): Promise<Meta> => {
   return found.meta
 }
 
-/** Bytes of the database by its own account, whatever the size of the file; undefined where it is no database. */
+/** Returns the size that the database states, whatever the size of the file; undefined if it is not a database. */
 export const statedBytes = async (source: ByteSource): Promise<number | undefined> => {
   const found = await newestMeta(source)
   return typeof found === 'string' ? undefined : found.meta.highWater * found.meta.pageBytes

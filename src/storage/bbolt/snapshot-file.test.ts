@@ -4,7 +4,7 @@ import { seededRandom } from '../../base/testing.js'
 import { memorySource } from './byte-source.js'
 import { BboltReader } from './reader.js'
 import { SNAPSHOT_BLOB_BYTES, inBlobs, planSnapshotFile } from './snapshot-file.js'
-import { bucketsOf, type Content, readContent, textOf } from './testing.js'
+import { bucketsOf, type Content, readContent, rowLines } from './testing.js'
 import { openSnapshot } from './trailer.js'
 
 const collect = async (chunks: AsyncIterable<Uint8Array>): Promise<Uint8Array[]> => {
@@ -64,5 +64,5 @@ t.test('a snapshot is the database in blobs, then its hash; measured and read ro
   t.equal(opened.checksum, 'good')
   const reader = await BboltReader.open(opened.database)
   await reader.check()
-  t.same(textOf(await readContent(reader)), textOf(content))
+  t.same(rowLines(await readContent(reader)), rowLines(content))
 })

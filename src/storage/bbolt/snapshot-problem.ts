@@ -1,4 +1,5 @@
-// Tells an operator why a file is no whole snapshot: by its size, its first bytes, and the size that the database states.
+// Tells an operator why a file is not a whole snapshot: by its size, its first bytes, and the size that the database
+// states.
 
 import type { ByteSource } from './byte-source.js'
 import { statedBytes } from './reader.js'
@@ -17,18 +18,21 @@ const FORMATS: readonly (readonly [name: string, start: string, at?: number])[] 
   ['a tar archive', '7573746172', 257],
 ]
 const HEAD_BYTES = 512
-/** In the first page of a database. */
+/** Magic number in the first page of a database. */
 const MAGIC = { at: 16, hex: 'edda0ced' }
 const SHOWN_CHARACTERS = 40
 
-/** In one line, without the path; undefined: by size and beginning it is a snapshot, or a copy of a database. */
+/**
+ * Describes the problem in one line, without the path. Returns undefined if size and first bytes fit a snapshot or a
+ * copy of a database.
+ */
 export const snapshotProblem = async (source: ByteSource): Promise<string | undefined> => {
   const { sizeBytes } = source
   if (sizeBytes === 0) return 'the file is empty'
   const stated = await statedBytes(source)
   if (stated === undefined) return problemOfHead(Buffer.from(await source.read(0, HEAD_BYTES)))
   const behindSectors = sizeBytes % SECTOR_BYTES
-  // A database has no hash behind it, and may have room behind its last page.
+  // A database has no hash after it, and may have unused space after its last page.
   if (sizeBytes >= stated && (behindSectors === 0 || behindSectors === TRAILER_BYTES)) return undefined
   const whole = stated + TRAILER_BYTES
   return sizeBytes < whole

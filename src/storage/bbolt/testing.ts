@@ -48,7 +48,7 @@ export const sameContent = (a: Content, b: Content): boolean =>
   })
 
 /** One line per row, so that comparisons print the differences. */
-export const textOf = (content: Content): string[] =>
+export const rowLines = (content: Content): string[] =>
   content.flatMap(([name, rows]) => [
     name,
     ...rows.map(({ key, value }) => `  ${Buffer.from(key).toString('hex')}=${Buffer.from(value).toString('hex')}`),

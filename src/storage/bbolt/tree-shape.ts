@@ -36,7 +36,10 @@ export class TreeShape {
     this.#sink = sink
   }
 
-  /** Adds a row, which may end the page before it. @throws RangeError for lengths that the format does not allow */
+  /**
+   * Adds a row, which may end the page before it.
+   * @throws RangeError for lengths that the format does not allow
+   */
   row(keyBytes: number, valueBytes: number): void {
     if (keyBytes < 1 || keyBytes > KEY_BYTES_MAX || valueBytes > VALUE_BYTES_MAX) {
       throw new RangeError(`no row of bbolt: key of ${keyBytes} bytes, value of ${valueBytes}`)

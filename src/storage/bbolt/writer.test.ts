@@ -6,7 +6,7 @@ import { memorySource } from './byte-source.js'
 import type { Row } from './page.js'
 import { DatabaseSizer, planDatabase } from './plan.js'
 import { BboltReader } from './reader.js'
-import { bucketsOf, type Content, readContent, readPlainly, textOf, writeContent } from './testing.js'
+import { bucketsOf, type Content, readContent, readPlainly, rowLines, writeContent } from './testing.js'
 import { openSnapshot, withSha256 } from './trailer.js'
 import { RowsChanged, writeDatabase } from './writer.js'
 
@@ -40,14 +40,14 @@ t.test('a written database is read back unchanged', async (t) => {
       const count = name === 'key' ? rowsMax - random.below(2) : random.pick([0, 0, 1, 5, random.below(rowsMax / 10)])
       return [name, randomRows(random, count, valueMax)]
     })
-    const expected = textOf(content)
+    const expected = rowLines(content)
     const bytes = await writeContent(content, pageBytes, 1 + random.below(500))
     const reader = await open(bytes)
     await reader.check()
-    const read = textOf(await readContent(reader))
+    const read = rowLines(await readContent(reader))
     const same = read.length === expected.length && read.every((line, i) => line === expected[i])
     if (!same) t.same(read, expected, `seed ${seed}`)
-    const plain = textOf(readPlainly(bytes, reader.meta))
+    const plain = rowLines(readPlainly(bytes, reader.meta))
     if (!plain.every((line, i) => line === expected[i])) t.same(plain, expected, `seed ${seed}, read plainly`)
 
     const key = reader.bucket('key')!
@@ -124,7 +124,7 @@ t.test('a snapshot ends with its SHA-256', async (t) => {
   const good = await openSnapshot(memorySource('saved.db', saved))
   t.equal(good.checksum, 'good')
   t.equal(good.database.sizeBytes, database.length)
-  t.same(textOf(await readContent(await BboltReader.open(good.database))), textOf(content))
+  t.same(rowLines(await readContent(await BboltReader.open(good.database))), rowLines(content))
   t.equal((await openSnapshot(memorySource('copy.db', database))).checksum, 'absent')
   saved[5000]! ^= 1
   t.equal((await openSnapshot(memorySource('damaged.db', saved))).checksum, 'wrong')

@@ -1,11 +1,12 @@
 // Second pass of writing a database: creates the pages in file order, with the numbers of the plan.
 //
-//   page 0, 1  metas      2  free list, empty      3...  the buckets' trees, each with its root last, then the tree of buckets
+//   page 0, 1  metas      2  free list, empty      3...  the buckets' trees, each with its root last, then the
+//                                                         tree of buckets
 
 import { compareBytes, copyBytes, EMPTY_BYTES } from '../../base/index.js'
 import { BUCKET_FLAG, BUCKET_HEADER_BYTES, encodeMeta, encodePageHeader, PageFlag, viewOf } from './format.js'
 import type { Row } from './page.js'
-import { type Child, encodeBranch, encodeLeaf, PageOutput } from './page-writer.js'
+import { type ChildPage, encodeBranch, encodeLeaf, PageOutput } from './page-writer.js'
 import { type BucketPlan, type BucketRows, type DatabasePlan, FREELIST_PAGE, inlineBytes } from './plan.js'
 import { type PageSink, TreeShape } from './tree-shape.js'
 
@@ -13,7 +14,7 @@ const CHUNK_BYTES = 64 * 1024
 /** Even, so that bbolt's next transaction writes page 1 and leaves this meta until then. */
 const TXID = 2n
 
-/** Thrown when the rows differ from those of the first pass: the output so far is no valid database. */
+/** Thrown when the rows differ from those of the first pass: the output so far is not a valid database. */
 export class RowsChanged extends Error {
   override readonly name = 'RowsChanged'
 }
@@ -21,7 +22,8 @@ export class RowsChanged extends Error {
 /**
  * Yields the database in chunks of about `chunkBytes`, larger only for a larger row; the caller owns them. Memory holds
  * one chunk, one slice of rows, and an open page for each level of the tree. `buckets` must be those of the plan, with
- * the same rows. @throws RowsChanged otherwise
+ * the same rows.
+ * @throws RowsChanged otherwise
  */
 export async function* writeDatabase(
   plan: DatabasePlan,
@@ -76,8 +78,8 @@ class TreeWriter implements PageSink {
   readonly #shape: TreeShape
   /** Rows of the open leaf. */
   #open: Row[] = []
-  /** For each level the pages that have no branch yet. */
-  readonly #children: Child[][] = []
+  /** Pages that have no branch yet, by level. */
+  readonly #children: ChildPage[][] = []
   #lastKey: Uint8Array = EMPTY_BYTES
   #root = 0
 
@@ -122,7 +124,7 @@ class TreeWriter implements PageSink {
     this.#written(level + 1, { key: children[0]!.key, id })
   }
 
-  #written(level: number, child: Child): void {
+  #written(level: number, child: ChildPage): void {
     ;(this.#children[level] ??= []).push(child)
     this.#root = child.id
   }

@@ -33,7 +33,7 @@ t.test('no nonce repeats under a subkey, across restarts and between reads', asy
   t.same([nonces.size, heads.size], [100, 10])
 })
 
-t.test('every flipped bit, every cut and another context are damage, never an unknown key', async (t) => {
+t.test('every flipped bit, every cut and another context are corruption, never an unknown key', async (t) => {
   const cipher = new Cipher([A])
   const sealed = cipher.seal(PLAIN, HERE)
   const flipped = Array.from({ length: sealed.length * 8 }, (_, bit) =>

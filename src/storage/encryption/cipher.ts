@@ -5,14 +5,14 @@
 //   1, n  length and text of the key's id, for messages          |
 //   8     fingerprint of the key, by which it is found           | head
 //   16    random salt                                            |
-//   4     CRC-32C of the above, so that damage never looks like an unknown key
+//   4     CRC-32C of the above, so that corruption never looks like an unknown key
 //   4     number of the message under this head: the nonce
 //   ...   ciphertext
 //   16    tag, over the ciphertext and the caller's context
 //
-// No key encrypts data itself. Each head stands for a subkey, HKDF-SHA-256 of the key with the head as its salt. A process
-// draws its own salt and counts messages, so nonces do not repeat after crashes or on copied disks. Random nonces under one
-// key would be safe for only 2^32 messages (NIST SP 800-38D, section 8.3).
+// No key encrypts data itself. Each head stands for a subkey, HKDF-SHA-256 of the key with the head as its salt. A
+// process draws its own salt and counts messages, so nonces do not repeat after crashes or on copied disks. Random
+// nonces under one key would be safe for only 2^32 messages (NIST SP 800-38D, section 8.3).
 
 import { type KeyObject, createCipheriv, createDecipheriv, createSecretKey, hkdfSync, randomBytes } from 'node:crypto'
 import { crc32c } from '@node-rs/crc32'
@@ -22,7 +22,7 @@ import { KeyRefused, SEAL_MARK, type Sealer } from '../../env/index.js'
 export const KEY_BYTES = 32
 
 export interface SecretKey {
-  /** Empty for the data keys of a keyring. */
+  /** Name of the key; empty for the data keys of a keyring. */
   readonly id: string
   readonly secret: Uint8Array
 }
@@ -54,7 +54,7 @@ export class Cipher implements Sealer {
   readonly #known = new Map<string, KeyObject>()
   #subkey: Subkey | undefined
 
-  /** Without keys it cannot seal, and refuses every message with the id of its key. */
+  /** A cipher without keys cannot seal, and refuses every message with the id of its key. */
   constructor(keys: readonly SecretKey[], subkeyBytesMax = SUBKEY_BYTES_MAX) {
     this.#keys = keys
     this.#subkeyBytesMax = subkeyBytesMax
@@ -91,7 +91,7 @@ export class Cipher implements Sealer {
     return plain
   }
 
-  /** Derives the subkey of a head; undefined when the head is damaged. */
+  /** Derives the subkey of a head; undefined when the head is corrupt. */
   #learn(head: Uint8Array, path: string): KeyObject | undefined {
     if (!equalBytes(head, withCrc(head.subarray(0, -CRC_BYTES)))) return undefined
     const key = this.#keys.find((key) => isSealedBy(head, key))

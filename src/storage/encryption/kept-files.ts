@@ -1,15 +1,26 @@
-// Files that a member keeps only for its operator: etcd's originals after an import, and damaged parts that were set aside.
-// When encryption is switched on they are sealed in place, so that nothing is lost and nothing stays readable.
+// Files that a member keeps only for its operator: etcd's originals after an import, and corrupt parts that were set
+// aside. When encryption is switched on they are sealed in place, so that nothing is lost and nothing stays readable.
 //
-// Each start also looks at all other files. Those that neither etcd nor quorate has written are never opened or changed.
+// Each start also looks at all other files. Those that neither etcd nor quorate has written are never opened or
+// changed.
 
 import { basename, dirname, relative, resolve, sep } from 'node:path'
-import { type FileHandle, type FileSystem, type Logger, SEAL_MARK, type Sealer, isSealed, replaceFile } from '../../env/index.js'
+import {
+  type FileHandle,
+  type FileSystem,
+  type Logger,
+  SEAL_MARK,
+  type Sealer,
+  isSealed,
+  replaceFile,
+} from '../../env/index.js'
 import { type ByteSource, withSource } from '../index.js'
 import { isSealedFile, openSealedFile, sealChunks } from './sealed-file.js'
 
 const KEPT = /^(?:etcd(?:\.\w+)?|db\.unused|wal\.tmp)$|\.(?:broken|damaged|moved|snap\.db)$/
-/** Copies that etcd leaves when it is killed while it defragments or receives a snapshot. Its next start removes them. */
+/**
+ * Copies that etcd leaves when it is killed while it defragments or receives a snapshot. Its next start removes them.
+ */
 const ABANDONED = /^(?:db\.tmp(?:\.\d+)?|tmp\d+)$/
 /** Databases that can be made again: for an etcd that takes over, and from an archive. */
 const DISPOSABLE = /^(?:db|first-state\.db)(?:\.part)?$/
@@ -17,7 +28,9 @@ const UNFINISHED = '.sealing'
 const CHUNK_BYTES = 1024 * 1024
 const NAMED_MAX = 20
 
-/** A member writes these only encrypted, or without data. Patterns for paths below its directory, with the log in `wal`. */
+/**
+ * A member writes these only encrypted, or without data. Patterns for paths below its directory, with the log in `wal`.
+ */
 const SAFE = [
   /^(?:keyring(?:\.copy)?|held-version|(?:cluster|place|rebuild)\.json|\.touch\/README)(?:\.tmp)?$/,
   /^(?:reserve|wal(?:\.damaged)?\/reserve\.tmp|\.touch)$/,
@@ -53,8 +66,8 @@ export async function sealKeptFiles(
 }
 
 /**
- * Seals plain kept files that have appeared since the conversion, and logs whether any file may hold plain data. Call it
- * with the plain file system at each start, when store and log are open and encrypted.
+ * Seals plain kept files that have appeared since the conversion, and logs whether any file may hold plain data. Call
+ * it with the plain file system at each start, when store and log are open and encrypted.
  */
 export async function checkFiles(
   fs: FileSystem,
@@ -99,12 +112,12 @@ async function* unencrypted(fs: FileSystem, directories: MemberDirectories): Asy
   const roots = [dataDir, memberDir, walDir, `${walDir}.damaged`]
   const seen = new Set<string>()
   /** Returns the path that the file would have in the member's directory; '' for a file that does not belong there. */
-  const placeOf = (path: string): string => {
+  const ownPathOf = (path: string): string => {
     for (const ending of ['', '.damaged'])
       if (dirname(path) === walDir + ending) return `wal${ending}/${basename(path)}`
-    const place = relative(memberDir, path).replaceAll(sep, '/')
-    // A log in the usual place is a leftover when the member has its own elsewhere.
-    return /^(?:\.\.|wal)(?:\/|$)/.test(place) ? '' : place
+    const ownPath = relative(memberDir, path).replaceAll(sep, '/')
+    // A log in `member/wal` is a leftover when the member has its own elsewhere.
+    return /^(?:\.\.|wal)(?:\/|$)/.test(ownPath) ? '' : ownPath
   }
   async function* visit(directory: string, isInKept: boolean): AsyncGenerator<Unencrypted> {
     if (seen.has(directory)) return
@@ -112,16 +125,16 @@ async function* unencrypted(fs: FileSystem, directories: MemberDirectories): Asy
     const hasKept = [memberDir, resolve(directories.snapDir), walDir].includes(directory)
     for (const name of (await namesIn(fs, directory)) ?? []) {
       const path = resolve(directory, name)
-      const place = placeOf(path)
+      const ownPath = ownPathOf(path)
       const isKept = isInKept || directory === `${walDir}.damaged` || (hasKept && KEPT.test(name))
       const names = await namesIn(fs, path)
       if (names !== undefined) {
-        const isOwn = OWN_DIRECTORY.test(place) || roots.some((root) => (root + sep).startsWith(path + sep))
+        const isOwn = OWN_DIRECTORY.test(ownPath) || roots.some((root) => (root + sep).startsWith(path + sep))
         if (isOwn || isKept) yield* visit(path, isKept)
         // `fixtures` holds the certificates of --auto-tls.
         else if (names.length > 0 && path !== resolve(dataDir, 'fixtures')) yield { path, isKept }
-      } else if (!SAFE.some((pattern) => pattern.test(place))) {
-        const isMarked = isKept || MARKED.test(place)
+      } else if (!SAFE.some((pattern) => pattern.test(ownPath))) {
+        const isMarked = isKept || MARKED.test(ownPath)
         if (!isMarked || !(await isEncryptedFile(fs, path)))
           yield { path, isKept: isKept && !name.endsWith(UNFINISHED) }
       }
@@ -134,7 +147,7 @@ async function* unencrypted(fs: FileSystem, directories: MemberDirectories): Asy
 const namesIn = (fs: FileSystem, path: string): Promise<string[] | undefined> =>
   fs.list(path).catch(() => (basename(path) === 'lost+found' ? [] : undefined))
 
-/** True for an empty file too. */
+/** An empty file counts as encrypted. */
 const isEncryptedFile = (fs: FileSystem, path: string): Promise<boolean> =>
   withSource(
     fs,
@@ -162,7 +175,8 @@ export async function* keptFiles(
 }
 
 /**
- * Writes the plain content of the sealed files at or under `from` to the same places at `to`. Returns their number.
+ * Writes the plain content of the sealed files at or under `from` to the same relative paths at `to`. Returns their
+ * number.
  * @throws KeyRefused, BboltCorrupt
  */
 export async function unsealFiles(fs: FileSystem, from: string, to: string, sealer: Sealer): Promise<number> {

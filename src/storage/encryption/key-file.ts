@@ -1,4 +1,5 @@
-// The operator's key file: a line `ID: KEY` for each key, with quotes or without. Errors never quote a line, since it may hold a key.
+// The operator's key file: a line `ID: KEY` for each key, with quotes or without. Errors never quote a line, since it
+// may hold a key.
 
 import { equalBytes } from '../../base/index.js'
 import { type Clock, type FileSystem, KeyRefused, type Logger, type Metrics } from '../../env/index.js'
@@ -6,7 +7,7 @@ import type { SecretKey } from './cipher.js'
 
 const FILE_BYTES_MAX = 64 * 1024
 const KEYS_MAX = 64
-const LOOK_EVERY_MS = 1000
+const CHECK_EVERY_MS = 1000
 /** Ids are shorter than keys, so a key in the place of an id is never logged or stored. */
 const LINE = /^(["']?)([\w.-]{1,32})\1\s*:\s*(["']?)([^\s"']+)\3$/
 /** Start and end of a YAML document. */
@@ -15,7 +16,10 @@ const QUOTED_FIELD = /(^|:\s*)(["'])([^"':]*)\2(?=\s*:|$)/g
 const QUOTE = /["'`\u00ab\u00bb\u2018-\u201f]/
 const QUOTES_RULE = `quotes must be a pair of straight " or ' around the id, or around the key`
 
-/** Returns at least one key. @throws KeyRefused */
+/**
+ * Returns at least one key.
+ * @throws KeyRefused
+ */
 export async function readKeyFile(fs: FileSystem, path: string): Promise<readonly SecretKey[]> {
   try {
     const file = await fs.open(path, 'read')
@@ -55,7 +59,7 @@ function secretOf(text: string): Uint8Array | undefined {
   return /^[\w+/-]{43}=?$/.test(text) ? Buffer.from(text, 'base64') : undefined
 }
 
-export interface FollowParts {
+export interface KeyWatchParts {
   readonly fs: FileSystem
   readonly clock: Clock
   readonly logger: Logger
@@ -63,12 +67,13 @@ export interface FollowParts {
 }
 
 /**
- * Passes the file's keys to `use`: before it resolves, and after each change. A failure is logged once, and tried again.
- * Polling also sees files that are replaced through links, as Kubernetes does it. Returns the function that ends it.
+ * Passes the file's keys to `use`: before it resolves, and after each change. A failure is logged once, and tried
+ * again. Polling also sees files that are replaced through links, as Kubernetes does it. Returns the function that ends
+ * it.
  */
 export async function followKeyFile(
   path: string,
-  { fs, clock, logger, metrics }: FollowParts,
+  { fs, clock, logger, metrics }: KeyWatchParts,
   use: (keys: readonly SecretKey[]) => Promise<void>,
 ): Promise<() => Promise<void>> {
   let used: readonly SecretKey[] = []
@@ -91,7 +96,7 @@ export async function followKeyFile(
     }
   }
   await look()
-  const timer = clock.every(LOOK_EVERY_MS, () => {
+  const timer = clock.every(CHECK_EVERY_MS, () => {
     looking ??= look().finally(() => (looking = undefined))
   })
   return async () => {

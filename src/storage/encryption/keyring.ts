@@ -1,8 +1,8 @@
-// A member's keyring: the random data keys that encrypt its files, sealed once for each key of the operator. A change of the
-// operator's keys rewrites only this file, and adds a data key that no removed key has ever opened.
+// A member's keyring: the random data keys that encrypt its files, sealed once for each key of the operator. A change
+// of the operator's keys rewrites only this file, and adds a data key that no removed key has ever opened.
 //
 //   member/keyring        a line for each of the operator's keys: base64 of a sealed message
-//   member/keyring.copy   the same, written second; read when the first is damaged
+//   member/keyring.copy   the same, written second; read when the first is corrupt
 //   plain text            1 byte: 1 when no plain data is left; then the data keys, newest first
 //
 // Invariants: a data key is durable before it seals anything. Only the oldest ones are dropped, once no file needs them
@@ -61,7 +61,10 @@ export class Keyring implements Sealer {
     this.#fingerprints = dataKeysOf(stored).map(fingerprintOf)
   }
 
-  /** Writes nothing. Returns undefined for a member that is not encrypted. @throws KeyRefused */
+  /**
+   * Writes nothing. Returns undefined for a member that is not encrypted.
+   * @throws KeyRefused
+   */
   static async read(fs: FileSystem, memberDir: string, keys: readonly SecretKey[]): Promise<Keyring | undefined> {
     if (!(await isEncrypted(fs, memberDir))) return undefined
     return new Keyring(fs, memberDir, keys, await load(fs, memberDir, keys))
@@ -91,7 +94,7 @@ export class Keyring implements Sealer {
     return this.#stored.slots.map(keyIdOf)
   }
 
-  /** False while files from before the keyring may be left. */
+  /** Reports that no file from before the keyring is left. */
   get isConverted(): boolean {
     return this.#stored.isConverted
   }
@@ -131,7 +134,10 @@ export class Keyring implements Sealer {
     await fs.syncDirectory(this.#directory)
   }
 
-  /** Takes over what another process wrote while it still had the store. Writes nothing. @throws KeyRefused */
+  /**
+   * Takes over what another process wrote while it still had the store. Writes nothing.
+   * @throws KeyRefused
+   */
   async reread(): Promise<void> {
     if (await isEncrypted(this.#fs, this.#directory)) this.#take(await load(this.#fs, this.#directory, this.#keys))
   }
@@ -220,6 +226,6 @@ async function load(fs: FileSystem, directory: string, keys: readonly SecretKey[
   throw new KeyRefused(
     unknown.size > 0
       ? `${directory} is encrypted with ${[...unknown].join('; or with ')}`
-      : `${directory} is encrypted, but ${KEYRING_FILES.join(' and ')} are missing or damaged; put one back, or replace the member`,
+      : `${directory} is encrypted, but ${KEYRING_FILES.join(' and ')} are missing or corrupt; put one back, or replace the member`,
   )
 }

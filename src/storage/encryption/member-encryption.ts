@@ -1,10 +1,10 @@
 // Encryption in the life of a server:
 //
 //   open      the key file opens the keyring, or the start is refused; nothing is written
-//   begin     a first start creates the keyring, just before it seals anything
+//   create    a first start creates the keyring, just before it seals anything
 //   convert   a plain store, then a plain log, are replaced by encrypted copies, each in one step
-//   follow    kept files are sealed, the keyring notes that nothing plain is left, and from then on follows the key file
-//             and drops data keys that nothing needs
+//   start     kept files are sealed, and the keyring notes that nothing plain is left; from then on it watches the
+//             key file and drops data keys that nothing needs
 //
 // Only the process that has the store open changes an existing keyring.
 
@@ -12,14 +12,14 @@ import type { Index } from '../../base/index.js'
 import type { LabelledMetrics } from '../../env/index.js'
 import { sealLog, withSource } from '../index.js'
 import { type MemberDirectories, checkFiles, keptFiles, sealKeptFiles } from './kept-files.js'
-import { type FollowParts, followKeyFile, readKeyFile } from './key-file.js'
+import { type KeyWatchParts, followKeyFile, readKeyFile } from './key-file.js'
 import { Keyring } from './keyring.js'
 import { OldDataKeys } from './old-data-keys.js'
 import { type SealedFileSystem, sealedFileSystem } from './sealed-file-system.js'
 
-const LOOK_EVERY_MS = 1000
+const CHECK_EVERY_MS = 1000
 
-export interface EncryptionParts extends FollowParts {
+export interface EncryptionParts extends KeyWatchParts {
   readonly metrics: LabelledMetrics
   /** Called often while existing data is encrypted. */
   readonly onProgress: () => void
@@ -41,7 +41,10 @@ export class MemberEncryption {
     this.fs = sealedFileSystem(parts.fs, keyring)
   }
 
-  /** Writes nothing. @throws KeyRefused */
+  /**
+   * Writes nothing.
+   * @throws KeyRefused
+   */
   static async open(
     keyFile: string,
     directories: MemberDirectories,
@@ -54,7 +57,7 @@ export class MemberEncryption {
     return new MemberEncryption(keyFile, directories, parts, keyring)
   }
 
-  /** False while plain files may be left. */
+  /** Reports that no plain file is left. */
   get isConverted(): boolean {
     return this.#keyring.isConverted
   }
@@ -69,7 +72,7 @@ export class MemberEncryption {
     return this.#keyring.guard()
   }
 
-  /** Returns the size of the largest kept file, which `follow` needs once more while it seals it. */
+  /** Returns the size of the largest kept file, which `start` needs once more while it seals it. */
   async keptBytesMax(): Promise<number> {
     const { fs } = this.#parts
     let bytesMax = 0
@@ -84,13 +87,18 @@ export class MemberEncryption {
     return this.#keyring.reread()
   }
 
-  /** Call it with the index of the open store, before the log is opened. @throws WalCorrupt */
+  /**
+   * Call it with the index of the open store, before the log is opened.
+   * @throws WalCorrupt
+   */
   async convertLog(applied: Index): Promise<void> {
     const { walDir, snapDir } = this.#directories
     if (!this.#keyring.isConverted) await sealLog(this.fs, walDir, snapDir, this.#parts, applied)
   }
 
-  /** Call it when store and log are open. Returns the function that ends it, to be called before the store is closed. */
+  /**
+   * Call it when store and log are open. Returns the function that ends it, to be called before the store is closed.
+   */
   async follow(): Promise<() => Promise<void>> {
     const { fs, clock, metrics, onProgress } = this.#parts
     const keyring = this.#keyring
@@ -103,7 +111,7 @@ export class MemberEncryption {
     for (const id of keyring.keyIds) opens(id).set(1)
     const help = 'Data keys in the keyring; more than 1 while files need an older one.'
     metrics.gaugeFrom('quorate_encryption_data_keys', help, () => keyring.fingerprints.length)
-    const endFollowing = await followKeyFile(this.#keyFile, this.#parts, async (keys) => {
+    const endWatch = await followKeyFile(this.#keyFile, this.#parts, async (keys) => {
       const before = keyring.keyIds
       await keyring.useKeys(keys)
       for (const id of before) opens(id).set(0)
@@ -111,13 +119,13 @@ export class MemberEncryption {
     })
     const oldKeys = new OldDataKeys(keyring, this.#directories, this.#parts)
     let looking: Promise<void> | undefined
-    const timer = clock.every(LOOK_EVERY_MS, () => {
+    const timer = clock.every(CHECK_EVERY_MS, () => {
       looking ??= oldKeys.look().finally(() => (looking = undefined))
     })
     return async () => {
       timer.cancel()
       oldKeys.close()
-      await Promise.all([looking, endFollowing()])
+      await Promise.all([looking, endWatch()])
     }
   }
 }

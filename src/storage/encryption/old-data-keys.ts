@@ -1,10 +1,11 @@
 // Drops the oldest data keys of a keyring once no file of the member needs them.
 //
-// An open store reports the oldest key of its rows. All other files are searched for the fingerprints of the keys, which
-// each sealed message has in its head; so a kind of file that this code does not know keeps its key too. In doubt all
-// keys stay: for a store that has not reported, and for LevelDB's files elsewhere, which are compressed.
+// An open store reports the oldest key of its rows. All other files are searched for the fingerprints of the keys,
+// which each sealed message has in its head; so a kind of file that this code does not know keeps its key too. In doubt
+// all keys stay: for a store that has not reported, and for LevelDB's files elsewhere, which are compressed.
 //
-// Invariant: a key goes only with all older ones. A message that is not on the disk yet is thus covered by those before it.
+// Invariant: a key goes only with all older ones. A message that is not on the disk yet is thus covered by those before
+// it.
 
 import { basename } from 'node:path'
 import { equalBytes } from '../../base/index.js'
@@ -118,11 +119,11 @@ export class OldDataKeys {
   #searchFile(search: Search, path: string): Promise<void> {
     return withSource(this.#parts.fs, path, async (source) => {
       if (LEVELDB_FILE.test(basename(path)) && !(await isSealedFile(source))) {
-        return keep(search, 0, path, 'a damaged store that was set aside may need it')
+        return keep(search, 0, path, 'a corrupt store that was set aside may need it')
       }
       for (let pos = 0; pos < source.sizeBytes && search.unneeded.length > 0; pos += PIECE_BYTES) {
         if (this.#isClosed) throw new Error('the member is closing')
-        // Pieces overlap, for a fingerprint that lies across two.
+        // Pieces overlap, for a fingerprint that spans two.
         const { buffer, byteOffset, length } = await source.read(
           Math.max(0, pos - search.unneeded[0]!.length),
           PIECE_BYTES + search.unneeded[0]!.length,

@@ -1,5 +1,5 @@
-// The file system of an encrypted member. It carries the sealer to the log and the store, which seal their own records, and
-// encrypts every database of etcd as a whole: restored, received from a leader, or read from an archive.
+// The file system of an encrypted member. It carries the sealer to the log and the store, which seal their own records,
+// and encrypts every database of etcd as a whole: restored, received from a leader, or read from an archive.
 
 import { invariant } from '../../base/index.js'
 import type { FileHandle, FileSystem, Sealer } from '../../env/index.js'
@@ -41,7 +41,7 @@ class SealedHandle implements FileHandle {
   readonly #path: string
   readonly #file: FileHandle
   readonly #sealer: Sealer
-  /** Undefined when the file is complete. */
+  /** Seals the writes; undefined once the file is complete. */
   #writer: FileSealer | undefined
   #plainBytes = 0
   #storedBytes = 0

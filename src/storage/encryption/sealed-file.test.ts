@@ -28,7 +28,7 @@ t.test('any range of a file of any size reads as it was written', async (t) => {
   }
 })
 
-t.test('cut files, changed bytes, and blocks from another place or file are damage', async (t) => {
+t.test('cut files, changed bytes, and blocks from another place or file are corruption', async (t) => {
   const [one, other] = [seal(PLAIN), seal(PLAIN)]
   const at = (block: number): number => 32 + block * (BLOCK_BYTES + 54)
   const withBlock = (from: Buffer, block: number): Buffer =>

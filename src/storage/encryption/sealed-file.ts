@@ -4,8 +4,8 @@
 //   16 bytes   random id of the file
 //   blocks     sealed messages of BLOCK_BYTES each; the last one is shorter, and may be empty
 //
-// The context of a block is the file's head and the block's number, so blocks cannot be moved. A file that was cut lacks
-// its short block.
+// The context of a block is the file's head and the block's number, so blocks cannot be moved. A file that was cut
+// lacks its short block.
 
 import { randomBytes } from 'node:crypto'
 import { EMPTY_BYTES, concatBytes, copyBytes, equalBytes } from '../../base/index.js'
@@ -60,7 +60,7 @@ export async function* sealChunks(chunks: AsyncIterable<Uint8Array>, sealer: Sea
 export const isSealedFile = async (source: Pick<ByteSource, 'read'>): Promise<boolean> =>
   equalBytes(await source.read(0, MARK.length), MARK)
 
-/** Opens the plain content of a sealed file. Opening and reading throw KeyRefused, and BboltCorrupt for damage. */
+/** Opens the plain content of a sealed file. Opening and reading throw KeyRefused, and BboltCorrupt for corruption. */
 export async function openSealedFile(
   source: ByteSource,
   sealer: Sealer,
@@ -74,7 +74,7 @@ export async function openSealedFile(
     const blocks = Array.from({ length: count }, (_, i) => {
       const block = stored.subarray(i * storedBytes, (i + 1) * storedBytes)
       const plain = sealer.open(block, contextOf(head, from + i), path)
-      if (plain === undefined) throw new BboltCorrupt(path, `encrypted block ${from + i}`, 'damaged or cut off')
+      if (plain === undefined) throw new BboltCorrupt(path, `encrypted block ${from + i}`, 'corrupt or cut off')
       return plain
     })
     return count === 1 ? blocks[0]! : concatBytes(blocks)

@@ -30,7 +30,10 @@ export class ByteReader {
     throw new MalformedFile('malformed number')
   }
 
-  /** Returns a view. @throws MalformedFile */
+  /**
+   * Returns a view.
+   * @throws MalformedFile
+   */
   take(length: number): Uint8Array {
     if (length > this.#bytes.length - this.#at) throw new MalformedFile('cut short')
     this.#at += length

@@ -19,7 +19,7 @@ import { checkStore, type StoreRepair } from './store-check.js'
  */
 export class BackendLocked extends Error {
   override readonly name = 'BackendLocked'
-  /** True when the other instance is in this process. */
+  /** The other instance is in this process. */
   readonly isHere: boolean
   constructor(path: string, cause?: unknown) {
     super(`${path}: in use by ${cause === undefined ? 'another server of this process' : 'another process'}`, { cause })
@@ -28,7 +28,8 @@ export class BackendLocked extends Error {
 }
 
 /**
- * Thrown when the store cannot be opened. The message names the directory or file, and the cause as the system reports it.
+ * Thrown when the store cannot be opened. The message names the directory or file, and the cause as the system reports
+ * it.
  */
 export class BackendNotOpened extends Error {
   override readonly name = 'BackendNotOpened'
@@ -40,14 +41,14 @@ export class BackendNotOpened extends Error {
 export interface LevelBackendOptions {
   /**
    * Syncs every batch. Without it a crash of the operating system may lose a batch and keep a later one (LevelDB writes
-   * its log through the page cache and skips damaged parts of it), which a state machine cannot repair. Default true.
+   * its log through the page cache and skips corrupt parts of it), which a state machine cannot repair. Default true.
    */
   readonly syncWrites?: boolean
   /** Bytes for LevelDB's block cache and its two write buffers. Default 16 MiB. */
   readonly memoryBytes?: number
   /** Receives a function that returns the memory which LevelDB uses now. */
   readonly meter?: (heldBytes: () => number) => void
-  /** Called when damaged batches at the end were dropped; the store then has the state before them. */
+  /** Called when corrupt batches at the end were dropped; the store then has the state before them. */
   readonly onRepair?: (repair: Pick<StoreRepair, 'path' | 'reason'>) => void
 }
 
@@ -73,8 +74,9 @@ const BEFORE_FIRST_BUCKET = new Uint8Array(0)
 const AFTER_LAST_BUCKET = Uint8Array.of(BUCKETS.length)
 
 /**
- * Directories open in this process. Module state, because it guards a resource of the process: LevelDB's file lock is lost
- * as soon as the same process opens and closes the lock file again, as a second attempt to open the directory would.
+ * Directories open in this process. Module state, because it guards a resource of the process: LevelDB's file lock is
+ * lost as soon as the same process opens and closes the lock file again, as a second attempt to open the directory
+ * would.
  */
 const OPEN_HERE = new Set<string>()
 
@@ -94,8 +96,8 @@ export class LevelBackend implements Backend {
 
   /**
    * Opens the store, and creates the directory when it is missing. Checks all files first, and drops all batches from
-   * the first damaged one on.
-   * @throws BackendLocked, BackendNotOpened, StoreDamaged
+   * the first corrupt one on.
+   * @throws BackendLocked, BackendNotOpened, StoreCorrupt
    */
   static async open(path: string, options: LevelBackendOptions = {}): Promise<LevelBackend> {
     await mkdir(path, { recursive: true, mode: 0o700 })
@@ -202,13 +204,14 @@ export class LevelBackend implements Backend {
 
   async sync(): Promise<void> {
     await this.#lastWrite
-    // Compact a range after all rows: LevelDB then writes the log's rows into a table, which it syncs, and rewrites no row.
+    // Compact a range after all rows: LevelDB then writes the log's rows into a table, which it syncs, and rewrites no
+    // row.
     await this.#level.compactRange(AFTER_LAST_BUCKET, AFTER_LAST_BUCKET)
   }
 
   /**
-   * A table that was made from the log holds deleted values too, and LevelDB rewrites its lowest level only where a higher
-   * one overlaps it. So the log becomes a table first, and another one that spans all rows follows.
+   * A table that was made from the log holds deleted values too, and LevelDB rewrites its lowest level only where a
+   * higher one overlaps it. So the log becomes a table first, and another one that spans all rows follows.
    */
   async reclaim(): Promise<void> {
     await this.sync()

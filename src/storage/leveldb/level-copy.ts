@@ -1,5 +1,5 @@
-// Reads a LevelDB without changing it. LevelDB rewrites its log and its manifest when it opens a directory, so it gets a
-// temporary one with copies of those, and links to the tables, which it never changes.
+// Reads a LevelDB without changing it. LevelDB rewrites its log and its manifest when it opens a directory, so it gets
+// a temporary one with copies of those, and links to the tables, which it never changes.
 
 import { copyFile, mkdtemp, readdir, rm, symlink } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -10,7 +10,10 @@ import { LevelBackend } from './level-backend.js'
 const TABLE = /^\d+\.(?:ldb|sst)$/
 const REWRITTEN = /^(?:CURRENT|MANIFEST-\d+|\d+\.log)$/
 
-/** Closing the result removes the copy. @throws BackendNotOpened, StoreDamaged */
+/**
+ * Closing the result removes the copy.
+ * @throws BackendNotOpened, StoreCorrupt
+ */
 export async function openLevelCopy(path: string): Promise<Backend> {
   const copy = await mkdtemp(join(tmpdir(), 'quorate-'))
   const remove = (): Promise<void> => rm(copy, { recursive: true, force: true })

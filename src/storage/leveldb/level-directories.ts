@@ -1,4 +1,4 @@
-// The two places for a member's store, as directories side by side.
+// The two slots for a member's store, as directories side by side.
 
 import {
   type Backend,

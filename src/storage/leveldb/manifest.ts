@@ -1,7 +1,8 @@
 // LevelDB's MANIFEST: a record file of changes, which together list the files of a store.
 //
 //   a change has fields, each a tag and its values (numbers are varints, texts have a length prefix)
-//   1 comparator: text          4 last sequence: number               7 new table: level, number, size, smallest key, largest key
+//   1 comparator: text          4 last sequence: number               7 new table: level, number, size, smallest key,
+//                                                                       largest key
 //   2 log: number               5 compaction pointer: level, text     9 previous log: number
 //   3 next file: number         6 removed table: level, number
 
@@ -46,7 +47,7 @@ export const readManifest = ({ records }: RecordLog): StoreFiles => {
       else throw new MalformedFile(`unknown field ${tag}`)
     }
     // Within one change additions win over removals, in any order.
-    for (const [place, table] of added) tables.set(place, table)
+    for (const [key, table] of added) tables.set(key, table)
   }
   return { logNumber, previousLogNumber, tables: [...tables.values()] }
 }

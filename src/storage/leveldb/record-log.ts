@@ -1,6 +1,7 @@
 // Reads LevelDB's record files, its logs and its MANIFEST, as far as needed to check them.
 //
-//   A file is blocks of 32 KiB, the last one cut short. A block holds fragments; fewer than 7 bytes at its end are filler.
+//   A file is blocks of 32 KiB, the last one cut short. A block holds fragments; fewer than 7 bytes at its end
+//   are filler.
 //
 //   fragment, offset  size  content
 //   0                 4     CRC-32C of type and data, masked; little-endian, as all here
@@ -8,7 +9,7 @@
 //   6                 1     type: 1 the whole record, 2 its first part, 3 a middle one, 4 the last
 //   7                       data
 //
-// LevelDB itself skips a damaged part of its log and continues after it, so a record may be missing between others.
+// LevelDB itself skips a corrupt part of its log and continues after it, so a record may be missing between others.
 
 import { crc32c } from '@node-rs/crc32'
 
@@ -27,12 +28,12 @@ export interface RecordLog {
   readonly records: readonly LogRecord[]
   /**
    * Content after the last record. `nothing`; `torn`: the beginning of a record, or zeros, as a crash during a write
-   * leaves it; `damage`: anything else, and complete records may follow.
+   * leaves it; `corrupt`: anything else, and complete records may follow.
    */
-  readonly rest: 'nothing' | 'torn' | 'damage'
+  readonly rest: 'nothing' | 'torn' | 'corrupt'
 }
 
-/** Reads records up to the first damage. */
+/** Reads records up to the first corruption. */
 export const readRecordLog = (file: Uint8Array): RecordLog => {
   const view = new DataView(file.buffer, file.byteOffset, file.length)
   const records: LogRecord[] = []
@@ -49,12 +50,12 @@ export const readRecordLog = (file: Uint8Array): RecordLog => {
     const length = view.getUint16(at + 4, true)
     const type = file[at + 6]!
     const next = at + HEAD_BYTES + length
-    if (next > blockEnd) return end(blockEnd === file.length ? 'torn' : 'damage')
-    if (type === FragmentType.none && length === 0) return end(isZero(file, at) ? 'torn' : 'damage')
-    if (unmasked(view.getUint32(at, true)) !== crc32c(file.subarray(at + 6, next))) return end('damage')
+    if (next > blockEnd) return end(blockEnd === file.length ? 'torn' : 'corrupt')
+    if (type === FragmentType.none && length === 0) return end(isZero(file, at) ? 'torn' : 'corrupt')
+    if (unmasked(view.getUint32(at, true)) !== crc32c(file.subarray(at + 6, next))) return end('corrupt')
 
     const isStart = type === FragmentType.whole || type === FragmentType.first
-    if (type > FragmentType.last || isStart !== (open === undefined)) return end('damage')
+    if (type > FragmentType.last || isStart !== (open === undefined)) return end('corrupt')
     open ??= []
     open.push(file.subarray(at + HEAD_BYTES, next))
     at = next

@@ -58,7 +58,7 @@ const batchOf = (n: number, random: SeededRandom): BackendRow[] => {
   return rows
 }
 
-const textOf = async (backend: LevelBackend): Promise<string> => {
+const dumpOf = async (backend: LevelBackend): Promise<string> => {
   const texts: string[] = []
   for (const bucket of BUCKETS)
     for await (const slice of backend.scan(bucket, new Uint8Array(0), undefined))
@@ -118,7 +118,7 @@ const openedAt = async (path: string, states: readonly string[]): Promise<number
     if (error instanceof StoreCorrupt || error instanceof BackendNotOpened) return error.message
     throw error
   }
-  const text = await textOf(backend)
+  const text = await dumpOf(backend)
   await backend.close()
   return states.lastIndexOf(text)
 }
@@ -174,7 +174,7 @@ t.test(`survives ${FLIPS} flipped bits in all files of a store (seed ${SEED})`, 
   t.same(current, { ...current, earlier: 0, refused: 0 }, 'CURRENT is written again')
 })
 
-t.test('batches in several logs are valid up to the first damaged or missing one', async (t) => {
+t.test('batches in several logs are valid up to the first corrupt or missing one', async (t) => {
   const whole = join(temporaryDirectory(t, TEMPORARY), 'store')
   const model = new Model()
   const backend = await LevelBackend.open(whole)

@@ -1,11 +1,11 @@
-// Finds damage in the files of a store before LevelDB opens it (docs/internals/design/0006). LevelDB skips damaged parts of its
-// log and continues after them, reads damaged tables as they are, and removes files that a damaged MANIFEST does not
-// name.
+// Finds corruption in the files of a store before LevelDB opens it (docs/internals/design/0006). LevelDB skips corrupt
+// parts of its log and continues after them, reads corrupt tables as they are, and removes files that a corrupt
+// MANIFEST does not name.
 //
 //   CURRENT      names the MANIFEST
 //   MANIFEST-*   names the tables and the first log that counts
 //   *.ldb        tables: rows up to that log
-//   *.log        batches since, in order. Up to the first damage they are a state that the store once had.
+//   *.log        batches since, in order. Up to the first corruption they are a state that the store once had.
 
 import { open, readdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -18,7 +18,7 @@ import { checkTable } from './table-file.js'
 
 /** Repairs the files of a store by returning to an earlier batch. */
 export interface StoreRepair {
-  /** Path of the damaged file. */
+  /** Path of the corrupt file. */
   readonly path: string
   readonly reason: string
   /** Applies the repair; the store must not be in use. Removed parts are kept beside it as `*.broken`. */
@@ -30,7 +30,7 @@ const CURRENT = 'CURRENT'
 
 /**
  * Reads every file in use once; changes nothing. `directory` must exist.
- * @throws StoreDamaged when no repair leads to a state that the store once had.
+ * @throws StoreCorrupt when no repair leads to a state that the store once had.
  */
 export const checkStore = async (directory: string): Promise<readonly StoreRepair[]> => {
   const names = (await readdir(directory)).sort()
@@ -43,7 +43,7 @@ export const checkStore = async (directory: string): Promise<readonly StoreRepai
   return [...repairs, ...(await checkLogs(directory, names, files))]
 }
 
-/** LevelDB removes older ones at each start: if CURRENT is damaged and there is a single one, that is it. */
+/** LevelDB removes older ones at each start: if CURRENT is corrupt and there is a single one, that is it. */
 const findManifest = async (
   directory: string,
   names: readonly string[],
@@ -69,7 +69,7 @@ const manifestOf = async (path: string): Promise<StoreFiles> => {
   const end = log.records.at(-1)?.endOffset ?? 0
   // A change that was not completely written had no effect yet: the files from before still exist, or one is reported
   // missing.
-  if (log.rest === 'damage' || end === 0) throw new StoreCorrupt(path, `damaged at offset ${end}`)
+  if (log.rest === 'corrupt' || end === 0) throw new StoreCorrupt(path, `corrupt at offset ${end}`)
   return naming(path, () => readManifest(log))
 }
 
@@ -81,12 +81,12 @@ const checkTables = async (directory: string, names: readonly string[], { tables
     return { path: join(directory, name), sizeBytes }
   })
   // Read the next table while this one is checked.
-  const rooms = [new TableRoom(), new TableRoom()] as const
-  let next = paths[0] && rooms[0].read(paths[0].path)
+  const buffers = [new TableBuffer(), new TableBuffer()] as const
+  let next = paths[0] && buffers[0].read(paths[0].path)
   for (const [i, { path, sizeBytes }] of paths.entries()) {
     const file = await readable(path, next!)
     const following = paths[i + 1]
-    next = following && rooms[i % 2 === 0 ? 1 : 0].read(following.path)
+    next = following && buffers[i % 2 === 0 ? 1 : 0].read(following.path)
     next?.catch(() => undefined)
     if (file.length !== sizeBytes) throw new StoreCorrupt(path, `${file.length} bytes instead of ${sizeBytes}`)
     naming(path, () => checkTable(file))
@@ -94,7 +94,7 @@ const checkTables = async (directory: string, names: readonly string[], { tables
 }
 
 /** Memory that is reused for each table: allocating it anew costs as much as reading and checking a table. */
-class TableRoom {
+class TableBuffer {
   #bytes = Buffer.alloc(0)
 
   /** Reads a table; the result is valid until the next call. */
@@ -114,7 +114,7 @@ class TableRoom {
 }
 
 /**
- * Checks the logs. Batches are valid up to the first damaged or missing one; later ones would lead to a state that the
+ * Checks the logs. Batches are valid up to the first corrupt or missing one; later ones would lead to a state that the
  * store never had.
  */
 const checkLogs = async (
@@ -134,7 +134,7 @@ const checkLogs = async (
     const path = join(directory, name)
     const { records, rest } = readRecordLog(await readable(path, readFile(path)))
     let endOffset = 0
-    let isWhole = rest !== 'damage'
+    let isWhole = rest !== 'corrupt'
     for (const record of records) {
       const batch = batchHead(record)
       if (batch === undefined || (sequence !== undefined && batch.sequence !== sequence)) {
@@ -147,7 +147,7 @@ const checkLogs = async (
     const later = logs.slice(i + 1).map((log) => join(directory, log.name))
     // LevelDB stops at a torn record by itself, but would continue with the next log.
     if (isWhole && (rest === 'nothing' || later.length === 0)) continue
-    const reason = `damaged at offset ${endOffset}`
+    const reason = `corrupt at offset ${endOffset}`
     return [{ path, reason, apply: () => cutLogs(directory, path, isWhole ? undefined : endOffset, later) }]
   }
   return []
@@ -193,7 +193,7 @@ const cutLogs = async (
 
 const fileStem = (number: number): string => String(number).padStart(6, '0')
 
-/** Turns MalformedFile errors of `work` into damage of the file at `path`. */
+/** Turns MalformedFile errors of `work` into corruption of the file at `path`. */
 const naming = <T>(path: string, work: () => T): T => {
   try {
     return work()
@@ -202,7 +202,7 @@ const naming = <T>(path: string, work: () => T): T => {
   }
 }
 
-/** Turns read errors of the disk into damage of the file at `path`. */
+/** Turns read errors of the disk into corruption of the file at `path`. */
 const readable = async <T>(path: string, reading: Promise<T>): Promise<T> => {
   try {
     return await reading

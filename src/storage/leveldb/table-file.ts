@@ -2,11 +2,12 @@
 // option for it), and may crash or omit rows when a byte is wrong.
 //
 //   blocks of rows, a filter, a block that names the filter, the index, and 48 bytes:
-//     place of the block that names the filter, place of the index: offset and size each, varints; filled up with zeros to 40 bytes
+//     handles (offset and size, varints) of the block that names the filter and of the index; zeros up to 40 bytes
 //     0xdb4775248b80fb57, little-endian
-//   behind each block: 1 byte compression (0 none, 1 snappy), 4 bytes CRC-32C of block and that byte, masked
-//   an index consists of entries, then u32 places of some entries, then their count as u32
-//     entry: bytes shared with the key before, further bytes of the key, bytes of the value: varints; key; value: place of a block
+//   after each block: 1 byte compression (0 none, 1 snappy), 4 bytes CRC-32C of block and that byte, masked
+//   an index consists of entries, then u32 offsets of some entries, then their count as u32
+//     entry: bytes shared with the key before, further bytes of the key, bytes of the value: varints; key;
+//            value: handle of a block
 
 import { crc32c } from '@node-rs/crc32'
 import { ByteReader, MalformedFile } from './byte-reader.js'
@@ -18,33 +19,36 @@ const MAGIC = 0xdb4775248b80fb57n
 const TRAILER_BYTES = 5
 const Compression = { none: 0, snappy: 1 } as const
 
-interface Place {
+interface BlockHandle {
   readonly offset: number
   readonly size: number
 }
 
-/** Checks every byte that LevelDB reads. @throws MalformedFile with the first damaged place. */
+/**
+ * Checks every byte that LevelDB reads.
+ * @throws MalformedFile with the first corrupt part.
+ */
 export const checkTable = (file: Uint8Array): void => {
   const footerStart = file.length - FOOTER_BYTES
   if (footerStart < 0) throw new MalformedFile('cut short')
   const view = new DataView(file.buffer, file.byteOffset, file.length)
-  if (view.getBigUint64(file.length - 8, true) !== MAGIC) throw new MalformedFile('damaged end')
-  const block = ({ offset, size }: Place): Uint8Array => {
+  if (view.getBigUint64(file.length - 8, true) !== MAGIC) throw new MalformedFile('corrupt end')
+  const block = ({ offset, size }: BlockHandle): Uint8Array => {
     const end = offset + size
-    if (end + TRAILER_BYTES > footerStart) throw new MalformedFile(`damaged place of a block: ${offset}`)
+    if (end + TRAILER_BYTES > footerStart) throw new MalformedFile(`corrupt handle of a block: ${offset}`)
     if (unmasked(view.getUint32(end + 1, true)) !== crc32c(file.subarray(offset, end + 1)))
-      throw new MalformedFile(`damaged block at offset ${offset}`)
+      throw new MalformedFile(`corrupt block at offset ${offset}`)
     return file.subarray(offset, end + 1)
   }
   const footer = new ByteReader(file, footerStart)
-  const filters = placeOf(footer)
-  for (const place of [filters, placeOf(footer)]) for (const named of placesIn(block(place))) block(named)
+  const filters = readHandle(footer)
+  for (const handle of [filters, readHandle(footer)]) for (const named of handlesIn(block(handle))) block(named)
 }
 
-const placeOf = (reader: ByteReader): Place => ({ offset: reader.varint(), size: reader.varint() })
+const readHandle = (reader: ByteReader): BlockHandle => ({ offset: reader.varint(), size: reader.varint() })
 
 /** Returns the values of an index; `block` is followed by its compression type. */
-const placesIn = (block: Uint8Array): Place[] => {
+const handlesIn = (block: Uint8Array): BlockHandle[] => {
   const compression = block[block.length - 1]
   const stored = block.subarray(0, -1)
   if (compression !== Compression.none && compression !== Compression.snappy)
@@ -55,14 +59,14 @@ const placesIn = (block: Uint8Array): Place[] => {
   const count = new DataView(bytes.buffer, bytes.byteOffset, bytes.length).getUint32(countAt, true)
   const end = countAt - 4 * count
   if (end < 0) throw new MalformedFile('index cut short')
-  const places: Place[] = []
+  const handles: BlockHandle[] = []
   const entries = new ByteReader(bytes.subarray(0, end))
   while (!entries.isAtEnd) {
     entries.varint()
     const keyBytes = entries.varint()
     const valueBytes = entries.varint()
     entries.take(keyBytes)
-    places.push(placeOf(new ByteReader(entries.take(valueBytes))))
+    handles.push(readHandle(new ByteReader(entries.take(valueBytes))))
   }
-  return places
+  return handles
 }

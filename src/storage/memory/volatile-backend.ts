@@ -24,7 +24,7 @@ export class VolatileBackend implements Backend {
   }
 
   get(bucket: Bucket, key: Uint8Array): Uint8Array | undefined {
-    return this.#buckets.get(bucket)!.get(textOf(key))?.slice()
+    return this.#buckets.get(bucket)!.get(latin1Of(key))?.slice()
   }
 
   scan(
@@ -58,7 +58,7 @@ export class VolatileBackend implements Backend {
   async write(rows: readonly BackendRow[]): Promise<void> {
     for (const { bucket, key, value } of rows) {
       const all = this.#buckets.get(bucket)!
-      const name = textOf(key)
+      const name = latin1Of(key)
       if (value === undefined) all.delete(name)
       else all.set(name, value.slice())
     }
@@ -74,7 +74,7 @@ export class VolatileBackend implements Backend {
   async close(): Promise<void> {}
 }
 
-const textOf = (bytes: Uint8Array): string =>
+const latin1Of = (bytes: Uint8Array): string =>
   Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1')
 
 async function* slicesOf(
@@ -83,7 +83,7 @@ async function* slicesOf(
   hi: Uint8Array | undefined,
   sliceBytes: number,
 ): AsyncGenerator<BackendSlice> {
-  const [from, to] = [textOf(lo), hi && textOf(hi)]
+  const [from, to] = [latin1Of(lo), hi && latin1Of(hi)]
   const wanted = rows.filter(([key]) => key >= from && (to === undefined || key < to))
   wanted.sort(([a], [b]) => (a < b ? -1 : 1))
   let slice: { key: Uint8Array; value: Uint8Array }[] = []

@@ -69,7 +69,7 @@ export const removeCheckpoints = async (fs: FileSystem, directory: string, index
 }
 
 /**
- * Reads one file. A damaged file, or one whose content contradicts its name, is renamed to `.broken`; the result is
+ * Reads one file. A corrupt file, or one whose content contradicts its name, is renamed to `.broken`; the result is
  * then undefined.
  */
 export const loadSnapFile = async (
@@ -93,7 +93,10 @@ export const loadSnapFile = async (
   }
 }
 
-/** Reads one file for a tool. @throws WalCorrupt with the file's name when it is damaged. */
+/**
+ * Reads one file for a tool.
+ * @throws WalCorrupt with the file's name when it is corrupt.
+ */
 export const readSnapFile = async (fs: FileSystem, path: string): Promise<LogSnapshot> => {
   const bytes = await fs.readFile(path)
   try {

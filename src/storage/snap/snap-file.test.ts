@@ -27,7 +27,7 @@ t.test('a snapshot file has the bytes of the format', async (t) => {
   t.same(decodeSnapFile(encodeSnapFile(snapshotAt(1, ''))).data.length, 0, 'data may be empty')
 })
 
-t.test('detects every damaged byte and every cut of a snapshot file', async (t) => {
+t.test('detects every corrupt byte and every cut of a snapshot file', async (t) => {
   const bytes = encodeSnapFile(snapshotAt(300, 'some content'))
   for (let i = 0; i < bytes.length; i++) {
     for (let bit = 0; bit < 8; bit++) {

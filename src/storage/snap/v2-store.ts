@@ -6,7 +6,7 @@
 //   /0/version                           cluster version, for example 3.5.0
 //   /1                                   empty directory (v2 keys of users)
 //
-// Ids appear only in paths, as hex, so ordinary JSON parsing does not damage them.
+// Ids appear only in paths, as hex, so ordinary JSON parsing does not round them.
 
 import { hexId, memberId, type MemberId } from '../../base/index.js'
 import { MalformedRecord } from '../wal/errors.js'
@@ -15,7 +15,7 @@ export interface SnapshotMember {
   readonly id: MemberId
   readonly peerUrls: readonly string[]
   readonly isLearner: boolean
-  /** Empty for a member that never started. */
+  /** Name of the member; empty if it never started. */
   readonly name: string
   readonly clientUrls: readonly string[]
 }
@@ -24,7 +24,7 @@ export interface SnapshotMember {
 export interface SnapshotMembership {
   readonly members: readonly SnapshotMember[]
   readonly removed: readonly MemberId[]
-  /** Undefined before the cluster agreed on one. */
+  /** Cluster version; undefined before the cluster agreed on one. */
   readonly clusterVersion: string | undefined
 }
 

@@ -1,6 +1,8 @@
 // Decides how much of the disk's free space background work of the store may take.
 
-/** Share of the usable space for one step. Its records cost up to three times their size, with sealed hints and indexes. */
+/**
+ * Share of the usable space for one step. Its records cost up to three times their size, with sealed hints and indexes.
+ */
 const STEP_SHARE = 1 / 4
 
 /** Thrown before a step of background work for which the disk has no room. The store stays usable. */
@@ -15,11 +17,11 @@ export interface Room {
   readonly freeBytes: number
   /** Bytes of rows that the next step may write. */
   readonly stepBytes: number
-  /** True when a step is smaller than a value file. Space is then given back after each step. */
+  /** A step is smaller than a value file. Space is then given back after each step. */
   readonly isLow: boolean
 }
 
-export class DiskRoom {
+export class UpkeepRoom {
   readonly #directory: string
   readonly #fileBytes: number
   readonly #freeBytes: () => Promise<number>
@@ -35,7 +37,7 @@ export class DiskRoom {
     return this.#fileBytes / 8
   }
 
-  async look(): Promise<Room> {
+  async measure(): Promise<Room> {
     const freeBytes = await this.#freeBytes()
     const stepBytes = Math.floor(Math.max(0, freeBytes - this.#keptBytes) * STEP_SHARE)
     return { freeBytes, stepBytes, isLow: stepBytes < this.#fileBytes }

@@ -1,5 +1,5 @@
-// A member's store on disk: the bucket `key` in value files, everything else in the catalogue, which is a LevelDB in the
-// same directory (docs/internals/design/0006).
+// A member's store on disk: the bucket `key` in value files, everything else in the catalogue, which is a LevelDB in
+// the same directory (docs/internals/design/0006).
 
 import { formatMs, keyOf } from '../../base/index.js'
 import {
@@ -15,13 +15,13 @@ import {
   type StoreCorrupt,
 } from '../../env/index.js'
 import type { LevelBackendOptions } from '../leveldb/index.js'
-import { DiskRoom } from './disk-room.js'
+import { UpkeepRoom } from './disk-room.js'
 import { FetchQueue } from './fetch-queue.js'
 import type { HintOf } from './file-format.js'
 import { formatOf, readFormat1, removeOldRows, upgrade } from './format-1.js'
 import { withFullSync } from './full-sync.js'
-import { ValueView } from './places.js'
-import type { Renewal } from './renewal.js'
+import { ValueView } from './locators.js'
+import type { KeyRenewal } from './renewal.js'
 import { Upkeep } from './upkeep.js'
 import type { ValueFile } from './value-file.js'
 import { FORMAT_VERSION, ValueLog } from './value-log.js'
@@ -43,7 +43,7 @@ export interface DiskStoreOptions extends LevelBackendOptions {
   readonly logger: Logger
   readonly hintOf: HintOf
   /**
-   * Called when a value of the open store is found damaged; the next attempt to open it then throws `StoreDamaged`.
+   * Called when a value of the open store is found corrupt; the next attempt to open it then throws `StoreCorrupt`.
    * With it, all values are checked in the background.
    */
   readonly onCorruption?: (error: StoreCorrupt) => void
@@ -57,22 +57,22 @@ export interface DiskStoreOptions extends LevelBackendOptions {
   readonly fileBytes?: number
   /** Returns the bytes that are free on the store's disk. Default: no limit. */
   readonly freeBytes?: (() => Promise<number>) | undefined
-  /** True where the catalogue's own syncs leave data in the drive's cache. Default: on macOS. */
+  /** The catalogue's own syncs leave data in the drive's cache. Default: on macOS. */
   readonly needsFullSync?: boolean
-  /** Set below an encrypted store. */
-  readonly renewal?: Renewal
+  /** Re-encrypts rows of older data keys; only below an encrypted store. */
+  readonly renewal?: KeyRenewal
 }
 
 export class DiskStore implements Backend {
   readonly #catalogue: Backend
   readonly #options: DiskStoreOptions
   readonly #directory: string
-  readonly #room: DiskRoom
+  readonly #room: UpkeepRoom
   readonly #log: ValueLog
   readonly #upkeep: Upkeep
   readonly #fetches: FetchQueue
   readonly #views = new Set<ValueView>()
-  #stage: 'opening' | 'open' | 'damaged' | 'closed' = 'opening'
+  #stage: 'opening' | 'open' | 'corrupt' | 'closed' = 'opening'
   #closing: Promise<void> | undefined
 
   private constructor(catalogue: Backend, directory: string, options: DiskStoreOptions) {
@@ -81,14 +81,17 @@ export class DiskStore implements Backend {
     this.#catalogue = catalogue
     this.#options = options
     this.#directory = directory
-    this.#room = new DiskRoom(directory, fileBytes, freeBytes)
+    this.#room = new UpkeepRoom(directory, fileBytes, freeBytes)
     this.#fetches = new FetchQueue(clock, () => this.#upkeep.noteReleased())
     const readAround = (file: ValueFile, start: number): boolean => this.#fetches.readAround(file, start)
     this.#log = new ValueLog(catalogue, { fs, clock, logger, hintOf, directory, readAround, onCorruption }, fileBytes)
     this.#upkeep = new Upkeep(this.#log, { clock, logger, renewal, room: this.#room, deadBytesMin: fileBytes / 16 })
   }
 
-  /** Owns the catalogue `given`, also when it fails. @throws StoreDamaged */
+  /**
+   * Owns the catalogue `given`, also when it fails.
+   * @throws StoreCorrupt
+   */
   static async open(given: Backend, directory: string, options: DiskStoreOptions): Promise<Backend> {
     const { clock, logger, onProgress = () => undefined, keepsFormat = false } = options
     const { fs, needsFullSync = process.platform === 'darwin' } = options
@@ -119,14 +122,14 @@ export class DiskStore implements Backend {
   get(bucket: Bucket, key: Uint8Array, scratch?: Uint8Array): Uint8Array | undefined {
     if (bucket !== 'key') return this.#catalogue.get(bucket, key)
     this.#mustBeOpen()
-    const place = this.#log.places.get(keyOf(key))
-    return place?.file.readNow(place.record, scratch).value
+    const locator = this.#log.locators.get(keyOf(key))
+    return locator?.file.readNow(locator.record, scratch).value
   }
 
   async fetch(key: Uint8Array): Promise<Uint8Array | undefined> {
     this.#mustBeOpen()
-    const place = this.#log.places.get(keyOf(key))
-    return place && this.#fetches.fetch(place.file, place.record)
+    const locator = this.#log.locators.get(keyOf(key))
+    return locator && this.#fetches.fetch(locator.file, locator.record)
   }
 
   scan(
@@ -170,7 +173,7 @@ export class DiskStore implements Backend {
     const { renewal } = this.#options
     // LevelDB refuses all writes after one of its own has failed. It copies its tables, and renewed rows come on top.
     const neededBytes = (renewal === undefined ? 1 : 2) * (await this.#catalogueBytes())
-    this.#room.mustFit(await this.#room.look(), neededBytes)
+    this.#room.mustFit(await this.#room.measure(), neededBytes)
     for (const bucket of BUCKETS) {
       if (renewal === undefined || bucket === 'key') continue
       await this.#log.renew(bucket, async (rows) =>
@@ -182,7 +185,7 @@ export class DiskStore implements Backend {
 
   /** A disk that cannot be asked counts as low. */
   spareBytes(): Promise<number> {
-    return this.#room.look().then(
+    return this.#room.measure().then(
       ({ isLow, stepBytes }) => (isLow ? 0 : stepBytes),
       () => 0,
     )
@@ -221,7 +224,7 @@ export class DiskStore implements Backend {
 
   #valueView(): ValueView {
     this.#mustBeOpen()
-    const view = new ValueView(this.#log.places, () => {
+    const view = new ValueView(this.#log.locators, () => {
       this.#views.delete(view)
       this.#upkeep.noteReleased()
     })
@@ -238,12 +241,12 @@ export class DiskStore implements Backend {
   #noteCorruption(file: ValueFile, error: StoreCorrupt): void {
     const { logger, onCorruption } = this.#options
     if (this.#stage !== 'open' || onCorruption === undefined) return
-    this.#stage = 'damaged'
+    this.#stage = 'corrupt'
     this.#log.fail(error)
     try {
       file.markSuspect()
     } catch (failure) {
-      logger.warn('failed to mark a damaged value file for the next start', { error: failure })
+      logger.warn('failed to mark a corrupt value file for the next start', { error: failure })
     }
     onCorruption(error)
   }

@@ -1,6 +1,6 @@
 // Asynchronous reads of single records. They run in libuv's four threads, which also write and sync the log: a queue
-// keeps half of those free however slow the disk is. Records that are asked for in the order of their file, and lie close
-// to each other, are read by one call.
+// keeps half of those free however slow the disk is. Records that are asked for in the order of their file, and lie
+// close to each other, are read by one call.
 
 import { copyBytes } from '../../base/index.js'
 import type { Clock } from '../../env/index.js'
@@ -18,9 +18,9 @@ interface Fetch {
 export class FetchQueue {
   readonly #clock: Clock
   readonly #onReleased: () => void
-  /** Oldest first. Each reader of the store has a few dozen here at most. */
+  /** Waiting fetches, oldest first. Each reader of the store has a few dozen here at most. */
   readonly #waiting: Fetch[] = []
-  /** They never reject. */
+  /** Reads in flight. They never reject. */
   readonly #reads = new Set<Promise<void>>()
   /** Target of reads that only fill the page cache. A new one each time would cause full collections. */
   readonly #discarded = Buffer.allocUnsafeSlow(AROUND_BYTES)
@@ -31,7 +31,10 @@ export class FetchQueue {
     this.#onReleased = onReleased
   }
 
-  /** Returns the value of a record; owned. The file is not removed meanwhile. @throws StoreDamaged */
+  /**
+   * Returns the value of a record; owned. The file is not removed meanwhile.
+   * @throws StoreCorrupt
+   */
   fetch(file: ValueFile, record: number): Promise<Uint8Array> {
     file.readers++
     // Wait for the caller's other records.
@@ -39,7 +42,10 @@ export class FetchQueue {
     return new Promise((resolve, reject) => this.#waiting.push({ file, record, resolve, reject }))
   }
 
-  /** Brings `AROUND_BYTES` from `start` on into the page cache. Returns false, and does nothing, while the disk is in use. */
+  /**
+   * Brings `AROUND_BYTES` from `start` on into the page cache. Returns false, and does nothing, while the disk is in
+   * use.
+   */
   readAround(file: ValueFile, start: number): boolean {
     if (this.#reads.size > 0 || this.#waiting.length > 0) return false
     file.readers++

@@ -2,7 +2,7 @@
 //
 //   NNNNNNNN.val   records without gaps
 //     size  content
-//     4     CRC-32C of the rest of the record, continued from `seedOf` the record's place
+//     4     CRC-32C of the rest of the record, continued from `seedOf` the record's position
 //     2     bytes of the key
 //     4     bytes of the value
 //           key, value
@@ -36,18 +36,18 @@ export interface Row {
 export type HintOf = (row: Row) => Uint8Array
 
 /** The committed extent of a value file and its index. */
-export interface Extent {
+export interface FileExtent {
   readonly valueBytes: number
   readonly indexBytes: number
   readonly indexCrc: number
 }
 
-export const NO_EXTENT: Extent = { valueBytes: 0, indexBytes: 0, indexCrc: 0 }
+export const NO_EXTENT: FileExtent = { valueBytes: 0, indexBytes: 0, indexCrc: 0 }
 
 export const bufferOf = (bytes: Uint8Array): Buffer =>
   Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
 
-/** Ties a checksum to its place, so that a block which the disk wrote elsewhere is damage too. */
+/** Ties a checksum to its position, so that a block which the disk wrote elsewhere is corrupt too. */
 export const seedOf = (fileNumber: number, offset: number): number => (Math.imul(fileNumber, 0x9e3779b1) ^ offset) >>> 0
 
 export const recordBytesOf = ({ key, value }: Row): number => HEAD_BYTES + key.length + value.length
@@ -73,7 +73,7 @@ export const putRecord = (target: Buffer, at: number, { key, value }: Row, seed:
   return end
 }
 
-/** Returns views into the record `bytes[at, end)`; undefined when it is damaged or cut short. */
+/** Returns views into the record `bytes[at, end)`; undefined when it is corrupt or cut short. */
 export const readRecord = (bytes: Buffer, at: number, end: number, seed: number): Row | undefined => {
   if (end > bytes.length || end - at < HEAD_BYTES || endOf(bytes, at) !== end) return undefined
   if (bytes.readUInt32BE(at) !== crc32c(bytes.subarray(at + KEY_SIZE_AT, end), seed)) return undefined
@@ -88,7 +88,7 @@ export const encodeEntry = (row: Row, hint: Uint8Array): Buffer => {
   return entry
 }
 
-export const encodeFileRow = ({ valueBytes, indexBytes, indexCrc }: Extent, dead: readonly number[]): Buffer => {
+export const encodeFileRow = ({ valueBytes, indexBytes, indexCrc }: FileExtent, dead: readonly number[]): Buffer => {
   const row = Buffer.alloc(ROW_HEAD_BYTES + dead.length)
   row.writeUIntBE(valueBytes, 0, 6)
   row.writeUIntBE(indexBytes, 6, 6)
@@ -97,7 +97,7 @@ export const encodeFileRow = ({ valueBytes, indexBytes, indexCrc }: Extent, dead
   return row
 }
 
-export const decodeFileRow = (bytes: Uint8Array): { extent: Extent; dead: number[] } => {
+export const decodeFileRow = (bytes: Uint8Array): { extent: FileExtent; dead: number[] } => {
   const row = bufferOf(bytes)
   return {
     extent: { valueBytes: row.readUIntBE(0, 6), indexBytes: row.readUIntBE(6, 6), indexCrc: row.readUInt32BE(12) },

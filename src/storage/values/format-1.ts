@@ -69,7 +69,7 @@ export async function upgrade(catalogue: Backend, log: ValueLog, onProgress: () 
     }
   } catch (error) {
     // The disk may be full, and the earlier release needs the space back.
-    await Promise.allSettled([...log.places.files.values()].map((file) => file.remove()))
+    await Promise.allSettled([...log.locators.files.values()].map((file) => file.remove()))
     throw error
   }
   await log.write(decodeMetaRows(meta?.value ?? EMPTY_BYTES).map((row) => ({ bucket: 'meta', ...row })))

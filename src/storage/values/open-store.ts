@@ -8,7 +8,10 @@ import { DiskStore, type DiskStoreOptions } from './disk-store.js'
 export const openCatalogue = (directory: string, options: DiskStoreOptions): Promise<Backend> =>
   options.openCatalogue?.(directory) ?? LevelBackend.open(directory, options)
 
-/** Creates `directory` if it is missing. @throws BackendLocked, BackendNotOpened, StoreDamaged, KeyRefused */
+/**
+ * Creates `directory` if it is missing.
+ * @throws BackendLocked, BackendNotOpened, StoreCorrupt, KeyRefused
+ */
 export async function openDiskStore(directory: string, options: DiskStoreOptions): Promise<Backend> {
   const open = (path: string): Promise<Backend> => openCatalogue(path, options)
   if (options.fs.sealer !== undefined)

@@ -6,12 +6,12 @@ import { SEALED_STORE_KEY } from '../encrypted-directory.js'
 import type { Row } from './file-format.js'
 import { HINT, ROW_BYTES, type SealedRowsParts, TURN_BYTES, contextOf, join, split } from './sealed-rows.js'
 
-type RenewalParts = Pick<SealedRowsParts, 'clock' | 'directory' | 'sealer'>
+type KeyRenewalParts = Pick<SealedRowsParts, 'clock' | 'directory' | 'sealer'>
 
-export class Renewal {
-  readonly #parts: RenewalParts
+export class KeyRenewal {
+  readonly #parts: KeyRenewalParts
 
-  constructor(parts: RenewalParts) {
+  constructor(parts: KeyRenewalParts) {
     this.#parts = parts
   }
 
@@ -23,7 +23,7 @@ export class Renewal {
   /**
    * Returns stored rows under the newest data key; the same object for a row that has it already. The mark of the store
    * stays as it is.
-   * @throws StoreDamaged
+   * @throws StoreCorrupt
    */
   async renew(bucket: Bucket, rows: readonly Row[]): Promise<Row[]> {
     const result: Row[] = []

@@ -1,12 +1,12 @@
 // Finds the records of a value file that may be corrupt, as may its index (file-format.ts).
 //
-// With an intact index, every record has its place, its number and its hint. Otherwise the value file is searched for
-// intact records. The entries for the gaps between them are guessed, from the corrupt index or from the corrupt records,
-// and count only if the index that results has the checksum in the file's row.
+// With an intact index, every record has its offset, its number and its hint. Otherwise the value file is searched for
+// intact records. The entries for the gaps between them are guessed, from the corrupt index or from the corrupt
+// records, and count only if the index that results has the checksum in the file's row.
 
 import { crc32c } from '@node-rs/crc32'
 import {
-  type Extent,
+  type FileExtent,
   HEAD_BYTES,
   type HintOf,
   type Row,
@@ -24,15 +24,15 @@ const SEPARATOR = 0x5f
 
 export interface FileBytes {
   readonly number: number
-  /** As long as the extent says; unreadable parts are zeros. */
+  /** Bytes of the value file, as many as the extent says; unreadable parts are zeros. */
   readonly values: Buffer
   readonly index: Buffer
-  /** Undefined without the catalogue. */
-  readonly extent: Extent | undefined
+  /** Extent from the file's row; undefined without the catalogue. */
+  readonly extent: FileExtent | undefined
 }
 
 /** One record, or a gap of unknown records. */
-export interface Piece {
+export interface SalvagedPiece {
   readonly start: number
   readonly end: number
   /** Number of the first record, and of the one after the last; undefined after a gap of an unknown number of them. */
@@ -50,7 +50,7 @@ interface Part {
   readonly fromValues: Buffer | undefined
 }
 
-export function piecesOf(file: FileBytes, hintOf: HintOf): Piece[] {
+export function piecesOf(file: FileBytes, hintOf: HintOf): SalvagedPiece[] {
   const { extent, index } = file
   const isRight = (bytes: Buffer): boolean => bytes.length === extent?.indexBytes && crc32c(bytes) === extent.indexCrc
   const stored = index.subarray(0, extent?.indexBytes)
@@ -64,7 +64,7 @@ export function piecesOf(file: FileBytes, hintOf: HintOf): Piece[] {
     if (isRight(guess)) return piecesOfIndex(guess)
   }
   let record: number | undefined = 0
-  return parts.map(({ start, end, isGap, fromIndex, fromValues }): Piece => {
+  return parts.map(({ start, end, isGap, fromIndex, fromValues }): SalvagedPiece => {
     const entries = fromValues ?? fromIndex
     const first = record
     record = first === undefined || entries === undefined ? undefined : first + piecesOfIndex(entries).length
@@ -78,8 +78,8 @@ const rowAt = (bytes: Buffer, at: number): Row => ({
   value: bytes.subarray(keyEnd(bytes, at), endOf(bytes, at)),
 })
 
-function piecesOfIndex(index: Buffer): Piece[] {
-  const pieces: Piece[] = []
+function piecesOfIndex(index: Buffer): SalvagedPiece[] {
+  const pieces: SalvagedPiece[] = []
   for (let at = 0, start = 0; at < index.length; at = endOf(index, at)) {
     const end = start + index.readUInt32BE(at)
     pieces.push({ start, end, records: [pieces.length, pieces.length + 1], entry: rowAt(index, at) })

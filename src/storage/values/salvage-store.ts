@@ -1,4 +1,5 @@
-// Reads what is left of a store, plain or encrypted, for a salvage. Changes no file. Holds one value file in memory at a time.
+// Reads what is left of a store, plain or encrypted, for a salvage. Changes no file. Holds one value file in memory at
+// a time.
 
 import { EMPTY_BYTES, copyBytes } from '../../base/index.js'
 import { type Backend, type FileHandle, KeyRefused, StoreCorrupt, sealerFor } from '../../env/index.js'
@@ -6,7 +7,7 @@ import { SEALED_STORE_KEY } from '../encrypted-directory.js'
 import { BackendNotOpened, openLevelCopy } from '../leveldb/index.js'
 import type { DiskStoreOptions } from './disk-store.js'
 import {
-  type Extent,
+  type FileExtent,
   type Row,
   bufferOf,
   decodeFileRow,
@@ -16,7 +17,7 @@ import {
   seedOf,
 } from './file-format.js'
 import { formatOf, readFormat1 } from './format-1.js'
-import { type Piece, piecesOf } from './salvage-file.js'
+import { type SalvagedPiece, piecesOf } from './salvage-file.js'
 import { SealedRows, sealedHintOf } from './sealed-rows.js'
 import { PIECE_BYTES, fileNumberOf } from './value-file.js'
 import { FILE_ROWS, VERSION_KEY } from './value-log.js'
@@ -31,9 +32,12 @@ export type FoundRow =
       readonly key: Uint8Array
       /** Borrowed until the next row. */
       readonly value: Uint8Array
-      /** Reads the value again, until the store is closed. @throws StoreDamaged */
+      /**
+       * Reads the value again, until the store is closed.
+       * @throws StoreCorrupt
+       */
       readonly read: () => Uint8Array
-      /** True if the row may have been deleted or replaced. Comes only with `unknown` rows, or without the catalogue. */
+      /** The row may have been deleted or replaced. Comes only with `unknown` rows, or without the catalogue. */
       readonly isDoubtful: boolean
     }
   | {
@@ -41,30 +45,33 @@ export type FoundRow =
       readonly where: string
       readonly key: Uint8Array
       readonly hint: Uint8Array
-      /** The corrupt value, borrowed until the next row, and a test by the record's checksum. Undefined if encrypted or missing. */
+      /**
+       * The corrupt value, borrowed until the next row, and a test by the record's checksum. Undefined if encrypted or
+       * missing.
+       */
       readonly remains: { readonly value: Uint8Array; readonly isOriginal: (value: Uint8Array) => boolean } | undefined
     }
   | { readonly kind: 'unknown'; readonly where: string }
 
 interface FileRow {
   readonly number: number
-  readonly extent: Extent | undefined
+  readonly extent: FileExtent | undefined
   readonly dead: readonly number[]
 }
 
-export type SalvageOptions = Pick<DiskStoreOptions, 'fs' | 'clock' | 'hintOf'>
+export type SalvageStoreOptions = Pick<DiskStoreOptions, 'fs' | 'clock' | 'hintOf'>
 
 export class SalvagedStore {
   /** All buckets but `key`, or the reason why they cannot be read. */
   readonly others: Backend | Error
   readonly #directory: string
-  readonly #options: SalvageOptions
+  readonly #options: SalvageStoreOptions
   readonly #catalogue: Backend | undefined
   readonly #isFormat1: boolean
   readonly #isSealed: boolean
   readonly #handles: FileHandle[] = []
 
-  private constructor(directory: string, options: SalvageOptions, catalogue: Backend | Error, isFormat1: boolean) {
+  private constructor(directory: string, options: SalvageStoreOptions, catalogue: Backend | Error, isFormat1: boolean) {
     this.#directory = directory
     this.#options = options
     this.#catalogue = catalogue instanceof Error ? undefined : catalogue
@@ -77,7 +84,7 @@ export class SalvagedStore {
   }
 
   /** @throws KeyRefused, and Error for the format of a later release */
-  static async open(directory: string, options: SalvageOptions): Promise<SalvagedStore> {
+  static async open(directory: string, options: SalvageStoreOptions): Promise<SalvagedStore> {
     let catalogue: Backend
     try {
       catalogue = await openLevelCopy(directory)
@@ -101,7 +108,10 @@ export class SalvagedStore {
     return new SalvagedStore(directory, options, new StoreCorrupt(directory, 'LevelDB has lost all its rows'), false)
   }
 
-  /** Yields the live rows of the bucket `key`, in the order in which they were written. @throws KeyRefused */
+  /**
+   * Yields the live rows of the bucket `key`, in the order in which they were written.
+   * @throws KeyRefused
+   */
   async *rows(): AsyncGenerator<FoundRow> {
     if (this.#isFormat1) yield* rowsOfFormat1(this.#catalogue!)
     else for (const file of await this.#files()) yield* this.#rowsOf(file)
@@ -164,7 +174,7 @@ export class SalvagedStore {
     }
   }
 
-  async #corrupt({ entry }: Piece, where: string, record: Buffer | undefined, seed: number): Promise<FoundRow> {
+  async #corrupt({ entry }: SalvagedPiece, where: string, record: Buffer | undefined, seed: number): Promise<FoundRow> {
     const hint = entry && (await this.#hintOf(entry))
     if (entry === undefined || hint === undefined) return { kind: 'unknown', where }
     const key = copyBytes(entry.key)

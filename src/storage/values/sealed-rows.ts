@@ -1,5 +1,5 @@
-// An encrypted store: a layer that seals each row, with its bucket and key as context, before the store on disk sees it.
-// Checksums, repairs and cleaning below it work on ciphertext.
+// An encrypted store: a layer that seals each row, with its bucket and key as context, before the store on disk sees
+// it. Checksums, repairs and cleaning below it work on ciphertext.
 //
 //   bucket                  stored key             stored value
 //   key                     as it is: a revision   u32 size, sealed hint; sealed value
@@ -8,7 +8,8 @@
 //
 // A record holds its sealed hint because an index must be rebuilt byte for byte, and sealing twice gives other bytes.
 //
-// Invariant: no row has an older data key than the store's mark (SEALED_STORE_KEY). The mark is written first, and renewed last.
+// Invariant: no row has an older data key than the store's mark (SEALED_STORE_KEY). The mark is written first, and
+// renewed last.
 
 import { createHmac } from 'node:crypto'
 import { EMPTY_BYTES, compareBytes, concatBytes, equalBytes } from '../../base/index.js'
@@ -52,9 +53,9 @@ export class SealedRows implements Backend {
   readonly #parts: SealedRowsParts
   /** Later writes wait for it, and fail with it. */
   #lastWrite: Promise<void> = Promise.resolve()
-  /** They run one at a time, so that the mark never returns to an older key. Never rejects. */
+  /** The last reclaim. They run one at a time, so that the mark never returns to an older key. Never rejects. */
   #lastReclaim: Promise<void> = Promise.resolve()
-  #damage: StoreCorrupt | undefined
+  #corruption: StoreCorrupt | undefined
 
   /** Owns `store`. */
   constructor(store: Backend, parts: SealedRowsParts) {
@@ -140,7 +141,7 @@ export class SealedRows implements Backend {
       await this.#parts.clock.yieldTurn()
     }
     // The failed read may have interrupted a change of the state in memory.
-    if (this.#damage !== undefined) throw this.#damage
+    if (this.#corruption !== undefined) throw this.#corruption
     await this.#store.write(sealed)
   }
 
@@ -191,9 +192,9 @@ export class SealedRows implements Backend {
     const { sealer, directory, onCorruption } = this.#parts
     const plain = sealer.open(sealed, context, directory)
     if (plain !== undefined) return plain
-    this.#damage = new StoreCorrupt(directory, 'an encrypted row fails authentication')
-    onCorruption?.(this.#damage)
-    throw this.#damage
+    this.#corruption = new StoreCorrupt(directory, 'an encrypted row fails authentication')
+    onCorruption?.(this.#corruption)
+    throw this.#corruption
   }
 }
 

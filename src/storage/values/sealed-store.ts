@@ -11,7 +11,7 @@ import { EMPTY_BYTES } from '../../base/index.js'
 import { type Backend, BUCKETS, StoreCorrupt, sealerFor } from '../../env/index.js'
 import { SEALED_STORE_KEY, finishSealing } from '../encrypted-directory.js'
 import { DiskStore, type DiskStoreOptions } from './disk-store.js'
-import { Renewal } from './renewal.js'
+import { KeyRenewal } from './renewal.js'
 import { SealedRows, sealedHintOf } from './sealed-rows.js'
 
 const NAMES_KEY_BYTES = 32
@@ -19,7 +19,10 @@ const SLICE_BYTES = 8 * 1024 * 1024
 
 export type OpenCatalogue = (directory: string) => Promise<Backend>
 
-/** Like `openDiskStore`, for a file system with a sealer. @throws KeyRefused too */
+/**
+ * Like `openDiskStore`, for a file system with a sealer.
+ * @throws KeyRefused too
+ */
 export async function openSealedStore(
   open: OpenCatalogue,
   directory: string,
@@ -29,7 +32,7 @@ export async function openSealedStore(
   const isNew = (await fs.list(directory)).length === 0
   const catalogue = await open(directory)
   if (isNew || catalogue.get('meta', SEALED_STORE_KEY) !== undefined) return sealedOver(catalogue, directory, options)
-  // Damage that the copying finds is thrown, so that the start can repair it.
+  // Corruption that the copying finds is thrown, so that the start can repair it.
   const { onCorruption: _, ...quiet } = options
   const plain = await DiskStore.open(catalogue, directory, { ...quiet, keepsFormat: true })
   if (keepsFormat) return plain
@@ -81,7 +84,7 @@ async function sealedOver(catalogue: Backend, directory: string, options: DiskSt
     const namesKey = sealer.open(value, SEALED_STORE_KEY, directory)
     if (namesKey === undefined) throw new StoreCorrupt(directory, 'the mark of encryption fails authentication')
     const { clock, hintOf, onCorruption } = options
-    const renewal = new Renewal({ clock, directory, sealer })
+    const renewal = new KeyRenewal({ clock, directory, sealer })
     const store = await DiskStore.open(catalogue, directory, { ...options, hintOf: sealedHintOf, renewal })
     sealer.noteStore?.(directory, value)
     return new SealedRows(store, { clock, hintOf, onCorruption, directory, sealer, namesKey })

@@ -17,7 +17,7 @@ export interface StoreVolume {
 }
 
 export interface StoreSurvey {
-  /** True for format 1, and while an interrupted upgrade has left rows of it. */
+  /** The store has format 1, or an interrupted upgrade has left rows of it. */
   readonly needsUpgrade: boolean
   readonly isSealed: boolean
   /** Reads a row of the bucket `meta`. An encrypted store shows none without its keys. */
@@ -30,14 +30,17 @@ export const NO_VOLUME: StoreVolume = { rows: 0, valueBytes: 0, hintBytes: 0 }
 
 /** Bytes beside a row's value and hint: the heads and keys of its record and its index entry. */
 const ROW_BYTES = 2 * (HEAD_BYTES + 17)
-/** The same for three sealed messages: the value, and the hint in both files. */
+/** Overhead of three sealed messages: the value, and the hint in both files. */
 const SEALING_BYTES = 170
 
 /** Returns the size of the value files and indexes for a volume. */
 export const storeBytesOf = ({ rows, valueBytes, hintBytes }: StoreVolume, isSealed: boolean): number =>
   rows * ROW_BYTES + valueBytes + hintBytes + (isSealed ? rows * SEALING_BYTES + hintBytes : 0)
 
-/** `directory` must hold a store. @throws BackendLocked, BackendNotOpened, StoreDamaged, CorruptStore, KeyRefused */
+/**
+ * `directory` must hold a store.
+ * @throws BackendLocked, BackendNotOpened, StoreCorrupt, CorruptStore, KeyRefused
+ */
 export async function surveyStore(directory: string, options: DiskStoreOptions): Promise<StoreSurvey> {
   const { fs, hintOf, onProgress = () => undefined } = options
   const catalogue = await openCatalogue(directory, options)

@@ -4,16 +4,18 @@
 // dead files are freed at once, all with one batch, and beside the moves that empty half-dead ones; moves grow with the
 // writers' batches; and both work on two pieces at a time.
 //
-// A file is emptied from its end. When the rest of it does not fit on the disk, or a move fails, the dead end is cut off.
-// So each step frees what the one before has taken, and a few MiB of free space suffice for a store of any size.
+// A file is emptied from its end. When the rest of it does not fit on the disk, or a move fails, the dead end is cut
+// off. So each step frees what the one before has taken, and a few MiB of free space suffice for a store of any size.
 
 import type { Clock, Logger, Timer } from '../../env/index.js'
-import type { DiskRoom, Room } from './disk-room.js'
-import type { Renewal } from './renewal.js'
+import type { UpkeepRoom, Room } from './disk-room.js'
+import type { KeyRenewal } from './renewal.js'
 import { PIECE_BYTES, type ValueFile } from './value-file.js'
 import type { Moved, ValueLog } from './value-log.js'
 
-/** Bytes of a file whose live records move in one batch: twice what was written since the last one, within these bounds. */
+/**
+ * Bytes of a file whose live records move in one batch: twice what was written since the last one, within these bounds.
+ */
 const MOVE_BYTES_MIN = 2 * PIECE_BYTES
 const MOVE_BYTES_MAX = 32 * PIECE_BYTES
 /** Pieces that are read, or files that are removed, at the same time. */
@@ -35,8 +37,8 @@ export interface UpkeepParts {
   readonly logger: Logger
   /** Dead bytes below which a file with live records is left alone, except by a defragmentation. */
   readonly deadBytesMin: number
-  readonly room: DiskRoom
-  readonly renewal?: Renewal | undefined
+  readonly room: UpkeepRoom
+  readonly renewal?: KeyRenewal | undefined
 }
 
 export class Upkeep {
@@ -52,7 +54,7 @@ export class Upkeep {
   #nextFree: Promise<void> | undefined
   /** `writtenBytes` of the log at the last move. */
   #writtenBytes = 0
-  /** Set while a job waits for the readers of a file. */
+  /** Wakes the job that waits for the readers of a file. */
   #onReleased: (() => void) | undefined
   #cleanTimer: Timer | undefined
   #checkTimer: Timer | undefined
@@ -63,9 +65,9 @@ export class Upkeep {
     this.#parts = parts
   }
 
-  /** Begins to read all live records of the present files. Damage is reported as by any other read. */
+  /** Begins to read all live records of the present files. Corruption is reported as by any other read. */
   check(): void {
-    const { files } = this.#log.places
+    const { files } = this.#log.locators
     const pieces = piecesOf([...files.values()])
     const step = async (): Promise<void> => {
       const { done, value } = pieces.next()
@@ -102,7 +104,10 @@ export class Upkeep {
     })
   }
 
-  /** Rewrites every file that holds a dead record, or one of an older data key. @throws NoRoom */
+  /**
+   * Rewrites every file that holds a dead record, or one of an older data key.
+   * @throws NoRoom
+   */
   cleanAll(): Promise<void> {
     return this.#run(async () => {
       await this.#log.tidy()
@@ -114,19 +119,22 @@ export class Upkeep {
     })
   }
 
-  /** Like `Backend.makeRoom`. Takes the deadest files, and leaves less than a quarter of a step dead. @throws NoRoom */
+  /**
+   * Like `Backend.makeRoom`. Takes the deadest files, and leaves less than a quarter of a step dead.
+   * @throws NoRoom
+   */
   async makeRoom(): Promise<number> {
     const { room, deadBytesMin } = this.#parts
     const deadShare = ({ deadBytes, sizeBytes }: ValueFile): number => deadBytes / sizeBytes
     await this.#run(async () => {
       await this.#log.tidy()
       const files = this.#filesWith(({ deadBytes }) => deadBytes > 0).sort((a, b) => deadShare(a) - deadShare(b))
-      for (let now = await this.#look(); now.isLow; now = await this.#look()) {
+      for (let now = await this.#measure(); now.isLow; now = await this.#measure()) {
         if (files.reduce((sum, { deadBytes }) => sum + deadBytes, 0) <= now.stepBytes / 4) return
         await this.#clean([files.pop()!])
       }
     })
-    const now = await room.look()
+    const now = await room.measure()
     room.mustFitStep(now, Math.ceil(deadBytesMin / 16))
     return now.stepBytes
   }
@@ -149,7 +157,7 @@ export class Upkeep {
   }
 
   #filesWith(isWanted: (file: ValueFile) => boolean): ValueFile[] {
-    return [...this.#log.places.files.values()].filter(isWanted)
+    return [...this.#log.locators.files.values()].filter(isWanted)
   }
 
   #run(job: () => Promise<void>): Promise<void> {
@@ -187,12 +195,14 @@ export class Upkeep {
     await freed
   }
 
-  /** Moves all live records out of a retired file. `others` are retired too. Gives back what it has taken when it fails. */
+  /**
+   * Moves all live records out of a retired file. `others` are retired too. Gives back what it has taken when it fails.
+   */
   async #empty(file: ValueFile, others: readonly ValueFile[]): Promise<void> {
     const { room } = this.#parts
     try {
       while (file.liveBytes > 0) {
-        const now = await this.#look()
+        const now = await this.#measure()
         if (file.liveBytes > now.stepBytes) {
           if (await file.isShared()) throw room.refusal('a hard-linked copy holds the value files')
           if (await this.#cut(file)) continue
@@ -236,7 +246,10 @@ export class Upkeep {
     )
   }
 
-  /** Frees the dead end of a retired file that has live records; false when it has no such end. @throws NoRoom */
+  /**
+   * Frees the dead end of a retired file that has live records; false when it has no such end.
+   * @throws NoRoom
+   */
   async #cut(file: ValueFile): Promise<boolean> {
     const { liveEnd } = file
     if (liveEnd === 0 || liveEnd === file.count || this.#isClosed || (await file.isShared())) return false
@@ -252,18 +265,24 @@ export class Upkeep {
     return false
   }
 
-  /** Returns the room on the disk. On a low one it first removes all dead files. @throws NoRoom while they are read */
-  async #look(): Promise<Room> {
+  /**
+   * Returns the room on the disk. On a low one it first removes all dead files.
+   * @throws NoRoom while they are read
+   */
+  async #measure(): Promise<Room> {
     const { room } = this.#parts
-    const now = await room.look()
+    const now = await room.measure()
     if (!now.isLow) return now
     await this.#free()
     for (const file of [...this.#dropped]) await this.#unread(file)
     await this.#free()
-    return room.look()
+    return room.measure()
   }
 
-  /** Resolves once `file` has had a moment without readers. @throws NoRoom when that takes too long */
+  /**
+   * Resolves once `file` has had a moment without readers.
+   * @throws NoRoom when that takes too long
+   */
   async #unread(file: ValueFile): Promise<void> {
     if (isUnread(file)) return
     const { clock, room } = this.#parts
@@ -283,7 +302,7 @@ export class Upkeep {
 
   async #isStale(file: ValueFile): Promise<boolean> {
     const { renewal } = this.#parts
-    if (renewal === undefined || !this.#log.places.files.has(file.number)) return false
+    if (renewal === undefined || !this.#log.locators.files.has(file.number)) return false
     const { count } = file
     const hintAt = await this.#reading(file, () => file.hints())
     for (let record = 0; record < count; record++) if (renewal.isStale(hintAt(record))) return true
@@ -334,7 +353,7 @@ export class Upkeep {
 
 const isUnread = (file: ValueFile): boolean => file.readers === 0
 
-/** Like `Promise.all`, but fails only when nothing is under way any more. */
+/** Like `Promise.all`, but fails only when nothing is in flight any more. */
 const allSettle = async (work: readonly Promise<void>[]): Promise<void> => {
   await Promise.allSettled(work)
   await Promise.all(work)

@@ -12,7 +12,7 @@ import {
   encodeEntry,
   encodeFileRow,
   endOf,
-  type Extent,
+  type FileExtent,
   HEAD_BYTES,
   keyEnd,
   NO_EXTENT,
@@ -28,9 +28,12 @@ import {
 export const PIECE_BYTES = 1024 * 1024
 /** Dead bytes between two records up to which one read covers both. */
 const GAP_BYTES_MAX = 128 * 1024
-/** A blocking read that takes longer than this, and 1 ms for each MiB, was not answered from the page cache. */
+/** A blocking read that takes longer than this, and 1 ms for each MiB, was not served from the page cache. */
 const CACHED_READ_MS = 0.04
-/** Aligned part of the file that is fetched around such a read; at most once in this time, since reads are slow for other reasons too. */
+/**
+ * Aligned part of the file that is fetched around such a read; at most once in this time, since reads are slow for
+ * other reasons too.
+ */
 export const AROUND_BYTES = 512 * 1024
 const AROUND_AGAIN_MS = 60_000
 
@@ -66,11 +69,11 @@ export class ValueFile {
   readonly number: number
   /** Number of views and fetches that may read the file; it is not removed before they have ended. */
   readers = 0
-  /** True when the file or its index may be longer than their extent: after a crash, a failed append or `dropTail`. */
+  /** The file or its index may be longer than their extent: after a crash, a failed append or `dropTail`. */
   hasRemains = false
   readonly #parts: ValueFileParts
   readonly #handle: FileHandle
-  #extent: Extent
+  #extent: FileExtent
   readonly #dead: number[]
   #deadBytes = 0
   /** Offset of each record, and the end of the last one. */
@@ -79,7 +82,7 @@ export class ValueFile {
   readonly #fetchedMs = new Map<number, number>()
   #writer: Writer | undefined
 
-  private constructor(parts: ValueFileParts, number: number, handle: FileHandle, extent: Extent, dead: number[]) {
+  private constructor(parts: ValueFileParts, number: number, handle: FileHandle, extent: FileExtent, dead: number[]) {
     this.number = number
     this.#parts = parts
     this.#handle = handle
@@ -96,7 +99,10 @@ export class ValueFile {
     return new ValueFile(parts, number, await fs.open(pathOf(directory, number, 'val'), 'read'), NO_EXTENT, [])
   }
 
-  /** Opens the file that `row` describes; `load` must follow. @throws StoreDamaged */
+  /**
+   * Opens the file that `row` describes; `load` must follow.
+   * @throws StoreCorrupt
+   */
   static async open(parts: ValueFileParts, number: number, row: Uint8Array): Promise<ValueFile> {
     const path = pathOf(parts.directory, number, 'val')
     const { extent, dead } = decodeFileRow(row)
@@ -138,7 +144,7 @@ export class ValueFile {
     return this.#offsets[record + 1]! - this.#offsets[record]!
   }
 
-  /** Also true for records that `dropTail` has taken away. */
+  /** Records that `dropTail` has taken away count as dead too. */
   isDead(record: number): boolean {
     if (record >= this.count) return true
     return record >> 3 < this.#dead.length && (this.#dead[record >> 3]! & (1 << (record & 7))) !== 0
@@ -152,8 +158,8 @@ export class ValueFile {
 
   /**
    * Reads the index and returns the key of each record. Reads values only to rebuild the index, or when an earlier run
-   * found damage.
-   * @throws StoreDamaged
+   * found corruption.
+   * @throws StoreCorrupt
    */
   async load(): Promise<Key[]> {
     const { fs } = this.#parts
@@ -162,7 +168,7 @@ export class ValueFile {
       fs.exists(this.#path('suspect')),
       this.#readIndex(),
     ])
-    if (sizeBytes < this.sizeBytes) throw this.#damage(`${sizeBytes} bytes instead of ${this.sizeBytes}`)
+    if (sizeBytes < this.sizeBytes) throw this.#corruption(`${sizeBytes} bytes instead of ${this.sizeBytes}`)
     if (sizeBytes > this.sizeBytes) this.hasRemains = true
     const keys = this.#enter(stored ?? (await this.#rebuildIndex()))
     if (isSuspect) {
@@ -177,7 +183,10 @@ export class ValueFile {
     this.#parts.fs.touchNow(this.#path('suspect'))
   }
 
-  /** Reads one record, into `scratch` if it fits, and blocks meanwhile. @throws StoreDamaged */
+  /**
+   * Reads one record, into `scratch` if it fits, and blocks meanwhile.
+   * @throws StoreCorrupt
+   */
   readNow(record: number, scratch: Uint8Array = EMPTY_BYTES): Row {
     const start = this.#offsets[record]!
     const sizeBytes = this.bytesOf(record)
@@ -209,7 +218,10 @@ export class ValueFile {
     return this.#offsets[records.at(-1)! + 1]! - this.#offsets[records[0]!]!
   }
 
-  /** Reads ascending records, and all bytes between them, in one call. @throws StoreDamaged */
+  /**
+   * Reads ascending records, and all bytes between them, in one call.
+   * @throws StoreCorrupt
+   */
   async read(records: readonly number[]): Promise<Row[]> {
     const offsets = this.#offsets
     const start = offsets[records[0]!]!
@@ -247,7 +259,10 @@ export class ValueFile {
     if (piece.length > 0) yield piece
   }
 
-  /** Returns the hint of each record by its number. @throws StoreDamaged */
+  /**
+   * Returns the hint of each record by its number.
+   * @throws StoreCorrupt
+   */
   async hints(): Promise<(record: number) => Uint8Array> {
     const index = (await this.#readIndex()) ?? (await this.#indexOfValues())
     const starts: number[] = []
@@ -333,8 +348,8 @@ export class ValueFile {
   }
 
   /**
-   * Takes the records from `count` on out of a retired file. They are dead, and no reader may need them. Their bytes stay
-   * until `row` is stored and `trim` is called.
+   * Takes the records from `count` on out of a retired file. They are dead, and no reader may need them. Their bytes
+   * stay until `row` is stored and `trim` is called.
    */
   async dropTail(count: number): Promise<void> {
     const index = (await this.#readIndex()) ?? (await this.#indexOfValues())
@@ -350,7 +365,7 @@ export class ValueFile {
     this.hasRemains = true
   }
 
-  /** Frees the bytes behind the extent, unless the file is shared. No row that a crash leaves may cover them. */
+  /** Frees the bytes after the extent, unless the file is shared. No row that a crash leaves may cover them. */
   async trim(): Promise<void> {
     const { valueBytes, indexBytes } = this.#extent
     if ((await this.#shorten('val', valueBytes, 1)) && (await this.#shorten('idx', indexBytes, 1)))
@@ -358,8 +373,8 @@ export class ValueFile {
   }
 
   /**
-   * Brings the neighbours of a record into the page cache, as the kernel does for mapped files only. A list in key order
-   * would otherwise wait for the disk once for each value.
+   * Brings the neighbours of a record into the page cache, as the kernel does for mapped files only. A list in key
+   * order would otherwise wait for the disk once for each value.
    */
   #readAround(offset: number, nowMs: number): void {
     const start = offset - (offset % AROUND_BYTES)
@@ -422,7 +437,7 @@ export class ValueFile {
     return keys
   }
 
-  /** Returns undefined when the index is missing or damaged. */
+  /** Returns undefined when the index is missing or corrupt. */
   async #readIndex(): Promise<Buffer | undefined> {
     const { indexBytes, indexCrc } = this.#extent
     const bytes = await this.#parts.fs.readFile(this.#path('idx')).catch((error: unknown) => {
@@ -441,7 +456,7 @@ export class ValueFile {
     await fs.remove(path)
     const file = await fs.open(path, 'create')
     await file.write(index, 0).finally(() => file.close())
-    logger.warn('rebuilt a missing or damaged index from its values', { path })
+    logger.warn('rebuilt a missing or corrupt index from its values', { path })
     return index
   }
 
@@ -453,7 +468,7 @@ export class ValueFile {
     const hold = async (start: number, end: number): Promise<void> => {
       if (end <= blockStart + block.length) return
       if (end <= sizeBytes) block = await this.#readBytes((blockStart = start), Math.max(end - start, PIECE_BYTES))
-      if (end > blockStart + block.length) throw this.#damage(`damaged record at offset ${start}`)
+      if (end > blockStart + block.length) throw this.#corruption(`corrupt record at offset ${start}`)
     }
     for (let start = 0; start < sizeBytes;) {
       await hold(start, start + HEAD_BYTES)
@@ -477,15 +492,15 @@ export class ValueFile {
   /** Returns the record at the file offsets `[start, end)`; `block` begins at `blockStart`. */
   #recordIn(block: Buffer, blockStart: number, start: number, end: number): Row {
     const row = readRecord(block, start - blockStart, end - blockStart, seedOf(this.number, start))
-    if (row === undefined) throw this.#damage(`damaged record at offset ${start}`)
+    if (row === undefined) throw this.#corruption(`corrupt record at offset ${start}`)
     return row
   }
 
   #readError(error: unknown): unknown {
-    return codeOf(error) === 'EIO' ? this.#damage('input/output error') : error
+    return codeOf(error) === 'EIO' ? this.#corruption('input/output error') : error
   }
 
-  #damage(reason: string): StoreCorrupt {
+  #corruption(reason: string): StoreCorrupt {
     const error = new StoreCorrupt(this.#path('val'), reason)
     this.#parts.onCorruption(this, error)
     return error

@@ -1,12 +1,12 @@
 // The rows of the bucket `key` in append-only value files (docs/internals/design/0006). A batch has three stages:
 //
-//   append   new records go to the newest file, which is synced. After a crash here they lie beyond its stored extent.
+//   append   new records go to the newest file, which is synced. After a crash here they are beyond its stored extent.
 //   commit   one atomic batch of the catalogue holds the rows of all files that changed, and those of other buckets.
-//   show     readers get the new places, in one turn.
+//   show     readers get the new locators, in one turn.
 //
 // Invariant: the catalogue describes only durable records, and exactly one live record for each key.
 //
-// In its own bucket `key` the catalogue has, behind all revisions of format 1:
+// In its own bucket `key` the catalogue has, after all revisions of format 1:
 //
 //   0xfe, u48 number   the row of a value file
 //   26 times 0xff      the format's version, one byte. Releases of format 1 take it for a malformed row and refuse to
@@ -15,7 +15,7 @@
 import { EMPTY_BYTES, type Key, concatBytes, keyOf } from '../../base/index.js'
 import type { Backend, BackendRow, Bucket } from '../../env/index.js'
 import { bufferOf, type Row } from './file-format.js'
-import { Places } from './places.js'
+import { Locators } from './locators.js'
 import { fileNumberOf, ValueFile, type ValueFileParts } from './value-file.js'
 
 export const FORMAT_VERSION = 2
@@ -43,7 +43,7 @@ interface Staged {
 }
 
 export class ValueLog {
-  readonly places = new Places()
+  readonly locators = new Locators()
   /** Counts the bytes of the rows that `write` has appended. */
   writtenBytes = 0
   readonly #catalogue: Backend
@@ -66,23 +66,26 @@ export class ValueLog {
     this.#fileBytes = fileBytes
   }
 
-  /** Reads the indexes of all files. `close` must follow, also when it fails. @throws StoreDamaged */
+  /**
+   * Reads the indexes of all files. `close` must follow, also when it fails.
+   * @throws StoreCorrupt
+   */
   async open(onProgress: () => void): Promise<void> {
-    const { places } = this
+    const { locators } = this
     for await (const slice of this.#catalogue.scan('key', FILE_ROWS, VERSION_KEY)) {
       for (const { key, value } of slice) {
         this.#lastNumber = bufferOf(key).readUIntBE(1, 6)
         this.#newest = await ValueFile.open(this.#parts, this.#lastNumber, value)
-        places.files.set(this.#lastNumber, this.#newest)
+        locators.files.set(this.#lastNumber, this.#newest)
       }
     }
-    for (const left = [...places.files.values()]; left.length > 0; onProgress()) {
+    for (const left = [...locators.files.values()]; left.length > 0; onProgress()) {
       const files = left.splice(0, LOADS_MAX)
       const loads = await Promise.allSettled(files.map((file) => file.load()))
       for (const [i, load] of loads.entries()) {
         if (load.status === 'rejected') throw load.reason
         const file = files[i]!
-        load.value.forEach((key, record) => file.isDead(record) || places.set(key, file, record))
+        load.value.forEach((key, record) => file.isDead(record) || locators.set(key, file, record))
       }
     }
   }
@@ -99,7 +102,7 @@ export class ValueLog {
 
   /** Has no further record appended to `file`. */
   async retire(file: ValueFile): Promise<void> {
-    // An older file never becomes the newest again, so it need not wait for the writes under way.
+    // An older file never becomes the newest again, so it need not wait for the writes in flight.
     if (file !== this.#newest) return
     await this.#inOrder(async () => {
       if (file !== this.#newest) return
@@ -119,7 +122,7 @@ export class ValueLog {
   /** Frees the records of a retired file from `count` on. They are dead, and no reader needs them. */
   async cut(file: ValueFile, count: number): Promise<void> {
     await this.#inOrder(async () => {
-      if (!this.places.files.has(file.number)) return
+      if (!this.locators.files.has(file.number)) return
       await file.dropTail(count)
       await this.#orFail(this.#catalogue.write([fileRow(file, file.row)]))
       // A repair of the catalogue must not return to a state that needs the records.
@@ -155,7 +158,7 @@ export class ValueLog {
 
   /** Files without live records that take no further ones. */
   get deadFiles(): ValueFile[] {
-    return [...this.places.files.values()].filter((file) => file.liveBytes === 0 && file !== this.#newest)
+    return [...this.locators.files.values()].filter((file) => file.liveBytes === 0 && file !== this.#newest)
   }
 
   /** Takes all dead files out of the store for good, with one batch. The caller removes them. */
@@ -167,7 +170,7 @@ export class ValueLog {
       await this.#orFail(this.#catalogue.write(files.map((file) => fileRow(file, undefined))))
       // A repair of the catalogue must not return to a state that needs the files.
       await this.#catalogue.sync()
-      for (const file of files) this.places.files.delete(file.number)
+      for (const file of files) this.locators.files.delete(file.number)
     })
     return files
   }
@@ -182,7 +185,7 @@ export class ValueLog {
     this.#queue = this.#queue.then(() => this.fail(new Error('the store is closed')))
     await this.#queue
     // Only the sync of an index can fail, which the next start repairs.
-    await Promise.allSettled([...this.places.files.values()].map((file) => file.close()))
+    await Promise.allSettled([...this.locators.files.values()].map((file) => file.close()))
   }
 
   #inOrder(work: () => Promise<void>): Promise<void> {
@@ -232,7 +235,7 @@ export class ValueLog {
       // A repair of the catalogue loses one file at most, which the raft log usually still covers.
       if (file !== undefined) await this.#catalogue.sync()
       file = this.#newest = await ValueFile.create(this.#parts, ++this.#lastNumber)
-      this.places.files.set(file.number, file)
+      this.locators.files.set(file.number, file)
     }
     const first = file.count
     const keys = await file.append(rows)
@@ -242,7 +245,7 @@ export class ValueLog {
 
   async #commit(staged: Staged | undefined, deleted: readonly Key[], others: readonly BackendRow[]): Promise<void> {
     for (const key of [...(staged?.keys ?? []), ...deleted]) {
-      const old = this.places.get(key)
+      const old = this.locators.get(key)
       if (old === undefined) continue
       old.file.markDead(old.record)
       this.#changed.add(old.file)
@@ -250,22 +253,24 @@ export class ValueLog {
     await this.#catalogue.write([...others, ...[...this.#changed].map((file) => fileRow(file, file.row))])
     this.#changed.clear()
     this.#show(staged)
-    for (const key of deleted) this.places.delete(key)
+    for (const key of deleted) this.locators.delete(key)
   }
 
   #show(staged: Staged | undefined): void {
-    staged?.keys.forEach((key, i) => this.places.set(key, staged.file, staged.first + i))
+    staged?.keys.forEach((key, i) => this.locators.set(key, staged.file, staged.first + i))
   }
 
-  /** Removes files and records that a crash left without a row. Not at the start: one that is refused changes nothing. */
+  /**
+   * Removes files and records that a crash left without a row. Not at the start: one that is refused changes nothing.
+   */
   async #tidy(): Promise<void> {
     if (this.#isTidy) return
     const { fs, directory } = this.#parts
     for (const name of await fs.list(directory)) {
       const number = fileNumberOf(name)
-      if (number !== undefined && !this.places.files.has(number)) await fs.remove(`${directory}/${name}`)
+      if (number !== undefined && !this.locators.files.has(number)) await fs.remove(`${directory}/${name}`)
     }
-    for (const file of this.places.files.values()) if (file.hasRemains) await file.trim()
+    for (const file of this.locators.files.values()) if (file.hasRemains) await file.trim()
     // Both stores would append at the same offset.
     if ((await this.#newest?.isShared()) === true) this.#newest = undefined
     this.#isTidy = true

@@ -1,5 +1,5 @@
 /**
- * Thrown when the log or a snapshot file on disk is damaged. The message names the file and, inside a log, the byte
+ * Thrown when the log or a snapshot file on disk is corrupt. The message names the file and, inside a log, the byte
  * offset.
  */
 export class WalCorrupt extends Error {
@@ -16,7 +16,7 @@ export class WalCorrupt extends Error {
 
 /**
  * Thrown for bytes that no writer of the format creates. Readers of files turn it into `WalCorrupt`, which adds the
- * place.
+ * location.
  */
 export class MalformedRecord extends Error {
   override readonly name = 'MalformedRecord'

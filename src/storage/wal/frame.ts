@@ -12,7 +12,10 @@ import { FieldReader } from './protobuf.js'
 export const RecordType = { metadata: 1, entry: 2, state: 3, crc: 4, snapshot: 5, sealedEntries: 120 } as const
 
 export interface RecordVisitor {
-  /** Called for each checked record, with its data in `bytes[start, end)`. @throws MalformedRecord to refuse it. */
+  /**
+   * Called for each checked record, with its data in `bytes[start, end)`.
+   * @throws MalformedRecord to refuse it.
+   */
   visit(type: number, bytes: Uint8Array, start: number, end: number): void
 }
 

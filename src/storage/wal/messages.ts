@@ -129,7 +129,10 @@ export const putEntry = (bytes: Uint8Array, position: number, entry: LogEntry): 
   return pos + data.length
 }
 
-/** `data` is a view. @throws MalformedRecord */
+/**
+ * `data` is a view.
+ * @throws MalformedRecord
+ */
 export const decodeEntry = (bytes: Uint8Array, start: number, end: number): raftpb.Entry => {
   const reader = new FieldReader(bytes, start, end)
   const entry = new raftpb.Entry()

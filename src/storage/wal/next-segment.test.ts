@@ -42,12 +42,12 @@ const sum = (pieces: readonly number[]): number => pieces.reduce((total, piece) 
 
 t.test('writes zeros in small pieces while the log grows slowly, a megabyte ahead of it', async (t) => {
   const { next, pieces } = setUp(t)
-  next.follow(0)
+  next.fillAhead(0)
   await until(() => sum(pieces) === 1024 * KIB)
   pieces.length = 0
   for (let offset = 400; offset < 512 * KIB; offset += 400) {
     await until(() => {
-      next.follow(offset)
+      next.fillAhead(offset)
       return sum(pieces) >= offset
     })
   }
@@ -60,14 +60,14 @@ t.test('writes zeros in small pieces while the log grows slowly, a megabyte ahea
 
 t.test('writes larger pieces while the log grows fast, none past the end of the segment', async (t) => {
   const { next, pieces, path } = setUp(t)
-  next.follow(SEGMENT / 2 - 1024 * KIB)
+  next.fillAhead(SEGMENT / 2 - 1024 * KIB)
   await until(() => sum(pieces) === SEGMENT / 2)
   t.same([...new Set(pieces)], [256 * KIB])
   await until(() => {
-    next.follow(SEGMENT - 100)
+    next.fillAhead(SEGMENT - 100)
     return sum(pieces) === SEGMENT
   })
-  next.follow(SEGMENT)
+  next.fillAhead(SEGMENT)
   const file = await next.take()
   t.equal(await file.sizeBytes(), SEGMENT)
   t.ok(readFileSync(path).every((byte) => byte === 0))
@@ -77,11 +77,11 @@ t.test('writes larger pieces while the log grows fast, none past the end of the 
 
 t.test('on a full disk the zeros are dropped, and the file is created anew when it is needed', async (t) => {
   const { next, pieces, path, disk } = setUp(t)
-  next.follow(0)
+  next.fillAhead(0)
   await until(() => sum(pieces) === 1024 * KIB)
   disk.isFull = true
   await until(() => {
-    next.follow(512 * KIB)
+    next.fillAhead(512 * KIB)
     return statSync(path).size === 0
   })
   const file = await next.take()
@@ -91,11 +91,11 @@ t.test('on a full disk the zeros are dropped, and the file is created anew when 
 
 t.test('writes no zeros for large appends', async (t) => {
   const { next, pieces } = setUp(t)
-  next.follow(0)
+  next.fillAhead(0)
   await until(() => sum(pieces) === 1024 * KIB)
-  for (const offset of [1024 * KIB, 2048 * KIB]) next.follow(offset, 1024 * KIB)
+  for (const offset of [1024 * KIB, 2048 * KIB]) next.fillAhead(offset, 1024 * KIB)
   await until(() => {
-    next.follow(2048 * KIB + 400)
+    next.fillAhead(2048 * KIB + 400)
     return sum(pieces) > 1024 * KIB
   })
   await next.discard()

@@ -42,8 +42,11 @@ export class NextSegment {
     this.#work = this.#guard(this.#create())
   }
 
-  /** Reports an append that ends at `offset` of the current segment: the next one is filled to there, and a little further. */
-  follow(offset: number, appendedBytes = 0): void {
+  /**
+   * Reports an append that ends at `offset` of the current segment: the next one is filled to there, and a little
+   * further.
+   */
+  fillAhead(offset: number, appendedBytes = 0): void {
     const target = Math.min(offset + LEAD, this.#segmentBytes)
     if (appendedBytes >= LARGE_APPEND_BYTES) this.#filled = Math.max(this.#filled, target)
     if (this.#filling || this.#taken || this.#hasFailed || this.#filled >= target) return
@@ -67,7 +70,10 @@ export class NextSegment {
     this.#work = this.#guard(this.#work.then(drop))
   }
 
-  /** Returns the file, which the caller closes. @throws the error of creating it. */
+  /**
+   * Returns the file, which the caller closes.
+   * @throws the error of creating it.
+   */
   async take(): Promise<FileHandle> {
     this.#taken = true
     await this.#work

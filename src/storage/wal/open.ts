@@ -2,7 +2,14 @@
 
 import { dirname } from 'node:path'
 import { type Index, index, NO_INDEX, NO_TERM } from '../../base/index.js'
-import { type FileHandle, type FileSystem, LOG_RESERVE_FILE, type RecoveredLog, isDiskFull, replaceFile } from '../../env/index.js'
+import {
+  type FileHandle,
+  type FileSystem,
+  LOG_RESERVE_FILE,
+  type RecoveredLog,
+  isDiskFull,
+  replaceFile,
+} from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'
 import { removeCheckpoints } from '../snap/snap-directory.js'
 import { WalCorrupt } from './errors.js'
@@ -88,7 +95,7 @@ export const createWal = async (
  * Opens a log for appending: locks all segments, reads those that it needs, and cuts off a torn tail (keeping a copy in
  * `<segment>.broken`). `startMax` is the applied index of the store. The log then starts at an earlier snapshot than
  * the newest, if its entries lead from there to its end.
- * @throws WalCorrupt when the log is damaged, FileLocked when another process has it open.
+ * @throws WalCorrupt when the log is corrupt, FileLocked when another process has it open.
  */
 export const openWal = async (
   fs: FileSystem,

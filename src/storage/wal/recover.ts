@@ -41,7 +41,7 @@ export interface Recovery {
   /** End of the valid records in the last segment, and the running CRC there. */
   readonly endOffset: number
   readonly crc: number
-  /** Why the bytes after the end are no record; undefined after a clean end. */
+  /** Reason why the bytes after the end are not a record; undefined after a clean end. */
   readonly torn: string | undefined
 }
 
@@ -128,7 +128,7 @@ interface Start {
   readonly record: SnapshotRecord
   readonly file: SnapFileName | undefined
   /**
-   * True for a snapshot that a leader sent in place of entries: the entries after its index, read before the record,
+   * A leader sent this snapshot in place of entries: the entries after its index, read before the record,
    * are void.
    */
   readonly replaces: boolean
@@ -217,15 +217,18 @@ class Scan implements RecordVisitor {
   }
 
   /**
-   * Tells whether a restore wrote this snapshot, right after the entries that add the initial members. It stands for the
-   * restored keys, which are in no entry.
+   * Tells whether a restore wrote this snapshot, right after the entries that add the initial members. It stands for
+   * the restored keys, which are in no entry.
    */
   #isRestore({ index, term }: SnapshotRecord): boolean {
     const isChange = ({ type }: raftpb.Entry): boolean => type === raftpb.EntryType.EntryConfChange
     return term === 1 && this.#floor === 0 && this.#entries.slice(0, index).every(isChange)
   }
 
-  /** Checks the collected entries against the start. @throws WalCorrupt */
+  /**
+   * Checks the collected entries against the start.
+   * @throws WalCorrupt
+   */
   finish(path: string, snapshot: LogSnapshot | undefined, start: Start | undefined): RecoveredLog<raftpb.Entry> {
     const base = snapshot?.index ?? 0
     if (this.#floor > base && this.#entries.length > 0) {
@@ -287,8 +290,8 @@ class Scan implements RecordVisitor {
     const replaces = pos >= 0 && this.#entries[pos]?.term !== term
     const file = checkpoint ?? this.#files.get(snapFileName(term, index))
     // A member's own snapshot may be recorded after one that it received meanwhile: sort by index.
-    const place = this.#snapshots.findLastIndex((before) => before.record.index <= index) + 1
-    this.#snapshots.splice(place, 0, { record, file, replaces, entriesBefore: this.#entriesRead })
+    const at = this.#snapshots.findLastIndex((before) => before.record.index <= index) + 1
+    this.#snapshots.splice(at, 0, { record, file, replaces, entriesBefore: this.#entriesRead })
     this.#prune()
   }
 

@@ -11,13 +11,16 @@ import { segmentsOf } from './segment-name.js'
 import { readSegment } from './segment-reader.js'
 
 export interface SalvagedLog {
-  /** Undefined if nothing is readable. */
+  /** Readable part of the log; undefined if there is none. */
   readonly log: RecoveredLog<raftpb.Entry> | undefined
-  /** Set if entries at the end may be missing. */
+  /** Corruption after which entries may be missing. */
   readonly corruption: WalCorrupt | undefined
 }
 
-/** Like `readWal`. Of a corrupt log it returns the part before the corruption. @throws KeyRefused */
+/**
+ * Like `readWal`. Returns the part of a corrupt log before the corruption.
+ * @throws KeyRefused
+ */
 export async function salvageLog(
   fs: FileSystem,
   directory: string,
@@ -49,7 +52,7 @@ export async function visitEntries(
   }
 }
 
-/** @throws errors that are no corruption */
+/** @throws errors that are not corruption */
 function corruptionOf(error: unknown, directory: string): WalCorrupt {
   if (error instanceof WalCorrupt) return error
   if ((error as NodeJS.ErrnoException).code === 'EIO') return new WalCorrupt(directory, 'input/output error')

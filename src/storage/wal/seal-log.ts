@@ -1,7 +1,8 @@
 // Encrypts a log that was written without keys.
 //
-// Checksums run through all segments, so these cannot be replaced one by one. All records go into one new segment, whose
-// sequence number leaves a gap: readers take only the newest run of segments, so one rename replaces the whole log.
+// Checksums run through all segments, so these cannot be replaced one by one. All records go into one new segment,
+// whose sequence number leaves a gap: readers take only the newest run of segments, so one rename replaces the whole
+// log.
 
 import type { Index } from '../../base/index.js'
 import { type FileHandle, type FileLock, type FileSystem, type Sealer, replaceFile } from '../../env/index.js'
@@ -17,8 +18,8 @@ import { readSegment } from './segment-reader.js'
 import type { WalOptions } from './wal.js'
 
 /**
- * Rewrites the log and its snapshot files, and drops a torn tail. Durable when it resolves; can be repeated after a crash.
- * `applied` is the store's index: damage before a snapshot that the store holds does not stop it.
+ * Rewrites the log and its snapshot files, and drops a torn tail. Durable when it resolves; can be repeated after a
+ * crash. `applied` is the store's index: corruption before a snapshot that the store holds does not stop it.
  * @throws WalCorrupt and FileLocked before anything is replaced
  */
 export async function sealLog(
@@ -42,7 +43,7 @@ export async function sealLog(
       if (later.length === 0 || later[0]!.index > applied) throw error
       const { snapshot } = (await recover(fs, directory, later, snapDirectory, logger, applied)).log
       if (snapshot === undefined || snapshot.index > applied) throw error
-      logger.warn('dropping damaged segments that the log no longer needs', { error })
+      logger.warn('dropping corrupt segments that the log no longer needs', { error })
       return copy(later)
     }
   }

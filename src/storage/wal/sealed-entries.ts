@@ -1,6 +1,6 @@
-// Entries of an encrypted log. A record of the type `sealedEntries` holds the entries of one append, because a call of the
-// cipher costs far more than a small entry. Frames and checksums lie around the ciphertext, so torn writes and damage are
-// found as in a plain log. etcd refuses the type.
+// Entries of an encrypted log. A record of the type `sealedEntries` holds the entries of one append, because a call of
+// the cipher costs far more than a small entry. Frames and checksums lie around the ciphertext, so torn writes and
+// corruption are found as in a plain log. etcd refuses the type.
 //
 //   plain text, for each entry:  u32 little-endian size, Entry
 
@@ -44,12 +44,15 @@ export class SealedEntries {
   }
 }
 
-/** Shows the entries of sealed records to `visitor` as records of their own. @throws KeyRefused while visiting */
+/**
+ * Shows the entries of sealed records to `visitor` as records of their own.
+ * @throws KeyRefused while visiting
+ */
 export const unsealing = (visitor: RecordVisitor, sealer: Sealer | undefined, path: string): RecordVisitor => ({
   visit: (type, bytes, start, end) => {
     if (type !== RecordType.sealedEntries) return visitor.visit(type, bytes, start, end)
     const sealed = bytes.subarray(start, end)
-    // The checksum does not cover the type: a damaged plain record may have this one.
+    // The checksum does not cover the type: a corrupt plain record may have this one.
     const plain = isSealed(sealed) ? sealerFor(path, sealer).open(sealed, CONTEXT, path) : undefined
     if (plain === undefined) throw new MalformedRecord('encrypted entries fail authentication')
     const sizes = new DataView(plain.buffer, plain.byteOffset, plain.length)

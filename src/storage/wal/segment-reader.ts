@@ -3,10 +3,10 @@
 //
 // A crash during the last write, which was never acknowledged, leaves a torn tail. It can only be in the last segment,
 // where either the file ends inside the frame, or a 512-byte sector of it is all zero because it was never written.
-// Sectors are written whole or not at all, so this reader can be stricter than etcd and refuse damage that no crash
+// Sectors are written whole or not at all, so this reader can be stricter than etcd and refuse corruption that no crash
 // causes:
-//   - a zero length word with data behind it in the same sector,
-//   - a length word that the intact head of its record contradicts (etcd takes a damaged length word for the end of the
+//   - a zero length word with data after it in the same sector,
+//   - a length word that the intact head of its record contradicts (etcd takes a corrupt length word for the end of the
 //     log and drops what follows, even if it was acknowledged),
 //   - a length word whose padding bits do not fit its length.
 // Differs: etcd repairs the second; here it is refused, because entries that a client saw acknowledged may follow it.
@@ -38,7 +38,7 @@ export interface SegmentEnd {
   readonly offset: number
   /** The running CRC at that offset. */
   readonly crc: number
-  /** Why the following bytes are no record; undefined after a clean end. */
+  /** Reason why the following bytes are not a record; undefined after a clean end. */
   readonly torn: string | undefined
 }
 

@@ -20,7 +20,7 @@ export const removeSegments = async (
   if (names.length === 0) return
   const pathOf = (name: string): string => `${directory}/${name}${REMOVED}`
   for (const name of names) await fs.rename(`${directory}/${name}`, pathOf(name))
-  // Sync the new names: under its old name a shortened file would look like a damaged segment.
+  // Sync the new names: under its old name a shortened file would look like a corrupt segment.
   await fs.syncDirectory(directory)
   for (const name of names) {
     await shorten(fs, pathOf(name), pieceBytes)

@@ -1,4 +1,4 @@
-// Salvages the identity and the peer URLs from a damaged log and its snapshots.
+// Salvages the identity and the peer URLs from a corrupt log and its snapshots.
 
 import type { FileSystem } from '../../env/index.js'
 import { MalformedMember, MalformedMessage, decodeMemberJson, raftpb } from '../../proto/index.js'
@@ -11,13 +11,13 @@ import { type SegmentName, segmentsFrom, segmentsOf } from './segment-name.js'
 import { readSegment } from './segment-reader.js'
 
 export interface LogSurvey {
-  /** Undefined when no segment has an intact head. */
+  /** Ids of member and cluster; undefined when no segment has an intact head. */
   readonly identity: Metadata | undefined
   /** Peer URLs of past and present members, this one included; newest first. */
   readonly peerUrls: readonly string[]
 }
 
-/** Reads each file up to its first damage; of the segments only those that the newest good snapshot needs. */
+/** Reads each file up to its first corruption; of the segments only those that the newest good snapshot needs. */
 export async function surveyLog(fs: FileSystem, directory: string, snapDirectory: string): Promise<LogSurvey> {
   let identity: Metadata | undefined
   const urls: string[] = []

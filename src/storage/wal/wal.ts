@@ -66,7 +66,7 @@ export interface WalState {
   readonly directory: string
   readonly snapDirectory: string
   readonly metadata: Uint8Array
-  /** Oldest first; `file` is open on the last one. */
+  /** Segments, oldest first; `file` is open on the last one. */
   readonly segments: readonly LockedSegment[]
   readonly file: FileHandle
   readonly offset: number
@@ -94,7 +94,7 @@ interface Job extends Work {
 
 const SETTLED = Promise.resolve()
 
-/** True for a batch that fits in one piece and has no snapshots. */
+/** Reports whether a batch fits in one piece and has no snapshots. */
 const isPlain = (batch: readonly Job[]): boolean => {
   let bytes = 0
   for (const { entries, snapshot } of batch) {
@@ -119,14 +119,14 @@ export class Wal implements LogStorage {
   readonly #options: WalOptions
   readonly #segmentBytes: number
   readonly #records: RecordBuffer
-  /** Undefined in a plain log. */
+  /** Encrypts the entries; undefined in a plain log. */
   readonly #sealed: SealedEntries | undefined
   #segments: LockedSegment[]
   #file: FileHandle
   #next: NextSegment
   /** File offset of the first byte in `#records`. */
   #flushedTo: number
-  /** False for a segment that began on a tight disk. */
+  /** The segment may have zeros written ahead. One that began on a tight disk has none. */
   #mayHaveZeros: boolean
   #bytesSinceSync = 0
   #lastSyncBytes = 0
@@ -340,7 +340,7 @@ export class Wal implements LogStorage {
       this.#rotate().then(this.#drive, this.#onFailed)
       return false
     }
-    if (!isTight) this.#next.follow(this.#flushedTo, this.#lastSyncBytes)
+    if (!isTight) this.#next.fillAhead(this.#flushedTo, this.#lastSyncBytes)
     return true
   }
 

@@ -1,4 +1,4 @@
-// The places of all live rows in the value files, by key, and views that read them in key order.
+// The locators of all live rows in the value files, by key, and views that read them in key order.
 
 import sortedBtree from 'sorted-btree'
 import { type Key, keyOf } from '../../base/index.js'
@@ -9,7 +9,7 @@ import type { ValueFile } from './value-file.js'
 const BTree = sortedBtree.default
 type Tree = InstanceType<typeof BTree<Key, number>>
 
-/** A place is one number: the file's number times this, plus the record's. No batch has so many rows. */
+/** A locator is stored as one number: the file's number times this, plus the record's. No batch has so many rows. */
 const RECORDS_MAX = 2 ** 22
 const NODE_KEYS = 64
 /** Sorts after every key. */
@@ -17,10 +17,10 @@ const END = '\u0100' as Key
 /** Rows that a view looks up at once, and hint bytes in a slice: about a millisecond of work each. */
 const STEP_ROWS = 1024
 const HINT_SLICE_BYTES = 128 * 1024
-/** Reads that one scan has under way. The log's writes share the four threads of Node.js with them. */
+/** Reads that one scan has in flight. The log's writes share the four threads of Node.js with them. */
 const RUNS_MAX = 2
 
-export interface Place {
+export interface Locator {
   readonly file: ValueFile
   readonly record: number
 }
@@ -31,7 +31,7 @@ interface Run {
   readonly records: number[]
 }
 
-export class Places {
+export class Locators {
   /** Files by number, oldest first. */
   readonly files: Map<number, ValueFile>
   readonly #tree: Tree
@@ -41,9 +41,9 @@ export class Places {
     this.#tree = tree
   }
 
-  get(key: Key): Place | undefined {
-    const place = this.#tree.get(key)
-    return place === undefined ? undefined : this.#decode(place)
+  get(key: Key): Locator | undefined {
+    const locator = this.#tree.get(key)
+    return locator === undefined ? undefined : this.#decode(locator)
   }
 
   set(key: Key, file: ValueFile, record: number): void {
@@ -55,12 +55,12 @@ export class Places {
   }
 
   /** Returns a copy that shares memory with this object until one of them changes. */
-  clone(): Places {
-    return new Places(new Map(this.files), this.#tree.clone())
+  clone(): Locators {
+    return new Locators(new Map(this.files), this.#tree.clone())
   }
 
-  /** Yields the places of `[lo, hi)` in key order, some at a time. */
-  *between(lo: Key, hi: Key): Generator<Place[]> {
+  /** Yields the locators of `[lo, hi)` in key order, some at a time. */
+  *between(lo: Key, hi: Key): Generator<Locator[]> {
     for (let from = lo; from < hi;) {
       const pairs = this.#tree.getRange(from, hi, false, STEP_ROWS)
       if (pairs.length === 0) return
@@ -69,25 +69,25 @@ export class Places {
     }
   }
 
-  #decode(place: number): Place {
-    return { file: this.files.get(Math.floor(place / RECORDS_MAX))!, record: place % RECORDS_MAX }
+  #decode(locator: number): Locator {
+    return { file: this.files.get(Math.floor(locator / RECORDS_MAX))!, record: locator % RECORDS_MAX }
   }
 }
 
 const compareKeys = (a: Key, b: Key): number => (a < b ? -1 : a === b ? 0 : 1)
 
-/** The rows in the value files as of one moment. Their files stay until it is closed. */
+/** The rows in the value files as of one point in time. Their files stay until it is closed. */
 export class ValueView {
-  readonly #places: Places
+  readonly #locators: Locators
   readonly #onClosed: () => void
   readonly #liveBytes = new Map<ValueFile, number>()
   readonly #reads = new Set<Promise<unknown>>()
   #closing: Promise<void> | undefined
 
-  constructor(places: Places, onClosed: () => void) {
-    this.#places = places.clone()
+  constructor(locators: Locators, onClosed: () => void) {
+    this.#locators = locators.clone()
     this.#onClosed = onClosed
-    for (const file of this.#places.files.values()) {
+    for (const file of this.#locators.files.values()) {
       file.readers++
       this.#liveBytes.set(file, file.liveBytes)
     }
@@ -124,8 +124,8 @@ export class ValueView {
     const indexes = new Map<ValueFile, { hintAt: (record: number) => Uint8Array; leftBytes: number }>()
     let slice: Uint8Array[] = []
     let bytes = 0
-    for (const places of this.#places.between('' as Key, END)) {
-      for (const { file, record } of places) {
+    for (const locators of this.#locators.between('' as Key, END)) {
+      for (const { file, record } of locators) {
         let index = indexes.get(file)
         if (index === undefined) {
           index = { hintAt: await this.#track(() => file.hints()), leftBytes: this.#liveBytes.get(file)! }
@@ -143,10 +143,10 @@ export class ValueView {
     if (slice.length > 0) yield slice
   }
 
-  /** Idempotent. Resolves when no read is under way. */
+  /** Idempotent. Resolves when no read is in flight. */
   close(): Promise<void> {
     this.#closing ??= Promise.allSettled(this.#reads).then(() => {
-      for (const file of this.#places.files.values()) file.readers--
+      for (const file of this.#locators.files.values()) file.readers--
       this.#onClosed()
     })
     return this.#closing
@@ -154,8 +154,8 @@ export class ValueView {
 
   *#runs(lo: Key, hi: Key): Generator<Run, void> {
     let run: Run | undefined
-    for (const places of this.#places.between(lo, hi)) {
-      for (const { file, record } of places) {
+    for (const locators of this.#locators.between(lo, hi)) {
+      for (const { file, record } of locators) {
         if (run?.file !== file || !file.continues(run.records, record)) {
           if (run !== undefined) yield run
           run = { file, records: [] }
