@@ -2,26 +2,26 @@
 
 import { KeyRefused } from '../../env/index.js'
 import { type LogScan, type Mark, readMarks, scanLog } from './log-scan.js'
-import { type FullFile, type LogFile, type Span, spansOf } from './names.js'
+import { type FullFile, type ArchiveLog, type Span, spansOf } from './names.js'
 import { openAhead } from './open-ahead.js'
 import { isCorruption, readRecords } from './records.js'
 import type { ArchiveSource } from './store.js'
 
-/** End of a span. */
+/** End of a timeline. */
 export interface SpanEnd {
   readonly revision: number
   readonly timeMs: number
 }
 
-/** End of a span, as far as the keys show it. */
+/** End of a timeline, as far as the keys show it. */
 export interface SpanReach extends SpanEnd {
-  /** Set if a key for the newest logs is missing. The revision is then Infinity. */
+  /** Refusal of the newest logs, if their key is missing. The revision is then Infinity. */
   readonly refusal?: KeyRefused
 }
 
 export class Archive {
   readonly store: ArchiveSource
-  /** Ascending by start time. */
+  /** Timelines, ascending by start time. */
   readonly spans: readonly Span[]
   readonly #scans = new Map<string, LogScan>()
 
@@ -39,12 +39,12 @@ export class Archive {
     return new Archive(this.store, this.spans)
   }
 
-  async scan(log: LogFile): Promise<LogScan> {
+  async scan(log: ArchiveLog): Promise<LogScan> {
     return (await this.scanAll([log]))[0]!
   }
 
   /** Scans the logs in order and opens a few ahead. */
-  async scanAll(logs: readonly LogFile[]): Promise<LogScan[]> {
+  async scanAll(logs: readonly ArchiveLog[]): Promise<LogScan[]> {
     const unknown = logs.filter(({ name }) => !this.#scans.has(name))
     for await (const { file, reader } of openAhead(this.store, unknown)) {
       this.#scans.set(file.name, await scanLog(reader))
@@ -81,7 +81,7 @@ export class Archive {
   }
 
   /** Newest revision that the log's archiver knew of at `timeMs`; undefined before its first mark. */
-  async revisionAt(log: LogFile, timeMs: number): Promise<number | undefined> {
+  async revisionAt(log: ArchiveLog, timeMs: number): Promise<number | undefined> {
     const { firstMark, lastMark } = await this.scan(log)
     if (firstMark === undefined || firstMark.timeMs > timeMs) return undefined
     if (lastMark!.timeMs <= timeMs) return lastMark!.revision
@@ -94,7 +94,7 @@ export class Archive {
   }
 
   /** Time at which the log's archiver first knew of the revision or of a later one; undefined if it never did. */
-  async timeOf(log: LogFile, revision: number): Promise<number | undefined> {
+  async timeOf(log: ArchiveLog, revision: number): Promise<number | undefined> {
     const { firstMark, lastMark } = await this.scan(log)
     if (lastMark === undefined || lastMark.revision < revision) return undefined
     if (firstMark!.revision >= revision) return firstMark!.timeMs
@@ -103,11 +103,11 @@ export class Archive {
   }
 
   /**
-   * Logs with the newest events up to the moment. Revisions decide which log began last, since the clock may have been
-   * set back.
+   * Logs with the newest events up to the point in time. Revisions decide which log began last, since the clock may
+   * have been set back.
    */
-  logsUntil({ logs }: Span, momentMs: number): readonly LogFile[] {
-    const begun = logs.filter(({ timeMs }) => timeMs <= momentMs)
+  logsUntil({ logs }: Span, pointMs: number): readonly ArchiveLog[] {
+    const begun = logs.filter(({ timeMs }) => timeMs <= pointMs)
     const newest = begun.filter(({ after }) => after === begun.at(-1)!.after)
     return begun.filter(({ timeMs }) => timeMs >= earliestMs(newest) - this.#openMs)
   }
@@ -116,7 +116,7 @@ export class Archive {
    * Logs that may hold events after the snapshot, by archiver. The logs of one archiver follow each other without a
    * gap.
    */
-  logsBehind({ logs }: Span, { revision, timeMs: fullMs }: FullFile): readonly (readonly LogFile[])[] {
+  logsAfter({ logs }: Span, { revision, timeMs: fullMs }: FullFile): readonly (readonly ArchiveLog[])[] {
     // The clock may have been ahead when the snapshot was named.
     const sinceMs = Math.min(fullMs, earliestMs(logs.filter(({ after }) => after >= revision))) - this.#openMs
     return logsByWriter(logs.filter(({ timeMs }) => timeMs >= sinceMs))
@@ -127,7 +127,7 @@ export class Archive {
     return 2 * this.store.logAgeMaxMs
   }
 
-  async *#marks({ name }: LogFile): AsyncGenerator<Mark, void, undefined> {
+  async *#marks({ name }: ArchiveLog): AsyncGenerator<Mark, void, undefined> {
     const reader = await this.store.open(name)
     try {
       for await (const marks of readMarks(reader)) yield* marks
@@ -137,8 +137,8 @@ export class Archive {
   }
 }
 
-export const logsByWriter = (logs: readonly LogFile[]): readonly (readonly LogFile[])[] => {
-  const writers = new Map<string, LogFile[]>()
+export const logsByWriter = (logs: readonly ArchiveLog[]): readonly (readonly ArchiveLog[])[] => {
+  const writers = new Map<string, ArchiveLog[]>()
   for (const log of logs) {
     const known = writers.get(log.writer)
     if (known === undefined) writers.set(log.writer, [log])
@@ -147,5 +147,5 @@ export const logsByWriter = (logs: readonly LogFile[]): readonly (readonly LogFi
   return [...writers.values()]
 }
 
-const earliestMs = (logs: readonly LogFile[]): number =>
+const earliestMs = (logs: readonly ArchiveLog[]): number =>
   logs.reduce((earliest, { timeMs }) => Math.min(earliest, timeMs), Infinity)

@@ -165,7 +165,7 @@ class DirectoryWriter implements ArchiveWriter {
   }
 
   async append(bytes: Uint8Array): Promise<void> {
-    // End of the last successful append; a failed one may have left a part behind it.
+    // End of the last successful append; a failed one may have left a part after it.
     await this.#file.writeDurably(bytes, this.#end)
     this.#end += bytes.length
   }

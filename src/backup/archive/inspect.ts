@@ -3,8 +3,8 @@
 import { errorText } from '../../base/index.js'
 import type { KeyRefused } from '../../env/index.js'
 import type { Archive } from './archive.js'
-import { cover, NotInArchive } from './moment.js'
-import type { FullFile, LogFile, Span } from './names.js'
+import { cover, NotInArchive } from './point-in-time.js'
+import type { FullFile, ArchiveLog, Span } from './names.js'
 import { openFull } from './restore.js'
 
 /** Logs that are read before the first of them is reported. */
@@ -22,13 +22,16 @@ export interface SpanRange {
 }
 
 export interface ArchiveFinding {
-  /** File name, or `span ID`. */
+  /** File name, or the text "span ID" for a timeline. */
   readonly part: string
   readonly facts: Readonly<Record<string, number | string>>
   readonly problem: string | undefined
 }
 
-/** Oldest first. Reads only the newest logs. Leaves out the spans for which it calls `onRefusal`. */
+/**
+ * Lists the timelines, oldest first. Reads only the newest logs. Leaves out the timelines for which it calls
+ * `onRefusal`.
+ */
 export const listSpans = async (
   archive: Archive,
   onRefusal: (span: string, refusal: KeyRefused) => void = () => undefined,
@@ -93,14 +96,14 @@ const factsOfFull = async ({ store }: Archive, full: FullFile): Promise<ArchiveF
   }
 }
 
-const factsOfLog = async (archive: Archive, log: LogFile): Promise<ArchiveFinding['facts']> => {
-  const { runs, damages, events } = await archive.scan(log)
-  const problems = damages.filter(({ isCut }) => !isCut)
+const factsOfLog = async (archive: Archive, log: ArchiveLog): Promise<ArchiveFinding['facts']> => {
+  const { runs, corruptions, events } = await archive.scan(log)
+  const problems = corruptions.filter(({ isCut }) => !isCut)
   if (problems.length > 0) {
-    const places = problems.map(({ position, sizeBytes }) => `${sizeBytes} bytes from byte ${position} on`)
-    throw new NotInArchive(`damaged: ${places.join(', ')}`)
+    const ranges = problems.map(({ position, sizeBytes }) => `${sizeBytes} bytes from byte ${position} on`)
+    throw new NotInArchive(`corrupt: ${ranges.join(', ')}`)
   }
-  const cut = damages[0]?.sizeBytes
+  const cut = corruptions[0]?.sizeBytes
   const facts = { after: runs[0]?.after ?? log.after, to: runs.at(-1)?.to ?? log.after, events }
   return cut === undefined ? facts : { ...facts, 'cut off': cut }
 }

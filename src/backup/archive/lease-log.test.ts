@@ -14,9 +14,9 @@ const listings = [
   listing(40, 35, false, [2, 0]),
 ]
 
-t.test('finds the leases that existed both before and after the moment', async (t) => {
-  const at = (momentMs: number): number[] | undefined => {
-    const leases = leasesAt(listings, momentMs)
+t.test('finds the leases that existed both before and after the point in time', async (t) => {
+  const at = (pointMs: number): number[] | undefined => {
+    const leases = leasesAt(listings, pointMs)
     return leases && [...leases.keys()].map(Number).sort((a, b) => a - b)
   }
   t.equal(at(9), undefined, 'nobody had looked')
@@ -28,8 +28,8 @@ t.test('finds the leases that existed both before and after the moment', async (
   t.same(at(Infinity), [-3, 4])
 })
 
-t.test('takes the TTL from the last listing before the moment, else from the first after it', async (t) => {
-  const of = (id: number, momentMs: number) => ttlOf(listings, leaseId(BigInt(id)), momentMs)
+t.test('takes the TTL from the last listing before the point in time, else from the first after it', async (t) => {
+  const of = (id: number, pointMs: number) => ttlOf(listings, leaseId(BigInt(id)), pointMs)
   t.same([of(1, 5), of(1, 12), of(1, 99), of(4, 0), of(9, 99)], [5, 5, 5, 7, undefined])
 })
 

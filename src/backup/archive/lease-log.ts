@@ -59,17 +59,17 @@ export const applyListing = (known: Map<LeaseId, number>, { isWhole, ttls }: Lea
 }
 
 /**
- * Leases at a moment, from the listings of all archivers, oldest first: those that existed both before and after it.
- * Undefined without an earlier listing.
+ * Leases at a point in time, from the listings of all archivers, oldest first: those that existed both before and after
+ * it. Undefined without an earlier listing.
  */
-export const leasesAt = (listings: readonly LeaseListing[], momentMs: number): LeaseTtls | undefined => {
+export const leasesAt = (listings: readonly LeaseListing[], pointMs: number): LeaseTtls | undefined => {
   const known = new Map<LeaseId, number>()
   let lastMs: number | undefined
   for (const listing of listings) {
     const { timeMs, isWhole, ttls } = listing
-    if (timeMs <= momentMs) applyListing(known, listing)
+    if (timeMs <= pointMs) applyListing(known, listing)
     else if (lastMs === undefined) return undefined
-    else if ((isWhole ? lastMs : listing.previousMs) <= momentMs) {
+    else if ((isWhole ? lastMs : listing.previousMs) <= pointMs) {
       for (const id of known.keys()) if ((ttls.get(id) ?? (isWhole ? 0 : 1)) === 0) known.delete(id)
     }
     lastMs = timeMs
@@ -78,14 +78,15 @@ export const leasesAt = (listings: readonly LeaseListing[], momentMs: number): L
 }
 
 /**
- * TTL that the lease was granted, from the last listing up to the moment that has it, else from the first one after it.
+ * TTL that the lease was granted, from the last listing up to the point in time that has it, else from the first one
+ * after it.
  */
-export const ttlOf = (listings: readonly LeaseListing[], id: LeaseId, momentMs: number): number | undefined => {
+export const ttlOf = (listings: readonly LeaseListing[], id: LeaseId, pointMs: number): number | undefined => {
   let found: number | undefined
   for (const { timeMs, ttls } of listings) {
     const ttl = ttls.get(id)
     if (ttl === undefined || ttl === 0) continue
-    if (timeMs > momentMs) return found ?? ttl
+    if (timeMs > pointMs) return found ?? ttl
     found = ttl
   }
   return found

@@ -1,4 +1,4 @@
-// Scans a log for its runs of revisions, the times at which they arrived, and damage.
+// Scans a log for its runs of revisions, the times at which they arrived, and corruption.
 
 import { EMPTY_BYTES } from '../../base/index.js'
 import { etcdserverpb, MalformedMessage, modRevisionOf, mvccpb } from '../../proto/index.js'
@@ -10,12 +10,12 @@ import {
   type LogSource,
   readRecords,
   RecordKind,
-  type Damage,
+  type CorruptBytes,
 } from './records.js'
 import { type KeyChange, Revisions } from './revisions.js'
 
 /** Revisions `(after, to]` without a gap. */
-export interface Run {
+export interface RevisionRun {
   readonly after: number
   to: number
   /** Position of the record at which reading starts. */
@@ -29,12 +29,12 @@ export interface Mark {
 }
 
 export interface LogScan {
-  readonly runs: readonly Run[]
+  readonly runs: readonly RevisionRun[]
   /** First and last mark. There may be one for each event; `readMarks` returns those in between. */
   readonly firstMark: Mark | undefined
   readonly lastMark: Mark | undefined
   readonly listings: readonly LeaseListing[]
-  readonly damages: readonly Damage[]
+  readonly corruptions: readonly CorruptBytes[]
   readonly events: number
   readonly cluster: string | undefined
   /** Checksum of the events of the last complete revision. */
@@ -64,7 +64,7 @@ export async function* readMarks(source: LogSource): AsyncGenerator<readonly Mar
 /** Changes of the revisions `(after, to]` of a run, in slices, oldest first. */
 export async function* readRun(
   source: LogSource,
-  { position }: Run,
+  { position }: RevisionRun,
   after: number,
   to: number,
 ): AsyncGenerator<readonly KeyChange[], void, undefined> {
@@ -85,11 +85,11 @@ export async function* readRun(
 }
 
 class LogScanner implements LogScan {
-  readonly runs: Run[] = []
+  readonly runs: RevisionRun[] = []
   firstMark: Mark | undefined
   lastMark: Mark | undefined
   readonly listings: LeaseListing[] = []
-  readonly damages: Damage[] = []
+  readonly corruptions: CorruptBytes[] = []
   events = 0
   cluster: string | undefined
   firstMs: number | undefined
@@ -107,7 +107,7 @@ class LogScanner implements LogScan {
 
   take(item: LogItem, done?: (changes: readonly KeyChange[]) => void): void {
     if (isCorruption(item)) {
-      this.damages.push(item)
+      this.corruptions.push(item)
       // The lost record may have held events, even the first part of the revision that continues after it.
       if (item.kind === undefined || item.kind === RecordKind.events || item.kind === RecordKind.start) {
         this.#revisions = undefined
@@ -137,14 +137,14 @@ class LogScanner implements LogScan {
       }
     } catch (error) {
       if (!(error instanceof MalformedMessage)) throw error
-      this.damages.push({ position, sizeBytes: payload.length, kind, isCut: false })
+      this.corruptions.push({ position, sizeBytes: payload.length, kind, isCut: false })
       this.#revisions = undefined
     }
   }
 
   #start(payload: Uint8Array, position: number, timeMs: number): void {
     const start = decodeStart(payload)
-    if (start === undefined) throw new MalformedMessage('no beginning of a log')
+    if (start === undefined) throw new MalformedMessage('invalid start record')
     this.cluster = start.cluster
     const { complete } = this.#revisions ?? {}
     if (complete === start.after) this.#revisions!.restart()
@@ -161,7 +161,7 @@ class LogScanner implements LogScan {
     const [first] = events
     if (first === undefined) return
     if (this.#revisions === undefined) {
-      // After damage this revision may lack its beginning; later ones are complete.
+      // After corruption this revision may lack its beginning; later ones are complete.
       const after = modRevisionOf(mvccpb.EventCodec.decode(first).kv ?? EMPTY_BYTES)
       this.#revisions = new Revisions(after)
       this.runs.push({ after, to: after, position })

@@ -2,7 +2,7 @@ import t from 'tap'
 import { seededRandom } from '../../base/testing.js'
 import { Archive } from './archive.js'
 import { findLostEnd } from './lost-end.js'
-import { cover, findPointInTime, NotInArchive } from './moment.js'
+import { cover, findPointInTime, NotInArchive } from './point-in-time.js'
 import { TestingArchive } from './testing-archive.js'
 
 const [SPAN, ONE, OTHER] = ['aaaaaaaa', '11111111', '22222222']

@@ -1,11 +1,12 @@
-// Finds corruption at the end of an archive. Elsewhere it shows as missing revisions; there the archive just seems to end earlier.
+// Finds corruption at the end of an archive. Elsewhere it shows as missing revisions; there the archive just seems to
+// end earlier.
 
 import type { Archive } from './archive.js'
 import type { LogScan } from './log-scan.js'
-import type { LogFile } from './names.js'
+import type { ArchiveLog } from './names.js'
 
 interface Scanned {
-  readonly log: LogFile
+  readonly log: ArchiveLog
   readonly scan: LogScan
 }
 
@@ -17,23 +18,26 @@ const NAME_STEP_MS = 1000
  * is incomplete, as a killed archiver leaves it, is not corrupt.
  */
 export const findLostEnd = async (archive: Archive): Promise<string | undefined> => {
-  const logs: LogFile[] = []
+  const logs: ArchiveLog[] = []
   for (const span of archive.spans) {
-    // The restore is refused if a span whose key is missing is the newest.
+    // The restore is refused if a timeline whose key is missing is the newest.
     if ((await archive.reachOf(span)).refusal === undefined) logs.push(...archive.logsUntil(span, Infinity))
   }
   const newest = (await archive.scanAll(logs)).map((scan, i) => ({ log: logs[i]!, scan }))
   for (const one of newest) {
     // A run after the corruption tells which revisions are missing, and the restore looks for them in other logs.
     const from = one.scan.runs.at(-1)?.position ?? 0
-    const damage = one.scan.damages.find(({ position, isCut }) => !isCut && position >= from)
-    if (damage === undefined || newest.some((other) => continues(other, one))) continue
-    return `${archive.store.place}/${one.log.name} is corrupt from byte ${damage.position} on, and the newest changes may be missing`
+    const corruption = one.scan.corruptions.find(({ position, isCut }) => !isCut && position >= from)
+    if (corruption === undefined || newest.some((other) => continues(other, one))) continue
+    return `${archive.store.place}/${one.log.name} is corrupt from byte ${corruption.position} on, and the newest changes may be missing`
   }
   return undefined
 }
 
-/** True if `next` was begun after `earlier` had ended: by the same archiver, or by one that asked the cluster for the rest. */
+/**
+ * Reports whether `next` was begun after `earlier` had ended: by the same archiver, or by one that asked the cluster
+ * for the rest.
+ */
 const continues = (next: Scanned, earlier: Scanned): boolean => {
   const [a, b] = [earlier.log, next.log]
   if (next.scan.runs.length === 0) return false

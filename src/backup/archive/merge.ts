@@ -27,8 +27,8 @@ const UNKNOWN_TTL_SECONDS = 60
 /** Default for the largest history that is kept, in bytes of its rows. */
 export const HISTORY_BYTES_MAX = 256 * 1024 * 1024
 /**
- * More revisions than the clients of a restored cluster can have seen after the moment. The value is the one in etcd's
- * manual.
+ * More revisions than the clients of a restored cluster can have seen after the point in time. The value is the one in
+ * etcd's manual.
  */
 const KUBERNETES_BUMP = 1_000_000_000
 
@@ -37,7 +37,7 @@ export interface MergeSource {
   /** Changes after the database's revision, up to `revision`. Each call returns the same ones. */
   changes(): AsyncIterable<readonly KeyChange[]>
   readonly revision: number
-  /** Leases that existed at the moment, with or without keys; undefined takes those of the database. */
+  /** Leases that existed at the point in time, with or without keys; undefined takes those of the database. */
   readonly leases: LeaseTtls | undefined
   /** TTL in seconds of a lease that a key names; undefined if unknown. */
   ttlOf(id: LeaseId): number | undefined
@@ -51,7 +51,7 @@ export interface MergeSource {
 }
 
 export interface MergedState extends StoredState {
-  /** Whether reads and watches of earlier revisions are refused. */
+  /** Reads and watches of earlier revisions are refused. */
   readonly isCompacted: boolean
   readonly isKubernetes: boolean
   /** Amount by which the writer of the state still has to raise the revision. */
@@ -161,7 +161,7 @@ class LiveRows {
   /** Maps each key to the position of its last row and, as tag, the index of its lease in `#leases` plus 1, or 0. */
   readonly #last = new KeyTable()
   readonly #leases: LeaseId[] = []
-  readonly #leasePlaces = new Map<LeaseId, number>()
+  readonly #leaseTags = new Map<LeaseId, number>()
   #kubernetesKeys = 0
   /**
    * Rows of the newest revision without a key or with a deleted one. They preserve the revision and report deletions to
@@ -185,8 +185,8 @@ class LiveRows {
   /** Leases of existing keys. */
   attachedLeases(): Set<LeaseId> {
     const attached = new Set<LeaseId>()
-    this.#last.forEach((_position, place) => {
-      if (place > 0) attached.add(this.#leases[place - 1]!)
+    this.#last.forEach((_position, tag) => {
+      if (tag > 0) attached.add(this.#leases[tag - 1]!)
     })
     return attached
   }
@@ -202,7 +202,7 @@ class LiveRows {
     const isKubernetes = startsWith(bytes, keyStart, keyEnd, KUBERNETES)
     if (tombstone) {
       if (this.#last.delete(bytes, keyStart, keyEnd) && isKubernetes) this.#kubernetesKeys--
-    } else if (!this.#last.set(bytes, keyStart, keyEnd, position, this.#placeOf(lease)) && isKubernetes) {
+    } else if (!this.#last.set(bytes, keyStart, keyEnd, position, this.#tagOf(lease)) && isKubernetes) {
       this.#kubernetesKeys++
     }
   }
@@ -214,14 +214,14 @@ class LiveRows {
     return set
   }
 
-  #placeOf(lease: LeaseId): number {
+  #tagOf(lease: LeaseId): number {
     if (lease === NO_LEASE) return 0
-    let place = this.#leasePlaces.get(lease)
-    if (place === undefined) {
-      place = this.#leases.push(lease)
-      this.#leasePlaces.set(lease, place)
+    let tag = this.#leaseTags.get(lease)
+    if (tag === undefined) {
+      tag = this.#leases.push(lease)
+      this.#leaseTags.set(lease, tag)
     }
-    return place
+    return tag
   }
 }
 

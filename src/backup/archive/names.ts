@@ -1,11 +1,12 @@
 // File names of an archive, which describe the files without opening them.
 //
-//   full-<revision>-<unix time>-<span>.db                       as `snapshot save` writes it; the time at which it was complete
-//   log-<first revision>-<unix time>-<span>-<writer>.events     records.ts; the time at which it was started
+//   full-<revision>-<unix time>-<timeline>.db                     as `snapshot save` writes it; time of completion
+//   log-<first revision>-<unix time>-<timeline>-<writer>.events   records.ts; time of creation
 //
-// A span is a part of one history without a gap: its snapshots and all events after the first of them. Several
-// archivers may write to one span; each writes its own logs, which then overlap. A history that cannot continue the
-// span (after a gap, of another or a restored cluster) starts a new one.
+// A timeline is a part of one history without a gap: its snapshots and all events after the first of them. The command
+// line and the log lines call it "span". Several archivers may write to one timeline; each writes its own logs, which
+// then overlap. A history that cannot continue the timeline (after a gap, of another or a restored cluster) starts a
+// new one.
 
 import type { ArchiveFile } from './store.js'
 
@@ -15,7 +16,7 @@ export interface FullFile extends ArchiveFile {
   readonly span: string
 }
 
-export interface LogFile extends ArchiveFile {
+export interface ArchiveLog extends ArchiveFile {
   /** The log holds revisions after this one. */
   readonly after: number
   readonly timeMs: number
@@ -25,10 +26,10 @@ export interface LogFile extends ArchiveFile {
 
 export interface Span {
   readonly id: string
-  /** Ascending by revision. */
+  /** Full snapshots, ascending by revision. */
   readonly fulls: readonly FullFile[]
-  /** Ascending by revision, then by time. */
-  readonly logs: readonly LogFile[]
+  /** Logs, ascending by revision, then by time. */
+  readonly logs: readonly ArchiveLog[]
 }
 
 const FULL = /^full-(\d{1,16})-(\d{1,12})-([0-9a-f]{8})\.db$/
@@ -40,17 +41,17 @@ export const isArchiveName = (name: string): boolean => FULL.test(name) || LOG.t
 export const archiveNameIn = (name: string): string | undefined =>
   /full-\d+-\d+-\w{8}\.db|log-\d+-\d+-\w{8}-\w{8}\.events/.exec(name)?.[0]
 
-/** With the snapshot every moment from `timeMs` on can be restored. */
+/** Names a snapshot from which every point in time from `timeMs` on can be restored. */
 export const fullName = (revision: number, timeMs: number, span: string): string =>
   `full-${revision}-${Math.ceil(timeMs / 1000)}-${span}.db`
 
 export const logName = (after: number, timeMs: number, span: string, writer: string): string =>
   `log-${after + 1}-${Math.floor(timeMs / 1000)}-${span}-${writer}.events`
 
-/** Groups the files by span, ascending by the time of the first file. Ignores files with other names. */
+/** Groups the files by timeline, ascending by the time of the first file. Ignores files with other names. */
 export const spansOf = (files: readonly ArchiveFile[]): Span[] => {
-  const spans = new Map<string, { id: string; fulls: FullFile[]; logs: LogFile[] }>()
-  const spanOf = (id: string): { fulls: FullFile[]; logs: LogFile[] } => {
+  const spans = new Map<string, { id: string; fulls: FullFile[]; logs: ArchiveLog[] }>()
+  const spanOf = (id: string): { fulls: FullFile[]; logs: ArchiveLog[] } => {
     const span = spans.get(id) ?? { id, fulls: [], logs: [] }
     spans.set(id, span)
     return span
@@ -70,8 +71,8 @@ export const spansOf = (files: readonly ArchiveFile[]): Span[] => {
     fulls.sort((a, b) => a.revision - b.revision || a.timeMs - b.timeMs)
     logs.sort((a, b) => a.after - b.after || a.timeMs - b.timeMs)
   }
-  return [...spans.values()].sort((a, b) => beginOf(a) - beginOf(b))
+  return [...spans.values()].sort((a, b) => startMsOf(a) - startMsOf(b))
 }
 
-export const beginOf = ({ fulls, logs }: Span): number =>
+export const startMsOf = ({ fulls, logs }: Span): number =>
   [...fulls, ...logs].reduce((first, { timeMs }) => Math.min(first, timeMs), Infinity)

@@ -14,7 +14,7 @@ const read = async (bytes: Uint8Array, blockBytes?: number): Promise<LogItem[]> 
 }
 
 /** Text form of a record for comparisons; it leaves out the position. */
-const textOf = (item: LogItem): string =>
+const describeItem = (item: LogItem): string =>
   isCorruption(item) ? 'damage' : `${item.kind} ${item.timeMs} ${Buffer.from(item.payload).toString('hex')}`
 
 t.test('reads records back across block boundaries', async (t) => {
@@ -24,7 +24,7 @@ t.test('reads records back across block boundaries', async (t) => {
   t.equal(whole.length, 60)
   t.notOk(whole.some(isCorruption))
   for (const blockBytes of [16, 17, 40, 100, 333])
-    t.same((await read(bytes, blockBytes)).map(textOf), whole.map(textOf))
+    t.same((await read(bytes, blockBytes)).map(describeItem), whole.map(describeItem))
   t.same(await read(new Uint8Array(0)), [])
 })
 
@@ -40,13 +40,13 @@ t.test('a truncated log gives all complete records and reports the rest as cut o
   }
 })
 
-t.test('from damaged bytes reads only records that were written and reports all others', async (t) => {
+t.test('from corrupt bytes reads only records that were written and reports all others', async (t) => {
   const payloads = Array.from({ length: 12 }, () => payloadOf(below(60)))
   // A value that looks like a record must not be taken for one while its own record is intact.
   payloads.push(Buffer.from(encodeRecord(2, 9, payloadOf(10))))
   const made = payloads.map((payload, i) => encodeRecord(2, i, payload))
   const whole = Buffer.concat(made)
-  const known = new Set([...(await read(whole)), ...(await read(payloads.at(-1)!))].map(textOf))
+  const known = new Set([...(await read(whole)), ...(await read(payloads.at(-1)!))].map(describeItem))
   for (let round = 0; round < 4000; round++) {
     const parts: Buffer[] = [Buffer.from(whole)]
     const at = below(whole.length)
@@ -64,7 +64,7 @@ t.test('from damaged bytes reads only records that were written and reports all 
     for (const item of items) {
       if (item.position !== end) t.fail(`round ${round}: a hole at ${end}`)
       end += isCorruption(item) ? item.sizeBytes : 20 + item.payload.length
-      if (!isCorruption(item) && !known.has(textOf(item))) t.fail(`round ${round}: ${textOf(item)}`)
+      if (!isCorruption(item) && !known.has(describeItem(item))) t.fail(`round ${round}: ${describeItem(item)}`)
     }
     if (end !== bytes.length) t.fail(`round ${round}: ${end} of ${bytes.length} bytes`)
   }

@@ -8,7 +8,8 @@
 //   16         payload
 //   ...  u32   checksum of the payload
 //
-// The head has a checksum of its own, so that a damaged payload costs one record, and a damaged head what is up to the next good one.
+// The head has a checksum of its own, so that a corrupt payload costs one record, and a corrupt head the bytes up to
+// the next intact one.
 
 import { crc32c } from '@node-rs/crc32'
 import type { ByteSource } from '../../storage/index.js'
@@ -29,7 +30,7 @@ export const RecordKind = {
   leaseChanges: 5,
 } as const
 
-export interface LogRecord {
+export interface ArchiveRecord {
   readonly kind: number
   readonly timeMs: number
   /** A view into the block that was read. */
@@ -39,7 +40,7 @@ export interface LogRecord {
 }
 
 /** Bytes that are not a valid record. */
-export interface Damage {
+export interface CorruptBytes {
   readonly position: number
   readonly sizeBytes: number
   /** Kind of the record if its head is intact. */
@@ -48,14 +49,14 @@ export interface Damage {
   readonly isCut: boolean
 }
 
-export type LogItem = LogRecord | Damage
+export type LogItem = ArchiveRecord | CorruptBytes
 
 export interface LogSource extends ByteSource {
   /** Decrypts the records of an encrypted log. */
   readonly unseal?: (item: LogItem) => LogItem
 }
 
-export const isCorruption = (item: LogItem): item is Damage => !('payload' in item)
+export const isCorruption = (item: LogItem): item is CorruptBytes => !('payload' in item)
 
 export const HEAD_BYTES = 16
 const TAIL_BYTES = 4
@@ -77,8 +78,8 @@ export const encodeRecord = (kind: number, timeMs: number, payload: Uint8Array):
 }
 
 /**
- * Reads records in slices from `position`, which is the position of a record. Damage is skipped and reported; a record
- * that was being written when its archiver was killed is damage up to the end of the file.
+ * Reads records in slices from `position`, which is the position of a record. Corruption is skipped and reported; a
+ * record that was being written when its archiver was killed counts as corruption up to the end of the file.
  */
 export async function* readRecords(
   source: LogSource,
@@ -157,7 +158,7 @@ const itemAt = (block: Buffer, at: number, end: number, start: number): LogItem 
 }
 
 /** Point in a history at which a watch started. */
-export interface LogStart {
+export interface StartRecord {
   readonly format: 1
   /** Hexadecimal. */
   readonly cluster: string
@@ -165,12 +166,12 @@ export interface LogStart {
   readonly after: number
 }
 
-export const encodeStart = (start: LogStart): Uint8Array => Buffer.from(JSON.stringify(start))
+export const encodeStart = (start: StartRecord): Uint8Array => Buffer.from(JSON.stringify(start))
 
 /** Returns undefined for other formats. */
-export const decodeStart = (payload: Uint8Array): LogStart | undefined => {
+export const decodeStart = (payload: Uint8Array): StartRecord | undefined => {
   try {
-    const start = JSON.parse(Buffer.from(payload).toString()) as Partial<LogStart> | null
+    const start = JSON.parse(Buffer.from(payload).toString()) as Partial<StartRecord> | null
     const { format, cluster, after } = start ?? {}
     if (format !== 1 || typeof cluster !== 'string' || !Number.isSafeInteger(after)) return undefined
     return { format, cluster, after: after! }

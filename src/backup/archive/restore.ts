@@ -1,6 +1,6 @@
-// Opens a moment of an archive as a state that can be written to a data directory.
+// Opens a point in time of an archive as a state that can be written to a data directory.
 
-import { type PointInTime, cover, findPointInTime, NotInArchive, type Piece, type Target } from './moment.js'
+import { type PointInTime, cover, findPointInTime, NotInArchive, type LogPiece, type Target } from './point-in-time.js'
 import type { Archive } from './archive.js'
 import { readRun } from './log-scan.js'
 import { HISTORY_BYTES_MAX, type MergedState, mergeState } from './merge.js'
@@ -25,26 +25,26 @@ export interface OpenPointInTimeOptions {
   readonly historyBytesMax?: number
   /** See `MergeSource`. */
   readonly bumpRevision: number | undefined
-  /** Called for a damaged file that another one can replace. */
+  /** Called for a corrupt file that another one can replace. */
   onCorruption(error: Error): void
 }
 
 /**
- * Falls back to older snapshots if one is damaged. The state reads the archive's files until it is closed.
+ * Falls back to older snapshots if one is corrupt. The state reads the archive's files until it is closed.
  * @throws NotInArchive, or the error of the last snapshot
  */
 export const openPointInTime = async (options: OpenPointInTimeOptions): Promise<OpenPointInTime> => {
   const { archive, target, span, onCorruption } = options
-  const moment = await findPointInTime(archive, target, span)
-  for (const [i, base] of moment.bases.entries()) {
-    const pieces = await cover(archive, moment.span, base, moment.revision)
+  const point = await findPointInTime(archive, target, span)
+  for (const [i, base] of point.bases.entries()) {
+    const pieces = await cover(archive, point.span, base, point.revision)
     const file = await archive.store.open(base.name)
     try {
-      const state = await stateFrom(options, moment, base, file, pieces)
-      return { ...moment, base, state, close: () => file.close() }
+      const state = await stateFrom(options, point, base, file, pieces)
+      return { ...point, base, state, close: () => file.close() }
     } catch (error) {
       await file.close()
-      if (!(error instanceof BboltCorrupt) || i === moment.bases.length - 1) throw error
+      if (!(error instanceof BboltCorrupt) || i === point.bases.length - 1) throw error
       onCorruption(error)
     }
   }
@@ -56,14 +56,17 @@ const stateFrom = async (
   { revision, leases, ttlOf }: PointInTime,
   base: FullFile,
   file: ArchiveReader,
-  pieces: readonly Piece[],
+  pieces: readonly LogPiece[],
 ): Promise<MergedState> => {
   const database = await openFull(base, file)
   const changes = (): AsyncIterable<readonly KeyChange[]> => changesOf(archive, pieces)
   return mergeState({ database, changes, revision, leases, ttlOf, historyBytesMax, bumpRevision })
 }
 
-/** Reads the whole file once. @throws BboltCorrupt */
+/**
+ * Reads the whole file once.
+ * @throws BboltCorrupt
+ */
 export const openFull = async (full: FullFile, file: ArchiveReader): Promise<EtcdDatabase> => {
   const { database: bytes, checksum } = await openSnapshot(file)
   if (checksum !== 'good') throw new BboltCorrupt(file.path, 'the end', 'the SHA-256 there is not that of the file')
@@ -76,7 +79,7 @@ export const openFull = async (full: FullFile, file: ArchiveReader): Promise<Etc
 
 async function* changesOf(
   { store }: Archive,
-  pieces: readonly Piece[],
+  pieces: readonly LogPiece[],
 ): AsyncGenerator<readonly KeyChange[], void, undefined> {
   const files = pieces.map((piece) => ({ ...piece.log, piece }))
   for await (const { file, reader } of openAhead(store, files)) {

@@ -1,9 +1,9 @@
-// Encryption of an archive, above the directory or bucket, so that temporary files are encrypted too. Each file stands alone:
-// it is sealed with the first key of the key file and names that key. Plain files are read as they are.
+// Encryption of an archive, above the directory or bucket, so that temporary files are encrypted too. Each file stands
+// alone: it is sealed with the first key of the key file and names that key. Plain files are read as they are.
 //
-// A full snapshot is a sealed file (storage/encryption/sealed-file.ts). In a log, kind and payload of each record are sealed with
-// the log's name and the record's time as context. They become the payload of a record of the kind `start`, which older
-// releases report as damage; a new kind they would skip in silence.
+// A full snapshot is a sealed file (storage/encryption/sealed-file.ts). In a log, kind and payload of each record are
+// sealed with the log's name and the record's time as context. They become the payload of a record of the kind `start`,
+// which older releases report as corruption; a new kind they would skip in silence.
 
 import { concatBytes, equalBytes } from '../../base/index.js'
 import {
@@ -16,7 +16,7 @@ import {
 } from '../../storage/encryption/index.js'
 import { isSealed } from '../../env/index.js'
 import { BboltCorrupt, type ByteSource, memorySource } from '../../storage/index.js'
-import { type LogItem, type LogRecord, RecordKind, encodeRecord, isCorruption, readRecords } from './records.js'
+import { type LogItem, type ArchiveRecord, RecordKind, encodeRecord, isCorruption, readRecords } from './records.js'
 import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from './store.js'
 
 export class SealedStore implements ArchiveStore {
@@ -65,7 +65,7 @@ export class SealedStore implements ArchiveStore {
       this.keysMet.add(content?.keyId)
       return { ...file, ...content }
     } catch (error) {
-      // Damage shows in reads, as it does in a plain snapshot.
+      // Corruption shows in reads, as it does in a plain snapshot.
       if (error instanceof BboltCorrupt) return { ...file, read: () => Promise.reject(error) }
       await file.close()
       throw error
@@ -109,7 +109,7 @@ export class SealedStore implements ArchiveStore {
   async #sealRecords(name: string, bytes: Uint8Array): Promise<Uint8Array> {
     const records: Uint8Array[] = []
     for await (const items of readRecords(memorySource(name, bytes))) {
-      for (const { kind, timeMs, payload } of items as LogRecord[]) {
+      for (const { kind, timeMs, payload } of items as ArchiveRecord[]) {
         const sealed = this.#cipher.seal(concatBytes([Uint8Array.of(kind), payload]), contextOf(name, timeMs))
         records.push(encodeRecord(RecordKind.start, timeMs, sealed))
       }

@@ -4,7 +4,7 @@ import { setMaxListeners } from 'node:events'
 import { untilAborted } from '../../base/index.js'
 import type { ArchiveReader, ArchiveSource } from './store.js'
 
-/** After `signal` aborts, every call fails with its reason, calls under way too. */
+/** After `signal` aborts, every call fails with its reason, calls in flight too. */
 export const stoppableSource = (source: ArchiveSource, signal: AbortSignal): ArchiveSource => {
   // Each fetched or open file adds a listener.
   setMaxListeners(0, signal)

@@ -2,8 +2,8 @@
 // store.
 //
 //   slots      hash table with open addressing: number of the entry + 1, or 0
-//   entries    hash, place of the key, value, tag: four u32 each
-//   keys       length as u32, bytes; one behind the other, each at a multiple of four
+//   entries    hash, address of the key, value, tag: four u32 each
+//   keys       length as u32, bytes; one after the other, each at a multiple of four
 //
 // The entry of a deleted key stays, so that the probe sequences through its slot remain intact. When deleted entries
 // outnumber the others, the table is rebuilt.
@@ -15,7 +15,7 @@ import { invariant } from '../../base/index.js'
 const PAGE_BITS = 16
 const PAGE_MASK = 0xffff
 const COLUMNS = 4
-const [HASH, PLACE, VALUE, TAG] = [0, 1, 2, 3] as const
+const [HASH, ADDRESS, VALUE, TAG] = [0, 1, 2, 3] as const
 /** Value of a deleted key. */
 const NOTHING = 0xffff_ffff
 const ARENA_BYTES = 1024 * 1024
@@ -95,7 +95,7 @@ export class KeyTable {
     for (let slot = hash & mask; ; slot = (slot + 1) & mask) {
       const entry = this.#slots[slot]! - 1
       if (entry < 0) return slot
-      if (this.#read(entry, HASH) === hash && this.#isKey(this.#read(entry, PLACE), bytes, start, end)) return slot
+      if (this.#read(entry, HASH) === hash && this.#isKey(this.#read(entry, ADDRESS), bytes, start, end)) return slot
     }
   }
 
@@ -109,11 +109,11 @@ export class KeyTable {
     return hash >>> 0
   }
 
-  #add(hash: number, place: number): number {
+  #add(hash: number, address: number): number {
     const entry = this.#entries++
     if ((entry & PAGE_MASK) === 0) this.#pages.push(new Uint32Array((PAGE_MASK + 1) * COLUMNS))
     this.#write(entry, HASH, hash)
-    this.#write(entry, PLACE, place)
+    this.#write(entry, ADDRESS, address)
     this.#write(entry, VALUE, NOTHING)
     return entry
   }
@@ -135,7 +135,7 @@ export class KeyTable {
     for (let entry = 0; entry < this.#entries; entry++) {
       const value = this.#read(entry, VALUE)
       if (value === NOTHING) continue
-      const { arena, at } = this.#placeOf(this.#read(entry, PLACE))
+      const { arena, at } = this.#locate(this.#read(entry, ADDRESS))
       const start = at + LENGTH_BYTES
       other.set(arena, start, start + lengthAt(arena, at), value, this.#read(entry, TAG))
     }
@@ -148,7 +148,7 @@ export class KeyTable {
     this.#end = other.#end
   }
 
-  /** Copies the key and returns its place in units of `ALIGNMENT`. */
+  /** Copies the key and returns its address in units of `ALIGNMENT`. */
   #keep(bytes: Uint8Array, start: number, end: number): number {
     const length = end - start
     const sizeBytes = LENGTH_BYTES + length
@@ -158,22 +158,22 @@ export class KeyTable {
     if (this.#end % ARENA_BYTES === 0) {
       this.#arenas[this.#end / ARENA_BYTES] = new Uint8Array(isLarge ? sizeBytes : ARENA_BYTES)
     }
-    const place = this.#end / ALIGNMENT
-    invariant(place < 2 ** 32, 'keys of more than 16 GiB')
-    const { arena, at } = this.#placeOf(place)
+    const address = this.#end / ALIGNMENT
+    invariant(address < 2 ** 32, 'keys of more than 16 GiB')
+    const { arena, at } = this.#locate(address)
     for (let i = 0; i < LENGTH_BYTES; i++) arena[at + i] = length >>> (8 * i)
     for (let i = 0; i < length; i++) arena[at + LENGTH_BYTES + i] = bytes[start + i]!
     this.#end = roundUp(this.#end + sizeBytes, isLarge ? ARENA_BYTES : ALIGNMENT)
-    return place
+    return address
   }
 
-  #placeOf(place: number): { readonly arena: Uint8Array; readonly at: number } {
-    const position = place * ALIGNMENT
+  #locate(address: number): { readonly arena: Uint8Array; readonly at: number } {
+    const position = address * ALIGNMENT
     return { arena: this.#arenas[Math.floor(position / ARENA_BYTES)]!, at: position % ARENA_BYTES }
   }
 
-  #isKey(place: number, bytes: Uint8Array, start: number, end: number): boolean {
-    const { arena, at } = this.#placeOf(place)
+  #isKey(address: number, bytes: Uint8Array, start: number, end: number): boolean {
+    const { arena, at } = this.#locate(address)
     if (lengthAt(arena, at) !== end - start) return false
     for (let i = start, j = at + LENGTH_BYTES; i < end; i++, j++) if (arena[j] !== bytes[i]) return false
     return true

@@ -50,7 +50,10 @@ export async function leaveDatabaseIn(parts: LeaveParts, dataDir: string, walDir
   }
 }
 
-/** Returns a state that contains the snapshot from which etcd starts; undefined for an empty one. @throws SnapshotLost */
+/**
+ * Returns a state that contains the snapshot from which etcd starts; undefined for an empty one.
+ * @throws SnapshotLost
+ */
 async function stateForLog(
   fs: FileSystem,
   stores: readonly Backend[],

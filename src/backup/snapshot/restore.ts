@@ -4,8 +4,9 @@
 //   member.part/snap/*.snap, member.part/wal     the log, which says that the database holds its first entries
 //   member                    all of it, by one rename
 //
-// With a log directory of its own, in which the log is made in `restore.part`, the last step has three parts: `member` with the database still
-// called `db.part`, the log's one segment, then the database's name. Without a log a server sees an empty directory; one that meets a log whose snapshot has no database refuses to start.
+// With a log directory of its own, in which the log is made in `restore.part`, the last step has three parts: `member`
+// with the database still called `db.part`, the log's one segment, then the database's name. Without a log a server
+// sees an empty directory; one that meets a log whose snapshot has no database refuses to start.
 
 import { dirname } from 'node:path'
 import { type ClusterId, hexId } from '../../base/index.js'
@@ -34,13 +35,13 @@ export interface RestoreTarget {
   readonly logger: Logger
   /** Must be missing or empty. */
   readonly dataDir: string
-  /** Undefined: below `dataDir`. Otherwise missing or empty; a volume may be mounted there. */
+  /** Directory of the log; undefined: below `dataDir`. Otherwise missing or empty; a volume may be mounted there. */
   readonly walDir: string | undefined
   readonly name: string
   readonly initial: readonly InitialMember[]
   readonly token: string
   readonly bumpRevision: number
-  /** With keys, the directory is encrypted from its first byte. */
+  /** Keys that encrypt the directory from its first byte. */
   readonly keys?: readonly SecretKey[]
   /** Size of a log segment; tests use less than etcd's 64,000,000. */
   readonly segmentBytes?: number
@@ -64,7 +65,10 @@ const WAL_PART = 'restore.part'
 const LOST_AND_FOUND = 'lost+found'
 const CHUNK_BYTES = 1024 * 1024
 
-/** Like `restoreState`, from a snapshot file. @throws WrongChecksum too */
+/**
+ * Like `restoreState`, from a snapshot file.
+ * @throws WrongChecksum too
+ */
 export const restoreSnapshot = async (options: RestoreOptions): Promise<void> => {
   const { fs, path } = options
   const file = await fs.open(path, 'read')
@@ -83,7 +87,7 @@ export const restoreSnapshot = async (options: RestoreOptions): Promise<void> =>
  */
 export const restoreState = async (options: RestoreTarget, open: () => Promise<StoredState>): Promise<void> => {
   const { fs, dataDir, walDir, keys = [] } = options
-  await checkPlaces(options)
+  await checkDirectories(options)
   const members = initialMembers(options.initial, options.token)
   const part = `${dataDir}/${PART}`
   const walPart = walDir === undefined ? `${part}/wal` : `${walDir}/${WAL_PART}`
@@ -114,7 +118,7 @@ export const restoreState = async (options: RestoreTarget, open: () => Promise<S
   }
 }
 
-const checkPlaces = async ({ fs, dataDir, walDir }: RestoreTarget): Promise<void> => {
+const checkDirectories = async ({ fs, dataDir, walDir }: RestoreTarget): Promise<void> => {
   const names = await fs.list(dataDir).catch(() => ['unreadable'])
   // A killed restore may have left this directory; it is replaced.
   if (names.some((name) => name !== PART)) {

@@ -15,7 +15,7 @@ import {
 
 /** Contents of an etcd database, read from a file or assembled. */
 export interface StoredState {
-  /** In byte order of the names. */
+  /** Buckets, in byte order of their names. */
   readonly buckets: readonly DatabaseBucket[]
   /** Revision of the last row in `key`; 0 without rows. */
   readonly revision: number

@@ -23,9 +23,9 @@ t.test('the file gets its name only when it is complete and valid', async (t) =>
   const fs = nodeFileSystem()
   writeFileSync(path, 'old')
   writeFileSync(`${path}.part`, 'left by a killed one')
-  const damaged = Buffer.from(whole).fill(0, 3, 4)
+  const corrupt = Buffer.from(whole).fill(0, 3, 4)
   const cases: [AsyncIterable<SnapshotPart>, RegExp][] = [
-    [sent(damaged, 500), /damaged on its way/],
+    [sent(corrupt, 500), /corrupted in transit/],
     [sent(database, 500), /^sha256 checksum not found \[bytes: 1024\]$/],
     [sent(new Uint8Array(0), 1), /sha256 checksum not found/],
     [sent(whole, 500, new Error('gone')), /^gone$/],

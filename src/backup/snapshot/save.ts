@@ -50,7 +50,7 @@ export async function* checkedBlobs(parts: AsyncIterable<SnapshotPart>): AsyncGe
   if (sizeBytes % SECTOR_BYTES !== HASH_BYTES) {
     throw new WrongChecksum(`sha256 checksum not found [bytes: ${sizeBytes}]`)
   }
-  if (!equalBytes(hash.digest(), held)) throw new WrongChecksum('the snapshot was damaged on its way')
+  if (!equalBytes(hash.digest(), held)) throw new WrongChecksum('the snapshot was corrupted in transit')
 }
 
 /**

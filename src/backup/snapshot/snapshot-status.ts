@@ -16,7 +16,7 @@ export interface SnapshotStatus {
   readonly totalSize: number
   /** Storage version; empty before 3.6. */
   readonly version: string
-  /** False: a copy of a database, which has none. */
+  /** The file ends with its SHA-256. A copy of a database does not. */
   readonly hasChecksum: boolean
 }
 
@@ -25,7 +25,10 @@ export class WrongChecksum extends Error {
   override readonly name = 'WrongChecksum'
 }
 
-/** Runs `read`. Where that fails because the file is no whole snapshot, the error says so. @throws WrongChecksum, those of `read` */
+/**
+ * Runs `read`. If that fails because the file is not a whole snapshot, the error says so.
+ * @throws WrongChecksum, and the errors of `read`
+ */
 export const orProblemOf = async <T>(source: ByteSource, read: () => Promise<T>): Promise<T> => {
   try {
     return await read()
@@ -36,14 +39,17 @@ export const orProblemOf = async <T>(source: ByteSource, read: () => Promise<T>)
   }
 }
 
-/** Reads the whole file and checks every page. @throws BboltCorrupt WrongChecksum */
+/**
+ * Reads the whole file and checks every page.
+ * @throws BboltCorrupt WrongChecksum
+ */
 export const snapshotStatus = (source: ByteSource): Promise<SnapshotStatus> =>
   orProblemOf(source, () => statusOf(source))
 
 const statusOf = async (source: ByteSource): Promise<SnapshotStatus> => {
   const { database: bytes, checksum } = await openSnapshot(source)
   if (checksum === 'wrong') throw new WrongChecksum(`${source.path}: the SHA-256 at the end is not that of the file`)
-  // As a restore, which takes neither a part of the checksum nor anything behind it.
+  // Like a restore, refuse a truncated checksum and any bytes after it.
   const problem = await snapshotProblem(source)
   if (problem !== undefined) throw new WrongChecksum(problem)
   const database = await EtcdDatabase.open(bytes)

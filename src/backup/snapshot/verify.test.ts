@@ -9,7 +9,7 @@ const dir = (dataDir: string, lastTerm: number, last: number, problem?: string, 
   ],
 })
 
-t.test('the log that reaches furthest, as consensus judges it', async (t) => {
+t.test('finds the most up-to-date log, as raft compares logs', async (t) => {
   t.same(furthestLogs([dir('a', 3, 90), dir('b', 4, 50), dir('c', 4, 49)]), ['b'], 'the term goes before the index')
   t.same(furthestLogs([dir('a', 3, 9), dir('b', 3, 10)]), ['b'], 'indexes are numbers')
   t.same(furthestLogs([dir('a', 3, 10), dir('b', 3, 10), dir('c', 3, 9)]), ['a', 'b'])

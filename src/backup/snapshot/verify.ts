@@ -40,8 +40,9 @@ export interface VerifiedDir {
 }
 
 /**
- * Those whose logs reach furthest, as consensus judges it: by the term of the last entry, then by its index. Directories with problems do not
- * take part. @throws Error when the logs are of different clusters.
+ * Returns the directories whose logs are most up to date, as raft compares them: by the term of the last entry, then by
+ * its index. Directories with problems do not take part.
+ * @throws Error when the logs are of different clusters.
  */
 export const furthestLogs = (dirs: readonly VerifiedDir[]): readonly string[] => {
   const logs = dirs
@@ -61,8 +62,8 @@ interface LogRange {
 
 /**
  * The server must be stopped: locked parts are problems. Changes nothing except for what LevelDB cleans up when it
- * opens a store, and a missing or damaged index. The store's index is built in memory, as a server does it.
- * @throws KeyRefused: without its key, a directory must not count as a damaged one
+ * opens a store, and a missing or corrupt index. The store's index is built in memory, as a server does it.
+ * @throws KeyRefused: without its key, a directory must not count as a corrupt one
  */
 export const verifyDataDir = async (options: VerifyOptions): Promise<readonly Finding[]> => {
   const keyring = await Keyring.read(options.fs, `${options.dataDir}/member`, options.keys ?? [])

@@ -1,9 +1,10 @@
 // Archives a cluster continuously and survives failures of both the cluster and the store.
 //
 //   following   a watch through one member; when it ends, through the next one
-//   gap         the archive cannot be continued: a new span begins at the cluster's current revision, with a full snapshot
+//   gap         the archive cannot be continued: a new timeline begins at the cluster's current revision, with a
+//               full snapshot
 //
-// A span whose newest state needs a key that the archiver no longer has counts as a gap.
+// A timeline whose newest state needs a key that the archiver no longer has counts as a gap.
 //
 // Full snapshots and the removal of old files run beside the watch and only need its position.
 
@@ -11,9 +12,9 @@ import type { Client } from '../../../client/index.js'
 import type { Clock, Logger, Metrics } from '../../../env/index.js'
 import type { ArchiveStore } from '../store.js'
 import { ClockJump } from './clock-jump.js'
-import { Endpoints, EndpointTurn } from './endpoints.js'
+import { Endpoints, EndpointRotation } from './endpoints.js'
 import { takeFulls } from './fulls.js'
-import { KeyCheck } from './key-check.js'
+import { ArchiveKeyCheck } from './key-check.js'
 import { Lag } from './lag.js'
 import { LeasePoll } from './lease-poll.js'
 import { LogWriter } from './log-writer.js'
@@ -25,7 +26,7 @@ import { pause } from './wait.js'
 
 export interface ArchiverOptions {
   readonly store: ArchiveStore
-  /** True if the store encrypts what it writes. */
+  /** The store encrypts what it writes. */
   readonly encrypts: boolean
   readonly clock: Clock
   readonly logger: Logger
@@ -58,8 +59,8 @@ export class Archiver {
   readonly #lag: Lag
   readonly #log: LogWriter
   readonly #clockJump: ClockJump
-  readonly #keyCheck: KeyCheck | undefined
-  /** Span that must not be continued, and the reason. */
+  readonly #keyCheck: ArchiveKeyCheck | undefined
+  /** Timeline that must not be continued, and the reason. */
   #locked: { readonly span: string; readonly reason: string } | undefined
   /** Ends the session, but not the archiver. */
   #session = new AbortController()
@@ -95,7 +96,9 @@ export class Archiver {
       this.#locked = { span, reason }
       if (this.#position?.span === span) this.#session.abort()
     }
-    this.#keyCheck = options.encrypts ? new KeyCheck({ store, clock, logger, metrics, signal, onLocked }) : undefined
+    this.#keyCheck = options.encrypts
+      ? new ArchiveKeyCheck({ store, clock, logger, metrics, signal, onLocked })
+      : undefined
     metrics.gaugeFrom(
       'quorate_backup_lag_seconds',
       'Time of changes that are not in the archive yet.',
@@ -108,7 +111,10 @@ export class Archiver {
     )
   }
 
-  /** Reads the end of the archive and continues from there. @throws when the archive cannot be read */
+  /**
+   * Reads the end of the archive and continues from there.
+   * @throws when the archive cannot be read
+   */
   async open(): Promise<void> {
     const resumed = await resume(this.#options.store, this.#options.encrypts)
     const checks = this.#keyCheck?.run(() => (this.#position ?? resumed.position)?.span)
@@ -156,7 +162,7 @@ export class Archiver {
     const { clock, logger, leaseIntervalMs, newSpan, connect } = this.#options
     const { signal } = this.#stopping
     const leases = new LeasePoll(clock, this.#log, known)
-    const turn = new EndpointTurn(this.#endpoints)
+    const rotation = new EndpointRotation(this.#endpoints)
     let retryMs = RETRY_MIN_MS
     let isSame = false
     let isFollowing = false
@@ -165,7 +171,7 @@ export class Archiver {
     if (position !== undefined) this.#lag.restart(position.revisions.complete)
     if (gap !== undefined) this.#tellGap(gap)
     while (!signal.aborted) {
-      if (!isSame) endpoint = turn.next()
+      if (!isSame) endpoint = rotation.next()
       isSame = false
       const startedMs = clock.monotonicMs()
       let client: Client | undefined
@@ -188,8 +194,7 @@ export class Archiver {
           newSpan,
           signal: this.#session.signal,
           onPosition: (reached) => {
-            const { span, revisions } = reached
-            logger.info('backup: following', { endpoint, span, revision: revisions.complete })
+            logger.info('backup: following', { endpoint, span: reached.span, revision: reached.revisions.complete })
             position = this.#position = reached
             isFollowing = true
             if (isLocked()) this.#session.abort()
@@ -226,14 +231,14 @@ export class Archiver {
 
   #takeFulls(): Promise<void> {
     const { store, clock, logger, fullEveryMs, connect } = this.#options
-    const turn = new EndpointTurn(this.#endpoints)
+    const rotation = new EndpointRotation(this.#endpoints)
     return takeFulls({
       store,
       clock,
       logger,
       metrics: this.#metrics,
       everyMs: fullEveryMs,
-      connect: () => connect(turn.next()),
+      connect: () => connect(rotation.next()),
       position: () => this.#position,
       storedSpan: () => this.#log.storedSpan,
       authStore: () => this.#authStore,

@@ -15,8 +15,8 @@ export class ClockJump {
   }
 
   /**
-   * Whether the wall clock advanced an hour more than the monotonic clock since the last call. Never true twice in a
-   * row: a machine that sleeps every night shows the same jump.
+   * Reports whether the wall clock advanced an hour more than the monotonic clock since the last call. Never true twice
+   * in a row: a machine that sleeps every night shows the same jump.
    */
   isFresh(): boolean {
     const beforeMs = this.#aheadMs

@@ -11,7 +11,7 @@ export class Endpoints {
     this.#given = given
   }
 
-  /** Without duplicates. */
+  /** All endpoints, without duplicates. */
   get all(): readonly string[] {
     const byTarget = new Map<string, string>()
     for (const endpoint of [...this.#given, ...this.#learned]) {
@@ -30,7 +30,7 @@ export class Endpoints {
 }
 
 /** Round robin over the endpoints. Each user has its own: two users of one would skip members for each other. */
-export class EndpointTurn {
+export class EndpointRotation {
   readonly #endpoints: Endpoints
   #last: string | undefined
 

@@ -1,4 +1,4 @@
-// Takes full snapshots: at the start of each span, then periodically, and after changes of users or roles, which a
+// Takes full snapshots: at the start of each timeline, then periodically, and after changes of users or roles, which a
 // watch does not report.
 
 import { hexId } from '../../../base/index.js'
@@ -37,7 +37,7 @@ export interface FullsOptions {
   readonly connect: () => Promise<Client>
   /** Position of the watch; undefined before it runs. */
   readonly position: () => Position | undefined
-  /** Span of the newest log in the store. */
+  /** Timeline of the newest log in the store. */
   readonly storedSpan: () => string | undefined
   /** Revision of the users and roles; undefined until a member has reported it. */
   readonly authStore: () => number | undefined
@@ -89,14 +89,14 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
 }
 
 /**
- * Returns the revision of the users and roles in the newest snapshot of a span, or `live` if that needs no reading. They may
- * have changed while no archiver ran: a new password of its own user always restarts it.
+ * Returns the revision of the users and roles in the newest snapshot of a timeline, or `live` if that needs no reading.
+ * They may have changed while no archiver ran: a new password of its own user always restarts it.
  */
-const archivedAccounts = async ({ store, logger }: FullsOptions, spanId: string, live: number): Promise<number> => {
+const archivedAccounts = async ({ store, logger }: FullsOptions, timelineId: string, live: number): Promise<number> => {
   if (live <= UNUSED_ACCOUNTS) return live
   let file: ArchiveReader | undefined
   try {
-    const span = spansOf(await store.list()).find(({ id }) => id === spanId)
+    const span = spansOf(await store.list()).find(({ id }) => id === timelineId)
     const newest = span?.fulls.at(-1)
     if (newest === undefined) return live
     file = await store.open(newest.name)
@@ -110,14 +110,14 @@ const archivedAccounts = async ({ store, logger }: FullsOptions, spanId: string,
   }
 }
 
-/** Also true if the due time is further away than the interval: the clock was set back. */
+/** A snapshot is also due if its time is further away than the interval: the clock was set back. */
 const isDue = ({ clock, everyMs }: FullsOptions, dueMs: number): boolean => {
   const waitMs = dueMs - clock.wallMs()
   return waitMs <= 0 || waitMs > everyMs + NAME_STEP_MS
 }
 
-const nextFullMs = async ({ store, clock, everyMs }: FullsOptions, spanId: string): Promise<number> => {
-  const span = spansOf(await store.list()).find(({ id }) => id === spanId)
+const nextFullMs = async ({ store, clock, everyMs }: FullsOptions, timelineId: string): Promise<number> => {
+  const span = spansOf(await store.list()).find(({ id }) => id === timelineId)
   // Snapshots from the future were taken while the clock was wrong.
   const times = (span?.fulls ?? []).map(({ timeMs }) => timeMs).filter((ms) => ms <= clock.wallMs() + NAME_STEP_MS)
   const newest = Math.max(0, ...times)

@@ -1,12 +1,12 @@
-// Finds the points in time that the archiver's keys no longer restore: at its start, after a change of the keys, and after
-// each full snapshot, before which old files were removed.
+// Finds the points in time that the archiver's keys no longer restore: at its start, after a change of the keys, and
+// after each full snapshot, before which old files were removed.
 //
 // The unit is the interval from one full snapshot to the next. The newest interval is read as a restore would read it.
 // So are all others after the removal of a key; otherwise only their snapshot and the logs at both ends are.
 
 import { type Clock, type Gauge, KeyRefused, type Logger, type Metrics } from '../../../env/index.js'
 import { Archive } from '../archive.js'
-import { NotInArchive, cover, findPointInTime, isoTime } from '../moment.js'
+import { NotInArchive, cover, findPointInTime, isoTime } from '../point-in-time.js'
 import type { FullFile, Span } from '../names.js'
 import { stoppableSource } from '../stoppable-source.js'
 import type { ArchiveSource } from '../store.js'
@@ -17,13 +17,13 @@ const RETRY_MS = 10_000
 /** The first bytes of a snapshot name its key. */
 const HEAD_BYTES = 1024
 
-export interface KeyCheckOptions {
+export interface ArchiveKeyCheckOptions {
   readonly store: ArchiveSource
   readonly clock: Clock
   readonly logger: Logger
   readonly metrics: Metrics
   readonly signal: AbortSignal
-  /** Called when the newest state of the span that is being written cannot be restored. */
+  /** Called when the newest state of the timeline that is being written cannot be restored. */
   readonly onLocked: (span: string, reason: string) => void
 }
 
@@ -33,8 +33,8 @@ interface LockedTime {
   readonly reason: string
 }
 
-export class KeyCheck {
-  readonly #options: KeyCheckOptions
+export class ArchiveKeyCheck {
+  readonly #options: ArchiveKeyCheckOptions
   readonly #store: ArchiveSource
   readonly #from: Gauge
   readonly #until: Gauge
@@ -45,7 +45,7 @@ export class KeyCheck {
   /** The locked times that were logged last, as JSON. */
   #reported = '[]'
 
-  constructor(options: KeyCheckOptions) {
+  constructor(options: ArchiveKeyCheckOptions) {
     this.#options = options
     this.#store = stoppableSource(options.store, options.signal)
     const gauge = (end: string, help: string): Gauge =>
@@ -64,7 +64,7 @@ export class KeyCheck {
     this.#isDue = true
   }
 
-  /** Resolves when the signal aborts. `current` returns the span that is being written. */
+  /** Resolves when the signal aborts. `current` returns the timeline that is being written. */
   async run(current: () => string | undefined): Promise<void> {
     const { clock, logger, signal, store } = this.#options
     for (;;) {
@@ -124,7 +124,7 @@ export class KeyCheck {
   }
 }
 
-/** Names a missing key that a restore between `full` and `next`, or the end of the span, needs. */
+/** Names a missing key that a restore between `full` and `next`, or the end of the timeline, needs. */
 async function refusalOf(
   archive: Archive,
   span: Span,

@@ -30,7 +30,7 @@ export class Lag {
     this.#ahead = []
   }
 
-  /** Reports that the cluster had reached `revision` when it answered a request of `askedMs`. */
+  /** Reports that the cluster had reached `revision` when it responded to a request of `askedMs`. */
   head(revision: number, askedMs: number): void {
     this.#head = Math.max(this.#head, revision)
     if (revision <= this.#durable) {

@@ -15,7 +15,7 @@ export class LeasePoll {
   readonly #clock: Clock
   readonly #log: LogWriter
   readonly #known: Map<LeaseId, number>
-  /** Undefined if the next listing has to be complete. */
+  /** Time of the last listing; undefined if the next listing has to be complete. */
   #listedMs: number | undefined
 
   /** `known`: leases in the archive, whose TTLs need not be requested again. */
@@ -29,12 +29,15 @@ export class LeasePoll {
     return this.#known.has(id)
   }
 
-  /** Makes the next listing complete, as the log now belongs to another span. */
+  /** Makes the next listing complete, as the log now belongs to another timeline. */
   restart(): void {
     this.#listedMs = undefined
   }
 
-  /** Writes the changes since the last call. @throws the errors of the calls */
+  /**
+   * Writes the changes since the last call.
+   * @throws the errors of the calls
+   */
   async list(client: Client, timeoutMs: number, signal: AbortSignal): Promise<void> {
     const { name, methods } = etcdserverpb.LeaseService
     const askedMs = this.#clock.wallMs()

@@ -97,8 +97,8 @@ t.test('a full disk delays the log and loses nothing', async (t) => {
   t.ok(span!.logs.length > 2, 'logs of the size that the store wants')
   let after = 1
   for (const file of span!.logs) {
-    const { runs, damages } = await (await Archive.open(store)).scan(file)
-    t.same(damages, [])
+    const { runs, corruptions } = await (await Archive.open(store)).scan(file)
+    t.same(corruptions, [])
     t.match(runs, [{ after }])
     after = runs[0]!.to
   }
@@ -131,11 +131,11 @@ t.test('adding waits while too much is unwritten, unless the archiver stops', as
   await log.close()
   const [span] = (await Archive.open(store)).spans
   t.equal(span!.logs.length, 1)
-  const { runs, damages } = await (await Archive.open(store)).scan(span!.logs[0]!)
+  const { runs, corruptions } = await (await Archive.open(store)).scan(span!.logs[0]!)
   t.match(runs, [{ after: 1 }])
   t.ok(runs[0]!.to < 99, `up to ${runs[0]!.to}: what the last write has left`)
   t.ok(
-    damages.every(({ isCut }) => isCut),
+    corruptions.every(({ isCut }) => isCut),
     'nothing but the end is missing',
   )
 })

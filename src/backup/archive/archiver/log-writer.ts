@@ -12,7 +12,7 @@ import { pause } from './wait.js'
 
 /** Adding a record waits while more than this is unwritten. */
 const PENDING_BYTES_MAX = 32 * 1024 * 1024
-/** With this much pending, the append does not wait for the interval to end. */
+/** Pending bytes from which the append does not wait for the interval to end. */
 const APPEND_BYTES = 4 * 1024 * 1024
 const RETRY_MS = 1000
 /** Shortest interval between two log lines about the same failure. */
@@ -36,7 +36,7 @@ export interface LogWriterOptions {
 }
 
 /** Point in a history after which the following records belong. */
-interface Place {
+interface WatchStart {
   readonly span: string
   readonly cluster: string
   readonly after: number
@@ -44,16 +44,16 @@ interface Place {
 
 interface Pending {
   readonly bytes: Uint8Array
-  /** Set for a record with which a watch starts. Another span gets a new log. */
-  readonly place: Place | undefined
+  /** Start of the watch that this record begins, if any. Another timeline gets a new log. */
+  readonly start: WatchStart | undefined
   /** Revision up to which the log is complete with this record. */
   readonly complete: number
-  /** Whether the log may end after this record. False between two fragments of one revision. */
+  /** The log may end after this record. It must not end between two fragments of one revision. */
   readonly isWhole: boolean
 }
 
 interface OpenLog {
-  readonly place: Place
+  readonly start: WatchStart
   readonly writer: ArchiveWriter
   readonly sinceMs: number
   sizeBytes: number
@@ -67,7 +67,7 @@ export class LogWriter {
   #complete = 0
   #leases: ReadonlyMap<LeaseId, number> | undefined
   #leasesMs = 0
-  /** Whether the log may end after the last written record. */
+  /** The log may end after the last written record. */
   #isWhole = true
   #written = 0
   #storedSpan: string | undefined
@@ -86,11 +86,11 @@ export class LogWriter {
   }
 
   /** Starts a watch from the revision after `after`. */
-  begin(place: Place): Promise<void> {
-    this.#complete = place.after
+  begin(start: WatchStart): Promise<void> {
+    this.#complete = start.after
     // Everything up to `after` is in the archive or was lost earlier.
-    if (this.#pending.length === 0 && this.#running === undefined) this.#begunAfter = place.after
-    return this.#add(this.#startRecord(place), { place, isWhole: true })
+    if (this.#pending.length === 0 && this.#running === undefined) this.#begunAfter = start.after
+    return this.#add(this.#startRecord(start), { start, isWhole: true })
   }
 
   /**
@@ -119,7 +119,7 @@ export class LogWriter {
     return this.#complete > after ? { after, to: this.#complete } : undefined
   }
 
-  /** Span of the newest log in the store. */
+  /** Timeline of the newest log in the store. */
   get storedSpan(): string | undefined {
     return this.#storedSpan
   }
@@ -131,14 +131,14 @@ export class LogWriter {
     this.#log = undefined
   }
 
-  #startRecord({ cluster, after }: Place): Uint8Array {
+  #startRecord({ cluster, after }: WatchStart): Uint8Array {
     return encodeRecord(RecordKind.start, this.#options.clock.wallMs(), encodeStart({ format: 1, cluster, after }))
   }
 
-  async #add(bytes: Uint8Array, how: { place?: Place; isWhole: boolean | undefined }): Promise<void> {
+  async #add(bytes: Uint8Array, how: { start?: WatchStart; isWhole: boolean | undefined }): Promise<void> {
     if (this.#isGivenUp) return
     const isWhole = how.isWhole ?? this.#pending.at(-1)?.isWhole ?? this.#isWhole
-    this.#pending.push({ bytes, place: how.place, complete: this.#complete, isWhole })
+    this.#pending.push({ bytes, start: how.start, complete: this.#complete, isWhole })
     this.#pendingBytes += bytes.length
     this.#running ??= this.#run()
     while (this.#pendingBytes > PENDING_BYTES_MAX && !this.#options.signal.aborted) {
@@ -164,8 +164,8 @@ export class LogWriter {
       const batch = this.#nextBatch()
       const bytes = concatBytes(batch.map((record) => record.bytes))
       const last = batch.at(-1)!
-      if (last.complete > this.#written && batch[0]!.place === undefined) await this.#renewLog()
-      const isWritten = await this.#append(bytes, batch[0]!.place)
+      if (last.complete > this.#written && batch[0]!.start === undefined) await this.#renewLog()
+      const isWritten = await this.#append(bytes, batch[0]!.start)
       this.#pendingBytes -= bytes.length
       this.#wake()
       if (!isWritten) {
@@ -187,21 +187,21 @@ export class LogWriter {
 
   /** Pending records up to the start of the next log. */
   #nextBatch(): Pending[] {
-    const span = this.#pending[0]!.place?.span ?? this.#log?.place.span
-    const end = this.#pending.findIndex(({ place }, i) => i > 0 && place !== undefined && place.span !== span)
+    const span = this.#pending[0]!.start?.span ?? this.#log?.start.span
+    const end = this.#pending.findIndex(({ start }, i) => i > 0 && start !== undefined && start.span !== span)
     return this.#pending.splice(0, end < 0 ? this.#pending.length : end)
   }
 
   /** Retries until the bytes are durable. Returns false if the archiver stops before that. */
-  async #append(bytes: Uint8Array, place: Place | undefined): Promise<boolean> {
+  async #append(bytes: Uint8Array, start: WatchStart | undefined): Promise<boolean> {
     const { clock, logger, metrics, store, signal } = this.#options
     for (;;) {
       const isLast = signal.aborted
       try {
-        const log = await this.#logFor(place)
+        const log = await this.#logFor(start)
         await log.writer.append(bytes)
         log.sizeBytes += bytes.length
-        this.#storedSpan = log.place.span
+        this.#storedSpan = log.start.span
         if (this.#complainedMs > -Infinity) logger.info('backup: writing again', { place: store.place })
         this.#complainedMs = -Infinity
         return true
@@ -217,23 +217,23 @@ export class LogWriter {
     }
   }
 
-  /** Returns the open log, or a new one if the records belong to another span. */
-  async #logFor(place: Place | undefined): Promise<OpenLog> {
+  /** Returns the open log, or a new one if the records belong to another timeline. */
+  async #logFor(start: WatchStart | undefined): Promise<OpenLog> {
     const open = this.#log
-    if (open !== undefined && (place === undefined || place.span === open.place.span)) return open
-    if (place === undefined) throw new RangeError('records before the first watch')
+    if (open !== undefined && (start === undefined || start.span === open.start.span)) return open
+    if (start === undefined) throw new RangeError('records before the first watch')
     if (open !== undefined) {
       await open.writer.close()
       this.#log = undefined
     }
-    return this.#openLog(place)
+    return this.#openLog(start)
   }
 
-  async #openLog(place: Place): Promise<OpenLog> {
+  async #openLog(start: WatchStart): Promise<OpenLog> {
     const { store, clock, writer } = this.#options
     const sinceMs = clock.wallMs()
-    const file = await store.create(logName(place.after, sinceMs, place.span, writer))
-    this.#log = { place, writer: file, sinceMs, sizeBytes: 0 }
+    const file = await store.create(logName(start.after, sinceMs, start.span, writer))
+    this.#log = { start, writer: file, sinceMs, sizeBytes: 0 }
     return this.#log
   }
 
@@ -248,13 +248,13 @@ export class LogWriter {
     const ageMs = clock.wallMs() - log.sinceMs
     // A negative age means that the clock was set back, and the name would be from the future.
     if (log.sizeBytes < store.logBytesMax && ageMs >= 0 && ageMs < store.logAgeMaxMs) return
-    const place = { ...log.place, after: this.#written }
-    const first = [this.#startRecord(place)]
+    const start = { ...log.start, after: this.#written }
+    const first = [this.#startRecord(start)]
     if (this.#leases !== undefined) {
       first.push(encodeRecord(RecordKind.leases, this.#leasesMs, encodeLeases(this.#leasesMs, this.#leases)))
     }
     await log.writer.close()
     this.#log = undefined
-    await this.#append(concatBytes(first), place)
+    await this.#append(concatBytes(first), start)
   }
 }

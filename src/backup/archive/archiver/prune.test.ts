@@ -1,14 +1,14 @@
 import t from 'tap'
 import { silentLogger } from '../../../env/index.js'
 import { Archive } from '../archive.js'
-import { cover, NotInArchive } from '../moment.js'
+import { cover, NotInArchive } from '../point-in-time.js'
 import { HOUR_MS, TestingArchive, timeOf } from '../testing-archive.js'
 import { prune } from './prune.js'
 
-t.test('removes only files that no kept moment needs', async (t) => {
+t.test('removes only files that no kept point in time needs', async (t) => {
   for (const keepHours of [1, 10, 24, 30, 55, 71, 99, 200]) {
     const store = new TestingArchive()
-    // An old span, then one with daily snapshots and two archivers, one of which stopped at revision 47.
+    // An old timeline, then one with daily snapshots and two archivers, one of which stopped at revision 47.
     store.full('0000000a', 1)
     store.log('0000000a', '00000001', 1, 10)
     for (const revision of [20, 44, 68, 92]) store.full('0000000b', revision)

@@ -1,4 +1,4 @@
-// Removes old files and keeps every moment within `keepMs` restorable.
+// Removes old files and keeps every point in time within `keepMs` restorable.
 
 import { KeyRefused, type Logger } from '../../../env/index.js'
 import { Archive, logsByWriter } from '../archive.js'
@@ -10,7 +10,7 @@ export interface PruneOptions {
   readonly logger: Logger
   readonly nowMs: number
   readonly keepMs: number
-  /** Span that is being written; it is kept regardless of its age. */
+  /** Timeline that is being written; it is kept regardless of its age. */
   readonly currentSpan: string | undefined
 }
 
@@ -20,7 +20,7 @@ export const prune = async ({ store, logger, nowMs, keepMs, currentSpan }: Prune
   const oldestMs = nowMs - keepMs
   const removed: string[] = []
   for (const span of archive.spans) removed.push(...(await outdated(archive, span, oldestMs, span.id === currentSpan)))
-  // Remove snapshots first: a snapshot without its log would look like a restorable moment.
+  // Remove snapshots first: a snapshot without its log would look like a restorable point in time.
   removed.sort()
   for (const name of removed) await store.remove(name)
   if (removed.length > 0) logger.info('backup: removed old files', { files: removed.length, place: store.place })
@@ -28,7 +28,7 @@ export const prune = async ({ store, logger, nowMs, keepMs, currentSpan }: Prune
 }
 
 const outdated = async (archive: Archive, span: Span, oldestMs: number, isCurrent: boolean): Promise<string[]> => {
-  // A finished span that ended before `oldestMs` is removed as a whole.
+  // A finished timeline that ended before `oldestMs` is removed as a whole.
   if (!isCurrent && newestNameMs(span) < oldestMs && (await archive.reachOf(span)).timeMs < oldestMs) {
     return [...span.fulls, ...span.logs].map(({ name }) => name)
   }
@@ -65,7 +65,7 @@ const isBefore = async (
     const { runs, lastMs = 0 } = await archive.scan(log)
     return lastMs < oldestMs && (runs.at(-1)?.to ?? 0) <= revision
   } catch (error) {
-    // The log stays until its span is removed.
+    // The log stays until its timeline is removed.
     if (error instanceof KeyRefused) return false
     throw error
   }

@@ -5,14 +5,14 @@ import { KeyRefused } from '../../../env/index.js'
 import { Archive } from '../archive.js'
 import { applyListing } from '../lease-log.js'
 import type { LogScan } from '../log-scan.js'
-import { cover, NotInArchive } from '../moment.js'
+import { cover, NotInArchive } from '../point-in-time.js'
 import type { Span } from '../names.js'
 import { Revisions } from '../revisions.js'
 import type { ArchiveStore } from '../store.js'
 import type { Position } from './session.js'
 
 export interface Resumed {
-  /** Undefined if the archive is empty or cannot be continued. */
+  /** End of the archive; undefined if it is empty or cannot be continued. */
   readonly position: Position | undefined
   /** Reason why the archive cannot be continued. */
   readonly gap: string | undefined
@@ -20,8 +20,8 @@ export interface Resumed {
 }
 
 /**
- * Reads the logs since the newest snapshot. If some of them are lost, or their key is, the archive needs a new snapshot at
- * once.
+ * Reads the logs since the newest snapshot. If some of them are lost, or their key is, the archive needs a new snapshot
+ * at once.
  * @throws KeyRefused unless the archiver `encrypts`: an encrypted archive is never continued in plain
  */
 export const resume = async (store: ArchiveStore, encrypts: boolean): Promise<Resumed> => {

@@ -46,7 +46,7 @@ export interface SessionOptions {
   readonly leases: LeasePoll
   readonly lag: Lag
   readonly leaseIntervalMs: number
-  /** Undefined starts a new span at the cluster's current revision. */
+  /** Position to continue from; undefined starts a new timeline at the cluster's current revision. */
   readonly position: Position | undefined
   readonly newSpan: () => string
   readonly signal: AbortSignal
@@ -72,7 +72,10 @@ const RAW_WATCH = {
   },
 }
 
-/** Resolves when `signal` aborts. @throws Gap, or the error that ended the connection */
+/**
+ * Resolves when `signal` aborts.
+ * @throws Gap, or the error that ended the connection
+ */
 export const follow = async (options: SessionOptions): Promise<void> => {
   const session = new Session(options)
   await session.run()
@@ -192,7 +195,7 @@ class Session {
     const { log, metrics, clock } = this.#options
     const before = this.#revisions.complete
     const joined = this.#revisions.take(events, fragment, (changes) => this.#look(changes))
-    if (joined === 'gap') throw new Gap(`events behind revision ${this.#revisions.complete} are missing`)
+    if (joined === 'gap') throw new Gap(`events after revision ${this.#revisions.complete} are missing`)
     if (joined === 'other-history') throw new Gap(`revision ${before} of the cluster is not that of the archive`)
     const { complete } = this.#revisions
     // The response only repeated events that are already archived.

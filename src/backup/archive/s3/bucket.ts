@@ -24,13 +24,13 @@ const READ_BYTES = 8 * 1024 * 1024
 /** Larger objects are uploaded in parts of at least this size. */
 const PART_BYTES = 16 * 1024 * 1024
 const PARTS_MAX = 10_000
-/** Attempts to read one block when answers break off. */
+/** Attempts to read one block when responses break off. */
 const READ_ATTEMPTS = 5
 
 export interface BucketOptions {
   readonly client: S3Client
   readonly bucket: string
-  /** Without slashes around it; may be empty. */
+  /** Key prefix, without slashes around it; may be empty. */
   readonly prefix: string
   readonly partBytes?: number
 }
@@ -55,7 +55,7 @@ export class S3Bucket {
     const files: ArchiveFile[] = []
     let from: string | undefined
     do {
-      const page = await this.#ask('list the bucket', () =>
+      const page = await this.#send('list the bucket', () =>
         this.#client.send(
           new ListObjectsV2Command({
             Bucket: this.#bucket,
@@ -104,7 +104,7 @@ export class S3Bucket {
   /** Stores the object as a whole or not at all. */
   async put(name: string, bytes: Uint8Array, signal?: AbortSignal): Promise<void> {
     const command = new PutObjectCommand({ ...this.#keyOf(name), Body: bytes })
-    await this.#ask('write objects', () => this.#client.send(command, abortedBy(signal)))
+    await this.#send('write objects', () => this.#client.send(command, abortedBy(signal)))
   }
 
   /** Like `put`, for large objects. */
@@ -113,7 +113,7 @@ export class S3Bucket {
     if (sizeBytes <= this.#partBytes) return this.put(name, await content.read(0, sizeBytes), signal)
     const key = this.#keyOf(name)
     const stop = abortedBy(signal)
-    await this.#ask('write objects', async () => {
+    await this.#send('write objects', async () => {
       const { UploadId } = await this.#client.send(new CreateMultipartUploadCommand(key), stop)
       try {
         const partBytes = Math.max(this.#partBytes, Math.ceil(sizeBytes / PARTS_MAX))
@@ -172,7 +172,7 @@ export class S3Bucket {
 
   /** Succeeds if the object does not exist. */
   async remove(name: string): Promise<void> {
-    await this.#ask('delete objects', () => this.#client.send(new DeleteObjectCommand(this.#keyOf(name))))
+    await this.#send('delete objects', () => this.#client.send(new DeleteObjectCommand(this.#keyOf(name))))
   }
 
   close(): void {
@@ -182,20 +182,20 @@ export class S3Bucket {
   async #readBlock(name: string, position: number): Promise<{ bytes: Uint8Array; sizeBytes: number }> {
     const Range = `bytes=${position}-${position + READ_BYTES - 1}`
     for (let attempt = 1; ; attempt++) {
-      let isAnswered = false
+      let hasResponded = false
       try {
         const { Body, ContentRange } = await this.#client.send(new GetObjectCommand({ ...this.#keyOf(name), Range }))
-        isAnswered = true
+        hasResponded = true
         const bytes = (await Body?.transformToByteArray()) ?? new Uint8Array(0)
-        // An answer without a range holds the whole object.
+        // A response without a range holds the whole object.
         const sizeBytes = ContentRange === undefined ? bytes.length : Number(ContentRange.split('/')[1])
-        if (bytes.length === 0 && sizeBytes > 0) throw new Error('an empty answer')
+        if (bytes.length === 0 && sizeBytes > 0) throw new Error('an empty response')
         return { bytes, sizeBytes }
       } catch (error) {
         // An empty object has no valid range.
         if (position === 0 && hasStatus(error, 416)) return { bytes: new Uint8Array(0), sizeBytes: 0 }
-        // The client does not repeat a request whose answer breaks off after the headers.
-        if (!isAnswered || attempt === READ_ATTEMPTS) throw plainError(`${this.url}/${name}`, 'read objects', error)
+        // The client does not repeat a request whose response breaks off after the headers.
+        if (!hasResponded || attempt === READ_ATTEMPTS) throw plainError(`${this.url}/${name}`, 'read objects', error)
       }
     }
   }
@@ -212,12 +212,12 @@ export class S3Bucket {
     return { Bucket: this.#bucket, Key: this.#prefix + name }
   }
 
-  async #ask<T>(right: string, send: () => Promise<T>): Promise<T> {
+  async #send<T>(permission: string, send: () => Promise<T>): Promise<T> {
     try {
       return await send()
     } catch (error) {
       const checksums = await this.#client.config.requestChecksumCalculation()
-      throw plainError(this.url, right, error, right === 'write objects' && checksums === 'WHEN_SUPPORTED')
+      throw plainError(this.url, permission, error, permission === 'write objects' && checksums === 'WHEN_SUPPORTED')
     }
   }
 }

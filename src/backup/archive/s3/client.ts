@@ -25,7 +25,7 @@ export interface ClientSettings {
   readonly bucket: string
   /** `AWS_REGION` or `AWS_DEFAULT_REGION`; undefined takes the region of the profile. */
   readonly region: string | undefined
-  /** For all connections. The client closes them. */
+  /** Agents for all connections. The client closes them. */
   readonly agents: Agents
 }
 
@@ -57,7 +57,7 @@ export const connectS3 = async ({ wallMs, bucket, region, agents }: ClientSettin
       return { ...found, expiration: new Date(wallMs() + RENEWED_BEFORE_MS + CREDENTIALS_MS) }
     },
     requestHandler,
-    // With it, large uploads would leave the agents for connections of their own, which know neither authorities nor proxies.
+    // With it, large uploads would leave the agents for connections of their own, which know neither CAs nor proxies.
     expectContinueHeader: false,
   }
   let asked: Promise<string> | undefined
@@ -88,23 +88,20 @@ interface Refusal {
 }
 
 /**
- * `named` where the bucket takes it, else the region that the refusal tells. Some regions tell it in the text of an answer only, which `HEAD`
- * does not have, and some to `HEAD` only.
+ * Returns `named` if the bucket accepts it, else the region that the refusal names. Some regions name it only in the
+ * body of a response, which `HEAD` does not have, and some only in response to `HEAD`.
  */
 const regionOfBucket = async (client: S3Client, bucket: string, named: string): Promise<string> => {
-  const questions = [
-    new ListObjectsV2Command({ Bucket: bucket, MaxKeys: 1 }),
-    new HeadBucketCommand({ Bucket: bucket }),
-  ]
-  for (const question of questions) {
+  const requests = [new ListObjectsV2Command({ Bucket: bucket, MaxKeys: 1 }), new HeadBucketCommand({ Bucket: bucket })]
+  for (const request of requests) {
     try {
-      await client.send(question)
+      await client.send(request)
       return named
     } catch (error) {
       const { Region, $response, $metadata } = error as Refusal
-      const told = $response?.headers?.['x-amz-bucket-region'] ?? Region
-      if (told !== undefined && told !== '') return told
-      // Without an answer nothing is known; what else a store refuses, it will refuse with the right region too.
+      const reported = $response?.headers?.['x-amz-bucket-region'] ?? Region
+      if (reported !== undefined && reported !== '') return reported
+      // Without a response nothing is known. Any other refusal would come with the right region too.
       if ($metadata?.httpStatusCode === undefined) throw error
       if (![301, 307, 400].includes($metadata.httpStatusCode)) return named
     }

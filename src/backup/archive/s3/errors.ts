@@ -10,24 +10,24 @@ interface ServiceError {
 export const hasStatus = (error: unknown, ...statuses: readonly number[]): boolean =>
   statuses.includes((error as ServiceError).$metadata?.httpStatusCode ?? 0)
 
-/** `right`: what was tried. `hasChecksum`: the request held one that the store did not ask for. */
-export const plainError = (url: string, right: string, cause: unknown, hasChecksum = false): Error => {
+/** `permission`: the operation that was tried. `hasChecksum`: the request held one that the store did not ask for. */
+export const plainError = (url: string, permission: string, cause: unknown, hasChecksum = false): Error => {
   const error = cause as ServiceError
   const isUnknown = hasChecksum && (hasStatus(error, 400, 411, 501) || error.name === 'SignatureDoesNotMatch')
   const advice = isUnknown ? CHECKSUM_ADVICE : isUnreached(error) ? PROXY_ADVICE : ''
-  return new Error(`${url}: ${reasonOf(right, error)}${advice}`, { cause })
+  return new Error(`${url}: ${reasonOf(permission, error)}${advice}`, { cause })
 }
 
 const CHECKSUM_ADVICE =
   '; for a store that does not know checksums of requests, set AWS_REQUEST_CHECKSUM_CALCULATION=when_required'
 const PROXY_ADVICE = '; where only a proxy leads out, set HTTPS_PROXY'
 
-/** Nobody answered, not even to refuse the connection. */
+/** Reports whether the host did not respond, not even to refuse the connection. */
 const isUnreached = ({ code = '', message = '' }: ServiceError): boolean =>
   ['ENOTFOUND', 'EAI_AGAIN', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH'].includes(code) ||
   message.includes('did not establish a connection')
 
-const reasonOf = (right: string, error: ServiceError): string => {
+const reasonOf = (permission: string, error: ServiceError): string => {
   const { name = '', message = '', code } = error
   switch (name) {
     case 'NoSuchBucket':
@@ -42,8 +42,8 @@ const reasonOf = (right: string, error: ServiceError): string => {
     case 'SignatureDoesNotMatch':
       return `the credentials are wrong (${name})`
   }
-  if (hasStatus(error, 403)) return `the user may not ${right} (${name})`
-  if (hasStatus(error, 404) && right === 'list the bucket') return 'no such bucket'
+  if (hasStatus(error, 403)) return `the user may not ${permission} (${name})`
+  if (hasStatus(error, 404) && permission === 'list the bucket') return 'no such bucket'
   if (hasStatus(error, 407)) return 'the proxy demands a user and password: HTTP_PROXY=http://user:password@host:port'
   const kind = code ?? (name === 'Error' ? '' : name)
   return [kind, message === name ? '' : message].filter((part) => part !== '').join(': ')

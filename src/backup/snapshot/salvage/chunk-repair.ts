@@ -37,7 +37,7 @@ interface Slot {
   readonly start: number
   /** The value as it was read. */
   readonly stored: Uint8Array
-  /** Closest first. */
+  /** Values from the log, closest first. */
   readonly candidates: { readonly value: Uint8Array; readonly distance: number }[]
 }
 

@@ -17,7 +17,7 @@ import { partsOf } from './requests.js'
 import type { SalvagedRows } from './salvaged-rows.js'
 
 export interface Replayed {
-  /** For lookups in the newest state. */
+  /** Store for lookups in the newest state. */
   readonly store: Pick<Store, 'lookup' | 'revision' | 'compactRevision'>
   /** Entries with requests that were not applied. */
   readonly unapplied: readonly raftpb.Entry[]
@@ -26,8 +26,8 @@ export interface Replayed {
 }
 
 /**
- * Writes the result to `rows`. `log` must have every entry after their applied index. Compactions are only scheduled, since
- * their rewritten chunks would fill the memory; the restored member finishes them.
+ * Writes the result to `rows`. `log` must have every entry after their applied index. Compactions are only scheduled,
+ * since their rewritten chunks would fill the memory; the restored member finishes them.
  */
 export async function replay(
   rows: SalvagedRows,

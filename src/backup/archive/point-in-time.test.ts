@@ -1,6 +1,6 @@
 import t from 'tap'
 import { Archive } from './archive.js'
-import { cover, findPointInTime, NotInArchive, type Target } from './moment.js'
+import { cover, findPointInTime, NotInArchive, type Target } from './point-in-time.js'
 import { HOUR_MS, TestingArchive, timeOf } from './testing-archive.js'
 
 const [A, B] = ['0000000a', '0000000b']
@@ -17,8 +17,8 @@ t.test('of two histories with the same revisions takes the newer one, or the one
   const archive = await Archive.open(files)
   const find = async (target: Target, span?: string): Promise<string> => {
     try {
-      const moment = await findPointInTime(archive, target, span)
-      return `${moment.span.id.slice(-1)} ${moment.revision} from ${moment.bases.map(({ revision }) => revision).join()}`
+      const point = await findPointInTime(archive, target, span)
+      return `${point.span.id.slice(-1)} ${point.revision} from ${point.bases.map(({ revision }) => revision).join()}`
     } catch (error) {
       if (error instanceof NotInArchive) return error.message.replace(/^.*?: /, '')
       throw error

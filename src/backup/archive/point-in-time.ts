@@ -1,10 +1,10 @@
-// Finds the requested moment and the files that hold it.
+// Finds the requested point in time and the files that hold it.
 
 import type { LeaseId } from '../../base/index.js'
 import type { Archive } from './archive.js'
 import { type LeaseTtls, leasesAt, ttlOf } from './lease-log.js'
-import type { Run } from './log-scan.js'
-import type { FullFile, LogFile, Span } from './names.js'
+import type { RevisionRun } from './log-scan.js'
+import type { FullFile, ArchiveLog, Span } from './names.js'
 
 export type Target =
   | { readonly kind: 'newest' }
@@ -12,9 +12,9 @@ export type Target =
   | { readonly kind: 'time'; readonly timeMs: number }
 
 /** Changes of the revisions `(after, to]` in one log. */
-export interface Piece {
-  readonly log: LogFile
-  readonly run: Run
+export interface LogPiece {
+  readonly log: ArchiveLog
+  readonly run: RevisionRun
   readonly after: number
   readonly to: number
 }
@@ -26,19 +26,22 @@ export interface PointInTime {
   readonly seenMs: number | undefined
   /** Snapshots to start from, the best one first. */
   readonly bases: readonly FullFile[]
-  /** Leases at the moment; undefined without an earlier listing. */
+  /** Leases at the point in time; undefined without an earlier listing. */
   readonly leases: LeaseTtls | undefined
   ttlOf(id: LeaseId): number | undefined
 }
 
-/** The archive does not hold the requested moment. The message says what it holds instead. */
+/** The archive does not hold the requested point in time. The message says what it holds instead. */
 export class NotInArchive extends Error {
   override readonly name = 'NotInArchive'
 }
 
-/** `spanId` limits the search to one span. @throws NotInArchive */
-export const findPointInTime = async (archive: Archive, target: Target, spanId?: string): Promise<PointInTime> => {
-  const span = await chooseSpan(archive, target, spanId)
+/**
+ * `timelineId` limits the search to one timeline.
+ * @throws NotInArchive
+ */
+export const findPointInTime = async (archive: Archive, target: Target, timelineId?: string): Promise<PointInTime> => {
+  const span = await chooseSpan(archive, target, timelineId)
   const first = span.fulls[0]!.revision
   const revision = await revisionOf(archive, span, target)
   if (revision < first) {
@@ -48,30 +51,30 @@ export const findPointInTime = async (archive: Archive, target: Target, spanId?:
   const logs = logsAround(archive, span, bases[0]!, revision)
   const seenMs = await seenAt(archive, logs, revision)
   const listings = (await archive.scanAll(logs)).flatMap(({ listings }) => listings).sort((a, b) => a.timeMs - b.timeMs)
-  const momentMs = target.kind === 'time' ? target.timeMs : target.kind === 'newest' ? Infinity : (seenMs ?? 0)
+  const pointMs = target.kind === 'time' ? target.timeMs : target.kind === 'newest' ? Infinity : (seenMs ?? 0)
   return {
     span,
     revision,
     seenMs,
     bases,
-    leases: leasesAt(listings, momentMs),
-    ttlOf: (id) => ttlOf(listings, id, momentMs),
+    leases: leasesAt(listings, pointMs),
+    ttlOf: (id) => ttlOf(listings, id, pointMs),
   }
 }
 
 /**
  * Parts of the logs that together hold every change after the snapshot up to `to` exactly once, whichever archiver
  * wrote them.
- * @throws NotInArchive with the missing revisions and the damaged places
+ * @throws NotInArchive with the missing revisions and the corrupt offsets
  */
-export const cover = async (archive: Archive, span: Span, full: FullFile, to: number): Promise<Piece[]> => {
+export const cover = async (archive: Archive, span: Span, full: FullFile, to: number): Promise<LogPiece[]> => {
   const after = full.revision
-  const logs = archive.logsBehind(span, full).flatMap((files) => logsBetween(files, after, to))
-  const runs: { readonly log: LogFile; readonly run: Run }[] = []
+  const logs = archive.logsAfter(span, full).flatMap((files) => logsBetween(files, after, to))
+  const runs: { readonly log: ArchiveLog; readonly run: RevisionRun }[] = []
   for (const [i, scan] of (await archive.scanAll(logs)).entries()) {
     for (const run of scan.runs) runs.push({ log: logs[i]!, run })
   }
-  const pieces: Piece[] = []
+  const pieces: LogPiece[] = []
   for (let at = after; at < to; at = pieces.at(-1)!.to) {
     let best: (typeof runs)[number] | undefined
     for (const found of runs) {
@@ -86,22 +89,22 @@ export const cover = async (archive: Archive, span: Span, full: FullFile, to: nu
 
 const missing = async (
   archive: Archive,
-  logs: readonly LogFile[],
-  runs: readonly { readonly run: Run }[],
+  logs: readonly ArchiveLog[],
+  runs: readonly { readonly run: RevisionRun }[],
   at: number,
   to: number,
 ): Promise<string> => {
   const next = Math.min(to, ...runs.flatMap(({ run }) => (run.after > at ? [run.after] : [])))
-  const damaged: string[] = []
+  const corrupt: string[] = []
   for (const log of logs) {
-    for (const { position } of (await archive.scan(log)).damages) damaged.push(`${log.name} at byte ${position}`)
+    for (const { position } of (await archive.scan(log)).corruptions) corrupt.push(`${log.name} at byte ${position}`)
   }
-  const why = damaged.length === 0 ? '' : `; unreadable: ${damaged.join(', ')}`
+  const why = corrupt.length === 0 ? '' : `; unreadable: ${corrupt.join(', ')}`
   return `${archive.store.place}: revisions ${at + 1} to ${next} are missing${why}`
 }
 
 /** Logs of one archiver that may hold `(after, to]`. */
-const logsBetween = (logs: readonly LogFile[], after: number, to: number): readonly LogFile[] => {
+const logsBetween = (logs: readonly ArchiveLog[], after: number, to: number): readonly ArchiveLog[] => {
   const last = logs.findLast((log) => log.after <= after)
   return logs.filter((log) => log.after < to && log.after >= (last?.after ?? 0))
 }
@@ -110,29 +113,29 @@ const logsBetween = (logs: readonly LogFile[], after: number, to: number): reado
  * Logs between the snapshot and `to`, and the next log of each archiver, which lists the leases that were granted at
  * the end.
  */
-const logsAround = (archive: Archive, span: Span, full: FullFile, to: number): LogFile[] =>
-  archive.logsBehind(span, full).flatMap((logs) => {
+const logsAround = (archive: Archive, span: Span, full: FullFile, to: number): ArchiveLog[] =>
+  archive.logsAfter(span, full).flatMap((logs) => {
     const wanted = [...logsBetween(logs, full.revision, to)]
     if (wanted.length === 0) wanted.push(...logs.filter((log) => log.after <= to).slice(-1))
     const next = logs[logs.indexOf(wanted.at(-1)!) + 1]
     return next === undefined ? wanted : [...wanted, next]
   })
 
-const chooseSpan = async (archive: Archive, target: Target, spanId: string | undefined): Promise<Span> => {
+const chooseSpan = async (archive: Archive, target: Target, timelineId: string | undefined): Promise<Span> => {
   const { place } = archive.store
-  const spans = archive.spans.filter(({ id, fulls }) => fulls.length > 0 && (spanId ?? id) === id)
+  const spans = archive.spans.filter(({ id, fulls }) => fulls.length > 0 && (timelineId ?? id) === id)
   if (spans.length === 0) {
-    throw new NotInArchive(spanId === undefined ? `${place}: no full snapshot` : `${place}: no span ${spanId}`)
+    throw new NotInArchive(timelineId === undefined ? `${place}: no full snapshot` : `${place}: no span ${timelineId}`)
   }
   const all: { readonly span: Span; readonly revision: number; readonly timeMs: number }[] = []
-  // A span whose key is missing takes part, so that it is refused rather than replaced by an older one.
+  // A timeline whose key is missing takes part, so that it is refused rather than replaced by an older one.
   for (const span of spans) all.push({ span, ...(await archive.reachOf(span)) })
   const fitting = all.filter(({ span, revision }) => {
     const [first] = span.fulls
     if (target.kind === 'revision') return first!.revision <= target.revision && target.revision <= revision
     return target.kind === 'newest' || first!.timeMs <= target.timeMs
   })
-  // Prefer the span that ends last; for a time in a gap, the one that ends closest before it.
+  // Prefer the timeline that ends last; for a time in a gap, the one that ends closest before it.
   const best = fitting.reduce<(typeof all)[number] | undefined>((best, one) => {
     if (best === undefined) return one
     if (target.kind !== 'time') return one.timeMs > best.timeMs ? one : best
@@ -163,7 +166,7 @@ const revisionOf = async (archive: Archive, span: Span, target: Target): Promise
   return revision
 }
 
-const seenAt = async (archive: Archive, logs: readonly LogFile[], revision: number): Promise<number | undefined> => {
+const seenAt = async (archive: Archive, logs: readonly ArchiveLog[], revision: number): Promise<number | undefined> => {
   let seenMs = Infinity
   for (const log of logs) seenMs = Math.min(seenMs, (await archive.timeOf(log, revision)) ?? Infinity)
   return seenMs === Infinity ? undefined : seenMs
