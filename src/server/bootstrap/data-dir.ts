@@ -1,4 +1,4 @@
-// The place where a member keeps its state: a directory on a disk (disk-data-dir.ts), or memory.
+// Storage of a member's state: a directory on a disk (disk-data-dir.ts), or memory.
 
 import { type Index, invariant } from '../../base/index.js'
 import type { BackendDirectories, FileSystem, LogProvider } from '../../env/index.js'
@@ -11,12 +11,12 @@ import type { DiskStep, Step } from './plan.js'
 import { EMPTY_DIRECTORY, type Survey } from './survey.js'
 
 export interface DataDir {
-  /** False for memory, which no other program reads and no later process finds. */
+  /** The data is on a disk. No other program reads data in memory, and no later process finds it. */
   readonly isOnDisk: boolean
   /** File system for the member's data. It seals the data of an encrypted member. */
   readonly fs: FileSystem
   readonly stores: BackendDirectories
-  /** Undefined in memory. */
+  /** Disk space and its reserves; undefined in memory. */
   readonly space: DiskSpace | undefined
   /** Begins to receive a snapshot from an etcd member. Undefined in memory, which has no such members beside it. */
   readonly receiveDatabase: (() => Promise<DatabaseReceipt>) | undefined
@@ -35,8 +35,8 @@ export interface DataDir {
   logReaches(from: Index): Promise<boolean>
   /** `startMax`: see `openWal`. */
   log(startMax: Index | undefined): LogProvider
-  /** Call it when store and log are open. Ends the conversion to encryption, and follows the key file from then on. */
-  followKeys(resources: Resources): Promise<void>
+  /** Ends the conversion to encryption, and watches the key file from then on. Store and log must be open. */
+  watchKeys(resources: Resources): Promise<void>
   openVersionMark(): Promise<VersionMark | undefined>
 }
 
@@ -56,6 +56,6 @@ export const memoryDataDir = (fs: FileSystem, { stores, log }: StateStorage): Da
   change: async ({ kind }) => invariant(false, 'memory needs no step %', kind),
   logReaches: () => log.exists(),
   log: () => log,
-  followKeys: nothing,
+  watchKeys: nothing,
   openVersionMark: nothing,
 })

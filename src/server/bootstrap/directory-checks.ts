@@ -18,7 +18,10 @@ const MEMBER = 'member'
 const PROXY = 'proxy'
 const RECOMMENDED = 'rwx------'
 
-/** Logs the type of the directory, and warns of entries that do not belong there. @throws StartFailed */
+/**
+ * Logs the type of the directory, and warns of entries that do not belong there.
+ * @throws StartFailed
+ */
 export async function identifyDataDir({ dataDir }: ServerConfig, { directories, logger }: DataDirParts): Promise<void> {
   let names: readonly string[]
   try {
@@ -42,7 +45,10 @@ export async function identifyDataDir({ dataDir }: ServerConfig, { directories, 
   logger.info(message, { 'data-dir': dataDir, 'dir-type': isMember ? MEMBER : 'empty' })
 }
 
-/** Creates missing directories and checks that each is writable. @throws Error with etcd's message */
+/**
+ * Creates missing directories and checks that each is writable.
+ * @throws Error with etcd's message
+ */
 export async function prepareDataDir(config: ServerConfig, parts: DataDirParts): Promise<void> {
   await makeDirectory(config.dataDir, 'access data directory', parts)
   // The directory of an encrypted member fails this test on purpose (`ENCRYPTION_GUARD`).

@@ -87,7 +87,10 @@ export class DiskDataDir implements DataDir {
     this.stores = levelDirectories(this.fs, config.memberDir, (path) => this.#openStore(path))
   }
 
-  /** Reads the keys, if there are any. Writes nothing. @throws KeyRefused */
+  /**
+   * Reads the keys, if there are any. Writes nothing.
+   * @throws KeyRefused
+   */
   static async open(config: ServerConfig, env: DiskEnvironment, options: DiskOptions): Promise<DiskDataDir> {
     const space = new DiskSpace(config, env)
     if (config.encryptionKeys === '') return new DiskDataDir(config, env, options, space, undefined)
@@ -157,7 +160,7 @@ export class DiskDataDir implements DataDir {
     }
   }
 
-  async followKeys(resources: Resources): Promise<void> {
+  async watchKeys(resources: Resources): Promise<void> {
     if (this.#encryption !== undefined) resources.defer(await this.#encryption.follow())
   }
 
@@ -205,7 +208,7 @@ export class DiskDataDir implements DataDir {
   async #surveyStore(directory: StoreDirectory): Promise<StoreSurvey | undefined> {
     const { fs } = this
     const usual = `${this.#config.memberDir}/${directory}`
-    // The encrypted copy is the store once the plain one has left its place (storage/values/sealed-store.ts).
+    // The encrypted copy is the store once the plain one has been renamed (storage/values/sealed-store.ts).
     const isReplaced = !(await fs.exists(usual)) && (await fs.exists(`${usual}.plain`))
     const path = isReplaced ? `${usual}.sealing` : usual
     if ((await fs.list(path)).length === 0) return undefined

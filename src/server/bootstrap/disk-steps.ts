@@ -1,5 +1,5 @@
-// Carries out the steps of a start that work on the data directory alone, and tells what each of them needs. Every step is
-// durable when it resolves, and leaves a directory from which the plan goes on after a crash at any write.
+// Carries out the steps of a start that work on the data directory alone, and tells what each of them needs. Every step
+// is durable when it resolves, and leaves a directory from which the plan continues after a crash at any write.
 
 import { SERVER_VERSION } from '../config/index.js'
 import type { MemberEncryption } from '../../storage/encryption/index.js'
@@ -12,7 +12,7 @@ import {
   importEtcd,
   measureDatabase,
   sourceOf,
-  takeLogAlong,
+  moveLog,
 } from '../import/index.js'
 import { finishSealing, hasWal, removeKeyring, storeBytesOf, withSource } from '../../storage/index.js'
 import type { DiskStep, Step } from './plan.js'
@@ -21,10 +21,10 @@ import { removeRecord } from './replace/record.js'
 import { type Survey, isTemporary } from './survey.js'
 
 export interface DiskParts extends Omit<ImportParts, 'serverVersion'> {
-  /** Undefined without keys; with them, `fs` is its file system. */
+  /** Encryption of a member with keys; then `fs` is its file system. */
   readonly encryption: MemberEncryption | undefined
   readonly logReaches: LogReaches
-  /** Whether etcd's database stays in its place after an import. */
+  /** etcd's database stays in `member/snap` after an import. */
   readonly keepsDatabase: boolean
 }
 
@@ -38,7 +38,16 @@ export async function runDiskStep(
   const { memberDir, snapDir } = directory
   const path = `${snapDir}/db`
   const serverVersion = SERVER_VERSION
-  const importParts = { fs, clock, directories, learnersMax, logger, onProgress, serverVersion, ...(indexes && { indexes }) }
+  const importParts = {
+    fs,
+    clock,
+    directories,
+    learnersMax,
+    logger,
+    onProgress,
+    serverVersion,
+    ...(indexes && { indexes }),
+  }
   switch (kind) {
     case 'clean up':
       for (const name of (await fs.list(snapDir)).filter(isTemporary)) await fs.removeTree(`${snapDir}/${name}`)
@@ -59,7 +68,7 @@ export async function runDiskStep(
       return logger.warn('set a corrupt database of etcd aside', { path: to, error: database.error })
     }
     case 'move log':
-      return whileLocked(fs, path, () => takeLogAlong(directory, parts))
+      return whileLocked(fs, path, () => moveLog(directory, parts))
     case 'import': {
       if (store.kind !== 'found' || database.kind !== 'newer') {
         return importEtcd(directory, { replaces: undefined, keepsDatabase }, importParts)
@@ -83,7 +92,10 @@ export async function runDiskStep(
   }
 }
 
-/** Keeps a running etcd from losing its database. @throws FileLocked */
+/**
+ * Keeps a running etcd from losing its database.
+ * @throws FileLocked
+ */
 async function whileLocked(fs: FileSystem, path: string, work: () => Promise<void>): Promise<void> {
   const lock = (await fs.exists(path)) ? await fs.lock(path) : undefined
   await work().finally(() => lock?.release())
@@ -99,7 +111,10 @@ export interface Needs {
 /** Space for the catalogue of a new store and for errors of the estimate. */
 const withSlack = (bytes: number): number => Math.ceil(bytes * 1.02) + 1024 * 1024
 
-/** Returns undefined for a step that needs no space to speak of. Changes nothing. @throws BboltCorrupt */
+/**
+ * Returns undefined for a step that needs no space to speak of. Changes nothing.
+ * @throws BboltCorrupt
+ */
 export async function needsOf(
   { kind }: Step,
   { store, database, log }: Survey,

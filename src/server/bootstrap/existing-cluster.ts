@@ -6,11 +6,11 @@ import { clusterId, hexId } from '../../base/index.js'
 import type { Logger } from '../../env/index.js'
 import { type MemberRecord, decodeMemberListJson } from '../../proto/index.js'
 
-/** Fetches a page of a peer port. Rejects if the member does not answer in time. */
+/** Requests an HTTP endpoint of a peer port. Rejects if the member does not respond in time. */
 export type FetchPage = (
   /** Peer URL of the member. */
   url: string,
-  page: string,
+  path: string,
   timeoutMs: number,
 ) => Promise<{
   readonly status: number
@@ -25,16 +25,16 @@ export interface ExistingCluster {
   readonly token?: string
 }
 
-export interface PeerVersions {
+export interface ReportedVersions {
   /** `major.minor.patch`. */
   readonly server: string
-  /** Undefined until the cluster has decided it. */
+  /** Cluster version; undefined until the cluster has decided it. */
   readonly cluster: string | undefined
 }
 
 /**
- * Returns the cluster as described by the first of `urls` that answers. @throws Error with etcd's message when none
- * does
+ * Returns the cluster as described by the first of `urls` that responds.
+ * @throws Error with etcd's message when none does
  */
 export async function clusterFrom(
   urls: readonly string[],
@@ -43,10 +43,10 @@ export async function clusterFrom(
   logger: Logger | undefined,
 ): Promise<ExistingCluster> {
   for (const url of urls) {
-    const page = '/members'
-    const address = url + page
+    const path = '/members'
+    const address = url + path
     try {
-      const { status, headers, body } = await fetch(url, page, timeoutMs)
+      const { status, headers, body } = await fetch(url, path, timeoutMs)
       if (status !== 200) throw new Error(`unexpected status ${status}`)
       const id = headers['x-etcd-cluster-id']
       if (typeof id !== 'string' || !/^[0-9a-f]{1,16}$/.test(id)) throw new Error('no cluster id')
@@ -62,8 +62,8 @@ export async function clusterFrom(
 }
 
 /**
- * Returns the cluster with the hex id `id` as the fastest of `urls` describes it; undefined if none does. Another cluster
- * at one of the addresses is ignored.
+ * Returns the cluster with the hex id `id` as the fastest of `urls` describes it; undefined if none does. Another
+ * cluster at one of the addresses is ignored.
  */
 export function clusterWithId(
   id: string,
@@ -85,18 +85,18 @@ class NoMembers extends Error {
   }
 }
 
-/** Returns undefined if the member does not answer. */
+/** Returns undefined if the member does not respond. */
 export async function versionsFrom(
   urls: readonly string[],
   timeoutMs: number,
   fetch: FetchPage,
   logger: Logger,
-): Promise<PeerVersions | undefined> {
+): Promise<ReportedVersions | undefined> {
   for (const url of urls) {
-    const page = '/version'
-    const address = url + page
+    const path = '/version'
+    const address = url + path
     try {
-      const { body } = await fetch(url, page, timeoutMs)
+      const { body } = await fetch(url, path, timeoutMs)
       const known: unknown = JSON.parse(body)
       if (typeof known !== 'object' || known === null) throw new Error('no version')
       const { etcdserver: server, etcdcluster: cluster } = known as Record<string, unknown>
@@ -110,8 +110,8 @@ export async function versionsFrom(
 }
 
 /**
- * Returns whether a downgrade is in progress, according to the first of `members` that answers. Members without such a
- * page do not count.
+ * Returns whether a downgrade is in progress, according to the first of `members` that responds. Members without that
+ * endpoint do not count.
  */
 export async function downgradeFrom(
   members: readonly Pick<MemberRecord, 'peerUrls'>[],
@@ -120,10 +120,10 @@ export async function downgradeFrom(
   logger: Logger,
 ): Promise<boolean> {
   for (const url of members.flatMap(({ peerUrls }) => peerUrls)) {
-    const page = '/downgrade/enabled'
-    const address = url + page
+    const path = '/downgrade/enabled'
+    const address = url + path
     try {
-      const { body } = await fetch(url, page, timeoutMs)
+      const { body } = await fetch(url, path, timeoutMs)
       if (body === 'true' || body === 'false') return body === 'true'
       logger.warn('failed to convert response', { address })
     } catch (error) {

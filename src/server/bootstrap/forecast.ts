@@ -1,4 +1,5 @@
-// Foretells the steps of the next start, for `quorate verify --plan`. It surveys once, and assumes that each step succeeds.
+// Predicts the steps of the next start, for `quorate verify --plan`. It surveys once, and assumes that each step
+// succeeds.
 
 import { NO_INDEX, NO_MEMBER, clusterId } from '../../base/index.js'
 import type { ServerConfig } from '../config/index.js'
@@ -15,14 +16,14 @@ import { EMPTY_DIRECTORY, type Survey } from './survey.js'
 export interface ForecastStep {
   readonly kind: Step['kind']
   readonly description: string
-  /** Undefined for a step that needs no space to speak of. */
+  /** Disk space of the step; undefined if it needs next to none. */
   readonly space: { readonly path: string; readonly neededBytes: number; readonly freeBytes: number } | undefined
   /** Rough duration on two cores and an SSD. Undefined for a step that waits for other members. */
   readonly seconds: number | undefined
 }
 
 export interface Forecast {
-  /** True if a server runs on the directory. The steps are those after its stop. */
+  /** A server runs on the directory. The steps are those after its stop. */
   readonly isInUse: boolean
   /** The last step is `open` or `refuse`. */
   readonly steps: readonly ForecastStep[]
@@ -32,7 +33,10 @@ export interface Forecast {
 const BUILD_RATE = 20e6
 const LOAD_RATE = 30e6
 
-/** Changes nothing. @throws KeyRefused for wrong keys, and errors of the disk */
+/**
+ * Changes nothing.
+ * @throws KeyRefused for wrong keys, and errors of the disk
+ */
 export async function forecastStart(config: ServerConfig, env: DiskEnvironment): Promise<Forecast> {
   const dataDir = await DiskDataDir.open(config, env, { onProgress: () => undefined, openCatalogue: openLevelCopy })
   const found = await dataDir.survey()

@@ -1,5 +1,5 @@
-// Finds the members of a new cluster by SRV records or a registry if the flags do not list them. The implementation is
-// loaded only when it is needed.
+// Finds the members of a new cluster by SRV records or a discovery service if the flags do not list them. The
+// implementation is loaded only when it is needed.
 
 import { type MemberId, errorText } from '../../base/index.js'
 import { type ServerConfig, clusterText, duplicateUrl, parseCluster, quote, urlTexts } from '../config/index.js'
@@ -32,7 +32,7 @@ export async function membersFromDns(
 ): Promise<MembersFromDns> {
   const { name, advertisePeerUrls, discovery, tls, startFields } = config
   const { srvDomain: domain, srvName: serviceName } = discovery
-  // Without its own authorities, a cluster uses certificates of public ones. SRV records can be forged, so the
+  // Without its own CA, a cluster uses certificates of public CAs. SRV records can be forged, so the
   // certificates have to contain the domain, not the host.
   const certified = domain === '' || tls.peer.trustedCaFile !== '' ? undefined : domain
   // Differs: etcd forgets the domain after the first start, and the members can no longer connect to each other.
@@ -60,7 +60,10 @@ export async function membersFromDns(
   }
 }
 
-/** Registers this member and waits for the others. @throws DiscoveryFailed when the cluster has no place for it */
+/**
+ * Registers this member and waits for the others.
+ * @throws DiscoveryFailed when the cluster is full
+ */
 export async function registeredMembers(
   config: ServerConfig,
   memberId: MemberId,
@@ -83,7 +86,10 @@ export async function registeredMembers(
   return parsed.value
 }
 
-/** Opens the registry for a member that finds its place by itself. @throws Error when the TLS files cannot be used */
+/**
+ * Opens the discovery service for a member that finds its cluster by itself.
+ * @throws Error when the TLS files cannot be used
+ */
 export async function openRegistry(config: ServerConfig, clock: Clock): Promise<RegistryView> {
   const { discovery, initialCluster, initialClusterToken } = config
   // The id only names the entry, as for members in the state `new`.

@@ -14,7 +14,7 @@ const configOf = (...flags: string[]): ServerConfig => {
   return outcome.config
 }
 
-/** Serves pages of other members by address; all other requests fail. */
+/** Serves endpoints of other members by address; all other requests fail. */
 const pagesOf =
   (pages: Readonly<Record<string, { readonly body: string; readonly clusterId?: string }>>): FetchPage =>
   (url, path) => {
@@ -115,7 +115,8 @@ t.test('waits half a minute for names to resolve', async (t) => {
   t.equal(never.lines.length, 30)
 })
 
-// The ids need not be those that etcd computes from these URLs and the token `etcd-cluster`: the page's ids are used.
+// The ids need not be those that etcd computes from these URLs and the token `etcd-cluster`: the response's ids are
+// used.
 const MEMBER_A = '{"id":11,"peerURLs":["http://127.0.0.1:1"],"name":"a","clientURLs":["http://127.0.0.1:9"]}'
 const MEMBER_B = '{"id":18446744073709551615,"peerURLs":["http://127.0.0.1:2"]}'
 const VERSIONS = '{"etcdserver":"3.7.1","etcdcluster":"3.7.0","storage":"3.7.0"}'

@@ -55,7 +55,10 @@ function newClusterOf(config: ServerConfig): FirstStart & { kind: 'new' } {
 const listOf = (cluster: ServerConfig['initialCluster']): InitialMember[] =>
   [...cluster].map(([name, urls]) => ({ name, peerUrls: urlTexts(urls) }))
 
-/** Plans the first start of a member of a new cluster. @throws Error with the reason why it must not start */
+/**
+ * Plans the first start of a member of a new cluster.
+ * @throws Error with the reason why it must not start
+ */
 export async function planNew(config: ServerConfig, parts: StartCheckParts): Promise<FirstStart> {
   const problem = await newClusterProblem(config, patientLookup(parts))
   if (problem !== undefined) throw new Error(problem)
@@ -76,7 +79,10 @@ export async function planNew(config: ServerConfig, parts: StartCheckParts): Pro
   return { ...plan, initial: listOf(await registeredMembers(config, own.id, parts)) }
 }
 
-/** Plans the first start of a member that an operator has added. @throws Error with the reason why it must not start */
+/**
+ * Plans the first start of a member that an operator has added.
+ * @throws Error with the reason why it must not start
+ */
 export async function planJoin(config: ServerConfig, parts: StartCheckParts): Promise<FirstStart> {
   const problem = joinProblem(config)
   if (problem !== undefined) throw new Error(problem)

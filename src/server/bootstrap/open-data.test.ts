@@ -6,22 +6,22 @@ import { StoreCorrupt } from '../../env/index.js'
 import { nodeFileSystem } from '../../host/index.js'
 import { temporaryDirectory } from '../../host/testing.js'
 import { SnapshotLost } from '../../member/index.js'
-import { withWayOut } from './open-data.js'
+import { withRemedies } from './open-data.js'
 
-t.test('reports a lost state with the data that was kept and the way out', async (t) => {
+t.test('reports a lost state with the data that was kept and the remedies', async (t) => {
   const memberDir = temporaryDirectory(t)
   const parts = { fs: nodeFileSystem() }
   const wayOut = 'put back a copy of the data directory, or remove the member from its cluster'
-  const damaged = await withWayOut(new StoreCorrupt('/store/000005.ldb', 'damaged'), { memberDir }, parts)
+  const damaged = await withRemedies(new StoreCorrupt('/store/000005.ldb', 'damaged'), { memberDir }, parts)
   t.match(damaged, { message: new RegExp(`^/store/000005.ldb: damaged; the log does not reach back .*${wayOut}`) })
 
   mkdirSync(join(memberDir, 'store'))
   mkdirSync(join(memberDir, 'store.broken'))
   writeFileSync(join(memberDir, 'store/000007.log.broken'), '')
   const kept = `set aside as ${memberDir}/store.broken, ${memberDir}/store/000007.log.broken; .*${wayOut}`
-  const lost = await withWayOut(new SnapshotLost(index(3), index(9)), { memberDir }, parts)
+  const lost = await withRemedies(new SnapshotLost(index(3), index(9)), { memberDir }, parts)
   t.match(lost, { message: new RegExp(`^the store holds everything up to index 3, .*${kept}`) })
 
   const other = new Error('another one')
-  t.equal(await withWayOut(other, { memberDir }, parts), other)
+  t.equal(await withRemedies(other, { memberDir }, parts), other)
 })

@@ -132,10 +132,8 @@ export function checkRecovered({ recovered }: Started, { applied }: LoadedState)
   if (applied.index > last) throw new Error(`${has}, but the log ends at index ${last}; ${SAME_WAL_DIR}`)
 }
 
-/**
- * Adds to the error of a lost state what data was kept and what the operator can do. Returns other errors unchanged.
- */
-export async function withWayOut(
+/** Adds the kept files and the remedies to the error of a lost state. Returns other errors unchanged. */
+export async function withRemedies(
   error: unknown,
   { memberDir }: Pick<ServerConfig, 'memberDir'>,
   { fs }: Pick<ServerEnvironment, 'fs'>,
@@ -148,7 +146,7 @@ export async function withWayOut(
     directories.map(async (directory) => (await fs.list(directory)).map((name) => `${directory}/${name}`)),
   )
   const broken = names.flat().filter((name) => name.endsWith('.broken'))
-  const kept = broken.length === 0 ? '' : `; damaged parts were set aside as ${broken.join(', ')}`
+  const kept = broken.length === 0 ? '' : `; corrupt parts were set aside as ${broken.join(', ')}`
   return new Error(
     `${error.message}${kept}; the log does not reach back far enough to repair the store: put back a copy of the data directory, ` +
       'or remove the member from its cluster and add it again with an empty one; without other members or a copy, ' +

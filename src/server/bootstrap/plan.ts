@@ -1,5 +1,5 @@
-// Chooses the next step of a start (docs/internals/design/0023). Pure: flags, a survey and what earlier steps learnt go in, one step
-// comes out. The rules are tried in the order of `RULES`, and the first that applies wins.
+// Chooses the next step of a start (docs/internals/design/0023). Pure: flags, a survey and what earlier steps learnt go
+// in, one step comes out. The rules are tried in the order of `RULES`, and the first that applies wins.
 
 import type { ServerConfig } from '../config/index.js'
 import { KeyRefused, StoreCorrupt } from '../../env/index.js'
@@ -14,9 +14,9 @@ export interface Intent extends Pick<
   'initialClusterState' | 'forceNewCluster' | 'selfHealing' | 'memberDir' | 'snapDir' | 'walDir'
 > {
   readonly hasKeys: boolean
-  /** True with `--quorate-restore-from`. */
+  /** The flags have `--quorate-restore-from`. */
   readonly restores: boolean
-  /** True for a member with a data directory and peer ports. */
+  /** The member has a data directory and peer ports. */
   readonly canBeReplaced: boolean
   /** Time of the start in Unix milliseconds. */
   readonly nowMs: number
@@ -32,9 +32,9 @@ export interface Learnt {
   readonly corruption?: Error | undefined
   /** `not begun`: the cluster still has the old member. `forbidden`: refused, and the old log must not vote. */
   readonly replacement?: 'not begun' | 'refused' | 'forbidden' | undefined
-  /** True once the cluster was asked whether it still has this member. */
+  /** The cluster was asked whether it still has this member. */
   readonly isMember?: boolean
-  /** True if the log belongs to a bootstrap that can never have a leader. */
+  /** The log belongs to a bootstrap that can never have a leader. */
   readonly isBootstrapLost?: boolean
   /** Identity of a member without a log. */
   readonly start?: FirstStart | undefined
@@ -108,10 +108,10 @@ function access({ hasKeys, memberDir }: Intent, { inUse, keyring, hasLeftovers }
   return hasLeftovers ? { kind: 'clean up' } : undefined
 }
 
-/** Rule: a replacement that has begun goes on before any data is touched (replace/record.ts has its stages). */
+/** Rule: a replacement that has begun continues before any data is touched (replace/record.ts has its stages). */
 function replacement(intent: Intent, { record, log }: Survey, learnt: Learnt): Step | undefined {
   if (learnt.isBootstrapLost === true) return { kind: 'set data aside', record: undefined }
-  // A forced cluster goes on with the data as it is.
+  // A forced cluster continues with the data as it is.
   if (intent.forceNewCluster) return record?.stage === 'replacing' ? { kind: 'cancel replacement' } : undefined
   if (!intent.canBeReplaced) return undefined
   // The cluster has removed the old member, so the flags no longer matter.

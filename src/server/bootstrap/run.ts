@@ -14,9 +14,9 @@ import type { DataDir } from './data-dir.js'
 import type { FetchPage } from './existing-cluster.js'
 import { UNREAD } from './formation/beginning.js'
 import type { FirstState } from './formation/first-state.js'
-import { BeginningLost, type Place } from './formation/place.js'
+import { BootstrapLost, type Formation } from './formation/formation.js'
 import { planJoin, planNew, planRestart } from './new-member.js'
-import { type OpenData, type OpenParts, openData, withWayOut } from './open-data.js'
+import { type OpenData, type OpenParts, openData, withRemedies } from './open-data.js'
 import { type Learnt, type Step, intentOf, nextStep, seals } from './plan.js'
 import { setOldDataAside } from './replace/old-data.js'
 import type { Rebuild } from './replace/rebuild.js'
@@ -25,9 +25,9 @@ import type { Survey } from './survey.js'
 export interface BootstrapParts extends OpenParts {
   readonly fetch: FetchPage
   readonly rebuild: Rebuild
-  /** Undefined unless the member finds its cluster by itself. */
-  readonly place: Place | undefined
-  /** Undefined without `--quorate-restore-from`. */
+  /** Cluster formation of a member that finds its cluster by itself. */
+  readonly place: Formation | undefined
+  /** Archive of `--quorate-restore-from`, if the flag is given. */
   readonly firstState: FirstState | undefined
 }
 
@@ -77,7 +77,7 @@ export async function bootstrap(
   } catch (cause) {
     if (hasCreatedKeyring) await removeUnusedKeyring(dataDir, env)
     if (env.signal?.aborted === true) throw cause
-    const error = await withWayOut(cause, config, env)
+    const error = await withRemedies(cause, config, env)
     env.logger.error('bootstrap failed', { error, ...(remedy && { remedy }) })
     if (error instanceof StartFailed || !isDiskFull(error)) throw error
     await dataDir.space?.measure()
@@ -112,7 +112,7 @@ async function run(
       const start = await untilAborted(signal, plan(config, { clock, logger, lookup, fetch, signal }))
       // Nobody else bootstraps a cluster of one member, so it reads the archive by itself.
       while (start.kind === 'new' && (await firstState?.look()) === UNREAD) {
-        await untilAborted(signal, firstState!.read('begin a cluster'))
+        await untilAborted(signal, firstState!.read('bootstrap a cluster'))
       }
       return { learnt: { start }, isUnchanged: true }
     }
@@ -146,14 +146,17 @@ async function open(
   if (first === undefined) await place?.recall()
   const data = await openData(first ?? place?.start ?? planRestart(config, env.logger), config, env, parts, resources)
   await place?.settle(data.started)
-  await dataDir.followKeys(resources)
+  await dataDir.watchKeys(resources)
   report.step('bootstrap successfully')
   return data
 }
 
-/** Turns the failures from which the plan goes on into knowledge. @throws all others */
+/**
+ * Turns the failures from which the plan continues into knowledge.
+ * @throws all others
+ */
 function learnFrom(error: unknown, { kind }: Step, { logger }: Environment): Outcome {
-  if (error instanceof BeginningLost) {
+  if (error instanceof BootstrapLost) {
     logger.warn('removing a log without content', { error })
     return { learnt: { isBootstrapLost: true } }
   }
@@ -164,7 +167,10 @@ function learnFrom(error: unknown, { kind }: Step, { logger }: Environment): Out
   return { learnt: { corruption: error as Error, ...(kind === 'import' && { isImported: true }) } }
 }
 
-/** Runs a step if the disk has space for it. @throws StartFailed with the path and the bytes */
+/**
+ * Runs a step if the disk has space for it.
+ * @throws StartFailed with the path and the bytes
+ */
 async function withSpace<T>(step: Step, survey: Survey, dataDir: DataDir, work: () => Promise<T>): Promise<T> {
   const needs = await dataDir.needs(step, survey)
   if (needs === undefined) return work()
@@ -184,7 +190,7 @@ async function withSpace<T>(step: Step, survey: Survey, dataDir: DataDir, work: 
   }
 }
 
-/** Lets etcd and earlier releases go on after a first start with keys that has failed. */
+/** Lets etcd and earlier releases use the directory after a first start with keys that has failed. */
 async function removeUnusedKeyring(dataDir: DataDir, { logger }: Environment): Promise<void> {
   try {
     const survey = await dataDir.survey()

@@ -1,4 +1,5 @@
-// Describes a data directory for the plan of a start (docs/internals/design/0023). Changes no data, and decides nothing.
+// Describes a data directory for the plan of a start (docs/internals/design/0023). Changes no data, and decides
+// nothing.
 
 import { type AppliedPoint, readAppliedPoint } from '../../core/apply/index.js'
 import type { Index } from '../../base/index.js'
@@ -17,18 +18,20 @@ import { type StoreSurvey, type StoreVolume, WalCorrupt, hasWal, isEncrypted, su
 import { type RebuildRecord, readRecord } from './replace/record.js'
 
 export interface Survey {
-  /** Set while another process holds the log. */
+  /** Refusal of the log's lock, while another process holds it. */
   readonly inUse: FileLocked | undefined
-  /** True if an interrupted start or transfer has left temporary files. */
+  /** An interrupted start or transfer has left temporary files. */
   readonly hasLeftovers: boolean
-  /** `unused`: it has sealed nothing. `converting`: plain files may be left, or the keys that would tell are missing. */
+  /**
+   * `unused`: it has sealed nothing. `converting`: plain files may be left, or the keys that would tell are missing.
+   */
   readonly keyring: 'missing' | 'unused' | 'converting' | 'complete'
   /** `misplaced`: it is in `member/wal`, and `--wal-dir` names another directory. `moving`: see log-move.ts. */
   readonly log: 'missing' | 'present' | 'misplaced' | 'moving'
   readonly store: StoreState
   /** `unknown`: the log, which tells how the database relates to the store, is corrupt. */
   readonly database: DatabaseSurvey | { readonly kind: 'unknown'; readonly error: WalCorrupt }
-  /** True if an import has kept etcd's files and was interrupted before its end. */
+  /** An import has kept etcd's files and was interrupted before its end. */
   readonly isImportUnfinished: boolean
   readonly record: RebuildRecord | undefined
 }
@@ -60,7 +63,7 @@ export const EMPTY_DIRECTORY: Survey = {
 export interface SurveyParts {
   /** File system without a sealer. */
   readonly fs: FileSystem
-  /** Undefined without keys. */
+  /** Encryption of a member with keys. */
   readonly encryption: { readonly fs: FileSystem; readonly isConverted: boolean; reread(): Promise<void> } | undefined
   /** Resolves with undefined for a directory without a store. Waits while another process has the store open. */
   readonly surveyStore: (slot: StoreDirectory) => Promise<StoreSurvey | undefined>
@@ -91,7 +94,7 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
     inUse: await holderOf(fs, walDir),
     hasLeftovers: (await fs.list(snapDir)).some(isTemporary) || (await hasPlainStore(fs, memberDir)),
     keyring: 'missing',
-    log: await placeOfLog(fs, directory),
+    log: await logStateOf(fs, directory),
     store: stores.state,
     database,
     isImportUnfinished: await new Original(fs, directory).isTaken(),
@@ -111,11 +114,11 @@ interface Stores {
   readonly applied: AppliedPoint | undefined
   /** Snapshot for which a store was built or received that does not count yet. */
   readonly received: AppliedPoint | undefined
-  /** True if a store is encrypted, or too corrupt to tell. */
+  /** A store is encrypted, or too corrupt to tell. */
   readonly maySeal: boolean
 }
 
-/** Of the stores with an applied index, the one with the highest is the member's (member/snapshot/stores.ts). */
+/** Finds the member's store: the one with the highest applied index (member/snapshot/stores.ts). */
 export async function surveyStores({ surveyStore }: Pick<SurveyParts, 'surveyStore'>): Promise<Stores> {
   let state: StoreState = { kind: 'empty' }
   let applied: AppliedPoint | undefined
@@ -148,7 +151,7 @@ async function hasPlainStore(fs: FileSystem, memberDir: string): Promise<boolean
   return STORE_DIRECTORIES.some((dir) => names.includes(`${dir}.plain`))
 }
 
-async function placeOfLog(fs: FileSystem, { memberDir, walDir }: EtcdDirectory): Promise<Survey['log']> {
+async function logStateOf(fs: FileSystem, { memberDir, walDir }: EtcdDirectory): Promise<Survey['log']> {
   if (await hasWal(fs, `${memberDir}/wal.moving`)) return 'moving'
   if (await hasWal(fs, walDir)) return 'present'
   return (await hasWal(fs, `${memberDir}/wal`)) ? 'misplaced' : 'missing'
@@ -187,7 +190,9 @@ const isLogSealed = (fs: FileSystem, { walDir, snapDir }: EtcdDirectory): Promis
     },
   )
 
-/** Returns a file system that refuses changes. It skips renames, by which readers of the log set corrupt files aside. */
+/**
+ * Returns a file system that refuses changes. It skips renames, by which readers of the log set corrupt files aside.
+ */
 function readOnly(fs: FileSystem): FileSystem {
   const refuse = (path: string): never => {
     throw new Error(`a survey must not change ${path}`)

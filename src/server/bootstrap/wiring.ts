@@ -14,10 +14,10 @@ import type { StartContext } from '../start-context.js'
 import { type DataDir, memoryDataDir } from './data-dir.js'
 import { identifyDataDir } from './directory-checks.js'
 import { DiskDataDir, type DiskOptions } from './disk-data-dir.js'
-import { PLACE_PAGE } from './formation/ask.js'
+import { PROBE_PATH } from './formation/probe.js'
 import { FirstState } from './formation/first-state.js'
 import { KnownCluster } from './formation/known-cluster.js'
-import { Place, placesFromDns } from './formation/place.js'
+import { Formation, awaitSrvRecords } from './formation/formation.js'
 import { membersFromDns } from './found-members.js'
 import type { OpenData } from './open-data.js'
 import { findsCluster } from './plan.js'
@@ -25,16 +25,19 @@ import { Rebuild } from './replace/rebuild.js'
 import { bootstrap } from './run.js'
 
 export interface Bootstrapped extends OpenData {
-  /** Replaces a running member. Undefined for one in memory or without a peer port, and in a forced cluster. */
+  /** Drives self-healing. Undefined for a member in memory or without a peer port, and in a forced cluster. */
   readonly rebuild: Rebuild | undefined
-  /** Undefined unless the member finds its cluster by itself. */
-  readonly place: Place | undefined
+  /** Cluster formation of a member that finds its cluster by itself. */
+  readonly place: Formation | undefined
   readonly known: KnownCluster
   /** Endpoints of the peer port by which other members find the cluster. */
   readonly pages: ReadonlyMap<string, Respond>
 }
 
-/** Writes nothing. @throws StartFailed, KeyRefused, and Error for flags that the environment does not support */
+/**
+ * Writes nothing.
+ * @throws StartFailed, KeyRefused, and Error for flags that the environment does not support
+ */
 export async function openDataDir(
   config: ServerConfig,
   env: ServerEnvironment,
@@ -77,7 +80,7 @@ export async function findMembers(
     serveHttp(ports.http, http, given, env)
   }
   const finding = findsCluster(given)
-    ? placesFromDns(bound, hasLog, env, eventHistory)
+    ? awaitSrvRecords(bound, hasLog, env, eventHistory)
     : membersFromDns(bound, hasLog, env)
   const { config, peerNames } = await untilAborted(env.signal, finding)
   report.starting(config, env.machine, hasLog)
@@ -95,12 +98,12 @@ export async function bootstrapMember(context: StartContext, onRows: () => void)
       : new FirstState(config, env, { eventHistory, stores: dataDir.stores, onProgress })
   const onWaiting = (): void => report.waiting()
   const known = resources.use(new KnownCluster(config, env, fetch, dataDir.isOnDisk))
-  const placeParts = { fetch, eventHistory, known, firstState, onWaiting }
-  const place = findsCluster(config) ? new Place(config, env, placeParts) : undefined
+  const formationParts = { fetch, eventHistory, known, firstState, onWaiting }
+  const place = findsCluster(config) ? new Formation(config, env, formationParts) : undefined
   const pages = new Map([known.page])
   if (place !== undefined) {
-    // The other members ask for this one while it looks for its cluster.
-    const http = route(pages.set(PLACE_PAGE, place.page), notFound)
+    // The other members probe this one while it looks for its cluster.
+    const http = route(pages.set(PROBE_PATH, place.page), notFound)
     ports.peer.serve({ grpc: createWaitingGrpc(config, env, http), http })
   }
   const rebuild = new Rebuild(config, env, {

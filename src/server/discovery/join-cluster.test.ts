@@ -7,7 +7,7 @@ import { type JoinRequest, joinCluster, registerAndList } from './join-cluster.j
 import { membersPrefix, parseSize, sizeKey } from './member-list.js'
 import type { Registry, RegistryEntry } from './registry.js'
 
-/** Registry in memory. Its watchers see writes until they are cut off. */
+/** Discovery service in memory. Its watchers see writes until they are cut off. */
 class MemoryRegistry implements Registry {
   readonly entries = new Map<string, RegistryEntry>()
   revision = 1
@@ -105,7 +105,7 @@ t.test('refuses a member when the cluster is full', async (t) => {
   t.equal(await join(1n, 'a=http://a:1'), 'b=http://b:1,a=http://a:1', 'a member of it may start again')
 })
 
-t.test('refuses the second of two members that take the last place at once', async (t) => {
+t.test('refuses the second of two members that take the last slot at once', async (t) => {
   const { join } = world('1')
   const outcomes = await Promise.allSettled([join(1n, 'a=http://a:1'), join(2n, 'b=http://b:1')])
   t.same(
@@ -131,7 +131,7 @@ t.test('skips entries that do not describe a member', async (t) => {
   t.equal(await Promise.race([joining, settled().then(() => 'waits')]), 'waits')
 })
 
-t.test('retries with growing pauses while the registry does not answer', async (t) => {
+t.test('retries with growing pauses while the discovery service does not respond', async (t) => {
   const { join, registry, clock, lines, messages } = world('1')
   registry.failures = 10
   const joining = join(1n, 'a=http://a:1')
@@ -175,7 +175,7 @@ t.test('validates keys and sizes', async (t) => {
   }
 })
 
-t.test('a member that finds its place by itself registers once, also when the cluster is full', async (t) => {
+t.test('a member that finds its cluster by itself registers once, also when the cluster is full', async (t) => {
   const { registry } = world('2', ['2', 'b=http://b:1'], ['1', 'a=http://a:1'])
   const request = (id: bigint, record: string): JoinRequest => ({ token: TOKEN, memberId: memberId(id), record })
   const records = ['b=http://b:1', 'a=http://a:1', 'c=http://c:1']

@@ -1,4 +1,4 @@
-// Lets the members of a new cluster find each other in a registry, like etcd's
+// Lets the members of a new cluster find each other in a discovery service, like etcd's
 // server/etcdserver/api/v3discovery/discovery.go: each one registers its peer URLs and waits until as many members have
 // registered as the cluster is to have.
 
@@ -6,7 +6,7 @@ import { formatMs } from '../../base/index.js'
 import type { MemberId } from '../../base/index.js'
 import { parseCluster } from '../config/index.js'
 import { type Clock, type LogFields, type Logger, sleep } from '../../env/index.js'
-import { MemberList, memberKey, membersPrefix, parseSize, sizeKey } from './member-list.js'
+import { RegisteredMembers, memberKey, membersPrefix, parseSize, sizeKey } from './member-list.js'
 import type { Registry, RegistryEntry } from './registry.js'
 
 export interface JoinRequest {
@@ -24,9 +24,9 @@ export interface JoinParts {
   readonly signal?: AbortSignal | undefined
 }
 
-/** Contents of a registry, as a member finds them that does not wait for the others. */
+/** Contents of a discovery service, as read by a member that does not wait for the others. */
 export interface Registered {
-  /** Number of members that the cluster begins with. They are the first ones of the list. */
+  /** Number of members that bootstrap the cluster. They are the first ones of the list. */
   readonly size: number
   /** `name=url,name=url` of each member, in the order of registration. */
   readonly records: readonly string[]
@@ -34,7 +34,7 @@ export interface Registered {
 
 /**
  * Registers this member if it is not, also when the cluster is full: later members find it by its entry.
- * @throws Error if the registry does not answer or has no valid size
+ * @throws Error if the discovery service does not respond or has no valid size
  */
 export async function registerAndList(request: JoinRequest, registry: Registry): Promise<Registered> {
   const size = sizeIn(await registry.read(sizeKey(request.token)))
@@ -44,7 +44,7 @@ export async function registerAndList(request: JoinRequest, registry: Registry):
     await registry.write(ownKey, request.record)
     entries = (await registry.list(prefix)).entries
   }
-  const members = new MemberList()
+  const members = new RegisteredMembers()
   for (const entry of entries) members.add(entry)
   return { size, records: members.records }
 }
@@ -57,7 +57,7 @@ function sizeIn(text: string | undefined): number {
   return size
 }
 
-/** The registry does not admit this member to the cluster. The message is etcd's. */
+/** The discovery service does not admit this member to the cluster. The message is etcd's. */
 export class JoinRefused extends Error {
   override readonly name = 'JoinRefused'
 }
@@ -66,8 +66,8 @@ export class JoinRefused extends Error {
 const BACKOFF_POWER_MAX = 8
 
 /**
- * Returns the members in the form of `--initial-cluster`. Waits for them and for the registry without limit. @throws
- * JoinRefused
+ * Returns the members in the form of `--initial-cluster`. Waits for them and for the discovery service without limit.
+ * @throws JoinRefused
  */
 export async function joinCluster(request: JoinRequest, parts: JoinParts): Promise<string> {
   const cluster = await new Joining(request, parts).run()
@@ -90,17 +90,17 @@ class Joining {
   }
 
   async run(): Promise<string> {
-    await this.#patiently('cluster status check', () => this.#look())
-    await this.#patiently('register member itself', () => this.#register())
-    const { size, members, revision } = await this.#patiently('cluster status check', () => this.#look())
+    await this.#retrying('cluster status check', () => this.#checkStatus())
+    await this.#retrying('register member itself', () => this.#register())
+    const { size, members, revision } = await this.#retrying('cluster status check', () => this.#checkStatus())
     if (members.length < size) await this.#await(size, members, revision)
     return members.text(size)
   }
 
-  /** @throws JoinRefused when other members have taken all places */
-  async #look(): Promise<{ size: number; members: MemberList; revision: number }> {
+  /** @throws JoinRefused when other members have taken all slots */
+  async #checkStatus(): Promise<{ size: number; members: RegisteredMembers; revision: number }> {
     const size = await this.#size()
-    const members = new MemberList()
+    const members = new RegisteredMembers()
     const revision = await this.#refresh(members)
     const own = members.positionOf(this.#ownKey)
     if ((own < 0 ? members.length : own) >= size) throw new JoinRefused('discovery: cluster is full')
@@ -109,7 +109,7 @@ class Joining {
 
   async #size(): Promise<number> {
     const key = sizeKey(this.#request.token)
-    const text = await this.#asked(
+    const text = await this.#logFailure(
       this.#parts.registry.read(key),
       'failed to get cluster size from discovery service',
       { clusterSizeKey: key },
@@ -118,8 +118,8 @@ class Joining {
   }
 
   /** Adds new members to the list. Returns the revision at which it was read. */
-  async #refresh(members: MemberList): Promise<number> {
-    const { entries, revision } = await this.#asked(
+  async #refresh(members: RegisteredMembers): Promise<number> {
+    const { entries, revision } = await this.#logFailure(
       this.#parts.registry.list(this.#prefix),
       'failed to get cluster members from discovery service',
       { membersKeyPrefix: this.#prefix },
@@ -133,14 +133,18 @@ class Joining {
     const { registry, logger } = this.#parts
     const { record } = this.#request
     const memberKey = this.#ownKey
-    await this.#asked(registry.write(memberKey, record), 'failed to register members itself to the discovery service', {
-      memberKey,
-    })
+    await this.#logFailure(
+      registry.write(memberKey, record),
+      'failed to register members itself to the discovery service',
+      {
+        memberKey,
+      },
+    )
     logger.info('register member itself successfully', { memberKey, memberInfo: record })
   }
 
   /** Waits until the list has `size` members. */
-  async #await(size: number, members: MemberList, listedAt: number): Promise<void> {
+  async #await(size: number, members: RegisteredMembers, listedAt: number): Promise<void> {
     const { registry, logger } = this.#parts
     const counts = (): LogFields => ({ clusterSize: size, 'found-peers': members.length })
     logger.info('waiting for peers from discovery service', counts())
@@ -155,13 +159,13 @@ class Joining {
         // The connection was lost, or the history since then was compacted; the current entries replace it.
         logger.warn('failed to wait for peers from discovery service', { error })
         await this.#pause('wait for peers')
-        revision = await this.#patiently('cluster status check', () => this.#refresh(members))
+        revision = await this.#retrying('cluster status check', () => this.#refresh(members))
       }
     }
     logger.info('found all needed peers from discovery service', counts())
   }
 
-  #add(members: MemberList, entries: readonly RegistryEntry[]): void {
+  #add(members: RegisteredMembers, entries: readonly RegistryEntry[]): void {
     const { logger } = this.#parts
     for (const entry of entries) {
       const fields = { memberKey: entry.key, memberInfo: entry.value }
@@ -172,17 +176,17 @@ class Joining {
   }
 
   /** Logs a failure and passes it on. */
-  async #asked<T>(answer: Promise<T>, message: string, fields: LogFields): Promise<T> {
+  async #logFailure<T>(response: Promise<T>, message: string, fields: LogFields): Promise<T> {
     try {
-      return await answer
+      return await response
     } catch (error) {
       this.#parts.logger.warn(message, { ...fields, error })
       throw error
     }
   }
 
-  /** Retries until the registry answers. A refusal is final. */
-  async #patiently<T>(step: string, run: () => Promise<T>): Promise<T> {
+  /** Retries until the discovery service responds. A refusal is final. */
+  async #retrying<T>(step: string, run: () => Promise<T>): Promise<T> {
     for (;;) {
       try {
         const result = await run()

@@ -1,4 +1,4 @@
-// Opens the registry that the flags configure and joins a new cluster through it.
+// Opens the discovery service that the flags configure and joins a new cluster through it.
 
 import { posix } from 'node:path'
 import type { ChannelCredentials } from '@grpc/grpc-js'
@@ -18,17 +18,20 @@ export interface RegistryAccess {
   readonly requestTimeoutMs: number
   readonly keepaliveTimeMs: number
   readonly keepaliveTimeoutMs: number
-  /** Whether endpoints without a scheme use TLS. */
+  /** Endpoints without a scheme use TLS. */
   readonly isSecure: boolean
-  /** Returns the TLS credentials for a host. @throws Error when the files cannot be used */
+  /**
+   * Returns the TLS credentials for a host.
+   * @throws Error when the files cannot be used
+   */
   readonly openTls: () => HostCredentials
-  /** Undefined connects without authentication. */
+  /** User to log in as; undefined connects without authentication. */
   readonly user: { readonly name: string; readonly password: string } | undefined
 }
 
 /**
- * Returns the members in the form of `--initial-cluster`. @throws Error with etcd's message when this member cannot
- * join
+ * Returns the members in the form of `--initial-cluster`.
+ * @throws Error with etcd's message when this member cannot join
  */
 export async function joinThroughRegistry(
   request: JoinRequest,
@@ -51,7 +54,7 @@ async function join(
 ): Promise<string> {
   const { endpoints, dialTimeoutMs, user } = access
   const registry = openRegistry(access, clock)
-  // A failed login is not retried. Without a user, `joinCluster` waits for the registry.
+  // A failed login is not retried. Without a user, `joinCluster` waits for the discovery service.
   if (user !== undefined) await registry.open(dialTimeoutMs)
   const logger = withFields(outer, {
     'discovery-token': request.token,
@@ -69,9 +72,12 @@ async function join(
   }
 }
 
-/** Registry for a member that looks into it again and again. */
+/** Discovery service for a member that polls it. */
 export interface RegistryView {
-  /** Registers this member if it is not. @throws Error if the registry does not answer or has no valid size */
+  /**
+   * Registers this member if it is not.
+   * @throws Error if the discovery service does not respond or has no valid size
+   */
   read(): Promise<Registered>
   close(): void
 }
@@ -82,7 +88,10 @@ export function viewRegistry(request: JoinRequest, access: RegistryAccess, clock
   return { read: () => registerAndList(request, registry), close: () => registry.close() }
 }
 
-/** Connects with the first call. @throws Error when the TLS files cannot be used */
+/**
+ * Connects with the first call.
+ * @throws Error when the TLS files cannot be used
+ */
 function openRegistry(access: RegistryAccess, clock: Clock): RemoteRegistry {
   const { endpoints, requestTimeoutMs } = access
   const credentials = access.openTls()

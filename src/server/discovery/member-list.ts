@@ -1,4 +1,4 @@
-// Registry keys of a new cluster and the members that they describe:
+// Discovery service keys of a new cluster and the members that they describe:
 //
 //   /_etcd/registry/<token>/_config/size          number of members, written by the operator
 //   /_etcd/registry/<token>/members/<member id>   name=url,name=url of a member, written by itself
@@ -21,7 +21,7 @@ export const parseSize = (text: string): number | undefined => {
 }
 
 /** Members in the order of their registration. The first ones form the cluster. */
-export class MemberList {
+export class RegisteredMembers {
   readonly #members: RegistryEntry[] = []
 
   get length(): number {

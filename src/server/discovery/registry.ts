@@ -1,4 +1,4 @@
-// Reads and writes the keys of the cluster that serves as registry, through the member that answers first.
+// Reads and writes the keys of the cluster that serves as discovery service, through the member that responds first.
 
 import { EMPTY_BYTES, errorText } from '../../base/index.js'
 import { type Client, callFailure } from '../../client/index.js'
@@ -12,7 +12,7 @@ export interface RegistryEntry {
   readonly createRevision: number
 }
 
-/** Every call throws etcd's error if the registry does not answer in time; the next call connects again. */
+/** Every call throws etcd's error if the discovery service does not respond in time; the next call connects again. */
 export interface Registry {
   read(key: string): Promise<string | undefined>
   /** Lists all entries below the prefix at one revision. */
@@ -42,7 +42,10 @@ export class RemoteRegistry implements Registry {
     this.#options = options
   }
 
-  /** Connects within `timeoutMs`; calls also connect on demand. @throws when no endpoint accepts this client */
+  /**
+   * Connects within `timeoutMs`; calls also connect on demand.
+   * @throws when no endpoint accepts this client
+   */
   async open(timeoutMs: number): Promise<void> {
     this.#client = await this.#connect(timeoutMs).catch(rethrow)
   }
@@ -110,7 +113,7 @@ export class RemoteRegistry implements Registry {
     }
   }
 
-  /** Connects to the endpoint that answers first. */
+  /** Connects to the endpoint that responds first. */
   async #connect(timeoutMs: number): Promise<Client> {
     const attempts = this.#options.endpoints.map((endpoint) => this.#options.connect(endpoint, timeoutMs))
     try {
@@ -124,7 +127,7 @@ export class RemoteRegistry implements Registry {
       return first
     } catch (error) {
       const reasons = (error as AggregateError).errors
-      // Prefer the answer of an endpoint to a failed connection.
+      // Prefer the response of an endpoint to a failed connection.
       throw reasons.find((reason) => callFailure(reason) !== undefined) ?? reasons[0]
     }
   }

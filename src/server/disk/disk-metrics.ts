@@ -1,5 +1,5 @@
-// Metrics of the disk space that a member's files take, by kind, and of the space that is left. A timer gathers them in the
-// thread pool, so a collection never waits for the disk.
+// Metrics of the disk space that a member's files take, by kind, and of the space that is left. A timer gathers them in
+// the thread pool, so a collection never waits for the disk.
 
 import type { ServerConfig } from '../config/index.js'
 import { LOG_RESERVE_FILE, RESERVE_FILE } from '../../env/index.js'

@@ -10,7 +10,7 @@ import {
   isDiskFull,
 } from '../../env/index.js'
 import type { DiskRoom, DiskShortage } from '../../member/index.js'
-import { Disk, type DiskParts } from './disk.js'
+import { Disk, type DiskSpaceParts } from './disk.js'
 
 /** Space of a new name in a directory. */
 const NAME_BYTES = 16 * 1024
@@ -23,11 +23,11 @@ export class DiskSpace implements DiskRoom {
   /** Disk of the store, and of the log unless that has its own. */
   readonly data: Disk
   readonly #config: Pick<ServerConfig, 'memberDir' | 'walDir'>
-  readonly #parts: DiskParts
+  readonly #parts: DiskSpaceParts
   #log: Disk
   #isOpen = false
 
-  constructor(config: Pick<ServerConfig, 'memberDir' | 'walDir'>, parts: DiskParts) {
+  constructor(config: Pick<ServerConfig, 'memberDir' | 'walDir'>, parts: DiskSpaceParts) {
     this.#config = config
     this.#parts = parts
     this.data = this.#log = new Disk(`${config.memberDir}/${RESERVE_FILE}`, parts)
@@ -92,8 +92,8 @@ export class DiskSpace implements DiskRoom {
   }
 
   /**
-   * Returns the bytes that the store may write for work that frees space. The reserve counts. Skips the measurement if the
-   * last one leaves more than `enoughBytes`.
+   * Returns the bytes that the store may write for work that frees space. The reserve counts. Skips the measurement if
+   * the last one leaves more than `enoughBytes`.
    */
   readonly spareBytes = async (enoughBytes = Infinity): Promise<number> => {
     if (this.data.spareBytes <= enoughBytes) await this.data.measure()
@@ -101,8 +101,8 @@ export class DiskSpace implements DiskRoom {
   }
 
   /**
-   * Opens the catalogue of a store. LevelDB writes past `fs` and takes no write after a failed one, so its space is freed
-   * before each call.
+   * Opens the catalogue of a store. LevelDB writes past `fs` and takes no write after a failed one, so its space is
+   * freed before each call.
    */
   async openCatalogue(open: () => Promise<Backend>): Promise<Backend> {
     const { data } = this

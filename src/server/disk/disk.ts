@@ -1,4 +1,5 @@
-// One file system that holds files of a member, and the member's reserve on it (docs/internals/design/0025-full-disk.md).
+// One file system that holds files of a member, and the member's reserve on it
+// (docs/internals/design/0025-full-disk.md).
 //
 // The reserve is a file without data. Other programs cannot take its space, and the member shortens it whenever one of
 // its own writes needs that space. So the reserve counts as available here:
@@ -20,7 +21,7 @@ const PIECE_BYTES = 256 * KIB
 /** Room, in units, below which the disk is tight, and above which it no longer is. */
 const TIGHT_UNITS = { from: 4, until: 6 }
 
-export interface DiskParts {
+export interface DiskSpaceParts {
   readonly fs: FileSystem
   readonly directories: Pick<Directories, 'disk'>
   readonly logger: Logger
@@ -30,7 +31,7 @@ export class Disk {
   /** Directory of the member on this disk. */
   readonly path: string
   readonly #reservePath: string
-  readonly #parts: DiskParts
+  readonly #parts: DiskSpaceParts
   #totalBytes = Infinity
   #freeBytes = Infinity
   #reserveBytes = 0
@@ -44,7 +45,7 @@ export class Disk {
   /** The last step that measures or changes the reserve; they run one at a time. Never rejects. */
   #queue: Promise<unknown> = Promise.resolve()
 
-  constructor(reservePath: string, parts: DiskParts) {
+  constructor(reservePath: string, parts: DiskSpaceParts) {
     this.path = dirname(reservePath)
     this.#reservePath = reservePath
     this.#parts = parts
@@ -82,7 +83,7 @@ export class Disk {
     return Math.max(0, this.#availableBytes - this.#restBytes)
   }
 
-  /** True while the log should keep nothing that it can do without. */
+  /** Reports whether the log should keep nothing that it can do without. */
   get isTight(): boolean {
     return this.#isTight
   }
@@ -92,7 +93,7 @@ export class Disk {
     return this.#freeBytes + this.#reserveBytes - (this.#writtenBytes - this.#measuredAtBytes)
   }
 
-  /** Space for the writes that are under way when the room ends. */
+  /** Space for the writes that are in flight when the room ends. */
   get #marginBytes(): number {
     return this.unitBytes / 2
   }
@@ -118,7 +119,7 @@ export class Disk {
     void this.measure().then(() => (this.#isMeasuring = false))
   }
 
-  /** Never rejects. */
+  /** Reads the free space again. Never rejects. */
   measure(): Promise<void> {
     return this.#inOrder(() => this.#measure())
   }

@@ -43,7 +43,10 @@ const CHUNK_ENTRY_BYTES = 22
 const HINT_ENTRY_BYTES = 12
 const CHUNK_BYTES = 16 * 1024
 
-/** `fs` must not rename: reading the log sets corrupt snapshot files aside. @throws WalCorrupt, KeyRefused */
+/**
+ * `fs` must not rename: reading the log sets corrupt snapshot files aside.
+ * @throws WalCorrupt, KeyRefused
+ */
 export async function surveyDatabase(
   fs: FileSystem,
   { snapDir, walDir }: EtcdDirectory,
@@ -91,7 +94,10 @@ export function readPoint(fs: FileSystem, path: string): Promise<DatabasePoint |
   })
 }
 
-/** Reads all revisions of a database: its file may consist mostly of free pages. @throws BboltCorrupt */
+/**
+ * Reads all revisions of a database: its file may consist mostly of free pages.
+ * @throws BboltCorrupt
+ */
 export function measureDatabase(fs: FileSystem, path: string, onProgress: () => void): Promise<StoreVolume> {
   return withSource(fs, path, async (source) => {
     const view = new KeyValueView()

@@ -37,8 +37,8 @@ export async function membershipAt(
     for (const member of members) membership.add(member)
     if (version !== undefined) membership.setClusterVersion(version)
   }
-  const behind = entries.findIndex(({ index }) => index > applied)
-  replayMembership(membership, behind < 0 ? entries : entries.slice(0, behind), silentLogger)
+  const unapplied = entries.findIndex(({ index }) => index > applied)
+  replayMembership(membership, unapplied < 0 ? entries : entries.slice(0, unapplied), silentLogger)
   // The .snap file does not have it, and every etcd with downgrades writes this row together with the applied index.
   membership.setDowngrade(downgradeTarget)
   return membership

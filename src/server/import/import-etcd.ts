@@ -1,15 +1,15 @@
-// Turns the database that etcd wrote, or its `snapshot restore`, into a store. The log stays where it is, and its entries
-// after the database's applied index are replayed as at every start.
+// Turns the database that etcd wrote, or its `snapshot restore`, into a store. The log stays where it is, and its
+// entries after the database's applied index are replayed as at every start.
 //
-//   build     the store, like one of a received snapshot: it does not count yet
+//   build     the store, like one of a received snapshot: it is not valid yet
 //   keep      copies of the log, then the database, in a directory of their own (original.ts)
-//   complete  the store counts
+//   complete  the store becomes valid
 //
 // A crash before the database is kept leaves etcd's directory as it was, and the next start begins anew. After a later
 // one, the next start finishes the import.
 //
-// A database that is newer than a store becomes a store beside the old one, and nothing is kept: completing the store is
-// the step that decides.
+// A database that is newer than a store becomes a store beside the old one, and nothing is kept: completing the store
+// is the step that decides.
 
 import type { AppliedPoint } from '../../core/apply/index.js'
 import { type Index, NO_INDEX, NO_TERM } from '../../base/index.js'
@@ -49,16 +49,16 @@ export interface ImportParts {
   readonly learnersMax: number
   /** `major.minor.patch` of this server. */
   readonly serverVersion: string
-  /** Called often while the import goes on. */
+  /** Called often while the import runs. */
   readonly onProgress: () => void
 }
 
 const PROGRESS_MS = 5000
 
 export interface ImportPlan {
-  /** Directory of the store that the database is newer than. Undefined if no store counts: all are removed. */
+  /** Directory of the store that the database is newer than. Undefined if no store is valid: all are removed. */
   readonly replaces: StoreDirectory | undefined
-  /** Whether the database stays in its place, so that etcd can start on the directory at any moment. */
+  /** The database stays in `member/snap`, so that etcd can start on the directory at any time. */
   readonly keepsDatabase: boolean
 }
 
@@ -80,7 +80,7 @@ export async function importEtcd(
     for (const file of [path, ...segments.map((name) => `${directory.walDir}/${name}`)]) locks.push(await fs.lock(file))
     const store = await build(directory, path, replaces, parts)
     try {
-      // The applied index of the new store is the higher one, so it counts from here on.
+      // The applied index of the new store is the higher one, so it is the member's from here on.
       if (replaces !== undefined) await completeStore(directories, store)
     } finally {
       await store.backend.close()
@@ -112,7 +112,7 @@ async function appliedIn(fs: FileSystem, path: string): Promise<Index> {
   return typeof point === 'string' ? NO_INDEX : point.index
 }
 
-/** Builds a store that does not count yet, beside the one in the directory `old`. The caller closes its backend. */
+/** Builds a store that is not valid yet, beside the one in the directory `old`. The caller closes its backend. */
 async function build(
   directory: EtcdDirectory,
   path: string,
@@ -143,7 +143,7 @@ async function build(
         `the cluster is at version ${clusterVersion}, which is newer than this server, ${parts.serverVersion}`,
       )
     }
-    // Read all users and roles, so that damage is found before the store is built.
+    // Read all users and roles, so that corruption is found before the store is built.
     await database.auth()
     const revision = await database.lastRevision()
     logger.info('importing the data of etcd', {
@@ -162,18 +162,18 @@ async function build(
 
 /** Logs the progress, for operators of large databases. */
 export function logProgress(last: number, { clock, logger, onProgress }: ImportParts): (main: number) => void {
-  let toldMs = clock.monotonicMs()
+  let loggedMs = clock.monotonicMs()
   return (main) => {
     onProgress()
-    if (clock.monotonicMs() - toldMs < PROGRESS_MS) return
-    toldMs = clock.monotonicMs()
+    if (clock.monotonicMs() - loggedMs < PROGRESS_MS) return
+    loggedMs = clock.monotonicMs()
     logger.info('still importing the data of etcd', { revision: main, 'last-revision': last })
   }
 }
 
 /**
- * Returns the position of the applied entry according to the log. @throws ImportRefused when it is missing there: log
- * and database belong to different members.
+ * Returns the position of the applied entry according to the log.
+ * @throws ImportRefused when it is missing there: log and database belong to different members.
  */
 function pointIn({ snapshot, entries }: RecoveredLog, index: Index, path: string): AppliedPoint {
   const first = snapshot?.index ?? NO_INDEX

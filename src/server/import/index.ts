@@ -1,7 +1,7 @@
 export { type DatabaseSurvey, measureDatabase, surveyDatabase } from './database-survey.js'
 export { type ImportParts, type ImportPlan, finishImport, importEtcd, sourceOf } from './import-etcd.js'
 export { type DatabaseWish, KeptDatabase } from './kept-database.js'
-export { takeLogAlong } from './log-move.js'
+export { moveLog } from './log-move.js'
 export { type EtcdDirectory, Original } from './original.js'
 export { ReceivedDatabase } from './received-database.js'
 export { ImportRefused } from './refused.js'

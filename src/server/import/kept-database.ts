@@ -61,7 +61,7 @@ const REST_MS = 1
 
 export interface DatabaseWish {
   readonly keep: boolean
-  /** For the log. */
+  /** Reason for the log line. */
   readonly reason: string
 }
 
@@ -118,9 +118,9 @@ export class KeptDatabase {
   #retryMs = -Infinity
   /** Duration of the last refresh. */
   #tookMs = 0
-  /** Set when the file was behind the store at the start, so that its age is unknown. */
+  /** The file was behind the store at the start, so that its age is unknown. */
   #isOverdue = false
-  /** Set from the decision to refresh until its end. */
+  /** Aborts the refresh; exists from the decision to refresh until its end. */
   #refresh: AbortController | undefined
   readonly #stopping = new AbortController()
   /** The last change of the files; they run one at a time. Never rejects. */
@@ -194,7 +194,7 @@ export class KeptDatabase {
       // Consensus has not accepted the last one.
       if (this.#received !== undefined) await fs.remove(`${snapDir}/${receivedDatabaseName(this.#received.index)}`)
       this.#received = undefined
-      await this.#ask()
+      await this.#updateWish()
       if (!this.#wish.keep) return this.#remove(this.#wish.reason)
       const currentMs = clock.monotonicMs()
       // The member cannot catch up meanwhile, so this write takes no rests.
@@ -211,7 +211,7 @@ export class KeptDatabase {
   /** Ends the refreshes, and takes a last snapshot: etcd 3.7 cannot read the entries of 3.5 before it. */
   async stop(): Promise<void> {
     await this.#endRefreshes()
-    await this.#ask()
+    await this.#updateWish()
     if (this.#wish.keep) await this.#member?.snapshotLog()
   }
 
@@ -290,7 +290,7 @@ export class KeptDatabase {
   }
 
   async #saveSnapshot(snapshot: LogSnapshot): Promise<void> {
-    if (!this.#wish.keep) await this.#ask()
+    if (!this.#wish.keep) await this.#updateWish()
     if (snapshot.index <= this.#recorded) return
     // The first file is about to be written. Until then etcd replays a log without snapshots from its start.
     const isAwaited = this.#refresh !== undefined || (this.#wish.keep && this.#failures === 0)
@@ -314,7 +314,7 @@ export class KeptDatabase {
 
   async #tick(tickMs: number): Promise<void> {
     const { clock, freeBytes, snapDir, walDir } = this.#parts
-    await this.#ask()
+    await this.#updateWish()
     if (!this.#wish.keep) {
       if (this.#file === undefined && this.#checkpoint === undefined) return
       this.#refresh?.abort()
@@ -427,8 +427,8 @@ export class KeptDatabase {
   }
 
   /**
-   * Removes the files of received snapshots up to `index`. Newer ones stay, also from earlier runs: a record that a crash
-   * left without its commit index takes effect when the log gets there.
+   * Removes the files of received snapshots up to `index`. Newer ones stay, also from earlier runs: a record that a
+   * crash left without its commit index takes effect when the log gets there.
    */
   async #removeReceived(index: number): Promise<void> {
     const { fs, snapDir } = this.#parts
@@ -457,7 +457,7 @@ export class KeptDatabase {
     }
   }
 
-  async #ask(): Promise<void> {
+  async #updateWish(): Promise<void> {
     this.#wish = (await this.#parts.wish()) ?? this.#wish
   }
 

@@ -4,7 +4,8 @@
 //
 //   member/wal          valid until it is renamed to
 //   member/wal.moving   the whole log; a start that finds it copies it again, to the directory that it was given
-//   WAL_DIR/moving/     synced copies, which then move up by one directory; marks an unfinished log, as opposed to another member's
+//   WAL_DIR/moving/     synced copies, which then move up by one directory; marks an unfinished log, as opposed to
+//                       another member's
 //   member/wal.moved    no longer needed
 //
 // A start without `--wal-dir` works after a crash at any step.
@@ -18,7 +19,7 @@ import { ImportRefused } from './refused.js'
  * Does nothing if `walDir` has a log or `member/wal` has none. Durable when it resolves.
  * @throws ImportRefused, and FileLocked when another process uses the log
  */
-export async function takeLogAlong(
+export async function moveLog(
   { memberDir, walDir }: EtcdDirectory,
   { fs, logger }: { readonly fs: FileSystem; readonly logger: Logger },
 ): Promise<void> {

@@ -64,7 +64,9 @@ export class Original {
     await fs.syncDirectory(snapDir)
   }
 
-  /** Removes the copies after a failure. Returns false if the database was taken: then the import has to be finished. */
+  /**
+   * Removes the copies after a failure. Returns false if the database was taken: then the import has to be finished.
+   */
   async giveUp(): Promise<boolean> {
     if (await this.isTaken()) return false
     await this.#fs.removeTree(this.#temporary)

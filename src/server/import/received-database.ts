@@ -1,4 +1,5 @@
-// The database file of a snapshot that an etcd member sends. It arrives under a temporary name, and is read when it is whole.
+// The database file of a snapshot that an etcd member sends. It arrives under a temporary name, and is read when it is
+// whole.
 
 import { type Membership, confStateJson, confStateOf } from '../../core/apply/index.js'
 import { BatchedWriter, type MemberId } from '../../base/index.js'
@@ -51,7 +52,8 @@ export class ReceivedDatabase implements DatabaseReceipt {
       )
     }
     const membership = await this.#membership(snapshot, database)
-    // Read everything that the store takes as it is, so that damage is found here, and not when the member needs it.
+    // Read everything that the store takes as it is, so that corruption is found here, and not when the member needs
+    // it.
     await Promise.all([database.auth(), database.alarms()])
     for await (const _ of database.leases());
     return new StoreRows(database, membership, { index, term }, () => undefined)

@@ -1,10 +1,11 @@
-// The first state of a founder whose cluster begins with a backup:
+// The first state of an initial member whose cluster is restored from a backup:
 //
 //   store.next     the rows of a snapshot file, as if another member had sent them; `store` is empty
-//   log            made in `restore.part`, with one snapshot that includes the founders; then its segment is put in place
+//   log            made in `restore.part`, with one snapshot that includes the initial members; then its segment is
+//                  put in place
 //
-// The next step of the start completes the store, because the log begins with its snapshot. After a crash before the last
-// rename there is no log: the member is as empty as before, and whatever begins there discards the store.
+// The next step of the start completes the store, because the log begins with its snapshot. After a crash before the
+// last rename there is no log: the member is as empty as before, and its next bootstrap or join discards the store.
 
 import { Membership, RowBuffer } from '../../core/apply/index.js'
 import type { Clock, LogProvider } from '../../env/index.js'
@@ -55,7 +56,7 @@ export async function restoreMember(
   await makeLog(start, directory, parts)
 }
 
-/** Beside an empty store, one that was received counts only with its log. */
+/** Beside an empty store, one that was received is valid only with its log. */
 async function makeEmpty({ memberDir }: EtcdDirectory, { fs, directories }: RestoreParts): Promise<void> {
   for (const dir of await directories.list()) await directories.remove(dir)
   await (await directories.open('store')).close()

@@ -32,7 +32,10 @@ export class StoreRows implements Pick<BackendView, 'scan'> {
     this.#onRevision = onRevision
   }
 
-  /** Yields all rows of a bucket, one page of the database at a time. @throws BboltCorrupt */
+  /**
+   * Yields all rows of a bucket, one page of the database at a time.
+   * @throws BboltCorrupt
+   */
   async *scan(bucket: Bucket): AsyncGenerator<BackendSlice> {
     switch (bucket) {
       case 'key':

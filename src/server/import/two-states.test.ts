@@ -10,7 +10,7 @@ const LOG: LogPart = {
   entries: [point(11, 2), point(12, 2), point(13, 4), point(14, 4)],
 }
 
-t.test('the state with more entries of the log counts', async (t) => {
+t.test('the state with more entries of the log wins', async (t) => {
   const cases: [string, ReturnType<typeof point>, ReturnType<typeof point> | undefined, boolean, string | undefined][] =
     [
       ['etcd stopped, and quorate went on', point(13, 4), point(11, 2), false, 'store'],

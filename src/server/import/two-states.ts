@@ -1,10 +1,11 @@
-// A store of ours and a database of etcd in one data directory. Members of a cluster move to quorate and back to etcd in place, so both
-// are there often: quorate leaves a database when it stops (member/state/left-database.ts), and an etcd that runs on it leaves our
-// store as it was.
+// A store of ours and a database of etcd in one data directory. Members of a cluster move to quorate and back to etcd
+// in place, so both are there often: quorate leaves a database when it stops (member/state/left-database.ts), and an
+// etcd that runs on it leaves our store as it was.
 //
-// Both are states of one log, and a state is known by its last entry: where that entry is in the log with the same term, the log
-// leads on from the state (log matching, Raft paper, section 5.3). The state with more entries counts. A state that is not in the log
-// belongs to another life of the directory, and only the operator knows which one is meant.
+// Both are states of one log, and a state is known by its last entry: where that entry is in the log with the same
+// term, the log leads on from the state (log matching, Raft paper, section 5.3). The state with more entries wins. A
+// state that is not in the log belongs to another life of the directory, and only the operator knows which one is
+// meant.
 
 import type { AppliedPoint } from '../../core/apply/index.js'
 import { type Index, NO_INDEX, type Term } from '../../base/index.js'
@@ -22,8 +23,8 @@ export interface DatabasePoint {
 }
 
 /**
- * Returns the state to go on with; undefined when the log does not tell. `there`: undefined for a database that no etcd has used.
- * `hasReceived`: etcd has received the state with which the log begins, and did not take it over yet.
+ * Returns the state to continue with; undefined when the log does not tell. `there`: undefined for a database that no
+ * etcd has used. `hasReceived`: etcd has received the state with which the log begins, and did not take it over yet.
  */
 export function stateOfLog(
   log: LogPart,

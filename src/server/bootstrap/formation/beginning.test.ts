@@ -1,58 +1,58 @@
 import t from 'tap'
 import {
-  type Answer,
+  type ProbeResponse,
   type Decision,
-  type Plan,
-  type PlaceUrls,
-  type Seen,
+  type BootstrapPlan,
+  type SlotUrls,
+  type ProbeResult,
   UNREAD,
   clusterIdOf,
   decide,
 } from './beginning.js'
 import { type TokenReport, otherToken } from './tokens.js'
 
-const PLACES = ['http://a', 'http://b', 'http://c']
+const SLOTS = ['http://a', 'http://b', 'http://c']
 
-const empty = (place: PlaceUrls, from: string): Answer => {
-  const plan: Plan = { token: 't', founders: PLACES, expected: PLACES.length, from }
-  return { name: place, place, stage: { kind: 'empty', plan, nonce: `nonce of ${place}` } }
+const empty = (slot: SlotUrls, from: string): ProbeResponse => {
+  const plan: BootstrapPlan = { token: 't', initialMembers: SLOTS, expected: SLOTS.length, from }
+  return { name: slot, slot, stage: { kind: 'empty', plan, nonce: `nonce of ${slot}` } }
 }
 
-/** Decision of the first founder, when the founders know these states of the archive. */
-const decided = (own: string, ...others: (string | Seen)[]) => {
-  const seen = others.map((from, i): [PlaceUrls, Seen] => {
-    const place = PLACES[i + 1]!
-    return [place, typeof from === 'string' ? empty(place, from) : from]
+/** Decision of the first initial member, when the initial members know these states of the archive. */
+const decided = (own: string, ...others: (string | ProbeResult)[]) => {
+  const seen = others.map((from, i): [SlotUrls, ProbeResult] => {
+    const slot = SLOTS[i + 1]!
+    return [slot, typeof from === 'string' ? empty(slot, from) : from]
   })
-  return decide(empty(PLACES[0]!, own), new Map(seen))
+  return decide(empty(SLOTS[0]!, own), new Map(seen))
 }
 
-t.test('founders begin only with the same state of the archive', async (t) => {
-  t.match(decided('5', '5', '5'), { kind: 'agree', beginning: { plan: { from: '5' } } })
-  t.match(decided('5', '5', '6'), { kind: 'wait', why: /http:\/\/c has another plan: it begins with 6/ })
-  t.match(decided('5', '5', ''), { kind: 'wait', why: /begins with nothing, this member with 5/ })
+t.test('initial members bootstrap only with the same state of the archive', async (t) => {
+  t.match(decided('5', '5', '5'), { kind: 'agree', bootstrap: { plan: { from: '5' } } })
+  t.match(decided('5', '5', '6'), { kind: 'wait', why: /http:\/\/c has another plan: it restores 6/ })
+  t.match(decided('5', '5', ''), { kind: 'wait', why: /restores nothing, this member 5/ })
   t.match(decided('5', UNREAD, '5'), { kind: 'wait', why: /an archive that it has not read yet/ })
 })
 
-t.test('the archive is read once all other founders are there, and never for a cluster that runs', async (t) => {
+t.test('the archive is read once all other initial members are there, and never for a cluster that runs', async (t) => {
   t.same(decided(UNREAD, UNREAD, UNREAD), { kind: 'read' })
   t.same(decided(UNREAD, '5', UNREAD), { kind: 'read' })
   t.match(decided(UNREAD, UNREAD, { absent: 'refused' }), { kind: 'wait' })
   t.match(decided(UNREAD, UNREAD, { silent: 'i/o timeout' }), { kind: 'wait' })
-  const led: Answer = { name: 'c', place: PLACES[2]!, stage: { kind: 'led', clusterId: '1', hasLeader: true } }
+  const led: ProbeResponse = { name: 'c', slot: SLOTS[2]!, stage: { kind: 'led', clusterId: '1', hasLeader: true } }
   t.match(decided(UNREAD, UNREAD, led), { kind: 'remember' })
 })
 
-const ledAt = (place: PlaceUrls, token: TokenReport | undefined, more: object = {}): Answer => ({
-  name: place,
-  place,
+const ledAt = (slot: SlotUrls, token: TokenReport | undefined, more: object = {}): ProbeResponse => ({
+  name: slot,
+  slot,
   stage: { kind: 'led', clusterId: '1', hasLeader: true, token, ...more },
 })
 
-/** Decision of the first founder beside two empty ones, with these answers from other addresses. */
-const beside = (own: Partial<Answer>, ...others: Answer[]) => {
-  const answers = [...PLACES.slice(1).map((place) => empty(place, '')), ...others]
-  return decide({ ...empty(PLACES[0]!, ''), ...own }, new Map(answers.map((answer) => [answer.place, answer])))
+/** Decision of the first initial member beside two empty ones, with these responses from other addresses. */
+const beside = (own: Partial<ProbeResponse>, ...others: ProbeResponse[]) => {
+  const responses = [...SLOTS.slice(1).map((slot) => empty(slot, '')), ...others]
+  return decide({ ...empty(SLOTS[0]!, ''), ...own }, new Map(responses.map((response) => [response.slot, response])))
 }
 
 const OURS = { flag: 't', proven: 't' }
@@ -79,17 +79,17 @@ t.test('nobody bootstraps beside a member that remembers a cluster, or an initia
 })
 
 t.test('a bootstrap in progress stops when a cluster shows up', async (t) => {
-  const { beginning } = beside({}) as Decision & { kind: 'agree' }
-  const at = (place: PlaceUrls, kind: 'agreed' | 'begun'): Answer => ({
-    name: place,
-    place,
-    stage: { kind, beginning },
+  const { bootstrap } = beside({}) as Decision & { kind: 'agree' }
+  const at = (slot: SlotUrls, kind: 'agreed' | 'begun'): ProbeResponse => ({
+    name: slot,
+    slot,
+    stage: { kind, bootstrap },
   })
-  const others = (kind: 'agreed' | 'begun'): Answer[] => PLACES.slice(1).map((place) => at(place, kind))
+  const others = (kind: 'agreed' | 'begun'): ProbeResponse[] => SLOTS.slice(1).map((slot) => at(slot, kind))
   t.match(beside({ ...at('http://a', 'agreed'), remembers: '1' }, ...others('agreed')), { kind: 'leave' })
   const begun = at('http://a', 'begun')
   t.match(beside({ ...begun, remembers: '1' }, ...others('begun')), { why: /has seen cluster 1/ })
-  t.match(beside({ ...begun, remembers: clusterIdOf(beginning) }, ...others('begun')), { kind: 'begin' })
+  t.match(beside({ ...begun, remembers: clusterIdOf(bootstrap) }, ...others('begun')), { kind: 'begin' })
 })
 
 t.test('a cluster with another token is neither joined nor remembered', async (t) => {
@@ -98,7 +98,7 @@ t.test('a cluster with another token is neither joined nor remembered', async (t
   t.match(beside({}, ledAt('http://b', FOREIGN)), { why }, 'at the address of an initial member')
   t.match(beside({}, ledAt('http://d', { flag: 'prod' })), { why }, 'without proof it may be ours')
   const both = [ledAt('http://d', FOREIGN), ledAt('http://e', OURS, { clusterId: '2' })]
-  t.same(beside({ remembers: '2' }, ...both), { kind: 'join', clusterId: '2', places: ['http://e'] })
+  t.same(beside({ remembers: '2' }, ...both), { kind: 'join', clusterId: '2', slots: ['http://e'] })
   const changed = ledAt('http://d', { flag: 't', proven: 'prod' })
   t.same(beside({}, changed), { kind: 'remember', clusterId: '1', proven: undefined }, 'unless its flags have ours')
   t.match(beside({ remembers: '1' }, changed), { why })

@@ -6,9 +6,9 @@ import type { FileSystem } from '../../../env/index.js'
 import { writeWhole } from '../../../storage/index.js'
 import { readRecord } from '../replace/record.js'
 import { type Beginning, clusterIdOf } from './beginning.js'
-import { type ClusterRecord, decodeBeginning, decodeClusterRecord, encodeClusterRecord } from './texts.js'
+import { type ClusterRecord, decodeBootstrap, decodeClusterRecord, encodeClusterRecord } from './texts.js'
 
-export const BEGINNING_FILE = 'place.json'
+export const BOOTSTRAP_FILE = 'place.json'
 const CLUSTER_FILE = 'cluster.json'
 
 /** Stands for the id in a corrupt file, which still shows that there was a cluster. */
@@ -56,8 +56,8 @@ export async function recordedClusterId(fs: FileSystem, memberDir: string): Prom
 export const writeClusterRecord = (fs: FileSystem, memberDir: string, record: ClusterRecord): Promise<void> =>
   writeWhole(fs, memberDir, CLUSTER_FILE, encodeClusterRecord(record))
 
-export const readBeginning = async (fs: FileSystem, memberDir: string): Promise<Beginning | undefined> =>
-  decodeBeginning((await readText(fs, `${memberDir}/${BEGINNING_FILE}`)) ?? '')
+export const readBootstrap = async (fs: FileSystem, memberDir: string): Promise<Beginning | undefined> =>
+  decodeBootstrap((await readText(fs, `${memberDir}/${BOOTSTRAP_FILE}`)) ?? '')
 
 /** Returns the token with which this member bootstrapped the cluster in the state `auto`; undefined if it did not. */
 export async function bootstrapToken(
@@ -65,8 +65,8 @@ export async function bootstrapToken(
   memberDir: string,
   clusterId: string,
 ): Promise<string | undefined> {
-  const beginning = await readBeginning(fs, memberDir)
-  return beginning !== undefined && clusterIdOf(beginning) === clusterId ? beginning.plan.token : undefined
+  const bootstrap = await readBootstrap(fs, memberDir)
+  return bootstrap !== undefined && clusterIdOf(bootstrap) === clusterId ? bootstrap.plan.token : undefined
 }
 
 const readText = async (fs: FileSystem, path: string): Promise<string | undefined> =>

@@ -1,7 +1,8 @@
-// The newest state of an archive, with which a new cluster begins (--quorate-restore-from).
+// The newest state of an archive, from which a new cluster is restored (--quorate-restore-from).
 //
-// Each founder saves it as a file before it agrees to begin, so that nothing can be missing later, and tells the others
-// what the file contains: they only begin with the same. A member that finds a cluster never reads the archive.
+// Each initial member saves it as a file before it agrees to bootstrap, so that nothing can be missing later, and tells
+// the others what the file contains: they bootstrap only if all have the same. A member that finds a cluster never
+// reads the archive.
 
 import { formatMs, errorText } from '../../../base/index.js'
 import { SERVER_VERSION, type ServerConfig } from '../../config/index.js'
@@ -12,8 +13,8 @@ import type { ServerEnvironment } from '../../environment.js'
 import { UNREAD } from './beginning.js'
 
 export const FIRST_STATE_FILE = 'first-state.db'
-/** Between two looks at an archive that may still grow, and after a failed one. */
-const LOOK_EVERY_MS = 10_000
+/** Pause between two checks of an archive that may still grow, and after a failed one. */
+const CHECK_EVERY_MS = 10_000
 const PROGRESS_MS = 5_000
 /** Time for which the files must stay the same, so that a copy in progress is noticed. */
 const STILL_MS = 2_000
@@ -40,7 +41,7 @@ export class FirstState {
   /** Files of the archive when the state was read. */
   #content: string | undefined
   #state = UNREAD
-  #lookedMs = 0
+  #checkedMs = 0
   #hasFailed = false
 
   constructor(config: ServerConfig, env: ServerEnvironment, parts: FirstStateParts) {
@@ -53,8 +54,8 @@ export class FirstState {
   /** Describes the state that was read; `UNREAD` also when the archive has changed since. */
   async look(): Promise<string> {
     const { clock } = this.#env
-    if (this.#state === UNREAD || clock.monotonicMs() - this.#lookedMs < LOOK_EVERY_MS) return this.#state
-    this.#lookedMs = clock.monotonicMs()
+    if (this.#state === UNREAD || clock.monotonicMs() - this.#checkedMs < CHECK_EVERY_MS) return this.#state
+    this.#checkedMs = clock.monotonicMs()
     // An archive that is out of reach has not changed.
     const content = await this.#contentOf().catch(() => this.#content)
     if (content !== this.#content) this.#state = UNREAD
@@ -77,11 +78,11 @@ export class FirstState {
       this.#hasFailed = true
       const why = errorText(error)
       eventHistory.waits(task, error instanceof ArchiveRefused ? why : `the archive cannot be read: ${why}`)
-      await sleep(clock, LOOK_EVERY_MS, signal)
+      await sleep(clock, CHECK_EVERY_MS, signal)
     } finally {
       progress.cancel()
     }
-    this.#lookedMs = clock.monotonicMs()
+    this.#checkedMs = clock.monotonicMs()
   }
 
   async #read(): Promise<void> {
@@ -146,7 +147,7 @@ export class FirstState {
     return (await this.#env.archives!()).contentOf(this.#config.restoreFrom)
   }
 
-  /** Makes the data of a founder. Until it resolves, the member has none. */
+  /** Creates the store and the log of an initial member. Until it resolves, the member has none. */
   async restore(start: FirstStart & { readonly kind: 'new' }): Promise<void> {
     if (this.#state === '') return
     const { eventHistory, onProgress } = this.#parts

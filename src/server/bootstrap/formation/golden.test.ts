@@ -3,10 +3,10 @@ import t from 'tap'
 import { decodeRecord, encodeRecord } from '../replace/record.js'
 import { UNREAD, clusterIdOf } from './beginning.js'
 import {
-  decodeAnswer,
-  decodeBeginning,
+  decodeProbeResponse,
+  decodeBootstrap,
   decodeClusterRecord,
-  encodeAnswer,
+  encodeProbeResponse,
   encodeBeginning,
   encodeClusterRecord,
 } from './texts.js'
@@ -19,7 +19,7 @@ const BOOTSTRAP =
 const indented = (json: string): string => JSON.stringify(JSON.parse(json), undefined, 2)
 
 t.test('member/place.json, and the cluster id that follows from it', async (t) => {
-  const bootstrap = decodeBeginning(BOOTSTRAP)!
+  const bootstrap = decodeBootstrap(BOOTSTRAP)!
   t.equal(encodeBeginning(bootstrap), indented(BOOTSTRAP))
   t.equal(clusterIdOf(bootstrap), '2367f98c0e0b1d9a')
 })
@@ -33,9 +33,12 @@ t.test('responses of /quorate/place', async (t) => {
     `{${head},"stage":{"kind":"begun","beginning":${BOOTSTRAP}}}`,
     `{${head},"stage":{"kind":"led","clusterId":"1f","hasLeader":true,"token":{"flag":"t","proven":"u"}}}`,
   ]) {
-    t.equal(encodeAnswer(decodeAnswer(text)!), text)
+    t.equal(encodeProbeResponse(decodeProbeResponse(text)!), text)
   }
-  t.equal(encodeAnswer({ ...decodeAnswer(`${empty}}`)!, onlyJoins: false }), `${empty},"onlyJoins":false}`)
+  t.equal(
+    encodeProbeResponse({ ...decodeProbeResponse(`${empty}}`)!, onlyJoins: false }),
+    `${empty},"onlyJoins":false}`,
+  )
   t.equal(UNREAD, 'an archive that it has not read yet')
 })
 

@@ -2,8 +2,8 @@
 // removed its former members. The member keeps them in `member/cluster.json`, serves them as `/quorate/cluster`, and
 // fills gaps from the other members. No fact ever changes, so merging two records is a union.
 //
-//   without data   recall, then see for a cluster that it finds
-//   with a log     belong; keep once the cluster has had a leader; follow while the member runs
+//   without data   `recall`, then `remember` for a cluster that it finds
+//   with a log     `adopt`; `keep` once the cluster has had a leader; `track` while the member runs
 
 import { type MemberId, hexId } from '../../../base/index.js'
 import { type ServerConfig, urlTexts } from '../../config/index.js'
@@ -14,7 +14,7 @@ import { computeClusterId, computeMemberId } from '../../../proto/index.js'
 import type { ServerEnvironment } from '../../environment.js'
 import type { FetchPage } from '../existing-cluster.js'
 import { findsCluster } from '../plan.js'
-import { CLUSTER_PAGE, askForRecord } from './ask.js'
+import { CLUSTER_PATH, fetchClusterRecord } from './probe.js'
 import { bootstrapToken, isBinding, readClusterRecord, readSeenCluster, writeClusterRecord } from './cluster-record.js'
 import { type ClusterRecord, encodeClusterRecord } from './texts.js'
 import { type TokenReport, otherToken, tokenMismatch } from './tokens.js'
@@ -37,18 +37,18 @@ export class KnownCluster implements ClusterFacts {
   readonly #config: ServerConfig
   readonly #env: Environment
   readonly #fetch: FetchPage
-  /** False for a member in memory, which has no file. */
+  /** The record has a file. A member in memory has none. */
   readonly #isOnDisk: boolean
   /** Cluster that keeps this member from bootstrapping. */
   #seen: ClusterRecord | undefined
   /** Cluster of this member's log. */
   #own: ClusterRecord | undefined
-  /** True when the file holds `#own`, or has to. */
+  /** The file holds `#own`, or has to. */
   #isKept = false
   /** Text of the file, if it is known. */
   #written: string | undefined
   #writes: Promise<void> = Promise.resolve()
-  /** Number of removed ids when all other members last answered. */
+  /** Number of removed ids when all other members last responded. */
   #removedAsked = 0
   #timer: Timer | undefined
   #isClosed = false
@@ -76,14 +76,14 @@ export class KnownCluster implements ClusterFacts {
 
   /** Path and handler for the peer port. */
   readonly page: readonly [string, Respond] = [
-    CLUSTER_PAGE,
+    CLUSTER_PATH,
     onlyGet((_request, response) => {
       if (this.#own === undefined) sendError(response, 503, 'the member is starting')
       else sendJson(response, encodeClusterRecord(this.#own))
     }),
   ]
 
-  /** Reads what a member without data has seen. */
+  /** Reads the cluster that a member without data has seen. */
   async recall(): Promise<void> {
     const { memberDir, initialClusterToken } = this.#config
     this.#own = this.#written = undefined
@@ -93,7 +93,10 @@ export class KnownCluster implements ClusterFacts {
     if (this.#seen?.hasData === true) await this.see(this.#seen.clusterId, this.#seen.proven)
   }
 
-  /** Remembers a cluster durably. @throws the error of the disk: the member must not go on without this memory */
+  /**
+   * Remembers a cluster durably.
+   * @throws the error of the disk: the member must not continue without this memory
+   */
   async see(clusterId: string, proven: string | undefined): Promise<void> {
     const record = { clusterId, flag: this.#config.initialClusterToken, proven, hasData: false, removals: new Map() }
     if (!this.#isKept) await this.#write(record)
@@ -137,8 +140,8 @@ export class KnownCluster implements ClusterFacts {
   }
 
   async whyNotToken(token: string, others: readonly (readonly string[])[]): Promise<string | undefined> {
-    const answers = this.#own?.proven === undefined ? await Promise.all(others.map((urls) => this.#learn(urls))) : []
-    const reports = answers.flatMap((answer) => (answer === 'silent' ? [] : [answer]))
+    const responses = this.#own?.proven === undefined ? await Promise.all(others.map((urls) => this.#learn(urls))) : []
+    const reports = responses.flatMap((response) => (response === 'silent' ? [] : [response]))
     const other = otherToken(token, [this.tokenReport, ...reports])
     return other === undefined ? undefined : `the cluster ${tokenMismatch(other, token)}`
   }
@@ -149,25 +152,25 @@ export class KnownCluster implements ClusterFacts {
 
   /**
    * Tells whether an operator or `quorate leave` removed this member. One member that knows is enough. If none does,
-   * the answer is false, unless there are etcd members or releases that record no cause.
+   * the result is false, unless there are etcd members or releases that record no cause.
    */
   async isRemovedByOperator(member: RunningMember): Promise<boolean> {
     const { clock, signal } = this.#env
     const isAutomatic = (): boolean | undefined => this.#own?.removals.get(hexId(member.id))
     const listed = [...this.#config.initialCluster.values()].map(urlTexts)
-    const places = new Map([...othersOf(member), ...listed].map((urls) => [urls.join(), urls]))
+    const slots = new Map([...othersOf(member), ...listed].map((urls) => [urls.join(), urls]))
     const deadlineMs = clock.monotonicMs() + CAUSE_LIMIT_MS
     while (isAutomatic() === undefined) {
-      const asked = [...places.values()].map((urls) => this.#learn(urls))
-      // Members that are down must not delay an answer that another one has.
+      const asked = [...slots.values()].map((urls) => this.#learn(urls))
+      // Members that are down must not delay a response that another one has.
       await new Promise((resolve) => {
-        for (const answer of asked) void answer.then(() => isAutomatic() !== undefined && resolve(undefined))
+        for (const response of asked) void response.then(() => isAutomatic() !== undefined && resolve(undefined))
         void Promise.all(asked).then(resolve)
       })
       if (isAutomatic() !== undefined) break
       const ofMembers = await Promise.all(asked.slice(0, othersOf(member).length))
       const hasOlder = ofMembers.includes(undefined)
-      const isFinal = ofMembers.every((answer) => answer === undefined)
+      const isFinal = ofMembers.every((response) => response === undefined)
       if (isFinal || this.#isClosed || signal?.aborted === true || clock.monotonicMs() >= deadlineMs) return hasOlder
       await sleep(clock, CAUSE_PAUSE_MS, signal).catch(() => undefined)
     }
@@ -181,19 +184,21 @@ export class KnownCluster implements ClusterFacts {
     await this.#writes
   }
 
-  /** A member misses the removals that a snapshot covered, and has no proof of the token unless it was an initial one. */
+  /**
+   * A member misses the removals that a snapshot covered, and has no proof of the token unless it was an initial one.
+   */
   async #fillGaps(member: RunningMember): Promise<void> {
     const removed = member.parts.membership.removedIds()
     const hasGap = removed.length !== this.#removedAsked && removed.some((id) => !this.#own?.removals.has(hexId(id)))
     if (!hasGap && this.#own?.proven !== undefined) return
-    const answers = await Promise.all(othersOf(member).map((urls) => this.#learn(urls)))
-    if (!answers.includes('silent')) this.#removedAsked = removed.length
+    const responses = await Promise.all(othersOf(member).map((urls) => this.#learn(urls)))
+    if (!responses.includes('silent')) this.#removedAsked = removed.length
   }
 
   /** Merges the record of another member, and returns it; undefined for a member that serves none. Never rejects. */
   async #learn(urls: readonly string[]): Promise<ClusterRecord | undefined | 'silent'> {
     for (const url of urls) {
-      const record = await askForRecord(url, this.#fetch).catch(() => 'silent' as const)
+      const record = await fetchClusterRecord(url, this.#fetch).catch(() => 'silent' as const)
       if (record === undefined) return undefined
       // Another cluster may have taken over the address.
       if (record === 'silent' || record.clusterId !== this.#own?.clusterId) continue

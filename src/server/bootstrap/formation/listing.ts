@@ -1,4 +1,4 @@
-// Lists the places where members may be: those of --initial-cluster, of SRV records, or of a registry.
+// Lists the member slots: those of --initial-cluster, of SRV records, or of a discovery service.
 
 import { errorText } from '../../../base/index.js'
 import {
@@ -14,31 +14,31 @@ import type { RegistryView } from '../../discovery/index.js'
 import type { ServerEnvironment } from '../../environment.js'
 import { membersFromDns, openRegistry } from '../found-members.js'
 import { patientLookup } from '../new-member.js'
-import type { PlaceUrls } from './beginning.js'
+import type { SlotUrls } from './beginning.js'
 
-/** Time for which the contents of a registry, or its failure, are used. */
-const REGISTRY_PAUSE_MS = 1_000
+/** Time for which the contents of a discovery service, or its failure, are used. */
+const DISCOVERY_PAUSE_MS = 1_000
 
-export interface Listing {
-  /** Place of this member. */
-  readonly own: PlaceUrls
-  readonly places: readonly PlaceUrls[]
-  /** Member names by place. Only --initial-cluster has names that can be relied on. */
-  readonly names?: ReadonlyMap<PlaceUrls, string>
-  /** The places that begin a cluster, as far as they are known; sorted. */
-  readonly founders: readonly PlaceUrls[]
-  /** Number of founders. */
+export interface SlotListing {
+  /** Slot of this member. */
+  readonly own: SlotUrls
+  readonly slots: readonly SlotUrls[]
+  /** Member names by slot. Only --initial-cluster has names that can be relied on. */
+  readonly names?: ReadonlyMap<SlotUrls, string>
+  /** Slots of the initial members, as far as they are known; sorted. */
+  readonly initialMembers: readonly SlotUrls[]
+  /** Number of initial members. */
   readonly expected: number
 }
 
-export type ListingOutcome = Listing | { readonly unknown: string }
+export type ListingOutcome = SlotListing | { readonly unknown: string }
 
 type Environment = Pick<ServerEnvironment, 'clock' | 'logger' | 'lookup' | 'resolver' | 'signal'>
 
-export class PlaceLists {
+export class SlotLister {
   readonly #config: ServerConfig
   readonly #env: Environment
-  #registry: RegistryView | undefined
+  #discovery: RegistryView | undefined
   #registered: { readonly atMs: number; readonly outcome: ListingOutcome } | undefined
 
   constructor(config: ServerConfig, env: Environment) {
@@ -49,21 +49,21 @@ export class PlaceLists {
   /** @throws Error with etcd's message if the flags contradict each other */
   async read(): Promise<ListingOutcome> {
     const { discovery, initialCluster } = this.#config
-    if (discovery.endpoints.length > 0) return this.#fromRegistry()
+    if (discovery.endpoints.length > 0) return this.#fromDiscovery()
     if (discovery.srvDomain === '') return this.#checked(initialCluster)
-    // SRV records may show more of the places each time.
+    // SRV records may show more of the slots each time.
     const { resolver } = this.#env
     const found = await membersFromDns(this.#config, false, { resolver, logger: silentLogger }).catch(errorText)
     return typeof found === 'string' ? { unknown: found } : this.#checked(found.config.initialCluster)
   }
 
-  /** Disconnects from the registry. */
+  /** Disconnects from the discovery service. */
   close(): void {
-    this.#registry?.close()
-    this.#registry = this.#registered = undefined
+    this.#discovery?.close()
+    this.#discovery = this.#registered = undefined
   }
 
-  async #checked(cluster: ServerConfig['initialCluster']): Promise<Listing> {
+  async #checked(cluster: ServerConfig['initialCluster']): Promise<SlotListing> {
     const { name, advertisePeerUrls, initialMembersExpected, discovery } = this.#config
     const own = cluster.get(name)
     const problem =
@@ -71,22 +71,22 @@ export class PlaceLists {
         ? duplicateUrl(cluster)
         : await newClusterProblem({ ...this.#config, initialCluster: cluster }, patientLookup(this.#env))
     if (problem !== undefined) throw new Error(problem)
-    const places = [...cluster.values()].map(placeOf)
-    const expected = initialMembersExpected || places.length
+    const slots = [...cluster.values()].map(slotOf)
+    const expected = initialMembersExpected || slots.length
     // SRV records have no order that all members know.
-    const founders = discovery.srvDomain === '' ? places.slice(0, expected) : [...places]
-    const names = new Map(discovery.srvDomain === '' ? [...cluster].map(([name, urls]) => [placeOf(urls), name]) : [])
-    return { own: placeOf(own ?? advertisePeerUrls), places, names, founders: founders.sort(), expected }
+    const initialMembers = discovery.srvDomain === '' ? slots.slice(0, expected) : [...slots]
+    const names = new Map(discovery.srvDomain === '' ? [...cluster].map(([name, urls]) => [slotOf(urls), name]) : [])
+    return { own: slotOf(own ?? advertisePeerUrls), slots, names, initialMembers: initialMembers.sort(), expected }
   }
 
-  async #fromRegistry(): Promise<ListingOutcome> {
+  async #fromDiscovery(): Promise<ListingOutcome> {
     const { clock } = this.#env
-    this.#registry ??= await openRegistry(this.#config, clock)
+    this.#discovery ??= await openRegistry(this.#config, clock)
     const last = this.#registered
-    if (last !== undefined && clock.monotonicMs() - last.atMs < REGISTRY_PAUSE_MS) return last.outcome
-    const outcome = await this.#registry.read().then(
+    if (last !== undefined && clock.monotonicMs() - last.atMs < DISCOVERY_PAUSE_MS) return last.outcome
+    const outcome = await this.#discovery.read().then(
       ({ size, records }) => this.#fromRecords(size, records),
-      (error: unknown) => ({ unknown: `the registry does not tell the members: ${errorText(error)}` }),
+      (error: unknown) => ({ unknown: `the discovery service does not list the members: ${errorText(error)}` }),
     )
     this.#registered = { atMs: clock.monotonicMs(), outcome }
     return outcome
@@ -94,15 +94,15 @@ export class PlaceLists {
 
   /** Members that moved have several records, so neither names nor URLs are unique. */
   #fromRecords(size: number, records: readonly string[]): ListingOutcome {
-    const places: PlaceUrls[] = []
+    const slots: SlotUrls[] = []
     for (const record of records) {
       const parsed = parseCluster(record)
-      if (!parsed.ok) return { unknown: `the registry has an invalid record: ${quote(record)}` }
-      places.push(placeOf([...parsed.value.values()].flat()))
+      if (!parsed.ok) return { unknown: `the discovery service has an invalid record: ${quote(record)}` }
+      slots.push(slotOf([...parsed.value.values()].flat()))
     }
-    const founders = places.slice(0, size).sort()
-    return { own: placeOf(this.#config.advertisePeerUrls), places, founders, expected: size }
+    const initialMembers = slots.slice(0, size).sort()
+    return { own: slotOf(this.#config.advertisePeerUrls), slots, initialMembers, expected: size }
   }
 }
 
-export const placeOf = (urls: ServerConfig['advertisePeerUrls']): PlaceUrls => urlTexts(urls).sort().join()
+export const slotOf = (urls: ServerConfig['advertisePeerUrls']): SlotUrls => urlTexts(urls).sort().join()

@@ -1,9 +1,15 @@
 import t from 'tap'
 import { seededRandom, seedsToRun } from '../../../base/testing.js'
-import type { Answer } from './beginning.js'
-import { type ClusterRecord, decodeAnswer, decodeClusterRecord, encodeAnswer, encodeClusterRecord } from './texts.js'
+import type { ProbeResponse } from './beginning.js'
+import {
+  type ClusterRecord,
+  decodeProbeResponse,
+  decodeClusterRecord,
+  encodeProbeResponse,
+  encodeClusterRecord,
+} from './texts.js'
 
-t.test('records and answers are read as written, and changed ones never throw', async (t) => {
+t.test('records and probe responses are read as written, and changed ones never throw', async (t) => {
   for (const seed of seedsToRun(100)) {
     const random = seededRandom(seed)
     const text = (): string => random.bytes(random.below(8)).toString('latin1')
@@ -11,13 +17,13 @@ t.test('records and answers are read as written, and changed ones never throw', 
     const token = { flag: text(), ...(random.chance(50) && { proven: text() }) }
     const removals = new Map(Array.from({ length: random.below(4) }, () => [id(), random.chance(50)]))
     const record: ClusterRecord = { ...token, clusterId: id(), hasData: random.chance(50), removals }
-    const plan = { token: text(), founders: [text()], expected: 1, from: '' }
-    const answer: Answer = random.chance(50)
-      ? { name: text(), place: text(), stage: { kind: 'led', clusterId: id(), hasLeader: true, token } }
-      : { name: text(), place: text(), stage: { kind: 'empty', plan, nonce: id() }, remembers: id(), onlyJoins: true }
+    const plan = { token: text(), initialMembers: [text()], expected: 1, from: '' }
+    const response: ProbeResponse = random.chance(50)
+      ? { name: text(), slot: text(), stage: { kind: 'led', clusterId: id(), hasLeader: true, token } }
+      : { name: text(), slot: text(), stage: { kind: 'empty', plan, nonce: id() }, remembers: id(), onlyJoins: true }
     t.strictSame(
-      [decodeClusterRecord(encodeClusterRecord(record)), decodeAnswer(encodeAnswer(answer))],
-      [record, answer],
+      [decodeClusterRecord(encodeClusterRecord(record)), decodeProbeResponse(encodeProbeResponse(response))],
+      [record, response],
     )
     const encoded = encodeClusterRecord(record)
     t.equal(decodeClusterRecord(encoded.slice(0, random.below(encoded.length))), undefined)

@@ -1,29 +1,46 @@
 // JSON of the endpoints `/quorate/place` and `/quorate/cluster`, and of `member/place.json` and `member/cluster.json`.
+// Other releases read it, so the keys and their order are fixed, also where the types use other names.
 
-import type { Answer, Beginning, Founder, Plan, Stage } from './beginning.js'
+import type { ProbeResponse, Beginning, AgreedMember, BootstrapPlan, FormationStage } from './beginning.js'
 import type { TokenReport } from './tokens.js'
 
 /** A member's knowledge of its cluster beyond the replicated state. Ids are hex texts. */
 export interface ClusterRecord extends TokenReport {
   readonly clusterId: string
-  /** True if the member had the cluster's data when it wrote this; false if it had only seen the cluster, or waited. */
+  /** The member had the cluster's data when it wrote this. Otherwise it had only seen the cluster, or waited. */
   readonly hasData: boolean
-  /** For each removed member, oldest first: true if the cluster removed it by itself, false if an operator did. */
+  /** Cause of each removal, oldest first: true if the cluster removed it by itself, false if an operator did. */
   readonly removals: ReadonlyMap<string, boolean>
 }
 
-export const encodeAnswer = (answer: Answer): string => JSON.stringify(answer)
+export const encodeProbeResponse = ({ name, slot, stage, remembers, onlyJoins }: ProbeResponse): string =>
+  JSON.stringify({ name, place: slot, stage: stageJson(stage), remembers, onlyJoins })
 
-/** Returns undefined for anything else than an answer of this release. */
-export function decodeAnswer(text: string): Answer | undefined {
+function stageJson(stage: FormationStage): object {
+  if (stage.kind === 'led') return stage
+  if (stage.kind === 'empty') return { kind: stage.kind, plan: planJson(stage.plan), nonce: stage.nonce }
+  return { kind: stage.kind, beginning: bootstrapJson(stage.bootstrap) }
+}
+
+function bootstrapJson({ plan, initialMembers }: Beginning): object {
+  const founders = initialMembers.map(({ name, slot, nonce }) => ({ name, place: slot, nonce }))
+  return { plan: planJson(plan), founders }
+}
+
+function planJson({ token, initialMembers, expected, from }: BootstrapPlan): object {
+  return { token, founders: initialMembers, expected, from }
+}
+
+/** Returns undefined for anything but a probe response of this release. */
+export function decodeProbeResponse(text: string): ProbeResponse | undefined {
   const value = objectOf(text)
   const stage = stageOf(value?.['stage'])
-  const [name, place] = [value?.['name'], value?.['place']]
-  if (stage === undefined || !isText(name) || !isText(place)) return undefined
+  const [name, slot] = [value?.['name'], value?.['place']]
+  if (stage === undefined || !isText(name) || !isText(slot)) return undefined
   const remembers = value?.['remembers']
   return {
     name,
-    place,
+    slot,
     stage,
     ...(isText(remembers) && { remembers }),
     ...(value?.['onlyJoins'] === true && { onlyJoins: true }),
@@ -55,40 +72,43 @@ function tokenOf(value: unknown): TokenReport | undefined {
   return isText(proven) ? { flag, proven } : { flag }
 }
 
-export const encodeBeginning = (beginning: Beginning): string => JSON.stringify(beginning, undefined, 2)
+export const encodeBeginning = (bootstrap: Beginning): string => JSON.stringify(bootstrapJson(bootstrap), undefined, 2)
 
-export const decodeBeginning = (text: string): Beginning | undefined => beginningOf(objectOf(text))
+export const decodeBootstrap = (text: string): Beginning | undefined => bootstrapOf(objectOf(text))
 
-function stageOf(value: unknown): Stage | undefined {
+function stageOf(value: unknown): FormationStage | undefined {
   if (!isObject(value)) return undefined
   const { kind, nonce, clusterId, hasLeader } = value
-  const [plan, beginning] = [planOf(value['plan']), beginningOf(value['beginning'])]
+  const [plan, bootstrap] = [planOf(value['plan']), bootstrapOf(value['beginning'])]
   if (kind === 'empty') return plan === undefined || !isText(nonce) ? undefined : { kind, plan, nonce }
-  if (kind === 'agreed' || kind === 'begun') return beginning === undefined ? undefined : { kind, beginning }
+  if (kind === 'agreed' || kind === 'begun') return bootstrap === undefined ? undefined : { kind, bootstrap }
   if (kind !== 'led' || !isText(clusterId) || typeof hasLeader !== 'boolean') return undefined
   const token = tokenOf(value['token'])
   return { kind, clusterId, hasLeader, ...(token !== undefined && { token }) }
 }
 
-function beginningOf(value: unknown): Beginning | undefined {
+function bootstrapOf(value: unknown): Beginning | undefined {
   if (!isObject(value)) return undefined
   const plan = planOf(value['plan'])
-  const founders = listOf(value['founders'], founderOf)
-  return plan === undefined || founders === undefined || founders.length === 0 ? undefined : { plan, founders }
+  const initialMembers = listOf(value['founders'], memberOf)
+  return plan === undefined || initialMembers === undefined || initialMembers.length === 0
+    ? undefined
+    : { plan, initialMembers }
 }
 
-function planOf(value: unknown): Plan | undefined {
+function planOf(value: unknown): BootstrapPlan | undefined {
   if (!isObject(value)) return undefined
   const { token, expected, from } = value
-  const founders = listOf(value['founders'], (place) => (isText(place) ? place : undefined))
-  if (founders === undefined || !isText(token) || !Number.isSafeInteger(expected) || !isText(from)) return undefined
-  return { token, founders, expected: expected as number, from }
+  const initialMembers = listOf(value['founders'], (slot) => (isText(slot) ? slot : undefined))
+  if (initialMembers === undefined || !isText(token) || !Number.isSafeInteger(expected) || !isText(from))
+    return undefined
+  return { token, initialMembers, expected: expected as number, from }
 }
 
-function founderOf(value: unknown): Founder | undefined {
+function memberOf(value: unknown): AgreedMember | undefined {
   if (!isObject(value)) return undefined
-  const { name, place, nonce } = value
-  return isText(name) && isText(place) && isText(nonce) ? { name, place, nonce } : undefined
+  const { name, place: slot, nonce } = value
+  return isText(name) && isText(slot) && isText(nonce) ? { name, slot, nonce } : undefined
 }
 
 function listOf<T>(value: unknown, read: (item: unknown) => T | undefined): T[] | undefined {

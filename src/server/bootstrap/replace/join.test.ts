@@ -40,8 +40,8 @@ const refusedWith = (code: number): PeerUnavailable =>
   })
 const silent = new PeerUnavailable('no answer in time')
 
-/** `answers` by member, in order; the last one is repeated. `members`: those that the cluster lists later on. */
-const setup = (answers: Record<string, Answer[]>, members: readonly MemberRecord[] = EXISTING.members) => {
+/** `outcomes` by member, in order; the last one is repeated. `members`: those that the cluster lists later on. */
+const setup = (outcomes: Record<string, Answer[]>, members: readonly MemberRecord[] = EXISTING.members) => {
   const records: RebuildRecord[] = []
   const asked: { readonly by: bigint; readonly to: bigint; readonly durable: bigint | undefined }[] = []
   const waits: (string | undefined)[] = []
@@ -55,11 +55,11 @@ const setup = (answers: Record<string, Answer[]>, members: readonly MemberRecord
       hasToken: true,
     })
     asked.push({ by: as.memberId, to: id, durable: records.at(-1)?.newId })
-    const left = answers[String(id)] ?? [silent]
-    const answer = left.length > 1 ? left.shift()! : left[0]!
-    if (answer instanceof Error) throw answer
+    const left = outcomes[String(id)] ?? [silent]
+    const outcome = left.length > 1 ? left.shift()! : left[0]!
+    if (outcome instanceof Error) throw outcome
     const response = new quoratepeer.JoinMemberResponse()
-    response.status = queryStatus(answer === 'ok' ? undefined : answer, errors.memberNotFound)
+    response.status = queryStatus(outcome === 'ok' ? undefined : outcome, errors.memberNotFound)
     response.members = [...members, { ...record(3n), id: as.memberId }].map(({ id, peerUrls }) =>
       make(etcdserverpb.Member, { id, peerUrls: [...peerUrls] }),
     )
@@ -84,7 +84,7 @@ const setup = (answers: Record<string, Answer[]>, members: readonly MemberRecord
   return { join, records, asked, waits }
 }
 
-t.test('asks under an id that is durable, until the leader has a place', async (t) => {
+t.test('requests to join under a durable id until the leader accepts', async (t) => {
   const busy: Status = { code: Code.failedPrecondition, message: 'm4 must be promoted first' }
   const { join, records, asked, waits } = setup({ 1: [errors.notLeader], 2: [errors.notLeader, busy, 'ok'] })
   await join()
@@ -106,7 +106,7 @@ t.test('asks under an id that is durable, until the leader has a place', async (
   t.same(decodeRecord(encodeRecord(records[1]!)), records[1])
 })
 
-t.test('an interrupted join goes on under its id; another lost disk needs another id', async (t) => {
+t.test('an interrupted join continues under its id; another lost disk needs another id', async (t) => {
   const { join, records } = setup({ 1: ['ok'] })
   await join()
   await join(records[0])
@@ -141,7 +141,7 @@ t.test('finds members that came later', async (t) => {
   t.same(records.at(-1)!.others, [{ id: 7n, urls: [urlOf(7n)] }])
 })
 
-t.test('gives up a cluster of which nobody answers any more', async (t) => {
+t.test('gives up a cluster whose members no longer respond', async (t) => {
   const { join, records, waits } = setup({})
   await join()
   t.same(

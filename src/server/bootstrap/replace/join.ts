@@ -1,5 +1,5 @@
-// Has a member without data added to a running cluster, or takes its old place there (docs/internals/design/0018). record.ts
-// describes the stages.
+// Asks a running cluster to add a member without data, or to give it its old slot (docs/internals/design/0018).
+// record.ts describes the stages.
 
 import { type MemberId, NO_MEMBER, hexId } from '../../../base/index.js'
 import { type ServerConfig, urlTexts } from '../../config/index.js'
@@ -36,8 +36,8 @@ export interface JoinParts extends ReplaceParts {
 }
 
 /**
- * Resolves when this member belongs to the cluster, or when the cluster has not answered for a while. `last` is the
- * newest record: an interrupted join goes on under its id.
+ * Resolves when this member belongs to the cluster, or when the cluster has not responded for a while. `last` is the
+ * newest record: an interrupted join continues under its id.
  */
 export async function joinCluster(
   existing: ExistingCluster,
@@ -52,9 +52,9 @@ export async function joinCluster(
   let heardMs = clock.monotonicMs()
   for (;;) {
     signal?.throwIfAborted()
-    const answer = await askForPlace(record, token, others, config, parts.ask)
-    if (answer.kind === 'joined') {
-      await write({ ...record, stage: 'joining', others: othersIn(answer, config) })
+    const outcome = await requestJoin(record, token, others, config, parts.ask)
+    if (outcome.kind === 'joined') {
+      await write({ ...record, stage: 'joining', others: othersIn(outcome, config) })
       eventHistory.waits(TASK, undefined)
       eventHistory.did('joined a running cluster as a learner', {
         'local-member-id': hexId(record.newId),
@@ -62,10 +62,10 @@ export async function joinCluster(
       })
       return
     }
-    if (answer.kind === 'removed') record = await newRecord(existing, config, parts)
-    // Another member joins at this moment, and the next answer tells more.
-    else if (answer.why !== errors.tooManyRequests.message) eventHistory.waits(TASK, answer.why)
-    if (answer.kind !== 'silent') heardMs = clock.monotonicMs()
+    if (outcome.kind === 'removed') record = await newRecord(existing, config, parts)
+    // Another member is joining right now, and the next response tells more.
+    else if (outcome.why !== errors.tooManyRequests.message) eventHistory.waits(TASK, outcome.why)
+    if (outcome.kind !== 'silent') heardMs = clock.monotonicMs()
     else if (clock.monotonicMs() - heardMs >= GONE_MS) return eventHistory.waits(TASK, undefined)
     await sleep(clock, PAUSE_MS, signal)
     // Members may have come, gone or moved meanwhile.
@@ -123,22 +123,22 @@ interface Listed {
   readonly peerUrls: readonly string[]
 }
 
-type JoinAnswer =
+type JoinOutcome =
   /** This member belongs to the cluster, possibly because of an earlier request. */
   | { readonly kind: 'joined'; readonly members: readonly Listed[] }
   /** The id was removed from the cluster. */
   | { readonly kind: 'removed' }
-  /** Not yet. `silent`: nobody answers. */
+  /** Not yet. `silent`: no member responds. */
   | { readonly kind: 'refused' | 'silent'; readonly why: string }
 
 /** Asks all members at once: only the leader decides, and a repeated request changes nothing. */
-async function askForPlace(
+async function requestJoin(
   { newId, clusterId, peerUrls, isVoter }: RebuildRecord,
   token: string,
   others: readonly PeerEndpoint[],
   { name, requestTimeoutMs, maxLearners }: JoinConfig,
   ask: AskPeer,
-): Promise<JoinAnswer> {
+): Promise<JoinOutcome> {
   const request = new quoratepeer.JoinMemberRequest()
   request.id = newId
   request.name = name
@@ -149,7 +149,7 @@ async function askForPlace(
   const followers: MemberId[] = []
   const tooOld: MemberId[] = []
   /** Rejects if the member cannot decide. */
-  const askOne = async (peer: PeerEndpoint): Promise<JoinAnswer> => {
+  const askOne = async (peer: PeerEndpoint): Promise<JoinOutcome> => {
     try {
       // The leader makes up to two membership changes.
       const { status, members } = await ask({ memberId: newId, clusterId }, peer, METHOD, request, 2 * requestTimeoutMs)

@@ -31,7 +31,7 @@ const setUp = (t: Test, freeBytes: number, mounted?: 'wal') => {
   return { place, names: () => readdirSync(memberDir), run: () => setOldDataAside(config, parts) }
 }
 
-t.test('keeps damaged data next to its place, only the newest', async (t) => {
+t.test('keeps only the newest corrupt data beside its directory', async (t) => {
   const { place, names, run } = setUp(t, 1e9)
   await run()
   t.same(names(), ['snap.damaged', 'store.damaged', 'wal.damaged'])

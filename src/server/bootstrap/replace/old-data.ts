@@ -1,4 +1,4 @@
-// Sets the data of a replaced member aside: it is kept once next to its place if the disk also has room for the rebuilt
+// Sets the data of a replaced member aside: one copy is kept as `*.damaged` if the disk also has room for the rebuilt
 // data.
 
 import type { ServerConfig } from '../../config/index.js'
@@ -16,29 +16,29 @@ export interface OldDataParts {
   readonly logger: Logger
 }
 
-/** Clears the places of the log, the snapshots and the store. It can be repeated after an interruption. */
+/** Clears the directories of the log, the snapshots and the store. It can be repeated after an interruption. */
 export async function setOldDataAside(
   { memberDir, snapDir, walDir }: Pick<ServerConfig, 'memberDir' | 'snapDir' | 'walDir'>,
   { fs, directories, logger }: OldDataParts,
 ): Promise<void> {
-  const places = [...STORE_DIRECTORIES.map((directory) => `${memberDir}/${directory}`), snapDir, walDir]
-  for (const place of places) {
-    if (!(await fs.exists(place))) continue
-    const kept = `${place}.damaged`
+  const dirs = [...STORE_DIRECTORIES.map((directory) => `${memberDir}/${directory}`), snapDir, walDir]
+  for (const dir of dirs) {
+    if (!(await fs.exists(dir))) continue
+    const kept = `${dir}.damaged`
     await fs.removeTree(kept)
-    const hasRoom = (await directories.freeBytes(place)) >= ROOM_FACTOR * (await sizeOf(fs, place))
-    const isKept = hasRoom && (await unlessMounted(fs.rename(place, kept)))
-    if (!isKept) await remove(fs, place)
-    await fs.syncDirectory(place.slice(0, place.lastIndexOf('/')))
+    const hasRoom = (await directories.freeBytes(dir)) >= ROOM_FACTOR * (await sizeOf(fs, dir))
+    const isKept = hasRoom && (await unlessMounted(fs.rename(dir, kept)))
+    if (!isKept) await remove(fs, dir)
+    await fs.syncDirectory(dir.slice(0, dir.lastIndexOf('/')))
     if (isKept) logger.warn('set old data aside', { path: kept })
-    else logger.warn('removed old data, which could not be kept', { path: place, 'has-room': hasRoom })
+    else logger.warn('removed old data, which could not be kept', { path: dir, 'has-room': hasRoom })
   }
 }
 
-async function remove(fs: FileSystem, place: string): Promise<void> {
-  const names = await fs.list(place)
-  for (const name of names) if (name !== LOST_AND_FOUND) await fs.removeTree(`${place}/${name}`)
-  if (!names.includes(LOST_AND_FOUND)) await unlessMounted(fs.removeTree(place))
+async function remove(fs: FileSystem, dir: string): Promise<void> {
+  const names = await fs.list(dir)
+  for (const name of names) if (name !== LOST_AND_FOUND) await fs.removeTree(`${dir}/${name}`)
+  if (!names.includes(LOST_AND_FOUND)) await unlessMounted(fs.removeTree(dir))
 }
 
 /** Returns false if a volume is mounted at the directory, which then cannot be moved. */

@@ -1,5 +1,5 @@
-// Replaces a member whose data is corrupt or differs from that of the others by a new, empty one (docs/internals/design/0018).
-// record.ts describes the stages, and ../plan.ts chooses among the steps of a start.
+// Replaces a member whose data is corrupt or differs from that of the others by a new, empty one
+// (docs/internals/design/0018). record.ts describes the stages, and ../plan.ts chooses among the steps of a start.
 
 import { NO_MEMBER, hexId, untilAborted } from '../../../base/index.js'
 import { sleep } from '../../../env/index.js'
@@ -68,8 +68,8 @@ export class Rebuild {
   }
 
   /**
-   * Has this member, which has no data, added to a running cluster, or takes its old place there. Returns false if the
-   * cluster no longer answers.
+   * Asks a running cluster to add this member, which has no data, or to give it its old slot. Returns false if the
+   * cluster no longer responds.
    */
   async join(existing: ExistingCluster): Promise<boolean> {
     await joinCluster(existing, await this.#read(), this.#config, this.#parts)
@@ -78,12 +78,12 @@ export class Rebuild {
 
   /** Has the cluster replace this member, whose data could not be opened. */
   async begin(corruption: Error): Promise<Learnt['replacement']> {
-    this.#env.logger.warn('the data of this member is damaged', { error: corruption })
+    this.#env.logger.warn('the data of this member is corrupt', { error: corruption })
     const record = await this.#plan('damaged')
     return record !== undefined && (await this.#replace(record)) ? undefined : 'refused'
   }
 
-  /** Goes on with a replacement that an earlier process has planned. */
+  /** Continues a replacement that an earlier process has planned. */
   async resume(record: RebuildRecord): Promise<Learnt['replacement']> {
     const { fs, signal } = this.#env
     // An operator may have replaced the corrupt data.
@@ -94,7 +94,7 @@ export class Rebuild {
     return record.reason === 'lost' && (await isOldLog(record, this.#config, fs)) ? 'forbidden' : 'refused'
   }
 
-  /** Sets the data of the member aside that the cluster has replaced or removed. */
+  /** Sets aside the data of a member that the cluster has replaced or removed. */
   async setAside(record: RebuildRecord): Promise<void> {
     await setOldDataAside(this.#config, this.#env)
     await this.#write({ ...record, stage: record.reason === 'empty' ? 'done' : 'joining' })

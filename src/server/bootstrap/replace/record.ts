@@ -1,7 +1,7 @@
 // Stage of a rebuild, in `member/rebuild.json`, which survives the replacement of the data.
 //
 //   replacing   the leader is asked to replace this member by a new one, which may have happened already
-//   replaced    the member was replaced or removed; the data in the usual places is the old member's
+//   replaced    the member was replaced or removed; the data in the usual directories is the old member's
 //   joining     the old data is set aside; the new member joins and catches up
 //   done        the cluster is as it was before
 
@@ -13,9 +13,9 @@ export type RebuildStage = 'replacing' | 'replaced' | 'joining' | 'done'
 const STAGES: readonly string[] = ['replacing', 'replaced', 'joining', 'done'] satisfies RebuildStage[]
 
 /**
- * Damaged data cannot be opened. Different data can, but must not be used for long. A log that has lost acknowledged
- * entries must not be used: a vote of this member could elect a leader without the same entries. An empty member joins
- * a running cluster; its record begins with the lost disk, and `oldId` is unknown.
+ * Corrupt data (`damaged`) cannot be opened. Different data can, but must not be used for long. A log that has lost
+ * acknowledged entries must not be used: a vote of this member could elect a leader without the same entries. An empty
+ * member joins a running cluster; its record begins with the lost disk, and `oldId` is unknown.
  */
 export type RebuildReason = 'damaged' | 'different' | 'lost' | 'empty'
 const REASONS: readonly unknown[] = ['damaged', 'different', 'lost', 'empty'] satisfies RebuildReason[]
@@ -30,7 +30,7 @@ export interface RebuildRecord {
   readonly newId: MemberId
   /** Peer URLs of the member itself; sorted. */
   readonly peerUrls: readonly string[]
-  /** Whether the new member has to become a voter, as the old one was. */
+  /** The new member has to become a voter, as the old one was. */
   readonly isVoter: boolean
   readonly others: readonly PeerEndpoint[]
 }

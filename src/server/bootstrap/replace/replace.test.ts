@@ -25,16 +25,16 @@ const clockOf = (): Pick<Clock, 'monotonicMs' | 'after'> => {
 
 type Answer = undefined | (typeof errors)[keyof typeof errors] | Error
 
-/** `answers` by member, in order; the last one is repeated. */
-const ask = (answers: Record<string, Answer[]>): Promise<void> => {
+/** `responses` by member, in order; the last one is repeated. */
+const ask = (responses: Record<string, Answer[]>): Promise<void> => {
   const askPeer: AskPeer = async (_as, { id }, method, request) => {
     t.equal(method.name, 'ReplaceMember')
     t.match(request, { oldId: 3n, newId: RECORD.newId, peerUrls: ['http://m3:2380'] })
-    const left = answers[String(id)]!
-    const answer = left.length > 1 ? left.shift() : left[0]
-    if (answer instanceof Error) throw answer
+    const left = responses[String(id)]!
+    const outcome = left.length > 1 ? left.shift() : left[0]
+    if (outcome instanceof Error) throw outcome
     const response = new quoratepeer.ReplaceMemberResponse()
-    response.status = queryStatus(answer, errors.memberNotFound)
+    response.status = queryStatus(outcome, errors.memberNotFound)
     return response as never
   }
   return replaceMember(RECORD, { clock: clockOf() as Clock, ask: askPeer }, 5000)
@@ -47,7 +47,7 @@ const denied = (message: string): PeerUnavailable =>
   new PeerUnavailable(message, { cause: Object.assign(new Error(), { code: Code.permissionDenied }) })
 const silent = new PeerUnavailable('no answer in time')
 
-t.test('asks all members until the leader has answered', async (t) => {
+t.test('asks all members until the leader has responded', async (t) => {
   await t.resolves(ask({ 1: [errors.notLeader], 2: [silent, errors.unhealthy, undefined] }))
   await t.resolves(ask({ 1: [tooOld], 2: [undefined] }), 'in the middle of an upgrade')
 })
@@ -62,11 +62,11 @@ t.test('gives up with the reason', async (t) => {
   await t.rejects(ask({ 1: [errors.peerUrlsExist], 2: [undefined] }), new NotReplaced(errors.peerUrlsExist.message))
 })
 
-t.test('a member asks whether it was removed until somebody has time to answer', async (t) => {
+t.test('a member asks whether it was removed until a member responds in time', async (t) => {
   const removed = denied('the member has been permanently removed from the cluster')
   const refused = Object.assign(new Error(), { code: 'ECONNREFUSED' })
-  /** `pages` and `answers` in order; the last one is repeated. */
-  const ask = async (pages: (Error | undefined)[], answers: (Error | undefined)[]): Promise<boolean> => {
+  /** `pages` and `responses` in order; the last one is repeated. */
+  const ask = async (pages: (Error | undefined)[], responses: (Error | undefined)[]): Promise<boolean> => {
     const next = <T>(list: T[]): T => (list.length > 1 ? list.shift()! : list[0]!)
     const members = MEMBERS.map((member) => encodeMemberJson({ ...member, name: '', clientUrls: [] }))
     const place = { id: 3n as MemberId, clusterId: 9n as ClusterId, urls: ['http://m1:2380'] }
@@ -79,7 +79,7 @@ t.test('a member asks whether it was removed until somebody has time to answer',
         return { status: 200, headers: { 'x-etcd-cluster-id': '9' }, body: `[${members.join()}]` }
       },
       ask: async () => {
-        const failure = next(answers)
+        const failure = next(responses)
         if (failure !== undefined) throw failure
         return new quoratepeer.VersionResponse() as never
       },
@@ -94,7 +94,7 @@ t.test('a member asks whether it was removed until somebody has time to answer',
 })
 
 t.test('another cluster at the address of a member neither reports nor hides a removal', async (t) => {
-  /** Another cluster answers at m1; the own one at m2, with these members, or nobody. */
+  /** Another cluster responds at m1; the own one at m2, with these members, or nobody. */
   const fetchOf =
     (own: readonly (typeof MEMBERS)[number][] | undefined): FetchPage =>
     async (url) => {

@@ -1,4 +1,4 @@
-// Finds the cluster of a damaged member and asks its leader to replace the member by a new one.
+// Finds the cluster of a corrupt member and asks its leader to replace the member by a new one.
 
 import type { ClusterId, MemberId } from '../../../base/index.js'
 import { hexId } from '../../../base/index.js'
@@ -31,7 +31,10 @@ const REPLACE_LIMIT_MS = 15_000
 const REMOVED_LIMIT_MS = 15_000
 const PAUSE_MS = 250
 
-/** Sends a request of `quoratepeer.Query` to one member on behalf of the member `self`. @throws PeerUnavailable */
+/**
+ * Sends a request of `quoratepeer.Query` to one member on behalf of the member `self`.
+ * @throws PeerUnavailable
+ */
 export type AskPeer = <Req, Res>(
   as: { readonly memberId: MemberId; readonly clusterId: ClusterId },
   to: PeerEndpoint,
@@ -55,7 +58,8 @@ export class NotReplaced extends Error {
 
 /**
  * Identifies this member by asking the others. Their addresses come from the log and its snapshots, or else from
- * `--initial-cluster`. @throws NotReplaced
+ * `--initial-cluster`.
+ * @throws NotReplaced
  */
 export async function planReplacement(
   reason: RebuildReason,
@@ -83,7 +87,7 @@ export async function planReplacement(
   return recordOf(reason, old.id, clusterId, members, clock.wallMs())
 }
 
-/** Whether the log still belongs to the old member. */
+/** Reports whether the log still belongs to the old member. */
 export async function isOldLog({ oldId }: RebuildRecord, config: ServerConfig, fs: FileSystem): Promise<boolean> {
   const hasDirectories = (await fs.exists(config.walDir)) && (await fs.exists(config.snapDir))
   return hasDirectories && (await surveyLog(fs, config.walDir, config.snapDir)).identity?.memberId === oldId
@@ -111,9 +115,9 @@ export async function ownMembership(
 }
 
 /**
- * Whether a member of the cluster reports that the id was removed. One report is enough, because a removed id never comes
- * back. An id that is only missing in a list may be too new for it. Asks again while members are there that are too busy
- * to answer.
+ * Tells whether a member of the cluster reports that the id was removed. One report is enough, because a removed id
+ * never comes back. An id that is only missing in a list may be too new for it. Asks again while members are there that
+ * are too busy to respond.
  */
 export async function isRemoved(
   own: OwnMembership,
@@ -123,13 +127,13 @@ export async function isRemoved(
   const { clock, signal } = parts
   const deadlineMs = clock.monotonicMs() + REMOVED_LIMIT_MS
   for (;;) {
-    const answer = await askIfRemoved(own, config, parts)
-    if (answer !== undefined || clock.monotonicMs() >= deadlineMs) return answer ?? false
+    const verdict = await askIfRemoved(own, config, parts)
+    if (verdict !== undefined || clock.monotonicMs() >= deadlineMs) return verdict ?? false
     await sleep(clock, PAUSE_MS, signal)
   }
 }
 
-/** Undefined if no member has answered in time. */
+/** Returns undefined if no member has responded in time. */
 async function askIfRemoved(
   { id, clusterId, urls }: OwnMembership,
   config: Pick<ServerConfig, 'advertisePeerUrls' | 'initialCluster'>,
@@ -145,7 +149,7 @@ async function askIfRemoved(
   const cluster = await clusterWithId(hexId(clusterId), others, MEMBERS_LIMIT_MS, fetchOrNote)
   if (cluster === undefined) return isSlow ? undefined : false
   const asked = cluster.members.filter((peer) => peer.id !== id)
-  const answers = await Promise.all(
+  const verdicts = await Promise.all(
     asked.map(async (peer) => {
       const { version } = quoratepeer.QueryService.methods
       const to = { id: peer.id, urls: peer.peerUrls }
@@ -155,13 +159,13 @@ async function askIfRemoved(
       } catch (error) {
         if (!(error instanceof PeerUnavailable)) throw error
         if (isRemovalReport(error)) return true
-        // etcd members do not know the question.
+        // etcd members do not know the request.
         return error.code === Code.unimplemented ? false : undefined
       }
     }),
   )
-  if (answers.includes(true)) return true
-  return asked.length === 0 || answers.includes(false) ? false : undefined
+  if (verdicts.includes(true)) return true
+  return asked.length === 0 || verdicts.includes(false) ? false : undefined
 }
 
 /** Returns the given URLs and those of `--initial-cluster`, without this member's own. */
@@ -174,7 +178,7 @@ export function urlsBeside(
   return [...new Set([...known, ...listed])].filter((url) => !own.includes(url))
 }
 
-/** Whether the other members report that the old member was removed. False if none answers. */
+/** Tells whether the other members report that the old member was removed. Returns false if none responds. */
 export async function isReplaced({ oldId, clusterId, others }: RebuildRecord, fetch: FetchPage): Promise<boolean> {
   const urls = others.flatMap((peer) => peer.urls)
   const cluster = await clusterWithId(hexId(clusterId), urls, MEMBERS_LIMIT_MS, fetch)
@@ -202,7 +206,10 @@ export function recordOf(
   }
 }
 
-/** Resolves when the new member belongs to the cluster, possibly because of an earlier attempt. @throws NotReplaced */
+/**
+ * Resolves when the new member belongs to the cluster, possibly because of an earlier attempt.
+ * @throws NotReplaced
+ */
 export async function replaceMember(
   record: RebuildRecord,
   { clock, ask, signal }: Pick<ReplaceParts, 'clock' | 'ask' | 'signal'>,

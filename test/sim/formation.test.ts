@@ -1,8 +1,8 @@
-// Members that find their place never make two clusters, whatever fails in between (docs/internals/design/0020).
+// Cluster formation never makes two clusters, whatever fails in between (docs/internals/design/0020).
 import t from 'tap'
 import { seedsToRun } from '#src/base/testing.js'
-import { PLANTED_MISTAKES } from './place/mistakes.js'
-import { World } from './place/world.js'
+import { PLANTED_MISTAKES } from './formation/mistakes.js'
+import { World } from './formation/world.js'
 
 const SEEDS = 1000
 const FRESH_SEEDS = 500

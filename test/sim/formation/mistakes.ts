@@ -1,26 +1,26 @@
-// Each rule of the beginning, left out once. The simulation has to notice.
+// Each rule of cluster formation, left out once. The simulation has to notice.
 
 import {
-  type Answer,
+  type ProbeResponse,
   type Decision,
-  type PlaceUrls,
-  type Seen,
+  type SlotUrls,
+  type ProbeResult,
   decide,
 } from '#src/server/bootstrap/formation/beginning.js'
 import type { Mistakes } from './world.js'
 
-type View = ReadonlyMap<PlaceUrls, Seen>
+type View = ReadonlyMap<SlotUrls, ProbeResult>
 type Decide = NonNullable<Mistakes['decide']>
 
 /** Applies the rules to another view than the member has. */
 const seeing =
-  (change: (seen: Seen, own: Answer, place: PlaceUrls) => Seen): Decide =>
+  (change: (seen: ProbeResult, own: ProbeResponse, slot: SlotUrls) => ProbeResult): Decide =>
   (own, view) =>
-    decide(own, new Map([...view].map(([place, seen]) => [place, change(seen, own, place)])))
+    decide(own, new Map([...view].map(([slot, seen]) => [slot, change(seen, own, slot)])))
 
 /** Replaces a decision. */
 const deciding =
-  (change: (decision: Decision, own: Answer, view: View) => Decision): Decide =>
+  (change: (decision: Decision, own: ProbeResponse, view: View) => Decision): Decide =>
   (own, view) =>
     change(decide(own, view), own, view)
 
@@ -47,16 +47,16 @@ export const PLANTED_MISTAKES: readonly {
 }[] = [
   { name: 'a member that lost its disk keeps its nonce', mistakes: { hasOldNonces: true }, finds: /another log/ },
   {
-    name: 'places that do not answer count as absent',
+    name: 'slots that do not respond count as absent',
     mistakes: { decide: seeing((seen) => ('silent' in seen ? { absent: seen.silent } : seen)) },
     finds: TWO,
   },
   {
     name: 'members with data elsewhere count as absent',
     mistakes: {
-      decide: seeing((seen, { stage, place }) => {
-        const isFounder = stage.kind === 'empty' ? stage.plan.founders.includes(place) : stage.kind === 'agreed'
-        return isFounder && 'stage' in seen && seen.stage.kind === 'led' ? { absent: 'mistake' } : seen
+      decide: seeing((seen, { stage, slot }) => {
+        const isInitial = stage.kind === 'empty' ? stage.plan.initialMembers.includes(slot) : stage.kind === 'agreed'
+        return isInitial && 'stage' in seen && seen.stage.kind === 'led' ? { absent: 'mistake' } : seen
       }),
     },
     finds: TWO,
@@ -64,10 +64,10 @@ export const PLANTED_MISTAKES: readonly {
   },
   { name: 'a part of the SRV records is enough', mistakes: { takesPartForAll: true }, finds: TWO },
   {
-    name: 'a member begins before all others have agreed',
+    name: 'a member bootstraps before all others have agreed',
     mistakes: {
       decide: deciding((decision, { stage }) =>
-        stage.kind === 'agreed' && decision.kind === 'wait' ? { kind: 'begin', beginning: stage.beginning } : decision,
+        stage.kind === 'agreed' && decision.kind === 'wait' ? { kind: 'begin', bootstrap: stage.bootstrap } : decision,
       ),
     },
     finds: STUCK,
@@ -82,7 +82,7 @@ export const PLANTED_MISTAKES: readonly {
     finds: STUCK,
   },
   {
-    name: 'a member that began alone stays alone',
+    name: 'a member that bootstrapped alone stays alone',
     mistakes: {
       decide: deciding((decision, { stage }) =>
         stage.kind === 'begun' && decision.kind === 'leave' ? WAIT : decision,

@@ -1,0 +1,74 @@
+// Probes a member slot: requests the stage of the member at its peer URLs.
+
+import { hexId, errorText } from '../../../base/index.js'
+import { type FetchPage, clusterFrom } from '../existing-cluster.js'
+import type { ProbeResponse, SlotUrls, ProbeResult } from './beginning.js'
+import { type ClusterRecord, decodeProbeResponse, decodeClusterRecord } from './texts.js'
+
+export const PROBE_PATH = '/quorate/place'
+export const CLUSTER_PATH = '/quorate/cluster'
+
+const PROBE_TIMEOUT_MS = 2_000
+
+/** Error codes that prove that no member listens at an address. */
+const ABSENT: ReadonlySet<unknown> = new Set(['ECONNREFUSED', 'ENOTFOUND'])
+
+/**
+ * Probes each URL of the slot until one responds. `listedName` is its name in --initial-cluster, if it has one. Never
+ * rejects.
+ */
+export async function probe(slot: SlotUrls, fetch: FetchPage, listedName?: string): Promise<ProbeResult> {
+  let seen: ProbeResult = { absent: 'it has no address' }
+  for (const url of slot.split(',')) {
+    try {
+      const response = await probeUrl(url, slot, fetch)
+      const { name, stage } = response
+      // The name is the only sign of a reused address where the member reports no token.
+      if (stage.kind !== 'led' || stage.token !== undefined || name === '' || name === (listedName ?? name))
+        return response
+      throw new Error(`the member there is ${name}, not ${listedName}, and reports no token; correct --initial-cluster`)
+    } catch (error) {
+      // A name with several addresses fails with one error for each.
+      const first: unknown = error instanceof AggregateError ? error.errors[0] : error
+      const why = errorText(first)
+      const isAbsent = ABSENT.has((first as { readonly code?: unknown }).code)
+      if (!isAbsent) seen = { silent: why }
+      else if ('absent' in seen) seen = { absent: why }
+    }
+  }
+  return seen
+}
+
+/** @throws Error if the member does not respond, or is still starting */
+async function probeUrl(url: string, slot: SlotUrls, fetch: FetchPage): Promise<ProbeResponse> {
+  const { status, body } = await fetch(url, PROBE_PATH, PROBE_TIMEOUT_MS)
+  if (status === 404) {
+    // The member runs etcd or an earlier release, or has the state `new` or `existing`. It serves only with data.
+    const [cluster, token] = await Promise.all([
+      clusterFrom([url], PROBE_TIMEOUT_MS, fetch, undefined),
+      fetchClusterRecord(url, fetch),
+    ])
+    const clusterId = hexId(cluster.clusterId)
+    if (token !== undefined && token.clusterId !== clusterId) throw new Error('the member there has just changed')
+    const name = cluster.members.find(({ peerUrls }) => peerUrls.includes(url))?.name ?? ''
+    // Members publish their client URLs through the log, which takes a leader.
+    const isUnused = cluster.members.every(({ clientUrls }) => clientUrls.length === 0)
+    return { name, slot, stage: { kind: 'led', clusterId, hasLeader: true, token, isUnused } }
+  }
+  const response = status === 200 ? decodeProbeResponse(body) : undefined
+  if (response === undefined) throw new Error(status === 200 ? 'invalid response' : body.trim())
+  if (response.stage.kind === 'led' || response.slot === slot) return { ...response, slot }
+  throw new Error(`the member there reports the peer URLs ${response.slot}`)
+}
+
+/**
+ * Returns a member's record of its cluster; undefined for an etcd member or a release that serves none.
+ * @throws Error if the member does not respond, or has no cluster yet
+ */
+export async function fetchClusterRecord(url: string, fetch: FetchPage): Promise<ClusterRecord | undefined> {
+  const { status, body } = await fetch(url, CLUSTER_PATH, PROBE_TIMEOUT_MS)
+  if (status === 404) return undefined
+  const record = status === 200 ? decodeClusterRecord(body) : undefined
+  if (record === undefined) throw new Error(status === 200 ? 'invalid response' : body.trim())
+  return record
+}
