@@ -36,7 +36,7 @@ export interface RegistryAccess {
 export async function joinThroughRegistry(
   request: JoinRequest,
   access: RegistryAccess,
-  parts: Omit<JoinParts, 'registry'>,
+  parts: Pick<JoinParts, 'clock' | 'logger' | 'signal'>,
 ): Promise<string> {
   try {
     return await join(request, access, parts)
@@ -50,7 +50,7 @@ export async function joinThroughRegistry(
 async function join(
   request: JoinRequest,
   access: RegistryAccess,
-  { clock, logger: outer, signal }: Omit<JoinParts, 'registry'>,
+  { clock, logger: outer, signal }: Pick<JoinParts, 'clock' | 'logger' | 'signal'>,
 ): Promise<string> {
   const { endpoints, dialTimeoutMs, user } = access
   const registry = openRegistry(access, clock)

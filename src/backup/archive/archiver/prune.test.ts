@@ -3,7 +3,7 @@ import { silentLogger } from '../../../env/index.js'
 import { Archive } from '../archive.js'
 import { cover, NotInArchive } from '../point-in-time.js'
 import { HOUR_MS, TestingArchive, timeOf } from '../testing-archive.js'
-import { prune } from './prune.js'
+import { type PruneOptions, prune } from './prune.js'
 
 t.test('removes only files that no kept point in time needs', async (t) => {
   for (const keepHours of [1, 10, 24, 30, 55, 71, 99, 200]) {
@@ -15,7 +15,12 @@ t.test('removes only files that no kept point in time needs', async (t) => {
     for (let after = 18; after < 100; after++) store.log('0000000b', '00000002', after, after + 1)
     store.log('0000000b', '00000003', 40, 47)
 
-    const options = { store, logger: silentLogger, nowMs: timeOf(100), currentSpan: '0000000b' }
+    const options: Omit<PruneOptions, 'keepMs'> = {
+      store,
+      logger: silentLogger,
+      nowMs: timeOf(100),
+      currentSpan: '0000000b',
+    }
     const removed = await prune({ ...options, keepMs: keepHours * HOUR_MS })
     t.same(await prune({ ...options, keepMs: keepHours * HOUR_MS }), [], 'nothing is left to remove')
     const { spans } = await Archive.open(store)
