@@ -110,8 +110,8 @@ t.test('another token ends the memory of a waiting member, but not if it was cha
 
 t.test('files of an earlier release give the cluster and its token', async (t) => {
   const fs = await newDisk()
-  const plan = { token: 'prod', founders: [urlOf(1n)], expected: 1, from: '' }
-  const beginning: Beginning = { plan, founders: [{ name: 'm1', place: urlOf(1n), nonce: 'n' }] }
+  const plan = { token: 'prod', initialMembers: [urlOf(1n)], expected: 1, from: '' }
+  const beginning: Beginning = { plan, initialMembers: [{ name: 'm1', slot: urlOf(1n), nonce: 'n' }] }
   await writeWhole(fs, DIR, 'place.json', encodeBeginning(beginning))
   t.equal(await seenBy(fs, 'prod'), undefined, 'a bootstrap that was not finished')
   const clusterId = BigInt(`0x${clusterIdOf(beginning)}`) as ClusterId

@@ -98,9 +98,9 @@ t.test(`revisions lost in a damaged store are restored from the log (seed ${SEED
   }
   for (const at of [60, size >> 1, random.below(size)])
     await again(`log, offset ${at}`, () => flip(storeFile(server.options, '.log'), at))
-  t.match(server.log, /repaired backend db.*damaged at offset/)
+  t.match(server.log, /repaired backend db.*corrupt at offset/)
   await again('index', () => flip(storeFile(server.options, '.idx'), 100))
-  t.match(server.log, /rebuilt a missing or damaged index/)
+  t.match(server.log, /rebuilt a missing or corrupt index/)
   await again('a missing value file', () => rmSync(storeFile(server.options, '.val')))
   t.match(server.log, /set a damaged store aside/)
   await again('MANIFEST', () => flip(storeFile(server.options, 'MANIFEST-'), 20))
@@ -145,7 +145,7 @@ t.test(
     // The check may end a slow start before it is ready.
     await server.restart().catch(() => undefined)
     t.equal((await server.exited).code, 1)
-    t.match(server.log, /the server cannot go on.*damaged record at offset/)
+    t.match(server.log, /the server cannot go on.*corrupt record at offset/)
     for (let attempt = 0; attempt < 2; attempt++) {
       const refusal = await server.restart().then(
         () => 'started',
@@ -153,7 +153,7 @@ t.test(
       )
       t.match(
         refusal,
-        new RegExp(`${values}: damaged record at offset \\d+; .*put back a copy .* or remove the member`),
+        new RegExp(`${values}: corrupt record at offset \\d+; .*put back a copy .* or remove the member`),
       )
     }
     flip(values, 1_000_000)

@@ -408,7 +408,7 @@ t.test('a read into used memory does not take its content for a record that was 
   t.same([hex(value), value.buffer === scratch.buffer], [hex(model.get('key', key)!), true])
   t.equal(hex(store.get('key', key, Buffer.alloc(1))!), hex(value))
   for (const path of await machine.paths('.val')) await (await fs.open(path, 'edit')).truncate(0)
-  t.throws(() => store.get('key', key, scratch), /damaged record/)
+  t.throws(() => store.get('key', key, scratch), /corrupt record/)
 })
 
 t.test('rebuilds a missing or damaged index, and says so once', async (t) => {
@@ -425,7 +425,7 @@ t.test('rebuilds a missing or damaged index, and says so once', async (t) => {
       await store.close()
     }
   }
-  t.same(warnings, Array(60).fill('rebuilt a missing or damaged index from its values'))
+  t.same(warnings, Array(60).fill('rebuilt a missing or corrupt index from its values'))
 })
 
 t.test(
@@ -434,7 +434,7 @@ t.test(
     const machine = await new Machine(4).filled()
     for (let i = 0; i < 30; i++) {
       const path = machine.random.pick(await machine.paths('.val'))
-      const message = new RegExp(`^${path}: damaged record at offset \\d+$`)
+      const message = new RegExp(`^${path}: corrupt record at offset \\d+$`)
       const mend = machine.flip(path)
       const store = await machine.open()
       for await (const _ of store.hints!());

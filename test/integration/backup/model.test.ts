@@ -219,7 +219,7 @@ for (const kind of ['reference', 'quorate'] as const) {
     await archivers.stop()
 
     const verified = await quorate('backup', 'verify', '--from', archivers.directory)
-    t.notMatch(verified.stdout, /damaged|missing/)
+    t.notMatch(verified.stdout, /corrupt|missing/)
     const archive = await open(archivers.directory)
     const spans = await listSpans(archive)
     t.ok(spans.length >= 2, `${spans.length} spans`)

@@ -130,13 +130,13 @@ t.test('discovers by SRV records', { skip: missingOwnNetwork() }, async (t) => {
     await says(first, /"waiting".*error setting up initial cluster/)
     const records = ZONE.services[AUTO_RECORDS]!
     network.change({ ...ZONE, services: { ...ZONE.services, [AUTO_RECORDS]: records.slice(0, 2) } })
-    await says(first, /2 founders are known, and 3 are expected/)
-    t.notMatch(first.stderr + second.stderr, /beginning a cluster/)
+    await says(first, /2 initial members are known, and 3 are expected/)
+    t.notMatch(first.stderr + second.stderr, /bootstrapping a new cluster/)
     // The name of the last member is unknown at first.
     const { 'j.auto.test': address, ...known } = HOSTS
     network.change({ hosts: known, services: ZONE.services })
     await says(third, /"waiting"/)
-    t.notMatch(first.stderr + second.stderr, /beginning a cluster/)
+    t.notMatch(first.stderr + second.stderr, /bootstrapping a new cluster/)
     network.change({ hosts: { ...known, 'j.auto.test': address }, services: ZONE.services })
     await Promise.all([first, second, third].map(ready))
     await Promise.all([first, second, third].map((child) => child.kill()))

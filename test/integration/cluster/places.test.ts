@@ -93,7 +93,7 @@ t.test('the first of a list begin; a longer list and a new address let others jo
   const [one, two, three, four] = cluster.members as [ClusterMember, ClusterMember, ClusterMember, ClusterMember]
   const flags = { extra: ['--quorate-expect=2'], initialCluster: cluster.initialCluster([one, two, three]) }
   three.launch(flags)
-  await says(three, /the founders have not begun a cluster|is not there/)
+  await says(three, /the initial members have not bootstrapped a cluster|is not there/)
   one.launch(flags)
   two.launch(flags)
   await Promise.all([one, two, three].map((member) => member.ready()))

@@ -64,7 +64,7 @@ t.test('damage is reported as damage', async (t) => {
   for (const path of filesIn(copy).map((name) => join(copy, name))) {
     writeFileSync(path, readFileSync(path).fill('damage', 40, 50))
   }
-  const stdout = /encrypted block 0: damaged.*\.events: damaged/s
+  const stdout = /encrypted block 0: corrupt.*\.events: corrupt/s
   t.match(await run('backup', 'verify', `--from=${copy}`, flag), { code: 1, stdout })
 })
 

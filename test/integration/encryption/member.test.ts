@@ -92,7 +92,7 @@ t.test('a log or a store without its keyring is refused', async (t) => {
   await member.start({ extra: [keysFlag(workbench.directory(), 'a')] })
   await member.terminate()
   for (const [names, message] of [
-    [['keyring', 'keyring.copy'], /keyring.copy are missing or damaged/],
+    [['keyring', 'keyring.copy'], /keyring.copy are missing or corrupt/],
     [['.touch'], /\.wal is encrypted/],
   ] as const) {
     for (const name of names) rmSync(join(member.dataDir, 'member', name), { recursive: true })
