@@ -87,7 +87,10 @@ export class DiskDataDir implements DataDir {
     this.stores = levelDirectories(this.fs, config.memberDir, (path) => this.#openStore(path))
   }
 
-  /** Reads the keys, if there are any. Writes nothing. @throws KeyRefused */
+  /**
+   * Reads the keys, if there are any. Writes nothing.
+   * @throws KeyRefused
+   */
   static async open(config: ServerConfig, env: DiskEnvironment, options: DiskOptions): Promise<DiskDataDir> {
     const space = new DiskSpace(config, env)
     if (config.encryptionKeys === '') return new DiskDataDir(config, env, options, space, undefined)
@@ -111,8 +114,8 @@ export class DiskDataDir implements DataDir {
   }
 
   survey(): Promise<Survey> {
-    const parts = { fs: this.#env.fs, encryption: this.#encryption }
-    return surveyDirectory(this.#config, { ...parts, surveyStore: (directory) => this.#surveyStore(directory) })
+    const surveyStore = (directory: StoreDirectory) => this.#surveyStore(directory)
+    return surveyDirectory(this.#config, { fs: this.#env.fs, encryption: this.#encryption, surveyStore })
   }
 
   async needs(step: Step, survey: Survey): ReturnType<DataDir['needs']> {
@@ -157,7 +160,7 @@ export class DiskDataDir implements DataDir {
     }
   }
 
-  async followKeys(resources: Resources): Promise<void> {
+  async watchKeys(resources: Resources): Promise<void> {
     if (this.#encryption !== undefined) resources.defer(await this.#encryption.follow())
   }
 
@@ -205,7 +208,7 @@ export class DiskDataDir implements DataDir {
   async #surveyStore(directory: StoreDirectory): Promise<StoreSurvey | undefined> {
     const { fs } = this
     const usual = `${this.#config.memberDir}/${directory}`
-    // The encrypted copy is the store once the plain one has left its place (storage/values/sealed-store.ts).
+    // The encrypted copy is the store once the plain one has been renamed (storage/values/sealed-store.ts).
     const isReplaced = !(await fs.exists(usual)) && (await fs.exists(`${usual}.plain`))
     const path = isReplaced ? `${usual}.sealing` : usual
     if ((await fs.list(path)).length === 0) return undefined
@@ -231,7 +234,10 @@ export class DiskDataDir implements DataDir {
     return { ...options, openCatalogue: (directory) => space.openCatalogue(() => openCatalogue(directory, options)) }
   }
 
-  /** Repeats `open` while another process has the store open, as etcd waits for its database file. */
+  /**
+   * Repeats `open` while another process has the store open, as etcd waits for its database file. Unlike `retry`, it
+   * makes the first attempt even after an abort, because the cleanup of an aborted start opens stores too.
+   */
   async #whenFree<T>(path: string, open: () => Promise<T>): Promise<T> {
     const { clock, logger, signal } = this.#env
     const reportMs = clock.monotonicMs() + LOCK_REPORT_MS
@@ -243,10 +249,9 @@ export class DiskDataDir implements DataDir {
         // A store that this process has open would never become free.
         if (!(error instanceof BackendLocked) || (error.isHere && isLong)) throw error
       }
-      signal?.throwIfAborted()
       if (isLong && !isReported) logger.info('db file is flocked by another process, or taking too long', { path })
       isReported ||= isLong
-      await sleep(clock, LOCK_RETRY_MS)
+      await sleep(clock, LOCK_RETRY_MS, signal)
       await this.#encryption?.reread()
     }
   }

@@ -1,5 +1,5 @@
-// Finds the members of a new cluster by SRV records or a registry if the flags do not list them. The implementation is
-// loaded only when it is needed.
+// Finds the members of a new cluster by SRV records or a discovery service if the flags do not list them. The
+// implementation is loaded only when it is needed.
 
 import { type MemberId, errorText } from '../../base/index.js'
 import { type ServerConfig, clusterText, duplicateUrl, parseCluster, quote, urlTexts } from '../config/index.js'
@@ -21,22 +21,6 @@ export interface DnsParts {
   readonly logger: Logger
 }
 
-/** Like `membersFromDns`, but looks again after each failure, when `wait` has resolved. */
-export async function membersFromDnsInTime(
-  config: ServerConfig,
-  hasLog: boolean,
-  parts: DnsParts,
-  wait: (why: string) => Promise<void>,
-): Promise<MembersFromDns> {
-  for (;;) {
-    try {
-      return await membersFromDns(config, hasLog, parts)
-    } catch (error) {
-      await wait(errorText(error))
-    }
-  }
-}
-
 /**
  * Finds the members by SRV records if the flags request it and there is no log.
  * @throws Error with etcd's message when this member is not among them
@@ -48,7 +32,7 @@ export async function membersFromDns(
 ): Promise<MembersFromDns> {
   const { name, advertisePeerUrls, discovery, tls, startFields } = config
   const { srvDomain: domain, srvName: serviceName } = discovery
-  // Without its own authorities, a cluster uses certificates of public ones. SRV records can be forged, so the
+  // Without its own CA, a cluster uses certificates of public CAs. SRV records can be forged, so the
   // certificates have to contain the domain, not the host.
   const certified = domain === '' || tls.peer.trustedCaFile !== '' ? undefined : domain
   // Differs: etcd forgets the domain after the first start, and the members can no longer connect to each other.
@@ -76,11 +60,14 @@ export async function membersFromDns(
   }
 }
 
-/** Registers this member and waits for the others. @throws DiscoveryFailed when the cluster has no place for it */
+/**
+ * Registers this member and waits for the others.
+ * @throws DiscoveryFailed when the cluster is full
+ */
 export async function registeredMembers(
   config: ServerConfig,
   memberId: MemberId,
-  parts: { readonly clock: Clock; readonly logger: Logger },
+  parts: { readonly clock: Clock; readonly logger: Logger; readonly signal?: AbortSignal | undefined },
 ): Promise<ServerConfig['initialCluster']> {
   const { name, advertisePeerUrls, discovery, initialCluster } = config
   const { token, endpoints } = discovery
@@ -99,7 +86,10 @@ export async function registeredMembers(
   return parsed.value
 }
 
-/** Opens the registry for a member that finds its place by itself. @throws Error when the TLS files cannot be used */
+/**
+ * Opens the discovery service for a member that finds its cluster by itself.
+ * @throws Error when the TLS files cannot be used
+ */
 export async function openRegistry(config: ServerConfig, clock: Clock): Promise<RegistryView> {
   const { discovery, initialCluster, initialClusterToken } = config
   // The id only names the entry, as for members in the state `new`.

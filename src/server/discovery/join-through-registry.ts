@@ -1,11 +1,11 @@
-// Opens the registry that the flags configure and joins a new cluster through it.
+// Opens the discovery service that the flags configure and joins a new cluster through it.
 
 import { posix } from 'node:path'
 import { errorText } from '../../base/index.js'
 import { Client, type TlsHandshake, parseEndpoint } from '../../client/index.js'
 import { splitHostPort } from '../config/index.js'
 import type { Clock, LogFields, Logger } from '../../env/index.js'
-import { type JoinRequest, type Registered, joinCluster, registerAndList } from './join-cluster.js'
+import { type JoinParts, type JoinRequest, type Registered, joinCluster, registerAndList } from './join-cluster.js'
 import { RemoteRegistry } from './registry.js'
 
 type HostCredentials = (host: string) => TlsHandshake
@@ -17,22 +17,25 @@ export interface RegistryAccess {
   readonly requestTimeoutMs: number
   readonly keepaliveTimeMs: number
   readonly keepaliveTimeoutMs: number
-  /** Whether endpoints without a scheme use TLS. */
+  /** Endpoints without a scheme use TLS. */
   readonly isSecure: boolean
-  /** Returns the TLS credentials for a host. @throws Error when the files cannot be used */
+  /**
+   * Returns the TLS credentials for a host.
+   * @throws Error when the files cannot be used
+   */
   readonly openTls: () => HostCredentials
-  /** Undefined connects without authentication. */
+  /** User to log in as; undefined connects without authentication. */
   readonly user: { readonly name: string; readonly password: string } | undefined
 }
 
 /**
- * Returns the members in the form of `--initial-cluster`. @throws Error with etcd's message when this member cannot
- * join
+ * Returns the members in the form of `--initial-cluster`.
+ * @throws Error with etcd's message when this member cannot join
  */
 export async function joinThroughRegistry(
   request: JoinRequest,
   access: RegistryAccess,
-  parts: { readonly clock: Clock; readonly logger: Logger },
+  parts: Pick<JoinParts, 'clock' | 'logger' | 'signal'>,
 ): Promise<string> {
   try {
     return await join(request, access, parts)
@@ -46,31 +49,34 @@ export async function joinThroughRegistry(
 async function join(
   request: JoinRequest,
   access: RegistryAccess,
-  { clock, logger: outer }: { readonly clock: Clock; readonly logger: Logger },
+  { clock, logger: outer, signal }: Pick<JoinParts, 'clock' | 'logger' | 'signal'>,
 ): Promise<string> {
   const { endpoints, dialTimeoutMs, user } = access
   const registry = openRegistry(access, clock)
-  // A failed login is not retried. Without a user, `joinCluster` waits for the registry.
+  // A failed login is not retried. Without a user, `joinCluster` waits for the discovery service.
   if (user !== undefined) await registry.open(dialTimeoutMs)
   const logger = withFields(outer, {
     'discovery-token': request.token,
     'discovery-endpoints': endpoints.join(','),
   })
   try {
-    const cluster = await joinCluster(request, { registry, clock, logger })
+    const cluster = await joinCluster(request, { registry, clock, logger, signal })
     logger.info('discovery joined cluster successfully', { cluster })
     return cluster
   } catch (error) {
-    logger.error('discovery failed to join cluster', { cluster: '', error })
+    if (signal?.aborted !== true) logger.error('discovery failed to join cluster', { cluster: '', error })
     throw error
   } finally {
     registry.close()
   }
 }
 
-/** Registry for a member that looks into it again and again. */
+/** Discovery service for a member that polls it. */
 export interface RegistryView {
-  /** Registers this member if it is not. @throws Error if the registry does not answer or has no valid size */
+  /**
+   * Registers this member if it is not.
+   * @throws Error if the discovery service does not respond or has no valid size
+   */
   read(): Promise<Registered>
   close(): void
 }
@@ -81,7 +87,10 @@ export function viewRegistry(request: JoinRequest, access: RegistryAccess, clock
   return { read: () => registerAndList(request, registry), close: () => registry.close() }
 }
 
-/** Connects with the first call. @throws Error when the TLS files cannot be used */
+/**
+ * Connects with the first call.
+ * @throws Error when the TLS files cannot be used
+ */
 function openRegistry(access: RegistryAccess, clock: Clock): RemoteRegistry {
   const { endpoints, requestTimeoutMs } = access
   const credentials = access.openTls()

@@ -3,7 +3,7 @@
 // A checkpoint is such a file with the ending `.checkpoint`, and without a record in the log. etcd ignores it, and
 // starts from an older snapshot that its database contains (server/import/kept-database.ts).
 
-import { type FileSystem, type Logger, type LogSnapshot, isSealed, sealerFor } from '../../env/index.js'
+import { type FileSystem, type Logger, type LogSnapshot, isSealed, replaceFile, sealerFor } from '../../env/index.js'
 import { MalformedRecord, WalCorrupt } from '../wal/errors.js'
 import { hex16 } from '../wal/segment-name.js'
 import { decodeSnapFile, encodeSnapFile } from './snap-file.js'
@@ -57,16 +57,8 @@ export const saveSnapFile = async (
   // Every etcd removes files whose names begin with "tmp" when it starts.
   const temporary = `${directory}/tmp-${name}`
   await fs.makeDirectory(directory)
-  await fs.remove(temporary)
-  const file = await fs.open(temporary, 'create')
-  try {
-    const bytes = encodeSnapFile(snapshot)
-    await file.writeDurably(fs.sealer?.seal(bytes, SEAL_CONTEXT) ?? bytes, 0)
-  } finally {
-    await file.close()
-  }
-  await fs.rename(temporary, `${directory}/${name}`)
-  await fs.syncDirectory(directory)
+  const bytes = encodeSnapFile(snapshot)
+  await replaceFile(fs, `${directory}/${name}`, fs.sealer?.seal(bytes, SEAL_CONTEXT) ?? bytes, temporary)
 }
 
 /** Removes the checkpoints up to `index`. */
@@ -77,7 +69,7 @@ export const removeCheckpoints = async (fs: FileSystem, directory: string, index
 }
 
 /**
- * Reads one file. A damaged file, or one whose content contradicts its name, is renamed to `.broken`; the result is
+ * Reads one file. A corrupt file, or one whose content contradicts its name, is renamed to `.broken`; the result is
  * then undefined.
  */
 export const loadSnapFile = async (
@@ -101,7 +93,10 @@ export const loadSnapFile = async (
   }
 }
 
-/** Reads one file for a tool. @throws WalCorrupt with the file's name when it is damaged. */
+/**
+ * Reads one file for a tool.
+ * @throws WalCorrupt with the file's name when it is corrupt.
+ */
 export const readSnapFile = async (fs: FileSystem, path: string): Promise<LogSnapshot> => {
   const bytes = await fs.readFile(path)
   try {

@@ -1,10 +1,11 @@
 // Encrypts a log that was written without keys.
 //
-// Checksums run through all segments, so these cannot be replaced one by one. All records go into one new segment, whose
-// sequence number leaves a gap: readers take only the newest run of segments, so one rename replaces the whole log.
+// Checksums run through all segments, so these cannot be replaced one by one. All records go into one new segment,
+// whose sequence number leaves a gap: readers take only the newest run of segments, so one rename replaces the whole
+// log.
 
 import type { Index } from '../../base/index.js'
-import type { FileHandle, FileLock, FileSystem, Sealer } from '../../env/index.js'
+import { type FileHandle, type FileLock, type FileSystem, type Sealer, replaceFile } from '../../env/index.js'
 import { listSnapFiles, loadSnapFile, removeCheckpoints, saveSnapFile } from '../snap/snap-directory.js'
 import { WalCorrupt } from './errors.js'
 import { RecordType } from './frame.js'
@@ -17,8 +18,8 @@ import { readSegment } from './segment-reader.js'
 import type { WalOptions } from './wal.js'
 
 /**
- * Rewrites the log and its snapshot files, and drops a torn tail. Durable when it resolves; can be repeated after a crash.
- * `applied` is the store's index: damage before a snapshot that the store holds does not stop it.
+ * Rewrites the log and its snapshot files, and drops a torn tail. Durable when it resolves; can be repeated after a
+ * crash. `applied` is the store's index: corruption before a snapshot that the store holds does not stop it.
  * @throws WalCorrupt and FileLocked before anything is replaced
  */
 export async function sealLog(
@@ -32,30 +33,24 @@ export async function sealLog(
   const run = newestRun(all)
   if (run.length === 0) return
   const pathOf = ({ name }: SegmentName): string => `${directory}/${name}`
-  const temporary = `${directory}/sealed.tmp`
-  /** Returns the first segment that was copied. */
-  const copy = async (segments: readonly SegmentName[]): Promise<SegmentName> => {
-    await fs.remove(temporary)
-    const file = await fs.open(temporary, 'create')
+  const copy = async (segments: readonly SegmentName[]): Promise<void> => {
+    const path = `${directory}/${segmentName(run.at(-1)!.sequence + 2, segments[0]!.index)}`
     try {
-      await copyRecords(fs, segments.map(pathOf), file).finally(() => file.close())
-      return segments[0]!
+      await replaceFile(fs, path, (file) => copyRecords(fs, segments.map(pathOf), file), `${directory}/sealed.tmp`)
     } catch (error) {
       if (!(error instanceof WalCorrupt)) throw error
       const later = segments.filter((segment) => pathOf(segment) > error.path)
       if (later.length === 0 || later[0]!.index > applied) throw error
       const { snapshot } = (await recover(fs, directory, later, snapDirectory, logger, applied)).log
       if (snapshot === undefined || snapshot.index > applied) throw error
-      logger.warn('dropping damaged segments that the log no longer needs', { error })
+      logger.warn('dropping corrupt segments that the log no longer needs', { error })
       return copy(later)
     }
   }
   const locks: FileLock[] = []
   try {
     for (const segment of run) locks.push(await fs.lock(pathOf(segment)))
-    const { index } = await copy(run)
-    await fs.rename(temporary, `${directory}/${segmentName(run.at(-1)!.sequence + 2, index)}`)
-    await fs.syncDirectory(directory)
+    await copy(run)
   } finally {
     for (const lock of locks) await lock.release()
   }
@@ -96,5 +91,4 @@ async function copyRecords(
     offset += records.length
     records.clear()
   }
-  await file.syncData()
 }

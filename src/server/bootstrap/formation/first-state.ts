@@ -1,7 +1,8 @@
-// The newest state of an archive, with which a new cluster begins (--quorate-restore-from).
+// The newest state of an archive, from which a new cluster is restored (--quorate-restore-from).
 //
-// Each founder saves it as a file before it agrees to begin, so that nothing can be missing later, and tells the others
-// what the file contains: they only begin with the same. A member that finds a cluster never reads the archive.
+// Each initial member saves it as a file before it agrees to bootstrap, so that nothing can be missing later, and tells
+// the others what the file contains: they bootstrap only if all have the same. A member that finds a cluster never
+// reads the archive.
 
 import { formatMs, errorText } from '../../../base/index.js'
 import { SERVER_VERSION, type ServerConfig } from '../../config/index.js'
@@ -12,8 +13,8 @@ import type { ServerEnvironment } from '../../environment.js'
 import { UNREAD } from './beginning.js'
 
 export const FIRST_STATE_FILE = 'first-state.db'
-/** Between two looks at an archive that may still grow, and after a failed one. */
-const LOOK_EVERY_MS = 10_000
+/** Pause between two checks of an archive that may still grow, and after a failed one. */
+const CHECK_EVERY_MS = 10_000
 const PROGRESS_MS = 5_000
 /** Time for which the files must stay the same, so that a copy in progress is noticed. */
 const STILL_MS = 2_000
@@ -40,7 +41,7 @@ export class FirstState {
   /** Files of the archive when the state was read. */
   #content: string | undefined
   #state = UNREAD
-  #lookedMs = 0
+  #checkedMs = 0
   #hasFailed = false
 
   constructor(config: ServerConfig, env: ServerEnvironment, parts: FirstStateParts) {
@@ -53,8 +54,8 @@ export class FirstState {
   /** Describes the state that was read; `UNREAD` also when the archive has changed since. */
   async look(): Promise<string> {
     const { clock } = this.#env
-    if (this.#state === UNREAD || clock.monotonicMs() - this.#lookedMs < LOOK_EVERY_MS) return this.#state
-    this.#lookedMs = clock.monotonicMs()
+    if (this.#state === UNREAD || clock.monotonicMs() - this.#checkedMs < CHECK_EVERY_MS) return this.#state
+    this.#checkedMs = clock.monotonicMs()
     // An archive that is out of reach has not changed.
     const content = await this.#contentOf().catch(() => this.#content)
     if (content !== this.#content) this.#state = UNREAD
@@ -63,7 +64,7 @@ export class FirstState {
 
   /** Saves the newest state beside the member's data. After a failure, `task` waits, and the promise resolves later. */
   async read(task: string): Promise<void> {
-    const { clock } = this.#env
+    const { clock, signal } = this.#env
     const { eventHistory, onProgress } = this.#parts
     if (!this.#hasFailed) eventHistory.waits(task, `reading ${this.#config.restoreFrom}`)
     // The archive has time limits of its own.
@@ -73,14 +74,15 @@ export class FirstState {
       this.#hasFailed = false
       eventHistory.waits(task, undefined)
     } catch (error) {
+      signal?.throwIfAborted()
       this.#hasFailed = true
       const why = errorText(error)
       eventHistory.waits(task, error instanceof ArchiveRefused ? why : `the archive cannot be read: ${why}`)
-      await sleep(clock, LOOK_EVERY_MS)
+      await sleep(clock, CHECK_EVERY_MS, signal)
     } finally {
       progress.cancel()
     }
-    this.#lookedMs = clock.monotonicMs()
+    this.#checkedMs = clock.monotonicMs()
   }
 
   async #read(): Promise<void> {
@@ -126,8 +128,8 @@ export class FirstState {
   }
 
   async #mustStay(content: string, untilMs: number): Promise<void> {
-    const { clock } = this.#env
-    await sleep(clock, Math.max(0, untilMs - clock.monotonicMs()))
+    const { clock, signal } = this.#env
+    await sleep(clock, Math.max(0, untilMs - clock.monotonicMs()), signal)
     if ((await this.#contentOf()) === content) return
     throw new ArchiveRefused(`${this.#config.restoreFrom}: a copy is in progress: the files are changing`)
   }
@@ -145,12 +147,15 @@ export class FirstState {
     return (await this.#env.archives!()).contentOf(this.#config.restoreFrom)
   }
 
-  /** Makes the data of a founder. Until it resolves, the member has none. */
+  /** Creates the store and the log of an initial member. Until it resolves, the member has none. */
   async restore(start: FirstStart & { readonly kind: 'new' }): Promise<void> {
     if (this.#state === '') return
     const { eventHistory, onProgress } = this.#parts
+    const { clock, fs, logger } = this.#env
     await restoreMember(this.#path, start, this.#config, {
-      ...this.#env,
+      clock,
+      fs,
+      logger,
       directories: this.#parts.stores,
       learnersMax: this.#config.maxLearners,
       serverVersion: SERVER_VERSION,

@@ -1,5 +1,5 @@
-// Replaces a member whose data is corrupt or differs from that of the others by a new, empty one (docs/internals/design/0018).
-// record.ts describes the stages, and ../plan.ts chooses among the steps of a start.
+// Replaces a member whose data is corrupt or differs from that of the others by a new, empty one
+// (docs/internals/design/0018). record.ts describes the stages, and ../plan.ts chooses among the steps of a start.
 
 import { NO_MEMBER, hexId, untilAborted } from '../../../base/index.js'
 import { sleep } from '../../../env/index.js'
@@ -14,7 +14,6 @@ import { setOldDataAside } from './old-data.js'
 import { type RebuildRecord, readRecord, writeRecord } from './record.js'
 import {
   NotReplaced,
-  type ReplaceParts,
   isOldLog,
   isRemoved,
   isReplaced,
@@ -36,7 +35,7 @@ type Environment = Pick<ServerEnvironment, 'clock' | 'directories' | 'fs' | 'log
 export class Rebuild {
   readonly #config: ServerConfig
   readonly #env: Environment
-  readonly #parts: ReplaceParts & Pick<JoinParts, 'eventHistory'>
+  readonly #parts: JoinParts
 
   constructor(
     config: ServerConfig,
@@ -45,7 +44,8 @@ export class Rebuild {
   ) {
     this.#config = config
     this.#env = env
-    this.#parts = { fs: env.fs, clock: env.clock, fetch, ask, eventHistory }
+    const { fs, clock, random, signal } = env
+    this.#parts = { fs, clock, random, signal, fetch, ask, eventHistory, write: (record) => this.#write(record) }
   }
 
   /** Asks the cluster whether it has removed this member, and records that. Returns true if it has. */
@@ -68,23 +68,22 @@ export class Rebuild {
   }
 
   /**
-   * Has this member, which has no data, added to a running cluster, or takes its old place there. Returns false if the
-   * cluster no longer answers.
+   * Asks a running cluster to add this member, which has no data, or to give it its old slot. Returns false if the
+   * cluster no longer responds.
    */
   async join(existing: ExistingCluster): Promise<boolean> {
-    const write = (record: RebuildRecord): Promise<void> => this.#write(record)
-    await joinCluster(existing, await this.#read(), this.#config, { ...this.#env, ...this.#parts, write })
+    await joinCluster(existing, await this.#read(), this.#config, this.#parts)
     return (await this.#read())?.stage === 'joining'
   }
 
   /** Has the cluster replace this member, whose data could not be opened. */
   async begin(corruption: Error): Promise<Learnt['replacement']> {
-    this.#env.logger.warn('the data of this member is damaged', { error: corruption })
+    this.#env.logger.warn('the data of this member is corrupt', { error: corruption })
     const record = await this.#plan('damaged')
     return record !== undefined && (await this.#replace(record)) ? undefined : 'refused'
   }
 
-  /** Goes on with a replacement that an earlier process has planned. */
+  /** Continues a replacement that an earlier process has planned. */
   async resume(record: RebuildRecord): Promise<Learnt['replacement']> {
     const { fs, signal } = this.#env
     // An operator may have replaced the corrupt data.
@@ -95,7 +94,7 @@ export class Rebuild {
     return record.reason === 'lost' && (await isOldLog(record, this.#config, fs)) ? 'forbidden' : 'refused'
   }
 
-  /** Sets the data of the member aside that the cluster has replaced or removed. */
+  /** Sets aside the data of a member that the cluster has replaced or removed. */
   async setAside(record: RebuildRecord): Promise<void> {
     await setOldDataAside(this.#config, this.#env)
     await this.#write({ ...record, stage: record.reason === 'empty' ? 'done' : 'joining' })
@@ -137,10 +136,10 @@ export class Rebuild {
   async finish(member: Member): Promise<void> {
     const record = await this.#read()
     if (record?.stage !== 'joining') return
-    const { clock, logger } = this.#env
+    const { clock, logger, signal } = this.#env
     const { eventHistory } = this.#parts
     const isJoin = record.reason === 'empty'
-    while (!member.isClosing) {
+    while (!member.isClosing && signal?.aborted !== true) {
       const known = member.state.membership.get(member.id)
       if (known !== undefined && (!known.isLearner || !record.isVoter)) {
         await this.#write({ ...record, stage: 'done' })
@@ -155,7 +154,7 @@ export class Rebuild {
         if (why !== errors.tooManyRequests) eventHistory.waits(VOTE, why?.message)
       } else if (known !== undefined) await member.cluster.promote(member.id)
       // The promotion is refused while the member lags behind. Its own log will soon tell whether it has succeeded.
-      await sleep(clock, isJoin ? VOTE_PAUSE_MS : PROMOTE_PAUSE_MS)
+      await sleep(clock, isJoin ? VOTE_PAUSE_MS : PROMOTE_PAUSE_MS, signal).catch(() => undefined)
     }
   }
 
