@@ -10,9 +10,11 @@
 import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { cpus, tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { Child } from '../dist-test/test/support/child.js'
+import { waitFor } from '../dist-test/test/support/wait.js'
 import { findTool } from '../scripts/tools.mjs'
 import { BenchServer } from './support/bench-server.mjs'
 import { makeArchive } from './support/made-archive.mjs'
@@ -32,8 +34,6 @@ const { values: options } = parseArgs({
 })
 const KEYS = Number(options.keys)
 const EVENTS = Number(options.events)
-const LOOK_MS = 50
-const WAIT_MS = 600_000
 const DAY_SECONDS = 86_400
 const DAY_SAMPLE_SECONDS = Number(options['day-sample'])
 /** Warm-up, and time for the first full snapshot. */
@@ -45,15 +45,6 @@ const nodeFlags = options['node-flags'].split(' ').filter((flag) => flag !== '')
 const directory = mkdtempSync(join(tmpdir(), 'quorate-bench-backup-'))
 process.once('exit', () => rmSync(directory, { recursive: true, force: true }))
 
-const delay = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
-
-const until = async (what, holds) => {
-  for (const endMs = performance.now() + WAIT_MS; performance.now() < endMs;) {
-    if (await holds()) return
-    await delay(LOOK_MS)
-  }
-  throw new Error(`no ${what}`)
-}
 
 const perItem = (bytes, items) => Math.round(bytes / items)
 
@@ -62,10 +53,9 @@ const startArchiver = async (server, archive) => {
   const endpoint = `127.0.0.1:${server.port}`
   const flags = ['--endpoints', endpoint, '--to', archive]
   const archiver = new Child(process.execPath, [program, 'backup', 'run', ...flags])
-  await until('full snapshot', () => {
-    if (!archiver.running) throw new Error(archiver.stderr)
-    return archiver.stderr.includes('saved a full snapshot')
-  })
+  const isSaved = () => archiver.stderr.includes('saved a full snapshot')
+  await waitFor('full snapshot', () => isSaved() || !archiver.running, { timeoutMs: 600_000, intervalMs: 50 })
+  if (!archiver.running) throw new Error(archiver.stderr)
   return archiver
 }
 

@@ -8,6 +8,7 @@
 // write was due. A member has caught up when its applied index reaches the leader's commit index of the same check.
 import { readFileSync, writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
+import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { Workbench } from '../dist-test/test/support/workbench.js'
 import { RawClient, RawMethod } from './support/raw-client.mjs'
@@ -34,7 +35,6 @@ const POLL_MS = 50
 const CATCH_UP_TIMEOUT_MS = 150_000
 
 const PUT = new RawMethod('/etcdserverpb.KV/Put')
-const delay = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
 
 const openAll = (port, count) => Promise.all(Array.from({ length: count }, () => RawClient.open(port)))
 

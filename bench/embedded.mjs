@@ -9,6 +9,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 
 const { values: options } = parseArgs({
@@ -44,7 +45,7 @@ import('./bundle/index.js').then(async ({ startEtcd, startCluster }) => {
   const results = {}
   const etcd = await firstPut(startEtcd)
   Object.assign(results, used())
-  await new Promise((resolve) => setTimeout(resolve, 1000))
+  await delay(1000)
   results.idleMib = process.memoryUsage.rss() / 2 ** 20
   const members = []
   for (const [name, start] of [['again', startEtcd], ['again', startEtcd], ['cluster', () => startCluster(3)]]) {

@@ -6,6 +6,7 @@
 // `--per-txn 1` loads everything by single puts. `--single N` adds a run of N single puts on an empty store; 0 leaves it out.
 import { writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
+import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { BenchServer } from './support/bench-server.mjs'
 
@@ -27,7 +28,6 @@ const SETTLE_MS = 3000
 /** The median counts. */
 const RESTARTS = 3
 
-const delay = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
 const seconds = (ms) => Number((ms / 1000).toFixed(2))
 const spread = (perTxn) => (perTxn === 1 ? { connections: 50, inFlight: 10 } : { connections: 8, inFlight: 4 })
 

@@ -4,11 +4,12 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { OPEN_END, RangeQuery, Store } from '../dist/core/mvcc/index.js'
 import { deleteRange, startRange } from '../dist/core/mvcc/testing.js'
 import { openStoreIn } from '../dist-test/test/support/disk-store.js'
-import { directoryBytes } from './support/bench-server.mjs'
+import { directoryBytes } from './support/measured-child.mjs'
 
 const { values: flags } = parseArgs({
   options: {
@@ -210,7 +211,7 @@ const [, sweepStall] = await withLongestStall(async () => {
   const swept = store.compact(store.revision).swept.then(() => (over = true))
   while (!over) {
     await commit()
-    await new Promise((resolve) => setTimeout(resolve, 50))
+    await delay(50)
   }
   await swept
 })

@@ -4,6 +4,7 @@
 //   npm run build && node bench/peer.mjs [seconds per case]
 //
 // CPU is that of all three members together, per append and its acknowledgement.
+import { setTimeout as delay } from 'node:timers/promises'
 import { connected, entries, join, message, startMember } from '../dist/net/peer/testing.js'
 import { BatchWriter } from '../dist/net/peer/frames.js'
 import { raftpb } from '../dist/proto/index.js'
@@ -47,7 +48,7 @@ async function round(entriesPerAppend, inFlight) {
   const cpu = process.cpuUsage()
   const start = performance.now()
   for (let i = 0; i < inFlight; i++) sendRound()
-  await new Promise((resolve) => setTimeout(resolve, seconds * 1000))
+  await delay(seconds * 1000)
   done = true
   await finished
   const elapsed = (performance.now() - start) / 1000

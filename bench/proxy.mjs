@@ -6,10 +6,10 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { connect, createServer } from 'node:net'
 import { cpus } from 'node:os'
-import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { Child } from '../dist-test/test/support/child.js'
 import { freePort } from '../dist-test/test/support/ports.js'
+import { waitFor } from '../dist-test/test/support/wait.js'
 import { findTool, missingTool } from '../scripts/tools.mjs'
 import { BenchServer, rangeMethod } from './support/bench-server.mjs'
 import { payloadOf, runLoad } from './support/grpc-load.mjs'
@@ -20,7 +20,7 @@ import { putRequest, rangeRequest, watchCreateRequest } from './support/requests
 
 const PUT = new RawMethod('/etcdserverpb.KV/Put')
 const QUORATE = fileURLToPath(new URL('../bin/quorate.js', import.meta.url))
-const WAIT_MS = 200_000
+const PATIENCE = { timeoutMs: 200_000, intervalMs: 5 }
 /** By count, since V8 compiles by the number of calls. */
 const WARMUP_CALLS = 30_000
 const VALUE = Buffer.from('changed value')
@@ -98,8 +98,7 @@ class Scene {
       `--endpoints=127.0.0.1:${memberPort}`,
     ]
     this.#proxy = new Child(command, [...first, 'grpc-proxy', 'start', ...flags])
-    let client
-    await until(async () => (client = await this.client(this.port).catch(() => undefined)))
+    const client = await waitFor('proxy', () => this.client(this.port).catch(() => undefined), PATIENCE)
     await client.call(rangeMethod, rangeRequest(Buffer.from('a'), Buffer.from('b')))
     return client
   }
@@ -163,12 +162,6 @@ class Scene {
   }
 }
 
-async function until(isDone) {
-  for (const endMs = performance.now() + WAIT_MS; !(await isDone()); await delay(5)) {
-    if (performance.now() > endMs) throw new Error(`not done within ${WAIT_MS} ms`)
-  }
-}
-
 /** The time runs from the member's first response until every watcher has the next event. */
 async function restart(scene) {
   const count = 50_000
@@ -177,17 +170,18 @@ async function restart(scene) {
     const watch = await scene.watchStream()
     for (let j = 0; j < count / 100; j++) watch('config')
   }
-  await until(() => scene.created === count)
+  await waitFor('watchers', () => scene.created === count, PATIENCE)
   await scene.member.stop('SIGKILL')
   await scene.member.start()
   const startedMs = performance.now()
   scene.resumeAt = 2
   await (await scene.client(scene.member.port)).call(PUT, putRequest(Buffer.from('config'), VALUE))
   let peakMib = 0
-  await until(() => {
+  const hasAllEvents = () => {
     peakMib = Math.max(peakMib, scene.ownMib())
     return scene.events >= count
-  })
+  }
+  await waitFor('events', hasAllEvents, PATIENCE)
   return { seconds: (performance.now() - startedMs) / 1000, MiB: peakMib, streams: await scene.streams() }
 }
 
@@ -195,7 +189,7 @@ async function distinctKeys(scene) {
   await scene.startProxy()
   const watch = await scene.watchStream()
   for (let i = 0; i < 2000; i++) watch(`service/${i}`)
-  await until(() => scene.created === 2000)
+  await waitFor('watchers', () => scene.created === 2000, PATIENCE)
   return { streams: await scene.streams() }
 }
 
@@ -239,7 +233,7 @@ async function calls(scene, method, payload) {
     seconds: scene.seconds,
     warmupSeconds: 0,
     probe: {
-      begin: () => until(() => started >= WARMUP_CALLS).then(() => (cpuSeconds = scene.cpuSeconds())),
+      begin: () => waitFor('warm-up', () => started >= WARMUP_CALLS, PATIENCE).then(() => (cpuSeconds = scene.cpuSeconds())),
       end: () => ({ used: scene.cpuSeconds() - cpuSeconds }),
     },
   })
@@ -262,7 +256,7 @@ async function newWatches(scene) {
   for (allowed of [half, 2 * half]) {
     cpuSeconds = scene.cpuSeconds()
     for (const next of clients) next()
-    await until(() => scene.created === allowed)
+    await waitFor('watchers', () => scene.created === allowed, PATIENCE)
   }
   return { 'CPU us': ((scene.cpuSeconds() - cpuSeconds) * 1e6) / half }
 }

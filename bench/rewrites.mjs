@@ -3,6 +3,7 @@
 //
 //   node bench/rewrites.mjs [--puts 1000000] [--rounds 10] [--keys 1000] [--servers quorate] [--json FILE]
 import { writeFileSync } from 'node:fs'
+import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { BenchServer, rangeMethod } from './support/bench-server.mjs'
 import { RawClient, RawMethod } from './support/raw-client.mjs'
@@ -23,7 +24,6 @@ const KEYS = Number(options.keys)
 const SETTLE_MS = 2000
 const compactMethod = new RawMethod('/etcdserverpb.KV/Compact')
 
-const delay = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
 
 /** Compacts at the newest revision and waits until the sweep is done. */
 const compact = async (port) => {

@@ -21,6 +21,7 @@
 //   --server-flags=F   our server's own flags, for example "--backend-batch-interval=500ms"
 import { writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
+import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { missingTool } from '../scripts/tools.mjs'
 import { compareProxies } from './proxy.mjs'
@@ -178,7 +179,7 @@ async function warmUp(row, cluster, contender) {
   await row.run({ targets: await cluster.targets(row.place), seconds: 0, warmupSeconds })
   // Wait until the work caused by the load (commits, compactions, garbage collections) is done, so that it does not
   // count for the next row.
-  await new Promise((resolve) => setTimeout(resolve, REST_MS))
+  await delay(REST_MS)
 }
 
 async function runRow(row, cluster, contender, round) {

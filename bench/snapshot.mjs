@@ -9,6 +9,7 @@ import { execFile } from 'node:child_process'
 import { rmSync, statSync, writeFileSync } from 'node:fs'
 import { cpus, tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs, promisify } from 'node:util'
 import { findTool } from '../scripts/tools.mjs'
 import { BenchServer } from './support/bench-server.mjs'
@@ -31,7 +32,6 @@ const BEFORE_MS = 10_000
 const SAMPLE_MS = 100
 
 const run = promisify(execFile)
-const delay = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
 const seconds = (ms) => Number((ms / 1000).toFixed(1))
 
 /** Runs `work` and measures its duration and its effect on the writes and the server. */

@@ -2,6 +2,7 @@
 //
 //   node bench/transport.mjs [--seconds 4] [--rounds 2] [--calls 200] [--connections 20]
 import { fork, spawn } from 'node:child_process'
+import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 
@@ -106,7 +107,7 @@ async function measure(server, port) {
   })
   let output = ''
   child.stdout.on('data', (data) => (output += data))
-  await new Promise((resolve) => setTimeout(resolve, 1300)) // the load generator starts and warms up
+  await delay(1300) // the load generator starts and warms up
   const before = await usage()
   const startedMs = performance.now()
   await new Promise((resolve) => child.on('exit', resolve))

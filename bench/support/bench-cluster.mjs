@@ -1,8 +1,8 @@
 // The servers of one contender: a single one, or a cluster on this machine. Figures are sums over the members.
+import { setTimeout as delay } from 'node:timers/promises'
+import { waitFor } from '../../dist-test/test/support/wait.js'
 import { BenchServer } from './bench-server.mjs'
-import { RawClient, RawMethod } from './raw-client.mjs'
 
-const STATUS = new RawMethod('/etcdserverpb.Maintenance/Status')
 const LEADER_TIMEOUT_MS = 20_000
 /** Time for the servers to finish rendering the metrics, and for this process to read them. */
 const SETTLE_MS = 1000
@@ -36,14 +36,13 @@ export class BenchCluster {
   }
 
   /** Returns the targets of the load: the `leader`, or `all` members. */
-  async targets(place = 'leader') {
-    if (place === 'all') return this.#servers.map(({ target }) => target)
+  async targets(where = 'leader') {
+    if (where === 'all') return this.#servers.map(({ target }) => target)
     if (this.#servers.length === 1) return [this.#servers[0].target]
-    for (const endMs = performance.now() + LEADER_TIMEOUT_MS; performance.now() < endMs;) {
-      for (const { target } of this.#servers) if (await isLeader(target)) return [target]
-      await new Promise((resolve) => setTimeout(resolve, 50))
+    const findLeader = async () => {
+      for (const server of this.#servers) if (await server.isLeader()) return [server.target]
     }
-    throw new Error(`the members of ${this.#kind} found no leader`)
+    return waitFor(`leader of ${this.#kind}`, findLeader, { timeoutMs: LEADER_TIMEOUT_MS, intervalMs: 50 })
   }
 
   /** Returns the user and system time of all members so far. */
@@ -65,7 +64,7 @@ export class BenchCluster {
       begin: async () => {
         if (this.#kind === 'quorate') await this.#loopDelays()
         for (const server of this.#servers) server.resetPeak()
-        await new Promise((resolve) => setTimeout(resolve, SETTLE_MS))
+        await delay(SETTLE_MS)
         cpuSeconds = this.cpuSeconds()
       },
       end: async () => {
@@ -92,39 +91,3 @@ export class BenchCluster {
 }
 
 const QUANTILES = /^quorate_event_loop_delay_seconds\{quantile="([^"]*)"\} (.*)$/gm
-
-/** StatusResponse: 0a header (10 member_id), 20 leader. */
-async function isLeader(target) {
-  const client = await RawClient.open(target)
-  try {
-    const bytes = await client.call(STATUS, Buffer.alloc(0))
-    const fields = varints(bytes, 0, bytes.length)
-    const header = varints(bytes, fields.get(1).start, fields.get(1).end)
-    return fields.get(4)?.value !== undefined && fields.get(4).value === header.get(2)?.value
-  } finally {
-    client.close()
-  }
-}
-
-/** Fields by number: varints as bigint, others as bounds. */
-function varints(bytes, pos, end) {
-  const fields = new Map()
-  const varint = () => {
-    let value = 0n
-    for (let shift = 0n; ; shift += 7n) {
-      const byte = bytes[pos++]
-      value |= BigInt(byte & 0x7f) << shift
-      if (byte < 128) return value
-    }
-  }
-  while (pos < end) {
-    const tag = Number(varint())
-    const value = varint()
-    if ((tag & 7) === 0) fields.set(tag >> 3, { value })
-    else {
-      fields.set(tag >> 3, { start: pos, end: pos + Number(value) })
-      pos += Number(value)
-    }
-  }
-  return fields
-}

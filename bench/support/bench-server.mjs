@@ -2,20 +2,20 @@
 //
 // Linux only: memory and CPU time come from /proc.
 import { spawn } from 'node:child_process'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
-import { setTimeout as delay } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
+import { join } from 'node:path'
+import { ClusterMember, freeAddress } from '../../dist-test/test/support/cluster.js'
 import { freePort } from '../../dist-test/test/support/ports.js'
 import { Child } from '../../dist-test/test/support/child.js'
+import { repositoryRoot } from '../../dist-test/test/support/repository.js'
+import { waitFor, within } from '../../dist-test/test/support/wait.js'
 import { findTool } from '../../scripts/tools.mjs'
 import { targetOf } from './load-connection.mjs'
-import { cpuSecondsOf } from './measured-child.mjs'
+import { cpuSecondsOf, directoryBytes } from './measured-child.mjs'
 import { RawClient, RawMethod } from './raw-client.mjs'
 import { rangeRequest, readRange } from './requests.mjs'
 
-const root = join(dirname(fileURLToPath(import.meta.url)), '../..')
 const PROBE_MS = 10
 const START_TIMEOUT_MS = 300_000
 
@@ -23,37 +23,26 @@ export const rangeMethod = new RawMethod('/etcdserverpb.KV/Range')
 
 export class BenchServer {
   #kind
-  #etcd
+  #command
   #flags
-  #nodeFlags
   #name
   #directory = mkdtempSync(join(tmpdir(), 'quorate-bench-'))
-  #child
+  #member
   #hasProxy
+  /** Process of the gRPC proxy. With one, the load and all figures are about it instead of the member. */
+  #proxy
   #syncDelayMs
-  /** The member, while `#child` is its proxy. */
-  #behind
-  port = 0
-  #peerPort = 0
   #metricsPort = 0
+  port = 0
 
   /** `ca`: certificate (PEM) that clients check; the flags must name it and its key. */
   constructor(
     kind,
-    {
-      flags = [],
-      nodeFlags = [],
-      name = 'default',
-      ca,
-      etcd = findTool('etcd', '3.7'),
-      proxy = false,
-      syncDelayMs = 0,
-    } = {},
+    { flags = [], nodeFlags = [], name = 'default', ca, etcd = findTool('etcd', '3.7'), proxy = false, syncDelayMs = 0 } = {},
   ) {
     this.#kind = kind
-    this.#etcd = etcd
+    this.#command = kind === 'etcd' ? [etcd] : [process.execPath, ...nodeFlags, join(repositoryRoot, 'bin/quorate.js')]
     this.#flags = flags
-    this.#nodeFlags = nodeFlags
     this.#name = name
     this.ca = ca
     this.#hasProxy = proxy
@@ -66,54 +55,59 @@ export class BenchServer {
   }
 
   get pid() {
-    return this.#child.pid
+    return (this.#proxy ?? this.#member).pid
   }
 
   get log() {
-    return this.#child.stderr
+    return this.#proxy?.stderr ?? this.#member.log
   }
 
   get dataDir() {
-    return join(this.#directory, 'data')
+    return join(this.#directory, this.#name)
   }
 
   get target() {
     return targetOf(this.port, this.ca)
   }
 
-  /** `name=peer URL`, for --initial-cluster. */
+  /** Chooses the ports at the first call. Returns `name=peer URL`, for --initial-cluster. */
   async member() {
-    this.#peerPort ||= await freePort()
-    return `${this.#name}=http://127.0.0.1:${this.#peerPort}`
+    if (this.#member === undefined) {
+      this.#metricsPort = await freePort()
+      const options = {
+        directory: this.#directory,
+        clientTls: this.ca === undefined ? undefined : { ca: Buffer.from(this.ca) },
+        flags: ['--log-level=warn', `--listen-metrics-urls=http://127.0.0.1:${this.#metricsPort}`, ...this.#flags],
+      }
+      const command = [...this.#delayer, ...this.#command]
+      this.#member = new ClusterMember(this.#name, await freeAddress(), options, { command })
+    }
+    return `${this.#name}=${this.#member.peerUrl}`
   }
 
-  /** Milliseconds from the start of the process to the first successful linearizable read. */
+  /** Returns the milliseconds from the start of the process to the first successful linearizable read. */
   async start(initialCluster, moreFlags = []) {
-    this.port ||= await freePort()
-    this.#metricsPort ||= await freePort()
-    const cluster = initialCluster ?? (await this.member())
-    const [command, first] =
-      this.#kind === 'etcd' ? [this.#etcd, []] : [process.execPath, [...this.#nodeFlags, join(root, 'bin/quorate.js')]]
-    const client = `${this.ca === undefined ? 'http' : 'https'}://127.0.0.1:${this.port}`
-    const peer = `http://127.0.0.1:${this.#peerPort}`
+    const alone = await this.member()
+    this.#proxy = undefined
+    this.port = this.#member.address.client
     const startedMs = performance.now()
-    const [program, ...before] = [...this.#delayer, command, ...first]
-    this.#child = new Child(program, [
-      ...before,
-      ...['--name', this.#name, '--data-dir', this.dataDir, '--log-level', 'warn'],
-      ...['--listen-client-urls', client, '--advertise-client-urls', client],
-      ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer, '--initial-cluster', cluster],
-      ...['--listen-metrics-urls', `http://127.0.0.1:${this.#metricsPort}`],
-      ...this.#flags,
-      ...moreFlags,
-    ])
-    const tookMs = await this.#ready(startedMs)
-    if (!this.#hasProxy) return tookMs
-    this.port = await freePort()
-    this.#behind = this.#child
-    const own = [`--listen-addr=127.0.0.1:${this.port}`, '--advertise-client-url=', `--endpoints=${client}`]
-    this.#child = new Child(command, [...first, 'grpc-proxy', 'start', ...own])
-    return this.#ready(startedMs)
+    this.#member.launch({ initialCluster: initialCluster ?? alone }, moreFlags)
+    await this.#ready(this.#member)
+    if (this.#hasProxy) {
+      this.port = await freePort()
+      const [program, ...first] = this.#command
+      const flags = [`--listen-addr=127.0.0.1:${this.port}`, '--advertise-client-url=', `--endpoints=${this.#member.clientUrl}`]
+      this.#proxy = new Child(program, [...first, 'grpc-proxy', 'start', ...flags])
+      await this.#ready(this.#proxy)
+    }
+    return performance.now() - startedMs
+  }
+
+  /** Asks on a connection of its own, so that none stays open during a measurement. */
+  async isLeader() {
+    const client = this.#member.dial()
+    const { header, leader } = await client.call('Maintenance/Status').finally(() => client.close())
+    return leader === header.member_id
   }
 
   /**
@@ -127,22 +121,17 @@ export class BenchServer {
     return ['strace', '-D', '-f', '--seccomp-bpf', '-o', '/dev/null', `--trace=${calls}`, inject]
   }
 
-  async #ready(startedMs) {
-    while (performance.now() - startedMs < START_TIMEOUT_MS) {
-      if (!this.#child.running) break
-      if (await this.#answers()) return performance.now() - startedMs
-      await delay(PROBE_MS)
-    }
-    throw new Error(`${this.#kind} did not start: ${lastWords(this.#child.stderr)}`)
+  async #ready(child) {
+    const patience = { timeoutMs: START_TIMEOUT_MS, intervalMs: PROBE_MS, detail: () => lastWords(this.log) }
+    await waitFor(`start of ${this.#kind}`, () => !child.running || this.#servesReads(), patience)
+    if (!child.running) throw new Error(`${this.#kind} did not start: ${lastWords(this.log)}`)
   }
 
-  async #answers() {
+  async #servesReads() {
     let client
     try {
       client = await RawClient.open(this.target)
-      const late = delay(60_000, undefined, { ref: false }).then(() => Promise.reject(new Error('no answer')))
-      late.catch(() => undefined)
-      await Promise.race([client.call(rangeMethod, rangeRequest(Buffer.from('a'), Buffer.from('b'))), late])
+      await within('first read', 60_000, client.call(rangeMethod, rangeRequest(Buffer.from('a'), Buffer.from('b'))))
       return true
     } catch {
       return false
@@ -152,9 +141,10 @@ export class BenchServer {
   }
 
   async stop(signal = 'SIGTERM') {
-    for (const child of [this.#child, this.#behind]) {
-      child?.signal(signal)
-      await child?.exited
+    for (const child of [this.#proxy, this.#member]) {
+      if (!child?.running) continue
+      child.signal(signal)
+      await child.exited
     }
   }
 
@@ -181,7 +171,7 @@ export class BenchServer {
     writeFileSync(`/proc/${this.pid}/clear_refs`, '5')
   }
 
-  /** The page of /metrics. Quantiles of the event loop's delay begin anew with each collection. */
+  /** Returns the text of /metrics. Quantiles of the event loop's delay begin anew with each collection. */
   async metrics() {
     const response = await fetch(`http://127.0.0.1:${this.#metricsPort}/metrics`)
     return response.text()
@@ -191,7 +181,7 @@ export class BenchServer {
     return Math.round(directoryBytes(this.dataDir) / 2 ** 20)
   }
 
-  /** Lists all keys in pages; 0 is one page. The client does the same for each key, whatever the size of the answers. */
+  /** Lists all keys in pages; 0 is one page. The client does the same for each key, whatever the size of the responses. */
   async list(expectedKeys, pageKeys) {
     const client = await RawClient.open(this.port)
     const cpuSeconds = this.cpuSeconds()
@@ -216,14 +206,11 @@ export class BenchServer {
 
   /** Runs the load process against this server and returns what it reports. */
   load(options) {
-    return runNode(join(root, 'bench/support/load-keys.mjs'), { port: this.port, ...options })
+    return runNode(join(repositoryRoot, 'bench/support/load-keys.mjs'), { port: this.port, ...options })
   }
 
   #remove = () => rmSync(this.#directory, { recursive: true, force: true })
 }
-
-export const directoryBytes = (path) =>
-  readdirSync(path, { recursive: true }).reduce((sum, name) => sum + statSync(join(path, name)).size, 0)
 
 /** Returns the message in the last line of a log, in JSON or plain text. */
 const lastWords = (log) => {

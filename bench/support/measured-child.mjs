@@ -1,6 +1,7 @@
 // Runs a command and measures its resources. Reads /proc while it runs, because the entries disappear with the process.
 // Linux only.
-import { readFileSync } from 'node:fs'
+import { readFileSync, readdirSync, statSync } from 'node:fs'
+import { join } from 'node:path'
 import { Child } from '../../dist-test/test/support/child.js'
 
 const SAMPLE_MS = 20
@@ -13,6 +14,9 @@ export const cpuSecondsOf = (pid) => {
     .split(' ')
   return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND
 }
+
+export const directoryBytes = (path) =>
+  readdirSync(path, { recursive: true }).reduce((sum, name) => sum + statSync(join(path, name)).size, 0)
 
 /** Runs a command to its end. @throws with its output when it fails */
 export const measured = async (command, args) => {

@@ -1,8 +1,8 @@
 // Measurement of one row: responses, latencies and the generator's own CPU time, without the warm-up.
+import { setTimeout as delay } from 'node:timers/promises'
 
 const SAMPLES_MAX = 1_000_000
 
-const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
 const round = (value) => Math.round(value * 1000) / 1000
 
 export class Measurement {
@@ -34,12 +34,12 @@ export class Measurement {
    * `probe.end`.
    */
   async take(seconds, warmupSeconds, probe) {
-    await pause(warmupSeconds * 1000)
+    await delay(warmupSeconds * 1000)
     await probe?.begin()
     const cpu = process.cpuUsage()
     const startMs = performance.now()
     this.#measuring = true
-    await pause(seconds * 1000)
+    await delay(seconds * 1000)
     this.#measuring = false
     const elapsedMs = performance.now() - startMs
     const { user, system } = process.cpuUsage(cpu)

@@ -1,5 +1,6 @@
 // Child process of noisy-neighbour.mjs: one client that renews a lease, and one that makes small puts, both at a steady
 // rate. It answers the messages `{ open: port }`, 'begin' and 'end', the last one with the figures since 'begin'.
+import { setTimeout as delay } from 'node:timers/promises'
 import { RawClient, RawMethod } from './raw-client.mjs'
 import { keepAliveRequest, leaseGrantRequest } from './requests.mjs'
 import { SteadyWriter } from './steady-writer.mjs'
@@ -88,7 +89,7 @@ async function end() {
   writer.stop()
   const endMs = performance.now() + LAST_RESPONSES_MS
   while (renewer.waiting + writer.waiting > 0 && performance.now() < endMs)
-    await new Promise((resolve) => setTimeout(resolve, RENEWAL_MS))
+    await delay(RENEWAL_MS)
   const [renewals, puts] = [renewer.take(), writer.take()]
   renewals.failed += renewer.waiting
   puts.failed += writer.waiting + puts.leftOut

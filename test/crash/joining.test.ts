@@ -1,36 +1,15 @@
 // Members without data join a running cluster by themselves, while clients write and members are killed.
 import t, { type Test } from 'tap'
 import type { Cluster, ClusterMember } from '../support/cluster.js'
-import type { MemberListResponse, RangeResponse } from '../support/messages.js'
+import { Ledger } from '../support/ledger.js'
+import type { MemberListResponse } from '../support/messages.js'
 import { READY_LINE } from '../support/server.js'
 import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 
 t.setTimeout(0)
 
-/** Writes through `members` until it is stopped, and remembers what was acknowledged. */
-class Writer {
-  readonly acknowledged: string[] = []
-  #isStopped = false
-  readonly #done: Promise<void>
-
-  constructor(cluster: Cluster) {
-    this.#done = this.#run(cluster)
-  }
-
-  async close(): Promise<void> {
-    this.#isStopped = true
-    await this.#done
-  }
-
-  async #run(cluster: Cluster): Promise<void> {
-    for (let i = 0; !this.#isStopped; i++) {
-      const { client } = cluster.members[i % cluster.members.length]!
-      const request = { key: Buffer.from(`key ${i}`), value: Buffer.alloc(100, i) }
-      if ((await client.attempt('KV/Put', request, { timeoutMs: 1000 })).ok) this.acknowledged.push(`key ${i}`)
-    }
-  }
-}
+const LOAD = { valueBytes: 100, timeoutMs: 1000 }
 
 const membersOf = async ({ client }: ClusterMember): Promise<MemberListResponse['members']> =>
   (await client.call<MemberListResponse>('Cluster/MemberList')).members
@@ -57,23 +36,17 @@ const settled = (by: ClusterMember, names: readonly string[]): Promise<void> =>
 const launch = (cluster: Cluster, member: ClusterMember): void =>
   member.launch({ initialCluster: cluster.initialCluster(), state: 'auto' })
 
-const checkData = async (t: Test, cluster: Cluster, { acknowledged }: Writer): Promise<void> => {
+const checkData = async (t: Test, cluster: Cluster, ledger: Ledger): Promise<void> => {
   const hashes = await cluster.hashes()
   t.equal(new Set(hashes.map(({ hash }) => hash)).size, 1, 'equal hashes')
-  const all = { key: Buffer.of(0), range_end: Buffer.of(0), keys_only: true }
-  const { kvs } = await cluster.running.at(-1)!.client.call<RangeResponse>('KV/Range', all)
-  const present = new Set(kvs.map(({ key }) => key.toString()))
-  t.same(
-    acknowledged.filter((key) => !present.has(key)),
-    [],
-    `all of ${acknowledged.length} writes`,
-  )
+  t.same(await ledger.lostOn(cluster.running.at(-1)!), [], `all of ${ledger.size} writes`)
 }
 
 t.test('disks get lost one after the other, also that of the leader', async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3 })
-  const writer = workbench.own(new Writer(cluster))
+  const ledger = new Ledger(LOAD)
+  const writer = workbench.own(ledger.startWriting(cluster.members))
   const names = ['m1', 'm2', 'm3']
   const ids = new Set((await membersOf(cluster.members[0]!)).map(({ ID }) => ID))
   for (const _ of [1, 2]) {
@@ -89,7 +62,7 @@ t.test('disks get lost one after the other, also that of the leader', async (t) 
     ids.add(await lost.id())
   }
   await writer.close()
-  await checkData(t, cluster, writer)
+  await checkData(t, cluster, ledger)
 })
 
 t.test('one member becomes three: two join at once, and are killed at each step', async (t) => {
@@ -113,7 +86,8 @@ t.test('a member that was removed comes back with its old data', async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3 })
   const [first, , third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
-  const writer = workbench.own(new Writer(cluster))
+  const ledger = new Ledger(LOAD)
+  const writer = workbench.own(ledger.startWriting(cluster.members))
   const ID = await third.id()
   await third.terminate()
   await first.client.call('Cluster/MemberRemove', { ID })
@@ -123,7 +97,7 @@ t.test('a member that was removed comes back with its old data', async (t) => {
   await settled(first, ['m1', 'm2', 'm3'])
   t.not(await third.id(), ID)
   await writer.close()
-  await checkData(t, cluster, writer)
+  await checkData(t, cluster, ledger)
 })
 
 t.test('a removed member that finds nobody at its start joins anew at the next one', async (t) => {

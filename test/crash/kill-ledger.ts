@@ -1,4 +1,5 @@
 // Records every write of the kill test and its outcome, and compares them with the history that the server shows.
+import { AcknowledgedWrites } from '../support/ledger.js'
 import type { Event } from '../support/messages.js'
 import { describeEvent, Model, type Change } from './kill-model.js'
 
@@ -20,7 +21,7 @@ export interface Lease {
   state: 'asked' | 'granted' | 'ending' | 'ended'
 }
 
-export class Ledger {
+export class HistoryLedger {
   readonly model = new Model()
   readonly leases = new Map<string, Lease>()
   acknowledged = 0
@@ -29,7 +30,7 @@ export class Ledger {
   /** Newest revision whose events were compared with the writes. */
   verified = 1
   readonly #open = new Set<Write>()
-  readonly #acknowledged = new Map<number, Write>()
+  readonly #acknowledged = new AcknowledgedWrites<Write>(describeWrite)
   /** Events of verified revisions, until they are compacted. */
   readonly #history = new Map<number, string>()
 
@@ -48,10 +49,7 @@ export class Ledger {
     this.newestAnswered = Math.max(this.newestAnswered, revision)
     if (changed === undefined) return
     this.#open.delete(write)
-    if (!changed) return
-    const other = this.#acknowledged.get(revision)
-    if (other !== undefined) throw new Error(`revision ${revision} given to two writes: ${text(other)}, ${text(write)}`)
-    this.#acknowledged.set(revision, write)
+    if (changed) this.#acknowledged.add(revision, write)
   }
 
   /** The server refused the write because a lease is missing. @throws when it must exist. */
@@ -62,7 +60,7 @@ export class Ledger {
       const known = this.leases.get(lease)
       return known === undefined || known.expires || (write.revokes === undefined && known.state !== 'granted')
     })
-    if (!gone) throw new Error(`refused although its lease is there: ${text(write)}`)
+    if (!gone) throw new Error(`refused although its lease is there: ${describeWrite(write)}`)
   }
 
   /**
@@ -78,7 +76,9 @@ export class Ledger {
       this.#verifyRevision(revision, events)
       this.verified = revision
     }
-    for (const [revision, write] of this.#acknowledged) throw new Error(`lost: revision ${revision}, ${text(write)}`)
+    // The writes that are left have a revision that the store never reached.
+    const [lost] = this.#acknowledged.lost(() => false)
+    if (lost !== undefined) throw new Error(lost)
     for (const [id, { state }] of this.leases) {
       const keys = state === 'ended' ? this.model.keysOfLease(id) : []
       if (keys.length > 0) throw new Error(`lost: the end of lease ${id}, which has ${keys.join(' ')}`)
@@ -122,15 +122,14 @@ export class Ledger {
 
   #verifyRevision(revision: number, events: readonly Event[]): void {
     const shown = events.map(describeEvent)
-    const write = this.#acknowledged.get(revision) ?? this.#openWriteOf(events)
+    const write = this.#acknowledged.take(revision) ?? this.#openWriteOf(events)
     const changes = write === undefined ? this.#expiryOf(events) : this.#changesOf(write)
     if (changes === undefined) throw new Error(`revision ${revision} belongs to no write:\n${this.#explain(events)}`)
     const expected = this.model.apply(revision, changes)
     if (expected.join('\n') !== shown.join('\n')) {
-      const what = write === undefined ? 'an expired lease' : text(write)
+      const what = write === undefined ? 'an expired lease' : describeWrite(write)
       throw new Error(`revision ${revision}, ${what}: expected\n${expected.join('\n')}\nfound\n${shown.join('\n')}`)
     }
-    this.#acknowledged.delete(revision)
     if (write !== undefined) this.#open.delete(write)
     this.#history.set(revision, shown.join('\n'))
   }
@@ -177,5 +176,5 @@ export class Ledger {
   }
 }
 
-const text = ({ kind, changes, revokes }: Write): string =>
+const describeWrite = ({ kind, changes, revokes }: Write): string =>
   `${kind} ${revokes ?? changes.map(({ key, valueId }) => `${key}=${valueId ?? 'deleted'}`).join(' ')}`

@@ -10,7 +10,7 @@ import type {
   TxnResponse,
   Header,
 } from '../support/messages.js'
-import type { Lease, Ledger, Write, WriteKind } from './kill-ledger.js'
+import type { Lease, HistoryLedger, Write, WriteKind } from './kill-ledger.js'
 import { valueBytes, type Change } from './kill-model.js'
 import type { Caller } from './kill-session.js'
 
@@ -33,7 +33,7 @@ export interface Fate {
 }
 
 export interface LoadOptions {
-  readonly ledger: Ledger
+  readonly ledger: HistoryLedger
   readonly client: Caller
   /** A user with the permission to compact. */
   readonly root: Caller

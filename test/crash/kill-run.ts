@@ -9,7 +9,7 @@ import type { Server } from '../support/server.js'
 import { delay, waitFor, within } from '../support/wait.js'
 import type { FailingDisk } from './failing-disk.js'
 import type { Authentication, ClientName } from './kill-authentication.js'
-import { Ledger } from './kill-ledger.js'
+import { HistoryLedger } from './kill-ledger.js'
 import { Compactions, Writer } from './kill-load.js'
 import { currentRevision, Observer, readAll } from './kill-observer.js'
 import type { Caller } from './kill-session.js'
@@ -34,7 +34,7 @@ export interface Hardships {
 }
 
 export class KillRun {
-  readonly ledger = new Ledger()
+  readonly ledger = new HistoryLedger()
   readonly compactions = new Compactions()
   killedStarts = 0
   /** Number of ends without a signal. */

@@ -5,7 +5,6 @@
 // The members run in this process: a hundred restores take minutes instead of the time of 300 starts of Node.js.
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import t, { type Test } from 'tap'
 import { seededRandom } from '#src/base/testing.js'
@@ -14,7 +13,7 @@ import { nodeFileSystem, systemClock } from '#src/host/index.js'
 import { startCluster } from '#src/index.js'
 import { restoreSnapshot } from '#src/backup/snapshot/index.js'
 import type { RangeResponse } from '../support/messages.js'
-import { waitFor } from '../support/wait.js'
+import { waitFor, delay } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
 import { RestoredClient } from './restored-clients.js'
 
@@ -68,12 +67,12 @@ async function restoreUnderClients(t: Test, rounds: number, tokens: (directory: 
 
   const backMs: number[] = []
   for (let round = 0; round < rounds; round++) {
-    await sleep(random.below(LOAD_MS))
+    await delay(random.below(LOAD_MS))
     await root.call('KV/Put', { key: MARK, value: Buffer.from(`kept ${round}`) })
     writeFileSync(snapshot, await root.snapshot())
     await root.call('KV/Put', { key: MARK, value: Buffer.from('lost') })
     await root.call('Auth/UserAdd', { name: 'lost', password: 'x' })
-    await sleep(random.below(LOAD_MS))
+    await delay(random.below(LOAD_MS))
 
     // Nobody hands over to a member that ends as well. Restored members have other ids, whose links are whole.
     for (const member of members) member.isolate()

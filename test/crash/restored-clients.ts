@@ -1,8 +1,8 @@
 // Clients with a user and a password that outlive their cluster: they log in as clientv3 does, once for the calls and again for each new
 // stream, send the token that they have with everything, logins too, and replace it only when the server refuses it.
-import { setTimeout as sleep } from 'node:timers/promises'
 import { CallFailure, GrpcClient, type Stream } from '../support/grpc-client.js'
 import type { WatchResponse } from '../support/messages.js'
+import { delay } from '../support/wait.js'
 
 const PAUSE_MS = 20
 /** Clients have none of their own; it only ends a run that has failed. */
@@ -80,7 +80,7 @@ export class RestoredClient {
         const isPassing = error instanceof CallFailure && error.message.startsWith('UNAVAILABLE')
         if (!isPassing && !TOKEN_REFUSED.test(String(error))) this.faults.push(`${this.doing}: ${String(error)}`)
       }
-      await sleep(PAUSE_MS)
+      await delay(PAUSE_MS)
     }
   }
 

@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import type { ClusterMember } from '../support/cluster.js'
 import { openStoreIn } from '../support/disk-store.js'
+import { Ledger } from '../support/ledger.js'
 import type { MemberListResponse, RangeResponse } from '../support/messages.js'
 import { waitFor } from '../support/wait.js'
 import { Workbench } from '../support/workbench.js'
@@ -15,37 +16,6 @@ t.setTimeout(0)
 
 /** Small logs in memory: a member that is away for long gets a snapshot, and its log starts there. */
 const FLAGS = ['--snapshot-count=100', '--snapshot-catchup-entries=50', '--max-snapshots=1', '--backend-batch-limit=50']
-
-const BATCH = 20
-
-/** Writes through all members that respond, until it is stopped. */
-class Writer {
-  readonly acknowledged = new Set<string>()
-  #isStopped = false
-  readonly #done: Promise<void>
-
-  constructor(members: readonly ClusterMember[]) {
-    this.#done = this.#run(members)
-  }
-
-  async close(): Promise<void> {
-    this.#isStopped = true
-    await this.#done
-  }
-
-  async #run(members: readonly ClusterMember[]): Promise<void> {
-    for (let i = 0; !this.#isStopped; i += BATCH) {
-      const { client } = members[(i / BATCH) % members.length]!
-      const keys = Array.from({ length: BATCH }, (_, k) => `key ${i + k}`)
-      const puts = keys.map(async (key) => {
-        const request = { key: Buffer.from(key), value: Buffer.alloc(500, i) }
-        if ((await client.attempt('KV/Put', request, { timeoutMs: 5000 })).ok) this.acknowledged.add(key)
-      })
-      await Promise.all(puts)
-      await new Promise((resolve) => setTimeout(resolve, 20))
-    }
-  }
-}
 
 const filesOf = ({ dataDir }: ClusterMember, directory: string, pattern: RegExp): string[] =>
   readdirSync(join(dataDir, 'member', directory))
@@ -143,11 +113,11 @@ t.test('heals a flipped bit in each kind of file of a member, and an old copy of
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags: FLAGS })
   const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
-  const writer = workbench.own(new Writer([first, second]))
+  const ledger = new Ledger({ lanes: 20, valueBytes: 500, timeoutMs: 5000, pauseMs: 20 })
+  const writer = workbench.own(ledger.startWriting([first, second]))
   for (const [what, damage] of Object.entries(DAMAGE)) {
     const startedMs = Date.now()
-    const { size } = writer.acknowledged
-    await waitFor('writes', () => writer.acknowledged.size > size + 300, { timeoutMs: 60_000 })
+    await ledger.progress(300)
     await third.kill()
     damage(third)
     await third.start()
@@ -159,10 +129,7 @@ t.test('heals a flipped bit in each kind of file of a member, and an old copy of
   }
   // Twice in a row: with such a log a member must not vote, however recent its last rebuild was.
   for (const _ of [1, 2]) {
-    await comeBackWithOldCopy(third, async () => {
-      const { size } = writer.acknowledged
-      await waitFor('writes', () => writer.acknowledged.size > size + 300, { timeoutMs: 60_000 })
-    })
+    await comeBackWithOldCopy(third, () => ledger.progress(300))
     t.equal((await third.exited).code, 1, 'a supervisor starts it again')
     t.match(third.log, /entries were lost/)
     await third.start()
@@ -173,13 +140,7 @@ t.test('heals a flipped bit in each kind of file of a member, and an old copy of
   await writer.close()
   const hashes = await cluster.hashes()
   t.equal(new Set(hashes.map(({ hash }) => hash)).size, 1)
-  const all = { key: Buffer.of(0), range_end: Buffer.of(0), keys_only: true }
-  const { kvs } = await third.client.call<RangeResponse>('KV/Range', all)
-  const present = new Set(kvs.map(({ key }) => key.toString()))
-  t.same(
-    [...writer.acknowledged].filter((key) => !present.has(key)),
-    [],
-  )
+  t.same(await ledger.lostOn(third), [])
 })
 
 t.test('rebuilding a member continues after an interruption at any point', async (t) => {

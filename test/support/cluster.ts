@@ -2,7 +2,7 @@
 // restarted, also as the other program. Members are named m1, m2 ... in order of creation.
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Child, ChildOptions, Exit } from './child.js'
+import { Child, type ChildOptions, type Exit } from './child.js'
 import { GrpcClient, type GrpcClientOptions } from './grpc-client.js'
 import type { HashKVResponse, StatusResponse } from './messages.js'
 import { freePort } from './ports.js'
@@ -18,6 +18,8 @@ const STATUS_TIMEOUT_MS = 1_000
 export interface Address {
   readonly client: number
   readonly peer: number
+  /** Port that the member listens on for peers, if a proxy has the advertised one. */
+  readonly peerBehindProxy?: number
 }
 
 export interface ClusterOptions {
@@ -38,7 +40,12 @@ export interface ClusterOptions {
   readonly token?: string
   /** Addresses of the first members, where equal ids need equal ports; the others get free ones. */
   readonly addresses?: readonly Address[]
-  readonly spawn: (path: string, args: readonly string[], options?: ChildOptions) => Child
+  /** Appends the output of each member to NAME.log in `directory`. */
+  readonly logsToFiles?: boolean
+  /** Called when a process exits without `kill` or `terminate`. */
+  readonly onUnexpectedExit?: (member: ClusterMember, exit: Exit) => void
+  /** Starts a process; default: as a plain `Child`, which only `close` ends. */
+  readonly spawn?: (path: string, args: readonly string[], options?: ChildOptions) => Child
 }
 
 /** Flags that differ in one start of a member. */
@@ -54,6 +61,8 @@ export interface StartFlags {
   readonly version?: string
   /** Path of `main.js` in another build of quorate; undefined for this repository's. */
   readonly mainPath?: string | undefined
+  /** Program and first arguments; overrides `kind`, `version` and `mainPath`. */
+  readonly command?: readonly [string, ...string[]]
   readonly extra?: readonly string[]
 }
 
@@ -63,9 +72,14 @@ export class ClusterMember {
   readonly name: string
   readonly address: Address
   readonly dataDir: string
+  /** Number of processes started so far. */
+  incarnation = 0
+  isPaused = false
   readonly #options: ClusterOptions
   #flags: StartFlags
   #child: Child | undefined
+  /** The last process that was told to exit. */
+  #stopped: Child | undefined
   #client: GrpcClient | undefined
 
   constructor(name: string, address: Address, options: ClusterOptions, flags: StartFlags) {
@@ -86,7 +100,7 @@ export class ClusterMember {
   }
 
   get peerUrl(): string {
-    return `${this.#options.peerScheme ?? 'http'}://127.0.0.1:${this.address.peer}`
+    return this.#peerUrlAt(this.address.peer)
   }
 
   get running(): boolean {
@@ -126,22 +140,31 @@ export class ClusterMember {
     this.#flags = { ...this.#flags, ...flags }
   }
 
-  /** Starts a process without waiting for it; `flags` as in `useFlags`. */
-  launch(flags: StartFlags = {}): void {
+  /** Starts a process without waiting for it. `flags` stay, as with `useFlags`; `once` are for this start only. */
+  launch(flags: StartFlags = {}, once: readonly string[] = []): void {
     if (this.running) throw new Error(`${this.name} is running`)
     this.useFlags(flags)
     const { kind, version } = { ...this.#options, ...this.#flags }
-    const { withoutInitial = false, mainPath, extra = [] } = this.#flags
-    const [path, firstArgs] = mainPath === undefined ? serverCommand(kind, version) : [process.execPath, [mainPath]]
-    this.#child = this.#options.spawn(path, [
+    const { withoutInitial = false, mainPath, command, extra = [] } = this.#flags
+    const { logsToFiles = false, onUnexpectedExit, spawn = (...args) => new Child(...args) } = this.#options
+    const [path, ...firstArgs] =
+      command ?? (mainPath === undefined ? serverCommand(kind, version).flat() : [process.execPath, mainPath])
+    const args = [
       ...firstArgs,
       ...['--name', this.name, '--data-dir', this.dataDir],
       ...['--listen-client-urls', this.clientUrl, '--advertise-client-urls', this.clientUrl],
-      ...['--listen-peer-urls', this.peerUrl],
+      ...['--listen-peer-urls', this.#peerUrlAt(this.address.peerBehindProxy ?? this.address.peer)],
       ...(withoutInitial ? [] : this.#initialFlags()),
       ...(this.#options.flags ?? []),
       ...extra,
-    ])
+      ...once,
+    ]
+    const child = spawn(path, args, logsToFiles ? { logPath: `${this.dataDir}.log` } : {})
+    this.#child = child
+    this.incarnation++
+    this.isPaused = false
+    if (onUnexpectedExit !== undefined)
+      void child.exited.then((exit) => child !== this.#stopped && onUnexpectedExit(this, exit))
   }
 
   /** Resolves once the process reports that it is ready, which needs a quorum. @throws when it ends instead. */
@@ -160,20 +183,28 @@ export class ClusterMember {
 
   /** Sends SIGKILL. */
   async kill(): Promise<Exit> {
-    return this.#started.kill()
+    this.#stopped = this.#started
+    return this.#stopped.kill()
   }
 
   /** Sends SIGTERM. */
   async terminate(): Promise<Exit> {
-    return this.#started.terminate()
+    this.#stopped = this.#started
+    return this.#stopped.terminate()
+  }
+
+  signal(signal: NodeJS.Signals): void {
+    this.#child?.signal(signal)
   }
 
   /** Sends SIGSTOP: its connections stay open, but are not read. */
   pause(): void {
+    this.isPaused = true
     this.#started.signal('SIGSTOP')
   }
 
   resume(): void {
+    this.isPaused = false
     this.#started.signal('SIGCONT')
   }
 
@@ -200,6 +231,10 @@ export class ClusterMember {
     if (this.running) await this.kill()
   }
 
+  #peerUrlAt(port: number): string {
+    return `${this.#options.peerScheme ?? 'http'}://127.0.0.1:${port}`
+  }
+
   #initialFlags(): string[] {
     const { initialCluster = `${this.name}=${this.peerUrl}`, state = 'new', token } = this.#flags
     return [
@@ -219,7 +254,8 @@ export class Cluster {
   readonly options: ClusterOptions
   readonly members: ClusterMember[] = []
 
-  private constructor(options: ClusterOptions) {
+  /** Creates a cluster without members; see `make`, `start` and `prepare`. */
+  constructor(options: ClusterOptions) {
     this.options = options
   }
 

@@ -1,8 +1,7 @@
 // Real etcdctl: runs one command, or a session that is controlled line by line.
-import { setTimeout as delay } from 'node:timers/promises'
 import { Child, cleanEnvironment } from './child.js'
 import { mustFindTool } from './repository.js'
-import { waitFor } from './wait.js'
+import { waitFor, delay } from './wait.js'
 
 export type EtcdctlVersion = '3.4' | '3.5'
 

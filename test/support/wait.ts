@@ -1,6 +1,7 @@
-// Waits for other processes, which use real time: the waits are real, and bounded.
+// Bounded waits in real time, for tests of real processes and sockets.
+import { setTimeout as delay } from 'node:timers/promises'
 
-export const delay = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
+export { delay }
 
 export interface WaitOptions {
   readonly timeoutMs?: number
@@ -26,6 +27,13 @@ export const waitFor = async <T>(
     await delay(intervalMs)
   }
 }
+
+/** Waits until the log of a process contains `text`. */
+export const waitForLog = (process: { readonly log: string }, text: string | RegExp, timeoutMs = 60_000): Promise<boolean> =>
+  waitFor(`"${text}" in the log`, () => (typeof text === 'string' ? process.log.includes(text) : text.test(process.log)), {
+    timeoutMs,
+    detail: () => `\n${process.log.slice(-4000)}`,
+  })
 
 /** Returns `promise`, or rejects with `what` after `timeoutMs`. */
 export const within = async <T>(what: string, timeoutMs: number, promise: Promise<T>): Promise<T> => {

@@ -5,62 +5,32 @@ import { join } from 'node:path'
 import t from 'tap'
 import { seededRandom } from '#src/base/testing.js'
 import type { ClusterMember } from '../../support/cluster.js'
-import type { RangeResponse } from '../../support/messages.js'
+import { Ledger } from '../../support/ledger.js'
 import { type ReferenceVersion, missingReference } from '../../support/reference-etcd.js'
-import { delay, waitFor } from '../../support/wait.js'
+import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 const KILLS = Number(process.env.KILLS ?? 3)
 t.setTimeout(KILLS * 2 * 60_000)
 
 const VERSIONS: readonly ReferenceVersion[] = ['3.5', '3.6', '3.7']
-const WRITERS = 4
+const LOAD = { lanes: 4, valueBytes: 1000, timeoutMs: 20_000 }
 const PATIENCE = { timeoutMs: 60_000, intervalMs: 1 }
 const random = seededRandom()
 
 const QUORATE = { kind: 'quorate', extra: ['--quorate-etcd-database=100ms'] } as const
 const ETCD = { kind: 'reference', extra: [] } as const
 
-/** Writes new keys, and remembers the acknowledged ones. */
-class Load {
-  readonly #acknowledged: string[] = []
-  #next = 0
-
-  /** Resolves after `count` more writes; the writers go on until the returned function is called. */
-  async start(member: ClusterMember, count: number): Promise<() => Promise<void>> {
-    const client = member.dial()
-    let isOver = false
-    const write = async (): Promise<void> => {
-      while (!isOver) {
-        const key = `k/${this.#next++}`
-        const put = { key: Buffer.from(key), value: Buffer.alloc(1000, key) }
-        if ((await client.attempt('KV/Put', put, { timeoutMs: 20_000 })).ok) this.#acknowledged.push(key)
-        else await delay(10)
-      }
-    }
-    const wanted = this.#acknowledged.length + count
-    const writers = Array.from({ length: WRITERS }, write)
-    const stop = async (): Promise<void> => {
-      isOver = true
-      await Promise.all(writers)
-      client.close()
-    }
-    await waitFor('writes', () => this.#acknowledged.length >= wanted, PATIENCE).catch(async (error: unknown) => {
-      await stop()
-      throw error
-    })
-    return stop
-  }
-
-  async lostOn(member: ClusterMember): Promise<string[]> {
-    // An older connection would wait before it dials the new process.
-    const client = member.dial()
-    const range = { key: Buffer.from('k/'), range_end: Buffer.from('k0'), keys_only: true }
-    const { kvs } = await client
-      .call<RangeResponse>('KV/Range', range, { timeoutMs: 60_000 })
-      .finally(() => client.close())
-    const found = new Set(kvs.map(({ key }) => key.toString()))
-    return this.#acknowledged.filter((key) => !found.has(key))
+/** Runs `action` while writes continue through `member`, after the first `count` of them. */
+const underLoad = async (ledger: Ledger, member: ClusterMember, count: number, action?: () => Promise<unknown>): Promise<void> => {
+  const client = member.dial()
+  const writer = ledger.startWriting([{ client }])
+  try {
+    await ledger.progress(count)
+    await action?.()
+  } finally {
+    await writer.close()
+    client.close()
   }
 }
 
@@ -72,18 +42,14 @@ t.test('etcd has every write of a killed single member', { skip: missingReferenc
   const flags = ['--snapshot-count=20']
   const cluster = await new Workbench(t).makeCluster({ kind: 'quorate', version: '3.7', size: 1, flags })
   const member = cluster.members[0]!
-  const load = new Load()
+  const ledger = new Ledger(LOAD)
   for (let round = 1; round <= KILLS; round++) {
     await member.start(QUORATE)
-    const stop = await load.start(member, 50 + random.below(400))
-    await member.kill()
-    await stop()
+    await underLoad(ledger, member, 50 + random.below(400), () => member.kill())
     const left = traces(member)
     await member.start(ETCD)
-    t.same(await load.lostOn(member), [], `kill ${round}, which left ${left}`)
-    await (
-      await load.start(member, 10)
-    )()
+    t.same(await ledger.lostOn(member), [], `kill ${round}, which left ${left}`)
+    await underLoad(ledger, member, 10)
     await member.kill()
   }
 })
@@ -105,30 +71,25 @@ for (const [i, version] of VERSIONS.entries()) {
     const [etcd, quorate, follower] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
     await quorate.terminate()
     await quorate.start(QUORATE)
-    const load = new Load()
+    const ledger = new Ledger(LOAD)
     for (let round = i; round < KILLS; round += VERSIONS.length) {
       await follower.terminate()
-      await (
-        await load.start(await cluster.leader(), 200)
-      )()
+      await underLoad(ledger, await cluster.leader(), 200)
       const leader = round % 2 === 0 ? quorate : etcd
       // Both programs keep their log in memory for 30 s after they have sent a snapshot.
       await leader.kill()
       await leader.start()
       await cluster.lead(leader)
-      const stop = await load.start(leader, 1)
-      try {
+      await underLoad(ledger, leader, 1, async () => {
         follower.launch(QUORATE)
         const isThere = STEPS[random.below(STEPS.length)]!
         await waitFor('snapshot', () => isThere(follower), { ...PATIENCE, detail: () => follower.log.slice(-3000) })
         await follower.kill()
-      } finally {
-        await stop()
-      }
+      })
       const left = traces(follower)
       await follower.start(ETCD)
       t.same(
-        await load.lostOn(follower),
+        await ledger.lostOn(follower),
         [],
         `kill ${round + 1} under ${leader === etcd ? 'etcd' : 'quorate'}: ${left}`,
       )

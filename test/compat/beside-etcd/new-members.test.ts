@@ -4,10 +4,10 @@
 //   VERSIONS=3.5,3.6 node dist-test/test/compat/beside-etcd/new-members.test.js      other releases of etcd; default 3.7
 import t, { type Test } from 'tap'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
-import type { PutResponse, RangeResponse } from '../../support/messages.js'
+import { Ledger } from '../../support/ledger.js'
 import { missingReference, type ReferenceVersion } from '../../support/reference-etcd.js'
 import { type ServerKind, subjectKind } from '../../support/server.js'
-import { delay, waitFor } from '../../support/wait.js'
+import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 const VERSIONS = (process.env.VERSIONS ?? '3.7').split(',') as ReferenceVersion[]
@@ -18,47 +18,7 @@ const TIMEOUT_MS = 60_000
 
 t.setTimeout(10 * 60_000)
 
-/** Writes through one member after the other, whoever belongs to the cluster. */
-class Writer {
-  readonly #members: readonly ClusterMember[]
-  readonly #acknowledged: string[] = []
-  readonly #done: Promise<void>
-  #isOver = false
-
-  constructor(members: readonly ClusterMember[]) {
-    this.#members = members
-    this.#done = this.#run()
-  }
-
-  get count(): number {
-    return this.#acknowledged.length
-  }
-
-  /** Returns the acknowledged writes that the cluster does not have. */
-  async finish({ client }: ClusterMember): Promise<string[]> {
-    await this.close()
-    const { kvs } = await client.call<RangeResponse>('KV/Range', { key: Buffer.of(0), range_end: Buffer.of(0) })
-    const found = new Set(kvs.map(({ key, mod_revision }) => `${key.toString()} ${mod_revision}`))
-    return this.#acknowledged.filter((write) => !found.has(write))
-  }
-
-  async close(): Promise<void> {
-    this.#isOver = true
-    await this.#done
-  }
-
-  async #run(): Promise<void> {
-    for (let i = 0; !this.#isOver; i++) {
-      const member = this.#members[i % this.#members.length]!
-      const put = { key: Buffer.from(`key ${i}`), value: Buffer.from('v') }
-      const outcome = await member.client.attempt<PutResponse>('KV/Put', put, { timeoutMs: 3000 })
-      if (outcome.ok) this.#acknowledged.push(`key ${i} ${outcome.value.header.revision}`)
-      else await delay(5)
-    }
-  }
-}
-
-async function giveWay(t: Test, cluster: Cluster, current: ClusterMember[], kind: ServerKind): Promise<void> {
+async function replaceAll(t: Test, cluster: Cluster, current: ClusterMember[], kind: ServerKind): Promise<void> {
   for (const old of [...current]) {
     const joining = await cluster.add(current.at(-1)!, current, true)
     await joining.start({ kind })
@@ -92,11 +52,13 @@ for (const version of VERSIONS) {
       const workbench = new Workbench(t)
       const cluster = await workbench.startCluster({ kind: 'reference', version, size: 3, flags: FLAGS })
       const current = [...cluster.members]
-      const writer = workbench.own(new Writer(current))
-      await waitFor('the first writes', () => writer.count >= FIRST_WRITES, { timeoutMs: TIMEOUT_MS })
-      await t.test('to quorate', (t) => giveWay(t, cluster, current, subjectKind))
-      await t.test('to etcd', (t) => giveWay(t, cluster, current, 'reference'))
-      t.same(await writer.finish(current[0]!), [], `${writer.count} acknowledged writes are there`)
+      const ledger = new Ledger({ timeoutMs: 3000 })
+      const writer = workbench.own(ledger.startWriting(current))
+      await ledger.progress(FIRST_WRITES)
+      await t.test('to quorate', (t) => replaceAll(t, cluster, current, subjectKind))
+      await t.test('to etcd', (t) => replaceAll(t, cluster, current, 'reference'))
+      await writer.close()
+      t.same(await ledger.lostOn(current[0]!), [], `${ledger.size} acknowledged writes are there`)
     },
   )
 }

@@ -1,7 +1,7 @@
 // The npm client `etcd3`, unmodified, on our server: typical uses in Node.js programs.
 import { Etcd3, type IOptions } from 'etcd3'
 import t, { type Test } from 'tap'
-import { waitFor } from '../../support/wait.js'
+import { waitFor, delay } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 const open = async (t: Test, options: Partial<IOptions> = {}) => {
@@ -83,7 +83,7 @@ t.test('keys exist while their lease is kept alive, and are deleted when it is r
   const { client } = await open(t)
   const lease = client.lease(2)
   await lease.put('leased').value('x')
-  await new Promise((resolve) => setTimeout(resolve, 4000))
+  await delay(4000)
   t.equal(await client.get('leased').string(), 'x', 'kept alive beyond its TTL')
   await lease.revoke()
   t.equal(await client.get('leased').string(), null)

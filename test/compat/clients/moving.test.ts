@@ -2,6 +2,7 @@
 import { Etcd3 } from 'etcd3'
 import t from 'tap'
 import { startEtcd } from '#src/index.js'
+import { waitFor } from '../../support/wait.js'
 
 t.test('candidates of both take part in one election', async (t) => {
   const etcd = await startEtcd()
@@ -10,7 +11,7 @@ t.test('candidates of both take part in one election', async (t) => {
   const first = await before.election('boss').campaign('old').wait()
   t.equal((await moved.leader('boss'))?.value, 'old')
   const waiting = moved.elect('boss', 'new')
-  while ((await moved.count('boss/')) < 2) await new Promise((resolve) => setTimeout(resolve, 5))
+  await waitFor('2 keys in the queue', async () => (await moved.count('boss/')) >= 2)
   t.equal(await before.election('boss').leader(), 'old')
   await first.resign()
   const second = await waiting

@@ -1,8 +1,8 @@
 // Runs one history on two servers, one call at a time (adjacent reads together), up to the first difference.
-import { setTimeout as sleep } from 'node:timers/promises'
 import { status } from '@grpc/grpc-js'
 import { CallFailure, type GrpcClient, type Outcome } from '../../support/grpc-client.js'
 import type { HashKVResponse, Header } from '../../support/messages.js'
+import { delay } from '../../support/wait.js'
 import { difference } from './compare.js'
 import { showOperation, type Operation } from './operation.js'
 import type { World } from './generator.js'
@@ -93,7 +93,7 @@ const askBoth = async (operation: Operation, reference: Side, subject: Side): Pr
   const deadline = Date.now() + COMPACTION_MS
   let answers: Answers = await ask()
   while (operation.method === 'Maintenance/HashKV' && countsApart(answers) && Date.now() < deadline) {
-    await sleep(COMPACTION_LOOK_MS)
+    await delay(COMPACTION_LOOK_MS)
     answers = await ask()
   }
   return answers

@@ -4,11 +4,11 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { request } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { BboltCorrupt, EtcdDatabase, type EtcdMeta, memorySource } from '#src/storage/index.js'
 import { Child } from '../../support/child.js'
 import { mustFindTool } from '../../support/repository.js'
 import type { ReferenceVersion } from '../../support/reference-etcd.js'
+import { delay } from '../../support/wait.js'
 import { type Log, writeLog } from './log.js'
 import { ENDED, readState, type State } from './state.js'
 
@@ -62,7 +62,7 @@ const run = async (
     const state = await readState((bucket) => file.bucket(bucket)?.scan() ?? noRows())
     return new Map([...state, ...hashes])
   } catch (error) {
-    await sleep(END_MS)
+    await delay(END_MS)
     if (etcd.running) throw error
     return new Map([[ENDED, reasonOf(etcd.stderr)]])
   } finally {
@@ -85,7 +85,7 @@ const isApplied = async (path: string, last: number, etcd: Child): Promise<boole
   const deadline = Date.now() + REPLAY_TIMEOUT_MS
   while (etcd.running) {
     if (Date.now() > deadline) throw new Error(`the log is not applied after ${REPLAY_TIMEOUT_MS} ms:\n${etcd.stderr}`)
-    await sleep(LOOK_MS)
+    await delay(LOOK_MS)
     const { consistentIndex = 0, scheduledCompactRevision, finishedCompactRevision } = await readMeta(path)
     if (consistentIndex >= last && scheduledCompactRevision === finishedCompactRevision) return true
   }

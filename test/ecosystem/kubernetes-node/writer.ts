@@ -1,38 +1,30 @@
-// Writes numbered keys until standard input ends, then prints what became of them. Runs in the node's network:
+// Writes numbered keys until standard input ends, then prints the outcome. Runs in the node's network:
 //   node writer.js '{ "endpoints": "http://etcd-client.NAMESPACE:2379" }'      options of `connect`
+import { once } from 'node:events'
 import { type ConnectOptions, connect } from '#src/connect.js'
-import { delay } from '../../support/wait.js'
+import { Ledger } from '../../support/ledger.js'
 
 export interface Written {
   /** Number of acknowledged writes. */
   readonly count: number
-  /** Acknowledged keys that the store does not have. */
+  /** Acknowledged writes that the store does not have. */
   readonly missing: readonly string[]
   /** Longest time between two acknowledgements. */
   readonly pauseMs: number
 }
 
-const PREFIX = 'written/'
-const PAUSE_MS = 5
-
 const client = await connect(JSON.parse(process.argv[2]!) as ConnectOptions)
-let isOver = false
-process.stdin.resume().once('end', () => (isOver = true))
 process.stdout.write('writing\n')
-let count = 0
-let pauseMs = 0
-for (let last = performance.now(); !isOver; await delay(PAUSE_MS)) {
-  try {
-    await client.put(`${PREFIX}${count}`, 'x')
-  } catch {
-    // The outcome is unknown: the same key comes again.
-    continue
-  }
-  count++
-  pauseMs = Math.max(pauseMs, Math.round(performance.now() - last))
-  last = performance.now()
-}
-const found = new Set((await client.getPrefix(PREFIX, { keysOnly: true })).map(({ key }) => key))
-const missing = Array.from({ length: count }, (_, i) => `${PREFIX}${i}`).filter((key) => !found.has(key))
-process.stdout.write(JSON.stringify({ count, missing, pauseMs } satisfies Written))
+const ledger = new Ledger({ pauseMs: 5 })
+const writer = ledger.startWritingWith(({ key, value }) =>
+  client.put(key, value).then(
+    ({ revision }) => revision,
+    () => undefined,
+  ),
+)
+await once(process.stdin.resume(), 'end')
+await writer.close()
+const missing = ledger.lostIn(await client.getPrefix('ledger/'))
+const written: Written = { count: ledger.size, missing, pauseMs: Math.round(ledger.longestPauseMs) }
+process.stdout.write(JSON.stringify(written))
 await client.close()

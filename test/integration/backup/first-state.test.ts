@@ -8,7 +8,7 @@ import type { GrpcClient } from '../../support/grpc-client.js'
 import type { RangeResponse } from '../../support/messages.js'
 import { BUCKET, ObjectStorage, missingObjectStorage } from '../../support/object-storage.js'
 import { quorateCommand } from '../../support/quorate-command.js'
-import { waitFor } from '../../support/wait.js'
+import { waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Archivers } from './archivers.js'
 
@@ -47,12 +47,6 @@ const loseAll = async (members: readonly ClusterMember[]): Promise<void> => {
   await Promise.all(members.map((member) => member.kill()))
   for (const member of members) member.wipe()
 }
-
-const logged = (member: ClusterMember, text: RegExp): Promise<boolean> =>
-  waitFor(`${text} of ${member.name}`, () => text.test(member.log), {
-    timeoutMs: 60_000,
-    detail: () => member.log.slice(-3000),
-  })
 
 const story = async (t: Test, workbench: Workbench, from: string): Promise<void> => {
   const cluster = await workbench.makeCluster({ size: 3, flags: ['--quorate-restore-from', from] })
@@ -125,9 +119,9 @@ t.test('--quorate-restore-to-time restores that point in time, and never another
     one.launch({ extra: [`--quorate-restore-from=${from}`, `--quorate-restore-to-time=${new Date(ms).toISOString()}`] })
   }
   await restore(empty, timeMs)
-  await logged(one, /is empty, so it has no state of/)
+  await waitForLog(one, /is empty, so it has no state of/)
   await restore(directory, timeMs - 3_600_000)
-  await logged(one, /the archive cannot be read/)
+  await waitForLog(one, /the archive cannot be read/)
   await restore(directory, timeMs)
   await one.ready()
   t.equal(await get(one.client, 'k'), 'good')
@@ -155,7 +149,7 @@ t.test('one member waits for an archive that is missing or damaged, and begins w
   const cluster = await workbench.makeCluster({ size: 1, flags: ['--quorate-restore-from', directory] })
   const [one] = cluster.members as [ClusterMember]
   one.launch()
-  await logged(one, /the archive cannot be read: .*no such directory/)
+  await waitForLog(one, /the archive cannot be read: .*no such directory/)
   mkdirSync(directory)
   await one.ready()
   const archivers = await startArchiver(workbench, one, directory)
@@ -170,12 +164,12 @@ t.test('one member waits for an archive that is missing or damaged, and begins w
   damaged[damaged.length >> 1]! ^= 1
   writeFileSync(path, damaged)
   one.launch()
-  await logged(one, /the archive cannot be read: .*SHA-256/)
+  await waitForLog(one, /the archive cannot be read: .*SHA-256/)
   t.notOk(one.isReady)
   await one.kill()
   renameSync(path, join(workbench.directory(), full))
   one.launch()
-  await logged(one, /the archive cannot be read: .*no full snapshot/)
+  await waitForLog(one, /the archive cannot be read: .*no full snapshot/)
   writeFileSync(path, bytes)
   await one.ready()
   t.equal(await get(one.client, 'k'), 'v')

@@ -55,7 +55,7 @@ export class Traffic {
   async grant(ttlSeconds: number): Promise<string> {
     // With a chosen id a retry after an error cannot grant it twice.
     const ID = String((this.#random.uint64() & 0x7fff_ffff_ffff_ffffn) + 1n)
-    await this.#until(async (client) => {
+    await this.#retry(async (client) => {
       const granted = await client.attempt<LeaseGrantResponse>(
         'Lease/LeaseGrant',
         { ID, TTL: String(ttlSeconds) },
@@ -78,12 +78,12 @@ export class Traffic {
             request_put: { key: Buffer.from(change.key), value: Buffer.from(change.value), lease: change.lease },
           },
     )
-    const revision = await this.#until(async (client) => {
+    const revision = await this.#retry(async (client) => {
       const written = await client.attempt<TxnResponse>('KV/Txn', { success }, CALL)
       if (written.ok) return Number(written.value.header.revision)
       // The short lease has expired.
       if (written.failure.details.includes('lease not found')) return -1
-      const read = await this.#until(async (other) => {
+      const read = await this.#retry(async (other) => {
         const answer = await other.attempt<RangeResponse>('KV/Range', { key: Buffer.from(MARK) }, CALL)
         return answer.ok && answer.value
       })
@@ -124,7 +124,7 @@ export class Traffic {
   async #revoke(): Promise<void> {
     const [ID] = this.#leases.splice(this.#random.below(this.#leases.length), 1)
     const count = this.#model.attached(ID!).length
-    await this.#until(async (client) => {
+    await this.#retry(async (client) => {
       const revoked = await client.attempt('Lease/LeaseRevoke', { ID }, CALL)
       return revoked.ok || revoked.failure.details.includes('lease not found')
     })
@@ -136,9 +136,9 @@ export class Traffic {
   }
 
   /** Retries with another member after each failure. */
-  #until<T>(ask: (client: GrpcClient) => Promise<T | false>): Promise<T> {
+  #retry<T>(ask: (client: GrpcClient) => Promise<T | false>): Promise<T> {
     return waitFor<T>(
-      'an answer',
+      'response',
       async () => {
         const answer = await ask(this.#client)
         if (answer === false) this.#client = this.#random.pick(this.#clients)

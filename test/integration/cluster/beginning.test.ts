@@ -1,7 +1,7 @@
 // Members with one and the same command line begin one cluster, in whatever order they start (docs/operating/autopilot.md).
 import t, { type Test } from 'tap'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
-import { waitFor } from '../../support/wait.js'
+import { waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 t.setTimeout(3 * 60_000)
@@ -18,9 +18,6 @@ const clusterIds = async (members: readonly ClusterMember[]): Promise<unknown[]>
   return [...new Set(statuses.map((status) => status?.header.cluster_id))]
 }
 
-const waitsFor = (member: ClusterMember, text: RegExp): Promise<boolean> =>
-  waitFor(`${member.name} to wait`, () => text.test(member.log), { timeoutMs: 30_000, detail: () => member.log })
-
 /** Resolves when a write was acknowledged: there may be an election just now. */
 const put = (cluster: Cluster, value: string): Promise<boolean> =>
   waitFor('a write', async () => {
@@ -32,7 +29,7 @@ t.test('waits for all, whatever fails before, and begins one cluster', async (t)
   const cluster = await makeCluster(t, 3)
   const [one, two, three] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
   three.launch()
-  await waitsFor(three, /m1.*is not there|127.0.0.1:\d+ is not there/)
+  await waitForLog(three, /m1.*is not there|127.0.0.1:\d+ is not there/)
   one.launch()
   await one.kill()
   one.wipe()

@@ -4,7 +4,7 @@ import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificate
 import type { ClusterMember } from '../../support/cluster.js'
 import { etcdctl } from '../../support/etcdctl.js'
 import { freePort } from '../../support/ports.js'
-import { waitFor } from '../../support/wait.js'
+import { waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 const keyOf = (token: string, rest: string): string => `/_etcd/registry/${token}/${rest}`
@@ -74,17 +74,14 @@ t.test('members in state auto begin, join and come back through the registry', a
   const cluster = await workbench.makeCluster({ size: 4, flags: access })
   const [one, two, three, four] = cluster.members as [ClusterMember, ClusterMember, ClusterMember, ClusterMember]
   const start = (member: ClusterMember): void => member.launch({ initialCluster: '', state: 'auto' })
-  const says = (member: ClusterMember, text: string): Promise<boolean> =>
-    waitFor(`${member.name} to say "${text}"`, () => member.log.includes(text), { detail: () => member.log })
-
   start(one)
-  await says(one, 'discovery: size key not found')
+  await waitForLog(one, 'discovery: size key not found')
   await etcdctl(registry.endpoint, ['put', keyOf('t', '_config/size'), '3'])
-  await says(one, '1 founders are known, and 3 are expected')
+  await waitForLog(one, '1 founders are known, and 3 are expected')
   await one.kill()
   start(one)
   start(two)
-  await says(two, '2 founders are known, and 3 are expected')
+  await waitForLog(two, '2 founders are known, and 3 are expected')
   start(three)
   await Promise.all([one, two, three].map((member) => member.ready()))
   t.match(two.log, /beginning a cluster/)

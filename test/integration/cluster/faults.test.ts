@@ -5,9 +5,9 @@ import t, { type Test } from 'tap'
 import { status } from '@grpc/grpc-js'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import type { CallFailure, CallOptions, Stream } from '../../support/grpc-client.js'
+import { Ledger } from '../../support/ledger.js'
 import type { LeaseGrantResponse, RangeResponse, StatusResponse, WatchResponse } from '../../support/messages.js'
 import { Workbench } from '../../support/workbench.js'
-import { Ledger } from './ledger.js'
 import { QUICK } from './scenario.js'
 
 const SIZES = [
@@ -23,6 +23,7 @@ const KEY = { key: Buffer.from('some') }
 const PUT = { ...KEY, value: Buffer.from('v') }
 /** Longer than the server's own limit for a request. */
 const PATIENT_MS = 20_000
+const OWN_STORE = { serializable: true }
 const WRITES = 10
 
 t.setTimeout(10 * 60_000)
@@ -103,7 +104,7 @@ const withoutQuorum = async (t: Test, cluster: Cluster, ledger: Ledger): Promise
     const { kvs } = await member.client.call<RangeResponse>('KV/Range', { ...KEY, serializable: true })
     t.equal(kvs.length, 1, `${member.name} reads its own store`)
   }
-  t.same(await ledger.lostOn(first), [], 'which has what was acknowledged')
+  t.same(await ledger.lostOn(first, OWN_STORE), [], 'which has what was acknowledged')
 }
 
 for (const { size, tolerated } of SIZES) {
@@ -150,8 +151,9 @@ for (const { size, tolerated } of SIZES) {
     }
     if (size === 1) await restartAll(cluster)
     await writesGoOn(t, cluster, ledger)
-    t.same(await ledger.lost(cluster), [], 'no acknowledged write is lost on any member')
-    t.equal(new Set((await cluster.hashes()).map(({ hash }) => hash)).size, 1, 'all members hold the same')
+    t.equal(new Set((await cluster.hashes()).map(({ hash }) => hash)).size, 1, 'all members have the same hash')
+    for (const member of cluster.running)
+      t.same(await ledger.lostOn(member, OWN_STORE), [], `no acknowledged write is lost on ${member.name}`)
   })
 }
 

@@ -6,7 +6,7 @@ import { etcdctl } from '../../support/etcdctl.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missing } from '../../support/repository.js'
 import { secured, startSecureCluster } from '../../support/secure-cluster.js'
-import { waitFor } from '../../support/wait.js'
+import { waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 t.setTimeout(5 * 60_000)
@@ -19,12 +19,6 @@ const makeCluster = async (t: Test, size: number): Promise<Cluster> => {
   return cluster
 }
 
-const says = (member: ClusterMember, text: RegExp): Promise<boolean> =>
-  waitFor(`${member.name} to say ${text}`, () => text.test(member.log), {
-    timeoutMs: 60_000,
-    detail: () => member.log.slice(-4000),
-  })
-
 const memberList = async ({ client }: ClusterMember): Promise<string[]> => {
   const { members } = await client.call<{ members: { name: string; peerURLs: string[] }[] }>('Cluster/MemberList', {})
   return members.map(({ name, peerURLs }) => `${name}=${peerURLs.join()}`).sort()
@@ -35,7 +29,7 @@ t.test('while a member waits, health checks and pages are answered, and calls wa
   const cluster = await makeCluster(t, 2)
   const [one, two] = cluster.members as [ClusterMember, ClusterMember]
   one.launch()
-  await says(one, /is not there/)
+  await waitForLog(one, /is not there/)
   const early = one.client.attempt('KV/Put', { key: Buffer.from('k') }, { timeoutMs: 60_000 })
   const statusOf = async (path: string): Promise<number> => (await fetch(`${one.clientUrl}${path}`)).status
   t.same(await Promise.all(['/livez', '/readyz', '/health', '/version'].map(statusOf)), [200, 503, 503, 503])
@@ -52,7 +46,7 @@ t.test('clients of etcd use other endpoints while a member waits', { skip: missi
   const cluster = await makeCluster(t, 2)
   const [one] = cluster.members as [ClusterMember, ClusterMember]
   one.launch()
-  await says(one, /is not there/)
+  await waitForLog(one, /is not there/)
   for (const endpoints of [`${one.endpoint},${server.endpoint}`, `${server.endpoint},${one.endpoint}`]) {
     for (let i = 0; i < 3; i++) {
       const { stdout, stderr } = await etcdctl(endpoints, ['put', 'k', 'v', '--command-timeout=10s'])
@@ -81,9 +75,9 @@ t.test(
     const cluster = await workbench.makeCluster(secured(workbench.own(new CertificateLab()), { size: 2 }))
     const [dialling, waiting] = cluster.members as [ClusterMember, ClusterMember]
     waiting.launch({ state: 'auto', initialCluster: cluster.initialCluster() })
-    await says(waiting, /is not there/)
+    await waitForLog(waiting, /is not there/)
     dialling.launch({ state: 'new', initialCluster: cluster.initialCluster() })
-    await says(dialling, /prober detected unhealthy status.*(has not joined its cluster yet|bad certificate)/)
+    await waitForLog(dialling, /prober detected unhealthy status.*(has not joined its cluster yet|bad certificate)/)
     t.notMatch(dialling.log, /bad certificate/)
   },
 )
@@ -93,7 +87,7 @@ t.test('the first of a list begin; a longer list and a new address let others jo
   const [one, two, three, four] = cluster.members as [ClusterMember, ClusterMember, ClusterMember, ClusterMember]
   const flags = { extra: ['--quorate-expect=2'], initialCluster: cluster.initialCluster([one, two, three]) }
   three.launch(flags)
-  await says(three, /the founders have not begun a cluster|is not there/)
+  await waitForLog(three, /the founders have not begun a cluster|is not there/)
   one.launch(flags)
   two.launch(flags)
   await Promise.all([one, two, three].map((member) => member.ready()))
@@ -114,9 +108,9 @@ t.test('a member in state new keeps the others waiting until it starts in state 
   const cluster = await makeCluster(t, 3)
   const [one, ...others] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
   one.launch({ state: 'new' })
-  await says(one, /now serving peer/)
+  await waitForLog(one, /now serving peer/)
   for (const member of others) member.launch()
-  for (const member of others) await says(member, /"waiting".*the cluster has no leader/)
+  for (const member of others) await waitForLog(member, /"waiting".*the cluster has no leader/)
   await one.kill()
   one.wipe()
   one.launch({ state: 'auto' })
@@ -130,7 +124,7 @@ t.test('a member waits beside etcd members, and says why', { skip: missing('etcd
   for (const member of [one, two]) member.launch({ state: 'new', kind: 'reference' })
   await Promise.all([one, two].map((member) => member.ready()))
   three.launch()
-  await says(three, /"waiting".*the leader may be of etcd or an older release/)
+  await waitForLog(three, /"waiting".*the leader may be of etcd or an older release/)
   await three.kill()
   three.launch({ state: 'new' })
   await three.ready()

@@ -4,7 +4,7 @@
 //   TRANSCRIPT=1                 prints the output of real etcd
 import t from 'tap'
 import type { ClusterMember, StartFlags } from '../../support/cluster.js'
-import { waitFor } from '../../support/wait.js'
+import { waitForLog } from '../../support/wait.js'
 import type { Operator } from './operator.js'
 import { compareScenario, tellAllowed } from './scenario.js'
 
@@ -41,12 +41,6 @@ const noteRefusedStart = async (operator: Operator, what: string, member: Cluste
   await operator.noteExit(member)
   operator.note(what, lastError(member.log))
 }
-
-const logged = (member: ClusterMember, text: string): Promise<boolean> =>
-  waitFor(`"${text}" of ${member.name}`, () => member.log.includes(text), {
-    timeoutMs: 30_000,
-    detail: () => `\n${member.log.slice(-3000)}`,
-  })
 
 t.test('refuses invalid starts against a running cluster', (t) =>
   compareScenario(t, { size: 3, spare: 1 }, async (operator, cluster, spare) => {
@@ -122,7 +116,7 @@ t.test('refuses the data directory of another cluster', (t) =>
     })
     foreign.launch({ state: 'existing', initialCluster: cluster.initialCluster() })
     await foreign.ready()
-    operator.note('the members say', await logged(operator.member('m1'), MISMATCH))
+    operator.note('the members say', await waitForLog(operator.member('m1'), MISMATCH))
     operator.note('it runs on', foreign.running)
     await operator.ctl('member list', { at: 'm4' })
     await operator.ctl('put still works')
@@ -139,7 +133,7 @@ t.test('refuses members with different tokens', (t) =>
     for (const member of [m1, m2]) member.launch({ state: 'new', initialCluster })
     odd.launch({ state: 'new', initialCluster, token: 'odd' })
     await Promise.all([m1.ready(), m2.ready()])
-    operator.note('one of them says', await logged(odd, MISMATCH))
+    operator.note('one of them says', await waitForLog(odd, MISMATCH))
     operator.note('it runs', odd.running)
     operator.note('it is not ready', !odd.isReady)
     await operator.ctl('put two suffice')

@@ -2,9 +2,10 @@
 // subjects, each with three members.
 import t from 'tap'
 import type { WatchEvent } from '#src/index.js'
+import { waitFor } from '../../support/wait.js'
 import { everyday } from './everyday.js'
 import { sharedState } from './shared-state.js'
-import { SUBJECTS, eventsOf, pause, repeated, revokeBehindItsBack } from './subjects.js'
+import { SUBJECTS, eventsOf, repeated, revokeBehindItsBack } from './subjects.js'
 
 t.jobs = SUBJECTS.length
 for (const [name, open, skip] of SUBJECTS) {
@@ -140,7 +141,7 @@ for (const [name, open, skip] of SUBJECTS) {
       const next = client.elect('boss', 'b')
       const gaveUp = new AbortController()
       const given = client.lock('job', { signal: gaveUp.signal })
-      while ((await client.getAll('job/')).length < 3) await pause(5)
+      await waitFor('3 keys in the queue', async () => (await client.getAll('job/')).length >= 3)
       gaveUp.abort(new Error('enough'))
       await t.rejects(given, new Error('enough'))
       t.equal((await client.getAll('job/')).length, 2, 'who gives up leaves no key')

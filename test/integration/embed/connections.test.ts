@@ -14,12 +14,9 @@ import {
   testNamespace,
 } from '#src/index.js'
 import { freePort } from '../../support/ports.js'
+import { waitFor } from '../../support/wait.js'
 import { relayTo } from './relay.js'
-import { pause, repeated } from './subjects.js'
-
-const until = async (holds: () => boolean): Promise<void> => {
-  while (!holds()) await pause(5)
-}
+import { repeated } from './subjects.js'
 
 t.test('tells of connections and of attempts that fail', async (t) => {
   const etcd = await startEtcd()
@@ -72,7 +69,7 @@ t.test('a hook runs around each call', async (t) => {
   await watch.ready
   t.same(calls, ['Watch begins'])
   watch.close()
-  await until(() => calls.length === 2)
+  await waitFor('two calls', () => calls.length === 2)
   t.equal(calls[1], 'Watch ends')
   await client.namespace('b/').get('a')
   t.same(calls.slice(2), ['Range begins', 'Range ends'])
@@ -181,7 +178,7 @@ t.test('a followed map finds what it missed when history is gone', async (t) => 
   await etcd.client.put('b', '1')
   await etcd.client.compact(revision + 1)
   relay.lead(etcd.endpoint)
-  await until(() => map.has('a/new'))
+  await waitFor('the new key', () => map.has('a/new'))
   t.same([...map.keys()].sort(), ['a/changed', 'a/kept', 'a/new'])
   t.match(changes, [
     { type: 'delete', key: 'a/gone', previous: { value: '1' } },
@@ -189,7 +186,7 @@ t.test('a followed map finds what it missed when history is gone', async (t) => 
     { type: 'put', key: 'a/new', previous: undefined },
   ])
   await repeated(() => client.put('a/kept', '2'))
-  await until(() => map.get('a/kept')?.value === '2')
+  await waitFor('the new value', () => map.get('a/kept')?.value === '2')
   t.notOk(map.signal.aborted)
   await client.close()
   t.match(map.signal.reason, { code: 'CANCELLED' })

@@ -3,6 +3,7 @@ import { getEventListeners } from 'node:events'
 import { Etcd3 } from 'etcd3'
 import t from 'tap'
 import { OptionRefused, connect, startCluster, startEtcd } from '#src/index.js'
+import { waitFor } from '../../support/wait.js'
 
 t.test('one member in memory serves, loses its data, and leaves nothing open', async (t) => {
   const etcd = await startEtcd()
@@ -13,7 +14,7 @@ t.test('one member in memory serves, loses its data, and leaves nothing open', a
   const lease = client.lease(60, { autoKeepAlive: false })
   await lease.put('short').value('lived')
   await etcd.clock.advance(61_000)
-  for (let look = 0; (await client.get('short').string()) !== null && look < 200; look++) await pause(20)
+  await waitFor('expiry', async () => (await client.get('short').string()) === null, { timeoutMs: 4000 })
   t.equal(await client.get('short').string(), null, 'a minute later the lease is over')
   client.close()
   await etcd.close()
@@ -148,5 +149,3 @@ t.test('three members survive the death, return and isolation of their leader', 
   t.equal(await through.get('a').string(), '2')
   through.close()
 })
-
-const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))

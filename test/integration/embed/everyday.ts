@@ -1,7 +1,8 @@
 // Everyday uses of the client besides pairs, watches and locks.
 import type { Test } from 'tap'
 import type { EtcdClient, KeyValue } from '#src/index.js'
-import { type Subject, eventsOf, pause, revokeBehindItsBack } from './subjects.js'
+import { delay, waitFor, within } from '../../support/wait.js'
+import { type Subject, eventsOf, revokeBehindItsBack } from './subjects.js'
 
 /** Adds its tests to `t`. */
 export const everyday = (t: Test, subject: Subject): void => {
@@ -93,7 +94,7 @@ export const everyday = (t: Test, subject: Subject): void => {
       timeoutMs: 5000,
     })
     t.ok(sent instanceof Promise)
-    while ((await client.get('whole')) === undefined) await pause(5)
+    await waitFor('the key', () => client.get('whole'))
     t.ok((await sent).ok)
     const second = await client.txn({
       if: [{ key: 'whole', exists: false }],
@@ -117,7 +118,7 @@ export const everyday = (t: Test, subject: Subject): void => {
     const lease = await client.lease(4, { keepAlive: false })
     await client.put('leased', '1', { lease })
     for (let i = 0; i < 3; i++) {
-      await pause(1500)
+      await delay(1500)
       await lease.renew()
     }
     t.equal((await client.get('leased'))?.value, '1', 'it lives longer than it was granted for')
@@ -142,18 +143,16 @@ export const everyday = (t: Test, subject: Subject): void => {
     const observing = (async () => {
       for await (const { value } of client.observe('chief', { signal: stop.signal })) told.push(value)
     })()
-    const until = async (count: number): Promise<void> => {
-      while (told.length < count) await pause(5)
-    }
+    const observed = (count: number): Promise<boolean> => waitFor(`${count} leaders`, () => told.length >= count)
     const first = await client.elect('chief', 'a')
-    await until(1)
+    await observed(1)
     // The next leader is older than the last value of this one.
     const next = client.elect('chief', 'c')
-    while ((await client.count('chief/')) < 2) await pause(5)
+    await waitFor('2 keys in the queue', async () => (await client.count('chief/')) >= 2)
     await first.proclaim('b')
-    await until(2)
+    await observed(2)
     await first.resign()
-    await until(3)
+    await observed(3)
     t.same(told, ['a', 'b', 'c'])
     await (await next).resign()
     stop.abort(new Error('enough'))

@@ -1,5 +1,6 @@
 // Run by leaks.test.ts in a separate process: starts and closes servers, and prints what they leave behind.
 import { startCluster, startEtcd } from '#src/index.js'
+import { delay } from '../../support/wait.js'
 
 const WARM = 30
 const ROUNDS = 100
@@ -26,7 +27,7 @@ const round = async (): Promise<void> => {
 
 const heapBytes = async (): Promise<number> => {
   for (let i = 0; i < 4; i++) {
-    await new Promise((resolve) => setTimeout(resolve, 10))
+    await delay(10)
     globalThis.gc?.()
   }
   return process.memoryUsage().heapUsed

@@ -2,11 +2,8 @@
 // lease for many locks, and parts of the store.
 import type { Test } from 'tap'
 import { type LiveMap, type WatchEvent, EtcdError } from '#src/index.js'
-import { type Subject, eventsOf, pause, repeated } from './subjects.js'
-
-const until = async (holds: () => boolean): Promise<void> => {
-  while (!holds()) await pause(5)
-}
+import { delay, waitFor, within } from '../../support/wait.js'
+import { type Subject, eventsOf, repeated } from './subjects.js'
 
 const valuesIn = (map: LiveMap): Record<string, string> =>
   Object.fromEntries([...map].map(([key, { value }]) => [key, value]))
@@ -103,7 +100,7 @@ export const sharedState = (t: Test, subject: Subject): void => {
     await client.put('bin/\ufffd', 'text')
     await using map = await client.follow('bin/')
     const { revision } = await client.put(second, '2')
-    await until(() => map.revision >= revision)
+    await waitFor(`revision ${revision}`, () => map.revision >= revision)
     t.same(valuesIn(map), { 'bin/\udcfe': '1', 'bin/\udcff': '2', 'bin/\ufffd': 'text' })
     t.same([map.get(first)?.value, map.get(second)?.value, map.has(Buffer.from('bin/\ufffd'))], ['1', '2', true])
     await client.deletePrefix('bin/')
@@ -119,7 +116,7 @@ export const sharedState = (t: Test, subject: Subject): void => {
       t.same(valuesIn(config), { 'config/a': '1', 'config/b': '1' })
       await client.put('config/a', '2')
       await client.delete('config/b')
-      await until(() => changes.length === 2)
+      await waitFor('two changes', () => changes.length === 2)
       t.match(changes, [
         { type: 'put', key: 'config/a', value: '2', previous: { value: '1' } },
         { type: 'delete', key: 'config/b', previous: { value: '1' } },
@@ -129,7 +126,7 @@ export const sharedState = (t: Test, subject: Subject): void => {
         await repeated(() => client.put(`config/${i % 4}`, String(i)))
         if (i % 5 === 4) subject.cut()
       }
-      await until(() => config.get('config/3')?.value === '11')
+      await waitFor('the new value', () => config.get('config/3')?.value === '11')
       t.same(valuesIn(config), {
         'config/a': '2',
         'config/0': '8',
@@ -144,12 +141,12 @@ export const sharedState = (t: Test, subject: Subject): void => {
           { put: 'config/y', value: '1' },
         ],
       })
-      await until(() => config.has('config/x'))
+      await waitFor('the new key', () => config.has('config/x'))
       t.ok(config.has('config/y'), 'changes of one transaction come together')
       config.close()
       t.match(config.signal.reason, { code: 'CANCELLED' })
       await client.put('config/a', '3')
-      await pause(50)
+      await delay(50)
       t.equal(config.get('config/a')?.value, '2')
       await client.deletePrefix('config/')
     },
@@ -190,7 +187,7 @@ export const sharedState = (t: Test, subject: Subject): void => {
     for (const options of [{}, { lease }]) {
       const leadership = await client.elect('deposed', 'me', options)
       await client.delete(leadership.key)
-      await until(() => leadership.signal.aborted)
+      await waitFor('the end of the leadership', () => leadership.signal.aborted)
       t.match(leadership.signal.reason, { code: 'NOT_FOUND', message: `${leadership.key} is gone` })
       await leadership.resign()
     }

@@ -95,8 +95,6 @@ export const SUBJECTS: readonly [string, (t: Test) => Promise<Subject>, false | 
   ['real etcd 3.5', realEtcd, missingReference('3.5')],
 ]
 
-export const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
-
 /** Repeats a write whose outcome is unknown, as programs do. */
 export const repeated = async <T>(write: () => Promise<T>): Promise<T> => {
   for (;;) {

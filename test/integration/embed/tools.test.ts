@@ -7,6 +7,7 @@ import { systemClock } from '#src/host/index.js'
 import { connect, startCluster, startEtcd } from '#src/index.js'
 import { etcdserverpb } from '#src/proto/index.js'
 import { freePort } from '../../support/ports.js'
+import { waitFor } from '../../support/wait.js'
 
 t.test('uses one server for many tests', async (t) => {
   const etcd = await startEtcd()
@@ -103,7 +104,7 @@ t.test('uses one server for many tests', async (t) => {
   t.test('moving the clock ends leases and locks, and notifies their holders', async (t) => {
     const lock = await client.lock('job', { ttl: 10 })
     const waiting = client.lock('job', { ttl: 100 })
-    while ((await client.getAll('job/')).length < 2) await new Promise((resolve) => setTimeout(resolve, 5))
+    await waitFor('2 keys in the queue', async () => (await client.getAll('job/')).length >= 2)
     await etcd.clock.advance(11_000)
     const next = await waiting
     t.ok(lock.signal.aborted)

@@ -11,8 +11,9 @@ import type { AddressInfo } from 'node:net'
 import t from 'tap'
 import { type ClientEvent, type ConnectOptions, type Etcd, type EtcdClient, connect, startEtcd } from '#src/index.js'
 import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
+import { delay, waitFor, within } from '../../support/wait.js'
 import { type Relay, relayTo } from './relay.js'
-import { eventsOf, pause } from './subjects.js'
+import { eventsOf, } from './subjects.js'
 
 type End = (stream: ServerHttp2Stream, status: (code: number) => void) => void
 
@@ -84,10 +85,10 @@ t.test('a watch goes on, whichever way a proxy ends its stream', async (t) => {
     const seen = eventsOf(watch, 9)
     for (let i = 0; i < 9; i++) {
       await etcd.client.put(`${name}/${i}`, String(i))
-      if (i % 3 === 2) await pause(20)
+      if (i % 3 === 2) await delay(20)
       if (i % 3 === 2) proxy.endAll()
     }
-    const values = (await Promise.race([seen, pause(5000).then(() => [])])).map(({ value }) => value)
+    const values = (await within(name, 5000, seen)).map(({ value }) => value)
     t.equal(values.join(''), '012345678', name)
     await client.close()
     proxy.close()
@@ -155,14 +156,14 @@ t.test('a slow search for members holds up no new client, and goes on beside its
     onEvent: (event) => event.type === 'members' && found.push(event),
     // As in a cluster without a quorum.
     onCall: async (call, run) => {
-      while (call.method === 'MemberList' && isHeld) await pause(10)
+      if (call.method === 'MemberList') await waitFor('the release', () => !isHeld)
       return run()
     },
   })
   await client.put('a', '1')
   t.same(found, [])
   isHeld = false
-  while (found.length === 0) await pause(10)
+  await waitFor('the members', () => found.length > 0)
   t.match(found, [{ endpoints: [etcd.endpoint] }])
   relay.close()
   t.equal((await client.get('a'))?.value, '1')
@@ -212,7 +213,8 @@ t.test('one server hangs: the others answer within a second, and it is left alon
       await measure('watch', () => client.watch('a').ready)
     }
     t.ok(Math.max(...Object.values(slowestMs)) < 1000, `${name}: ${JSON.stringify(slowestMs)}`)
-    await pause(3500)
+    // Longer than the TTL of the lease.
+    await delay(3500)
     t.notOk(lease.signal.aborted, 'leases are kept alive by the others')
     for (const relay of relays) relay.close()
     await client.close()
@@ -264,7 +266,7 @@ t.test('a quiet watch goes on after a compaction and a lost connection', async (
   relay!.cut()
   const last = await busy()
   // The watch asks by itself how far the store is.
-  while (watch.revision < last) await pause(50)
+  await waitFor(`revision ${last}`, () => watch.revision >= last, { timeoutMs: 30_000 })
   await etcd.client.compact(last)
   relay!.cut()
   await busy()

@@ -11,14 +11,14 @@ import { Archivers } from '../backup/archivers.js'
 import { QUICK } from '../cluster/scenario.js'
 import { freePort } from '../../support/ports.js'
 import { quorateCommand } from '../../support/quorate-command.js'
-import { waitFor } from '../../support/wait.js'
+import { waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
-import { Secrets, filesIn, keysFlag, logged } from './secrets.js'
+import { filesIn, keysFlag, secretLedger } from './secrets.js'
 
 t.setTimeout(10 * 60_000)
 
 const workbench = new Workbench(t)
-const [secrets, directory] = [new Secrets(), workbench.directory()]
+const [secrets, directory] = [secretLedger(), workbench.directory()]
 const flag = keysFlag(directory, 'first')
 const member = (await workbench.startCluster({ size: 1, flags: QUICK })).members[0]!
 const metrics = `127.0.0.1:${await freePort()}`
@@ -38,20 +38,20 @@ const fulls = (): string[] => filesIn(archivers.directory).filter((name) => /^fu
 /** Waits for `count` full snapshots, then archives ten more revisions. */
 const goOn = async (count: number): Promise<void> => {
   await wait(`${count} full snapshots`, () => fulls().length === count)
-  await secrets.put(member, 10)
-  await wait('the last revision', async () => (await metric('revision')) === secrets.keys.length + 1)
+  await secrets.write(member, 10)
+  await wait('the last revision', async () => (await metric('revision')) === secrets.size + 1)
 }
 
 t.test('a running archiver takes a full snapshot, and reports what is locked', async (t) => {
   await archivers.following(archivers.start())
   await goOn(1)
   keysFlag(directory, 'second', 'first')
-  await logged(archivers, '["second","first"]')
+  await waitForLog(archivers, '["second","first"]')
   await goOn(1)
   t.equal(await metric('missing_key_until_timestamp_seconds'), 0)
   keysFlag(directory, 'second')
   await goOn(2)
-  await logged(archivers, 'cannot be restored without a key')
+  await waitForLog(archivers, 'cannot be restored without a key')
   t.match(archivers.log, /"warn".*cannot be restored without a key.*"from":"20.*"until":"20.*the key \\"first\\"/)
   const firstSeconds = Number(fulls()[0]!.split('-')[2])
   t.equal(await metric('missing_key_from_timestamp_seconds'), firstSeconds)
@@ -61,7 +61,7 @@ t.test('a running archiver takes a full snapshot, and reports what is locked', a
   t.match(await restore(['first']), { code: 1, stderr: 'the key "second"' }, 'an older state is never the newest')
 
   keysFlag(directory, 'second', 'first')
-  await logged(archivers, 'opens the whole archive again')
+  await waitForLog(archivers, 'opens the whole archive again')
   t.equal(await metric('missing_key_until_timestamp_seconds'), 0)
 })
 
@@ -72,7 +72,7 @@ t.test('so does one that is started with such a file, once', async (t) => {
   await goOn(3)
   await archivers.stop()
   const again = archivers.start()
-  await logged(
+  await waitForLog(
     {
       get log() {
         return again.stderr
@@ -87,7 +87,7 @@ t.test('so does one that is started with such a file, once', async (t) => {
   await member.kill()
   member.wipe()
   await member.start({ extra: [flag, `--quorate-restore-from=${archivers.directory}`] })
-  t.same(await secrets.missingOn(member), [])
+  t.same(await secrets.lostOn(member), [])
 })
 
 t.test('locked files stay as long as they would with their keys', async (t) => {

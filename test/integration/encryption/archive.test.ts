@@ -8,15 +8,15 @@ import { QUICK } from '../cluster/scenario.js'
 import type { CommandResult } from '../../support/etcdctl.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missing, mustFindTool } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
+import { waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
-import { Secrets, filesIn, keysFlag, logged, plainFiles, stampOf } from './secrets.js'
+import { filesIn, keysFlag, plainFiles, stampOf, addSecretUsers, secretLedger } from './secrets.js'
 
 t.setTimeout(10 * 60_000)
 
 const workbench = new Workbench(t)
 const run = (...args: string[]): Promise<CommandResult> => quorateCommand(workbench, args)
-const [secrets, directory] = [new Secrets(), workbench.directory()]
+const [secrets, directory] = [secretLedger(), workbench.directory()]
 const flag = keysFlag(directory, 'old')
 const member = (await workbench.startCluster({ size: 1, flags: [...QUICK, flag] })).members[0]!
 const archivers = new Archivers(workbench, member.endpoint, seededRandom(1), [flag, '--full-every=1h'])
@@ -24,16 +24,16 @@ const from = `--from=${archivers.directory}`
 const snapshot = join(directory, 'snapshot.db')
 
 t.test('an archive goes on through a kill and a rotation', async (t) => {
-  await secrets.addAccounts(member)
-  await secrets.put(member, 300)
+  await addSecretUsers(member)
+  await secrets.write(member, 300)
   archivers.start()
-  await logged(archivers, 'saved a full snapshot')
-  await secrets.put(member, 50)
+  await waitForLog(archivers, 'saved a full snapshot')
+  await secrets.write(member, 50)
   await archivers.kill()
   await archivers.following(archivers.start())
   keysFlag(directory, 'new', 'old')
-  await logged(archivers, '["new","old"]')
-  await secrets.put(member, 50)
+  await waitForLog(archivers, '["new","old"]')
+  await secrets.write(member, 50)
   const isWhole = async (): Promise<boolean> =>
     (await run('backup', 'list', from, flag, '-w', 'json')).stdout.includes('"lastRevision":401')
   await waitFor('the last revision', isWhole, { timeoutMs: 60_000 })
@@ -93,7 +93,7 @@ for (const command of [['backup', 'restore', from], ['snapshot', 'restore', snap
       t.same(plainFiles(dataDir), [])
     }
     await member.start({ extra: command === undefined ? [`--quorate-restore-from=${archivers.directory}`] : [] })
-    t.same(await secrets.missingOn(member), [])
+    t.same(await secrets.lostOn(member), [])
     await member.kill()
     t.same(plainFiles(dataDir), [])
   })

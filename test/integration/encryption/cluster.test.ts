@@ -2,11 +2,12 @@
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
+import { waitForLog } from '../../support/wait.js'
 import { QUICK } from '../cluster/scenario.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { missing } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
-import { Secrets, filesIn, keysFlag, logged, plainFiles, stampOf } from './secrets.js'
+import { filesIn, keysFlag, plainFiles, stampOf, addSecretUsers, secretLedger } from './secrets.js'
 
 t.setTimeout(10 * 60_000)
 
@@ -16,7 +17,7 @@ t.test('a wrong key is refused where damage is healed', async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.makeCluster({ size: 3, flags })
   const [plain, other, member] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
-  const [secrets, directory] = [new Secrets(), workbench.directory()]
+  const [secrets, directory] = [secretLedger(), workbench.directory()]
   const extra = [keysFlag(directory, 'a')]
   for (const one of cluster.members) one.useFlags({ initialCluster: cluster.initialCluster() })
   await Promise.all([
@@ -25,9 +26,9 @@ t.test('a wrong key is refused where damage is healed', async (t) => {
     member.start({ extra }),
   ])
   await cluster.lead(other)
-  await secrets.addAccounts(member)
+  await addSecretUsers(member)
   await member.kill()
-  await secrets.put(other, 200)
+  await secrets.write(other, 200)
 
   const stamp = stampOf(member.dataDir)
   for (const [wrong, message] of [
@@ -46,9 +47,9 @@ t.test('a wrong key is refused where damage is healed', async (t) => {
   )
   writeFileSync(segment, readFileSync(segment).fill('damage', 200, 220))
   await member.start({ extra })
-  await logged(member, 'rebuilt this member from the others')
+  await waitForLog(member, 'rebuilt this member from the others')
   t.match(member.log, 'applied snapshot')
-  t.same(await secrets.missingOn(member), [])
+  t.same(await secrets.lostOn(member), [])
   t.equal(new Set((await cluster.hashes()).map(({ hash }) => hash)).size, 1)
   await Promise.all(cluster.members.map((one) => one.kill()))
   t.same(
@@ -60,12 +61,12 @@ t.test('a wrong key is refused where damage is healed', async (t) => {
 t.test("an encrypted member catches up by etcd's database", { skip: missing('etcd') }, async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ size: 1, kind: 'reference', flags })
-  const [etcd, secrets] = [cluster.members[0]!, new Secrets()]
-  await secrets.put(etcd, 200)
+  const [etcd, secrets] = [cluster.members[0]!, secretLedger()]
+  await secrets.write(etcd, 200)
   const member = await cluster.add(etcd, [etcd])
   await member.start({ kind: 'quorate', extra: [keysFlag(workbench.directory(), 'a')] })
-  await logged(member, 'applied snapshot')
-  t.same(await secrets.missingOn(member), [])
+  await waitForLog(member, 'applied snapshot')
+  t.same(await secrets.lostOn(member), [])
   await member.terminate()
   t.same(plainFiles(member.dataDir), [])
 })

@@ -7,9 +7,9 @@ import { QUICK } from '../cluster/scenario.js'
 import { example } from '../../docs/examples.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missing } from '../../support/repository.js'
-import { waitFor } from '../../support/wait.js'
+import { waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
-import { SECRET, Secrets, filesIn, keysFlag, logged, plainFiles, stampOf } from './secrets.js'
+import { SECRET, filesIn, keysFlag, plainFiles, stampOf, addSecretUsers, secretLedger } from './secrets.js'
 
 t.setTimeout(10 * 60_000)
 
@@ -19,10 +19,10 @@ const KILLS = Number(process.env.QUORATE_ENCRYPTION_KILLS ?? 2)
 t.test('a plain member is encrypted, and killed under load and rotation', async (t) => {
   const workbench = new Workbench(t)
   const member = (await workbench.startCluster({ size: 1, flags })).members[0]!
-  const [secrets, directory] = [new Secrets(), workbench.directory()]
-  await secrets.addAccounts(member)
-  await secrets.put(member, 120)
-  await logged(member, 'saved snapshot to disk')
+  const [secrets, directory] = [secretLedger(), workbench.directory()]
+  await addSecretUsers(member)
+  await secrets.write(member, 120)
+  await waitForLog(member, 'saved snapshot to disk')
   await member.kill()
   writeFileSync(join(member.dataDir, 'member/wal/old.wal.broken'), SECRET)
   const before = plainFiles(member.dataDir).join(' ')
@@ -30,10 +30,10 @@ t.test('a plain member is encrypted, and killed under load and rotation', async 
 
   for (let round = 0; round < KILLS; round++) {
     await member.start({ extra: [keysFlag(directory, `k${round}`, `k${round - 1}`)] })
-    t.same(await secrets.missingOn(member), [])
-    const enough = secrets.keys.length + 150
-    const load = secrets.put(member, Infinity).catch(() => undefined)
-    await waitFor('writes', () => secrets.keys.length > enough, { timeoutMs: 60_000 })
+    t.same(await secrets.lostOn(member), [])
+    const enough = secrets.size + 150
+    const load = secrets.write(member, Infinity).catch(() => undefined)
+    await waitFor('writes', () => secrets.size > enough, { timeoutMs: 60_000 })
     await member.kill()
     await load
     t.same(plainFiles(member.dataDir), [])
@@ -44,7 +44,7 @@ t.test('a plain member is encrypted, and killed under load and rotation', async 
   await member.start()
   await member.client.call('KV/Compact', { revision: '200', physical: true })
   await member.client.call('Maintenance/Defragment', {})
-  t.same(await secrets.missingOn(member), [], 'lost indexes and a damaged keyring are repaired')
+  t.same(await secrets.lostOn(member), [], 'lost indexes and a damaged keyring are repaired')
   t.match(await member.client.call('Auth/UserList', {}), { users: ['a', 'b', 'c', 'd'].map((name) => SECRET + name) })
   await member.terminate()
   t.same(plainFiles(member.dataDir), [])
@@ -58,7 +58,7 @@ t.test('a plain member is encrypted, and killed under load and rotation', async 
 
 t.test('the rotation of docs/operating/encryption.md', { skip: missing('openssl') }, async (t) => {
   const workbench = new Workbench(t)
-  const [secrets, cwd] = [new Secrets(), workbench.directory()]
+  const [secrets, cwd] = [secretLedger(), workbench.directory()]
   const keys = join(cwd, 'keys')
   const run = (script: string): unknown => execFileSync('sh', ['-ec', script], { cwd })
   run(example('docs/operating/encryption.md', '(umask 077; echo'))
@@ -68,7 +68,7 @@ t.test('the rotation of docs/operating/encryption.md', { skip: missing('openssl'
   const shows = async (line: string): Promise<void> => {
     const has = async (): Promise<boolean> => (await (await fetch(`${member.clientUrl}/metrics`)).text()).includes(line)
     await waitFor(line, has, { timeoutMs: 60_000, intervalMs: 100 })
-    await secrets.put(member, 60)
+    await secrets.write(member, 60)
   }
   keysFlag(cwd, 'unrelated')
   await shows('quorate_encryption_reload_failing 1')
@@ -80,7 +80,7 @@ t.test('the rotation of docs/operating/encryption.md', { skip: missing('openssl'
   await shows('quorate_encryption_reload_failing 0')
   await member.kill()
   await member.start()
-  t.same(await secrets.missingOn(member), [])
+  t.same(await secrets.lostOn(member), [])
   await member.kill()
   writeFileSync(keys, first)
   await t.rejects(member.start(), /second.*which is not in the key file/)
@@ -107,14 +107,14 @@ t.test("etcd's data is encrypted, and etcd refuses the result", { skip: missing(
   const workbench = new Workbench(t)
   const member = (await workbench.startCluster({ size: 1, kind: 'reference', flags: QUICK })).members[0]!
   const { dataDir } = member
-  const [secrets, flag] = [new Secrets(), keysFlag(workbench.directory(), 'a')]
-  await secrets.put(member, 50)
+  const [secrets, flag] = [secretLedger(), keysFlag(workbench.directory(), 'a')]
+  await secrets.write(member, 50)
   await member.terminate()
   const original = readFileSync(join(dataDir, 'member/snap/db'))
   writeFileSync(join(dataDir, 'member/snap/db.tmp.123'), original)
   await member.start({ kind: 'quorate', extra: [flag] })
-  await logged(member, 'all data of this member is encrypted')
-  t.same(await secrets.missingOn(member), [])
+  await waitForLog(member, 'all data of this member is encrypted')
+  t.same(await secrets.lostOn(member), [])
   await member.terminate()
   t.match(await quorateCommand(workbench, ['snapshot', 'save', '--data-dir', dataDir]), {
     code: 1,
@@ -136,6 +136,6 @@ t.test("etcd's data is encrypted, and etcd refuses the result", { skip: missing(
   writeFileSync(join(dataDir, 'backup.db'), original)
   await t.rejects(member.start(), /unexpected block type/)
   await member.start({ kind: 'quorate', extra: [flag] })
-  t.same(await secrets.missingOn(member), [], 'the attempts did no harm')
+  t.same(await secrets.lostOn(member), [], 'the attempts did no harm')
   t.match(member.log, /may hold unencrypted data.*"paths":\["[^"]*backup.db"\]/, 'a later start names a plain file')
 })

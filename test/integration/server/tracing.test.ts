@@ -223,7 +223,8 @@ t.test('an exhausted collector gets spans again only if it says when, and large 
     })
   }
   const namesOf = (): string[] => collector.spans.map(({ name }) => name)
-  const settled = (): Promise<unknown> => waitFor('the next timer, or none', () => delay(100).then(() => true))
+  /** Leaves the exporter time to set a timer, if it is going to. */
+  const settled = (): Promise<void> => delay(100)
 
   await send('dropped', 3, () => exhausted)
   await settled()

@@ -12,7 +12,7 @@ import { freePort } from '../../support/ports.js'
 import { missingReference, ReferenceEtcd } from '../../support/reference-etcd.js'
 import { findTool, repositoryRoot } from '../../support/repository.js'
 import type { Server } from '../../support/server.js'
-import { waitFor } from '../../support/wait.js'
+import { waitFor, delay } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 t.setTimeout(5 * 60_000)
@@ -79,7 +79,7 @@ const fill = async (t: Test): Promise<Filled & { readonly workbench: Workbench }
   const client = workbench.own(new GrpcClient(server.endpoint))
   const { ID: lease } = await client.call<LeaseGrantResponse>('Lease/LeaseGrant', { TTL: '5000' })
   const stop = writing(client, lease)
-  await new Promise((resolve) => setTimeout(resolve, 1500))
+  await delay(1500)
   const compacted = (await stop()) >> 1
   await client.call('KV/Compact', { revision: String(compacted), physical: true })
   await waitFor('the storage version', async () => {

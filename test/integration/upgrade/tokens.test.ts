@@ -1,19 +1,13 @@
 // A cluster of a release that knows no token goes on beside the current build, and learns its token with the upgrade.
 import t from 'tap'
 import type { ClusterMember } from '../../support/cluster.js'
-import { waitFor } from '../../support/wait.js'
+import { waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { buildRelease, cannotBuild } from './build-release.js'
 
 const RELEASE = '235b9f2'
 
 t.setTimeout(10 * 60_000)
-
-const says = (member: ClusterMember, text: RegExp): Promise<boolean> =>
-  waitFor(`${member.name} to say ${text}`, () => text.test(member.log), {
-    timeoutMs: 60_000,
-    detail: () => member.log.slice(-3000),
-  })
 
 t.test(`a cluster of ${RELEASE} learns its token`, { skip: cannotBuild(RELEASE) }, async (t) => {
   const workbench = new Workbench(t)
@@ -30,16 +24,16 @@ t.test(`a cluster of ${RELEASE} learns its token`, { skip: cannotBuild(RELEASE) 
   await initial.start({ mainPath: released })
 
   foreign.launch({ token: 'staging', initialCluster: `s1=${initial.peerUrl},m4=${foreign.peerUrl}` })
-  await says(foreign, /the member there is m1, not s1, and reports no token/)
+  await waitForLog(foreign, /the member there is m1, not s1, and reports no token/)
   await foreign.kill()
   await current.start()
-  await says(current, /became a voter/)
+  await waitForLog(current, /became a voter/)
 
   await initial.terminate()
   await initial.start({ mainPath: undefined, token: 'changed' })
   t.match(initial.log, /--initial-cluster-token is not the cluster's.*"cluster-token":"prod"/)
   foreign.launch({ initialCluster: cluster.initialCluster() })
-  await says(foreign, /has the --initial-cluster-token \\"prod\\", not \\"staging\\"/)
+  await waitForLog(foreign, /has the --initial-cluster-token \\"prod\\", not \\"staging\\"/)
   await foreign.kill()
 
   await old.start({ mainPath: released })

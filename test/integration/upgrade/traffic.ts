@@ -1,12 +1,11 @@
 // Writers and watchers that continue while their members are replaced.
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import { CallFailure, type Stream } from '../../support/grpc-client.js'
-import type { KeyValue, PutResponse, RangeResponse, WatchResponse } from '../../support/messages.js'
+import { type BackgroundWriter, Ledger } from '../../support/ledger.js'
+import type { KeyValue, RangeResponse, WatchResponse } from '../../support/messages.js'
 import { delay, waitFor } from '../../support/wait.js'
 
-const WRITERS_PER_MEMBER = 2
 const CALL_TIMEOUT_MS = 10_000
-const PAUSE_BETWEEN_WRITES_MS = 5
 const PAUSE_AFTER_FAILURE_MS = 50
 const PROGRESS_TIMEOUT_MS = 30_000
 const EVERYTHING = { key: Buffer.of(0), range_end: Buffer.of(0) }
@@ -17,26 +16,23 @@ const changeOf = ({ key, value, mod_revision }: KeyValue): string =>
 
 export class Traffic {
   readonly #cluster: Cluster
-  readonly #acknowledged: string[] = []
-  readonly #acknowledgedBy = new Map<ClusterMember, number>()
+  readonly #ledger = new Ledger({ lanes: 2, timeoutMs: CALL_TIMEOUT_MS, pauseMs: 5 })
   readonly #watchers: Watcher[]
-  readonly #writers: Promise<void>[] = []
-  #lastWriteMs = performance.now()
-  /** Longest time between two acknowledged writes. */
-  longestPauseMs = 0
-  #stopping = false
+  readonly #writers: ReadonlyMap<ClusterMember, BackgroundWriter>
 
   /** Writes and watches through every member of a cluster with an empty store. */
   constructor(cluster: Cluster) {
     this.#cluster = cluster
     this.#watchers = cluster.members.map((_, i) => new Watcher(cluster, i))
-    for (const member of cluster.members) {
-      for (let i = 0; i < WRITERS_PER_MEMBER; i++) this.#writers.push(this.#write(member, `${member.name}/${i}`))
-    }
+    this.#writers = new Map(cluster.members.map((member) => [member, this.#ledger.startWriting([member])]))
   }
 
   get writes(): number {
-    return this.#acknowledged.length
+    return this.#ledger.size
+  }
+
+  get longestPauseMs(): number {
+    return this.#ledger.longestPauseMs
   }
 
   /** Resolves once each of `members` has acknowledged `count` more writes. */
@@ -51,38 +47,20 @@ export class Traffic {
 
   /** Ends all writes, and all watches once they have returned everything. Returns a description of each error. */
   async finish(): Promise<string[]> {
-    this.#stopping = true
-    await Promise.all(this.#writers)
+    await Promise.all([...this.#writers.values()].map((writer) => writer.close()))
     const contents = await Promise.all(this.#cluster.members.map(contentsOf))
     const [changes = []] = contents
     const revision = changes.length + 1
     for (const watcher of this.#watchers) await watcher.finish(revision)
-    const written = new Set(changes)
     return [
-      ...this.#acknowledged.filter((change) => !written.has(change)).map((change) => `lost: ${change}`),
+      ...(await this.#ledger.lostOn(this.#cluster.members[0]!)),
       ...contents.flatMap((found, i) => differences(`contents of m${i + 1}`, found, changes)),
       ...this.#watchers.flatMap(({ name, changes: found }) => differences(name, found, changes)),
     ]
   }
 
   #countOf(member: ClusterMember): number {
-    return this.#acknowledgedBy.get(member) ?? 0
-  }
-
-  async #write(member: ClusterMember, name: string): Promise<void> {
-    for (let i = 0; !this.#stopping; i++) {
-      const [key, value] = [`${name}/${i}`, `value ${i}`]
-      const request = { key: Buffer.from(key), value: Buffer.from(value) }
-      const outcome = await member.client.attempt<PutResponse>('KV/Put', request, { timeoutMs: CALL_TIMEOUT_MS })
-      if (outcome.ok) {
-        this.#acknowledged.push(`${outcome.value.header.revision} ${key}=${value}`)
-        this.#acknowledgedBy.set(member, this.#countOf(member) + 1)
-        const nowMs = performance.now()
-        this.longestPauseMs = Math.max(this.longestPauseMs, nowMs - this.#lastWriteMs)
-        this.#lastWriteMs = nowMs
-      }
-      await delay(outcome.ok ? PAUSE_BETWEEN_WRITES_MS : PAUSE_AFTER_FAILURE_MS)
-    }
+    return this.#writers.get(member)?.count ?? 0
   }
 }
 

@@ -14,7 +14,7 @@ export interface Step {
   readonly run: (places: Places, random: SeededRandom) => Promise<string>
 }
 
-const pause = (random: SeededRandom, maxMs = PAUSE_MS_MAX): Promise<void> => delay(random.below(maxMs))
+const randomDelay = (random: SeededRandom, maxMs = PAUSE_MS_MAX): Promise<void> => delay(random.below(maxMs))
 
 const shuffled = <T>(items: readonly T[], random: SeededRandom): T[] =>
   items
@@ -31,7 +31,7 @@ const end = (member: ClusterMember, random: SeededRandom): Promise<unknown> =>
 export const launchAll = async (members: readonly ClusterMember[], random: SeededRandom): Promise<void> => {
   for (const member of shuffled(members, random)) {
     member.launch()
-    await pause(random)
+    await randomDelay(random)
   }
 }
 
@@ -43,7 +43,7 @@ export const STEPS: Readonly<Record<string, Step>> = {
     run: async ({ wanted }, random) => {
       const member = random.pick(wanted)
       await member.kill()
-      await pause(random)
+      await randomDelay(random)
       member.launch()
       return member.name
     },
@@ -52,7 +52,7 @@ export const STEPS: Readonly<Record<string, Step>> = {
     run: async ({ wanted }, random) => {
       const member = random.pick(wanted)
       await member.terminate()
-      await pause(random)
+      await randomDelay(random)
       member.launch()
       return member.name
     },
@@ -93,7 +93,7 @@ export const STEPS: Readonly<Record<string, Step>> = {
     run: async ({ wanted }, random) => {
       const stopped = shuffled(wanted, random).slice(0, 1 + random.below(wanted.length))
       for (const member of stopped) member.pause()
-      await pause(random, STOP_MS_MAX)
+      await randomDelay(random, STOP_MS_MAX)
       for (const member of stopped) member.resume()
       return namesOf(stopped)
     },
@@ -120,7 +120,7 @@ async function scale(places: Places, random: SeededRandom): Promise<string> {
   await launchAll(joining, random)
   if (random.chance(50)) return `${size} -> ${next}, empty: ${namesOf(emptied)}`
   const hurt = random.pick(joining)
-  await pause(random, STOP_MS_MAX)
+  await randomDelay(random, STOP_MS_MAX)
   await end(hurt, random)
   hurt.launch()
   return `${size} -> ${next}, empty: ${namesOf(emptied)}; ${hurt.name} was ended meanwhile`

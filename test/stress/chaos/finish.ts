@@ -1,4 +1,5 @@
 // Collects the final state of all members, after the load has ended and all links are open.
+import type { ClusterMember } from '../../support/cluster.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import type { HashKVResponse, RangeResponse, WatchResponse } from '../../support/messages.js'
 import { waitFor } from '../../support/wait.js'
@@ -6,8 +7,7 @@ import type { Finish } from './check/index.js'
 import type { MemberHash } from './check/members.js'
 import { FIRST_REVISION, type Change } from './check/truth.js'
 import { violation, type Violation } from './check/violation.js'
-import type { Cluster } from './cluster/cluster.js'
-import type { Member } from './cluster/member.js'
+import type { ChaosCluster } from './cluster/cluster.js'
 import { readEvent, type Watchers } from './watchers.js'
 
 const CALL_TIMEOUT_MS = 15_000
@@ -16,7 +16,7 @@ const EVERYTHING = { key: Buffer.of(0), range_end: Buffer.of(0) }
 
 /** @throws when a member does not respond. */
 export const finishRun = async (
-  cluster: Cluster,
+  cluster: ChaosCluster,
   watchers: Watchers,
   report: (violation: Violation) => void,
 ): Promise<Finish> => {
@@ -34,13 +34,13 @@ export const finishRun = async (
 }
 
 /** A linearizable read, after which the member has applied all earlier writes. */
-const readRevision = async ({ client }: Member): Promise<number> => {
+const readRevision = async ({ client }: ClusterMember): Promise<number> => {
   const request = { ...EVERYTHING, count_only: true }
   const { header } = await client.call<RangeResponse>('KV/Range', request, { timeoutMs: CALL_TIMEOUT_MS })
   return Number(header.revision)
 }
 
-const readHistory = async (member: Member, revision: number): Promise<Change[]> => {
+const readHistory = async (member: ClusterMember, revision: number): Promise<Change[]> => {
   const changes: Change[] = []
   if (revision === FIRST_REVISION) return changes
   const client = new GrpcClient(member.endpoint)
@@ -60,7 +60,7 @@ const readHistory = async (member: Member, revision: number): Promise<Change[]> 
   }
 }
 
-const readHash = async ({ name, client }: Member, revision: number): Promise<MemberHash> => {
+const readHash = async ({ name, client }: ClusterMember, revision: number): Promise<MemberHash> => {
   const answer = await client.call<HashKVResponse>('Maintenance/HashKV', { revision }, { timeoutMs: CALL_TIMEOUT_MS })
   return { member: name, revision, hash: answer.hash, compactRevision: Number(answer.compact_revision) }
 }

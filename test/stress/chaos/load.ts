@@ -1,8 +1,8 @@
 // Clients of a chaos run: each sends one call at a time, on a few shared keys, with unique values.
 import type { SeededRandom } from '#src/base/testing.js'
+import type { ClusterMember } from '../../support/cluster.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { delay } from '../../support/wait.js'
-import type { Member } from './cluster/member.js'
 import type { Request } from './history.js'
 import type { Recorder } from './recorder.js'
 
@@ -19,7 +19,8 @@ const OLD_REVISIONS_BACK = 50
 export interface LoadOptions {
   readonly recorder: Recorder
   readonly random: SeededRandom
-  readonly members: () => readonly Member[]
+  readonly members: () => readonly ClusterMember[]
+  readonly isReplica: (member: ClusterMember) => boolean
   readonly clients: number
 }
 
@@ -49,7 +50,7 @@ class LoadClient {
   /** Position of its member; undefined for a client that switches to another member after an error. */
   readonly #pin: number | undefined
   #position: number
-  #member: Member | undefined
+  #member: ClusterMember | undefined
   #client: GrpcClient | undefined
   #stopping = false
   #sequence = 0
@@ -90,7 +91,7 @@ class LoadClient {
       return
     }
     // Otherwise all writers would end up at replicas.
-    if (member.options.isReplica && this.#pin === undefined && this.#random.chance(20)) this.#position++
+    if (this.#options.isReplica(member) && this.#pin === undefined && this.#random.chance(20)) this.#position++
     this.#newest = Math.max(this.#newest, answer.revision)
     const actions = answer.succeeded ? operation.request.then : operation.request.otherwise
     for (const [i, action] of actions.entries()) {
@@ -102,7 +103,7 @@ class LoadClient {
     await delay(this.#random.below(PAUSE_MAX_MS))
   }
 
-  #connection(): { member: Member; client: GrpcClient } {
+  #connection(): { member: ClusterMember; client: GrpcClient } {
     const members = this.#options.members()
     const member = members[this.#position % members.length]!
     if (this.#client === undefined || member !== this.#member) {
@@ -114,10 +115,10 @@ class LoadClient {
   }
 
   /** Read replicas get only reads. */
-  #requestFor({ options }: Member): Request {
+  #requestFor(member: ClusterMember): Request {
     for (;;) {
       const request = this.#request()
-      if (!options.isReplica || request.then.every(({ type }) => type === 'get')) return request
+      if (!this.#options.isReplica(member) || request.then.every(({ type }) => type === 'get')) return request
     }
   }
 

@@ -1,4 +1,5 @@
 // Sends calls, and records them with their responses in a history.
+import type { ClusterMember } from '../../support/cluster.js'
 import { CallFailure, type GrpcClient } from '../../support/grpc-client.js'
 import type {
   DeleteRangeResponse,
@@ -8,7 +9,6 @@ import type {
   ResponseOp,
   TxnResponse,
 } from '../../support/messages.js'
-import type { Member } from './cluster/member.js'
 import {
   nowMs,
   type Action,
@@ -38,7 +38,7 @@ export class Recorder implements History {
   /** Never retries: a retry could take effect too. */
   async call(
     name: string,
-    member: Member,
+    member: ClusterMember,
     client: GrpcClient,
     request: Request,
     timeoutMs: number,

@@ -7,8 +7,7 @@ import { delay, waitFor } from '../../support/wait.js'
 import { judge, type Finish, type Verdict } from './check/index.js'
 import type { RoundTimes } from './check/timing.js'
 import { violation, type Violation } from './check/violation.js'
-import { Cluster, ELECTION_TIMEOUT_MS } from './cluster/cluster.js'
-import type { Subject } from './cluster/member.js'
+import { ChaosCluster, ELECTION_TIMEOUT_MS, type Subject } from './cluster/cluster.js'
 import type { Fault } from './faults/index.js'
 import { finishRun } from './finish.js'
 import { nowMs } from './history.js'
@@ -86,7 +85,7 @@ class Run {
     const { fault, subject, etcd = [], members, replicas = 0, directory } = this.#options
     const startedMs = nowMs()
     const flags = [...DEFAULT_FLAGS, ...(fault.flags ?? [])]
-    const cluster = await Cluster.start({
+    const cluster = await ChaosCluster.start({
       subject,
       etcd,
       size: members,
@@ -111,12 +110,13 @@ class Run {
   }
 
   /** Runs all rounds. True when the members returned their final state. */
-  async #hurt(cluster: Cluster): Promise<boolean> {
-    const members = (): Cluster['members'] => cluster.all
+  async #hurt(cluster: ChaosCluster): Promise<boolean> {
+    const members = (): ChaosCluster['members'] => cluster.all
     const load = new Load({
       recorder: this.#recorder,
       random: this.#random.fork(),
       members,
+      isReplica: (member) => cluster.isReplica(member),
       clients: this.#options.clients ?? CLIENTS,
     })
     const watchers = new Watchers({ recorder: this.#recorder, random: this.#random.fork(), members })
@@ -138,7 +138,7 @@ class Run {
   }
 
   /** @throws when the cluster does not recover. */
-  async #round(cluster: Cluster, round: number, random: SeededRandom): Promise<void> {
+  async #round(cluster: ChaosCluster, round: number, random: SeededRandom): Promise<void> {
     const { fault } = this.#options
     this.#note(`round ${round}`)
     const before = this.#recorder.operations.length

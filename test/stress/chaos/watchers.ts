@@ -1,10 +1,10 @@
 // Watchers of a chaos run: each keeps a watch open, records every message, and resumes after the newest revision it
 // knows when the stream ends.
 import type { SeededRandom } from '#src/base/testing.js'
+import type { ClusterMember } from '../../support/cluster.js'
 import { GrpcClient, type Stream } from '../../support/grpc-client.js'
 import type { Event, WatchResponse } from '../../support/messages.js'
 import { delay } from '../../support/wait.js'
-import type { Member } from './cluster/member.js'
 import { nowMs, type WatchEvent, type WatchFilter, type WatchSegment } from './history.js'
 import { ALL_KEYS, KEYS } from './load.js'
 import { keyRangeMessage, readKeyValue, type Recorder } from './recorder.js'
@@ -17,7 +17,7 @@ const PROGRESS_REQUEST_PERCENT = 5
 export interface WatcherOptions {
   readonly recorder: Recorder
   readonly random: SeededRandom
-  readonly members: () => readonly Member[]
+  readonly members: () => readonly ClusterMember[]
 }
 
 interface Plan {
@@ -110,7 +110,7 @@ class Watcher {
     }
   }
 
-  async #watch(member: Member, client: GrpcClient): Promise<void> {
+  async #watch(member: ClusterMember, client: GrpcClient): Promise<void> {
     const { filter, fromNow, requireLeader, name } = this.#plan
     const startRevision = fromNow ? 0 : Math.max(1, this.last + 1)
     const segment: WatchSegment = {

@@ -2,8 +2,7 @@
 import type { SeededRandom } from '#src/base/testing.js'
 import { Network } from '../chaos/cluster/network.js'
 import { type Relay, relayTo } from '../../integration/embed/relay.js'
-import { Cluster, type ClusterMember } from '../../support/cluster.js'
-import { freePort } from '../../support/ports.js'
+import { Cluster, type ClusterMember, freeAddress } from '../../support/cluster.js'
 import type { ServerKind } from '../../support/server.js'
 import { delay, waitFor } from '../../support/wait.js'
 import type { Workbench } from '../../support/workbench.js'
@@ -33,9 +32,11 @@ export const startHurtCluster = async (
   const network = bench.own(
     new Network(random, () => new Map(members.filter((each) => each.running).map(({ name, pid }) => [name, pid]))),
   )
-  const listening = await Promise.all(Array.from({ length: SIZE }, freePort))
   const addresses = await Promise.all(
-    listening.map(async (port, i) => ({ client: await freePort(), peer: await network.add(`m${i + 1}`, port) })),
+    Array.from({ length: SIZE }, async (_, i) => {
+      const { client, peer } = await freeAddress()
+      return { client, peer: await network.add(`m${i + 1}`, peer), peerBehindProxy: peer }
+    }),
   )
   const cluster: Cluster = await bench.makeCluster({
     kind,
@@ -50,13 +51,7 @@ export const startHurtCluster = async (
   const initialCluster = cluster.initialCluster()
   for (const [i, member] of members.entries()) {
     // Clients that ask for the members find the relays.
-    const urls = [
-      '--advertise-client-urls',
-      relays[i]!.endpoint,
-      '--listen-peer-urls',
-      `http://127.0.0.1:${listening[i]}`,
-    ]
-    member.launch({ initialCluster, extra: urls })
+    member.launch({ initialCluster, extra: ['--advertise-client-urls', relays[i]!.endpoint] })
   }
   await Promise.all(members.map((member) => member.ready()))
   return { members, relays, network }

@@ -1,8 +1,10 @@
 // Watchers of a client: check the rules of delivery on arrival and record all events for the final comparison.
 import type { GrpcClient, Stream } from '../../support/grpc-client.js'
 import type { WatchResponse } from '../../support/messages.js'
-import { delay } from '../../support/wait.js'
+import { waitFor } from '../../support/wait.js'
 import { eventDigest, type LoggedChange, prevDigest } from './write-log.js'
+
+const UNLIMITED = { timeoutMs: Infinity }
 
 export interface WatchSpec {
   readonly lo: string
@@ -131,17 +133,18 @@ export class ClientStream {
 
   /** Resolves once every watcher was confirmed. */
   async created(): Promise<void> {
-    await this.#until(() => this.#created >= this.watchers.length)
+    await waitFor('confirmation', () => this.#created >= this.watchers.length || this.#throwIfFailed(), UNLIMITED)
   }
 
   /** Requests progress until the server reports that everything up to `revision` was sent. */
   async progressTo(revision: number): Promise<void> {
     let asked = 0
-    await this.#until(() => {
+    const isSent = (): boolean => {
       if (this.#progress >= revision) return true
       if (asked++ % 20 === 0) this.#stream.send({ progress_request: {} })
-      return false
-    })
+      return this.#throwIfFailed()
+    }
+    await waitFor(`progress to ${revision}`, isSent, UNLIMITED)
   }
 
   close(): void {
@@ -149,11 +152,9 @@ export class ClientStream {
     this.#stream.cancel()
   }
 
-  async #until(reached: () => boolean): Promise<void> {
-    while (!reached()) {
-      if (this.#failure !== undefined) throw this.#failure as Error
-      await delay(10)
-    }
+  #throwIfFailed(): false {
+    if (this.#failure !== undefined) throw this.#failure as Error
+    return false
   }
 
   #create(id: number, spec: WatchSpec, startRevision: number): void {

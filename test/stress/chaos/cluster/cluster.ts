@@ -1,20 +1,20 @@
-// A cluster of real processes whose connections go through proxies.
+// A cluster whose peer connections go through proxies, and whose membership changes while faults are injected.
 // eslint-disable-next-line no-restricted-syntax -- the token must differ between clusters of one seed
 import { randomBytes } from 'node:crypto'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import type { SeededRandom } from '#src/base/testing.js'
 import type { Exit } from '../../../support/child.js'
-import type { RangeResponse } from '../../../support/messages.js'
-import { freePort } from '../../../support/ports.js'
+import { Cluster, type ClusterMember, freeAddress } from '../../../support/cluster.js'
+import { type StatusResponse } from '../../../support/messages.js'
 import { waitFor } from '../../../support/wait.js'
 import type { ReferenceVersion } from '../../../support/reference-etcd.js'
-import { Member, type Subject } from './member.js'
 import { Network } from './network.js'
 
 export const HEARTBEAT_MS = 100
 export const ELECTION_TIMEOUT_MS = 1000
 
+const PROBE_TIMEOUT_MS = 500
 const HEALTHY_TIMEOUT_MS = 60_000
 const MEMBER_CALL_TIMEOUT_MS = 8_000
 /** Changes of the membership are refused until the cluster has been connected for 5 s. */
@@ -24,7 +24,9 @@ const REPLICA_FLAGS = ['--quorate-learner-reads']
 /** Every second replica has a bound on its lag. */
 const BOUNDED_FLAGS = [...REPLICA_FLAGS, '--quorate-learner-max-lag=2s']
 
-export interface ClusterOptions {
+export type Subject = 'etcd' | 'quorate'
+
+export interface ChaosClusterOptions {
   readonly subject: Subject
   /** Versions of real etcd that the first members run instead, one each. A member that is added later runs the program of an old one. */
   readonly etcd?: readonly ReferenceVersion[]
@@ -43,33 +45,43 @@ interface MemberInfo {
   readonly peerURLs: readonly string[]
 }
 
-export class Cluster {
+export class ChaosCluster {
   readonly network: Network
-  /** Unexpected ends of processes. */
+  /** Unexpected exits of processes. */
   readonly accidents: string[] = []
-  readonly #options: ClusterOptions
-  /** Read replicas included. */
-  #members: Member[] = []
-  /** Removed members, whose processes may still run. */
-  #former: Member[] = []
-  #created = 0
+  readonly #options: ChaosClusterOptions
+  /** All members that were ever created. */
+  readonly #processes: Cluster
+  /** Current members, read replicas included. */
+  #members: ClusterMember[] = []
+  readonly #replicas = new Set<ClusterMember>()
+  /** Removed members. Their processes may still run, and exit by themselves. */
+  #former: ClusterMember[] = []
 
-  private constructor(options: ClusterOptions) {
+  private constructor(options: ChaosClusterOptions) {
     this.#options = options
-    this.network = new Network(options.random.fork(), () => this.#processes())
+    this.#processes = new Cluster({
+      kind: 'quorate',
+      size: 0,
+      directory: options.directory,
+      logsToFiles: true,
+      onUnexpectedExit: (member, exit) => {
+        if (!this.#former.includes(member)) this.accidents.push(describeAccident(member, exit))
+      },
+    })
+    const pids = (): Map<string, number> => new Map(this.#processes.running.map(({ name, pid }) => [name, pid]))
+    this.network = new Network(options.random.fork(), pids)
   }
 
   /** Resolves once all members respond. */
-  static async start(options: ClusterOptions): Promise<Cluster> {
-    const cluster = new Cluster(options)
+  static async start(options: ChaosClusterOptions): Promise<ChaosCluster> {
+    const cluster = new ChaosCluster(options)
     mkdirSync(options.directory, { recursive: true })
-    const members: Member[] = []
-    for (let i = 0; i < options.size; i++) members.push(await cluster.#create())
-    cluster.#members = members
-    const initialCluster = members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(',')
+    for (let i = 0; i < options.size; i++) cluster.#members.push(await cluster.#create())
+    const initialCluster = cluster.#processes.initialCluster()
     const token = randomBytes(8).toString('hex')
     try {
-      for (const member of members) member.start({ initialCluster, state: 'new', token })
+      for (const member of cluster.#members) member.launch({ initialCluster, state: 'new', token })
       await cluster.waitHealthy()
       for (let i = 0; i < (options.replicas ?? 0); i++) {
         await cluster.#join(await cluster.#create(i % 2 === 0 ? REPLICA_FLAGS : BOUNDED_FLAGS), true)
@@ -83,15 +95,15 @@ export class Cluster {
   }
 
   /** Members that vote, or are about to. */
-  get members(): readonly Member[] {
-    return this.#members.filter(({ options }) => !options.isReplica)
+  get members(): readonly ClusterMember[] {
+    return this.#members.filter((member) => !this.isReplica(member))
   }
 
-  get replicas(): readonly Member[] {
-    return this.#members.filter(({ options }) => options.isReplica)
+  get replicas(): readonly ClusterMember[] {
+    return this.#members.filter((member) => this.isReplica(member))
   }
 
-  get all(): readonly Member[] {
+  get all(): readonly ClusterMember[] {
     return this.#members
   }
 
@@ -99,15 +111,19 @@ export class Cluster {
     return this.#members.map(({ name }) => name)
   }
 
+  isReplica(member: ClusterMember): boolean {
+    return this.#replicas.has(member)
+  }
+
   /** Returns the names of all other members. */
-  others(...some: readonly Member[]): string[] {
+  others(...some: readonly ClusterMember[]): string[] {
     return this.#members.filter((member) => !some.includes(member)).map(({ name }) => name)
   }
 
   /** Returns the member that claims to be the leader, with the highest term; undefined when there is none. */
-  async maybeLeader(): Promise<{ member: Member; term: number } | undefined> {
-    const statuses = await Promise.all(this.#members.map(async (member) => ({ member, status: await member.status() })))
-    let leader: { member: Member; term: number } | undefined
+  async maybeLeader(): Promise<{ member: ClusterMember; term: number } | undefined> {
+    const statuses = await Promise.all(this.#members.map(async (member) => ({ member, status: await quickStatus(member) })))
+    let leader: { member: ClusterMember; term: number } | undefined
     for (const { member, status } of statuses) {
       if (status === undefined || status.leader === '0' || status.leader !== status.header.member_id) continue
       const term = Number(status.raftTerm)
@@ -116,7 +132,7 @@ export class Cluster {
     return leader
   }
 
-  async leader(): Promise<Member> {
+  async leader(): Promise<ClusterMember> {
     const found = await waitFor('leader', () => this.maybeLeader(), { timeoutMs: HEALTHY_TIMEOUT_MS, intervalMs: 20 })
     return found.member
   }
@@ -132,7 +148,7 @@ export class Cluster {
   }
 
   /** Resolves with the time in milliseconds until another member leads in a later term. */
-  async timeElection(old: Member, term: number, sinceMs: number): Promise<number> {
+  async timeElection(old: ClusterMember, term: number, sinceMs: number): Promise<number> {
     await waitFor(
       'new leader',
       async () => {
@@ -145,121 +161,109 @@ export class Cluster {
   }
 
   /** Adds a new member to the cluster and starts it. It may still be catching up. */
-  async add(learner: boolean): Promise<Member> {
+  async add(learner: boolean): Promise<ClusterMember> {
     const member = await this.#create()
     await this.#join(member, learner)
     return member
   }
 
   /** Adds a removed member again with the same name and addresses, an empty directory and a new id. */
-  async addAgain(member: Member): Promise<void> {
+  async addAgain(member: ClusterMember): Promise<void> {
     await member.kill()
     member.wipe()
-    member.mayExit = false
     this.#former = this.#former.filter((other) => other !== member)
-    await this.#join(member, member.options.isReplica)
+    await this.#join(member, this.isReplica(member))
   }
 
-  async #join(member: Member, learner: boolean): Promise<void> {
+  async #join(member: ClusterMember, learner: boolean): Promise<void> {
     const request = { peerURLs: [member.peerUrl], isLearner: learner }
     const { members } = await this.#change<{ members: MemberInfo[] }>('Cluster/MemberAdd', request)
     const known = members.map((info) => `${info.name === '' ? member.name : info.name}=${info.peerURLs[0]}`)
     this.#members = [...this.#members, member]
-    member.start({ initialCluster: known.join(','), state: 'existing', token: 'of-the-cluster' })
+    member.launch({ initialCluster: known.join(','), state: 'existing', token: 'of-the-cluster' })
   }
 
-  async promote(member: Member): Promise<void> {
+  async promote(member: ClusterMember): Promise<void> {
     await this.#change('Cluster/MemberPromote', { ID: (await this.#infoOf(member)).ID })
   }
 
   /** Removes a member; its process continues until it learns that. */
-  async remove(member: Member): Promise<void> {
+  async remove(member: ClusterMember): Promise<void> {
     const { ID } = await this.#infoOf(member)
-    member.mayExit = true
     this.#members = this.#members.filter((other) => other !== member)
     this.#former.push(member)
     await this.#change('Cluster/MemberRemove', { ID })
   }
 
   /**
-   * Nobody but `member` comes back, and it goes on alone. Returns the others, whose places may be filled again.
-   * All of them have ended; nobody tells them anything.
+   * Restarts `member` as a cluster of one. Returns the other members, which can be added again.
+   * All processes must have exited.
    */
-  async abandonOthers(member: Member): Promise<readonly Member[]> {
+  async abandonOthers(member: ClusterMember): Promise<readonly ClusterMember[]> {
     const lost = this.#members.filter((other) => other !== member)
     this.#members = [member]
-    member.start(undefined, ['--force-new-cluster'])
+    member.launch({}, ['--force-new-cluster'])
     await this.waitHealthy()
     await member.kill()
-    member.start()
+    member.launch()
     await this.waitHealthy()
     return lost
   }
 
   /** Stops a removed member and deletes its data. */
-  async discard(member: Member): Promise<void> {
+  async discard(member: ClusterMember): Promise<void> {
     await member.close()
     member.wipe()
     this.network.remove(member.name)
   }
 
   async close(): Promise<void> {
-    await Promise.all([...this.#members, ...this.#former].map((member) => member.close()))
+    await this.#processes.close()
     this.network.close()
   }
 
-  async #create(replicaFlags: readonly string[] = []): Promise<Member> {
-    const { subject, size, directory, flags = [], etcd = [], replicas = 0 } = this.#options
+  async #create(replicaFlags: readonly string[] = []): Promise<ClusterMember> {
+    const { subject, size, flags = [], etcd = [], replicas = 0 } = this.#options
     const isReplica = replicaFlags.length > 0
-    const version = subject === 'etcd' ? '3.5' : etcd[this.#created % size]
-    const name = `m${++this.#created}`
-    const [clientPort, peerPort] = [await freePort(), await freePort()]
-    return new Member({
-      etcd: isReplica ? undefined : version,
-      isReplica,
-      name,
-      clientPort,
-      peerPort,
-      proxyPort: await this.network.add(name, peerPort),
-      dataDir: join(directory, name),
-      logPath: join(directory, `${name}.log`),
-      flags: [
-        ...[`--heartbeat-interval=${HEARTBEAT_MS}`, `--election-timeout=${ELECTION_TIMEOUT_MS}`],
-        ...['--experimental-watch-progress-notify-interval=1s', '--logger=zap', '--log-level=info'],
-        ...(replicas === 0 ? [] : [`--${version === '3.5' ? 'experimental-' : ''}max-learners=${replicas + 1}`]),
-        ...replicaFlags,
-        ...flags,
-      ],
-      onUnexpectedExit: (member, exit) => this.accidents.push(describeAccident(member, exit)),
-    })
-  }
-
-  #processes(): ReadonlyMap<string, number> {
-    const running = [...this.#members, ...this.#former].filter(({ pid }) => pid !== undefined)
-    return new Map(running.map(({ name, pid }) => [name, pid!]))
+    const created = this.#processes.members.length
+    const version = subject === 'etcd' ? '3.5' : etcd[created % size]
+    const { client, peer: peerBehindProxy } = await freeAddress()
+    const peer = await this.network.add(`m${created + 1}`, peerBehindProxy)
+    const member = await this.#processes.prepare({ client, peer, peerBehindProxy })
+    const extra = [
+      ...[`--heartbeat-interval=${HEARTBEAT_MS}`, `--election-timeout=${ELECTION_TIMEOUT_MS}`],
+      ...['--experimental-watch-progress-notify-interval=1s', '--logger=zap', '--log-level=info'],
+      ...(replicas === 0 ? [] : [`--${version === '3.5' ? 'experimental-' : ''}max-learners=${replicas + 1}`]),
+      ...replicaFlags,
+      ...flags,
+    ]
+    if (isReplica) this.#replicas.add(member)
+    if (isReplica || version === undefined) member.useFlags({ extra })
+    else member.useFlags({ kind: 'reference', version, extra: version === '3.5' ? extra : extra.map(withoutExperimental) })
+    return member
   }
 
   /** Describes the first problem; '' when all members are healthy. */
   async #unhealthy(): Promise<string> {
     const leaders = new Set<string>()
     for (const member of this.#members) {
-      const status = await member.status()
+      const status = await quickStatus(member)
       if (status === undefined || status.leader === '0') return `${member.name} knows no leader`
       leaders.add(`${status.leader} in term ${status.raftTerm}`)
     }
     if (leaders.size > 1) return `leaders ${[...leaders].join(' and ')}`
     const reads = await Promise.all(
-      this.#members.map(async ({ name, client, options }) => {
-        const read = await client.attempt<RangeResponse>('KV/Range', { key: Buffer.from('health') })
-        return read.ok || (read.failure.details === LEARNER_REFUSAL && !options.isReplica)
+      this.#members.map(async (member) => {
+        const read = await member.client.attempt('KV/Range', { key: Buffer.from('health') }, { timeoutMs: PROBE_TIMEOUT_MS })
+        return read.ok || (read.failure.details === LEARNER_REFUSAL && !this.isReplica(member))
           ? ''
-          : `${name}: ${read.failure.message}`
+          : `${member.name}: ${read.failure.message}`
       }),
     )
     return reads.find((text) => text !== '') ?? ''
   }
 
-  async #infoOf(member: Member): Promise<MemberInfo> {
+  async #infoOf(member: ClusterMember): Promise<MemberInfo> {
     const { members } = await this.#change<{ members: MemberInfo[] }>('Cluster/MemberList', {})
     const info = members.find(({ peerURLs }) => peerURLs.includes(member.peerUrl))
     if (info === undefined) throw new Error(`${member.name} is not in the member list`)
@@ -285,11 +289,18 @@ export class Cluster {
     )
   }
 
-  async #listNow<T>(member: Member): Promise<T | undefined> {
+  async #listNow<T>(member: ClusterMember): Promise<T | undefined> {
     const list = await member.client.attempt<T>('Cluster/MemberList', {}, { timeoutMs: MEMBER_CALL_TIMEOUT_MS })
     return list.ok ? list.value : undefined
   }
 }
+
+/** Returns undefined without a response in time, and at once for a member that cannot respond. */
+export const quickStatus = async (member: ClusterMember): Promise<StatusResponse | undefined> =>
+  member.running && !member.isPaused ? member.status(PROBE_TIMEOUT_MS) : undefined
+
+/** etcd 3.6 renamed these flags, and 3.7 does not know the old names. */
+const withoutExperimental = (flag: string): string => flag.replace(/^--experimental-/, '--')
 
 const LEARNER_REFUSAL = 'etcdserver: rpc not supported for learner'
 /** Refusals of a retry whose first attempt was applied. */
@@ -299,5 +310,5 @@ const ALREADY_DONE = new Set([
   'etcdserver: can only promote a learner member',
 ])
 
-const describeAccident = ({ name, log, incarnation }: Member, { code, signal }: Exit): string =>
+const describeAccident = ({ name, log, incarnation }: ClusterMember, { code, signal }: Exit): string =>
   `${name} (process ${incarnation}) ended with ${signal ?? `code ${code}`}: ${log.slice(-3000)}`

@@ -1,10 +1,10 @@
 // The interface of faults: each disturbs a cluster under load, and heals everything at its end.
 import type { SeededRandom } from '#src/base/testing.js'
 import type { Violation } from '../check/violation.js'
-import type { Cluster } from '../cluster/cluster.js'
+import type { ChaosCluster } from '../cluster/cluster.js'
 
 export interface FaultContext {
-  readonly cluster: Cluster
+  readonly cluster: ChaosCluster
   readonly random: SeededRandom
   /** Writes to the run's timeline. */
   readonly note: (text: string) => void

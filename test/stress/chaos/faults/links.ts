@@ -1,8 +1,8 @@
 // Faults of the network between members.
+import type { ClusterMember } from '../../../support/cluster.js'
 import { delay } from '../../../support/wait.js'
 import { violation } from '../check/violation.js'
-import { ELECTION_TIMEOUT_MS, type Cluster } from '../cluster/cluster.js'
-import type { Member } from '../cluster/member.js'
+import { ELECTION_TIMEOUT_MS, type ChaosCluster } from '../cluster/cluster.js'
 import type { Condition } from '../cluster/pipe.js'
 import { between, type Fault, type FaultContext, type Marks } from './fault.js'
 import { mustLead } from './processes.js'
@@ -14,7 +14,7 @@ const dead = ({ random }: FaultContext): Condition => ({ kind: random.pick(['hol
 const disturb = async (
   context: FaultContext,
   text: string,
-  set: (network: Cluster['network']) => void,
+  set: (network: ChaosCluster['network']) => void,
   [minMs, maxMs]: readonly [number, number],
 ): Promise<Marks> => {
   const { cluster, random, note } = context
@@ -27,10 +27,10 @@ const disturb = async (
 }
 
 /** Cuts all links between `side` and the other members. */
-const cutOff = (context: FaultContext, side: readonly Member[], rangeMs: readonly [number, number]): Promise<Marks> => {
+const cutOff = (context: FaultContext, side: readonly ClusterMember[], rangeMs: readonly [number, number]): Promise<Marks> => {
   const condition = dead(context)
   const names = side.map(({ name }) => name)
-  const set = (network: Cluster['network']): void =>
+  const set = (network: ChaosCluster['network']): void =>
     network.setBetween(names, context.cluster.others(...side), condition)
   return disturb(context, `${condition.kind} links of ${names.join(' and ')}`, set, rangeMs)
 }
@@ -111,7 +111,7 @@ export const oneWay: Fault = {
     const kind = random.pick(['deaf leader', 'mute leader', 'one link'] as const)
     const [from, to] = random.chance(50) ? [leader.name, random.pick(others)] : [random.pick(others), leader.name]
     const text = `${kind}: ${condition.kind}${kind === 'one link' ? ` ${from} to ${to}` : ` of ${leader.name}`}`
-    const set = (network: Cluster['network']): void => {
+    const set = (network: ChaosCluster['network']): void => {
       if (kind === 'one link') network.set(from, to, condition)
       for (const other of others) {
         if (kind === 'deaf leader') network.set(other, leader.name, condition)
@@ -129,7 +129,7 @@ export const partitionAll: Fault = {
   async run(context) {
     const { names } = context.cluster
     const condition = dead(context)
-    const set = (network: Cluster['network']): void => network.setBetween(names, names, condition)
+    const set = (network: ChaosCluster['network']): void => network.setBetween(names, names, condition)
     await disturb(context, `${condition.kind} all links`, set, [1000, 5000])
     return { quorumFromMs: performance.now() }
   },
@@ -161,7 +161,7 @@ export const lossyLinks: Fault = {
   async run(context) {
     const { names } = context.cluster
     const percent = context.random.pick([1, 5, 20])
-    const set = (network: Cluster['network']): void => network.setBetween(names, names, { kind: 'lossy', percent })
+    const set = (network: ChaosCluster['network']): void => network.setBetween(names, names, { kind: 'lossy', percent })
     return disturb(context, `${percent} % of all chunks reset their connection`, set, [3000, 6000])
   },
 }
@@ -197,13 +197,13 @@ const heal = ({ cluster, note }: FaultContext): void => {
   cluster.network.heal()
 }
 
-const pickSome = ({ cluster, random }: FaultContext, count: number, without: Member): Member[] => {
+const pickSome = ({ cluster, random }: FaultContext, count: number, without: ClusterMember): ClusterMember[] => {
   const left = cluster.members.filter((member) => member !== without)
   return Array.from({ length: count }, () => left.splice(random.below(left.length), 1)[0]!)
 }
 
 /** Returns a random member other than the leader. */
-export const anyFollower = async ({ cluster, random }: FaultContext): Promise<Member> => {
+export const anyFollower = async ({ cluster, random }: FaultContext): Promise<ClusterMember> => {
   const { member: leader } = await mustLead(cluster)
   return random.pick(cluster.members.filter((member) => member !== leader))
 }

@@ -3,11 +3,11 @@ import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { cleanEnvironment } from '../../../support/child.js'
+import type { ClusterMember } from '../../../support/cluster.js'
 import { repositoryRoot } from '../../../support/repository.js'
 import { delay, waitFor, within } from '../../../support/wait.js'
 import { violation } from '../check/violation.js'
-import type { Cluster } from '../cluster/cluster.js'
-import type { Member } from '../cluster/member.js'
+import { type ChaosCluster, quickStatus } from '../cluster/cluster.js'
 import { between, type Fault, type FaultContext } from './fault.js'
 import { anyFollower } from './links.js'
 import { mustLead } from './processes.js'
@@ -129,30 +129,30 @@ export const loseMajority: Fault = {
   },
 }
 
-/** As `quorate verify` judges it: whatever was acknowledged is in their logs. */
-const furthest = async (members: readonly Member[]): Promise<readonly Member[]> => {
-  const dirs = members.flatMap(({ options }) => ['--data-dir', options.dataDir])
+/** Returns the members that `quorate verify` would keep: their logs hold every acknowledged write. */
+const furthest = async (members: readonly ClusterMember[]): Promise<readonly ClusterMember[]> => {
+  const dirs = members.flatMap(({ dataDir }) => ['--data-dir', dataDir])
   const program = join(repositoryRoot, 'bin/quorate.js')
   const { stdout } = await promisify(execFile)(process.execPath, [program, 'verify', ...dirs, '--write-out=json'], {
     env: cleanEnvironment(),
   })
   const { keep } = JSON.parse(stdout) as { readonly keep: readonly string[] }
-  return members.filter(({ options }) => keep.includes(options.dataDir))
+  return members.filter(({ dataDir }) => keep.includes(dataDir))
 }
 
-const appliedIndex = async (cluster: Cluster): Promise<number> => {
-  const statuses = await Promise.all(cluster.members.map((member) => member.status()))
+const appliedIndex = async (cluster: ChaosCluster): Promise<number> => {
+  const statuses = await Promise.all(cluster.members.map(quickStatus))
   return Math.max(...statuses.map((status) => Number(status?.raftAppliedIndex ?? 0)))
 }
 
-const snapshotsReceived = async ({ endpoint }: Member): Promise<number> => {
+const snapshotsReceived = async ({ endpoint }: ClusterMember): Promise<number> => {
   const response = await fetch(`http://${endpoint}/metrics`, { signal: AbortSignal.timeout(5_000) })
   const lines = (await response.text()).split('\n').filter((line) => line.startsWith(`${SNAPSHOT_METRIC}{`))
   return lines.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0)
 }
 
 /** Returns the time since any running member last sent a snapshot, for any reason. */
-const sinceSnapshotMs = ({ members }: Cluster): number => {
+const sinceSnapshotMs = ({ members }: ChaosCluster): number => {
   const sent = members.flatMap(({ log }) =>
     log.split('\n').filter((line) => line.startsWith('{') && line.includes(SENT_TEXT)),
   )
@@ -160,16 +160,16 @@ const sinceSnapshotMs = ({ members }: Cluster): number => {
   return Date.now() - Math.max(-Infinity, ...times)
 }
 
-const remove = async (context: FaultContext, member: Member): Promise<void> => {
+const remove = async (context: FaultContext, member: ClusterMember): Promise<void> => {
   context.note(`remove ${member.name}`)
   await context.cluster.remove(member)
   await removedExit(context, member)
 }
 
-const removedExit = async ({ note, report }: FaultContext, member: Member): Promise<void> => {
+const removedExit = async ({ note, report }: FaultContext, member: ClusterMember): Promise<void> => {
   const startedMs = performance.now()
   try {
-    await within('exit', REMOVED_EXIT_MAX_MS, member.exited ?? Promise.resolve(undefined))
+    await within('exit', REMOVED_EXIT_MAX_MS, member.exited)
     note(`${member.name} ended by itself after ${(performance.now() - startedMs).toFixed(0)} ms`)
   } catch {
     report(violation('process', `${member.name} was removed and still ran after ${REMOVED_EXIT_MAX_MS} ms`))

@@ -1,7 +1,7 @@
 // Faults of processes: killed, paused, or stopped gracefully.
+import type { ClusterMember } from '../../../support/cluster.js'
 import { delay, waitFor } from '../../../support/wait.js'
-import type { Cluster } from '../cluster/cluster.js'
-import type { Member } from '../cluster/member.js'
+import type { ChaosCluster } from '../cluster/cluster.js'
 import { between, type Fault, type FaultContext, type Marks } from './fault.js'
 
 export const killMember: Fault = {
@@ -14,7 +14,7 @@ export const killMember: Fault = {
     await member.kill()
     await delay(between(random, 200, 3000))
     note(`start ${member.name}`)
-    member.start()
+    member.launch()
     return { quorumFromMs }
   },
 }
@@ -30,7 +30,7 @@ export const killLeader: Fault = {
     const electionMs = await cluster.timeElection(member, term, quorumFromMs)
     note(`new leader after ${electionMs.toFixed(0)} ms`)
     await delay(between(random, 100, 1500))
-    member.start()
+    member.launch()
     return { quorumFromMs, electionMs }
   },
 }
@@ -43,7 +43,7 @@ export const killAll: Fault = {
     await Promise.all(cluster.all.map((member) => member.kill()))
     await delay(between(random, 0, 500))
     note('start all')
-    for (const member of cluster.all) member.start()
+    for (const member of cluster.all) member.launch()
     return { quorumFromMs: performance.now() }
   },
 }
@@ -58,11 +58,11 @@ export const crashLoop: Fault = {
     for (let i = 0; i < 3; i++) {
       note(`kill ${member.name}`)
       await member.kill()
-      member.start()
+      member.launch()
       await delay(between(random, 50, 900))
     }
     await member.kill()
-    member.start()
+    member.launch()
     return { quorumFromMs }
   },
 }
@@ -70,13 +70,13 @@ export const crashLoop: Fault = {
 export const pauseLeader: Fault = {
   name: 'pause-leader',
   summary: 'SIGSTOP of the leader for 0.5-15 s',
-  run: async (context) => pause(context, (await mustLead(context.cluster)).member, 15_000),
+  run: async (context) => pauseFor(context, (await mustLead(context.cluster)).member, 15_000),
 }
 
 export const pauseMember: Fault = {
   name: 'pause-member',
   summary: 'SIGSTOP of any member for 0.5-8 s',
-  run: async (context) => pause(context, context.random.pick(context.cluster.all), 8_000),
+  run: async (context) => pauseFor(context, context.random.pick(context.cluster.all), 8_000),
 }
 
 export const terminateLeader: Fault = {
@@ -92,7 +92,7 @@ export const terminateLeader: Fault = {
     note(`new leader after ${electionMs.toFixed(0)} ms`)
     await stopping
     note(`ended after ${(performance.now() - quorumFromMs).toFixed(0)} ms`)
-    member.start()
+    member.launch()
     return { quorumFromMs, electionMs }
   },
 }
@@ -113,24 +113,24 @@ export const rollingRestart: Fault = {
         note(`new leader after ${(await cluster.timeElection(leader, term, startedMs)).toFixed(0)} ms`)
       await stopping
       note(`ended after ${(performance.now() - startedMs).toFixed(0)} ms`)
-      member.start()
+      member.launch()
       await cluster.waitHealthy()
     }
     return { quorumFromMs }
   },
 }
 
-const pause = async ({ random, note }: FaultContext, member: Member, maxMs: number): Promise<Marks> => {
+const pauseFor = async ({ random, note }: FaultContext, member: ClusterMember, maxMs: number): Promise<Marks> => {
   // Short pauses are as interesting as long ones.
   const ms = random.chance(50) ? between(random, 500, 2500) : between(random, 2500, maxMs)
   note(`stop ${member.name} for ${ms} ms`)
   const quorumFromMs = performance.now()
-  member.stop()
+  member.pause()
   await delay(ms)
-  member.continue()
+  member.resume()
   note(`continue ${member.name}`)
   return { quorumFromMs }
 }
 
-export const mustLead = async (cluster: Cluster): Promise<{ member: Member; term: number }> =>
+export const mustLead = async (cluster: ChaosCluster): Promise<{ member: ClusterMember; term: number }> =>
   waitFor('leader', () => cluster.maybeLeader(), { timeoutMs: 30_000, intervalMs: 20 })
