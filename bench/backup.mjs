@@ -3,7 +3,8 @@
 // directory, starts etcd 3.7 and this server on both, and checks that every key is there. Run after a build, on a quiet
 // machine:
 //
-//   node bench/backup.mjs [--keys 1000000] [--events 1000000] [--day-sample 60] [--archive DIR] [--node-flags FLAGS] [--json FILE]
+//   node bench/backup.mjs [--keys 1000000] [--events 1000000] [--day-sample 60] [--archive DIR]
+//                         [--node-flags FLAGS] [--json FILE]
 //
 // `--archive` restores from an existing archive; `--node-flags` are for the restores; `--day-sample 0` leaves the
 // archiver out.
@@ -45,7 +46,6 @@ const nodeFlags = options['node-flags'].split(' ').filter((flag) => flag !== '')
 const directory = mkdtempSync(join(tmpdir(), 'quorate-bench-backup-'))
 process.once('exit', () => rmSync(directory, { recursive: true, force: true }))
 
-
 const perItem = (bytes, items) => Math.round(bytes / items)
 
 /** Resolves when the archiver has written its first full snapshot. */
@@ -59,7 +59,10 @@ const startArchiver = async (server, archive) => {
   return archiver
 }
 
-/** CPU seconds of a day with a million events: of the server without an archiver, of the server with one, and of the archiver. */
+/**
+ * CPU seconds of a day with a million events: of the server without an archiver, of the server with one, and of the
+ * archiver.
+ */
 const dayOfEvents = async () => {
   const server = new BenchServer('quorate')
   let archiver

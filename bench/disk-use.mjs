@@ -1,5 +1,5 @@
-// Measures the disk space of a store, plain and encrypted, and of etcd's database file, relative to DB SIZE. The figures
-// of "Disk space" in docs/operating/cluster.md come from here.
+// Measures the disk space of a store, plain and encrypted, and of etcd's database file, relative to DB SIZE. The
+// figures of "Disk space" in docs/operating/cluster.md come from here.
 //
 //   node bench/disk-use.mjs [PORT]
 import { execFileSync, spawn } from 'node:child_process'

@@ -1,7 +1,8 @@
-// Kubernetes' traffic on etcd 3.7 and on quorate in turn, with a fresh cluster for each pair of rows. Prints a Markdown table;
-// docs/bench.md has the method. Needs a build, Go, and a quiet machine:
+// Kubernetes' traffic on etcd 3.7 and on quorate in turn, with a fresh cluster for each pair of rows. Prints a Markdown
+// table; docs/bench.md has the method. Needs a build, Go, and a quiet machine:
 //
-//   node bench/kubernetes.mjs [--rounds 3] [--only one,three,slow-disk,api-server] [--contender etcd|quorate] [--seconds 21]
+//   node bench/kubernetes.mjs [--rounds 3] [--only one,three,slow-disk,api-server] [--contender etcd|quorate]
+//                             [--seconds 21]
 import { execFile, execFileSync } from 'node:child_process'
 import { join } from 'node:path'
 import { parseArgs, promisify } from 'node:util'

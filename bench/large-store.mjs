@@ -38,7 +38,7 @@ const timed = async (work) => {
 const putsDuring = async (server, work) => {
   const writer = new SteadyWriter([await RawClient.open(server.port)], PUTS_PER_SECOND)
   await work()
-  // Puts that the work has held up are answered now.
+  // Puts that the work has delayed complete now.
   await delay(500)
   const { p50Ms, p99Ms, maxMs, failed } = writer.take()
   writer.close()

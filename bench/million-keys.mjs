@@ -1,9 +1,11 @@
-// A million keys (32-byte keys, 256-byte values): time to load, memory, restart to the first linearizable read, full lists;
-// real etcd and quorate in turn. Run after a build, on a quiet machine:
+// A million keys (32-byte keys, 256-byte values): time to load, memory, restart to the first linearizable read, full
+// lists; real etcd and quorate in turn. Run after a build, on a quiet machine:
 //
-//   node bench/million-keys.mjs [--keys 1000000] [--servers etcd,quorate] [--per-txn 100] [--single 100000] [--json FILE]
+//   node bench/million-keys.mjs [--keys 1000000] [--servers etcd,quorate] [--per-txn 100]
+//                               [--single 100000] [--json FILE]
 //
-// `--per-txn 1` loads everything by single puts. `--single N` adds a run of N single puts on an empty store; 0 leaves it out.
+// `--per-txn 1` loads everything by single puts. `--single N` adds a run of N single puts on an empty store; 0 leaves
+// it out.
 import { writeFileSync } from 'node:fs'
 import { cpus } from 'node:os'
 import { setTimeout as delay } from 'node:timers/promises'

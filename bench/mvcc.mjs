@@ -1,6 +1,7 @@
 // Fills a store with a million keys through LevelDB, then reopens, walks and reads it. Prints one figure per line.
 //
-//   node --expose-gc bench/mvcc.mjs [--keys 1000000] [--value-bytes 256] [--batch 500] [--order random|ascending] [--no-sync]
+//   node --expose-gc bench/mvcc.mjs [--keys 1000000] [--value-bytes 256] [--batch 500]
+//                                   [--order random|ascending] [--no-sync]
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

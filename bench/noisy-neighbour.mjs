@@ -1,5 +1,6 @@
-// What other clients suffer while one sends a huge request: three members of real etcd and of quorate in turn, a fresh
-// cluster for each row. Prints a Markdown table; docs/bench.md has the method. Run after a build, on a quiet machine:
+// Measures the effect on other clients while one sends a huge request: three members of real etcd and of quorate in
+// turn, a fresh cluster for each row. Prints a Markdown table; docs/bench.md has the method. Run after a build, on a
+// quiet machine:
 //
 //   node bench/noisy-neighbour.mjs [--only txn,read-txn,delete,lease,cold,lists] [--contender etcd|quorate]
 //                                  [--quorate-flags='--a=1 --b'] [--scale 0.1]
@@ -18,7 +19,7 @@ import { heavyRows } from './support/heavy-rows.mjs'
 const MEMBERS = 3
 /** Time between the load and the measurement, in which the probe warms up. */
 const REST_MS = 2000
-/** Time that the measurement goes on after every member has applied the request. */
+/** Time that the measurement continues after every member has applied the request. */
 const AFTER_MS = 500
 /** Longer than the longest election timeout: an election that the request has caused is over by then. */
 const ELECTION_MS = 2000

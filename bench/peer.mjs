@@ -1,5 +1,5 @@
-// The links between members: a leader and two followers in this process, on loopback sockets. Every round the leader sends
-// each follower one append of `entries` entries, every follower answers each with an acknowledgement.
+// The links between members: a leader and two followers in this process, on loopback sockets. Every round the leader
+// sends each follower one append of `entries` entries, every follower answers each with an acknowledgement.
 //
 //   npm run build && node bench/peer.mjs [seconds per case]
 //

@@ -1,4 +1,5 @@
-// `npm run bench -- --proxy`: the gRPC proxies of etcd 3.7 and quorate in turn, each in front of one member of etcd 3.7.
+// `npm run bench -- --proxy`: the gRPC proxies of etcd 3.7 and quorate in turn, each in front of one member of etcd
+// 3.7.
 //
 // Every row of every round gets a fresh member and proxy. Figures are medians; CPU and memory are those of the proxy.
 // Memory is the part that is not backed by files. A "!" marks figures that miss their target.
@@ -21,7 +22,7 @@ import { putRequest, rangeRequest, watchCreateRequest } from './support/requests
 const PUT = new RawMethod('/etcdserverpb.KV/Put')
 const QUORATE = fileURLToPath(new URL('../bin/quorate.js', import.meta.url))
 const PATIENCE = { timeoutMs: 200_000, intervalMs: 5 }
-/** By count, since V8 compiles by the number of calls. */
+/** Warm-up is counted in calls, since V8 compiles by the number of calls. */
 const WARMUP_CALLS = 30_000
 const VALUE = Buffer.from('changed value')
 const NO_END = Buffer.alloc(0)
@@ -233,7 +234,8 @@ async function calls(scene, method, payload) {
     seconds: scene.seconds,
     warmupSeconds: 0,
     probe: {
-      begin: () => waitFor('warm-up', () => started >= WARMUP_CALLS, PATIENCE).then(() => (cpuSeconds = scene.cpuSeconds())),
+      begin: () =>
+        waitFor('warm-up', () => started >= WARMUP_CALLS, PATIENCE).then(() => (cpuSeconds = scene.cpuSeconds())),
       end: () => ({ used: scene.cpuSeconds() - cpuSeconds }),
     },
   })

@@ -7,7 +7,7 @@ import { measure, put, read, startWorld } from '../dist-test/test/sim/replica-wo
 const WRITES = 1000
 const counts = process.argv.length > 2 ? process.argv.slice(2).map(Number) : [0, 1, 5, 20]
 
-/** Returns the means of a write, and the longest time that one took from its answer to the last replica. */
+/** Returns the mean costs of a write, and the longest time from a write's response to the last replica. */
 async function writes(world) {
   const { cluster, leader, replicas } = world
   const answeredMs = new Map()

@@ -24,7 +24,6 @@ const KEYS = Number(options.keys)
 const SETTLE_MS = 2000
 const compactMethod = new RawMethod('/etcdserverpb.KV/Compact')
 
-
 /** Compacts at the newest revision and waits until the sweep is done. */
 const compact = async (port) => {
   const client = await RawClient.open(port)

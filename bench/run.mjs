@@ -1,20 +1,21 @@
 // End-to-end bench: loads real etcd and this server in alternation on the same disk and prints both figures and their
 // ratio.
 //
-//   npm run bench -- [--rounds 5] [--seconds 2] [--warmup SECONDS] [--only put] [--contender quorate] [--members 3] [--json FILE] [--list]
+//   npm run bench -- [--rounds 5] [--seconds 2] [--warmup SECONDS] [--only put] [--contender quorate] [--members 3]
+//                    [--json FILE] [--list]
 //
 // Each round starts a fresh server of each contender for every group of rows, one after the other. It warms the server
 // up with the load of one row, by default for 6 s per member (`--warmup`), and lets it rest for two: code that is
 // compiled at run time is slower in its first seconds, and servers run for weeks. Each row starts with a second of
 // unmeasured load, or four per member for the load of a single client, and one more after the metrics were read.
-// Figures are medians of the rounds: answers (or events) per second; CPU is user and system time of the server per
+// Figures are medians of the rounds: responses (or events) per second; CPU is user and system time of the server per
 // answer; peak memory is that of the row; loop is the delay of our event loop, and the line below the table has that of
 // all rows together; load is the share of the load generator (this process) in all CPU time: near one half it limits
 // the figures. A "!" marks rows below their target.
 //
 //   --only "a|b"       only rows whose names contain one of the words
-//   --cold             measures the start and first writes of fresh servers (support/cold.mjs), with one and three members
-//                      unless `--members` is given
+//   --cold             measures the start and first writes of fresh servers (support/cold.mjs), with one and three
+//                      members unless `--members` is given
 //   --proxy            compares the two `grpc-proxy` commands in front of etcd 3.7 (proxy.mjs)
 //   --through-proxy    loads each contender through its own `grpc-proxy`; CPU and memory are those of the proxies
 //   --node-flags=F     Node.js flags for our server, for example "--max-semi-space-size=32"

@@ -1,6 +1,6 @@
-// `etcdctl snapshot save` of a million keys (32-byte keys, 256-byte values) under steady writes: time, latency of the writes, memory and
-// CPU of the server; then `etcdutl snapshot status`, and real etcd, restored from it, has to have the same. Real etcd and quorate in turn.
-// Run after a build, on a quiet machine:
+// `etcdctl snapshot save` of a million keys (32-byte keys, 256-byte values) under steady writes: time, latency of the
+// writes, memory and CPU of the server; then `etcdutl snapshot status`, and real etcd, restored from it, has to have
+// the same. Real etcd and quorate in turn. Run after a build, on a quiet machine:
 //
 //   node bench/snapshot.mjs [--keys 1000000] [--rate 5000] [--servers etcd,quorate] [--json FILE]
 //

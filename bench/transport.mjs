@@ -1,4 +1,5 @@
-// Unary calls that do nothing, on our server and on one of grpc-js: calls per second and CPU time of the server per call.
+// Unary calls that do nothing, on our server and on one of grpc-js: calls per second and CPU time of the server per
+// call.
 //
 //   node bench/transport.mjs [--seconds 4] [--rounds 2] [--calls 200] [--connections 20]
 import { fork, spawn } from 'node:child_process'
@@ -22,7 +23,7 @@ const { values } = parseArgs({
 if (values.serve !== undefined) await serve(values.serve)
 else await compare()
 
-/** A server process: tells its port, then its CPU time whenever asked. */
+/** Runs a server process, which reports its port, and then its CPU time on request. */
 async function serve(kind) {
   const port = kind === 'ours' ? await serveOurs() : await serveGrpcJs()
   process.on('message', () => process.send(process.cpuUsage()))

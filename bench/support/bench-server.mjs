@@ -38,7 +38,15 @@ export class BenchServer {
   /** `ca`: certificate (PEM) that clients check; the flags must name it and its key. */
   constructor(
     kind,
-    { flags = [], nodeFlags = [], name = 'default', ca, etcd = findTool('etcd', '3.7'), proxy = false, syncDelayMs = 0 } = {},
+    {
+      flags = [],
+      nodeFlags = [],
+      name = 'default',
+      ca,
+      etcd = findTool('etcd', '3.7'),
+      proxy = false,
+      syncDelayMs = 0,
+    } = {},
   ) {
     this.#kind = kind
     this.#command = kind === 'etcd' ? [etcd] : [process.execPath, ...nodeFlags, join(repositoryRoot, 'bin/quorate.js')]
@@ -96,7 +104,11 @@ export class BenchServer {
     if (this.#hasProxy) {
       this.port = await freePort()
       const [program, ...first] = this.#command
-      const flags = [`--listen-addr=127.0.0.1:${this.port}`, '--advertise-client-url=', `--endpoints=${this.#member.clientUrl}`]
+      const flags = [
+        `--listen-addr=127.0.0.1:${this.port}`,
+        '--advertise-client-url=',
+        `--endpoints=${this.#member.clientUrl}`,
+      ]
       this.#proxy = new Child(program, [...first, 'grpc-proxy', 'start', ...flags])
       await this.#ready(this.#proxy)
     }
@@ -111,8 +123,8 @@ export class BenchServer {
   }
 
   /**
-   * Command that delays the server's syncs, and leaves it the process id. quorate syncs its log by writing to a descriptor
-   * with O_DSYNC, so all of its positioned writes are delayed.
+   * Command that delays the server's syncs, and leaves it the process id. quorate syncs its log by writing to a
+   * descriptor with O_DSYNC, so all of its positioned writes are delayed.
    */
   get #delayer() {
     if (this.#syncDelayMs === 0) return []
@@ -181,7 +193,9 @@ export class BenchServer {
     return Math.round(directoryBytes(this.dataDir) / 2 ** 20)
   }
 
-  /** Lists all keys in pages; 0 is one page. The client does the same for each key, whatever the size of the responses. */
+  /**
+   * Lists all keys in pages; 0 is one page. The client does the same for each key, whatever the size of the responses.
+   */
   async list(expectedKeys, pageKeys) {
     const client = await RawClient.open(this.port)
     const cpuSeconds = this.cpuSeconds()

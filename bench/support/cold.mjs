@@ -1,4 +1,5 @@
-// The first seconds of fresh servers: from their start to the first answers, and the first writes of a few clients. Nothing is warmed up.
+// The first seconds of fresh servers: the time to the first responses, and the first writes of a few clients. Nothing
+// is warmed up.
 import { setTimeout as delay } from 'node:timers/promises'
 import { BenchCluster } from './bench-cluster.mjs'
 import { RawClient, RawMethod } from './raw-client.mjs'
@@ -20,8 +21,8 @@ export const PARTS = [
 ]
 
 /**
- * One fresh cluster: { startMs, startCpuMs, idleMib, parts: [{ ms, cpuUs, mib }] }. CPU time and resident memory are sums over the
- * members, of a part per write.
+ * One fresh cluster: { startMs, startCpuMs, idleMib, parts: [{ ms, cpuUs, mib }] }. CPU time and resident memory are
+ * sums over the members, of a part per write.
  */
 export async function runCold(kind, options) {
   const cluster = new BenchCluster(kind, options)

@@ -14,9 +14,9 @@ import { Measurement } from './measurement.mjs'
 const KEYS = 100_000
 
 /**
- * Keeps `calls` calls open over `connections` connections, which go to the `targets` in turn. `payload(i)` is the message of the
- * i-th call, `path` its method or, as a function of i, the methods. A call whose grpc-status is not 0 counts as error. With more
- * connections than calls, a call moves on to the next connection when it is answered.
+ * Keeps `calls` calls open over `connections` connections, which go to the `targets` in turn. `payload(i)` is the
+ * message of the i-th call, `path` its method or, as a function of i, the methods. A call whose grpc-status is not 0
+ * counts as error. With more connections than calls, a call moves on to the next connection when it is answered.
  */
 export async function runLoad({ targets, connections, calls, path, payload, seconds, warmupSeconds = 1, probe }) {
   const measurement = new Measurement()
@@ -25,12 +25,12 @@ export async function runLoad({ targets, connections, calls, path, payload, seco
   if (calls < connections)
     for (const [i, client] of clients.entries()) client.successor = clients[(i + 1) % connections]
   try {
-    await Promise.all(clients.map((client) => client.open()))
+    await Promise.all(clients.map((client) => client.connection.open()))
     for (let i = 0; i < calls; i++) clients[i % connections].call()
     return await measurement.take(seconds, warmupSeconds, probe)
   } finally {
     measurement.running = false
-    for (const client of clients) client.close()
+    for (const { connection } of clients) connection.close()
   }
 }
 
@@ -38,26 +38,18 @@ class UnaryClient {
   /** The client that makes the next call after a response. */
   successor = this
   #run
-  #connection
+  connection
   #startedMs = new Map()
 
   constructor(run, target) {
     this.#run = run
-    this.#connection = new LoadConnection(target, this)
-  }
-
-  open() {
-    return this.#connection.open()
-  }
-
-  close() {
-    this.#connection.close()
+    this.connection = new LoadConnection(target, this)
   }
 
   call() {
     const run = this.#run
     const i = run.next++
-    this.#startedMs.set(this.#connection.call(run.path(i), run.payload(i)), performance.now())
+    this.#startedMs.set(this.connection.call(run.path(i), run.payload(i)), performance.now())
   }
 
   onEnd(id, status) {

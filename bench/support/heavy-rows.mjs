@@ -70,7 +70,7 @@ function revocation(keys) {
   }
 }
 
-/** A large value lies between any two small ones, so that each small one needs a read of its own. */
+/** Puts a large value between any two small ones, so that each small one needs a read of its own. */
 function coldRevocation(keys) {
   const logged = (server, pattern) => waitFor(`line ${pattern}`, () => pattern.exec(server.log) ?? false, LOAD_WAIT)
   return {

@@ -1,6 +1,8 @@
-// Load process: writes keys and prints how long it took. Its own process, so that it shares no event loop with anything.
+// Load process: writes keys and prints how long it took. Its own process, so that it shares no event loop with
+// anything.
 //
-//   node bench/support/load-keys.mjs '{"port":2379,"writes":1000000,"keys":1000000,"perTxn":100,"connections":8,"inFlight":4}'
+//   node bench/support/load-keys.mjs \
+//     '{"port":2379,"writes":1000000,"keys":1000000,"perTxn":100,"connections":8,"inFlight":4}'
 //
 // `every`: writes only one in so many keys.
 import { randomBytes } from 'node:crypto'

@@ -1,4 +1,5 @@
-// An archive as an archiver writes it when events come one by one, made without a server: a million of them take seconds instead of a day.
+// An archive as an archiver writes it when events come one by one, made without a server: a million of them take
+// seconds instead of a day.
 import { randomBytes } from 'node:crypto'
 import { keyOf, NO_LEASE } from '../../dist/base/index.js'
 import { DirectoryStore } from '../../dist/backup/archive/index.js'

@@ -18,7 +18,10 @@ export const cpuSecondsOf = (pid) => {
 export const directoryBytes = (path) =>
   readdirSync(path, { recursive: true }).reduce((sum, name) => sum + statSync(join(path, name)).size, 0)
 
-/** Runs a command to its end. @throws with its output when it fails */
+/**
+ * Runs a command to its end.
+ * @throws with its output when it fails
+ */
 export const measured = async (command, args) => {
   const startedMs = performance.now()
   const child = new Child(command, args)

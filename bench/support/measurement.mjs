@@ -6,7 +6,7 @@ const SAMPLES_MAX = 1_000_000
 const round = (value) => Math.round(value * 1000) / 1000
 
 export class Measurement {
-  /** True while loads should continue. */
+  /** Whether loads should continue. */
   running = true
   done = 0
   errors = 0

@@ -88,8 +88,7 @@ async function end() {
   renewer.stop()
   writer.stop()
   const endMs = performance.now() + LAST_RESPONSES_MS
-  while (renewer.waiting + writer.waiting > 0 && performance.now() < endMs)
-    await delay(RENEWAL_MS)
+  while (renewer.waiting + writer.waiting > 0 && performance.now() < endMs) await delay(RENEWAL_MS)
   const [renewals, puts] = [renewer.take(), writer.take()]
   renewals.failed += renewer.waiting
   puts.failed += writer.waiting + puts.leftOut

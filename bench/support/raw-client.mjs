@@ -103,7 +103,10 @@ export class RawClient {
     socket.write(frame(TYPE.windowUpdate, 0, 0, uint32(WINDOW_MAX - 65_535)))
   }
 
-  /** Resolves with the answer's message bytes, or with their number when `discard` is set. @throws when the server answers with an error. */
+  /**
+   * Resolves with the response's message bytes, or with their number when `discard` is set.
+   * @throws when the server answers with an error.
+   */
   call(method, message, discard = false) {
     return new Promise((resolve, reject) => {
       const stream = this.#nextStream

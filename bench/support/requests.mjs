@@ -1,4 +1,4 @@
-// Requests as bytes, and the little that a load generator has to read of answers.
+// Encodes requests as bytes, and decodes the few response fields that a load generator needs.
 
 const varint = (value) => {
   const bytes = []
@@ -13,7 +13,7 @@ const intField = (number, value) => Buffer.concat([Buffer.of(number * 8), varint
 
 const varintSize = (value) => (value < 0x80 ? 1 : value < 0x4000 ? 2 : value < 0x200000 ? 3 : 4)
 
-/** In one allocation: load generators make tens of thousands a second. */
+/** Encodes a put in one allocation: load generators make tens of thousands a second. */
 export const putRequest = (key, value) => {
   const bytes = Buffer.allocUnsafe(2 + varintSize(key.length) + key.length + varintSize(value.length) + value.length)
   writeBytesField(bytes, writeBytesField(bytes, 0, 0x0a, key), 0x12, value)
@@ -96,7 +96,7 @@ export const readRange = (bytes) => {
   return { keys, last, more }
 }
 
-/** `header.revision` of any answer. */
+/** Returns `header.revision` of any response. */
 export const readRevision = (bytes) => {
   const [size, start] = readVarint(bytes, 1)
   for (let at = start; at < start + size;) {

@@ -21,7 +21,9 @@ export const bytesAt = (i, size) => {
 }
 const percentile = (samples, share) => samples[Math.min(samples.length - 1, Math.floor(samples.length * share))] ?? 0
 
-/** Puts values of `WRITE_BYTES` on `WRITE_KEYS` keys, `rate` a second, until it is closed; closes its clients as well. */
+/**
+ * Puts values of `WRITE_BYTES` on `WRITE_KEYS` keys, `rate` a second, until it is closed; closes its clients as well.
+ */
 export class SteadyWriter {
   #clients
   #rate

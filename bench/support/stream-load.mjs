@@ -8,13 +8,13 @@ const PUT = '/etcdserverpb.KV/Put'
 const KEEP_ALIVE = '/etcdserverpb.Lease/LeaseKeepAlive'
 const WATCH_CONNECTIONS_MAX = 100
 const PREFIX_BYTES = 7
-/** Each run has a prefix of its own: writes of the one before may still be on their way. */
+/** Each run has its own prefix: writes of the previous run may still be in flight. */
 let runs = 0
 
 /**
- * `watchers` watch one prefix over at most 100 connections, one stream each. `outstanding` writes of 256 bytes are under way at
- * any time: a write is over when every watcher got its event. Counted are events; the delay is that from the sending of the write
- * to the arrival of the event.
+ * `watchers` watch one prefix over at most 100 connections, one stream each. `outstanding` writes of 256 bytes are in
+ * flight at any time: a write is over when every watcher got its event. Counted are events; the delay is that from the
+ * sending of the write to the arrival of the event.
  */
 export async function runWatchLoad({ target, watchers, outstanding, value, seconds, warmupSeconds, probe }) {
   const measurement = new Measurement()
@@ -23,7 +23,7 @@ export async function runWatchLoad({ target, watchers, outstanding, value, secon
   const clients = Array.from({ length: connections }, () => new WatchClient(run, target))
   const writer = new LoadConnection(target, { onEnd: (_id, status) => run.onWritten(status) })
   try {
-    await Promise.all([writer.open(), ...clients.map((client) => client.open())])
+    await Promise.all([writer.open(), ...clients.map((client) => client.connection.open())])
     for (let i = 0; i < watchers; i++) clients[i % connections].watch()
     await run.created
     run.write = (message) => writer.call(PUT, message)
@@ -31,7 +31,8 @@ export async function runWatchLoad({ target, watchers, outstanding, value, secon
     return await measurement.take(seconds, warmupSeconds, probe)
   } finally {
     measurement.running = false
-    for (const client of [writer, ...clients]) client.close()
+    writer.close()
+    for (const { connection } of clients) connection.close()
   }
 }
 
@@ -87,26 +88,18 @@ class WatchRun {
 
 class WatchClient {
   #run
-  #connection
+  connection
   #stream
 
   constructor(run, target) {
     this.#run = run
-    this.#connection = new LoadConnection(target, this)
-  }
-
-  open() {
-    return this.#connection.open()
-  }
-
-  close() {
-    this.#connection.close()
+    this.connection = new LoadConnection(target, this)
   }
 
   watch() {
     const request = watchCreateRequest(this.#run.prefix, this.#run.end)
-    if (this.#stream === undefined) this.#stream = this.#connection.openStream(WATCH, request)
-    else this.#connection.send(this.#stream, request)
+    if (this.#stream === undefined) this.#stream = this.connection.openStream(WATCH, request)
+    else this.connection.send(this.#stream, request)
   }
 
   onEnd(_id, status) {
@@ -140,46 +133,41 @@ function numberOf(bytes, pos) {
   return bytes.readUInt32BE(pos + 2 + PREFIX_BYTES)
 }
 
-/** `outstanding` renewals are under way at any time, over one stream on each of `connections`; the leases 1..`leases` in turn. */
+/**
+ * `outstanding` renewals are in flight at any time, over one stream on each of `connections`; the leases 1..`leases` in
+ * turn.
+ */
 export async function runKeepAlives({ target, leases, connections, outstanding, seconds, warmupSeconds, probe }) {
   const measurement = new Measurement()
   const run = { measurement, leases, next: 0 }
   const clients = Array.from({ length: connections }, () => new KeepAliveClient(run, target))
   try {
-    await Promise.all(clients.map((client) => client.open()))
+    await Promise.all(clients.map((client) => client.connection.open()))
     for (let i = 0; i < outstanding; i++) clients[i % connections].renew()
     return await measurement.take(seconds, warmupSeconds, probe)
   } finally {
     measurement.running = false
-    for (const client of clients) client.close()
+    for (const { connection } of clients) connection.close()
   }
 }
 
 class KeepAliveClient {
   #run
-  #connection
+  connection
   #stream
-  /** When the renewals under way were sent, oldest first: answers come in order. */
+  /** Send times of the renewals in flight, oldest first: responses come in order. */
   #startedMs = []
 
   constructor(run, target) {
     this.#run = run
-    this.#connection = new LoadConnection(target, this)
-  }
-
-  open() {
-    return this.#connection.open()
-  }
-
-  close() {
-    this.#connection.close()
+    this.connection = new LoadConnection(target, this)
   }
 
   renew() {
     const request = keepAliveRequest((this.#run.next++ % this.#run.leases) + 1)
     this.#startedMs.push(performance.now())
-    if (this.#stream === undefined) this.#stream = this.#connection.openStream(KEEP_ALIVE, request)
-    else this.#connection.send(this.#stream, request)
+    if (this.#stream === undefined) this.#stream = this.connection.openStream(KEEP_ALIVE, request)
+    else this.connection.send(this.#stream, request)
   }
 
   onEnd(_id, status) {

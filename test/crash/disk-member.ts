@@ -1,4 +1,5 @@
-// A whole member on a simulated disk with a capacity: the start, log, store and reserve of a server, in a simulated cluster.
+// A whole member on a simulated disk with a capacity: the start, log, store and reserve of a server, in a simulated
+// cluster.
 import { EMPTY_BYTES } from '#src/base/index.js'
 import { seededRandom } from '#src/base/testing.js'
 import { type ServerConfig, loadConfig } from '#src/server/config/index.js'

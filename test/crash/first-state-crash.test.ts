@@ -1,5 +1,5 @@
-// A founder that gets its first state from a backup, on a disk that loses unsynced data. After a crash at any moment a
-// start finds either no log, and then no row of the backup either; or the log and the whole state.
+// An initial member restores its first state from a backup, on a disk that loses unsynced data. After a crash at any
+// point, a start finds either no log and no row of the backup, or the log and the whole state.
 import t from 'tap'
 import { EMPTY_BYTES, NO_LEASE, keyOf } from '#src/base/index.js'
 import { seededRandom, seedsToRun } from '#src/base/testing.js'
@@ -19,7 +19,7 @@ import {
   planSnapshotFile,
   readWal,
 } from '#src/storage/index.js'
-import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
+import { SimFileSystem, untilCrash } from '../support/sim-file-system.js'
 import { SimDirectories } from '../support/sim-directories.js'
 
 t.setTimeout(0)
@@ -142,13 +142,7 @@ for (const walDir of [undefined, '/log/m1']) {
         const machine = new Machine(seed * 1000 + crashAt, walDir)
         await machine.prepare(bytes)
         machine.crash(seed, crashAt)
-        over = await machine.restore().then(
-          () => true,
-          (error: unknown) => {
-            if (error instanceof SimCrashed || (error as Error).cause instanceof SimCrashed) return false
-            throw error
-          },
-        )
+        over = await untilCrash(machine.restore())
         machine.crash(seed + 1)
         // The member either finds another cluster, or begins the same anew.
         if (seed % 3 === 0 && !(await hasWal(machine.fs, walDir ?? '/data/member/wal'))) await machine.restore()

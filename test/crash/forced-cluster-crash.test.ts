@@ -9,7 +9,7 @@ import { forceNewCluster, withoutUnfinished } from '#src/member/index.js'
 import { encodeMemberJson, etcdserverpb, raftpb } from '#src/proto/index.js'
 import { committedByChange } from '#src/core/raft/log.js'
 import { createWal, openWal } from '#src/storage/index.js'
-import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
+import { SimFileSystem, untilCrash } from '../support/sim-file-system.js'
 
 const WAL = '/data/member/wal'
 const SNAP = '/data/member/snap'
@@ -51,7 +51,10 @@ const force = async (fs: SimFileSystem): Promise<void> => {
   await wal.close()
 }
 
-/** As a start without the flag finds it: by the entries that are committed, or proved to be by those behind them. */
+/**
+ * Returns the cluster that a start without the flag finds: from the entries that are committed, or that later entries
+ * prove to be.
+ */
 const clusterIn = ({ entries, hardState }: RecoveredLog): number => {
   const membership = new Membership(new RowBuffer(), 1)
   const commit = Math.max(hardState.commit, committedByChange(entries))
@@ -74,13 +77,7 @@ t.test('survives a crash at any step', async (t) => {
       const fs = new SimFileSystem({ random: seededRandom(seed) })
       await prepare(fs)
       fs.crash({ random: seededRandom(seed), crashAt })
-      try {
-        await force(fs)
-        over = true
-      } catch (error) {
-        const isStop = error instanceof SimCrashed || (error instanceof Error && error.cause instanceof SimCrashed)
-        if (!isStop) throw error
-      }
+      over = await untilCrash(force(fs))
       fs.crash({ random: seededRandom(seed + crashAt) })
       const left = clusterIn(await read(fs))
       sizes.add(left)

@@ -25,7 +25,7 @@ class World {
   readonly model = new Map<string, string>()
   /** All keys that were ever written. */
   readonly keys = new Set<string>()
-  /** The write that was under way when a member ended. */
+  /** The write that was in flight when a member exited. */
   #unknown: { readonly key: string; readonly value: string | undefined } | undefined
   #writes = 0
 
@@ -116,7 +116,7 @@ interface Scene {
   readonly set: (seed: number) => Promise<World>
   /** The work during which the disk of the last member fills. */
   readonly work: (world: World) => Promise<unknown>
-  /** Line that the work logs on a disk with room. */
+  /** Line that the work logs on a disk with enough space. */
   readonly logs?: string
 }
 
@@ -230,7 +230,7 @@ t.test('a member that fills its own disk raises NOSPACE, and again when it is di
   const { first, cluster } = world
   await writeUntilRefused(world)
   t.ok(first.hasAlarm)
-  t.ok(world.model.size * 5 * KIB > 0.8 * CAPACITY_BYTES, `the log has made room for ${world.model.size} values`)
+  t.ok(world.model.size * 5 * KIB > 0.8 * CAPACITY_BYTES, `the log has freed space for ${world.model.size} values`)
   const { index } = first.node.member.applied
   t.equal(await world.write('more'), false)
   t.equal(first.node.member.applied.index, index, 'a refused write is not in the log')
@@ -263,7 +263,7 @@ t.test('a follower with a small disk raises NOSPACE before the entries of the ot
   await world.recover()
 })
 
-t.test('--quorate-auto-disarm waits for room on the disk', async (t) => {
+t.test('--quorate-auto-disarm waits for free disk space', async (t) => {
   const world = await (await new World(1, 1, ['--quorate-auto-disarm']).boot()).load()
   const { first, cluster } = world
   await writeUntilRefused(world)
@@ -275,7 +275,7 @@ t.test('--quorate-auto-disarm waits for room on the disk', async (t) => {
   t.ok(await world.write('after'))
 })
 
-t.test('a snapshot that does not fit is refused, gives its space back, and raises no alarm', async (t) => {
+t.test('a snapshot that does not fit is refused, frees its space, and raises no alarm', async (t) => {
   const world = await new World(3, 1).boot()
   const { cluster, first, last } = world
   cluster.cut(last.node, ...world.members.map(({ node }) => node))

@@ -1,4 +1,4 @@
-// Importing the data of etcd on a disk that loses unsynced data. After a crash at any moment, and a second one in the
+// Importing the data of etcd on a disk that loses unsynced data. After a crash at any point, and a second one in the
 // next start, either etcd's directory is unchanged, or the member has its whole state and the original is kept beside
 // it.
 import t from 'tap'
@@ -13,7 +13,7 @@ import { encodeKeyValue } from '#src/proto/index.js'
 import { type Row, encodeMemberRow, encodeRevisionKey, openWal } from '#src/storage/index.js'
 import { runDiskSteps } from '../support/disk-steps.js'
 import { SimDirectories } from '../support/sim-directories.js'
-import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
+import { SimFileSystem, untilCrash } from '../support/sim-file-system.js'
 
 t.setTimeout(0)
 
@@ -37,7 +37,7 @@ const DATABASE_BYTES = await databaseOf({
 
 const entry = (at: number) => ({ type: 0, term: term(1), index: index(at), data: EMPTY_BYTES })
 
-const textOf = async (backend: Backend): Promise<string> => {
+const dumpRows = async (backend: Backend): Promise<string> => {
   const texts: string[] = []
   for (const bucket of BUCKETS) {
     for await (const slice of backend.scan(bucket, EMPTY_BYTES, undefined)) {
@@ -86,7 +86,7 @@ class Machine {
       return (await this.fs.exists(`${MEMBER}/etcd`)) ? 'the original is in two places' : undefined
     }
     const store = await openNewest({ directories: this.directories, logger: silentLogger })
-    return (await textOf(store.backend)).includes('authUsers') ? undefined : 'neither original nor store'
+    return (await dumpRows(store.backend)).includes('authUsers') ? undefined : 'neither original nor store'
   }
 
   async finished(expected: string): Promise<string | undefined> {
@@ -99,28 +99,15 @@ class Machine {
     if (recovered.entries.length !== APPLIED + 1) return `the kept log has ${recovered.entries.length} entries`
     const store = await openNewest({ directories: this.directories, logger: silentLogger })
     if (appliedIndexOf(store.backend) !== APPLIED) return `applied ${appliedIndexOf(store.backend)}`
-    return (await textOf(store.backend)) === expected ? undefined : 'the rows are others'
+    return (await dumpRows(store.backend)) === expected ? undefined : 'the rows are others'
   }
 }
-
-const isStop = (error: unknown): boolean =>
-  error instanceof SimCrashed || (error instanceof Error && error.cause instanceof SimCrashed)
-
-/** Resolves with true when the work succeeded. */
-const untilCrash = (work: Promise<void>): Promise<boolean> =>
-  work.then(
-    () => true,
-    (error: unknown) => {
-      if (isStop(error)) return false
-      throw error
-    },
-  )
 
 const expectedRows = async (): Promise<string> => {
   const machine = new Machine(0)
   await machine.prepare()
   await machine.import()
-  return textOf((await openNewest({ directories: machine.directories, logger: silentLogger })).backend)
+  return dumpRows((await openNewest({ directories: machine.directories, logger: silentLogger })).backend)
 }
 
 t.test(

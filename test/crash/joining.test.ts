@@ -32,7 +32,7 @@ const settled = (by: ClusterMember, names: readonly string[]): Promise<void> =>
     { timeoutMs: 90_000, detail: () => `\n${by.log.slice(-3000)}` },
   ).then(() => undefined)
 
-/** Starts a member that looks for the cluster itself; its own place may be new. */
+/** Starts a member that finds the cluster itself; its address may be new. */
 const launch = (cluster: Cluster, member: ClusterMember): void =>
   member.launch({ initialCluster: cluster.initialCluster(), state: 'auto' })
 
@@ -42,7 +42,7 @@ const checkData = async (t: Test, cluster: Cluster, ledger: Ledger): Promise<voi
   t.same(await ledger.lostOn(cluster.running.at(-1)!), [], `all of ${ledger.size} writes`)
 }
 
-t.test('disks get lost one after the other, also that of the leader', async (t) => {
+t.test('members that lose their disks one after the other rejoin, the leader included', async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3 })
   const ledger = new Ledger(LOAD)
@@ -79,10 +79,10 @@ t.test('one member becomes three: two join at once, and are killed at each step'
     launch(cluster, second)
   }
   await settled(first, ['m1', 'm2', 'm3'])
-  t.equal((await membersOf(first)).length, 3, 'nobody was added twice')
+  t.equal((await membersOf(first)).length, 3, 'no member was added twice')
 })
 
-t.test('a member that was removed comes back with its old data', async (t) => {
+t.test('a removed member that restarts with its old data rejoins', async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3 })
   const [first, , third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
@@ -100,7 +100,7 @@ t.test('a member that was removed comes back with its old data', async (t) => {
   await checkData(t, cluster, ledger)
 })
 
-t.test('a removed member that finds nobody at its start joins anew at the next one', async (t) => {
+t.test('a removed member that finds no peer at startup rejoins at the next start', async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3 })
   const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
@@ -118,7 +118,7 @@ t.test('a removed member that finds nobody at its start joins anew at the next o
   await settled(first, ['m1', 'm2', 'm3'])
 })
 
-t.test('a member that is away for too long is removed, and comes back', async (t) => {
+t.test('a member that is down for too long is removed, and rejoins', async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 4, flags: ['--quorate-remove-after=10s'] })
   const away = await cluster.leader()

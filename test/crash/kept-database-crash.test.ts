@@ -1,5 +1,5 @@
-// A member that keeps etcd's database, on a disk that fails or loses its power at each operation in turn. etcd can start
-// after every crash, and quorate too.
+// A member that keeps etcd's database, on a disk that fails or loses its power at each operation in turn. etcd can
+// start after every crash, and quorate too.
 import { seedsToRun } from '#src/base/testing.js'
 import { DATABASE, Disk, INTERVAL_MS, KeepingMember, settled } from './kept-member.js'
 
@@ -22,7 +22,7 @@ async function live(member: KeepingMember): Promise<void> {
   await member.stop()
 }
 
-/** Goes on by the log, past a snapshot that the last life may have begun to install. */
+/** Continues from the log, past a snapshot that the previous process may have begun to install. */
 async function liveAgain(disk: Disk): Promise<void> {
   const member = await KeepingMember.start(disk)
   await settled()

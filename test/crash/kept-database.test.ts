@@ -78,7 +78,7 @@ t.test('without space the file is removed, the log is released, and the file ret
   t.same([await disk.indexOf(), await disk.etcdProblem()], [43, undefined])
 })
 
-t.test('a write checks the space before it starts and as it goes on, and names path and bytes', async (t) => {
+t.test('a write checks the free space before and while it runs, and reports path and bytes', async (t) => {
   const value = new Uint8Array(17 * 1024 * 1024)
   const rows = {
     async *scan(bucket: string) {
@@ -100,7 +100,7 @@ t.test('a write checks the space before it starts and as it goes on, and names p
   }
 })
 
-t.test('a refresh rests after each half millisecond of work', async (t) => {
+t.test('a refresh yields after each half millisecond of work', async (t) => {
   const disk = new Disk(1)
   const member = await started(disk)
   await member.write(1)
@@ -137,32 +137,35 @@ t.test('a long log starts a refresh early, and removes a file whose refresh does
   t.equal(member.timesGivenUp, 1)
 })
 
-t.test('a file that is no longer wanted is removed, at a start and later; in doubt it stays current', async (t) => {
-  for (const restarts of [false, true]) {
-    const disk = new Disk(1)
-    let member = await started(disk)
-    const change = async (wish: Disk['wish']): Promise<void> => {
-      if (restarts) await disk.crash()
-      disk.wish = wish
-      if (restarts) member = await KeepingMember.start(disk)
-      else await member.wait(1000)
+t.test(
+  'a file that is no longer needed is removed, at startup or later; if that is unknown, it is kept current',
+  async (t) => {
+    for (const restarts of [false, true]) {
+      const disk = new Disk(1)
+      let member = await started(disk)
+      const change = async (wish: Disk['wish']): Promise<void> => {
+        if (restarts) await disk.crash()
+        disk.wish = wish
+        if (restarts) member = await KeepingMember.start(disk)
+        else await member.wait(1000)
+      }
+      await change(undefined)
+      await member.write(20)
+      await member.wait(INTERVAL_MS)
+      t.equal(await disk.indexOf(), 23)
+      await member.write(20)
+      await member.snapshotLog()
+      await change({ keep: false, reason: 'test' })
+      t.equal(await disk.indexOf(), undefined)
+      await member.database.log.purge(1, 1)
+      t.ok((await disk.segments()) <= 2)
+      await member.stop()
+      t.notMatch((await disk.fs.list(PLACES.snapDir)).join(), /db|checkpoint/)
     }
-    await change(undefined)
-    await member.write(20)
-    await member.wait(INTERVAL_MS)
-    t.equal(await disk.indexOf(), 23)
-    await member.write(20)
-    await member.snapshotLog()
-    await change({ keep: false, reason: 'test' })
-    t.equal(await disk.indexOf(), undefined)
-    await member.database.log.purge(1, 1)
-    t.ok((await disk.segments()) <= 2)
-    await member.stop()
-    t.notMatch((await disk.fs.list(PLACES.snapDir)).join(), /db|checkpoint/)
-  }
-})
+  },
+)
 
-t.test('a start removes a file that is behind the log', async (t) => {
+t.test('startup removes a file that is older than the log', async (t) => {
   const disk = new Disk(1)
   const first = await started(disk)
   const old = disk.fs.content(DATABASE)

@@ -1,5 +1,5 @@
-// A member without consensus on the simulated disk, which keeps etcd's database. Its state is a single role, named after
-// the last entry applied.
+// A member without consensus on the simulated disk, which keeps etcd's database. Its state is a single role, named
+// after the last entry applied.
 import { EMPTY_BYTES, type Index, index, term } from '#src/base/index.js'
 import { seededRandom } from '#src/base/testing.js'
 import { type BackendRow, type LogSnapshot, type RecoveredLog, silentLogger } from '#src/env/index.js'

@@ -14,7 +14,7 @@ const READWRITE = 2
 export interface Permission {
   readonly permType: number
   readonly key: Buffer
-  /** Empty for a single key. */
+  /** End of the range; empty for a single key. */
   readonly range_end: Buffer
 }
 
@@ -38,7 +38,7 @@ export interface ShownUser {
   readonly writable: readonly string[]
 }
 
-export class AuthStore {
+export class AuthModel {
   readonly userNames: readonly string[]
   readonly roleNames: readonly string[]
   readonly #users = new Map<string, User>()

@@ -1,10 +1,11 @@
-// The kill test with authentication on: users of the clients, account changes under load, and their check after a kill.
+// The kill test with authentication on: the clients' users, changes of users and roles under load, and their check
+// after a kill.
 import type { SeededRandom } from '#src/base/testing.js'
 import { GrpcClient } from '../support/grpc-client.js'
 import { delay } from '../support/wait.js'
 import {
   type AuthChange,
-  AuthStore,
+  AuthModel,
   describeRole,
   describeUser,
   KEYS,
@@ -61,7 +62,7 @@ export class Authentication {
     return new UserClient(new GrpcClient(endpoint), this.#sessions[name])
   }
 
-  /** Changes accounts until the server has ended. */
+  /** Changes users and roles until the server has exited. */
   async load(root: Caller, random: SeededRandom, fate: Fate): Promise<void> {
     const changing = this.#administrators.map((administrator) => {
       const own = random.fork()
@@ -75,7 +76,7 @@ export class Authentication {
     await Promise.all(changing)
   }
 
-  /** @throws when an account differs, or a user can do more than was granted. */
+  /** @throws when a user or role differs, or a user can do more than was granted. */
   async verify(endpoint: string, root: Caller): Promise<void> {
     const client = new GrpcClient(endpoint)
     try {
@@ -91,19 +92,19 @@ export class Authentication {
   }
 }
 
-/** Makes one change after the other, to accounts of its own. */
+/** Changes its own users and roles, one change at a time. */
 class Administrator {
-  readonly #authStore: AuthStore
+  readonly #model: AuthModel
   /** A change without a response: it may have been applied or not. */
   #open: AuthChange | undefined
   acknowledged = 0
 
   constructor(prefix: string) {
-    this.#authStore = new AuthStore(prefix)
+    this.#model = new AuthModel(prefix)
   }
 
   async change(root: Caller, random: SeededRandom): Promise<void> {
-    const change = this.#authStore.nextChange(random)
+    const change = this.#model.nextChange(random)
     this.#open = change
     await root.call(change.method, change.request)
     change.apply()
@@ -112,15 +113,15 @@ class Administrator {
   }
 
   /**
-   * Compares the accounts and determines whether the change without a response was applied. @throws with the
-   * difference.
+   * Compares users and roles, and determines whether the change without a response was applied.
+   * @throws with the difference.
    */
   async verify(root: Caller, client: GrpcClient): Promise<void> {
     const found = (await this.#read(root, client)).join('\n')
-    const expected = [this.#authStore.describe().join('\n')]
+    const expected = [this.#model.describe().join('\n')]
     if (found !== expected[0] && this.#open !== undefined) {
       this.#open.apply()
-      expected.push(this.#authStore.describe().join('\n'))
+      expected.push(this.#model.describe().join('\n'))
     }
     if (!expected.includes(found))
       throw new Error(`accounts differ: found\n${found}\nexpected\n${expected.join('\nor\n')}`)
@@ -128,7 +129,7 @@ class Administrator {
   }
 
   async #read(root: Caller, client: GrpcClient): Promise<string[]> {
-    const { userNames, roleNames } = this.#authStore
+    const { userNames, roleNames } = this.#model
     const { users } = await root.call<{ users: string[] }>('Auth/UserList')
     const { roles } = await root.call<{ roles: string[] }>('Auth/RoleList')
     const lines: string[] = []

@@ -8,14 +8,14 @@ export type WriteKind = 'put' | 'txn' | 'delete' | 'move' | 'revoke'
 /** One write. Its outcome is open until the server responds; after a crash open writes may have been applied or not. */
 export interface Write {
   readonly kind: WriteKind
-  /** Empty for a revocation, which deletes the keys of the lease. */
+  /** Changes of the write. A revocation lists none: it deletes the keys of the lease. */
   readonly changes: readonly Change[]
   /** The revoked lease. */
   readonly revokes?: string
 }
 
 export interface Lease {
-  /** True when the server may revoke it on its own. */
+  /** Whether the server may revoke it on its own. */
   readonly expires: boolean
   /** `asked` and `ending`: without a response the lease may exist or not. */
   state: 'asked' | 'granted' | 'ending' | 'ended'
@@ -40,7 +40,7 @@ export class HistoryLedger {
   }
 
   /**
-   * Confirms a write. `changed` tells whether the response shows that it made a revision; undefined when it does not
+   * Confirms a write. `changed` reports whether the response shows that it made a revision; undefined when it does not
    * tell.
    * @throws when another write has that revision.
    */
@@ -52,7 +52,10 @@ export class HistoryLedger {
     if (changed) this.#acknowledged.add(revision, write)
   }
 
-  /** The server refused the write because a lease is missing. @throws when it must exist. */
+  /**
+   * The server refused the write because a lease is missing.
+   * @throws when it must exist.
+   */
   refuse(write: Write): void {
     this.#open.delete(write)
     const named = [write.revokes ?? '0', ...write.changes.map(({ lease }) => lease)].filter((lease) => lease !== '0')
@@ -86,7 +89,10 @@ export class HistoryLedger {
     this.#open.clear()
   }
 
-  /** Compares the leases and determines the outcome of those without a response. @throws with the first difference. */
+  /**
+   * Compares the leases and determines the outcome of those without a response.
+   * @throws with the first difference.
+   */
   verifyLeases(there: ReadonlySet<string>): void {
     for (const id of there) if (!this.leases.has(id)) throw new Error(`lease ${id} was never asked for`)
     for (const [id, lease] of this.leases) {

@@ -26,9 +26,9 @@ const REFUSALS = new Set(['etcdserver: requested lease not found'])
 
 /** State of the server under load. */
 export interface Fate {
-  /** True when writers should stop. */
+  /** Whether writers should stop. */
   readonly over: () => boolean
-  /** True when the server is ending: from now on calls may fail. */
+  /** Whether the server is being stopped: from then on calls may fail. */
   readonly mayFail: () => boolean
 }
 
@@ -47,9 +47,9 @@ export interface LoadOptions {
   readonly compactable: () => number
 }
 
-interface Answer {
+interface WriteResult {
   readonly revision: number
-  /** Whether the write made that revision; undefined when the response does not tell. */
+  /** Whether the write made that revision; undefined when the response does not show it. */
   readonly changed: boolean | undefined
 }
 
@@ -70,7 +70,10 @@ export class Writer {
     this.#compactions = compactions
   }
 
-  /** Writes until the server has ended. @throws when it gives a wrong response, or fails too early. */
+  /**
+   * Writes until the server has ended.
+   * @throws when it gives a wrong response, or fails too early.
+   */
   async run(): Promise<void> {
     const { random, fate } = this.#options
     await untilGone(fate, () => {
@@ -94,7 +97,7 @@ export class Writer {
   }
 
   /** Waits for the response; a write without one stays open. */
-  async #settle(write: Write, send: () => Promise<Answer>): Promise<void> {
+  async #settle(write: Write, send: () => Promise<WriteResult>): Promise<void> {
     const { ledger } = this.#options
     try {
       const { revision, changed } = await send()
@@ -130,7 +133,7 @@ export class Writer {
     }
   }
 
-  async #send({ kind, changes }: Write): Promise<Answer> {
+  async #send({ kind, changes }: Write): Promise<WriteResult> {
     const { client } = this.#options
     const first = changes[0]!
     if (kind === 'put') {
@@ -223,7 +226,10 @@ export class Writer {
 /** Codes of calls that fail because the server ends. */
 const DEATHS = new Set<number>([status.UNAVAILABLE, status.CANCELLED, status.UNKNOWN, status.INTERNAL])
 
-/** Repeats `step` until the server has ended. @throws when a step fails in another way, or too early. */
+/**
+ * Repeats `step` until the server has ended.
+ * @throws when a step fails in another way, or too early.
+ */
 export const untilGone = async ({ over, mayFail }: Fate, step: () => Promise<void>): Promise<void> => {
   try {
     while (!over()) await step()

@@ -4,7 +4,7 @@ import type { Event, KeyValue } from '../support/messages.js'
 /** A change of one key. Values have unique ids, so that each event identifies its write. */
 export interface Change {
   readonly key: string
-  /** undefined deletes the key. */
+  /** Id of the new value; undefined deletes the key. */
   readonly valueId: string | undefined
   /** Decimal; '0' for none. */
   readonly lease: string

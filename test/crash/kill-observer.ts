@@ -14,7 +14,10 @@ export class Observer {
   /** Newest revision seen. */
   last: number
   readonly #stream: Stream<WatchResponse>
-  /** Resolves when the stream has ended for any reason. @throws when the server violates a rule of watches. */
+  /**
+   * Resolves when the stream has ended for any reason.
+   * @throws when the server violates a rule of watches.
+   */
   readonly ended: Promise<void>
   #failure: unknown
   #waiters: { readonly revision: number; readonly resolve: () => void }[] = []
@@ -27,7 +30,10 @@ export class Observer {
     this.ended.catch((error: unknown) => (this.#failure = error)).finally(() => this.#wake(Infinity))
   }
 
-  /** Resolves once everything up to `revision` was received. @throws when the stream ended before. */
+  /**
+   * Resolves once everything up to `revision` was received.
+   * @throws when the stream ended before.
+   */
   async until(revision: number): Promise<void> {
     await new Promise<void>((resolve) => {
       this.#waiters.push({ revision, resolve })

@@ -1,4 +1,4 @@
-// Rounds of a server under load that ends at a random moment: it is killed, or its disk fails. The next start must have
+// Rounds of a server under load that ends at a random point: it is killed, or its disk fails. The next start must have
 // all acknowledged writes.
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -121,7 +121,10 @@ export class KillRun {
 
   #observed: Observer | undefined
 
-  /** Resolves when the round's kill is due. Every other round waits for writes too: a slow machine makes few in that time. */
+  /**
+   * Resolves when the round's kill is due. Every other round waits for writes too: a slow machine makes few in that
+   * time.
+   */
   async #loaded(round: number): Promise<void> {
     await delay(this.#loadMs(round))
     if (round % 2 === 0)

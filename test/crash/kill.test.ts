@@ -1,4 +1,4 @@
-// SIGKILL at any moment under load loses no acknowledged write, leaves no partial effect, never reuses a revision, and
+// SIGKILL at any point under load loses no acknowledged write, leaves no partial effect, never reuses a revision, and
 // does not change permissions. ROUNDS sets the number of kills, SEED repeats a run's random choices (not its timing).
 // With ENCRYPTED=1 the member is encrypted.
 import t, { type Test } from 'tap'
@@ -22,7 +22,7 @@ t.test(`survives ${USER_ROUNDS} kills under load with authentication on`, async 
   await killUnderLoad(t, USER_ROUNDS, authentication)
   const { acknowledged, forgottenTokens } = authentication
   t.comment(`note: ${acknowledged} acknowledged account changes, ${forgottenTokens} requests with tokens of before`)
-  t.ok(acknowledged > 0, 'accounts changed under load')
+  t.ok(acknowledged > 0, 'users and roles changed under load')
   t.ok(forgottenTokens >= USER_ROUNDS, 'tokens were renewed after each kill')
 })
 
@@ -49,5 +49,5 @@ async function killUnderLoad(t: Test, rounds: number, authentication?: Authentic
       `${run.hashesCompared} hashes compared, slowest start ${run.slowestStartMs} ms, log files ${run.logFiles().join(' ')}`,
   )
   t.ok(run.ledger.acknowledged > rounds * 10, 'the load was real')
-  t.ok(run.ledger.verified >= run.ledger.newestAnswered, 'everything answered was compared')
+  t.ok(run.ledger.verified >= run.ledger.newestAnswered, 'every acknowledged write was compared')
 }

@@ -27,7 +27,7 @@ const newDisk = async (): Promise<SimFileSystem> => {
   return fs
 }
 
-/** What the members 2 and 3 serve: a record of cluster 9, nothing (`old`), or no answer. */
+/** Response of members 2 and 3: a record of cluster 9, nothing (`old`), or none at all. */
 type Peer = Partial<ClusterRecord> | 'old' | 'down'
 
 const start = (fs: SimFileSystem, token: string, peers: Peer[] = []) => {
@@ -71,7 +71,7 @@ const seenBy = async (fs: SimFileSystem, token: string): Promise<string | undefi
   return known.seenId
 }
 
-t.test('a crash at any write never loses a cluster that was seen', async (t) => {
+t.test('a crash at any write never loses the record of a known cluster', async (t) => {
   for (let crashAt = 1, isDone = false; !isDone; crashAt++) {
     const fs = await newDisk()
     const random = seededRandom().fork(crashAt)
@@ -94,21 +94,24 @@ t.test('a crash at any write never loses a cluster that was seen', async (t) => 
   }
 })
 
-t.test('another token ends the memory of a waiting member, but not if it was changed beside data', async (t) => {
-  const fs = await newDisk()
-  const { known } = start(fs, 'prod')
-  await known.belong(OWN)
-  await known.keep()
-  const before = fs.operations
-  t.match(await readSeenCluster(fs, DIR, 'changed'), { clusterId: '9' })
-  t.equal(fs.operations, before, 'reading changes nothing')
-  t.same([await seenBy(fs, 'changed'), await seenBy(fs, 'changed')], ['9', '9'])
-  t.equal(await seenBy(fs, 'anew'), undefined)
-  fs.replace(`${DIR}/cluster.json`, Buffer.from('{"clu'))
-  t.equal(await seenBy(fs, 'anew'), 'unknown', 'a corrupt file still counts')
-})
+t.test(
+  'a new token makes a waiting member forget its cluster, unless it was changed while the member had data',
+  async (t) => {
+    const fs = await newDisk()
+    const { known } = start(fs, 'prod')
+    await known.belong(OWN)
+    await known.keep()
+    const before = fs.operations
+    t.match(await readSeenCluster(fs, DIR, 'changed'), { clusterId: '9' })
+    t.equal(fs.operations, before, 'reading changes nothing')
+    t.same([await seenBy(fs, 'changed'), await seenBy(fs, 'changed')], ['9', '9'])
+    t.equal(await seenBy(fs, 'anew'), undefined)
+    fs.replace(`${DIR}/cluster.json`, Buffer.from('{"clu'))
+    t.equal(await seenBy(fs, 'anew'), 'unknown', 'a corrupt file still counts')
+  },
+)
 
-t.test('files of an earlier release give the cluster and its token', async (t) => {
+t.test('the cluster and its token are read from the files of an earlier release', async (t) => {
   const fs = await newDisk()
   const plan = { token: 'prod', founders: [urlOf(1n)], expected: 1, from: '' }
   const beginning: Beginning = { plan, founders: [{ name: 'm1', place: urlOf(1n), nonce: 'n' }] }
@@ -135,7 +138,7 @@ t.test('files of an earlier release give the cluster and its token', async (t) =
   t.same([removed.seenId, removed.token], [hexId(clusterId), 'prod'], 'a member whose data was set aside')
 })
 
-t.test('ids that derive from the flag prove it', async (t) => {
+t.test('ids derived from the flag confirm the token', async (t) => {
   const ids = [1n, 2n].map((id) => computeMemberId([urlOf(id)], 'prod'))
   for (const identity of [
     { ...OWN, memberId: ids[0]! },

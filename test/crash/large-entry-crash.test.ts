@@ -1,4 +1,5 @@
-// SIGKILL in the middle of a deletion that takes many turns. Readers see all keys or none, and the restart replays the entry.
+// SIGKILL in the middle of a deletion that takes many turns. Readers see all keys or none, and the restart replays the
+// entry.
 import t from 'tap'
 import { GrpcClient } from '../support/grpc-client.js'
 import type { RangeResponse } from '../support/messages.js'

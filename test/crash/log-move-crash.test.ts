@@ -1,5 +1,5 @@
-// A restored log on its way to a `--wal-dir`, on a disk that loses what was not synced. After a crash at any step the member starts with the
-// same directory, with another one, and without any.
+// A restored log is moved to a `--wal-dir`, on a disk that loses unsynced data. After a crash at any step the member
+// starts with the same directory, with another one, and without any.
 import t from 'tap'
 import { index, term } from '#src/base/index.js'
 import { seededRandom, seedsToRun } from '#src/base/testing.js'
@@ -10,7 +10,7 @@ import { quickClock } from '#src/env/testing.js'
 import { createWal, encodeMemberRow, hasWal, readWal } from '#src/storage/index.js'
 import { runDiskSteps } from '../support/disk-steps.js'
 import { SimDirectories } from '../support/sim-directories.js'
-import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
+import { SimFileSystem, untilCrash } from '../support/sim-file-system.js'
 
 t.setTimeout(0)
 
@@ -19,7 +19,7 @@ const USUAL = placesIn(MEMBER)
 const CHOSEN = '/disk2/log'
 /** Enough for several segments: a part of them must never count. */
 const ENTRIES = 12
-/** A request of a kind that nobody knows. */
+/** A request of an unknown kind. */
 const DATA = Buffer.concat([Buffer.of(0xc2, 0xb8, 0x02, 0xb8, 0x17), Buffer.alloc(3000)])
 
 const DATABASE = await databaseOf({
@@ -70,16 +70,6 @@ class Machine {
   }
 }
 
-/** Resolves to whether it ended well. */
-const untilCrash = (work: Promise<void>): Promise<boolean> =>
-  work.then(
-    () => true,
-    (error: unknown) => {
-      if (error instanceof SimCrashed || (error instanceof Error && error.cause instanceof SimCrashed)) return false
-      throw error
-    },
-  )
-
 for (const next of [CHOSEN, '/disk3/log', USUAL.walDir]) {
   t.test(`after a crash at any step a start with ${next} has the whole log`, async (t) => {
     const problems: string[] = []
@@ -108,7 +98,7 @@ for (const next of [CHOSEN, '/disk3/log', USUAL.walDir]) {
   })
 }
 
-t.test('a directory with another log is left alone', async (t) => {
+t.test('a directory with another log is not modified', async (t) => {
   const machine = new Machine(1)
   await machine.prepare()
   await machine.fs.rename(USUAL.walDir, `${USUAL.walDir}.moving`)

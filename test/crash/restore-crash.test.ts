@@ -1,4 +1,4 @@
-// `snapshot restore` on a disk that loses unsynced data. After a crash at any moment a server finds either no log, and
+// `snapshot restore` on a disk that loses unsynced data. After a crash at any point a server finds either no log, and
 // starts as on an empty directory; or a log and the whole database that it needs; or a log without it, which it
 // refuses.
 import t from 'tap'

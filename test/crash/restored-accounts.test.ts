@@ -1,6 +1,7 @@
-// A cluster with accounts is restored from a snapshot under its running clients, again and again. Their tokens are of another history then:
-// simple ones name an index that the new log may never reach, signed ones a revision that its accounts do not have yet. Every client works
-// again within seconds and finds what the snapshot held. ROUNDS sets the number of restores, SEED repeats a run's random choices.
+// A cluster with authentication is restored from a snapshot under its running clients, again and again. Their tokens
+// are of another history then: simple ones name an index that the new log may never reach, signed ones a revision that
+// its auth store does not have yet. Every client works again within seconds and finds what the snapshot held. ROUNDS
+// sets the number of restores, SEED repeats a run's random choices.
 //
 // The members run in this process: a hundred restores take minutes instead of the time of 300 starts of Node.js.
 import { rmSync, writeFileSync } from 'node:fs'
@@ -19,7 +20,7 @@ import { RestoredClient } from './restored-clients.js'
 
 const ROUNDS = Number(process.env.ROUNDS ?? 4)
 const CLIENTS = 6
-/** From the moment at which all members are ready. */
+/** Time that clients have to recover, counted from when all members are ready. */
 const BACK_MS = 10_000
 /** Duration of the load, both before the snapshot and after it. */
 const LOAD_MS = 600
@@ -74,7 +75,8 @@ async function restoreUnderClients(t: Test, rounds: number, tokens: (directory: 
     await root.call('Auth/UserAdd', { name: 'lost', password: 'x' })
     await delay(random.below(LOAD_MS))
 
-    // Nobody hands over to a member that ends as well. Restored members have other ids, whose links are whole.
+    // This prevents a handover to a member that stops as well. Restored members have other ids, so their links are
+    // intact.
     for (const member of members) member.isolate()
     await Promise.all(members.map((member) => member.stop()))
     await restoreAll(

@@ -1,5 +1,6 @@
-// Clients with a user and a password that outlive their cluster: they log in as clientv3 does, once for the calls and again for each new
-// stream, send the token that they have with everything, logins too, and replace it only when the server refuses it.
+// Clients with a user and a password that outlive their cluster: they log in as clientv3 does, once for the calls and
+// again for each new stream, send the token that they have with everything, logins too, and replace it only when the
+// server refuses it.
 import { CallFailure, GrpcClient, type Stream } from '../support/grpc-client.js'
 import type { WatchResponse } from '../support/messages.js'
 import { delay } from '../support/wait.js'
@@ -9,7 +10,7 @@ const PAUSE_MS = 20
 const CALL_TIMEOUT_MS = 60_000
 /** A watch that a member lost without a word. */
 const EVENT_TIMEOUT_MS = 20_000
-/** Accounts may change between a login and its call. */
+/** Users and roles may change between a login and its call. */
 const ATTEMPTS_MAX = 10
 const TOKEN_REFUSED = /invalid auth token|revision of auth store is old/
 
@@ -76,7 +77,7 @@ export class RestoredClient {
         this.rounds++
         this.roundBeganMs = beganMs
       } catch (error) {
-        // The server is away, somebody has to lead first, or accounts changed between the login and the watch.
+        // The server is down, there is no leader yet, or the auth store changed between the login and the watch.
         const isPassing = error instanceof CallFailure && error.message.startsWith('UNAVAILABLE')
         if (!isPassing && !TOKEN_REFUSED.test(String(error))) this.faults.push(`${this.doing}: ${String(error)}`)
       }

@@ -170,7 +170,7 @@ t.test('rebuilding a member continues after an interruption at any point', async
   t.equal((await votersOf(first)).length, 3)
 })
 
-t.test('without a quorum of others, or with --quorate-self-healing=false, a damaged member stays down', async (t) => {
+t.test('without a quorum of others, or with --quorate-self-healing=false, a corrupt member stays down', async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags: FLAGS })
   const [first, second, third] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
@@ -222,7 +222,7 @@ t.test('a member that lost entries does not vote before it is rebuilt', async (t
   await third.exited
   t.match(third.log, /permanently removed from the cluster/, 'a copy from before it was rebuilt is of another member')
   third.wipe()
-  await t.rejects(third.start(), /has already been bootstrapped/, 'nor does it begin anew')
+  await t.rejects(third.start(), /has already been bootstrapped/, 'and it does not bootstrap again')
 })
 
 t.test('one of two members that lost entries gets them from the other', async (t) => {

@@ -1,5 +1,5 @@
 // A member receives a snapshot on a disk that loses unsynced data, records it in the log, and makes it a store. After a
-// crash at any moment, and a second one during recovery, the member has the state before or after, with a matching log.
+// crash at any point, and a second one during recovery, the member has the state before or after, with a matching log.
 import t from 'tap'
 import { type ClusterId, type Index, type MemberId, index, term } from '#src/base/index.js'
 import { seededRandom, seedsToRun } from '#src/base/testing.js'
@@ -12,7 +12,7 @@ import { quickClock } from '#src/env/testing.js'
 import { createWal, openWal } from '#src/storage/index.js'
 import { Installation } from '#src/member/snapshot/installation.js'
 import { SimDirectories } from '../support/sim-directories.js'
-import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
+import { SimFileSystem, isSimCrash } from '../support/sim-file-system.js'
 
 t.setTimeout(0)
 
@@ -35,7 +35,7 @@ const rowsAt = (at: number): BackendRow[] => [
   ...appliedRows(index(at), termOf(at)),
 ]
 
-const textOf = async (backend: Backend): Promise<string> => {
+const dumpRows = async (backend: Backend): Promise<string> => {
   const rows: string[] = []
   for (const bucket of BUCKETS) {
     for await (const slice of backend.scan(bucket, new Uint8Array(0), undefined)) {
@@ -48,7 +48,7 @@ const textOf = async (backend: Backend): Promise<string> => {
 const expectedAt = async (at: number): Promise<string> => {
   const backend = new MemoryBackend()
   await backend.write(rowsAt(at))
-  return textOf(backend)
+  return dumpRows(backend)
 }
 
 const POINT = { index: index(NEW), term: term(termOf(NEW)) }
@@ -142,7 +142,7 @@ class Machine {
       if (applied !== OLD || recovered.entries.length !== 6)
         return `${applied} applied, ${recovered.entries.length} entries`
     } else if (applied !== NEW || recovered.hardState.commit !== NEW) return `applied ${applied} under snapshot ${NEW}`
-    if ((await textOf(store.backend)) !== (await expectedAt(applied))) return `the rows are not those of ${applied}`
+    if ((await dumpRows(store.backend)) !== (await expectedAt(applied))) return `the rows are not those of ${applied}`
     if ((await this.directories.list()).length !== 1) return 'two stores are left'
     return undefined
   }
@@ -157,21 +157,18 @@ const run = async (seed: number, crashAt: number, again: number | undefined, pla
     await machine.take()
     survived = true
   } catch (error) {
-    if (!isStop(error)) throw error
+    if (!isSimCrash(error)) throw error
   }
   machine.crash(seed + 1, again)
   try {
     const problem = await machine.recover()
     if (problem !== undefined) return { survived, problem }
   } catch (error) {
-    if (again === undefined || !isStop(error)) throw error
+    if (again === undefined || !isSimCrash(error)) throw error
   }
   machine.crash(seed + 2, undefined)
   return { survived, problem: await machine.recover() }
 }
-
-const isStop = (error: unknown): boolean =>
-  error instanceof SimCrashed || (error instanceof Error && error.cause instanceof SimCrashed)
 
 t.test('a crash at any step, and another one in the recovery, leave the state before or after', async (t) => {
   const problems: string[] = []

@@ -5,7 +5,7 @@ import { seedsToRun } from '#src/base/testing.js'
 import { type MachineOptions, SpaceMachine } from './space-machine.js'
 
 const FILE_BYTES = 48 * 1024
-/** Room for steps of about one chunk. */
+/** Free space for steps of about one chunk. */
 const LOW_BYTES = 80 * 1024
 
 t.setTimeout(0)
@@ -103,7 +103,7 @@ for (const [name, scene] of Object.entries(SCENES)) {
   t.test(name, async (t) => {
     const { problems, ...counts } = await problemsOf(scene, ['crashAt', 'fullAt'])
     t.same(problems, [], JSON.stringify(counts))
-    t.ok(counts.survived > 0, 'a failed defragmentation lets writes go on')
+    t.ok(counts.survived > 0, 'writes continue after a failed defragmentation')
   })
 }
 

@@ -108,7 +108,9 @@ export class SpaceMachine {
     this.fullAt = Infinity
   }
 
-  /** Applies `count` random transactions on up to `keys` keys: puts, with and without leases, deletes and revocations. */
+  /**
+   * Applies `count` random transactions on up to `keys` keys: puts, with and without leases, deletes and revocations.
+   */
   async write(count: number, keys: number, valueBytesMax: number): Promise<void> {
     const { random } = this
     const name = (): Key => key(`/keys/${random.below(keys)}`.padEnd(this.keyBytes, '.'))

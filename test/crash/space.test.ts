@@ -1,4 +1,5 @@
-// Space that compaction and defragmentation give back, on simulated disks of any size. SEEDS sets the number of histories.
+// Space that compaction and defragmentation give back, on simulated disks of any size. SEEDS sets the number of
+// histories.
 import t from 'tap'
 import { EMPTY_BYTES, NO_LEASE, index, term } from '#src/base/index.js'
 import { seededRandom, seedsToRun } from '#src/base/testing.js'
@@ -12,7 +13,9 @@ import { MEMBER, STORE, SpaceMachine } from './space-machine.js'
 const FILE_BYTES = 256 * 1024
 /** Half a value file. */
 const LOW_BYTES = 128 * 1024
-/** Bounds of docs/internals/design/0006: files relative to `dbSizeInUse`, and `dbSizeInUse` beyond the keys and values. */
+/**
+ * Bounds of docs/internals/design/0006: files relative to `dbSizeInUse`, and `dbSizeInUse` beyond the keys and values.
+ */
 const FACTOR = { plain: 2, sealed: 3 }
 const KEY_OVERHEAD_BYTES = 64
 const EMPTY_BYTES_MAX = 24 * 1024
@@ -78,55 +81,65 @@ t.test('the name of a deleted key leaves the files with a compaction beyond its 
   t.equal(await machine.holds(marks), 0)
 })
 
-t.test('with half a value file of free space, it takes half of that at most, while writers go on', async (t) => {
-  const machine = await filled()
-  const beforeBytes = await machine.usedBytes()
-  await limit(machine, LOW_BYTES)
-  await machine.compact()
-  t.ok(machine.peakBytes < beforeBytes + 8192, 'the compaction copies nothing')
-  await Promise.all([machine.defragment(), machine.write(20, 1500, 100)])
-  await machine.check()
-  t.ok(machine.peakBytes < beforeBytes + LOW_BYTES / 2, `${machine.peakBytes - beforeBytes} bytes`)
-  t.ok((await machine.usedBytes()) < 0.8 * beforeBytes)
-})
+t.test(
+  'with half a value file of free space, defragmentation uses at most half of it while writes continue',
+  async (t) => {
+    const machine = await filled()
+    const beforeBytes = await machine.usedBytes()
+    await limit(machine, LOW_BYTES)
+    await machine.compact()
+    t.ok(machine.peakBytes < beforeBytes + 8192, 'the compaction copies nothing')
+    await Promise.all([machine.defragment(), machine.write(20, 1500, 100)])
+    await machine.check()
+    t.ok(machine.peakBytes < beforeBytes + LOW_BYTES / 2, `${machine.peakBytes - beforeBytes} bytes`)
+    t.ok((await machine.usedBytes()) < 0.8 * beforeBytes)
+  },
+)
 
-t.test('without room for a step it names the directory and the bytes, and writes go on', async (t) => {
-  const machine = await filled()
-  await machine.compact()
-  await limit(machine, 20_000)
-  const message = /^not enough disk space in \/member\/store: the next step needs \d+ bytes, and \d+ are free$/
-  await t.rejects(machine.defragment(), { message })
-  await machine.write(2, 1500, 100)
-  await machine.crash()
-  await (await machine.open()).check()
-})
+t.test(
+  'without space for a step, defragmentation reports the directory and the bytes, and writes continue',
+  async (t) => {
+    const machine = await filled()
+    await machine.compact()
+    await limit(machine, 20_000)
+    const message = /^not enough disk space in \/member\/store: the next step needs \d+ bytes, and \d+ are free$/
+    await t.rejects(machine.defragment(), { message })
+    await machine.write(2, 1500, 100)
+    await machine.crash()
+    await (await machine.open()).check()
+  },
+)
 
-t.test('on a low disk it cuts nothing under an open view, and goes on when that is closed', async (t) => {
-  const machine = await filled()
-  await machine.compact()
-  await limit(machine, LOW_BYTES)
-  const view = machine.backend.view()
-  const rowsOf = async (): Promise<Buffer> => {
-    const values: Uint8Array[] = []
-    for await (const slice of view.scan('key', EMPTY_BYTES, undefined)) values.push(...slice.map(({ value }) => value))
-    return Buffer.concat(values)
-  }
-  const before = await rowsOf()
-  let failure: unknown
-  void machine.defragment().then(
-    () => (failure = 'none'),
-    (error: unknown) => (failure = error),
-  )
-  while (failure === undefined) await machine.clock.advance(1000)
-  t.match(failure, { message: /a snapshot that is being read holds the dead records/ })
-  t.ok(before.equals(await rowsOf()))
-  await view.close()
-  await machine.defragment()
-  await machine.check()
-  t.equal(await machine.holds(machine.deleted), 0)
-})
+t.test(
+  'with little free space, defragmentation truncates nothing under an open view, and resumes when it closes',
+  async (t) => {
+    const machine = await filled()
+    await machine.compact()
+    await limit(machine, LOW_BYTES)
+    const view = machine.backend.view()
+    const rowsOf = async (): Promise<Buffer> => {
+      const values: Uint8Array[] = []
+      for await (const slice of view.scan('key', EMPTY_BYTES, undefined))
+        values.push(...slice.map(({ value }) => value))
+      return Buffer.concat(values)
+    }
+    const before = await rowsOf()
+    let failure: unknown
+    void machine.defragment().then(
+      () => (failure = 'none'),
+      (error: unknown) => (failure = error),
+    )
+    while (failure === undefined) await machine.clock.advance(1000)
+    t.match(failure, { message: /a snapshot that is being read holds the dead records/ })
+    t.ok(before.equals(await rowsOf()))
+    await view.close()
+    await machine.defragment()
+    await machine.check()
+    t.equal(await machine.holds(machine.deleted), 0)
+  },
+)
 
-t.test('a defragmentation rewrites what an older data key protects, and the key goes', async (t) => {
+t.test('a defragmentation rewrites data under an older data key, and the key is removed', async (t) => {
   const machine = await filled(true)
   await limit(machine, 2 * LOW_BYTES)
   const old = machine.keyring!.fingerprints
@@ -164,7 +177,7 @@ t.test('a view from before the rotation stays readable, and a rotation during th
   await (await machine.open()).check()
 })
 
-t.test('an old data key stays for the log, for kept files, and in doubt', async (t) => {
+t.test('an old data key is kept for the log, for kept files, and when its use is unknown', async (t) => {
   const machine = await filled(true)
   const { fs } = machine
   const sealed = sealedFileSystem(fs, machine.keyring!)

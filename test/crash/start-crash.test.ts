@@ -1,5 +1,5 @@
-// Whole starts on a disk that loses unsynced data or fills up, at each write of each step. The next start, with the same
-// flags or without the keys, has all data. SEEDS sets the number of passes.
+// Whole starts on a disk that loses unsynced data or fills up, at each write of each step. The next start, with the
+// same flags or without the keys, has all data. SEEDS sets the number of passes.
 import t from 'tap'
 import { EMPTY_BYTES, NO_LEASE, NO_MEMBER, index, keyOf, term } from '#src/base/index.js'
 import { seededRandom, seedsToRun } from '#src/base/testing.js'
@@ -232,7 +232,7 @@ for (const [name, scene] of Object.entries(SCENES)) {
     }
     t.same(problems.slice(0, 5), [], JSON.stringify(counts))
     if (flags.includes(KEYS) && scene.steps.startsWith('create'))
-      t.ok(counts.plainAgain > 0, 'some starts go on in plain')
+      t.ok(counts.plainAgain > 0, 'some starts continue unencrypted')
   })
 }
 

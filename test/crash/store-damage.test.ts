@@ -1,5 +1,5 @@
-// Damages the store of a killed member: the member must return with all acknowledged data, or its start must be refused
-// with the file, the place and the remedy.
+// Corrupts the store of a killed member: the member must return with all acknowledged data, or its start must be
+// refused with the file, the offset and the remedy.
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -74,7 +74,7 @@ const storeFile = ({ dataDir }: { dataDir: string }, ending: string): string => 
   return join(directory, name)
 }
 
-t.test(`revisions lost in a damaged store are restored from the log (seed ${SEED})`, async (t) => {
+t.test(`revisions lost in a corrupt store are restored from the log (seed ${SEED})`, async (t) => {
   const workbench = new Workbench(t)
   const flags = ['--backend-batch-limit=50', '--snapshot-count=150', '--max-snapshots=2']
   const server = await workbench.start('quorate', { flags })
@@ -105,7 +105,7 @@ t.test(`revisions lost in a damaged store are restored from the log (seed ${SEED
   t.match(server.log, /set a damaged store aside/)
   await again('MANIFEST', () => flip(storeFile(server.options, 'MANIFEST-'), 20))
   t.match(server.log, /set a damaged store aside/)
-  t.ok(existsSync(join(dataDir, 'member/store.broken')), 'what was damaged is kept')
+  t.ok(existsSync(join(dataDir, 'member/store.broken')), 'the corrupt files are kept')
 })
 
 t.test('a member of a cluster catches up on the lost part of its store', async (t) => {
@@ -123,7 +123,7 @@ t.test('a member of a cluster catches up on the lost part of its store', async (
 })
 
 t.test(
-  'ends at a damaged value; without the beginning of the log it refuses to start, and changes nothing',
+  'exits at a corrupt value; without the beginning of the log it refuses to start, and changes nothing',
   async (t) => {
     const workbench = new Workbench(t)
     const server = await workbench.start('quorate', { flags: ['--snapshot-count=10'] })

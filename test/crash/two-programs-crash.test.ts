@@ -1,8 +1,10 @@
-// etcd and quorate take turns on one data directory, on a disk that loses unsynced data. Both may be killed at any moment, the import of
-// etcd's database and the writing of it included. Whatever their order: each start goes on from a whole state, with every entry that was
-// committed; and after a clean stop of quorate, etcd finds a database that it accepts.
+// etcd and quorate take turns on one data directory, on a disk that loses unsynced data. Both may be killed at any
+// point, the import of etcd's database and the writing of it included. Whatever their order: each start continues from
+// a whole state, with every entry that was committed; and after a clean stop of quorate, etcd finds a database that it
+// accepts.
 //
-// A state is a single role, named after the last entry applied. etcd is played by a few lines with its rules for a start.
+// A state is a single role, named after the last entry applied. etcd is played by a few lines with its rules for a
+// start.
 import t from 'tap'
 import { EMPTY_BYTES, type Index, index, term } from '#src/base/index.js'
 import { seededRandom, type SeededRandom, seedsToRun } from '#src/base/testing.js'
@@ -24,7 +26,7 @@ import {
 } from '#src/storage/index.js'
 import { runDiskSteps } from '../support/disk-steps.js'
 import { SimDirectories } from '../support/sim-directories.js'
-import { SimCrashed, SimFileSystem } from '../support/sim-file-system.js'
+import { SimFileSystem, untilCrash } from '../support/sim-file-system.js'
 
 t.setTimeout(0)
 
@@ -77,14 +79,7 @@ class Directory {
     this.history.push(crashAt === undefined ? name : `${name} killed at ${crashAt}`)
     const random = seededRandom(this.#seed++)
     this.fs.crash({ random, ...(crashAt !== undefined && { crashAt }) })
-    let isWhole = true
-    try {
-      await work()
-    } catch (error) {
-      const isStop = error instanceof SimCrashed || (error instanceof Error && error.cause instanceof SimCrashed)
-      if (!isStop) throw error
-      isWhole = false
-    }
+    const isWhole = await untilCrash(work())
     const next = seededRandom(this.#seed++)
     this.#directories.crash({ clock: quickClock(), random: next })
     this.fs.crash({ random: next })
@@ -156,7 +151,7 @@ class Directory {
     await wal.purge(1, 1)
   }
 
-  /** As one step: bbolt never shows half a transaction. */
+  /** Saves atomically: bbolt never shows half a transaction. */
   async #save(bytes: Uint8Array): Promise<void> {
     const path = `${PLACES.snapDir}/tmp-etcd`
     await this.fs.remove(path)

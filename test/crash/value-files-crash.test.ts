@@ -1,5 +1,5 @@
 // The store on a disk that loses unsynced data: crashes and disk errors at any step of writing, cleaning and upgrading,
-// and damage to each kind of its files. SEEDS sets the number of new histories.
+// and corruption of each kind of its files. SEEDS sets the number of new histories.
 import t from 'tap'
 import { EMPTY_BYTES } from '#src/base/index.js'
 import { seededRandom, type SeededRandom, seedsToRun } from '#src/base/testing.js'
@@ -124,7 +124,7 @@ class Machine {
     return (await this.paths('.val')).reduce((sum, path) => sum + this.fs.content(path).length, 0)
   }
 
-  /** Flips a random bit, and returns the way back. */
+  /** Flips a random bit, and returns a function that undoes it. */
   flip(path: string): () => void {
     const whole = this.fs.content(path).slice()
     const bytes = whole.slice()
@@ -210,7 +210,7 @@ t.test('frees dead records by itself, but not under an open view', async (t) => 
   t.equal(machine.fs.openHandles, 0)
 })
 
-t.test('frees dead files as fast as writers without a pause leave them', async (t) => {
+t.test('frees dead files as fast as continuous writes create them', async (t) => {
   const machine = new Machine(3)
   const store = await machine.open()
   const value = machine.random.bytes(FILE_BYTES)
@@ -245,7 +245,7 @@ t.test('moves live records in batches that grow with those of the writers', asyn
   await store.close()
 })
 
-t.test('a defragmentation that finds the disk full gives back its moves and its partial write', async (t) => {
+t.test('a defragmentation that fills the disk rolls back its moves and its partial write', async (t) => {
   const machine = new Machine(4)
   const { fs } = machine
   const disk = { writesLeft: Infinity }
@@ -276,7 +276,7 @@ t.test('a defragmentation that finds the disk full gives back its moves and its 
   t.same(machine.warnings, [], 'the index is whole')
 })
 
-t.test('a file that was cut takes new records after a start', async (t) => {
+t.test('a truncated file accepts new records after a restart', async (t) => {
   const machine = new Machine(4)
   const rows = ALL_KEYS.map((key): BackendRow => ({ bucket: 'key', key, value: Buffer.alloc(50, key) }))
   const store = await machine.open({ freeBytes: async () => 0 })
@@ -359,7 +359,7 @@ t.test('a slow read fetches its neighbours once, in the background, and does not
 })
 
 t.test(
-  'fetches take two threads at most, share reads with their neighbours, and end before the store closes',
+  'fetches use at most two threads, share reads with their neighbours, and finish before the store closes',
   async (t) => {
     const machine = new Machine(8)
     const { fs, clock, random } = machine
@@ -390,7 +390,7 @@ t.test(
   },
 )
 
-t.test('a fetch reports a damaged value as a blocking read does', async (t) => {
+t.test('a fetch reports a corrupt value as a blocking read does', async (t) => {
   const machine = await new Machine(7).filled()
   const store = await machine.open()
   for (const path of await machine.paths('.val')) await (await machine.fs.open(path, 'edit')).truncate(0)
@@ -398,7 +398,7 @@ t.test('a fetch reports a damaged value as a blocking read does', async (t) => {
   t.same([machine.damages.length, (await machine.paths('.suspect')).length], [1, 1])
 })
 
-t.test('a read into used memory does not take its content for a record that was cut off', async (t) => {
+t.test('a read into a reused buffer does not mistake old content for a truncated record', async (t) => {
   const machine = await new Machine(7).filled()
   const { fs, model } = machine
   const store = await machine.open()
@@ -411,7 +411,7 @@ t.test('a read into used memory does not take its content for a record that was 
   t.throws(() => store.get('key', key, scratch), /damaged record/)
 })
 
-t.test('rebuilds a missing or damaged index, and says so once', async (t) => {
+t.test('rebuilds a missing or corrupt index, and logs that once', async (t) => {
   const machine = await new Machine(3).filled()
   const { fs, random, warnings } = machine
   for (let i = 0; i < 60; i++) {
@@ -429,7 +429,7 @@ t.test('rebuilds a missing or damaged index, and says so once', async (t) => {
 })
 
 t.test(
-  'a start reads no value; damage is found by a read or in the background, and refuses the next start',
+  'startup reads no value; corruption is found by a read or in the background, and the next start is refused',
   async (t) => {
     const machine = await new Machine(4).filled()
     for (let i = 0; i < 30; i++) {

@@ -1,4 +1,4 @@
-// The log on a failing disk: after a crash at any moment it opens again, has every acknowledged entry, and no entry
+// The log on a failing disk: after a crash at any point it opens again, has every acknowledged entry, and no entry
 // that was not appended.
 import t from 'tap'
 import { index, term, type ClusterId, type MemberId, type Term } from '#src/base/index.js'
@@ -45,7 +45,8 @@ class Expectation {
   owed: { readonly at: number; readonly term: Term } | undefined
 }
 
-const textOf = ({ term, index, data }: LogEntry): string => `${index}@${term}:${Buffer.from(data).toString('latin1')}`
+const describeEntry = ({ term, index, data }: LogEntry): string =>
+  `${index}@${term}:${Buffer.from(data).toString('latin1')}`
 const stateText = ({ term, vote, commit }: LogHardState): string => `${term}/${vote}/${commit}`
 
 /** Appends, overwrites, saves snapshots, purges; returns when the disk stops, or after `steps`. */
@@ -96,7 +97,7 @@ const makeEntries = (expected: Expectation, random: Random, from: number, count:
     const size = random.below(4) === 0 ? random.below(2000) : random.below(60)
     const data = Uint8Array.from({ length: size }, () => (random.below(10) === 0 ? 0 : random.below(256)))
     const entry = { type: 0, term: expected.state.term, index: index(from + i), data }
-    expected.everAppended.add(textOf(entry))
+    expected.everAppended.add(describeEntry(entry))
     return entry
   })
 
@@ -223,8 +224,8 @@ const reopen = async (fs: FileSystem, expected: Expectation): Promise<{ wal: Wal
       if (base + entries.length < durable) return `${base + entries.length} entries, ${durable} were acknowledged`
       for (const entry of entries) {
         const want = wanted[entry.index - 1]
-        if (want === undefined || textOf(want) !== textOf(entry)) {
-          return `entry ${entry.index} is ${textOf(entry).slice(0, 20)}, not ${want && textOf(want).slice(0, 20)}`
+        if (want === undefined || describeEntry(want) !== describeEntry(entry)) {
+          return `entry ${entry.index} is ${describeEntry(entry).slice(0, 20)}, not ${want && describeEntry(want).slice(0, 20)}`
         }
       }
       return undefined
@@ -234,7 +235,8 @@ const reopen = async (fs: FileSystem, expected: Expectation): Promise<{ wal: Wal
     const old = expected.overwritten
     const isOver = old === undefined || base >= (old.snapshot ?? Infinity)
     if (wrong !== undefined && (isOver || matches(old.old, old.durable) !== undefined)) return wrong
-    if (entries.some((entry) => !expected.everAppended.has(textOf(entry)))) return 'an entry that was never appended'
+    if (entries.some((entry) => !expected.everAppended.has(describeEntry(entry))))
+      return 'an entry that was never appended'
     if (!expected.states.has(stateText(hardState))) return `hard state ${stateText(hardState)} was never appended`
     if (hardState.term < expected.promised.term) return `term ${hardState.term}, ${expected.promised.term} was promised`
     if (hardState.term === expected.promised.term && hardState.vote !== expected.promised.vote) return 'vote forgotten'

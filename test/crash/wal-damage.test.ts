@@ -1,4 +1,4 @@
-// Damaged logs: a cut loses only the torn tail, a flipped bit has no effect or is refused with file and offset.
+// Corrupt logs: a truncation loses only the torn tail, a flipped bit has no effect or is refused with file and offset.
 import t from 'tap'
 import { index, term, type ClusterId, type MemberId } from '#src/base/index.js'
 import { runSeed, seededRandom } from '#src/base/testing.js'
@@ -69,7 +69,7 @@ const summary = (log: Awaited<ReturnType<typeof readWal>>): string =>
 
 const read = (fs: SimFileSystem) => readWal(fs, DIR, SNAP, { logger: silentLogger })
 
-t.test('a log cut at any byte of its last 4 KiB has every complete record before the cut', async (t) => {
+t.test('a log truncated at any byte of its last 4 KiB keeps every complete record', async (t) => {
   const fs = await makeLog(1, 60, 64_000)
   const path = (await segments(fs))[0]!
   const whole = fs.content(path).slice()
@@ -189,7 +189,7 @@ t.test('random bytes in a segment are refused, without any other error', async (
   t.equal((await read(fs)).entries.length, 10)
 })
 
-t.test('refuses a damaged segment before the last one, even if it looks torn', async (t) => {
+t.test('refuses a corrupt segment before the last one, even if it looks torn', async (t) => {
   const fs = await makeLog(5, 60, 4096)
   const [first] = await segments(fs)
   const whole = fs.content(first!).slice()
@@ -227,10 +227,10 @@ t.test('a start reads the segments before its snapshot only when it needs them',
   await t.rejects(opened(69), WalCorrupt, 'a store behind the snapshot needs them')
   fs.replace(first, whole)
   fs.replace(`${SNAP}/${(await fs.list(SNAP))[0]}`, Buffer.from('broken'))
-  t.equal(await opened(), all, 'so does a log whose snapshot is broken')
+  t.equal(await opened(), all, 'a log whose snapshot is corrupt does too')
 })
 
-t.test('the log of a restored member never stands in for a lost store', async (t) => {
+t.test('the log of a restored member never substitutes for a lost store', async (t) => {
   const fs = new SimFileSystem({ random: seededRandom(1) })
   const wal = await createWal(fs, DIR, SNAP, IDENTITY, options(2000))
   const confState = {

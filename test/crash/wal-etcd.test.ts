@@ -60,7 +60,7 @@ const valuesIn = async (etcd: ReferenceEtcd, prefix: string): Promise<[string, s
 for (const version of ['3.5', '3.4'] as ReferenceVersion[]) {
   const skip = missingReference(version)
 
-  t.test(`reads a log of etcd ${version}, and continues it here and there`, { skip }, async (t) => {
+  t.test(`reads a log of etcd ${version}, and both programs continue it`, { skip }, async (t) => {
     const dataDir = directory(t)
     const etcd = await ReferenceEtcd.start(version, dataDir)
     for (const [key, value] of expectedPuts(8)) await etcd.ctl('put', key, value)
@@ -125,7 +125,7 @@ for (const version of ['3.5', '3.4'] as ReferenceVersion[]) {
     t.equal(member?.isLearner, false)
   })
 
-  t.test(`etcd ${version} starts on a log written here`, { skip }, async (t) => {
+  t.test(`etcd ${version} starts on a log written by quorate`, { skip }, async (t) => {
     const dataDir = directory(t)
     const { wal: walDir, snap } = paths(dataDir)
     const peerUrl = `http://127.0.0.1:${await freePort()}`
@@ -162,7 +162,7 @@ for (const version of ['3.5', '3.4'] as ReferenceVersion[]) {
     t.same(putsOf((await read(dataDir)).entries).at(-1), ['more', 'x'])
   })
 
-  t.test(`etcd ${version} starts from a snapshot written here`, { skip }, async (t) => {
+  t.test(`etcd ${version} starts from a snapshot written by quorate`, { skip }, async (t) => {
     const dataDir = directory(t)
     const { wal: walDir, snap } = paths(dataDir)
     const peerUrl = `http://127.0.0.1:${await freePort()}`

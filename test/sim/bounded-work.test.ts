@@ -1,5 +1,5 @@
-// The invariant of bounded work: whatever clients ask of a large store on a slow disk, no turn of the event loop does more
-// than a fixed amount of work (bounded/meter.ts), and leases can be renewed meanwhile.
+// The invariant of bounded work: whatever clients ask of a large store on a slow disk, no turn of the event loop does
+// more than a fixed amount of work (bounded/meter.ts), and leases can be renewed meanwhile.
 import t from 'tap'
 import { seededRandom, seedsToRun } from '#src/base/testing.js'
 import type { Work } from './bounded/meter.js'
@@ -8,7 +8,10 @@ import { type Kind, World } from './bounded/world.js'
 
 t.setTimeout(0)
 
-/** Below one pass over the store (`SIZES` in bounded/world.ts): 60,000 keys of several items each, 8 MiB of large values. */
+/**
+ * Below one pass over the store (`SIZES` in bounded/world.ts): 60,000 keys of several items each, 8 MiB of large
+ * values.
+ */
 const TURN_MAX: Work = { items: 40_000, bytes: 3 * 1024 * 1024, reads: 1 }
 /** Simulated time, on a machine that needs 5 µs for an item. */
 const RENEWAL_MS_MAX = 250
@@ -49,7 +52,7 @@ t.test('random huge requests at the same time', async (t) => {
   }
 })
 
-t.test('finds each slicing that is taken out', async (t) => {
+t.test('detects each place where slicing is disabled', async (t) => {
   for (const [name, [kind, plant]] of Object.entries(UNSLICED)) {
     const world = await World.open(1)
     const undo = plant()

@@ -17,7 +17,7 @@ t.test('tracing a run does not change it', async (t) => {
   t.ok(lines.length > 100)
 })
 
-t.test('an error of the simulator itself is no pass', async (t) => {
+t.test('an error in the simulator itself fails the run', async (t) => {
   const { error } = simulate(1, STEPS, {
     beforeEvent: () => {
       throw new Error('broken hook')

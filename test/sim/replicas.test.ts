@@ -7,7 +7,7 @@ import { LAG_MAX_MS, measure, put, read, startWorld } from './replica-world.js'
 
 t.setTimeout(0)
 
-t.test('twenty replicas add little to a write or a read, and a reader does not wait for its turn', async (t) => {
+t.test('twenty replicas add little latency to writes and reads, and a reader does not wait for its turn', async (t) => {
   const [none, world] = [await startWorld(0), await startWorld(20)]
   const { cluster, leader, replicas } = world
   for (const call of [read, put]) {
@@ -53,23 +53,26 @@ t.test('a replica learns of its removal, and a promoted one counts at once', asy
   t.same([promoted.member.lagMs, promoted.member.lagRefusal], [0, undefined])
 })
 
-t.test('a replica that is cut off from an idle cluster lags and has no leader; a plain learner keeps it', async (t) => {
-  for (const isPlain of [false, true]) {
-    const { cluster, leader, followers, replicas } = await startWorld(1, isPlain)
-    const { member } = replicas[0]!
-    await cluster.clock.advance(3000)
-    t.ok(member.lagMs < 210)
-    cluster.cut(replicas[0]!, leader, ...followers)
-    await cluster.clock.advance(20_000)
-    t.same(
-      [member.lagMs >= 20_000, member.lagRefusal !== undefined, member.leader === NO_MEMBER],
-      [!isPlain, !isPlain, !isPlain],
-    )
-    cluster.heal()
-    await cluster.clock.advance(150)
-    t.same([member.lagRefusal, member.leader], [undefined, leader.member.id])
-  }
-})
+t.test(
+  'a replica that is cut off from an idle cluster lags and has no leader; a plain learner keeps its leader',
+  async (t) => {
+    for (const isPlain of [false, true]) {
+      const { cluster, leader, followers, replicas } = await startWorld(1, isPlain)
+      const { member } = replicas[0]!
+      await cluster.clock.advance(3000)
+      t.ok(member.lagMs < 210)
+      cluster.cut(replicas[0]!, leader, ...followers)
+      await cluster.clock.advance(20_000)
+      t.same(
+        [member.lagMs >= 20_000, member.lagRefusal !== undefined, member.leader === NO_MEMBER],
+        [!isPlain, !isPlain, !isPlain],
+      )
+      cluster.heal()
+      await cluster.clock.advance(150)
+      t.same([member.lagRefusal, member.leader], [undefined, leader.member.id])
+    }
+  },
+)
 
 t.test('the lag is never less than the age of a missing write', async (t) => {
   const seed = runSeed()

@@ -7,7 +7,7 @@ import { RawNode } from '#src/core/raft/index.js'
 import type { WorldHooks } from './raft/world.js'
 import { simulate } from './raft/simulate.js'
 
-/** Few seeds leave a follower behind, so the runs go on until that has happened as often. */
+/** Few seeds leave a follower behind, so the runs continue until that has happened as often. */
 const RUNS = 40
 const RUNS_MAX = 2000
 const STEPS = 1500

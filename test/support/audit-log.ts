@@ -3,7 +3,10 @@ import { readFileSync } from 'node:fs'
 import type { AuditLine } from '#src/telemetry/audit/index.js'
 import { waitFor } from './wait.js'
 
-/** Parses all complete lines. @throws for a damaged one */
+/**
+ * Parses all complete lines.
+ * @throws for a corrupt one
+ */
 export const auditLinesIn = (text: string): AuditLine[] =>
   text
     .split('\n')

@@ -63,7 +63,7 @@ export class Browser {
     return browser
   }
 
-  /** Accepts the certificates of tests, which no known authority has signed. */
+  /** Accepts the certificates of tests, which no known CA has signed. */
   async acceptAnyCertificate(): Promise<void> {
     await this.#send('Security.setIgnoreCertificateErrors', { ignore: true })
   }

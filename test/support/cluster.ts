@@ -1,5 +1,5 @@
-// A cluster under test: one to seven members, real etcd or quorate. Each is a process that can be killed, paused, wiped and
-// restarted, also as the other program. Members are named m1, m2 ... in order of creation.
+// A cluster under test: one to seven members, real etcd or quorate. Each is a process that can be killed, paused, wiped
+// and restarted, also as the other program. Members are named m1, m2 ... in order of creation.
 import { rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { Child, type ChildOptions, type Exit } from './child.js'
@@ -45,7 +45,7 @@ export interface ClusterOptions {
   /** Called when a process exits without `kill` or `terminate`. */
   readonly onUnexpectedExit?: (member: ClusterMember, exit: Exit) => void
   /** Starts a process; default: as a plain `Child`, which only `close` ends. */
-  readonly spawn?: (path: string, args: readonly string[], options?: ChildOptions) => Child
+  readonly spawn?: ((path: string, args: readonly string[], options?: ChildOptions) => Child) | undefined
 }
 
 /** Flags that differ in one start of a member. */
@@ -167,7 +167,10 @@ export class ClusterMember {
       void child.exited.then((exit) => child !== this.#stopped && onUnexpectedExit(this, exit))
   }
 
-  /** Resolves once the process reports that it is ready, which needs a quorum. @throws when it ends instead. */
+  /**
+   * Resolves once the process reports that it is ready, which needs a quorum.
+   * @throws when it ends instead.
+   */
   async ready(timeoutMs = START_TIMEOUT_MS): Promise<void> {
     await waitFor(`"${READY_LINE}" from ${this.name}`, () => this.isReady || !this.running, {
       timeoutMs,

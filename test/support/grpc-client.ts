@@ -97,7 +97,8 @@ export class Stream<T> {
   }
 
   /**
-   * Returns the next message; undefined when the stream ended with OK. @throws CallFailure, or Error after `timeoutMs`.
+   * Returns the next message; undefined when the stream ended with OK.
+   * @throws CallFailure, or Error after `timeoutMs`.
    */
   async next(timeoutMs = CALL_TIMEOUT_MS): Promise<T | undefined> {
     const deadline = Date.now() + timeoutMs
@@ -179,7 +180,10 @@ export class GrpcClient {
     return this.#client.makeBidiStreamRequest(methodOf(name).path, same, same, new Metadata(), {})
   }
 
-  /** Returns all messages of a server stream. @throws CallFailure */
+  /**
+   * Returns all messages of a server stream.
+   * @throws CallFailure
+   */
   async collect<T>(name: string, request: object, options: CallOptions = {}): Promise<T[]> {
     const stream = this.stream<T>(name, options)
     stream.send(request)

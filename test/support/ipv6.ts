@@ -1,4 +1,4 @@
-// Tells whether the loopback interface has an IPv6 address.
+// Returns whether the loopback interface has an IPv6 address.
 import { networkInterfaces } from 'node:os'
 
 const found = Object.entries(networkInterfaces()).find(([, addresses]) =>

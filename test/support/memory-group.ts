@@ -6,7 +6,7 @@ let groups = 0
 
 export class MemoryGroup {
   readonly limitBytes: number
-  /** Undefined without a cgroup. */
+  /** Directory of the cgroup; undefined without one. */
   readonly #directory: string | undefined
 
   constructor(limitBytes: number) {

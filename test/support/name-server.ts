@@ -1,5 +1,5 @@
-// The process that keeps a network namespace open: serves the zone in a JSON file on port 53 until it is ended. The file
-// may change meanwhile.
+// The process that keeps a network namespace open: serves the zone in a JSON file on port 53 until it is ended. The
+// file may change meanwhile.
 import { readFileSync } from 'node:fs'
 import { TestNameServer, type Zone } from '#src/host/testing-dns.js'
 

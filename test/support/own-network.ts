@@ -37,7 +37,10 @@ export class OwnNetwork {
     this.#zonePath = zonePath
   }
 
-  /** Resolves once names of the zone can be resolved inside. It exists as long as the workbench. `settings` are more lines of resolv.conf. */
+  /**
+   * Resolves once names of the zone can be resolved inside. It exists as long as the workbench. `settings` are more
+   * lines of resolv.conf.
+   */
   static async open(workbench: Workbench, zone: Zone, settings = ''): Promise<OwnNetwork> {
     const directory = workbench.directory()
     writeFileSync(join(directory, 'resolv.conf'), `nameserver 127.0.0.1\noptions timeout:1 attempts:1\n${settings}`)

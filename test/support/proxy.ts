@@ -36,7 +36,7 @@ export class HttpProxy {
         client.pipe(server).pipe(client)
       })
       this.#keep(server)
-      // After an orderly end the rest of the data is still on its way.
+      // After an orderly close the rest of the data is still in flight.
       server.on('close', (hadError) => (hadError ? client.destroy() : client.end()))
       client.on('close', (hadError) => (hadError ? server.destroy() : server.end()))
     })

@@ -1,4 +1,4 @@
-// Runs a command of quorate that ends by itself.
+// Runs a quorate command that exits by itself.
 import { cleanEnvironment } from './child.js'
 import type { CommandResult } from './etcdctl.js'
 import { serverCommand } from './server.js'

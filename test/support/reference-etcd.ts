@@ -34,7 +34,10 @@ export class ReferenceEtcd {
   ): Promise<ReferenceEtcd> {
     const peer = peerUrl ?? `http://127.0.0.1:${await freePort()}`
     const flags = ['--name=m1', `--initial-advertise-peer-urls=${peer}`, `--initial-cluster=m1=${peer}`, '--logger=zap']
-    return new ReferenceEtcd(version, await Server.start({ kind: 'reference', version, dataDir, flags: [...flags, ...extra] }))
+    return new ReferenceEtcd(
+      version,
+      await Server.start({ kind: 'reference', version, dataDir, flags: [...flags, ...extra] }),
+    )
   }
 
   get clientUrl(): string {

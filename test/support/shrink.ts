@@ -1,6 +1,6 @@
 // Shortens a list that makes a test fail.
 
-/** Returns the shortest beginning of a list that `fails`, as far as longer ones fail too. */
+/** Returns the shortest prefix of a list that `fails`, assuming that longer ones fail too. */
 export const firstFailing = async <T>(
   list: readonly T[],
   fails: (list: readonly T[]) => Promise<boolean>,
@@ -15,7 +15,7 @@ export const firstFailing = async <T>(
 }
 
 /**
- * `fails` runs a shorter list and tells whether it still fails. Drops halves, then quarters and so on down to single
+ * `fails` runs a shorter list and reports whether it still fails. Drops halves, then quarters and so on down to single
  * items (delta debugging), until `deadline` (ms since the epoch).
  */
 export const shrink = async <T>(

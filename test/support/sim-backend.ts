@@ -28,7 +28,7 @@ export class SimBackend implements Backend {
     this.#options = options
   }
 
-  /** Ends a life and begins another: no work of the earlier one completes any more. */
+  /** Simulates a restart: no work of the previous process completes any more. */
   crash(options: SimBackendOptions): void {
     const rows = this.#inFlight
     this.#inFlight = undefined

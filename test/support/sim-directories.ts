@@ -1,5 +1,5 @@
-// The two places of a store in memory. Creating, filling and removing them are operations of the simulated disk, so
-// that a crash can happen at each; the result of a finished write is durable (test/support/sim-backend.ts).
+// The two directories of a store, in memory. Creating, filling and removing them are operations of the simulated disk,
+// so that a crash can happen at each; the result of a finished write is durable (test/support/sim-backend.ts).
 import type { Backend, BackendDirectories, BackendRow, Clock, Random, StoreDirectory } from '#src/env/index.js'
 import { SimBackend } from './sim-backend.js'
 import type { SimFileSystem } from './sim-file-system.js'
@@ -61,7 +61,7 @@ export class SimDirectories implements BackendDirectories {
     this.stores.delete(directory)
   }
 
-  /** One more moment at which the machine may stop. */
+  /** One more point at which the machine may crash. */
   async #operation(): Promise<void> {
     await this.#fs.makeDirectory(ROOT)
   }

@@ -1,16 +1,17 @@
 // A disk in memory that loses unsynced data. After `crash(random)` it has one of the states that a real disk could
 // have:
 //
-//   data        each 512-byte sector of a file holds what it held at the last sync, or after any later write to it; sectors
-//               decide on their own, so that a long write may be kept in part, in any part
+//   data        each 512-byte sector of a file holds what it held at the last sync, or after any later write to it;
+//               sectors are independent, so any part of a long write may be kept
 //   size        as of the last sync, or after any later change; unwritten parts read as zeros
-//   names       creations, renames and removals in a directory since its last sync are kept or undone; of the same name, in order
+//   names       creations, renames and removals in a directory since its last sync are kept or undone; those of the
+//               same name in order
 //
 // `failAt` makes one operation throw. `crashAt` lets operations up to it happen, and everything from it on throw
 // `SimCrashed`; the operation itself may be half done. Locks belong to a process: `crash` frees them.
 //
-// With `capacityBytes`, written blocks take space and holes do not. A write that does not fit writes its first blocks, and
-// fails with ENOSPC.
+// With `capacityBytes`, written blocks take space and holes do not. A write that does not fit writes its first blocks,
+// and fails with ENOSPC.
 
 import { FileLocked, type FileHandle, type FileLock, type FileSystem, type Random } from '#src/env/index.js'
 import type { Directories } from '#src/host/index.js'
@@ -18,6 +19,20 @@ import type { Directories } from '#src/host/index.js'
 export class SimCrashed extends Error {
   override readonly name = 'SimCrashed'
 }
+
+/** Returns whether an error is a simulated crash, or was caused by one. */
+export const isSimCrash = (error: unknown): boolean =>
+  error instanceof SimCrashed || (error instanceof Error && error.cause instanceof SimCrashed)
+
+/** Resolves with true if `work` completes, and with false if a simulated crash stops it. */
+export const untilCrash = (work: Promise<unknown>): Promise<boolean> =>
+  work.then(
+    () => true,
+    (error: unknown) => {
+      if (isSimCrash(error)) return false
+      throw error
+    },
+  )
 
 const SECTOR = 512
 const BLOCK = 1024
@@ -193,7 +208,7 @@ export class SimFileSystem implements FileSystem {
   #options: SimFileSystemOptions
   readonly #root = new SimDirectory()
   readonly #locks = new Set<SimNode>()
-  /** Rises with each crash: handles of an earlier life throw. */
+  /** Rises with each crash: handles of an earlier process throw. */
   #life = 0
   #stopped = false
 
@@ -216,12 +231,12 @@ export class SimFileSystem implements FileSystem {
     return Math.max(0, this.capacityBytes - this.#foreignBytes - this.usedBytes)
   }
 
-  /** Another program takes the free space, but for `leftBytes`. */
+  /** Another program takes the free space, except `leftBytes`. */
   fill(leftBytes = 0): void {
     this.#foreignBytes += Math.max(0, this.freeBytes - leftBytes)
   }
 
-  /** The checks of directories on this disk. Every directory is taken to be missing, so a start creates it. */
+  /** Directory checks for this disk. Every directory counts as missing, so a start creates it. */
   readonly directories: Directories = {
     inspect: async () => ({ kind: 'missing' }),
     probe: async () => undefined,
@@ -249,7 +264,7 @@ export class SimFileSystem implements FileSystem {
     })
   }
 
-  /** Loses unsynced data at random, and starts a new life. */
+  /** Loses unsynced data at random, and restarts the machine. */
   crash(options: SimFileSystemOptions): void {
     const visit = (directory: SimDirectory): void => {
       directory.crash(options.random)
@@ -267,7 +282,7 @@ export class SimFileSystem implements FileSystem {
     this.openHandles = 0
   }
 
-  /** Returns the live content, for tests that damage files. */
+  /** Returns the live content, for tests that corrupt files. */
   content(path: string): Uint8Array {
     return this.#file(path).bytes
   }

@@ -49,13 +49,13 @@ export interface CollectedSpan {
   /** Integers as text. */
   readonly attributes: Readonly<Record<string, Value>>
   readonly resource: Readonly<Record<string, Value>>
-  /** Undefined when the span did not fail. */
+  /** Message of the span's error status; undefined when it did not fail. */
   readonly failure: string | undefined
 }
 
 export class TraceCollector {
   readonly spans: CollectedSpan[] = []
-  /** Asked for each request, with the number of its spans; undefined takes them. */
+  /** Called for each request, with the number of its spans; undefined accepts them. */
   refuse: (spans: number) => Partial<ServerErrorResponse> | undefined = () => undefined
   readonly #server = new Server()
   #port = 0

@@ -29,11 +29,19 @@ export const waitFor = async <T>(
 }
 
 /** Waits until the log of a process contains `text`. */
-export const waitForLog = (process: { readonly log: string }, text: string | RegExp, timeoutMs = 60_000): Promise<boolean> =>
-  waitFor(`"${text}" in the log`, () => (typeof text === 'string' ? process.log.includes(text) : text.test(process.log)), {
-    timeoutMs,
-    detail: () => `\n${process.log.slice(-4000)}`,
-  })
+export const waitForLog = (
+  process: { readonly log: string },
+  text: string | RegExp,
+  timeoutMs = 60_000,
+): Promise<boolean> =>
+  waitFor(
+    `"${text}" in the log`,
+    () => (typeof text === 'string' ? process.log.includes(text) : text.test(process.log)),
+    {
+      timeoutMs,
+      detail: () => `\n${process.log.slice(-4000)}`,
+    },
+  )
 
 /** Returns `promise`, or rejects with `what` after `timeoutMs`. */
 export const within = async <T>(what: string, timeoutMs: number, promise: Promise<T>): Promise<T> => {

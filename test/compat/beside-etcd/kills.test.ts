@@ -22,7 +22,12 @@ const QUORATE = { kind: 'quorate', extra: ['--quorate-etcd-database=100ms'] } as
 const ETCD = { kind: 'reference', extra: [] } as const
 
 /** Runs `action` while writes continue through `member`, after the first `count` of them. */
-const underLoad = async (ledger: Ledger, member: ClusterMember, count: number, action?: () => Promise<unknown>): Promise<void> => {
+const underLoad = async (
+  ledger: Ledger,
+  member: ClusterMember,
+  count: number,
+  action?: () => Promise<unknown>,
+): Promise<void> => {
   const client = member.dial()
   const writer = ledger.startWriting([{ client }])
   try {

@@ -1,5 +1,6 @@
-// A quorate member in live clusters of real etcd: it joins two others, and each of the three leads while clients go on. The leader of
-// quorate is killed and comes back, with 3.7 also one of etcd. Members of 3.7 use mutual TLS with allowed names.
+// A quorate member in live clusters of real etcd: it joins two others, and each of the three leads while clients
+// continue. The quorate leader is killed and restarted; with 3.7 an etcd leader is too. Members of 3.7 use mutual TLS
+// with allowed names.
 import t from 'tap'
 import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
@@ -21,7 +22,7 @@ const startEtcd = (workbench: Workbench, version: ReferenceVersion): Promise<Clu
 
 for (const version of ['3.7', '3.6', '3.5'] as const) {
   const skip = missingReference(version) || (version === '3.7' && missingOpenssl)
-  t.test(`joins etcd members ${version}, leads and follows`, { skip }, async (t) => {
+  t.test(`joins a cluster of etcd ${version}, as leader and as follower`, { skip }, async (t) => {
     const cluster = await startEtcd(new Workbench(t), version)
     const [one, two] = cluster.members as [ClusterMember, ClusterMember]
     const three = await cluster.add(one, [one, two])
@@ -39,7 +40,7 @@ for (const version of ['3.7', '3.6', '3.5'] as const) {
     }
     t.same(await traffic.finish(), [], `${traffic.writes} acknowledged writes are on all members and at all watchers`)
     const hashes = await cluster.hashes()
-    t.equal(hashes.length, 3, 'every member answers')
+    t.equal(hashes.length, 3, 'every member responds')
     t.equal(new Set(hashes.map(({ hash }) => hash)).size, 1, 'equal hashes on all members')
   })
 }

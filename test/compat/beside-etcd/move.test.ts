@@ -1,4 +1,4 @@
-// A cluster of real etcd with TLS and accounts becomes one of quorate and returns, member by member and in place, while
+// A cluster of real etcd with TLS and authentication migrates to quorate and back, member by member and in place, while
 // clients write, watch and hold leases.
 //
 //   VERSIONS=3.5,3.6 node dist-test/test/compat/beside-etcd/move.test.js      other releases of etcd; default 3.7
@@ -81,7 +81,7 @@ async function replaceEach(t: Test, cluster: Cluster, traffic: Traffic, kind: Se
     await traffic.progress(cluster.running, WRITES_PER_STAGE)
     await member.start({ kind })
     const seconds = ((performance.now() - startedMs) / 1000).toFixed(1)
-    t.equal(await member.id(), id, `${member.name} goes on as ${kind}, after ${seconds} s`)
+    t.equal(await member.id(), id, `${member.name} continues as ${kind}, after ${seconds} s`)
     await traffic.progress(cluster.members, WRITES_PER_STAGE)
     const hashes = await cluster.hashes()
     t.equal(new Set(hashes.map(({ hash }) => hash)).size, 1, 'equal hashes on all members')
@@ -90,7 +90,7 @@ async function replaceEach(t: Test, cluster: Cluster, traffic: Traffic, kind: Se
 
 for (const version of VERSIONS) {
   const skip = missingReference(version) || missingOpenssl
-  t.test(`etcd ${version} becomes quorate, and etcd again`, { skip }, async (t) => {
+  t.test(`migrates from etcd ${version} to quorate in place, and back`, { skip }, async (t) => {
     const workbench = new Workbench(t)
     const lab = workbench.own(new CertificateLab())
     const cluster = await startSecureCluster(workbench, lab, { kind: 'reference', version, size: 3, flags: FLAGS })

@@ -1,7 +1,7 @@
-// The members of a live cluster give way to new ones: each joins as a learner with an empty directory, is promoted, and an
-// old one is removed. First etcd gives way to quorate, then quorate to etcd.
+// The members of a live cluster are replaced by new ones: each joins as a learner with an empty directory, is promoted,
+// and an old one is removed. First quorate replaces etcd, then etcd quorate.
 //
-//   VERSIONS=3.5,3.6 node dist-test/test/compat/beside-etcd/new-members.test.js      other releases of etcd; default 3.7
+//   VERSIONS=3.5,3.6 node dist-test/test/compat/beside-etcd/new-members.test.js   other releases of etcd; default 3.7
 import t, { type Test } from 'tap'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import { Ledger } from '../../support/ledger.js'
@@ -46,7 +46,7 @@ async function replaceAll(t: Test, cluster: Cluster, current: ClusterMember[], k
 
 for (const version of VERSIONS) {
   t.test(
-    `etcd ${version} gives way to new members, and they to etcd`,
+    `new members replace those of etcd ${version}, and etcd members replace them again`,
     { skip: missingReference(version) },
     async (t) => {
       const workbench = new Workbench(t)

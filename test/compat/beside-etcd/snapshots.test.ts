@@ -1,5 +1,6 @@
-// Members that were away for longer than the log reaches back: one of quorate gets the database of an etcd, and one of etcd that of
-// quorate. Each program leads once. An etcd member 3.7 also gets one in place of requests of etcd 3.5, which would end it.
+// Members that lag further than the log reaches back: a quorate member gets etcd's database, and an etcd member gets
+// quorate's. Each program leads once. An etcd 3.7 member also gets a snapshot instead of requests of etcd 3.5, which
+// would crash it.
 import { connect, createServer } from 'node:net'
 import t from 'tap'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
@@ -69,7 +70,7 @@ for (const version of VERSIONS) {
 }
 
 const skip = missingReference('3.5') || missingReference('3.7')
-t.test('etcd 3.7 joins a log that etcd 3.5 began', { skip }, async (t) => {
+t.test('etcd 3.7 joins a cluster whose log etcd 3.5 created', { skip }, async (t) => {
   const cluster = await new Workbench(t).startCluster({ kind: 'reference', version: '3.5', size: 1 })
   const [first] = cluster.members as [ClusterMember]
   await first.terminate()

@@ -1,5 +1,5 @@
-// A cluster of etcd that is replaced by quorate member by member: each program answers the other's questions meanwhile, and the cluster keeps
-// its version, so that etcd can come back, until the operator raises it.
+// An etcd cluster is replaced by quorate member by member. Meanwhile each program serves the other's peer requests. The
+// cluster keeps its version, so that a rollback to etcd is possible, until the operator raises it.
 import t, { type Test } from 'tap'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import { missingReference } from '../../support/reference-etcd.js'
@@ -50,7 +50,7 @@ async function heldBy({ clientUrl }: ClusterMember): Promise<string> {
 
 for (const version of ['3.5', '3.6'] as const) {
   t.test(
-    `etcd ${version} can come back until the version is raised`,
+    `rollback to etcd ${version} works until the cluster version is raised`,
     { skip: missingReference(version) },
     async (t) => {
       const cluster = await new Workbench(t).startCluster({ kind: 'reference', version, size: 1 })

@@ -4,7 +4,7 @@ import t from 'tap'
 import { startEtcd } from '#src/index.js'
 import { waitFor } from '../../support/wait.js'
 
-t.test('candidates of both take part in one election', async (t) => {
+t.test('candidates of both client libraries take part in one election', async (t) => {
   const etcd = await startEtcd()
   const before = new Etcd3({ hosts: etcd.endpoint })
   const moved = etcd.client.namespace('election/')

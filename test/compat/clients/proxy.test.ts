@@ -31,7 +31,7 @@ t.test('a snapshot through a proxy', { skip: missing('openssl') }, async (t) => 
   proxy.user = 'some:p@ss'
   const url = proxy.url('some:p%40ss')
   const [plainPort, securePort] = [plain.clientPort, secure.clientPort]
-  // No name is looked up on the way through a proxy.
+  // The client resolves no name when it connects through a proxy.
   const cases: [string, Record<string, string>, string[]][] = [
     [`http://db.test:${plainPort}`, { HTTPS_PROXY: url }, [`CONNECT db.test:${plainPort}`]],
     [`db.test:${plainPort}`, { https_proxy: url }, [`CONNECT db.test:${plainPort}`]],
@@ -51,7 +51,7 @@ t.test('a snapshot through a proxy', { skip: missing('openssl') }, async (t) => 
     }
   }
 
-  t.test('a proxy that refuses is named', async (t) => {
+  t.test('the error names a proxy that refuses the connection', async (t) => {
     const { isSaved, stderr } = await save('quorate', `http://db.test:${plainPort}`, { HTTPS_PROXY: proxy.url() })
     t.notOk(isSaved)
     const cause = `the proxy ${proxy.url().slice('http://'.length)} opens no way to db.test:${plainPort}: HTTP/1.1 407 Proxy Auth`

@@ -48,7 +48,7 @@ export class Site {
     })
   }
 
-  /** Returns the paths of the authority and the client's certificate and key that a mode needs. */
+  /** Returns the paths of the CA and of the client's certificate and key that a mode needs. */
   files(mode: Mode): { ca?: string; cert?: string; key?: string } {
     return {
       ...(mode !== 'clear' && { ca: this.path('ca.crt') }),

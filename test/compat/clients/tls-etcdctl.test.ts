@@ -53,7 +53,7 @@ const reasons = ({ code, stderr }: CommandResult): object => {
 
 const skip = missing('openssl', 'etcdctl', 'etcd')
 
-t.test('fails like with real etcd', { skip }, async (t) => {
+t.test('fails as it does against etcd', { skip }, async (t) => {
   const site = new Site(t)
   const crl = (kind: ServerKind): string[] => [
     '--client-crl-file',

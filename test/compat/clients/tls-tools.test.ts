@@ -109,7 +109,7 @@ for (const mode of MODES) {
 
 const noReference = missing('openssl', 'curl', 'etcd')
 
-t.test('curl fails like with real etcd', { skip: noReference }, async (t) => {
+t.test('curl fails as it does against etcd', { skip: noReference }, async (t) => {
   const site = new Site(t)
   const flags = ['--http1.1', '--silent', '--show-error', '--max-time', '20']
   const ca = ['--cacert', site.path('ca.crt')]

@@ -1,5 +1,5 @@
-// All places where our output may differ from etcd 3.5.30, with the reason. Each entry converts the reference's output
-// to ours; those in use are printed at the end of the run. No other difference is allowed.
+// All cases in which our output may differ from etcd 3.5.30, with the reason. Each entry converts the reference's
+// output to ours; those in use are printed at the end of the run. No other difference is allowed.
 import type { Observation } from './observation.js'
 
 export interface AllowedDifference {
@@ -14,7 +14,7 @@ const inStdout =
   (change: (text: string) => string) =>
   (reference: Observation): Observation => ({ ...reference, stdout: change(reference.stdout) })
 
-/** For calls without etcdctl: expects another refusal. A recorded refusal has the code 0. */
+/** Expects a different error for a call without etcdctl. A recorded error has the exit code 0. */
 const failsInstead =
   (theirs: string, text: string, code: number) =>
   (reference: Observation): Observation =>

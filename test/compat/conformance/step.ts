@@ -12,7 +12,7 @@ export interface Command {
   readonly save?: Readonly<Record<string, RegExp>>
   /** Runs another tool instead of etcdctl, without an endpoint. */
   readonly tool?: 'etcdutl'
-  /** For lists in random order. */
+  /** Ignores the order of lines, for lists in random order. */
   readonly anyOrder?: boolean
 }
 

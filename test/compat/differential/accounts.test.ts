@@ -67,7 +67,7 @@ class UserSide implements Side {
   }
 }
 
-/** Creates the accounts before authentication is enabled. */
+/** Creates the users and roles before authentication is enabled. */
 const prepare = async (client: GrpcClient): Promise<void> => {
   for (const name of USERS.slice(0, -1)) await client.call('Auth/UserAdd', { name, password: name })
   for (const name of ROLES) await client.call('Auth/RoleAdd', { name })

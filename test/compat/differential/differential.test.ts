@@ -103,7 +103,7 @@ for (const seed of seeds) {
   })
 }
 
-t.test('detects a single false response, and shrinks its history', async (t) => {
+t.test('detects a single wrong response, and shrinks its history', async (t) => {
   /** Sets `more` in every range that found exactly two pairs. */
   const lying = (side: Side): Side => ({
     async answer(operation: Operation): Promise<Outcome<object>> {

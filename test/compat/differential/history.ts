@@ -7,7 +7,7 @@ import { difference } from './compare.js'
 import { showOperation, type Operation } from './operation.js'
 import type { World } from './generator.js'
 
-/** Executes calls; a test checks the comparison with a side that lies. */
+/** Executes calls. A test checks the comparison itself with a side that returns wrong responses. */
 export interface Side {
   answer(operation: Operation): Promise<Outcome<object>>
 }
@@ -100,8 +100,8 @@ const askBoth = async (operation: Operation, reference: Side, subject: Side): Pr
 }
 
 /**
- * Tells whether the hashes start from different compactions. A compaction stores the hash at its revision, counted from
- * the compaction before, when its pass is over; until then HashKV counts from the newest.
+ * Returns whether the hashes start from different compactions. A compaction stores the hash at its revision, counted
+ * from the compaction before, when its pass is over; until then HashKV counts from the newest.
  */
 const countsApart = (answers: Answers): boolean => {
   const [expected, found] = answers.map((outcome) =>

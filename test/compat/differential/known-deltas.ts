@@ -3,16 +3,18 @@
 // rule is used.
 //
 //   bad sort_order     3.5 accepts it. 3.7 refuses it with `invalid sort option`. (Generated in plain ranges only: in a
-//                      transaction that writes, the two stores would part.)
-//   bad sort_target    3.5.30 ends with a nil pointer panic. 3.7 refuses it as above. Not generated here; test/stress/fuzz/ asks us.
-//   empty range_end    sent as a field of length 0 (proto3 encoders leave it out, protobufjs does not when it is given), 3.5 reads
-//                      it as an open end in Range and as none in DeleteRange; for 3.7 and us it is none. Not generated.
-//   order of checks    3.5 checks all puts of a transaction, then all ranges, and of a put first the key that it must keep, then its
-//                      lease; 3.7 goes in the order of the operations, lease first. So where two checks fail, the reasons differ.
-//   HashKV after       both keep the hash that a compaction computed, and after Compact(0) take it for that of revision 0, which asks
-//   Compact(0)         for the newest. Ours is right. Not generated.
-//   delete, then put   A transaction can delete a key by an open-ended range and put it again. etcd takes it, and does harm later
-//   in one revision    (src/api/grpc/txn-conflicts.ts); we refuse it. Not generated.
+//                      transaction that writes, the two stores would diverge.)
+//   bad sort_target    3.5.30 panics on a nil pointer. 3.7 refuses it as above. Only test/stress/fuzz/ sends it.
+//   empty range_end    Sent as a field of length 0 (proto3 encoders leave it out, protobufjs does not when it is
+//                      given), 3.5 reads it as an open end in Range and as none in DeleteRange; for 3.7 and quorate it
+//                      is none. Not generated.
+//   order of checks    3.5 checks all puts of a transaction, then all ranges, and of a put first the key that it must
+//                      keep, then its lease; 3.7 goes in the order of the operations, lease first. So where two checks
+//                      fail, the reasons differ.
+//   HashKV after       Both keep the hash that a compaction computed, and after Compact(0) return it for revision 0,
+//   Compact(0)         which means the newest. quorate's is correct. Not generated.
+//   delete, then put   A transaction can delete a key by an open-ended range and put it again. etcd accepts it, and
+//   in one revision    does harm later (src/api/grpc/txn-conflicts.ts); quorate refuses it. Not generated.
 //   hash_revision      3.5 does not send it. 3.7 gives the revision that was hashed.
 import { status } from '@grpc/grpc-js'
 import { CallFailure, type Outcome } from '../../support/grpc-client.js'
@@ -47,7 +49,7 @@ const TXN_CHECKS = new Set([
   'etcdserver: mvcc: required revision is a future revision',
 ])
 
-/** Tells whether two refusals of one transaction differ only because of the order of the checks. */
+/** Returns whether two refusals of one transaction differ only because of the order of the checks. */
 export const differOnlyInOrderOfChecks = (operation: Operation, a: CallFailure, b: CallFailure): boolean =>
   operation.method === 'KV/Txn' && TXN_CHECKS.has(a.details) && TXN_CHECKS.has(b.details)
 

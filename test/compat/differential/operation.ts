@@ -5,7 +5,7 @@ export interface Operation {
   /** Name as in GrpcClient: `KV/Put`. `Lease/LeaseKeepAlive` is one renewal over a separate stream. */
   readonly method: string
   readonly request: object
-  /** True for reads, which may run together with adjacent ones. */
+  /** Whether the operation only reads, and so may run together with adjacent reads. */
   readonly reads: boolean
 }
 

@@ -1,5 +1,5 @@
-// After the same random history, a compaction and a defragmentation, at least as many keys fit into the quota as in etcd,
-// and no file of the store holds a deleted value. SEEDS sets the number of histories.
+// After the same random history, a compaction and a defragmentation, at least as many keys fit into the quota as in
+// etcd, and no file of the store holds a deleted value. SEEDS sets the number of histories.
 import { readFileSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

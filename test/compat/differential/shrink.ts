@@ -3,8 +3,8 @@ import { shrink as shrinkList } from '../../support/shrink.js'
 import type { Operation } from './operation.js'
 
 /**
- * `diverges` runs a list on fresh servers and tells whether its last call (and no earlier one) has different responses.
- * First without the reads, then by halves, until `deadline` (ms since the epoch).
+ * `diverges` runs a list on fresh servers and reports whether its last call (and no earlier one) has different
+ * responses. First without the reads, then by halves, until `deadline` (ms since the epoch).
  */
 export const shrink = async (
   operations: readonly Operation[],

@@ -56,7 +56,7 @@ export class AuthRequests {
     return request
   }
 
-  /** Adds the user who sent a request, as the member that he asked saw his account. */
+  /** Adds the user who sent a request, with the auth revision of the member that received it. */
   sign(request: Request, { authStore }: LoadedState): Request {
     if (!authStore.enabled) return request
     const random = this.#random

@@ -18,7 +18,7 @@ export class ClusterRequests {
   readonly #versions: readonly string[]
   readonly #speaksV2: boolean
 
-  /** `peerUrls`: addresses for members that are added, where nobody must listen. `versions`: those of the cluster. */
+  /** `peerUrls` are unused addresses for members that are added. `versions` are the cluster's versions. */
   constructor(random: SeededRandom, peerUrls: readonly string[], versions: readonly string[], speaksV2: boolean) {
     this.#random = random
     this.#peerUrls = peerUrls

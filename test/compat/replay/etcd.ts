@@ -14,7 +14,7 @@ import { ENDED, readState, type State } from './state.js'
 
 const REPLAY_TIMEOUT_MS = 60_000
 const LOOK_MS = 5
-/** Time that a server takes to end after its last answer. */
+/** Time that a server takes to exit after its last response. */
 const END_MS = 200
 
 export interface Ports {
@@ -92,7 +92,7 @@ const isApplied = async (path: string, last: number, etcd: Child): Promise<boole
   return false
 }
 
-/** The server writes to the file meanwhile: what cannot be read now can be a moment later. */
+/** The server writes to the file meanwhile, so a failed read is worth retrying. */
 const readMeta = async (path: string): Promise<Partial<EtcdMeta>> => {
   if (!existsSync(path)) return {}
   try {
@@ -103,7 +103,7 @@ const readMeta = async (path: string): Promise<Partial<EtcdMeta>> => {
   }
 }
 
-/** The peer port answers before there is a leader. */
+/** The peer port responds before there is a leader. */
 const hashAt = async ({ peer }: Ports, revision: number): Promise<string> => {
   const body = JSON.stringify({ revision })
   const answer = await new Promise<string>((resolve, reject) => {

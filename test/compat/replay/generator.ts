@@ -23,26 +23,26 @@ export interface LogOptions {
 export const generate = async (random: SeededRandom, subject: Subject, options: LogOptions): Promise<Entry[]> => {
   const { version, count, peerUrls } = options
   const keyspace = new KeyspaceRequests(random.fork())
-  const authStore = new AuthRequests(random.fork(), keyspace)
+  const authRequests = new AuthRequests(random.fork(), keyspace)
   const versions = CLUSTER_VERSIONS.filter((cluster) => cluster <= `${version}.0`)
   const cluster = new ClusterRequests(random.fork(), peerUrls, versions, version !== '3.7')
-  // Half of the logs have no accounts: requests of users without rights change little.
-  const hasAccounts = random.chance(50)
+  // Half of the logs have no authentication: requests of users without permissions change little.
+  const hasAuth = random.chance(50)
   const entries: Entry[] = []
   const add = async (entry: Entry): Promise<void> => {
     if (isLeftOut(entry, subject, version)) return
     entries.push(entry)
     await subject.apply(entry)
   }
-  const sign = (request: etcdserverpb.InternalRaftRequest): Entry => authStore.sign(request, subject.state)
+  const sign = (request: etcdserverpb.InternalRaftRequest): Entry => authRequests.sign(request, subject.state)
   const signed = (entry: Entry): Entry =>
     entry instanceof etcdserverpb.InternalRaftRequest && entry.alarm !== undefined ? sign(entry) : entry
   await add(cluster.first())
-  if (hasAccounts) for (const request of [...authStore.first(), account.enable()]) await add(request)
+  if (hasAuth) for (const request of [...authRequests.first(), account.enable()]) await add(request)
   while (entries.length < count) {
     const make = random.weighted<() => Entry>([
       [400, () => sign(keyspace.next(subject.state))],
-      [hasAccounts ? 75 : 0, () => sign(authStore.next())],
+      [hasAuth ? 75 : 0, () => sign(authRequests.next())],
       [20, () => signed(cluster.next(subject.state))],
       [subject.state.alarms.list().length > 0 ? 100 : 0, () => signed(cluster.alarm(subject.state))],
       [1, () => NEW_TERM],

@@ -12,7 +12,7 @@ type Request = etcdserverpb.InternalRaftRequest
 const KEYS = ['a', 'a\0', 'b', 'ba', 'c', 'd', '\x80', '\xff', '\xff\xff']
 const ENDS = ['', '', '', '\0', 'a', 'b', 'bb', 'd', '\xff']
 const LEASES = [1n, 2n, 3n, 4n, -5n] as readonly bigint[] as readonly LeaseId[]
-/** In each branch of a transaction, by its depth. */
+/** Maximum number of operations in a branch of a transaction, by depth. */
 const OPERATIONS_MAX = [4, 3, 2, 2]
 const LEASE_TTLS = [1, 80, 3600, 9_000_000_000, 9_000_000_001, -1]
 
@@ -109,7 +109,9 @@ export class KeyspaceRequests {
     }
   }
 
-  /** Servers refuse transactions that write a key twice before they reach the log, and run those that only read at once. */
+  /**
+   * Servers refuse transactions that write a key twice before they reach the log, and run those that only read at once.
+   */
   #txn(state: LoadedState): Request {
     for (;;) {
       const txn = request.txn(this.#node(state, 1))

@@ -1,5 +1,5 @@
-// Requests that are kept out of the logs, each with its reason: real etcd does not agree with itself about them, or they
-// end it.
+// Requests that are kept out of the logs, each with its reason: real etcd does not agree with itself about them, or
+// they end it.
 import { ROOT } from '#src/core/auth/index.js'
 import { keyOf } from '#src/base/index.js'
 import { decodeMemberJson, etcdserverpb, raftpb } from '#src/proto/index.js'
@@ -85,7 +85,7 @@ const REQUESTS: readonly LeftOut<etcdserverpb.InternalRaftRequest>[] = [
   },
 ]
 
-/** Tells whether a log of `version` must not go on with `entry`. */
+/** Returns whether `entry` must be left out of a log of `version`. */
 export const isLeftOut = (entry: Entry, subject: Subject, version: ReferenceVersion): boolean => {
   const isMatch = <T>(list: readonly LeftOut<T>[], item: T): boolean =>
     list.some(({ versions, matches }) => versions?.includes(version) !== false && matches(item, subject, version))
@@ -93,7 +93,7 @@ export const isLeftOut = (entry: Entry, subject: Subject, version: ReferenceVers
   return entry instanceof etcdserverpb.InternalRaftRequest && isMatch(REQUESTS, entry)
 }
 
-/** Tells whether a transaction may put a key after deleting it, in any of its branches. */
+/** Returns whether a transaction may put a key after deleting it, in any of its branches. */
 export const rewrites = (
   txn: etcdserverpb.TxnRequest | undefined,
   isMeant: (put: etcdserverpb.PutRequest) => boolean = () => true,
@@ -105,7 +105,7 @@ export const rewrites = (
   )
 }
 
-/** Tells whether a transaction has a range that the store, or the rights of its user, may not allow. */
+/** Returns whether a transaction has a range that the store, or its user's permissions, may not allow. */
 const mayNotRead = (
   txn: etcdserverpb.TxnRequest | undefined,
   header: etcdserverpb.RequestHeader | undefined,

@@ -38,7 +38,7 @@ export class Log {
     this.add(NEW_TERM)
   }
 
-  /** Returns the entry as it lies in the log. */
+  /** Returns the entry as it is stored in the log. */
   add(entry: Entry): raftpb.Entry {
     if (entry === NEW_TERM) this.#term++
     const added = new raftpb.Entry()
@@ -69,7 +69,7 @@ export const publication = (): Entry => {
   return Object.assign(new InternalRaftRequest(), { clusterMemberAttrSet: set })
 }
 
-/** Writes a log to a data directory, in the place of an earlier one. All of it is committed. */
+/** Writes a fully committed log to a data directory, replacing an earlier one. */
 export const writeLog = async (dataDir: string, entries: readonly raftpb.Entry[]): Promise<void> => {
   const last = entries.at(-1)!
   rmSync(`${dataDir}/member/wal`, { recursive: true, force: true })
@@ -80,7 +80,7 @@ export const writeLog = async (dataDir: string, entries: readonly raftpb.Entry[]
   await wal.close()
 }
 
-/** One line for people: the kind of request, its fields, and its user with the revision of the accounts he knew. */
+/** Formats one readable line: the kind of request, its fields, and its user with the auth revision. */
 export const showEntry = (entry: Entry): string => {
   if (entry === NEW_TERM) return NEW_TERM
   if (entry instanceof ConfChange) {

@@ -21,7 +21,7 @@ const firstSeed = runSeed()
 const length = Number(process.env.LENGTH ?? 1000)
 const versions = (process.env.VERSIONS ?? '3.5,3.6,3.7').split(',') as ReferenceVersion[]
 const shrinkMs = Number(process.env.SHRINK_SECONDS ?? 60) * 1000
-/** Addresses for members that logs add. Nobody listens there. */
+/** Number of unused addresses for members that logs add. */
 const NEWCOMERS = 3
 
 t.setTimeout(0)
@@ -41,7 +41,7 @@ const hashPoints = ({ state: { store } }: Subject): number[] => {
 
 interface Difference {
   readonly lines: readonly string[]
-  /** Tells whether one of the two did not survive the log: another cause than a wrong row. */
+  /** Whether one of the two programs failed on the log, as opposed to producing a wrong row. */
   readonly isEnd: boolean
 }
 

@@ -25,10 +25,10 @@ const BUCKETS: readonly Bucket[] = [
   'meta',
 ]
 
-/** Rows of `meta` that follow from the log. The others tell when the database was written. */
+/** Rows of `meta` that follow from the log. The others depend on when the database was written. */
 const META = ['confState', 'scheduledCompactRev', 'finishedCompactRev']
 
-/** etcd writes this row as it creates the database, quorate with the first account. */
+/** etcd writes this row when it creates the database, quorate with the first user or role. */
 const FIRST_REVISION = "auth 'authRevision'"
 
 const OPENING_BRACE = 0x7b
@@ -79,7 +79,7 @@ const valueOf = (bucket: Bucket, value: Uint8Array): string => {
   if (bucket === 'key') return value.length === 0 ? 'none' : show(mvccpb.KeyValueCodec.decode(value))
   if (bucket === 'lease') return show(leasepb.LeaseCodec.decode(value))
   if (bucket === 'authUsers') return show(authpb.UserCodec.decode(value))
-  // In the order of a map of Go.
+  // The order is that of a Go map.
   if (bucket === 'meta' && value[0] === OPENING_BRACE)
     return text(value)
       .split(/[[\],]/)

@@ -1,4 +1,5 @@
-// Our side of the comparison: the state of a member, loaded and applied as a member does it, without consensus and disk.
+// Our side of the comparison: the state of a member, loaded and applied as a member does it, without consensus and
+// disk.
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { NO_TOKENS, StateMachine, collectBatch, confStateJson, confStateOf } from '#src/core/apply/index.js'
 import { EMPTY_BYTES } from '#src/base/index.js'
@@ -12,7 +13,7 @@ import { rewrites } from './left-out.js'
 import { Log, NEW_TERM, publication, type Entry } from './log.js'
 import { ENDED, readState, type State } from './state.js'
 
-/** As etcd computes it from the election timeout of its replay. */
+/** The minimum TTL that etcd computes from the election timeout of its replay. */
 const LEASE_MIN_TTL_SECONDS = 70
 
 export class Subject {
@@ -37,7 +38,7 @@ export class Subject {
     return subject
   }
 
-  /** As of the last applied entry. */
+  /** State after the last applied entry. */
   get state(): LoadedState {
     return this.#state
   }

@@ -26,7 +26,7 @@ export interface Output extends Exit {
 }
 
 export class Engine {
-  /** Started here: it cannot pull images, and has no default network. */
+  /** Whether the test started the engine. Such an engine cannot pull images, and has no default network. */
   readonly isOwn: boolean
   /** Environment for programs that use the engine. */
   readonly env: Record<string, string>
@@ -62,7 +62,7 @@ export class Engine {
     })
     const engine = new Engine(true, { ...cleanEnvironment(), DOCKER_HOST: socket })
     const answers = async (): Promise<boolean> => !daemon.running || (await engine.run('docker', 'version')).code === 0
-    await waitFor('answer of dockerd', answers, {
+    await waitFor('response of dockerd', answers, {
       timeoutMs: START_TIMEOUT_MS,
       intervalMs: 200,
       detail: () => daemon.stderr,
@@ -75,7 +75,10 @@ export class Engine {
     return this.#run(program, args, {})
   }
 
-  /** Runs `docker` and returns its standard output. @throws when it fails. */
+  /**
+   * Runs `docker` and returns its standard output.
+   * @throws when it fails.
+   */
   async docker(...args: readonly string[]): Promise<string> {
     return this.#must('docker', args, {})
   }
@@ -85,7 +88,10 @@ export class Engine {
     return this.#compose.join(' ')
   }
 
-  /** Runs Compose with these variables for the file, and returns its standard output. @throws when it fails. */
+  /**
+   * Runs Compose with these variables for the file, and returns its standard output.
+   * @throws when it fails.
+   */
   async compose(args: readonly string[], variables: Readonly<Record<string, string>>): Promise<string> {
     const [program = '', ...first] = this.#compose
     return this.#must(program, [...first, ...args], variables)

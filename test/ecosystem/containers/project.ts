@@ -61,8 +61,8 @@ export class Project {
   }
 
   /**
-   * Runs an example of docs/operating/containers.md in a directory that has `deploy/certificates.sh`, with the names and ports of
-   * this project, and returns its standard output.
+   * Runs an example of docs/operating/containers.md in a directory that has `deploy/certificates.sh`, with the names
+   * and ports of this project, and returns its standard output.
    * @throws when a command fails.
    */
   async example(text: string, directory: string): Promise<string> {

@@ -71,7 +71,7 @@ async function story(engine: Engine): Promise<void> {
       (await etcdctl(project.endpoint(service), ['put', key, key])).code === 0
     await waitFor(`put through ${service}`, written, { timeoutMs: 60_000 })
   }
-  /** Tells whether the member itself has applied the key. */
+  /** Returns whether the member itself has applied the key. */
   const has = async (service: Service, key: string): Promise<boolean> => {
     const { stdout } = await etcdctl(project.endpoint(service), ['get', key, '--consistency=s', '--print-value-only'])
     return stdout.trim() === key
@@ -147,7 +147,7 @@ async function story(engine: Engine): Promise<void> {
   })
 
   await step('the profile tls serves clients with a certificate and refuses others', async (t) => {
-    // In the shell of the example before.
+    // The example runs in the shell of the previous one.
     const endpoints = `export ETCDCTL_ENDPOINTS=${project.endpoints(PLAIN)}\n`
     t.match(await project.example(endpoints + tls, directory), /is healthy/)
     await project.becomes('healthy', ...TLS)

@@ -172,7 +172,7 @@ t.test(
   },
 )
 
-t.test('refuses wrong values by their names', { skip }, (t) => {
+t.test('refuses invalid values and names them', { skip }, (t) => {
   const cases: Readonly<Record<string, string>> = {
     'replicas=3': "at '': additional properties 'replicas' not allowed",
     'replicaCount=three': "at '/replicaCount': got string, want integer",

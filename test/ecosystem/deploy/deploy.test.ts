@@ -74,7 +74,7 @@ t.test('each replica of statefulset.yaml is a member with the name that the head
   t.end()
 })
 
-t.test('a member that still works on its data has started for Kubernetes, and is not ready', async (t) => {
+t.test('a member that is still preparing its data passes the startup probe, and is not ready', async (t) => {
   const workbench = new Workbench(t)
   const dataDir = join(workbench.directory(), 'data')
   // The start waits for it, as it does for any long work.
@@ -83,7 +83,7 @@ t.test('a member that still works on its data has started for Kubernetes, and is
   const starting = workbench.start('quorate', { dataDir, flags: ['--listen-metrics-urls', metrics] })
   const statusOf = async (probe: Probe | undefined): Promise<number> => {
     const ask = (): Promise<Response | undefined> => fetch(metrics + probe!.httpGet.path).catch(() => undefined)
-    return (await waitFor('an answer', ask, { timeoutMs: 20_000 })).status
+    return (await waitFor('response', ask, { timeoutMs: 20_000 })).status
   }
   const [pod] = manifests(t, 'deploy/kubernetes/static-pod.yaml')
   const set = manifests(t, 'deploy/kubernetes/statefulset.yaml').find(({ kind }) => kind === 'StatefulSet')
@@ -133,7 +133,7 @@ t.test('each variable of etcd-backup.service is a flag of `backup run`', (t) => 
   t.end()
 })
 
-t.test('etcd-backup.service: credentials lie where the service can read them', (t) => {
+t.test('etcd-backup.service: credentials are stored where the service can read them', (t) => {
   const unit = read('deploy/etcd-backup.service')
   t.match(unit, /^ProtectHome=yes$/m)
   const files = [...unit.matchAll(/^Environment=(AWS_\w+_FILE)=(.*)$/gm)].map(([, name, path]) => [name, path] as const)

@@ -47,7 +47,7 @@ export const parseManifests = (t: Test, text: string): Manifest[] =>
     return document.toJS() as Manifest
   })
 
-/** etcd logs this for every member that serves HTTP pages and gRPC on one port. */
+/** etcd logs this for every member that serves HTTP and gRPC on one port. */
 const SINGLE_PORT = 'Running http and grpc server on single port'
 
 const noFile = (path: string): never => {
@@ -76,8 +76,8 @@ export const accepted = (t: Test, name: string, args: readonly string[], env: En
 const PLACES = 7
 
 /**
- * Checks each pod that the StatefulSet in `all` may ever have: its configuration, and its names for other members. Returns
- * the first one's.
+ * Checks each pod that the StatefulSet in `all` may ever have: its configuration, and its names for other members.
+ * Returns the first one's.
  */
 export const checkMembers = (t: Test, all: readonly Manifest[]): ServerConfig => {
   const set = all.find(({ kind }) => kind === 'StatefulSet')

@@ -1,4 +1,5 @@
-// The Helm chart on a real Kubernetes whose own store is quorate, with generated secrets. Nobody types a `member` command.
+// The Helm chart on a real Kubernetes whose own store is quorate, with generated secrets. No `member` command is
+// needed.
 import t, { type Test } from 'tap'
 import { parse } from 'yaml'
 import { CertificateLab } from '#src/net/tls/testing-certificates.js'

@@ -1,4 +1,5 @@
-// A real Kubernetes node (scripts/kubernetes-node), which ends with the test. Programs run in its network, where services and pods have names.
+// A real Kubernetes node (scripts/kubernetes-node), which ends with the test. Programs run in its network, where
+// services and pods have names.
 import { join } from 'node:path'
 import { Child, cleanEnvironment } from '../../support/child.js'
 import { repositoryRoot } from '../../support/repository.js'
@@ -36,7 +37,10 @@ export class KubernetesNode {
     return new Child(SCRIPT, ['enter', program, ...args], { env: this.#env })
   }
 
-  /** Returns the standard output. @throws when the program fails */
+  /**
+   * Returns the standard output.
+   * @throws when the program fails
+   */
   async run(program: string, ...args: readonly string[]): Promise<string> {
     return this.#result(this.spawn(program, ...args))
   }

@@ -1,4 +1,5 @@
-// The Helm release `etcd` in a namespace of its own, as an operator sees it. Commands run in a directory with values.yaml and deploy/.
+// The Helm release `etcd` in a namespace of its own, as an operator sees it. Commands run in a directory with
+// values.yaml and deploy/.
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Test } from 'tap'
@@ -11,7 +12,7 @@ import type { Written } from './writer.js'
 const WRITER = join(import.meta.dirname, 'writer.js')
 const PATIENT = { timeoutMs: 180_000, intervalMs: 500 }
 
-/** Writes until `done` is called, which tells whether every acknowledged key is there. */
+/** Writes until `done` is called, which checks that no acknowledged write is lost. */
 export const startWriting = async (
   t: Test,
   node: KubernetesNode,
@@ -58,7 +59,10 @@ export class Release {
     return new Release(node, namespace, directory)
   }
 
-  /** Returns the standard output. @throws when a command fails */
+  /**
+   * Returns the standard output.
+   * @throws when a command fails
+   */
   sh(script: string): Promise<string> {
     return this.#node.run('sh', '-e', '-c', `cd ${this.directory}\n${script}`)
   }
@@ -71,7 +75,10 @@ export class Release {
     return this.sh('kubectl rollout status statefulset/etcd --timeout=280s')
   }
 
-  /** Repeats `script` until it succeeds and its output passes `check`. A busy machine may take longer than a client waits. */
+  /**
+   * Repeats `script` until it succeeds and its output passes `check`. A busy machine may take longer than a client
+   * waits.
+   */
   async until(script: string, check: (text: string) => boolean = () => true): Promise<string> {
     let last = ''
     const passes = (): Promise<boolean> =>

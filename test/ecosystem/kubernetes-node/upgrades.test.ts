@@ -22,7 +22,7 @@ const node = await KubernetesNode.start(workbench)
 await node.addVolumes(7)
 
 t.test(
-  'members of an earlier release go on with the manifest of today, and with the chart',
+  'members of an earlier release continue with the current manifest, and with the chart',
   { skip: cannotBuild(RELEASE) },
   async (t) => {
     const directory = workbench.directory()

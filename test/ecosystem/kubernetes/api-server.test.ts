@@ -8,7 +8,7 @@ import { startSecureCluster } from '../../support/secure-cluster.js'
 import { serverCommand } from '../../support/server.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
-import { type Answer, ApiServer, type Thing, type WatchEvent } from './api-server.js'
+import { type ApiResponse, ApiServer, type Thing, type WatchEvent } from './api-server.js'
 
 const MAPS = '/api/v1/namespaces/default/configmaps'
 const COUNT = 40
@@ -21,7 +21,7 @@ const nameOf = (i: number): string => `map-${String(i).padStart(2, '0')}`
 
 /** Retries when the outcome is unknown: the object may exist then. */
 const create = async (api: ApiServer, name: string): Promise<void> => {
-  let last: Answer<Thing> | undefined
+  let last: ApiResponse<Thing> | undefined
   await waitFor(
     `object ${name}`,
     async () => {
@@ -94,6 +94,6 @@ t.test('runs the API server of Kubernetes on a cluster', { skip: missingOpenssl 
   t.ok(Number(again.metadata.resourceVersion) > Number(after.metadata.resourceVersion), 'revisions only grow')
   const old: WatchEvent[] = []
   await second.watch(MAPS, after.metadata.resourceVersion, old)
-  await waitFor('answer to an old watch', () => old.length > 0)
-  t.match(old[0], { type: 'ERROR', object: { code: 410 } }, 'who watched the lost state has to list again')
+  await waitFor('response to an old watch', () => old.length > 0)
+  t.match(old[0], { type: 'ERROR', object: { code: 410 } }, 'a watcher of the lost state has to list again')
 })

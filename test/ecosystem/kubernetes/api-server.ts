@@ -17,7 +17,7 @@ export interface Thing {
   readonly metadata: { readonly name: string; readonly resourceVersion: string; readonly continue?: string }
   readonly data?: Readonly<Record<string, string>>
 }
-export interface Answer<T> {
+export interface ApiResponse<T> {
   readonly code: number
   readonly body: T
 }
@@ -85,7 +85,7 @@ export class ApiServer {
     await this.#child.kill()
   }
 
-  async call<T = Thing>(method: string, path: string, body?: object): Promise<Answer<T>> {
+  async call<T = Thing>(method: string, path: string, body?: object): Promise<ApiResponse<T>> {
     const response = await this.#send(method, path, body)
     let text = ''
     for await (const part of response.setEncoding('utf8')) text += part as string

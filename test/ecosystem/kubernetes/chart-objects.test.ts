@@ -1,4 +1,5 @@
-// Shows every object that the Helm chart renders to Kubernetes' API server, which checks fields, names and values without keeping it.
+// Shows every object that the Helm chart renders to Kubernetes' API server, which checks fields, names and values
+// without keeping it.
 import t from 'tap'
 import { parseAllDocuments } from 'yaml'
 import { CertificateLab } from '#src/net/tls/testing-certificates.js'

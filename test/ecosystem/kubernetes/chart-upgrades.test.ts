@@ -1,4 +1,5 @@
-// Installs and upgrades the Helm chart on Kubernetes' API server, where its lookups work. No pods run: the test writes their status.
+// Installs and upgrades the Helm chart on Kubernetes' API server, where its lookups work. No pods run: the test writes
+// their status.
 import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
@@ -91,7 +92,7 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     must(`${upgrade} --set=auth.rbac.create=true`)
   })
 
-  await t.test('refuses changes that would harm', async (t) => {
+  await t.test('refuses harmful changes', async (t) => {
     const { must, refuses, pods } = await namespace(t, 'harm')
     must(install, { ...SECURE, encryption: { existingSecret: 'keys' }, persistence: { size: '1536Mi' } })
     await pods([true, true, true])
@@ -113,7 +114,7 @@ t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => 
     must(`${upgrade} --set=auth.rbac.create=false,upgradeChecks=false`)
   })
 
-  await t.test('scales as its notes say, with the same pod template, while a quorum stays', async (t) => {
+  await t.test('scales as its notes describe, with the same pod template and without losing the quorum', async (t) => {
     const { must, refuses, pods, set } = await namespace(t, 'scale')
     const [, advice = ''] = /members: helm (.*)/.exec(must(install)) ?? []
     const { template } = (await set()).spec

@@ -85,7 +85,8 @@ t.test("etcd's alert rules and dashboard show load, a lost member and a lost quo
     [...expected, ...own].map(({ alert }) => `${alert} ok `).sort(),
     'every rule is loaded and evaluated',
   )
-  // Debian's copy of the mixin may be from before this alert was renamed. alerts.test.ts checks thresholds and severities.
+  // Debian's copy of the mixin may be from before this alert was renamed. alerts.test.ts checks thresholds and
+  // severities.
   const names = expected.map(({ alert }) => alert.replace('etcdBackendQuota', 'etcdDatabaseQuota'))
   t.same(
     names.filter((name) => !own.some(({ alert }) => alert === name)),

@@ -60,7 +60,7 @@ export class Prometheus {
       ...['--web.listen-address', address, '--log.level', 'warn'],
     ])
     const prometheus = new Prometheus(`http://${address}`, child)
-    await waitFor('answer of Prometheus', () => prometheus.#isReady(), {
+    await waitFor('response of Prometheus', () => prometheus.#isReady(), {
       timeoutMs: START_TIMEOUT_MS,
       intervalMs: 50,
       detail: () => `\n${child.stderr}`,
@@ -68,7 +68,10 @@ export class Prometheus {
     return prometheus
   }
 
-  /** Returns the current value of every series of `expression`. @throws when Prometheus refuses it. */
+  /**
+   * Returns the current value of every series of `expression`.
+   * @throws when Prometheus refuses it.
+   */
   async query(expression: string): Promise<Sample[]> {
     const { result } = await this.#get<{ result: { metric: Record<string, string>; value: [number, string] }[] }>(
       `query?query=${encodeURIComponent(expression)}`,

@@ -13,7 +13,7 @@ const WATCHED_MS = 6_000
 
 t.setTimeout(5 * 60_000)
 
-t.test('a primary stays when its token and its leases are gone', { skip: missingOpenssl }, async (t) => {
+t.test('a primary stays primary when its token and its leases are gone', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())
   lab.authority('ca')

@@ -5,7 +5,7 @@ import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { PatroniNode, TTL_S } from './node.js'
 
-/** For steps that take Patroni and PostgreSQL some seconds on an idle machine. */
+/** Timeout for steps that take Patroni and PostgreSQL some seconds on an idle machine. */
 const PATIENCE = { timeoutMs: 60_000, intervalMs: 200 }
 
 t.setTimeout(10 * 60_000)
@@ -57,8 +57,8 @@ t.test(
       return lease.grantedTTL === `${TTL_S}`
     })
     t.ok(await primary.isPrimary(), 'the same primary')
-    t.not(primary.endpoint, leader.endpoint, 'which uses another member now')
-    t.equal(await primary.sql('SELECT timeline_id FROM pg_control_checkpoint()'), '1', 'which never stepped down')
+    t.not(primary.endpoint, leader.endpoint, 'Patroni uses another member now')
+    t.equal(await primary.sql('SELECT timeline_id FROM pg_control_checkpoint()'), '1', 'the primary never stepped down')
     await wait(
       'all rows on the replica',
       async () => (await replica.sql('SELECT count(*) FROM kept')) === `${writes + 1}`,

@@ -72,13 +72,13 @@ export class PatroniNode {
     return workbench.own(new PatroniNode(name, directory, [port, restPort], child))
   }
 
-  /** Tells whether Patroni reports it as primary: it has the leader key, and PostgreSQL accepts writes. */
+  /** Returns whether Patroni reports it as primary: it has the leader key, and PostgreSQL accepts writes. */
   async isPrimary(): Promise<boolean> {
     // Patroni reports this before PostgreSQL has completed its promotion.
     return (await this.#answers('/primary')) && (await this.sql('SELECT pg_is_in_recovery()')) === 'f'
   }
 
-  /** Tells whether PostgreSQL runs and follows another node. */
+  /** Returns whether PostgreSQL runs and follows another node. */
   isReplica(): Promise<boolean> {
     return this.#answers('/replica')
   }

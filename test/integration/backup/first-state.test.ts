@@ -1,4 +1,5 @@
-// Clusters that lost all data begin with the newest state of their archive (--quorate-restore-from, docs/operating/backup.md).
+// Clusters that lost all data begin with the newest state of their archive (--quorate-restore-from,
+// docs/operating/backup.md).
 import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
@@ -82,21 +83,25 @@ const story = async (t: Test, workbench: Workbench, from: string): Promise<void>
   for (const { log } of members) t.notMatch(log, /the archive/, 'a start with data does not look at it')
 }
 
-t.test('three members lose everything, and begin with what a directory has', async (t) => {
+t.test('three members lose all data, and bootstrap from an archive in a directory', async (t) => {
   const workbench = new Workbench(t)
   const directory = join(workbench.directory(), 'archive')
   mkdirSync(directory)
   await story(t, workbench, directory)
 })
 
-t.test('the same with object storage', { skip: missingObjectStorage() }, async (t) => {
-  const workbench = new Workbench(t)
-  const storage = await ObjectStorage.start(workbench)
-  const before = process.env
-  t.teardown(() => void (process.env = before))
-  process.env = { ...before, ...storage.environment(workbench.directory()) }
-  await story(t, workbench, `s3://${BUCKET}/first`)
-})
+t.test(
+  'three members lose all data, and bootstrap from an archive in object storage',
+  { skip: missingObjectStorage() },
+  async (t) => {
+    const workbench = new Workbench(t)
+    const storage = await ObjectStorage.start(workbench)
+    const before = process.env
+    t.teardown(() => void (process.env = before))
+    process.env = { ...before, ...storage.environment(workbench.directory()) }
+    await story(t, workbench, `s3://${BUCKET}/first`)
+  },
+)
 
 t.test('--quorate-restore-to-time restores that point in time, and never another', async (t) => {
   const workbench = new Workbench(t)
@@ -143,7 +148,7 @@ t.test('users that changed while no archiver ran are restored', async (t) => {
   t.same((await one.client.call<{ users: string[] }>('Auth/UserList')).users, ['ann', 'bob'])
 })
 
-t.test('one member waits for an archive that is missing or damaged, and begins when it is whole', async (t) => {
+t.test('a single member waits while the archive is missing or corrupt, and bootstraps once it is intact', async (t) => {
   const workbench = new Workbench(t)
   const directory = join(workbench.directory(), 'archive')
   const cluster = await workbench.makeCluster({ size: 1, flags: ['--quorate-restore-from', directory] })

@@ -29,7 +29,7 @@ import { Archivers, PROGRAM } from './archivers.js'
 import { checkMoment } from './check.js'
 import { Model } from './model.js'
 import { askState, readState, stateText } from './state.js'
-import { Traffic } from './traffic.js'
+import { ModelTraffic } from './traffic.js'
 
 const SECONDS = Number(process.env.QUORATE_BACKUP_SECONDS ?? 0)
 const SEED = runSeed()
@@ -49,7 +49,7 @@ interface Scene {
   readonly workbench: Workbench
   readonly random: SeededRandom
   readonly model: Model
-  readonly traffic: Traffic
+  readonly traffic: ModelTraffic
   readonly archivers: Archivers
   readonly clients: readonly GrpcClient[]
   /** Kills a member and starts it again. */
@@ -64,7 +64,7 @@ const setUp = async (t: Test, kind: ServerKind): Promise<Scene> => {
     const server = await workbench.start(kind)
     const clients = [workbench.own(new GrpcClient(server.endpoint))]
     const archivers = new Archivers(workbench, server.endpoint, random)
-    const traffic = new Traffic(model, random, clients)
+    const traffic = new ModelTraffic(model, random, clients)
     return { workbench, random, model, traffic, archivers, clients, shake: async () => undefined }
   }
   const cluster = await workbench.startCluster({ kind, size: 3 })
@@ -77,7 +77,7 @@ const setUp = async (t: Test, kind: ServerKind): Promise<Scene> => {
   }
   // The archivers learn the other members.
   const archivers = new Archivers(workbench, cluster.members[0]!.endpoint, random)
-  return { workbench, random, model, traffic: new Traffic(model, random, clients), archivers, clients, shake }
+  return { workbench, random, model, traffic: new ModelTraffic(model, random, clients), archivers, clients, shake }
 }
 
 /** Writes while archivers are started and killed. */

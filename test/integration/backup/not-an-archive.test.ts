@@ -1,4 +1,5 @@
-// --quorate-restore-from waits and names the cause, unless it finds a whole archive that is young enough, or nothing at all.
+// --quorate-restore-from waits and names the cause, unless it finds a whole archive that is young enough, or nothing at
+// all.
 import { mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import t, { type Test } from 'tap'

@@ -1,4 +1,4 @@
-// A bucket as companies have it: TLS of an authority of their own, a region of its own, and only a proxy leads there.
+// A bucket in a corporate network: TLS with a private CA, a non-default region, and access only through a proxy.
 
 import { writeFileSync } from 'node:fs'
 import { request } from 'node:http'
@@ -28,7 +28,10 @@ interface Refusal {
   readonly detail?: string
   readonly headers?: Readonly<Record<string, string>>
 }
-/** Answers to signatures for another region: in one kind of region the text tells the right one, in the other a header of `HEAD`. */
+/**
+ * Responses to signatures for the wrong region: one kind of region names the right one in the text, the other in a
+ * header of `HEAD`.
+ */
 const REFUSALS: Readonly<Record<'text' | 'head', Readonly<Record<string, Refusal>>>> = {
   text: { GET: { code: 'AuthorizationHeaderMalformed', detail: `<Region>${REGION}</Region>` } },
   head: {
@@ -60,7 +63,7 @@ t.test('a bucket behind a proxy', { skip: missingObjectStorage() || missingOpens
       incoming.resume()
       return void response.writeHead(400, headers).end(method === 'HEAD' ? '' : text)
     }
-    // A connection of its own: the storage closes idle ones at any moment.
+    // Uses a new connection: the storage may close idle ones at any time.
     const onward = request(storage.url + url, { method, headers, agent: false }, (answer) => {
       response.writeHead(answer.statusCode!, answer.headers)
       answer.pipe(response)
@@ -87,7 +90,7 @@ t.test('a bucket behind a proxy', { skip: missingObjectStorage() || missingOpens
     const { code } = await child.exited
     return { code, stdout: child.stdout, stderr: child.stderr }
   }
-  /** For a client in this process. */
+  /** Opens the store with a client in this process. */
   const open = async (prefix: string, settings: Record<string, string> = {}): Promise<S3Bucket> => {
     const plain = Object.entries(process.env).filter(([name]) => !/^AWS_|_proxy$/i.test(name))
     process.env = { ...Object.fromEntries(plain), ...environment, ...keys, ...settings }
@@ -96,13 +99,13 @@ t.test('a bucket behind a proxy', { skip: missingObjectStorage() || missingOpens
     return workbench.own(new S3Bucket({ client, bucket: BUCKET, prefix, partBytes: 5 * 1024 * 1024 }))
   }
 
-  t.test('a large archive arrives, and what is restored is equal', async (t) => {
+  t.test('a large archive is uploaded, and restores to equal data', async (t) => {
     const server = await workbench.start('quorate')
     const client = workbench.own(new GrpcClient(server.endpoint))
     const random = seededRandom()
     const value = (): Buffer => Buffer.from(Uint32Array.from({ length: VALUE_BYTES / 4 }, () => random.uint32()).buffer)
     for (let i = 0; i < KEYS; i++) await client.call('KV/Put', { key: Buffer.from(`k${i}`), value: value() })
-    // The credentials come over the same way.
+    // The credentials are fetched over the same route.
     writeFileSync(join(directory, 'token'), 'a token of the cluster')
     const role = {
       AWS_WEB_IDENTITY_TOKEN_FILE: join(directory, 'token'),
@@ -143,7 +146,7 @@ t.test('a bucket behind a proxy', { skip: missingObjectStorage() || missingOpens
     }
   })
 
-  t.test('a proxy that refuses, and a store that knows no checksums, are told with a way out', async (t) => {
+  t.test('errors name a remedy when a proxy refuses or a store has no checksums', async (t) => {
     const list = ['backup', 'list', '--from', `s3://${BUCKET}/x`]
     const { stderr } = await quorate(list, { ...environment, ...keys, HTTPS_PROXY: proxy.url(), AWS_MAX_ATTEMPTS: '1' })
     const address = proxy.url().slice('http://'.length)
@@ -168,7 +171,7 @@ t.test('a bucket behind a proxy', { skip: missingObjectStorage() || missingOpens
     storage.fault = () => undefined
   })
 
-  t.test('a store without TLS is asked through HTTP_PROXY', async (t) => {
+  t.test('a store without TLS is reached through HTTP_PROXY', async (t) => {
     proxy.requests.length = 0
     const url = storage.url.replace('127.0.0.1', 's3.test')
     const bucket = await open('plain', { AWS_ENDPOINT_URL_S3: url, HTTP_PROXY: environment.HTTPS_PROXY! })

@@ -23,7 +23,7 @@ import { Workbench } from '../../support/workbench.js'
 import { Archivers, PROGRAM } from './archivers.js'
 import { checkMoment } from './check.js'
 import { Model } from './model.js'
-import { Traffic } from './traffic.js'
+import { ModelTraffic } from './traffic.js'
 
 const SEED = runSeed()
 const PART_BYTES = 5 * 1024 * 1024
@@ -175,7 +175,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     t.same(readdirSync(directory), ['config'], 'nothing is left in the temporary directory')
   })
 
-  t.test('a temporary directory without room is named', async (t) => {
+  t.test('the error names a temporary directory without free space', async (t) => {
     const fs = nodeFileSystem()
     const write = () => Promise.reject(Object.assign(new Error('no space left on device'), { code: 'ENOSPC' }))
     const client = await connectS3({
@@ -201,7 +201,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     )
   })
 
-  t.test('fetches logs a few ahead', async (t) => {
+  t.test('prefetches a few logs', async (t) => {
     const LOGS = 20
     const logs = new TestingArchive()
     logs.full('0000000a', 1)
@@ -296,7 +296,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     t.match(await used(await open('x')), /^ASIA\w+ eu-west-1$/, 'a role for a service account')
   })
 
-  t.test('addresses other stores than Amazon by path', async (t) => {
+  t.test('uses path-style addresses for stores other than Amazon S3', async (t) => {
     process.env.AWS_ENDPOINT_URL_S3 = storage.url.replace('127.0.0.1', 'localhost')
     const client = await connectS3({
       wallMs: () => nowMs,
@@ -318,7 +318,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     t.match(asked, /^localhost\/backups/)
   })
 
-  t.test('accepts a store whose certificate has its own authority', { skip: missingOpenssl }, async (t) => {
+  t.test('accepts a store whose certificate has a private CA', { skip: missingOpenssl }, async (t) => {
     const lab = workbench.own(new CertificateLab())
     lab.authority('ca')
     lab.certificate('ca', 'server')
@@ -342,7 +342,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     const server = await workbench.start('quorate')
     const random = seededRandom(SEED)
     const model = new Model()
-    const traffic = new Traffic(model, random, [workbench.own(new GrpcClient(server.endpoint))])
+    const traffic = new ModelTraffic(model, random, [workbench.own(new GrpcClient(server.endpoint))])
     const place = `s3://${BUCKET}/hang`
     const archivers = new Archivers(workbench, server.endpoint, random, [], { place, env: environment })
     const store = await open('hang', { isWriter: true })
@@ -356,7 +356,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     await store.save(outdated(), async () => FULL)
     const first = archivers.start()
     await waitFor('the first log', () => logs > 0)
-    await waitFor('room, also while no log can be written', async () => (await store.list()).length === 0, {
+    await waitFor('deletion of old files while no log can be written', async () => (await store.list()).length === 0, {
       intervalMs: 100,
     })
     await delay(1500)
@@ -378,7 +378,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     let hanging = 0
     storage.hold = (line) => (/^PUT .*events/.test(line) ? (hanging++, new Promise(() => undefined)) : undefined)
     for (let i = 0; i < 20; i++) await traffic.step()
-    await waitFor('a request without an answer', () => hanging > 0)
+    await waitFor('request without a response', () => hanging > 0)
     const startMs = Date.now()
     const { signal } = await first.terminate(60_000)
     // The client itself would wait for 90 s.
@@ -410,7 +410,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     const server = await workbench.start('quorate')
     const random = seededRandom(SEED)
     const model = new Model()
-    const traffic = new Traffic(model, random, [workbench.own(new GrpcClient(server.endpoint))])
+    const traffic = new ModelTraffic(model, random, [workbench.own(new GrpcClient(server.endpoint))])
     await run('sh', ['-euc', `systemctl() { :; }\n${settings.replaceAll('/etc/default', directory)}`])
     const lines = readFileSync(join(directory, 'etcd-backup'), 'utf8').matchAll(/^(\w+)=(.*)$/gm)
     const env = { ...environment, ...Object.fromEntries([...lines].map(([, name, value]) => [name!, value!])) }

@@ -13,7 +13,7 @@ const CALL = { timeoutMs: 3_000 }
 const SHORT_TTL_SECONDS = 2
 const MARK = 'mark'
 
-export class Traffic {
+export class ModelTraffic {
   readonly #model: Model
   readonly #random: SeededRandom
   readonly #clients: readonly GrpcClient[]

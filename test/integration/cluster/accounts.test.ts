@@ -1,4 +1,4 @@
-// Accounts in a cluster: every member responds alike, through elections, restarts and snapshots.
+// Authentication in a cluster: every member responds alike, through elections, restarts and snapshots.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -76,7 +76,7 @@ t.test('all members agree after elections, restarts and snapshots', async (t) =>
   await third.start()
   await waitFor('the snapshot', () => third.log.includes('applied snapshot'), { timeoutMs: 30_000 })
   const later = { ...expected, authRevision: '8', users: ['ann', 'late', 'root'] }
-  t.same(await seenBy(third), later, 'a snapshot brings accounts')
+  t.same(await seenBy(third), later, 'a snapshot includes users and roles')
 
   await first.terminate()
   t.same(await seenBy(second), later, 'another leader knows them')
@@ -92,7 +92,7 @@ t.test('all members agree after elections, restarts and snapshots', async (t) =>
   t.equal(new Set(hashes).size, 1, 'equal hashes')
 })
 
-t.test('--quorate-root-password-file: a new cluster has the user root before it serves anybody', async (t) => {
+t.test('--quorate-root-password-file: a new cluster has the user root before it serves clients', async (t) => {
   const workbench = new Workbench(t)
   const path = join(workbench.directory(), 'password')
   writeFileSync(path, 'root\n')
@@ -162,7 +162,7 @@ t.test('--quorate-root-password-file: a restarted follower is ready once it serv
   const metrics = `http://127.0.0.1:${await freePort()}`
   const statusOf = async (page: string): Promise<number> => (await fetch(metrics + page)).status
   follower.launch({ extra: [`--quorate-root-password-file=${path}`, `--listen-metrics-urls=${metrics}`] })
-  // The first user needs an answer from every member.
+  // Adding the first user needs a response from every member.
   await waitFor('the wait', () => follower.log.includes('unhealthy cluster'), { timeoutMs: 60_000 })
   t.same(await Promise.all(['/readyz', '/health', '/livez'].map(statusOf)), [503, 503, 200])
   await away.start()

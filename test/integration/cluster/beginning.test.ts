@@ -1,4 +1,5 @@
-// Members with one and the same command line begin one cluster, in whatever order they start (docs/operating/autopilot.md).
+// Members with one and the same command line begin one cluster, in whatever order they start
+// (docs/operating/autopilot.md).
 import t, { type Test } from 'tap'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import { waitFor, waitForLog } from '../../support/wait.js'
@@ -25,11 +26,11 @@ const put = (cluster: Cluster, value: string): Promise<boolean> =>
     return (await cluster.running[0]!.client.attempt('KV/Put', request)).ok
   })
 
-t.test('waits for all, whatever fails before, and begins one cluster', async (t) => {
+t.test('bootstrap waits for all members, survives failures, and creates one cluster', async (t) => {
   const cluster = await makeCluster(t, 3)
   const [one, two, three] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
   three.launch()
-  await waitForLog(three, /m1.*is not there|127.0.0.1:\d+ is not there/)
+  await waitForLog(three, /m1.*is not there|127.0.0.1:\d+ is not there/, 30_000)
   one.launch()
   await one.kill()
   one.wipe()

@@ -67,7 +67,7 @@ t.test('three members find each other, and a fourth finds the cluster full', asy
   t.match(one.log, /discovery token is ignored since cluster already initialized; valid logs are found/)
 })
 
-t.test('members in state auto begin, join and come back through the registry', async (t) => {
+t.test('members in state auto bootstrap, join and rejoin through the discovery service', async (t) => {
   const workbench = new Workbench(t)
   const registry = await workbench.start('quorate')
   const access = ['--discovery-token=t', `--discovery-endpoints=${registry.url}`]
@@ -75,13 +75,13 @@ t.test('members in state auto begin, join and come back through the registry', a
   const [one, two, three, four] = cluster.members as [ClusterMember, ClusterMember, ClusterMember, ClusterMember]
   const start = (member: ClusterMember): void => member.launch({ initialCluster: '', state: 'auto' })
   start(one)
-  await waitForLog(one, 'discovery: size key not found')
+  await waitForLog(one, 'discovery: size key not found', 10_000)
   await etcdctl(registry.endpoint, ['put', keyOf('t', '_config/size'), '3'])
-  await waitForLog(one, '1 founders are known, and 3 are expected')
+  await waitForLog(one, '1 founders are known, and 3 are expected', 10_000)
   await one.kill()
   start(one)
   start(two)
-  await waitForLog(two, '2 founders are known, and 3 are expected')
+  await waitForLog(two, '2 founders are known, and 3 are expected', 10_000)
   start(three)
   await Promise.all([one, two, three].map((member) => member.ready()))
   t.match(two.log, /beginning a cluster/)
@@ -103,7 +103,7 @@ t.test('members in state auto begin, join and come back through the registry', a
   await one.ready()
 })
 
-t.test('uses a quorate cluster as registry, with TLS and a user', { skip: missingOpenssl }, async (t) => {
+t.test('uses a quorate cluster as discovery service, with TLS and a user', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())
   lab.authority('ca')

@@ -114,7 +114,7 @@ t.test('discovers by SRV records', { skip: missingOwnNetwork() }, async (t) => {
     await Promise.all([again, ...members].map((child) => child.kill()))
   })
 
-  await t.test('members in state auto wait for names and records that come later', async (t) => {
+  await t.test('members in state auto wait for names and records that appear later', async (t) => {
     const names = ['h', 'i', 'j'] as const
     const flags = [`--discovery-srv=${AUTO}`, '--initial-cluster-state=auto', '--quorate-expect=3']
     const [first, second, third] = names.map((name) => member('quorate', `${name}.auto.test`, ...flags)) as [
@@ -142,7 +142,7 @@ t.test('discovers by SRV records', { skip: missingOwnNetwork() }, async (t) => {
     await Promise.all([first, second, third].map((child) => child.kill()))
   })
 
-  await t.test('certificates have the domain when no authorities are given', { skip: missingOpenssl }, async (t) => {
+  await t.test('certificates must contain the domain when no CA is given', { skip: missingOpenssl }, async (t) => {
     const lab = workbench.own(new CertificateLab())
     lab.authority('ca')
     lab.certificate('ca', 'peer', { names: `DNS:${SECURE}` })
@@ -195,7 +195,7 @@ t.test('discovers by SRV records', { skip: missingOwnNetwork() }, async (t) => {
     await Promise.all(both.map((child) => child.kill()))
   })
 
-  await t.test('useless records end the start like in etcd', async (t) => {
+  await t.test('unusable records fail the start, as in etcd', async (t) => {
     const outcomeOf = async (kind: ServerKind, ...flags: string[]): Promise<unknown> => {
       const child = member(kind, 'd.mixed.test', `--data-dir=${workbench.directory()}`, ...flags)
       const { code } = await child.exited

@@ -104,7 +104,7 @@ const withoutQuorum = async (t: Test, cluster: Cluster, ledger: Ledger): Promise
     const { kvs } = await member.client.call<RangeResponse>('KV/Range', { ...KEY, serializable: true })
     t.equal(kvs.length, 1, `${member.name} reads its own store`)
   }
-  t.same(await ledger.lostOn(first, OWN_STORE), [], 'which has what was acknowledged')
+  t.same(await ledger.lostOn(first, OWN_STORE), [], 'its store has every acknowledged write')
 }
 
 for (const { size, tolerated } of SIZES) {
@@ -122,7 +122,7 @@ for (const { size, tolerated } of SIZES) {
     const lastLeader = await cluster.leader()
     if (size === 1) {
       await lastLeader.kill()
-      t.match(await seen(lastLeader, 'KV/Put', PUT), /^UNAVAILABLE /, 'nobody is there')
+      t.match(await seen(lastLeader, 'KV/Put', PUT), /^UNAVAILABLE /, 'no member is running')
     } else {
       // In one case the leader survives, in the others a follower: both must notice the loss.
       const victim = size === 3 ? cluster.running.find((member) => member !== lastLeader) : lastLeader
@@ -146,7 +146,7 @@ for (const { size, tolerated } of SIZES) {
       let last = await value()
       // Calls that timed out may have been applied since.
       while (last === 'v') last = await value()
-      t.equal(last, 'again', 'a stream that requires none goes on')
+      t.equal(last, 'again', 'a stream that requires no leader continues')
       patientWatch.cancel()
     }
     if (size === 1) await restartAll(cluster)

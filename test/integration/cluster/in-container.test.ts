@@ -51,7 +51,7 @@ t.test('with TLS and authentication, whether or not a variable names the CA', { 
   await t.resolves(waitFor('m2 as down', isDown, { timeoutMs: 120_000 }))
 })
 
-t.test('both end although a connection never completes, as to the address of a deleted pod', async (t) => {
+t.test('both exit although a connection never completes, as to the address of a deleted pod', async (t) => {
   const workbench = new Workbench(t)
   const silent = workbench.own(createServer((socket) => socket.on('error', () => undefined).resume()))
   const port = await freePort()
@@ -61,7 +61,7 @@ t.test('both end although a connection never completes, as to the address of a d
     t.match(await quorateCommand(workbench, [command, ...flags]), { code: 1, stderr: /^Error: / }, command)
 })
 
-t.test('a removed member that is process 1 ends after `quorate leave`', { skip: noNamespace }, async (t) => {
+t.test('a removed member that is process 1 exits after `quorate leave`', { skip: noNamespace }, async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'quorate', size: 1 })
   const [m1] = cluster.members as [ClusterMember]

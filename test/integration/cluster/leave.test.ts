@@ -1,4 +1,4 @@
-// `quorate leave`: members end their membership in order, one after the other and at once, with TLS and accounts.
+// `quorate leave`: members leave gracefully, one after the other and at once, with TLS and authentication.
 import { writeFileSync } from 'node:fs'
 import { createServer } from 'node:https'
 import type { AddressInfo } from 'node:net'
@@ -31,7 +31,7 @@ t.test('members leave until one is left, the leader too', async (t) => {
   t.match(await m1.exited, { code: 0 }, 'its process ends by itself')
   t.match(m1.log, /leadership transfer finished/)
 
-  // As in the environment of the server.
+  // The variables that the server's environment would have.
   const env = { ETCD_LISTEN_CLIENT_URLS: m2.clientUrl }
   t.match(await quorateCommand(workbench, ['leave'], env), { code: 0 })
   t.match(await m2.exited, { code: 0 })
@@ -50,7 +50,7 @@ t.test('a member stays when the others would have no quorum', async (t) => {
   t.same(await namesAt(cluster.member('m1')), ['m1', 'm2', 'm3'])
 })
 
-t.test('two of four leave at once, and a learner, with accounts', { skip: missingOpenssl }, async (t) => {
+t.test('two of four members leave at once, and a learner, with authentication', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const lab = new CertificateLab()
   t.teardown(() => lab.close())
@@ -125,7 +125,7 @@ t.test('the member of a pod leaves once its StatefulSet is scaled down', { skip:
   t.match(await m2.exited, { code: 0 })
 })
 
-t.test('refuses what names no single member', async (t) => {
+t.test('refuses an argument that does not identify exactly one member', async (t) => {
   const workbench = new Workbench(t)
   const several = await quorateCommand(workbench, ['leave'], { ETCDCTL_ENDPOINTS: 'a:1,b:1' })
   t.match(several, { code: 128, stderr: /one member leaves at a time: name it with --endpoints, not a:1,b:1/ })

@@ -45,7 +45,8 @@ for (const kind of new Set([subjectKind, 'reference'] as const)) {
 
     await m1.start({ extra: ['--force-new-cluster'] })
     t.same(await membersOf(m1), ['m1'])
-    // Nobody can tell what the lost members had acknowledged: we keep everything, etcd what it knows to be committed.
+    // It is unknown what the lost members had acknowledged: quorate keeps everything, etcd what it knows to be
+    // committed.
     const kept = kind === 'reference' ? ['acknowledged'] : ['acknowledged', 'unanswered']
     t.same(await keysOf(m1), kept)
     await put(m1, 'alone')

@@ -47,7 +47,7 @@ const startAuto = async (workbench: Workbench, size: number): Promise<Cluster> =
 }
 
 t.test(
-  'a member that nobody can dial follows, gets a snapshot and leads, with TLS',
+  'a member that no peer can dial follows, gets a snapshot and leads, with TLS',
   { skip: missingOpenssl },
   async (t) => {
     const workbench = new Workbench(t)
@@ -112,7 +112,7 @@ t.test('the only member moves, with authentication on', async (t) => {
   t.match(await (await fetch(`${url}/members`)).json(), [{ peerURLs: [url] }])
 })
 
-t.test('a copy of a data directory does not take the place of its original', async (t) => {
+t.test('a copy of a data directory does not replace the original member', async (t) => {
   const workbench = new Workbench(t)
   const cluster = await startAuto(workbench, 3)
   const [m1, m2, m3] = cluster.members as Three

@@ -19,9 +19,7 @@ export interface ControlOptions {
   readonly at?: string
   /** Name -> pattern whose first group is saved for later commands as $NAME. */
   readonly save?: Readonly<Record<string, RegExp>>
-  /**
-   * For lists in random order (responses in order of arrival), or with ids that differ (since they depend on the time).
-   */
+  /** Ignores the order of lines: for responses in order of arrival, or lists sorted by ids that depend on the time. */
   readonly anyOrder?: boolean
   /** The command is repeated while its output matches this: for states that pass and are not the point. */
   readonly whileShown?: RegExp
@@ -135,7 +133,7 @@ export class Operator {
     this.#record(title, { stdout: this.#normalise(String(value)), stderr: '', code: 0 })
   }
 
-  /** Records how a member's process ends by itself; if it does not, kills it and records that. */
+  /** Records how a member's process exits by itself; if it does not, kills it and records that. */
   async noteExit(member: ClusterMember): Promise<Exit> {
     const timer = setTimeout(() => void member.kill(), EXIT_TIMEOUT_MS)
     const exit = await member.exited

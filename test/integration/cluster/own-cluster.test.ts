@@ -26,7 +26,10 @@ const makeCluster = async (t: Test, size: number, ...flags: string[]): Promise<C
 const startAll = (members: readonly ClusterMember[]): Promise<unknown> =>
   Promise.all(members.map((member) => member.start()))
 
-/** Resolves when the member logs `text`. @throws if it serves instead, unless it already did */
+/**
+ * Resolves when the member logs `text`.
+ * @throws if it serves instead, unless it already did
+ */
 const says = async (member: ClusterMember, text: RegExp): Promise<void> => {
   const wasReady = member.isReady
   await waitFor(`${member.name} to say ${text}`, () => text.test(member.log) || member.isReady !== wasReady, {
@@ -62,7 +65,7 @@ const voters = ({ client }: ClusterMember, ...names: string[]): Promise<boolean>
 
 const REMEMBERS = /this member has seen cluster \w+, and never bootstraps another/
 
-t.test('the runbook for a lost majority brings the data back to members that wait', async (t) => {
+t.test('the runbook for a lost majority restores the data of waiting members', async (t) => {
   const cluster = await makeCluster(t, 3, '--quorate-expect=1')
   const [initial, best, other] = cluster.members as Three
   await startAll(cluster.members)
@@ -107,7 +110,7 @@ t.test('a member that the cluster removed exits with 1, also under a restarted l
   t.match(away.log, /joined a running cluster/)
 })
 
-t.test('a member that an operator removed while it was away exits with 0', async (t) => {
+t.test('a member that an operator removed while it was down exits with 0', async (t) => {
   const cluster = await makeCluster(t, 3)
   const [first, , away] = cluster.members as Three
   await startAll(cluster.members)

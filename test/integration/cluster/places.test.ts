@@ -24,7 +24,7 @@ const memberList = async ({ client }: ClusterMember): Promise<string[]> => {
   return members.map(({ name, peerURLs }) => `${name}=${peerURLs.join()}`).sort()
 }
 
-t.test('while a member waits, health checks and pages are answered, and calls wait', async (t) => {
+t.test('while a member waits, it serves health checks and HTTP endpoints, and holds gRPC calls', async (t) => {
   const workbench = new Workbench(t)
   const cluster = await makeCluster(t, 2)
   const [one, two] = cluster.members as [ClusterMember, ClusterMember]
@@ -55,7 +55,7 @@ t.test('clients of etcd use other endpoints while a member waits', { skip: missi
   }
 })
 
-t.test('members with certificates begin, and take back one without data', { skip: missingOpenssl }, async (t) => {
+t.test('members with certificates bootstrap, and readmit one without data', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())
   const cluster = await startSecureCluster(workbench, lab, { size: 3, flags: [AUTO] })
@@ -68,7 +68,7 @@ t.test('members with certificates begin, and take back one without data', { skip
 })
 
 t.test(
-  'a member with TLS that waits for its place tells so to those that dial it',
+  'a member with TLS that waits to bootstrap reports that to peers that dial it',
   { skip: missingOpenssl },
   async (t) => {
     const workbench = new Workbench(t)
@@ -82,7 +82,7 @@ t.test(
   },
 )
 
-t.test('the first of a list begin; a longer list and a new address let others join', async (t) => {
+t.test('the first members of a list bootstrap; a longer list and a new address let others join', async (t) => {
   const cluster = await makeCluster(t, 4)
   const [one, two, three, four] = cluster.members as [ClusterMember, ClusterMember, ClusterMember, ClusterMember]
   const flags = { extra: ['--quorate-expect=2'], initialCluster: cluster.initialCluster([one, two, three]) }
@@ -118,7 +118,7 @@ t.test('a member in state new keeps the others waiting until it starts in state 
   t.same(await memberList(one), cluster.initialCluster().split(','))
 })
 
-t.test('a member waits beside etcd members, and says why', { skip: missing('etcd') }, async (t) => {
+t.test('a member waits next to etcd members, and logs why', { skip: missing('etcd') }, async (t) => {
   const cluster = await makeCluster(t, 3)
   const [one, two, three] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
   for (const member of [one, two]) member.launch({ state: 'new', kind: 'reference' })

@@ -60,7 +60,7 @@ async function readsAndLogins(
   await waitFor('a small lag', async () => (await lagOf(replica)) < 1, PATIENT)
 }
 
-t.test('the life of a replica that joins by itself', { skip }, async (t) => {
+t.test('life cycle of a read replica that joins automatically', { skip }, async (t) => {
   const workbench = new Workbench(t)
   // The manual's command, without its names and addresses.
   const extra = [...example('docs/operating/replicas.md', 'quorate --name r1').match(/--[\w-]*(learner|state)\S*/g)!]
@@ -76,7 +76,7 @@ t.test('the life of a replica that joins by itself', { skip }, async (t) => {
     return members.filter(({ isLearner }) => isLearner).map(({ name }) => name)
   }
 
-  await t.test('serves reads, with accounts', (t) => readsAndLogins(t, workbench, voter, replica))
+  await t.test('serves reads, with authentication', (t) => readsAndLogins(t, workbench, voter, replica))
 
   await t.test('serves operators, and changes nothing', async (t) => {
     const [, lease] = (await ctl(voter, 'lease grant 600')).split(' ')
@@ -101,7 +101,7 @@ t.test('the life of a replica that joins by itself', { skip }, async (t) => {
     t.match(await json.json(), { count: '1' })
   })
 
-  await t.test('refuses reads and ends watches beyond its bound', async (t) => {
+  await t.test('refuses reads and ends watches beyond its maximum lag', async (t) => {
     await replica.kill()
     await replica.start({ extra: [...extra, '--quorate-learner-max-lag=2s'] })
     const isReady = async (): Promise<boolean> => (await page(replica, '/readyz')).startsWith('200')
@@ -135,7 +135,7 @@ t.test('the life of a replica that joins by itself', { skip }, async (t) => {
     await again.close()
   })
 
-  await t.test('returns after a lost disk, and stays a learner while a voter joins', async (t) => {
+  await t.test('rejoins after losing its disk, and stays a learner while a voter joins', async (t) => {
     await replica.kill()
     replica.wipe()
     await replica.start({ extra })

@@ -1,5 +1,5 @@
-// A search domain that does not answer makes every lookup take longer than a request between members may. Everything
-// runs in a separate network namespace.
+// An unresponsive search domain makes every lookup take longer than the timeout of a peer request. Everything runs in a
+// separate network namespace.
 import { join } from 'node:path'
 import t from 'tap'
 import type { Child } from '../../support/child.js'

@@ -1,4 +1,5 @@
-// Members that were filled up to their quota, and compacted: with --quorate-auto-disarm they take writes again by themselves.
+// Members that were filled up to their quota, and compacted: with --quorate-auto-disarm they take writes again by
+// themselves.
 import t from 'tap'
 import type { GrpcClient } from '../../support/grpc-client.js'
 import { waitFor } from '../../support/wait.js'
@@ -42,16 +43,16 @@ const roomFor = (client: GrpcClient): Promise<unknown> =>
     intervalMs: 100,
   })
 
-t.test('a full cluster goes on after a compaction, and the alarm does not come back', async (t) => {
+t.test('a full cluster accepts writes after a compaction, and the alarm does not return', async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ size: 3, flags: [...FLAGS, '--quorate-auto-disarm'] })
   const clients = cluster.members.map(({ client }) => client)
   const [first] = clients
   await fill(clients)
-  // Nobody can ask this one whether it has room.
+  // This member cannot be asked whether it has free space.
   await first!.call('Maintenance/Alarm', { action: 'ACTIVATE', memberID: '77', alarm: 'NOSPACE' })
   for (const member of cluster.members) {
-    await waitFor('a member to tell what it waits for', () => member.log.includes('"task":"end the alarm NOSPACE"'))
+    await waitFor('report of what a member waits for', () => member.log.includes('"task":"end the alarm NOSPACE"'))
   }
   await compact(first!)
   const alarms = (): Promise<Alarms> => first!.call<Alarms>('Maintenance/Alarm', { action: 'GET' })
@@ -62,7 +63,7 @@ t.test('a full cluster goes on after a compaction, and the alarm does not come b
   t.match(cluster.members.map(({ log }) => log).join(''), /"msg":"ended the alarm NOSPACE","alarm-member-id":"4d"/)
 })
 
-t.test('a full member goes on after two of every five small keys are deleted and compacted', async (t) => {
+t.test('a full member accepts writes after two of every five small keys are deleted and compacted', async (t) => {
   const cluster = await new Workbench(t).startCluster({ size: 1, flags: [...FLAGS, '--quorate-auto-disarm'] })
   const { client } = cluster.members[0]!
   const keysFrom = (first: number): Buffer[] => Array.from({ length: 100 }, (_, i) => Buffer.from(`/${first + i}`))
@@ -81,7 +82,7 @@ t.test('a full member goes on after two of every five small keys are deleted and
   for (let i = 0; i < 10; i++) t.equal(await put(client), undefined)
 })
 
-t.test('without the flag the alarm stays until somebody ends it', async (t) => {
+t.test('without the flag the alarm stays until it is disarmed', async (t) => {
   const workbench = new Workbench(t)
   const [one, other] = await Promise.all([
     workbench.startCluster({ size: 1, flags: [...FLAGS, '--quorate-auto-disarm'] }),

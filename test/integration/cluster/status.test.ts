@@ -1,5 +1,5 @@
-// `quorate status` on clusters of quorate and of etcd, with a member down, with TLS and accounts, and for a member that
-// waits for its place.
+// `quorate status` on quorate and etcd clusters, with a member down, with TLS and authentication, and for a member that
+// waits to bootstrap.
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import t, { type Test } from 'tap'
@@ -51,7 +51,7 @@ t.test('a cluster of etcd', { skip: missing('etcd') }, async (t) => {
   await looksAt(t, workbench, await workbench.startCluster({ kind: 'reference', size: 3 }), / 3\.5\.\d+ /)
 })
 
-t.test('with TLS and accounts', { skip: missingOpenssl }, async (t) => {
+t.test('with TLS and authentication', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())
   const cluster = await startSecureCluster(workbench, lab, { size: 1 })
@@ -72,7 +72,7 @@ t.test('with TLS and accounts', { skip: missingOpenssl }, async (t) => {
   t.match(wrong, { code: 1, stdout: / ill .*^Problems\n.*: etcdserver: authentication failed/ms })
   const known = await quorateCommand(workbench, args, { ETCDCTL_USER: 'root:pass' })
   t.match(known, { code: 0, stdout: row('m1', 'leader', 'ok') })
-  // As in the container of the server.
+  // The variables that the server's container would have.
   const env = {
     ETCD_LISTEN_CLIENT_URLS: m1!.clientUrl,
     ETCD_CERT_FILE: lab.path('server.crt'),
@@ -82,7 +82,7 @@ t.test('with TLS and accounts', { skip: missingOpenssl }, async (t) => {
   t.match(await quorateCommand(workbench, ['status'], env), { code: 0, stdout: row('m1', 'leader', 'ok') })
 })
 
-t.test('a member that has no place yet tells what it waits for', async (t) => {
+t.test('a member that has not bootstrapped yet reports what it waits for', async (t) => {
   const since = new Date(Date.now() - 600_000).toISOString()
   const waits = [{ since, task: 'begin a cluster', why: 'no answer from m2\u001b[2J' }]
   const page = { name: 'm1\u009b2J', steps: [{ time: since, step: 'asked', fields: { of: 'm2' } }, 'x'], waits }

@@ -1,4 +1,4 @@
-// Clusters with TLS between members: with a common authority and allowed names, and with self-signed certificates.
+// Clusters with TLS between members: with a common CA and allowed names, and with self-signed certificates.
 import t from 'tap'
 import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
 import type { ClusterMember } from '../../support/cluster.js'
@@ -19,7 +19,7 @@ const travels = async (from: ClusterMember, to: ClusterMember, name: string): Pr
 }
 
 t.test(
-  'mutual TLS accepts only members with a certificate of the authority and an allowed name',
+  'mutual TLS accepts only members with a certificate of the CA and an allowed name',
   { skip: missingOpenssl },
   async (t) => {
     const workbench = new Workbench(t)
@@ -53,8 +53,8 @@ t.test(
       )
       // A refused member only sees a closed connection.
       await waitFor(`the reason on the side of ${name}`, () => three.log.includes('remote error: tls: bad certificate'))
-      t.ok(await travels(one, two, name), 'the others go on')
-      t.notOk(three.isReady, `${name} is no member`)
+      t.ok(await travels(one, two, name), 'the others continue')
+      t.notOk(three.isReady, `${name} is not a member`)
       await three.kill()
       three.launch({ extra: [] })
       await three.ready()

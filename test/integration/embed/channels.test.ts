@@ -51,8 +51,8 @@ t.test('each address behind a name is tried, and TLS verifies the name', { skip:
 })
 
 /**
- * Forwards connections, and holds the client's bytes until the server has been quiet for 20 ms. Each release is one round
- * trip of a link that has no limit but its latency, so their number does not depend on the speed of the machine.
+ * Forwards connections, and holds the client's bytes until the server has been quiet for 20 ms. Each release is one
+ * round trip of a link that has no limit but its latency, so their number does not depend on the speed of the machine.
  */
 const distantFrom = async (t: Test, endpoint: string) => {
   const way = { endpoint: '', roundTrips: 0 }
@@ -118,7 +118,7 @@ t.test('6 MB take few round trips, for the client and for the archiver', async (
   }
 })
 
-t.test('renewals and held locks do not keep the process alive, but calls beside them do', async (t) => {
+t.test('renewals and held locks do not keep the process alive, but other calls do', async (t) => {
   const etcd = new Workbench(t).own(await startEtcd())
   const program = `
     import { connect } from '${pathToFileURL(join(repositoryRoot, 'bundle/client/index.js')).href}'

@@ -1,5 +1,5 @@
-// Run by leaks.test.ts in a separate process: a client opens and closes everything it has, over and over, while its server
-// is killed and its connections are cut. Prints what is left.
+// Run by leaks.test.ts in a separate process: a client opens and closes everything it has, over and over, while its
+// server is killed and its connections are cut. Prints what is left.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { writeHeapSnapshot } from 'node:v8'
@@ -133,7 +133,7 @@ const isNoMore = (left: Left, before: Left, moreTimers = 0): boolean =>
   left.watchers <= before.watchers &&
   left.leases <= before.leases
 
-/** Waits until nothing more is freed: calls that a server has not answered end with their time. */
+/** Waits until nothing more is freed: calls without a response end at their timeout. */
 const settle = async (): Promise<void> => {
   performance.clearResourceTimings()
   for (let last = Infinity; ;) {
@@ -199,7 +199,8 @@ for (let pass = 1; pass <= PASSES; pass++) {
   // Everything at once, while the server is away.
   await Promise.all([...chosen.map(([name, kind]) => run(name, kind)), restart()])
   if (pass !== WARM_PASSES && pass !== PASSES) continue
-  // Leases that nobody revokes take their time. The session keeps a timer for each lock whose request got no response.
+  // Leases that are not revoked take time to expire. The session keeps a timer for each lock whose request got no
+  // response.
   await waitFor('end of what was opened', async () => isNoMore((left = await count()), atFirst, TOGETHER), {
     timeoutMs: SETTLE_MS,
     intervalMs: 100,

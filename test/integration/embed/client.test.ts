@@ -134,7 +134,7 @@ for (const [name, open, skip] of SUBJECTS) {
       t.equal(await client.get('l'), undefined)
     })
 
-    t.test('locks and elections have one holder after the other, through the death of a leader', async (t) => {
+    t.test('locks and elections have one holder at a time, also when the leader dies', async (t) => {
       const lock = await client.lock('job')
       const leader = await client.elect('boss', 'a')
       const waiting = client.lock('job')
@@ -144,7 +144,7 @@ for (const [name, open, skip] of SUBJECTS) {
       await waitFor('3 keys in the queue', async () => (await client.getAll('job/')).length >= 3)
       gaveUp.abort(new Error('enough'))
       await t.rejects(given, new Error('enough'))
-      t.equal((await client.getAll('job/')).length, 2, 'who gives up leaves no key')
+      t.equal((await client.getAll('job/')).length, 2, 'an aborted wait leaves no key')
 
       await subject.killLeader()
       await repeated(() => leader.proclaim('c'))

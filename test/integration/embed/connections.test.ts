@@ -18,7 +18,7 @@ import { waitFor } from '../../support/wait.js'
 import { relayTo } from './relay.js'
 import { repeated } from './subjects.js'
 
-t.test('tells of connections and of attempts that fail', async (t) => {
+t.test('reports connections and failed attempts', async (t) => {
   const etcd = await startEtcd()
   const refusing = `http://127.0.0.1:${await freePort()}`
   const relay = await relayTo(etcd.endpoint)
@@ -88,7 +88,7 @@ t.test('headers of the hook reach the server', async (t) => {
   const seen: unknown[] = []
   const server = createServer().on('stream', (stream, headers) => {
     seen.push([headers[':path'], headers['traceparent']])
-    // PERMISSION_DENIED, which `connect` accepts from servers that tell their status to few.
+    // PERMISSION_DENIED, which `connect` accepts from servers that restrict their status.
     stream.respond({ ':status': 200, 'content-type': 'application/grpc', 'grpc-status': 7 }, { endStream: true })
   })
   server.listen(0, '127.0.0.1')
@@ -111,7 +111,7 @@ t.test('headers of the hook reach the server', async (t) => {
   server.close()
 })
 
-t.test('finds the members, spreads over them, and follows their changes', async (t) => {
+t.test('discovers the members, balances over them, and follows membership changes', async (t) => {
   const cluster = await startCluster(3)
   const other = await startEtcd()
   const used = new Set<string>()
@@ -162,7 +162,7 @@ t.test('a closed client leaves its leases to expire, or revokes them', async (t)
   await etcd.close()
 })
 
-t.test('a followed map finds what it missed when history is gone', async (t) => {
+t.test('a live map catches up after its history was compacted', async (t) => {
   const etcd = await startEtcd()
   const relay = await relayTo(etcd.endpoint)
   const client = await connect({ endpoints: relay.endpoint })
@@ -194,7 +194,7 @@ t.test('a followed map finds what it missed when history is gone', async (t) => 
   await etcd.close()
 })
 
-t.test('a server at a port, and clients for the tests of a file', async (t) => {
+t.test('a server on a given port, and clients for the tests of a file', async (t) => {
   const port = await freePort()
   const hooks = { before: [] as (() => Promise<void>)[], after: [] as (() => Promise<void>)[] }
   const runner = {

@@ -79,22 +79,25 @@ t.test('refuses options that etcd refuses, and unknown ones', async (t) => {
   await t.rejects(startEtcd({ signal: stopped }), new Error('not now'))
 })
 
-t.test('a signal ends a start that waits for a directory, and has no effect after the server is closed', async (t) => {
-  const dataDir = t.testdir()
-  const { signal } = new AbortController()
-  const first = await startEtcd({ dataDir, signal })
-  await first.client.put('a', '1')
-  await t.rejects(startEtcd({ dataDir, signal: AbortSignal.timeout(200) }), { name: 'TimeoutError' })
-  t.equal((await first.client.get('a'))?.value, '1')
-  await first.close()
-  t.equal(getEventListeners(signal, 'abort').length, 0)
-  const stop = new AbortController()
-  const second = await startEtcd({ dataDir, signal: stop.signal })
-  t.equal((await second.client.get('a'))?.value, '1')
-  stop.abort()
-  await t.rejects(second.client.get('a'), { code: 'CANCELLED' })
-  await second.close()
-})
+t.test(
+  'a signal aborts a start that waits for a directory, and has no effect after the server is closed',
+  async (t) => {
+    const dataDir = t.testdir()
+    const { signal } = new AbortController()
+    const first = await startEtcd({ dataDir, signal })
+    await first.client.put('a', '1')
+    await t.rejects(startEtcd({ dataDir, signal: AbortSignal.timeout(200) }), { name: 'TimeoutError' })
+    t.equal((await first.client.get('a'))?.value, '1')
+    await first.close()
+    t.equal(getEventListeners(signal, 'abort').length, 0)
+    const stop = new AbortController()
+    const second = await startEtcd({ dataDir, signal: stop.signal })
+    t.equal((await second.client.get('a'))?.value, '1')
+    stop.abort()
+    await t.rejects(second.client.get('a'), { code: 'CANCELLED' })
+    await second.close()
+  },
+)
 
 t.test('reset restores stopped and disconnected members, and watches continue', async (t) => {
   const cluster = await startCluster(3)

@@ -1,7 +1,7 @@
 // Everyday uses of the client besides pairs, watches and locks.
 import type { Test } from 'tap'
 import type { EtcdClient, KeyValue } from '#src/index.js'
-import { delay, waitFor, within } from '../../support/wait.js'
+import { delay, waitFor } from '../../support/wait.js'
 import { type Subject, eventsOf, revokeBehindItsBack } from './subjects.js'
 
 /** Adds its tests to `t`. */
@@ -16,7 +16,7 @@ export const everyday = (t: Test, subject: Subject): void => {
       if (seen.push(key) === 5) await client.deleteAll({ from: 'page/10', to: 'page/20' })
       t.same(JSON.parse(value), { i: seen.length - 1 })
     }
-    t.same(seen, names, 'what changes meanwhile changes nothing')
+    t.same(seen, names, 'concurrent changes are not seen')
     t.equal(await client.count('page/'), 15)
     t.equal(await client.count({ from: 'page/05', to: 'page/21' }), 6)
     const keys = []
@@ -87,7 +87,7 @@ export const everyday = (t: Test, subject: Subject): void => {
     await lease.revoke()
   })
 
-  t.test('a transaction in one piece is sent without being awaited', async (t) => {
+  t.test('a transaction given as one object is sent without being awaited', async (t) => {
     const sent = client.txn({
       if: [{ key: 'whole', exists: false }],
       then: [{ put: 'whole', value: '1' }],
@@ -105,16 +105,16 @@ export const everyday = (t: Test, subject: Subject): void => {
     t.same([found?.value, gone.deleted], ['1', 1])
   })
 
-  t.test('a key that would never make way is named', async (t) => {
+  t.test('the error names a key that would block a lock or election forever', async (t) => {
     await client.put('users/ann', '{}')
     const problem = { code: 'FAILED_PRECONDITION', message: /^the key users\/ann is in the way/ }
     await t.rejects(client.lock('users'), problem)
     await t.rejects(client.elect('users', 'me'), problem)
     await t.rejects(client.leader('users'), problem)
-    t.equal((await client.deleteAll('users/')).deleted, 1, 'nobody is left in the queue')
+    t.equal((await client.deleteAll('users/')).deleted, 1, 'the queue is empty')
   })
 
-  t.test('a lease is renewed by hand', async (t) => {
+  t.test('a lease can be renewed manually', async (t) => {
     const lease = await client.lease(4, { keepAlive: false })
     await client.put('leased', '1', { lease })
     for (let i = 0; i < 3; i++) {
@@ -128,7 +128,7 @@ export const everyday = (t: Test, subject: Subject): void => {
     t.ok(lease.signal.aborted)
   })
 
-  t.test('a wait with a time limit leaves no trace; an election can be observed', async (t) => {
+  t.test('a wait that times out leaves no key; an election can be observed', async (t) => {
     const lock = await client.lock('busy')
     await t.rejects(client.lock('busy', { timeoutMs: 100 }), {
       code: 'DEADLINE_EXCEEDED',

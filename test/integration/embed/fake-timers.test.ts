@@ -1,4 +1,4 @@
-// Servers and clients go on while a test has replaced the timers and clocks of its process.
+// Servers and clients continue while a test has replaced the timers and clocks of its process.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'

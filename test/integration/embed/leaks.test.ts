@@ -19,7 +19,7 @@ interface Left {
   readonly roundBytes: number
 }
 
-t.test('130 servers with open watches, locks and leases leak nothing, and the process ends by itself', async (t) => {
+t.test('130 servers with open watches, locks and leases leak nothing, and the process exits by itself', async (t) => {
   const program = join(import.meta.dirname, 'rounds.js')
   const run = spawnSync(process.execPath, ['--expose-gc', program], {
     encoding: 'utf8',
@@ -34,7 +34,7 @@ t.test('130 servers with open watches, locks and leases leak nothing, and the pr
 })
 
 // ROUNDS=1000 is the long run.
-t.test('a client that opens and closes all it has leaks nothing, though its server dies', async (t) => {
+t.test('a client that opens and closes every kind of resource leaks nothing, even when its server dies', async (t) => {
   const program = join(import.meta.dirname, 'client-rounds.js')
   // Compiled code comes and goes.
   const flags = ['--expose-gc', '--no-opt', '--no-maglev', '--no-sparkplug', '--no-flush-bytecode']

@@ -1,4 +1,4 @@
-// Watches, maps and leases go on when their token is no longer accepted.
+// Watches, maps and leases continue when their token is no longer accepted.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'

@@ -1,5 +1,5 @@
-// Every call refuses options that do not exist, and values that would silently mean something else, by the name of the option.
-// It ignores the options of other calls.
+// Every call refuses options that do not exist, and values that would silently mean something else, by the name of the
+// option. It ignores the options of other calls.
 import t from 'tap'
 import { type Condition, type Operation, connect, startEtcd } from '#src/index.js'
 

@@ -2,7 +2,7 @@
 // lease for many locks, and parts of the store.
 import type { Test } from 'tap'
 import { type LiveMap, type WatchEvent, EtcdError } from '#src/index.js'
-import { delay, waitFor, within } from '../../support/wait.js'
+import { delay, waitFor } from '../../support/wait.js'
 import { type Subject, eventsOf, repeated } from './subjects.js'
 
 const valuesIn = (map: LiveMap): Record<string, string> =>
@@ -30,7 +30,7 @@ export const sharedState = (t: Test, subject: Subject): void => {
     t.ok(runs > 20 && runs <= 60, `${runs} runs: those that had to run again took turns`)
   })
 
-  t.test('a change is seen within its run, and after it as a whole', async (t) => {
+  t.test('atomically() reads its own writes, and commits them together', async (t) => {
     await client.put('stock/a', '5')
     await client.put('stock/b', '1')
     const left = await client.atomically(async (store) => {
@@ -58,7 +58,7 @@ export const sharedState = (t: Test, subject: Subject): void => {
     t.equal((await client.get('stock/a'))?.value, '4')
   })
 
-  t.test('a list that was read must not change either', async (t) => {
+  t.test('a change to a list that was read is a conflict', async (t) => {
     for (const [disturb, name] of [
       [() => client.put('team/new', '1'), 'another key'],
       [() => client.delete('team/ann'), 'a key less'],
@@ -106,51 +106,48 @@ export const sharedState = (t: Test, subject: Subject): void => {
     await client.deletePrefix('bin/')
   })
 
-  t.test(
-    'a followed prefix is complete at once and stays current, through lost connections and compactions',
-    async (t) => {
-      await client.put('config/a', '1')
-      await client.put('config/b', '1')
-      const changes: WatchEvent[] = []
-      const config = await client.follow('config/', { onChange: (change) => changes.push(change) })
-      t.same(valuesIn(config), { 'config/a': '1', 'config/b': '1' })
-      await client.put('config/a', '2')
-      await client.delete('config/b')
-      await waitFor('two changes', () => changes.length === 2)
-      t.match(changes, [
-        { type: 'put', key: 'config/a', value: '2', previous: { value: '1' } },
-        { type: 'delete', key: 'config/b', previous: { value: '1' } },
-      ])
-      t.equal(config.revision, changes[1]!.modRevision)
-      for (let i = 0; i < 12; i++) {
-        await repeated(() => client.put(`config/${i % 4}`, String(i)))
-        if (i % 5 === 4) subject.cut()
-      }
-      await waitFor('the new value', () => config.get('config/3')?.value === '11')
-      t.same(valuesIn(config), {
-        'config/a': '2',
-        'config/0': '8',
-        'config/1': '9',
-        'config/2': '10',
-        'config/3': '11',
-      })
+  t.test('a live map is complete at once and stays current, through lost connections and compactions', async (t) => {
+    await client.put('config/a', '1')
+    await client.put('config/b', '1')
+    const changes: WatchEvent[] = []
+    const config = await client.follow('config/', { onChange: (change) => changes.push(change) })
+    t.same(valuesIn(config), { 'config/a': '1', 'config/b': '1' })
+    await client.put('config/a', '2')
+    await client.delete('config/b')
+    await waitFor('two changes', () => changes.length === 2)
+    t.match(changes, [
+      { type: 'put', key: 'config/a', value: '2', previous: { value: '1' } },
+      { type: 'delete', key: 'config/b', previous: { value: '1' } },
+    ])
+    t.equal(config.revision, changes[1]!.modRevision)
+    for (let i = 0; i < 12; i++) {
+      await repeated(() => client.put(`config/${i % 4}`, String(i)))
+      if (i % 5 === 4) subject.cut()
+    }
+    await waitFor('the new value', () => config.get('config/3')?.value === '11')
+    t.same(valuesIn(config), {
+      'config/a': '2',
+      'config/0': '8',
+      'config/1': '9',
+      'config/2': '10',
+      'config/3': '11',
+    })
 
-      await client.txn({
-        then: [
-          { put: 'config/x', value: '1' },
-          { put: 'config/y', value: '1' },
-        ],
-      })
-      await waitFor('the new key', () => config.has('config/x'))
-      t.ok(config.has('config/y'), 'changes of one transaction come together')
-      config.close()
-      t.match(config.signal.reason, { code: 'CANCELLED' })
-      await client.put('config/a', '3')
-      await delay(50)
-      t.equal(config.get('config/a')?.value, '2')
-      await client.deletePrefix('config/')
-    },
-  )
+    await client.txn({
+      then: [
+        { put: 'config/x', value: '1' },
+        { put: 'config/y', value: '1' },
+      ],
+    })
+    await waitFor('the new key', () => config.has('config/x'))
+    t.ok(config.has('config/y'), 'changes of one transaction come together')
+    config.close()
+    t.match(config.signal.reason, { code: 'CANCELLED' })
+    await client.put('config/a', '3')
+    await delay(50)
+    t.equal(config.get('config/a')?.value, '2')
+    await client.deletePrefix('config/')
+  })
 
   t.test('one lease serves many locks and elections', async (t) => {
     const lease = await client.lease(10)
@@ -170,7 +167,7 @@ export const sharedState = (t: Test, subject: Subject): void => {
     t.equal(await client.count('shared/'), 0)
   })
 
-  t.test('a second release spares the next turn of the lease', async (t) => {
+  t.test('a second release does not free a later lock of the same lease', async (t) => {
     await using lease = await client.lease(60)
     const first = await client.lock('twice', { lease })
     await first.release()
@@ -194,7 +191,7 @@ export const sharedState = (t: Test, subject: Subject): void => {
     t.notOk(lease.signal.aborted)
   })
 
-  t.test('closing a namespace frees its locks on a lease that lives on', async (t) => {
+  t.test('closing a namespace releases its locks although their lease remains', async (t) => {
     await using lease = await client.lease(60)
     const inner = client.namespace('closing/')
     const lock = await inner.lock('job', { lease })
@@ -286,7 +283,7 @@ export const sharedState = (t: Test, subject: Subject): void => {
     t.same(await watch.next(), { done: true, value: undefined })
     await t.rejects(app.get('a'), { code: 'CANCELLED' })
     await t.rejects(inner.get('a'), { code: 'CANCELLED' })
-    t.ok(await client.get('outside'), 'the client itself goes on')
+    t.ok(await client.get('outside'), 'the client itself still works')
   })
 
   t.test('leases of all clients are listed, described and revoked', async (t) => {
@@ -319,7 +316,7 @@ export const sharedState = (t: Test, subject: Subject): void => {
     await Promise.all([first.revoke(), second.revoke()])
   })
 
-  t.test('an empty prefix deletes only if that is said', async (t) => {
+  t.test('an empty prefix deletes nothing unless that is explicit', async (t) => {
     const problem = new TypeError('an empty prefix deletes all keys: say `everything: true` if that is meant')
     await client.put('precious', '1')
     await t.rejects(client.deletePrefix(''), problem)

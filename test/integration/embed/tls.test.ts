@@ -1,4 +1,4 @@
-// Certificates of the client: renewed files, servers named by an address, and authorities that help nobody.
+// Certificates of the client: renewed files, servers named by an address, and unusable CAs.
 import { copyFileSync, writeFileSync } from 'node:fs'
 import t from 'tap'
 import { connect, startEtcd } from '#src/index.js'
@@ -36,7 +36,7 @@ t.test('TLS', { skip: missingOpenssl }, async (t) => {
     copyFileSync(lab.path(`${name}-client.key`), tls.keyFile)
   }
 
-  t.test('files are read for each connection; those that do not fit together are left out', async (t) => {
+  t.test('files are reloaded for each connection; mismatched ones are ignored', async (t) => {
     install('old')
     const relay = await relayTo(before.endpoint)
     const client = await connect({ endpoints: relay.endpoint.replace('http:', 'https:'), tls })
@@ -52,7 +52,7 @@ t.test('TLS', { skip: missingOpenssl }, async (t) => {
     relay.close()
   })
 
-  t.test('what can never work is told at once', async (t) => {
+  t.test('options that can never work fail at once', async (t) => {
     install('old')
     const startMs = performance.now()
     await t.rejects(connect({ endpoints: [after.endpoint, after.endpoint], tls }), {

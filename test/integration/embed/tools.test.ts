@@ -34,7 +34,7 @@ t.test('uses one server for many tests', async (t) => {
     t.same(await etcd.dump('many/'), many)
   })
 
-  t.test('reset removes keys, history, leases, accounts and alarms, and the server continues', async (t) => {
+  t.test('reset removes keys, history, leases, users, roles and alarms, and the server continues', async (t) => {
     const remote = new Etcd3({ hosts: etcd.endpoint })
     const lease = await client.lease(60)
     const { revision } = await client.put('a', '1', { lease })
@@ -101,7 +101,7 @@ t.test('uses one server for many tests', async (t) => {
     await remote.close()
   })
 
-  t.test('moving the clock ends leases and locks, and notifies their holders', async (t) => {
+  t.test('advancing the clock expires leases and locks, and notifies their holders', async (t) => {
     const lock = await client.lock('job', { ttl: 10 })
     const waiting = client.lock('job', { ttl: 100 })
     await waitFor('2 keys in the queue', async () => (await client.getAll('job/')).length >= 2)
@@ -165,7 +165,7 @@ t.test('a hundred watches, leases and locks of one client cause no warning', asy
   t.same(warnings, [])
 })
 
-t.test('accounts survive a restart, tokens do not, and clients continue', async (t) => {
+t.test('users and roles survive a restart, tokens do not, and clients continue', async (t) => {
   const cluster = await startCluster(1)
   t.teardown(() => cluster.close())
   const remote = new Etcd3({ hosts: [...cluster.endpoints] })

@@ -1,4 +1,5 @@
-// Faults on the way to the servers: proxies that end streams, servers that hang, and connections that are lost after a compaction.
+// Faults between client and servers: proxies that end streams, servers that hang, and connections that are lost after a
+// compaction.
 import { once } from 'node:events'
 import {
   type IncomingHttpHeaders,
@@ -13,7 +14,7 @@ import { type ClientEvent, type ConnectOptions, type Etcd, type EtcdClient, conn
 import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
 import { delay, waitFor, within } from '../../support/wait.js'
 import { type Relay, relayTo } from './relay.js'
-import { eventsOf, } from './subjects.js'
+import { eventsOf } from './subjects.js'
 
 type End = (stream: ServerHttp2Stream, status: (code: number) => void) => void
 
@@ -74,7 +75,7 @@ const proxyTo = async (endpoint: string, end: End) => {
   }
 }
 
-t.test('a watch goes on, whichever way a proxy ends its stream', async (t) => {
+t.test('a watch resumes however a proxy ends its stream', async (t) => {
   const etcd = await startEtcd()
   t.teardown(() => etcd.close())
   for (const [name, end] of Object.entries(WAYS)) {
@@ -114,7 +115,7 @@ t.test('only the server itself ends a watch', async (t) => {
   }
 })
 
-t.test('calls under way when the client is closed get their answers', async (t) => {
+t.test('calls in flight get their responses when the client is closed', async (t) => {
   const etcd = await startEtcd()
   const other = await startEtcd()
   const puts = (client: EtcdClient, name: string) =>
@@ -134,7 +135,7 @@ t.test('calls under way when the client is closed get their answers', async (t) 
   await etcd.close()
 })
 
-t.test('a lock has the time of any call', async (t) => {
+t.test('lock() uses the default call timeout', async (t) => {
   const etcd = await startEtcd()
   const client = await connect({ endpoints: etcd.endpoint, timeoutMs: 1000 })
   const held = await client.lock('job')
@@ -144,7 +145,7 @@ t.test('a lock has the time of any call', async (t) => {
   await etcd.close()
 })
 
-t.test('a slow search for members holds up no new client, and goes on beside its work', async (t) => {
+t.test('slow member discovery does not delay a new client, and continues in the background', async (t) => {
   const etcd = await startEtcd()
   const relay = await relayTo(etcd.endpoint)
   const found: ClientEvent[] = []
@@ -154,7 +155,7 @@ t.test('a slow search for members holds up no new client, and goes on beside its
     discoverMembers: true,
     timeoutMs: 2000,
     onEvent: (event) => event.type === 'members' && found.push(event),
-    // As in a cluster without a quorum.
+    // Holds the call, as a cluster without a quorum does.
     onCall: async (call, run) => {
       if (call.method === 'MemberList') await waitFor('the release', () => !isHeld)
       return run()
@@ -174,7 +175,7 @@ t.test('a slow search for members holds up no new client, and goes on beside its
 const relaysTo = (etcd: Etcd, count: number): Promise<Relay[]> =>
   Promise.all(Array.from({ length: count }, () => relayTo(etcd.endpoint)))
 
-t.test('one server hangs: the others answer within a second, and it is left alone', async (t) => {
+t.test('when one server hangs, the others respond within a second, and the client avoids it', async (t) => {
   const lab = new CertificateLab()
   const subjects: [string, number, Parameters<typeof startEtcd>[0], ConnectOptions['tls']][] = [
     ['of three', 3, {}, undefined],
@@ -233,7 +234,7 @@ t.test('one server hangs: the others answer within a second, and it is left alon
   }
 })
 
-t.test('a lost lease tells why nobody renewed it', async (t) => {
+t.test('a lost lease reports why it was not renewed', async (t) => {
   const etcd = await startEtcd()
   const relay = await relayTo(etcd.endpoint)
   const client = await connect({ endpoints: relay.endpoint })
@@ -245,7 +246,7 @@ t.test('a lost lease tells why nobody renewed it', async (t) => {
   await etcd.close()
 })
 
-t.test('a quiet watch goes on after a compaction and a lost connection', async (t) => {
+t.test('an idle watch resumes after a compaction and a lost connection', async (t) => {
   const etcd = await startEtcd()
   const [relay] = await relaysTo(etcd, 1)
   const client = await connect({ endpoints: relay!.endpoint })

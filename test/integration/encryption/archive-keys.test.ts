@@ -65,7 +65,7 @@ t.test('a running archiver takes a full snapshot, and reports what is locked', a
   t.equal(await metric('missing_key_until_timestamp_seconds'), 0)
 })
 
-t.test('so does one that is started with such a file, once', async (t) => {
+t.test('an archiver that starts with such a key file takes one full snapshot', async (t) => {
   await archivers.stop()
   keysFlag(directory, 'third')
   archivers.start()
@@ -90,7 +90,7 @@ t.test('so does one that is started with such a file, once', async (t) => {
   t.same(await secrets.lostOn(member), [])
 })
 
-t.test('locked files stay as long as they would with their keys', async (t) => {
+t.test('locked files are retained as long as they would be with their keys', async (t) => {
   const names = filesIn(archivers.directory)
   const removedBy = (ids: readonly string[], nowMs: number): Promise<string[]> => {
     const files = new DirectoryStore({ fs: nodeFileSystem(), path: archivers.directory })
@@ -108,5 +108,5 @@ t.test('locked files stay as long as they would with their keys', async (t) => {
     if (locked.some((name) => !open.includes(name))) t.fail(`removed too early: ${locked.join()}`)
     counts.add(locked.length)
   }
-  t.ok(counts.has(0) && counts.has(names.length), 'and go in the end')
+  t.ok(counts.has(0) && counts.has(names.length), 'they are deleted eventually')
 })

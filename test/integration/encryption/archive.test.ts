@@ -23,7 +23,7 @@ const archivers = new Archivers(workbench, member.endpoint, seededRandom(1), [fl
 const from = `--from=${archivers.directory}`
 const snapshot = join(directory, 'snapshot.db')
 
-t.test('an archive goes on through a kill and a rotation', async (t) => {
+t.test('an archive continues through a kill and a key rotation', async (t) => {
   await addSecretUsers(member)
   await secrets.write(member, 300)
   archivers.start()
@@ -43,7 +43,7 @@ t.test('an archive goes on through a kill and a rotation', async (t) => {
   t.match(await run('snapshot', 'save', '--endpoints', member.endpoint, snapshot), { code: 0 })
 })
 
-t.test('a missing key neither restores an older state nor continues the archive in plain', async (t) => {
+t.test('a missing key neither restores an older state nor continues the archive in plaintext', async (t) => {
   const stamp = stampOf(archivers.directory)
   const restored = await run(
     'backup',
@@ -58,7 +58,7 @@ t.test('a missing key neither restores an older state nor continues the archive 
   t.same(stampOf(archivers.directory), stamp)
 })
 
-t.test('damage is reported as damage', async (t) => {
+t.test('corruption is reported as corruption', async (t) => {
   const copy = workbench.directory()
   cpSync(archivers.directory, copy, { recursive: true })
   for (const path of filesIn(copy).map((name) => join(copy, name))) {

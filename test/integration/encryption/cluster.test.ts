@@ -13,7 +13,7 @@ t.setTimeout(10 * 60_000)
 
 const flags = [...QUICK, '--snapshot-count=50', '--experimental-snapshot-catchup-entries=10']
 
-t.test('a wrong key is refused where damage is healed', async (t) => {
+t.test('a wrong key is refused, while corruption is healed', async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.makeCluster({ size: 3, flags })
   const [plain, other, member] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
@@ -58,7 +58,7 @@ t.test('a wrong key is refused where damage is healed', async (t) => {
   )
 })
 
-t.test("an encrypted member catches up by etcd's database", { skip: missing('etcd') }, async (t) => {
+t.test('an encrypted member catches up from an etcd snapshot', { skip: missing('etcd') }, async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ size: 1, kind: 'reference', flags })
   const [etcd, secrets] = [cluster.members[0]!, secretLedger()]

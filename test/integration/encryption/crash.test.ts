@@ -1,5 +1,5 @@
-// Switching encryption on, writing and rotating, on a disk that loses what was not synced: a crash or a disk error at each
-// step. SEEDS sets the number of passes.
+// Switching encryption on, writing and rotating, on a disk that loses what was not synced: a crash or a disk error at
+// each step. SEEDS sets the number of passes.
 import t from 'tap'
 import { EMPTY_BYTES, index, term } from '#src/base/index.js'
 import { seededRandom, seedsToRun } from '#src/base/testing.js'
@@ -112,7 +112,7 @@ class Machine {
 }
 
 for (const fault of ['crashAt', 'failAt'] satisfies (keyof SimFileSystemOptions)[]) {
-  t.test(`${fault} any step: the next start has all data, and leaves nothing plain`, async (t) => {
+  t.test(`${fault} any step: the next start has all data, and leaves no plaintext`, async (t) => {
     const problems: string[] = []
     let steps = 0
     for (const seed of seedsToRun(0, 1)) {
@@ -139,7 +139,7 @@ for (const fault of ['crashAt', 'failAt'] satisfies (keyof SimFileSystemOptions)
   })
 }
 
-t.test('the catalogue holds no name and no value, and a moved row is damage', async (t) => {
+t.test('the catalogue holds no name and no value, and a moved row counts as corruption', async (t) => {
   const machine = await Machine.plain()
   await machine.run('old')
   const isPlain = ({ batches }: MemoryBackend): boolean =>
@@ -150,7 +150,7 @@ t.test('the catalogue holds no name and no value, and a moved row is damage', as
   await t.rejects(machine.run('old'), { name: 'StoreDamaged' })
 })
 
-t.test('a damaged segment stops the conversion only if the log needs it', async (t) => {
+t.test('a corrupt segment stops the conversion only if the log needs it', async (t) => {
   const runWithDamage = async (pos: number): Promise<void> => {
     const machine = await Machine.plain()
     const path = `${walDir}/${(await machine.fs.list(walDir)).filter((name) => name.endsWith('.wal'))[pos]!}`

@@ -16,7 +16,7 @@ t.setTimeout(10 * 60_000)
 const flags = [...QUICK, '--snapshot-count=50', '--backend-batch-interval=20ms']
 const KILLS = Number(process.env.QUORATE_ENCRYPTION_KILLS ?? 2)
 
-t.test('a plain member is encrypted, and killed under load and rotation', async (t) => {
+t.test('an unencrypted member is encrypted, and survives kills under load and key rotation', async (t) => {
   const workbench = new Workbench(t)
   const member = (await workbench.startCluster({ size: 1, flags })).members[0]!
   const [secrets, directory] = [secretLedger(), workbench.directory()]
@@ -44,7 +44,7 @@ t.test('a plain member is encrypted, and killed under load and rotation', async 
   await member.start()
   await member.client.call('KV/Compact', { revision: '200', physical: true })
   await member.client.call('Maintenance/Defragment', {})
-  t.same(await secrets.lostOn(member), [], 'lost indexes and a damaged keyring are repaired')
+  t.same(await secrets.lostOn(member), [], 'lost indexes and a corrupt keyring are repaired')
   t.match(await member.client.call('Auth/UserList', {}), { users: ['a', 'b', 'c', 'd'].map((name) => SECRET + name) })
   await member.terminate()
   t.same(plainFiles(member.dataDir), [])

@@ -3,7 +3,7 @@ import type { Workbench } from '../../support/workbench.js'
 import { within } from '../../support/wait.js'
 import type { GatewayCall } from './calls.js'
 
-export interface Answer {
+export interface CurlResponse {
   readonly status: number
   readonly type: string
   /** JSON values in the body, or its text when it is not JSON. */
@@ -23,7 +23,7 @@ export const curl = async (
   workbench: Workbench,
   { url, options = [] }: CurlTarget,
   calls: readonly GatewayCall[],
-): Promise<Answer[]> => {
+): Promise<CurlResponse[]> => {
   const args = calls.flatMap(({ path, body, method = 'POST', headers = [] }, i) => [
     ...(i === 0 ? [] : ['--next']),
     ...['--silent', '--show-error', '--request', method, `${url}${path}`, '--data-raw', body],
@@ -37,7 +37,7 @@ export const curl = async (
   return child.stdout.split(NEXT).slice(0, -1).map(answerOf)
 }
 
-const answerOf = (text: string): Answer => {
+const answerOf = (text: string): CurlResponse => {
   const [body = '', line = ''] = text.split(END)
   const [status = '', ...type] = line.split(' ')
   return { status: Number(status), type: type.join(' '), body: valuesOf(body) }

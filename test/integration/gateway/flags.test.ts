@@ -7,13 +7,13 @@ import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificate
 import { freePort } from '../../support/ports.js'
 import { Workbench } from '../../support/workbench.js'
 
-interface Answer {
+interface HttpResult {
   readonly status: number
   readonly headers: Readonly<Record<string, unknown>>
   readonly body: string
 }
 
-const post = (url: string, body: object, options: object = {}): Promise<Answer> =>
+const post = (url: string, body: object, options: object = {}): Promise<HttpResult> =>
   new Promise((resolve, reject) => {
     const ask = url.startsWith('https:') ? secureRequest : request
     const asked = ask(url, { method: 'POST', agent: false, ...options }, (response) => {

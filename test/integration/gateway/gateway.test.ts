@@ -7,7 +7,7 @@ import { missing } from '../../support/repository.js'
 import { subjectKind } from '../../support/server.js'
 import { Workbench } from '../../support/workbench.js'
 import { ACCOUNTS, CALLS, CHECKED, type GatewayCall, LOGINS, base64 } from './calls.js'
-import { type Answer, curl } from './curl.js'
+import { type CurlResponse, curl } from './curl.js'
 import { as37 } from './known-deltas.js'
 import { type Side, startSides } from './sides.js'
 import { type OpenStream, openByCurl, openWebsocket } from './streams.js'
@@ -37,7 +37,7 @@ const masked = (value: unknown): unknown => {
 }
 
 /** Maintenance/Hash covers all buckets of the store, not only the keys. */
-const essence = (call: GatewayCall, answer: Answer): unknown =>
+const essence = (call: GatewayCall, answer: CurlResponse): unknown =>
   JSON.parse(
     JSON.stringify(masked(answer)).replace(call.path === '/v3/maintenance/hash' ? /"hash":\d+/ : /(?!)/, '"hash":0'),
   )
@@ -47,7 +47,7 @@ const create = (key: string): string => JSON.stringify({ create_request: { key: 
 t.test('responses equal those of etcd', { skip }, async (t) => {
   const workbench = new Workbench(t)
   const sides = await startSides(workbench)
-  const translate = subjectKind === 'reference' ? (_call: GatewayCall, answer: Answer) => answer : as37
+  const translate = subjectKind === 'reference' ? (_call: GatewayCall, answer: CurlResponse) => answer : as37
 
   /** Compares the responses of both servers. `tokens` has one for each. */
   const answers = async (
@@ -55,7 +55,7 @@ t.test('responses equal those of etcd', { skip }, async (t) => {
     where: keyof Side,
     calls: readonly GatewayCall[],
     tokens?: readonly string[],
-  ): Promise<readonly Answer[][]> => {
+  ): Promise<readonly CurlResponse[][]> => {
     const both = await Promise.all(
       sides.map((side, i) => {
         const { url, options = [] } = side[where]
@@ -64,7 +64,7 @@ t.test('responses equal those of etcd', { skip }, async (t) => {
       }),
     )
     for (const [i, call] of calls.entries()) {
-      const [expected, found] = both.map((list) => list[i]!) as [Answer, Answer]
+      const [expected, found] = both.map((list) => list[i]!) as [CurlResponse, CurlResponse]
       const title = `${call.method ?? 'POST'} ${call.path} ${call.body.slice(0, 200)}`
       t.same(essence(call, found), essence(call, translate(call, expected)), title)
     }

@@ -1,17 +1,17 @@
 // All known differences between the gateways of 3.7 and 3.5.30. Each rule converts the reference's response to that of
 // 3.7.
 import type { GatewayCall } from './calls.js'
-import type { Answer } from './curl.js'
+import type { CurlResponse } from './curl.js'
 
 interface Delta {
   readonly why: string
-  readonly change: (answer: Answer, call: GatewayCall) => Answer
+  readonly change: (answer: CurlResponse, call: GatewayCall) => CurlResponse
 }
 
 type Fields = Readonly<Record<string, unknown>>
 
 /** Applies `change` to the fields of each object in the body. */
-const inBody = (change: (fields: Fields) => Fields) => (answer: Answer) => ({
+const inBody = (change: (fields: Fields) => Fields) => (answer: CurlResponse) => ({
   ...answer,
   body: typeof answer.body === 'string' ? answer.body : answer.body.map((value) => change(value as Fields)),
 })
@@ -47,5 +47,5 @@ const DELTAS: readonly Delta[] = [
   },
 ]
 
-export const as37 = (call: GatewayCall, answer: Answer): Answer =>
+export const as37 = (call: GatewayCall, answer: CurlResponse): CurlResponse =>
   DELTAS.reduce((changed, { change }) => change(changed, call), answer)

@@ -1,4 +1,4 @@
-// Compares the proxy's answers with those of a member, and with those of etcd's proxy.
+// Compares the proxy's responses with those of a member, and with those of etcd's proxy.
 import t from 'tap'
 import { seededRandom } from '#src/base/testing.js'
 import type { LeaseLeasesResponse, MemberListResponse } from '../../support/messages.js'
@@ -18,7 +18,7 @@ async function outcome(client: Caller, method: string, request: object): Promise
   return result.ok ? result.value : result.failure.message
 }
 
-/** Returns the answers to a seeded history of calls for keys and leases. */
+/** Returns the responses to a seeded history of calls for keys and leases. */
 async function history(client: Caller): Promise<unknown[]> {
   const random = seededRandom(7)
   const key = () => b(random.pick(['a', 'a', 'ab', 'b', 'c', '\0', '']))
@@ -82,7 +82,7 @@ async function otherServices(client: Caller): Promise<unknown[]> {
   return answers
 }
 
-t.test('a namespace answers as a member of its own does', async (t) => {
+t.test('a namespace responds like a separate member', async (t) => {
   const workbench = new Workbench(t)
   const [alone, behind] = await Promise.all([workbench.start('quorate'), workbench.start('quorate')])
   const { client, child } = await startProxy(workbench, behind.url, [
@@ -102,7 +102,7 @@ t.test('a namespace answers as a member of its own does', async (t) => {
   t.notMatch(child.stderr, 'sesame')
 })
 
-t.test("answers, limits and pages are those of etcd's proxy", { skip }, async (t) => {
+t.test("responses, limits and HTTP endpoints equal those of etcd's proxy", { skip }, async (t) => {
   const workbench = new Workbench(t)
   const [ours, theirs] = await Promise.all(
     KINDS.map(async (kind) => {
@@ -172,7 +172,7 @@ t.test("registrations and leased keys are shared with etcd's proxy", { skip }, a
   t.equal(await direct.get('claims/d'), undefined)
 })
 
-t.test("flags and their refusals are etcd's", { skip }, async (t) => {
+t.test("flags and their errors equal etcd's", { skip }, async (t) => {
   const workbench = new Workbench(t)
   const nobody = `127.0.0.1:${await freePort()}`
   const both = (flags: string) =>

@@ -110,7 +110,7 @@ t.test("no user gets another's data", async (t) => {
   await client.call('Auth/UserChangePassword', { name: 'ann', password: 'q' }, root)
   await member.kill()
   await member.restart()
-  await t.rejects(anns.next(), /UNAVAILABLE.*cannot resume a watch/, 'each watcher is judged again')
+  await t.rejects(anns.next(), /UNAVAILABLE.*cannot resume a watch/, 'each watcher is authorized again')
   roots.cancel()
 })
 
@@ -147,7 +147,7 @@ t.test('the proxy follows the members of a cluster', async (t) => {
   t.equal(await client.get('k', SERIALIZABLE), 'v')
 })
 
-t.test('ordered reads never go back, nor behind a write', async (t) => {
+t.test('ordered reads never return an older revision, also after a write', async (t) => {
   const workbench = new Workbench(t)
   // Two clusters stand for a member that is ahead and one that stays behind.
   const [ahead, behind] = await Promise.all([workbench.start('quorate'), workbench.start('quorate')])

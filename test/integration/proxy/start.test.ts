@@ -1,4 +1,4 @@
-// Starts of the proxy: TLS on both sides, discovery, refusals, and the examples of its page.
+// Starts of the proxy: TLS on both sides, discovery, refusals, and the examples of the manual.
 import t from 'tap'
 import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
 import { example } from '../../docs/examples.js'

@@ -87,7 +87,7 @@ t.test('serves one member on addresses of every kind', { skip }, async (t) => {
     }
     t.same(members[0]?.clientURLs, [...urls].sort())
   })
-  await t.test('HTTP pages are served on them too', async (t) => {
+  await t.test('HTTP endpoints are served on them too', async (t) => {
     t.equal(await page({ host: '127.0.0.1', port: metrics }, '/health'), 200)
     t.equal(await page({ socketPath: join(directory, 'metrics:1') }, '/metrics'), 200)
     t.equal(await page({ socketPath: join(directory, 'localhost:2379') }, '/version'), 200)

@@ -1,4 +1,5 @@
-// The audit log with a full disk, a slow or absent reader, a crash, and bad input. Writes of clients go on throughout.
+// The audit log with a full disk, a slow or absent reader, a crash, and bad input. Writes of clients continue
+// throughout.
 import { once } from 'node:events'
 import { appendFileSync, readdirSync, rmSync, symlinkSync } from 'node:fs'
 import { type Socket, createServer } from 'node:net'
@@ -47,7 +48,7 @@ async function start(options: StartOptions) {
     await waitFor('last line', () => /"last".*\n/.test(text()))
     const lines = auditLinesIn(text())
     const told = lines.reduce((sum, line) => sum + Number(line['dropped'] ?? 0), 0)
-    t.equal(told, await dropped(), `the log and the metric tell of ${told} dropped lines`)
+    t.equal(told, await dropped(), `the log and the metric report ${told} dropped lines`)
     t.equal(lines.filter(({ call }) => call === 'Put').length + told, puts, `all ${puts} puts are accounted for`)
     t.match(server.log, 'dropped audit lines')
   }
@@ -73,7 +74,7 @@ t.test('a full disk', { skip: missingMachines('etcdctl', 'curl') }, async (t) =>
   const lines = auditLinesIn(await machine.run('cat /var/lib/disk/audit.log'))
   const dropped = 50 - lines.filter(({ call }) => call === 'Put').length
   t.equal(printed.match(/^OK$/gm)?.length, 50, 'every put succeeded')
-  t.has(lines.at(-1), { call: 'AuditGap', dropped }, `no line is torn, and ${dropped} are told as dropped`)
+  t.has(lines.at(-1), { call: 'AuditGap', dropped }, `no line is torn, and ${dropped} are reported as dropped`)
   t.match(printed, `: ${dropped} lines were dropped from`)
   t.match(printed, `quorate_audit_dropped_lines_total ${dropped}\n`)
 })
@@ -158,7 +159,7 @@ t.test('refused calls without a login do not rotate a deletion away', async (t) 
   t.match(stderr, /^Warning: .*: \d+ refused calls got no line from /)
 })
 
-t.test('bad input is refused with its cause', async (t) => {
+t.test('invalid input is refused with its cause', async (t) => {
   const directory = workbench.directory()
   symlinkSync('other', `${directory}/link`)
   for (const [path, cause] of [

@@ -1,4 +1,4 @@
-// The lines of the audit log for every way into a server, and for deletions without a waiting call.
+// The lines of the audit log for every entry point of a server, and for deletions without a waiting call.
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { statSync } from 'node:fs'
@@ -139,7 +139,7 @@ t.test('one member', async (t) => {
     t.match(found, [{ agent: /^"\}.x{509}\.\.\.$/ }, { lease: /3$/ }, { lease: /4$/ }])
   })
 
-  await t.test('calls that no service sees', async (t) => {
+  await t.test('logs calls that reach no service', async (t) => {
     t.match(await post('kv/put', `{"value":"${SECRET}!"}`), SECRET, 'the error quotes the value')
     await post('watch', `{"create_request":{"key":"${SECRET}!"}}`)
     await post('kv/range', '{}', { 'grpc-timeout': 'soon' })
@@ -258,7 +258,7 @@ t.test(
   },
 )
 
-t.test('beside an etcd member', { skip: missing('etcd') }, async (t) => {
+t.test('in a cluster with an etcd member', { skip: missing('etcd') }, async (t) => {
   const workbench = new Workbench(t)
   const audit = new AuditFile(workbench.directory())
   const cluster = await workbench.makeCluster({ size: 2, kind: 'reference', flags: ['--bcrypt-cost=4'] })

@@ -45,7 +45,7 @@ function install(t: Test) {
   return { workbench, root, program, run, start, files }
 }
 
-t.test('starts at the same time leave one whole file; a damaged or foreign one is replaced', async (t) => {
+t.test('concurrent starts leave one complete file; a corrupt or foreign one is replaced', async (t) => {
   const { root, start, files } = install(t)
   await Promise.all([start(), start(), start()])
   const [file = '', ...others] = files()

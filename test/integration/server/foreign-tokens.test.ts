@@ -1,5 +1,5 @@
-// Tokens of a cluster that was restored from a snapshot: its clients go on sending them, and its log may never reach the index that
-// they name.
+// Tokens of a cluster that was restored from a snapshot: its clients keep sending them, and its log may never reach the
+// index that they name.
 import t from 'tap'
 import { GrpcClient, methodNames } from '../../support/grpc-client.js'
 import { Workbench } from '../../support/workbench.js'

@@ -1,5 +1,5 @@
-// A cluster version that is held for etcd members: it outlives restarts, other members take this server for that version, and
-// `downgrade cancel` raises it. test/compat/beside-etcd has the etcd members that make quorate hold one.
+// A cluster version that is held for etcd members: it outlives restarts, other members take this server for that
+// version, and `downgrade cancel` raises it. test/compat/beside-etcd has the etcd members that make quorate hold one.
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'

@@ -1,4 +1,5 @@
-// Every listener of every command binds the address that it is given, and no other: the kernel's table of sockets says so.
+// Every listener of every command binds the address that it is given, and no other: the kernel's table of sockets says
+// so.
 import { existsSync, readFileSync, readdirSync, readlinkSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -46,25 +47,29 @@ const listenersOf = (pid: number): string[] => {
     .map((address) => address.replace(/\w+$/, (port) => String(parseInt(port, 16))))
 }
 
-t.test('each listens where it is told', { skip: !existsSync('/proc/net/tcp') && 'needs /proc' }, async (t) => {
-  const { endpoint } = await workbench.start('quorate')
-  for (const [command, flags] of Object.entries(LISTENERS)) {
-    const addresses = await Promise.all(Object.keys(flags).map(async () => `127.0.0.1:${await freePort()}`))
-    const args = Object.entries(flags).map(([name, prefix], i) => `--${name}=${prefix}${addresses[i]}`)
-    const directory = join(workbench.directory(), 'data')
-    if (command === '') args.push(`--data-dir=${directory}`, `--advertise-client-urls=${URL}${addresses[0]}`)
-    else args.unshift(...command.split(' '), `--endpoints=${endpoint}`)
-    if (command === 'backup run') args.push(`--to=${directory}`)
-    const [program, first] = serverCommand('quorate')
-    const child = workbench.spawn(program, [...first, ...args])
-    await waitFor(`listeners of ${command}`, () => listenersOf(child.pid).length >= addresses.length, {
-      timeoutMs: 60_000,
-      detail: () => child.stderr,
-    })
-    t.same(listenersOf(child.pid).sort(), addresses.sort(), command || 'the server')
-    await child.kill()
-  }
-})
+t.test(
+  'each listener binds the configured address',
+  { skip: !existsSync('/proc/net/tcp') && 'needs /proc' },
+  async (t) => {
+    const { endpoint } = await workbench.start('quorate')
+    for (const [command, flags] of Object.entries(LISTENERS)) {
+      const addresses = await Promise.all(Object.keys(flags).map(async () => `127.0.0.1:${await freePort()}`))
+      const args = Object.entries(flags).map(([name, prefix], i) => `--${name}=${prefix}${addresses[i]}`)
+      const directory = join(workbench.directory(), 'data')
+      if (command === '') args.push(`--data-dir=${directory}`, `--advertise-client-urls=${URL}${addresses[0]}`)
+      else args.unshift(...command.split(' '), `--endpoints=${endpoint}`)
+      if (command === 'backup run') args.push(`--to=${directory}`)
+      const [program, first] = serverCommand('quorate')
+      const child = workbench.spawn(program, [...first, ...args])
+      await waitFor(`listeners of ${command}`, () => listenersOf(child.pid).length >= addresses.length, {
+        timeoutMs: 60_000,
+        detail: () => child.stderr,
+      })
+      t.same(listenersOf(child.pid).sort(), addresses.sort(), command || 'the server')
+      await child.kill()
+    }
+  },
+)
 
 t.test('the table has every flag for a listener that the help of any command names', async (t) => {
   const found: Record<string, string[]> = {}

@@ -66,7 +66,7 @@ for (const [name, end] of ENDS) {
       try {
         process.kill(-npm.pid!, 'SIGKILL')
       } catch {
-        // As it should be: nobody of the group is left.
+        // Expected: no process of the group is left.
       }
     })
     await waitFor('the last line of the start', () => log.includes('"successfully notified init daemon"'), {

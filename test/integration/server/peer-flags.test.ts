@@ -26,7 +26,7 @@ t.test('--raft-read-timeout and --raft-write-timeout limit the wait for a frozen
   await waitFor('the write timeout', () => lossesIn(leader.log).length > 0, { timeoutMs: 20_000 })
   t.same(lossesIn(leader.log), ['append: the connection takes nothing'])
   t.ok(performance.now() - frozenMs >= 8000, 'no sooner')
-  t.same(lossesIn(other.log), [], 'who only hears nothing waits for 60 s')
+  t.same(lossesIn(other.log), [], 'a member whose peer is only silent waits for 60 s')
 })
 
 /** Formats an IPv4 address like /proc/net/tcp. */

@@ -1,5 +1,5 @@
-// Questions between members, asked as etcd members ask them: quorate's peer port has to answer like etcd's, and quorate's own
-// questions have to read the answers of both alike.
+// Peer requests as etcd members send them: quorate's peer port must respond like etcd's, and quorate must read the
+// responses of both alike.
 import t, { type Test } from 'tap'
 import { type LeaseId, clusterId, leaseId, memberId } from '#src/base/index.js'
 import { etcdserverpb, leasepb, quoratepeer } from '#src/proto/index.js'
@@ -38,7 +38,7 @@ const lookup = (id: LeaseId): Uint8Array => {
   return leasepb.LeaseInternalRequestCodec.encode(request)
 }
 
-/** Everything that a caller can tell from the answer, without what differs from run to run. */
+/** Returns everything that a caller can see in the response, except what differs from run to run. */
 async function seen(ask: Ask, ids: { learner: string; voter: string }, [method, path, body, headers]: Question) {
   const answer = await ask(method, path.replace('LEARNER', ids.learner).replace('VOTER', ids.voter), headers, body)
   const isFound = path === '/leases/internal' && answer.status === 200
@@ -144,7 +144,7 @@ async function compare(t: Test, version: string): Promise<void> {
 }
 
 for (const version of ['3.5', '3.6', '3.7']) {
-  t.test(`answers the questions of members like etcd ${version}`, { skip: missing(`etcd ${version}`) }, (t) =>
+  t.test(`responds to peer requests like etcd ${version}`, { skip: missing(`etcd ${version}`) }, (t) =>
     compare(t, version),
   )
 }

@@ -82,24 +82,27 @@ t.test('a nested transaction does not bypass permissions', async (t) => {
   t.equal(await ann.txn(nested({ success: [nested({ success: [range('secret')] })] })), DENIED)
 })
 
-t.test('prev_kv in a transaction needs the right to read', async (t) => {
+t.test('prev_kv in a transaction needs read permission', async (t) => {
   t.equal(await writer.txn(put('a')), 'ok')
   t.equal(await writer.txn(put('a', { prev_kv: true })), DENIED)
   t.equal(await writer.txn({ request_delete_range: { key: bytes('a0'), prev_kv: true } }), DENIED)
   t.equal(await writer.try('KV/Put', { key: bytes('a'), prev_kv: true }), DENIED)
 })
 
-t.test('a user without the rights to all keys of a lease can neither use nor revoke it in a transaction', async (t) => {
-  t.equal(await ann.txn(put('a', { lease: foreignLease })), DENIED)
-  t.equal(await ann.try('KV/Put', { key: bytes('a'), lease: foreignLease }), DENIED)
-  t.equal(await ann.try('Lease/LeaseRevoke', { ID: foreignLease }), DENIED)
-  t.equal(await ann.try('Lease/LeaseTimeToLive', { ID: foreignLease, keys: true }), DENIED)
-  t.equal(await ann.try('Lease/LeaseTimeToLive', { ID: foreignLease }), 'ok')
-  t.equal(await ann.try('Lease/LeaseLeases'), DENIED)
-  t.equal(await root.try('Lease/LeaseLeases'), 'ok')
-})
+t.test(
+  'a user without permission for all keys of a lease can neither use nor revoke it in a transaction',
+  async (t) => {
+    t.equal(await ann.txn(put('a', { lease: foreignLease })), DENIED)
+    t.equal(await ann.try('KV/Put', { key: bytes('a'), lease: foreignLease }), DENIED)
+    t.equal(await ann.try('Lease/LeaseRevoke', { ID: foreignLease }), DENIED)
+    t.equal(await ann.try('Lease/LeaseTimeToLive', { ID: foreignLease, keys: true }), DENIED)
+    t.equal(await ann.try('Lease/LeaseTimeToLive', { ID: foreignLease }), 'ok')
+    t.equal(await ann.try('Lease/LeaseLeases'), DENIED)
+    t.equal(await root.try('Lease/LeaseLeases'), 'ok')
+  },
+)
 
-t.test('the right to read one key does not include a range that begins with it', async (t) => {
+t.test('read permission for one key does not include a range that begins with it', async (t) => {
   const denied = 'rpc error: code = PermissionDenied desc = etcdserver: permission denied'
   t.equal(await one.watch({ key: bytes('a') }), '')
   t.equal(await one.watch({ key: bytes('a'), range_end: bytes('\0') }), denied)

@@ -40,7 +40,7 @@ const listenFlags = async (): Promise<string[]> => {
   ]
 }
 
-t.test('an impossible start ends with one fatal line and code 1', async (t) => {
+t.test('an impossible start exits with one fatal line and code 1', async (t) => {
   const workbench = new Workbench(t)
   const url = 'http://localhost:2380'
   const cases: [string[], Partial<Line>][] = [
@@ -100,7 +100,7 @@ t.test('an impossible start ends with one fatal line and code 1', async (t) => {
   )
 })
 
-t.test('a problem with the disk or the ports ends the start', async (t) => {
+t.test('a problem with the disk or the ports fails the start', async (t) => {
   const workbench = new Workbench(t)
   const taken = createServer()
   await new Promise<void>((resolve) => taken.listen(0, '127.0.0.1', resolve))
@@ -177,7 +177,7 @@ t.test('refuses a start without the previous --wal-dir, and creates no log', asy
   t.match(again.log, '"restarting local member"')
 })
 
-t.test('a --wal-dir without a log is refused where member/wal has one, which is named', async (t) => {
+t.test('an empty --wal-dir is refused if member/wal has a log, and the error names it', async (t) => {
   const workbench = new Workbench(t)
   const dataDir = join(workbench.directory(), 'data')
   const server = await workbench.start('quorate', { dataDir })
@@ -194,7 +194,7 @@ t.test('a --wal-dir without a log is refused where member/wal has one, which is 
   t.match(again.log, '"restarting local member"', 'the advice works')
 })
 
-t.test('a wrong command names the right one, and all of them are in the help', async (t) => {
+t.test('a wrong command suggests the right one, and the help lists all of them', async (t) => {
   const workbench = new Workbench(t)
   const program = (...words: string[]) =>
     spawnSync(process.execPath, [join(repositoryRoot, 'bin/quorate.js'), ...words], {

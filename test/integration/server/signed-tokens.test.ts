@@ -36,7 +36,11 @@ t.test('a signed token is valid while its auth revision is current', async (t) =
   t.equal(messageOf(await client.attempt('KV/Put', put, root)), OLD)
   t.equal(messageOf(await client.attempt('KV/Range', put, root)), OLD)
   t.equal(messageOf(await client.attempt('KV/Txn', {}, root)), OLD, 'even what names no key')
-  t.equal(messageOf(await client.attempt('Auth/RoleAdd', { name: 's' }, root)), 'ok', 'accounts can be changed still')
+  t.equal(
+    messageOf(await client.attempt('Auth/RoleAdd', { name: 's' }, root)),
+    'ok',
+    'users and roles can still be changed',
+  )
   t.equal(messageOf(await client.attempt('KV/Put', put, await login())), 'ok')
 })
 
@@ -61,7 +65,7 @@ const KINDS: readonly (readonly [method: string, request: object])[] = [
   ['Auth/AuthStatus', {}],
 ]
 
-t.test('a signed token of another history, as etcd judges it', async (t) => {
+t.test('a signed token of another history is treated as in etcd', async (t) => {
   const workbench = new Workbench(t)
   const key = join(workbench.directory(), 'key')
   writeFileSync(key, 'a key of enough bytes for any of them')
@@ -139,9 +143,9 @@ t.test(
     const put = { key: Buffer.from('k') }
     t.equal(messageOf(await root.attempt('KV/Put', put)), 'ok')
     t.equal(messageOf(await ann.attempt('KV/Put', put)), DENIED)
-    t.equal(messageOf(await server.attempt('KV/Put', put)), DENIED, 'a name that is no user')
+    t.equal(messageOf(await server.attempt('KV/Put', put)), DENIED, 'a name that is not a user')
     t.equal(messageOf(await server.attempt('Auth/UserList')), 'FAILED_PRECONDITION: etcdserver: user name not found')
-    // Its client has shown who it is, and nobody has given it a right.
+    // The client is authenticated, but has no permission.
     const nameless = clientOf('nameless')
     for (const [method, request] of [
       ['Maintenance/Status', {}],

@@ -73,7 +73,7 @@ for (const [shape, keys, keyBytes, valueBytes] of [
   ['long keys', 30_000, 200, 8],
   ['large values', 2_000, 20, 5_000],
 ] as const) {
-  t.test(`the plan changes nothing, and foretells steps and space: ${shape}`, async (t) => {
+  t.test(`the plan changes nothing, and predicts steps and space: ${shape}`, async (t) => {
     const workbench = new Workbench(t)
     const dataDir = await etcdDirectory(workbench, keys, keyBytes, valueBytes)
     const keptBytes = bytesIn(dataDir)
@@ -97,7 +97,7 @@ for (const [shape, keys, keyBytes, valueBytes] of [
   })
 }
 
-t.test('the plan reads beside a running server, and reports refusals and wrong flags', async (t) => {
+t.test('the plan works while a server is running, and reports refusals and invalid flags', async (t) => {
   const workbench = new Workbench(t)
   const dataDir = join(workbench.directory(), 'data')
   t.match(await plan(workbench, dataDir), { code: 0, stdout: /1\. bootstrap: .*\n.*other members\n2\. open: create/ })
@@ -117,7 +117,7 @@ t.test('the plan reads beside a running server, and reports refusals and wrong f
   t.match(await plan(workbench, dataDir, ['--heartbeat-interval=0']), { code: 1, stderr: /--heartbeat-interval/ })
 })
 
-t.test('a first start with keys that fails leaves the member plain', async (t) => {
+t.test('a failed first start with keys leaves the member unencrypted', async (t) => {
   const workbench = new Workbench(t)
   const [other, server] = [await workbench.start('quorate'), await workbench.start('quorate')]
   await server.terminate()
@@ -131,7 +131,7 @@ t.test('a first start with keys that fails leaves the member plain', async (t) =
   await t.resolves(server.restart())
 })
 
-t.test('sets an unused or corrupt database beside an intact store aside', async (t) => {
+t.test('an unused or corrupt database next to an intact store is set aside', async (t) => {
   const workbench = new Workbench(t)
   const server = await workbench.start('quorate')
   const member = join(server.options.dataDir, 'member')
@@ -147,7 +147,7 @@ t.test('sets an unused or corrupt database beside an intact store aside', async 
   }
 })
 
-t.test('a stop signal ends each wait of a start in order', async (t) => {
+t.test('a stop signal aborts each wait during startup cleanly', async (t) => {
   const workbench = new Workbench(t)
   const running = await workbench.start('quorate')
   const absent = `http://127.0.0.1:${await freePort()}`
@@ -167,7 +167,7 @@ t.test('a stop signal ends each wait of a start in order', async (t) => {
   }
 })
 
-t.test("a stop signal ends an import, and leaves etcd's directory as it was", async (t) => {
+t.test("a stop signal aborts an import, and leaves etcd's directory unchanged", async (t) => {
   const workbench = new Workbench(t)
   const dataDir = await etcdDirectory(workbench, 150_000, 200, 200)
   const before = stampOf(dataDir)

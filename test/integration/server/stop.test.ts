@@ -69,7 +69,7 @@ t.test('open watches and keep-alive streams do not delay a stop, and pending put
   t.match(await again.call('KV/Range', { key: put.key }), { kvs: [{ version: String(PUTS) }] }, 'and is durable')
 })
 
-t.test('before the member is ready a signal ends the process promptly, and in order', async (t) => {
+t.test('before the member is ready, a signal stops the process promptly and cleanly', async (t) => {
   const workbench = new Workbench(t)
   const dataDir = join(workbench.directory(), 'data')
   // The first process has the store open, so the second one waits forever.
@@ -86,7 +86,7 @@ t.test('before the member is ready a signal ends the process promptly, and in or
   t.match(child.stderr, /received signal.*closed etcd server/s)
 })
 
-/** Tells whether a process listens on the port. */
+/** Returns whether a process listens on the port. */
 const connects = (port: number): Promise<boolean> =>
   new Promise((resolve) => {
     const probe = createServer()
@@ -97,7 +97,7 @@ const connects = (port: number): Promise<boolean> =>
 const hasPrlimit = spawnSync('prlimit', ['--version']).status === 0
 
 t.test(
-  'when the disk is full, no write is acknowledged and one fatal line ends the process',
+  'when the disk is full, no write is acknowledged and the process exits with one fatal line',
   { skip: hasPrlimit ? false : 'no prlimit' },
   async (t) => {
     const workbench = new Workbench(t)

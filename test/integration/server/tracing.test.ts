@@ -105,7 +105,7 @@ t.test('a put is one trace across three members, whichever leads', async (t) => 
     const [commit] = named(spans, 'raft_commit')
     const here = named(spans, 'apply').find(({ attributes }) => attributes.member_id === commit!.attributes.member_id)
     t.equal(commit!.attributes.member_id, BigInt(await served.id()).toString(16), 'the member that serves the call')
-    t.ok(commit!.endMs <= here!.startMs + 0.01 && here!.endMs <= call!.endMs + 0.01, 'committed, applied, answered')
+    t.ok(commit!.endMs <= here!.startMs + 0.01 && here!.endMs <= call!.endMs + 0.01, 'committed, applied, responded')
   }
   await slowCalls(t, leader, cluster)
 })
@@ -200,58 +200,61 @@ const retryInfo = (seconds: number): Metadata => {
   return metadata
 }
 
-t.test('an exhausted collector gets spans again only if it says when, and large batches in parts', async (t) => {
-  const collector = await TraceCollector.start()
-  t.teardown(() => collector.close())
-  const clock = new HandClock()
-  const { logger } = recordingLogger()
-  const { address } = collector
-  const exporter = new SpanExporter({ address, clock, logger, resource: [], scope: { name: 's', version: '1' } })
-  t.teardown(() => exporter.close())
-  let asked: number[] = []
-  const exhausted = { code: status.RESOURCE_EXHAUSTED }
-  const send = async (name: string, count: number, refuse: TraceCollector['refuse']): Promise<void> => {
-    asked = []
-    collector.refuse = (spans) => (asked.push(spans), refuse(spans))
-    for (let i = 0; i < count; i++) {
-      exporter.add(new Span(new Uint8Array(16).fill(1), new Uint8Array(8).fill(2), undefined, name, 1, 5, []))
+t.test(
+  'an exhausted collector gets spans again only if it names a retry delay, and large batches are split',
+  async (t) => {
+    const collector = await TraceCollector.start()
+    t.teardown(() => collector.close())
+    const clock = new HandClock()
+    const { logger } = recordingLogger()
+    const { address } = collector
+    const exporter = new SpanExporter({ address, clock, logger, resource: [], scope: { name: 's', version: '1' } })
+    t.teardown(() => exporter.close())
+    let asked: number[] = []
+    const exhausted = { code: status.RESOURCE_EXHAUSTED }
+    const send = async (name: string, count: number, refuse: TraceCollector['refuse']): Promise<void> => {
+      asked = []
+      collector.refuse = (spans) => (asked.push(spans), refuse(spans))
+      for (let i = 0; i < count; i++) {
+        exporter.add(new Span(new Uint8Array(16).fill(1), new Uint8Array(8).fill(2), undefined, name, 1, 5, []))
+      }
+      // The exporter may still be busy with the response to the previous request.
+      await waitFor('a request', () => {
+        if (asked.length === 0) clock.tick(EXPORT_LIMITS.delayMs)
+        return asked.length > 0
+      })
     }
-    // The exporter may still be busy with the answer to the request before.
-    await waitFor('a request', () => {
-      if (asked.length === 0) clock.tick(EXPORT_LIMITS.delayMs)
-      return asked.length > 0
+    const namesOf = (): string[] => collector.spans.map(({ name }) => name)
+    /** Leaves the exporter time to set a timer, if it is going to. */
+    const settled = (): Promise<void> => delay(100)
+
+    await send('dropped', 3, () => exhausted)
+    await settled()
+    t.equal(clock.timers, 0, 'nothing waits')
+    await send('taken', 2, () => undefined)
+    await waitFor('the spans behind it', () => collector.spans.length === 2)
+    t.same(namesOf(), ['taken', 'taken'])
+
+    await send('later', 1, () => (asked.length === 1 ? { ...exhausted, metadata: retryInfo(30) } : undefined))
+    await waitFor('a timer', () => clock.timers > 0)
+    clock.tick(29_000)
+    await settled()
+    t.equal(asked.length, 1)
+    clock.tick(1_000)
+    await waitFor('the second try', () => namesOf().includes('later'))
+
+    const details = 'grpc: received message larger than max (5000000 vs. 4194304)'
+    await send('large', 8, (spans) => (spans > 3 ? { ...exhausted, details } : undefined))
+    await waitFor('all parts', () => {
+      clock.tick(EXPORT_LIMITS.delayMs)
+      return namesOf().filter((name) => name === 'large').length === 8
     })
-  }
-  const namesOf = (): string[] => collector.spans.map(({ name }) => name)
-  /** Leaves the exporter time to set a timer, if it is going to. */
-  const settled = (): Promise<void> => delay(100)
-
-  await send('dropped', 3, () => exhausted)
-  await settled()
-  t.equal(clock.timers, 0, 'nothing waits')
-  await send('taken', 2, () => undefined)
-  await waitFor('the spans behind it', () => collector.spans.length === 2)
-  t.same(namesOf(), ['taken', 'taken'])
-
-  await send('later', 1, () => (asked.length === 1 ? { ...exhausted, metadata: retryInfo(30) } : undefined))
-  await waitFor('a timer', () => clock.timers > 0)
-  clock.tick(29_000)
-  await settled()
-  t.equal(asked.length, 1)
-  clock.tick(1_000)
-  await waitFor('the second try', () => namesOf().includes('later'))
-
-  const details = 'grpc: received message larger than max (5000000 vs. 4194304)'
-  await send('large', 8, (spans) => (spans > 3 ? { ...exhausted, details } : undefined))
-  await waitFor('all parts', () => {
-    clock.tick(EXPORT_LIMITS.delayMs)
-    return namesOf().filter((name) => name === 'large').length === 8
-  })
-  t.same(asked, [8, 4, 2, 2, 2, 2])
-  await send('too large', 1, () => ({ ...exhausted, details }))
-  await settled()
-  t.equal(clock.timers, 0)
-})
+    t.same(asked, [8, 4, 2, 2, 2, 2])
+    await send('too large', 1, () => ({ ...exhausted, details }))
+    await settled()
+    t.equal(clock.timers, 0)
+  },
+)
 
 t.test('without the flag no tracing code runs', async (t) => {
   // The bundler wraps a module in a function `init_...`, which each importer calls.

@@ -1,5 +1,5 @@
-// A little of every suite that needs no other program, in seconds: a server, a cluster that loses its leader, a snapshot and its restore,
-// and both simulators with a few seeds.
+// A little of every suite that needs no other program, in seconds: a server, a cluster that loses its leader, a
+// snapshot and its restore, and both simulators with a few seeds.
 import { execFile } from 'node:child_process'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -49,7 +49,7 @@ t.test('one server: put, get, watch; all of it is there after SIGKILL and in a r
   t.equal(await get(workbench.own(new GrpcClient(restored.endpoint))), 'hello')
 })
 
-t.test('three members go on without their leader, which catches up when it is back', async (t) => {
+t.test('three members continue without their leader, which catches up after its restart', async (t) => {
   const cluster = await new Workbench(t).startCluster({ kind: 'quorate', size: 3 })
   const leader = await cluster.leader()
   await put(leader.client, 'before')
@@ -63,7 +63,7 @@ t.test('three members go on without their leader, which catches up when it is ba
   t.equal(new Set((await cluster.hashes()).map(({ hash }) => hash)).size, 1, 'the same store on all members')
 })
 
-t.test(`${SEEDS} seeds of each simulator keep every promise`, async (t) => {
+t.test(`${SEEDS} seeds of each simulator keep all invariants`, async (t) => {
   for (let seed = 1; seed <= SEEDS; seed++) {
     t.equal(simulate(seed, STEPS).error, undefined, `raft, seed ${seed}`)
     t.equal((await new World(seed).run()).problem, undefined, `member, seed ${seed}`)

@@ -1,5 +1,5 @@
-// Checks database files with Go's bbolt and real etcd: both read them, etcd restores and writes them, and the result is
-// read here again.
+// Checks database files with Go's bbolt and real etcd: both read them, etcd restores and writes them, and quorate reads
+// the result again.
 import { execFile } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -207,7 +207,7 @@ for (const version of ['3.5', '3.4'] as ReferenceVersion[]) {
     for (let i = 0; i < 50; i++) live.set(`key/${i * 61}`, 'written by etcd')
     await withFile(join(dataDir, 'member/snap/db'), async (database) => {
       await database.file.check()
-      t.same(await liveKeys(database), live, 'what etcd has made of the file')
+      t.same(await liveKeys(database), live, 'the file as etcd rewrote it')
       t.equal((await database.lastRevision())?.main, 20_051)
     })
   })

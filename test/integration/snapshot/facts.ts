@@ -23,7 +23,7 @@ interface Alarms {
 export interface Facts {
   readonly revision: string
   readonly keys: readonly string[]
-  /** By revision; unreadable revisions have none. */
+  /** Hashes by revision; unreadable revisions have none. */
   readonly hashes: Readonly<Record<number, string>>
   readonly leases: readonly string[]
   readonly members: readonly string[]

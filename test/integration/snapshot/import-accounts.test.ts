@@ -7,7 +7,7 @@ import { Workbench } from '../../support/workbench.js'
 
 const messageOf = (outcome: Outcome<unknown>): string => (outcome.ok ? 'ok' : outcome.failure.message)
 
-t.test('imported accounts are enforced from the first request on', { skip: missing('etcd') }, async (t) => {
+t.test('imported users and roles are enforced from the first request on', { skip: missing('etcd') }, async (t) => {
   const workbench = new Workbench(t)
   const dataDir = join(workbench.directory(), 'data')
   const flags = ['--bcrypt-cost=4']

@@ -108,7 +108,7 @@ t.test('replaces a store that was never written to', async (t) => {
   t.equal(appliedIndexOf((await openNewest({ directories, logger: silentLogger })).backend), 5)
 })
 
-t.test('beside a store, the state with more entries of the log counts', async (t) => {
+t.test('if a store exists too, the state with more log entries wins', async (t) => {
   const roles = (name: string) => [
     { key: Buffer.from(name), value: Buffer.concat([Buffer.of(0x0a, name.length), Buffer.from(name)]) },
   ]
@@ -158,7 +158,7 @@ t.test('a snapshot of 3.6 or later, restored by 3.4, has the members of the rest
   t.equal(backend.get('members', Buffer.from('7')), undefined, 'the old cluster is gone')
 })
 
-t.test('uses a database received from a leader when the log begins after the own one', async (t) => {
+t.test("uses a database received from a leader when the log begins after the member's own database", async (t) => {
   const old = { ...MEMBER, peerUrls: ['http://old'] }
   const { fs, directories, start } = await world({ meta: metaRows(2), members: [encodeMemberRow(old)] }, log())
   const { wal } = await openWal(fs, PLACES.walDir, PLACES.snapDir, WAL_OPTIONS)

@@ -1,5 +1,5 @@
 // Writes random histories to real etcd, and starts quorate on its data directory after a clean stop and after SIGKILL:
-// the whole state must equal that of etcd. A snapshot then moves it back to etcd; etcd 3.7 goes on in place.
+// the whole state must equal that of etcd. A snapshot then moves it back to etcd; etcd 3.7 continues in place.
 //
 //   OPERATIONS=50000 SEED=7    number of operations, and seed
 import { cpSync } from 'node:fs'
@@ -107,7 +107,7 @@ const withPasswords: TextOf = (bucket, row) => {
   return exactly(bucket, { key: row.key, value: authpb.UserCodec.encode(user) })
 }
 
-const accountsInDatabase = async (dataDir: string, textOf: TextOf): Promise<Rows> => {
+const authInDatabase = async (dataDir: string, format: TextOf): Promise<Rows> => {
   const path = join(dataDir, 'member/snap/db')
   const file = await nodeFileSystem().open(path, 'read')
   const rows: Rows = {}
@@ -115,20 +115,20 @@ const accountsInDatabase = async (dataDir: string, textOf: TextOf): Promise<Rows
   for (const bucket of AUTH_BUCKETS) {
     rows[bucket] = []
     for await (const slice of database.bucket(bucket)?.scan() ?? []) {
-      rows[bucket].push(...slice.map((row) => textOf(bucket, row)))
+      rows[bucket].push(...slice.map((row) => format(bucket, row)))
     }
   }
   await file.close()
   return rows
 }
 
-const accountsInStore = async (dataDir: string, textOf: TextOf): Promise<Rows> => {
+const authInStore = async (dataDir: string, format: TextOf): Promise<Rows> => {
   const backend = await openStoreIn(join(dataDir, 'member/store'))
   const rows: Rows = {}
   for (const bucket of AUTH_BUCKETS) {
     rows[bucket] = []
     for await (const slice of backend.scan(bucket, EMPTY_BYTES, undefined)) {
-      rows[bucket].push(...slice.map((row) => textOf(bucket, row)))
+      rows[bucket].push(...slice.map((row) => format(bucket, row)))
     }
   }
   await backend.close()
@@ -150,7 +150,7 @@ const onlyHashed = (found: Facts, expected: Facts): Facts => ({
 
 for (const version of ['3.4', '3.5', '3.7'] as const) {
   for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
-    t.test(`imports etcd ${version}, ended by ${signal}`, { skip: missingReference(version) }, async (t) => {
+    t.test(`imports etcd ${version}, stopped by ${signal}`, { skip: missingReference(version) }, async (t) => {
       const workbench = new Workbench(t)
       const directory = workbench.directory()
       const [dataDir, copy] = [join(directory, 'data'), join(directory, 'copy')]
@@ -172,8 +172,8 @@ for (const version of ['3.4', '3.5', '3.7'] as const) {
       t.ok(Object.keys(expected.hashes).length > 1, `${Object.keys(expected.hashes).length} revisions are hashed`)
       t.same(onlyHashed(found, expected), expected)
       await subject.terminate()
-      const textOf = version === '3.4' ? withPasswords : exactly
-      t.same(await accountsInStore(dataDir, textOf), await accountsInDatabase(copy, textOf), 'users and roles')
+      const format = version === '3.4' ? withPasswords : exactly
+      t.same(await authInStore(dataDir, format), await authInDatabase(copy, format), 'users and roles')
 
       await subject.restart()
       t.same(await ask(subject), found, 'after another start')
@@ -182,7 +182,7 @@ for (const version of ['3.4', '3.5', '3.7'] as const) {
         const back = await workbench.start('reference', { version, dataDir, flags })
         t.same(await ask(back), found, 'back in etcd, in place')
         await back.terminate()
-        t.same(await accountsInDatabase(dataDir, textOf), await accountsInStore(dataDir, textOf), 'users and roles')
+        t.same(await authInDatabase(dataDir, format), await authInStore(dataDir, format), 'users and roles')
         return
       }
       if (signal === 'SIGTERM') return

@@ -1,5 +1,5 @@
-// One member changes its program in place, again and again: etcd and quorate use the same data directory, and each goes on with
-// everything that the other one has written and promised.
+// One member repeatedly changes its program in place: etcd and quorate use the same data directory, and each continues
+// with all data, votes and acknowledged entries of the other.
 import t, { type Test } from 'tap'
 import type { Cluster, ClusterMember, StartFlags } from '../../support/cluster.js'
 import { missing } from '../../support/repository.js'
@@ -56,7 +56,7 @@ const single = async (workbench: Workbench, flags: readonly string[] = []): Prom
 }
 
 for (const snapshotCount of [10, 10_000]) {
-  t.test(`goes to quorate and back, with snapshots after ${snapshotCount} entries`, { skip: needs }, async (t) => {
+  t.test(`migrates to quorate and back, with snapshots after ${snapshotCount} entries`, { skip: needs }, async (t) => {
     const workbench = new Workbench(t)
     const [, member] = await single(workbench, [`--snapshot-count=${snapshotCount}`])
     await writeSome(member, 'first')
@@ -71,7 +71,7 @@ for (const snapshotCount of [10, 10_000]) {
     t.match(member.log, /its data is newer/)
     for (const name of ['more', 'and more']) await writeSome(member, name)
     await member.kill()
-    t.match(await run(workbench, 'verify', '--data-dir', member.dataDir), { code: 0 }, 'an old database is no problem')
+    t.match(await run(workbench, 'verify', '--data-dir', member.dataDir), { code: 0 }, 'an old database does no harm')
   })
 }
 
@@ -97,7 +97,7 @@ t.test('a killed quorate member gets its database from a command', { skip: needs
   t.match(await save(), /the log starts after index/, "an old store does not replace etcd's newer database")
 })
 
-t.test('etcd 3.7 goes on with the log of 3.5, after quorate', { skip: needs || missing('etcd 3.5') }, async (t) => {
+t.test('etcd 3.7 continues the log of 3.5, after quorate', { skip: needs || missing('etcd 3.5') }, async (t) => {
   const workbench = new Workbench(t)
   const cluster = await workbench.startCluster({ kind: 'reference', version: '3.5', size: 1 })
   const member = cluster.members[0]!

@@ -1,5 +1,5 @@
-// Runs the steps of docs/operating/migration.md with real etcd 3.5 and its tools: moves a whole cluster here and back, and a
-// single member.
+// Runs the steps of docs/operating/migration.md with real etcd 3.5 and its tools: migrates a whole cluster to quorate
+// and back, and a single member.
 import { cpSync, existsSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
@@ -49,7 +49,7 @@ const restoreAll = async (t: Test, workbench: Workbench, cluster: Cluster, snaps
   }
 }
 
-t.test('moves a cluster of etcd here and back', { skip: missingReference('3.5') }, async (t) => {
+t.test('migrates an etcd cluster to quorate and back', { skip: missingReference('3.5') }, async (t) => {
   const workbench = new Workbench(t)
   const etcd = await workbench.startCluster({ kind: 'reference', size: 3 })
   await writeSome(t, etcd.members[0]!, 'etcd')
@@ -78,7 +78,7 @@ t.test('moves a cluster of etcd here and back', { skip: missingReference('3.5') 
 })
 
 t.test(
-  'plain passwords in the log of etcd 3.4 are valid on every member',
+  'plaintext passwords in the log of etcd 3.4 are valid on every member',
   { skip: missingReference('3.4') },
   async (t) => {
     const workbench = new Workbench(t)
@@ -108,37 +108,41 @@ t.test(
   },
 )
 
-t.test('moves one member here, and etcd continues from the old state', { skip: missingReference('3.5') }, async (t) => {
-  const workbench = new Workbench(t)
-  const etcd = await workbench.startCluster({ kind: 'reference', size: 1 })
-  const [old] = etcd.members as [ClusterMember]
-  await writeSome(t, old, 'etcd')
-  const before = await factsOf(old.client)
-  await old.terminate()
+t.test(
+  'migrates one member to quorate, and etcd continues from the old state',
+  { skip: missingReference('3.5') },
+  async (t) => {
+    const workbench = new Workbench(t)
+    const etcd = await workbench.startCluster({ kind: 'reference', size: 1 })
+    const [old] = etcd.members as [ClusterMember]
+    await writeSome(t, old, 'etcd')
+    const before = await factsOf(old.client)
+    await old.terminate()
 
-  const ours = await membersOn(workbench, 'quorate', etcd.options.directory, etcd)
-  const [member] = ours.members as [ClusterMember]
-  await member.start()
-  t.same(await factsOf(member.client), before)
-  await writeSome(t, member, 'only here')
-  await member.terminate()
+    const ours = await membersOn(workbench, 'quorate', etcd.options.directory, etcd)
+    const [member] = ours.members as [ClusterMember]
+    await member.start()
+    t.same(await factsOf(member.client), before)
+    await writeSome(t, member, 'only here')
+    await member.terminate()
 
-  const kept = join(member.dataDir, 'member/etcd')
-  t.ok(existsSync(join(kept, 'member/snap/db')))
-  const directory = workbench.directory()
-  cpSync(kept, join(directory, 'm1'), { recursive: true })
-  const back = await membersOn(workbench, 'reference', directory, etcd)
-  await startAll(back)
-  t.same(await factsOf(back.members[0]!.client), before, 'as if nothing had been')
-  await stopAll(back)
+    const kept = join(member.dataDir, 'member/etcd')
+    t.ok(existsSync(join(kept, 'member/snap/db')))
+    const directory = workbench.directory()
+    cpSync(kept, join(directory, 'm1'), { recursive: true })
+    const back = await membersOn(workbench, 'reference', directory, etcd)
+    await startAll(back)
+    t.same(await factsOf(back.members[0]!.client), before, 'as if nothing had been')
+    await stopAll(back)
 
-  // An old database in its old place changes nothing.
-  const here = await ours.members[0]!.start().then(() => factsOf(member.client))
-  await member.terminate()
-  cpSync(join(kept, 'member/snap/db'), join(member.dataDir, 'member/snap/db'))
-  await member.start()
-  t.same(await factsOf(member.client), here)
-})
+    // An old database at its old path changes nothing.
+    const here = await ours.members[0]!.start().then(() => factsOf(member.client))
+    await member.terminate()
+    cpSync(join(kept, 'member/snap/db'), join(member.dataDir, 'member/snap/db'))
+    await member.start()
+    t.same(await factsOf(member.client), here)
+  },
+)
 
 t.test('one of three directories becomes a cluster of its own', { skip: missingReference('3.5') }, async (t) => {
   const workbench = new Workbench(t)

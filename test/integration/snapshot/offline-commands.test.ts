@@ -57,7 +57,7 @@ const runAll = async (workbench: Workbench, dataDir: string): Promise<Record<str
 }
 
 for (const sample of readdirSync(SAMPLES).filter((name) => name.endsWith('.tar.br'))) {
-  t.test(`the store of ${sample} stays as it is`, { skip: missing('tar') }, async (t) => {
+  t.test(`the store of ${sample} stays unchanged`, { skip: missing('tar') }, async (t) => {
     const workbench = new Workbench(t)
     const dataDir = unpack(sample, workbench.directory())
     const before = await contentOf(dataDir)

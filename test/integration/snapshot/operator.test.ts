@@ -129,7 +129,7 @@ for (const round of ROUNDS) {
       key: Buffer.from('new'),
       value: Buffer.from('x'),
     })
-    t.equal(Number(header.revision), Number(before.revision) + 1, 'revisions go on')
+    t.equal(Number(header.revision), Number(before.revision) + 1, 'revisions continue')
     await ctl(one, 'lease', 'revoke', BigInt(lease).toString(16))
     const leased = before.keys.filter((text) => text.includes(`"lease":"${lease}"`)).length
     t.ok(leased > 0)

@@ -20,7 +20,7 @@ import { SimFileSystem } from '../../support/sim-file-system.js'
 const CLUSTER = 5n as ClusterId
 const SNAP = '/data/member/snap'
 
-/** Without the room that etcd leaves at the end of its own file, and does not send. */
+/** Omits the unused space at the end of etcd's file, which etcd does not send. */
 const databaseOf = async (version: string): Promise<Buffer> => {
   const bytes = gunzipSync(readFileSync(join(repositoryRoot, `src/storage/bbolt/testdata/etcd-${version}.db.gz`)))
   return bytes.subarray(0, (await EtcdDatabase.open(memorySource('db', bytes))).file.sizeBytes)
@@ -131,7 +131,7 @@ t.test('small pieces are written together', async (t) => {
   t.equal(writes, 4)
 })
 
-t.test('the members are those in the data of the snapshot: 3.5 has lost changes in its buckets', async (t) => {
+t.test('the membership comes from the data of the snapshot, since 3.5 has lost changes in its buckets', async (t) => {
   const bytes = await databaseOf('3.5')
   const { receiver, receive } = world()
   const message = await messageFor(bytes, 'http://moved')
@@ -142,7 +142,7 @@ t.test('the members are those in the data of the snapshot: 3.5 has lost changes 
   }
 })
 
-t.test('refuses what is not the state of the message, and leaves nothing behind', async (t) => {
+t.test('refuses a database that does not match the message, and leaves no file', async (t) => {
   const bytes = await databaseOf('3.5')
   const other = await messageFor(bytes)
   other.snapshot!.metadata!.confState!.voters.push(99n as MemberId)
@@ -172,7 +172,7 @@ t.test('refuses what is not the state of the message, and leaves nothing behind'
   t.same(await directories.list(), ['store.next'], 'the next one is welcome')
 })
 
-t.test('a cut or damaged database is refused or read, and never stops the member', async (t) => {
+t.test('a truncated or corrupt database is refused or read, and never stops the member', async (t) => {
   const bytes = await databaseOf('3.5')
   const message = await messageFor(bytes)
   const outcomes = { taken: 0, refused: 0 }
@@ -196,7 +196,7 @@ t.test('a cut or damaged database is refused or read, and never stops the member
   t.ok(outcomes.refused > 20 && outcomes.taken > 5, JSON.stringify(outcomes))
 })
 
-t.test('a full disk ends the snapshot without a trace', async (t) => {
+t.test('a full disk aborts the snapshot and leaves no file', async (t) => {
   const bytes = await databaseOf('3.5')
   const full = (disk: FileSystem): FileSystem => ({
     list: (path) => disk.list(path),

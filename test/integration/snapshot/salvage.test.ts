@@ -58,7 +58,7 @@ t.test('the member names the command, which lists the lost key', async (t) => {
   )
   const bytes = readFileSync(path)
   writeFileSync(path, bytes.fill('!', bytes.indexOf('newest'), bytes.indexOf('newest') + 2))
-  // As the member does when it finds the corruption.
+  // The member does the same when it finds the corruption.
   writeFileSync(path.replace(/val$/, 'suspect'), '')
   await t.rejects(member.start(), new RegExp(`quorate snapshot save FILE --data-dir ${dataDir} --salvage`))
 
@@ -72,7 +72,7 @@ t.test('the member names the command, which lists the lost key', async (t) => {
   t.same(stampOf(dataDir), stamp)
 })
 
-t.test('the commands of the manual bring the rest back', async (t) => {
+t.test('the commands of the manual recover the rest', async (t) => {
   const script = (
     example('docs/operating/lost-majority.md', 'quorate snapshot save salvaged.db') +
     example('docs/operating/lost-majority.md', 'mv /var/lib/etcd')

@@ -7,12 +7,17 @@ import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
 import { etcdctl } from '../../support/etcdctl.js'
 import { GrpcClient } from '../../support/grpc-client.js'
-import type { HashKVResponse, LeaseGrantResponse, PutResponse } from '../../support/messages.js'
+import {
+  type HashKVResponse,
+  type LeaseGrantResponse,
+  type PutResponse,
+  type StatusResponse,
+} from '../../support/messages.js'
 import { freePort } from '../../support/ports.js'
 import { missingReference, ReferenceEtcd } from '../../support/reference-etcd.js'
 import { findTool, repositoryRoot } from '../../support/repository.js'
 import type { Server } from '../../support/server.js'
-import { waitFor, delay } from '../../support/wait.js'
+import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 t.setTimeout(5 * 60_000)
@@ -79,7 +84,9 @@ const fill = async (t: Test): Promise<Filled & { readonly workbench: Workbench }
   const client = workbench.own(new GrpcClient(server.endpoint))
   const { ID: lease } = await client.call<LeaseGrantResponse>('Lease/LeaseGrant', { TTL: '5000' })
   const stop = writing(client, lease)
-  await delay(1500)
+  const revision = async (): Promise<number> =>
+    Number((await client.call<StatusResponse>('Maintenance/Status')).header.revision)
+  await waitFor('several versions of each key', async () => (await revision()) > 5 * KEYS, { timeoutMs: 60_000 })
   const compacted = (await stop()) >> 1
   await client.call('KV/Compact', { revision: String(compacted), physical: true })
   await waitFor('the storage version', async () => {
@@ -138,12 +145,12 @@ t.test('saves under load with each client, restores with each tool, serves with 
         key: Buffer.from('new'),
         value: Buffer.from('x'),
       })
-      t.equal(Number(header.revision), revision + 1, 'it goes on')
+      t.equal(Number(header.revision), revision + 1, 'etcd continues')
     } finally {
       await etcd.stop('SIGTERM')
     }
     const verified = await quorate('verify', `--data-dir=${dataDir}`)
-    t.match(verified.stdout, /^log: ok .*\nsnap\/.*: ok .*\nsnap\/db: ok .*\n/, 'what etcd has made of it')
+    t.match(verified.stdout, /^log: ok .*\nsnap\/.*: ok .*\nsnap\/db: ok .*\n/, 'the state as etcd restored it')
   }
 })
 
@@ -292,7 +299,7 @@ t.test('saves from servers with TLS and with users, and explains failures', { sk
   }
 })
 
-t.test('verify reads our own data directories, and names the damage', { skip }, async (t) => {
+t.test("verify reads quorate's data directories, and reports corruption", { skip }, async (t) => {
   const { server, client } = await fill(t)
   const { dataDir } = server.options
   const running = await failureOf(quorate('verify', `--data-dir=${dataDir}`))
@@ -306,7 +313,7 @@ t.test('verify reads our own data directories, and names the damage', { skip }, 
   t.match(store, { part: 'store', ok: true, revision: Number(header.revision), hashKv: hash, members: 1 })
 
   await t.test(
-    'run by root, it leaves all to the user of the server',
+    "run by root, it gives all files to the server's user",
     { skip: process.getuid?.() !== 0 && 'needs root' },
     async (t) => {
       const storeDir = join(dataDir, 'member/store')

@@ -1,5 +1,5 @@
-// A cluster gets its first account, and a downgrade, when the last member of a release without support for them is
-// gone, and works normally until then.
+// A cluster accepts its first user, and a downgrade, once the last member of a release without support for them is
+// gone. It works normally until then.
 import { renameSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
@@ -21,7 +21,7 @@ const enableDowngrade = async ({ client }: ClusterMember): Promise<string> => {
   return outcome.ok ? 'ok' : outcome.failure.message
 }
 
-for (const { commit } of RELEASES.filter(({ hasAccounts }) => !hasAccounts)) {
+for (const { commit } of RELEASES.filter(({ hasAuth }) => !hasAuth)) {
   const skip = cannotBuild(commit)
   const released = skip === false ? buildRelease(commit, new Workbench(t).directory()) : ''
 
@@ -45,7 +45,7 @@ for (const { commit } of RELEASES.filter(({ hasAccounts }) => !hasAccounts)) {
     await client.call('Auth/Authenticate', { name: 'root', password: 'secret' })
   })
 
-  t.test(`accounts wait for members of ${commit}`, { skip }, async (t) => {
+  t.test(`changes of users and roles wait for members of ${commit}`, { skip }, async (t) => {
     const workbench = new Workbench(t)
     const mainPaths = [undefined, released, released]
     const flags = ['--bcrypt-cost=4']
@@ -76,17 +76,17 @@ for (const { commit } of RELEASES.filter(({ hasAccounts }) => !hasAccounts)) {
     }
     const away = old[0]!
     await away.terminate()
-    t.equal(await addUser(today, 'bob'), 'ok', 'later accounts need a quorum alone')
+    t.equal(await addUser(today, 'bob'), 'ok', 'later users need only a quorum')
 
-    // The release would skip accounts, and allow all clients everything. It cannot open today's store, but would make
-    // its own from the log.
+    // The release would skip authentication, and allow all clients everything. It cannot open the current store, but
+    // would make its own from the log.
     const [store, kept] = [join(away.dataDir, 'member/store'), join(workbench.directory(), 'store')]
     renameSync(store, kept)
     away.launch({ mainPath: released })
     await waitFor('the refusal', () => away.log.includes('server version incompatibility'), { timeoutMs: 30_000 })
     for (let i = 0; i < 10; i++) await today.client.call('KV/Put', put)
     const read = { ...put, serializable: true }
-    t.notOk((await away.client.attempt('KV/Range', read, { timeoutMs: 500 })).ok, 'nobody is let in')
+    t.notOk((await away.client.attempt('KV/Range', read, { timeoutMs: 500 })).ok, 'no client is admitted')
     t.notOk(away.isReady)
     await away.kill()
     rmSync(store, { recursive: true })

@@ -26,13 +26,19 @@ export const cannotBuild = (commit: string): string | false => {
   return status !== 0 && `${commit} is not in the history here (git fetch --unshallow gets it)`
 }
 
-/** Builds all that a package of the release needs in the empty `directory`. @throws with the output of the failed step */
+/**
+ * Builds all that a package of the release needs in the empty `directory`.
+ * @throws with the output of the failed step
+ */
 export const buildPackage = (commit: string, directory: string): void => {
   unpack(commit, directory, [])
   run(process.execPath, ['scripts/build.mjs'], directory)
 }
 
-/** Returns the path of the release's `main.js`; `directory` must be empty. @throws with the output of the failed step. */
+/**
+ * Returns the path of the release's `main.js`; `directory` must be empty.
+ * @throws with the output of the failed step.
+ */
 export const buildRelease = (commit: string, directory: string): string => {
   unpack(commit, directory, SOURCES)
   const installed = join(repositoryRoot, 'node_modules')
@@ -51,7 +57,7 @@ const unpack = (commit: string, directory: string, paths: readonly string[]): vo
   else run('npm', ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--no-fund'], directory)
 }
 
-/** Tells whether the run-time packages of the release are installed here in the same versions. */
+/** Returns whether the run-time packages of the release are installed here in the same versions. */
 const hasPackagesOf = (lockPath: string): boolean => {
   const { packages } = JSON.parse(readFileSync(lockPath, 'utf8')) as { packages: Record<string, LockedPackage> }
   return Object.entries(packages).every(([path, { version, dev = false, optional = false }]) => {

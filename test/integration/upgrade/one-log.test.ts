@@ -1,12 +1,12 @@
-// Members of a release and of the current build end with the same state, whichever of them clients ask for what the two
-// judge at different moments, or refuse at different places.
+// Members of a release and of the current build reach the same state, whichever of them receives requests that the two
+// check or refuse at different stages.
 import t from 'tap'
 import type { ClusterMember } from '../../support/cluster.js'
 import { waitFor } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { buildRelease, cannotBuild } from './build-release.js'
 
-/** The last release whose members judge compactions and alarms again when they apply them. */
+/** The last release whose members authorize compactions and alarms again when they apply them. */
 const COMMIT = 'aa2450f'
 const CHECK_MS = 1000
 

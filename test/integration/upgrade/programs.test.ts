@@ -112,7 +112,8 @@ for (const [i, { commit }] of RELEASES.entries()) {
       'the programs call every method',
     )
 
-    // TypeScript cannot compare two copies of the overloads of `Txn.then` once there are new operations. The program calls `txn`.
+    // TypeScript cannot compare two copies of the overloads of `Txn.then` once there are new operations. The program
+    // calls `txn`.
     write(join(released, 'types/client/api.d.ts'), types.get('client/api.d.ts')!.replaceAll(/^ {4}txn[(<].*$/gm, ''))
     const files = { ...program, 'fits.mts': fitting(types) }
     t.equal(await compile(now, { quorate: repositoryRoot, released }, files), '', 'compiles with the current ones')

@@ -24,17 +24,17 @@ export interface Release {
   readonly stored: StoredValues
   /** Values of a second sample, `data-COMMIT-encrypted`, whose key file is `keys`. */
   readonly encrypted?: StoredValues
-  /** True when the samples include an archive of `quorate backup`. */
+  /** Whether the samples include an archive of `quorate backup`. */
   readonly hasArchive: boolean
-  /** True when members of the release apply requests about accounts. */
-  readonly hasAccounts: boolean
+  /** Whether members of the release apply requests about users and roles. */
+  readonly hasAuth: boolean
 }
 
 export const RELEASES: readonly Release[] = [
   {
     commit: '6d803db',
     dataVersion: 1,
-    hasAccounts: false,
+    hasAuth: false,
     hasArchive: false,
     stored: {
       revision: 260,
@@ -51,7 +51,7 @@ export const RELEASES: readonly Release[] = [
   {
     commit: 'aa2450f',
     dataVersion: 1,
-    hasAccounts: true,
+    hasAuth: true,
     hasArchive: true,
     stored: {
       revision: 217,
@@ -69,7 +69,7 @@ export const RELEASES: readonly Release[] = [
   {
     commit: '235b9f2',
     dataVersion: 2,
-    hasAccounts: true,
+    hasAuth: true,
     hasArchive: true,
     stored: {
       revision: 217,

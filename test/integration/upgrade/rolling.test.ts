@@ -27,7 +27,7 @@ t.setTimeout(RELEASES.length * 5 * 60_000)
 
 const sameHashes = async (t: Test, cluster: Cluster): Promise<void> => {
   const hashes = await cluster.hashes()
-  t.equal(hashes.length, cluster.members.length, 'every member answers')
+  t.equal(hashes.length, cluster.members.length, 'every member responds')
   t.equal(new Set(hashes.map(({ hash }) => hash)).size, 1, 'equal hashes on all members')
 }
 
@@ -67,7 +67,7 @@ const callsThroughFollower = async (t: Test, { client }: ClusterMember): Promise
   t.equal((await keepAlive.next())?.TTL, String(TTL_SECONDS), 'a follower renews a lease')
   keepAlive.halfClose()
   const { keys } = await client.call<LeaseTimeToLiveResponse>('Lease/LeaseTimeToLive', { ID, keys: true })
-  t.same(keys.map(String), ['leased'], 'a follower tells the keys of a lease')
+  t.same(keys.map(String), ['leased'], 'a follower returns the keys of a lease')
 }
 
 /** `leading` and `lagging` are the `mainPath` of two builds. */
@@ -131,6 +131,6 @@ for (const { commit, dataVersion } of RELEASES) {
     await t.test('released members get a snapshot from a current leader', (t) => catchUp(t, TODAY, released))
     await t.test('current members get a snapshot from a released leader', (t) => catchUp(t, released, TODAY))
     if (commit === RELEASES.findLast((release) => release.dataVersion === dataVersion)!.commit)
-      await t.test('a member goes back to the release', (t) => goBack(t, released, dataVersion))
+      await t.test('a member rolls back to the release', (t) => goBack(t, released, dataVersion))
   })
 }

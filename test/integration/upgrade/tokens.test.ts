@@ -1,4 +1,5 @@
-// A cluster of a release that knows no token goes on beside the current build, and learns its token with the upgrade.
+// A cluster of a release that knows no token works together with the current build, and learns its token with the
+// upgrade.
 import t from 'tap'
 import type { ClusterMember } from '../../support/cluster.js'
 import { waitForLog } from '../../support/wait.js'

@@ -1,5 +1,5 @@
-// Calls the services of a member as a transport does: it encodes small responses at once, and pulls large ones once in a
-// turn. It counts the bytes and decodes nothing.
+// Calls the services of a member as a transport does: it encodes small responses at once, and pulls large ones once in
+// a turn. It counts the bytes and decodes nothing.
 import {
   ANONYMOUS,
   type Clock,

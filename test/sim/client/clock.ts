@@ -1,7 +1,7 @@
 // Simulated time: a queue of events, and a clock for each simulated process.
 //
-// `HandClock` spends two iterations of the real event loop on each timer. This queue only drains the promises between two
-// events, which is what makes thousands of seeds affordable.
+// `HandClock` spends two iterations of the real event loop on each timer. This queue only drains the promises between
+// two events, which is what makes thousands of seeds affordable.
 
 import type { Clock, Timer } from '#src/env/index.js'
 
@@ -45,7 +45,10 @@ export class Timeline {
     return true
   }
 
-  /** Runs events until `work` has settled. @throws Error after `limitMs` */
+  /**
+   * Runs events until `work` has settled.
+   * @throws Error after `limitMs`
+   */
   async run(work: Promise<void>, limitMs: number): Promise<void> {
     const state = { isOver: false }
     const ended = work.finally(() => (state.isOver = true))

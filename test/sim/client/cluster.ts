@@ -34,12 +34,12 @@ export interface Node {
   readonly member: Member
   readonly clock: ProcessClock
   readonly channel: LocalChannel
-  /** Breaks the calls under way, when the process ends. */
+  /** Callbacks that break the calls in flight when the process exits. */
   readonly calls: Set<() => void>
 }
 
 export class Cluster {
-  /** Empty while the cluster is down. */
+  /** Running nodes; none while the cluster is down. */
   nodes: readonly Node[] = []
   /** Only the operator can connect. */
   isCutOff = false

@@ -1,5 +1,6 @@
-// Programs that call `atomically`, and the check of their commits. Each call writes its own id, so the history tells how
-// often it took effect: once after a success, at most once after an unknown outcome, and never after another failure.
+// Programs that call `atomically`, and the check of their commits. Each call writes its own id, so the history tells
+// how often it took effect: once after a success, at most once after an unknown outcome, and never after another
+// failure.
 
 import type { Atomic, EtcdClient } from '#src/index.js'
 import { type Scene, checkError, repeat } from './scene.js'
@@ -18,7 +19,7 @@ interface Call {
 
 export class Committers {
   readonly #scene: Scene
-  /** By id. */
+  /** Calls by id. */
   readonly #calls: Call[] = []
 
   constructor(scene: Scene) {
@@ -44,7 +45,7 @@ export class Committers {
     })
   }
 
-  /** Call it when no request is under way. */
+  /** Call it when no request is in flight. */
   check(): void {
     const { truth } = this.#scene
     const ids = truth.history.filter(isCommit).map(({ value }) => parseInt(value))

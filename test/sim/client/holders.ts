@@ -1,7 +1,7 @@
 // Programs that take locks and lead elections, and the check of mutual exclusion.
 //
-// A program holds a lock from the moment it gets it until its signal aborts. Its key must be the oldest of the queue for
-// all that time. Only an operator or a restore may take the key away first, and then the signal must follow.
+// A program holds a lock from the moment it gets it until its signal aborts. Its key must be the oldest of the queue
+// for all that time. Only an operator or a restore may take the key away first, and then the signal must follow.
 
 import type { EtcdClient, Lease, Lock } from '#src/index.js'
 import { Planned, type Scene, checkError, repeat } from './scene.js'
@@ -117,7 +117,7 @@ export class Holders {
     }
   }
 
-  /** Whether the program believes that it holds the lock, and nobody has taken it by force. */
+  /** Whether the program believes that it holds the lock, and the lock was not taken by force. */
   #isBound({ lock, epoch }: Holder): boolean {
     return (
       !lock.signal.aborted && epoch === this.#scene.truth.epoch && !this.#doomed.has(`${lock.key}@${lock.revision}`)

@@ -1,4 +1,5 @@
-// Planted mistakes that the simulation must find. Each one makes the links of all clients behave as a faulty client would.
+// Planted mistakes that the simulation must find. Each one makes the links of all clients behave as a faulty client
+// would.
 
 import { EtcdError, type Link } from '#src/client/index.js'
 import { etcdserverpb, mvccpb } from '#src/proto/index.js'
@@ -48,7 +49,7 @@ const withoutDeletions = (prefix: string): Mistake =>
 
 const withoutClusterId = inWatches(({ header }) => void Object.assign(header ?? {}, { clusterId: 0n }))
 
-/** Falsifies the read by which a watch tells a restore from a member that lags. */
+/** Falsifies the read by which a watch distinguishes a restore from a lagging member. */
 const withFuturePositions = replace((link) => ({
   unary: async (service, method, request, options) => {
     const response = await link.unary(service, method, request, options)

@@ -1,5 +1,5 @@
-// The operator of the simulated cluster: writes the data that programs follow, and causes all faults but those of single
-// messages. Each run draws its own subset of the faults, so that the frequent ones do not hide the others.
+// The operator of the simulated cluster: writes the data that programs follow, and causes all faults but those of
+// single messages. Each run draws its own subset of the faults, so that the frequent ones do not hide the others.
 
 import type { BackendRow } from '#src/env/index.js'
 import type { EtcdClient } from '#src/index.js'
@@ -74,7 +74,9 @@ export class Operator {
     await Promise.all([repeat(scene, 800, disturb), repeat(scene, writePauseMs, write), this.#maybeRestore(durationMs)])
   }
 
-  /** Deletes the keys of locks that a restore has brought back, as the manual says. Their programs have forgotten them. */
+  /**
+   * Deletes the keys of locks that a restore has brought back, as the manual says. Their programs have forgotten them.
+   */
   async removeRestoredLocks(): Promise<void> {
     for (const pair of this.#scene.truth.below('queue/')) {
       if (pair.createRevision > this.#restoredRevision) continue

@@ -1,5 +1,5 @@
-// Runs seeds of the client simulation, in a worker thread: the async hooks of the test runner would slow every promise, and
-// take the errors that simulated programs leave unhandled on purpose.
+// Runs seeds of the client simulation, in a worker thread: the async hooks of the test runner would slow every promise,
+// and take the errors that simulated programs leave unhandled on purpose.
 
 import { Worker, isMainThread, parentPort, workerData } from 'node:worker_threads'
 import { MISTAKES } from './mistakes.js'

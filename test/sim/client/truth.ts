@@ -1,4 +1,5 @@
-// History of the store as the members apply it, and the violations that a run has found. Programs compare their view with it.
+// History of the store as the members apply it, and the violations that a run has found. Programs compare their view
+// with it.
 
 import type { Change } from '#src/core/mvcc/change.js'
 import { mvccpb } from '#src/proto/index.js'
@@ -19,7 +20,7 @@ export class Truth {
   /** One history for each cluster; that of a restored cluster begins like the one before. */
   readonly histories: Written[][] = []
   readonly violations = new Set<string>()
-  /** Counts what has happened, so that a test can tell that the runs reach the rare cases. */
+  /** Counts events, so that a test can check that the runs reach the rare cases. */
   readonly counts = new Map<string, number>()
   /** Called before a change takes effect in `pairs`. */
   readonly listeners: ((change: Written) => void)[] = []

@@ -102,7 +102,7 @@ export function requestOf({ type, data }: LogEntry): etcdserverpb.InternalRaftRe
   return etcdserverpb.InternalRaftRequestCodec.decode(data, 0, data.length)
 }
 
-/** Tells whether a lease ended early, without being revoked by a client. */
+/** Returns whether a lease ended early, without being revoked by a client. */
 export function judgeLeases(
   entries: readonly LogEntry[],
   appendedMs: ReadonlyMap<number, number>,

@@ -4,8 +4,8 @@ import { type Index, NO_INDEX } from '#src/base/index.js'
 import type { LogEntry, LogHardState, LogSnapshot, LogStorage, RecoveredLog } from '#src/env/index.js'
 import { raftpb } from '#src/proto/index.js'
 
-export class EventHistory {
-  /** By index, from 1 on. */
+export class TrueLog {
+  /** Entries by index, from 1 on. */
   entries: LogEntry[] = []
   /** Snapshots saved so far. */
   snapshots = 0
@@ -16,14 +16,15 @@ export class EventHistory {
   }
 
   /**
-   * Compares the journal with the log found by a restart, and drops lost entries.
+   * Compares the true log with the log found by a restart, and drops lost entries.
    * @returns a description of an error in the log itself, if any.
    */
   recover({ snapshot, entries }: RecoveredLog): string | undefined {
     const base = snapshot?.index ?? NO_INDEX
     for (const entry of entries) {
       const appended = this.entries[entry.index - 1]
-      if (appended === undefined || textOf(appended) !== textOf(entry)) return `entry ${entry.index} was never appended`
+      if (appended === undefined || describeEntry(appended) !== describeEntry(entry))
+        return `entry ${entry.index} was never appended`
     }
     const last = entries.at(-1)?.index ?? base
     if (last < base || this.entries.length < base) return `a snapshot at ${base} in a log of ${this.entries.length}`
@@ -32,34 +33,34 @@ export class EventHistory {
   }
 }
 
-const textOf = ({ type, term, index, data }: LogEntry): string =>
+const describeEntry = ({ type, term, index, data }: LogEntry): string =>
   `${index}@${term} ${type} ${Buffer.from(data).toString('latin1')}`
 
 /** Returns an entry in the form that raft passes to the state machine. */
 export const entryOf = ({ type, term, index, data }: LogEntry): raftpb.Entry =>
   Object.assign(new raftpb.Entry(), { type, term, index, data })
 
-/** Records everything that passes to `log` in the journal. */
+/** Records everything that passes to `log` in the true log. */
 export class RecordingLog implements LogStorage {
   readonly #log: LogStorage
-  readonly #eventHistory: EventHistory
+  readonly #trueLog: TrueLog
   readonly #onAppend: (entries: readonly LogEntry[]) => void
 
-  constructor(log: LogStorage, eventHistory: EventHistory, onAppend: (entries: readonly LogEntry[]) => void) {
+  constructor(log: LogStorage, trueLog: TrueLog, onAppend: (entries: readonly LogEntry[]) => void) {
     this.#log = log
-    this.#eventHistory = eventHistory
+    this.#trueLog = trueLog
     this.#onAppend = onAppend
   }
 
   append(hardState: LogHardState | undefined, entries: readonly LogEntry[]): Promise<void> {
-    this.#eventHistory.append(entries)
+    this.#trueLog.append(entries)
     this.#onAppend(entries)
     return this.#log.append(hardState, entries)
   }
 
   async saveSnapshot(snapshot: LogSnapshot): Promise<void> {
     await this.#log.saveSnapshot(snapshot)
-    this.#eventHistory.snapshots++
+    this.#trueLog.snapshots++
   }
 
   async install(
@@ -67,10 +68,10 @@ export class RecordingLog implements LogStorage {
     hardState: LogHardState | undefined,
     entries: readonly LogEntry[],
   ): Promise<void> {
-    this.#eventHistory.append(entries)
+    this.#trueLog.append(entries)
     this.#onAppend(entries)
     await this.#log.install(snapshot, hardState, entries)
-    this.#eventHistory.snapshots++
+    this.#trueLog.snapshots++
   }
 
   release(index: Index): Promise<void> {

@@ -14,7 +14,7 @@ export interface LifeOptions {
   readonly clients: number
   /** Maximum time between two calls of a client. */
   readonly thinkMsMax: number
-  /** True when the process stalls now and then. */
+  /** Whether the process stalls now and then. */
   readonly stalls: boolean
   /** Maximum time between two slices of an entry; 0: an entry is applied in one slice. */
   readonly sliceGapMsMax: number

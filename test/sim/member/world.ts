@@ -28,7 +28,7 @@ import { SimBackend } from '../../support/sim-backend.js'
 import { SimCrashed, SimFileSystem } from '../../support/sim-file-system.js'
 import { slowFileSystem } from '../../support/slow-file-system.js'
 import { type Call, type Renewal, Verdict, judgeLeases, requestOf } from './calls.js'
-import { EventHistory, RecordingLog, entryOf } from './journal.js'
+import { TrueLog, RecordingLog, entryOf } from './journal.js'
 import { type LifeOptions, type RunOptions, lifeOptions, runOptions } from './options.js'
 
 const DIR = '/data/member/wal'
@@ -79,7 +79,7 @@ export class World {
   readonly #random: SeededRandom
   readonly #options: RunOptions
   readonly #plants: Plants
-  readonly #eventHistory = new EventHistory()
+  readonly #trueLog = new TrueLog()
   readonly #fs: SimFileSystem
   readonly #backend: SimBackend
   readonly #calls: Call[] = []
@@ -115,7 +115,7 @@ export class World {
       await this.#live(lifeOptions(this.#random))
     }
     if (this.#problem === undefined) await this.#finish()
-    this.counts.snapshots = this.#eventHistory.snapshots
+    this.counts.snapshots = this.#trueLog.snapshots
     return { problem: this.#problem, trace: this.#trace.join('\n'), counts: this.counts }
   }
 
@@ -260,7 +260,7 @@ export class World {
       for (const { index } of entries) this.#appendedMs.set(index, life.clock.monotonicMs())
     }
     const record = (log: LogStorage): LogStorage =>
-      new RecordingLog(this.#plants.log?.(log) ?? log, this.#eventHistory, onAppend)
+      new RecordingLog(this.#plants.log?.(log) ?? log, this.#trueLog, onAppend)
     return {
       exists: () => hasWal(fs, DIR),
       create: async (ids) => {
@@ -269,10 +269,10 @@ export class World {
       },
       open: async () => {
         const { wal, recovered } = await openWal(fs, DIR, SNAP, walOptions)
-        const before = this.#eventHistory.entries.length
-        const problem = this.#eventHistory.recover(recovered)
+        const before = this.#trueLog.entries.length
+        const problem = this.#trueLog.recover(recovered)
         if (problem !== undefined) this.#fail(problem)
-        if (this.#eventHistory.entries.length < before) this.counts.lostEntries++
+        if (this.#trueLog.entries.length < before) this.counts.lostEntries++
         return { log: record(wal), recovered }
       },
     }
@@ -469,7 +469,7 @@ export class World {
 
   #checkState(state: unknown, applied: number, who: string): void {
     const model = new Model()
-    for (const entry of this.#eventHistory.entries.slice(0, applied)) {
+    for (const entry of this.#trueLog.entries.slice(0, applied)) {
       const request = requestOf(entry)
       if (request !== undefined) model.apply(request)
     }
@@ -480,8 +480,8 @@ export class World {
   }
 
   #judge(member: Member): void {
-    const entries = this.#eventHistory.entries.slice(0, member.applied.index)
-    if (entries.length !== this.#eventHistory.entries.length) this.#fail('durable entries are not applied')
+    const entries = this.#trueLog.entries.slice(0, member.applied.index)
+    if (entries.length !== this.#trueLog.entries.length) this.#fail('durable entries are not applied')
     const verdict = new Verdict(entries)
     const problem = verdict.judge(this.#calls)
     if (problem !== undefined) this.#fail(problem)
@@ -498,7 +498,7 @@ export class World {
   async #compareWithReplay(life: Life, member: Member): Promise<void> {
     const backend = new MemoryBackend()
     const replay = await TestMachine.open(backend, quickClock())
-    replay.machine.applyAll(this.#eventHistory.entries.map(entryOf))
+    replay.machine.applyAll(this.#trueLog.entries.map(entryOf))
     const replayed = replay.store.hashKv(0)
     // Compactions continue only while their rows are committed.
     await sweep(
@@ -560,7 +560,7 @@ class Life {
   }
 }
 
-/** Tells whether an error only reports that the machine has stopped. */
+/** Returns whether an error only reports that the machine has stopped. */
 function isCrash(error: unknown): boolean {
   if (error instanceof SimCrashed) return true
   return (error instanceof WalFailed || error instanceof CommitFailed) && isCrash(error.cause)

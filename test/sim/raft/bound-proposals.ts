@@ -1,5 +1,5 @@
-// Proposals that are bound to a term (`RawNode.proposalTerm`): in the log before the first entry of a later term, or never. Members make a
-// lost one again, so one that came back would happen twice.
+// Proposals that are bound to a term (`RawNode.proposalTerm`): in the log before the first entry of a later term, or
+// never. Members make a lost one again, so one that came back would happen twice.
 
 import type { Term } from '#src/base/index.js'
 import type { Entry } from '#src/core/raft/pb.js'
@@ -18,7 +18,10 @@ export class BoundProposals {
     this.#waiting.set(text, boundTo)
   }
 
-  /** In the order of the log; members may repeat what others have applied. @throws Violation */
+  /**
+   * Takes entries in log order; members may repeat what others have applied.
+   * @throws Violation
+   */
   onApplied({ data, term, index, type }: Entry): void {
     if (type !== 0) return
     const text = Buffer.from(data).toString('latin1')

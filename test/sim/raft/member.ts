@@ -49,7 +49,7 @@ export interface MemberHooks {
   recovered?(state: RaftState): RaftState
   /** Reports a job as durable when it is handed out. */
   readonly acknowledgeEarly?: boolean
-  /** Tells which messages are sent when their job is handed out, before it is durable. */
+  /** Selects the messages that are sent when their job is handed out, before it is durable. */
   releaseEarly?(message: Message): boolean
   /** Writes the hard state of a job before its snapshot. */
   readonly snapshotLast?: boolean

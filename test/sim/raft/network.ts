@@ -59,7 +59,7 @@ export class Network {
     return true
   }
 
-  /** Returns the next message that arrives, if any; `reachable` tells whether its receiver accepts messages now. */
+  /** Returns the next message that arrives, if any; `reachable` reports whether its receiver accepts messages now. */
   take(reachable: (to: MemberId) => boolean): { readonly message: Message; readonly lost: boolean } | undefined {
     for (let n = 0; n < TRIES && this.#busy.length > 0; n++) {
       const pos = this.#random.below(this.#busy.length)

@@ -218,7 +218,7 @@ export class Oracle {
     if (this.#hashes[applied] !== hash)
       violate('I5 state machine safety', `the state of member ${member.id} differs at ${applied}`)
     if (applied > this.#maxApplied) this.#maxApplied = applied
-    this.#checkSameAt(member, applied, textOf(member.image.confState))
+    this.#checkSameAt(member, applied, describeConfState(member.image.confState))
   }
 
   #checkSameAt(member: Observed, at: Index, text: string): void {
@@ -231,14 +231,14 @@ export class Oracle {
 
   /** Checks that there is one membership per index, and that quorums of consecutive memberships overlap (I10). */
   #checkMembership(member: Observed, at: Index, before: ConfState, after: ConfState): void {
-    const text = textOf(after)
+    const text = describeConfState(after)
     this.#checkSameAt(member, at, text)
-    const pair = `${textOf(before)} ${text}`
+    const pair = `${describeConfState(before)} ${text}`
     if (this.#adjacent.has(pair)) return
     this.#adjacent.add(pair)
     const joint = before.votersOutgoing.length + after.votersOutgoing.length > 0
     if (!joint && before.voters.length > 0 && difference(before.voters, after.voters) > 1) {
-      violate('I10 membership', `voters go from ${textOf(before)} to ${text} in one step`)
+      violate('I10 membership', `voters go from ${describeConfState(before)} to ${text} in one step`)
     }
     if (!quorumsMeet(before, after)) violate('I10 membership', `quorums of ${pair} need not meet`)
   }
@@ -359,5 +359,5 @@ export class Oracle {
   }
 }
 
-const textOf = (state: ConfState): string =>
+const describeConfState = (state: ConfState): string =>
   `v(${state.voters.join(' ')}) o(${state.votersOutgoing.join(' ')}) l(${state.learners.join(' ')}) n(${state.learnersNext.join(' ')}) ${state.autoLeave}`

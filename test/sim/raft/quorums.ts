@@ -1,4 +1,4 @@
-// Tells whether every quorum of one membership overlaps every quorum of another, by trying all sets of voters.
+// Returns whether every quorum of one membership overlaps every quorum of another, by trying all sets of voters.
 
 import type { MemberId } from '#src/base/index.js'
 import { quorumOf } from '#src/core/raft/quorum.js'

@@ -8,7 +8,7 @@ import type { WorldHooks } from './world.js'
 
 export interface Outcome {
   readonly world: World
-  /** Undefined when all invariants held. */
+  /** The violation; undefined when all invariants held. */
   readonly error: Error | undefined
 }
 

@@ -44,7 +44,7 @@ export class World {
    */
   readonly #reads = new Map<string, Index[]>()
   #readMark = 0
-  /** True when faults have ended. */
+  /** Whether faults have ended. */
   healed = false
   readonly #rates = new Map<MemberId, number>()
   /** Number of events by kind, to show that a run reaches the interesting states. */
@@ -82,7 +82,10 @@ export class World {
     }
   }
 
-  /** Phase two: faults end, and the cluster must make progress. @throws Violation when it does not. */
+  /**
+   * Phase two: faults end, and the cluster must make progress.
+   * @throws Violation when it does not.
+   */
   heal(): void {
     heal(this)
   }

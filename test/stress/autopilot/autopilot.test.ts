@@ -1,5 +1,5 @@
-// Members with one and the same command line stay one cluster, whatever happens to them, and nobody types a `member`
-// command. SEED repeats a run's choices; STEPS=100 is the long run, for each start.
+// Members with identical command lines stay one cluster, whatever happens to them, without any `member` command. SEED
+// repeats a run's choices; STEPS=100 is the long run, for each start.
 import t from 'tap'
 import { runSeed, seededRandom } from '#src/base/testing.js'
 import { connect } from '#src/index.js'
@@ -7,7 +7,7 @@ import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificate
 import { Programs } from '../client-chaos/programs.js'
 import { delay } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
-import { APP, Places } from './places.js'
+import { APP, Slots } from './places.js'
 import { STEPS, launchAll } from './steps.js'
 
 const SEED = runSeed()
@@ -21,42 +21,42 @@ const SETTLE_MS = 60_000
 t.setTimeout(0)
 
 for (const expect of [1, 3]) {
-  t.test(`a cluster that begins with --quorate-expect=${expect}`, { skip: missingOpenssl }, async (t) => {
+  t.test(`a cluster that bootstraps with --quorate-expect=${expect}`, { skip: missingOpenssl }, async (t) => {
     const random = seededRandom(SEED + expect)
     const bench = new Workbench(t)
     const lab = bench.own(new CertificateLab())
-    const places = await Places.make(bench, { expect, lab })
-    await launchAll(places.wanted, random)
-    await places.healthy()
-    await places.createAccounts()
+    const slots = await Slots.make(bench, { expect, lab })
+    await launchAll(slots.wanted, random)
+    await slots.healthy()
+    await slots.enableAuth()
 
     const tls = { ca: lab.read('ca.crt'), cert: lab.read('client.crt'), key: lab.read('client.key') }
-    const endpoints = places.members.map(({ clientUrl }) => clientUrl)
+    const endpoints = slots.members.map(({ clientUrl }) => clientUrl)
     const programs = await Programs.start({
       size: PROGRAMS,
-      members: places.members,
+      members: slots.members,
       random: random.fork(),
       say: (line) => t.comment(line),
       timeoutMs: TIMEOUT_MS,
       settleMs: SETTLE_MS,
-      // Some know the places, the others find the members.
+      // Some clients know all addresses, the others discover the members.
       connect: (number) =>
         connect({ endpoints, discoverMembers: number % 2 === 0, user: APP, tls, timeoutMs: TIMEOUT_MS }),
     })
     try {
       for (let i = 1; i <= STEPS_MAX && !programs.isHopeless; i++) {
-        const possible = Object.entries(STEPS).filter(([, { isPossible }]) => isPossible?.(places) ?? true)
+        const possible = Object.entries(STEPS).filter(([, { isPossible }]) => isPossible?.(slots) ?? true)
         const [name, step] = random.pick(possible)
         const beganMs = performance.now()
         const seenRevision = programs.truth.revision
-        const what = await step.run(places, random)
+        const what = await step.run(slots, random)
         const ranMs = performance.now()
-        await places.healthy()
+        await slots.healthy()
         const healthyMs = performance.now()
         if (random.chance(50) && seenRevision > 1) await programs.truth.compact(seenRevision)
         await delay(CALM_MS)
         const mark = await programs.check(false)
-        const hashes = await places.hashesAt(mark)
+        const hashes = await slots.hashesAt(mark)
         if (hashes.length > 1) programs.report(`different data at revision ${mark}: ${hashes.join()}`)
         await programs.replaceOne()
         const times = [ranMs - beganMs, healthyMs - ranMs, performance.now() - healthyMs]

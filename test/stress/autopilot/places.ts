@@ -1,4 +1,4 @@
-// Places for members that all have the same command line, and a cluster that lives in the first `size` of them.
+// Slots for members that all have the same command line, and a cluster that runs in the first `size` of them.
 import type { CertificateLab } from '#src/net/tls/testing-certificates.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import type { HashKVResponse, MemberListResponse } from '../../support/messages.js'
@@ -21,7 +21,7 @@ export interface PlacesOptions {
   readonly lab: CertificateLab
 }
 
-export class Places {
+export class Slots {
   readonly expect: number
   readonly members: readonly ClusterMember[]
   /** Number of members that the operator wants. */
@@ -45,16 +45,16 @@ export class Places {
     }
   }
 
-  static async make(bench: Workbench, options: PlacesOptions): Promise<Places> {
+  static async make(bench: Workbench, options: PlacesOptions): Promise<Slots> {
     const flags = [
       ...[`--quorate-expect=${options.expect}`, '--bcrypt-cost=4'],
-      // New members get snapshots, and go on with the log.
+      // New members get snapshots, and continue with the log.
       ...['--snapshot-count=500', '--experimental-snapshot-catchup-entries=100'],
     ]
     const cluster = await bench.makeCluster(secured(options.lab, { size: PLACES, flags }))
     const initialCluster = cluster.initialCluster()
     for (const member of cluster.members) member.useFlags({ state: 'auto', initialCluster })
-    return new Places(bench, cluster.members, options)
+    return new Slots(bench, cluster.members, options)
   }
 
   /** Members that should run. */
@@ -62,7 +62,7 @@ export class Places {
     return this.members.slice(0, this.size)
   }
 
-  /** The next state of this place belongs to a new member. */
+  /** The next state in this slot belongs to a new member. */
   forget(member: ClusterMember): void {
     const id = this.#ids.get(member)
     if (id !== undefined) this.#gone.add(id)
@@ -144,8 +144,8 @@ export class Places {
     )
   }
 
-  /** Switches accounts on. The certificate of raw clients names an administrator; programs log in. */
-  async createAccounts(): Promise<void> {
+  /** Enables authentication. The certificate of raw clients names an administrator; programs log in. */
+  async enableAuth(): Promise<void> {
     const everything = { permType: 2, key: Buffer.of(0), range_end: Buffer.of(0) }
     for (const [path, request] of [
       ['UserAdd', ROOT],

@@ -2,16 +2,16 @@
 import type { SeededRandom } from '#src/base/testing.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { delay } from '../../support/wait.js'
-import type { Places } from './places.js'
+import type { Slots } from './places.js'
 
 const PAUSE_MS_MAX = 2_000
 const STOP_MS_MAX = 8_000
 
 export interface Step {
   /** Default: always. */
-  readonly isPossible?: (places: Places) => boolean
+  readonly isPossible?: (slots: Slots) => boolean
   /** Returns a description. */
-  readonly run: (places: Places, random: SeededRandom) => Promise<string>
+  readonly run: (slots: Slots, random: SeededRandom) => Promise<string>
 }
 
 const randomDelay = (random: SeededRandom, maxMs = PAUSE_MS_MAX): Promise<void> => delay(random.below(maxMs))
@@ -36,7 +36,7 @@ export const launchAll = async (members: readonly ClusterMember[], random: Seede
 }
 
 /** Number of members whose data may be lost: a majority must keep theirs (docs/operating/lost-majority.md). */
-const losable = ({ size }: Places): number => Math.floor((size - 1) / 2)
+const losable = ({ size }: Slots): number => Math.floor((size - 1) / 2)
 
 export const STEPS: Readonly<Record<string, Step>> = {
   'kill a member': {
@@ -65,26 +65,27 @@ export const STEPS: Readonly<Record<string, Step>> = {
     },
   },
   'empty disks': {
-    isPossible: (places) => losable(places) > 0,
-    run: async (places, random) => {
-      const lost = shuffled(places.wanted, random).slice(0, 1 + random.below(losable(places)))
+    isPossible: (slots) => losable(slots) > 0,
+    run: async (slots, random) => {
+      const lost = shuffled(slots.wanted, random).slice(0, 1 + random.below(losable(slots)))
       await Promise.all(lost.map((member) => member.kill()))
-      for (const member of lost) places.wipe(member)
+      for (const member of lost) slots.wipe(member)
       await launchAll(lost, random)
       return namesOf(lost)
     },
   },
   'end all, and empty disks': {
-    // Founders that are fewer than half of the members would begin anew if the disks of all of them were lost while nobody
-    // else runs (docs/internals/design/0020-members-find-their-place.md, "Limits"). So one founder always keeps its data.
-    isPossible: (places) => losable(places) > 0,
-    run: async (places, random) => {
-      const { wanted, expect } = places
+    // Initial members that are fewer than half of the members would bootstrap again if the disks of all of them were
+    // lost while no others run (docs/internals/design/0020-members-find-their-place.md, "Limits"). So one initial
+    // member always keeps its data.
+    isPossible: (slots) => losable(slots) > 0,
+    run: async (slots, random) => {
+      const { wanted, expect } = slots
       const keeper = wanted[random.below(expect)]
       const others = wanted.filter((member) => member !== keeper)
-      const lost = shuffled(others, random).slice(0, 1 + random.below(losable(places)))
+      const lost = shuffled(others, random).slice(0, 1 + random.below(losable(slots)))
       await Promise.all(wanted.map((member) => end(member, random)))
-      for (const member of lost) places.wipe(member)
+      for (const member of lost) slots.wipe(member)
       await launchAll(wanted, random)
       return namesOf(lost)
     },
@@ -102,26 +103,26 @@ export const STEPS: Readonly<Record<string, Step>> = {
 }
 
 /** Sizes are 1, 3 and 5. Members that left come back with their old disks, or without. */
-async function scale(places: Places, random: SeededRandom): Promise<string> {
-  const { size, members } = places
+async function scale(slots: Slots, random: SeededRandom): Promise<string> {
+  const { size, members } = slots
   const next = size === 3 ? random.pick([1, 5]) : 3
   if (next < size) {
     const leaving = members.slice(next, size).reverse()
     // Kubernetes ends pods one after the other, or all at once.
-    if (random.chance(50)) await Promise.all(leaving.map((member) => places.leave(member)))
-    else for (const member of leaving) await places.leave(member)
-    places.size = next
+    if (random.chance(50)) await Promise.all(leaving.map((member) => slots.leave(member)))
+    else for (const member of leaving) await slots.leave(member)
+    slots.size = next
     return `${size} -> ${next}`
   }
   const joining = members.slice(size, next)
-  places.size = next
+  slots.size = next
   const emptied = joining.filter(() => random.chance(50))
-  for (const member of emptied) places.wipe(member)
+  for (const member of emptied) slots.wipe(member)
   await launchAll(joining, random)
   if (random.chance(50)) return `${size} -> ${next}, empty: ${namesOf(emptied)}`
-  const hurt = random.pick(joining)
+  const victim = random.pick(joining)
   await randomDelay(random, STOP_MS_MAX)
-  await end(hurt, random)
-  hurt.launch()
-  return `${size} -> ${next}, empty: ${namesOf(emptied)}; ${hurt.name} was ended meanwhile`
+  await end(victim, random)
+  victim.launch()
+  return `${size} -> ${next}, empty: ${namesOf(emptied)}; ${victim.name} was ended meanwhile`
 }

@@ -1,6 +1,6 @@
-// The short version of `npm run chaos`: three members under load; the leader is killed, paused, cut off and ended, all are killed
-// at once, and only one of them comes back. Then the same with a member of real etcd among them, and fewer faults. Whatever clients saw must be right;
-// how long things took is noted, not judged.
+// The short version of `npm run chaos`: three members under load. The leader is killed, paused, cut off and terminated;
+// all are killed at once; only one of them comes back. Then the same with one etcd member, and fewer faults. Everything
+// that clients saw must be correct; durations are reported, not checked.
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -24,7 +24,7 @@ const FAULTS = [killLeader, pauseLeader, partitionLeader, killAll, terminateLead
 
 t.setTimeout(0)
 
-t.test('three members survive each fault once', async (t) => {
+t.test('three members stay linearizable under each fault', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
   const report = await runFault({
     subject,
@@ -47,7 +47,7 @@ t.test('three members survive each fault once', async (t) => {
 const BESIDE_ETCD = [killLeader, partitionLeader, killAll]
 const skip = subject === 'etcd' ? 'there is no quorate' : missingReference('3.7')
 
-t.test('so do two members and one of etcd 3.7', { skip }, async (t) => {
+t.test('two quorate members and one of etcd 3.7 stay linearizable under faults', { skip }, async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
   const report = await runFault({
     subject,
@@ -68,24 +68,28 @@ t.test('so do two members and one of etcd 3.7', { skip }, async (t) => {
 
 const WITH_REPLICAS = [partitionReplicas, killAll]
 
-t.test('so do three members with two read replicas', { skip: subject === 'etcd' && skip }, async (t) => {
-  const directory = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
-  const fault = { ...inTurn('replicas', WITH_REPLICAS), flags: [...SMALL_LOG_FLAGS, '--strict-reconfig-check=false'] }
-  const rounds = WITH_REPLICAS.length
-  const report = await runFault({
-    subject,
-    fault,
-    rounds,
-    members: 3,
-    replicas: 2,
-    seed: SEED,
-    directory,
-    ignoreTimes: true,
-  })
-  t.comment(`note: ${lineOf(report)}`)
-  t.same(report.violations, [], `logs and histories of a failure are in ${directory}`)
-  t.ok(report.acknowledgedWrites > 20 && report.replicaReads > 5, `${report.replicaReads} reads at replicas`)
-})
+t.test(
+  'three voters and two read replicas stay linearizable under faults',
+  { skip: subject === 'etcd' && skip },
+  async (t) => {
+    const directory = mkdtempSync(join(tmpdir(), 'quorate-chaos-test-'))
+    const fault = { ...inTurn('replicas', WITH_REPLICAS), flags: [...SMALL_LOG_FLAGS, '--strict-reconfig-check=false'] }
+    const rounds = WITH_REPLICAS.length
+    const report = await runFault({
+      subject,
+      fault,
+      rounds,
+      members: 3,
+      replicas: 2,
+      seed: SEED,
+      directory,
+      ignoreTimes: true,
+    })
+    t.comment(`note: ${lineOf(report)}`)
+    t.same(report.violations, [], `logs and histories of a failure are in ${directory}`)
+    t.ok(report.acknowledgedWrites > 20 && report.replicaReads > 5, `${report.replicaReads} reads at replicas`)
+  },
+)
 
 /**
  * Each planted bug has a fault that reveals it: a deposed leader without new entries, a watcher whose member is down

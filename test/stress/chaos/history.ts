@@ -34,7 +34,7 @@ export interface Request {
 /** Result of one action. get: the keys found. put and delete: the previous state. */
 export type Result = readonly KeyValue[]
 
-export interface Answer {
+export interface KvResponse {
   /** Revision in the header. */
   readonly revision: number
   readonly succeeded: boolean
@@ -52,7 +52,7 @@ export interface Operation {
   readonly invokedMs: number
   /** Infinity without a response, also after an error, because the call may still take effect. */
   returnedMs: number
-  answer: Answer | undefined
+  answer: KvResponse | undefined
   /** Reason for the missing response. */
   failure: string | undefined
   failedMs: number | undefined
@@ -60,7 +60,7 @@ export interface Operation {
 
 export interface WatchEvent {
   readonly type: 'put' | 'delete'
-  /** For a delete only key and modRevision are set. */
+  /** The new pair. For a delete only key and modRevision are set. */
   readonly kv: KeyValue
   /** null when the server sent none. */
   readonly previous: KeyValue | null
@@ -70,7 +70,7 @@ export interface WatchMessage {
   /** Revision in the header. */
   readonly revision: number
   readonly events: readonly WatchEvent[]
-  /** True when more of the same response follows. */
+  /** Whether more of the same response follows. */
   readonly fragment: boolean
   readonly atMs: number
 }

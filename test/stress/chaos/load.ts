@@ -35,7 +35,10 @@ export class Load {
     this.#done.catch(() => undefined) // reported by stop()
   }
 
-  /** Resolves when the last call has ended. @throws the error of a client. */
+  /**
+   * Resolves when the last call has ended.
+   * @throws the error of a client.
+   */
   async stop(): Promise<void> {
     for (const client of this.#clients) client.stop()
     await this.#done

@@ -12,7 +12,7 @@ import type {
 import {
   nowMs,
   type Action,
-  type Answer,
+  type KvResponse,
   type History,
   type KeyRange,
   type KeyValue,
@@ -71,7 +71,7 @@ export class Recorder implements History {
   }
 }
 
-const send = async (client: GrpcClient, request: Request, timeoutMs: number): Promise<Answer> => {
+const send = async (client: GrpcClient, request: Request, timeoutMs: number): Promise<KvResponse> => {
   const { compare, then, otherwise, serializable } = request
   const only = compare === undefined && otherwise.length === 0 && then.length === 1 ? then[0] : undefined
   switch (only?.type) {

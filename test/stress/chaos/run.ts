@@ -39,7 +39,7 @@ export interface RunOptions {
   readonly directory: string
   /** Keeps the directory in any case. */
   readonly keep?: boolean
-  /** Checks only safety: durations are reported and not judged. */
+  /** Checks only safety: durations are reported, not checked. */
   readonly ignoreTimes?: boolean
   readonly plant?: Plant
   readonly clients?: number
@@ -94,7 +94,7 @@ class Run {
       random: this.#random.fork(),
       flags,
     })
-    const finished = await this.#hurt(cluster).finally(() => cluster.close())
+    const finished = await this.#injectFaults(cluster).finally(() => cluster.close())
     for (const text of cluster.accidents) this.#others.push(violation('process', text))
     const names = cluster.replicas.map(({ name }) => name)
     const atReplicas = this.#recorder.operations.filter(({ member }) => names.includes(member))
@@ -110,7 +110,7 @@ class Run {
   }
 
   /** Runs all rounds. True when the members returned their final state. */
-  async #hurt(cluster: ChaosCluster): Promise<boolean> {
+  async #injectFaults(cluster: ChaosCluster): Promise<boolean> {
     const members = (): ChaosCluster['members'] => cluster.all
     const load = new Load({
       recorder: this.#recorder,

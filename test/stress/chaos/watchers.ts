@@ -62,7 +62,10 @@ export class Watchers {
     return this.#watchers.filter(({ last }) => last < revision).map(({ name, last }) => `${name} is at ${last}`)
   }
 
-  /** Resolves when all streams have ended. @throws the error of a watcher. */
+  /**
+   * Resolves when all streams have ended.
+   * @throws the error of a watcher.
+   */
   async stop(): Promise<void> {
     for (const watcher of this.#watchers) watcher.stop()
     await this.#done

@@ -12,7 +12,7 @@ const EXPECTED: readonly ErrorCode[] = ['UNAVAILABLE', 'DEADLINE_EXCEEDED']
 export class Calls {
   readonly report: (problem: string) => void
   readonly #timeoutMs: number
-  /** Calls under way, with the time of their start. */
+  /** Calls in flight, with their start times. */
   readonly #open = new Map<object, readonly [name: string, startMs: number]>()
   /** Time that this process, or the machine, was too busy for its timers. */
   readonly #lag = monitorEventLoopDelay()
@@ -31,7 +31,7 @@ export class Calls {
     this.#lag.enable()
   }
 
-  /** Undefined after a failure that is no fault of the client. */
+  /** Returns undefined after a failure that is not the client's fault. */
   async try<T>(name: string, run: () => Promise<T>, others: readonly ErrorCode[] = []): Promise<T | undefined> {
     const id = {}
     this.#open.set(id, [name, performance.now()])

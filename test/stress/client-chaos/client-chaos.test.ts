@@ -1,5 +1,5 @@
-// The client keeps its promises while its servers are killed, stopped, cut off and compacted. SEED repeats a run's choices;
-// SECONDS=3600 is the long run, for each server.
+// The client keeps its promises while its servers are killed, stopped, cut off and compacted. SEED repeats a run's
+// choices; SECONDS=3600 is the long run, for each server.
 import t from 'tap'
 import { runSeed } from '#src/base/testing.js'
 import { missingReference } from '../../support/reference-etcd.js'
@@ -18,7 +18,7 @@ t.setTimeout(0)
 
 for (const [name, subject] of Object.entries(SUBJECTS)) {
   const skip = subject.version !== undefined && missingReference(subject.version)
-  t.test(`20 clients of three members of ${name}`, { skip }, async (t) => {
+  t.test(`20 clients of a three-member cluster of ${name}`, { skip }, async (t) => {
     const options = { subject, seed: SEED, seconds: SECONDS, say: (line: string) => t.comment(line) }
     const { problems, ...report } = await runClients(new Workbench(t), options)
     t.comment(`note: ${JSON.stringify(report)}`)

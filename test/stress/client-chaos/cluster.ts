@@ -1,4 +1,4 @@
-// Three members whose connections to each other and to clients go through proxies, and the ways to hurt them.
+// Three members whose connections to each other and to clients go through proxies, and the faults to inject.
 import type { SeededRandom } from '#src/base/testing.js'
 import { Network } from '../chaos/cluster/network.js'
 import { type Relay, relayTo } from '../../integration/embed/relay.js'
@@ -16,18 +16,18 @@ export interface Subject {
   readonly version?: '3.7'
 }
 
-export interface HurtCluster {
+export interface ProxiedCluster {
   readonly members: readonly ClusterMember[]
-  /** For clients, in front of each member. */
+  /** Proxies for clients, one in front of each member. */
   readonly relays: readonly Relay[]
   readonly network: Network
 }
 
-export const startHurtCluster = async (
+export const startProxiedCluster = async (
   bench: Workbench,
   { kind, version }: Subject,
   random: SeededRandom,
-): Promise<HurtCluster> => {
+): Promise<ProxiedCluster> => {
   let members: readonly ClusterMember[] = []
   const network = bench.own(
     new Network(random, () => new Map(members.filter((each) => each.running).map(({ name, pid }) => [name, pid]))),
@@ -57,13 +57,13 @@ export const startHurtCluster = async (
   return { members, relays, network }
 }
 
-const leaderOf = ({ members }: HurtCluster): Promise<ClusterMember> =>
+const leaderOf = ({ members }: ProxiedCluster): Promise<ClusterMember> =>
   waitFor('leader', async () => {
     const statuses = await Promise.all(members.map((member) => member.status()))
     return members.find((_, i) => statuses[i] !== undefined && statuses[i].leader === statuses[i].header.member_id)
   })
 
-type Fault = (cluster: HurtCluster, random: SeededRandom, during: () => Promise<void>) => Promise<void>
+type Fault = (cluster: ProxiedCluster, random: SeededRandom, during: () => Promise<void>) => Promise<void>
 
 const pauseOf = (random: SeededRandom): Promise<void> => delay(PAUSE_MS_MIN + random.below(PAUSE_MS_MAX - PAUSE_MS_MIN))
 

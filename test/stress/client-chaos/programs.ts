@@ -14,7 +14,7 @@ export interface ProgramsOptions {
   readonly size: number
   /** Connects a program, which is known by its number. */
   readonly connect: (number: number) => Promise<EtcdClient>
-  /** They tell the store's history. */
+  /** Members from which the store's history is read. */
   readonly members: readonly ClusterMember[]
   readonly random: SeededRandom
   /** Timeout of the clients. */
@@ -56,12 +56,12 @@ export class Programs {
 
   static async start(options: ProgramsOptions): Promise<Programs> {
     const programs = new Programs(options)
-    // One by one: a busy machine would not answer all of them in time.
+    // One by one: a busy machine would not serve all of them in time.
     while (programs.#programs.length < options.size) programs.#programs.push(await programs.#next())
     return programs
   }
 
-  /** True after so many problems that more tell nothing. */
+  /** Whether there are so many problems that more would add nothing. */
   get isHopeless(): boolean {
     return this.problems.length >= PROBLEMS_MAX
   }
@@ -71,7 +71,7 @@ export class Programs {
     this.#options.say(`PROBLEM ${problem}`)
   }
 
-  /** Compares everything up to now, and returns its revision. `isCompacted`: history may be gone that nobody has seen. */
+  /** Compares everything up to now, and returns its revision. With `isCompacted`, unread history may be gone. */
   async check(isCompacted: boolean): Promise<number> {
     const { truth, calls, report } = this
     const { settleMs, endsLeasesEarly = false } = this.#options

@@ -1,5 +1,5 @@
-// Twenty clients work while their servers are hurt, round after round. After each round everything they saw is compared
-// with the store's history.
+// Twenty clients work while faults hit their servers, round after round. After each round everything they saw is
+// compared with the store's history.
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { seededRandom } from '#src/base/testing.js'
@@ -7,12 +7,12 @@ import { connect } from '#src/index.js'
 import { delay } from '../../support/wait.js'
 import type { Workbench } from '../../support/workbench.js'
 import { TIMEOUT_MS } from './calls.js'
-import { FAULTS, type Subject, startHurtCluster } from './cluster.js'
+import { FAULTS, type Subject, startProxiedCluster } from './cluster.js'
 import { Programs } from './programs.js'
 
 const CLIENTS = 20
 const CALM_MS = 500
-/** A machine that does much else needs it; whoever hangs does so for longer. */
+/** Long enough for a busy machine; a real hang lasts longer. */
 const SETTLE_MS = 120_000
 /** The first rounds fill caches. */
 const WARM_ROUNDS = 20
@@ -45,14 +45,14 @@ export interface RunReport {
   /** Calls that succeeded, by name. */
   readonly succeeded: Readonly<Record<string, number>>
   readonly slowest: readonly [name: string, tookMs: number]
-  /** In use after the first rounds, and after the last ones. */
+  /** Heap in use after the first rounds, and after the last ones. */
   readonly heapMegabytes: readonly [first: number, last: number]
 }
 
 export const runClients = async (bench: Workbench, options: RunOptions): Promise<RunReport> => {
   const { subject, seed, seconds, say } = options
   const random = seededRandom(seed)
-  const cluster = await startHurtCluster(bench, subject, random.fork())
+  const cluster = await startProxiedCluster(bench, subject, random.fork())
   const relays = cluster.relays.map(({ endpoint }) => endpoint)
   const programs = await Programs.start({
     size: CLIENTS,

@@ -15,7 +15,7 @@ export interface Change {
   readonly kv: KeyValue
 }
 
-export const textOf = ({ type, kv }: Change): string =>
+export const describeChange = ({ type, kv }: Change): string =>
   `${kv.modRevision} ${type} ${kv.key}${type === 'put' ? `=${kv.value}` : ''}`
 
 export class Truth {
@@ -40,7 +40,7 @@ export class Truth {
     return this.#revision
   }
 
-  /** Reads the history up to now. Undefined if no member can tell it. */
+  /** Reads the history up to now. Returns undefined if no member can provide it. */
   async advance(): Promise<number | undefined> {
     for (const member of this.#members) {
       if (!member.running) continue
@@ -103,7 +103,7 @@ export class Truth {
     return this.#before.has(key)
   }
 
-  /** Checks the round, and goes on to the next one. Takes the acknowledged `updates` that it finds. */
+  /** Checks the round, and begins the next one. Removes the acknowledged `updates` that it finds. */
   endRound(updates: Set<string>): void {
     for (const change of this.changes) {
       const { type, kv } = change
@@ -129,7 +129,7 @@ export class Truth {
     if (topic === 'count' || topic === 'fenced') {
       const count = Number(value.split(' ')[0])
       const expected = (this.#counts.get(key) ?? 0) + 1
-      if (count !== expected) this.#report(`lost update: ${textOf(change)}, not ${expected}`)
+      if (count !== expected) this.#report(`lost update: ${describeChange(change)}, not ${expected}`)
       this.#counts.set(key, count)
     }
     // Only the holder writes the fenced key, and only the leader changes its own.
@@ -140,6 +140,7 @@ export class Truth {
   #checkTurn(name: string, holder: string, change: Change): void {
     const queue = [...this.#before.values()].filter(({ key }) => key.startsWith(`turn/${name}/`))
     const first = queue.sort((a, b) => a.createRevision - b.createRevision)[0]
-    if (first?.key !== holder) this.#report(`two holders: ${textOf(change)}, but it is the turn of ${first?.key}`)
+    if (first?.key !== holder)
+      this.#report(`two holders: ${describeChange(change)}, but it is the turn of ${first?.key}`)
   }
 }

@@ -3,7 +3,7 @@ import type { SeededRandom } from '#src/base/testing.js'
 import { type EtcdClient, EtcdError, type LiveMap, type Watch, type WatchEvent } from '#src/index.js'
 import { delay } from '../../support/wait.js'
 import type { Calls } from './calls.js'
-import { MARK, type Truth, textOf } from './truth.js'
+import { MARK, type Truth, describeChange } from './truth.js'
 
 const PREFIX = 'data/'
 
@@ -16,7 +16,7 @@ export interface Viewer {
 }
 
 const eventText = ({ type, key, value, modRevision }: WatchEvent): string =>
-  textOf({ type, kv: { key, value, modRevision, createRevision: 0, version: 0 } })
+  describeChange({ type, kv: { key, value, modRevision, createRevision: 0, version: 0 } })
 
 /** Events in order, since a revision. */
 class Seen {
@@ -38,7 +38,9 @@ class Seen {
 
   compare(truth: Truth, revision: number): void {
     const isDue = (at: number): boolean => at > this.after && at <= revision
-    const expected = truth.changes.filter(({ kv }) => kv.key.startsWith(PREFIX) && isDue(kv.modRevision)).map(textOf)
+    const expected = truth.changes
+      .filter(({ kv }) => kv.key.startsWith(PREFIX) && isDue(kv.modRevision))
+      .map(describeChange)
     const found = this.#events.filter(({ modRevision }) => modRevision <= revision).map(eventText)
     const at = found.findIndex((text, i) => text !== expected[i])
     if (at >= 0) this.#calls.report(`${this.#name} saw ${found[at]}, but the next change was ${expected[at]}`)
@@ -52,7 +54,7 @@ class Seen {
   }
 }
 
-/** Watches, and now and then goes on with another watch, as a program does that starts again. */
+/** Watches, and now and then continues with a new watch, as a restarted program does. */
 export class Watching implements Viewer {
   readonly name: string
   readonly #calls: Calls
@@ -116,7 +118,7 @@ export class Watching implements Viewer {
   }
 }
 
-/** A map that must show the store as it was at its revision, whenever somebody looks. */
+/** A map that must always show the store as it was at the map's revision. */
 export class Following implements Viewer {
   readonly name: string
   readonly #calls: Calls

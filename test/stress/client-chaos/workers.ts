@@ -8,7 +8,7 @@ const KEYS = 10
 const PAUSE_MS_MAX = 400
 export const TTL_S = 3
 const WRITES_UNDER_LOCK = 2
-/** The program ends the client while its calls are under way. */
+/** The program closes the client while its calls are in flight. */
 const CLOSED = ['CANCELLED'] as const
 /** The lease was lost, and with it the turn. */
 const LOST = [...CLOSED, 'NOT_FOUND', 'FAILED_PRECONDITION'] as const

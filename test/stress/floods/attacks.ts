@@ -15,7 +15,7 @@ const WINDOW_MAX = 2 ** 31 - 1
 
 export interface Attack {
   readonly name: string
-  /** True when the server must close each connection. */
+  /** Whether the server must close each connection. */
   readonly isCut: boolean
   /** Number of connections: consecutive if the server closes them, otherwise concurrent. */
   readonly connections: number
@@ -23,7 +23,7 @@ export interface Attack {
   readonly memoryBytes: number
   /** Returns everything that one connection sends, as fast as the server accepts it. */
   readonly parts: () => Iterable<Buffer>
-  /** True for a client that does not read. */
+  /** Whether the client never reads. */
   readonly isDeaf?: boolean
   /** Sent instead of preface and SETTINGS. */
   readonly opening?: Buffer
@@ -162,7 +162,7 @@ const written = ({ socket }: RawClient, part: Buffer): Promise<void> =>
     socket.write(part, done)
   })
 
-/** Tells whether the server accepts a new connection. */
+/** Returns whether the server accepts a new connection. */
 export const isServed = (port: number): Promise<boolean> =>
   new Promise((resolve) => {
     const socket = connect(port, '127.0.0.1', () => socket.write('GET /health HTTP/1.1\r\nhost: x\r\n\r\n'))

@@ -95,7 +95,7 @@ t.test('mutated requests never harm the server', async (t) => {
     refusedRounds++
     t.equal(await hash(), before, `a round of refused requests changes nothing, SEED=${seed}`)
   }
-  t.same(forbidden.slice(0, 5), [], 'no answer that means a broken server')
+  t.same(forbidden.slice(0, 5), [], 'no response indicates a broken server')
   t.comment(`note: ${refusedRounds} rounds of ${IN_FLIGHT} were refused whole and changed nothing`)
   // A mutated request may have raised an alarm, or written a key.
   const { alarms } = await client.call<{ alarms: { memberID: string; alarm: string }[] }>('Maintenance/Alarm', {

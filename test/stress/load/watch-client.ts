@@ -8,7 +8,7 @@ const UNLIMITED = { timeoutMs: Infinity }
 
 export interface WatchSpec {
   readonly lo: string
-  /** Empty for a single key; `\0` for everything from `lo`. */
+  /** End of the range: empty for a single key, `\0` for everything from `lo`. */
   readonly end: string
   /** 0 means from now on. */
   readonly startRevision: number
@@ -31,7 +31,7 @@ export class ClientWatcher {
   gap: { readonly at: number; readonly compactRevision: number } | undefined
   /** Newest revision covered by a progress notice. */
   progress = 0
-  /** True within the fragments of a response, whose revisions are incomplete. */
+  /** Whether the stream is within the fragments of a response, whose revisions are incomplete. */
   inFragments = false
   batches = 0
   fragments = 0
@@ -103,7 +103,10 @@ export class ClientWatcher {
 /** One stream with its watchers. */
 export class ClientStream {
   readonly watchers: ClientWatcher[]
-  /** Resolves when the stream ends. @throws the first error of a watcher. */
+  /**
+   * Resolves when the stream ends.
+   * @throws the first error of a watcher.
+   */
   readonly ended: Promise<void>
   readonly #stream: Stream<WatchResponse>
   #created = 0

@@ -93,11 +93,11 @@ t.test(`serves 1,000 watchers on 100 streams during ${WRITES} writes`, async (t)
       `${sum((w) => w.progressNotices)} progress notices, ${overtaken.length} watchers overtaken by the compaction, ` +
       `server RSS at most ${residentMib} MiB`,
   )
-  t.equal(overtakenOthers.length, 0, 'a compaction overtakes nobody who is in step')
+  t.equal(overtakenOthers.length, 0, 'a compaction cancels no synced watcher')
   t.ok(overtaken.length > 0, 'slow readers were behind the compaction')
   t.ok(sum((w) => w.batches) > 0, 'some caught up from history')
   t.ok(sum((w) => w.fragments) > 0, 'some responses came in pieces')
-  t.ok(sum((w) => w.progressNotices) > 0, 'progress was told')
+  t.ok(sum((w) => w.progressNotices) > 0, 'progress was reported')
   t.ok(residentMib <= RESIDENT_MIB_MAX, `the server stays below ${RESIDENT_MIB_MAX} MiB (${residentMib})`)
   for (const stream of streams) stream.close()
   await Promise.all(streams.map(({ ended }) => ended))

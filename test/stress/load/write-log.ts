@@ -55,7 +55,7 @@ export const eventDigest = ({ type, kv }: Event): number =>
 export const prevDigest = ({ prev_kv }: Event): number => (prev_kv === null ? 0 : kvDigest(prev_kv))
 
 export class WriteLog {
-  /** In order of revisions, filled by `complete`. */
+  /** Changes in order of revision, filled by `complete`. */
   readonly changes: LoggedChange[] = []
   readonly #written = new Map<number, readonly WrittenKey[]>()
   readonly #live = new Map<string, KeyState>()
@@ -67,7 +67,10 @@ export class WriteLog {
     this.#written.set(revision, keys)
   }
 
-  /** Computes the events up to `last`, once every write has a response. @throws when a revision belongs to no write. */
+  /**
+   * Computes the events up to `last`, once every write has a response.
+   * @throws when a revision belongs to no write.
+   */
   complete(last: number): void {
     while (this.#completed < last) {
       const revision = this.#completed + 1

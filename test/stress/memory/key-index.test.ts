@@ -1,4 +1,4 @@
-// A member whose key index outgrows its memory: it refuses new keys, starts again, and lets an operator make room.
+// A member whose key index outgrows its memory: it refuses new keys, restarts, and lets an operator free memory.
 import { join } from 'node:path'
 import t from 'tap'
 import { cleanEnvironment } from '../../support/child.js'
@@ -55,5 +55,5 @@ await t.test('a full key index refuses new keys and nothing else', async (t) => 
   // A compaction keeps the tombstones of its own revision.
   await client.call('KV/DeleteRange', { key: keyOf(7) })
   await client.call('KV/Compact', { revision: Number(header.revision) + 1, physical: true })
-  await waitFor('room for a new key', async () => (await put()).ok)
+  await waitFor('memory for a new key', async () => (await put()).ok)
 })

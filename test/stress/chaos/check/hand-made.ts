@@ -1,7 +1,7 @@
 // Builds short histories by hand, for the tests of the checkers. Responses are correct unless a test changes them.
 import type {
   Action,
-  Answer,
+  KvResponse,
   History,
   KeyRange,
   KeyValue,
@@ -38,7 +38,7 @@ export const changesOf = (...revisions: readonly string[]): Change[] => {
 export type Interval = readonly [number, number?]
 
 export interface Extra {
-  readonly answer?: Partial<Answer>
+  readonly answer?: Partial<KvResponse>
   /** Process of a member; default `m1/1`. */
   readonly process?: string
   readonly serializable?: boolean

@@ -5,14 +5,14 @@
 // values, and deletes without a response are matched with the remaining deletions, earliest call first. (Any call that
 // began before everything later in the order had returned is good for a deletion, and that bound only grows with the
 // revision: taking the earliest call leaves no other deletion worse off.)
-import { describeOperation, isWriteRequest, type Answer, type Operation } from '../history.js'
+import { describeOperation, isWriteRequest, type KvResponse, type Operation } from '../history.js'
 import { describeAnswer, describeChanges, sameAnswer, sameChanges, type Truth } from './truth.js'
 import { violation, type Violation } from './violation.js'
 
 export interface Placed {
   readonly operation: Operation
   readonly revision: number
-  /** True when the operation made this revision; otherwise it saw the state at this revision. */
+  /** Whether the operation made this revision. If not, it saw the state at this revision. */
   readonly changed: boolean
 }
 
@@ -51,7 +51,7 @@ class Placing implements Placement {
     this.#truth = truth
   }
 
-  answered(operation: Operation, answer: Answer): void {
+  answered(operation: Operation, answer: KvResponse): void {
     const claims = claimsChange(operation, answer)
     if (claims) this.acknowledgedWrites++
     if (answer.revision > this.#truth.revision) {
@@ -65,7 +65,7 @@ class Placing implements Placement {
     this.#checkOnce(operation)
   }
 
-  #placeWrite(operation: Operation, answer: Answer): void {
+  #placeWrite(operation: Operation, answer: KvResponse): void {
     const { revision } = answer
     const expected = this.#truth.execute(operation.request, revision - 1)
     const found = this.#truth.changesAt(revision)
@@ -80,7 +80,7 @@ class Placing implements Placement {
     this.#claim(operation, revision)
   }
 
-  #placeRead(operation: Operation, answer: Answer): void {
+  #placeRead(operation: Operation, answer: KvResponse): void {
     const expected = this.#truth.execute(operation.request, answer.revision)
     if (expected.changes.length > 0)
       this.#report('wrong answer', operation, `it should have changed ${describeChanges(expected.changes)}`)
@@ -149,7 +149,7 @@ class Placing implements Placement {
     this.placed.push({ operation, revision, changed: true })
   }
 
-  #wrongAnswer(operation: Operation, expected: Omit<Answer, 'revision'>, answer: Answer): void {
+  #wrongAnswer(operation: Operation, expected: Omit<KvResponse, 'revision'>, answer: KvResponse): void {
     const text = `answered ${describeAnswer(answer)}, expected ${describeAnswer(expected)}`
     this.#report('wrong answer', operation, text)
   }
@@ -159,8 +159,8 @@ class Placing implements Placement {
   }
 }
 
-/** Tells whether the response shows that the operation made a revision. */
-const claimsChange = ({ request }: Operation, { succeeded, results }: Answer): boolean =>
+/** Returns whether the response shows that the operation made a revision. */
+const claimsChange = ({ request }: Operation, { succeeded, results }: KvResponse): boolean =>
   (succeeded ? request.then : request.otherwise).some(
     ({ type }, i) => type === 'put' || (type === 'delete' && (results[i]?.length ?? 0) > 0),
   )

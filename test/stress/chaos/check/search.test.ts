@@ -1,4 +1,4 @@
-// Compares the fast checker with a search through all orders, over many small histories, valid and damaged.
+// Compares the fast checker with a search through all orders, over many small histories, valid and corrupted.
 import t from 'tap'
 import { seededRandom, type SeededRandom } from '#src/base/testing.js'
 import type { Operation } from '../history.js'

@@ -9,9 +9,9 @@ interface State {
   readonly log: readonly string[]
 }
 
-/** Tells whether an order exists that keeps real time, explains all responses and ends with exactly these changes. */
+/** Returns whether an order exists that keeps real time, explains all responses and ends with exactly these changes. */
 export const isLinearizable = (operations: readonly Operation[], changes: readonly Change[]): boolean =>
-  search(operations, { revision: 1, keys: new Map(), log: [] }, changes.map(textOf))
+  search(operations, { revision: 1, keys: new Map(), log: [] }, changes.map(describeChange))
 
 const search = (left: readonly Operation[], state: State, wanted: readonly string[]): boolean => {
   if (state.log.some((text, i) => text !== wanted[i])) return false
@@ -66,7 +66,7 @@ const act = (action: Action, keys: Map<string, KeyValue>, next: number, log: str
   return before === undefined ? [] : [plain(before)]
 }
 
-const textOf = ({ type, kv }: Change): string =>
+const describeChange = ({ type, kv }: Change): string =>
   type === 'put' ? `${kv.key}=${kv.value}@${kv.modRevision}` : `-${kv.key}@${kv.modRevision}`
 
 /** Returns the same fields in the same order. */

@@ -3,7 +3,7 @@
 import {
   inRange,
   type Action,
-  type Answer,
+  type KvResponse,
   type KeyRange,
   type KeyValue,
   type Request,
@@ -16,7 +16,7 @@ export const FIRST_REVISION = 1
 
 export interface Change {
   readonly type: 'put' | 'delete'
-  /** For a delete the tombstone: only key and modRevision are set. */
+  /** The new pair. A delete has a tombstone, in which only key and modRevision are set. */
   readonly kv: KeyValue
 }
 
@@ -167,7 +167,7 @@ export const sameKv = (a: KeyValue, b: KeyValue): boolean =>
 export const sameChanges = (a: readonly Change[], b: readonly Change[]): boolean =>
   a.length === b.length && a.every(({ type, kv }, i) => type === b[i]!.type && sameKv(kv, b[i]!.kv))
 
-export const sameAnswer = (a: Omit<Answer, 'revision'>, b: Omit<Answer, 'revision'>): boolean =>
+export const sameAnswer = (a: Omit<KvResponse, 'revision'>, b: Omit<KvResponse, 'revision'>): boolean =>
   a.succeeded === b.succeeded &&
   a.results.length === b.results.length &&
   a.results.every((result, i) => sameResult(result, b.results[i]!))
@@ -184,7 +184,7 @@ export const describeChanges = (changes: readonly Change[]): string =>
 
 const describeResult = (result: Result): string => `[${result.map(describeKv).join(', ')}]`
 
-export const describeAnswer = ({ succeeded, results }: Omit<Answer, 'revision'>): string =>
+export const describeAnswer = ({ succeeded, results }: Omit<KvResponse, 'revision'>): string =>
   `${succeeded ? '' : 'compare failed, '}${results.map(describeResult).join(' ')}`
 
 const pushTo = <K, V>(map: Map<K, V[]>, key: K, value: V): void => {

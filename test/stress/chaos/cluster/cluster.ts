@@ -2,7 +2,6 @@
 // eslint-disable-next-line no-restricted-syntax -- the token must differ between clusters of one seed
 import { randomBytes } from 'node:crypto'
 import { mkdirSync } from 'node:fs'
-import { join } from 'node:path'
 import type { SeededRandom } from '#src/base/testing.js'
 import type { Exit } from '../../../support/child.js'
 import { Cluster, type ClusterMember, freeAddress } from '../../../support/cluster.js'
@@ -28,7 +27,10 @@ export type Subject = 'etcd' | 'quorate'
 
 export interface ChaosClusterOptions {
   readonly subject: Subject
-  /** Versions of real etcd that the first members run instead, one each. A member that is added later runs the program of an old one. */
+  /**
+   * Versions of real etcd that the first members run instead, one each. A member that is added later runs the program
+   * of an old one.
+   */
   readonly etcd?: readonly ReferenceVersion[]
   readonly size: number
   /** Number of read replicas beside the `size` voters; they run quorate. */
@@ -122,7 +124,9 @@ export class ChaosCluster {
 
   /** Returns the member that claims to be the leader, with the highest term; undefined when there is none. */
   async maybeLeader(): Promise<{ member: ClusterMember; term: number } | undefined> {
-    const statuses = await Promise.all(this.#members.map(async (member) => ({ member, status: await quickStatus(member) })))
+    const statuses = await Promise.all(
+      this.#members.map(async (member) => ({ member, status: await quickStatus(member) })),
+    )
     let leader: { member: ClusterMember; term: number } | undefined
     for (const { member, status } of statuses) {
       if (status === undefined || status.leader === '0' || status.leader !== status.header.member_id) continue
@@ -137,7 +141,10 @@ export class ChaosCluster {
     return found.member
   }
 
-  /** Waits until all members agree on the leader and serve linearizable reads. @throws when that takes too long. */
+  /**
+   * Waits until all members agree on the leader and serve linearizable reads.
+   * @throws when that takes too long.
+   */
   async waitHealthy(): Promise<void> {
     let last = ''
     await waitFor('healthy cluster', async () => (last = await this.#unhealthy()) === '', {
@@ -239,7 +246,8 @@ export class ChaosCluster {
     ]
     if (isReplica) this.#replicas.add(member)
     if (isReplica || version === undefined) member.useFlags({ extra })
-    else member.useFlags({ kind: 'reference', version, extra: version === '3.5' ? extra : extra.map(withoutExperimental) })
+    else
+      member.useFlags({ kind: 'reference', version, extra: version === '3.5' ? extra : extra.map(withoutExperimental) })
     return member
   }
 
@@ -254,7 +262,11 @@ export class ChaosCluster {
     if (leaders.size > 1) return `leaders ${[...leaders].join(' and ')}`
     const reads = await Promise.all(
       this.#members.map(async (member) => {
-        const read = await member.client.attempt('KV/Range', { key: Buffer.from('health') }, { timeoutMs: PROBE_TIMEOUT_MS })
+        const read = await member.client.attempt(
+          'KV/Range',
+          { key: Buffer.from('health') },
+          { timeoutMs: PROBE_TIMEOUT_MS },
+        )
         return read.ok || (read.failure.details === LEARNER_REFUSAL && !this.isReplica(member))
           ? ''
           : `${member.name}: ${read.failure.message}`

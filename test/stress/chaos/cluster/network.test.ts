@@ -84,7 +84,7 @@ t.test('open links transfer bytes and ends', async (t) => {
   t.match(near, { text: '!good bye', over: 'end' })
 })
 
-t.test('refuses a process that is no member', async (t) => {
+t.test('refuses a process that is not a member', async (t) => {
   const network = new Network(seededRandom(1), () => new Map([['a', process.ppid]]))
   t.teardown(() => network.close())
   const near = listen(connect(await network.add('b', 9), '127.0.0.1'))

@@ -178,7 +178,9 @@ class Connection {
   }
 }
 
-/** Sends RST instead of FIN, where Node.js can. A reset during `end()` fails, and the process then spins at its exit. */
+/**
+ * Sends RST instead of FIN, where Node.js can. A reset during `end()` fails, and the process then spins at its exit.
+ */
 const resetSocket = (socket: Socket): void => {
   if (socket.connecting || (socket.writableEnded && !socket.writableFinished)) socket.destroy()
   else socket.resetAndDestroy()

@@ -17,7 +17,7 @@ export type Condition =
 
 export const OPEN: Condition = { kind: 'open' }
 
-/** Tells whether a link in this condition allows new connections. */
+/** Returns whether a link in this condition allows new connections. */
 export const passes = ({ kind }: Condition): boolean => kind !== 'hold' && kind !== 'drop'
 
 /** Maximum of bytes in a delayed pipe before its source is paused. */

@@ -1,6 +1,7 @@
 // Finds the process at the other end of a loopback connection. Linux shows it in two steps: /proc/net/tcp has the
 // socket's inode, /proc/PID/fd the inodes that a process holds. So one proxy per member can identify its peers without
-// help from the servers. All calls are synchronous: on a busy machine each turn of a worker thread takes its time, and members give up.
+// help from the servers. All calls are synchronous: on a busy machine each turn of a worker thread takes its time, and
+// members give up.
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs'
 
 const ESTABLISHED = '01'

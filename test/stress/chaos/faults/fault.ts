@@ -24,9 +24,9 @@ export interface Fault {
   /** Minimum number of members. */
   readonly membersMin?: number
   readonly flags?: readonly string[]
-  /** No write may take longer once there is a quorum; by default nobody judges that. */
+  /** Maximum duration of a write once there is a quorum; default: not checked. */
   readonly writeMaxMs?: number
-  /** The fault may slow down writes beyond the limit, so gaps are reported and not judged. */
+  /** Whether the fault may slow down writes beyond the limit. Gaps are then reported, not checked. */
   readonly slowsWrites?: boolean
   run(context: FaultContext): Promise<Marks>
 }

@@ -27,7 +27,11 @@ const disturb = async (
 }
 
 /** Cuts all links between `side` and the other members. */
-const cutOff = (context: FaultContext, side: readonly ClusterMember[], rangeMs: readonly [number, number]): Promise<Marks> => {
+const cutOff = (
+  context: FaultContext,
+  side: readonly ClusterMember[],
+  rangeMs: readonly [number, number],
+): Promise<Marks> => {
   const condition = dead(context)
   const names = side.map(({ name }) => name)
   const set = (network: ChaosCluster['network']): void =>
@@ -56,7 +60,7 @@ export const partitionLeaderLong: Fault = {
   run: isolateLeader(5000, 6000),
 }
 
-/** The replicas go on to hear a leader that the others have replaced. */
+/** The replicas still hear from a leader that the others have replaced. */
 export const partitionReplicas: Fault = {
   name: 'partition-replicas',
   summary: 'the leader and the read replicas apart from the other voters for 3-5 s',

@@ -110,9 +110,9 @@ export const loseMajority: Fault = {
   name: 'lose-majority',
   summary: 'SIGKILL of all; --force-new-cluster with the log that reaches furthest, the data of the others is gone',
   membersMin: 2,
-  // Else nobody may be added for 5 s.
+  // Otherwise no member may be added for 5 s.
   flags: ['--strict-reconfig-check=false'],
-  // With the first addition there are two voters, and one of them has still to start.
+  // After the first addition there are two voters, and one of them has yet to start.
   slowsWrites: true,
   async run({ cluster, random, note }) {
     await Promise.all(cluster.all.map((member) => member.kill()))

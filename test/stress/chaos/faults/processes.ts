@@ -108,7 +108,7 @@ export const rollingRestart: Fault = {
       note(`terminate ${member.name}`)
       const startedMs = performance.now()
       const stopping = member.terminate()
-      // Not judged: a stopping leader may finish its clients' calls before it hands over.
+      // Not checked: a stopping leader may finish its clients' calls before it hands over.
       if (member === leader)
         note(`new leader after ${(await cluster.timeElection(leader, term, startedMs)).toFixed(0)} ms`)
       await stopping
