@@ -33,7 +33,7 @@ export class ReferenceEtcd {
     peerUrl?: string,
   ): Promise<ReferenceEtcd> {
     const peer = peerUrl ?? `http://127.0.0.1:${await freePort()}`
-    const flags = ['--name=m1', `--initial-advertise-peer-urls=${peer}`, `--initial-cluster=m1=${peer}`, '--logger=zap']
+    const flags = ['--name=m1', `--initial-advertise-peer-urls=${peer}`, `--initial-cluster=m1=${peer}`]
     return new ReferenceEtcd(
       version,
       await Server.start({ kind: 'reference', version, dataDir, flags: [...flags, ...extra] }),
