@@ -3,16 +3,19 @@
 // directory, starts etcd 3.7 and this server on both, and checks that every key is there. Run after a build, on a quiet
 // machine:
 //
-//   node bench/backup.mjs [--keys 1000000] [--events 1000000] [--day-sample 60] [--archive DIR] [--node-flags FLAGS] [--json FILE]
+//   node bench/backup.mjs [--keys 1000000] [--events 1000000] [--day-sample 60] [--archive DIR]
+//                         [--node-flags FLAGS] [--json FILE]
 //
 // `--archive` restores from an existing archive; `--node-flags` are for the restores; `--day-sample 0` leaves the
 // archiver out.
 import { mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { cpus, tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { Child } from '../dist-test/test/support/child.js'
+import { waitFor } from '../dist-test/test/support/wait.js'
 import { findTool } from '../scripts/tools.mjs'
 import { BenchServer } from './support/bench-server.mjs'
 import { makeArchive } from './support/made-archive.mjs'
@@ -32,8 +35,6 @@ const { values: options } = parseArgs({
 })
 const KEYS = Number(options.keys)
 const EVENTS = Number(options.events)
-const LOOK_MS = 50
-const WAIT_MS = 600_000
 const DAY_SECONDS = 86_400
 const DAY_SAMPLE_SECONDS = Number(options['day-sample'])
 /** Warm-up, and time for the first full snapshot. */
@@ -45,16 +46,6 @@ const nodeFlags = options['node-flags'].split(' ').filter((flag) => flag !== '')
 const directory = mkdtempSync(join(tmpdir(), 'quorate-bench-backup-'))
 process.once('exit', () => rmSync(directory, { recursive: true, force: true }))
 
-const delay = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
-
-const until = async (what, holds) => {
-  for (const endMs = performance.now() + WAIT_MS; performance.now() < endMs;) {
-    if (await holds()) return
-    await delay(LOOK_MS)
-  }
-  throw new Error(`no ${what}`)
-}
-
 const perItem = (bytes, items) => Math.round(bytes / items)
 
 /** Resolves when the archiver has written its first full snapshot. */
@@ -62,14 +53,16 @@ const startArchiver = async (server, archive) => {
   const endpoint = `127.0.0.1:${server.port}`
   const flags = ['--endpoints', endpoint, '--to', archive]
   const archiver = new Child(process.execPath, [program, 'backup', 'run', ...flags])
-  await until('full snapshot', () => {
-    if (!archiver.running) throw new Error(archiver.stderr)
-    return archiver.stderr.includes('saved a full snapshot')
-  })
+  const isSaved = () => archiver.stderr.includes('saved a full snapshot')
+  await waitFor('full snapshot', () => isSaved() || !archiver.running, { timeoutMs: 600_000, intervalMs: 50 })
+  if (!archiver.running) throw new Error(archiver.stderr)
   return archiver
 }
 
-/** CPU seconds of a day with a million events: of the server without an archiver, of the server with one, and of the archiver. */
+/**
+ * CPU seconds of a day with a million events: of the server without an archiver, of the server with one, and of the
+ * archiver.
+ */
 const dayOfEvents = async () => {
   const server = new BenchServer('quorate')
   let archiver

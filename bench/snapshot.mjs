@@ -1,6 +1,6 @@
-// `etcdctl snapshot save` of a million keys (32-byte keys, 256-byte values) under steady writes: time, latency of the writes, memory and
-// CPU of the server; then `etcdutl snapshot status`, and real etcd, restored from it, has to have the same. Real etcd and quorate in turn.
-// Run after a build, on a quiet machine:
+// `etcdctl snapshot save` of a million keys (32-byte keys, 256-byte values) under steady writes: time, latency of the
+// writes, memory and CPU of the server; then `etcdutl snapshot status`, and real etcd, restored from it, has to have
+// the same. Real etcd and quorate in turn. Run after a build, on a quiet machine:
 //
 //   node bench/snapshot.mjs [--keys 1000000] [--rate 5000] [--servers etcd,quorate] [--json FILE]
 //
@@ -9,6 +9,7 @@ import { execFile } from 'node:child_process'
 import { rmSync, statSync, writeFileSync } from 'node:fs'
 import { cpus, tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import { parseArgs, promisify } from 'node:util'
 import { findTool } from '../scripts/tools.mjs'
 import { BenchServer } from './support/bench-server.mjs'
@@ -31,7 +32,6 @@ const BEFORE_MS = 10_000
 const SAMPLE_MS = 100
 
 const run = promisify(execFile)
-const delay = (ms) => new Promise((resolve) => setTimeout(resolve, ms))
 const seconds = (ms) => Number((ms / 1000).toFixed(1))
 
 /** Runs `work` and measures its duration and its effect on the writes and the server. */

@@ -1,7 +1,9 @@
-// Unary calls that do nothing, on our server and on one of grpc-js: calls per second and CPU time of the server per call.
+// Unary calls that do nothing, on our server and on one of grpc-js: calls per second and CPU time of the server per
+// call.
 //
 //   node bench/transport.mjs [--seconds 4] [--rounds 2] [--calls 200] [--connections 20]
 import { fork, spawn } from 'node:child_process'
+import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 
@@ -21,7 +23,7 @@ const { values } = parseArgs({
 if (values.serve !== undefined) await serve(values.serve)
 else await compare()
 
-/** A server process: tells its port, then its CPU time whenever asked. */
+/** Runs a server process, which reports its port, and then its CPU time on request. */
 async function serve(kind) {
   const port = kind === 'ours' ? await serveOurs() : await serveGrpcJs()
   process.on('message', () => process.send(process.cpuUsage()))
@@ -106,7 +108,7 @@ async function measure(server, port) {
   })
   let output = ''
   child.stdout.on('data', (data) => (output += data))
-  await new Promise((resolve) => setTimeout(resolve, 1300)) // the load generator starts and warms up
+  await delay(1300) // the load generator starts and warms up
   const before = await usage()
   const startedMs = performance.now()
   await new Promise((resolve) => child.on('exit', resolve))

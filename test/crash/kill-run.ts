@@ -1,4 +1,4 @@
-// Rounds of a server under load that ends at a random moment: it is killed, or its disk fails. The next start must have
+// Rounds of a server under load that ends at a random point: it is killed, or its disk fails. The next start must have
 // all acknowledged writes.
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
@@ -9,7 +9,7 @@ import type { Server } from '../support/server.js'
 import { delay, waitFor, within } from '../support/wait.js'
 import type { FailingDisk } from './failing-disk.js'
 import type { Authentication, ClientName } from './kill-authentication.js'
-import { Ledger } from './kill-ledger.js'
+import { HistoryLedger } from './kill-ledger.js'
 import { Compactions, Writer } from './kill-load.js'
 import { currentRevision, Observer, readAll } from './kill-observer.js'
 import type { Caller } from './kill-session.js'
@@ -34,7 +34,7 @@ export interface Hardships {
 }
 
 export class KillRun {
-  readonly ledger = new Ledger()
+  readonly ledger = new HistoryLedger()
   readonly compactions = new Compactions()
   killedStarts = 0
   /** Number of ends without a signal. */
@@ -121,7 +121,10 @@ export class KillRun {
 
   #observed: Observer | undefined
 
-  /** Resolves when the round's kill is due. Every other round waits for writes too: a slow machine makes few in that time. */
+  /**
+   * Resolves when the round's kill is due. Every other round waits for writes too: a slow machine makes few in that
+   * time.
+   */
   async #loaded(round: number): Promise<void> {
     await delay(this.#loadMs(round))
     if (round % 2 === 0)

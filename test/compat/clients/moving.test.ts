@@ -2,15 +2,16 @@
 import { Etcd3 } from 'etcd3'
 import t from 'tap'
 import { startEtcd } from '#src/index.js'
+import { waitFor } from '../../support/wait.js'
 
-t.test('candidates of both take part in one election', async (t) => {
+t.test('candidates of both client libraries take part in one election', async (t) => {
   const etcd = await startEtcd()
   const before = new Etcd3({ hosts: etcd.endpoint })
   const moved = etcd.client.namespace('election/')
   const first = await before.election('boss').campaign('old').wait()
   t.equal((await moved.leader('boss'))?.value, 'old')
   const waiting = moved.elect('boss', 'new')
-  while ((await moved.count('boss/')) < 2) await new Promise((resolve) => setTimeout(resolve, 5))
+  await waitFor('2 keys in the queue', async () => (await moved.count('boss/')) >= 2)
   t.equal(await before.election('boss').leader(), 'old')
   await first.resign()
   const second = await waiting

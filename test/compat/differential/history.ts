@@ -1,13 +1,13 @@
 // Runs one history on two servers, one call at a time (adjacent reads together), up to the first difference.
-import { setTimeout as sleep } from 'node:timers/promises'
 import { status } from '@grpc/grpc-js'
 import { CallFailure, type GrpcClient, type Outcome } from '../../support/grpc-client.js'
 import type { HashKVResponse, Header } from '../../support/messages.js'
+import { delay } from '../../support/wait.js'
 import { difference } from './compare.js'
 import { showOperation, type Operation } from './operation.js'
 import type { World } from './generator.js'
 
-/** Executes calls; a test checks the comparison with a side that lies. */
+/** Executes calls. A test checks the comparison itself with a side that returns wrong responses. */
 export interface Side {
   answer(operation: Operation): Promise<Outcome<object>>
 }
@@ -93,15 +93,15 @@ const askBoth = async (operation: Operation, reference: Side, subject: Side): Pr
   const deadline = Date.now() + COMPACTION_MS
   let answers: Answers = await ask()
   while (operation.method === 'Maintenance/HashKV' && countsApart(answers) && Date.now() < deadline) {
-    await sleep(COMPACTION_LOOK_MS)
+    await delay(COMPACTION_LOOK_MS)
     answers = await ask()
   }
   return answers
 }
 
 /**
- * Tells whether the hashes start from different compactions. A compaction stores the hash at its revision, counted from
- * the compaction before, when its pass is over; until then HashKV counts from the newest.
+ * Returns whether the hashes start from different compactions. A compaction stores the hash at its revision, counted
+ * from the compaction before, when its pass is over; until then HashKV counts from the newest.
  */
 const countsApart = (answers: Answers): boolean => {
   const [expected, found] = answers.map((outcome) =>

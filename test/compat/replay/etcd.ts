@@ -4,17 +4,17 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { request } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { BboltCorrupt, EtcdDatabase, type EtcdMeta, memorySource } from '#src/storage/index.js'
 import { Child } from '../../support/child.js'
 import { mustFindTool } from '../../support/repository.js'
 import type { ReferenceVersion } from '../../support/reference-etcd.js'
+import { delay } from '../../support/wait.js'
 import { type Log, writeLog } from './log.js'
 import { ENDED, readState, type State } from './state.js'
 
 const REPLAY_TIMEOUT_MS = 60_000
 const LOOK_MS = 5
-/** Time that a server takes to end after its last answer. */
+/** Time that a server takes to exit after its last response. */
 const END_MS = 200
 
 export interface Ports {
@@ -62,7 +62,7 @@ const run = async (
     const state = await readState((bucket) => file.bucket(bucket)?.scan() ?? noRows())
     return new Map([...state, ...hashes])
   } catch (error) {
-    await sleep(END_MS)
+    await delay(END_MS)
     if (etcd.running) throw error
     return new Map([[ENDED, reasonOf(etcd.stderr)]])
   } finally {
@@ -85,14 +85,14 @@ const isApplied = async (path: string, last: number, etcd: Child): Promise<boole
   const deadline = Date.now() + REPLAY_TIMEOUT_MS
   while (etcd.running) {
     if (Date.now() > deadline) throw new Error(`the log is not applied after ${REPLAY_TIMEOUT_MS} ms:\n${etcd.stderr}`)
-    await sleep(LOOK_MS)
+    await delay(LOOK_MS)
     const { consistentIndex = 0, scheduledCompactRevision, finishedCompactRevision } = await readMeta(path)
     if (consistentIndex >= last && scheduledCompactRevision === finishedCompactRevision) return true
   }
   return false
 }
 
-/** The server writes to the file meanwhile: what cannot be read now can be a moment later. */
+/** The server writes to the file meanwhile, so a failed read is worth retrying. */
 const readMeta = async (path: string): Promise<Partial<EtcdMeta>> => {
   if (!existsSync(path)) return {}
   try {
@@ -103,7 +103,7 @@ const readMeta = async (path: string): Promise<Partial<EtcdMeta>> => {
   }
 }
 
-/** The peer port answers before there is a leader. */
+/** The peer port responds before there is a leader. */
 const hashAt = async ({ peer }: Ports, revision: number): Promise<string> => {
   const body = JSON.stringify({ revision })
   const answer = await new Promise<string>((resolve, reject) => {

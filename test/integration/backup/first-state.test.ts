@@ -1,4 +1,5 @@
-// Clusters that lost all data begin with the newest state of their archive (--quorate-restore-from, docs/operating/backup.md).
+// Clusters that lost all data begin with the newest state of their archive (--quorate-restore-from,
+// docs/operating/backup.md).
 import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
@@ -8,7 +9,7 @@ import type { GrpcClient } from '../../support/grpc-client.js'
 import type { RangeResponse } from '../../support/messages.js'
 import { BUCKET, ObjectStorage, missingObjectStorage } from '../../support/object-storage.js'
 import { quorateCommand } from '../../support/quorate-command.js'
-import { waitFor } from '../../support/wait.js'
+import { waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 import { Archivers } from './archivers.js'
 
@@ -48,12 +49,6 @@ const loseAll = async (members: readonly ClusterMember[]): Promise<void> => {
   for (const member of members) member.wipe()
 }
 
-const logged = (member: ClusterMember, text: RegExp): Promise<boolean> =>
-  waitFor(`${text} of ${member.name}`, () => text.test(member.log), {
-    timeoutMs: 60_000,
-    detail: () => member.log.slice(-3000),
-  })
-
 const story = async (t: Test, workbench: Workbench, from: string): Promise<void> => {
   const cluster = await workbench.makeCluster({ size: 3, flags: ['--quorate-restore-from', from] })
   const { members } = cluster
@@ -88,21 +83,25 @@ const story = async (t: Test, workbench: Workbench, from: string): Promise<void>
   for (const { log } of members) t.notMatch(log, /the archive/, 'a start with data does not look at it')
 }
 
-t.test('three members lose everything, and begin with what a directory has', async (t) => {
+t.test('three members lose all data, and bootstrap from an archive in a directory', async (t) => {
   const workbench = new Workbench(t)
   const directory = join(workbench.directory(), 'archive')
   mkdirSync(directory)
   await story(t, workbench, directory)
 })
 
-t.test('the same with object storage', { skip: missingObjectStorage() }, async (t) => {
-  const workbench = new Workbench(t)
-  const storage = await ObjectStorage.start(workbench)
-  const before = process.env
-  t.teardown(() => void (process.env = before))
-  process.env = { ...before, ...storage.environment(workbench.directory()) }
-  await story(t, workbench, `s3://${BUCKET}/first`)
-})
+t.test(
+  'three members lose all data, and bootstrap from an archive in object storage',
+  { skip: missingObjectStorage() },
+  async (t) => {
+    const workbench = new Workbench(t)
+    const storage = await ObjectStorage.start(workbench)
+    const before = process.env
+    t.teardown(() => void (process.env = before))
+    process.env = { ...before, ...storage.environment(workbench.directory()) }
+    await story(t, workbench, `s3://${BUCKET}/first`)
+  },
+)
 
 t.test('--quorate-restore-to-time restores that point in time, and never another', async (t) => {
   const workbench = new Workbench(t)
@@ -125,9 +124,9 @@ t.test('--quorate-restore-to-time restores that point in time, and never another
     one.launch({ extra: [`--quorate-restore-from=${from}`, `--quorate-restore-to-time=${new Date(ms).toISOString()}`] })
   }
   await restore(empty, timeMs)
-  await logged(one, /is empty, so it has no state of/)
+  await waitForLog(one, /is empty, so it has no state of/)
   await restore(directory, timeMs - 3_600_000)
-  await logged(one, /the archive cannot be read/)
+  await waitForLog(one, /the archive cannot be read/)
   await restore(directory, timeMs)
   await one.ready()
   t.equal(await get(one.client, 'k'), 'good')
@@ -149,13 +148,13 @@ t.test('users that changed while no archiver ran are restored', async (t) => {
   t.same((await one.client.call<{ users: string[] }>('Auth/UserList')).users, ['ann', 'bob'])
 })
 
-t.test('one member waits for an archive that is missing or damaged, and begins when it is whole', async (t) => {
+t.test('a single member waits while the archive is missing or corrupt, and bootstraps once it is intact', async (t) => {
   const workbench = new Workbench(t)
   const directory = join(workbench.directory(), 'archive')
   const cluster = await workbench.makeCluster({ size: 1, flags: ['--quorate-restore-from', directory] })
   const [one] = cluster.members as [ClusterMember]
   one.launch()
-  await logged(one, /the archive cannot be read: .*no such directory/)
+  await waitForLog(one, /the archive cannot be read: .*no such directory/)
   mkdirSync(directory)
   await one.ready()
   const archivers = await startArchiver(workbench, one, directory)
@@ -170,12 +169,12 @@ t.test('one member waits for an archive that is missing or damaged, and begins w
   damaged[damaged.length >> 1]! ^= 1
   writeFileSync(path, damaged)
   one.launch()
-  await logged(one, /the archive cannot be read: .*SHA-256/)
+  await waitForLog(one, /the archive cannot be read: .*SHA-256/)
   t.notOk(one.isReady)
   await one.kill()
   renameSync(path, join(workbench.directory(), full))
   one.launch()
-  await logged(one, /the archive cannot be read: .*no full snapshot/)
+  await waitForLog(one, /the archive cannot be read: .*no full snapshot/)
   writeFileSync(path, bytes)
   await one.ready()
   t.equal(await get(one.client, 'k'), 'v')

@@ -4,7 +4,7 @@ import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificate
 import type { ClusterMember } from '../../support/cluster.js'
 import { etcdctl } from '../../support/etcdctl.js'
 import { freePort } from '../../support/ports.js'
-import { waitFor } from '../../support/wait.js'
+import { waitFor, waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 const keyOf = (token: string, rest: string): string => `/_etcd/registry/${token}/${rest}`
@@ -67,24 +67,21 @@ t.test('three members find each other, and a fourth finds the cluster full', asy
   t.match(one.log, /discovery token is ignored since cluster already initialized; valid logs are found/)
 })
 
-t.test('members in state auto begin, join and come back through the registry', async (t) => {
+t.test('members in state auto bootstrap, join and rejoin through the discovery service', async (t) => {
   const workbench = new Workbench(t)
   const registry = await workbench.start('quorate')
   const access = ['--discovery-token=t', `--discovery-endpoints=${registry.url}`]
   const cluster = await workbench.makeCluster({ size: 4, flags: access })
   const [one, two, three, four] = cluster.members as [ClusterMember, ClusterMember, ClusterMember, ClusterMember]
   const start = (member: ClusterMember): void => member.launch({ initialCluster: '', state: 'auto' })
-  const says = (member: ClusterMember, text: string): Promise<boolean> =>
-    waitFor(`${member.name} to say "${text}"`, () => member.log.includes(text), { detail: () => member.log })
-
   start(one)
-  await says(one, 'discovery: size key not found')
+  await waitForLog(one, 'discovery: size key not found', 10_000)
   await etcdctl(registry.endpoint, ['put', keyOf('t', '_config/size'), '3'])
-  await says(one, '1 initial members are known, and 3 are expected')
+  await waitForLog(one, '1 initial members are known, and 3 are expected', 10_000)
   await one.kill()
   start(one)
   start(two)
-  await says(two, '2 initial members are known, and 3 are expected')
+  await waitForLog(two, '2 initial members are known, and 3 are expected', 10_000)
   start(three)
   await Promise.all([one, two, three].map((member) => member.ready()))
   t.match(two.log, /bootstrapping a new cluster/)
@@ -106,7 +103,7 @@ t.test('members in state auto begin, join and come back through the registry', a
   await one.ready()
 })
 
-t.test('uses a quorate cluster as registry, with TLS and a user', { skip: missingOpenssl }, async (t) => {
+t.test('uses a quorate cluster as discovery service, with TLS and a user', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())
   lab.authority('ca')

@@ -6,7 +6,7 @@ import { etcdctl } from '../../support/etcdctl.js'
 import { quorateCommand } from '../../support/quorate-command.js'
 import { missing } from '../../support/repository.js'
 import { secured, startSecureCluster } from '../../support/secure-cluster.js'
-import { waitFor } from '../../support/wait.js'
+import { waitForLog } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
 
 t.setTimeout(5 * 60_000)
@@ -19,23 +19,17 @@ const makeCluster = async (t: Test, size: number): Promise<Cluster> => {
   return cluster
 }
 
-const says = (member: ClusterMember, text: RegExp): Promise<boolean> =>
-  waitFor(`${member.name} to say ${text}`, () => text.test(member.log), {
-    timeoutMs: 60_000,
-    detail: () => member.log.slice(-4000),
-  })
-
 const memberList = async ({ client }: ClusterMember): Promise<string[]> => {
   const { members } = await client.call<{ members: { name: string; peerURLs: string[] }[] }>('Cluster/MemberList', {})
   return members.map(({ name, peerURLs }) => `${name}=${peerURLs.join()}`).sort()
 }
 
-t.test('while a member waits, health checks and pages are answered, and calls wait', async (t) => {
+t.test('while a member waits, it serves health checks and HTTP endpoints, and holds gRPC calls', async (t) => {
   const workbench = new Workbench(t)
   const cluster = await makeCluster(t, 2)
   const [one, two] = cluster.members as [ClusterMember, ClusterMember]
   one.launch()
-  await says(one, /is not there/)
+  await waitForLog(one, /is not there/)
   const early = one.client.attempt('KV/Put', { key: Buffer.from('k') }, { timeoutMs: 60_000 })
   const statusOf = async (path: string): Promise<number> => (await fetch(`${one.clientUrl}${path}`)).status
   t.same(await Promise.all(['/livez', '/readyz', '/health', '/version'].map(statusOf)), [200, 503, 503, 503])
@@ -52,7 +46,7 @@ t.test('clients of etcd use other endpoints while a member waits', { skip: missi
   const cluster = await makeCluster(t, 2)
   const [one] = cluster.members as [ClusterMember, ClusterMember]
   one.launch()
-  await says(one, /is not there/)
+  await waitForLog(one, /is not there/)
   for (const endpoints of [`${one.endpoint},${server.endpoint}`, `${server.endpoint},${one.endpoint}`]) {
     for (let i = 0; i < 3; i++) {
       const { stdout, stderr } = await etcdctl(endpoints, ['put', 'k', 'v', '--command-timeout=10s'])
@@ -61,7 +55,7 @@ t.test('clients of etcd use other endpoints while a member waits', { skip: missi
   }
 })
 
-t.test('members with certificates begin, and take back one without data', { skip: missingOpenssl }, async (t) => {
+t.test('members with certificates bootstrap, and readmit one without data', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())
   const cluster = await startSecureCluster(workbench, lab, { size: 3, flags: [AUTO] })
@@ -74,26 +68,26 @@ t.test('members with certificates begin, and take back one without data', { skip
 })
 
 t.test(
-  'a member with TLS that waits for its place tells so to those that dial it',
+  'a member with TLS that waits to bootstrap reports that to peers that dial it',
   { skip: missingOpenssl },
   async (t) => {
     const workbench = new Workbench(t)
     const cluster = await workbench.makeCluster(secured(workbench.own(new CertificateLab()), { size: 2 }))
     const [dialling, waiting] = cluster.members as [ClusterMember, ClusterMember]
     waiting.launch({ state: 'auto', initialCluster: cluster.initialCluster() })
-    await says(waiting, /is not there/)
+    await waitForLog(waiting, /is not there/)
     dialling.launch({ state: 'new', initialCluster: cluster.initialCluster() })
-    await says(dialling, /prober detected unhealthy status.*(has not joined its cluster yet|bad certificate)/)
+    await waitForLog(dialling, /prober detected unhealthy status.*(has not joined its cluster yet|bad certificate)/)
     t.notMatch(dialling.log, /bad certificate/)
   },
 )
 
-t.test('the first of a list begin; a longer list and a new address let others join', async (t) => {
+t.test('the first members of a list bootstrap; a longer list and a new address let others join', async (t) => {
   const cluster = await makeCluster(t, 4)
   const [one, two, three, four] = cluster.members as [ClusterMember, ClusterMember, ClusterMember, ClusterMember]
   const flags = { extra: ['--quorate-expect=2'], initialCluster: cluster.initialCluster([one, two, three]) }
   three.launch(flags)
-  await says(three, /the initial members have not bootstrapped a cluster|is not there/)
+  await waitForLog(three, /the initial members have not bootstrapped a cluster|is not there/)
   one.launch(flags)
   two.launch(flags)
   await Promise.all([one, two, three].map((member) => member.ready()))
@@ -114,9 +108,9 @@ t.test('a member in state new keeps the others waiting until it starts in state 
   const cluster = await makeCluster(t, 3)
   const [one, ...others] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
   one.launch({ state: 'new' })
-  await says(one, /now serving peer/)
+  await waitForLog(one, /now serving peer/)
   for (const member of others) member.launch()
-  for (const member of others) await says(member, /"waiting".*the cluster has no leader/)
+  for (const member of others) await waitForLog(member, /"waiting".*the cluster has no leader/)
   await one.kill()
   one.wipe()
   one.launch({ state: 'auto' })
@@ -124,13 +118,13 @@ t.test('a member in state new keeps the others waiting until it starts in state 
   t.same(await memberList(one), cluster.initialCluster().split(','))
 })
 
-t.test('a member waits beside etcd members, and says why', { skip: missing('etcd') }, async (t) => {
+t.test('a member waits next to etcd members, and logs why', { skip: missing('etcd') }, async (t) => {
   const cluster = await makeCluster(t, 3)
   const [one, two, three] = cluster.members as [ClusterMember, ClusterMember, ClusterMember]
   for (const member of [one, two]) member.launch({ state: 'new', kind: 'reference' })
   await Promise.all([one, two].map((member) => member.ready()))
   three.launch()
-  await says(three, /"waiting".*the leader may be of etcd or an older release/)
+  await waitForLog(three, /"waiting".*the leader may be of etcd or an older release/)
   await three.kill()
   three.launch({ state: 'new' })
   await three.ready()

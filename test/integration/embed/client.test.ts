@@ -2,9 +2,10 @@
 // subjects, each with three members.
 import t from 'tap'
 import type { WatchEvent } from '#src/index.js'
+import { waitFor } from '../../support/wait.js'
 import { everyday } from './everyday.js'
 import { sharedState } from './shared-state.js'
-import { SUBJECTS, eventsOf, pause, repeated, revokeBehindItsBack } from './subjects.js'
+import { SUBJECTS, eventsOf, repeated, revokeBehindItsBack } from './subjects.js'
 
 t.jobs = SUBJECTS.length
 for (const [name, open, skip] of SUBJECTS) {
@@ -133,17 +134,17 @@ for (const [name, open, skip] of SUBJECTS) {
       t.equal(await client.get('l'), undefined)
     })
 
-    t.test('locks and elections have one holder after the other, through the death of a leader', async (t) => {
+    t.test('locks and elections have one holder at a time, also when the leader dies', async (t) => {
       const lock = await client.lock('job')
       const leader = await client.elect('boss', 'a')
       const waiting = client.lock('job')
       const next = client.elect('boss', 'b')
       const gaveUp = new AbortController()
       const given = client.lock('job', { signal: gaveUp.signal })
-      while ((await client.getAll('job/')).length < 3) await pause(5)
+      await waitFor('3 keys in the queue', async () => (await client.getAll('job/')).length >= 3)
       gaveUp.abort(new Error('enough'))
       await t.rejects(given, new Error('enough'))
-      t.equal((await client.getAll('job/')).length, 2, 'who gives up leaves no key')
+      t.equal((await client.getAll('job/')).length, 2, 'an aborted wait leaves no key')
 
       await subject.killLeader()
       await repeated(() => leader.proclaim('c'))

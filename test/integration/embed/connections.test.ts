@@ -14,14 +14,11 @@ import {
   testNamespace,
 } from '#src/index.js'
 import { freePort } from '../../support/ports.js'
+import { waitFor } from '../../support/wait.js'
 import { relayTo } from './relay.js'
-import { pause, repeated } from './subjects.js'
+import { repeated } from './subjects.js'
 
-const until = async (holds: () => boolean): Promise<void> => {
-  while (!holds()) await pause(5)
-}
-
-t.test('tells of connections and of attempts that fail', async (t) => {
+t.test('reports connections and failed attempts', async (t) => {
   const etcd = await startEtcd()
   const refusing = `http://127.0.0.1:${await freePort()}`
   const relay = await relayTo(etcd.endpoint)
@@ -72,7 +69,7 @@ t.test('a hook runs around each call', async (t) => {
   await watch.ready
   t.same(calls, ['Watch begins'])
   watch.close()
-  await until(() => calls.length === 2)
+  await waitFor('two calls', () => calls.length === 2)
   t.equal(calls[1], 'Watch ends')
   await client.namespace('b/').get('a')
   t.same(calls.slice(2), ['Range begins', 'Range ends'])
@@ -91,7 +88,7 @@ t.test('headers of the hook reach the server', async (t) => {
   const seen: unknown[] = []
   const server = createServer().on('stream', (stream, headers) => {
     seen.push([headers[':path'], headers['traceparent']])
-    // PERMISSION_DENIED, which `connect` accepts from servers that tell their status to few.
+    // PERMISSION_DENIED, which `connect` accepts from servers that restrict their status.
     stream.respond({ ':status': 200, 'content-type': 'application/grpc', 'grpc-status': 7 }, { endStream: true })
   })
   server.listen(0, '127.0.0.1')
@@ -114,7 +111,7 @@ t.test('headers of the hook reach the server', async (t) => {
   server.close()
 })
 
-t.test('finds the members, spreads over them, and follows their changes', async (t) => {
+t.test('discovers the members, balances over them, and follows membership changes', async (t) => {
   const cluster = await startCluster(3)
   const other = await startEtcd()
   const used = new Set<string>()
@@ -165,7 +162,7 @@ t.test('a closed client leaves its leases to expire, or revokes them', async (t)
   await etcd.close()
 })
 
-t.test('a followed map finds what it missed when history is gone', async (t) => {
+t.test('a live map catches up after its history was compacted', async (t) => {
   const etcd = await startEtcd()
   const relay = await relayTo(etcd.endpoint)
   const client = await connect({ endpoints: relay.endpoint })
@@ -181,7 +178,7 @@ t.test('a followed map finds what it missed when history is gone', async (t) => 
   await etcd.client.put('b', '1')
   await etcd.client.compact(revision + 1)
   relay.lead(etcd.endpoint)
-  await until(() => map.has('a/new'))
+  await waitFor('the new key', () => map.has('a/new'))
   t.same([...map.keys()].sort(), ['a/changed', 'a/kept', 'a/new'])
   t.match(changes, [
     { type: 'delete', key: 'a/gone', previous: { value: '1' } },
@@ -189,7 +186,7 @@ t.test('a followed map finds what it missed when history is gone', async (t) => 
     { type: 'put', key: 'a/new', previous: undefined },
   ])
   await repeated(() => client.put('a/kept', '2'))
-  await until(() => map.get('a/kept')?.value === '2')
+  await waitFor('the new value', () => map.get('a/kept')?.value === '2')
   t.notOk(map.signal.aborted)
   await client.close()
   t.match(map.signal.reason, { code: 'CANCELLED' })
@@ -197,7 +194,7 @@ t.test('a followed map finds what it missed when history is gone', async (t) => 
   await etcd.close()
 })
 
-t.test('a server at a port, and clients for the tests of a file', async (t) => {
+t.test('a server on a given port, and clients for the tests of a file', async (t) => {
   const port = await freePort()
   const hooks = { before: [] as (() => Promise<void>)[], after: [] as (() => Promise<void>)[] }
   const runner = {

@@ -3,6 +3,7 @@ import { getEventListeners } from 'node:events'
 import { Etcd3 } from 'etcd3'
 import t from 'tap'
 import { OptionRefused, connect, startCluster, startEtcd } from '#src/index.js'
+import { waitFor } from '../../support/wait.js'
 
 t.test('one member in memory serves, loses its data, and leaves nothing open', async (t) => {
   const etcd = await startEtcd()
@@ -13,7 +14,7 @@ t.test('one member in memory serves, loses its data, and leaves nothing open', a
   const lease = client.lease(60, { autoKeepAlive: false })
   await lease.put('short').value('lived')
   await etcd.clock.advance(61_000)
-  for (let look = 0; (await client.get('short').string()) !== null && look < 200; look++) await pause(20)
+  await waitFor('expiry', async () => (await client.get('short').string()) === null, { timeoutMs: 4000 })
   t.equal(await client.get('short').string(), null, 'a minute later the lease is over')
   client.close()
   await etcd.close()
@@ -78,22 +79,25 @@ t.test('refuses options that etcd refuses, and unknown ones', async (t) => {
   await t.rejects(startEtcd({ signal: stopped }), new Error('not now'))
 })
 
-t.test('a signal ends a start that waits for a directory, and has no effect after the server is closed', async (t) => {
-  const dataDir = t.testdir()
-  const { signal } = new AbortController()
-  const first = await startEtcd({ dataDir, signal })
-  await first.client.put('a', '1')
-  await t.rejects(startEtcd({ dataDir, signal: AbortSignal.timeout(200) }), { name: 'TimeoutError' })
-  t.equal((await first.client.get('a'))?.value, '1')
-  await first.close()
-  t.equal(getEventListeners(signal, 'abort').length, 0)
-  const stop = new AbortController()
-  const second = await startEtcd({ dataDir, signal: stop.signal })
-  t.equal((await second.client.get('a'))?.value, '1')
-  stop.abort()
-  await t.rejects(second.client.get('a'), { code: 'CANCELLED' })
-  await second.close()
-})
+t.test(
+  'a signal aborts a start that waits for a directory, and has no effect after the server is closed',
+  async (t) => {
+    const dataDir = t.testdir()
+    const { signal } = new AbortController()
+    const first = await startEtcd({ dataDir, signal })
+    await first.client.put('a', '1')
+    await t.rejects(startEtcd({ dataDir, signal: AbortSignal.timeout(200) }), { name: 'TimeoutError' })
+    t.equal((await first.client.get('a'))?.value, '1')
+    await first.close()
+    t.equal(getEventListeners(signal, 'abort').length, 0)
+    const stop = new AbortController()
+    const second = await startEtcd({ dataDir, signal: stop.signal })
+    t.equal((await second.client.get('a'))?.value, '1')
+    stop.abort()
+    await t.rejects(second.client.get('a'), { code: 'CANCELLED' })
+    await second.close()
+  },
+)
 
 t.test('reset restores stopped and disconnected members, and watches continue', async (t) => {
   const cluster = await startCluster(3)
@@ -148,5 +152,3 @@ t.test('three members survive the death, return and isolation of their leader', 
   t.equal(await through.get('a').string(), '2')
   through.close()
 })
-
-const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))

@@ -1,7 +1,8 @@
 // Everyday uses of the client besides pairs, watches and locks.
 import type { Test } from 'tap'
 import type { EtcdClient, KeyValue } from '#src/index.js'
-import { type Subject, eventsOf, pause, revokeBehindItsBack } from './subjects.js'
+import { delay, waitFor } from '../../support/wait.js'
+import { type Subject, eventsOf, revokeBehindItsBack } from './subjects.js'
 
 /** Adds its tests to `t`. */
 export const everyday = (t: Test, subject: Subject): void => {
@@ -15,7 +16,7 @@ export const everyday = (t: Test, subject: Subject): void => {
       if (seen.push(key) === 5) await client.deleteAll({ from: 'page/10', to: 'page/20' })
       t.same(JSON.parse(value), { i: seen.length - 1 })
     }
-    t.same(seen, names, 'what changes meanwhile changes nothing')
+    t.same(seen, names, 'concurrent changes are not seen')
     t.equal(await client.count('page/'), 15)
     t.equal(await client.count({ from: 'page/05', to: 'page/21' }), 6)
     const keys = []
@@ -86,14 +87,14 @@ export const everyday = (t: Test, subject: Subject): void => {
     await lease.revoke()
   })
 
-  t.test('a transaction in one piece is sent without being awaited', async (t) => {
+  t.test('a transaction given as one object is sent without being awaited', async (t) => {
     const sent = client.txn({
       if: [{ key: 'whole', exists: false }],
       then: [{ put: 'whole', value: '1' }],
       timeoutMs: 5000,
     })
     t.ok(sent instanceof Promise)
-    while ((await client.get('whole')) === undefined) await pause(5)
+    await waitFor('the key', () => client.get('whole'))
     t.ok((await sent).ok)
     const second = await client.txn({
       if: [{ key: 'whole', exists: false }],
@@ -104,20 +105,20 @@ export const everyday = (t: Test, subject: Subject): void => {
     t.same([found?.value, gone.deleted], ['1', 1])
   })
 
-  t.test('a key that would never make way is named', async (t) => {
+  t.test('the error names a key that would block a lock or election forever', async (t) => {
     await client.put('users/ann', '{}')
     const problem = { code: 'FAILED_PRECONDITION', message: /^the key users\/ann is in the way/ }
     await t.rejects(client.lock('users'), problem)
     await t.rejects(client.elect('users', 'me'), problem)
     await t.rejects(client.leader('users'), problem)
-    t.equal((await client.deleteAll('users/')).deleted, 1, 'nobody is left in the queue')
+    t.equal((await client.deleteAll('users/')).deleted, 1, 'the queue is empty')
   })
 
-  t.test('a lease is renewed by hand', async (t) => {
+  t.test('a lease can be renewed manually', async (t) => {
     const lease = await client.lease(4, { keepAlive: false })
     await client.put('leased', '1', { lease })
     for (let i = 0; i < 3; i++) {
-      await pause(1500)
+      await delay(1500)
       await lease.renew()
     }
     t.equal((await client.get('leased'))?.value, '1', 'it lives longer than it was granted for')
@@ -127,7 +128,7 @@ export const everyday = (t: Test, subject: Subject): void => {
     t.ok(lease.signal.aborted)
   })
 
-  t.test('a wait with a time limit leaves no trace; an election can be observed', async (t) => {
+  t.test('a wait that times out leaves no key; an election can be observed', async (t) => {
     const lock = await client.lock('busy')
     await t.rejects(client.lock('busy', { timeoutMs: 100 }), {
       code: 'DEADLINE_EXCEEDED',
@@ -142,18 +143,16 @@ export const everyday = (t: Test, subject: Subject): void => {
     const observing = (async () => {
       for await (const { value } of client.observe('chief', { signal: stop.signal })) told.push(value)
     })()
-    const until = async (count: number): Promise<void> => {
-      while (told.length < count) await pause(5)
-    }
+    const observed = (count: number): Promise<boolean> => waitFor(`${count} leaders`, () => told.length >= count)
     const first = await client.elect('chief', 'a')
-    await until(1)
+    await observed(1)
     // The next leader is older than the last value of this one.
     const next = client.elect('chief', 'c')
-    while ((await client.count('chief/')) < 2) await pause(5)
+    await waitFor('2 keys in the queue', async () => (await client.count('chief/')) >= 2)
     await first.proclaim('b')
-    await until(2)
+    await observed(2)
     await first.resign()
-    await until(3)
+    await observed(3)
     t.same(told, ['a', 'b', 'c'])
     await (await next).resign()
     stop.abort(new Error('enough'))

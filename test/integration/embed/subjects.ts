@@ -35,7 +35,7 @@ const killLeaderOf = async (cluster: EtcdCluster): Promise<void> => {
   await killed.kill()
   await cluster.clock.advance(2_000)
   await cluster.leader()
-  // The first account has to wait for all members.
+  // Adding the first user has to wait for all members.
   await killed.start()
 }
 
@@ -94,8 +94,6 @@ export const SUBJECTS: readonly [string, (t: Test) => Promise<Subject>, false | 
   ['the same by URL', byUrl, false],
   ['real etcd 3.5', realEtcd, missingReference('3.5')],
 ]
-
-export const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
 
 /** Repeats a write whose outcome is unknown, as programs do. */
 export const repeated = async <T>(write: () => Promise<T>): Promise<T> => {

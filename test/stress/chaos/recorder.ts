@@ -1,4 +1,5 @@
 // Sends calls, and records them with their responses in a history.
+import type { ClusterMember } from '../../support/cluster.js'
 import { CallFailure, type GrpcClient } from '../../support/grpc-client.js'
 import type {
   DeleteRangeResponse,
@@ -8,11 +9,10 @@ import type {
   ResponseOp,
   TxnResponse,
 } from '../../support/messages.js'
-import type { Member } from './cluster/member.js'
 import {
   nowMs,
   type Action,
-  type Answer,
+  type KvResponse,
   type History,
   type KeyRange,
   type KeyValue,
@@ -38,7 +38,7 @@ export class Recorder implements History {
   /** Never retries: a retry could take effect too. */
   async call(
     name: string,
-    member: Member,
+    member: ClusterMember,
     client: GrpcClient,
     request: Request,
     timeoutMs: number,
@@ -71,7 +71,7 @@ export class Recorder implements History {
   }
 }
 
-const send = async (client: GrpcClient, request: Request, timeoutMs: number): Promise<Answer> => {
+const send = async (client: GrpcClient, request: Request, timeoutMs: number): Promise<KvResponse> => {
   const { compare, then, otherwise, serializable } = request
   const only = compare === undefined && otherwise.length === 0 && then.length === 1 ? then[0] : undefined
   switch (only?.type) {

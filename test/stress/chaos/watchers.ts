@@ -1,10 +1,10 @@
 // Watchers of a chaos run: each keeps a watch open, records every message, and resumes after the newest revision it
 // knows when the stream ends.
 import type { SeededRandom } from '#src/base/testing.js'
+import type { ClusterMember } from '../../support/cluster.js'
 import { GrpcClient, type Stream } from '../../support/grpc-client.js'
 import type { Event, WatchResponse } from '../../support/messages.js'
 import { delay } from '../../support/wait.js'
-import type { Member } from './cluster/member.js'
 import { nowMs, type WatchEvent, type WatchFilter, type WatchSegment } from './history.js'
 import { ALL_KEYS, KEYS } from './load.js'
 import { keyRangeMessage, readKeyValue, type Recorder } from './recorder.js'
@@ -17,7 +17,7 @@ const PROGRESS_REQUEST_PERCENT = 5
 export interface WatcherOptions {
   readonly recorder: Recorder
   readonly random: SeededRandom
-  readonly members: () => readonly Member[]
+  readonly members: () => readonly ClusterMember[]
 }
 
 interface Plan {
@@ -62,7 +62,10 @@ export class Watchers {
     return this.#watchers.filter(({ last }) => last < revision).map(({ name, last }) => `${name} is at ${last}`)
   }
 
-  /** Resolves when all streams have ended. @throws the error of a watcher. */
+  /**
+   * Resolves when all streams have ended.
+   * @throws the error of a watcher.
+   */
   async stop(): Promise<void> {
     for (const watcher of this.#watchers) watcher.stop()
     await this.#done
@@ -110,7 +113,7 @@ class Watcher {
     }
   }
 
-  async #watch(member: Member, client: GrpcClient): Promise<void> {
+  async #watch(member: ClusterMember, client: GrpcClient): Promise<void> {
     const { filter, fromNow, requireLeader, name } = this.#plan
     const startRevision = fromNow ? 0 : Math.max(1, this.last + 1)
     const segment: WatchSegment = {

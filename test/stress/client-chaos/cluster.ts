@@ -1,9 +1,8 @@
-// Three members whose connections to each other and to clients go through proxies, and the ways to hurt them.
+// Three members whose connections to each other and to clients go through proxies, and the faults to inject.
 import type { SeededRandom } from '#src/base/testing.js'
 import { Network } from '../chaos/cluster/network.js'
 import { type Relay, relayTo } from '../../integration/embed/relay.js'
-import { Cluster, type ClusterMember } from '../../support/cluster.js'
-import { freePort } from '../../support/ports.js'
+import { Cluster, type ClusterMember, freeAddress } from '../../support/cluster.js'
 import type { ServerKind } from '../../support/server.js'
 import { delay, waitFor } from '../../support/wait.js'
 import type { Workbench } from '../../support/workbench.js'
@@ -17,25 +16,27 @@ export interface Subject {
   readonly version?: '3.7'
 }
 
-export interface HurtCluster {
+export interface ProxiedCluster {
   readonly members: readonly ClusterMember[]
-  /** For clients, in front of each member. */
+  /** Proxies for clients, one in front of each member. */
   readonly relays: readonly Relay[]
   readonly network: Network
 }
 
-export const startHurtCluster = async (
+export const startProxiedCluster = async (
   bench: Workbench,
   { kind, version }: Subject,
   random: SeededRandom,
-): Promise<HurtCluster> => {
+): Promise<ProxiedCluster> => {
   let members: readonly ClusterMember[] = []
   const network = bench.own(
     new Network(random, () => new Map(members.filter((each) => each.running).map(({ name, pid }) => [name, pid]))),
   )
-  const listening = await Promise.all(Array.from({ length: SIZE }, freePort))
   const addresses = await Promise.all(
-    listening.map(async (port, i) => ({ client: await freePort(), peer: await network.add(`m${i + 1}`, port) })),
+    Array.from({ length: SIZE }, async (_, i) => {
+      const { client, peer } = await freeAddress()
+      return { client, peer: await network.add(`m${i + 1}`, peer), peerBehindProxy: peer }
+    }),
   )
   const cluster: Cluster = await bench.makeCluster({
     kind,
@@ -50,25 +51,19 @@ export const startHurtCluster = async (
   const initialCluster = cluster.initialCluster()
   for (const [i, member] of members.entries()) {
     // Clients that ask for the members find the relays.
-    const urls = [
-      '--advertise-client-urls',
-      relays[i]!.endpoint,
-      '--listen-peer-urls',
-      `http://127.0.0.1:${listening[i]}`,
-    ]
-    member.launch({ initialCluster, extra: urls })
+    member.launch({ initialCluster, extra: ['--advertise-client-urls', relays[i]!.endpoint] })
   }
   await Promise.all(members.map((member) => member.ready()))
   return { members, relays, network }
 }
 
-const leaderOf = ({ members }: HurtCluster): Promise<ClusterMember> =>
+const leaderOf = ({ members }: ProxiedCluster): Promise<ClusterMember> =>
   waitFor('leader', async () => {
     const statuses = await Promise.all(members.map((member) => member.status()))
     return members.find((_, i) => statuses[i] !== undefined && statuses[i].leader === statuses[i].header.member_id)
   })
 
-type Fault = (cluster: HurtCluster, random: SeededRandom, during: () => Promise<void>) => Promise<void>
+type Fault = (cluster: ProxiedCluster, random: SeededRandom, during: () => Promise<void>) => Promise<void>
 
 const pauseOf = (random: SeededRandom): Promise<void> => delay(PAUSE_MS_MIN + random.below(PAUSE_MS_MAX - PAUSE_MS_MIN))
 

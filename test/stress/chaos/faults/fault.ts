@@ -1,10 +1,10 @@
 // The interface of faults: each disturbs a cluster under load, and heals everything at its end.
 import type { SeededRandom } from '#src/base/testing.js'
 import type { Violation } from '../check/violation.js'
-import type { Cluster } from '../cluster/cluster.js'
+import type { ChaosCluster } from '../cluster/cluster.js'
 
 export interface FaultContext {
-  readonly cluster: Cluster
+  readonly cluster: ChaosCluster
   readonly random: SeededRandom
   /** Writes to the run's timeline. */
   readonly note: (text: string) => void
@@ -24,9 +24,9 @@ export interface Fault {
   /** Minimum number of members. */
   readonly membersMin?: number
   readonly flags?: readonly string[]
-  /** No write may take longer once there is a quorum; by default nobody judges that. */
+  /** Maximum duration of a write once there is a quorum; default: not checked. */
   readonly writeMaxMs?: number
-  /** The fault may slow down writes beyond the limit, so gaps are reported and not judged. */
+  /** Whether the fault may slow down writes beyond the limit. Gaps are then reported, not checked. */
   readonly slowsWrites?: boolean
   run(context: FaultContext): Promise<Marks>
 }
