@@ -208,7 +208,7 @@ class AtomicRun implements Atomic {
   async #send(request: etcdserverpb.TxnRequest): Promise<boolean> {
     const { KVService } = etcdserverpb
     try {
-      return (await this.#links.ask(KVService, KVService.methods.txn, request, { signal: this.#signal })).succeeded
+      return (await this.#links.unary(KVService, KVService.methods.txn, request, { signal: this.#signal })).succeeded
     } catch (error) {
       if (hasCode(error, 'OUT_OF_RANGE')) return false
       throw error

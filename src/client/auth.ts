@@ -35,12 +35,12 @@ export const authOf = (links: Links): AuthApi => {
     request: Req,
     options?: CallOptions,
   ): Promise<Res> =>
-    links.ask(AuthService, method, sendable(request), { ...checked(options, OPTIONS_OF.call), repeatable: true })
+    links.unary(AuthService, method, sendable(request), { ...checked(options, OPTIONS_OF.call), repeatable: true })
   const change = async <Req, Res>(
     method: MethodOf<Req, Res, 'unary'>,
     request: Req,
     options?: CallOptions,
-  ): Promise<void> => void (await links.ask(AuthService, method, sendable(request), checked(options, OPTIONS_OF.call)))
+  ): Promise<void> => void (await links.unary(AuthService, method, sendable(request), checked(options, OPTIONS_OF.call)))
 
   const allow = (role: string, access: Access, keys: KeyRange, options?: CallOptions): Promise<void> => {
     const permType = ACCESSES[access]

@@ -20,7 +20,7 @@ export const clusterOf = (links: Links): ClusterApi => {
       options?: CallOptions,
       kind?: UnaryOptions,
     ): Promise<Res> =>
-      links.ask(service, method, request, { ...checked(options, OPTIONS_OF.call), ...kind })
+      links.unary(service, method, request, { ...checked(options, OPTIONS_OF.call), ...kind })
   const [cluster, maintenance] = [callsOf(ClusterService), callsOf(MaintenanceService)]
   const { alarm, defragment, moveLeader, snapshot, status } = MaintenanceService.methods
   const { methods } = ClusterService

@@ -125,7 +125,7 @@ export class LinkedClient implements EtcdClient {
   async put(key: Data, value: Data, given?: PutOptions): Promise<PutResult> {
     const options = checked(given, OPTIONS_OF.put)
     const request = putRequest(key, value, options)
-    return putResult(await this.#links.ask(KVService, KVService.methods.put, request, options))
+    return putResult(await this.#links.unary(KVService, KVService.methods.put, request, options))
   }
 
   delete(key: Data, options?: DeleteOptions): Promise<DeleteResult> {
@@ -135,7 +135,7 @@ export class LinkedClient implements EtcdClient {
   async deletePrefix(prefix: Data, given?: DeletePrefixOptions): Promise<DeleteResult> {
     const options = checked(given, OPTIONS_OF.deletePrefix)
     const request = deleteRequest(deletedPrefix(prefix, options), options)
-    return deleteResult(await this.#links.ask(KVService, KVService.methods.deleteRange, request, options))
+    return deleteResult(await this.#links.unary(KVService, KVService.methods.deleteRange, request, options))
   }
 
   deleteAll(keys: Keys, options?: DeleteOptions): Promise<DeleteResult> {
@@ -216,7 +216,7 @@ export class LinkedClient implements EtcdClient {
     const request = new etcdserverpb.CompactionRequest()
     request.revision = revision
     await Promise.all([...this.#links.followers].map((follower) => follower.catchUp(revision)))
-    await this.#links.ask(KVService, KVService.methods.compact, request, options)
+    await this.#links.unary(KVService, KVService.methods.compact, request, options)
   }
 
   async close(options?: CloseOptions): Promise<void> {
@@ -235,7 +235,7 @@ export class LinkedClient implements EtcdClient {
     const { MaintenanceService, StatusRequest } = etcdserverpb
     const options = { repeatable: true, local: true }
     try {
-      await this.ask(MaintenanceService, MaintenanceService.methods.status, new StatusRequest(), options)
+      await this.unary(MaintenanceService, MaintenanceService.methods.status, new StatusRequest(), options)
     } catch (error) {
       // etcd 3.5.30 returns its status only to `root`, but has checked the user by then.
       if (!hasCode(error, 'PERMISSION_DENIED')) throw error
@@ -243,13 +243,13 @@ export class LinkedClient implements EtcdClient {
   }
 
   /** Calls any method. */
-  ask<Req, Res>(
+  unary<Req, Res>(
     service: ServiceName,
     method: MethodOf<Req, Res, 'unary'>,
     request: Req,
     options?: UnaryOptions,
   ): Promise<Res> {
-    return this.#links.ask(service, method, request, options)
+    return this.#links.unary(service, method, request, options)
   }
 
   /** Detects lost leases at once. */
@@ -261,7 +261,7 @@ export class LinkedClient implements EtcdClient {
     const { signal, timeoutMs, serializable = false } = options
     const request = rangeRequest(keys, options)
     request.countOnly = countOnly
-    return this.#links.ask(KVService, KVService.methods.range, request, {
+    return this.#links.unary(KVService, KVService.methods.range, request, {
       signal,
       timeoutMs,
       repeatable: true,
@@ -272,7 +272,7 @@ export class LinkedClient implements EtcdClient {
   async #delete(keys: KeyRange, given: DeleteOptions | undefined): Promise<DeleteResult> {
     const options = checked(given, OPTIONS_OF.delete)
     const request = deleteRequest(keys, options)
-    return deleteResult(await this.#links.ask(KVService, KVService.methods.deleteRange, request, options))
+    return deleteResult(await this.#links.unary(KVService, KVService.methods.deleteRange, request, options))
   }
 }
 

@@ -60,7 +60,7 @@ export class KeptLease implements Lease {
     const request = new etcdserverpb.LeaseGrantRequest()
     request.ttl = ttl
     const startMs = links.clock.monotonicMs()
-    const granted = await links.ask(LeaseService, LeaseService.methods.leaseGrant, request, {
+    const granted = await links.unary(LeaseService, LeaseService.methods.leaseGrant, request, {
       signal,
       timeoutMs,
       // A retry may grant a second lease, which nobody uses and which expires.
@@ -172,7 +172,7 @@ export class KeptLease implements Lease {
 export const revokeLease = async (links: Links, id: LeaseId, options?: CallOptions): Promise<void> => {
   const request = Object.assign(new etcdserverpb.LeaseRevokeRequest(), { id })
   try {
-    await links.ask(LeaseService, LeaseService.methods.leaseRevoke, request, { ...options, repeatable: true })
+    await links.unary(LeaseService, LeaseService.methods.leaseRevoke, request, { ...options, repeatable: true })
   } catch (error) {
     if (!hasCode(error, 'NOT_FOUND')) throw error
   }
@@ -182,7 +182,7 @@ export const revokeLease = async (links: Links, id: LeaseId, options?: CallOptio
 export const leaseIds = async (links: Links, options?: CallOptions): Promise<LeaseId[]> => {
   const { methods } = LeaseService
   const request = new etcdserverpb.LeaseLeasesRequest()
-  const { leases } = await links.ask(LeaseService, methods.leaseLeases, request, { ...options, repeatable: true })
+  const { leases } = await links.unary(LeaseService, methods.leaseLeases, request, { ...options, repeatable: true })
   return leases.map(({ id }) => id)
 }
 
@@ -194,7 +194,7 @@ export const leaseStatus = async (
 ): Promise<LeaseStatus | undefined> => {
   const { methods } = LeaseService
   const request = Object.assign(new etcdserverpb.LeaseTimeToLiveRequest(), { id, keys })
-  const found = await links.ask(LeaseService, methods.leaseTimeToLive, request, { ...options, repeatable: true })
+  const found = await links.unary(LeaseService, methods.leaseTimeToLive, request, { ...options, repeatable: true })
   if (found.ttl < 0) return undefined
   return withJson({ id, ttl: found.grantedTtl, remaining: found.ttl, keys: found.keys.map(dataOf) })
 }

@@ -42,7 +42,7 @@ function setUp(...responses: (Error | 'ok')[][]) {
   }
   const client = new ServerLinks({ links, clock, timeoutMs: 1000, stayAwake: () => () => undefined })
   const put = (options = {}) =>
-    client.ask(KVService, KVService.methods.put, new etcdserverpb.PutRequest(), options).then(
+    client.unary(KVService, KVService.methods.put, new etcdserverpb.PutRequest(), options).then(
       () => 'ok',
       (error: EtcdError) => `${error.code} ${error.message}`,
     )

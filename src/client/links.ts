@@ -38,7 +38,7 @@ export interface Links {
   /** Prefix of all keys, which callers do not see; empty for none. */
   readonly prefix: Uint8Array
   /** @throws EtcdError, or the reason of the signal */
-  ask<Req, Res>(
+  unary<Req, Res>(
     service: ServiceName,
     method: MethodOf<Req, Res, 'unary'>,
     request: Req,
@@ -188,7 +188,7 @@ export class ServerLinks implements Links {
     return this.life.closed
   }
 
-  ask<Req, Res>(
+  unary<Req, Res>(
     service: ServiceName,
     method: MethodOf<Req, Res, 'unary'>,
     request: Req,
@@ -200,7 +200,7 @@ export class ServerLinks implements Links {
       this.within(options, (signal) => {
         const headers = {}
         return this.#onCall({ service: service.name, method: method.name, headers }, () =>
-          this.servers.ask(service, method, request, { signal, repeatable, local, timeoutMs, headers, closed }),
+          this.servers.unary(service, method, request, { signal, repeatable, local, timeoutMs, headers, closed }),
         )
       }),
     )

@@ -61,7 +61,7 @@ const readPages = async (links: Links, keys: KeyRange, signal: AbortSignal | und
   let position: HistoryPosition | undefined
   for (let { key } = keys; ;) {
     const request = rangeRequest({ ...keys, key }, { revision: position?.revision, limit: PAGE_SIZE })
-    const response = await links.ask(KVService, KVService.methods.range, request, { signal, repeatable: true })
+    const response = await links.unary(KVService, KVService.methods.range, request, { signal, repeatable: true })
     position ??= positionOf(response)
     checkHistory(position, positionOf(response))
     const page = keyValuesIn(response)

@@ -96,7 +96,7 @@ export class MemberDiscovery {
   async #update(): Promise<void> {
     const { links, random, onEvent } = this.#parts
     const request = Object.assign(new MemberListRequest(), { linearizable: true })
-    const { members } = await links.ask(ClusterService, ClusterService.methods.memberList, request, REPEATABLE)
+    const { members } = await links.unary(ClusterService, ClusterService.methods.memberList, request, REPEATABLE)
     // A learner refuses most calls.
     const voters = members.filter(({ isLearner }) => !isLearner)
     const isNew = voters.some(({ clientUrls }) => !clientUrls.some((endpoint) => this.#known(endpoint)))
@@ -135,7 +135,7 @@ export class MemberDiscovery {
 
   async #grantProof(): Promise<LeaseId> {
     const request = Object.assign(new etcdserverpb.LeaseGrantRequest(), { ttl: PROOF_TTL_S })
-    return (await this.#parts.links.ask(LeaseService, LeaseService.methods.leaseGrant, request, REPEATABLE)).id
+    return (await this.#parts.links.unary(LeaseService, LeaseService.methods.leaseGrant, request, REPEATABLE)).id
   }
 
   /** Returns a link; undefined if no server of this cluster responds at `endpoint`. */

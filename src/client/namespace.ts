@@ -50,14 +50,14 @@ export class NamespaceLinks implements Links {
     return this.#outer.queueKeys
   }
 
-  ask<Req, Res>(
+  unary<Req, Res>(
     service: ServiceName,
     method: MethodOf<Req, Res, 'unary'>,
     request: Req,
     options?: UnaryOptions,
   ): Promise<Res> {
     return this.life.run(async () =>
-      within(await this.#outer.ask(service, method, prefixed(request, this.#own), options), this.#own),
+      within(await this.#outer.unary(service, method, prefixed(request, this.#own), options), this.#own),
     )
   }
 

@@ -34,7 +34,7 @@ const SUSPECT_MS = 3_600_000
 
 /** The part of `WithdrawalLinks` that withdrawals need. */
 interface WithdrawalLinks extends Pausing {
-  ask<Req, Res>(
+  unary<Req, Res>(
     service: ServiceName,
     method: MethodOf<Req, Res, 'unary'>,
     request: Req,
@@ -173,7 +173,7 @@ class SharedKey {
         request.success = [operationOf({ delete: key })]
         request.failure = read
       }
-      const { responses } = await this.#links.ask(KVService, KVService.methods.txn, request, { repeatable: true })
+      const { responses } = await this.#links.unary(KVService, KVService.methods.txn, request, { repeatable: true })
       const found = responses[0]?.responseRange
       // Another revision is this client's only if a request of its own may have created it.
       this.#revision = isSuspect && found !== undefined ? keyValueIn(found)?.createRevision : undefined

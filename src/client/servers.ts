@@ -130,7 +130,7 @@ export class Servers {
   }
 
   /** @throws EtcdError, or the reason of the signal */
-  async ask<Req, Res>(
+  async unary<Req, Res>(
     service: ServiceName,
     method: MethodOf<Req, Res, 'unary'>,
     request: Req,

@@ -207,7 +207,7 @@ class Turn {
       // Each attempt is a call of its own, since the key must learn of every one that gets no response.
       const response = await persist(links, { signal }, (failures) =>
         links
-          .ask(KVService, KVService.methods.txn, request, { signal, timeoutMs: JOIN_MS * 2 ** Math.min(failures, 4) })
+          .unary(KVService, KVService.methods.txn, request, { signal, timeoutMs: JOIN_MS * 2 ** Math.min(failures, 4) })
           .catch((error: unknown) => {
             if (!hasCode(error, 'NOT_FOUND') && !hasCode(error, 'PERMISSION_DENIED')) queueKey.mayBeCreated()
             throw error
@@ -280,7 +280,7 @@ class Turn {
     request.success = [before]
     const options = { signal: persistence.signal, repeatable: true }
     const response = await persist(this.#links, persistence, () =>
-      this.#links.ask(KVService, KVService.methods.txn, request, options),
+      this.#links.unary(KVService, KVService.methods.txn, request, options),
     )
     const position = positionOf(response)
     checkHistory(known, position)

@@ -60,7 +60,7 @@ class TxnBuilder {
     request.failure = otherwise.map(operationOf)
     const isRead = [...then, ...otherwise].every((operation) => READS.some((name) => name in operation))
     const { signal, timeoutMs } = this.#options
-    const response = await this.#links.ask(KVService, KVService.methods.txn, request, {
+    const response = await this.#links.unary(KVService, KVService.methods.txn, request, {
       signal,
       timeoutMs,
       repeatable: isRead,

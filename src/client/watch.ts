@@ -321,7 +321,7 @@ export class Watcher implements Watch, Follower {
     const { KVService } = etcdserverpb
     const request = rangeRequest(keys, { limit: 1, keysOnly: true })
     const options = { signal: this.#over.signal, repeatable: true }
-    return positionOf(await this.#links.ask(KVService, KVService.methods.range, request, options))
+    return positionOf(await this.#links.unary(KVService, KVService.methods.range, request, options))
   }
 
   readonly #end = (): void => {

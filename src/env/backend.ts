@@ -55,13 +55,13 @@ export interface Backend extends RowSource {
   /**
    * Reads one row as of the last completed write, and blocks meanwhile. The result is owned, unless `scratch` is given:
    * then it may be a view of it.
-   * @throws StoreDamaged
+   * @throws StoreFileCorrupt
    */
   get(bucket: Bucket, key: Uint8Array, scratch?: Uint8Array): Uint8Array | undefined
   /**
    * Reads one row of the bucket `key` as of the last write completed before the call, without blocking. The result is
    * owned. Absent where `get` never waits for a disk.
-   * @throws StoreDamaged
+   * @throws StoreFileCorrupt
    */
   fetch?(key: Uint8Array): Promise<Uint8Array | undefined>
   /** Opens a view of all rows, while no write is in flight. Created in this turn; the caller closes it. */
@@ -96,8 +96,8 @@ export const fetchRow = async (backend: Backend, key: Uint8Array): Promise<Uint8
   backend.fetch === undefined ? backend.get('key', key) : backend.fetch(key)
 
 /** Thrown when files of a store are corrupt, and their content is needed. Nothing was changed. */
-export class StoreCorrupt extends Error {
-  override readonly name = 'StoreDamaged'
+export class StoreFileCorrupt extends Error {
+  override readonly name = 'StoreFileCorrupt'
   /** `reason` describes the corruption in `file`, and its offset. */
   constructor(file: string, reason: string) {
     super(`${file}: ${reason}`)
@@ -114,7 +114,7 @@ export interface BackendDirectories {
   /**
    * Opens a store, which is created if missing; durable when it resolves. The caller closes the backend. It has the
    * state after one of its batches: the last one, unless the end was corrupt.
-   * @throws StoreDamaged
+   * @throws StoreFileCorrupt
    */
   open(directory: StoreDirectory): Promise<Backend>
   /** Makes the names of the store's files durable, so that another store may be removed for it. */

@@ -16,17 +16,17 @@ const TABLE = '/proc/locks'
 export const isLockedByOthers = async (path: string, ino: bigint): Promise<boolean> => {
   if (process.platform !== 'linux') return false
   // Some containers cannot read the table: locks are not detected there, as on other systems.
-  const table = await textOf(TABLE)
+  const table = await readOrEmpty(TABLE)
   const file = await open(path, 'r').catch(() => undefined)
   try {
-    const description = file === undefined ? '' : await textOf(`/proc/self/fdinfo/${file.fd}`)
-    return hasWriteLock(table, deviceOf(description, await textOf('/proc/self/mountinfo')), ino)
+    const description = file === undefined ? '' : await readOrEmpty(`/proc/self/fdinfo/${file.fd}`)
+    return hasWriteLock(table, deviceOf(description, await readOrEmpty('/proc/self/mountinfo')), ino)
   } finally {
     await file?.close()
   }
 }
 
-const textOf = (path: string): Promise<string> => readFile(path, 'latin1').catch(() => '')
+const readOrEmpty = (path: string): Promise<string> => readFile(path, 'latin1').catch(() => '')
 
 /** `major:minor` in the form of the table; undefined when the mount is not listed. Exported for its test. */
 export const deviceOf = (description: string, mounts: string): string | undefined => {

@@ -75,7 +75,7 @@ export interface MemberApi {
    * call is allowed. All other methods with a `caller` check it themselves.
    */
   check(request: object, caller: Caller): Status | undefined
-  readonly authStore: AuthApi
+  readonly auth: AuthApi
   /**
    * Proposes a request and waits until it is applied here. `request` is owned; the member sets its header and id. The
    * member also enforces the backlog and size limits and the timeout, with etcd's errors.
@@ -114,7 +114,7 @@ export interface MemberApi {
   /** Returns a checksum of the whole backend, for tests of clusters. */
   hash(): Promise<number>
   /** Hashes the keys at `revision`; 0 is the newest. */
-  hashKv(revision: number): Promise<HashKvAnswer>
+  hashKv(revision: number): Promise<HashKvResponse>
   /** Returns the space of deleted data to the file system. Reads and writes continue meanwhile. */
   defragment(): Promise<void>
   /**
@@ -122,10 +122,10 @@ export interface MemberApi {
    * by leaving the loop or aborting `signal`.
    * @throws SnapshotEnded
    */
-  snapshot(signal: AbortSignal): AsyncIterable<SnapshotBlob>
+  snapshot(signal: AbortSignal): AsyncIterable<ClientSnapshotBlob>
 }
 
-export interface SnapshotBlob {
+export interface ClientSnapshotBlob {
   /** Next bytes of the file; owned. */
   readonly blob: Uint8Array
   /** Database bytes after this blob. */
@@ -211,7 +211,7 @@ export interface ClusterApi {
    * Version that this server reports to other members, `major.minor.patch`. While the cluster version is held, it is
    * that version, so that no leader raises it.
    */
-  readonly standsFor: string
+  readonly reportedVersion: string
 }
 
 export interface JoinRequest {
@@ -297,7 +297,7 @@ export interface MemberStatus {
   readonly alarms: readonly { readonly memberId: MemberId; readonly alarm: number }[]
 }
 
-export type HashKvAnswer =
+export type HashKvResponse =
   | {
       readonly kind: 'ok'
       readonly hash: number

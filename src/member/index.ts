@@ -4,7 +4,7 @@ export type {
   ClusterApi,
   DowngradeApi,
   DowngradeOutcome,
-  HashKvAnswer,
+  HashKvResponse,
   JoinRequest,
   LeaseApi,
   LeaseTimeToLive,
@@ -16,7 +16,7 @@ export type {
   ReadWaiter,
   Replacement,
   ResultWaiter,
-  SnapshotBlob,
+  ClientSnapshotBlob,
   WatchRequests,
 } from './api.js'
 export type { ApplyOutcome } from '../core/apply/index.js'
@@ -32,7 +32,7 @@ export {
   type Started,
   createRestoredLog,
   initialMembers,
-  pointBehind,
+  pointAfter,
   startLog,
 } from './state/bootstrap.js'
 export { quorumOf } from './consensus/connectivity.js'
@@ -54,7 +54,7 @@ export {
   type LogReaches,
   type OpenStore,
   type ReceivedStore,
-  SnapshotEnded,
+  ClientSnapshotEnded,
   SnapshotLost,
   SnapshotUnusable,
   SwitchedBackend,

@@ -9,13 +9,13 @@ import { SliceRunner, type Steps, type WatchSink } from '../core/mvcc/index.js'
 import type { PeerStatus } from '../core/raft/index.js'
 import { AuthCalls } from './auth-calls.js'
 import type {
-  HashKvAnswer,
+  HashKvResponse,
   MemberApi,
   MemberStatus,
   ProposalWaiter,
   ReadWaiter,
   ResultWaiter,
-  SnapshotBlob,
+  ClientSnapshotBlob,
   WatchRequests,
 } from './api.js'
 import type { Cluster } from './cluster/cluster.js'
@@ -39,7 +39,7 @@ const LAGGING: Status = { code: Code.unavailable, message: 'etcdserver: read rep
 
 export class Member implements MemberApi {
   readonly state: StateView
-  readonly authStore: AuthCalls
+  readonly auth: AuthCalls
   readonly leases: LeaseRequests
   readonly #parts: MemberParts
   readonly #options: MemberOptions
@@ -65,7 +65,7 @@ export class Member implements MemberApi {
     this.#lifecycle = new Lifecycle(parts, options, this.#loop)
     const { machine, leadership, proposer, barrier, cluster, ids, appliedWaits, committer, leaseClock } = this.#loop
     const { permissions } = machine
-    this.authStore = new AuthCalls({
+    this.auth = new AuthCalls({
       authStore,
       login,
       clock,
@@ -246,7 +246,7 @@ export class Member implements MemberApi {
    */
   #authorize(request: etcdserverpb.InternalRaftRequest, caller: Caller): Status | undefined {
     const body = bodyOf(request)
-    if (body !== undefined && requestKindOf(body).judge === 'receiver')
+    if (body !== undefined && requestKindOf(body).authorizedBy === 'receiver')
       return this.#loop.machine.permissions.checkNeed(caller, body)
     return caller.kind === 'unknown' ? errors.invalidAuthToken : undefined
   }
@@ -325,7 +325,7 @@ export class Member implements MemberApi {
     return this.#hashes.ofBackend()
   }
 
-  hashKv(revision: number): Promise<HashKvAnswer> {
+  hashKv(revision: number): Promise<HashKvResponse> {
     return this.#hashes.ofKeys(revision)
   }
 
@@ -335,7 +335,7 @@ export class Member implements MemberApi {
     return aroundDefragment === undefined ? run() : aroundDefragment(run)
   }
 
-  snapshot(signal: AbortSignal): AsyncIterable<SnapshotBlob> {
+  snapshot(signal: AbortSignal): AsyncIterable<ClientSnapshotBlob> {
     return this.#loop.clientSnapshots.read(signal)
   }
 

@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import t from 'tap'
 import { temporaryDirectory } from '../host/testing.js'
-import { fetchPage, httpGet } from './http-client.js'
+import { getFromMember, httpGet } from './http-client.js'
 
 t.test('gets an endpoint of a member behind a socket file', async (t) => {
   const directory = temporaryDirectory(t)
@@ -12,8 +12,8 @@ t.test('gets an endpoint of a member behind a socket file', async (t) => {
   const path = join(directory, 'e.sock:1')
   await new Promise<void>((resolve) => server.listen(path, resolve))
   t.teardown(() => void server.close())
-  t.match(await fetchPage(`unix://${path}`, '/members', 10_000), { status: 200, body: 'e.sock /members' })
-  await t.rejects(fetchPage(`unix://${path}.gone`, '/members', 10_000), { code: 'ENOENT' })
+  t.match(await getFromMember(`unix://${path}`, '/members', 10_000), { status: 200, body: 'e.sock /members' })
+  await t.rejects(getFromMember(`unix://${path}.gone`, '/members', 10_000), { code: 'ENOENT' })
 })
 
 t.test('limits the time and the size of a whole response', async (t) => {
@@ -24,5 +24,5 @@ t.test('limits the time and the size of a whole response', async (t) => {
   t.equal((await httpGet(new URL('/a?b', origin), 10_000, { bytesMax: 4 })).body.toString(), '/a?b')
   await t.rejects(httpGet(new URL('/a?bc', origin), 10_000, { bytesMax: 4 }), /more than 4 bytes/)
   await t.rejects(httpGet(new URL('/stuck', origin), 50, {}), { message: 'no response within 50 ms' })
-  await t.rejects(fetchPage(origin, '/stuck', 50), { message: 'i/o timeout' })
+  await t.rejects(getFromMember(origin, '/stuck', 50), { message: 'i/o timeout' })
 })

@@ -21,7 +21,7 @@ export interface HttpResponse<Body = Buffer> {
   readonly body: Body
 }
 
-export type Page = HttpResponse<string>
+export type TextResponse = HttpResponse<string>
 
 const BODY_BYTES_MAX = 8 * 1024 * 1024
 /** Errors of a kept connection that the other side has closed. */
@@ -47,27 +47,27 @@ export async function requestMember(url: string, timeoutMs: number, options: Htt
  * Gets the text at `path` from the member at `url`, on a connection of its own.
  * @throws like `httpGet`
  */
-export async function fetchPage(
+export async function getFromMember(
   url: string,
   path: string,
   timeoutMs: number,
   options: RequestOptions = {},
-): Promise<Page> {
+): Promise<TextResponse> {
   const response = await requestMember(url, timeoutMs, { ...options, path, agent: false })
   return { ...response, body: response.body.toString() }
 }
 
 /** Like `getFromMember`, but waits for the lookup of the member's name, however slow: `timeoutMs` starts after it. */
-export async function fetchPageAfterLookup(
+export async function getFromMemberAfterLookup(
   url: string,
   path: string,
   timeoutMs: number,
   options: RequestOptions,
-): Promise<Page> {
+): Promise<TextResponse> {
   const { socket } = memberAddress(url)
   const found = 'host' in socket && isIP(socket.host) === 0 ? await memberAddresses(socket.host) : []
   const lookup = socketLookup(isIP(options.localAddress ?? ''), async () => found)
-  return fetchPage(url, path, timeoutMs, { ...options, lookup })
+  return getFromMember(url, path, timeoutMs, { ...options, lookup })
 }
 
 async function send(options: HttpOptions, timeoutMs: number, timeoutText: string): Promise<HttpResponse> {

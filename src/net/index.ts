@@ -3,7 +3,7 @@ export { ServicePort, type ServicePortOptions } from './service-port.js'
 export { GRPC_LIMITS, createGrpcServer } from './grpc/index.js'
 export { HTTP2_LIMITS } from './http2/index.js'
 export type { GrpcServer, GrpcServerOptions, RequestListener } from './grpc-server.js'
-export { type Page, fetchPage, fetchPageAfterLookup } from './http-client.js'
+export { type TextResponse, getFromMember, getFromMemberAfterLookup } from './http-client.js'
 export { HttpServer } from './http1.js'
 export { ListenFailed, Listener, type ListenerOptions, type ProtocolServers } from './listener.js'
 export { addressOf } from './remote.js'
@@ -11,7 +11,7 @@ export { createPeerNetwork } from './rafthttp/index.js'
 export {
   type KnownEntries,
   type Keepalive,
-  type Tunnel,
+  type ProxyTunnel,
   memberLinks,
   type LinkReport,
   type LinkSurvey,
@@ -20,7 +20,7 @@ export {
   type PeerNetworkOptions,
   type QueryGuard,
   type RaftNetwork,
-  askPeer,
+  queryPeer,
   isRemovalReport,
   guardedQueries,
   peerFrameBytes,

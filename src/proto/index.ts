@@ -32,7 +32,7 @@ export {
   ETCD_SERVICES,
   type Operation,
   type RequestKind,
-  type Right,
+  type Access,
   bodyOf,
   costOf,
   fieldOf,

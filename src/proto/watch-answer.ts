@@ -15,7 +15,7 @@ export class SharedWatchResponse extends WatchResponse {
 }
 
 /** `encode` returns frozen bytes: those of a shared response go to many streams. */
-export const WatchAnswerCodec: WireCodec<WatchResponse> = {
+export const DirectWatchCodec: WireCodec<WatchResponse> = {
   decode: (bytes, start, end) => WatchResponseCodec.decode(bytes, start, end),
   encode: (message) =>
     message instanceof SharedWatchResponse ? (message.encoded ??= encode(message)) : encode(message),

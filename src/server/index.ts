@@ -2,6 +2,6 @@ export { type Forecast, type ForecastStep, forecastStart } from './bootstrap/for
 export type { Archives, ProcessPeers, ServerEnvironment, StateStorage } from './environment.js'
 export type { EventHistoryBody } from './journal.js'
 export { MemoryBudget } from './memory-budget.js'
-export type { LinksPage } from './peer-wiring.js'
+export type { LinksBody } from './peer-wiring.js'
 export { Server } from './server.js'
 export { StartFailed, startFailure } from './start-failed.js'

@@ -57,8 +57,8 @@ export function createInvoker(config: ServerConfig, env: ServerEnvironment, part
     onSlowRead: parts.onSlowRead,
     traces,
   })
-  const identify = (call: Call): Caller | undefined => member.authStore.callerNow(call)
-  const identifyLater = (call: Call, gaveUp: AbortSignal): Promise<Caller> => member.authStore.callerLater(call, gaveUp)
+  const identify = (call: Call): Caller | undefined => member.auth.callerNow(call)
+  const identifyLater = (call: Call, gaveUp: AbortSignal): Promise<Caller> => member.auth.callerLater(call, gaveUp)
   // Services that build on others call them like a client, but do not count as clients in the metrics.
   const innerOptions = { gate: openGate(), requests: log, identify, identifyLater, services: basic, clock }
   const inner = audit?.invoker(innerOptions, 'services') ?? new Invoker(innerOptions)

@@ -27,7 +27,7 @@ import { limitIndex, meterMember } from './memory-wiring.js'
 import { keepOwnAddress } from './own-address.js'
 import { peerEndpoints } from './pages.js'
 import {
-  type LinksPage,
+  type LinksBody,
   createNetwork,
   createPeerGrpc,
   linksPage,
@@ -108,7 +108,7 @@ export class MemberWiring {
     return this.#opened.login.hasher
   }
 
-  get links(): LinksPage {
+  get links(): LinksBody {
     return linksPage(this.member, this.#opened.network)
   }
 
@@ -124,7 +124,7 @@ export class MemberWiring {
   async open(): Promise<void> {
     const { config, env, dataDir, ports, report, eventHistory, resources } = this.#context
     const { member } = this
-    const { started, known, pages, place, rebuild } = this.#data
+    const { started, known, pages, formation, rebuild } = this.#data
     const { network, database } = this.#opened
     database?.start(member)
     report.bootstrapped(started, member)
@@ -147,17 +147,17 @@ export class MemberWiring {
     resources.defer(() => database?.stop())
     network.open(receiverOf(member), grpc)
     resources.use(keepOwnAddress(config, { clock: env.clock, eventHistory, member, network }))
-    void place?.follow(member, env.onFatal)
+    void formation?.monitor(member, env.onFatal)
     try {
       await untilAborted(env.signal, member.open())
     } catch (error) {
-      if (error instanceof DataInconsistent && error.isAlone) await rebuild?.afterDifference(member)
+      if (error instanceof DataInconsistent && error.isAlone) await rebuild?.planAfterDivergence(member)
       throw error
     }
     void rebuild?.finish(member).catch((error: unknown) => {
       env.logger.error('failed to finish rebuilding this member', { error })
     })
-    if (!member.isClosing) await known.follow(member)
+    if (!member.isClosing) await known.track(member)
   }
 
   #createMember(applyWatch: ApplyWatch): Member {
@@ -221,7 +221,7 @@ export class MemberWiring {
 
   /** Called when the other members report that the data of this member differs from theirs. */
   async #endToRebuild(): Promise<boolean> {
-    if ((await this.#data.rebuild?.afterDifference(this.member)) !== true) return false
+    if ((await this.#data.rebuild?.planAfterDivergence(this.member)) !== true) return false
     const { clock, onFatal } = this.#context.env
     const end = (): void =>
       onFatal(new Error('the data of this member differs from that of all others; the next start rebuilds it'))
@@ -256,7 +256,7 @@ export class MemberWiring {
     if (!(error instanceof EntriesLost) || rebuild === undefined) return onFatal(error)
     logger.warn('the log of this member misses entries that it had acknowledged', { error })
     void rebuild
-      .afterLoss()
+      .planAfterLostEntries()
       .catch((failure: unknown) => logger.error('failed to prepare the rebuilding of this member', { error: failure }))
       .finally(() => onFatal(error))
   }

@@ -121,7 +121,7 @@ export function peerEndpoints(
   const { membership } = member.state
   return {
     requestTimeoutMs,
-    versions: versionsOf(member, () => member.cluster.standsFor),
+    versions: versionsOf(member, () => member.cluster.reportedVersion),
     member,
     logger,
     pages,

@@ -20,7 +20,7 @@ import {
   type RequestListener,
   createGrpcServer,
   createPeerNetwork,
-  fetchPageAfterLookup,
+  getFromMemberAfterLookup,
   guardedQueries,
   peerFrameBytes,
   peerRequestOptions,
@@ -87,7 +87,7 @@ export const pageFetcher =
   ({ peerLocalAddress }: ServerConfig, { peers }: ServerEnvironment, dial: PeerDialTls): FetchPage =>
   async (url, page, limitMs) => {
     if (peers !== undefined) throw new Error('members of one process have no peer HTTP endpoints')
-    return fetchPageAfterLookup(url, page, limitMs, {
+    return getFromMemberAfterLookup(url, page, limitMs, {
       ...(/^(?:https|unixs):/.test(url) ? peerRequestOptions(dial) : {}),
       localAddress: peerLocalAddress,
     })
@@ -101,7 +101,7 @@ export const peerListener =
   }
 
 /** The member's view of its cluster, as a part of /quorate/journal. */
-export interface LinksPage {
+export interface LinksBody {
   /** One link for each other member; `id` is in hex. */
   readonly links?: readonly (Omit<LinkReport, 'id' | 'dialedAt' | 'isDuplicate'> & {
     readonly id: string
@@ -115,13 +115,13 @@ export interface LinksPage {
   readonly heldVersion?: string
 }
 
-export function linksPage(member: Member, { survey }: RaftNetwork): LinksPage {
-  const { standsFor } = member.cluster
+export function linksPage(member: Member, { survey }: RaftNetwork): LinksBody {
+  const { reportedVersion } = member.cluster
   const links = survey?.links().map(({ id, isEtcd, works, dialError, detour, dialedAt }) => {
     const { name = '', peerUrls: urls = [] } = member.state.membership.get(id) ?? {}
     return { id: hexId(id), name, urls, isEtcd, works, dialError, detour, dialsUs: dialedAt !== undefined }
   })
-  return { ...(links !== undefined && { links }), ...(standsFor !== SERVER_VERSION && { heldVersion: standsFor }) }
+  return { ...(links !== undefined && { links }), ...(reportedVersion !== SERVER_VERSION && { heldVersion: reportedVersion }) }
 }
 
 /** Passes received messages to the member. */

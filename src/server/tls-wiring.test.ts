@@ -11,7 +11,7 @@ import { openClientTls, openPeerTls } from './tls-wiring.js'
 const lab = new CertificateLab()
 t.teardown(() => lab.close())
 if (missingOpenssl === false) {
-  lab.authority('ca')
+  lab.createCa('ca')
   lab.certificate('ca', 'a')
   lab.certificate('ca', 'b')
   lab.revoke('ca')

@@ -6,12 +6,12 @@ import ts from 'typescript'
 import t from 'tap'
 import { type ServerConfig, UNKNOWN_PLATFORM, loadConfig } from '#src/server/config/index.js'
 import { GATE_SPECS } from '#src/server/config/feature-gates.js'
-import type { Effect, Kind } from '#src/server/config/flag-row.js'
+import type { Effect, FlagKind } from '#src/server/config/flag-row.js'
 import { FLAG_NAMES, type FlagName, rowOf } from '#src/server/config/flag-table.js'
 import { repositoryRoot } from '../support/repository.js'
 
 /** Valid values other than the defaults, by type of the flag. */
-const OTHER: Readonly<Record<Exclude<Kind, 'bool' | 'ignored'>, string>> = {
+const OTHER: Readonly<Record<Exclude<FlagKind, 'bool' | 'ignored'>, string>> = {
   string: 'other',
   int: '7',
   int64: '7',

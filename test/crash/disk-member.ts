@@ -100,7 +100,7 @@ export class DiskMember {
       indexes,
       onRows,
       fetch: alone,
-      place: undefined,
+      formation: undefined,
       firstState: undefined,
       report: { step: () => undefined },
       rebuild: new Rebuild(config, env, { fetch: alone, ask: alone, eventHistory }),

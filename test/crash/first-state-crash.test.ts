@@ -8,7 +8,7 @@ import { quickClock } from '#src/env/testing.js'
 import { type FirstStart, startLog } from '#src/member/index.js'
 import { appliedIndexOf, catchUpStore, openNewest } from '#src/member/snapshot/stores.js'
 import { restoreMember } from '#src/server/import/index.js'
-import { placesIn } from '#src/server/import/testing.js'
+import { directoriesIn } from '#src/server/import/testing.js'
 import { encodeKeyValue } from '#src/proto/index.js'
 import {
   type Row,
@@ -70,7 +70,7 @@ class Machine {
     const random = seededRandom(seed)
     this.fs = new SimFileSystem({ random })
     this.directories = new SimDirectories(this.fs, { clock: quickClock(), random })
-    this.#places = { ...placesIn('/data/member'), ...(walDir !== undefined && { walDir }) }
+    this.#places = { ...directoriesIn('/data/member'), ...(walDir !== undefined && { walDir }) }
   }
 
   async prepare(bytes: Uint8Array): Promise<void> {

@@ -7,7 +7,7 @@ import { seededRandom, seedsToRun } from '#src/base/testing.js'
 import { type Backend, BUCKETS, type BackendDirectories, silentLogger } from '#src/env/index.js'
 import { appliedIndexOf, openNewest } from '#src/member/snapshot/stores.js'
 import { appliedRows } from '#src/member/snapshot/testing.js'
-import { IDS, WAL_OPTIONS, databaseOf, metaRows, placesIn, writeDirectory } from '#src/server/import/testing.js'
+import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#src/server/import/testing.js'
 import { quickClock } from '#src/env/testing.js'
 import { encodeKeyValue } from '#src/proto/index.js'
 import { type Row, encodeMemberRow, encodeRevisionKey, openWal } from '#src/storage/index.js'
@@ -18,7 +18,7 @@ import { SimFileSystem, untilCrash } from '../support/sim-file-system.js'
 t.setTimeout(0)
 
 const MEMBER = '/data/member'
-const PLACES = placesIn(MEMBER)
+const PLACES = directoriesIn(MEMBER)
 const DATABASE = `${PLACES.snapDir}/db`
 const APPLIED = 5
 

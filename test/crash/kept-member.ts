@@ -16,7 +16,7 @@ import {
 import { appliedRows } from '#src/member/snapshot/testing.js'
 import { LogLines } from '#src/member/testing.js'
 import { type DatabaseWish, KeptDatabase } from '#src/server/import/index.js'
-import { IDS, WAL_OPTIONS, placesIn } from '#src/server/import/testing.js'
+import { IDS, WAL_OPTIONS, directoriesIn } from '#src/server/import/testing.js'
 import { walpb } from '#src/proto/index.js'
 import {
   EtcdDatabase,
@@ -37,7 +37,7 @@ import { SimFileSystem, type SimFileSystemOptions } from '../support/sim-file-sy
 import { runDiskSteps } from '../support/disk-steps.js'
 import { SimDirectories } from '../support/sim-directories.js'
 
-export const PLACES = placesIn('/data/member')
+export const PLACES = directoriesIn('/data/member')
 export const DATABASE = `${PLACES.snapDir}/db`
 export const INTERVAL_MS = 10_000
 const MEMBER = { id: IDS.memberId, peerUrls: ['http://a'], isLearner: false, name: 'a', clientUrls: [] }

@@ -7,10 +7,10 @@ import { loadConfig } from '#src/server/config/index.js'
 import { HandClock } from '#src/env/testing.js'
 import { computeClusterId, computeMemberId } from '#src/proto/index.js'
 import type { FetchPage } from '#src/server/bootstrap/existing-cluster.js'
-import { type Beginning, clusterIdOf } from '#src/server/bootstrap/formation/beginning.js'
+import { type Bootstrap, clusterIdOf } from '#src/server/bootstrap/formation/beginning.js'
 import { readClusterRecord, readSeenCluster } from '#src/server/bootstrap/formation/cluster-record.js'
 import { KnownCluster, REMOVALS_MAX } from '#src/server/bootstrap/formation/known-cluster.js'
-import { type ClusterRecord, encodeBeginning, encodeClusterRecord } from '#src/server/bootstrap/formation/texts.js'
+import { type ClusterRecord, encodeBootstrap, encodeClusterRecord } from '#src/server/bootstrap/formation/texts.js'
 import { writeRecord } from '#src/server/bootstrap/replace/record.js'
 import { recordingLogger } from '#src/server/testing.js'
 import { writeWhole } from '#src/storage/index.js'
@@ -77,12 +77,12 @@ t.test('a crash at any write never loses the record of a known cluster', async (
     const random = seededRandom().fork(crashAt)
     fs.crash({ random, crashAt })
     const { known } = start(fs, 'prod')
-    const hasSeen = await known.see('9', undefined).then(
+    const hasSeen = await known.remember('9', undefined).then(
       () => true,
       () => false,
     )
     if (hasSeen) {
-      await known.belong(OWN)
+      await known.adopt(OWN)
       await known.keep()
       known.noteRemoval(7n as MemberId, true)
       await known.close()
@@ -99,7 +99,7 @@ t.test(
   async (t) => {
     const fs = await newDisk()
     const { known } = start(fs, 'prod')
-    await known.belong(OWN)
+    await known.adopt(OWN)
     await known.keep()
     const before = fs.operations
     t.match(await readSeenCluster(fs, DIR, 'changed'), { clusterId: '9' })
@@ -114,12 +114,12 @@ t.test(
 t.test('the cluster and its token are read from the files of an earlier release', async (t) => {
   const fs = await newDisk()
   const plan = { token: 'prod', initialMembers: [urlOf(1n)], expected: 1, from: '' }
-  const beginning: Beginning = { plan, initialMembers: [{ name: 'm1', slot: urlOf(1n), nonce: 'n' }] }
-  await writeWhole(fs, DIR, 'place.json', encodeBeginning(beginning))
+  const beginning: Bootstrap = { plan, initialMembers: [{ name: 'm1', slot: urlOf(1n), nonce: 'n' }] }
+  await writeWhole(fs, DIR, 'place.json', encodeBootstrap(beginning))
   t.equal(await seenBy(fs, 'prod'), undefined, 'a bootstrap that was not finished')
   const clusterId = BigInt(`0x${clusterIdOf(beginning)}`) as ClusterId
   const { known, lines } = start(fs, 'changed')
-  await known.belong({ ...OWN, clusterId })
+  await known.adopt({ ...OWN, clusterId })
   t.same(known.tokenReport, { flag: 'changed', proven: 'prod' })
   t.match(lines, [{ level: 'warn', fields: { 'cluster-token': 'prod' } }])
 
@@ -146,7 +146,7 @@ t.test('ids derived from the flag confirm the token', async (t) => {
   ]) {
     for (const token of ['prod', 'other']) {
       const { known } = start(await newDisk(), token)
-      await known.belong(identity)
+      await known.adopt(identity)
       t.equal(known.tokenReport.proven, token === 'prod' ? 'prod' : undefined)
     }
   }
@@ -156,8 +156,8 @@ t.test('a member learns token and removals from members of its own cluster only'
   const fs = await newDisk()
   const peers: Peer[] = [{ clusterId: 'f0', proven: 'foreign', removals: new Map([['7', false]]) }, 'down']
   const { known, clock } = start(fs, 'etcd-cluster', peers)
-  await known.belong(OWN)
-  await known.follow(memberWith(7n))
+  await known.adopt(OWN)
+  await known.track(memberWith(7n))
   await clock.settle()
   t.equal(known.tokenReport.proven, undefined)
   peers[1] = { proven: 'prod', removals: new Map([['7', true]]) }
@@ -165,7 +165,7 @@ t.test('a member learns token and removals from members of its own cluster only'
   await known.close()
   t.equal(clock.timers, 0)
   const { known: restarted } = start(fs, 'etcd-cluster')
-  await restarted.belong(OWN)
+  await restarted.adopt(OWN)
   t.equal(await restarted.whyNotToken('prod', OTHERS), undefined)
   t.match(await restarted.whyNotToken('etcd-cluster', OTHERS), /has the --initial-cluster-token "prod"/)
   t.same((await readClusterRecord(fs, DIR))?.removals, new Map([['7', true]]))
@@ -173,7 +173,7 @@ t.test('a member learns token and removals from members of its own cluster only'
 
 t.test('a leader without proof asks the others before it admits a member', async (t) => {
   const { known } = start(await newDisk(), 'etcd-cluster', [{ flag: 'prod' }, { flag: 'prod' }])
-  await known.belong(OWN)
+  await known.adopt(OWN)
   t.equal(await known.whyNotToken('prod', OTHERS), undefined)
   t.match(await known.whyNotToken('etcd-cluster', OTHERS), /"prod"/)
 })
@@ -190,7 +190,7 @@ t.test('a removed member finds out who removed it', async (t) => {
   ]
   for (const [peers, expected, name] of cases) {
     const { known, clock } = start(await newDisk(), 'prod', peers)
-    await known.belong(OWN)
+    await known.adopt(OWN)
     const outcome = known.isRemovedByOperator(memberWith())
     await clock.advance(11_000)
     t.equal(await outcome, expected, name)
@@ -200,7 +200,7 @@ t.test('a removed member finds out who removed it', async (t) => {
 t.test('only the newest removals are kept', async (t) => {
   const fs = await newDisk()
   const { known } = start(fs, 'prod')
-  await known.belong(OWN)
+  await known.adopt(OWN)
   for (let id = 1; id <= REMOVALS_MAX + 1; id++) known.noteRemoval(BigInt(id) as MemberId, true)
   await known.close()
   const { removals } = (await readClusterRecord(fs, DIR))!

@@ -5,7 +5,7 @@ import { index, term } from '#src/base/index.js'
 import { seededRandom, seedsToRun } from '#src/base/testing.js'
 import { silentLogger } from '#src/env/index.js'
 import { appliedIndexOf, openNewest } from '#src/member/snapshot/stores.js'
-import { IDS, WAL_OPTIONS, databaseOf, metaRows, placesIn, writeDirectory } from '#src/server/import/testing.js'
+import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#src/server/import/testing.js'
 import { quickClock } from '#src/env/testing.js'
 import { createWal, encodeMemberRow, hasWal, readWal } from '#src/storage/index.js'
 import { runDiskSteps } from '../support/disk-steps.js'
@@ -15,7 +15,7 @@ import { SimFileSystem, untilCrash } from '../support/sim-file-system.js'
 t.setTimeout(0)
 
 const MEMBER = '/data/member'
-const USUAL = placesIn(MEMBER)
+const USUAL = directoriesIn(MEMBER)
 const CHOSEN = '/disk2/log'
 /** Enough for several segments: a part of them must never count. */
 const ENTRIES = 12

@@ -9,7 +9,7 @@ import { type BackendRow, BUCKETS, KeyRefused, silentLogger } from '#src/env/ind
 import { HandClock } from '#src/env/testing.js'
 import { processMemory } from '#src/host/index.js'
 import { MetricsRegistry } from '#src/telemetry/metrics/index.js'
-import { IDS, WAL_OPTIONS, databaseOf, metaRows, placesIn, writeDirectory } from '#src/server/import/testing.js'
+import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#src/server/import/testing.js'
 import { hintOf } from '#src/core/mvcc/index.js'
 import { encodeKeyValue } from '#src/proto/index.js'
 import { DiskDataDir } from '#src/server/bootstrap/disk-data-dir.js'
@@ -33,7 +33,7 @@ import { SimFileSystem, type SimFileSystemOptions } from '../support/sim-file-sy
 
 t.setTimeout(0)
 
-const PLACES = placesIn('/data/member')
+const PLACES = directoriesIn('/data/member')
 const { memberDir, snapDir } = PLACES
 const STORE = `${memberDir}/store`
 const KEYS = '--quorate-encryption-keys=/keys/file'
@@ -94,7 +94,7 @@ class Machine {
       onRows: () => undefined,
       fetch: alone,
       rebuild: new Rebuild(config, env, { fetch: alone, ask: alone, eventHistory }),
-      place: undefined,
+      formation: undefined,
       firstState: undefined,
     }
     try {

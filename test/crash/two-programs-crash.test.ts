@@ -13,7 +13,7 @@ import { quickClock } from '#src/env/testing.js'
 import { leaveDatabase } from '#src/member/index.js'
 import { appliedIndexOf, catchUpStore, logStartMax, openNewest } from '#src/member/snapshot/stores.js'
 import { appliedRows } from '#src/member/snapshot/testing.js'
-import { IDS, WAL_OPTIONS, databaseOf, metaRows, placesIn, writeDirectory } from '#src/server/import/testing.js'
+import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#src/server/import/testing.js'
 import {
   EtcdDatabase,
   type Wal,
@@ -31,7 +31,7 @@ import { SimFileSystem, untilCrash } from '../support/sim-file-system.js'
 t.setTimeout(0)
 
 const SEEDS = 48
-const PLACES = placesIn('/data/member')
+const PLACES = directoriesIn('/data/member')
 const DATABASE = `${PLACES.snapDir}/db`
 const MEMBER = { id: IDS.memberId, peerUrls: ['http://a'], isLearner: false, name: 'a', clientUrls: [] }
 

@@ -3,7 +3,7 @@
 import t from 'tap'
 import { EMPTY_BYTES } from '#src/base/index.js'
 import { seededRandom, type SeededRandom, seedsToRun } from '#src/base/testing.js'
-import { type Backend, type BackendRow, type RowSource, silentLogger, StoreCorrupt } from '#src/env/index.js'
+import { type Backend, type BackendRow, type RowSource, silentLogger, StoreFileCorrupt } from '#src/env/index.js'
 import { HandClock } from '#src/env/testing.js'
 import { MemoryBackend } from '#src/core/mvcc/testing.js'
 import { DiskStore, type DiskStoreOptions } from '#src/storage/values/disk-store.js'
@@ -394,7 +394,7 @@ t.test('a fetch reports a corrupt value as a blocking read does', async (t) => {
   const machine = await new Machine(7).filled()
   const store = await machine.open()
   for (const path of await machine.paths('.val')) await (await machine.fs.open(path, 'edit')).truncate(0)
-  await t.rejects(store.fetch!(ALL_KEYS.find((key) => machine.model.get('key', key)?.length)!), StoreCorrupt)
+  await t.rejects(store.fetch!(ALL_KEYS.find((key) => machine.model.get('key', key)?.length)!), StoreFileCorrupt)
   t.same([machine.damages.length, (await machine.paths('.suspect')).length], [1, 1])
 })
 
@@ -458,9 +458,9 @@ t.test('refuses a store with a short or missing value file, and one of a later f
   const machine = await new Machine(5).filled()
   const path = (await machine.paths('.val'))[1]!
   machine.fs.replace(path, machine.fs.content(path).subarray(0, -1))
-  await t.rejects(machine.open(), StoreCorrupt)
+  await t.rejects(machine.open(), StoreFileCorrupt)
   await machine.fs.remove(path)
-  await t.rejects(machine.open(), new StoreCorrupt(path, 'missing'))
+  await t.rejects(machine.open(), new StoreFileCorrupt(path, 'missing'))
   await machine.catalogue.write([{ bucket: 'key', key: VERSION_KEY, value: Buffer.of(3) }])
   await t.rejects(machine.open(), { name: 'Error', message: /format 3 of a later release/ })
 })

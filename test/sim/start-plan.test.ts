@@ -2,8 +2,8 @@
 import t from 'tap'
 import { FileLocked } from '#src/env/index.js'
 import { foresee } from '#src/server/bootstrap/forecast.js'
-import { type Intent, type Learnt, type Step, seals } from '#src/server/bootstrap/plan.js'
-import type { Survey } from '#src/server/bootstrap/survey.js'
+import { type Intent, type Learnt, type StartStep, seals } from '#src/server/bootstrap/plan.js'
+import type { DirectorySurvey } from '#src/server/bootstrap/survey.js'
 import { DATABASES, PLAIN_FLAGS, STORES, recordOf } from '#src/server/bootstrap/testing.js'
 
 t.setTimeout(0)
@@ -32,7 +32,7 @@ const INTENTS = product<Omit<Intent, 'memberDir' | 'snapDir' | 'walDir' | 'nowMs
 }).map((flags): Intent => ({ ...PLAIN_FLAGS, ...flags }))
 
 /** Leaves out what no survey reports. */
-function isPossible({ log, store, database, keyring, isImportUnfinished }: Survey): boolean {
+function isPossible({ log, store, database, keyring, isImportUnfinished }: DirectorySurvey): boolean {
   const needsLog = ['older', 'newer', 'unknown'].includes(database.kind) || database === DATABASES.spare
   if ((needsLog || isImportUnfinished) && log !== 'present') return false
   if (database.kind === 'unrelated' && log === 'present' && store.kind !== 'found') return false
@@ -41,7 +41,7 @@ function isPossible({ log, store, database, keyring, isImportUnfinished }: Surve
   return keyring !== 'complete' || store.kind !== 'found'
 }
 
-const SURVEYS = product<Survey>({
+const SURVEYS = product<DirectorySurvey>({
   inUse: [undefined, new FileLocked('/wal/0.wal')],
   hasLeftovers: BOTH,
   keyring: ['missing', 'unused', 'converting', 'complete'],
@@ -65,11 +65,11 @@ const FAILURES: readonly Learnt[] = [
 ]
 
 const REMEDY = /: start |; start |needs the --wal-dir|start it with that --wal-dir|Move one of them away/
-const CONVERSIONS: readonly Step['kind'][] = ['create keyring', 'import', 'upgrade', 'encrypt']
+const CONVERSIONS: readonly StartStep['kind'][] = ['create keyring', 'import', 'upgrade', 'encrypt']
 
 /** Returns the first rule that the plan breaks. */
-function problemOf(intent: Intent, first: Survey, learnt: Learnt, seen: Set<string>): string | undefined {
-  const kinds: Step['kind'][] = []
+function problemOf(intent: Intent, first: DirectorySurvey, learnt: Learnt, seen: Set<string>): string | undefined {
+  const kinds: StartStep['kind'][] = []
   for (const { step, survey } of foresee(intent, first, learnt)) {
     const { kind } = step
     const { store, database, log, keyring, record } = survey

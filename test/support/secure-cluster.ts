@@ -12,7 +12,7 @@ export const startSecureCluster = (
 
 /** Adds certificates to the options of a cluster, as `startSecureCluster` does. */
 export const secured = (lab: CertificateLab, { flags = [], ...options }: ClusterStartOptions): ClusterStartOptions => {
-  lab.authority('ca')
+  lab.createCa('ca')
   for (const name of ['server', 'peer']) lab.certificate('ca', name)
   lab.certificate('ca', 'client', { usage: 'clientAuth' })
   const [ca, server, peer] = ['ca', 'server', 'peer'].map((name) => lab.path(name))

@@ -21,7 +21,7 @@ export function authService(member: MemberApi): Service {
     (request: Req, call: UnaryCall<Res>, caller: Caller): void => {
       const answer = new ProposalResponder(member, call)
       const proposal = Object.assign(new InternalRaftRequest(), fieldOf(request))
-      member.authStore.submit(proposal, caller).then(
+      member.auth.submit(proposal, caller).then(
         (outcome) => answer.onApplied(outcome),
         (error: unknown) => call.fail(unmappedError(error)),
       )
@@ -78,7 +78,7 @@ function authenticate(
 ): void {
   const gaveUp = new AbortController()
   call.onCancel(() => gaveUp.abort())
-  member.authStore.authenticate(name, password, gaveUp.signal).then(
+  member.auth.authenticate(name, password, gaveUp.signal).then(
     (answer) => {
       if ('code' in answer) call.fail(answer)
       else call.respond(completeResponse(member, answer))

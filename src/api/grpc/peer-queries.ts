@@ -35,7 +35,7 @@ export function peerQueryService(member: MemberApi): Service {
         handle: (_request, call) => {
           const response = new quoratepeer.VersionResponse()
           response.status = queryStatus(undefined)
-          response.server = member.cluster.standsFor
+          response.server = member.cluster.reportedVersion
           response.supported = member.status().version
           response.cluster = member.clusterVersion ?? ''
           response.hasAccounts = true

@@ -100,7 +100,7 @@ t.test('unknown enum values never reach the log', (t) => {
   const guarded: string[] = []
   const isLogged = (path: string, request: object): boolean => {
     unary(path, request)
-    return member.proposals.splice(0).length + member.authStore.submitted.splice(0).length > 0
+    return member.proposals.splice(0).length + member.auth.submitted.splice(0).length > 0
   }
   for (const { service, method, kind, request } of gatewayRoutes) {
     if (kind !== 'unary' || !service.startsWith('etcdserverpb.')) continue

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { MEMBER } from '../../env/index.js'
-import { SnapshotEnded } from '../../member/index.js'
+import { ClientSnapshotEnded } from '../../member/index.js'
 import { errors, etcdserverpb } from '../../proto/index.js'
 import { SnapshotStream } from './snapshot-stream.js'
 import { FakeMember, StreamProbe, bytes } from './testing.js'
@@ -57,7 +57,7 @@ t.test('waits for a client that does not read, and stops the member when a clien
 })
 
 t.test('returns errors of the catalogue unchanged, others by their text', async (t) => {
-  const refused = start([bytes('1'), new SnapshotEnded(errors.leaderChanged)])
+  const refused = start([bytes('1'), new ClientSnapshotEnded(errors.leaderChanged)])
   const broken = start([new Error('disk on fire')])
   await settled()
   t.equal(refused.call.status, errors.leaderChanged)

@@ -1,7 +1,7 @@
 // Maintenance.Snapshot: sends blobs as fast as the client reads them.
 
 import type { Caller, CancelCause, StreamCall, StreamHandler } from '../../env/index.js'
-import { type MemberApi, SnapshotEnded } from '../../member/index.js'
+import { type MemberApi, ClientSnapshotEnded } from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { unmappedError } from './error-catalogue.js'
 
@@ -48,7 +48,7 @@ export class SnapshotStream implements StreamHandler<etcdserverpb.SnapshotReques
       }
       this.#call.end()
     } catch (error) {
-      this.#call.fail(error instanceof SnapshotEnded ? error.status : unmappedError(error))
+      this.#call.fail(error instanceof ClientSnapshotEnded ? error.status : unmappedError(error))
     }
   }
 }

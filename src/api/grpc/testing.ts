@@ -8,7 +8,7 @@ import type {
   ClusterApi,
   DowngradeApi,
   DowngradeOutcome,
-  HashKvAnswer,
+  HashKvResponse,
   LeaseTimeToLive,
   MemberAddOutcome,
   MemberApi,
@@ -20,7 +20,7 @@ import type {
   ProposalWaiter,
   ReadWaiter,
   ResultWaiter,
-  SnapshotBlob,
+  ClientSnapshotBlob,
   WatchRequests,
   WatchSink,
 } from '../../member/index.js'
@@ -144,12 +144,12 @@ export class FakeMember implements MemberApi {
   /** Result of `check`. */
   refusal: Status | undefined
   readonly checked: object[] = []
-  readonly authStore = new FakeAuth()
+  readonly auth = new FakeAuth()
   readonly cluster = new FakeCluster()
   clusterVersion: string | undefined = '3.7.0'
   statusFacts: Partial<MemberStatus> = {}
   memberIds: bigint[] = [5n, 2n ** 64n - 1n, 1n]
-  hashKvOutcome: HashKvAnswer = { kind: 'ok', hash: 7, compactRevision: -1, hashRevision: 3, revision: 9 }
+  hashKvOutcome: HashKvResponse = { kind: 'ok', hash: 7, compactRevision: -1, hashRevision: 3, revision: 9 }
   defragmentFailure: Error | undefined
   /** Content of a snapshot; an error ends it. */
   blobs: (Uint8Array | Error)[] = []
@@ -265,7 +265,7 @@ export class FakeMember implements MemberApi {
     return Promise.resolve(42)
   }
 
-  hashKv(revision: number): Promise<HashKvAnswer> {
+  hashKv(revision: number): Promise<HashKvResponse> {
     if (revision > this.revision) return Promise.resolve({ kind: 'refused', status: errors.futureRevision })
     return Promise.resolve(this.hashKvOutcome)
   }
@@ -274,7 +274,7 @@ export class FakeMember implements MemberApi {
     return this.defragmentFailure === undefined ? Promise.resolve() : Promise.reject(this.defragmentFailure)
   }
 
-  async *snapshot(signal: AbortSignal): AsyncGenerator<SnapshotBlob> {
+  async *snapshot(signal: AbortSignal): AsyncGenerator<ClientSnapshotBlob> {
     this.snapshotSignal = signal
     for (const [i, blob] of this.blobs.entries()) {
       if (blob instanceof Error) throw blob
@@ -363,7 +363,7 @@ export class FakeLeases {
 /** Records all calls, and returns `outcome` at once. */
 export class FakeCluster implements ClusterApi {
   readonly calls: string[] = []
-  standsFor = '3.7.1'
+  reportedVersion = '3.7.1'
   /** Refusal of all calls; undefined for success. */
   refusal: Status | undefined
   /** Signal of the last `moveLeader`. */

@@ -12,7 +12,7 @@ import {
   streamMethod,
 } from '../../env/index.js'
 import type { MemberApi, WatchRequests, WatchSink } from '../../member/index.js'
-import { SharedWatchResponse, WatchAnswerCodec, etcdserverpb, eventFieldBytes, watchPieces } from '../../proto/index.js'
+import { SharedWatchResponse, DirectWatchCodec, etcdserverpb, eventFieldBytes, watchPieces } from '../../proto/index.js'
 import { errors } from './error-catalogue.js'
 
 const { WatchService } = etcdserverpb
@@ -21,7 +21,7 @@ const { WatchService } = etcdserverpb
 const COPIED_BYTES_MAX = 256 * 1024
 
 export const watchCodec: Codec<etcdserverpb.WatchResponse & { source?: MessageSource }> = {
-  ...WatchAnswerCodec,
+  ...DirectWatchCodec,
   source(response) {
     // The responses of large revisions bring their source (core/mvcc/watch/large-response.ts).
     if (response.source !== undefined) return response.source

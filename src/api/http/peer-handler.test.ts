@@ -42,7 +42,7 @@ class FakeMember {
     },
   }
   readonly authStore = {
-    ...({} as PeerHttpDeps['member']['authStore']),
+    ...({} as PeerHttpDeps['member']['auth']),
     callerNow: () => undefined,
     callerLater: async ({ metadata }: { metadata: { get(name: string): string | undefined } }): Promise<Caller> => ({
       kind: 'user',

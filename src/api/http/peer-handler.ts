@@ -4,7 +4,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type LeaseId, type MemberId, bytesOfKey, hexId, memberId } from '../../base/index.js'
 import type { Logger, Status } from '../../env/index.js'
-import type { HashKvAnswer, MemberApi, MembersOutcome } from '../../member/index.js'
+import type { HashKvResponse, MemberApi, MembersOutcome } from '../../member/index.js'
 import { type MemberRecord, encodeMemberJson, errors, etcdserverpb, leasepb } from '../../proto/index.js'
 import { type VersionSource, versionHandler } from './handlers.js'
 import { withTimeout } from './health.js'
@@ -24,7 +24,7 @@ import {
 
 export interface PeerHttpDeps {
   readonly versions: VersionSource
-  readonly member: Pick<MemberApi, 'authStore' | 'check' | 'clusterId' | 'hashKv'> & {
+  readonly member: Pick<MemberApi, 'auth' | 'check' | 'clusterId' | 'hashKv'> & {
     readonly leases: Pick<MemberApi['leases'], 'renewHere' | 'timeToLiveHere'>
     readonly cluster: Pick<MemberApi['cluster'], 'promoteHere'>
   }
@@ -154,7 +154,7 @@ const parseHashRequest = (bytes: Buffer): number => {
 }
 
 /** Like Go, leaves out zeros. */
-const hashJson = ({ hash, compactRevision, hashRevision, revision }: HashKvAnswer & { kind: 'ok' }): string => {
+const hashJson = ({ hash, compactRevision, hashRevision, revision }: HashKvResponse & { kind: 'ok' }): string => {
   const given = (value: number): number | undefined => (value === 0 ? undefined : value)
   const fields = { hash: given(hash), compact_revision: given(compactRevision), hash_revision: given(hashRevision) }
   return goJson({ header: { revision: given(revision) }, ...fields })
@@ -191,7 +191,7 @@ async function promoteAs(
   const metadata = { get: (name: string) => (name === 'authorization' ? headers.authorization : undefined) }
   const call = { metadata, peer: socket.remoteAddress ?? '', deadlineMs: undefined }
   const caller =
-    member.authStore.callerNow(call) ?? (await member.authStore.callerLater(call, AbortSignal.timeout(TOKEN_WAIT_MS)))
+    member.auth.callerNow(call) ?? (await member.auth.callerLater(call, AbortSignal.timeout(TOKEN_WAIT_MS)))
   const refusal = member.check(new etcdserverpb.MemberPromoteRequest(), caller)
   return refusal === undefined ? member.cluster.promoteHere(id) : { kind: 'refused', status: refusal }
 }

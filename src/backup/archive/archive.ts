@@ -2,19 +2,19 @@
 
 import { KeyRefused } from '../../env/index.js'
 import { type LogScan, type Mark, readMarks, scanLog } from './log-scan.js'
-import { type FullFile, type ArchiveLog, type Span, spansOf } from './names.js'
+import { type FullFile, type ArchiveLog, type Timeline, timelinesOf } from './names.js'
 import { openAhead } from './open-ahead.js'
 import { isCorruption, readRecords } from './records.js'
 import type { ArchiveSource } from './store.js'
 
 /** End of a timeline. */
-export interface SpanEnd {
+export interface TimelineEnd {
   readonly revision: number
   readonly timeMs: number
 }
 
 /** End of a timeline, as far as the keys show it. */
-export interface SpanReach extends SpanEnd {
+export interface TimelineReach extends TimelineEnd {
   /** Refusal of the newest logs, if their key is missing. The revision is then Infinity. */
   readonly refusal?: KeyRefused
 }
@@ -22,21 +22,21 @@ export interface SpanReach extends SpanEnd {
 export class Archive {
   readonly store: ArchiveSource
   /** Timelines, ascending by start time. */
-  readonly spans: readonly Span[]
+  readonly timelines: readonly Timeline[]
   readonly #scans = new Map<string, LogScan>()
 
-  private constructor(store: ArchiveSource, spans: readonly Span[]) {
+  private constructor(store: ArchiveSource, timelines: readonly Timeline[]) {
     this.store = store
-    this.spans = spans
+    this.timelines = timelines
   }
 
   static async open(store: ArchiveSource): Promise<Archive> {
-    return new Archive(store, spansOf(await store.list()))
+    return new Archive(store, timelinesOf(await store.list()))
   }
 
   /** Returns the same files without the scans so far, which take memory. */
   fresh(): Archive {
-    return new Archive(this.store, this.spans)
+    return new Archive(this.store, this.timelines)
   }
 
   async scan(log: ArchiveLog): Promise<LogScan> {
@@ -52,10 +52,10 @@ export class Archive {
     return logs.map(({ name }) => this.#scans.get(name)!)
   }
 
-  async endOf(span: Span): Promise<SpanEnd> {
-    let revision = span.fulls.at(-1)?.revision ?? 0
-    let timeMs = span.fulls.at(-1)?.timeMs ?? 0
-    for (const { runs, lastMs = 0 } of await this.scanAll(this.logsUntil(span, Infinity))) {
+  async endOf(timeline: Timeline): Promise<TimelineEnd> {
+    let revision = timeline.fulls.at(-1)?.revision ?? 0
+    let timeMs = timeline.fulls.at(-1)?.timeMs ?? 0
+    for (const { runs, lastMs = 0 } of await this.scanAll(this.logsUntil(timeline, Infinity))) {
       revision = Math.max(revision, runs.at(-1)?.to ?? 0)
       timeMs = Math.max(timeMs, lastMs)
     }
@@ -63,13 +63,13 @@ export class Archive {
   }
 
   /** Like `endOf`, also without the keys: the times of records are not encrypted. */
-  async reachOf(span: Span): Promise<SpanReach> {
+  async reachOf(timeline: Timeline): Promise<TimelineReach> {
     try {
-      return await this.endOf(span)
+      return await this.endOf(timeline)
     } catch (refusal) {
       if (!(refusal instanceof KeyRefused)) throw refusal
-      let timeMs = span.fulls.at(-1)?.timeMs ?? 0
-      for await (const { reader } of openAhead(this.store, this.logsUntil(span, Infinity))) {
+      let timeMs = timeline.fulls.at(-1)?.timeMs ?? 0
+      for await (const { reader } of openAhead(this.store, this.logsUntil(timeline, Infinity))) {
         const { unseal: _, ...stored } = reader
         let lastMs = 0
         for await (const items of readRecords(stored))
@@ -106,7 +106,7 @@ export class Archive {
    * Logs with the newest events up to the point in time. Revisions decide which log began last, since the clock may
    * have been set back.
    */
-  logsUntil({ logs }: Span, pointMs: number): readonly ArchiveLog[] {
+  logsUntil({ logs }: Timeline, pointMs: number): readonly ArchiveLog[] {
     const begun = logs.filter(({ timeMs }) => timeMs <= pointMs)
     const newest = begun.filter(({ after }) => after === begun.at(-1)!.after)
     return begun.filter(({ timeMs }) => timeMs >= earliestMs(newest) - this.#openMs)
@@ -116,7 +116,7 @@ export class Archive {
    * Logs that may hold events after the snapshot, by archiver. The logs of one archiver follow each other without a
    * gap.
    */
-  logsAfter({ logs }: Span, { revision, timeMs: fullMs }: FullFile): readonly (readonly ArchiveLog[])[] {
+  logsAfter({ logs }: Timeline, { revision, timeMs: fullMs }: FullFile): readonly (readonly ArchiveLog[])[] {
     // The clock may have been ahead when the snapshot was named.
     const sinceMs = Math.min(fullMs, earliestMs(logs.filter(({ after }) => after >= revision))) - this.#openMs
     return logsByWriter(logs.filter(({ timeMs }) => timeMs >= sinceMs))

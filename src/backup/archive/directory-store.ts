@@ -23,7 +23,7 @@ export interface DirectoryOptions {
 }
 
 export class DirectoryStore implements ArchiveStore {
-  readonly place: string
+  readonly location: string
   readonly logBytesMax: number
   readonly logAgeMaxMs: number
   readonly appendPauseMs = 0
@@ -41,7 +41,7 @@ export class DirectoryStore implements ArchiveStore {
   }: DirectoryOptions) {
     this.#fs = fs
     this.#writer = writer
-    this.place = path
+    this.location = path
     this.logBytesMax = logBytesMax
     this.logAgeMaxMs = logAgeMaxMs
   }
@@ -51,9 +51,9 @@ export class DirectoryStore implements ArchiveStore {
    * @throws when the directory can never be written to. A full disk is tolerated.
    */
   async prepare(): Promise<void> {
-    await this.#fs.makeDirectory(this.place)
+    await this.#fs.makeDirectory(this.location)
     await this.#tryToWrite()
-    for (const name of await this.#fs.list(this.place)) {
+    for (const name of await this.#fs.list(this.location)) {
       if (!PART.test(name)) continue
       const path = this.#pathOf(name)
       try {
@@ -79,7 +79,7 @@ export class DirectoryStore implements ArchiveStore {
   }
 
   async list(): Promise<{ name: string; sizeBytes: number }[]> {
-    const names = (await this.#fs.list(this.place)).filter(isArchiveName)
+    const names = (await this.#fs.list(this.location)).filter(isArchiveName)
     const files: { name: string; sizeBytes: number }[] = []
     for (const name of names) {
       try {
@@ -95,7 +95,7 @@ export class DirectoryStore implements ArchiveStore {
 
   /** Lists entries that are not files of an archive. The `lost+found` of a new volume does not count. */
   async listOthers(): Promise<string[]> {
-    const names = (await this.#fs.list(this.place)).filter((name) => !isArchiveName(name))
+    const names = (await this.#fs.list(this.location)).filter((name) => !isArchiveName(name))
     if (!names.includes(LOST_AND_FOUND)) return names
     const found = await this.#fs.list(this.#pathOf(LOST_AND_FOUND)).catch((error: unknown) => {
       // Usually only root may read it.
@@ -114,7 +114,7 @@ export class DirectoryStore implements ArchiveStore {
   async create(name: string): Promise<ArchiveWriter> {
     const file = await this.#fs.open(this.#pathOf(name), 'create')
     try {
-      await this.#fs.syncDirectory(this.place)
+      await this.#fs.syncDirectory(this.location)
     } catch (error) {
       await file.close()
       await this.#fs.remove(this.#pathOf(name))
@@ -134,7 +134,7 @@ export class DirectoryStore implements ArchiveStore {
         await file.syncData()
         const name = await nameOf(await fileSource(part, file))
         await this.#fs.rename(part, this.#pathOf(name))
-        await this.#fs.syncDirectory(this.place)
+        await this.#fs.syncDirectory(this.location)
         return name
       } finally {
         await lock.release()
@@ -152,7 +152,7 @@ export class DirectoryStore implements ArchiveStore {
   }
 
   #pathOf(name: string): string {
-    return `${this.place}/${name}`
+    return `${this.location}/${name}`
   }
 }
 

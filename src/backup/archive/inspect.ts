@@ -4,15 +4,15 @@ import { errorText } from '../../base/index.js'
 import type { KeyRefused } from '../../env/index.js'
 import type { Archive } from './archive.js'
 import { cover, NotInArchive } from './point-in-time.js'
-import type { FullFile, ArchiveLog, Span } from './names.js'
+import type { FullFile, ArchiveLog, Timeline } from './names.js'
 import { openFull } from './restore.js'
 
 /** Logs that are read before the first of them is reported. */
 const LOGS_AHEAD = 32
 
 /** Range of revisions and times, each of which can be restored. */
-export interface SpanRange {
-  readonly span: string
+export interface TimelineRange {
+  readonly timeline: string
   readonly firstRevision: number
   readonly lastRevision: number
   readonly firstMs: number
@@ -32,27 +32,27 @@ export interface ArchiveFinding {
  * Lists the timelines, oldest first. Reads only the newest logs. Leaves out the timelines for which it calls
  * `onRefusal`.
  */
-export const listSpans = async (
+export const listTimelines = async (
   archive: Archive,
-  onRefusal: (span: string, refusal: KeyRefused) => void = () => undefined,
-): Promise<SpanRange[]> => {
-  const ranges: SpanRange[] = []
-  for (const span of archive.spans) {
-    const [first] = span.fulls
+  onRefusal: (timeline: string, refusal: KeyRefused) => void = () => undefined,
+): Promise<TimelineRange[]> => {
+  const ranges: TimelineRange[] = []
+  for (const timeline of archive.timelines) {
+    const [first] = timeline.fulls
     if (first === undefined) continue
-    const { revision, timeMs, refusal } = await archive.reachOf(span)
+    const { revision, timeMs, refusal } = await archive.reachOf(timeline)
     if (refusal !== undefined) {
-      onRefusal(span.id, refusal)
+      onRefusal(timeline.id, refusal)
       continue
     }
     ranges.push({
-      span: span.id,
+      timeline: timeline.id,
       firstRevision: first.revision,
       lastRevision: revision,
       firstMs: first.timeMs,
       lastMs: timeMs,
-      fulls: span.fulls.length,
-      sizeBytes: [...span.fulls, ...span.logs].reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+      fulls: timeline.fulls.length,
+      sizeBytes: [...timeline.fulls, ...timeline.logs].reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
     })
   }
   return ranges
@@ -63,15 +63,15 @@ export const listSpans = async (
  * are missing after it.
  */
 export async function* verifyArchive(archive: Archive): AsyncGenerator<ArchiveFinding, void, undefined> {
-  for (const span of archive.spans) {
-    for (const full of span.fulls) yield await examine(full.name, () => factsOfFull(archive, full))
-    for (let at = 0; at < span.logs.length; at += LOGS_AHEAD) {
-      const logs = span.logs.slice(at, at + LOGS_AHEAD)
+  for (const timeline of archive.timelines) {
+    for (const full of timeline.fulls) yield await examine(full.name, () => factsOfFull(archive, full))
+    for (let at = 0; at < timeline.logs.length; at += LOGS_AHEAD) {
+      const logs = timeline.logs.slice(at, at + LOGS_AHEAD)
       // After a failure each log is read alone, so that the finding names it.
       await archive.scanAll(logs).catch(() => undefined)
       for (const log of logs) yield await examine(log.name, () => factsOfLog(archive, log))
     }
-    if (span.fulls.length > 0) yield await examine(`span ${span.id}`, () => factsOfSpan(archive, span))
+    if (timeline.fulls.length > 0) yield await examine(`span ${timeline.id}`, () => factsOfTimeline(archive, timeline))
   }
 }
 
@@ -108,9 +108,9 @@ const factsOfLog = async (archive: Archive, log: ArchiveLog): Promise<ArchiveFin
   return cut === undefined ? facts : { ...facts, 'cut off': cut }
 }
 
-const factsOfSpan = async (archive: Archive, span: Span): Promise<ArchiveFinding['facts']> => {
-  const { revision } = await archive.endOf(span)
-  const first = span.fulls[0]!
-  await cover(archive, span, first, revision)
+const factsOfTimeline = async (archive: Archive, timeline: Timeline): Promise<ArchiveFinding['facts']> => {
+  const { revision } = await archive.endOf(timeline)
+  const first = timeline.fulls[0]!
+  await cover(archive, timeline, first, revision)
   return { from: first.revision, to: revision }
 }

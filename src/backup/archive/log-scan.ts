@@ -12,7 +12,7 @@ import {
   RecordKind,
   type CorruptBytes,
 } from './records.js'
-import { type KeyChange, Revisions } from './revisions.js'
+import { type KeyChange, RevisionJoiner } from './revisions.js'
 
 /** Revisions `(after, to]` without a gap. */
 export interface RevisionRun {
@@ -95,7 +95,7 @@ class LogScanner implements LogScan {
   firstMs: number | undefined
   lastMs: number | undefined
   readonly #onMark: ((mark: Mark) => void) | undefined
-  #revisions: Revisions | undefined
+  #revisions: RevisionJoiner | undefined
 
   constructor(onMark?: (mark: Mark) => void) {
     this.#onMark = onMark
@@ -149,7 +149,7 @@ class LogScanner implements LogScan {
     const { complete } = this.#revisions ?? {}
     if (complete === start.after) this.#revisions!.restart()
     else {
-      this.#revisions = new Revisions(start.after)
+      this.#revisions = new RevisionJoiner(start.after)
       this.runs.push({ after: start.after, to: start.after, position })
     }
     this.#mark(timeMs, start.after)
@@ -163,7 +163,7 @@ class LogScanner implements LogScan {
     if (this.#revisions === undefined) {
       // After corruption this revision may lack its beginning; later ones are complete.
       const after = modRevisionOf(mvccpb.EventCodec.decode(first).kv ?? EMPTY_BYTES)
-      this.#revisions = new Revisions(after)
+      this.#revisions = new RevisionJoiner(after)
       this.runs.push({ after, to: after, position })
     }
     const joined = this.#revisions.take(events, fragment, done)

@@ -38,8 +38,8 @@ t.test('no corruption of the newest log shortens the history unnoticed', async (
       return bytes
     })
     const archive = await Archive.open(store)
-    const { span, bases, revision } = await findPointInTime(archive, { kind: 'newest' })
-    const isCovered = await cover(archive, span, bases[0]!, revision).then(
+    const { timeline, bases, revision } = await findPointInTime(archive, { kind: 'newest' })
+    const isCovered = await cover(archive, timeline, bases[0]!, revision).then(
       () => true,
       (error: unknown) => !(error instanceof NotInArchive),
     )
@@ -50,13 +50,13 @@ t.test('no corruption of the newest log shortens the history unnoticed', async (
 
 t.test('a corrupt end does not count once a later log goes on', async (t) => {
   t.match(await lostEndOf(changed(zeroEnd, 12)), /^memory\/log-11-.*\.events is corrupt from byte \d+ on/)
-  for (const [span, writer] of [
+  for (const [timeline, writer] of [
     [SPAN, ONE],
     [SPAN, OTHER],
     ['bbbbbbbb', OTHER],
   ] as const) {
     const store = changed(zeroEnd, 12)
-    store.log(span, writer, 11, 13, 5000)
+    store.log(timeline, writer, 11, 13, 5000)
     t.equal(await lostEndOf(store), undefined)
     store.change(writer, () => new Uint8Array(0))
     t.ok(await lostEndOf(store), 'an empty log tells nothing')

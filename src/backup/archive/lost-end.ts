@@ -19,9 +19,9 @@ const NAME_STEP_MS = 1000
  */
 export const findLostEnd = async (archive: Archive): Promise<string | undefined> => {
   const logs: ArchiveLog[] = []
-  for (const span of archive.spans) {
+  for (const timeline of archive.timelines) {
     // The restore is refused if a timeline whose key is missing is the newest.
-    if ((await archive.reachOf(span)).refusal === undefined) logs.push(...archive.logsUntil(span, Infinity))
+    if ((await archive.reachOf(timeline)).refusal === undefined) logs.push(...archive.logsUntil(timeline, Infinity))
   }
   const newest = (await archive.scanAll(logs)).map((scan, i) => ({ log: logs[i]!, scan }))
   for (const one of newest) {
@@ -29,7 +29,7 @@ export const findLostEnd = async (archive: Archive): Promise<string | undefined>
     const from = one.scan.runs.at(-1)?.position ?? 0
     const corruption = one.scan.corruptions.find(({ position, isCut }) => !isCut && position >= from)
     if (corruption === undefined || newest.some((other) => continues(other, one))) continue
-    return `${archive.store.place}/${one.log.name} is corrupt from byte ${corruption.position} on, and the newest changes may be missing`
+    return `${archive.store.location}/${one.log.name} is corrupt from byte ${corruption.position} on, and the newest changes may be missing`
   }
   return undefined
 }
@@ -41,6 +41,6 @@ export const findLostEnd = async (archive: Archive): Promise<string | undefined>
 const continues = (next: Scanned, earlier: Scanned): boolean => {
   const [a, b] = [earlier.log, next.log]
   if (next.scan.runs.length === 0) return false
-  if (a.writer === b.writer && a.span === b.span) return b.after > a.after
+  if (a.writer === b.writer && a.timeline === b.timeline) return b.after > a.after
   return next.scan.firstMs! > (earlier.scan.lastMs ?? a.timeMs + NAME_STEP_MS)
 }

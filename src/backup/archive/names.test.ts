@@ -1,5 +1,5 @@
 import t from 'tap'
-import { fullName, isArchiveName, logName, spansOf } from './names.js'
+import { fullName, isArchiveName, logName, timelinesOf } from './names.js'
 
 t.test('finds files by their names and ignores all others', async (t) => {
   const names = [
@@ -13,8 +13,8 @@ t.test('finds files by their names and ignores all others', async (t) => {
     'lost+found',
   ]
   t.same(names.map(isArchiveName), [true, true, true, true, false, false, false, false])
-  const spans = spansOf(names.map((name) => ({ name, sizeBytes: 1 })))
-  t.match(spans, [
+  const timelines = timelinesOf(names.map((name) => ({ name, sizeBytes: 1 })))
+  t.match(timelines, [
     {
       id: '0000000a',
       fulls: [

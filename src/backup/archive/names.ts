@@ -13,18 +13,18 @@ import type { ArchiveFile } from './store.js'
 export interface FullFile extends ArchiveFile {
   readonly revision: number
   readonly timeMs: number
-  readonly span: string
+  readonly timeline: string
 }
 
 export interface ArchiveLog extends ArchiveFile {
   /** The log holds revisions after this one. */
   readonly after: number
   readonly timeMs: number
-  readonly span: string
+  readonly timeline: string
   readonly writer: string
 }
 
-export interface Span {
+export interface Timeline {
   readonly id: string
   /** Full snapshots, ascending by revision. */
   readonly fulls: readonly FullFile[]
@@ -42,37 +42,37 @@ export const archiveNameIn = (name: string): string | undefined =>
   /full-\d+-\d+-\w{8}\.db|log-\d+-\d+-\w{8}-\w{8}\.events/.exec(name)?.[0]
 
 /** Names a snapshot from which every point in time from `timeMs` on can be restored. */
-export const fullName = (revision: number, timeMs: number, span: string): string =>
-  `full-${revision}-${Math.ceil(timeMs / 1000)}-${span}.db`
+export const fullName = (revision: number, timeMs: number, timeline: string): string =>
+  `full-${revision}-${Math.ceil(timeMs / 1000)}-${timeline}.db`
 
-export const logName = (after: number, timeMs: number, span: string, writer: string): string =>
-  `log-${after + 1}-${Math.floor(timeMs / 1000)}-${span}-${writer}.events`
+export const logName = (after: number, timeMs: number, timeline: string, writer: string): string =>
+  `log-${after + 1}-${Math.floor(timeMs / 1000)}-${timeline}-${writer}.events`
 
 /** Groups the files by timeline, ascending by the time of the first file. Ignores files with other names. */
-export const spansOf = (files: readonly ArchiveFile[]): Span[] => {
-  const spans = new Map<string, { id: string; fulls: FullFile[]; logs: ArchiveLog[] }>()
-  const spanOf = (id: string): { fulls: FullFile[]; logs: ArchiveLog[] } => {
-    const span = spans.get(id) ?? { id, fulls: [], logs: [] }
-    spans.set(id, span)
-    return span
+export const timelinesOf = (files: readonly ArchiveFile[]): Timeline[] => {
+  const timelines = new Map<string, { id: string; fulls: FullFile[]; logs: ArchiveLog[] }>()
+  const timelineOf = (id: string): { fulls: FullFile[]; logs: ArchiveLog[] } => {
+    const timeline = timelines.get(id) ?? { id, fulls: [], logs: [] }
+    timelines.set(id, timeline)
+    return timeline
   }
   for (const file of files) {
     const full = FULL.exec(file.name)
     const log = LOG.exec(file.name)
     if (full !== null) {
-      const [, revision, time, span] = full as unknown as [string, string, string, string]
-      spanOf(span).fulls.push({ ...file, revision: Number(revision), timeMs: Number(time) * 1000, span })
+      const [, revision, time, timeline] = full as unknown as [string, string, string, string]
+      timelineOf(timeline).fulls.push({ ...file, revision: Number(revision), timeMs: Number(time) * 1000, timeline })
     } else if (log !== null) {
-      const [, first, time, span, writer] = log as unknown as [string, string, string, string, string]
-      spanOf(span).logs.push({ ...file, after: Number(first) - 1, timeMs: Number(time) * 1000, span, writer })
+      const [, first, time, timeline, writer] = log as unknown as [string, string, string, string, string]
+      timelineOf(timeline).logs.push({ ...file, after: Number(first) - 1, timeMs: Number(time) * 1000, timeline, writer })
     }
   }
-  for (const { fulls, logs } of spans.values()) {
+  for (const { fulls, logs } of timelines.values()) {
     fulls.sort((a, b) => a.revision - b.revision || a.timeMs - b.timeMs)
     logs.sort((a, b) => a.after - b.after || a.timeMs - b.timeMs)
   }
-  return [...spans.values()].sort((a, b) => startMsOf(a) - startMsOf(b))
+  return [...timelines.values()].sort((a, b) => startMsOf(a) - startMsOf(b))
 }
 
-export const startMsOf = ({ fulls, logs }: Span): number =>
+export const startMsOf = ({ fulls, logs }: Timeline): number =>
   [...fulls, ...logs].reduce((first, { timeMs }) => Math.min(first, timeMs), Infinity)

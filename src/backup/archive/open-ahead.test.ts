@@ -6,7 +6,7 @@ import type { ArchiveSource } from './store.js'
 const setUp = (aheadBytesMax: number, broken = '') => {
   const state = { opened: 0, closed: 0 }
   const store: ArchiveSource = {
-    place: 'test',
+    location: 'test',
     logAgeMaxMs: 1,
     aheadBytesMax,
     list: async () => [],

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { Archive } from './archive.js'
-import { cover, findPointInTime, NotInArchive, type Target } from './point-in-time.js'
+import { cover, findPointInTime, NotInArchive, type RecoveryTarget } from './point-in-time.js'
 import { HOUR_MS, TestingArchive, timeOf } from './testing-archive.js'
 
 const [A, B] = ['0000000a', '0000000b']
@@ -15,17 +15,17 @@ t.test('of two histories with the same revisions takes the newer one, or the one
   files.full(B, 16, timeOf(31))
   files.log(B, TWO, 15, 40, 15 * HOUR_MS)
   const archive = await Archive.open(files)
-  const find = async (target: Target, span?: string): Promise<string> => {
+  const find = async (target: RecoveryTarget, timeline?: string): Promise<string> => {
     try {
-      const point = await findPointInTime(archive, target, span)
-      return `${point.span.id.slice(-1)} ${point.revision} from ${point.bases.map(({ revision }) => revision).join()}`
+      const point = await findPointInTime(archive, target, timeline)
+      return `${point.timeline.id.slice(-1)} ${point.revision} from ${point.bases.map(({ revision }) => revision).join()}`
     } catch (error) {
       if (error instanceof NotInArchive) return error.message.replace(/^.*?: /, '')
       throw error
     }
   }
-  const revision = (revision: number): Target => ({ kind: 'revision', revision })
-  const hour = (hour: number): Target => ({ kind: 'time', timeMs: timeOf(hour) })
+  const revision = (revision: number): RecoveryTarget => ({ kind: 'revision', revision })
+  const hour = (hour: number): RecoveryTarget => ({ kind: 'time', timeMs: timeOf(hour) })
   t.equal(await find({ kind: 'newest' }), 'b 40 from 16')
   t.equal(await find(revision(12)), 'a 12 from 10')
   t.equal(await find(revision(15)), 'a 15 from 14,10')
@@ -48,13 +48,13 @@ t.test('logs of several archivers complement each other, and revisions in none a
   files.log(A, TWO, 12, 17)
   files.log(A, TWO, 21, 23)
   const archive = await Archive.open(files)
-  const [span] = archive.spans
-  const pieces = await cover(archive, span!, span!.fulls[0]!, 19)
+  const [timeline] = archive.timelines
+  const pieces = await cover(archive, timeline!, timeline!.fulls[0]!, 19)
   t.same(
     pieces.map(({ after, to, log }) => `${after}-${to} ${log.writer.slice(-1)}`),
     ['10-13 1', '13-17 2', '17-19 1'],
   )
-  await t.rejects(cover(archive, span!, span!.fulls[0]!, 23), { message: /revisions 20 to 21 are missing$/ })
+  await t.rejects(cover(archive, timeline!, timeline!.fulls[0]!, 23), { message: /revisions 20 to 21 are missing$/ })
 })
 
 t.test('a clock that was five years ahead for a while hides nothing', async (t) => {
@@ -67,11 +67,11 @@ t.test('a clock that was five years ahead for a while hides nothing', async (t) 
   files.log(A, ONE, 20, 30)
   files.log(A, TWO, 22, 31)
   const archive = await Archive.open(files)
-  const [span] = archive.spans
-  t.equal((await archive.endOf(span!)).revision, 31)
+  const [timeline] = archive.timelines
+  t.equal((await archive.endOf(timeline!)).revision, 31)
   const newest = await findPointInTime(archive, { kind: 'newest' })
   t.same([newest.revision, newest.bases.map(({ revision }) => revision)], [31, [15, 10]])
-  for (const full of span!.fulls) await cover(archive, span!, full, 31)
+  for (const full of timeline!.fulls) await cover(archive, timeline!, full, 31)
   t.equal((await findPointInTime(archive, { kind: 'time', timeMs: timeOf(25) })).revision, 25)
   t.equal((await findPointInTime(archive, { kind: 'time', timeMs: timeOf(12) })).revision, 12)
 })

@@ -4,9 +4,9 @@ import type { LeaseId } from '../../base/index.js'
 import type { Archive } from './archive.js'
 import { type LeaseTtls, leasesAt, ttlOf } from './lease-log.js'
 import type { RevisionRun } from './log-scan.js'
-import type { FullFile, ArchiveLog, Span } from './names.js'
+import type { FullFile, ArchiveLog, Timeline } from './names.js'
 
-export type Target =
+export type RecoveryTarget =
   | { readonly kind: 'newest' }
   | { readonly kind: 'revision'; readonly revision: number }
   | { readonly kind: 'time'; readonly timeMs: number }
@@ -20,7 +20,7 @@ export interface LogPiece {
 }
 
 export interface PointInTime {
-  readonly span: Span
+  readonly timeline: Timeline
   readonly revision: number
   /** Time at which an archiver first knew of the revision. */
   readonly seenMs: number | undefined
@@ -40,20 +40,20 @@ export class NotInArchive extends Error {
  * `timelineId` limits the search to one timeline.
  * @throws NotInArchive
  */
-export const findPointInTime = async (archive: Archive, target: Target, timelineId?: string): Promise<PointInTime> => {
-  const span = await chooseSpan(archive, target, timelineId)
-  const first = span.fulls[0]!.revision
-  const revision = await revisionOf(archive, span, target)
+export const findPointInTime = async (archive: Archive, target: RecoveryTarget, timelineId?: string): Promise<PointInTime> => {
+  const timeline = await chooseTimeline(archive, target, timelineId)
+  const first = timeline.fulls[0]!.revision
+  const revision = await revisionOf(archive, timeline, target)
   if (revision < first) {
-    throw new NotInArchive(`${archive.store.place}: the first revision that can be restored there is ${first}`)
+    throw new NotInArchive(`${archive.store.location}: the first revision that can be restored there is ${first}`)
   }
-  const bases = span.fulls.filter((full) => full.revision <= revision).reverse()
-  const logs = logsAround(archive, span, bases[0]!, revision)
+  const bases = timeline.fulls.filter((full) => full.revision <= revision).reverse()
+  const logs = logsAround(archive, timeline, bases[0]!, revision)
   const seenMs = await seenAt(archive, logs, revision)
   const listings = (await archive.scanAll(logs)).flatMap(({ listings }) => listings).sort((a, b) => a.timeMs - b.timeMs)
   const pointMs = target.kind === 'time' ? target.timeMs : target.kind === 'newest' ? Infinity : (seenMs ?? 0)
   return {
-    span,
+    timeline,
     revision,
     seenMs,
     bases,
@@ -67,9 +67,9 @@ export const findPointInTime = async (archive: Archive, target: Target, timeline
  * wrote them.
  * @throws NotInArchive with the missing revisions and the corrupt offsets
  */
-export const cover = async (archive: Archive, span: Span, full: FullFile, to: number): Promise<LogPiece[]> => {
+export const cover = async (archive: Archive, timeline: Timeline, full: FullFile, to: number): Promise<LogPiece[]> => {
   const after = full.revision
-  const logs = archive.logsAfter(span, full).flatMap((files) => logsBetween(files, after, to))
+  const logs = archive.logsAfter(timeline, full).flatMap((files) => logsBetween(files, after, to))
   const runs: { readonly log: ArchiveLog; readonly run: RevisionRun }[] = []
   for (const [i, scan] of (await archive.scanAll(logs)).entries()) {
     for (const run of scan.runs) runs.push({ log: logs[i]!, run })
@@ -100,7 +100,7 @@ const missing = async (
     for (const { position } of (await archive.scan(log)).corruptions) corrupt.push(`${log.name} at byte ${position}`)
   }
   const why = corrupt.length === 0 ? '' : `; unreadable: ${corrupt.join(', ')}`
-  return `${archive.store.place}: revisions ${at + 1} to ${next} are missing${why}`
+  return `${archive.store.location}: revisions ${at + 1} to ${next} are missing${why}`
 }
 
 /** Logs of one archiver that may hold `(after, to]`. */
@@ -113,25 +113,25 @@ const logsBetween = (logs: readonly ArchiveLog[], after: number, to: number): re
  * Logs between the snapshot and `to`, and the next log of each archiver, which lists the leases that were granted at
  * the end.
  */
-const logsAround = (archive: Archive, span: Span, full: FullFile, to: number): ArchiveLog[] =>
-  archive.logsAfter(span, full).flatMap((logs) => {
+const logsAround = (archive: Archive, timeline: Timeline, full: FullFile, to: number): ArchiveLog[] =>
+  archive.logsAfter(timeline, full).flatMap((logs) => {
     const wanted = [...logsBetween(logs, full.revision, to)]
     if (wanted.length === 0) wanted.push(...logs.filter((log) => log.after <= to).slice(-1))
     const next = logs[logs.indexOf(wanted.at(-1)!) + 1]
     return next === undefined ? wanted : [...wanted, next]
   })
 
-const chooseSpan = async (archive: Archive, target: Target, timelineId: string | undefined): Promise<Span> => {
-  const { place } = archive.store
-  const spans = archive.spans.filter(({ id, fulls }) => fulls.length > 0 && (timelineId ?? id) === id)
-  if (spans.length === 0) {
-    throw new NotInArchive(timelineId === undefined ? `${place}: no full snapshot` : `${place}: no span ${timelineId}`)
+const chooseTimeline = async (archive: Archive, target: RecoveryTarget, timelineId: string | undefined): Promise<Timeline> => {
+  const { location } = archive.store
+  const timelines = archive.timelines.filter(({ id, fulls }) => fulls.length > 0 && (timelineId ?? id) === id)
+  if (timelines.length === 0) {
+    throw new NotInArchive(timelineId === undefined ? `${location}: no full snapshot` : `${location}: no span ${timelineId}`)
   }
-  const all: { readonly span: Span; readonly revision: number; readonly timeMs: number }[] = []
+  const all: { readonly timeline: Timeline; readonly revision: number; readonly timeMs: number }[] = []
   // A timeline whose key is missing takes part, so that it is refused rather than replaced by an older one.
-  for (const span of spans) all.push({ span, ...(await archive.reachOf(span)) })
-  const fitting = all.filter(({ span, revision }) => {
-    const [first] = span.fulls
+  for (const timeline of timelines) all.push({ timeline, ...(await archive.reachOf(timeline)) })
+  const fitting = all.filter(({ timeline, revision }) => {
+    const [first] = timeline.fulls
     if (target.kind === 'revision') return first!.revision <= target.revision && target.revision <= revision
     return target.kind === 'newest' || first!.timeMs <= target.timeMs
   })
@@ -142,23 +142,23 @@ const chooseSpan = async (archive: Archive, target: Target, timelineId: string |
     return Math.min(one.timeMs, target.timeMs) >= Math.min(best.timeMs, target.timeMs) ? one : best
   }, undefined)
   if (best === undefined)
-    throw new NotInArchive(`${place}: not in the archive, which has ${all.map(rangeOf).join('; ')}`)
-  return best.span
+    throw new NotInArchive(`${location}: not in the archive, which has ${all.map(rangeOf).join('; ')}`)
+  return best.timeline
 }
 
-const rangeOf = ({ span, revision, timeMs }: { span: Span; revision: number; timeMs: number }): string => {
-  const [first] = span.fulls
+const rangeOf = ({ timeline, revision, timeMs }: { timeline: Timeline; revision: number; timeMs: number }): string => {
+  const [first] = timeline.fulls
   const last = revision === Infinity ? 'one whose key is missing' : revision
   return `revisions ${first!.revision} to ${last}, ${isoTime(first!.timeMs)} to ${isoTime(timeMs)}`
 }
 
 export const isoTime = (timeMs: number): string => new Date(timeMs).toISOString()
 
-const revisionOf = async (archive: Archive, span: Span, target: Target): Promise<number> => {
+const revisionOf = async (archive: Archive, timeline: Timeline, target: RecoveryTarget): Promise<number> => {
   if (target.kind === 'revision') return target.revision
-  if (target.kind === 'newest') return (await archive.endOf(span)).revision
+  if (target.kind === 'newest') return (await archive.endOf(timeline)).revision
   let revision = 0
-  const logs = archive.logsUntil(span, target.timeMs)
+  const logs = archive.logsUntil(timeline, target.timeMs)
   await archive.scanAll(logs)
   for (const log of logs) {
     revision = Math.max(revision, (await archive.revisionAt(log, target.timeMs)) ?? 0)

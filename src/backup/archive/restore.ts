@@ -1,6 +1,6 @@
 // Opens a point in time of an archive as a state that can be written to a data directory.
 
-import { type PointInTime, cover, findPointInTime, NotInArchive, type LogPiece, type Target } from './point-in-time.js'
+import { type PointInTime, cover, findPointInTime, NotInArchive, type LogPiece, type RecoveryTarget } from './point-in-time.js'
 import type { Archive } from './archive.js'
 import { readRun } from './log-scan.js'
 import { HISTORY_BYTES_MAX, type MergedState, mergeState } from './merge.js'
@@ -20,8 +20,8 @@ export interface OpenPointInTime extends PointInTime {
 
 export interface OpenPointInTimeOptions {
   readonly archive: Archive
-  readonly target: Target
-  readonly span?: string | undefined
+  readonly target: RecoveryTarget
+  readonly timeline?: string | undefined
   readonly historyBytesMax?: number
   /** See `MergeSource`. */
   readonly bumpRevision: number | undefined
@@ -34,10 +34,10 @@ export interface OpenPointInTimeOptions {
  * @throws NotInArchive, or the error of the last snapshot
  */
 export const openPointInTime = async (options: OpenPointInTimeOptions): Promise<OpenPointInTime> => {
-  const { archive, target, span, onCorruption } = options
-  const point = await findPointInTime(archive, target, span)
+  const { archive, target, timeline, onCorruption } = options
+  const point = await findPointInTime(archive, target, timeline)
   for (const [i, base] of point.bases.entries()) {
-    const pieces = await cover(archive, point.span, base, point.revision)
+    const pieces = await cover(archive, point.timeline, base, point.revision)
     const file = await archive.store.open(base.name)
     try {
       const state = await stateFrom(options, point, base, file, pieces)
@@ -48,7 +48,7 @@ export const openPointInTime = async (options: OpenPointInTimeOptions): Promise<
       onCorruption(error)
     }
   }
-  throw new NotInArchive(`${archive.store.place}: no full snapshot`)
+  throw new NotInArchive(`${archive.store.location}: no full snapshot`)
 }
 
 const stateFrom = async (

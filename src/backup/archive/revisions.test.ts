@@ -1,7 +1,7 @@
 import t from 'tap'
 import { keyOf, NO_LEASE } from '../../base/index.js'
 import { encodeDeletion, encodeKeyValue, mvccpb } from '../../proto/index.js'
-import { type KeyChange, Revisions } from './revisions.js'
+import { type KeyChange, RevisionJoiner } from './revisions.js'
 
 const put = (key: string, revision: number): Uint8Array => {
   const event = new mvccpb.Event()
@@ -16,7 +16,7 @@ const del = (key: string, revision: number): Uint8Array => {
 }
 
 /** Collects `main.sub` of the reported changes. */
-const taking = (revisions: Revisions) => {
+const taking = (revisions: RevisionJoiner) => {
   const out: string[] = []
   const done = (changes: readonly KeyChange[]): void => {
     for (const { main, sub, isDelete } of changes) out.push(`${main}.${sub}${isDelete ? 't' : ''}`)
@@ -31,7 +31,7 @@ const taking = (revisions: Revisions) => {
 }
 
 t.test('reports a revision when all of its events have arrived', async (t) => {
-  const revisions = new Revisions(4)
+  const revisions = new RevisionJoiner(4)
   const { take } = taking(revisions)
   t.equal(take([put('a', 5)]), 'ok 5: 5.0')
   t.equal(take([put('a', 6), del('b', 6), put('a', 7)]), 'ok 7: 6.0 6.1t 7.0')
@@ -42,7 +42,7 @@ t.test('reports a revision when all of its events have arrived', async (t) => {
 })
 
 t.test('another watch repeats the incomplete revision', async (t) => {
-  const revisions = new Revisions(4)
+  const revisions = new RevisionJoiner(4)
   const { take } = taking(revisions)
   take([put('a', 5), put('a', 6)], true)
   revisions.restart()
@@ -51,9 +51,9 @@ t.test('another watch repeats the incomplete revision', async (t) => {
 })
 
 t.test('detects gaps and other histories', async (t) => {
-  t.equal(taking(new Revisions(4)).take([put('a', 6)]), 'gap 4: ')
-  t.equal(taking(new Revisions(4)).take([put('a', 5), put('a', 7)]), 'gap 5: 5.0')
-  const revisions = new Revisions(4)
+  t.equal(taking(new RevisionJoiner(4)).take([put('a', 6)]), 'gap 4: ')
+  t.equal(taking(new RevisionJoiner(4)).take([put('a', 5), put('a', 7)]), 'gap 5: 5.0')
+  const revisions = new RevisionJoiner(4)
   const { take } = taking(revisions)
   take([put('a', 5), put('b', 5)])
   for (const again of [[put('x', 5)], [put('a', 5)], [put('a', 5), put('b', 5), put('c', 5)]]) {

@@ -20,7 +20,7 @@ export interface KeyChange {
 
 export type Joined = 'ok' | 'gap' | 'other-history'
 
-export class Revisions {
+export class RevisionJoiner {
   /** Newest revision of which all events have arrived. */
   complete: number
   /** Checksum of the events of `complete`; undefined if they were never seen. */

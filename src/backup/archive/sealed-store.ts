@@ -20,7 +20,7 @@ import { type LogItem, type ArchiveRecord, RecordKind, encodeRecord, isCorruptio
 import type { ArchiveFile, ArchiveReader, ArchiveStore, ArchiveWriter } from './store.js'
 
 export class SealedStore implements ArchiveStore {
-  readonly place: string
+  readonly location: string
   readonly logAgeMaxMs: number
   readonly logBytesMax: number
   readonly aheadBytesMax: number
@@ -34,7 +34,7 @@ export class SealedStore implements ArchiveStore {
 
   /** Without keys it writes plain files, and refuses encrypted ones with KeyRefused. */
   constructor(store: ArchiveStore, keys: readonly SecretKey[]) {
-    this.place = store.place
+    this.location = store.location
     this.logAgeMaxMs = store.logAgeMaxMs
     this.logBytesMax = store.logBytesMax
     this.aheadBytesMax = store.aheadBytesMax
@@ -124,7 +124,7 @@ export class SealedStore implements ArchiveStore {
       this.keysMet.add(undefined)
       return item
     }
-    const plain = this.#cipher.open(payload, contextOf(name, timeMs), `${this.place}/${name}`)
+    const plain = this.#cipher.open(payload, contextOf(name, timeMs), `${this.location}/${name}`)
     if (plain === undefined) return { position, sizeBytes: payload.length, kind: undefined, isCut: false }
     this.keysMet.add(keyIdOf(payload))
     return { kind: plain[0]!, timeMs, payload: plain.subarray(1), position }

@@ -9,7 +9,7 @@ export const stoppableSource = (source: ArchiveSource, signal: AbortSignal): Arc
   // Each fetched or open file adds a listener.
   setMaxListeners(0, signal)
   return {
-    place: source.place,
+    location: source.location,
     logAgeMaxMs: source.logAgeMaxMs,
     aheadBytesMax: source.aheadBytesMax,
     list: () => untilAborted(signal, source.list()),

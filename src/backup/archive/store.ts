@@ -26,7 +26,7 @@ export interface ArchiveWriter {
 /** Read access to an archive. */
 export interface ArchiveSource {
   /** Directory or URL for messages. */
-  readonly place: string
+  readonly location: string
   /** Age at which a log is closed and the next one started. */
   readonly logAgeMaxMs: number
   /** Total size of the files that may be opened ahead of reading; 0 if opening is fast. */

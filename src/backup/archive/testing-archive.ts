@@ -13,19 +13,19 @@ const START_MS = 1_000 * HOUR_MS
 export const timeOf = (revision: number): number => START_MS + revision * HOUR_MS
 
 export class TestingArchive implements ArchiveStore {
-  readonly place = 'memory'
+  readonly location = 'memory'
   readonly logBytesMax = 1e6
   readonly logAgeMaxMs = HOUR_MS
   readonly appendPauseMs = 0
   readonly aheadBytesMax = 0
   readonly #files = new Map<string, Uint8Array>()
 
-  full(span: string, revision: number, timeMs = timeOf(revision)): void {
-    this.#files.set(fullName(revision, timeMs, span), EMPTY_BYTES)
+  full(timeline: string, revision: number, timeMs = timeOf(revision)): void {
+    this.#files.set(fullName(revision, timeMs, timeline), EMPTY_BYTES)
   }
 
   /** `shiftMs` delays the log. */
-  log(span: string, writer: string, after: number, to: number, shiftMs = 0): void {
+  log(timeline: string, writer: string, after: number, to: number, shiftMs = 0): void {
     const at = (revision: number): number => timeOf(revision) + shiftMs
     const records = [encodeRecord(RecordKind.start, at(after), encodeStart({ format: 1, cluster: 'c', after }))]
     for (let revision = after + 1; revision <= to; revision++) {
@@ -35,7 +35,7 @@ export class TestingArchive implements ArchiveStore {
       response.events = [mvccpb.EventCodec.encode(event)]
       records.push(encodeRecord(RecordKind.events, at(revision), etcdserverpb.WatchResponseCodec.encode(response)))
     }
-    this.#files.set(logName(after, at(after), span, writer), concatBytes(records))
+    this.#files.set(logName(after, at(after), timeline, writer), concatBytes(records))
   }
 
   /** Replaces the content of the newest log of a writer. */

@@ -3,7 +3,7 @@
 import { EMPTY_BYTES, NO_LEASE, compareBytes, keyOf } from '../../base/index.js'
 import { type KeyState, type RevisionView, type Steps, nextKey } from '../mvcc/index.js'
 import { etcdserverpb, leaseOf, valueOf } from '../../proto/index.js'
-import { spanOf } from './read-view.js'
+import { requestRange } from './read-view.js'
 
 const { CompareResult: Result, CompareTarget: Target } = etcdserverpb
 
@@ -34,7 +34,7 @@ export function* choosePathSteps(view: RevisionView, txn: etcdserverpb.TxnReques
 
 /** Evaluates one compare. A range must satisfy it for every key; without any key it counts as one missing key. */
 export function* holdsSteps(view: RevisionView, compare: etcdserverpb.Compare): Steps<boolean> {
-  const { key, end = nextKey(key) } = spanOf(compare.key, compare.rangeEnd)
+  const { key, end = nextKey(key) } = requestRange(compare.key, compare.rangeEnd)
   const verdict = needsValue(compare)
     ? yield* view.everyValueSteps(key, end, (kv) => holdsForValue(compare, kv))
     : yield* view.everyStateSteps(key, end, (state) => holdsForState(compare, state))

@@ -28,7 +28,7 @@ type Right = 'read' | 'write'
 type Touched = readonly [right: Right, key: string, end: string]
 
 /** Rights as lists, checked key by key and point by point. */
-class SlowRights {
+class SlowPermissions {
   readonly users = new Map<string, Set<string>>()
   readonly roles = new Map<string, [type: number, key: string, end: string][]>()
 
@@ -53,7 +53,7 @@ class SlowRights {
   }
 }
 
-const isTurnedAround = ([, key, end]: Touched): boolean => end !== '' && end !== '\0' && end <= key
+const isInverted = ([, key, end]: Touched): boolean => end !== '' && end !== '\0' && end <= key
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1')
 
@@ -88,7 +88,7 @@ function touchedBy(request: object, machine: TestMachine): { keys: Touched[]; le
 
 class World {
   readonly machine: TestMachine
-  readonly rights = new SlowRights()
+  readonly rights = new SlowPermissions()
   readonly #random: Random
   readonly #generator: RequestGenerator
 
@@ -186,7 +186,7 @@ class World {
     if (caller.kind !== 'user') return errors.userNameEmpty
     if (caller.authRevision < this.machine.authStore.revision) return errors.authRevisionOld
     const mayTouch = (one: Touched): boolean =>
-      isTurnedAround(one) ? this.#mayAskAlone(caller, one) : this.rights.mayTouchAll(name, one)
+      isInverted(one) ? this.#mayAskAlone(caller, one) : this.rights.mayTouchAll(name, one)
     return asked.every(mayTouch) ? undefined : errors.permissionDenied
   }
 

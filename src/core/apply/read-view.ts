@@ -5,14 +5,14 @@ import { OPEN_END, RangeQuery, rangeEnd } from '../mvcc/index.js'
 import type { etcdserverpb } from '../../proto/index.js'
 
 /** Keys of a request: one, `[key, end)`, or all from `key` on. */
-export interface Span {
+export interface RequestRange {
   readonly key: Key
   readonly end: Key | undefined
 }
 
-export const spanOf = (key: Uint8Array, end: Uint8Array): Span => ({ key: keyOf(key), end: rangeEnd(end) })
+export const requestRange = (key: Uint8Array, end: Uint8Array): RequestRange => ({ key: keyOf(key), end: rangeEnd(end) })
 
-export const covers = (span: Span, key: Key): boolean =>
+export const covers = (span: RequestRange, key: Key): boolean =>
   span.end === undefined ? key === span.key : key >= span.key && (span.end === OPEN_END || key < span.end)
 
 export function rangeQuery(request: etcdserverpb.RangeRequest): RangeQuery {

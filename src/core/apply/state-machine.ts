@@ -292,7 +292,7 @@ export class StateMachine {
   #checkCaller(header: etcdserverpb.RequestHeader | undefined, body: object, kind: RequestKind): KeyVerdict {
     if (!this.#parts.authStore.enabled) return undefined
     const caller = callerOf(header)
-    if (kind.judge === 'appliers') return this.permissions.checkNeed(caller, body)
+    if (kind.authorizedBy === 'appliers') return this.permissions.checkNeed(caller, body)
     return kind.isWrite === true ? this.permissions.beginKeyCheck(caller, body) : undefined
   }
 

@@ -11,7 +11,7 @@ import { RangeQuery, type Steps, type Store, type WriteTxn, sortSteps } from '..
 import { errors, etcdserverpb, valueOf } from '../../proto/index.js'
 import { type TxnPath, choosePathSteps } from './compare.js'
 import { type AppliedResponse, type ApplyOutcome, type ResponseRead, refused, succeeded } from './outcome.js'
-import { type Span, covers, rangeQuery, spanOf } from './read-view.js'
+import { type RequestRange, covers, rangeQuery, requestRange } from './read-view.js'
 
 const { DeleteRangeResponse, PutResponse, RangeResponse, ResponseHeader, ResponseOp, TxnResponse } = etcdserverpb
 
@@ -120,7 +120,7 @@ export class TxnExecutor {
         before.push({ put: keyOf(op.requestPut.key) })
         if (before.length > OPS_STEP) yield
       } else if (op.requestDeleteRange !== undefined) {
-        before.push({ deleted: spanOf(op.requestDeleteRange.key, op.requestDeleteRange.rangeEnd) })
+        before.push({ deleted: requestRange(op.requestDeleteRange.key, op.requestDeleteRange.rangeEnd) })
       } else if (op.requestTxn !== undefined) {
         refusal = yield* this.#checkSteps(op.requestTxn, path.nested[nested++]!, before)
         yield
@@ -183,7 +183,7 @@ export class TxnExecutor {
 
   *#deleteSteps(write: Write, request: etcdserverpb.DeleteRangeRequest): Steps<etcdserverpb.DeleteRangeResponse> {
     const response = new DeleteRangeResponse()
-    const { key, end } = spanOf(request.key, request.rangeEnd)
+    const { key, end } = requestRange(request.key, request.rangeEnd)
     if (request.prevKv) write.read(new RangeQuery(key, end), response)
     response.deleted = yield* write.txn.deleteSteps(key, end, this.#detach)
     response.header = headerAt(write.txn.revision)
@@ -196,7 +196,7 @@ export class TxnExecutor {
 const NO_WRITES: readonly EarlierWrite[] = []
 
 /** A change by an earlier operation of the same transaction. */
-type EarlierWrite = { readonly put: Key } | { readonly deleted: Span }
+type EarlierWrite = { readonly put: Key } | { readonly deleted: RequestRange }
 
 /**
  * Reports whether a put can keep the value or lease of the key: it exists before the transaction, and no earlier

@@ -8,7 +8,7 @@ import type { Status } from '../../env/index.js'
 import { authpb, bytesOfText, errors, type etcdserverpb } from '../../proto/index.js'
 import { type AuthStore, ROOT, inByteOrder } from './accounts.js'
 import { goSorted } from './go-sort.js'
-import { isTurnedAround, rangeOf } from './key-ranges.js'
+import { isInverted, rangeOf } from './key-ranges.js'
 
 /** Reason why a change was refused; undefined on success, also when there was nothing to do. */
 type Refusal = Status | undefined
@@ -191,7 +191,7 @@ const isAnyWider = (permissions: readonly authpb.Permission[], granted: authpb.P
   granted.permType !== authpb.PermissionType.READWRITE &&
   permissions.some((other) => other.permType !== granted.permType && isSameRange(other, granted))
 
-const isValid = ({ key, rangeEnd }: Ranged): boolean => key.length > 0 && !isTurnedAround(rangeOf(key, rangeEnd))
+const isValid = ({ key, rangeEnd }: Ranged): boolean => key.length > 0 && !isInverted(rangeOf(key, rangeEnd))
 
 /**
  * Reports whether a grant leaves permissions with the same key in another order than that of their grants. Members of

@@ -1,6 +1,6 @@
 export * from './account-changes.js'
 export { AuthStore, FIRST_REVISION, ROOT } from './accounts.js'
-export { isTurnedAround, rangeOf, singleKey } from './key-ranges.js'
+export { isInverted, rangeOf, singleKey } from './key-ranges.js'
 export { BcryptHasher, storedHash } from './passwords.js'
 export { type KeyVerdict, type LeaseKeys, Permissions, callerOf, isPending } from './permissions.js'
 export * from './tokens/index.js'

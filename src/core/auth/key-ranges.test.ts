@@ -2,7 +2,7 @@
 import t from 'tap'
 import { type Key, bytesOfKey } from '../../base/index.js'
 import { seededRandom } from '../../base/testing.js'
-import { KeyRangeUnion, isTurnedAround, rangeOf } from './key-ranges.js'
+import { KeyRangeUnion, isInverted, rangeOf } from './key-ranges.js'
 import type { KeyRange } from './range-tree.js'
 
 const range = (key: string, end = ''): KeyRange => rangeOf(bytesOfKey(key as Key), bytesOfKey(end as Key))
@@ -12,8 +12,8 @@ t.test('decodes ranges like requests', async (t) => {
   t.same(range('a', 'c'), { lo: 'a', hi: 'c' })
   t.same(range('a', '\0'), { lo: 'a', hi: '\u0100' })
   t.ok(range('a', '\0').hi > '\xff\xff', 'the open end is behind every key')
-  t.same([range('b', 'a'), range('b', 'b'), range('', '\0')].map(isTurnedAround), [true, true, true])
-  t.same([range('b'), range('b', 'c'), range('b', '\0')].map(isTurnedAround), [false, false, false])
+  t.same([range('b', 'a'), range('b', 'b'), range('', '\0')].map(isInverted), [true, true, true])
+  t.same([range('b'), range('b', 'c'), range('b', '\0')].map(isInverted), [false, false, false])
   t.same(range('\0', '\0\0'), { lo: '\0', hi: '\0\0' }, 'only a single zero byte is the open end')
 })
 
@@ -44,7 +44,7 @@ t.test('a union covers a range when it contains each point at which a gap could 
   const pick = (): string => keys[random.below(keys.length)]!
   const any = (): KeyRange => {
     const one = range(pick(), [pick(), '', '\0'][random.below(3)])
-    return isTurnedAround(one) ? any() : one
+    return isInverted(one) ? any() : one
   }
   let covered = 0
   for (let i = 0; i < 20_000; i++) {

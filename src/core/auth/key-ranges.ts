@@ -19,7 +19,7 @@ export function rangeOf(keyBytes: Uint8Array, end: Uint8Array): KeyRange {
 
 export const singleKey = (key: Key): KeyRange => ({ lo: key, hi: `${key}\0` as Key })
 
-export const isTurnedAround = ({ lo, hi }: KeyRange): boolean => hi <= lo
+export const isInverted = ({ lo, hi }: KeyRange): boolean => hi <= lo
 
 /** The union of ranges. Adjacent ones are merged: permissions to `[a, b)` and `[b, c)` give a permission for `[a, c)`. */
 export class KeyRangeUnion {
@@ -34,13 +34,13 @@ export class KeyRangeUnion {
   constructor(granted: readonly KeyRange[], ordersEnds = true) {
     this.#granted = granted
     this.#ordersEnds = ordersEnds
-    this.#merged = granted.some(isTurnedAround) ? undefined : merged(granted)
+    this.#merged = granted.some(isInverted) ? undefined : merged(granted)
   }
 
   /** Reports whether the union contains every possible key of `range`; for an inverted one, whether etcd says so. */
   covers(range: KeyRange): boolean {
     const ranges = this.#merged
-    if (ranges === undefined || isTurnedAround(range))
+    if (ranges === undefined || isInverted(range))
       return (this.#tree ??= new RangeTree(this.#granted, this.#ordersEnds)).covers(range)
     const { lo, hi } = range
     let from = 0

@@ -5,7 +5,7 @@ import type { Caller, Status } from '../../env/index.js'
 import type { Key, LeaseId } from '../../base/index.js'
 import {
   type AccessVisitor,
-  type Right,
+  type Access,
   authpb,
   errors,
   etcdserverpb,
@@ -42,7 +42,7 @@ export class Permissions {
   readonly #leases: LeaseKeys
   readonly #release: () => number
   /** Cached permissions by user, valid for `#changes` changes of the auth store and for `#ordersEnds`. */
-  readonly #rights = new Map<string, Rights>()
+  readonly #permitted = new Map<string, PermittedRanges>()
   #changes = -1
   #ordersEnds = true
 
@@ -91,7 +91,7 @@ export class Permissions {
   /** Like `beginCheck`, only for the keys. `leases` are the applied ones by default. */
   beginKeyCheck(caller: Caller, request: object, leases = this.#leases): KeyVerdict {
     if (!this.#authStore.enabled || caller.kind === 'member') return undefined
-    const check = new KeyCheck(this.#authStore, leases, caller, (name) => this.#rightsOf(name))
+    const check = new KeyCheck(this.#authStore, leases, caller, (name) => this.#permittedTo(name))
     requestKindOf(request).visitKeys?.(request, check)
     return check.refusal ?? (check.isComplete ? undefined : check.restSteps())
   }
@@ -110,7 +110,7 @@ export class Permissions {
   checkReader(name: string, range: KeyRange): Status | undefined {
     const authStore = this.#authStore
     if (!authStore.enabled || authStore.isRoot(name)) return undefined
-    return authStore.user(name) !== undefined && this.#rightsOf(name).read.covers(range)
+    return authStore.user(name) !== undefined && this.#permittedTo(name).read.covers(range)
       ? undefined
       : errors.permissionDenied
   }
@@ -130,17 +130,17 @@ export class Permissions {
     return false
   }
 
-  #rightsOf(name: string): Rights {
+  #permittedTo(name: string): PermittedRanges {
     const ordersEnds = this.#release() >= FIRST_ORDERING_ENDS
     if (this.#changes !== this.#authStore.changes || this.#ordersEnds !== ordersEnds) {
-      this.#rights.clear()
+      this.#permitted.clear()
       this.#ordersEnds = ordersEnds
       this.#changes = this.#authStore.changes
     }
-    let rights = this.#rights.get(name)
+    let rights = this.#permitted.get(name)
     if (rights === undefined) {
-      rights = unitedRights(this.#authStore, name, ordersEnds)
-      this.#rights.set(name, rights)
+      rights = permittedRanges(this.#authStore, name, ordersEnds)
+      this.#permitted.set(name, rights)
     }
     return rights
   }
@@ -154,11 +154,11 @@ export const callerOf = (header: etcdserverpb.RequestHeader | undefined): Caller
 
 const nameOf = (caller: Caller): string => (caller.kind === 'user' ? caller.name : '')
 
-type Rights = Readonly<Record<Right, KeyRangeUnion>>
+type PermittedRanges = Readonly<Record<Access, KeyRangeUnion>>
 
 /** Returns the combined permissions of a user's roles; missing roles allow nothing. */
-function unitedRights(authStore: AuthStore, name: string, ordersEnds: boolean): Rights {
-  const ranges: Record<Right, KeyRange[]> = { read: [], write: [] }
+function permittedRanges(authStore: AuthStore, name: string, ordersEnds: boolean): PermittedRanges {
+  const ranges: Record<Access, KeyRange[]> = { read: [], write: [] }
   for (const role of authStore.user(name)?.roles ?? []) {
     for (const { permType, key, rangeEnd } of authStore.role(role)?.keyPermission ?? []) {
       const range = rangeOf(key, rangeEnd)
@@ -173,26 +173,26 @@ class KeyCheck implements AccessVisitor {
   readonly #authStore: AuthStore
   readonly #leases: LeaseKeys
   readonly #caller: Caller
-  readonly #rightsOf: (name: string) => Rights
+  readonly #permittedTo: (name: string) => PermittedRanges
   /** Rights of the caller, looked up for the first key. */
-  #rights: Rights | 'all' | undefined
+  #permitted: PermittedRanges | 'all' | undefined
   /** Leases that are left to `restSteps`. The order does not matter: all failures of one check have the same status. */
-  #rest: { readonly right: Right; readonly ids: Iterable<LeaseId> }[] | undefined
+  #rest: { readonly right: Access; readonly ids: Iterable<LeaseId> }[] | undefined
   #visited = 0
   refusal: Status | undefined
 
-  constructor(authStore: AuthStore, leases: LeaseKeys, caller: Caller, rightsOf: (name: string) => Rights) {
+  constructor(authStore: AuthStore, leases: LeaseKeys, caller: Caller, rightsOf: (name: string) => PermittedRanges) {
     this.#authStore = authStore
     this.#leases = leases
     this.#caller = caller
-    this.#rightsOf = rightsOf
+    this.#permittedTo = rightsOf
   }
 
-  range(right: Right, key: Uint8Array, rangeEnd: Uint8Array): boolean {
+  range(right: Access, key: Uint8Array, rangeEnd: Uint8Array): boolean {
     return this.#covers(right, rangeOf(key, rangeEnd))
   }
 
-  lease(right: Right, id: LeaseId): boolean {
+  lease(right: Access, id: LeaseId): boolean {
     if (!this.#looksAtLeases()) return true
     for (const key of this.#leases.keysOf(id)) {
       if (++this.#visited > LEASE_KEYS_STEP) return this.#postpone(right, [id])
@@ -201,7 +201,7 @@ class KeyCheck implements AccessVisitor {
     return true
   }
 
-  leases(right: Right): boolean {
+  leases(right: Access): boolean {
     return !this.#looksAtLeases() || this.#postpone(right, this.#leases.ids())
   }
 
@@ -222,15 +222,15 @@ class KeyCheck implements AccessVisitor {
     return undefined
   }
 
-  #postpone(right: Right, ids: Iterable<LeaseId>): true {
+  #postpone(right: Access, ids: Iterable<LeaseId>): true {
     ;(this.#rest ??= []).push({ right, ids })
     return true
   }
 
-  #covers(right: Right, range: KeyRange): boolean {
-    this.#rights ??= this.#identify()
-    if (this.#rights === undefined) return false
-    if (this.#rights === 'all' || this.#rights[right].covers(range)) return true
+  #covers(right: Access, range: KeyRange): boolean {
+    this.#permitted ??= this.#identify()
+    if (this.#permitted === undefined) return false
+    if (this.#permitted === 'all' || this.#permitted[right].covers(range)) return true
     this.refusal = errors.permissionDenied
     return false
   }
@@ -240,13 +240,13 @@ class KeyCheck implements AccessVisitor {
     return this.#caller.kind !== 'user' || !this.#authStore.isRoot(this.#caller.name)
   }
 
-  #identify(): Rights | 'all' | undefined {
+  #identify(): PermittedRanges | 'all' | undefined {
     const caller = this.#caller
     if (caller.kind === 'unknown') this.refusal = errors.invalidAuthToken
     else if (caller.kind !== 'user' || caller.authRevision === 0) this.refusal = errors.userNameEmpty
     else if (caller.authRevision < this.#authStore.revision) this.refusal = errors.authRevisionOld
     else if (this.#authStore.user(caller.name) === undefined) this.refusal = errors.permissionDenied
-    else return this.#authStore.isRoot(caller.name) ? 'all' : this.#rightsOf(caller.name)
+    else return this.#authStore.isRoot(caller.name) ? 'all' : this.#permittedTo(caller.name)
     return undefined
   }
 }

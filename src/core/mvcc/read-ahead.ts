@@ -40,7 +40,7 @@ export class ReadAhead {
   /**
    * Fetches the rows from the chunk at `pos` on. Returns a promise while that chunk's row is missing; after it the
    * caller finds its position again and repeats the call.
-   * @throws CorruptStore, StoreDamaged
+   * @throws CorruptStore, StoreFileCorrupt
    */
   prepare(pos: number): Promise<void> | undefined {
     if (this.#failure !== undefined) throw this.#failure.error

@@ -44,7 +44,7 @@ export interface ClusterVersionOptions {
   readonly leadership: Pick<Leadership, 'isLeader' | 'leader'>
   readonly queries: Pick<PeerQueries, 'versionsOf'>
   readonly etcdMembers: Pick<EtcdMembers, 'any' | 'check'>
-  readonly held: Pick<HeldVersion, 'isHeld' | 'standsFor' | 'hold' | 'check'>
+  readonly held: Pick<HeldVersion, 'isHeld' | 'reportedVersion' | 'hold' | 'check'>
   readonly proposer: Pick<Proposer, 'submitAsync'>
   /** Called when the cluster version has risen above this server's. */
   readonly onFatal: (error: VersionTooLow) => void
@@ -193,7 +193,7 @@ export class ClusterVersion {
     if (this.#closed) return
     await this.#learnHold()
     if (!leadership.isLeader) return
-    const lowest = await this.#lowestOfAll((versions) => versions.server, minorOf(held.standsFor))
+    const lowest = await this.#lowestOfAll((versions) => versions.server, minorOf(held.reportedVersion))
     // Leadership or version may have changed while the members answered.
     const decided = membership.clusterVersion
     if (this.#closed || !leadership.isLeader) return

@@ -223,8 +223,8 @@ export class Cluster implements ClusterApi {
     return this.etcdMembers.any
   }
 
-  get standsFor(): string {
-    return this.#held.standsFor
+  get reportedVersion(): string {
+    return this.#held.reportedVersion
   }
 
   /** Whether this member is known to be removed; it stops soon. */

@@ -46,7 +46,7 @@ export class HeldVersion {
   }
 
   /** Version that this server reports to other members, so that no leader raises the cluster's: `major.minor.patch`. */
-  get standsFor(): string {
+  get reportedVersion(): string {
     return this.isHeld ? this.#marked! : this.#options.serverVersion
   }
 

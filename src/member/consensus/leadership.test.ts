@@ -205,7 +205,7 @@ t.test('with etcd members the version is held, until an operator raises it', asy
   one.state.etcd = true
   await one.version.open()
   await one.clock.settle()
-  t.same([one.held.standsFor, one.state.saved], ['3.5.0', '3.5.0'])
+  t.same([one.held.reportedVersion, one.state.saved], ['3.5.0', '3.5.0'])
   one.state.others = ['3.7.1']
   one.state.etcd = false
   await one.clock.advance(8000)
@@ -227,10 +227,10 @@ t.test('with etcd members the version is held, until an operator raises it', asy
   await again.clock.advance(4000)
   t.same([again.proposed, again.version.isHeld], [[], true], 'also after a restart')
   t.equal(await again.version.raise(), undefined)
-  t.same([again.proposed, again.held.standsFor], [[], '3.5.0'], 'a member of 3.5 is left')
+  t.same([again.proposed, again.held.reportedVersion], [[], '3.5.0'], 'a member of 3.5 is left')
   again.state.supported = '3.7.1'
   t.equal(await again.version.raise(), undefined)
-  t.same([again.proposed, again.version.isHeld, again.held.standsFor], [['3.7.0'], false, '3.7.1'])
+  t.same([again.proposed, again.version.isHeld, again.held.reportedVersion], [['3.7.0'], false, '3.7.1'])
   again.state.others = [undefined]
   again.membership.setClusterVersion('3.5.0')
   t.equal(await again.version.raise(), errors.unhealthy, 'a member does not answer')
@@ -243,7 +243,7 @@ t.test('a hold spreads from and to the leader, and ends with the version', async
     Object.assign(one.state, { leads, supported: '3.7.1' })
     await one.version.open()
     await one.clock.settle()
-    t.same([one.proposed, one.state.saved, one.held.standsFor], [[], '3.5.0', '3.5.0'], `leads: ${leads}`)
+    t.same([one.proposed, one.state.saved, one.held.reportedVersion], [[], '3.5.0', '3.5.0'], `leads: ${leads}`)
     one.membership.setClusterVersion('3.7.0')
     await one.clock.advance(4000)
     // Member 2 has not applied the new version yet.

@@ -20,7 +20,7 @@ import {
   rangeQuery,
   refused,
 } from '../../core/apply/index.js'
-import { type AuthStore, type Permissions, isPending, isTurnedAround, rangeOf } from '../../core/auth/index.js'
+import { type AuthStore, type Permissions, isPending, isInverted, rangeOf } from '../../core/auth/index.js'
 import type { Caller, Status } from '../../env/index.js'
 import type { SliceRunner, Store } from '../../core/mvcc/index.js'
 import { type AccessVisitor, closeResponse, costOf, errors, etcdserverpb, requestKindOf } from '../../proto/index.js'
@@ -30,7 +30,7 @@ import type { Reads } from '../reads.js'
 const { RangeResponse, ResponseOp, TxnRequest, TxnResponse } = etcdserverpb
 
 const NOT_INVERTED: AccessVisitor = {
-  range: (_, key, end) => end.length === 0 || !isTurnedAround(rangeOf(key, end)),
+  range: (_, key, end) => end.length === 0 || !isInverted(rangeOf(key, end)),
   lease: () => true,
   leases: () => true,
 }

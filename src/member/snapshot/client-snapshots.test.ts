@@ -3,7 +3,7 @@ import { type LeaseId, type MemberId, index, term } from '../../base/index.js'
 import { type BackendView, silentLogger } from '../../env/index.js'
 import { MemoryBackend, commit, key, openStore, value } from '../../core/mvcc/testing.js'
 import { errors } from '../../proto/index.js'
-import type { SnapshotBlob } from '../api.js'
+import type { ClientSnapshotBlob } from '../api.js'
 import type { Capture } from '../state/backend-committer.js'
 import { planTextFile } from '../testing.js'
 import { HandClock } from '../../env/testing.js'
@@ -58,7 +58,7 @@ const setUp = async () => {
   return { backend, put, state, snapshots }
 }
 
-const textOf = async (blobs: AsyncIterable<SnapshotBlob>): Promise<string> => {
+const textOf = async (blobs: AsyncIterable<ClientSnapshotBlob>): Promise<string> => {
   let text = ''
   for await (const { blob } of blobs) text += Buffer.from(blob).toString('latin1')
   return text

@@ -16,7 +16,7 @@ import {
 } from '../../env/index.js'
 import { LOST_PUTS_KEY, measureRevisions, hintsOf, scanRevisions } from '../../core/mvcc/index.js'
 import { errors } from '../../proto/index.js'
-import type { SnapshotBlob } from '../api.js'
+import type { ClientSnapshotBlob } from '../api.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
 
 /**
@@ -39,7 +39,7 @@ export interface ClientSnapshotsOptions {
 }
 
 /** The snapshot was refused or ended early; `status` is for the client. */
-export class SnapshotEnded extends Error {
+export class ClientSnapshotEnded extends Error {
   override readonly name = 'SnapshotEnded'
   readonly status: Status
 
@@ -52,7 +52,7 @@ export class SnapshotEnded extends Error {
 interface SnapshotRead {
   view: BackendView | undefined
   /** Error that ends the snapshot before its next read. */
-  ended: SnapshotEnded | undefined
+  ended: ClientSnapshotEnded | undefined
 }
 
 export class ClientSnapshots {
@@ -74,9 +74,9 @@ export class ClientSnapshots {
    * later. Leaving the loop or aborting `signal` releases the view.
    * @throws SnapshotEnded
    */
-  async *read(signal: AbortSignal): AsyncGenerator<SnapshotBlob, void, undefined> {
-    if (this.#closed) throw new SnapshotEnded(errors.stopped)
-    if (this.#readers.size >= SNAPSHOTS_MAX) throw new SnapshotEnded(errors.tooManyRequests)
+  async *read(signal: AbortSignal): AsyncGenerator<ClientSnapshotBlob, void, undefined> {
+    if (this.#closed) throw new ClientSnapshotEnded(errors.stopped)
+    if (this.#readers.size >= SNAPSHOTS_MAX) throw new ClientSnapshotEnded(errors.tooManyRequests)
     const { clock, duration } = this.#options
     const startedMs = clock.monotonicMs()
     const reader: SnapshotRead = { view: undefined, ended: undefined }
@@ -111,7 +111,7 @@ export class ClientSnapshots {
     for (const { view } of this.#readers) await view?.close()
   }
 
-  async *#blobs(reader: SnapshotRead): AsyncGenerator<SnapshotBlob, void, undefined> {
+  async *#blobs(reader: SnapshotRead): AsyncGenerator<ClientSnapshotBlob, void, undefined> {
     const { committer, planFile, logger, clock } = this.#options
     const startedMs = clock.monotonicMs()
     const { view, snapshot } = await committer.capture()
@@ -147,7 +147,7 @@ export class ClientSnapshots {
   }
 
   #end(reader: SnapshotRead, status: Status): void {
-    reader.ended ??= new SnapshotEnded(status)
+    reader.ended ??= new ClientSnapshotEnded(status)
     // Close the view now: the reader may be waiting for a slow client, and the store cannot be removed while the view
     // is open.
     reader.view?.close().catch((error: unknown) => this.#options.logger.warn('failed to close a view', { error }))

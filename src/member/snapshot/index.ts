@@ -1,6 +1,6 @@
 export { type DatabaseReceipt, type ReceiveDatabase, SnapshotUnusable } from './arriving-rows.js'
 export { buildStore } from './copied-store.js'
-export { ClientSnapshots, SnapshotEnded, databaseBuckets } from './client-snapshots.js'
+export { ClientSnapshots, ClientSnapshotEnded, databaseBuckets } from './client-snapshots.js'
 export { PeerSnapshotInstaller, type MemberState } from './installer.js'
 export { PeerSnapshotReceiver } from './receiver.js'
 export { MalformedRows } from './row-stream.js'

@@ -98,7 +98,7 @@ t.test('rows become a store that is not valid before the log begins with its sna
   t.same(stepped, [])
   await receipt!.finish()
   t.same(stepped, [message])
-  const backend = directories.places.get('store.next')!
+  const backend = directories.slots.get('store.next')!
   t.equal(appliedIndexOf(backend), 0)
   t.same(receivedPointOf(backend), pointAt(42))
   t.same(directories.steps, ['remove store.next', 'open store.next', 'sync store.next'])
@@ -121,7 +121,7 @@ t.test('builds the key index while the rows arrive', async (t) => {
   const { directories, receiver, receive } = setup()
   await receive(42)
   const { backend, restored } = await receiver.take(pointAt(42))
-  const memory = directories.places.get('store.next')!
+  const memory = directories.slots.get('store.next')!
   memory.scan = () => t.fail('read again') as never
   const store = await openStore(backend, {}, restored)
   t.equal(store.indexedKeys, KEYS)
@@ -150,7 +150,7 @@ t.test('refuses contradictory revisions', async (t) => {
     }
     await t.rejects(receive(), CorruptStore)
     await receipt!.abort()
-    t.equal(directories.places.size, 0)
+    t.equal(directories.slots.size, 0)
   }
   t.same(stepped, [])
 })
@@ -172,9 +172,9 @@ t.test('receives one snapshot at a time; an aborted one removes its store', asyn
   const aborted = first!.abort()
   t.equal(await receiver.begin(messageAt(20)), undefined, 'not while its store is being removed')
   await aborted
-  t.equal(directories.places.size, 0)
+  t.equal(directories.slots.size, 0)
   await receive(21)
-  t.equal(directories.places.size, 1)
+  t.equal(directories.slots.size, 1)
 })
 
 t.test('refuses and removes incomplete rows, and those of another cluster or index', async (t) => {
@@ -183,7 +183,7 @@ t.test('refuses and removes incomplete rows, and those of another cluster or ind
     const receipt = await receiver.begin(messageAt(20))
     for (const chunk of chunks) await receipt!.write(chunk)
     await t.rejects(receipt!.finish(), MalformedRows)
-    t.equal(directories.places.size, 0)
+    t.equal(directories.slots.size, 0)
   }
   const withoutIndex = await receiver.begin(messageAt(20))
   for (const chunk of await chunksOf([], CLUSTER, 20, 1)) await withoutIndex!.write(chunk)
@@ -191,7 +191,7 @@ t.test('refuses and removes incomplete rows, and those of another cluster or ind
   const receipt = await receiver.begin(messageAt(20))
   await t.rejects(receipt!.write(Buffer.alloc(100)), SnapshotUnusable, 'no disk for a database of etcd')
   await receipt!.abort()
-  t.equal(directories.places.size, 0)
+  t.equal(directories.slots.size, 0)
   t.same(stepped, [])
 })
 
@@ -199,22 +199,22 @@ t.test('removes a store at once when consensus rejects its snapshot', async (t) 
   const { directories, receive, receiver, state } = setup()
   state.accepts = false
   await receive(20)
-  t.equal(directories.places.size, 0)
+  t.equal(directories.slots.size, 0)
   await t.rejects(receiver.take(pointAt(20)), SnapshotLost)
   state.accepts = true
   await receive(20)
-  t.equal(directories.places.size, 1)
+  t.equal(directories.slots.size, 1)
 })
 
 t.test('a store that the log may begin with is not replaced', async (t) => {
   const { directories, receive, receiver, state } = setup()
   await receive(20)
   t.equal(await receiver.begin(messageAt(30)), undefined, 'consensus goes on from it')
-  t.same(receivedPointOf(directories.places.get('store.next')!), pointAt(20))
+  t.same(receivedPointOf(directories.slots.get('store.next')!), pointAt(20))
   // The log has caught up with the snapshot.
   state.applied = 20
   await receive(30)
-  t.same(receivedPointOf(directories.places.get('store.next')!), pointAt(30))
+  t.same(receivedPointOf(directories.slots.get('store.next')!), pointAt(30))
 })
 
 t.test('waits until the unused slot is free', async (t) => {
@@ -238,7 +238,7 @@ t.test('close ends a transfer and keeps the rows for the next start', async (t) 
   t.equal(directories.steps.at(-1), 'close store.next')
   await t.rejects(receipt!.write(chunk!), { message: 'the member is closing' })
   await receipt!.abort()
-  t.equal(directories.places.size, 1)
+  t.equal(directories.slots.size, 1)
   t.equal(await receiver.begin(messageAt(30)), undefined)
   await t.rejects(receiver.take(pointAt(20)), { message: 'the member is closing' })
 
@@ -246,7 +246,7 @@ t.test('close ends a transfer and keeps the rows for the next start', async (t) 
   await other.receive(20)
   await other.receiver.close()
   t.equal(other.directories.steps.at(-1), 'close store.next')
-  t.same(receivedPointOf(other.directories.places.get('store.next')!), pointAt(20))
+  t.same(receivedPointOf(other.directories.slots.get('store.next')!), pointAt(20))
 })
 
 t.test('a snapshot whose key index does not fit is given up while it arrives', async (t) => {

@@ -1,7 +1,7 @@
 // Choice of the member's store at a start, when stores are corrupt or incomplete.
 import t from 'tap'
 import { index, term } from '../../base/index.js'
-import { type Backend, type BackendRow, silentLogger, StoreCorrupt, type StoreDirectory } from '../../env/index.js'
+import { type Backend, type BackendRow, silentLogger, StoreFileCorrupt, type StoreDirectory } from '../../env/index.js'
 import { MemoryBackend } from '../../core/mvcc/testing.js'
 import { appliedIndexOf, catchUpStore, logStartMax, openNewest, RECEIVED_INDEX } from './stores.js'
 import { appliedRows, MemoryDirectories } from './testing.js'
@@ -19,13 +19,13 @@ const world = async (stores: Partial<Record<StoreDirectory, readonly BackendRow[
     const directory = name as StoreDirectory
     const backend = new MemoryBackend()
     await backend.write(rows ?? [])
-    directories.places.set(directory, backend)
+    directories.slots.set(directory, backend)
     if (rows === undefined) corrupt.add(directory)
   }
   const open = directories.open.bind(directories)
   directories.open = async (directory): Promise<Backend> => {
-    if (corrupt.has(directory) && directories.places.has(directory))
-      throw new StoreCorrupt(`${directory}/000005.ldb`, 'damaged')
+    if (corrupt.has(directory) && directories.slots.has(directory))
+      throw new StoreFileCorrupt(`${directory}/000005.ldb`, 'damaged')
     return open(directory)
   }
   return { directories, parts: { directories, logger: silentLogger } }
@@ -56,7 +56,7 @@ t.test('a corrupt store is replaced by the other one or a new one, if the log ha
 
 t.test('a corrupt store that the log cannot replace fails the start and is kept', async (t) => {
   const { directories, parts } = await world({ store: appliedRows(index(7), 1), 'store.next': undefined })
-  await t.rejects(openNewest(parts), { name: 'StoreDamaged', message: 'store.next/000005.ldb: damaged' })
+  await t.rejects(openNewest(parts), { name: 'StoreFileCorrupt', message: 'store.next/000005.ldb: damaged' })
   t.same(directories.steps, ['open store', 'close store'])
 })
 

@@ -19,7 +19,7 @@ import {
   type BackendDirectories,
   BUCKETS,
   type Logger,
-  StoreCorrupt,
+  StoreFileCorrupt,
   type StoreDirectory,
 } from '../../env/index.js'
 
@@ -62,7 +62,7 @@ export type LogReaches = (from: Index) => Promise<boolean>
 
 /**
  * Opens the member's store, or creates one. Removes other stores, unless they were received and wait for the log.
- * @throws StoreDamaged when a store cannot be opened and the log cannot replace it.
+ * @throws StoreFileCorrupt when a store cannot be opened and the log cannot replace it.
  */
 export async function openNewest(
   { directories, logger }: StoreParts,
@@ -86,12 +86,12 @@ export async function openNewest(
 async function openAll(directories: BackendDirectories, logger: Logger, logReaches: LogReaches): Promise<OpenStore[]> {
   const found = await directories.list()
   const stores: OpenStore[] = []
-  const corrupt: { readonly directory: StoreDirectory; readonly error: StoreCorrupt }[] = []
+  const corrupt: { readonly directory: StoreDirectory; readonly error: StoreFileCorrupt }[] = []
   for (const directory of found) {
     try {
       stores.push({ directory, backend: await directories.open(directory) })
     } catch (error) {
-      if (!(error instanceof StoreCorrupt)) {
+      if (!(error instanceof StoreFileCorrupt)) {
         for (const { backend } of stores) await backend.close()
         throw error
       }

@@ -8,7 +8,7 @@ import { encodeRows } from './row-stream.js'
 
 /** Keeps the rows of a slot after its backend is closed; `steps` lists the operations. */
 export class MemoryDirectories<B extends Backend> implements BackendDirectories {
-  readonly places = new Map<StoreDirectory, B>()
+  readonly slots = new Map<StoreDirectory, B>()
   readonly steps: string[] = []
   readonly #newBackend: () => B
 
@@ -17,12 +17,12 @@ export class MemoryDirectories<B extends Backend> implements BackendDirectories 
   }
 
   async list(): Promise<StoreDirectory[]> {
-    return [...this.places.keys()].sort()
+    return [...this.slots.keys()].sort()
   }
 
   async open(directory: StoreDirectory): Promise<Backend> {
-    const backend = this.places.get(directory) ?? this.#newBackend()
-    this.places.set(directory, backend)
+    const backend = this.slots.get(directory) ?? this.#newBackend()
+    this.slots.set(directory, backend)
     this.steps.push(`open ${directory}`)
     return Object.assign(backend, { close: async () => void this.steps.push(`close ${directory}`) })
   }
@@ -33,12 +33,12 @@ export class MemoryDirectories<B extends Backend> implements BackendDirectories 
 
   async setAside(directory: StoreDirectory): Promise<void> {
     this.steps.push(`set ${directory} aside`)
-    this.places.delete(directory)
+    this.slots.delete(directory)
   }
 
   async remove(directory: StoreDirectory): Promise<void> {
     this.steps.push(`remove ${directory}`)
-    this.places.delete(directory)
+    this.slots.delete(directory)
   }
 }
 

@@ -103,7 +103,7 @@ export interface RestoredLog {
 }
 
 /** Position of a new cluster whose members have all been added. */
-export function pointBehind(members: readonly MemberRecord[]): RestoredLog['point'] {
+export function pointAfter(members: readonly MemberRecord[]): RestoredLog['point'] {
   return { index: index(members.length), term: term(1) }
 }
 
@@ -117,7 +117,7 @@ export async function createRestoredLog(
   dataOf: (members: readonly MemberRecord[]) => Uint8Array,
 ): Promise<RestoredLog> {
   const members = initialMembers(start.initial, start.token)
-  const point = pointBehind(members)
+  const point = pointAfter(members)
   const { log, clusterId } = await create(provider, start)
   try {
     const voters = members.map(({ id }) => id)

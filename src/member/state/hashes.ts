@@ -4,7 +4,7 @@ import type { Clock, Histogram, Metrics } from '../../env/index.js'
 import { exponentialBuckets } from '../../env/index.js'
 import { type Store, hashBackend } from '../../core/mvcc/index.js'
 import { errors } from '../../proto/index.js'
-import type { HashKvAnswer } from '../api.js'
+import type { HashKvResponse } from '../api.js'
 import type { BackendCommitter } from './backend-committer.js'
 
 export class Hashes {
@@ -34,7 +34,7 @@ export class Hashes {
     return hash
   }
 
-  async ofKeys(revision: number): Promise<HashKvAnswer> {
+  async ofKeys(revision: number): Promise<HashKvResponse> {
     const startedMs = this.#clock.monotonicMs()
     const outcome = await this.#store.hashKv(revision)
     if (outcome.kind === 'ok') this.#hashKvSeconds.observe((this.#clock.monotonicMs() - startedMs) / 1000)

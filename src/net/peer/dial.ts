@@ -22,13 +22,13 @@ export interface DialOptions extends Pick<PeerNetworkOptions, 'clock' | 'tls' | 
   /** Initial flow-control window of each response. Default: as for requests to our server. */
   readonly windowBytes?: number
   /** HTTP proxy that is dialled instead of the member. */
-  readonly tunnel?: Tunnel | undefined
+  readonly tunnel?: ProxyTunnel | undefined
   /** Looks up a host name. Default: the system's resolver. */
   readonly addressesOf?: (host: string) => Promise<readonly LookupAddress[]>
 }
 
-export interface Tunnel {
-  readonly place: HostPort
+export interface ProxyTunnel {
+  readonly address: HostPort
   /** Resolves when the socket leads to the member. */
   open(socket: Socket): Promise<void>
 }
@@ -88,7 +88,7 @@ export class Dial {
   }
 
   async #targets(): Promise<NetConnectOpts[]> {
-    const target = this.#options.tunnel?.place ?? this.#address.socket
+    const target = this.#options.tunnel?.address ?? this.#address.socket
     if ('socketPath' in target) return [{ path: target.socketPath }]
     const { localAddress, addressesOf = memberAddresses } = this.#options
     const hosts = isIP(target.host) === 0 ? alternating(await addressesOf(target.host)) : [target.host]

@@ -130,7 +130,7 @@ export class GrpcPeerNetwork implements RaftNetwork, LinkSurvey, NetworkHooks, L
   async query<Req, Res>(to: MemberId, method: QueryMethod<Req, Res>, request: Req, timeoutMs: number): Promise<Res> {
     const peer = this.#peers.get(to)
     if (peer === undefined || this.#receiver === undefined) throw new PeerUnavailable('no such peer')
-    return peer.queries.ask(QueryService.name, method, request, timeoutMs)
+    return peer.queries.query(QueryService.name, method, request, timeoutMs)
   }
 
   // ---- survey

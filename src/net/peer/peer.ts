@@ -233,7 +233,7 @@ export class Peer implements LaneOwner, RoutesOwner {
   queryRelease(): Promise<KnownEntries> {
     const { name, methods } = quoratepeer.QueryService
     const { dialTimeoutMs } = this.#context.options
-    return this.queries.ask(name, methods.version, new quoratepeer.VersionRequest(), dialTimeoutMs)
+    return this.queries.query(name, methods.version, new quoratepeer.VersionRequest(), dialTimeoutMs)
   }
 
   onTooOld(): void {

@@ -89,7 +89,7 @@ export class QueryLane {
   }
 
   /** @throws PeerUnavailable */
-  ask<Req, Res>(service: string, method: QueryMethod<Req, Res>, request: Req, timeoutMs: number): Promise<Res> {
+  query<Req, Res>(service: string, method: QueryMethod<Req, Res>, request: Req, timeoutMs: number): Promise<Res> {
     return new Promise((resolve, reject) => {
       if (this.#isStopped || this.#waiting.size >= PEER_LIMITS.queries) {
         reject(new PeerUnavailable(this.#isStopped ? 'the link is closed' : 'too many pending queries'))
@@ -207,7 +207,7 @@ class QueryConnection {
  * Sends one query from a server that is not a member yet and has no links; `options.memberId` is the sender.
  * @throws PeerUnavailable
  */
-export async function askPeer<Req, Res>(
+export async function queryPeer<Req, Res>(
   options: PeerNetworkOptions,
   { id, urls }: PeerEndpoint,
   method: QueryMethod<Req, Res>,
@@ -217,7 +217,7 @@ export async function askPeer<Req, Res>(
   const routes = urls.map((url) => ({ url, isDetour: false }))
   const lane = new QueryLane(new PeerContext({ ...options, metrics: noMetrics }), id, () => routes)
   try {
-    return await lane.ask(quoratepeer.QueryService.name, method, request, timeoutMs)
+    return await lane.query(quoratepeer.QueryService.name, method, request, timeoutMs)
   } finally {
     lane.stop()
   }

@@ -18,7 +18,7 @@ import { Dialer } from './dialer.js'
 import { EtcdPeer, type PeerEvents } from './etcd-peer.js'
 import { type EndpointOwner, type StreamTaker, respond } from './endpoints.js'
 import { isEtcdAt } from './probe.js'
-import { askEtcd } from './questions.js'
+import { queryEtcd } from './questions.js'
 import { postSnapshot } from './snapshot-sender.js'
 import type { ReaderParts } from './stream-reader.js'
 
@@ -108,8 +108,8 @@ export class EtcdLinks implements PeerEvents, EndpointOwner, TurnsOwner {
     const peer = this.#peers.get(to)
     if (peer === undefined) throw new PeerUnavailable('no such peer')
     const { context, dialer } = this.#parts
-    const asker = { clusterId: context.options.clusterId, optionsFor: (url: string) => dialer.optionsFor(url) }
-    return askEtcd(asker, peer.urls.all, method, request, timeoutMs)
+    const querier = { clusterId: context.options.clusterId, optionsFor: (url: string) => dialer.optionsFor(url) }
+    return queryEtcd(querier, peer.urls.all, method, request, timeoutMs)
   }
 
   respond(request: IncomingMessage, response: ServerResponse): boolean {

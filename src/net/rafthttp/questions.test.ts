@@ -5,7 +5,7 @@ import { clusterId, leaseId, memberId } from '../../base/index.js'
 import { seededRandom } from '../../base/testing.js'
 import { PeerUnavailable, type QueryMethod } from '../../env/index.js'
 import { errors, quoratepeer } from '../../proto/index.js'
-import { askEtcd } from './questions.js'
+import { queryEtcd } from './questions.js'
 
 const { QueryCode } = quoratepeer
 const { methods } = quoratepeer.QueryService
@@ -48,7 +48,7 @@ const ask = <Req extends object, Res>(
   request: new () => Req,
   fields: Partial<Req> = {},
   timeoutMs = 10_000,
-): Promise<Res> => askEtcd(asker, urls, method, Object.assign(new request(), fields), timeoutMs)
+): Promise<Res> => queryEtcd(asker, urls, method, Object.assign(new request(), fields), timeoutMs)
 
 const LEASE = { id: leaseId(0x1f90a2a755415004n) }
 const hex = (text: string): Canned => ({ body: Buffer.from(text, 'hex') })
@@ -172,7 +172,7 @@ t.test('repeats a request that met a closed connection', async (t) => {
   t.teardown(() => agent.destroy())
   const kept = { clusterId: CLUSTER, optionsFor: () => ({ agent }) }
   for (let i = 0; i < 4; i++) {
-    const { server } = await askEtcd(kept, [url], methods.version, new quoratepeer.VersionRequest(), 10_000)
+    const { server } = await queryEtcd(kept, [url], methods.version, new quoratepeer.VersionRequest(), 10_000)
     t.equal(server, '3.7.1')
   }
   t.equal(closed, 3)

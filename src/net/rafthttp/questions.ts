@@ -17,7 +17,7 @@ import { type HttpResponse, requestMember } from '../http-client.js'
 const { QueryCode, QueryService, QueryStatus } = quoratepeer
 const { methods } = QueryService
 
-export interface EtcdAsker {
+export interface EtcdQuerier {
   readonly clusterId: ClusterId
   /** Returns the agent, the local address and, for https, the options of TLS for a request to `url`. */
   readonly optionsFor: (url: string) => RequestOptions
@@ -31,8 +31,8 @@ const RESPONSE_BYTES_MAX = 100 * 1024 * 1024
  * anything that another attempt may cure reads as `NOT_LEADER`.
  * @throws PeerUnavailable when no URL responds in time, and for methods that etcd does not know.
  */
-export async function askEtcd<Req, Res>(
-  asker: EtcdAsker,
+export async function queryEtcd<Req, Res>(
+  querier: EtcdQuerier,
   urls: readonly string[],
   method: QueryMethod<Req, Res>,
   request: Req,
@@ -41,14 +41,14 @@ export async function askEtcd<Req, Res>(
   const translation = TRANSLATIONS.get(method.name)
   if (translation === undefined) throw new PeerUnavailable(`etcd members have no ${method.name}`)
   const { read, ...query } = translation(method.request.encode(request))
-  const headers = { ...query.headers, 'X-Etcd-Cluster-ID': hexId(asker.clusterId) }
+  const headers = { ...query.headers, 'X-Etcd-Cluster-ID': hexId(querier.clusterId) }
   const deadlineMs = performance.now() + timeoutMs
   let cause: unknown
   for (const [i, url] of urls.entries()) {
     // An address that swallows packets leaves time for the others.
     const shareMs = Math.max(1, Math.ceil((deadlineMs - performance.now()) / (urls.length - i)))
     try {
-      const options = { ...asker.optionsFor(url), ...query, headers, bytesMax: RESPONSE_BYTES_MAX, retriesStale: true }
+      const options = { ...querier.optionsFor(url), ...query, headers, bytesMax: RESPONSE_BYTES_MAX, retriesStale: true }
       const bytes = read(await requestMember(url, shareMs, options))
       return method.response.decode(bytes, 0, bytes.length)
     } catch (error) {

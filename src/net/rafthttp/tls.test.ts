@@ -18,7 +18,7 @@ const setup = async (
 ): Promise<{ lab: CertificateLab; member: TestMember; etcd: FakeEtcd }> => {
   const lab = new CertificateLab()
   t.teardown(() => lab.close())
-  lab.authority('ca')
+  lab.createCa('ca')
   for (const name of ['one', 'two', 'server']) lab.certificate('ca', name)
   copyFileSync(lab.path('one.crt'), lab.path('peer.crt'))
   copyFileSync(lab.path('one.key'), lab.path('peer.key'))

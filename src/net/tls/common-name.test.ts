@@ -18,7 +18,7 @@ const lab = new CertificateLab()
 t.teardown(() => lab.close())
 
 if (missingOpenssl === false) {
-  lab.authority('ca')
+  lab.createCa('ca')
   lab.certificate('ca', 'server', { usage: 'serverAuth' })
   lab.certificate('ca', 'ann', { usage: 'clientAuth' })
   lab.certificate('ca', 'two', { usage: 'clientAuth', commonName: 'first/CN=last' })

@@ -8,7 +8,7 @@ import { opensslCiphers } from './cipher-suites.js'
 import { ServicePort } from '../service-port.js'
 import { createGrpcServer } from '../grpc/index.js'
 import { Turns } from '../http2/index.js'
-import { fetchPage } from '../http-client.js'
+import { getFromMember } from '../http-client.js'
 import { DialedCall } from '../peer/dialed-call.js'
 import { DialedChannel } from '../peer/dialed-channel.js'
 import { type PeerDialTls, peerRequestOptions, secured } from './peer-tls.js'
@@ -23,8 +23,8 @@ const skip = missingOpenssl === false ? {} : { skip: missingOpenssl }
 const lab = new CertificateLab()
 t.teardown(() => lab.close())
 if (missingOpenssl === false) {
-  lab.authority('ca')
-  lab.authority('other-ca')
+  lab.createCa('ca')
+  lab.createCa('other-ca')
   for (const name of ['one', 'two']) lab.certificate('ca', name)
   lab.certificate('other-ca', 'stranger')
 }
@@ -105,7 +105,7 @@ const dial = async (tcpPort: number, tls: PeerDialTls, host = '127.0.0.1'): Prom
   client.close()
   const own = await sayAsMember(`https://${host}:${tcpPort}`, tls)
   if ((own === 'hello') !== (call === 'hello')) throw new Error(`a member got "${own}", grpc-js "${call}"`)
-  const https = await fetchPage(`https://${host}:${tcpPort}`, '/', 10_000, peerRequestOptions(tls)).then(
+  const https = await getFromMember(`https://${host}:${tcpPort}`, '/', 10_000, peerRequestOptions(tls)).then(
     ({ body }) => body,
     (error: Error) => error.message,
   )

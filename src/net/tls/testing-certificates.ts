@@ -42,7 +42,7 @@ export class CertificateLab {
     return this.read(name).toString()
   }
 
-  authority(name: string): void {
+  createCa(name: string): void {
     const files = ['-keyout', `${name}.key`, '-out', `${name}.crt`]
     this.openssl('req', '-x509', '-subj', `/CN=${name}`, '-days', '30', ...EC_KEY, ...files)
     writeFileSync(this.path(`${name}.db`), '')

@@ -7,7 +7,7 @@ import { trustedCas, readPair, revokedSerials, tlsFiles } from './tls-files.js'
 t.test("refuses an invalid pair with Go's text", { skip: missingOpenssl }, async (t) => {
   const lab = new CertificateLab()
   t.teardown(() => lab.close())
-  lab.authority('ca')
+  lab.createCa('ca')
   lab.certificate('ca', 'a')
   lab.certificate('ca', 'b')
   lab.openssl('genrsa', '-out', 'rsa.key', '2048')
@@ -92,7 +92,7 @@ t.test('keys that no client takes are refused', { skip: missingOpenssl }, async 
 t.test('suites of TLS 1.2 have to fit the key', { skip: missingOpenssl }, async (t) => {
   const lab = new CertificateLab()
   t.teardown(() => lab.close())
-  lab.authority('ca')
+  lab.createCa('ca')
   lab.certificate('ca', 'a')
   const certificate = lab.read('a.crt')
   t.equal(suitesFit([], certificate), true)
@@ -103,7 +103,7 @@ t.test('suites of TLS 1.2 have to fit the key', { skip: missingOpenssl }, async 
 t.test('the last good files stay in use until others can be used', { skip: missingOpenssl }, async (t) => {
   const lab = new CertificateLab()
   t.teardown(() => lab.close())
-  for (const name of ['ca', 'ca2']) lab.authority(name)
+  for (const name of ['ca', 'ca2']) lab.createCa(name)
   for (const name of ['a', 'b']) lab.certificate('ca', name)
   const [crt, key, trusted] = [lab.path('now.crt'), lab.path('now.key'), lab.path('trusted')]
   const said: string[] = []
@@ -151,7 +151,7 @@ t.test('the last good files stay in use until others can be used', { skip: missi
 t.test('reads the serial numbers of a revocation list', { skip: missingOpenssl }, async (t) => {
   const lab = new CertificateLab()
   t.teardown(() => lab.close())
-  lab.authority('ca')
+  lab.createCa('ca')
   lab.certificate('ca', 'a')
   lab.certificate('ca', 'b')
   lab.revoke('ca')

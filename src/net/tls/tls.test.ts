@@ -24,8 +24,8 @@ const file = (name: string): string => lab.path(name)
 const read = (name: string): Buffer => lab.read(name)
 
 if (missingOpenssl === false) {
-  lab.authority('ca')
-  lab.authority('other-ca')
+  lab.createCa('ca')
+  lab.createCa('other-ca')
   lab.certificate('ca', 'server', { usage: 'serverAuth' })
   lab.certificate('ca', 'server2', { usage: 'serverAuth' })
   lab.certificate('ca', 'client', { usage: 'clientAuth' })

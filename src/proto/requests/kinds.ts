@@ -43,15 +43,15 @@ export type Authorizer =
   /** All members that apply it. */
   | 'appliers'
 
-export type Right = 'read' | 'write'
+export type Access = 'read' | 'write'
 
 /** Receives the keys that a request reads or writes. Each method returns whether to continue. */
 export interface AccessVisitor {
-  range(right: Right, key: Uint8Array, rangeEnd: Uint8Array): boolean
+  range(right: Access, key: Uint8Array, rangeEnd: Uint8Array): boolean
   /** All keys of a lease. */
-  lease(right: Right, id: LeaseId): boolean
+  lease(right: Access, id: LeaseId): boolean
   /** All keys of all leases. */
-  leases(right: Right): boolean
+  leases(right: Access): boolean
 }
 
 const { KVService, WatchService, LeaseService, ClusterService, MaintenanceService, AuthService } = etcdserverpb
@@ -73,7 +73,7 @@ export type Operation = 'range' | 'put' | 'delete_range' | 'txn' | 'compact' | '
 
 export interface RequestKind<Req = object> {
   readonly need: Need | ((request: Req) => Need)
-  readonly judge?: Authorizer
+  readonly authorizedBy?: Authorizer
   /**
    * Visits every range of keys that the request may read or write, in any branch, until the visitor stops it. Returns
    * whether all were visited.
@@ -106,7 +106,7 @@ const row = <Req extends object>(
   kind: RequestKind<Req>,
 ): readonly [message: unknown, kind: RequestKind] => [Message, kind as unknown as RequestKind]
 
-const AUTH_ADMIN: RequestKind = { need: 'root', judge: 'appliers' }
+const AUTH_ADMIN: RequestKind = { need: 'root', authorizedBy: 'appliers' }
 
 const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
   row(etcdserverpb.PutRequest, {
@@ -144,7 +144,7 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
   }),
   row(etcdserverpb.CompactionRequest, {
     need: 'root',
-    judge: 'receiver',
+    authorizedBy: 'receiver',
     isWrite: true,
     text: compactionText,
     span: 'compact',
@@ -156,7 +156,7 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
   }),
   row(etcdserverpb.LeaseGrantRequest, {
     need: 'user',
-    judge: 'receiver',
+    authorizedBy: 'receiver',
     isWrite: true,
     costBytes: () => LEASE_OVERHEAD_BYTES,
     text: ({ id, ttl }) => `ttl:${ttl}-second id:${hexLease(id)}`,
@@ -167,7 +167,7 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
   }),
   row(etcdserverpb.LeaseRevokeRequest, {
     need: 'user',
-    judge: 'receiver',
+    authorizedBy: 'receiver',
     isWrite: true,
     visitKeys: ({ id }, visitor) => visitor.lease('write', id),
     text: ({ id }) => `id:${hexLease(id)}`,
@@ -182,7 +182,7 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
   row(etcdserverpb.AlarmRequest, {
     // Every user may list alarms, but not change them.
     need: ({ action }) => (action === etcdserverpb.AlarmAction.GET ? 'user' : 'root'),
-    judge: 'receiver',
+    authorizedBy: 'receiver',
     codecs: MaintenanceService.methods.alarm,
   }),
   row(etcdserverpb.RangeRequest, {
@@ -209,10 +209,10 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
   row(etcdserverpb.MemberListRequest, { need: 'user' }),
   row(etcdserverpb.StatusRequest, { need: 'user' }),
   row(etcdserverpb.AuthenticateRequest, { need: 'nothing' }),
-  row(etcdserverpb.InternalAuthenticateRequest, { need: 'nothing', judge: 'appliers' }),
-  row(etcdserverpb.AuthStatusRequest, { need: 'nothing', judge: 'appliers' }),
-  row(etcdserverpb.AuthUserGetRequest, { need: 'own', judge: 'appliers' }),
-  row(etcdserverpb.AuthRoleGetRequest, { need: 'own', judge: 'appliers' }),
+  row(etcdserverpb.InternalAuthenticateRequest, { need: 'nothing', authorizedBy: 'appliers' }),
+  row(etcdserverpb.AuthStatusRequest, { need: 'nothing', authorizedBy: 'appliers' }),
+  row(etcdserverpb.AuthUserGetRequest, { need: 'own', authorizedBy: 'appliers' }),
+  row(etcdserverpb.AuthRoleGetRequest, { need: 'own', authorizedBy: 'appliers' }),
   row(etcdserverpb.AuthEnableRequest, AUTH_ADMIN),
   row(etcdserverpb.AuthDisableRequest, AUTH_ADMIN),
   row(etcdserverpb.AuthUserAddRequest, AUTH_ADMIN),

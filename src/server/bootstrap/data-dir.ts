@@ -7,8 +7,8 @@ import type { DiskSpace } from '../disk/disk-space.js'
 import type { StateStorage } from '../environment.js'
 import type { Resources } from '../resources.js'
 import type { Needs } from './disk-steps.js'
-import type { DiskStep, Step } from './plan.js'
-import { EMPTY_DIRECTORY, type Survey } from './survey.js'
+import type { DiskStep, StartStep } from './plan.js'
+import { EMPTY_DIRECTORY, type DirectorySurvey } from './survey.js'
 
 export interface DataDir {
   /** The data is on a disk. No other program reads data in memory, and no later process finds it. */
@@ -24,12 +24,12 @@ export interface DataDir {
   /** Creates missing directories, and checks that they are writable. */
   prepare(): Promise<void>
   hasLog(): Promise<boolean>
-  survey(): Promise<Survey>
+  survey(): Promise<DirectorySurvey>
   /** Returns the space that a step needs, and the free space there. Undefined if it needs none to speak of. */
-  needs(step: Step, survey: Survey): Promise<(Needs & { readonly freeBytes: number }) | undefined>
+  needs(step: StartStep, survey: DirectorySurvey): Promise<(Needs & { readonly freeBytes: number }) | undefined>
   /** Call it before a step that `seals`. */
   guard(): Promise<void>
-  change(step: DiskStep, survey: Survey): Promise<void>
+  change(step: DiskStep, survey: DirectorySurvey): Promise<void>
 
   /** Tells whether the log is complete from the index to its end. */
   logReaches(from: Index): Promise<boolean>

@@ -38,8 +38,8 @@ import type { Resources } from '../resources.js'
 import type { DataDir } from './data-dir.js'
 import { prepareDataDir } from './directory-checks.js'
 import { type DiskParts, needsOf, runDiskStep } from './disk-steps.js'
-import type { DiskStep, Step } from './plan.js'
-import { type Survey, surveyDirectory } from './survey.js'
+import type { DiskStep, StartStep } from './plan.js'
+import { type DirectorySurvey, surveyDirectory } from './survey.js'
 
 const LOCK_RETRY_MS = 100
 const LOCK_REPORT_MS = 10_000
@@ -113,12 +113,12 @@ export class DiskDataDir implements DataDir {
     return hasWal(this.fs, this.#config.walDir)
   }
 
-  survey(): Promise<Survey> {
+  survey(): Promise<DirectorySurvey> {
     const surveyStore = (directory: StoreDirectory) => this.#surveyStore(directory)
     return surveyDirectory(this.#config, { fs: this.#env.fs, encryption: this.#encryption, surveyStore })
   }
 
-  async needs(step: Step, survey: Survey): ReturnType<DataDir['needs']> {
+  async needs(step: StartStep, survey: DirectorySurvey): ReturnType<DataDir['needs']> {
     const needs = await needsOf(step, survey, this.#config, this.#diskParts())
     return needs && { ...needs, freeBytes: await this.#env.directories.freeBytes(needs.path) }
   }
@@ -127,7 +127,7 @@ export class DiskDataDir implements DataDir {
     await this.#encryption?.guard()
   }
 
-  change(step: DiskStep, survey: Survey): Promise<void> {
+  change(step: DiskStep, survey: DirectorySurvey): Promise<void> {
     return runDiskStep(step, survey, this.#config, this.#diskParts())
   }
 
@@ -161,7 +161,7 @@ export class DiskDataDir implements DataDir {
   }
 
   async watchKeys(resources: Resources): Promise<void> {
-    if (this.#encryption !== undefined) resources.defer(await this.#encryption.follow())
+    if (this.#encryption !== undefined) resources.defer(await this.#encryption.start())
   }
 
   async openVersionMark(): Promise<VersionMark> {

@@ -15,10 +15,10 @@ import {
   moveLog,
 } from '../import/index.js'
 import { finishSealing, hasWal, removeKeyring, storeBytesOf, withSource } from '../../storage/index.js'
-import type { DiskStep, Step } from './plan.js'
+import type { DiskStep, StartStep } from './plan.js'
 import { FIRST_STATE_FILE } from './formation/first-state.js'
 import { removeRecord } from './replace/record.js'
-import { type Survey, isTemporary } from './survey.js'
+import { type DirectorySurvey, isTemporary } from './survey.js'
 
 export interface DiskParts extends Omit<ImportParts, 'serverVersion'> {
   /** Encryption of a member with keys; then `fs` is its file system. */
@@ -30,7 +30,7 @@ export interface DiskParts extends Omit<ImportParts, 'serverVersion'> {
 
 export async function runDiskStep(
   { kind }: DiskStep,
-  { store, database }: Survey,
+  { store, database }: DirectorySurvey,
   directory: EtcdDirectory,
   parts: DiskParts,
 ): Promise<void> {
@@ -54,7 +54,7 @@ export async function runDiskStep(
       for (const dir of STORE_DIRECTORIES) await finishSealing(fs, `${memberDir}/${dir}`)
       return
     case 'create keyring':
-      return encryption!.begin()
+      return encryption!.create()
     case 'remove keyring':
       await removeKeyring(fs, memberDir)
       return logger.warn('removed a keyring that had encrypted nothing; the data of this member stays plain')
@@ -116,8 +116,8 @@ const withSlack = (bytes: number): number => Math.ceil(bytes * 1.02) + 1024 * 10
  * @throws BboltCorrupt
  */
 export async function needsOf(
-  { kind }: Step,
-  { store, database, log }: Survey,
+  { kind }: StartStep,
+  { store, database, log }: DirectorySurvey,
   directory: EtcdDirectory,
   { fs, encryption, keepsDatabase, onProgress }: Pick<DiskParts, 'fs' | 'encryption' | 'keepsDatabase' | 'onProgress'>,
 ): Promise<Needs | undefined> {

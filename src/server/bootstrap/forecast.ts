@@ -9,12 +9,12 @@ import { DiskDataDir, type DiskEnvironment } from './disk-data-dir.js'
 import { bytesIn } from './disk-steps.js'
 import { whyNoBootstrap } from './formation/beginning.js'
 import { readSeenCluster } from './formation/cluster-record.js'
-import { type Intent, type Learnt, type Step, intentOf, nextStep } from './plan.js'
+import { type Intent, type Learnt, type StartStep, intentOf, nextStep } from './plan.js'
 import type { RebuildRecord } from './replace/record.js'
-import { EMPTY_DIRECTORY, type Survey } from './survey.js'
+import { EMPTY_DIRECTORY, type DirectorySurvey } from './survey.js'
 
 export interface ForecastStep {
-  readonly kind: Step['kind']
+  readonly kind: StartStep['kind']
   readonly description: string
   /** Disk space of the step; undefined if it needs next to none. */
   readonly space: { readonly path: string; readonly neededBytes: number; readonly freeBytes: number } | undefined
@@ -62,7 +62,7 @@ export async function forecastStart(config: ServerConfig, env: DiskEnvironment):
   return { isInUse: found.inUse !== undefined, steps }
 }
 
-const ASKS_OTHERS: readonly Step['kind'][] = [
+const ASKS_OTHERS: readonly StartStep['kind'][] = [
   'check membership',
   'begin replacement',
   'replace',
@@ -74,9 +74,9 @@ const ASKS_OTHERS: readonly Step['kind'][] = [
 /** Yields each step with the survey that leads to it, up to `open` or `refuse`. */
 export function* foresee(
   intent: Intent,
-  first: Survey,
+  first: DirectorySurvey,
   known: Learnt = {},
-): Generator<{ readonly step: Step; readonly survey: Survey }> {
+): Generator<{ readonly step: StartStep; readonly survey: DirectorySurvey }> {
   for (let [survey, learnt] = [first, known]; ;) {
     const step = nextStep(intent, survey, learnt)
     yield { step, survey }
@@ -103,7 +103,7 @@ const REPLACED: RebuildRecord = {
 }
 
 /** Returns what a successful step changes, as far as the plan depends on it. */
-function effectOf(step: Step, survey: Survey, intent: Intent): { survey?: Partial<Survey>; learnt?: Learnt } {
+function effectOf(step: StartStep, survey: DirectorySurvey, intent: Intent): { survey?: Partial<DirectorySurvey>; learnt?: Learnt } {
   const { store, database, record } = survey
   const isSealed = intent.hasKeys
   const converted = store.kind === 'found' ? { ...store, needsUpgrade: false, isSealed } : store
@@ -158,7 +158,7 @@ function effectOf(step: Step, survey: Survey, intent: Intent): { survey?: Partia
   }
 }
 
-function describe(step: Step, { store, database, log }: Survey, config: ServerConfig): string {
+function describe(step: StartStep, { store, database, log }: DirectorySurvey, config: ServerConfig): string {
   const { memberDir, snapDir, walDir } = config
   switch (step.kind) {
     case 'clean up':

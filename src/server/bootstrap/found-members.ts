@@ -3,7 +3,7 @@
 
 import { type MemberId, errorText } from '../../base/index.js'
 import { type ServerConfig, clusterText, duplicateUrl, parseCluster, quote, urlTexts } from '../config/index.js'
-import type { RegistryAccess, RegistryView } from '../discovery/index.js'
+import type { DiscoveryAccess, DiscoveryView } from '../discovery/index.js'
 import type { Clock, Logger, Resolver } from '../../env/index.js'
 import { initialMembers } from '../../member/index.js'
 import { type PeerDialTls, opensslCiphers, secured, trustedCas, tlsFiles } from '../../net/index.js'
@@ -72,9 +72,9 @@ export async function registeredMembers(
   const { name, advertisePeerUrls, discovery, initialCluster } = config
   const { token, endpoints } = discovery
   parts.logger.info('Bootstrapping cluster using v3 discovery.')
-  const { joinThroughRegistry } = await import('../discovery/index.js')
+  const { joinThroughService } = await import('../discovery/index.js')
   const request = { token, memberId, record: clusterText(initialCluster) }
-  const text = await joinThroughRegistry(request, accessTo(discovery), parts).catch((cause: unknown) => {
+  const text = await joinThroughService(request, accessTo(discovery), parts).catch((cause: unknown) => {
     throw new DiscoveryFailed(cause, { 'discovery-token': token, 'discovery-endpoints': endpoints })
   })
   const parsed = parseCluster(text)
@@ -90,19 +90,19 @@ export async function registeredMembers(
  * Opens the discovery service for a member that finds its cluster by itself.
  * @throws Error when the TLS files cannot be used
  */
-export async function openRegistry(config: ServerConfig, clock: Clock): Promise<RegistryView> {
+export async function openDiscovery(config: ServerConfig, clock: Clock): Promise<DiscoveryView> {
   const { discovery, initialCluster, initialClusterToken } = config
   // The id only names the entry, as for members in the state `new`.
   const [own] = initialMembers(
     [...initialCluster].map(([name, urls]) => ({ name, peerUrls: urlTexts(urls) })),
     initialClusterToken,
   )
-  const { viewRegistry } = await import('../discovery/index.js')
+  const { viewService } = await import('../discovery/index.js')
   const request = { token: discovery.token, memberId: own!.id, record: clusterText(initialCluster) }
-  return viewRegistry(request, accessTo(discovery), clock)
+  return viewService(request, accessTo(discovery), clock)
 }
 
-const accessTo = (discovery: ServerConfig['discovery']): RegistryAccess => {
+const accessTo = (discovery: ServerConfig['discovery']): DiscoveryAccess => {
   const { caFile, certFile, keyFile, skipVerify, insecureTransport } = discovery
   return {
     endpoints: discovery.endpoints,
@@ -113,14 +113,14 @@ const accessTo = (discovery: ServerConfig['discovery']): RegistryAccess => {
     user: discovery.user,
     isSecure: !insecureTransport || skipVerify || [caFile, certFile, keyFile].some((path) => path !== ''),
     openTls: () => {
-      const tls = registryTls(discovery)
+      const tls = discoveryTls(discovery)
       return (host) => (socket) => secured(socket, tls, host)
     },
   }
 }
 
 /** @throws Error with Go's message when the files cannot be used */
-const registryTls = ({ caFile, certFile, keyFile, skipVerify }: ServerConfig['discovery']): PeerDialTls => {
+const discoveryTls = ({ caFile, certFile, keyFile, skipVerify }: ServerConfig['discovery']): PeerDialTls => {
   const hasPair = certFile !== '' || keyFile !== ''
   if (hasPair && (certFile === '' || keyFile === '')) {
     throw new Error(`KeyFile and CertFile must both be present[key: ${keyFile}, cert: ${certFile}]`)

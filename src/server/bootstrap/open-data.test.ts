@@ -2,7 +2,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import t from 'tap'
 import { index } from '../../base/index.js'
-import { StoreCorrupt } from '../../env/index.js'
+import { StoreFileCorrupt } from '../../env/index.js'
 import { nodeFileSystem } from '../../host/index.js'
 import { temporaryDirectory } from '../../host/testing.js'
 import { SnapshotLost } from '../../member/index.js'
@@ -12,7 +12,7 @@ t.test('reports a lost state with the data that was kept and the remedies', asyn
   const memberDir = temporaryDirectory(t)
   const parts = { fs: nodeFileSystem() }
   const wayOut = 'put back a copy of the data directory, or remove the member from its cluster'
-  const damaged = await withRemedies(new StoreCorrupt('/store/000005.ldb', 'damaged'), { memberDir }, parts)
+  const damaged = await withRemedies(new StoreFileCorrupt('/store/000005.ldb', 'damaged'), { memberDir }, parts)
   t.match(damaged, { message: new RegExp(`^/store/000005.ldb: damaged; the log does not reach back .*${wayOut}`) })
 
   mkdirSync(join(memberDir, 'store'))

@@ -5,7 +5,7 @@ import type { ServerConfig } from '../config/index.js'
 import {
   type LabelledMetrics,
   STORE_DIRECTORIES,
-  StoreCorrupt,
+  StoreFileCorrupt,
   exponentialBuckets,
   noMetrics,
 } from '../../env/index.js'
@@ -138,7 +138,7 @@ export async function withRemedies(
   { memberDir }: Pick<ServerConfig, 'memberDir'>,
   { fs }: Pick<ServerEnvironment, 'fs'>,
 ): Promise<unknown> {
-  if (!(error instanceof StoreCorrupt || error instanceof SnapshotLost)) return error
+  if (!(error instanceof StoreFileCorrupt || error instanceof SnapshotLost)) return error
   const directories = ['', ...STORE_DIRECTORIES.map((directory) => `/${directory}`)].map(
     (directory) => memberDir + directory,
   )

@@ -3,17 +3,17 @@ import t from 'tap'
 import { FileLocked } from '../../env/index.js'
 import { foresee } from './forecast.js'
 import type { Intent, Learnt } from './plan.js'
-import { EMPTY_DIRECTORY, type Survey } from './survey.js'
+import { EMPTY_DIRECTORY, type DirectorySurvey } from './survey.js'
 import { DATABASES, PLAIN_FLAGS, STORES, recordOf } from './testing.js'
 
-const MEMBER: Partial<Survey> = { log: 'present', store: STORES.plain }
-const ETCD: Partial<Survey> = { log: 'present', database: DATABASES.newer }
+const MEMBER: Partial<DirectorySurvey> = { log: 'present', store: STORES.plain }
+const ETCD: Partial<DirectorySurvey> = { log: 'present', database: DATABASES.newer }
 const KEYS = { hasKeys: true }
 const AUTO = { initialClusterState: 'auto' } as const
 const CORRUPT: Learnt = { corruption: STORES.corrupt.error }
 const DAY_MS = 24 * 60 * 60_000
 
-const CASES: readonly [string, Partial<Survey>, Partial<Intent>, string | RegExp, Learnt?][] = [
+const CASES: readonly [string, Partial<DirectorySurvey>, Partial<Intent>, string | RegExp, Learnt?][] = [
   ['a new member', {}, {}, 'bootstrap, open'],
   ['an added member', {}, { initialClusterState: 'existing' }, 'join, open'],
   ['a restart', MEMBER, {}, 'open'],

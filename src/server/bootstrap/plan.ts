@@ -2,11 +2,11 @@
 // in, one step comes out. The rules are tried in the order of `RULES`, and the first that applies wins.
 
 import type { ServerConfig } from '../config/index.js'
-import { KeyRefused, StoreCorrupt } from '../../env/index.js'
+import { KeyRefused, StoreFileCorrupt } from '../../env/index.js'
 import type { FirstStart } from '../../member/index.js'
 import { ImportRefused } from '../import/index.js'
 import type { RebuildRecord } from './replace/record.js'
-import type { Survey } from './survey.js'
+import type { DirectorySurvey } from './survey.js'
 
 /** The flags that a plan depends on, and the circumstances of the start. */
 export interface Intent extends Pick<
@@ -71,7 +71,7 @@ export type DiskStep = {
     | 'encrypt'
 }
 
-export type Step =
+export type StartStep =
   | DiskStep
   /** Steps that ask other members. */
   | { readonly kind: 'check membership' | 'bootstrap' | 'join' | 'find cluster' }
@@ -85,12 +85,12 @@ export type Step =
   /** `remedy` is left out where the error names it. `isRepeat`: corruption came back soon after a replacement. */
   | { readonly kind: 'refuse'; readonly error: Error; readonly remedy?: string; readonly isRepeat?: boolean }
 
-type Rule = (intent: Intent, survey: Survey, learnt: Learnt) => Step | undefined
+type Rule = (intent: Intent, survey: DirectorySurvey, learnt: Learnt) => StartStep | undefined
 
 const RULES: readonly Rule[] = [access, replacement, etcdFiles, consistency, conversion, firstStart]
 
-export function nextStep(intent: Intent, survey: Survey, learnt: Learnt = {}): Step {
-  let step: Step | undefined
+export function nextStep(intent: Intent, survey: DirectorySurvey, learnt: Learnt = {}): StartStep {
+  let step: StartStep | undefined
   for (const rule of RULES) step ??= rule(intent, survey, learnt)
   step ??= { kind: 'open', start: joinOf(intent, survey) ?? learnt.start }
   // The keyring comes as late as possible, so that a start which is refused or waits leaves a plain member plain.
@@ -98,7 +98,7 @@ export function nextStep(intent: Intent, survey: Survey, learnt: Learnt = {}): S
 }
 
 /** Tells whether a step of an encrypted member writes data. */
-export const seals = ({ restores }: Pick<Intent, 'restores'>, { kind }: Step): boolean =>
+export const seals = ({ restores }: Pick<Intent, 'restores'>, { kind }: StartStep): boolean =>
   ['import', 'finish import', 'encrypt', 'restore', 'open'].includes(kind) ||
   (restores && (kind === 'find cluster' || kind === 'bootstrap'))
 
@@ -106,13 +106,13 @@ export const seals = ({ restores }: Pick<Intent, 'restores'>, { kind }: Step): b
 export const findsCluster = ({ initialClusterState: state }: Pick<Intent, 'initialClusterState'>): boolean =>
   state === 'auto' || state === 'join'
 
-const refuse = (error: Error, remedy?: string): Step => ({ kind: 'refuse', error, ...(remedy && { remedy }) })
+const refuse = (error: Error, remedy?: string): StartStep => ({ kind: 'refuse', error, ...(remedy && { remedy }) })
 
 const REPLACE_BY_HAND =
   'put back a copy of the data directory, restore a snapshot, or remove the member from its cluster and add it again'
 
 /** Rule: the directory must be free, readable with the given keys, and without leftovers. */
-function access({ hasKeys, memberDir }: Intent, { inUse, keyring, hasLeftovers }: Survey): Step | undefined {
+function access({ hasKeys, memberDir }: Intent, { inUse, keyring, hasLeftovers }: DirectorySurvey): StartStep | undefined {
   if (inUse !== undefined) return refuse(inUse, 'stop the other server that uses this directory')
   if (!hasKeys && keyring === 'unused') return { kind: 'remove keyring' }
   if (!hasKeys && keyring !== 'missing') {
@@ -122,7 +122,7 @@ function access({ hasKeys, memberDir }: Intent, { inUse, keyring, hasLeftovers }
 }
 
 /** Rule: a replacement that has begun continues before any data is touched (replace/record.ts has its stages). */
-function replacement(intent: Intent, { record, log }: Survey, learnt: Learnt): Step | undefined {
+function replacement(intent: Intent, { record, log }: DirectorySurvey, learnt: Learnt): StartStep | undefined {
   if (learnt.isBootstrapLost === true) return { kind: 'set data aside', record: undefined }
   // A forced cluster continues with the data as it is.
   if (intent.forceNewCluster) return record?.stage === 'replacing' ? { kind: 'cancel replacement' } : undefined
@@ -144,10 +144,10 @@ function replacement(intent: Intent, { record, log }: Survey, learnt: Learnt): S
 }
 
 /** Rule: etcd's database becomes the store if it holds the newer state, or the only one. */
-function etcdFiles(intent: Intent, survey: Survey, { corruption, isImported }: Learnt): Step | undefined {
+function etcdFiles(intent: Intent, survey: DirectorySurvey, { corruption, isImported }: Learnt): StartStep | undefined {
   const { store, database, log } = survey
   // An import mends no other corruption than the store's, and a second one would end like the first.
-  if (isImported === true || (corruption !== undefined && !(corruption instanceof StoreCorrupt))) return undefined
+  if (isImported === true || (corruption !== undefined && !(corruption instanceof StoreFileCorrupt))) return undefined
   if (survey.isImportUnfinished) return corruption === undefined ? { kind: 'finish import' } : undefined
   const isRestored = log === 'misplaced' && store.kind === 'empty' && database.kind !== 'missing'
   if (log === 'moving' || isRestored) return { kind: 'move log' }
@@ -180,7 +180,7 @@ export const isRepeat = (record: RebuildRecord | undefined, nowMs: number): bool
   nowMs - record.beganMs < REPEAT_MS
 
 /** Rule: a corrupt member is replaced if it can be, and a member never starts from scratch beside its own data. */
-function consistency(intent: Intent, { store, database, log, record }: Survey, learnt: Learnt): Step | undefined {
+function consistency(intent: Intent, { store, database, log, record }: DirectorySurvey, learnt: Learnt): StartStep | undefined {
   // Opening makes a corrupt store again from the log, if that reaches back far enough.
   const withoutLog = store.kind === 'corrupt' && log !== 'present' ? store.error : undefined
   const corruption = learnt.corruption ?? (database.kind === 'unknown' ? database.error : withoutLog)
@@ -205,13 +205,13 @@ function consistency(intent: Intent, { store, database, log, record }: Survey, l
 export const SAME_WAL_DIR = 'a member needs the --wal-dir that it was started with before'
 
 /** Rule: data is converted only when nothing refuses the start. The encrypted copy has the current format. */
-function conversion({ hasKeys }: Intent, { store, log, keyring }: Survey, { isEncrypted }: Learnt): Step | undefined {
+function conversion({ hasKeys }: Intent, { store, log, keyring }: DirectorySurvey, { isEncrypted }: Learnt): StartStep | undefined {
   if (hasKeys && keyring !== 'complete' && log === 'present' && isEncrypted !== true) return { kind: 'encrypt' }
   return store.kind === 'found' && store.needsUpgrade ? { kind: 'upgrade' } : undefined
 }
 
 /** Rule: a member without a log gets its identity from the flags, or from other members. */
-function firstStart(intent: Intent, survey: Survey, { start, isRestored }: Learnt): Step | undefined {
+function firstStart(intent: Intent, survey: DirectorySurvey, { start, isRestored }: Learnt): StartStep | undefined {
   if (survey.log === 'present' || joinOf(intent, survey) !== undefined) return undefined
   if (start !== undefined) {
     return start.kind === 'new' && intent.restores && isRestored !== true ? { kind: 'restore', start } : undefined
@@ -222,7 +222,7 @@ function firstStart(intent: Intent, survey: Survey, { start, isRestored }: Learn
 }
 
 /** Returns the identity that a cluster has given to this member. */
-function joinOf({ canBeReplaced, forceNewCluster }: Intent, { record }: Survey): FirstStart | undefined {
+function joinOf({ canBeReplaced, forceNewCluster }: Intent, { record }: DirectorySurvey): FirstStart | undefined {
   if (record?.stage !== 'joining' || !canBeReplaced || forceNewCluster) return undefined
   return { kind: 'join', memberId: record.newId, clusterId: record.clusterId, remotes: record.others }
 }

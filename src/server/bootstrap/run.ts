@@ -3,7 +3,7 @@
 
 import { untilAborted } from '../../base/index.js'
 import { type ServerConfig, humanBytes } from '../config/index.js'
-import { StoreCorrupt, isDiskFull } from '../../env/index.js'
+import { StoreFileCorrupt, isDiskFull } from '../../env/index.js'
 import { type FirstStart, SnapshotLost } from '../../member/index.js'
 import { CorruptStore } from '../../core/mvcc/index.js'
 import { WalCorrupt } from '../../storage/index.js'
@@ -17,16 +17,16 @@ import type { FirstState } from './formation/first-state.js'
 import { BootstrapLost, type Formation } from './formation/formation.js'
 import { planJoin, planNew, planRestart } from './new-member.js'
 import { type OpenData, type OpenParts, openData, withRemedies } from './open-data.js'
-import { type Learnt, type Step, intentOf, nextStep, seals } from './plan.js'
+import { type Learnt, type StartStep, intentOf, nextStep, seals } from './plan.js'
 import { setOldDataAside } from './replace/old-data.js'
 import type { Rebuild } from './replace/rebuild.js'
-import type { Survey } from './survey.js'
+import type { DirectorySurvey } from './survey.js'
 
 export interface BootstrapParts extends OpenParts {
   readonly fetch: FetchPage
   readonly rebuild: Rebuild
   /** Cluster formation of a member that finds its cluster by itself. */
-  readonly place: Formation | undefined
+  readonly formation: Formation | undefined
   /** Archive of `--quorate-restore-from`, if the flag is given. */
   readonly firstState: FirstState | undefined
 }
@@ -49,7 +49,7 @@ export async function bootstrap(
   const { dataDir } = parts
   const intent = intentOf(config, dataDir.isOnDisk && env.peers === undefined, env.clock.wallMs())
   let learnt: Learnt = {}
-  let survey: Survey | undefined
+  let survey: DirectorySurvey | undefined
   let hasCreatedKeyring = false
   let remedy: string | undefined
   try {
@@ -57,7 +57,7 @@ export async function bootstrap(
     await dataDir.prepare()
     for (;;) {
       env.signal?.throwIfAborted()
-      const found: Survey = (survey ??= await dataDir.survey())
+      const found: DirectorySurvey = (survey ??= await dataDir.survey())
       const step = nextStep(intent, found, learnt)
       env.logger.debug('next step of the start', { step: step.kind })
       if (step.kind === 'refuse') {
@@ -86,14 +86,14 @@ export async function bootstrap(
 }
 
 async function run(
-  step: Exclude<Step, { kind: 'refuse' }>,
-  survey: Survey,
+  step: Exclude<StartStep, { kind: 'refuse' }>,
+  survey: DirectorySurvey,
   config: ServerConfig,
   env: Environment,
   parts: BootstrapParts,
   resources: Resources,
 ): Promise<Outcome> {
-  const { dataDir, fetch, firstState, place, rebuild } = parts
+  const { dataDir, fetch, firstState, formation, rebuild } = parts
   const { clock, logger, lookup, signal } = env
   switch (step.kind) {
     case 'check membership':
@@ -111,7 +111,7 @@ async function run(
       const plan = step.kind === 'bootstrap' ? planNew : planJoin
       const start = await untilAborted(signal, plan(config, { clock, logger, lookup, fetch, signal }))
       // Nobody else bootstraps a cluster of one member, so it reads the archive by itself.
-      while (start.kind === 'new' && (await firstState?.look()) === UNREAD) {
+      while (start.kind === 'new' && (await firstState?.describe()) === UNREAD) {
         await untilAborted(signal, firstState!.read('bootstrap a cluster'))
       }
       return { learnt: { start }, isUnchanged: true }
@@ -119,9 +119,9 @@ async function run(
     case 'find cluster':
       await untilAborted(
         signal,
-        place!.find((existing) => rebuild.join(existing)),
+        formation!.find((existing) => rebuild.join(existing)),
       )
-      return { learnt: { start: place!.start, isMember: true } }
+      return { learnt: { start: formation!.start, isMember: true } }
     case 'restore':
       await firstState!.restore(step.start)
       return { learnt: { isRestored: true, isEncrypted: true } }
@@ -141,11 +141,11 @@ async function open(
   parts: BootstrapParts,
   resources: Resources,
 ): Promise<OpenData> {
-  const { dataDir, firstState, place, report } = parts
+  const { dataDir, firstState, formation, report } = parts
   await firstState?.forget()
-  if (first === undefined) await place?.recall()
-  const data = await openData(first ?? place?.start ?? planRestart(config, env.logger), config, env, parts, resources)
-  await place?.settle(data.started)
+  if (first === undefined) await formation?.recall()
+  const data = await openData(first ?? formation?.start ?? planRestart(config, env.logger), config, env, parts, resources)
+  await formation?.settle(data.started)
   await dataDir.watchKeys(resources)
   report.step('bootstrap successfully')
   return data
@@ -155,13 +155,13 @@ async function open(
  * Turns the failures from which the plan continues into knowledge.
  * @throws all others
  */
-function learnFrom(error: unknown, { kind }: Step, { logger }: Environment): Outcome {
+function learnFrom(error: unknown, { kind }: StartStep, { logger }: Environment): Outcome {
   if (error instanceof BootstrapLost) {
     logger.warn('removing a log without content', { error })
     return { learnt: { isBootstrapLost: true } }
   }
   // No restart mends these. Other errors, such as a wrong `--wal-dir`, are left to the operator.
-  const isCorrupt = [StoreCorrupt, SnapshotLost, WalCorrupt, CorruptStore].some((type) => error instanceof type)
+  const isCorrupt = [StoreFileCorrupt, SnapshotLost, WalCorrupt, CorruptStore].some((type) => error instanceof type)
   const readsData = ['import', 'finish import', 'upgrade', 'encrypt', 'open'].includes(kind)
   if (!isCorrupt || !readsData) throw error
   return { learnt: { corruption: error as Error, ...(kind === 'import' && { isImported: true }) } }
@@ -171,7 +171,7 @@ function learnFrom(error: unknown, { kind }: Step, { logger }: Environment): Out
  * Runs a step if the disk has space for it.
  * @throws StartFailed with the path and the bytes
  */
-async function withSpace<T>(step: Step, survey: Survey, dataDir: DataDir, work: () => Promise<T>): Promise<T> {
+async function withSpace<T>(step: StartStep, survey: DirectorySurvey, dataDir: DataDir, work: () => Promise<T>): Promise<T> {
   const needs = await dataDir.needs(step, survey)
   if (needs === undefined) return work()
   const { path, spaceBytes, freeBytes } = needs

@@ -8,7 +8,7 @@ import {
   type FileSystem,
   KeyRefused,
   STORE_DIRECTORIES,
-  StoreCorrupt,
+  StoreFileCorrupt,
   type StoreDirectory,
 } from '../../env/index.js'
 import { receivedPointOf } from '../../member/index.js'
@@ -17,7 +17,7 @@ import { CorruptStore } from '../../core/mvcc/index.js'
 import { type StoreSurvey, type StoreVolume, WalCorrupt, hasWal, isEncrypted, surveyLog } from '../../storage/index.js'
 import { type RebuildRecord, readRecord } from './replace/record.js'
 
-export interface Survey {
+export interface DirectorySurvey {
   /** Refusal of the log's lock, while another process holds it. */
   readonly inUse: FileLocked | undefined
   /** An interrupted start or transfer has left temporary files. */
@@ -49,7 +49,7 @@ export type StoreState =
       readonly volume: StoreVolume
     }
 
-export const EMPTY_DIRECTORY: Survey = {
+export const EMPTY_DIRECTORY: DirectorySurvey = {
   inUse: undefined,
   hasLeftovers: false,
   keyring: 'missing',
@@ -70,7 +70,7 @@ export interface SurveyParts {
 }
 
 /** @throws KeyRefused, BackendNotOpened, and errors of the disk */
-export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyParts): Promise<Survey> {
+export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyParts): Promise<DirectorySurvey> {
   const { encryption } = parts
   const { memberDir, snapDir, walDir } = directory
   const plain = readOnly(parts.fs)
@@ -90,7 +90,7 @@ export async function surveyDirectory(directory: EtcdDirectory, parts: SurveyPar
     if (error instanceof WalCorrupt) return { kind: 'unknown' as const, error }
     throw error
   })
-  const survey: Survey = {
+  const survey: DirectorySurvey = {
     inUse: await holderOf(fs, walDir),
     hasLeftovers: (await fs.list(snapDir)).some(isTemporary) || (await hasPlainStore(fs, memberDir)),
     keyring: 'missing',
@@ -126,7 +126,7 @@ export async function surveyStores({ surveyStore }: Pick<SurveyParts, 'surveySto
   let maySeal = false
   for (const slot of STORE_DIRECTORIES) {
     const store = await surveyStore(slot).catch((error: unknown) => {
-      if (error instanceof StoreCorrupt || error instanceof CorruptStore) return error
+      if (error instanceof StoreFileCorrupt || error instanceof CorruptStore) return error
       throw error
     })
     if (store === undefined) continue
@@ -151,7 +151,7 @@ async function hasPlainStore(fs: FileSystem, memberDir: string): Promise<boolean
   return STORE_DIRECTORIES.some((dir) => names.includes(`${dir}.plain`))
 }
 
-async function logStateOf(fs: FileSystem, { memberDir, walDir }: EtcdDirectory): Promise<Survey['log']> {
+async function logStateOf(fs: FileSystem, { memberDir, walDir }: EtcdDirectory): Promise<DirectorySurvey['log']> {
   if (await hasWal(fs, `${memberDir}/wal.moving`)) return 'moving'
   if (await hasWal(fs, walDir)) return 'present'
   return (await hasWal(fs, `${memberDir}/wal`)) ? 'misplaced' : 'missing'
@@ -170,7 +170,7 @@ async function holderOf(fs: FileSystem, walDir: string): Promise<FileLocked | un
 }
 
 /** The conversion seals the store, then the log, then the rest. Without a log, any file may be a sealed one. */
-async function hasSealedFiles(fs: FileSystem, directory: EtcdDirectory, survey: Survey): Promise<boolean> {
+async function hasSealedFiles(fs: FileSystem, directory: EtcdDirectory, survey: DirectorySurvey): Promise<boolean> {
   const { memberDir, snapDir } = directory
   const { log, database, record } = survey
   if (database.kind === 'corrupt') return true

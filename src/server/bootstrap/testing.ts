@@ -1,11 +1,11 @@
 // Flags and disk states for the tests of the plan.
 
 import { NO_MEMBER, clusterId, index } from '../../base/index.js'
-import { StoreCorrupt } from '../../env/index.js'
+import { StoreFileCorrupt } from '../../env/index.js'
 import { BboltCorrupt, NO_VOLUME, WalCorrupt } from '../../storage/index.js'
 import type { Intent } from './plan.js'
 import type { RebuildRecord } from './replace/record.js'
-import type { Survey } from './survey.js'
+import type { DirectorySurvey } from './survey.js'
 
 const NOW_MS = 1e12
 
@@ -33,11 +33,11 @@ const found = {
 
 export const STORES = {
   empty: { kind: 'empty' },
-  corrupt: { kind: 'corrupt', error: new StoreCorrupt('/d/member/store/CURRENT', 'missing') },
+  corrupt: { kind: 'corrupt', error: new StoreFileCorrupt('/d/member/store/CURRENT', 'missing') },
   plain: found,
   old: { ...found, needsUpgrade: true },
   sealed: { ...found, isSealed: true },
-} as const satisfies Record<string, Survey['store']>
+} as const satisfies Record<string, DirectorySurvey['store']>
 
 const error = new BboltCorrupt('/d/member/snap/db', 'page 0', 'invalid')
 
@@ -52,7 +52,7 @@ export const DATABASES = {
   received: { kind: 'newer', index: index(5), isInLog: false },
   unrelated: { kind: 'unrelated', index: index(12) },
   unknown: { kind: 'unknown', error: new WalCorrupt('/wal/0.wal', 'crc mismatch') },
-} as const satisfies Record<string, Survey['database']>
+} as const satisfies Record<string, DirectorySurvey['database']>
 
 export const recordOf = (stage: RebuildRecord['stage'], reason: RebuildRecord['reason'], ageMs = 0): RebuildRecord => ({
   stage,

@@ -4,7 +4,7 @@ import { untilAborted } from '../../base/index.js'
 import type { ServerConfig } from '../config/index.js'
 import { KeyRefused } from '../../env/index.js'
 import { type Respond, createWaitingHandler, notFound, route } from '../../api/http/index.js'
-import { askPeer } from '../../net/index.js'
+import { queryPeer } from '../../net/index.js'
 import { withBoundPorts } from '../bound-ports.js'
 import type { ServerEnvironment } from '../environment.js'
 import { accessTo } from '../pages.js'
@@ -28,7 +28,7 @@ export interface Bootstrapped extends OpenData {
   /** Drives self-healing. Undefined for a member in memory or without a peer port, and in a forced cluster. */
   readonly rebuild: Rebuild | undefined
   /** Cluster formation of a member that finds its cluster by itself. */
-  readonly place: Formation | undefined
+  readonly formation: Formation | undefined
   readonly known: KnownCluster
   /** Endpoints of the peer port by which other members find the cluster. */
   readonly pages: ReadonlyMap<string, Respond>
@@ -99,22 +99,22 @@ export async function bootstrapMember(context: StartContext, onRows: () => void)
   const onWaiting = (): void => report.waiting()
   const known = resources.use(new KnownCluster(config, env, fetch, dataDir.isOnDisk))
   const formationParts = { fetch, eventHistory, known, firstState, onWaiting }
-  const place = findsCluster(config) ? new Formation(config, env, formationParts) : undefined
+  const formation = findsCluster(config) ? new Formation(config, env, formationParts) : undefined
   const pages = new Map([known.page])
-  if (place !== undefined) {
+  if (formation !== undefined) {
     // The other members probe this one while it looks for its cluster.
-    const http = route(pages.set(PROBE_PATH, place.page), notFound)
+    const http = route(pages.set(PROBE_PATH, formation.page), notFound)
     ports.peer.serve({ grpc: createWaitingGrpc(config, env, http), http })
   }
   const rebuild = new Rebuild(config, env, {
     fetch,
     eventHistory,
     ask: (as, to, method, request, timeoutMs) =>
-      askPeer(networkOptions(config, env, as, dial), to, method, request, timeoutMs),
+      queryPeer(networkOptions(config, env, as, dial), to, method, request, timeoutMs),
   })
-  const parts = { dataDir, report, indexes, onRows, fetch, rebuild, place, firstState }
+  const parts = { dataDir, report, indexes, onRows, fetch, rebuild, formation, firstState }
   const data = await bootstrap(config, env, parts, resources)
-  await known.belong(data.started)
+  await known.adopt(data.started)
   const canRebuild = dataDir.isOnDisk && env.peers === undefined && !config.forceNewCluster
-  return { ...data, place, known, pages, rebuild: canRebuild ? rebuild : undefined }
+  return { ...data, formation, known, pages, rebuild: canRebuild ? rebuild : undefined }
 }

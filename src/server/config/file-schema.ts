@@ -3,7 +3,7 @@
 
 import { nearestName } from '../../base/index.js'
 import { parseDuration } from './duration.js'
-import type { Kind } from './flag-row.js'
+import type { FlagKind } from './flag-row.js'
 import { FLAG_NAMES, type FlagName, fileKeyOf, rowOf } from './flag-table.js'
 import { isRemovedFlag } from './flags-removed.js'
 import { INTEGER_RANGES } from './go-number.js'
@@ -75,7 +75,7 @@ const ANY = 'any'
 const goType = (flag: FlagName): string => {
   if (isRemovedFlag(flag)) return ANY
   if (LISTS.has(flag)) return '[]string'
-  const kind: Kind = rowOf(flag).kind
+  const kind: FlagKind = rowOf(flag).kind
   if (kind === 'bool' || kind === 'size' || kind in INTEGER_RANGES) return kind
   return kind === 'duration' ? 'time.Duration' : 'string'
 }

@@ -39,12 +39,12 @@ export interface KindValues {
   /** Accepts any value or none, like a boolean, and has no effect. */
   readonly ignored: undefined
 }
-export type Kind = keyof KindValues
+export type FlagKind = keyof KindValues
 
 /** Replacement of a deprecated flag. */
 export type Successor = { readonly flag: string } | { readonly gate: string }
 
-export interface FlagRow<K extends Kind = Kind> {
+export interface FlagRow<K extends FlagKind = FlagKind> {
   readonly kind: K
   /** Default in the flag's own syntax, which `-h` shows; empty if the value needs no text. */
   readonly initial: string
@@ -67,7 +67,7 @@ export interface RowOptions {
   readonly successor?: Successor
 }
 
-export const row = <K extends Kind>(
+export const row = <K extends FlagKind>(
   kind: K,
   initial: string,
   effect: Effect,

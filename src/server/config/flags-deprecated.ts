@@ -2,14 +2,14 @@
 // Differs: etcd 3.7 refuses them on the command line.
 
 import { type GateName, gateEffect } from './feature-gates.js'
-import { type Kind, type FlagRow, row } from './flag-row.js'
+import { type FlagKind, type FlagRow, row } from './flag-row.js'
 import { clusteringFlags } from './flags-clustering.js'
 import { memberFlags } from './flags-member.js'
 import { featureFlags, tracingFlags } from './flags-operation.js'
 import { securityFlags } from './flags-security.js'
 
 /** The old name of a flag: same grammar, default and effect. */
-const renamed = <K extends Kind>(name: string, now: FlagRow<K>, fileKey?: string): FlagRow<K> =>
+const renamed = <K extends FlagKind>(name: string, now: FlagRow<K>, fileKey?: string): FlagRow<K> =>
   row(now.kind, now.initial, now.effect, `Old name of --${name}.`, {
     successor: { flag: name },
     ...(fileKey === undefined ? {} : { fileKey }),

@@ -3,10 +3,10 @@
 // file it is logged as an error and ignored: etcd 3.7 starts with it, and Kubespray sets ETCD_ENABLE_V2=true.
 // Differs: etcd 3.7 refuses the defaults on the command line too.
 
-import { type Kind, type FlagRow, inert, row } from './flag-row.js'
+import { type FlagKind, type FlagRow, inert, row } from './flag-row.js'
 
 /** `why` completes the refusal of another value. */
-const removed = <K extends Kind>(kind: K, initial: string, why: string): FlagRow<K> =>
+const removed = <K extends FlagKind>(kind: K, initial: string, why: string): FlagRow<K> =>
   row(kind, initial, inert(why), 'Only the default is supported.')
 
 const NO_V2 = 'the v2 API was removed'

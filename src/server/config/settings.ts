@@ -2,7 +2,7 @@
 
 import { parseDuration } from './duration.js'
 import { parseGates } from './feature-gates.js'
-import type { Kind, FlagRow } from './flag-row.js'
+import type { FlagKind, FlagRow } from './flag-row.js'
 import { FLAG_NAMES, type FlagName, type FlagValue, rowOf } from './flag-table.js'
 import { type IntegerType, type Parsed, failed, parsed, parseBoolean, parseInteger } from './go-number.js'
 import { quote, sortedUnique } from './go-text.js'
@@ -74,7 +74,7 @@ const initialValue = (row: FlagRow): unknown => {
   return value.ok ? value.value : emptyValue(row.kind)
 }
 
-const emptyValue = (kind: Kind): unknown => (kind === 'urls' || kind === 'set' || kind === 'list' ? [] : undefined)
+const emptyValue = (kind: FlagKind): unknown => (kind === 'urls' || kind === 'set' || kind === 'list' ? [] : undefined)
 
 const parseValue = (row: FlagRow, text: string, current: unknown): Parsed<unknown> => {
   switch (row.kind) {

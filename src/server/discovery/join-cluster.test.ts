@@ -3,13 +3,13 @@ import { memberId } from '../../base/index.js'
 import { seededRandom } from '../../base/testing.js'
 import { recordingLogger } from '../testing.js'
 import { HandClock } from '../../env/testing.js'
-import { type JoinRequest, joinCluster, registerAndList } from './join-cluster.js'
+import { type Registration, joinCluster, registerAndList } from './join-cluster.js'
 import { membersPrefix, parseSize, sizeKey } from './member-list.js'
-import type { Registry, RegistryEntry } from './registry.js'
+import type { DiscoveryService, DiscoveryEntry } from './registry.js'
 
 /** Discovery service in memory. Its watchers see writes until they are cut off. */
-class MemoryRegistry implements Registry {
-  readonly entries = new Map<string, RegistryEntry>()
+class MemoryRegistry implements DiscoveryService {
+  readonly entries = new Map<string, DiscoveryEntry>()
   revision = 1
   /** Number of calls that fail before one succeeds. */
   failures = 0
@@ -33,7 +33,7 @@ class MemoryRegistry implements Registry {
     return this.entries.get(key)?.value
   }
 
-  async list(prefix: string): Promise<{ entries: RegistryEntry[]; revision: number }> {
+  async list(prefix: string): Promise<{ entries: DiscoveryEntry[]; revision: number }> {
     this.#mayFail()
     const entries = [...this.entries.values()].filter(({ key }) => key.startsWith(prefix))
     return { entries: entries.sort((a, b) => (a.key < b.key ? -1 : 1)), revision: this.revision }
@@ -44,7 +44,7 @@ class MemoryRegistry implements Registry {
     this.put(key, value)
   }
 
-  async *changes(prefix: string, revision: number): AsyncGenerator<RegistryEntry[], void, undefined> {
+  async *changes(prefix: string, revision: number): AsyncGenerator<DiscoveryEntry[], void, undefined> {
     for (let next = revision; ;) {
       const found = [...this.entries.values()].filter(
         ({ key, createRevision }) => key.startsWith(prefix) && createRevision >= next,
@@ -70,22 +70,22 @@ const TOKEN = 't'
 const keyOf = (id: string): string => `/_etcd/registry/t/members/${id}`
 
 const world = (size: string | undefined, ...registered: [id: string, value: string][]) => {
-  const registry = new MemoryRegistry()
-  if (size !== undefined) registry.put('/_etcd/registry/t/_config/size', size)
-  for (const [id, value] of registered) registry.put(keyOf(id), value)
+  const service = new MemoryRegistry()
+  if (size !== undefined) service.put('/_etcd/registry/t/_config/size', size)
+  for (const [id, value] of registered) service.put(keyOf(id), value)
   const clock = new HandClock()
   const { logger, lines } = recordingLogger()
   const join = (id: bigint, record: string): Promise<string> => {
-    const request: JoinRequest = { token: TOKEN, memberId: memberId(id), record }
-    return joinCluster(request, { registry, clock, logger })
+    const request: Registration = { token: TOKEN, memberId: memberId(id), record }
+    return joinCluster(request, { service, clock, logger })
   }
-  return { registry, clock, lines, join, messages: () => lines.map(({ message }) => message) }
+  return { service, clock, lines, join, messages: () => lines.map(({ message }) => message) }
 }
 
 const settled = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 5))
 
 t.test('members wait for each other and agree on the order of registration', async (t) => {
-  const { join, registry, lines } = world('3')
+  const { join, service, lines } = world('3')
   const joining = [join(0xcn, 'c=http://c:1'), join(0xan, 'a=http://a:1,a=http://a:2')]
   await settled()
   t.match(lines.at(-1), {
@@ -95,13 +95,13 @@ t.test('members wait for each other and agree on the order of registration', asy
   joining.push(join(0xbn, 'b=http://b:1'))
   const all = await Promise.all(joining)
   t.same(new Set(all), new Set(['c=http://c:1,a=http://a:1,a=http://a:2,b=http://b:1']))
-  t.same(registry.entries.get(keyOf('a'))?.value, 'a=http://a:1,a=http://a:2')
+  t.same(service.entries.get(keyOf('a'))?.value, 'a=http://a:1,a=http://a:2')
 })
 
 t.test('refuses a member when the cluster is full', async (t) => {
-  const { join, registry } = world('2', ['2', 'b=http://b:1'], ['1', 'a=http://a:1'])
+  const { join, service } = world('2', ['2', 'b=http://b:1'], ['1', 'a=http://a:1'])
   await t.rejects(join(3n, 'c=http://c:1'), { message: 'discovery: cluster is full' })
-  t.notOk(registry.entries.has(keyOf('3')), 'nothing is left behind')
+  t.notOk(service.entries.has(keyOf('3')), 'nothing is left behind')
   t.equal(await join(1n, 'a=http://a:1'), 'b=http://b:1,a=http://a:1', 'a member of it may start again')
 })
 
@@ -132,8 +132,8 @@ t.test('skips entries that do not describe a member', async (t) => {
 })
 
 t.test('retries with growing pauses while the discovery service does not respond', async (t) => {
-  const { join, registry, clock, lines, messages } = world('1')
-  registry.failures = 10
+  const { join, service, clock, lines, messages } = world('1')
+  service.failures = 10
   const joining = join(1n, 'a=http://a:1')
   const pauses: unknown[] = []
   for (let i = 0; i < 10; i++) {
@@ -150,12 +150,12 @@ t.test('retries with growing pauses while the discovery service does not respond
 })
 
 t.test('sees registrations from the time of a lost connection', async (t) => {
-  const { join, registry, clock, messages } = world('2')
+  const { join, service, clock, messages } = world('2')
   const joining = join(1n, 'a=http://a:1')
   await settled()
-  registry.cut()
+  service.cut()
   await settled()
-  registry.put(keyOf('2'), 'b=http://b:1')
+  service.put(keyOf('2'), 'b=http://b:1')
   clock.tick(2_000)
   t.equal(await joining, 'a=http://a:1,b=http://b:1')
   t.equal(messages().at(-1), 'found all needed peers from discovery service')
@@ -176,14 +176,14 @@ t.test('validates keys and sizes', async (t) => {
 })
 
 t.test('a member that finds its cluster by itself registers once, also when the cluster is full', async (t) => {
-  const { registry } = world('2', ['2', 'b=http://b:1'], ['1', 'a=http://a:1'])
-  const request = (id: bigint, record: string): JoinRequest => ({ token: TOKEN, memberId: memberId(id), record })
+  const { service } = world('2', ['2', 'b=http://b:1'], ['1', 'a=http://a:1'])
+  const request = (id: bigint, record: string): Registration => ({ token: TOKEN, memberId: memberId(id), record })
   const records = ['b=http://b:1', 'a=http://a:1', 'c=http://c:1']
-  t.same(await registerAndList(request(3n, 'c=http://c:1'), registry), { size: 2, records })
-  const { revision } = registry
-  t.same(await registerAndList(request(2n, 'b=http://b:1'), registry), { size: 2, records }, 'the order stays')
-  t.equal(registry.revision, revision)
-  const { registry: empty } = world(undefined)
+  t.same(await registerAndList(request(3n, 'c=http://c:1'), service), { size: 2, records })
+  const { revision } = service
+  t.same(await registerAndList(request(2n, 'b=http://b:1'), service), { size: 2, records }, 'the order stays')
+  t.equal(service.revision, revision)
+  const { service: empty } = world(undefined)
   await t.rejects(registerAndList(request(1n, 'a=http://a:1'), empty), { message: 'discovery: size key not found' })
   t.equal(empty.entries.size, 0, 'nothing is left behind')
 })

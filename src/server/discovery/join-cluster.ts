@@ -7,9 +7,9 @@ import type { MemberId } from '../../base/index.js'
 import { parseCluster } from '../config/index.js'
 import { type Clock, type LogFields, type Logger, sleep } from '../../env/index.js'
 import { RegisteredMembers, memberKey, membersPrefix, parseSize, sizeKey } from './member-list.js'
-import type { Registry, RegistryEntry } from './registry.js'
+import type { DiscoveryService, DiscoveryEntry } from './registry.js'
 
-export interface JoinRequest {
+export interface Registration {
   /** Identifies the new cluster. */
   readonly token: string
   readonly memberId: MemberId
@@ -17,8 +17,8 @@ export interface JoinRequest {
   readonly record: string
 }
 
-export interface JoinParts {
-  readonly registry: Registry
+export interface DiscoveryParts {
+  readonly service: DiscoveryService
   readonly clock: Clock
   readonly logger: Logger
   readonly signal?: AbortSignal | undefined
@@ -36,13 +36,13 @@ export interface Registered {
  * Registers this member if it is not, also when the cluster is full: later members find it by its entry.
  * @throws Error if the discovery service does not respond or has no valid size
  */
-export async function registerAndList(request: JoinRequest, registry: Registry): Promise<Registered> {
-  const size = sizeIn(await registry.read(sizeKey(request.token)))
+export async function registerAndList(request: Registration, service: DiscoveryService): Promise<Registered> {
+  const size = sizeIn(await service.read(sizeKey(request.token)))
   const [prefix, ownKey] = [membersPrefix(request.token), memberKey(request.token, request.memberId)]
-  let { entries } = await registry.list(prefix)
+  let { entries } = await service.list(prefix)
   if (!entries.some(({ key }) => key === ownKey)) {
-    await registry.write(ownKey, request.record)
-    entries = (await registry.list(prefix)).entries
+    await service.write(ownKey, request.record)
+    entries = (await service.list(prefix)).entries
   }
   const members = new RegisteredMembers()
   for (const entry of entries) members.add(entry)
@@ -69,20 +69,20 @@ const BACKOFF_POWER_MAX = 8
  * Returns the members in the form of `--initial-cluster`. Waits for them and for the discovery service without limit.
  * @throws JoinRefused
  */
-export async function joinCluster(request: JoinRequest, parts: JoinParts): Promise<string> {
+export async function joinCluster(request: Registration, parts: DiscoveryParts): Promise<string> {
   const cluster = await new Joining(request, parts).run()
   if (!parseCluster(cluster).ok) throw new JoinRefused('discovery: invalid peer URL')
   return cluster
 }
 
 class Joining {
-  readonly #request: JoinRequest
-  readonly #parts: JoinParts
+  readonly #request: Registration
+  readonly #parts: DiscoveryParts
   readonly #ownKey: string
   readonly #prefix: string
   #failures = 0
 
-  constructor(request: JoinRequest, parts: JoinParts) {
+  constructor(request: Registration, parts: DiscoveryParts) {
     this.#request = request
     this.#parts = parts
     this.#ownKey = memberKey(request.token, request.memberId)
@@ -110,7 +110,7 @@ class Joining {
   async #size(): Promise<number> {
     const key = sizeKey(this.#request.token)
     const text = await this.#logFailure(
-      this.#parts.registry.read(key),
+      this.#parts.service.read(key),
       'failed to get cluster size from discovery service',
       { clusterSizeKey: key },
     )
@@ -120,7 +120,7 @@ class Joining {
   /** Adds new members to the list. Returns the revision at which it was read. */
   async #refresh(members: RegisteredMembers): Promise<number> {
     const { entries, revision } = await this.#logFailure(
-      this.#parts.registry.list(this.#prefix),
+      this.#parts.service.list(this.#prefix),
       'failed to get cluster members from discovery service',
       { membersKeyPrefix: this.#prefix },
     )
@@ -130,11 +130,11 @@ class Joining {
   }
 
   async #register(): Promise<void> {
-    const { registry, logger } = this.#parts
+    const { service, logger } = this.#parts
     const { record } = this.#request
     const memberKey = this.#ownKey
     await this.#logFailure(
-      registry.write(memberKey, record),
+      service.write(memberKey, record),
       'failed to register members itself to the discovery service',
       {
         memberKey,
@@ -145,13 +145,13 @@ class Joining {
 
   /** Waits until the list has `size` members. */
   async #await(size: number, members: RegisteredMembers, listedAt: number): Promise<void> {
-    const { registry, logger } = this.#parts
+    const { service, logger } = this.#parts
     const counts = (): LogFields => ({ clusterSize: size, 'found-peers': members.length })
     logger.info('waiting for peers from discovery service', counts())
     let revision = listedAt
     while (members.length < size) {
       try {
-        for await (const entries of registry.changes(this.#prefix, revision + 1)) {
+        for await (const entries of service.changes(this.#prefix, revision + 1)) {
           this.#add(members, entries)
           if (members.length >= size) break
         }
@@ -165,7 +165,7 @@ class Joining {
     logger.info('found all needed peers from discovery service', counts())
   }
 
-  #add(members: RegisteredMembers, entries: readonly RegistryEntry[]): void {
+  #add(members: RegisteredMembers, entries: readonly DiscoveryEntry[]): void {
     const { logger } = this.#parts
     for (const entry of entries) {
       const fields = { memberKey: entry.key, memberInfo: entry.value }

@@ -5,12 +5,12 @@ import { errorText } from '../../base/index.js'
 import { Client, type TlsHandshake, parseEndpoint } from '../../client/index.js'
 import { splitHostPort } from '../config/index.js'
 import type { Clock, LogFields, Logger } from '../../env/index.js'
-import { type JoinParts, type JoinRequest, type Registered, joinCluster, registerAndList } from './join-cluster.js'
-import { RemoteRegistry } from './registry.js'
+import { type DiscoveryParts, type Registration, type Registered, joinCluster, registerAndList } from './join-cluster.js'
+import { RemoteDiscoveryService } from './registry.js'
 
 type HostCredentials = (host: string) => TlsHandshake
 
-export interface RegistryAccess {
+export interface DiscoveryAccess {
   readonly endpoints: readonly string[]
   /** Timeout of logging in. */
   readonly dialTimeoutMs: number
@@ -32,10 +32,10 @@ export interface RegistryAccess {
  * Returns the members in the form of `--initial-cluster`.
  * @throws Error with etcd's message when this member cannot join
  */
-export async function joinThroughRegistry(
-  request: JoinRequest,
-  access: RegistryAccess,
-  parts: Pick<JoinParts, 'clock' | 'logger' | 'signal'>,
+export async function joinThroughService(
+  request: Registration,
+  access: DiscoveryAccess,
+  parts: Pick<DiscoveryParts, 'clock' | 'logger' | 'signal'>,
 ): Promise<string> {
   try {
     return await join(request, access, parts)
@@ -47,32 +47,32 @@ export async function joinThroughRegistry(
 }
 
 async function join(
-  request: JoinRequest,
-  access: RegistryAccess,
-  { clock, logger: outer, signal }: Pick<JoinParts, 'clock' | 'logger' | 'signal'>,
+  request: Registration,
+  access: DiscoveryAccess,
+  { clock, logger: outer, signal }: Pick<DiscoveryParts, 'clock' | 'logger' | 'signal'>,
 ): Promise<string> {
   const { endpoints, dialTimeoutMs, user } = access
-  const registry = openRegistry(access, clock)
+  const service = openService(access, clock)
   // A failed login is not retried. Without a user, `joinCluster` waits for the discovery service.
-  if (user !== undefined) await registry.open(dialTimeoutMs)
+  if (user !== undefined) await service.open(dialTimeoutMs)
   const logger = withFields(outer, {
     'discovery-token': request.token,
     'discovery-endpoints': endpoints.join(','),
   })
   try {
-    const cluster = await joinCluster(request, { registry, clock, logger, signal })
+    const cluster = await joinCluster(request, { service, clock, logger, signal })
     logger.info('discovery joined cluster successfully', { cluster })
     return cluster
   } catch (error) {
     if (signal?.aborted !== true) logger.error('discovery failed to join cluster', { cluster: '', error })
     throw error
   } finally {
-    registry.close()
+    service.close()
   }
 }
 
 /** Discovery service for a member that polls it. */
-export interface RegistryView {
+export interface DiscoveryView {
   /**
    * Registers this member if it is not.
    * @throws Error if the discovery service does not respond or has no valid size
@@ -82,19 +82,19 @@ export interface RegistryView {
 }
 
 /** @throws Error when the TLS files cannot be used */
-export function viewRegistry(request: JoinRequest, access: RegistryAccess, clock: Clock): RegistryView {
-  const registry = openRegistry(access, clock)
-  return { read: () => registerAndList(request, registry), close: () => registry.close() }
+export function viewService(request: Registration, access: DiscoveryAccess, clock: Clock): DiscoveryView {
+  const service = openService(access, clock)
+  return { read: () => registerAndList(request, service), close: () => service.close() }
 }
 
 /**
  * Connects with the first call.
  * @throws Error when the TLS files cannot be used
  */
-function openRegistry(access: RegistryAccess, clock: Clock): RemoteRegistry {
+function openService(access: DiscoveryAccess, clock: Clock): RemoteDiscoveryService {
   const { endpoints, requestTimeoutMs } = access
   const credentials = access.openTls()
-  return new RemoteRegistry({
+  return new RemoteDiscoveryService({
     clock,
     endpoints,
     requestTimeoutMs,
@@ -105,7 +105,7 @@ function openRegistry(access: RegistryAccess, clock: Clock): RemoteRegistry {
 const connect = (
   endpoint: string,
   timeoutMs: number,
-  access: RegistryAccess,
+  access: DiscoveryAccess,
   credentials: HostCredentials,
   clock: Clock,
 ): Promise<Client> => {

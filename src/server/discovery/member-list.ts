@@ -5,7 +5,7 @@
 
 import { posix } from 'node:path'
 import { type MemberId, hexId } from '../../base/index.js'
-import type { RegistryEntry } from './registry.js'
+import type { DiscoveryEntry } from './registry.js'
 
 const ROOT = '/_etcd/registry'
 
@@ -22,7 +22,7 @@ export const parseSize = (text: string): number | undefined => {
 
 /** Members in the order of their registration. The first ones form the cluster. */
 export class RegisteredMembers {
-  readonly #members: RegistryEntry[] = []
+  readonly #members: DiscoveryEntry[] = []
 
   get length(): number {
     return this.#members.length
@@ -34,7 +34,7 @@ export class RegisteredMembers {
   }
 
   /** Adds a member. Returns etcd's message if the entry is invalid and was skipped. */
-  add(entry: RegistryEntry): string | undefined {
+  add(entry: DiscoveryEntry): string | undefined {
     if (!entry.value.includes('=')) return 'invalid peer info returned from discovery service'
     if (this.positionOf(entry.key) >= 0) return 'found duplicate peer from discovery service'
     this.#members.push(entry)

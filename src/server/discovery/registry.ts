@@ -6,24 +6,24 @@ import { type Clock, Code } from '../../env/index.js'
 import { etcdserverpb, mvccpb } from '../../proto/index.js'
 
 /** Entry with spaces trimmed from key and value. */
-export interface RegistryEntry {
+export interface DiscoveryEntry {
   readonly key: string
   readonly value: string
   readonly createRevision: number
 }
 
 /** Every call throws etcd's error if the discovery service does not respond in time; the next call connects again. */
-export interface Registry {
+export interface DiscoveryService {
   read(key: string): Promise<string | undefined>
   /** Lists all entries below the prefix at one revision. */
-  list(prefix: string): Promise<{ readonly entries: readonly RegistryEntry[]; readonly revision: number }>
+  list(prefix: string): Promise<{ readonly entries: readonly DiscoveryEntry[]; readonly revision: number }>
   write(key: string, value: string): Promise<void>
   /** Changes below the prefix from the revision on. Ends only with an error. */
-  changes(prefix: string, revision: number): AsyncIterable<readonly RegistryEntry[]>
+  changes(prefix: string, revision: number): AsyncIterable<readonly DiscoveryEntry[]>
   close(): void
 }
 
-export interface RegistryOptions {
+export interface DiscoveryServiceOptions {
   readonly clock: Clock
   readonly endpoints: readonly string[]
   /** Resolves when the endpoint has answered and accepted the user. */
@@ -34,11 +34,11 @@ export interface RegistryOptions {
 
 const { KVService, RangeRequest, PutRequest, WatchRequest, WatchCreateRequest, WatchService } = etcdserverpb
 
-export class RemoteRegistry implements Registry {
-  readonly #options: RegistryOptions
+export class RemoteDiscoveryService implements DiscoveryService {
+  readonly #options: DiscoveryServiceOptions
   #client: Client | undefined
 
-  constructor(options: RegistryOptions) {
+  constructor(options: DiscoveryServiceOptions) {
     this.#options = options
   }
 
@@ -60,7 +60,7 @@ export class RemoteRegistry implements Registry {
     return Buffer.from(mvccpb.KeyValueCodec.decode(kvs[0], 0, kvs[0].length).value).toString()
   }
 
-  async list(prefix: string): Promise<{ entries: RegistryEntry[]; revision: number }> {
+  async list(prefix: string): Promise<{ entries: DiscoveryEntry[]; revision: number }> {
     const request = new RangeRequest()
     request.key = Buffer.from(prefix)
     request.rangeEnd = endOf(prefix)
@@ -77,7 +77,7 @@ export class RemoteRegistry implements Registry {
     await this.#call((client, limitMs) => client.unary(KVService.name, KVService.methods.put, request, limitMs))
   }
 
-  async *changes(prefix: string, revision: number): AsyncGenerator<RegistryEntry[], void, undefined> {
+  async *changes(prefix: string, revision: number): AsyncGenerator<DiscoveryEntry[], void, undefined> {
     const request = new WatchRequest()
     request.createRequest = new WatchCreateRequest()
     request.createRequest.key = Buffer.from(prefix)
@@ -142,13 +142,13 @@ const rethrow = (error: unknown): never => {
   throw new Error(isAway ? `context deadline exceeded (${text})` : text, { cause: error })
 }
 
-const entryOf = (bytes: Uint8Array): RegistryEntry => {
+const entryOf = (bytes: Uint8Array): DiscoveryEntry => {
   const { key, value, createRevision } = mvccpb.KeyValueCodec.decode(bytes, 0, bytes.length)
   return { key: Buffer.from(key).toString().trim(), value: Buffer.from(value).toString().trim(), createRevision }
 }
 
 /** A deletion has a key and no value. */
-const changedEntryOf = (bytes: Uint8Array): RegistryEntry =>
+const changedEntryOf = (bytes: Uint8Array): DiscoveryEntry =>
   entryOf(mvccpb.EventCodec.decode(bytes, 0, bytes.length).kv ?? EMPTY_BYTES)
 
 /** First key after all keys with the prefix, which ends with a letter. */

@@ -19,7 +19,7 @@ export async function setNoSpace(client: LinkedClient, memberId: MemberId, isFul
   if (!isFull) return client.cluster.disarm()
   const { MaintenanceService, AlarmRequest, AlarmAction, AlarmType } = etcdserverpb
   const alarm = { action: AlarmAction.ACTIVATE, memberId, alarm: AlarmType.NOSPACE }
-  await client.ask(MaintenanceService, MaintenanceService.methods.alarm, Object.assign(new AlarmRequest(), alarm))
+  await client.unary(MaintenanceService, MaintenanceService.methods.alarm, Object.assign(new AlarmRequest(), alarm))
 }
 
 async function revokeAll(client: LinkedClient): Promise<void> {

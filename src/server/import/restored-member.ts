@@ -9,7 +9,7 @@
 
 import { Membership, RowBuffer } from '../../core/apply/index.js'
 import type { Clock, LogProvider } from '../../env/index.js'
-import { type FirstStart, buildStore, createRestoredLog, initialMembers, pointBehind } from '../../member/index.js'
+import { type FirstStart, buildStore, createRestoredLog, initialMembers, pointAfter } from '../../member/index.js'
 import { computeClusterId } from '../../proto/index.js'
 import { BboltCorrupt, EtcdDatabase, createWal, encodeV2Store, fileSource, openSnapshot } from '../../storage/index.js'
 import { type EtcdDirectory, type ImportParts, logProgress } from './import-etcd.js'
@@ -35,7 +35,7 @@ export async function restoreMember(
 ): Promise<void> {
   const { fs, learnersMax } = parts
   const members = initialMembers(start.initial, start.token)
-  const point = pointBehind(members)
+  const point = pointAfter(members)
   const membership = new Membership(new RowBuffer(), learnersMax)
   for (const member of members) membership.add(member)
   await makeEmpty(directory, parts)

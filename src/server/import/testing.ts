@@ -18,7 +18,7 @@ export type Rows = Partial<Record<Bucket, readonly Row[]>>
 export const IDS = { memberId: 1n as MemberId, clusterId: 2n as ClusterId }
 export const WAL_OPTIONS = { clock: { monotonicMs: () => 0 }, logger: silentLogger, segmentBytes: 8192 }
 
-export const placesIn = (memberDir: string): EtcdDirectory => ({
+export const directoriesIn = (memberDir: string): EtcdDirectory => ({
   memberDir,
   snapDir: `${memberDir}/snap`,
   walDir: `${memberDir}/wal`,

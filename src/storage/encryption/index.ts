@@ -1,6 +1,6 @@
 export { Cipher, type SecretKey, keyIdOf } from './cipher.js'
 export { unsealFiles } from './kept-files.js'
-export { followKeyFile, readKeyFile } from './key-file.js'
+export { watchKeyFile, readKeyFile } from './key-file.js'
 export { Keyring } from './keyring.js'
 export { MemberEncryption } from './member-encryption.js'
 export { isSealedFile, openSealedFile, sealChunks } from './sealed-file.js'

@@ -71,7 +71,7 @@ export interface KeyWatchParts {
  * again. Polling also sees files that are replaced through links, as Kubernetes does it. Returns the function that ends
  * it.
  */
-export async function followKeyFile(
+export async function watchKeyFile(
   path: string,
   { fs, clock, logger, metrics }: KeyWatchParts,
   use: (keys: readonly SecretKey[]) => Promise<void>,

@@ -12,7 +12,7 @@ import type { Index } from '../../base/index.js'
 import type { LabelledMetrics } from '../../env/index.js'
 import { sealLog, withSource } from '../index.js'
 import { type MemberDirectories, checkFiles, keptFiles, sealKeptFiles } from './kept-files.js'
-import { type KeyWatchParts, followKeyFile, readKeyFile } from './key-file.js'
+import { type KeyWatchParts, watchKeyFile, readKeyFile } from './key-file.js'
 import { Keyring } from './keyring.js'
 import { OldDataKeys } from './old-data-keys.js'
 import { type SealedFileSystem, sealedFileSystem } from './sealed-file-system.js'
@@ -63,7 +63,7 @@ export class MemberEncryption {
   }
 
   /** Creates the keyring. */
-  begin(): Promise<void> {
+  create(): Promise<void> {
     return this.#keyring.store()
   }
 
@@ -99,7 +99,7 @@ export class MemberEncryption {
   /**
    * Call it when store and log are open. Returns the function that ends it, to be called before the store is closed.
    */
-  async follow(): Promise<() => Promise<void>> {
+  async start(): Promise<() => Promise<void>> {
     const { fs, clock, metrics, onProgress } = this.#parts
     const keyring = this.#keyring
     if (!keyring.isConverted) {
@@ -111,7 +111,7 @@ export class MemberEncryption {
     for (const id of keyring.keyIds) opens(id).set(1)
     const help = 'Data keys in the keyring; more than 1 while files need an older one.'
     metrics.gaugeFrom('quorate_encryption_data_keys', help, () => keyring.fingerprints.length)
-    const endWatch = await followKeyFile(this.#keyFile, this.#parts, async (keys) => {
+    const endWatch = await watchKeyFile(this.#keyFile, this.#parts, async (keys) => {
       const before = keyring.keyIds
       await keyring.useKeys(keys)
       for (const id of before) opens(id).set(0)

@@ -97,7 +97,7 @@ export class LevelBackend implements Backend {
   /**
    * Opens the store, and creates the directory when it is missing. Checks all files first, and drops all batches from
    * the first corrupt one on.
-   * @throws BackendLocked, BackendNotOpened, StoreCorrupt
+   * @throws BackendLocked, BackendNotOpened, StoreFileCorrupt
    */
   static async open(path: string, options: LevelBackendOptions = {}): Promise<LevelBackend> {
     await mkdir(path, { recursive: true, mode: 0o700 })

@@ -12,7 +12,7 @@ const REWRITTEN = /^(?:CURRENT|MANIFEST-\d+|\d+\.log)$/
 
 /**
  * Closing the result removes the copy.
- * @throws BackendNotOpened, StoreCorrupt
+ * @throws BackendNotOpened, StoreFileCorrupt
  */
 export async function openLevelCopy(path: string): Promise<Backend> {
   const copy = await mkdtemp(join(tmpdir(), 'quorate-'))

@@ -15,7 +15,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import t from 'tap'
 import { runSeed, seededRandom, type SeededRandom } from '../../base/testing.js'
-import { type BackendRow, type Bucket, BUCKETS, StoreCorrupt } from '../../env/index.js'
+import { type BackendRow, type Bucket, BUCKETS, StoreFileCorrupt } from '../../env/index.js'
 import { temporaryDirectory } from '../../host/testing.js'
 import { BackendNotOpened, LevelBackend } from './level-backend.js'
 import { readRecordLog } from './record-log.js'
@@ -115,7 +115,7 @@ const openedAt = async (path: string, states: readonly string[]): Promise<number
   try {
     backend = await LevelBackend.open(path)
   } catch (error) {
-    if (error instanceof StoreCorrupt || error instanceof BackendNotOpened) return error.message
+    if (error instanceof StoreFileCorrupt || error instanceof BackendNotOpened) return error.message
     throw error
   }
   const text = await dumpOf(backend)

@@ -10,7 +10,7 @@
 import { open, readdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
 import { concatBytes } from '../../base/index.js'
-import { StoreCorrupt } from '../../env/index.js'
+import { StoreFileCorrupt } from '../../env/index.js'
 import { MalformedFile } from './byte-reader.js'
 import { readManifest, type StoreFiles } from './manifest.js'
 import { type LogRecord, readRecordLog } from './record-log.js'
@@ -30,7 +30,7 @@ const CURRENT = 'CURRENT'
 
 /**
  * Reads every file in use once; changes nothing. `directory` must exist.
- * @throws StoreCorrupt when no repair leads to a state that the store once had.
+ * @throws StoreFileCorrupt when no repair leads to a state that the store once had.
  */
 export const checkStore = async (directory: string): Promise<readonly StoreRepair[]> => {
   const names = (await readdir(directory)).sort()
@@ -54,7 +54,7 @@ const findManifest = async (
   if (named !== undefined && names.includes(named)) return { manifest: named, repairs: [] }
   const reason = text === undefined ? 'missing' : 'names no file of the store'
   const [manifest, ...others] = names.filter((name) => /^MANIFEST-\d+$/.test(name))
-  if (manifest === undefined || others.length > 0) throw new StoreCorrupt(path, reason)
+  if (manifest === undefined || others.length > 0) throw new StoreFileCorrupt(path, reason)
   // LevelDB's files bypass `FileSystem`, so `replaceFile` cannot write this one.
   const apply = async (): Promise<void> => {
     await writeDurably(`${path}.new`, Buffer.from(`${manifest}\n`))
@@ -69,7 +69,7 @@ const manifestOf = async (path: string): Promise<StoreFiles> => {
   const end = log.records.at(-1)?.endOffset ?? 0
   // A change that was not completely written had no effect yet: the files from before still exist, or one is reported
   // missing.
-  if (log.rest === 'corrupt' || end === 0) throw new StoreCorrupt(path, `corrupt at offset ${end}`)
+  if (log.rest === 'corrupt' || end === 0) throw new StoreFileCorrupt(path, `corrupt at offset ${end}`)
   return naming(path, () => readManifest(log))
 }
 
@@ -77,7 +77,7 @@ const checkTables = async (directory: string, names: readonly string[], { tables
   const paths = tables.map(({ number, sizeBytes }) => {
     const stem = fileStem(number)
     const name = [`${stem}.ldb`, `${stem}.sst`].find((name) => names.includes(name))
-    if (name === undefined) throw new StoreCorrupt(join(directory, `${stem}.ldb`), 'missing')
+    if (name === undefined) throw new StoreFileCorrupt(join(directory, `${stem}.ldb`), 'missing')
     return { path: join(directory, name), sizeBytes }
   })
   // Read the next table while this one is checked.
@@ -88,7 +88,7 @@ const checkTables = async (directory: string, names: readonly string[], { tables
     const following = paths[i + 1]
     next = following && buffers[i % 2 === 0 ? 1 : 0].read(following.path)
     next?.catch(() => undefined)
-    if (file.length !== sizeBytes) throw new StoreCorrupt(path, `${file.length} bytes instead of ${sizeBytes}`)
+    if (file.length !== sizeBytes) throw new StoreFileCorrupt(path, `${file.length} bytes instead of ${sizeBytes}`)
     naming(path, () => checkTable(file))
   }
 }
@@ -123,7 +123,7 @@ const checkLogs = async (
   { logNumber, previousLogNumber }: StoreFiles,
 ): Promise<StoreRepair[]> => {
   if (logNumber > 0 && !names.includes(`${fileStem(logNumber)}.log`))
-    throw new StoreCorrupt(join(directory, `${fileStem(logNumber)}.log`), 'missing')
+    throw new StoreFileCorrupt(join(directory, `${fileStem(logNumber)}.log`), 'missing')
   const logs = names
     .filter((name) => /^\d+\.log$/.test(name))
     .map((name) => ({ name, number: Number.parseInt(name, 10) }))
@@ -198,7 +198,7 @@ const naming = <T>(path: string, work: () => T): T => {
   try {
     return work()
   } catch (error) {
-    throw error instanceof MalformedFile ? new StoreCorrupt(path, error.message) : error
+    throw error instanceof MalformedFile ? new StoreFileCorrupt(path, error.message) : error
   }
 }
 
@@ -207,7 +207,7 @@ const readable = async <T>(path: string, reading: Promise<T>): Promise<T> => {
   try {
     return await reading
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'EIO') throw new StoreCorrupt(path, 'input/output error')
+    if ((error as NodeJS.ErrnoException).code === 'EIO') throw new StoreFileCorrupt(path, 'input/output error')
     throw error
   }
 }

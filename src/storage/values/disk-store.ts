@@ -12,7 +12,7 @@ import {
   type Clock,
   type FileSystem,
   type Logger,
-  type StoreCorrupt,
+  type StoreFileCorrupt,
 } from '../../env/index.js'
 import type { LevelBackendOptions } from '../leveldb/index.js'
 import { UpkeepRoom } from './disk-room.js'
@@ -43,10 +43,10 @@ export interface DiskStoreOptions extends LevelBackendOptions {
   readonly logger: Logger
   readonly hintOf: HintOf
   /**
-   * Called when a value of the open store is found corrupt; the next attempt to open it then throws `StoreCorrupt`.
+   * Called when a value of the open store is found corrupt; the next attempt to open it then throws `StoreFileCorrupt`.
    * With it, all values are checked in the background.
    */
-  readonly onCorruption?: (error: StoreCorrupt) => void
+  readonly onCorruption?: (error: StoreFileCorrupt) => void
   /** Called while opening makes progress. */
   readonly onProgress?: (() => void) | undefined
   /** Opens a store of an earlier format for reading only, instead of upgrading it. */
@@ -77,7 +77,7 @@ export class DiskStore implements Backend {
 
   private constructor(catalogue: Backend, directory: string, options: DiskStoreOptions) {
     const { fs, clock, logger, hintOf, renewal, fileBytes = FILE_BYTES, freeBytes = async () => Infinity } = options
-    const onCorruption = (file: ValueFile, error: StoreCorrupt): void => this.#noteCorruption(file, error)
+    const onCorruption = (file: ValueFile, error: StoreFileCorrupt): void => this.#noteCorruption(file, error)
     this.#catalogue = catalogue
     this.#options = options
     this.#directory = directory
@@ -90,7 +90,7 @@ export class DiskStore implements Backend {
 
   /**
    * Owns the catalogue `given`, also when it fails.
-   * @throws StoreCorrupt
+   * @throws StoreFileCorrupt
    */
   static async open(given: Backend, directory: string, options: DiskStoreOptions): Promise<Backend> {
     const { clock, logger, onProgress = () => undefined, keepsFormat = false } = options
@@ -238,7 +238,7 @@ export class DiskStore implements Backend {
   }
 
   /** Stops all writes: the read may have interrupted a change of the state in memory. */
-  #noteCorruption(file: ValueFile, error: StoreCorrupt): void {
+  #noteCorruption(file: ValueFile, error: StoreFileCorrupt): void {
     const { logger, onCorruption } = this.#options
     if (this.#stage !== 'open' || onCorruption === undefined) return
     this.#stage = 'corrupt'

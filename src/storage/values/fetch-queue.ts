@@ -40,7 +40,7 @@ export class FetchQueue {
 
   /**
    * Returns the value of a record; owned. The file is not removed meanwhile.
-   * @throws StoreCorrupt
+   * @throws StoreFileCorrupt
    */
   fetch(file: ValueFile, record: number): Promise<Uint8Array> {
     file.readers++

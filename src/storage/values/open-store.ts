@@ -10,7 +10,7 @@ export const openCatalogue = (directory: string, options: DiskStoreOptions): Pro
 
 /**
  * Creates `directory` if it is missing.
- * @throws BackendLocked, BackendNotOpened, StoreCorrupt, KeyRefused
+ * @throws BackendLocked, BackendNotOpened, StoreFileCorrupt, KeyRefused
  */
 export async function openDiskStore(directory: string, options: DiskStoreOptions): Promise<Backend> {
   const open = (path: string): Promise<Backend> => openCatalogue(path, options)

@@ -1,7 +1,7 @@
 // Seals rows again that an older data key protects, below the layer that encrypts them (sealed-rows.ts).
 
 import { equalBytes } from '../../base/index.js'
-import { type Bucket, StoreCorrupt } from '../../env/index.js'
+import { type Bucket, StoreFileCorrupt } from '../../env/index.js'
 import { SEALED_STORE_KEY } from '../encrypted-directory.js'
 import type { Row } from './file-format.js'
 import { HINT, ROW_BYTES, type SealedRowsParts, TURN_BYTES, contextOf, join, split } from './sealed-rows.js'
@@ -23,7 +23,7 @@ export class KeyRenewal {
   /**
    * Returns stored rows under the newest data key; the same object for a row that has it already. The mark of the store
    * stays as it is.
-   * @throws StoreCorrupt
+   * @throws StoreFileCorrupt
    */
   async renew(bucket: Bucket, rows: readonly Row[]): Promise<Row[]> {
     const result: Row[] = []
@@ -49,7 +49,7 @@ export class KeyRenewal {
   #sealAgain(sealed: Uint8Array, context: Uint8Array): Uint8Array {
     const { sealer, directory } = this.#parts
     const plain = sealer.open(sealed, context, directory)
-    if (plain === undefined) throw new StoreCorrupt(directory, 'an encrypted row fails authentication')
+    if (plain === undefined) throw new StoreFileCorrupt(directory, 'an encrypted row fails authentication')
     return sealer.seal(plain, context)
   }
 }

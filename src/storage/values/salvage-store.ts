@@ -2,7 +2,7 @@
 // a time.
 
 import { EMPTY_BYTES, copyBytes } from '../../base/index.js'
-import { type Backend, type FileHandle, KeyRefused, StoreCorrupt, sealerFor } from '../../env/index.js'
+import { type Backend, type FileHandle, KeyRefused, StoreFileCorrupt, sealerFor } from '../../env/index.js'
 import { SEALED_STORE_KEY } from '../encrypted-directory.js'
 import { BackendNotOpened, openLevelCopy } from '../leveldb/index.js'
 import type { DiskStoreOptions } from './disk-store.js'
@@ -34,7 +34,7 @@ export type FoundRow =
       readonly value: Uint8Array
       /**
        * Reads the value again, until the store is closed.
-       * @throws StoreCorrupt
+       * @throws StoreFileCorrupt
        */
       readonly read: () => Uint8Array
       /** The row may have been deleted or replaced. Comes only with `unknown` rows, or without the catalogue. */
@@ -90,7 +90,7 @@ export class SalvagedStore {
       catalogue = await openLevelCopy(directory)
     } catch (error) {
       const isCorrupt =
-        error instanceof StoreCorrupt || (error instanceof BackendNotOpened && /corrupt/i.test(error.message))
+        error instanceof StoreFileCorrupt || (error instanceof BackendNotOpened && /corrupt/i.test(error.message))
       if (!isCorrupt && (error as NodeJS.ErrnoException).code !== 'EIO') throw error
       return new SalvagedStore(directory, options, error as Error, false)
     }
@@ -105,7 +105,7 @@ export class SalvagedStore {
       throw error
     }
     await catalogue.close()
-    return new SalvagedStore(directory, options, new StoreCorrupt(directory, 'LevelDB has lost all its rows'), false)
+    return new SalvagedStore(directory, options, new StoreFileCorrupt(directory, 'LevelDB has lost all its rows'), false)
   }
 
   /**
@@ -169,7 +169,7 @@ export class SalvagedStore {
       const bytes = Buffer.allocUnsafe(end - start)
       const row = readRecord(bytes.subarray(0, file.readNow(bytes, start)), 0, bytes.length, seedOf(number, start))
       const value = row && this.#valueOf(row, false)
-      if (value === undefined) throw new StoreCorrupt(`${stem}.val`, `the record at offset ${start} has just changed`)
+      if (value === undefined) throw new StoreFileCorrupt(`${stem}.val`, `the record at offset ${start} has just changed`)
       return value
     }
   }
@@ -195,7 +195,7 @@ export class SalvagedStore {
     try {
       return this.#unsealed({ get: () => value }).get('key', key)
     } catch (error) {
-      if (error instanceof StoreCorrupt || (mayBeDead && error instanceof KeyRefused)) return undefined
+      if (error instanceof StoreFileCorrupt || (mayBeDead && error instanceof KeyRefused)) return undefined
       throw error
     }
   }
@@ -208,7 +208,7 @@ export class SalvagedStore {
     try {
       for await (const [hint] of this.#unsealed({ hints }).hints()) return hint
     } catch (error) {
-      if (!(error instanceof StoreCorrupt)) throw error
+      if (!(error instanceof StoreFileCorrupt)) throw error
     }
     return undefined
   }

@@ -22,7 +22,7 @@ import {
   type Clock,
   type RowSource,
   type Sealer,
-  StoreCorrupt,
+  StoreFileCorrupt,
   fetchRow,
 } from '../../env/index.js'
 import { SEALED_STORE_KEY } from '../encrypted-directory.js'
@@ -42,7 +42,7 @@ export interface SealedRowsParts {
   readonly namesKey: Uint8Array
   readonly clock: Clock
   readonly hintOf: HintOf
-  readonly onCorruption?: ((error: StoreCorrupt) => void) | undefined
+  readonly onCorruption?: ((error: StoreFileCorrupt) => void) | undefined
 }
 
 /** Hint of a stored row, for the store below. */
@@ -55,7 +55,7 @@ export class SealedRows implements Backend {
   #lastWrite: Promise<void> = Promise.resolve()
   /** The last reclaim. They run one at a time, so that the mark never returns to an older key. Never rejects. */
   #lastReclaim: Promise<void> = Promise.resolve()
-  #corruption: StoreCorrupt | undefined
+  #corruption: StoreFileCorrupt | undefined
 
   /** Owns `store`. */
   constructor(store: Backend, parts: SealedRowsParts) {
@@ -192,7 +192,7 @@ export class SealedRows implements Backend {
     const { sealer, directory, onCorruption } = this.#parts
     const plain = sealer.open(sealed, context, directory)
     if (plain !== undefined) return plain
-    this.#corruption = new StoreCorrupt(directory, 'an encrypted row fails authentication')
+    this.#corruption = new StoreFileCorrupt(directory, 'an encrypted row fails authentication')
     onCorruption?.(this.#corruption)
     throw this.#corruption
   }

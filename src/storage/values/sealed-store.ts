@@ -8,7 +8,7 @@
 import { randomBytes } from 'node:crypto'
 import { dirname } from 'node:path'
 import { EMPTY_BYTES } from '../../base/index.js'
-import { type Backend, BUCKETS, StoreCorrupt, sealerFor } from '../../env/index.js'
+import { type Backend, BUCKETS, StoreFileCorrupt, sealerFor } from '../../env/index.js'
 import { SEALED_STORE_KEY, finishSealing } from '../encrypted-directory.js'
 import { DiskStore, type DiskStoreOptions } from './disk-store.js'
 import { KeyRenewal } from './renewal.js'
@@ -82,7 +82,7 @@ async function sealedOver(catalogue: Backend, directory: string, options: DiskSt
       await catalogue.write([{ bucket: 'meta', key: SEALED_STORE_KEY, value }])
     }
     const namesKey = sealer.open(value, SEALED_STORE_KEY, directory)
-    if (namesKey === undefined) throw new StoreCorrupt(directory, 'the mark of encryption fails authentication')
+    if (namesKey === undefined) throw new StoreFileCorrupt(directory, 'the mark of encryption fails authentication')
     const { clock, hintOf, onCorruption } = options
     const renewal = new KeyRenewal({ clock, directory, sealer })
     const store = await DiskStore.open(catalogue, directory, { ...options, hintOf: sealedHintOf, renewal })

@@ -39,7 +39,7 @@ export const storeBytesOf = ({ rows, valueBytes, hintBytes }: StoreVolume, isSea
 
 /**
  * `directory` must hold a store.
- * @throws BackendLocked, BackendNotOpened, StoreCorrupt, CorruptStore, KeyRefused
+ * @throws BackendLocked, BackendNotOpened, StoreFileCorrupt, CorruptStore, KeyRefused
  */
 export async function surveyStore(directory: string, options: DiskStoreOptions): Promise<StoreSurvey> {
   const { fs, hintOf, onProgress = () => undefined } = options

@@ -5,7 +5,7 @@
 
 import { crc32c } from '@node-rs/crc32'
 import { EMPTY_BYTES, type Key, keyOfRange } from '../../base/index.js'
-import { type Clock, type FileHandle, type FileSystem, type Logger, StoreCorrupt } from '../../env/index.js'
+import { type Clock, type FileHandle, type FileSystem, type Logger, StoreFileCorrupt } from '../../env/index.js'
 import {
   bufferOf,
   decodeFileRow,
@@ -46,7 +46,7 @@ export interface ValueFileParts {
   /** Begins to read `AROUND_BYTES` from `start` on in the background; false when that has to wait. */
   readonly readAround: (file: ValueFile, start: number) => boolean
   /** Called before a read throws `error`. */
-  readonly onCorruption: (file: ValueFile, error: StoreCorrupt) => void
+  readonly onCorruption: (file: ValueFile, error: StoreFileCorrupt) => void
 }
 
 /** A file that ends with `suspect` is empty: it tells the next start to check the value file before it serves. */
@@ -101,13 +101,13 @@ export class ValueFile {
 
   /**
    * Opens the file that `row` describes; `load` must follow.
-   * @throws StoreCorrupt
+   * @throws StoreFileCorrupt
    */
   static async open(parts: ValueFileParts, number: number, row: Uint8Array): Promise<ValueFile> {
     const path = pathOf(parts.directory, number, 'val')
     const { extent, dead } = decodeFileRow(row)
     const handle = await parts.fs.open(path, 'read').catch((error: unknown) => {
-      throw codeOf(error) === 'ENOENT' ? new StoreCorrupt(path, 'missing') : error
+      throw codeOf(error) === 'ENOENT' ? new StoreFileCorrupt(path, 'missing') : error
     })
     return new ValueFile(parts, number, handle, extent, dead)
   }
@@ -159,7 +159,7 @@ export class ValueFile {
   /**
    * Reads the index and returns the key of each record. Reads values only to rebuild the index, or when an earlier run
    * found corruption.
-   * @throws StoreCorrupt
+   * @throws StoreFileCorrupt
    */
   async load(): Promise<Key[]> {
     const { fs } = this.#parts
@@ -185,7 +185,7 @@ export class ValueFile {
 
   /**
    * Reads one record, into `scratch` if it fits, and blocks meanwhile.
-   * @throws StoreCorrupt
+   * @throws StoreFileCorrupt
    */
   readNow(record: number, scratch: Uint8Array = EMPTY_BYTES): Row {
     const start = this.#offsets[record]!
@@ -220,7 +220,7 @@ export class ValueFile {
 
   /**
    * Reads ascending records, and all bytes between them, in one call.
-   * @throws StoreCorrupt
+   * @throws StoreFileCorrupt
    */
   async read(records: readonly number[]): Promise<Row[]> {
     const offsets = this.#offsets
@@ -261,7 +261,7 @@ export class ValueFile {
 
   /**
    * Returns the hint of each record by its number.
-   * @throws StoreCorrupt
+   * @throws StoreFileCorrupt
    */
   async hints(): Promise<(record: number) => Uint8Array> {
     const index = (await this.#readIndex()) ?? (await this.#indexOfValues())
@@ -500,8 +500,8 @@ export class ValueFile {
     return codeOf(error) === 'EIO' ? this.#corruption('input/output error') : error
   }
 
-  #corruption(reason: string): StoreCorrupt {
-    const error = new StoreCorrupt(this.#path('val'), reason)
+  #corruption(reason: string): StoreFileCorrupt {
+    const error = new StoreFileCorrupt(this.#path('val'), reason)
     this.#parts.onCorruption(this, error)
     return error
   }

@@ -68,7 +68,7 @@ export class ValueLog {
 
   /**
    * Reads the indexes of all files. `close` must follow, also when it fails.
-   * @throws StoreCorrupt
+   * @throws StoreFileCorrupt
    */
   async open(onProgress: () => void): Promise<void> {
     const { locators } = this

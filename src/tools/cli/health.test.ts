@@ -127,7 +127,7 @@ t.test('refuses wrong arguments and prints help', async (t) => {
 t.test('uses the certificate of the server if the server requires one', { skip: missingOpenssl }, async (t) => {
   const lab = new CertificateLab()
   t.teardown(() => lab.close())
-  lab.authority('ca')
+  lab.createCa('ca')
   lab.certificate('ca', 'server', { names: 'DNS:etcd1' })
   const pair = { cert: lab.read('server.crt'), key: lab.read('server.key') }
   const port = await listen(t, createTlsServer({ ...pair, ca: lab.read('ca.crt'), requestCert: true }, member))
@@ -142,7 +142,7 @@ t.test('uses the certificate of the server if the server requires one', { skip: 
 t.test('verifies the certificates of endpoints as status does', { skip: missingOpenssl }, async (t) => {
   const lab = new CertificateLab()
   t.teardown(() => lab.close())
-  lab.authority('ca')
+  lab.createCa('ca')
   lab.certificate('ca', 'server', { names: 'IP:127.0.0.1' })
   const pair = { cert: lab.read('server.crt'), key: lab.read('server.key') }
   const port = await listen(t, createTlsServer({ ...pair, ca: lab.read('ca.crt'), requestCert: true }, member))

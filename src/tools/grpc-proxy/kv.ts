@@ -147,10 +147,10 @@ export class KvProxy {
     const { upstream, isOrdered } = this.#parts
     const lowest = this.#revision
     if (!isOrdered || lowest > 0) {
-      const response = await upstream.ask(KVService, method, request, origin)
+      const response = await upstream.unary(KVService, method, request, origin)
       if (revisionOf(response) >= lowest) return response
     }
-    const response = await upstream.ask(KVService, method, linearizable(request), origin)
+    const response = await upstream.unary(KVService, method, linearizable(request), origin)
     if (revisionOf(response) < lowest) throw errorOf(Code.unknown, NO_GREATER_REVISION)
     return response
   }
@@ -164,7 +164,7 @@ export class KvProxy {
     const route = routeOf(KVService, method)
     const send = async (request: Req, written: readonly KeyRange[], origin: Origin): Promise<Res> => {
       if (written.length === 0) return this.#read(method, request, origin)
-      if (leasing === undefined) return upstream.ask(KVService, method, request, origin)
+      if (leasing === undefined) return upstream.unary(KVService, method, request, origin)
       const { header, responses } = await leasing.write(message(RequestOp, { [field]: request }), written, origin)
       return { ...responseIn(responses[0]!)!, header }
     }

@@ -166,7 +166,7 @@ export class Leasing {
   }
 
   #txn(txn: Partial<etcdserverpb.TxnRequest>, origin: Origin): Promise<etcdserverpb.TxnResponse> {
-    return this.#parts.upstream.ask(KVService, KVService.methods.txn, message(TxnRequest, txn), origin)
+    return this.#parts.upstream.unary(KVService, KVService.methods.txn, message(TxnRequest, txn), origin)
   }
 }
 

@@ -57,7 +57,7 @@ export async function holdLease(
     try {
       const untilMs = clock.monotonicMs() + ttl * 1000
       const { id } = await ownCall(parts, (origin) =>
-        upstream.ask(LeaseService, leaseGrant, message(LeaseGrantRequest, { ttl }), origin),
+        upstream.unary(LeaseService, leaseGrant, message(LeaseGrantRequest, { ttl }), origin),
       )
       const held = (lease = { id, lost: shared(lost.signal), untilMs, giveUp: () => lost.abort() })
       await onLease(held)
@@ -91,7 +91,7 @@ async function renew(parts: OwnParts, lease: OwnLease, ttl: number): Promise<voi
 
 async function revoke({ upstream, clock, logger }: OwnParts, lease: OwnLease): Promise<void> {
   const evenAtTheEnd = { clock, closed: new AbortController().signal }
-  await ownCall(evenAtTheEnd, (origin) => upstream.ask(LeaseService, leaseRevoke, lease, origin), RETRY_MS).catch(
+  await ownCall(evenAtTheEnd, (origin) => upstream.unary(LeaseService, leaseRevoke, lease, origin), RETRY_MS).catch(
     (error: unknown) => logger.debug('failed to revoke a session', { error }),
   )
 }

@@ -2,7 +2,7 @@
 
 import { type MethodOf, type ServiceName, shared } from '../../client/index.js'
 import { type Method, type Metrics, type Service, streamMethod, unaryMethod } from '../../env/index.js'
-import { WatchAnswerCodec, etcdserverpb, v3electionpb, v3lockpb } from '../../proto/index.js'
+import { DirectWatchCodec, etcdserverpb, v3electionpb, v3lockpb } from '../../proto/index.js'
 import { Admission } from './admission.js'
 import { loggedService } from './call-log.js'
 import { KeepAlives } from './keep-alives.js'
@@ -88,7 +88,7 @@ export class GrpcProxy {
       ...kv.methods(),
       streamMethod({
         ...WatchService.methods.watch,
-        response: WatchAnswerCodec,
+        response: DirectWatchCodec,
         endless: true,
         open: (call) => new ProxyWatchCall(call, this.#feeds),
       }),
@@ -129,7 +129,7 @@ export class GrpcProxy {
     const changesAnything = CHANGES_ANYTHING.test(name)
     const respond = async (request: unknown, origin: Origin): Promise<unknown> => {
       try {
-        const response = await this.upstream.ask(service, { ...method, kind }, request, origin)
+        const response = await this.upstream.unary(service, { ...method, kind }, request, origin)
         if (
           request instanceof etcdserverpb.AuthenticateRequest &&
           response instanceof etcdserverpb.AuthenticateResponse
@@ -161,7 +161,7 @@ export class GrpcProxy {
     const { clock, logger, syncMs } = this.#options
     const { closed } = this.#own
     const list = (origin: Origin) =>
-      this.upstream.ask(ClusterService, ClusterService.methods.memberList, { linearizable: true }, origin)
+      this.upstream.unary(ClusterService, ClusterService.methods.memberList, { linearizable: true }, origin)
     while (syncMs > 0 && !closed.aborted) {
       await pause(clock, syncMs, closed)
       try {

@@ -39,7 +39,7 @@ export class ProxyRegistry {
     const value = bytesOfText(JSON.stringify({ Op: 0, Addr: address, Metadata: JSON.stringify({ name: hostName }) }))
     await holdLease(this.#parts, ttlSeconds, async ({ id }) => {
       const request = message(PutRequest, { key, value, lease: id })
-      await ownCall(this.#parts, (origin) => upstream.ask(KVService, KVService.methods.put, request, origin))
+      await ownCall(this.#parts, (origin) => upstream.unary(KVService, KVService.methods.put, request, origin))
       logger.info('registered session with lease', { addr: address, 'lease-ttl': ttlSeconds })
     })
   }
@@ -61,7 +61,7 @@ export class ProxyRegistry {
     try {
       const { kvs } = await ownCall(
         this.#parts,
-        (origin) => upstream.ask(KVService, KVService.methods.range, request, origin),
+        (origin) => upstream.unary(KVService, KVService.methods.range, request, origin),
         LIST_MS,
       )
       this.#known = kvs.flatMap((kv) => memberOf(valueOf(kv)) ?? [])

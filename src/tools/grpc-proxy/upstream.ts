@@ -82,7 +82,7 @@ export class Upstream implements ExchangeContext {
   }
 
   /** @throws EtcdError, or the reason of the signal */
-  async ask<Req, Res>(
+  async unary<Req, Res>(
     service: ServiceName,
     method: MethodOf<Req, Res, 'unary'>,
     request: Req,

@@ -24,8 +24,8 @@ export class Site {
   constructor(t: Test) {
     this.workbench = new Workbench(t)
     this.workbench.own(this.lab)
-    this.lab.authority('ca')
-    this.lab.authority('other-ca')
+    this.lab.createCa('ca')
+    this.lab.createCa('other-ca')
     this.lab.certificate('ca', 'server')
     this.lab.certificate('ca', 'elsewhere', { names: 'DNS:elsewhere.example' })
     this.lab.certificate('ca', 'client', { usage: 'clientAuth' })

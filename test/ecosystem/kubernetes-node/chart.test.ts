@@ -63,7 +63,7 @@ const lose = (...pods: readonly string[]): Promise<string> =>
 await step('installs with encryption, JWT, a private CA of the bucket, and any user', async (t) => {
   const lab = workbench.own(new CertificateLab())
   const { port, hostname } = new URL(STORAGE)
-  lab.authority('ca')
+  lab.createCa('ca')
   lab.certificate('ca', 's3', { names: `IP:${hostname}` })
   const [ca, cert, key] = [lab.path('ca.crt'), lab.path('s3.crt'), lab.path('s3.key')]
   node.spawn(mustFindTool('moto_server'), '-H', hostname, '-p', port, '-c', cert, '-k', key)

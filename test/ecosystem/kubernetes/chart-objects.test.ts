@@ -26,7 +26,7 @@ t.test(
   async (t) => {
     const workbench = new Workbench(t)
     const lab = workbench.own(new CertificateLab())
-    lab.authority('ca')
+    lab.createCa('ca')
     for (const name of ['client', 'server']) lab.certificate('ca', name, { names: 'IP:127.0.0.1' })
     const store = await workbench.start('quorate')
     const api = await ApiServer.start(workbench, lab, [store.url])

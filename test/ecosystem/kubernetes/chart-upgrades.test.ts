@@ -22,7 +22,7 @@ t.setTimeout(10 * 60_000)
 t.test('the chart on an API server', { skip: missing('openssl') }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())
-  lab.authority('ca')
+  lab.createCa('ca')
   for (const name of ['client', 'server']) lab.certificate('ca', name, { names: 'IP:127.0.0.1' })
   const api = await ApiServer.start(workbench, lab, [(await workbench.start('quorate')).url])
   const kubeconfig = api.writeKubeconfig(workbench.directory())

@@ -16,7 +16,7 @@ t.setTimeout(5 * 60_000)
 t.test('a primary stays primary when its token and its leases are gone', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())
-  lab.authority('ca')
+  lab.createCa('ca')
   lab.certificate('ca', 'server')
   const cluster = await workbench.startCluster({
     kind: 'quorate',

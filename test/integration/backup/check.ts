@@ -1,7 +1,7 @@
 // Compares a state restored from an archive with the model.
 
 import type { Test } from 'tap'
-import { type Archive, openPointInTime, type Target } from '#src/backup/archive/index.js'
+import { type Archive, openPointInTime, type RecoveryTarget } from '#src/backup/archive/index.js'
 import type { Model } from './model.js'
 import { readState, stateText } from './state.js'
 
@@ -10,7 +10,7 @@ const GUESSED_TTL = 60
 export interface Check {
   readonly model: Model
   readonly archive: Archive
-  readonly target: Target
+  readonly target: RecoveryTarget
   readonly historyBytesMax: number
   readonly seed: number
   readonly onCorruption?: (error: Error) => void

@@ -1,7 +1,7 @@
 // An archiver that was given one member continues when every member has been replaced.
 
 import t from 'tap'
-import { Archive, DirectoryStore, listSpans, type SpanRange } from '#src/backup/archive/index.js'
+import { Archive, DirectoryStore, listTimelines, type TimelineRange } from '#src/backup/archive/index.js'
 import { seededRandom } from '#src/base/testing.js'
 import { nodeFileSystem } from '#src/host/index.js'
 import { waitFor } from '../../support/wait.js'
@@ -32,12 +32,12 @@ t.test('learns the current members from the previous ones', async (t) => {
     key: Buffer.from('a'),
     value: Buffer.from('2'),
   })
-  let spans: readonly SpanRange[] = []
+  let spans: readonly TimelineRange[] = []
   await waitFor(
     'the last change',
     async () => {
       const store = new DirectoryStore({ fs: nodeFileSystem(), path: archivers.directory })
-      spans = await listSpans(await Archive.open(store))
+      spans = await listTimelines(await Archive.open(store))
       return spans[0]?.lastRevision === Number(header.revision)
     },
     { timeoutMs: 30_000, intervalMs: 200, detail: () => archivers.log },

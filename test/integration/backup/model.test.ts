@@ -11,9 +11,9 @@ import t, { type Test } from 'tap'
 import {
   Archive,
   DirectoryStore,
-  listSpans,
+  listTimelines,
   openPointInTime,
-  type Target,
+  type RecoveryTarget,
   verifyArchive,
 } from '#src/backup/archive/index.js'
 import { runSeed, seededRandom, type SeededRandom } from '#src/base/testing.js'
@@ -108,7 +108,7 @@ const caughtUp = async ({ model, archivers }: Scene): Promise<void> => {
   await waitFor(
     'the whole archive',
     async () => {
-      const spans = await listSpans(await open(archivers.directory))
+      const spans = await listTimelines(await open(archivers.directory))
       return spans.some(({ lastRevision }) => lastRevision >= model.revision)
     },
     { timeoutMs: 30_000, intervalMs: 100, detail: () => archivers.log.slice(-4000) },
@@ -119,7 +119,7 @@ const check = (
   t: Test,
   { model }: Scene,
   archive: Archive,
-  target: Target,
+  target: RecoveryTarget,
   historyBytesMax: number,
   onCorruption?: (error: Error) => void,
 ): Promise<number> =>
@@ -152,7 +152,7 @@ const flipBits = async (t: Test, scene: Scene, revisions: readonly number[]): Pr
     for await (const { part, problem } of verifyArchive(await open(directory)))
       if (problem !== undefined) problems.push(part)
     if (!problems.includes(name)) t.fail(`not found: ${where}`)
-    const target: Target = { kind: 'revision', revision: random.pick(revisions) }
+    const target: RecoveryTarget = { kind: 'revision', revision: random.pick(revisions) }
     try {
       await check(t, scene, await open(directory), target, 1e9, () => undefined)
     } catch (error) {
@@ -221,7 +221,7 @@ for (const kind of ['reference', 'quorate'] as const) {
     const verified = await quorate('backup', 'verify', '--from', archivers.directory)
     t.notMatch(verified.stdout, /corrupt|missing/)
     const archive = await open(archivers.directory)
-    const spans = await listSpans(archive)
+    const spans = await listTimelines(archive)
     t.ok(spans.length >= 2, `${spans.length} spans`)
     t.ok(
       spans.some(({ lastRevision }) => lastRevision >= before),

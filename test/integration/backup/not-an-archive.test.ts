@@ -81,7 +81,7 @@ const read = async (from: string, { flags = [], laterMs = HOUR_MS, meanwhile }: 
     onProgress: () => undefined,
   })
   await state.read('begin a cluster')
-  if (last.startsWith('waits') !== ((await state.look()) === UNREAD)) throw new Error(`another state after: ${last}`)
+  if (last.startsWith('waits') !== ((await state.describe()) === UNREAD)) throw new Error(`another state after: ${last}`)
   return last
 }
 

@@ -45,7 +45,7 @@ t.setTimeout(5 * 60_000)
 t.test('a bucket behind a proxy', { skip: missingObjectStorage() || missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())
-  lab.authority('ca')
+  lab.createCa('ca')
   lab.certificate('ca', 'server', { names: 'DNS:s3.test,DNS:sts.test' })
   const storage = await ObjectStorage.start(workbench)
   const proxy = await HttpProxy.start(workbench)

@@ -8,7 +8,7 @@ import type { AddressInfo } from 'node:net'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import t, { type Test } from 'tap'
-import { Archive, listSpans, verifyArchive } from '#src/backup/archive/index.js'
+import { Archive, listTimelines, verifyArchive } from '#src/backup/archive/index.js'
 import { connectS3, S3Bucket, S3Store } from '#src/backup/archive/s3/index.js'
 import { TestingArchive } from '#src/backup/archive/testing-archive.js'
 import { runSeed, seededRandom } from '#src/base/testing.js'
@@ -222,7 +222,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     let answerFirst = (): void => undefined
     const first = new Promise<void>((resolve) => (answerFirst = resolve))
     storage.hold = (line) => (line.includes('/log-2-') ? first : undefined)
-    const scans = archive.scanAll(archive.spans[0]!.logs)
+    const scans = archive.scanAll(archive.timelines[0]!.logs)
     await waitFor('requests behind the first', () => fetched() === 8)
     answerFirst()
     t.same(
@@ -320,7 +320,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
 
   t.test('accepts a store whose certificate has a private CA', { skip: missingOpenssl }, async (t) => {
     const lab = workbench.own(new CertificateLab())
-    lab.authority('ca')
+    lab.createCa('ca')
     lab.certificate('ca', 'server')
     const server = createServer({ key: lab.read('server.key'), cert: lab.read('server.crt') }, (_, response) =>
       response.end('<ListBucketResult></ListBucketResult>'),
@@ -368,7 +368,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     const caughtUp = (): Promise<unknown> =>
       waitFor(
         'the whole archive',
-        async () => (await listSpans(await Archive.open(store))).some((span) => span.lastRevision >= model.revision),
+        async () => (await listTimelines(await Archive.open(store))).some((span) => span.lastRevision >= model.revision),
         { timeoutMs: 30_000, intervalMs: 200, detail: () => archivers.log.slice(-4000) },
       )
     await caughtUp()
@@ -388,7 +388,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     const stored = Number(/the last changes are not stored.*"stored-revision":(\d+),/.exec(first.stderr)?.[1])
     // Not the end of the span: a full snapshot may be newer than the log.
     const hung = await Archive.open(store)
-    const { runs } = await hung.scan(hung.spans[0]!.logs.at(-1)!)
+    const { runs } = await hung.scan(hung.timelines[0]!.logs.at(-1)!)
     t.equal(runs.at(-1)?.to, stored, 'everything that counted is there')
 
     storage.hold = () => undefined
@@ -398,7 +398,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     await caughtUp()
     await archivers.stop()
     const archive = await Archive.open(store)
-    t.equal(archive.spans.length, 1, archivers.log)
+    t.equal(archive.timelines.length, 1, archivers.log)
     for await (const { part, problem } of verifyArchive(archive)) t.equal(problem, undefined, part)
     for (const revision of [stored + 1, model.revision]) {
       const target = { kind: 'revision', revision } as const
@@ -430,7 +430,7 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     const spans = await waitFor(
       'the whole archive',
       async () => {
-        const found = await listSpans(await Archive.open(store))
+        const found = await listTimelines(await Archive.open(store))
         return found.some(({ lastRevision }) => lastRevision >= model.revision) && found
       },
       { timeoutMs: 30_000, intervalMs: 200, detail: () => archivers.log.slice(-4000) },

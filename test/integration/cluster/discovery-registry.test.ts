@@ -106,7 +106,7 @@ t.test('members in state auto bootstrap, join and rejoin through the discovery s
 t.test('uses a quorate cluster as discovery service, with TLS and a user', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())
-  lab.authority('ca')
+  lab.createCa('ca')
   lab.certificate('ca', 'registry')
   const pair = ['--cert-file', lab.path('registry.crt'), '--key-file', lab.path('registry.key')]
   const registry = await workbench.start('quorate', { clientScheme: 'https', flags: pair })

@@ -144,7 +144,7 @@ t.test('discovers by SRV records', { skip: missingOwnNetwork() }, async (t) => {
 
   await t.test('certificates must contain the domain when no CA is given', { skip: missingOpenssl }, async (t) => {
     const lab = workbench.own(new CertificateLab())
-    lab.authority('ca')
+    lab.createCa('ca')
     lab.certificate('ca', 'peer', { names: `DNS:${SECURE}` })
     const env = { ...cleanEnvironment(), NODE_EXTRA_CA_CERTS: lab.path('ca.crt') }
     const [path, firstArgs] = serverCommand('quorate')

@@ -86,7 +86,7 @@ t.test('two of four members leave at once, and a learner, with authentication', 
 t.test('the member of a pod leaves once its StatefulSet is scaled down', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())
-  lab.authority('ca')
+  lab.createCa('ca')
   lab.certificate('ca', 'api')
   writeFileSync(lab.path('token'), 'secret')
   writeFileSync(lab.path('namespace'), 'default')

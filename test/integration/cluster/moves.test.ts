@@ -1,7 +1,7 @@
 // Members whose listed peer URL is stale: their links, and how they update the list with --initial-cluster-state=auto.
 import { cpSync } from 'node:fs'
 import t from 'tap'
-import type { EventHistoryBody, LinksPage } from '#src/server/index.js'
+import type { EventHistoryBody, LinksBody } from '#src/server/index.js'
 import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificates.js'
 import type { Cluster, ClusterMember } from '../../support/cluster.js'
 import type { RangeResponse } from '../../support/messages.js'
@@ -21,8 +21,8 @@ t.jobs = 2
 const freeUrl = async (scheme = 'http'): Promise<string> => `${scheme}://127.0.0.1:${await freePort()}`
 const at = (url: string): string[] => ['--listen-peer-urls', url, '--initial-advertise-peer-urls', url]
 
-const pageOf = async ({ clientUrl }: ClusterMember): Promise<EventHistoryBody & LinksPage> =>
-  (await (await fetch(`${clientUrl}/quorate/journal`)).json()) as EventHistoryBody & LinksPage
+const pageOf = async ({ clientUrl }: ClusterMember): Promise<EventHistoryBody & LinksBody> =>
+  (await (await fetch(`${clientUrl}/quorate/journal`)).json()) as EventHistoryBody & LinksBody
 
 const listOf = async ({ client }: ClusterMember): Promise<string> => {
   type List = { members: { name: string; peerURLs: string[] }[] }

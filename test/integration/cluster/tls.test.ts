@@ -24,8 +24,8 @@ t.test(
   async (t) => {
     const workbench = new Workbench(t)
     const lab = workbench.own(new CertificateLab())
-    lab.authority('ca')
-    lab.authority('other-ca')
+    lab.createCa('ca')
+    lab.createCa('other-ca')
     for (const name of ['peer', 'outsider']) lab.certificate('ca', name)
     lab.certificate('other-ca', 'stranger')
     const pair = (name: string): string[] => [

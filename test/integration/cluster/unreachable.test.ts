@@ -25,7 +25,7 @@ const linesOf = (member: ClusterMember, message: string): Line[] =>
 t.test('logs the cause of each unreachable member repeatedly', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())
-  for (const authority of ['ca', 'other-ca']) lab.authority(authority)
+  for (const authority of ['ca', 'other-ca']) lab.createCa(authority)
   lab.certificate('ca', 'peer')
   lab.certificate('ca', 'elsewhere', { names: 'IP:127.0.0.9,DNS:else.example' })
   lab.certificate('ca', 'namesake', {

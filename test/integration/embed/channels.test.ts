@@ -22,7 +22,7 @@ const skipNames = missingOpenssl || (process.platform !== 'linux' && 'only Linux
 t.test('each address behind a name is tried, and TLS verifies the name', { skip: skipNames }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())
-  lab.authority('ca')
+  lab.createCa('ca')
   lab.certificate('ca', 'server', { names: 'DNS:etcd.localhost,IP:127.0.0.1,IP:127.0.0.2' })
   const files = { certFile: lab.path('server.crt'), keyFile: lab.path('server.key') }
   const etcd = workbench.own(await startEtcd({ ...files, listenClientUrls: 'https://127.0.0.1:0' }))

@@ -115,5 +115,5 @@ export const eventsOf = async (watch: AsyncIterable<WatchEvent>, count: number):
 export const revokeBehindItsBack = async (client: EtcdClient, id: bigint): Promise<void> => {
   if (!(client instanceof LinkedClient)) throw new Error('a client of another kind')
   const { LeaseService, LeaseRevokeRequest } = etcdserverpb
-  await client.ask(LeaseService, LeaseService.methods.leaseRevoke, Object.assign(new LeaseRevokeRequest(), { id }))
+  await client.unary(LeaseService, LeaseService.methods.leaseRevoke, Object.assign(new LeaseRevokeRequest(), { id }))
 }

@@ -8,7 +8,7 @@ import { relayTo } from './relay.js'
 t.test('TLS', { skip: missingOpenssl }, async (t) => {
   const lab = new CertificateLab()
   for (const ca of ['old', 'new']) {
-    lab.authority(ca)
+    lab.createCa(ca)
     lab.certificate(ca, `${ca}-server`)
     lab.certificate(ca, `${ca}-client`)
   }

@@ -182,7 +182,7 @@ t.test('when one server hangs, the others respond within a second, and the clien
     ['of five', 5, {}, undefined],
   ]
   if (missingOpenssl === false) {
-    lab.authority('ca')
+    lab.createCa('ca')
     lab.certificate('ca', 'server')
     const options = {
       listenClientUrls: 'https://127.0.0.1:0',

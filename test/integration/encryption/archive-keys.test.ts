@@ -99,7 +99,7 @@ t.test('locked files are retained as long as they would be with their keys', asy
       files,
       ids.map((id) => testKey(id)),
     )
-    return prune({ store, logger: silentLogger, nowMs, keepMs: 0, currentSpan: undefined })
+    return prune({ store, logger: silentLogger, nowMs, keepMs: 0, currentTimeline: undefined })
   }
   const times = names.map((name) => Number(name.split('-')[2]) * 1000)
   const counts = new Set<number>()

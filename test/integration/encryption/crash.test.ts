@@ -8,7 +8,7 @@ import { keyFileText, testKey } from '#src/storage/encryption/testing.js'
 import { type Backend, BUCKETS, type LogStorage, noMetrics, silentLogger } from '#src/env/index.js'
 import { HandClock } from '#src/env/testing.js'
 import { ReceivedDatabase } from '#src/server/import/index.js'
-import { IDS, WAL_OPTIONS, placesIn } from '#src/server/import/testing.js'
+import { IDS, WAL_OPTIONS, directoriesIn } from '#src/server/import/testing.js'
 import { MemoryBackend } from '#src/core/mvcc/testing.js'
 import { createWal, finishSealing, isEncrypted, openWal, writeWhole } from '#src/storage/index.js'
 import { DiskStore, type DiskStoreOptions } from '#src/storage/values/disk-store.js'
@@ -18,7 +18,7 @@ import { SECRET } from './secrets.js'
 
 t.setTimeout(0)
 
-const PLACES = placesIn('/data/member')
+const PLACES = directoriesIn('/data/member')
 const { memberDir, walDir, snapDir } = PLACES
 const STORE = `${memberDir}/store`
 const SNAPSHOT_AT = 4
@@ -70,12 +70,12 @@ class Machine {
     const parts = { ...this.#options, metrics: noMetrics, onProgress: () => undefined }
     const encryption = await MemberEncryption.open(`/data/${keyFile}`, PLACES, parts)
     const { fs } = encryption
-    await ((await isEncrypted(this.fs, memberDir)) ? encryption.guard() : encryption.begin())
+    await ((await isEncrypted(this.fs, memberDir)) ? encryption.guard() : encryption.create())
     await finishSealing(fs, STORE)
     const store = await openSealedStore(this.catalogue, STORE, { ...this.#options, fs })
     await encryption.convertLog(index(SNAPSHOT_AT))
     const { wal, recovered } = await openWal(fs, walDir, snapDir, WAL_OPTIONS)
-    await encryption.follow()
+    await encryption.start()
     const values = [recovered.snapshot!.data]
     for (const bucket of BUCKETS) {
       for await (const slice of store.scan(bucket, EMPTY_BYTES, undefined)) {
@@ -147,7 +147,7 @@ t.test('the catalogue holds no name and no value, and a moved row counts as corr
   t.same(machine.catalogues.map(isPlain), [true, false])
   const catalogue = await machine.catalogue(STORE)
   await catalogue.write([{ bucket: 'lease', key: Buffer.from('1'), value: catalogue.get('lease', Buffer.from('2')) }])
-  await t.rejects(machine.run('old'), { name: 'StoreDamaged' })
+  await t.rejects(machine.run('old'), { name: 'StoreFileCorrupt' })
 })
 
 t.test('a corrupt segment stops the conversion only if the log needs it', async (t) => {

@@ -43,7 +43,7 @@ const offer = (url: string, headers: Record<string, string>): Promise<number> =>
 t.test('applies ports, hosts, origins and certificates', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())
-  lab.authority('ca')
+  lab.createCa('ca')
   for (const name of ['server', 'client']) lab.certificate('ca', name)
   lab.certificate('ca', 'nameless', { commonName: '' })
   const [http, https] = [`http://127.0.0.1:${await freePort()}`, `https://127.0.0.1:${await freePort()}`]

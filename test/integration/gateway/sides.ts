@@ -12,7 +12,7 @@ export interface Side {
 
 export const startSides = (workbench: Workbench): Promise<[reference: Side, subject: Side]> => {
   const lab = workbench.own(new CertificateLab())
-  lab.authority('ca')
+  lab.createCa('ca')
   lab.certificate('ca', 'server')
   const start = async (kind: ServerKind): Promise<Side> => {
     const [clear, secure] = [`http://127.0.0.1:${await freePort()}`, `https://127.0.0.1:${await freePort()}`]

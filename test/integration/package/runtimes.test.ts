@@ -47,7 +47,7 @@ for (const [name, args] of Object.entries(RUNTIMES)) {
     t.test(`${name} runs the client ${hasTls ? 'with' : 'without'} TLS`, { skip }, async (t) => {
       const workbench = new Workbench(t)
       const lab = hasTls ? workbench.own(new CertificateLab()) : undefined
-      lab?.authority('ca')
+      lab?.createCa('ca')
       lab?.certificate('ca', 'server')
       const tls = lab && { certFile: lab.path('server.crt'), keyFile: lab.path('server.key') }
       const etcd = workbench.own(await startEtcd(tls && { ...tls, listenClientUrls: 'https://127.0.0.1:0' }))

@@ -16,7 +16,7 @@ t.setTimeout(300_000)
 t.test('TLS is checked on both sides', { skip: missingOpenssl }, async (t) => {
   const workbench = new Workbench(t)
   const lab = workbench.own(new CertificateLab())
-  for (const name of ['ca', 'other']) lab.authority(name)
+  for (const name of ['ca', 'other']) lab.createCa(name)
   for (const name of ['good', 'revoked']) lab.certificate('ca', name)
   lab.certificate('ca', 'nameless', { commonName: '/O=proxies' })
   lab.revoke('ca', 'revoked')

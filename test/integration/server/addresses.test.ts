@@ -54,7 +54,7 @@ const isListening = (port: number, host = '127.0.0.1'): Promise<boolean> =>
 
 t.test('serves one member on addresses of every kind', { skip }, async (t) => {
   const lab = workbench.own(new CertificateLab())
-  lab.authority('ca')
+  lab.createCa('ca')
   lab.certificate('ca', 'server', { names: 'IP:127.0.0.1,IP:::1,DNS:localhost,DNS:secure.sock' })
   const [both, plain, peer, metrics] = [await freePort(), await freePort(), await freePort(), await freePort()]
   const ipv6 = missingIpv6 === false ? [`http://[::1]:${plain}`, `https://[::1]:${both}`] : []

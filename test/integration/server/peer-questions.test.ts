@@ -3,7 +3,7 @@
 import t, { type Test } from 'tap'
 import { type LeaseId, clusterId, leaseId, memberId } from '#src/base/index.js'
 import { etcdserverpb, leasepb, quoratepeer } from '#src/proto/index.js'
-import { type EtcdAsker, askEtcd } from '#src/net/rafthttp/questions.js'
+import { type EtcdQuerier, queryEtcd } from '#src/net/rafthttp/questions.js'
 import { type Ask, askPort } from '#src/api/http/testing.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { missing } from '../../support/repository.js'
@@ -103,13 +103,13 @@ async function asked({ peerPort }: Server, ids: { learner: string; voter: string
   const url = `http://127.0.0.1:${peerPort}`
   const { headers } = await askPort(peerPort)('GET', '/members')
   const cluster = clusterId(BigInt(`0x${String(headers['x-etcd-cluster-id'])}`))
-  const asker: EtcdAsker = { clusterId: cluster, optionsFor: () => ({}) }
+  const asker: EtcdQuerier = { clusterId: cluster, optionsFor: () => ({}) }
   // The first address is dead.
   const ask = <Req extends object, Res>(
     method: { name: string; request: { encode(r: Req): Uint8Array }; response: { decode(b: Uint8Array): Res } },
     request: new () => Req,
     fields: Partial<Req>,
-  ): Promise<Res> => askEtcd(asker, ['http://127.0.0.1:1', url], method, Object.assign(new request(), fields), 10_000)
+  ): Promise<Res> => queryEtcd(asker, ['http://127.0.0.1:1', url], method, Object.assign(new request(), fields), 10_000)
   const found = await ask(methods.leaseTimeToLive, quoratepeer.LeaseTimeToLiveRequest, { id: LEASE, keys: true })
   const version = await ask(methods.version, quoratepeer.VersionRequest, {})
   return {

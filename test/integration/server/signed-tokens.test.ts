@@ -118,7 +118,7 @@ t.test(
   async (t) => {
     const workbench = new Workbench(t)
     const lab = workbench.own(new CertificateLab())
-    lab.authority('ca')
+    lab.createCa('ca')
     for (const name of ['server', 'root', 'ann']) lab.certificate('ca', name)
     lab.certificate('ca', 'nameless', { commonName: '' })
     const endpoint = `127.0.0.1:${await freePort()}`

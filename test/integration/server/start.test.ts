@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import t from 'tap'
 import { EMPTY_BYTES, NO_LEASE, index, keyOf, term } from '#src/base/index.js'
 import { nodeFileSystem } from '#src/host/index.js'
-import { IDS, databaseOf, metaRows, placesIn, writeDirectory } from '#src/server/import/testing.js'
+import { IDS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#src/server/import/testing.js'
 import { encodeKeyValue } from '#src/proto/index.js'
 import { encodeMemberRow, encodeRevisionKey } from '#src/storage/index.js'
 import { filesIn, keysFlag, stampOf } from '../encryption/secrets.js'
@@ -37,7 +37,7 @@ async function etcdDirectory(
     meta: metaRows(1, '3.7.0'),
   })
   const entries = [1, 2].map((at) => ({ type: 0, term: term(1), index: index(at), data: EMPTY_BYTES }))
-  await writeDirectory(nodeFileSystem(), placesIn(`${dataDir}/member`), database, entries)
+  await writeDirectory(nodeFileSystem(), directoriesIn(`${dataDir}/member`), database, entries)
   return dataDir
 }
 

@@ -11,7 +11,7 @@ import {
   WAL_OPTIONS,
   databaseOf,
   metaRows,
-  placesIn,
+  directoriesIn,
   writeDirectory,
 } from '#src/server/import/testing.js'
 import { quickClock } from '#src/env/testing.js'
@@ -21,7 +21,7 @@ import { SimFileSystem } from '../../support/sim-file-system.js'
 import { runDiskSteps } from '../../support/disk-steps.js'
 import { SimDirectories } from '../../support/sim-directories.js'
 
-const PLACES = placesIn('/data/member')
+const PLACES = directoriesIn('/data/member')
 
 /** Entries 1 to 6; the database lacks the last one. */
 const log = (): LogEntry[] =>

@@ -146,7 +146,7 @@ t.test('shows the status page', { skip: missingBrowser || missingOpenssl }, asyn
     const url = second.clientUrl.replace('http:', 'https:')
     await second.kill()
     const lab = workbench.own(new CertificateLab())
-    lab.authority('ca')
+    lab.createCa('ca')
     lab.certificate('ca', 'server')
     const tls = ['--cert-file', lab.path('server.crt'), '--key-file', lab.path('server.key')]
     const urls = ['--listen-client-urls', url, '--advertise-client-urls', url]

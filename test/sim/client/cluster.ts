@@ -204,13 +204,13 @@ const channelTo = (member: Member, clock: ProcessClock): LocalChannel => {
       throw new Error('no member is added')
     },
   })
-  const { authStore } = member
+  const { auth } = member
   const invoker = new Invoker({
     services,
     clock,
     gate,
-    identify: (call) => authStore.callerNow(call),
-    identifyLater: (call, gaveUp) => authStore.callerLater(call, gaveUp),
+    identify: (call) => auth.callerNow(call),
+    identifyLater: (call, gaveUp) => auth.callerLater(call, gaveUp),
   })
   return new LocalChannel(invoker, clock)
 }

@@ -7,7 +7,7 @@
 import { seededRandom, type SeededRandom } from '#src/base/testing.js'
 import {
   type ProbeResponse,
-  type Beginning,
+  type Bootstrap,
   type Decision,
   type SlotUrls,
   type BootstrapPlan,
@@ -39,7 +39,7 @@ interface Log {
 }
 
 interface Disk {
-  readonly record?: Beginning | undefined
+  readonly record?: Bootstrap | undefined
   readonly log?: Log | undefined
   /** `member/cluster.json`. */
   readonly memory?: Omit<ClusterRecord, 'removals'> | undefined
@@ -496,7 +496,7 @@ export class World {
     if (memory?.hasData === true) throw new Violation(`${urls} bootstraps after it belonged to ${memory.clusterId}`)
   }
 
-  #bootstrap(slot: Slot, process: Process, bootstrap: Beginning): (() => void)[] {
+  #bootstrap(slot: Slot, process: Process, bootstrap: Bootstrap): (() => void)[] {
     const clusterId = idOf(bootstrap)
     const member = `${clusterId} ${slot.urls}`
     return [
@@ -618,8 +618,8 @@ export class World {
 }
 
 /** Ids are hashes, and asked for often. */
-const ids = new WeakMap<Beginning, string>()
-function idOf(bootstrap: Beginning): string {
+const ids = new WeakMap<Bootstrap, string>()
+function idOf(bootstrap: Bootstrap): string {
   const id = ids.get(bootstrap) ?? clusterIdOf(bootstrap)
   ids.set(bootstrap, id)
   return id

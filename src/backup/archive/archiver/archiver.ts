@@ -21,7 +21,7 @@ import { LogWriter } from './log-writer.js'
 import { type ArchiverMetrics, archiverMetrics } from './metrics.js'
 import { prune } from './prune.js'
 import { type Resumed, resume } from './resume.js'
-import { follow, Gap, type Position } from './session.js'
+import { runSession, Gap, type ArchivePosition } from './session.js'
 import { pause } from './wait.js'
 
 export interface ArchiverOptions {
@@ -33,7 +33,7 @@ export interface ArchiverOptions {
   readonly metrics: Metrics
   /** Eight hexadecimal digits, new for each run. */
   readonly writer: string
-  readonly newSpan: () => string
+  readonly newTimeline: () => string
   readonly endpoints: readonly string[]
   readonly connect: (endpoint: string) => Promise<Client>
   readonly fullEveryMs: number
@@ -61,12 +61,12 @@ export class Archiver {
   readonly #clockJump: ClockJump
   readonly #keyCheck: ArchiveKeyCheck | undefined
   /** Timeline that must not be continued, and the reason. */
-  #locked: { readonly span: string; readonly reason: string } | undefined
+  #locked: { readonly timeline: string; readonly reason: string } | undefined
   /** Ends the session, but not the archiver. */
   #session = new AbortController()
-  #position: Position | undefined
+  #position: ArchivePosition | undefined
   /** Revision of the users and roles. */
-  #authStore: number | undefined
+  #authRevision: number | undefined
   #running: Promise<unknown> | undefined
   #closed: Promise<void> | undefined
 
@@ -92,9 +92,9 @@ export class Archiver {
       signal,
       onDurable,
     })
-    const onLocked = (span: string, reason: string): void => {
-      this.#locked = { span, reason }
-      if (this.#position?.span === span) this.#session.abort()
+    const onLocked = (timeline: string, reason: string): void => {
+      this.#locked = { timeline, reason }
+      if (this.#position?.timeline === timeline) this.#session.abort()
     }
     this.#keyCheck = options.encrypts
       ? new ArchiveKeyCheck({ store, clock, logger, metrics, signal, onLocked })
@@ -117,8 +117,8 @@ export class Archiver {
    */
   async open(): Promise<void> {
     const resumed = await resume(this.#options.store, this.#options.encrypts)
-    const checks = this.#keyCheck?.run(() => (this.#position ?? resumed.position)?.span)
-    this.#running = Promise.all([this.#follow(resumed), this.#takeFulls(), this.#report(), checks])
+    const checks = this.#keyCheck?.run(() => (this.#position ?? resumed.position)?.timeline)
+    this.#running = Promise.all([this.#runSessions(resumed), this.#takeFulls(), this.#report(), checks])
   }
 
   /** Call it when the store has got other keys. */
@@ -142,12 +142,12 @@ export class Archiver {
     if (!isEnded) {
       // A later failure concerns nobody: the archiver has stopped.
       ended.catch(() => undefined)
-      logger.warn('backup: the store does not answer, stopping without it', { place: store.place })
+      logger.warn('backup: the store does not answer, stopping without it', { place: store.location })
     }
     const missing = this.#log.missing
     if (missing === undefined) return
     logger.warn('backup: the last changes are not stored; the next run asks the cluster for them', {
-      place: store.place,
+      place: store.location,
       'stored-revision': missing.after,
       'received-revision': missing.to,
     })
@@ -158,8 +158,8 @@ export class Archiver {
     await this.#log.close()
   }
 
-  async #follow({ position, gap, leases: known }: Resumed): Promise<void> {
-    const { clock, logger, leaseIntervalMs, newSpan, connect } = this.#options
+  async #runSessions({ position, gap, leases: known }: Resumed): Promise<void> {
+    const { clock, logger, leaseIntervalMs, newTimeline, connect } = this.#options
     const { signal } = this.#stopping
     const leases = new LeasePoll(clock, this.#log, known)
     const rotation = new EndpointRotation(this.#endpoints)
@@ -167,9 +167,9 @@ export class Archiver {
     let isSame = false
     let isFollowing = false
     let endpoint = ''
-    const isLocked = (): boolean => position !== undefined && position.span === this.#locked?.span
+    const isLocked = (): boolean => position !== undefined && position.timeline === this.#locked?.timeline
     if (position !== undefined) this.#lag.restart(position.revisions.complete)
-    if (gap !== undefined) this.#tellGap(gap)
+    if (gap !== undefined) this.#reportGap(gap)
     while (!signal.aborted) {
       if (!isSame) endpoint = rotation.next()
       isSame = false
@@ -180,7 +180,7 @@ export class Archiver {
         if (signal.aborted) return
         this.#session = new AbortController()
         if (isLocked()) throw new Gap(this.#locked!.reason)
-        await follow({
+        await runSession({
           client,
           clock,
           logger,
@@ -191,21 +191,21 @@ export class Archiver {
           lag: this.#lag,
           leaseIntervalMs,
           position,
-          newSpan,
+          newTimeline,
           signal: this.#session.signal,
           onPosition: (reached) => {
-            logger.info('backup: following', { endpoint, span: reached.span, revision: reached.revisions.complete })
+            logger.info('backup: following', { endpoint, span: reached.timeline, revision: reached.revisions.complete })
             position = this.#position = reached
             isFollowing = true
             if (isLocked()) this.#session.abort()
           },
-          onAccounts: (revision) => (this.#authStore = revision),
+          onAuthRevision: (revision) => (this.#authRevision = revision),
         })
         if (isLocked()) throw new Gap(this.#locked!.reason)
       } catch (error) {
         if (signal.aborted) return
         if (error instanceof Gap || isLocked()) {
-          this.#tellGap(error instanceof Gap ? error.message : this.#locked!.reason)
+          this.#reportGap(error instanceof Gap ? error.message : this.#locked!.reason)
           position = this.#position = undefined
           isSame = true
           await pause(clock, RETRY_MIN_MS, signal)
@@ -224,7 +224,7 @@ export class Archiver {
     }
   }
 
-  #tellGap(reason: string): void {
+  #reportGap(reason: string): void {
     this.#metrics.gaps.inc()
     this.#options.logger.warn('backup: gap in the archive, closing it with a full snapshot', { reason })
   }
@@ -240,8 +240,8 @@ export class Archiver {
       everyMs: fullEveryMs,
       connect: () => connect(rotation.next()),
       position: () => this.#position,
-      storedSpan: () => this.#log.storedSpan,
-      authStore: () => this.#authStore,
+      storedTimeline: () => this.#log.storedTimeline,
+      authRevision: () => this.#authRevision,
       prune: () => this.#prune(),
       onSaved: () => this.#keyCheck?.noteFull(),
       signal: this.#stopping.signal,
@@ -256,9 +256,9 @@ export class Archiver {
       return
     }
     try {
-      await prune({ store, logger, nowMs: clock.wallMs(), keepMs, currentSpan: this.#position?.span })
+      await prune({ store, logger, nowMs: clock.wallMs(), keepMs, currentTimeline: this.#position?.timeline })
     } catch (error) {
-      logger.warn('backup: cannot remove old files', { place: store.place, error })
+      logger.warn('backup: cannot remove old files', { place: store.location, error })
     }
   }
 
@@ -268,7 +268,7 @@ export class Archiver {
       await pause(clock, REPORT_EVERY_MS, this.#stopping.signal)
       if (this.#stopping.signal.aborted) return
       logger.info('backup: archive', {
-        place: store.place,
+        place: store.location,
         revision: this.#position?.revisions.complete ?? 0,
         'lag-revisions': this.#lag.revisions,
         'lag-seconds': Math.round(this.#lag.behindMs(clock.wallMs())) / 1000,

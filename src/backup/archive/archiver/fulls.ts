@@ -7,18 +7,18 @@ import type { Clock, Logger } from '../../../env/index.js'
 import { checkedBlobs } from '../../snapshot/index.js'
 import { etcdserverpb } from '../../../proto/index.js'
 import { type ByteSource, EtcdDatabase, openSnapshot } from '../../../storage/index.js'
-import { fullName, spansOf } from '../names.js'
+import { fullName, timelinesOf } from '../names.js'
 import { revisionOf } from '../snapshot-revision.js'
 import type { ArchiveReader, ArchiveStore } from '../store.js'
 import type { ArchiverMetrics } from './metrics.js'
-import type { Position } from './session.js'
+import type { ArchivePosition } from './session.js'
 import { pause } from './wait.js'
 
 const LOOK_EVERY_MS = 500
 /** Shortest interval between two snapshots that are taken only for changed users or roles. */
-const ACCOUNTS_PAUSE_MS = 600_000
+const AUTH_PAUSE_MS = 600_000
 /** Revision of the users and roles in a cluster that never had any. */
-const UNUSED_ACCOUNTS = 1
+const UNUSED_AUTH_REVISION = 1
 /** File names have a resolution of one second. */
 const NAME_STEP_MS = 1_000
 const RETRY_MIN_MS = 1_000
@@ -36,11 +36,11 @@ export interface FullsOptions {
   /** Opens a separate connection, so that a broken watch does not interrupt the snapshot. `takeFulls` closes it. */
   readonly connect: () => Promise<Client>
   /** Position of the watch; undefined before it runs. */
-  readonly position: () => Position | undefined
+  readonly position: () => ArchivePosition | undefined
   /** Timeline of the newest log in the store. */
-  readonly storedSpan: () => string | undefined
+  readonly storedTimeline: () => string | undefined
   /** Revision of the users and roles; undefined until a member has reported it. */
-  readonly authStore: () => number | undefined
+  readonly authRevision: () => number | undefined
   /** Frees space before each snapshot. */
   readonly prune: () => Promise<void>
   readonly onSaved: () => void
@@ -51,31 +51,31 @@ export interface FullsOptions {
 export const takeFulls = async (options: FullsOptions): Promise<void> => {
   const { clock, logger, metrics, position, signal, prune, store } = options
   let retryMs = RETRY_MIN_MS
-  let span = ''
+  let timeline = ''
   let dueMs = 0
   let takenMs = -Infinity
   /** Revision of the users and roles in the newest snapshot. */
-  let authStore: number | undefined
+  let authRevision: number | undefined
   for (;;) {
     await pause(clock, LOOK_EVERY_MS, signal)
     if (signal.aborted) return
     const current = position()
-    const newAuthStore = options.authStore()
-    if (current !== undefined && newAuthStore !== undefined)
-      authStore ??= await archivedAccounts(options, current.span, newAuthStore)
-    const isOutdated = newAuthStore !== authStore && clock.monotonicMs() >= takenMs + ACCOUNTS_PAUSE_MS
-    if (current === undefined || (current.span === span && !isOutdated && !isDue(options, dueMs))) continue
+    const newAuthRevision = options.authRevision()
+    if (current !== undefined && newAuthRevision !== undefined)
+      authRevision ??= await archivedAuthRevision(options, current.timeline, newAuthRevision)
+    const isOutdated = newAuthRevision !== authRevision && clock.monotonicMs() >= takenMs + AUTH_PAUSE_MS
+    if (current === undefined || (current.timeline === timeline && !isOutdated && !isDue(options, dueMs))) continue
     try {
-      span = current.span
+      timeline = current.timeline
       // Another archiver may have taken a snapshot.
-      dueMs = isOutdated ? 0 : await nextFullMs(options, span)
+      dueMs = isOutdated ? 0 : await nextFullMs(options, timeline)
       if (!isDue(options, dueMs)) continue
       await prune()
       const name = await takeFull(options, current)
-      authStore = newAuthStore
+      authRevision = newAuthRevision
       takenMs = clock.monotonicMs()
       metrics.fullTime.set(Math.floor(clock.wallMs() / 1000))
-      logger.info('backup: saved a full snapshot', { file: `${store.place}/${name}` })
+      logger.info('backup: saved a full snapshot', { file: `${store.location}/${name}` })
       options.onSaved()
       retryMs = RETRY_MIN_MS
     } catch (error) {
@@ -92,12 +92,12 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
  * Returns the revision of the users and roles in the newest snapshot of a timeline, or `live` if that needs no reading.
  * They may have changed while no archiver ran: a new password of its own user always restarts it.
  */
-const archivedAccounts = async ({ store, logger }: FullsOptions, timelineId: string, live: number): Promise<number> => {
-  if (live <= UNUSED_ACCOUNTS) return live
+const archivedAuthRevision = async ({ store, logger }: FullsOptions, timelineId: string, live: number): Promise<number> => {
+  if (live <= UNUSED_AUTH_REVISION) return live
   let file: ArchiveReader | undefined
   try {
-    const span = spansOf(await store.list()).find(({ id }) => id === timelineId)
-    const newest = span?.fulls.at(-1)
+    const timeline = timelinesOf(await store.list()).find(({ id }) => id === timelineId)
+    const newest = timeline?.fulls.at(-1)
     if (newest === undefined) return live
     file = await store.open(newest.name)
     const database = await EtcdDatabase.open((await openSnapshot(file, true)).database)
@@ -117,14 +117,14 @@ const isDue = ({ clock, everyMs }: FullsOptions, dueMs: number): boolean => {
 }
 
 const nextFullMs = async ({ store, clock, everyMs }: FullsOptions, timelineId: string): Promise<number> => {
-  const span = spansOf(await store.list()).find(({ id }) => id === timelineId)
+  const timeline = timelinesOf(await store.list()).find(({ id }) => id === timelineId)
   // Snapshots from the future were taken while the clock was wrong.
-  const times = (span?.fulls ?? []).map(({ timeMs }) => timeMs).filter((ms) => ms <= clock.wallMs() + NAME_STEP_MS)
+  const times = (timeline?.fulls ?? []).map(({ timeMs }) => timeMs).filter((ms) => ms <= clock.wallMs() + NAME_STEP_MS)
   const newest = Math.max(0, ...times)
   return newest === 0 ? 0 : newest + everyMs
 }
 
-const takeFull = async (options: FullsOptions, current: Position): Promise<string> => {
+const takeFull = async (options: FullsOptions, current: ArchivePosition): Promise<string> => {
   const { store, clock, connect } = options
   const known = current.revisions.complete
   const client = await connect()
@@ -136,7 +136,7 @@ const takeFull = async (options: FullsOptions, current: Position): Promise<strin
       const revision = await contentRevision(content)
       if (revision < known) throw new Error(`the snapshot is of revision ${revision}, the archive knows ${known}`)
       await reached(options, current, revision)
-      return fullName(revision, clock.wallMs(), current.span)
+      return fullName(revision, clock.wallMs(), current.timeline)
     }
     return await store.save(blobsOf(parts), nameOf, options.signal)
   } finally {
@@ -147,7 +147,7 @@ const takeFull = async (options: FullsOptions, current: Position): Promise<strin
 /**
  * Checks the cluster id with a linearizable read, after which the member has applied everything that the archive holds.
  */
-const checkCluster = async (client: Client, { cluster }: Position, signal: AbortSignal): Promise<void> => {
+const checkCluster = async (client: Client, { cluster }: ArchivePosition, signal: AbortSignal): Promise<void> => {
   const { name, methods } = etcdserverpb.KVService
   const request = new etcdserverpb.RangeRequest()
   request.key = Buffer.from([0])
@@ -172,16 +172,16 @@ const contentRevision = async (content: ByteSource): Promise<number> => {
  * it, and there would be a gap before it.
  */
 const reached = async (
-  { clock, position, storedSpan, signal }: FullsOptions,
-  current: Position,
+  { clock, position, storedTimeline, signal }: FullsOptions,
+  current: ArchivePosition,
   revision: number,
 ): Promise<void> => {
   const deadlineMs = clock.monotonicMs() + REACHED_WITHIN_MS
-  const isReached = (): boolean => storedSpan() === current.span && current.revisions.complete >= revision
+  const isReached = (): boolean => storedTimeline() === current.timeline && current.revisions.complete >= revision
   while (!isReached()) {
-    if (signal.aborted || position()?.span !== current.span || clock.monotonicMs() > deadlineMs) break
+    if (signal.aborted || position()?.timeline !== current.timeline || clock.monotonicMs() > deadlineMs) break
     await pause(clock, REACHED_LOOK_MS, signal)
   }
-  if (position()?.span === current.span && isReached()) return
+  if (position()?.timeline === current.timeline && isReached()) return
   throw new Error(`the log did not come to revision ${revision} of the snapshot`)
 }

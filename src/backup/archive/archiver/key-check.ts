@@ -7,7 +7,7 @@
 import { type Clock, type Gauge, KeyRefused, type Logger, type Metrics } from '../../../env/index.js'
 import { Archive } from '../archive.js'
 import { NotInArchive, cover, findPointInTime, isoTime } from '../point-in-time.js'
-import type { FullFile, Span } from '../names.js'
+import type { FullFile, Timeline } from '../names.js'
 import { stoppableSource } from '../stoppable-source.js'
 import type { ArchiveSource } from '../store.js'
 import { pause } from './wait.js'
@@ -24,7 +24,7 @@ export interface ArchiveKeyCheckOptions {
   readonly metrics: Metrics
   readonly signal: AbortSignal
   /** Called when the newest state of the timeline that is being written cannot be restored. */
-  readonly onLocked: (span: string, reason: string) => void
+  readonly onLocked: (timeline: string, reason: string) => void
 }
 
 interface LockedTime {
@@ -77,7 +77,7 @@ export class ArchiveKeyCheck {
       } catch (error) {
         if (signal.aborted) return
         this.#isDue = true
-        logger.warn('backup: cannot check the keys of the archive, trying again', { place: store.place, error })
+        logger.warn('backup: cannot check the keys of the archive, trying again', { place: store.location, error })
         await pause(clock, RETRY_MS, signal)
       }
     }
@@ -86,20 +86,20 @@ export class ArchiveKeyCheck {
   async #check(currentId: string | undefined): Promise<LockedTime[]> {
     const [known, isThorough] = [this.#verdicts, this.#isThorough]
     const archive = await Archive.open(this.#store)
-    const current = archive.spans.find(({ id }) => id === currentId)
+    const current = archive.timelines.find(({ id }) => id === currentId)
     const newest = current && (await refusalOf(archive, current, current.fulls.at(-1), undefined, true))
     if (newest !== undefined) this.#options.onLocked(currentId!, newest)
     const verdicts = new Map<string, string | undefined>()
     const locked: LockedTime[] = []
-    for (const span of archive.spans) {
-      for (const [i, full] of span.fulls.entries()) {
-        const next = span.fulls[i + 1]
-        const isGrowing = span === current && next === undefined
+    for (const timeline of archive.timelines) {
+      for (const [i, full] of timeline.fulls.entries()) {
+        const next = timeline.fulls[i + 1]
+        const isGrowing = timeline === current && next === undefined
         let reason = isGrowing ? newest : known.get(full.name)
-        if (!isGrowing && !known.has(full.name)) reason = await refusalOf(archive.fresh(), span, full, next, isThorough)
+        if (!isGrowing && !known.has(full.name)) reason = await refusalOf(archive.fresh(), timeline, full, next, isThorough)
         if (!isGrowing) verdicts.set(full.name, reason)
         if (reason === undefined) continue
-        const toMs = next?.timeMs ?? (await archive.reachOf(span)).timeMs
+        const toMs = next?.timeMs ?? (await archive.reachOf(timeline)).timeMs
         const last = locked.at(-1)
         if (last?.toMs === full.timeMs) last.toMs = toMs
         else locked.push({ fromMs: full.timeMs, toMs, reason })
@@ -127,19 +127,19 @@ export class ArchiveKeyCheck {
 /** Names a missing key that a restore between `full` and `next`, or the end of the timeline, needs. */
 async function refusalOf(
   archive: Archive,
-  span: Span,
+  timeline: Timeline,
   full: FullFile | undefined,
   next: FullFile | undefined,
   isThorough: boolean,
 ): Promise<string | undefined> {
   try {
     if (full !== undefined) await (await archive.store.open(full.name, HEAD_BYTES)).close()
-    await archive.scanAll(archive.logsUntil(span, next?.timeMs ?? Infinity))
+    await archive.scanAll(archive.logsUntil(timeline, next?.timeMs ?? Infinity))
     if (full === undefined) return undefined
-    const last = next === undefined ? (await archive.endOf(span)).revision : Math.max(full.revision, next.revision - 1)
+    const last = next === undefined ? (await archive.endOf(timeline)).revision : Math.max(full.revision, next.revision - 1)
     const revision = isThorough ? last : full.revision
-    await findPointInTime(archive, { kind: 'revision', revision }, span.id)
-    await cover(archive, span, full, revision)
+    await findPointInTime(archive, { kind: 'revision', revision }, timeline.id)
+    await cover(archive, timeline, full, revision)
   } catch (error) {
     if (error instanceof KeyRefused) return error.message
     if (!(error instanceof NotInArchive)) throw error

@@ -49,9 +49,9 @@ export class LeasePoll {
     const unknown = [...listed].filter((id) => !this.#known.has(id))
     const ask = async (): Promise<void> => {
       for (let id = unknown.pop(); id !== undefined; id = unknown.pop()) {
-        const question = new etcdserverpb.LeaseTimeToLiveRequest()
-        question.id = id
-        const { grantedTtl } = await client.unary(name, methods.leaseTimeToLive, question, timeoutMs, signal)
+        const ttlRequest = new etcdserverpb.LeaseTimeToLiveRequest()
+        ttlRequest.id = id
+        const { grantedTtl } = await client.unary(name, methods.leaseTimeToLive, ttlRequest, timeoutMs, signal)
         // 0: the lease has ended since the listing.
         if (grantedTtl > 0) changes.set(id, grantedTtl)
       }

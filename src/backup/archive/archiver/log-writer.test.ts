@@ -78,7 +78,7 @@ const until = async (holds: () => boolean): Promise<void> => {
 
 t.test('a full disk delays the log and loses nothing', async (t) => {
   const { disk, store, log, durable } = setUp(t, 10_000)
-  await log.begin({ span: '0000000b', cluster: 'c', after: 1 })
+  await log.begin({ timeline: '0000000b', cluster: 'c', after: 1 })
   for (let revision = 2; revision <= 50; revision++) {
     if (revision === 20) {
       await until(() => durable.revision === 19)
@@ -93,10 +93,10 @@ t.test('a full disk delays the log and loses nothing', async (t) => {
   }
   await until(() => durable.revision === 50)
   await log.close()
-  const [span] = (await Archive.open(store)).spans
-  t.ok(span!.logs.length > 2, 'logs of the size that the store wants')
+  const [timeline] = (await Archive.open(store)).timelines
+  t.ok(timeline!.logs.length > 2, 'logs of the size that the store wants')
   let after = 1
-  for (const file of span!.logs) {
+  for (const file of timeline!.logs) {
     const { runs, corruptions } = await (await Archive.open(store)).scan(file)
     t.same(corruptions, [])
     t.match(runs, [{ after }])
@@ -107,8 +107,8 @@ t.test('a full disk delays the log and loses nothing', async (t) => {
 
 t.test('adding waits while too much is unwritten, unless the archiver stops', async (t) => {
   const { disk, store, log, stop } = setUp(t, 1e9)
-  await log.begin({ span: '0000000b', cluster: 'c', after: 1 })
-  await until(() => log.storedSpan === '0000000b')
+  await log.begin({ timeline: '0000000b', cluster: 'c', after: 1 })
+  await until(() => log.storedTimeline === '0000000b')
   disk.isFull = true
   let added = 0
   const adding = (async () => {
@@ -126,12 +126,12 @@ t.test('adding waits while too much is unwritten, unless the archiver stops', as
   await log.close()
   // Events after lost ones would look like a history with a hole.
   disk.isFull = false
-  await log.begin({ span: '0000000b', cluster: 'c', after: 99 })
+  await log.begin({ timeline: '0000000b', cluster: 'c', after: 99 })
   await log.events(eventsOf(100, 10), 100, 100, true)
   await log.close()
-  const [span] = (await Archive.open(store)).spans
-  t.equal(span!.logs.length, 1)
-  const { runs, corruptions } = await (await Archive.open(store)).scan(span!.logs[0]!)
+  const [timeline] = (await Archive.open(store)).timelines
+  t.equal(timeline!.logs.length, 1)
+  const { runs, corruptions } = await (await Archive.open(store)).scan(timeline!.logs[0]!)
   t.match(runs, [{ after: 1 }])
   t.ok(runs[0]!.to < 99, `up to ${runs[0]!.to}: what the last write has left`)
   t.ok(

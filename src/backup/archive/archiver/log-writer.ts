@@ -37,7 +37,7 @@ export interface LogWriterOptions {
 
 /** Point in a history after which the following records belong. */
 interface WatchStart {
-  readonly span: string
+  readonly timeline: string
   readonly cluster: string
   readonly after: number
 }
@@ -70,7 +70,7 @@ export class LogWriter {
   /** The log may end after the last written record. */
   #isWhole = true
   #written = 0
-  #storedSpan: string | undefined
+  #storedTimeline: string | undefined
   /** Start of the latest watch that began with nothing left to write. */
   #begunAfter = 0
   /** The archiver has stopped before the store took all records. */
@@ -120,8 +120,8 @@ export class LogWriter {
   }
 
   /** Timeline of the newest log in the store. */
-  get storedSpan(): string | undefined {
-    return this.#storedSpan
+  get storedTimeline(): string | undefined {
+    return this.#storedTimeline
   }
 
   /** Call it after `signal` has aborted and the last record was added. */
@@ -187,8 +187,8 @@ export class LogWriter {
 
   /** Pending records up to the start of the next log. */
   #nextBatch(): Pending[] {
-    const span = this.#pending[0]!.start?.span ?? this.#log?.start.span
-    const end = this.#pending.findIndex(({ start }, i) => i > 0 && start !== undefined && start.span !== span)
+    const timeline = this.#pending[0]!.start?.timeline ?? this.#log?.start.timeline
+    const end = this.#pending.findIndex(({ start }, i) => i > 0 && start !== undefined && start.timeline !== timeline)
     return this.#pending.splice(0, end < 0 ? this.#pending.length : end)
   }
 
@@ -201,15 +201,15 @@ export class LogWriter {
         const log = await this.#logFor(start)
         await log.writer.append(bytes)
         log.sizeBytes += bytes.length
-        this.#storedSpan = log.start.span
-        if (this.#complainedMs > -Infinity) logger.info('backup: writing again', { place: store.place })
+        this.#storedTimeline = log.start.timeline
+        if (this.#complainedMs > -Infinity) logger.info('backup: writing again', { place: store.location })
         this.#complainedMs = -Infinity
         return true
       } catch (error) {
         metrics.writeErrors.inc()
         if (clock.monotonicMs() - this.#complainedMs >= COMPLAIN_EVERY_MS) {
           this.#complainedMs = clock.monotonicMs()
-          logger.error('backup: cannot write, trying again', { place: store.place, error })
+          logger.error('backup: cannot write, trying again', { place: store.location, error })
         }
         if (isLast) return false
         await pause(clock, RETRY_MS, signal)
@@ -220,7 +220,7 @@ export class LogWriter {
   /** Returns the open log, or a new one if the records belong to another timeline. */
   async #logFor(start: WatchStart | undefined): Promise<OpenLog> {
     const open = this.#log
-    if (open !== undefined && (start === undefined || start.span === open.start.span)) return open
+    if (open !== undefined && (start === undefined || start.timeline === open.start.timeline)) return open
     if (start === undefined) throw new RangeError('records before the first watch')
     if (open !== undefined) {
       await open.writer.close()
@@ -232,7 +232,7 @@ export class LogWriter {
   async #openLog(start: WatchStart): Promise<OpenLog> {
     const { store, clock, writer } = this.#options
     const sinceMs = clock.wallMs()
-    const file = await store.create(logName(start.after, sinceMs, start.span, writer))
+    const file = await store.create(logName(start.after, sinceMs, start.timeline, writer))
     this.#log = { start, writer: file, sinceMs, sizeBytes: 0 }
     return this.#log
   }

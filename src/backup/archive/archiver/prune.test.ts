@@ -19,18 +19,18 @@ t.test('removes only files that no kept point in time needs', async (t) => {
       store,
       logger: silentLogger,
       nowMs: timeOf(100),
-      currentSpan: '0000000b',
+      currentTimeline: '0000000b',
     }
     const removed = await prune({ ...options, keepMs: keepHours * HOUR_MS })
     t.same(await prune({ ...options, keepMs: keepHours * HOUR_MS }), [], 'nothing is left to remove')
-    const { spans } = await Archive.open(store)
-    const span = spans.at(-1)!
-    const first = span.fulls[0]!
+    const { timelines } = await Archive.open(store)
+    const timeline = timelines.at(-1)!
+    const first = timeline.fulls[0]!
     t.ok(first.revision <= Math.max(20, 100 - keepHours), `${keepHours} h: from revision ${first.revision} on`)
     t.ok(first.revision + 24 > Math.min(92, 100 - keepHours), `${keepHours} h: and no more than needed`)
-    await cover(await Archive.open(store), span, first, 100)
-    t.equal(spans.length, keepHours > 90 ? 2 : 1, `${keepHours} h: the old span`)
+    await cover(await Archive.open(store), timeline, first, 100)
+    t.equal(timelines.length, keepHours > 90 ? 2 : 1, `${keepHours} h: the old span`)
     t.equal(removed.length > 0, keepHours < 80, `${removed.length} files`)
-    await t.rejects(cover(await Archive.open(store), span, first, 101), NotInArchive)
+    await t.rejects(cover(await Archive.open(store), timeline, first, 101), NotInArchive)
   }
 })

@@ -2,7 +2,7 @@
 
 import { KeyRefused, type Logger } from '../../../env/index.js'
 import { Archive, logsByWriter } from '../archive.js'
-import type { Span } from '../names.js'
+import type { Timeline } from '../names.js'
 import type { ArchiveStore } from '../store.js'
 
 export interface PruneOptions {
@@ -11,31 +11,31 @@ export interface PruneOptions {
   readonly nowMs: number
   readonly keepMs: number
   /** Timeline that is being written; it is kept regardless of its age. */
-  readonly currentSpan: string | undefined
+  readonly currentTimeline: string | undefined
 }
 
 /** Resolves with the names of the removed files. */
-export const prune = async ({ store, logger, nowMs, keepMs, currentSpan }: PruneOptions): Promise<string[]> => {
+export const prune = async ({ store, logger, nowMs, keepMs, currentTimeline }: PruneOptions): Promise<string[]> => {
   const archive = await Archive.open(store)
   const oldestMs = nowMs - keepMs
   const removed: string[] = []
-  for (const span of archive.spans) removed.push(...(await outdated(archive, span, oldestMs, span.id === currentSpan)))
+  for (const timeline of archive.timelines) removed.push(...(await outdated(archive, timeline, oldestMs, timeline.id === currentTimeline)))
   // Remove snapshots first: a snapshot without its log would look like a restorable point in time.
   removed.sort()
   for (const name of removed) await store.remove(name)
-  if (removed.length > 0) logger.info('backup: removed old files', { files: removed.length, place: store.place })
+  if (removed.length > 0) logger.info('backup: removed old files', { files: removed.length, place: store.location })
   return removed
 }
 
-const outdated = async (archive: Archive, span: Span, oldestMs: number, isCurrent: boolean): Promise<string[]> => {
+const outdated = async (archive: Archive, timeline: Timeline, oldestMs: number, isCurrent: boolean): Promise<string[]> => {
   // A finished timeline that ended before `oldestMs` is removed as a whole.
-  if (!isCurrent && newestNameMs(span) < oldestMs && (await archive.reachOf(span)).timeMs < oldestMs) {
-    return [...span.fulls, ...span.logs].map(({ name }) => name)
+  if (!isCurrent && newestNameMs(timeline) < oldestMs && (await archive.reachOf(timeline)).timeMs < oldestMs) {
+    return [...timeline.fulls, ...timeline.logs].map(({ name }) => name)
   }
-  const first = span.fulls.findLast(({ timeMs }) => timeMs <= oldestMs)
+  const first = timeline.fulls.findLast(({ timeMs }) => timeMs <= oldestMs)
   if (first === undefined) return []
-  const names = span.fulls.slice(0, span.fulls.indexOf(first)).map(({ name }) => name)
-  for (const logs of logsByWriter(span.logs)) {
+  const names = timeline.fulls.slice(0, timeline.fulls.indexOf(first)).map(({ name }) => name)
+  for (const logs of logsByWriter(timeline.logs)) {
     for (const [i, log] of logs.entries()) {
       const next = logs[i + 1]
       if (log.after >= first.revision) break
@@ -53,11 +53,11 @@ const outdated = async (archive: Archive, span: Span, oldestMs: number, isCurren
   return names
 }
 
-const newestNameMs = ({ fulls, logs }: Span): number => Math.max(...[...fulls, ...logs].map(({ timeMs }) => timeMs))
+const newestNameMs = ({ fulls, logs }: Timeline): number => Math.max(...[...fulls, ...logs].map(({ timeMs }) => timeMs))
 
 const isBefore = async (
   archive: Archive,
-  log: Span['logs'][number],
+  log: Timeline['logs'][number],
   revision: number,
   oldestMs: number,
 ): Promise<boolean> => {

@@ -6,14 +6,14 @@ import { Archive } from '../archive.js'
 import { applyListing } from '../lease-log.js'
 import type { LogScan } from '../log-scan.js'
 import { cover, NotInArchive } from '../point-in-time.js'
-import type { Span } from '../names.js'
-import { Revisions } from '../revisions.js'
+import type { Timeline } from '../names.js'
+import { RevisionJoiner } from '../revisions.js'
 import type { ArchiveStore } from '../store.js'
-import type { Position } from './session.js'
+import type { ArchivePosition } from './session.js'
 
 export interface Resumed {
   /** End of the archive; undefined if it is empty or cannot be continued. */
-  readonly position: Position | undefined
+  readonly position: ArchivePosition | undefined
   /** Reason why the archive cannot be continued. */
   readonly gap: string | undefined
   readonly leases: ReadonlyMap<LeaseId, number>
@@ -26,11 +26,11 @@ export interface Resumed {
  */
 export const resume = async (store: ArchiveStore, encrypts: boolean): Promise<Resumed> => {
   const archive = await Archive.open(store)
-  let newest: { readonly span: Span; readonly scan: LogScan; readonly to: number } | undefined
+  let newest: { readonly timeline: Timeline; readonly scan: LogScan; readonly to: number } | undefined
   let newestMs = -1
   let gap: string | undefined
-  for (const span of archive.spans) {
-    const { timeMs, refusal } = await archive.reachOf(span)
+  for (const timeline of archive.timelines) {
+    const { timeMs, refusal } = await archive.reachOf(timeline)
     if (refusal !== undefined && !encrypts) throw refusal
     if (timeMs < newestMs) continue
     if (refusal !== undefined) {
@@ -38,12 +38,12 @@ export const resume = async (store: ArchiveStore, encrypts: boolean): Promise<Re
       continue
     }
     let best: typeof newest
-    for (const scan of await archive.scanAll(archive.logsUntil(span, Infinity))) {
+    for (const scan of await archive.scanAll(archive.logsUntil(timeline, Infinity))) {
       const to = scan.runs.at(-1)?.to
       if (to === undefined || scan.cluster === undefined) continue
       // At equal revisions prefer the log with events, which can be compared with the cluster's.
       if (best === undefined || to > best.to || (to === best.to && best.scan.digest === undefined)) {
-        best = { span, scan, to }
+        best = { timeline, scan, to }
       }
     }
     if (best === undefined) continue
@@ -52,15 +52,15 @@ export const resume = async (store: ArchiveStore, encrypts: boolean): Promise<Re
   }
   const leases = new Map<LeaseId, number>()
   if (newest === undefined) return { position: undefined, gap, leases }
-  const { span, scan, to } = newest
-  const full = span.fulls.at(-1)
+  const { timeline, scan, to } = newest
+  const full = timeline.fulls.at(-1)
   try {
-    if (full !== undefined) await cover(archive, span, full, to)
+    if (full !== undefined) await cover(archive, timeline, full, to)
   } catch (error) {
     if (!(error instanceof NotInArchive || (encrypts && error instanceof KeyRefused))) throw error
     return { position: undefined, gap: error.message, leases }
   }
   for (const listing of scan.listings) applyListing(leases, listing)
-  const revisions = new Revisions(to, scan.digest)
-  return { position: { span: span.id, cluster: scan.cluster!, revisions }, gap: undefined, leases }
+  const revisions = new RevisionJoiner(to, scan.digest)
+  return { position: { timeline: timeline.id, cluster: scan.cluster!, revisions }, gap: undefined, leases }
 }

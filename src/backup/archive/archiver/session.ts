@@ -6,7 +6,7 @@ import { type Client, isUnimplemented } from '../../../client/index.js'
 import type { Clock, Logger } from '../../../env/index.js'
 import { etcdserverpb, leaseOf } from '../../../proto/index.js'
 import { encodeRecord, encodeSeen, RecordKind } from '../records.js'
-import { type KeyChange, Revisions } from '../revisions.js'
+import { type KeyChange, RevisionJoiner } from '../revisions.js'
 import type { Endpoints } from './endpoints.js'
 import type { Lag } from './lag.js'
 import type { LeasePoll } from './lease-poll.js'
@@ -25,10 +25,10 @@ const SILENT_MAX_MS = 15_000
 const LEASES_PAUSE_MS = 200
 
 /** Point in a history that the archive has reached. */
-export interface Position {
-  readonly span: string
+export interface ArchivePosition {
+  readonly timeline: string
   readonly cluster: string
-  readonly revisions: Revisions
+  readonly revisions: RevisionJoiner
 }
 
 /** The archive cannot be continued from its position; the message says why. */
@@ -47,17 +47,17 @@ export interface SessionOptions {
   readonly lag: Lag
   readonly leaseIntervalMs: number
   /** Position to continue from; undefined starts a new timeline at the cluster's current revision. */
-  readonly position: Position | undefined
-  readonly newSpan: () => string
+  readonly position: ArchivePosition | undefined
+  readonly newTimeline: () => string
   readonly signal: AbortSignal
   /** Called when the watch runs. */
-  onPosition(position: Position): void
+  onPosition(position: ArchivePosition): void
   /** Called with the revision of the users and roles. */
-  onAccounts(revision: number): void
+  onAuthRevision(revision: number): void
 }
 
 /** Watch response with its raw bytes, which are stored as they came. */
-interface WatchAnswer {
+interface RawWatchResponse {
   readonly bytes: Uint8Array
   readonly response: etcdserverpb.WatchResponse
 }
@@ -67,8 +67,8 @@ const RAW_WATCH = {
   kind: etcdserverpb.WatchService.methods.watch.kind,
   request: etcdserverpb.WatchRequestCodec,
   response: {
-    decode: (bytes: Uint8Array): WatchAnswer => ({ bytes, response: etcdserverpb.WatchResponseCodec.decode(bytes) }),
-    encode: ({ bytes }: WatchAnswer) => bytes,
+    decode: (bytes: Uint8Array): RawWatchResponse => ({ bytes, response: etcdserverpb.WatchResponseCodec.decode(bytes) }),
+    encode: ({ bytes }: RawWatchResponse) => bytes,
   },
 }
 
@@ -76,7 +76,7 @@ const RAW_WATCH = {
  * Resolves when `signal` aborts.
  * @throws Gap, or the error that ended the connection
  */
-export const follow = async (options: SessionOptions): Promise<void> => {
+export const runSession = async (options: SessionOptions): Promise<void> => {
   const session = new Session(options)
   await session.run()
 }
@@ -86,7 +86,7 @@ class Session {
   /** Aborts all parts of the session. */
   readonly #ended = new AbortController()
   #failure: Error | undefined
-  #revisions: Revisions
+  #revisions: RevisionJoiner
   #lastMs: number
   #isWriting = false
   /** Aborts the pause between two listings of leases. */
@@ -97,7 +97,7 @@ class Session {
 
   constructor(options: SessionOptions) {
     this.#options = options
-    this.#revisions = options.position?.revisions ?? new Revisions(0)
+    this.#revisions = options.position?.revisions ?? new RevisionJoiner(0)
     this.#lastMs = options.clock.monotonicMs()
     // Each call under way adds a listener.
     setMaxListeners(0, this.#ended.signal)
@@ -129,14 +129,14 @@ class Session {
   }
 
   /** Compares the cluster with the position. */
-  async #enter(): Promise<Position> {
-    const { position, newSpan, lag, leases } = this.#options
+  async #enter(): Promise<ArchivePosition> {
+    const { position, newTimeline, lag, leases } = this.#options
     const { cluster, revision } = await this.#readHead()
     if (position === undefined) {
       lag.restart(revision)
       leases.restart()
-      this.#revisions = new Revisions(revision)
-      return { span: newSpan(), cluster, revisions: this.#revisions }
+      this.#revisions = new RevisionJoiner(revision)
+      return { timeline: newTimeline(), cluster, revisions: this.#revisions }
     }
     const { complete } = position.revisions
     if (position.cluster !== cluster) {
@@ -163,9 +163,9 @@ class Session {
     return { cluster: hexId(header?.clusterId ?? 0n), revision }
   }
 
-  async #watch(position: Position): Promise<void> {
+  async #watch(position: ArchivePosition): Promise<void> {
     const { client, log, onPosition } = this.#options
-    const { revisions, cluster, span } = position
+    const { revisions, cluster, timeline } = position
     const create = new etcdserverpb.WatchCreateRequest()
     create.key = Buffer.from([0])
     create.rangeEnd = Buffer.from([0])
@@ -178,12 +178,12 @@ class Session {
     // Without it, a member that has lost the leader would stay silent.
     const headers = { hasleader: 'true' }
     const { name } = etcdserverpb.WatchService
-    const answers = client.stream(name, RAW_WATCH, request, Infinity, this.#ended.signal, headers)
-    for await (const { bytes, response } of answers) {
+    const responses = client.stream(name, RAW_WATCH, request, Infinity, this.#ended.signal, headers)
+    for await (const { bytes, response } of responses) {
       this.#lastMs = this.#options.clock.monotonicMs()
       if (response.canceled) throw refusal(response)
       if (response.created) {
-        await log.begin({ span, cluster, after: revisions.complete })
+        await log.begin({ timeline, cluster, after: revisions.complete })
         onPosition(position)
         this.#onBegun()
       } else if (response.events.length > 0) await this.#take(bytes, response)
@@ -248,17 +248,17 @@ class Session {
       // Learners do not serve the requests that are needed here.
       const urls = members.filter(({ isLearner }) => !isLearner).flatMap(({ clientUrls }) => clientUrls)
       if (endpoints.learn(urls.sort())) logger.info('backup: members', { endpoints: urls })
-      await this.#askAccounts()
+      await this.#askAuthRevision()
       await pause(clock, MEMBERS_EVERY_MS, this.#ended.signal)
     }
   }
 
-  async #askAccounts(): Promise<void> {
-    const { client, onAccounts } = this.#options
+  async #askAuthRevision(): Promise<void> {
+    const { client, onAuthRevision } = this.#options
     const { name, methods } = etcdserverpb.AuthService
     const request = new etcdserverpb.AuthStatusRequest()
     try {
-      onAccounts(
+      onAuthRevision(
         (await client.unary(name, methods.authStatus, request, CALL_TIMEOUT_MS, this.#ended.signal)).authRevision,
       )
     } catch (error) {

@@ -31,7 +31,7 @@ export interface S3Options {
 }
 
 export class S3Store implements ArchiveStore {
-  readonly place: string
+  readonly location: string
   readonly logBytesMax = LOG_BYTES_MAX
   readonly logAgeMaxMs: number
   readonly appendPauseMs = APPEND_PAUSE_MS
@@ -46,7 +46,7 @@ export class S3Store implements ArchiveStore {
     this.#bucket = bucket
     this.#fs = fs
     this.#temporary = `${temporaryDirectory}/quorate-backup-${id}`
-    this.place = bucket.url
+    this.location = bucket.url
     this.#memoryBytesMax = memoryBytesMax
     this.logAgeMaxMs = isWriter ? LOG_AGE_MAX_MS : ANY_LOG_AGE_MAX_MS
   }
@@ -68,12 +68,12 @@ export class S3Store implements ArchiveStore {
   async listOthers(): Promise<string[]> {
     const names = (await this.#bucket.list()).map(({ name }) => name).filter((name) => name !== '')
     if (names.length > 0) return names.filter((name) => !isArchiveName(name))
-    if (await this.#bucket.isObject()) throw new Error(`${this.place} is an object, not the prefix of an archive`)
+    if (await this.#bucket.isObject()) throw new Error(`${this.location} is an object, not the prefix of an archive`)
     return (await this.#bucket.listUploads()).map((name) => `${name} (unfinished upload)`)
   }
 
   async open(name: string, bytesMax = Infinity): Promise<ArchiveReader> {
-    const path = `${this.place}/${name}`
+    const path = `${this.location}/${name}`
     const blocks: Uint8Array[] = []
     let sizeBytes = 0
     let file: FileHandle | undefined
@@ -101,7 +101,7 @@ export class S3Store implements ArchiveStore {
   }
 
   async create(name: string): Promise<ArchiveWriter> {
-    if (await this.#bucket.has(name)) throw new Error(`${this.place}/${name}: exists already`)
+    if (await this.#bucket.has(name)) throw new Error(`${this.location}/${name}: exists already`)
     return new ObjectWriter(this.#bucket, name)
   }
 

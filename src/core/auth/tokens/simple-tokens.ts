@@ -81,7 +81,7 @@ export class SimpleTokens implements TokenKeeper {
   assign(grant: Grant): void {
     const nowMs = this.#options.clock.monotonicMs()
     this.#makeRoom(nowMs)
-    const token = textOf(grant)
+    const token = tokenText(grant)
     this.#drop(token)
     const owner = this.#ownerOf(grant.user)
     owner.tokens++
@@ -89,7 +89,7 @@ export class SimpleTokens implements TokenKeeper {
   }
 
   issue(grant: Grant): Promise<string> {
-    return Promise.resolve(textOf(grant))
+    return Promise.resolve(tokenText(grant))
   }
 
   applied(index: number): void {
@@ -136,9 +136,9 @@ export class SimpleTokens implements TokenKeeper {
   /** Finds the entry of a token with etcd's index. It is kept under that from then on, so that the next check is fast. */
   #rename(token: string, index: number): Entry | undefined {
     const prefix = token.slice(0, token.indexOf('.'))
-    const known = textOf({ prefix, index: index + 1 })
+    const known = tokenText({ prefix, index: index + 1 })
     const entry = this.#entries.get(known)
-    if (entry === undefined || token !== textOf({ prefix, index })) return undefined
+    if (entry === undefined || token !== tokenText({ prefix, index })) return undefined
     this.#entries.delete(known)
     this.#entries.set(token, entry)
     return entry
@@ -198,7 +198,7 @@ export class SimpleTokens implements TokenKeeper {
   }
 }
 
-const textOf = ({ prefix, index }: Pick<Grant, 'prefix' | 'index'>): string => `${prefix}.${index}`
+const tokenText = ({ prefix, index }: Pick<Grant, 'prefix' | 'index'>): string => `${prefix}.${index}`
 
 const UINT64_MAX = 2n ** 64n - 1n
 

@@ -1,7 +1,7 @@
 // Delivery of events: compaction, catching up, slow streams, fragments, publishing.
 import t from 'tap'
 import { seededRandom } from '../../../base/testing.js'
-import { WatchAnswerCodec, etcdserverpb } from '../../../proto/index.js'
+import { DirectWatchCodec, etcdserverpb } from '../../../proto/index.js'
 import { DEFAULT_WATCH_LIMITS } from './hub.js'
 import { Bench, FRAGMENT_BYTES, text } from './testing-bench.js'
 import { bytes, put, type Operation } from './testing.js'
@@ -333,8 +333,8 @@ t.test('watchers with equal events share one response; others do not', async (t)
   t.equal(first!.length, 2)
   t.ok(first!.every((response, i) => response === second![i] && response === third![i]))
   const shared = first![1]!
-  t.equal(WatchAnswerCodec.encode(shared), WatchAnswerCodec.encode(shared), 'encoded once')
-  t.same(WatchAnswerCodec.encode(shared), etcdserverpb.WatchResponseCodec.encode(shared))
+  t.equal(DirectWatchCodec.encode(shared), DirectWatchCodec.encode(shared), 'encoded once')
+  t.same(DirectWatchCodec.encode(shared), etcdserverpb.WatchResponseCodec.encode(shared))
   t.same(other.sink.read().map(text), [
     'id=7 rev=2, put a@2',
     'id=8 rev=2, put a@2',

@@ -47,7 +47,7 @@ export interface AgreedMember {
 }
 
 /** Agreement of all initial members to bootstrap one cluster. Its nonces distinguish it from all others. */
-export interface Beginning {
+export interface Bootstrap {
   readonly plan: BootstrapPlan
   /** Initial members, in the order of the plan. */
   readonly initialMembers: readonly AgreedMember[]
@@ -55,7 +55,7 @@ export interface Beginning {
 
 export type FormationStage =
   | { readonly kind: 'empty'; readonly plan: BootstrapPlan; readonly nonce: string }
-  | { readonly kind: 'agreed' | 'begun'; readonly bootstrap: Beginning }
+  | { readonly kind: 'agreed' | 'begun'; readonly bootstrap: Bootstrap }
   | {
       readonly kind: 'led'
       readonly clusterId: string
@@ -90,9 +90,9 @@ export type Decision =
   | { readonly kind: 'remember'; readonly clusterId: string; readonly proven: string | undefined }
   /** Read the archive that the cluster is restored from. */
   | { readonly kind: 'read' }
-  | { readonly kind: 'agree'; readonly bootstrap: Beginning }
+  | { readonly kind: 'agree'; readonly bootstrap: Bootstrap }
   /** Create the log of the bootstrap; when that is done, start consensus. */
-  | { readonly kind: 'begin'; readonly bootstrap: Beginning }
+  | { readonly kind: 'begin'; readonly bootstrap: Bootstrap }
   /** Forget the bootstrap and be empty again, with a new nonce. */
   | { readonly kind: 'leave'; readonly why: string }
   | { readonly kind: 'join'; readonly clusterId: string; readonly slots: readonly SlotUrls[] }
@@ -210,7 +210,7 @@ function whenEmpty(
   return { kind: 'agree', bootstrap: { plan, initialMembers: members } }
 }
 
-function whenAgreed(own: ProbeResponse, bootstrap: Beginning, seen: ReadonlyMap<SlotUrls, ProbeResult>): Decision {
+function whenAgreed(own: ProbeResponse, bootstrap: Bootstrap, seen: ReadonlyMap<SlotUrls, ProbeResult>): Decision {
   const others = bootstrap.initialMembers.filter(({ slot }) => slot !== own.slot)
   const responses = others.map((member) => ({ member, response: seen.get(member.slot) }))
   const hasBegun = responses.some(({ member, response }) => participationOf(member, bootstrap, response) === 'begun')
@@ -228,7 +228,7 @@ function whenAgreed(own: ProbeResponse, bootstrap: Beginning, seen: ReadonlyMap<
   return waits === undefined ? { kind: 'begin', bootstrap } : wait(`${waits} has not agreed yet`)
 }
 
-function whenBegun(own: ProbeResponse, bootstrap: Beginning, seen: ReadonlyMap<SlotUrls, ProbeResult>): Decision {
+function whenBegun(own: ProbeResponse, bootstrap: Bootstrap, seen: ReadonlyMap<SlotUrls, ProbeResult>): Decision {
   const { initialMembers } = bootstrap
   const quorum = quorumOf(initialMembers.length)
   const slotsWith = (part: Participation): SlotUrls[] =>
@@ -253,7 +253,7 @@ type Participation = 'unknown' | 'not yet' | 'agreed' | 'begun' | 'never'
 /** Tells whether an initial member takes part in the bootstrap. `never` is final, however old the probe result is. */
 function participationOf(
   { nonce }: AgreedMember,
-  bootstrap: Beginning,
+  bootstrap: Bootstrap,
   response: ProbeResult | undefined,
 ): Participation {
   if (response === undefined || !('stage' in response)) return 'unknown'
@@ -314,19 +314,19 @@ function difference(theirs: BootstrapPlan, ours: BootstrapPlan): string {
 }
 
 /** Returns the first start of the initial member `ownName`. Cluster id and member ids are unique to this bootstrap. */
-export const startOf = (bootstrap: Beginning, ownName: string): FirstStart & { readonly kind: 'new' } => ({
+export const startOf = (bootstrap: Bootstrap, ownName: string): FirstStart & { readonly kind: 'new' } => ({
   kind: 'new',
   initial: bootstrap.initialMembers.map(({ name, slot }) => ({ name, peerUrls: slot.split(',') })),
   ownName,
   token: `${bootstrap.plan.token}/${digestOf(noncesOf(bootstrap))}`,
 })
 
-const noncesOf = ({ initialMembers }: Beginning): string => initialMembers.map(({ nonce }) => nonce).join()
+const noncesOf = ({ initialMembers }: Bootstrap): string => initialMembers.map(({ nonce }) => nonce).join()
 
 const digestOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 32)
 
 /** Cluster id in the form of member lists. */
-export function clusterIdOf(bootstrap: Beginning): string {
+export function clusterIdOf(bootstrap: Bootstrap): string {
   const { initial, token } = startOf(bootstrap, '')
   return hexId(computeClusterId(initialRecords(initial, token).map(({ id }) => id)))
 }

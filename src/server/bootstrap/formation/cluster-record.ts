@@ -5,7 +5,7 @@ import { hexId } from '../../../base/index.js'
 import type { FileSystem } from '../../../env/index.js'
 import { writeWhole } from '../../../storage/index.js'
 import { readRecord } from '../replace/record.js'
-import { type Beginning, clusterIdOf } from './beginning.js'
+import { type Bootstrap, clusterIdOf } from './beginning.js'
 import { type ClusterRecord, decodeBootstrap, decodeClusterRecord, encodeClusterRecord } from './texts.js'
 
 export const BOOTSTRAP_FILE = 'place.json'
@@ -56,7 +56,7 @@ export async function recordedClusterId(fs: FileSystem, memberDir: string): Prom
 export const writeClusterRecord = (fs: FileSystem, memberDir: string, record: ClusterRecord): Promise<void> =>
   writeWhole(fs, memberDir, CLUSTER_FILE, encodeClusterRecord(record))
 
-export const readBootstrap = async (fs: FileSystem, memberDir: string): Promise<Beginning | undefined> =>
+export const readBootstrap = async (fs: FileSystem, memberDir: string): Promise<Bootstrap | undefined> =>
   decodeBootstrap((await readText(fs, `${memberDir}/${BOOTSTRAP_FILE}`)) ?? '')
 
 /** Returns the token with which this member bootstrapped the cluster in the state `auto`; undefined if it did not. */

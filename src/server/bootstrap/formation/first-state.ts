@@ -52,7 +52,7 @@ export class FirstState {
   }
 
   /** Describes the state that was read; `UNREAD` also when the archive has changed since. */
-  async look(): Promise<string> {
+  async describe(): Promise<string> {
     const { clock } = this.#env
     if (this.#state === UNREAD || clock.monotonicMs() - this.#checkedMs < CHECK_EVERY_MS) return this.#state
     this.#checkedMs = clock.monotonicMs()

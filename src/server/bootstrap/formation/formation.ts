@@ -14,7 +14,7 @@ import { probe } from './probe.js'
 import type { FirstState } from './first-state.js'
 import {
   type ProbeResponse,
-  type Beginning,
+  type Bootstrap,
   type Decision,
   type SlotUrls,
   type BootstrapPlan,
@@ -27,7 +27,7 @@ import {
 import { BOOTSTRAP_FILE, readBootstrap } from './cluster-record.js'
 import type { KnownCluster } from './known-cluster.js'
 import { type SlotListing, SlotLister, slotOf } from './listing.js'
-import { encodeProbeResponse, encodeBeginning } from './texts.js'
+import { encodeProbeResponse, encodeBootstrap } from './texts.js'
 
 const TASK = 'bootstrap or join a cluster'
 const CLUSTER_LIMIT_MS = 2_000
@@ -81,7 +81,7 @@ export class Formation {
   /** Stage that probes see; undefined until the log is read. */
   #stage: FormationStage | undefined
   /** Contents of `place.json`. It belongs to the log if their clusters are the same. */
-  #recalled: Beginning | undefined
+  #recalled: Bootstrap | undefined
   #member: Member | undefined
   #start: FirstStart | undefined
 
@@ -162,7 +162,7 @@ export class Formation {
   async settle(started: Started): Promise<void> {
     const { clusterId, recovered } = started
     const { known } = this.#parts
-    await known.belong(started)
+    await known.adopt(started)
     const bootstrap = this.#recalled
     // The log of a restored cluster begins with a snapshot that includes the initial members.
     const firstIndex = bootstrap === undefined || bootstrap.plan.from === '' ? 0 : bootstrap.initialMembers.length
@@ -196,7 +196,7 @@ export class Formation {
    * Describes the running member from now on. Until its cluster has a leader, watches whether it still can have one;
    * if not, calls `onLost`, and the next start bootstraps or joins anew.
    */
-  async follow(member: Member, onLost: (error: Error) => void): Promise<void> {
+  async monitor(member: Member, onLost: (error: Error) => void): Promise<void> {
     const { clock, signal } = this.#env
     this.#member = member
     while (this.#describe()?.stage.kind === 'begun' && !member.isClosing) {
@@ -210,7 +210,7 @@ export class Formation {
     }
   }
 
-  get #bootstrap(): Beginning | undefined {
+  get #bootstrap(): Bootstrap | undefined {
     return this.#stage !== undefined && 'bootstrap' in this.#stage ? this.#stage.bootstrap : undefined
   }
 
@@ -245,7 +245,7 @@ export class Formation {
     const seen = await this.#probeAll(others, names)
     const decision = decide(this.#describe()!, seen)
     if (decision.kind !== 'remember') return decision
-    await this.#parts.known.see(decision.clusterId, decision.proven)
+    await this.#parts.known.remember(decision.clusterId, decision.proven)
     return decide(this.#describe()!, seen)
   }
 
@@ -270,7 +270,7 @@ export class Formation {
   /** A member promises only one plan under a nonce. */
   async #plan({ own, initialMembers, expected }: SlotListing): Promise<void> {
     this.#urls = own
-    const from = (await this.#parts.firstState?.look()) ?? ''
+    const from = (await this.#parts.firstState?.describe()) ?? ''
     const plan: BootstrapPlan = { token: this.#parts.known.token, initialMembers, expected, from }
     const before = this.#stage?.kind === 'empty' ? this.#stage : undefined
     const isSame = JSON.stringify(before?.plan) === JSON.stringify(plan)
@@ -282,9 +282,9 @@ export class Formation {
     return [random.uint64(), random.uint64()].map((part) => part.toString(16).padStart(16, '0')).join('')
   }
 
-  async #begin(bootstrap: Beginning): Promise<void> {
+  async #begin(bootstrap: Bootstrap): Promise<void> {
     const { memberDir } = this.#config
-    await writeWhole(this.#env.fs, memberDir, BOOTSTRAP_FILE, encodeBeginning(bootstrap))
+    await writeWhole(this.#env.fs, memberDir, BOOTSTRAP_FILE, encodeBootstrap(bootstrap))
     this.#start = startOf(bootstrap, this.#config.name)
     this.#recalled = bootstrap
     this.#parts.eventHistory.did('bootstrapping a new cluster', {

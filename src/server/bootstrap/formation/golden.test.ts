@@ -7,7 +7,7 @@ import {
   decodeBootstrap,
   decodeClusterRecord,
   encodeProbeResponse,
-  encodeBeginning,
+  encodeBootstrap,
   encodeClusterRecord,
 } from './texts.js'
 
@@ -20,7 +20,7 @@ const indented = (json: string): string => JSON.stringify(JSON.parse(json), unde
 
 t.test('member/place.json, and the cluster id that follows from it', async (t) => {
   const bootstrap = decodeBootstrap(BOOTSTRAP)!
-  t.equal(encodeBeginning(bootstrap), indented(BOOTSTRAP))
+  t.equal(encodeBootstrap(bootstrap), indented(BOOTSTRAP))
   t.equal(clusterIdOf(bootstrap), '2367f98c0e0b1d9a')
 })
 

@@ -90,21 +90,21 @@ export class KnownCluster implements ClusterFacts {
     this.#isKept = false
     this.#seen = await readSeenCluster(this.#env.fs, memberDir, initialClusterToken)
     // From now on another token in the flags is the operator's decision to start anew.
-    if (this.#seen?.hasData === true) await this.see(this.#seen.clusterId, this.#seen.proven)
+    if (this.#seen?.hasData === true) await this.remember(this.#seen.clusterId, this.#seen.proven)
   }
 
   /**
    * Remembers a cluster durably.
    * @throws the error of the disk: the member must not continue without this memory
    */
-  async see(clusterId: string, proven: string | undefined): Promise<void> {
+  async remember(clusterId: string, proven: string | undefined): Promise<void> {
     const record = { clusterId, flag: this.#config.initialClusterToken, proven, hasData: false, removals: new Map() }
     if (!this.#isKept) await this.#write(record)
     this.#seen = record
   }
 
   /** Takes the cluster of the member's log as its own. Call it before the member is created. Idempotent; only reads. */
-  async belong(identity: Identity): Promise<void> {
+  async adopt(identity: Identity): Promise<void> {
     const clusterId = hexId(identity.clusterId)
     if (this.#own?.clusterId === clusterId) return
     const { fs } = this.#env
@@ -131,7 +131,7 @@ export class KnownCluster implements ClusterFacts {
   }
 
   /** Keeps the cluster of a member that has caught up, and asks the others for missing facts until `close`. */
-  async follow(member: RunningMember): Promise<void> {
+  async track(member: RunningMember): Promise<void> {
     await this.keep()
     // Members of one process have no peer ports.
     if (this.#isClosed || this.#env.peers !== undefined) return

@@ -10,9 +10,9 @@ import {
   urlTexts,
 } from '../../config/index.js'
 import { silentLogger } from '../../../env/index.js'
-import type { RegistryView } from '../../discovery/index.js'
+import type { DiscoveryView } from '../../discovery/index.js'
 import type { ServerEnvironment } from '../../environment.js'
-import { membersFromDns, openRegistry } from '../found-members.js'
+import { membersFromDns, openDiscovery } from '../found-members.js'
 import { patientLookup } from '../new-member.js'
 import type { SlotUrls } from './beginning.js'
 
@@ -38,7 +38,7 @@ type Environment = Pick<ServerEnvironment, 'clock' | 'logger' | 'lookup' | 'reso
 export class SlotLister {
   readonly #config: ServerConfig
   readonly #env: Environment
-  #discovery: RegistryView | undefined
+  #discovery: DiscoveryView | undefined
   #registered: { readonly atMs: number; readonly outcome: ListingOutcome } | undefined
 
   constructor(config: ServerConfig, env: Environment) {
@@ -81,7 +81,7 @@ export class SlotLister {
 
   async #fromDiscovery(): Promise<ListingOutcome> {
     const { clock } = this.#env
-    this.#discovery ??= await openRegistry(this.#config, clock)
+    this.#discovery ??= await openDiscovery(this.#config, clock)
     const last = this.#registered
     if (last !== undefined && clock.monotonicMs() - last.atMs < DISCOVERY_PAUSE_MS) return last.outcome
     const outcome = await this.#discovery.read().then(

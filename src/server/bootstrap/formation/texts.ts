@@ -1,7 +1,7 @@
 // JSON of the endpoints `/quorate/place` and `/quorate/cluster`, and of `member/place.json` and `member/cluster.json`.
 // Other releases read it, so the keys and their order are fixed, also where the types use other names.
 
-import type { ProbeResponse, Beginning, AgreedMember, BootstrapPlan, FormationStage } from './beginning.js'
+import type { ProbeResponse, Bootstrap, AgreedMember, BootstrapPlan, FormationStage } from './beginning.js'
 import type { TokenReport } from './tokens.js'
 
 /** A member's knowledge of its cluster beyond the replicated state. Ids are hex texts. */
@@ -22,7 +22,7 @@ function stageJson(stage: FormationStage): object {
   return { kind: stage.kind, beginning: bootstrapJson(stage.bootstrap) }
 }
 
-function bootstrapJson({ plan, initialMembers }: Beginning): object {
+function bootstrapJson({ plan, initialMembers }: Bootstrap): object {
   const founders = initialMembers.map(({ name, slot, nonce }) => ({ name, place: slot, nonce }))
   return { plan: planJson(plan), founders }
 }
@@ -72,9 +72,9 @@ function tokenOf(value: unknown): TokenReport | undefined {
   return isText(proven) ? { flag, proven } : { flag }
 }
 
-export const encodeBeginning = (bootstrap: Beginning): string => JSON.stringify(bootstrapJson(bootstrap), undefined, 2)
+export const encodeBootstrap = (bootstrap: Bootstrap): string => JSON.stringify(bootstrapJson(bootstrap), undefined, 2)
 
-export const decodeBootstrap = (text: string): Beginning | undefined => bootstrapOf(objectOf(text))
+export const decodeBootstrap = (text: string): Bootstrap | undefined => bootstrapOf(objectOf(text))
 
 function stageOf(value: unknown): FormationStage | undefined {
   if (!isObject(value)) return undefined
@@ -87,7 +87,7 @@ function stageOf(value: unknown): FormationStage | undefined {
   return { kind, clusterId, hasLeader, ...(token !== undefined && { token }) }
 }
 
-function bootstrapOf(value: unknown): Beginning | undefined {
+function bootstrapOf(value: unknown): Bootstrap | undefined {
   if (!isObject(value)) return undefined
   const plan = planOf(value['plan'])
   const initialMembers = listOf(value['founders'], memberOf)

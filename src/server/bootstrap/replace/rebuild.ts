@@ -107,12 +107,12 @@ export class Rebuild {
    * last rebuild was, because it must not vote with such a log. With only one other voter it may, and is not rebuilt:
    * that voter has all entries, and leads.
    */
-  async afterLoss(): Promise<void> {
+  async planAfterLostEntries(): Promise<void> {
     if (this.#config.selfHealing) await this.#plan('lost')
   }
 
   /** Handles data of a running member that differs from all others'. Returns true if the next start rebuilds it. */
-  async afterDifference({ id, clusterId, state }: Member): Promise<boolean> {
+  async planAfterDivergence({ id, clusterId, state }: Member): Promise<boolean> {
     if (!this.#config.selfHealing) return false
     const nowMs = this.#env.clock.wallMs()
     const last = await this.#read()

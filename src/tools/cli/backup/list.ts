@@ -1,4 +1,4 @@
-import { Archive, isoTime, listSpans, type SpanRange } from '../../../backup/archive/index.js'
+import { Archive, isoTime, listTimelines, type TimelineRange } from '../../../backup/archive/index.js'
 import { humanBytes } from '../../../server/config/index.js'
 import { KEYS_FLAG } from '../common/encryption-keys.js'
 import { checkFormat, type Field, FORMAT_FLAG, formatRows } from '../common/format.js'
@@ -14,16 +14,16 @@ export const list: Subcommand = {
     const format = flags.text(FORMAT_FLAG.name)
     checkFormat(format)
     const store = await openSource(flags)
-    const ranges = await listSpans(await Archive.open(store), (span, { message }) => {
+    const ranges = await listTimelines(await Archive.open(store), (span, { message }) => {
       process.stderr.write(`Warning: span ${span} is left out: ${message}\n`)
     })
-    if (ranges.length === 0) throw new CommandFailed(`${store.place}: nothing that can be restored`)
+    if (ranges.length === 0) throw new CommandFailed(`${store.location}: nothing that can be restored`)
     process.stdout.write(formatRows(format, ranges.map(fieldsOf)))
   },
 }
 
-const fieldsOf = (range: SpanRange): Field[] => [
-  { json: 'span', field: 'Span', title: 'SPAN', value: range.span },
+const fieldsOf = (range: TimelineRange): Field[] => [
+  { json: 'span', field: 'Span', title: 'SPAN', value: range.timeline },
   { json: 'firstRevision', field: 'FirstRevision', title: 'FROM REVISION', value: range.firstRevision },
   { json: 'lastRevision', field: 'LastRevision', title: 'TO REVISION', value: range.lastRevision },
   { json: 'firstTime', field: 'FirstTime', title: 'FROM TIME', value: isoTime(range.firstMs) },

@@ -50,11 +50,11 @@ export const newestStates: Archives = {
       })
       try {
         // Only a time that reaches the last readable change can depend on those after it.
-        const isEnd = timeMs !== undefined && point.revision === (await archive.reachOf(point.span)).revision
+        const isEnd = timeMs !== undefined && point.revision === (await archive.reachOf(point.timeline)).revision
         if (isEnd) await checkLastLog(archive)
-        const { timeMs: endMs } = await archive.endOf(point.span)
+        const { timeMs: endMs } = await archive.endOf(point.timeline)
         checkEnd(endMs)
-        for (const { id, fulls, logs } of timeMs === undefined ? archive.spans : []) {
+        for (const { id, fulls, logs } of timeMs === undefined ? archive.timelines : []) {
           if (fulls.length > 0 || logs.every(({ timeMs }) => timeMs < endMs)) continue
           logger.warn('later changes cannot be restored: their span has no full snapshot', { span: id })
         }
@@ -87,7 +87,7 @@ const checkNames = async (store: Store): Promise<void> => {
   })
   if (copied !== undefined) {
     throw new Error(
-      `${store.place}: a copy is in progress, or was interrupted: ${copied}; finish it, or remove that file`,
+      `${store.location}: a copy is in progress, or was interrupted: ${copied}; finish it, or remove that file`,
     )
   }
   if (names.size > 0 || others.length === 0) return
@@ -95,7 +95,7 @@ const checkNames = async (store: Store): Promise<void> => {
   const remedy = others.some((name) => name.endsWith('.db'))
     ? 'a snapshot file is restored by `quorate snapshot restore`'
     : 'name the directory with the full-*.db files'
-  throw new Error(`${store.place} holds no archive, but ${named}; ${remedy}. An empty cluster needs an empty directory`)
+  throw new Error(`${store.location} holds no archive, but ${named}; ${remedy}. An empty cluster needs an empty directory`)
 }
 
 const withStore = async <T>(from: string, use: (store: Store) => Promise<T>): Promise<T> => {

@@ -1,16 +1,16 @@
 import t from 'tap'
-import type { OpenPointInTime, SpanRange } from '../../../backup/archive/index.js'
+import type { OpenPointInTime, TimelineRange } from '../../../backup/archive/index.js'
 import { summaryOf } from './restore-summary.js'
 
 const START_MS = Date.UTC(2026, 0, 31)
 const MINUTE_MS = 60_000
 
 const rangeOf = (
-  span: string,
+  timeline: string,
   revisions: readonly [number, number],
   minutes: readonly [number, number],
-): SpanRange => ({
-  span,
+): TimelineRange => ({
+  timeline,
   firstRevision: revisions[0],
   lastRevision: revisions[1],
   firstMs: START_MS + minutes[0] * MINUTE_MS,
@@ -25,14 +25,14 @@ const pointOf = (state: Partial<OpenPointInTime['state']> = {}): OpenPointInTime
     revision: 20,
     seenMs: START_MS + 10 * MINUTE_MS,
     base: { name: 'full.db', revision: 15 },
-    span: { id: 'a' },
+    timeline: { id: 'a' },
     state: { keys: 3, leases: 2, guessedLeases: 0, bumpRevision: 0, isCompacted: false, isKubernetes: false, ...state },
   }) as OpenPointInTime
 
 t.test('describes what was restored and what is missing', async (t) => {
-  const spans = [rangeOf('a', [1, 20], [0, 10])]
+  const timelines = [rangeOf('a', [1, 20], [0, 10])]
   t.equal(
-    summaryOf(pointOf(), { kind: 'newest' }, spans, 'x.db'),
+    summaryOf(pointOf(), { kind: 'newest' }, timelines, 'x.db'),
     [
       'Restored revision 20, archived at 2026-01-31T00:10:00.000Z, to x.db',
       '3 keys, 2 leases, from full.db and 5 revisions after it, span a',
@@ -41,23 +41,23 @@ t.test('describes what was restored and what is missing', async (t) => {
   )
   const kubernetes = pointOf({ bumpRevision: 1e9, isCompacted: true, isKubernetes: true, guessedLeases: 1 })
   t.match(
-    summaryOf(kubernetes, { kind: 'newest' }, spans, 'x.db'),
+    summaryOf(kubernetes, { kind: 'newest' }, timelines, 'x.db'),
     /\n1 leases ended .*\nRevision increased by 1000000000 .* \(a store of Kubernetes\)\n$/,
   )
   const at = (minute: number) => ({ kind: 'time', timeMs: START_MS + minute * MINUTE_MS }) as const
-  t.notMatch(summaryOf(pointOf(), at(10.1), spans, 'x.db'), /Nothing is known/)
-  t.match(summaryOf(pointOf(), at(11), spans, 'x.db'), /Nothing is known of the time from 2026-01-31T00:10:00.000Z on/)
+  t.notMatch(summaryOf(pointOf(), at(10.1), timelines, 'x.db'), /Nothing is known/)
+  t.match(summaryOf(pointOf(), at(11), timelines, 'x.db'), /Nothing is known of the time from 2026-01-31T00:10:00.000Z on/)
 })
 
 t.test('names other histories with the same point in time', async (t) => {
-  const spans = [
+  const timelines = [
     rangeOf('a', [1, 20], [0, 10]),
     rangeOf('b', [18, 25], [20, 30]),
     rangeOf('c', [21, 25], [9, 30]),
     rangeOf('d', [21, 25], [20, 30]),
   ]
   const othersOf = (target: Parameters<typeof summaryOf>[1]): string[] =>
-    [...summaryOf(pointOf(), target, spans, 'x.db').matchAll(/--span (\w)/g)].map(([, id]) => id!)
+    [...summaryOf(pointOf(), target, timelines, 'x.db').matchAll(/--span (\w)/g)].map(([, id]) => id!)
   t.same(othersOf({ kind: 'revision', revision: 20 }), ['b', 'c'])
   t.same(othersOf({ kind: 'time', timeMs: START_MS + 10 * MINUTE_MS }), ['c'])
 })

@@ -1,6 +1,6 @@
 // Summary of a restore, with everything that its user should know about the restored point in time.
 
-import { isoTime, type OpenPointInTime, type SpanRange, type Target } from '../../../backup/archive/index.js'
+import { isoTime, type OpenPointInTime, type TimelineRange, type RecoveryTarget } from '../../../backup/archive/index.js'
 
 /** Without changes an archiver records at this interval that nothing is missing, possibly with a small delay. */
 const KNOWN_AFTER_MS = 15_000
@@ -8,16 +8,16 @@ const KNOWN_AFTER_MS = 15_000
 /** `spans`: all spans of the archive. */
 export const summaryOf = (
   point: OpenPointInTime,
-  target: Target,
-  spans: readonly SpanRange[],
+  target: RecoveryTarget,
+  timelines: readonly TimelineRange[],
   destination: string,
 ): string => {
-  const { revision, seenMs, base, state, span } = point
+  const { revision, seenMs, base, state, timeline } = point
   const { keys, leases, guessedLeases, isCompacted, isKubernetes, bumpRevision } = state
   const seen = seenMs === undefined ? '' : `, archived at ${isoTime(seenMs)}`
   const lines = [
     `Restored revision ${revision}${seen}, to ${destination}`,
-    `${keys} keys, ${leases} leases, from ${base.name} and ${revision - base.revision} revisions after it, span ${span.id}`,
+    `${keys} keys, ${leases} leases, from ${base.name} and ${revision - base.revision} revisions after it, span ${timeline.id}`,
   ]
   if (guessedLeases > 0) {
     lines.push(`${guessedLeases} leases ended before their TTL was recorded: they get 60 s`)
@@ -27,23 +27,23 @@ export const summaryOf = (
     lines.push(`Revision increased by ${bumpRevision} and everything before marked as compacted${why}`)
   } else if (isCompacted) lines.push('History before that revision is not included')
   else lines.push('History is included')
-  const lastMs = spans.find((range) => range.span === span.id)?.lastMs ?? Infinity
+  const lastMs = timelines.find((range) => range.timeline === timeline.id)?.lastMs ?? Infinity
   if (target.kind === 'time' && target.timeMs > lastMs + KNOWN_AFTER_MS) {
     lines.push(`Nothing is known of the time from ${isoTime(lastMs)} on: changes after it are missing`)
   }
   const targetMs = target.kind === 'time' ? target.timeMs : seenMs
-  for (const other of spans) {
-    if (other.span === span.id || !containsTarget(other, target, targetMs)) continue
+  for (const other of timelines) {
+    if (other.timeline === timeline.id || !containsTarget(other, target, targetMs)) continue
     lines.push(
-      `Span ${other.span} also contains that point in time, perhaps from another history: --span ${other.span} restores it`,
+      `Span ${other.timeline} also contains that point in time, perhaps from another history: --span ${other.timeline} restores it`,
     )
   }
   return lines.map((line) => `${line}\n`).join('')
 }
 
 const containsTarget = (
-  { firstRevision, lastRevision, firstMs, lastMs }: SpanRange,
-  target: Target,
+  { firstRevision, lastRevision, firstMs, lastMs }: TimelineRange,
+  target: RecoveryTarget,
   targetMs: number | undefined,
 ): boolean =>
   (target.kind === 'revision' && firstRevision <= target.revision && target.revision <= lastRevision) ||

@@ -3,11 +3,11 @@ import {
   Archive,
   findLostEnd,
   isoTime,
-  listSpans,
+  listTimelines,
   type OpenPointInTime,
   openPointInTime,
   stoppableSource,
-  type Target,
+  type RecoveryTarget,
 } from '../../../backup/archive/index.js'
 import { parsePointInTime } from '../../../base/index.js'
 import { nodeFileSystem, openLogger, systemClock } from '../../../host/index.js'
@@ -67,7 +67,7 @@ export const restore: Subcommand = {
 }
 
 interface RestoreRequest {
-  readonly target: Target
+  readonly target: RecoveryTarget
   readonly bumpRevision: number | undefined
   /** Snapshot file to write; empty if `member` is set. */
   readonly output: string
@@ -83,14 +83,14 @@ const restorePointInTime = async (
   const logger = openLogger({ level: 'warn', format: 'console', outputs: ['stderr'], rotation: undefined })
   const archive = await Archive.open(stoppableSource(await openSource(flags), signal))
   const onCorruption = (error: Error): void => logger.warn('corrupt snapshot, using an older one', { error })
-  const span = flags.text('span') || undefined
+  const timeline = flags.text('span') || undefined
   const fs = nodeFileSystem()
   const progress = new ProgressLine()
   const show = (share: number): void => progress.show(`writing ${output || member!.dataDir}`, share)
   let point: OpenPointInTime | undefined
   const open = async (): Promise<StoredState> => {
-    point = await openPointInTime({ archive, target, span, bumpRevision, onCorruption })
-    const isEnd = target.kind !== 'revision' && point.revision === (await archive.reachOf(point.span)).revision
+    point = await openPointInTime({ archive, target, timeline, bumpRevision, onCorruption })
+    const isEnd = target.kind !== 'revision' && point.revision === (await archive.reachOf(point.timeline)).revision
     const lostEnd = isEnd ? await findLostEnd(archive) : undefined
     if (lostEnd !== undefined) logger.warn('the end of the archive is corrupt', { error: lostEnd })
     return bumpedState(point.state, point.state.bumpRevision)
@@ -105,8 +105,8 @@ const restorePointInTime = async (
     }
     progress.end()
     // The restore has succeeded, even if the other spans cannot be read.
-    const spans = await listSpans(archive).catch(() => [])
-    process.stdout.write(summaryOf(point!, target, spans, output || member!.dataDir))
+    const timelines = await listTimelines(archive).catch(() => [])
+    process.stdout.write(summaryOf(point!, target, timelines, output || member!.dataDir))
   } catch (error) {
     throw fileError(error, output || member!.dataDir)
   } finally {
@@ -124,7 +124,7 @@ const checkOutput = async (path: string): Promise<undefined> => {
   if (!(await isDirectory(directory))) throw new CommandFailed(`--output: no directory ${directory}`, Exit.badArguments)
 }
 
-const targetOf = (flags: FlagValues): Target => {
+const targetOf = (flags: FlagValues): RecoveryTarget => {
   const revision = flags.count('to-revision')
   const time = flags.text('to-time')
   if (revision > 0 && time !== '') {

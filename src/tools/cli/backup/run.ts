@@ -3,7 +3,7 @@ import { createServer, type Server } from 'node:http'
 import { Archiver } from '../../../backup/archive/index.js'
 import { Client } from '../../../client/index.js'
 import { splitHostPort } from '../../../server/config/index.js'
-import { followKeyFile } from '../../../storage/encryption/index.js'
+import { watchKeyFile } from '../../../storage/encryption/index.js'
 import { EARLY_LOGGING, nodeFileSystem, onStopSignal, openLogger, systemClock } from '../../../host/index.js'
 import { metricsPage } from '../../../api/http/index.js'
 import { MetricsRegistry } from '../../../telemetry/metrics/index.js'
@@ -59,7 +59,7 @@ export const run: Subcommand = {
       logger,
       metrics,
       writer,
-      newSpan: randomId,
+      newTimeline: randomId,
       endpoints,
       connect: async (endpoint) => Client.connect({ ...connection, tls: await tlsOf(flags), endpoint }),
       fullEveryMs: durationAtLeast(flags, 'full-every', 1_000),
@@ -75,7 +75,7 @@ export const run: Subcommand = {
     const stopWatchingKeys =
       keyFile === ''
         ? undefined
-        : await followKeyFile(keyFile, parts, async (keys) => archiver.noteKeys(store.useKeys(keys)))
+        : await watchKeyFile(keyFile, parts, async (keys) => archiver.noteKeys(store.useKeys(keys)))
     // The archiver's timers do not keep the process alive, and there may be no connection.
     const alive = setInterval(() => undefined, TIMER_MAX_MS)
     await new Promise<void>((resolve) => {

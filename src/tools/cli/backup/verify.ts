@@ -35,7 +35,7 @@ export const verify: Subcommand = {
 
 /** For an intact encrypted archive, the last finding lists the keys that it needs. */
 async function* findingsOf(store: SealedStore, progress: ProgressLine): AsyncGenerator<ArchiveFinding> {
-  const reads = new ReadProgress(await store.list(), (share) => progress.show(`verifying ${store.place}`, share))
+  const reads = new ReadProgress(await store.list(), (share) => progress.show(`verifying ${store.location}`, share))
   let isIntact = true
   for await (const finding of verifyArchive(await Archive.open(reads.trackArchive(store)))) {
     isIntact &&= finding.problem === undefined

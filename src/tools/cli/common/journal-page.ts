@@ -2,15 +2,15 @@
 
 import type { Build } from '../../../base/index.js'
 import type { ClientOptions } from '../../../client/index.js'
-import type { EventHistoryBody, LinksPage } from '../../../server/index.js'
-import { fetchPage } from '../../../net/index.js'
+import type { EventHistoryBody, LinksBody } from '../../../server/index.js'
+import { getFromMember } from '../../../net/index.js'
 import { plainText } from './format.js'
 
 export type HistoryStep = EventHistoryBody['steps'][number]
 export type HistoryWait = EventHistoryBody['waits'][number]
-export type ReportedLink = NonNullable<LinksPage['links']>[number]
+export type ReportedLink = NonNullable<LinksBody['links']>[number]
 /** Older releases report no `build`. */
-export type MemberPage = EventHistoryBody & LinksPage & { readonly build?: Build }
+export type MemberPage = EventHistoryBody & LinksBody & { readonly build?: Build }
 
 /** Fetches the event history. Returns undefined for etcd members, which have none, and for sockets. Never rejects. */
 export const eventHistoryAt = async (
@@ -37,7 +37,7 @@ const jsonAt = async (
   const { ca, cert, key, skipVerify } = tls ?? {}
   const options = { ca, cert, key, rejectUnauthorized: skipVerify !== true }
   try {
-    const { status, body } = await fetchPage(base, path, timeoutMs, options)
+    const { status, body } = await getFromMember(base, path, timeoutMs, options)
     return status === 200 ? JSON.parse(body) : undefined
   } catch {
     return undefined

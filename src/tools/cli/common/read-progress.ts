@@ -42,7 +42,7 @@ export class ReadProgress {
   /** Returns `source` with its reads counted. */
   trackArchive(source: ArchiveSource): ArchiveSource {
     return {
-      place: source.place,
+      location: source.location,
       logAgeMaxMs: source.logAgeMaxMs,
       aheadBytesMax: source.aheadBytesMax,
       list: () => source.list(),

@@ -13,7 +13,7 @@ const TIMEOUT_MS = 5_000
 /** Serves `answer` as the API of Kubernetes; the result asks as the pod `name` does. */
 const kubernetes = async (t: Test, answer: RequestListener) => {
   const lab = new CertificateLab()
-  lab.authority('ca')
+  lab.createCa('ca')
   lab.certificate('ca', 'api')
   writeFileSync(lab.path('token'), 'secret\n')
   writeFileSync(lab.path('namespace'), 'store')
@@ -83,7 +83,7 @@ t.test('a member stays in any doubt, and does not wait for long', { skip: missin
   t.match(await ask('etcd-3', { KUBERNETES_SERVICE_PORT_HTTPS: '1' }), /ECONNREFUSED/)
   t.match(await ask('etcd-3', { KUBERNETES_SERVICE_HOST: '' }), /is not set/)
   for (const name of ['', 'etcd', 'etcd-', 'etcd-x7', '../x-3']) t.match(await ask(name), /not the name of a pod/, name)
-  lab.authority('other')
+  lab.createCa('other')
   writeFileSync(lab.path('ca.crt'), lab.read('other.crt'))
   t.match(
     await ask('etcd-3'),

@@ -1,7 +1,7 @@
 // How the proxy reaches an endpoint: its URL, TLS, keepalive pings, and the HTTP proxy of the environment.
 
 import { openTunnel, parseEndpoint, proxyFor } from '../../../client/index.js'
-import type { Keepalive, Tunnel } from '../../../net/index.js'
+import type { Keepalive, ProxyTunnel } from '../../../net/index.js'
 import type { FlagValues } from '../common/flags.js'
 import { timerMsOf } from './flags.js'
 
@@ -17,13 +17,13 @@ export function urlOf(endpoint: string, prefersTls: boolean): string {
   return `http${s}://${target.replace(/^:/, 'localhost:')}${/:\d+$/.test(target) ? '' : ':443'}`
 }
 
-export function tunnelTo(url: string): Tunnel | undefined {
+export function tunnelTo(url: string): ProxyTunnel | undefined {
   const authority = /^https?:\/\/(.*)/.exec(url)?.[1]
   const proxy = authority === undefined ? undefined : proxyFor(`https://${authority}`)
   if (authority === undefined || proxy === undefined) return undefined
   const port = Number(proxy.port || (proxy.protocol === 'https:' ? 443 : 80))
   return {
-    place: { host: proxy.hostname.replace(/^\[|\]$/g, ''), port },
+    address: { host: proxy.hostname.replace(/^\[|\]$/g, ''), port },
     open: (socket) => openTunnel(socket, proxy, authority),
   }
 }

@@ -13,7 +13,7 @@ import {
 import { type MetricsRegistry } from '../../../telemetry/metrics/index.js'
 import { bytesOfText, errors, etcdserverpb } from '../../../proto/index.js'
 import type { Upstream } from '../../grpc-proxy/index.js'
-import { fetchPage, peerRequestOptions } from '../../../net/index.js'
+import { getFromMember, peerRequestOptions } from '../../../net/index.js'
 import { urlOf } from './members.js'
 import type { MemberTls } from './tls.js'
 
@@ -38,9 +38,9 @@ const REFUSALS = [errors.permissionDenied.message, errors.userNameEmpty.message]
 export function proxyPages(parts: PageParts): Respond {
   const { upstream, metrics, self } = parts
   const { range } = KVService.methods
-  const cluster = () => readProblem((signal) => upstream.ask(KVService, range, READ, { headers: {}, signal }))
+  const cluster = () => readProblem((signal) => upstream.unary(KVService, range, READ, { headers: {}, signal }))
   const own = async () =>
-    (await readProblem((signal) => self.ask(KVService, range, READ, { headers: {}, signal }))) || watchProblem(self)
+    (await readProblem((signal) => self.unary(KVService, range, READ, { headers: {}, signal }))) || watchProblem(self)
   const pages = new Map<string, Respond>([
     ['/health', healthPage(cluster)],
     ['/proxy/health', healthPage(own)],
@@ -89,7 +89,7 @@ async function watchProblem(self: Upstream): Promise<string> {
 async function memberMetrics({ upstream, memberTls }: PageParts, response: Parameters<Respond>[1]): Promise<void> {
   for (const endpoint of upstream.links.endpoints) {
     const url = urlOf(endpoint, memberTls.isWanted)
-    const page = await fetchPage(url, '/metrics', METRICS_MS, peerRequestOptions(memberTls.settings)).catch(
+    const page = await getFromMember(url, '/metrics', METRICS_MS, peerRequestOptions(memberTls.settings)).catch(
       () => undefined,
     )
     if (page?.status === 200) return send(response, 200, { 'Content-Type': 'text/plain; version=0.0.4' }, page.body)

@@ -42,7 +42,7 @@ t.test('insecure discovery uses the endpoints of both services', async (t) => {
 t.test('secure discovery needs certificates for the domain', { skip: missingOpenssl }, async (t) => {
   const lab = new CertificateLab()
   t.teardown(() => lab.close())
-  lab.authority('ca')
+  lab.createCa('ca')
   lab.certificate('ca', 'good', { names: 'DNS:x.test' })
   lab.certificate('ca', 'other', { names: 'DNS:localhost' })
   const [good, other] = [await listen(t, lab, 'good'), await listen(t, lab, 'other')]
