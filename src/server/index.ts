@@ -1,6 +1,6 @@
 export { type Forecast, type ForecastStep, forecastStart } from './bootstrap/forecast.js'
 export type { Archives, ProcessPeers, ServerEnvironment, StateStorage } from './environment.js'
-export type { EventHistoryBody } from './journal.js'
+export type { EventHistoryBody } from './event-history.js'
 export { MemoryBudget } from './memory-budget.js'
 export type { LinksBody } from './peer-wiring.js'
 export { Server } from './server.js'

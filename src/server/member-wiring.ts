@@ -25,7 +25,7 @@ import { gatherDiskMetrics } from './disk/disk-metrics.js'
 import { memberOptions } from './member-options.js'
 import { limitIndex, meterMember } from './memory-wiring.js'
 import { keepOwnAddress } from './own-address.js'
-import { peerEndpoints } from './pages.js'
+import { peerEndpoints } from './endpoints.js'
 import {
   type LinksBody,
   createNetwork,
@@ -37,7 +37,7 @@ import {
 } from './peer-wiring.js'
 import type { StartContext } from './start-context.js'
 import { TraceLines } from '../telemetry/request-log/index.js'
-import { openEtcdDatabase } from './way-back.js'
+import { openEtcdDatabase } from './rollback.js'
 
 /** Time for the response to a member that has reported different data, before this one closes. */
 const RESPONSE_MS = 100

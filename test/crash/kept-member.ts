@@ -30,8 +30,8 @@ import {
   receivedDatabaseName,
 } from '#src/storage/index.js'
 import { RecordType } from '#src/storage/wal/frame.js'
-import { decodeEntry, decodeHardState } from '#src/storage/wal/messages.js'
-import { newestRun, segmentsOf } from '#src/storage/wal/segment-name.js'
+import { decodeEntry, decodeHardState } from '#src/storage/format/messages.js'
+import { newestRun, segmentsOf } from '#src/storage/format/segment-name.js'
 import { readSegment } from '#src/storage/wal/segment-reader.js'
 import { SimFileSystem, type SimFileSystemOptions } from '../support/sim-file-system.js'
 import { runDiskSteps } from '../support/disk-steps.js'

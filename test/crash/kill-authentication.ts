@@ -11,7 +11,7 @@ import {
   KEYS,
   PASSWORDS,
   type Permission,
-} from './kill-accounts.js'
+} from './kill-auth-model.js'
 import { type Fate, untilGone } from './kill-load.js'
 import { type Caller, Session, UserClient } from './kill-session.js'
 

@@ -41,7 +41,7 @@ class FakeMember {
         : { kind: 'refused' as const, status: this.promoted }
     },
   }
-  readonly authStore = {
+  readonly auth = {
     ...({} as PeerHttpDeps['member']['auth']),
     callerNow: () => undefined,
     callerLater: async ({ metadata }: { metadata: { get(name: string): string | undefined } }): Promise<Caller> => ({

@@ -1,5 +1,5 @@
 export { confStateJson, confStateOf } from './conf-state.js'
-export { NO_TOKENS, type TokenListener } from './account-requests.js'
+export { NO_TOKENS, type TokenListener } from './auth-requests.js'
 export { AlarmSet } from './alarms.js'
 export { type ConfigDecision } from './config-changes.js'
 export { Membership, NEWEST_RELEASE, sharesUrl } from './membership.js'

@@ -24,7 +24,7 @@ import {
   readDeepRequest,
   requestKindOf,
 } from '../../proto/index.js'
-import { AuthRequests, type TokenListener } from './account-requests.js'
+import { AuthRequests, type TokenListener } from './auth-requests.js'
 import type { AlarmSet } from './alarms.js'
 import { type AppliedPoint, CONF_STATE, type RowBuffer } from './applied-point.js'
 import { holdsSteps } from './compare.js'

@@ -25,7 +25,7 @@ import {
 import { Lessor } from '../lease/index.js'
 import { OPEN_END, RangeQuery, Store, finish, scanRevisions } from '../mvcc/index.js'
 import { authpb, etcdserverpb, mvccpb, raftpb } from '../../proto/index.js'
-import { NO_TOKENS } from './account-requests.js'
+import { NO_TOKENS } from './auth-requests.js'
 import { AlarmSet } from './alarms.js'
 import { RowBuffer, collectBatch, readAppliedPoint } from './applied-point.js'
 import type { ConfigDecision } from './config-changes.js'

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { authpb, etcdserverpb } from '../../proto/index.js'
 import { addRole, addUser, enableAuth, grantPermission, grantRole, revokePermission, revokeRole } from './index.js'
-import { AuthStore } from './accounts.js'
+import { AuthStore } from './auth-store.js'
 import { goSorted } from './go-sort.js'
 import { Permissions } from './permissions.js'
 

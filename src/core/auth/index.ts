@@ -1,5 +1,5 @@
-export * from './account-changes.js'
-export { AuthStore, FIRST_REVISION, ROOT } from './accounts.js'
+export * from './auth-changes.js'
+export { AuthStore, FIRST_REVISION, ROOT } from './auth-store.js'
 export { isInverted, rangeOf, singleKey } from './key-ranges.js'
 export { BcryptHasher, storedHash } from './passwords.js'
 export { type KeyVerdict, type LeaseKeys, Permissions, callerOf, isPending } from './permissions.js'

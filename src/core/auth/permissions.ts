@@ -12,7 +12,7 @@ import {
   needOf,
   requestKindOf,
 } from '../../proto/index.js'
-import type { AuthStore } from './accounts.js'
+import type { AuthStore } from './auth-store.js'
 import { KeyRangeUnion, rangeOf, singleKey } from './key-ranges.js'
 import type { KeyRange } from './range-tree.js'
 

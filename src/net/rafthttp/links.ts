@@ -18,7 +18,7 @@ import { Dialer } from './dialer.js'
 import { EtcdPeer, type PeerEvents } from './etcd-peer.js'
 import { type EndpointOwner, type StreamTaker, respond } from './endpoints.js'
 import { isEtcdAt } from './probe.js'
-import { queryEtcd } from './questions.js'
+import { queryEtcd } from './queries.js'
 import { postSnapshot } from './snapshot-sender.js'
 import type { ReaderParts } from './stream-reader.js'
 

@@ -17,7 +17,7 @@ import {
 import { finishSealing, hasWal, removeKeyring, storeBytesOf, withSource } from '../../storage/index.js'
 import type { DiskStep, StartStep } from './plan.js'
 import { FIRST_STATE_FILE } from './formation/first-state.js'
-import { removeRecord } from './replace/record.js'
+import { removeRecord } from './rebuild-record.js'
 import { type DirectorySurvey, isTemporary } from './survey.js'
 
 export interface DiskParts extends Omit<ImportParts, 'serverVersion'> {

@@ -7,10 +7,10 @@ import type { FirstStart } from '../../member/index.js'
 import { NO_VOLUME, openLevelCopy } from '../../storage/index.js'
 import { DiskDataDir, type DiskEnvironment } from './disk-data-dir.js'
 import { bytesIn } from './disk-steps.js'
-import { whyNoBootstrap } from './formation/beginning.js'
+import { whyNoBootstrap } from './formation/decide.js'
 import { readSeenCluster } from './formation/cluster-record.js'
 import { type Intent, type Learnt, type StartStep, intentOf, nextStep } from './plan.js'
-import type { RebuildRecord } from './replace/record.js'
+import type { RebuildRecord } from './rebuild-record.js'
 import { EMPTY_DIRECTORY, type DirectorySurvey } from './survey.js'
 
 export interface ForecastStep {

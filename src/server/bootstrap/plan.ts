@@ -5,7 +5,7 @@ import type { ServerConfig } from '../config/index.js'
 import { KeyRefused, StoreFileCorrupt } from '../../env/index.js'
 import type { FirstStart } from '../../member/index.js'
 import { ImportRefused } from '../import/index.js'
-import type { RebuildRecord } from './replace/record.js'
+import type { RebuildRecord } from './rebuild-record.js'
 import type { DirectorySurvey } from './survey.js'
 
 /** The flags that a plan depends on, and the circumstances of the start. */

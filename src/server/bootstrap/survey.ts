@@ -15,7 +15,7 @@ import { receivedPointOf } from '../../member/index.js'
 import { type DatabaseSurvey, type EtcdDirectory, Original, surveyDatabase } from '../import/index.js'
 import { CorruptStore } from '../../core/mvcc/index.js'
 import { type StoreSurvey, type StoreVolume, WalCorrupt, hasWal, isEncrypted, surveyLog } from '../../storage/index.js'
-import { type RebuildRecord, readRecord } from './replace/record.js'
+import { type RebuildRecord, readRecord } from './rebuild-record.js'
 
 export interface DirectorySurvey {
   /** Refusal of the log's lock, while another process holds it. */

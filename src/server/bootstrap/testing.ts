@@ -4,7 +4,7 @@ import { NO_MEMBER, clusterId, index } from '../../base/index.js'
 import { StoreFileCorrupt } from '../../env/index.js'
 import { BboltCorrupt, NO_VOLUME, WalCorrupt } from '../../storage/index.js'
 import type { Intent } from './plan.js'
-import type { RebuildRecord } from './replace/record.js'
+import type { RebuildRecord } from './rebuild-record.js'
 import type { DirectorySurvey } from './survey.js'
 
 const NOW_MS = 1e12

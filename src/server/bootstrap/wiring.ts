@@ -7,7 +7,7 @@ import { type Respond, createWaitingHandler, notFound, route } from '../../api/h
 import { queryPeer } from '../../net/index.js'
 import { withBoundPorts } from '../bound-ports.js'
 import type { ServerEnvironment } from '../environment.js'
-import { accessTo } from '../pages.js'
+import { accessTo } from '../endpoints.js'
 import { createWaitingGrpc, networkOptions, pageFetcher } from '../peer-wiring.js'
 import { serveHttp } from '../ports.js'
 import type { StartContext } from '../start-context.js'

@@ -1,2 +1,2 @@
-export { type DiscoveryAccess, type DiscoveryView, joinThroughService, viewService } from './join-through-registry.js'
+export { type DiscoveryAccess, type DiscoveryView, joinThroughService, viewService } from './join-through-service.js'
 export { clusterFromSrv } from './srv-cluster.js'

@@ -5,7 +5,7 @@ import { recordingLogger } from '../testing.js'
 import { HandClock } from '../../env/testing.js'
 import { type Registration, joinCluster, registerAndList } from './join-cluster.js'
 import { membersPrefix, parseSize, sizeKey } from './member-list.js'
-import type { DiscoveryService, DiscoveryEntry } from './registry.js'
+import type { DiscoveryService, DiscoveryEntry } from './service.js'
 
 /** Discovery service in memory. Its watchers see writes until they are cut off. */
 class MemoryRegistry implements DiscoveryService {

@@ -7,7 +7,7 @@ import type { MemberId } from '../../base/index.js'
 import { parseCluster } from '../config/index.js'
 import { type Clock, type LogFields, type Logger, sleep } from '../../env/index.js'
 import { RegisteredMembers, memberKey, membersPrefix, parseSize, sizeKey } from './member-list.js'
-import type { DiscoveryService, DiscoveryEntry } from './registry.js'
+import type { DiscoveryService, DiscoveryEntry } from './service.js'
 
 export interface Registration {
   /** Identifies the new cluster. */

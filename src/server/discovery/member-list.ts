@@ -5,7 +5,7 @@
 
 import { posix } from 'node:path'
 import { type MemberId, hexId } from '../../base/index.js'
-import type { DiscoveryEntry } from './registry.js'
+import type { DiscoveryEntry } from './service.js'
 
 const ROOT = '/_etcd/registry'
 

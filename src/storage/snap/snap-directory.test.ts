@@ -5,7 +5,7 @@ import { index, term, type MemberId } from '../../base/index.js'
 import { silentLogger, type LogSnapshot } from '../../env/index.js'
 import { nodeFileSystem } from '../../host/index.js'
 import { temporaryDirectory } from '../../host/testing.js'
-import { WalCorrupt } from '../wal/errors.js'
+import { WalCorrupt } from '../format/errors.js'
 import { listSnapFiles, loadSnapFile, purgeSnapFiles, readSnapFile, saveSnapFile } from './snap-directory.js'
 import { encodeSnapFile } from './snap-file.js'
 

@@ -4,8 +4,8 @@
 // starts from an older snapshot that its database contains (server/import/kept-database.ts).
 
 import { type FileSystem, type Logger, type LogSnapshot, isSealed, replaceFile, sealerFor } from '../../env/index.js'
-import { MalformedRecord, WalCorrupt } from '../wal/errors.js'
-import { hex16 } from '../wal/segment-name.js'
+import { MalformedRecord, WalCorrupt } from '../format/errors.js'
+import { hex16 } from '../format/segment-name.js'
 import { decodeSnapFile, encodeSnapFile } from './snap-file.js'
 
 const SEAL_CONTEXT = Buffer.from('snapshot of the log')

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { index, term, type MemberId } from '../../base/index.js'
 import type { LogSnapshot } from '../../env/index.js'
-import { MalformedRecord } from '../wal/errors.js'
+import { MalformedRecord } from '../format/errors.js'
 import { decodeSnapFile, encodeSnapFile } from './snap-file.js'
 
 const snapshotAt = (at: number, data = 'data'): LogSnapshot => ({

@@ -4,8 +4,8 @@
 import { crc32c } from '@node-rs/crc32'
 import type { LogSnapshot } from '../../env/index.js'
 import { MalformedMessage, raftpb, snappb } from '../../proto/index.js'
-import { MalformedRecord } from '../wal/errors.js'
-import { confStateMessage } from '../wal/messages.js'
+import { MalformedRecord } from '../format/errors.js'
+import { confStateMessage } from '../format/messages.js'
 
 /** Owned result. */
 export const encodeSnapFile = ({ index, term, confState, data }: LogSnapshot): Uint8Array => {

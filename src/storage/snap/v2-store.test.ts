@@ -1,6 +1,6 @@
 import t from 'tap'
 import { memberId } from '../../base/index.js'
-import { MalformedRecord } from '../wal/errors.js'
+import { MalformedRecord } from '../format/errors.js'
 import { decodeV2Store, encodeV2Store } from './v2-store.js'
 
 t.test('the v2 store round-trips membership', async (t) => {

@@ -9,7 +9,7 @@
 // Ids appear only in paths, as hex, so ordinary JSON parsing does not round them.
 
 import { hexId, memberId, type MemberId } from '../../base/index.js'
-import { MalformedRecord } from '../wal/errors.js'
+import { MalformedRecord } from '../format/errors.js'
 
 export interface SnapshotMember {
   readonly id: MemberId

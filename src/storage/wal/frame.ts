@@ -6,7 +6,7 @@
 //
 // `crc` is the CRC-32C over the data of all records from the beginning of the log up to and including this one.
 
-import { FieldReader } from './protobuf.js'
+import { FieldReader } from '../format/protobuf.js'
 
 /** `sealedEntries` is not etcd's (sealed-entries.ts). */
 export const RecordType = { metadata: 1, entry: 2, state: 3, crc: 4, snapshot: 5, sealedEntries: 120 } as const

@@ -12,12 +12,12 @@ import {
 } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'
 import { removeCheckpoints } from '../snap/snap-directory.js'
-import { WalCorrupt } from './errors.js'
+import { WalCorrupt } from '../format/errors.js'
 import { RecordType } from './frame.js'
-import { EMPTY_HARD_STATE, encodeMetadata, encodeSnapshotRecord, type Metadata } from './messages.js'
+import { EMPTY_HARD_STATE, encodeMetadata, encodeSnapshotRecord, type Metadata } from '../format/messages.js'
 import { RecordBuffer } from './record-buffer.js'
 import { recover, recoverFromSnapshot, type Recovery } from './recover.js'
-import { newestRun, segmentName, segmentsOf, type SegmentName } from './segment-name.js'
+import { newestRun, segmentName, segmentsOf, type SegmentName } from '../format/segment-name.js'
 import { SEGMENT_BYTES, Wal, type LockedSegment, type WalOptions } from './wal.js'
 
 /** Bytes filled with zeros at a start: takes 10 to 30 ms, and gives room for some ten thousand small writes. */

@@ -1,7 +1,7 @@
 import t from 'tap'
 import { index, term, type ClusterId, type Index, type MemberId, type Term } from '../../base/index.js'
 import { seededRandom } from '../../base/testing.js'
-import { MalformedRecord } from './errors.js'
+import { MalformedRecord } from '../format/errors.js'
 import {
   claimedSize,
   hasZeroSector,
@@ -11,7 +11,7 @@ import {
   RecordType,
   RecordView,
 } from './frame.js'
-import { encodeMetadata, encodeSnapshotRecord } from './messages.js'
+import { encodeMetadata, encodeSnapshotRecord } from '../format/messages.js'
 import type { LogEntry } from '../../env/index.js'
 import { RecordBuffer } from './record-buffer.js'
 

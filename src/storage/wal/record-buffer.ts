@@ -4,7 +4,7 @@ import { crc32c } from '@node-rs/crc32'
 import { putVarint, varintSize } from '../../base/index.js'
 import type { LogEntry, LogHardState } from '../../env/index.js'
 import { LENGTH_WORD_SIZE, paddingOf, putLengthWord, RecordType } from './frame.js'
-import { entrySize, hardStateSize, putEntry, putHardState } from './messages.js'
+import { entrySize, hardStateSize, putEntry, putHardState } from '../format/messages.js'
 
 const START_SIZE = 64 * 1024
 /** A buffer grown beyond this size by one huge entry is released afterwards. */

@@ -19,7 +19,7 @@ import { copyBytes, EMPTY_BYTES, equalBytes, index, type Index, type Term } from
 import type { FileSystem, LogHardState, Logger, LogSnapshot, RecoveredLog } from '../../env/index.js'
 import { MalformedMessage, raftpb, walpb } from '../../proto/index.js'
 import { listSnapFiles, loadSnapFile, snapFileName, type SnapFileName } from '../snap/snap-directory.js'
-import { MalformedRecord, WalCorrupt } from './errors.js'
+import { MalformedRecord, WalCorrupt } from '../format/errors.js'
 import { RecordType } from './frame.js'
 import {
   decodeEntry,
@@ -28,8 +28,8 @@ import {
   EMPTY_HARD_STATE,
   type Metadata,
   type SnapshotRecord,
-} from './messages.js'
-import { type SegmentName, segmentsFrom } from './segment-name.js'
+} from '../format/messages.js'
+import { type SegmentName, segmentsFrom } from '../format/segment-name.js'
 import { readSegment, type RecordVisitor } from './segment-reader.js'
 
 export interface Recovery {

@@ -3,11 +3,11 @@
 import type { Index } from '../../base/index.js'
 import { type FileSystem, type RecoveredLog, silentLogger } from '../../env/index.js'
 import type { raftpb } from '../../proto/index.js'
-import { WalCorrupt } from './errors.js'
+import { WalCorrupt } from '../format/errors.js'
 import { RecordType } from './frame.js'
-import { decodeEntry } from './messages.js'
+import { decodeEntry } from '../format/messages.js'
 import { readWal } from './open.js'
-import { segmentsOf } from './segment-name.js'
+import { segmentsOf } from '../format/segment-name.js'
 import { readSegment } from './segment-reader.js'
 
 export interface SalvagedLog {

@@ -5,9 +5,9 @@
 //   plain text, for each entry:  u32 little-endian size, Entry
 
 import { type LogEntry, type Sealer, isSealed, sealerFor } from '../../env/index.js'
-import { MalformedRecord } from './errors.js'
+import { MalformedRecord } from '../format/errors.js'
 import { RecordType, type RecordVisitor } from './frame.js'
-import { entrySize, putEntry } from './messages.js'
+import { entrySize, putEntry } from '../format/messages.js'
 import type { RecordBuffer } from './record-buffer.js'
 
 const CONTEXT = Buffer.from('log entries')

@@ -13,7 +13,7 @@
 
 import { crc32c } from '@node-rs/crc32'
 import type { FileHandle, FileSystem } from '../../env/index.js'
-import { MalformedRecord, WalCorrupt } from './errors.js'
+import { MalformedRecord, WalCorrupt } from '../format/errors.js'
 import {
   claimedSize,
   hasZeroSector,

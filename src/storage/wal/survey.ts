@@ -4,10 +4,10 @@ import type { FileSystem } from '../../env/index.js'
 import { MalformedMember, MalformedMessage, decodeMemberJson, raftpb } from '../../proto/index.js'
 import { listSnapFiles, readSnapFile } from '../snap/snap-directory.js'
 import { decodeV2Store } from '../snap/v2-store.js'
-import { MalformedRecord, WalCorrupt } from './errors.js'
+import { MalformedRecord, WalCorrupt } from '../format/errors.js'
 import { RecordType } from './frame.js'
-import { type Metadata, decodeEntry, decodeMetadata } from './messages.js'
-import { type SegmentName, segmentsFrom, segmentsOf } from './segment-name.js'
+import { type Metadata, decodeEntry, decodeMetadata } from '../format/messages.js'
+import { type SegmentName, segmentsFrom, segmentsOf } from '../format/segment-name.js'
 import { readSegment } from './segment-reader.js'
 
 export interface LogSurvey {

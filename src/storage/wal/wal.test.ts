@@ -6,7 +6,7 @@ import { FileLocked, silentLogger, WalFailed, type LogEntry, type LogHardState }
 import { lockByPidFile } from '../../host/file-lock.js'
 import { nodeFileSystem } from '../../host/index.js'
 import { temporaryDirectory } from '../../host/testing.js'
-import { WalCorrupt } from './errors.js'
+import { WalCorrupt } from '../format/errors.js'
 import { RecordType } from './frame.js'
 import { createWal, hasWal, openWal, readWal } from './open.js'
 import { readSegment } from './segment-reader.js'

@@ -16,10 +16,10 @@ import {
 } from '../../env/index.js'
 import { purgeSnapFiles, removeCheckpoints, saveSnapFile, snapFileName } from '../snap/snap-directory.js'
 import { RecordType } from './frame.js'
-import { encodeSnapshotRecord, isEmptyHardState } from './messages.js'
+import { encodeSnapshotRecord, isEmptyHardState } from '../format/messages.js'
 import { NextSegment } from './next-segment.js'
 import { RecordBuffer } from './record-buffer.js'
-import { segmentName, segmentsFrom, segmentsOf } from './segment-name.js'
+import { segmentName, segmentsFrom, segmentsOf } from '../format/segment-name.js'
 import { SealedEntries } from './sealed-entries.js'
 import { removeSegments } from './segment-removal.js'
 

@@ -6,7 +6,7 @@ import {
   type SlotUrls,
   type ProbeResult,
   decide,
-} from '#src/server/bootstrap/formation/beginning.js'
+} from '#src/server/bootstrap/formation/decide.js'
 import type { Mistakes } from './world.js'
 
 type View = ReadonlyMap<SlotUrls, ProbeResult>

@@ -16,9 +16,9 @@ import {
   UNREAD,
   clusterIdOf,
   decide,
-} from '#src/server/bootstrap/formation/beginning.js'
+} from '#src/server/bootstrap/formation/decide.js'
 import { isBinding } from '#src/server/bootstrap/formation/cluster-record.js'
-import type { ClusterRecord } from '#src/server/bootstrap/formation/texts.js'
+import type { ClusterRecord } from '#src/server/bootstrap/formation/codec.js'
 
 /** Deviations from the rules, which the simulation has to find. */
 export interface Mistakes {

@@ -28,7 +28,7 @@ import { SimBackend } from '../../support/sim-backend.js'
 import { SimCrashed, SimFileSystem } from '../../support/sim-file-system.js'
 import { slowFileSystem } from '../../support/slow-file-system.js'
 import { type Call, type Renewal, Verdict, judgeLeases, requestOf } from './calls.js'
-import { TrueLog, RecordingLog, entryOf } from './journal.js'
+import { TrueLog, RecordingLog, entryOf } from './true-log.js'
 import { type LifeOptions, type RunOptions, lifeOptions, runOptions } from './options.js'
 
 const DIR = '/data/member/wal'

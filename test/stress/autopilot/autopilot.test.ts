@@ -7,7 +7,7 @@ import { CertificateLab, missingOpenssl } from '#src/net/tls/testing-certificate
 import { Programs } from '../client-chaos/programs.js'
 import { delay } from '../../support/wait.js'
 import { Workbench } from '../../support/workbench.js'
-import { APP, Slots } from './places.js'
+import { APP, Slots } from './slots.js'
 import { STEPS, launchAll } from './steps.js'
 
 const SEED = runSeed()

@@ -2,7 +2,7 @@
 import type { SeededRandom } from '#src/base/testing.js'
 import type { ClusterMember } from '../../support/cluster.js'
 import { delay } from '../../support/wait.js'
-import type { Slots } from './places.js'
+import type { Slots } from './slots.js'
 
 const PAUSE_MS_MAX = 2_000
 const STOP_MS_MAX = 8_000
@@ -76,7 +76,7 @@ export const STEPS: Readonly<Record<string, Step>> = {
   },
   'end all, and empty disks': {
     // Initial members that are fewer than half of the members would bootstrap again if the disks of all of them were
-    // lost while no others run (docs/internals/design/0020-members-find-their-place.md, "Limits"). So one initial
+    // lost while no others run (docs/internals/design/0020-automatic-bootstrap.md, "Limits"). So one initial
     // member always keeps its data.
     isPossible: (slots) => losable(slots) > 0,
     run: async (slots, random) => {

@@ -4,9 +4,9 @@
 import { hexId } from '../../../base/index.js'
 import type { FileSystem } from '../../../env/index.js'
 import { writeWhole } from '../../../storage/index.js'
-import { readRecord } from '../replace/record.js'
-import { type Bootstrap, clusterIdOf } from './beginning.js'
-import { type ClusterRecord, decodeBootstrap, decodeClusterRecord, encodeClusterRecord } from './texts.js'
+import { readRecord } from '../rebuild-record.js'
+import { type Bootstrap, clusterIdOf } from './decide.js'
+import { type ClusterRecord, decodeBootstrap, decodeClusterRecord, encodeClusterRecord } from './codec.js'
 
 export const BOOTSTRAP_FILE = 'place.json'
 const CLUSTER_FILE = 'cluster.json'

@@ -10,7 +10,7 @@ import { type BackendDirectories, type EventHistory, sleep } from '../../../env/
 import type { FirstStart } from '../../../member/index.js'
 import { restoreMember } from '../../import/index.js'
 import type { ServerEnvironment } from '../../environment.js'
-import { UNREAD } from './beginning.js'
+import { UNREAD } from './decide.js'
 
 export const FIRST_STATE_FILE = 'first-state.db'
 /** Pause between two checks of an archive that may still grow, and after a failed one. */

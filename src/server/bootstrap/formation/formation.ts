@@ -23,11 +23,11 @@ import {
   clusterIdOf,
   decide,
   startOf,
-} from './beginning.js'
+} from './decide.js'
 import { BOOTSTRAP_FILE, readBootstrap } from './cluster-record.js'
 import type { KnownCluster } from './known-cluster.js'
 import { type SlotListing, SlotLister, slotOf } from './listing.js'
-import { encodeProbeResponse, encodeBootstrap } from './texts.js'
+import { encodeProbeResponse, encodeBootstrap } from './codec.js'
 
 const TASK = 'bootstrap or join a cluster'
 const CLUSTER_LIMIT_MS = 2_000

@@ -1,7 +1,7 @@
 // Texts that earlier releases write to their data directories and send to each other. They must never change.
 import t from 'tap'
-import { decodeRecord, encodeRecord } from '../replace/record.js'
-import { UNREAD, clusterIdOf } from './beginning.js'
+import { decodeRecord, encodeRecord } from '../rebuild-record.js'
+import { UNREAD, clusterIdOf } from './decide.js'
 import {
   decodeProbeResponse,
   decodeBootstrap,
@@ -9,7 +9,7 @@ import {
   encodeProbeResponse,
   encodeBootstrap,
   encodeClusterRecord,
-} from './texts.js'
+} from './codec.js'
 
 const PLAN = '{"token":"t","founders":["http://a:1,http://a:2","http://b:1"],"expected":2,"from":""}'
 const BOOTSTRAP =

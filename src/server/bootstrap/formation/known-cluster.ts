@@ -16,7 +16,7 @@ import type { FetchPage } from '../existing-cluster.js'
 import { findsCluster } from '../plan.js'
 import { CLUSTER_PATH, fetchClusterRecord } from './probe.js'
 import { bootstrapToken, isBinding, readClusterRecord, readSeenCluster, writeClusterRecord } from './cluster-record.js'
-import { type ClusterRecord, encodeClusterRecord } from './texts.js'
+import { type ClusterRecord, encodeClusterRecord } from './codec.js'
 import { type TokenReport, otherToken, tokenMismatch } from './tokens.js'
 
 /** Pause between two requests to the other members while a fact is missing. */

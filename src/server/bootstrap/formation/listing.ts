@@ -14,7 +14,7 @@ import type { DiscoveryView } from '../../discovery/index.js'
 import type { ServerEnvironment } from '../../environment.js'
 import { membersFromDns, openDiscovery } from '../found-members.js'
 import { patientLookup } from '../new-member.js'
-import type { SlotUrls } from './beginning.js'
+import type { SlotUrls } from './decide.js'
 
 /** Time for which the contents of a discovery service, or its failure, are used. */
 const DISCOVERY_PAUSE_MS = 1_000

@@ -2,8 +2,8 @@
 
 import { hexId, errorText } from '../../../base/index.js'
 import { type FetchPage, clusterFrom } from '../existing-cluster.js'
-import type { ProbeResponse, SlotUrls, ProbeResult } from './beginning.js'
-import { type ClusterRecord, decodeProbeResponse, decodeClusterRecord } from './texts.js'
+import type { ProbeResponse, SlotUrls, ProbeResult } from './decide.js'
+import { type ClusterRecord, decodeProbeResponse, decodeClusterRecord } from './codec.js'
 
 export const PROBE_PATH = '/quorate/place'
 export const CLUSTER_PATH = '/quorate/cluster'

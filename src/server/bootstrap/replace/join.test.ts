@@ -8,7 +8,7 @@ import { type MemberRecord, encodeMemberJson, errors, etcdserverpb, quoratepeer 
 import type { FetchPage } from '../existing-cluster.js'
 import { make } from '../../testing.js'
 import { type JoinParts, joinCluster } from './join.js'
-import { type RebuildRecord, decodeRecord, encodeRecord } from './record.js'
+import { type RebuildRecord, decodeRecord, encodeRecord } from '../rebuild-record.js'
 import type { AskPeer } from './replace.js'
 
 const urlOf = (id: bigint): string => `http://m${id}:2380`

@@ -8,7 +8,7 @@ import { readQueryStatus } from '../../../member/index.js'
 import { computeMemberId, errors, quoratepeer } from '../../../proto/index.js'
 import { isRemovalReport } from '../../../net/index.js'
 import { type ExistingCluster, clusterWithId } from '../existing-cluster.js'
-import type { RebuildRecord } from './record.js'
+import type { RebuildRecord } from '../rebuild-record.js'
 import { type AskPeer, MEMBERS_LIMIT_MS, type ReplaceParts, urlsBeside } from './replace.js'
 
 const PAUSE_MS = 1_000

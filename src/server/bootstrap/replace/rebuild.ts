@@ -11,7 +11,7 @@ import type { ExistingCluster } from '../existing-cluster.js'
 import { type Learnt, isRepeat } from '../plan.js'
 import { type JoinParts, joinCluster } from './join.js'
 import { setOldDataAside } from './old-data.js'
-import { type RebuildRecord, readRecord, writeRecord } from './record.js'
+import { type RebuildRecord, readRecord, writeRecord } from '../rebuild-record.js'
 import {
   NotReplaced,
   isOldLog,

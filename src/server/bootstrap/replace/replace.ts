@@ -18,7 +18,7 @@ import { surveyLog } from '../../../storage/index.js'
 import { isRemovalReport } from '../../../net/index.js'
 import { type FetchPage, clusterFrom, clusterWithId } from '../existing-cluster.js'
 import { recordedClusterId } from '../formation/cluster-record.js'
-import type { RebuildReason, RebuildRecord } from './record.js'
+import type { RebuildReason, RebuildRecord } from '../rebuild-record.js'
 
 /** Timeout of asking one address for the members. */
 export const MEMBERS_LIMIT_MS = 2_000

@@ -5,7 +5,7 @@ import { isoTime, type OpenPointInTime, type TimelineRange, type RecoveryTarget 
 /** Without changes an archiver records at this interval that nothing is missing, possibly with a small delay. */
 const KNOWN_AFTER_MS = 15_000
 
-/** `spans`: all spans of the archive. */
+/** `timelines`: all timelines of the archive. */
 export const summaryOf = (
   point: OpenPointInTime,
   target: RecoveryTarget,

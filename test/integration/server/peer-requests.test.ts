@@ -3,7 +3,7 @@
 import t, { type Test } from 'tap'
 import { type LeaseId, clusterId, leaseId, memberId } from '#src/base/index.js'
 import { etcdserverpb, leasepb, quoratepeer } from '#src/proto/index.js'
-import { type EtcdQuerier, queryEtcd } from '#src/net/rafthttp/questions.js'
+import { type EtcdQuerier, queryEtcd } from '#src/net/rafthttp/queries.js'
 import { type Ask, askPort } from '#src/api/http/testing.js'
 import { GrpcClient } from '../../support/grpc-client.js'
 import { missing } from '../../support/repository.js'

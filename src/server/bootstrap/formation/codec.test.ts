@@ -1,13 +1,13 @@
 import t from 'tap'
 import { seededRandom, seedsToRun } from '../../../base/testing.js'
-import type { ProbeResponse } from './beginning.js'
+import type { ProbeResponse } from './decide.js'
 import {
   type ClusterRecord,
   decodeProbeResponse,
   decodeClusterRecord,
   encodeProbeResponse,
   encodeClusterRecord,
-} from './texts.js'
+} from './codec.js'
 
 t.test('records and probe responses are read as written, and changed ones never throw', async (t) => {
   for (const seed of seedsToRun(100)) {

@@ -6,7 +6,7 @@
 import { copyBytes, equalBytes } from '../../base/index.js'
 import type { Status } from '../../env/index.js'
 import { authpb, bytesOfText, errors, type etcdserverpb } from '../../proto/index.js'
-import { type AuthStore, ROOT, inByteOrder } from './accounts.js'
+import { type AuthStore, ROOT, inByteOrder } from './auth-store.js'
 import { goSorted } from './go-sort.js'
 import { isInverted, rangeOf } from './key-ranges.js'
 

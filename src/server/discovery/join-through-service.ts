@@ -6,7 +6,7 @@ import { Client, type TlsHandshake, parseEndpoint } from '../../client/index.js'
 import { splitHostPort } from '../config/index.js'
 import type { Clock, LogFields, Logger } from '../../env/index.js'
 import { type DiscoveryParts, type Registration, type Registered, joinCluster, registerAndList } from './join-cluster.js'
-import { RemoteDiscoveryService } from './registry.js'
+import { RemoteDiscoveryService } from './service.js'
 
 type HostCredentials = (host: string) => TlsHandshake
 

@@ -1,6 +1,6 @@
 import t from 'tap'
 import { type MemberId, memberId } from '../base/index.js'
-import { type RollbackParts, rollbackWish } from './way-back.js'
+import { type RollbackParts, rollbackWish } from './rollback.js'
 
 type Other = 'etcd' | 'quorate' | 'absent'
 

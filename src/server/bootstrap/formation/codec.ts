@@ -1,7 +1,7 @@
 // JSON of the endpoints `/quorate/place` and `/quorate/cluster`, and of `member/place.json` and `member/cluster.json`.
 // Other releases read it, so the keys and their order are fixed, also where the types use other names.
 
-import type { ProbeResponse, Bootstrap, AgreedMember, BootstrapPlan, FormationStage } from './beginning.js'
+import type { ProbeResponse, Bootstrap, AgreedMember, BootstrapPlan, FormationStage } from './decide.js'
 import type { TokenReport } from './tokens.js'
 
 /** A member's knowledge of its cluster beyond the replicated state. Ids are hex texts. */

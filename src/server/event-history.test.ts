@@ -2,7 +2,7 @@ import t from 'tap'
 import { silentLogger } from '../env/index.js'
 import { HandClock } from '../env/testing.js'
 import { MetricsRegistry } from '../telemetry/metrics/index.js'
-import { LoggedEventHistory } from './journal.js'
+import { LoggedEventHistory } from './event-history.js'
 
 const setUp = () => {
   const lines: unknown[] = []

@@ -5,7 +5,7 @@ import { clusterId, leaseId, memberId } from '../../base/index.js'
 import { seededRandom } from '../../base/testing.js'
 import { PeerUnavailable, type QueryMethod } from '../../env/index.js'
 import { errors, quoratepeer } from '../../proto/index.js'
-import { queryEtcd } from './questions.js'
+import { queryEtcd } from './queries.js'
 
 const { QueryCode } = quoratepeer
 const { methods } = quoratepeer.QueryService

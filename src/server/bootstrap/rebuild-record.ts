@@ -5,9 +5,9 @@
 //   joining     the old data is set aside; the new member joins and catches up
 //   done        the cluster is as it was before
 
-import { type ClusterId, type MemberId, clusterId, hexId, memberId } from '../../../base/index.js'
-import type { FileSystem, PeerEndpoint } from '../../../env/index.js'
-import { writeWhole } from '../../../storage/index.js'
+import { type ClusterId, type MemberId, clusterId, hexId, memberId } from '../../base/index.js'
+import type { FileSystem, PeerEndpoint } from '../../env/index.js'
+import { writeWhole } from '../../storage/index.js'
 
 export type RebuildStage = 'replacing' | 'replaced' | 'joining' | 'done'
 const STAGES: readonly string[] = ['replacing', 'replaced', 'joining', 'done'] satisfies RebuildStage[]

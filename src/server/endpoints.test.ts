@@ -1,5 +1,5 @@
 import t from 'tap'
-import { startingHealth } from './pages.js'
+import { startingHealth } from './endpoints.js'
 import { StartReport } from './start-report.js'
 import { recordingLogger } from './testing.js'
 import { HandClock } from '../env/testing.js'

@@ -1,5 +1,5 @@
 import t from 'tap'
-import { openInitialAuth } from './first-accounts.js'
+import { openInitialAuth } from './initial-auth.js'
 import { CallFailed } from '../api/invoker/index.js'
 import { HandClock } from '../env/testing.js'
 import { errors } from '../proto/index.js'

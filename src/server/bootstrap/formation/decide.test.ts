@@ -8,7 +8,7 @@ import {
   UNREAD,
   clusterIdOf,
   decide,
-} from './beginning.js'
+} from './decide.js'
 import { type TokenReport, otherToken } from './tokens.js'
 
 const SLOTS = ['http://a', 'http://b', 'http://c']

@@ -21,7 +21,7 @@ import {
 import { EMPTY_BYTES, type Index } from '../../base/index.js'
 import type { Logger, Status } from '../../env/index.js'
 import { authpb, errors, etcdserverpb } from '../../proto/index.js'
-import { applyLogged } from './account-log.js'
+import { applyLogged } from './auth-log.js'
 import { type ApplyOutcome, type AppliedResponse, refused, succeeded } from './outcome.js'
 import { headerAt } from './txn.js'
 
