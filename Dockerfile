@@ -1,6 +1,6 @@
 # docker build -t quorate .
 #
-# The base images may be others with the same content, for example of a registry of your own:
+# To take the same base images from another registry:
 #   docker build --build-arg NODE_IMAGE=registry.example/node:24-bookworm-slim ...
 ARG NODE_IMAGE=node:24-bookworm-slim
 ARG SYSTEM_IMAGE=debian:bookworm-slim
@@ -9,8 +9,8 @@ ARG ETCD_IMAGE=gcr.io/etcd-development/etcd:v3.7.1
 
 FROM ${ETCD_IMAGE} AS etcd
 
-# The packed product in /opt/quorate, laid out like /usr/local: commands in bin/, the package with the dependencies that
-# package-lock.json names in lib/node_modules/.
+# Installs the package in /opt/quorate, laid out like /usr/local: commands in bin/, and in lib/node_modules/ the package
+# with the dependencies of package-lock.json.
 FROM ${NODE_IMAGE} AS build
 WORKDIR /src
 COPY package.json package-lock.json ./
@@ -26,17 +26,19 @@ RUN cp /src/package-lock.json . \
 RUN mkdir /opt/libraries \
   && for file in /usr/lib/*/libatomic.so.1; do [ ! -e "$file" ] || install -D -m 0644 "$file" "/opt/libraries$file"; done
 
-# Debian, etcd's tools, Node.js without its package manager, the product.
+# Debian, etcd's tools, Node.js without its package manager, and the package, which includes NOTICE and the SBOM.
 FROM ${SYSTEM_IMAGE}
 COPY --from=etcd /usr/local/bin/etcdctl /usr/local/bin/etcdutl /usr/local/bin/
 COPY --from=build /opt/libraries /
 COPY --from=build /usr/local/bin/node /usr/local/bin/node
+COPY --from=build /usr/local/LICENSE /usr/local/share/doc/node/LICENSE
 COPY --from=build /opt/quorate /usr/local
 # Compiled code beside the server's script serves every user from the first start on, also on a read-only file system.
 RUN XDG_CACHE_HOME=/tmp etcd --version \
   && install -m 0644 /tmp/quorate/server-*.code /usr/local/lib/node_modules/quorate/bundle \
   && rm -r /tmp/quorate
-# Subcommands keep compiled code in the user's home. A new named volume gets the owner and the mode of the folder that it covers.
+# Subcommands keep compiled code in the user's home.
+# A new named volume gets the owner and mode of the directory that it covers.
 RUN groupadd --gid 1000 etcd \
   && useradd --uid 1000 --gid etcd --create-home --shell /usr/sbin/nologin etcd \
   && install --directory --owner=etcd --group=etcd --mode=0700 /var/lib/etcd

@@ -1,10 +1,10 @@
-// The client as a package of its own, in bundle/client/: the whole of it in one file, for `import` and for `require`, which
-// other bundlers can take in again. `quorate/client` is the same directory; `npm pack ./bundle/client` makes the package.
+// Builds the client's package in bundle/client/: one file each for `import` and `require`, which other bundlers can
+// bundle again. `quorate/client` is the same directory; `npm pack ./bundle/client` packs it.
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { build } from 'esbuild'
 import { commonJsTypes } from './library.mjs'
-import { licencesOf } from './licences.mjs'
+import { bundledInputs, thirdPartyFiles } from './third-party.mjs'
 import { timeDefines, timeObject } from './time.mjs'
 import { typesOf } from './types.mjs'
 
@@ -26,7 +26,7 @@ require('@grpc/grpc-js/build/src/resolver-ip').setup()
 require('@grpc/grpc-js/build/src/load-balancer-pick-first').setup()
 `
 
-/** They only serve what the client switches off: lists of channels, and another way to proxies. */
+/** Stubs for modules that only serve features which the client disables: channelz, and grpc-js's proxy support. */
 const UNUSED = new Map([
   ['http', ''],
   ['@grpc/proto-loader', ''],
@@ -40,18 +40,18 @@ const HALVES = [
 ]
 
 /**
- * esbuild leaves out what nobody uses of a namespace only if it is imported as one from its own file, and if its exports are
- * named one by one.
+ * esbuild drops the unused exports of a namespace only if it is imported directly from its file, and if each export is
+ * accessed by name.
  */
 const PROTO_IMPORT = /import \{ ((?:\w+pb(?:, )?)+) \} from '\.\.\/proto\/index\.js'/
-const TAKEN_APART = /const \{([^{}]*)\} = (\w+pb)\b(?!\.)/g
+const DESTRUCTURING = /const \{([^{}]*)\} = (\w+pb)\b(?!\.)/g
 const namesIn = (list) => list.split(/[\s,]+/).filter((name) => name !== '')
 const shakeable = (text) =>
   text
     .replace(PROTO_IMPORT, (_, list) =>
       namesIn(list).map((name) => `import * as ${name} from '../proto/generated/${name}.js'`).join(';'),
     )
-    .replace(TAKEN_APART, (_, list, from) =>
+    .replace(DESTRUCTURING, (_, list, from) =>
       namesIn(list).map((name) => `const ${name} = ${from}.${name}`).join(';'),
     )
 
@@ -76,7 +76,7 @@ const onlyClient = {
   },
 }
 
-/** Modules of Node.js that CommonJS code requires, as imports: other bundlers cannot follow a `require` within an ES module. */
+/** Turns `require` of built-in modules into imports: other bundlers cannot follow `require` in an ES module. */
 const importsOnly = {
   name: 'imports-only',
   setup({ onResolve, onLoad }) {
@@ -91,7 +91,7 @@ const importsOnly = {
   },
 }
 
-/** Files below bundle/, by name. `common` are esbuild's options for all bundles. */
+/** Returns the files, by path below bundle/. `common` are esbuild's options for all bundles. */
 export async function clientPackage(root, common) {
   const options = {
     ...common,
@@ -114,7 +114,8 @@ export async function clientPackage(root, common) {
     ['README.md', page(root, 'client.md')],
     ['from-etcd3.md', page(root, 'from-etcd3.md')],
     ['LICENSE', readFileSync(join(root, 'LICENSE'))],
-    ['THIRD-PARTY-LICENSES.txt', licencesOf(root, Object.keys(module.metafile.inputs))],
+    ['NOTICE', readFileSync(join(root, 'NOTICE'))],
+    ...thirdPartyFiles(root, [module, script].flatMap(({ metafile }) => bundledInputs(metafile)), manifest(root)),
     ...[...types, ...commonJsTypes(types)].map(([name, text]) => [`types/${name}`, text]),
   ])
   return new Map([...files].map(([name, contents]) => [join('client', name), contents]))

@@ -1,8 +1,9 @@
 // Builds the server and the library as scripts: one CommonJS file each, whose compiled code can be cached
-// (src/tools/launch/cached-script.ts). Large parts that few need stay in ES modules of their own.
+// (src/tools/launch/cached-script.ts). Large, rarely used parts stay in ES modules of their own.
 import { join, relative } from 'node:path'
 import { build } from 'esbuild'
 import { packages } from './packages.mjs'
+import { bundledInputs } from './third-party.mjs'
 
 /**
  * Targets of `import()` that stay outside of scripts, with the names of their files. A part has its own copy of each
@@ -16,7 +17,10 @@ export const PARTS = new Map([
 /** Creates the URL of the file on first use, because `URL` is slow to load. */
 const IMPORT_META = `const $import = { get url() { return require('node:url').pathToFileURL(__filename).href } };`
 
-/** Bundles `entry` into NAME.cjs. `isLate` is that of `packages`. Gives its text and source map, the files by name, and the inputs. */
+/**
+ * Bundles `entry` into NAME.cjs. Returns its text and source map, the files by name, and the bundled inputs.
+ * `isLate` is passed to `packages`.
+ */
 export async function script(root, { banner = '', define, isLate, ...options }, outside, entry, name) {
   const importsFile = `${name}-imports.cjs`
   const { outputFiles, metafile } = await build({
@@ -28,17 +32,17 @@ export async function script(root, { banner = '', define, isLate, ...options }, 
     banner: { js: `'use strict'; ${IMPORT_META} const $later = (path) => require('./${importsFile}')[path](); ${banner}` },
     plugins: [parts(root), packages(root, outside, isLate)],
   })
-  const textOf = (ending) => outputFiles.find(({ path }) => path.endsWith(ending))?.text
+  const outputText = (ending) => outputFiles.find(({ path }) => path.endsWith(ending))?.text
   // `import()` in a script is missing before Node.js 20.12 and experimental since, so a plain module does it. The new
   // word is as long as the old one: the source map stays right.
   const imports = Object.values(metafile.outputs).flatMap((output) => output.imports)
   const paths = [...new Set(imports.filter(({ kind }) => kind === 'dynamic-import').map(({ path }) => `"${path}"`))]
-  const text = paths.reduce((code, path) => code.replaceAll(`import(${path})`, `$later(${path})`), textOf('.cjs'))
+  const text = paths.reduce((code, path) => code.replaceAll(`import(${path})`, `$later(${path})`), outputText('.cjs'))
   const files = new Map([
     [`${name}.cjs`, text],
     [importsFile, paths.map((path) => `exports[${path}] = () => import(${path})\n`).join('')],
   ])
-  return { text, map: textOf('.map'), files, inputs: Object.keys(metafile.inputs) }
+  return { text, map: outputText('.map'), files, inputs: bundledInputs(metafile) }
 }
 
 const parts = (root) => ({

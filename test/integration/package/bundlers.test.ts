@@ -1,4 +1,4 @@
-// The client as other bundlers take it in, and as a package of its own: one small file that runs where nothing is installed.
+// Tests the client in other bundlers and as its own package: one small file that needs no installed dependencies.
 import { execFile, execFileSync } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, readFileSync, readdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -11,7 +11,7 @@ import { repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
 
 const run = promisify(execFile)
-/** For a minified program. webpack takes the package as it is, since its minifier is slow. */
+/** Maximum bytes of a minified program. webpack does not minify here, since its minifier is slow. */
 const SIZE_MAX = 330_000
 const UNMINIFIED_SIZE_MAX = 800_000
 const TIMEOUT_MS = 60_000
@@ -92,7 +92,7 @@ t.test('bundlers', async (t) => {
     })
   }
 
-  t.test('a package of its own', async (t) => {
+  t.test('the standalone package works with `import` and `require`', async (t) => {
     const directory = new Workbench(t).directory()
     await packed(t, directory)
     for (const [file, text] of [
@@ -132,10 +132,8 @@ const packed = async (t: Test, directory: string): Promise<void> => {
   cpSync(join(directory, 'package'), join(directory, 'node_modules/quorate-client'), { recursive: true })
   const files = readdirSync(join(directory, 'package')).sort()
   const pages = ['README.md', 'from-etcd3.md']
-  t.same(
-    files,
-    [...pages, 'LICENSE', 'THIRD-PARTY-LICENSES.txt', 'index.cjs', 'index.js', 'package.json', 'types'].sort(),
-  )
+  const notices = ['LICENSE', 'NOTICE', 'THIRD-PARTY-LICENSES.txt', 'sbom.cdx.json']
+  t.same(files, [...pages, ...notices, 'index.cjs', 'index.js', 'package.json', 'types'].sort())
   for (const page of pages) {
     const text = readFileSync(join(directory, 'package', page), 'utf8')
     const absent = (text.match(/[\w/-]+\.md\b/g) ?? []).filter((name) => !files.includes(name))

@@ -20,7 +20,7 @@ const [INSTALL, START] = example('README.md', 'npm install').split('\n') as [str
 const page = example('docs/node/embedding.md', 'npm install')
 const wordsOf = (line: string): string[] => line.replace(/#.*/, '').trim().split(/ +/)
 
-/** Without variables of an npm that started the tests. */
+/** Environment without the variables of the npm that started the tests. */
 const npmEnvironment = Object.fromEntries(
   Object.entries(cleanEnvironment()).filter(([name]) => !/^npm_/i.test(name) || name === 'npm_config_registry'),
 )
@@ -77,6 +77,7 @@ t.test('packed from the sources and installed without scripts, `etcd` serves etc
   t.notOk(existsSync(join(directory, 'node_modules/@grpc')), 'packages inside the program are not installed again')
   const product = join(directory, 'node_modules/quorate')
   t.match(readFileSync(join(product, 'bundle/THIRD-PARTY-LICENSES.txt'), 'utf8'), /@grpc\/grpc-js .*\(Apache-2\.0\)/)
+  for (const name of ['LICENSE', 'NOTICE', 'bundle/sbom.cdx.json']) t.ok(existsSync(join(product, name)), name)
   t.same(
     readdirSync(join(directory, 'node_modules/.bin')).filter((name) => /^(etcd|quorate)$/.test(name)),
     ['etcd', 'quorate'],
@@ -106,7 +107,7 @@ t.test('packed from the sources and installed without scripts, `etcd` serves etc
       ...['--listen-peer-urls', peerUrl, '--initial-advertise-peer-urls', peerUrl],
       ...['--initial-cluster', `default=${peerUrl}`],
     ],
-    // With a separate home, which keeps the compiled code.
+    // A separate home directory receives the compiled code.
     { cwd: directory, env: { ...cleanEnvironment(), HOME: directory, XDG_CACHE_HOME: '' } },
   )
   await waitFor('the ready line', () => server.stderr.includes(READY_LINE) || !server.running, { timeoutMs: 30_000 })
