@@ -1,6 +1,6 @@
 import tseslint from 'typescript-eslint'
 
-/** Names that reach the outside world; only the shell directories may use them (docs/architecture.md, "deterministic seams"). */
+/** Globals that are not deterministic. Only the I/O shell may use them (docs/architecture.md). */
 const seams = [
   { selector: "MemberExpression[object.name='Date'][property.name='now']", message: 'Take a Clock from env/.' },
   { selector: "MemberExpression[object.name='Math'][property.name='random']", message: 'Take a Random from env/.' },
@@ -14,7 +14,7 @@ const everywhere = [
   { selector: 'ObjectExpression > SpreadElement > ObjectExpression', message: 'Write the fields without a spread.' },
   {
     selector: "CallExpression[callee.name='invariant'] > TemplateLiteral",
-    message: 'A template is put together in every call: a text with %, and the values behind it.',
+    message: 'A template literal is built on every call. Pass a text with % and the values as arguments.',
   },
 ]
 /** Sources of randomness that a run's seed does not replay, and the usual forms of private generators. */

@@ -1,20 +1,22 @@
 // The test command: builds, lints, runs test files and adds up the results.
 //
 //   node scripts/test.mjs                    everything (npm run test:all)
-//   node scripts/test.mjs --quick            unit tests and a smoke run, which need Node.js alone, without lint (npm test)
-//   node scripts/test.mjs --changed          what the changes since `main` concern (npm run check)
+//   node scripts/test.mjs --quick            unit and smoke tests, which need only Node.js, without lint (npm test)
+//   node scripts/test.mjs --changed          tests that the changes since `main` affect (npm run check)
 //   node scripts/test.mjs --suite unit,sim   only these suites, without lint
-//   node scripts/test.mjs mvcc/key-index     only files whose path holds one of the words, without lint
+//   node scripts/test.mjs mvcc/key-index     only files whose path contains one of the words, without lint
+//   --without patroni,ui                     leaves these suites out
+//   --forbid-skips                           counts each skipped test as failed, for example when a tool is missing
 //
-// Suites: `unit` is every src/**/*.test.ts, the others are directories below test/, such as `sim`, `compat` or its `http2`. Skipped tests do not count as passed: one line
-// for each reason tells how many they are, and how to get the program that is missing. A file that needs one as a whole counts as one test.
-// The last line is "N passed, N failed", followed by ", N skipped" when there are some.
+// The suite `unit` is every src/**/*.test.ts. The others are directories below test/, such as `sim`, `compat` or its
+// `http2`. The last line is "N passed, N failed", followed by ", N skipped" if any were. The summary has one line for
+// each reason to skip, with the way to install a missing tool. A file that is skipped as a whole counts as one test.
 //
-// A run has one seed: SEED, or a new one. It is printed with the command that replays the run, and again with each failure.
+// A run has one seed: SEED, or a new one. The command that replays the run is printed first, and with each failure.
 //
-// A failure counts. The one exception is a file with real processes in which nothing but timeouts failed (test/second-run.mjs): it runs
-// once more at the end with nothing beside it, and a line before the last names it. Unit, property, simulation, crash and chaos tests
-// are never repeated.
+// Every failure counts, with one exception (test/second-run.mjs): a file with real processes in which only timeouts
+// failed runs once more, alone and at the end, and the summary names it. Unit, property, simulation, crash and chaos
+// tests are never repeated.
 import { spawnSync } from 'node:child_process'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
@@ -32,7 +34,13 @@ const MORE_WORKERS = 1
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { suite: { type: 'string' }, quick: { type: 'boolean' }, changed: { type: 'boolean' } },
+  options: {
+    suite: { type: 'string' },
+    without: { type: 'string' },
+    quick: { type: 'boolean' },
+    changed: { type: 'boolean' },
+    'forbid-skips': { type: 'boolean' },
+  },
 })
 const wantedSuites = values.suite?.split(',')
 const isEverything = wantedSuites === undefined && positionals.length === 0
@@ -47,7 +55,7 @@ for (const file of wantedFiles()) {
   if (reason === undefined) runnable.push(file)
   else missing.push(reason)
 }
-const report = new Report(runnable, replayCommand(process.argv.slice(2)))
+const report = new Report(runnable, replayCommand(process.argv.slice(2)), values['forbid-skips'])
 report.start()
 for (const reason of missing) report.skip(reason)
 
@@ -78,11 +86,12 @@ function build() {
 }
 
 function wantedFiles() {
-  const files = testFiles()
+  const isIn = (suites, { group, suite }) => suites.includes(group) || suites.includes(suite)
+  const files = testFiles().filter((file) => !isIn(values.without?.split(',') ?? [], file))
   if (changed !== undefined) return concernedTests(files, changed)
   return files
     .filter((file) => !(values.quick && isEverything) || isQuick(file))
-    .filter(({ group, suite }) => wantedSuites?.some((name) => name === group || name === suite) ?? true)
+    .filter((file) => wantedSuites === undefined || isIn(wantedSuites, file))
     .filter(({ name }) => positionals.length === 0 || positionals.some((word) => name.includes(word)))
 }
 

@@ -1,6 +1,5 @@
-// Finds the tools that tests compare with: scripts/reference-etcd.sh puts etcd, etcdctl and etcdutl into .reference/<version>/,
-// scripts/h2spec.sh puts h2spec into .reference/h2spec/, scripts/kubernetes.sh kube-apiserver, helm and what a node needs, scripts/moto.sh moto_server,
-// scripts/operator-tools.sh Prometheus, Patroni and etcd's alert rules, scripts/runtimes.sh Bun, Deno and pnpm into directories of their names.
+// Finds the external programs that tests need. The scripts named below install etcd's programs into
+// .reference/VERSION/, and each other tool into .reference/NAME/.
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync } from 'node:fs'
 import { delimiter, dirname, join } from 'node:path'
@@ -8,12 +7,13 @@ import { fileURLToPath } from 'node:url'
 
 export const referenceRoot = join(dirname(fileURLToPath(import.meta.url)), '..', '.reference')
 
-/** Programs of etcd, and the arguments that make each print its version. They are needed in a certain one. */
+/** etcd's programs, which tests need in specific versions, and the argument that prints the version. */
 const ETCD_PROGRAMS = { etcd: '--version', etcdctl: 'version', etcdutl: 'version' }
 const DEFAULT_VERSION = '3.5'
 
-/** Scripts that bring other tools into directories of .reference/ named after them. */
+/** Installation script of each other tool. */
 const SCRIPTS = {
+  actionlint: 'scripts/actionlint.sh',
   bun: 'scripts/runtimes.sh',
   deno: 'scripts/runtimes.sh',
   h2spec: 'scripts/h2spec.sh',
@@ -25,7 +25,7 @@ const SCRIPTS = {
   moto_server: 'scripts/moto.sh',
 }
 
-/** Debian packages of programs that are named otherwise. */
+/** Debian packages whose name differs from the program's. */
 const PACKAGES = {
   cc: 'gcc',
   flock: 'util-linux',
@@ -36,8 +36,8 @@ const PACKAGES = {
   'systemd-analyze': 'systemd',
 }
 
-/** Needs that are more than one program, each with its check. */
-const MIXED = {
+/** Checks for requirements that are more than one program. */
+const COMPOSITE = {
   /** Runs docker-compose.yml. */
   'container engine': missingEngine,
   /** etcd's alert rules and dashboard. */
@@ -53,14 +53,14 @@ const MIXED = {
 /** Debian's programs of PostgreSQL, newest version first; only some of them are on PATH. */
 const POSTGRES_ROOT = '/usr/lib/postgresql'
 
-/** Path of a tool, looked for in .reference/ and on PATH; undefined when absent. `version` counts for programs of etcd only. */
+/** Returns the path of a tool in .reference/ or on PATH, or undefined. `version` applies only to etcd's programs. */
 export function findTool(name, version = DEFAULT_VERSION) {
-  const isOfEtcd = ETCD_PROGRAMS[name] !== undefined
-  const own = join(referenceRoot, isOfEtcd ? version : name, name)
+  const isEtcdProgram = ETCD_PROGRAMS[name] !== undefined
+  const own = join(referenceRoot, isEtcdProgram ? version : name, name)
   if (existsSync(own)) return own
   return [...(process.env.PATH ?? '').split(delimiter), ...(name === 'initdb' ? postgresDirectories() : [])]
     .map((directory) => join(directory, name))
-    .find((path) => existsSync(path) && (!isOfEtcd || isVersion(path, name, version)))
+    .find((path) => existsSync(path) && (!isEtcdProgram || isVersion(path, name, version)))
 }
 
 /**
@@ -68,7 +68,7 @@ export function findTool(name, version = DEFAULT_VERSION) {
  * followed by a version: `etcdctl 3.4`. One tool gives one text, by which the test command adds up what was skipped.
  */
 export function missingTool(need) {
-  if (MIXED[need] !== undefined) return MIXED[need]()
+  if (COMPOSITE[need] !== undefined) return COMPOSITE[need]()
   const [name, version = DEFAULT_VERSION] = need.split(' ')
   if (findTool(name, version) !== undefined) return undefined
   if (ETCD_PROGRAMS[name] !== undefined) return `${name} ${version} is missing (scripts/reference-etcd.sh gets it)`
@@ -79,7 +79,7 @@ export function missingTool(need) {
 const works = (program, args, options) =>
   spawnSync(program, args, { stdio: 'ignore', timeout: 20_000, ...options }).status === 0
 
-/** Debian's etcd-client is 3.4, where answers differ from those of 3.5. */
+/** Debian's etcd-client is 3.4, whose output differs from 3.5's. */
 function isVersion(path, name, version) {
   const env = { ...process.env, ETCDCTL_API: '3' }
   const { stdout } = spawnSync(path, [ETCD_PROGRAMS[name]], { encoding: 'utf8', timeout: 20_000, env })
@@ -92,7 +92,7 @@ function postgresDirectories() {
   return versions.map((version) => join(POSTGRES_ROOT, version, 'bin'))
 }
 
-/** The package alone does nothing without the libraries that Debian lists for it. */
+/** Checks the unpacked package, and the libraries that it needs. */
 function missingPatroni() {
   const directory = join(referenceRoot, 'patroni')
   if (!existsSync(directory)) return 'patroni is missing (scripts/operator-tools.sh gets it)'
@@ -110,7 +110,7 @@ const NODE_PROGRAMS = {
   conntrack: '/usr/sbin/conntrack',
   iptables: '/usr/sbin/iptables',
 }
-/** Mounts of the kind that the node makes, in a namespace that ends at once. */
+/** Trial mounts like the node's, made in a short-lived namespace. */
 const NODE_MOUNTS = `mount -t tmpfs tmpfs /run && mkdir /run/upper /run/work &&
   mount -t overlay overlay -o lowerdir=/etc,upperdir=/run/upper,workdir=/run/work /etc`
 

@@ -1,4 +1,4 @@
-// The changes since `main`, and the tests that they concern.
+// The changes since `main`, and the tests that they affect.
 import { spawnSync } from 'node:child_process'
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -6,10 +6,10 @@ import { isQuick, root } from './suites.mjs'
 
 const IMPORT = /(?:\bfrom|\bimport\()\s*'((?:\.\.?|#src)\/[^']+)'/g
 
-/** Paths in the repository that differ from where this branch left `main`; on `main` itself, from its upstream. Deleted files are not listed. */
+/** Returns the paths changed since this branch left `main`, or on `main` since its upstream, without deleted files. */
 export function changedFiles() {
   const branch = git('rev-parse', '--abbrev-ref', 'HEAD')
-  if (branch === undefined) throw new Error('this is not a clone of the repository: git tells no changes')
+  if (branch === undefined) throw new Error('cannot list changes: this is not a git clone')
   const bases = branch === 'main' ? ['@{upstream}'] : ['main', 'origin/main', '@{upstream}']
   const base = bases.map((name) => git('merge-base', 'HEAD', name)).find((commit) => commit !== undefined) ?? 'HEAD'
   const lines = [git('diff', '--name-only', '--diff-filter=d', base), git('ls-files', '-o', '--exclude-standard')]
@@ -46,7 +46,7 @@ const importedDirectories = (name) =>
     dirname(path.startsWith('#src/') ? path.replace('#src', 'src') : join(dirname(name), path)),
   )
 
-/** Output of git; undefined when it fails. */
+/** Returns git's output, or undefined if it fails. */
 function git(...args) {
   const { status, stdout } = spawnSync('git', args, { cwd: root, encoding: 'utf8' })
   return status === 0 ? stdout.trim() : undefined

@@ -1,4 +1,5 @@
-// eslint and prettier, for everything or for some files. For some files eslint has a cache; prettier is quick without one.
+// Runs eslint and prettier on all files or on some, and knip, which always needs the whole project. For some files
+// eslint uses a cache; prettier is quick without one.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
@@ -6,7 +7,7 @@ import { root } from './suites.mjs'
 
 const CACHE = join(root, 'node_modules/.cache/eslint')
 
-/** Resolves with the number of checks that failed; they print why. `files` undefined: all of them. */
+/** Checks `files`, by default all, and resolves with the number of failed checks. Each check prints its findings. */
 export async function lint(files) {
   const cache = files === undefined ? [] : ['--cache', '--cache-location', CACHE]
   const sources = files?.filter((name) => /\.(?:ts|js|mjs)$/.test(name))
@@ -14,6 +15,7 @@ export async function lint(files) {
     // Rules that need types make one program of all sources, so one process is faster than several.
     ['eslint/bin/eslint.js', '--no-warn-ignored', ...cache, ...(sources ?? ['.'])],
     ['prettier/bin/prettier.cjs', '--check', '--ignore-unknown', '--log-level', 'warn', ...(files ?? ['.'])],
+    ['knip/bin/knip.js', '--no-progress'],
   ]
   if (sources?.length === 0) checks.shift()
   let failed = 0

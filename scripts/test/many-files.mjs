@@ -1,5 +1,5 @@
-// Child process that runs test files one after the other: a process and the packages for each would take most of the time of the small
-// ones. Every file has a tap of its own, so that results and failures stay apart. `run-files.mjs` sends the paths.
+// Child process that runs test files one after the other, because starting a process takes longer than a small file's
+// tests. Each file has its own tap instance, so that results stay separate. `run-files.mjs` sends the paths.
 import { register } from 'node:module'
 import { pathToFileURL } from 'node:url'
 import processTap, { Test } from 'tap'
@@ -35,7 +35,7 @@ async function runFile(path, timeoutMs) {
   return { output, seconds: (performance.now() - started) / 1000 }
 }
 
-/** Servers, timers and the like that a file leaves behind: in a process of its own it would never end. */
+/** Returns the servers, timers and other resources that a file leaked. They would keep its own process alive. */
 async function leftOpen(before) {
   for (const endMs = performance.now() + CLOSING_MS; ;) {
     const rest = process.getActiveResourcesInfo()

@@ -4,7 +4,7 @@ import { replayCommand } from './seed.mjs'
 const SLOWEST = 5
 /** Maximum number of lines shown of a failed file's output. */
 const FAILURE_LINES = 400
-/** Expected seconds of a file, for the time that is left. */
+/** Expected seconds of a file, to estimate the remaining time. */
 const weightOf = (file) => (file.suite === 'unit' ? 1 : 15)
 
 export class Report {
@@ -15,6 +15,7 @@ export class Report {
   /** Names of the files that ran twice. */
   #repeated = []
   #replay
+  #forbidsSkips
   #startedMs = performance.now()
   #weight
   #weightDone = 0
@@ -22,8 +23,9 @@ export class Report {
   #done = 0
 
   /** `files` are those that will run; `replay` is the command that repeats the run. */
-  constructor(files, replay) {
+  constructor(files, replay, forbidsSkips = false) {
     this.#replay = replay
+    this.#forbidsSkips = forbidsSkips
     this.#count = files.length
     this.#weight = files.reduce((sum, file) => sum + weightOf(file), 0)
   }
@@ -41,7 +43,7 @@ export class Report {
   }
 
   skip(reason) {
-    this.#totals.skipped++
+    this.#totals[this.#forbidsSkips ? 'failed' : 'skipped']++
     this.#skipped.set(reason, (this.#skipped.get(reason) ?? 0) + 1)
   }
 
@@ -79,7 +81,8 @@ export class Report {
   summary() {
     const slowest = this.#results.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST)
     console.log(`slowest: ${slowest.map(({ name, seconds }) => `${name} ${seconds.toFixed(1)} s`).join(', ')}`)
-    for (const [reason, count] of this.#skipped) console.log(`skipped ${count}: ${reason}`)
+    const word = this.#forbidsSkips ? 'FAILED, skipped' : 'skipped'
+    for (const [reason, count] of this.#skipped) console.log(`${word} ${count}: ${reason}`)
     for (const { name, isFailed } of this.#results) if (isFailed) console.log(`failed: ${replayCommand([name])}`)
     console.log(`replay this run: ${this.#replay}`)
     if (this.#repeated.length > 0) console.log(`repeated after a timeout: ${this.#repeated.join(', ')}`)
@@ -90,7 +93,7 @@ export class Report {
     console.log(`${this.#progress()} ${word} ${file.name} (${countsText(counts)}, ${seconds.toFixed(1)} s)`)
     // Notes of a test, such as figures, are TAP comments starting with "# note:".
     for (const note of output.match(/^\s*# note:.*$/gm) ?? []) console.log(`       ${note.trim()}`)
-    if (counts.failed > 0) console.log(`${failureOf(output)}\nreplay: ${replayCommand([file.name])}`)
+    if (counts.failed > 0) console.log(`${failureExcerpt(output)}\nreplay: ${replayCommand([file.name])}`)
   }
 
   #ended(file) {
@@ -110,8 +113,8 @@ function countsText({ passed, failed, skipped }) {
   return `${passed} passed, ${failed} failed${skipped === 0 ? '' : `, ${skipped} skipped`}`
 }
 
-/** The output of a failed file: from a little before its first failure on, or the end when there is none in it. */
-function failureOf(output) {
+/** Returns a failed file's output from shortly before its first failure, or the tail if it shows none. */
+function failureExcerpt(output) {
   const lines = output.split('\n')
   const first = lines.findIndex((line) => /^\s*not ok/.test(line))
   if (first < 0 || first > lines.length - FAILURE_LINES) return lines.slice(-FAILURE_LINES).join('\n')

@@ -19,7 +19,7 @@ const NICENESS = 5
 const MANY_FILES = fileURLToPath(new URL('many-files.mjs', import.meta.url))
 const OPTIONS = { cwd: root, env: { TAP_TIMEOUT: String(TAP_TIMEOUT_S), ...process.env, SEED: seed } }
 
-/** One file at a time. `close` ends its process. */
+/** Runs one file at a time. `close` kills the shared process. */
 export class Runner {
   #timeoutMs
   #shared
@@ -28,7 +28,7 @@ export class Runner {
     this.#timeoutMs = timeoutMs
   }
 
-  /** Resolves with `file`, its counts, its TAP output, its failures, its skipped tests and its seconds, whatever it does. */
+  /** Resolves with the file's counts, TAP output, failures, skipped tests and duration, even if it crashes or hangs. */
   async run(file, { isShared = false } = {}) {
     const started = performance.now()
     const output = await (isShared ? this.#runShared(file.path) : this.#runAlone(file.path))
@@ -41,7 +41,7 @@ export class Runner {
     return { file, counts, output, failures: failuresOf(output), skipped: results.skipped, seconds }
   }
 
-  /** Resolves once its process has ended. */
+  /** Resolves once the shared process has exited. */
   async close() {
     const child = this.#shared
     this.#shared = undefined
@@ -56,26 +56,26 @@ export class Runner {
       stdio: ['ignore', 'pipe', 'pipe'],
     })
     setPriority(child.pid, NICENESS)
-    return outputOf(child, path, this.#timeoutMs, (finish) => {
-      onEnd(child, (code) => finish(code === 0 ? '' : `ended with code ${code}`))
+    return collectOutput(child, path, this.#timeoutMs, (finish) => {
+      onEnd(child, (code) => finish(code === 0 ? '' : `exited with code ${code}`))
     })
   }
 
   #runShared(path) {
-    // It may have ended by itself since its last file.
+    // It may have exited since its last file.
     if (!this.#shared?.connected) {
       const execArgv = ['--enable-source-maps']
       this.#shared = fork(MANY_FILES, [], { ...OPTIONS, execArgv, stdio: ['ignore', 'pipe', 'pipe', 'ipc'] })
       setPriority(this.#shared.pid, NICENESS)
     }
     const child = this.#shared
-    return outputOf(child, path, this.#timeoutMs, (finish) => {
+    return collectOutput(child, path, this.#timeoutMs, (finish) => {
       const onMessage = ({ output }) => {
         if (output !== undefined) finish('', output) // tap sends messages too
       }
       const onExit = (code, signal) => {
         this.#shared = undefined
-        finish(`the process ended with ${signal ?? `code ${code}`} before the tests did`)
+        finish(`the process exited with ${signal ?? `code ${code}`} before the tests finished`)
       }
       child.on('message', onMessage)
       child.send({ path, timeoutMs: Math.min(this.#timeoutMs, TAP_TIMEOUT_S * 1000) })
@@ -88,8 +88,11 @@ export class Runner {
   }
 }
 
-/** Everything that the tests of a file print. `listen` calls `finish` with the problem, if any, and with TAP output; it may return its end. */
-function outputOf(child, path, timeoutMs, listen) {
+/**
+ * Resolves with all output of a file's tests. `listen` calls `finish` with the problem, if any, and the TAP output. It
+ * may return a function that removes its listeners.
+ */
+function collectOutput(child, path, timeoutMs, listen) {
   return new Promise((resolve) => {
     let printed = ''
     const onData = (data) => (printed += data)
@@ -104,13 +107,13 @@ function outputOf(child, path, timeoutMs, listen) {
       for (const stream of streams) stream.off('data', onData)
       unlisten?.()
       const output = tap + printed
-      const isTold = problem === '' || readTap(output).failed > 0
-      resolve(isTold ? output : `${output}\nnot ok - ${path}: ${problem}\n`)
+      const isReported = problem === '' || readTap(output).failed > 0
+      resolve(isReported ? output : `${output}\nnot ok - ${path}: ${problem}\n`)
     })
   })
 }
 
-/** Calls back once the process has ended and its output is complete, which a process that it left behind may prevent. */
+/** Calls back once the process has exited and its output is complete. A leaked child may keep the output open. */
 function onEnd(child, callback) {
   const onExit = (code, signal) => {
     const timer = setTimeout(callback, OUTPUT_GRACE_MS, code, signal)

@@ -6,7 +6,7 @@ import { missingTool } from '../tools.mjs'
 
 export const root = join(dirname(fileURLToPath(import.meta.url)), '../..')
 
-/** Programs that all tests of these files need; suites end with a slash. Others say it themselves (`missing` in test/support/). */
+/** Programs that all tests of these files need; suites end with a slash. Single tests use `missing` instead. */
 const NEEDS = {
   'conformance/': ['etcd', 'etcdctl'],
   'containers/': ['container engine', 'etcdctl', 'etcdutl'],
@@ -24,9 +24,9 @@ const NEEDS = {
   'monitoring/': ['prometheus', 'mixin'],
   'patroni/': ['patroni', 'initdb'],
 }
-/** Files that judge times or need the whole machine run alone. */
+/** Files that measure time or need the whole machine run alone. */
 const ALONE = ['cluster/faults', 'floods/', 'kubernetes/', 'kubernetes-node/', 'load/', 'patroni/']
-/** Files that take a minute or more begin first, so that none is left for the end. */
+/** Files that take a minute or more start first, so that none is left for the end. */
 const LONG = [
   'containers/',
   'sim/',
@@ -54,7 +54,7 @@ const SMOKE = ['architecture/', 'chaos/check/', 'deploy/', 'docs/coverage', 'smo
 /** Simulations that `npm test` runs too. */
 const QUICK_SIMULATIONS = ['sim/client.test']
 
-/** Property, simulation, crash and chaos tests of test/. They search for rare failures, so a timeout too is a finding. */
+/** Property, simulation, crash and chaos tests of test/. They search for rare failures, so a timeout is a finding. */
 const SEARCHING = [
   'autopilot/',
   'backup/model',

@@ -1,4 +1,4 @@
-// The test command's own runner: a file that is no good fails, says why, and takes no other file along.
+// Tests the runner: a broken file fails with its reason, and does not affect other files.
 import { symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
@@ -21,14 +21,14 @@ const { Runner } = (await import(
 const TIMEOUT_MS = 20_000
 const GOOD = "t.test('adds', async (t) => t.equal(1 + 1, 2))"
 
-/** Lines after `import t from 'tap'`, the counts of the file, and what its output tells. */
-const FILES: Record<string, [lines: string, passed: number, failed: number, told: RegExp]> = {
+/** Lines after `import t from 'tap'`, the counts of the file, and a pattern for its output. */
+const FILES: Record<string, [lines: string, passed: number, failed: number, expected: RegExp]> = {
   good: [GOOD, 1, 0, /ok 1 - adds/],
   'with a failure': [`${GOOD}\nt.test('fails', async (t) => t.equal(1, 2))`, 1, 1, /not ok 2 - fails/],
   'without a test': ['export const nothing = 1', 0, 1, /^/],
   'that throws while it is imported': ["throw new Error('no luck')", 0, 1, /no luck/],
   'with an import that does not exist': ["import './absent.js'", 0, 1, /absent\.js/],
-  'that ends the process': [`${GOOD}\nprocess.exit(0)`, 0, 1, /before the tests did/],
+  'that exits the process': [`${GOOD}\nprocess.exit(0)`, 0, 1, /before the tests finished/],
   'that throws after its last test': [
     `t.teardown(() => setTimeout(() => { throw new Error('late') }, 20))\n${GOOD}`,
     1,
@@ -57,10 +57,10 @@ const fileOf = (name: string, lines: string): { path: string } => {
 
 t.test('files that share a process', async (t) => {
   const runner = workbench.own(new Runner({ timeoutMs: TIMEOUT_MS }))
-  for (const [name, [lines, passed, failed, told]] of Object.entries(FILES)) {
+  for (const [name, [lines, passed, failed, expected]] of Object.entries(FILES)) {
     const { counts, output } = await runner.run(fileOf(name, lines), { isShared: true })
     t.same(counts, { passed, failed, skipped: 0 }, `a file ${name}: ${output}`)
-    t.match(output, told)
+    t.match(output, expected)
   }
   const last = await runner.run(fileOf('after all of them', GOOD), { isShared: true })
   t.same(last.counts, { passed: 1, failed: 0, skipped: 0 })

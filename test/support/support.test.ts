@@ -6,7 +6,7 @@ import { missing } from './repository.js'
 import { Workbench } from './workbench.js'
 import { etcdctl, EtcdctlSession } from './etcdctl.js'
 
-t.test('free ports are below those of outgoing connections, and each is given once', async (t) => {
+t.test('free ports are below the ephemeral range, and each is handed out once', async (t) => {
   const ports = await Promise.all(Array.from({ length: 400 }, () => freePort()))
   t.ok(ports.every((port) => port >= 12_000 && port < 32_000))
   t.equal(new Set(ports).size, ports.length)

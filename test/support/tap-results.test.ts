@@ -39,7 +39,7 @@ const cases: Record<string, [output: string, expected: Results]> = {
     { passed: 0, failed: 1, skipped: [{ name: 'a > x', reason: 'why' }] },
   ],
   'a failed test with a skip directive has failed': ['not ok 1 - a # SKIP why', { passed: 0, failed: 1, skipped: [] }],
-  'other output is no test': ['okay\n# ok 1\nTAP version 14\n1..0', { passed: 0, failed: 0, skipped: [] }],
+  'other output is not counted': ['okay\n# ok 1\nTAP version 14\n1..0', { passed: 0, failed: 0, skipped: [] }],
 }
 
 for (const [name, [output, expected]] of Object.entries(cases)) {

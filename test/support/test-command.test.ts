@@ -1,4 +1,4 @@
-// The verdict of the test command, on sample files in a copy of scripts/: one seed for all, and no second run but after a timeout.
+// Runs the test command on sample files in a copy of scripts/, and checks its verdict, its seed and its second runs.
 import { spawnSync } from 'node:child_process'
 import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -19,7 +19,7 @@ const TIMES_OUT = `await wait.waitFor('leader', () => false, { timeoutMs: 1 }).c
 const withTap = (body: string): string => `(await import('tap')).default.test('sample', async (t) => { ${body} })`
 
 /** Runs the command on files that do `first` in their first run, and `second` afterwards. Each run records its seed. */
-const run = (files: Record<string, readonly [first: string, second?: string]>, env = {}) => {
+const run = (files: Record<string, readonly [first: string, second?: string]>, env = {}, ...flags: string[]) => {
   const root = workbench.directory()
   cpSync(join(repositoryRoot, 'scripts'), join(root, 'scripts'), { recursive: true })
   writeFileSync(join(root, 'scripts/build.mjs'), '')
@@ -41,7 +41,7 @@ const run = (files: Record<string, readonly [first: string, second?: string]>, e
     )
   }
   const options = { cwd: root, env: { ...ENV, ...env }, encoding: 'utf8' } as const
-  const { status, stdout } = spawnSync(process.execPath, ['scripts/test.mjs', '.test.js'], options)
+  const { status, stdout } = spawnSync(process.execPath, ['scripts/test.mjs', '.test.js', ...flags], options)
   const seedsOf = (name: string): string[] =>
     readFileSync(`${pathOf(name)}.runs`, 'utf8')
       .trim()
@@ -75,10 +75,7 @@ t.test('other files that only time out run again with the same seed, and are nam
   const hangs = withTap('t.setTimeout(50); await wait.delay(500)')
   const { status, stdout, lines, seedsOf } = run({ 'server/a': [PASSES], 'server/b': [hangs] }, { SEED: '77' })
   t.equal(status, 0, stdout)
-  t.same(lines.slice(-2), [
-    'repeated after a timeout: dist-test/test/server/b.test.js',
-    '2 passed, 0 failed',
-  ])
+  t.same(lines.slice(-2), ['repeated after a timeout: dist-test/test/server/b.test.js', '2 passed, 0 failed'])
   t.same([seedsOf('server/a'), seedsOf('server/b')], [['77'], ['77', '77']])
 })
 
@@ -95,4 +92,20 @@ t.test('each run draws a new seed, and a file that is started directly prints it
   const [first, direct] = seedsOf('server/a')
   t.match(stdout, `# replay: SEED=${direct} node ${pathOf('server/a')}\n`)
   t.equal(new Set([first, direct, ...run({ 'server/a': [PASSES] }).seedsOf('server/a')]).size, 3)
+})
+
+t.test('--forbid-skips fails for a missing tool and a skipped test; --without leaves a suite out', async (t) => {
+  const files = {
+    'server/a': [PASSES],
+    'integration/ui/b': ["console.log('ok 1 - page # SKIP chromium is missing')"],
+    'compat/http2/c': [PASSES],
+  } as const
+  const withoutTools = { PATH: workbench.directory() }
+  const verdict = ({ status, lines }: ReturnType<typeof run>) => [status, lines.at(-1)]
+  t.same(verdict(run(files, withoutTools)), [0, '1 passed, 0 failed, 2 skipped'])
+  const strict = run(files, withoutTools, '--forbid-skips')
+  t.same(verdict(strict), [1, '1 passed, 2 failed'])
+  t.match(strict.stdout, 'FAILED, skipped 1: h2spec is missing (scripts/h2spec.sh gets it)\n')
+  t.match(strict.stdout, 'FAILED, skipped 1: chromium is missing\n')
+  t.same(verdict(run(files, withoutTools, '--forbid-skips', '--without=ui,compat')), [0, '1 passed, 0 failed'])
 })

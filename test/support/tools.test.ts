@@ -24,7 +24,7 @@ t.test('etcdctl on PATH is used only for its own version, which is 3.4 in Debian
   t.equal(missingTool('etcdctl'), 'etcdctl 3.5 is missing (scripts/reference-etcd.sh gets it)')
 })
 
-t.test('names the way to install a missing program', async (t) => {
+t.test('says how to install a missing program', async (t) => {
   process.env['PATH'] = directory
   t.equal(missingTool('nghttp'), 'nghttp is missing (apt-get install nghttp2-client)')
   t.equal(missingTool('h2spec'), 'h2spec is missing (scripts/h2spec.sh gets it)')

@@ -1,19 +1,11 @@
 // Old versions of Node.js must be able to parse the first file that runs, so that it can tell the user.
 import { spawnSync } from 'node:child_process'
 import { cpSync, readFileSync, writeFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import { parse } from 'acorn'
 import t from 'tap'
 import { repositoryRoot } from '../../support/repository.js'
 import { Workbench } from '../../support/workbench.js'
-
-interface Parser {
-  parse(
-    text: string,
-    options: { ecmaVersion: number; sourceType: 'module' | 'script'; allowHashBang: boolean },
-  ): unknown
-}
-const { parse } = createRequire(import.meta.url)('acorn') as Parser
 
 /** Node.js 12 knows the syntax of ES2019, and `import()`, `import.meta` of ES2020 in modules. */
 const FILES = [
@@ -23,7 +15,7 @@ const FILES = [
   ['bundle/index.cjs', 'script', 2019],
 ] as const
 
-t.test('Node.js 12 can read what runs first', async (t) => {
+t.test('Node.js 12 can parse the entry points', async (t) => {
   for (const [file, sourceType, ecmaVersion] of FILES) {
     const text = readFileSync(join(repositoryRoot, file), 'utf8')
     t.doesNotThrow(() => parse(text, { ecmaVersion, sourceType, allowHashBang: true }), file)
@@ -32,7 +24,7 @@ t.test('Node.js 12 can read what runs first', async (t) => {
   }
 })
 
-t.test('a Node.js that is too old gets one line', async (t) => {
+t.test('a Node.js that is too old gets a one-line error', async (t) => {
   const directory = new Workbench(t).directory()
   cpSync(join(repositoryRoot, 'bin'), join(directory, 'bin'), { recursive: true })
   const { scripts } = JSON.parse(readFileSync(join(repositoryRoot, 'package.json'), 'utf8')) as {

@@ -1,0 +1,82 @@
+# Slow checks: all tests, the suites of etcd and Kubernetes, and advisories for the shipped packages.
+# A missing tool fails its job.
+name: nightly
+
+on:
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  all:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
+    # Several tools come from Debian's packages. Tests create namespaces and mounts, and start a container engine.
+    container:
+      image: node:24-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          # The upgrade tests build earlier releases from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: apt-get update && apt-get install -y --no-install-recommends iproute2 iptables procps systemd
+      - run: npm ci
+      - run: .ci/install-tools
+      # The suite kubernetes-node needs control groups of version 1, which these runners lack.
+      - run: npm run test:all -- --forbid-skips --without kubernetes-node
+
+  upstream:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        suite: [etcd-suite, kubernetes-suite]
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+          cache: npm
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache: false
+      - run: npm ci
+      # Each of etcd's tests runs in its own namespaces, which Ubuntu allows only to root.
+      - run: sudo env "PATH=$PATH" node scripts/${{ matrix.suite }}.mjs
+
+  advisories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+          cache: npm
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          cache: false
+      # This builds the bundle and its SBOM, which includes the client's packages.
+      - run: npm ci
+      - run: go install github.com/google/osv-scanner/v2/cmd/osv-scanner@latest
+      - run: osv-scanner scan source --lockfile bundle/sbom.cdx.json

@@ -1,0 +1,37 @@
+// knip reports unused files, exports, types and dependencies. Tag an export with `@public` if only generated code, or a
+// program that a test writes, imports it.
+
+export default {
+  entry: [
+    // Entry points of the bundle.
+    'src/{main,index,connect}.ts',
+    'src/api/ui/page.ts',
+    'src/tools/launch/library.ts',
+    // Programs that people run.
+    '{src,test}/**/*.test.ts',
+    '{scripts,bench}/*.mjs',
+    // Programs that tests and benchmarks start by their path.
+    'bench/support/load-keys.mjs',
+    'scripts/test/current-tap.mjs',
+    'test/integration/embed/{rounds,client-rounds}.ts',
+    'test/stress/floods/attacker.ts',
+    'test/support/name-server.ts',
+  ],
+  project: ['{bin,src,test,bench,scripts}/**/*.{ts,js,mjs,cjs}'],
+  compilers: {
+    // Maps imports of compiled files to their sources. The padding preserves offsets for `--fix`.
+    mjs: (text) =>
+      text.replace(/('[./]+)dist(-test)?\//g, (whole, up, test) => (test ? up : `${up}src/`).padStart(whole.length)),
+  },
+  // The generator exports every message and codec.
+  ignoreIssues: { 'src/proto/generated/*.ts': ['exports', 'types'] },
+  ignoreDependencies: [
+    // Used by path: the CycloneDX schemas and the compiler.
+    '@cyclonedx/cyclonedx-library',
+    'typescript-native',
+    // A test calls the copy that classic-level uses.
+    'node-gyp-build',
+  ],
+  // System programs; scripts/tools.mjs and the tests check for them.
+  ignoreBinaries: ['cc', 'flock', 'go', 'nsenter', 'openssl', 'prlimit', 'systemd-analyze', 'umount', 'unshare'],
+}
