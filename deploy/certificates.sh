@@ -1,14 +1,14 @@
 #!/bin/sh
-# Makes an authority and certificates for members and clients, with openssl.
+# Creates a CA and certificates for members and clients, with openssl.
 #
 #   deploy/certificates.sh [DIRECTORY [MEMBER[=NAME,...]]...]
 #   deploy/certificates.sh pki node1=10.0.0.11,node1.example node2=10.0.0.12
 #
-# Default: deploy/certificates with the members tls1, tls2 and tls3 of docker-compose.yml. A certificate holds the member's
-# name, the given DNS names and IP addresses, localhost and its addresses. Run again, it keeps the authority and what exists,
-# and adds the rest.
+# Default: deploy/certificates with the members tls1, tls2 and tls3 of docker-compose.yml. A certificate holds the
+# member's name, the given DNS names and IP addresses, localhost and its addresses. A second run keeps the CA and the
+# existing certificates, and adds the missing ones.
 #
-#   DIRECTORY/ca.crt ca.key                  the authority; its key signs, no member needs it
+#   DIRECTORY/ca.crt ca.key                  the CA; no member needs its key
 #   DIRECTORY/client.crt client.key          for clients
 #   DIRECTORY/MEMBER/ca.crt server.* peer.*  all that this member needs
 set -eu
@@ -42,7 +42,7 @@ certificate() {
     { cat "$temporary/errors" >&2; exit 1; }
 }
 
-# alternative_names NAME...: as openssl's configuration wants them.
+# alternative_names NAME...: prints the names in the syntax of openssl's configuration.
 alternative_names() {
   for name in "$@" localhost 127.0.0.1 ::1; do
     case $name in
@@ -65,9 +65,9 @@ for member in "$@"; do
   cp ca.crt "$name/ca.crt"
   # shellcheck disable=SC2086
   names=$(alternative_names "$name" $others)
-  # Go's etcd calls its own client port with the server's pair, and members call each other with the peer's.
+  # etcd dials its own client port with the server certificate; members dial each other with the peer certificate.
   for role in server peer; do certificate "$name/$role" "$name" serverAuth,clientAuth "$names"; done
-  # A container's user is another one than this. The directory above keeps out the other users of this machine.
+  # Containers run as another user. The parent directory keeps out the other users of this machine.
   chmod 755 "$name"
   chmod 644 "$name"/*
 done

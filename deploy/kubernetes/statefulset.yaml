@@ -14,7 +14,7 @@ spec:
 
 ---
 # Source: quorate/templates/access.yaml
-# A member that is told to stop looks up how many members the StatefulSet wants, and leaves the cluster if it is one too many.
+# A stopping member reads the StatefulSet's replica count, and leaves the cluster if it was scaled away.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -23,7 +23,8 @@ metadata:
     app.kubernetes.io/name: etcd
 ---
 # Source: quorate/templates/bootstrap.yaml
-# Number of members that bootstrap a cluster; later ones join. It is not part of the pod template, so that scaling restarts no member.
+# Number of members that bootstrap a cluster; later ones join.
+# It is not part of the pod template, so that scaling restarts no member.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -67,7 +68,7 @@ metadata:
   labels:
     app.kubernetes.io/name: etcd
 spec:
-  # No address of its own: gives each member a name, also before it is ready, which is when the members look for each other.
+  # Headless: gives each member a DNS name even before it is ready, so that the members can find each other.
   clusterIP: None
   publishNotReadyAddresses: true
   selector:
@@ -100,14 +101,14 @@ metadata:
   name: etcd
   labels:
     app.kubernetes.io/name: etcd
-  # For the checks of the next upgrade.
+  # The checks of the next upgrade read these.
   annotations:
     quorate/chart: quorate
-    quorate/pod-template: "b07af395489e775021fca23cf80c4541e3cf0e6293c7e5fb8f19e5073108fadd"
+    quorate/pod-template: "93602da72b391991d4c6cb2cb9ffa56bbe6a3f6fd410170ab859ac47e452d1ab"
 spec:
   serviceName: etcd
   replicas: 3
-  # A member is ready when a quorum is there, so none may wait for the one before it.
+  # A member is ready only with a quorum, so pods must not start one after the other.
   podManagementPolicy: Parallel
   selector:
     matchLabels:
@@ -118,7 +119,7 @@ spec:
         app.kubernetes.io/name: etcd
     spec:
       serviceAccountName: etcd
-      # Kubernetes would add variables named after the service, such as ETCD_CLIENT_PORT, which the server takes for flags.
+      # Kubernetes would add variables such as ETCD_CLIENT_PORT for the service, and the server would read them as flags.
       enableServiceLinks: false
       # Leaving may take a while, for example when others leave too.
       terminationGracePeriodSeconds: 120
@@ -148,17 +149,17 @@ spec:
               app.kubernetes.io/name: etcd
       containers:
         - name: etcd
-          image: registry.example/quorate:0.1.0
+          image: registry.example/quorate:0.2.0
           imagePullPolicy: IfNotPresent
           command:
             - etcd
             - --name=$(POD_NAME)
-            # A directory in the volume, made by the server: the volume's own root has other permissions and may hold lost+found.
+            # The server creates this subdirectory: the volume's root has other permissions and may hold lost+found.
             - --data-dir=/var/lib/etcd/data
             - --advertise-client-urls=http://$(POD_NAME).etcd.$(POD_NAMESPACE).svc.cluster.local:2379
             - --listen-peer-urls=http://0.0.0.0:2380
             - --initial-advertise-peer-urls=http://$(POD_NAME).etcd.$(POD_NAMESPACE).svc.cluster.local:2380
-            # All members that there may ever be. The first ones begin the cluster, the others join it.
+            # All possible members. The first ones bootstrap the cluster, the others join it.
             - "--initial-cluster=\
               etcd-0=http://etcd-0.etcd.$(POD_NAMESPACE).svc.cluster.local:2380,\
               etcd-1=http://etcd-1.etcd.$(POD_NAMESPACE).svc.cluster.local:2380,\
@@ -169,7 +170,7 @@ spec:
               etcd-6=http://etcd-6.etcd.$(POD_NAMESPACE).svc.cluster.local:2380"
             - --quorate-expect=$(INITIAL_MEMBERS)
             - --initial-cluster-state=auto
-            # Where more than three vote: for members that were scaled away and could not leave.
+            # With more than three voters, removes members that were scaled away and could not leave.
             - --quorate-remove-after=1h
             - --initial-cluster-token=$(POD_NAMESPACE)-etcd
             - --listen-metrics-urls=http://0.0.0.0:2381
@@ -182,7 +183,7 @@ spec:
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
             - name: INITIAL_MEMBERS
               valueFrom: { configMapKeyRef: { name: etcd-bootstrap, key: initial-members } }
-            # Variables instead of flags, since `quorate leave`, `status` and `health` in the same container look here.
+            # Variables instead of flags, since `quorate leave`, `status` and `health` in this container read them too.
             - { name: ETCD_LISTEN_CLIENT_URLS, value: "http://0.0.0.0:2379" }
           lifecycle:
             preStop:

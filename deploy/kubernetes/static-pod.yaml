@@ -1,6 +1,6 @@
 # The member of a control-plane node as kubeadm writes it to /etc/kubernetes/manifests/etcd.yaml, with this image.
-# Replace node1 and 10.0.0.11 by the node's name and address. A member that joins a cluster also gets the other members in
-# --initial-cluster, and --initial-cluster-state=existing.
+# Replace node1 and 10.0.0.11 by the node's name and address. A member that joins a cluster also needs the other
+# members in --initial-cluster, and --initial-cluster-state=existing.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -25,7 +25,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: etcd
-      image: registry.example/quorate:0.1.0
+      image: registry.example/quorate:0.2.0
       imagePullPolicy: IfNotPresent
       command:
         - etcd

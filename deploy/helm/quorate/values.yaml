@@ -2,9 +2,11 @@
 
 # Members. At most 7; an even number tolerates no more failures than the one below it.
 replicaCount: 3
-# auto bootstraps a cluster when no member has data. join never does, and never restores a backup: set it after the first start.
+# auto bootstraps a cluster when no member has data.
+# join never bootstraps or restores a backup: set it after the first start.
 initialClusterState: auto
-# Pod whose data becomes the cluster after a lost majority, such as etcd-2. Only with replicaCount: 0; docs/operating/kubernetes.md has the steps.
+# Pod whose data becomes the cluster after a lost majority, such as etcd-2.
+# Only with replicaCount: 0; docs/operating/kubernetes.md has the steps.
 forceNewClusterFrom: ''
 # Refuses upgrades that would cost the quorum, the data or the password. false skips these checks.
 upgradeChecks: true
@@ -25,14 +27,15 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: [] # names
 
-# Name of all objects; default: the name of the release, and RELEASE-quorate in a subchart. Several clusters of a namespace have several names.
+# Name of all objects; default: the name of the release, and RELEASE-quorate in a subchart.
+# Clusters in one namespace need different names.
 fullnameOverride: ''
 # Domain of the Kubernetes cluster.
 clusterDomain: cluster.local
 
 auth:
   rbac:
-    # Creates the user root and switches authentication on, in a cluster without users. A cluster with users keeps them and their passwords.
+    # Creates the user root and enables authentication if the cluster has no users. Existing users are not changed.
     create: false
     rootPassword: '' # default: a random one, in the secret NAME, which outlives the release
     # A random password is refused where volumes or an archive may hold another one. true confirms that they hold none.
@@ -48,12 +51,12 @@ auth:
   client:
     secureTransport: false
     enableAuthentication: false # only clients with a certificate
-    # A secret with the members' certificate, its key and the authority. Default: the chart makes them, or cert-manager.
+    # A secret with the members' certificate, its key and the CA. By default the chart or cert-manager creates it.
     existingSecret: ''
     certFilename: tls.crt
     certKeyFilename: tls.key
     caFilename: ca.crt
-  # Between members. Choose before the first start: a running cluster keeps its addresses.
+  # The peer port. Choose before the first start: a running cluster keeps its addresses.
   peer:
     secureTransport: false
     existingSecret: ''
@@ -67,7 +70,7 @@ certManager:
   issuerRef: { name: '', kind: Issuer }
 
 persistence:
-  enabled: true # false: a member that restarts on another node begins with an empty disk
+  enabled: true # false: a member that restarts on another node starts with an empty disk
   storageClass: '' # default: the cluster's
   accessModes: [ReadWriteOnce]
   size: 8Gi
@@ -77,10 +80,12 @@ persistentVolumeClaimRetentionPolicy:
   whenScaled: Retain
   whenDeleted: Retain
 
-# Encryption at rest of members and archive: a secret with the key file of docs/operating/encryption.md. It cannot be switched off again.
+# Encryption at rest of members and archive: a secret with the key file of docs/operating/encryption.md.
+# It cannot be disabled again.
 encryption: { existingSecret: '', filename: keys }
 
-# A member sizes its caches from limits.memory, else from the node's memory. A limit of 512Mi holds 600,000 keys of 4 KiB.
+# A member sizes its caches from limits.memory, else from the node's memory.
+# A limit of 512Mi holds 600,000 keys of 4 KiB.
 resources:
   requests: { cpu: 250m, memory: 512Mi }
 
@@ -127,7 +132,7 @@ podLabels: {}
 priorityClassName: ''
 nodeSelector: {}
 tolerations: []
-# Members keep away from each other's nodes: soft, or hard, which leaves a member without a node of its own waiting.
+# Spreads members over nodes: soft, or hard, which leaves a member pending until it has a node of its own.
 podAntiAffinityPreset: soft
 affinity: {} # replaces podAntiAffinityPreset
 # Default: as even as possible over zones.
@@ -162,7 +167,7 @@ backup:
     requests: { cpu: 50m, memory: 256Mi }
 
 restore:
-  # When no member has data, the cluster begins with the newest state of an archive.
+  # When no member has data, the cluster bootstraps from the newest state of an archive.
   enabled: true
   from: '' # default: backup.to
-  toTime: '' # a point in time instead of the newest state, such as '2026-01-31T18:00:00Z'. Remove it after the restore
+  toTime: '' # point in time to restore, such as '2026-01-31T18:00:00Z'. Remove it after the restore

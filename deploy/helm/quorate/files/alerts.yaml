@@ -1,5 +1,5 @@
-# Alerts with the names, thresholds and severities of etcd's mixin (contrib/mixin/alerts), then quorate's own. The chart replaces $MEMBERS and
-# $BACKUP by labels of this cluster, and leaves etcdBackup* out if it runs no archiver.
+# Alerts with the names, thresholds and severities of etcd's mixin (contrib/mixin/alerts), then quorate's own.
+# The chart replaces $MEMBERS and $BACKUP by labels of this cluster, and leaves etcdBackup* out if it runs no archiver.
 - alert: etcdMembersDown
   expr: |
     count by (namespace, job) (up{$MEMBERS} == 0)

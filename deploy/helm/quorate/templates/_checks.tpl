@@ -38,7 +38,8 @@
 {{- end }}
 {{- end }}
 
-{{/* Refuses changes that would harm the installed cluster: (list . POD-TEMPLATE CHECKSUM). `helm template` sees none. */}}
+{{/* Refuses changes that would harm the installed cluster: (list . POD-TEMPLATE CHECKSUM).
+`helm template` sees no installed cluster. */}}
 {{- define "quorate.checkUpgrade" -}}
 {{- $root := index . 0 }}
 {{- $live := $root.quorate.live }}

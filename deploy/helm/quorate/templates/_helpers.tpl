@@ -1,13 +1,13 @@
-{{/* True in a dependency of another chart. */}}
+{{/* Whether this chart is a dependency of another. */}}
 {{- define "quorate.isSubchart" -}}
 {{ if contains "/charts/" .Template.BasePath }}true{{ end }}
 {{- end }}
 
 {{/*
-Looks at Kubernetes once, and leaves in .quorate:
+Queries Kubernetes once, and stores in .quorate:
   isOnline  false in `helm template`, where every lookup is empty
   sets      the StatefulSets of members that this release has
-  name      name of all objects. A subchart that was installed under the bare name of the release keeps that name, and so its volumes
+  name      name of all objects. A subchart installed under the bare release name keeps that name, and its volumes
   live      the StatefulSet of that name, or an empty dict
 */}}
 {{- define "quorate.survey" -}}
@@ -55,20 +55,20 @@ app.kubernetes.io/name: {{ include "quorate.name" . }}
 {{- end }}
 
 {{/*
-Address of a member on a port: (list . PORT-VALUES MEMBER PORT). The full name, because a name server answers "unknown" for its own domain only:
-a member that is not there must not look like one that cannot be found now.
+Address of a member on a port: (list . PORT-VALUES MEMBER PORT). It uses the full name, because a name server
+returns NXDOMAIN only for its own domain: an absent member must not look like a failed lookup.
 */}}
 {{- define "quorate.url" -}}
 {{- $root := index . 0 -}}
 http{{ if (index . 1).secureTransport }}s{{ end }}://{{ index . 2 }}.{{ include "quorate.name" $root }}.$(POD_NAMESPACE).svc.{{ $root.Values.clusterDomain }}:{{ index . 3 }}
 {{- end }}
 
-{{/* Secret with the certificate that members show on a port: (list . PORT-VALUES) */}}
+{{/* Secret with the certificate that members present on a port: (list . PORT-VALUES) */}}
 {{- define "quorate.certificateSecret" -}}
 {{ (index . 1).existingSecret | default (printf "%s-tls" (include "quorate.name" (index . 0))) }}
 {{- end }}
 
-{{/* True when a port has TLS and no secret is given. */}}
+{{/* Whether a port has TLS and no secret is given. */}}
 {{- define "quorate.needsCertificates" -}}
 {{- range list .Values.auth.client .Values.auth.peer }}{{ if and .secureTransport (not .existingSecret) }}true{{ end }}{{ end }}
 {{- end }}
@@ -119,7 +119,8 @@ envFrom:
 {{- with .Values.backup.ca }}{{ if .existingSecret }}{ name: AWS_CA_BUNDLE, value: /etc/etcd/bucket-ca/{{ .filename | default "ca.crt" }} }{{ end }}{{ end }}
 {{- end }}
 
-{{/* Mounts and volumes of secrets, from a dict of volume names and secret names. A volume NAME or NAME-tls is mounted at /etc/etcd/NAME. */}}
+{{/* Mounts and volumes of secrets, from a dict of volume names and secret names.
+A volume NAME or NAME-tls is mounted at /etc/etcd/NAME. */}}
 {{- define "quorate.secretMounts" -}}
 {{- range $volume, $secret := . }}{{ if $secret }}
 - { name: {{ $volume }}, mountPath: /etc/etcd/{{ trimSuffix "-tls" $volume }}, readOnly: true }
@@ -149,7 +150,8 @@ envFrom:
 {{- with uniq $secrets }}imagePullSecrets: {{ toJson . }}{{ end }}
 {{- end }}
 
-{{/* Security context from values: (list . CONTEXT). OpenShift assigns user and groups itself, and refuses pods that name others. */}}
+{{/* Security context from values: (list . CONTEXT).
+OpenShift assigns user and groups itself, and refuses pods that name others. */}}
 {{- define "quorate.securityContext" -}}
 {{- $root := index . 0 }}
 {{- $context := index . 1 }}
@@ -160,7 +162,7 @@ envFrom:
 {{- dig "enabled" true $context | ternary (omit $context "enabled") dict | toYaml }}
 {{- end }}
 
-{{/* The defaults here repeat those of values.yaml, which `helm upgrade --reuse-values` from an earlier chart does not see. */}}
+{{/* These defaults repeat values.yaml, which `helm upgrade --reuse-values` from an earlier chart does not read. */}}
 {{- define "quorate.podSecurity" -}}
 {{- $default := fromYaml "{ runAsNonRoot: true, runAsUser: 1000, runAsGroup: 1000, fsGroup: 1000, fsGroupChangePolicy: OnRootMismatch, seccompProfile: { type: RuntimeDefault } }" }}
 {{- include "quorate.securityContext" (list . (.Values.podSecurityContext | default $default)) }}

@@ -1,4 +1,5 @@
-{{/* Pod template of the members. Invariant: it does not depend on replicaCount, because a change restarts the members that must stay while others leave. */}}
+{{/* Pod template of the members.
+Invariant: it does not depend on replicaCount, because a change restarts the members that must stay while others leave. */}}
 {{- define "quorate.pod" -}}
 {{- $name := include "quorate.name" . }}
 {{- $client := .Values.auth.client }}
@@ -21,7 +22,7 @@ metadata:
   {{- end }}
 spec:
   serviceAccountName: {{ $name }}
-  # Kubernetes would add variables named after the service, such as ETCD_CLIENT_PORT, which the server takes for flags.
+  # Kubernetes would add variables such as ETCD_CLIENT_PORT for the service, and the server would read them as flags.
   enableServiceLinks: false
   # Leaving may take a while, for example when others leave too.
   terminationGracePeriodSeconds: 120
@@ -72,19 +73,19 @@ spec:
       command:
         - etcd
         - --name=$(POD_NAME)
-        # A directory in the volume, made by the server: the volume's own root has other permissions and may hold lost+found.
+        # The server creates this subdirectory: the volume's root has other permissions and may hold lost+found.
         - --data-dir=/var/lib/etcd/data
         - --advertise-client-urls={{ include "quorate.url" (list . $client "$(POD_NAME)" 2379) }}
         - --listen-peer-urls=http{{ if $peer.secureTransport }}s{{ end }}://0.0.0.0:2380
         - --initial-advertise-peer-urls={{ include "quorate.url" (list . $peer "$(POD_NAME)" 2380) }}
-        # All members that there may ever be. The first ones begin the cluster, the others join it.
+        # All possible members. The first ones bootstrap the cluster, the others join it.
         - "--initial-cluster=\
           {{- range $i := until 7 }}
           {{ $name }}-{{ $i }}={{ include "quorate.url" (list $ $peer (printf "%s-%d" $name $i) 2380) }}{{ if lt $i 6 }},\{{ else }}"{{ end }}
           {{- end }}
         - --quorate-expect=$(INITIAL_MEMBERS)
         - --initial-cluster-state={{ .Values.initialClusterState | default "auto" }}
-        # Where more than three vote: for members that were scaled away and could not leave.
+        # With more than three voters, removes members that were scaled away and could not leave.
         - --quorate-remove-after=1h
         - --initial-cluster-token=$(POD_NAMESPACE)-{{ $name }}
         - --listen-metrics-urls=http://0.0.0.0:2381
@@ -101,7 +102,7 @@ spec:
         - --peer-key-file=/etc/etcd/peer/{{ $peer.certKeyFilename }}
         - --peer-client-cert-auth
         - --peer-trusted-ca-file=/etc/etcd/peer/{{ $peer.caFilename }}
-        # Clients have certificates of the same authority, without the members' names. The address behind a name may be a new one, or a node's.
+        # Client certificates have the same CA, but not the members' names. A peer's address may be new, or a node's.
         - --peer-skip-client-san-verification
         - --peer-cert-allowed-hostname={{ $name }}-0.{{ $name }}.$(POD_NAMESPACE).svc
         {{- end }}
@@ -131,7 +132,7 @@ spec:
           valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
         - name: INITIAL_MEMBERS
           valueFrom: { configMapKeyRef: { name: {{ $name }}-bootstrap, key: initial-members } }
-        # Variables instead of flags, since `quorate leave`, `status` and `health` in the same container look here.
+        # Variables instead of flags, since `quorate leave`, `status` and `health` in this container read them too.
         - { name: ETCD_LISTEN_CLIENT_URLS, value: "http{{ if $client.secureTransport }}s{{ end }}://0.0.0.0:2379" }
         {{- if $client.secureTransport }}
         - { name: ETCD_CERT_FILE, value: /etc/etcd/client/{{ $client.certFilename }} }

@@ -1,4 +1,4 @@
-# A member that is told to stop looks up how many members the StatefulSet wants, and leaves the cluster if it is one too many.
+# A stopping member reads the StatefulSet's replica count, and leaves the cluster if it was scaled away.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

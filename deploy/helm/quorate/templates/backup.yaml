@@ -59,7 +59,7 @@ spec:
             {{- end }}
             {{- with .Values.backup.extraArgs }}{{ toYaml . | nindent 12 }}{{ end }}
           env:
-            # A full snapshot lies here on its way up.
+            # Holds a full snapshot until it is uploaded.
             - { name: TMPDIR, value: /var/tmp }
             {{- if $client.secureTransport }}{{ include "quorate.certificateVariables" . | nindent 12 }}{{ end }}
             {{- with include "quorate.bucketCaVariable" . }}

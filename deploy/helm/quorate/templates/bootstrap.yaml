@@ -1,4 +1,5 @@
-# Number of members that bootstrap a cluster; later ones join. It is not part of the pod template, so that scaling restarts no member.
+# Number of members that bootstrap a cluster; later ones join.
+# It is not part of the pod template, so that scaling restarts no member.
 apiVersion: v1
 kind: ConfigMap
 metadata:

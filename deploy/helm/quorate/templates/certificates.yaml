@@ -1,4 +1,5 @@
-{{- /* Two certificates of one authority: NAME-tls for the members, NAME-client-tls for programs. The second one names nobody, so that accounts decide. */}}
+{{- /* Two certificates of one CA: NAME-tls for the members, NAME-client-tls for programs.
+The second has no common name, so that clients authenticate as users. */}}
 {{- if include "quorate.needsCertificates" . }}
 {{- $name := include "quorate.name" . }}
 {{- $names := include "quorate.certificateNames" . | fromJsonArray }}
@@ -24,7 +25,7 @@ spec:
 {{- if not .quorate.isOnline }}
 {{- fail "this rendering cannot see the cluster (helm template, Argo CD), so it would generate another CA each time. Set certManager.enabled, or existingSecret under auth.client and auth.peer. For a preview use --dry-run=server" }}
 {{- end }}
-{{- /* What exists is kept. */}}
+{{- /* Existing certificates are kept. */}}
 {{- $members := lookup "v1" "Secret" .Release.Namespace (printf "%s-tls" $name) }}
 {{- $clients := lookup "v1" "Secret" .Release.Namespace (printf "%s-client-tls" $name) }}
 {{- $data := dict }}

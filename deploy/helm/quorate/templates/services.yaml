@@ -4,7 +4,7 @@ metadata:
   name: {{ include "quorate.name" . }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
 spec:
-  # No address of its own: gives each member a name, also before it is ready, which is when the members look for each other.
+  # Headless: gives each member a DNS name even before it is ready, so that the members can find each other.
   clusterIP: None
   publishNotReadyAddresses: true
   selector: {{- include "quorate.labels" . | nindent 4 }}

@@ -8,7 +8,7 @@ kind: StatefulSet
 metadata:
   name: {{ $name }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
-  # For the checks of the next upgrade.
+  # The checks of the next upgrade read these.
   annotations:
     quorate/chart: {{ .Chart.Name }}
     quorate/pod-template: {{ quote $checksum }}
@@ -20,7 +20,7 @@ spec:
   {{- else }}
   replicas: {{ .Values.replicaCount }}
   {{- end }}
-  # A member is ready when a quorum is there, so none may wait for the one before it.
+  # A member is ready only with a quorum, so pods must not start one after the other.
   podManagementPolicy: Parallel
   {{- with .Values.persistentVolumeClaimRetentionPolicy }}
   {{- if .enabled }}

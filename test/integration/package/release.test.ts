@@ -1,0 +1,41 @@
+// Checks the files that a release depends on: one version everywhere, and valid workflows.
+import { execFileSync, spawnSync } from 'node:child_process'
+import { readFileSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import { parse } from 'yaml'
+import { missing, mustFindTool, repositoryRoot } from '../../support/repository.js'
+
+const read = (path: string): string => readFileSync(join(repositoryRoot, path), 'utf8')
+const { version, engines } = JSON.parse(read('package.json')) as { version: string; engines: { node: string } }
+
+/** Matches the version in the name of a package file or an image. */
+const NAMED_VERSION = /(?:\bquorate(?:-client)?-|registry\.example\/(?:quorate|etcd):)(\d+\.\d+\.\d+)/g
+
+t.test('the changelog and the chart have the version of package.json', async (t) => {
+  t.equal(/^## (\S+)/m.exec(read('CHANGELOG.md'))?.[1], version, 'CHANGELOG.md')
+  t.has(parse(read('deploy/helm/quorate/Chart.yaml')), { version, appVersion: version }, 'Chart.yaml')
+})
+
+const skip = spawnSync('git', ['rev-parse'], { cwd: repositoryRoot }).status !== 0 && 'not a git repository'
+
+t.test('the manual and the manifests name the version of package.json', { skip }, async (t) => {
+  const paths = execFileSync('git', ['ls-files', '*.md', '*.yaml'], { cwd: repositoryRoot, encoding: 'utf8' })
+  const isStale = (path: string): boolean =>
+    [...read(path).matchAll(NAMED_VERSION)].some(([, named]) => named !== version)
+  t.same(paths.trim().split('\n').filter(isStale), [])
+})
+
+t.test('the workflow tests the oldest supported Node.js', async (t) => {
+  const oldest = Number(/\d+/.exec(engines.node)?.[0])
+  t.has(parse(read('.github/workflows/test.yml')), { jobs: { quick: { strategy: { matrix: { node: [oldest] } } } } })
+})
+
+t.test('actionlint accepts the workflows', { skip: missing('actionlint') }, async (t) => {
+  const files = readdirSync(join(repositoryRoot, '.github/workflows')).map((name) => `.github/workflows/${name}`)
+  const { status, stdout, stderr } = spawnSync(mustFindTool('actionlint'), files, {
+    cwd: repositoryRoot,
+    encoding: 'utf8',
+  })
+  t.equal(status, 0, stdout + stderr)
+})
