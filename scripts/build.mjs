@@ -1,5 +1,5 @@
-// Type-checks and compiles src/ to dist/ and test/ + bench/ to dist-test/, and makes the program in bundle/. Unit tests run from
-// dist/, everything that starts a server runs the bundle.
+// Type-checks and compiles src/ to dist/ and test/ + bench/ to dist-test/, and bundles the program into bundle/. Unit
+// tests run from dist/; tests that start a server run the bundle.
 import { spawnSync } from 'node:child_process'
 import { existsSync, readdirSync, rmSync } from 'node:fs'
 import { createRequire } from 'node:module'

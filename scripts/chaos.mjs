@@ -1,14 +1,14 @@
-// Hurts clusters of real processes under load and checks what their clients saw.
+// Injects faults into clusters of real processes under load, and checks what their clients saw.
 //
-//   npm run chaos                                    every fault, 10 rounds each, on three members of ours
+//   npm run chaos                                    every fault, 10 rounds each, on three quorate members
 //   npm run chaos -- --server etcd                   the same on real etcd: the checkers must find nothing
 //   npm run chaos -- --etcd 3.7,3.7                  two of the three members are real etcd 3.7
 //   npm run chaos -- --fault kill-leader,loss        only these; --list names them all
 //   --rounds N  --members 3|5  --seed N              the seed repeats the choices, not the timing
 //   --replicas N                                     read replicas beside the members
 //   --keep                                           keep logs and histories also when nothing is wrong
-//   --plant stale-reads|missed-events                make this mistake on purpose: it must be found
-//   --verbose                                        print what is done to the cluster
+//   --plant stale-reads|missed-events                plant this bug, which the checkers must find
+//   --verbose                                        print each fault
 import { spawnSync } from 'node:child_process'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'

@@ -1,7 +1,7 @@
 # Sourced by scripts that take files out of Debian's packages without installing them.
 
-# Sets `apt` to an apt-get for one suite of the machine's own Debian mirror. Its lists and its cache lie in a directory of their own, so
-# that nothing of the machine's configuration changes.
+# Sets `apt` to an apt-get for one suite of the machine's own Debian mirror. Its lists and cache go into
+# DIRECTORY, so that the machine's configuration does not change.
 #   debian_apt DIRECTORY SUITE [deb|deb-src]
 debian_apt() {
   local directory=$1 suite=$2 kind=${3:-deb} uri keyring=/usr/share/keyrings/debian-archive-keyring.gpg signed=

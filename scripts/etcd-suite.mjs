@@ -1,18 +1,18 @@
-// Runs etcd's own end-to-end and robustness tests against this program. They come from Go's module proxy and start `bin/quorate.js` in the place
-// of `etcd`, with etcd's own `etcdctl` and `etcdutl`. The robustness tests kill members and cut them off under load, and check the order of all
-// answers and watch events, also against the members' write-ahead logs.
+// Runs etcd's end-to-end and robustness tests against this program. They come from Go's module proxy and start
+// `bin/quorate.js` instead of `etcd`, with etcd's own `etcdctl` and `etcdutl`. The robustness tests kill and partition
+// members under load, and check the order of all responses and watch events, also against the members' WALs.
 //
-//   node scripts/etcd-suite.mjs                  all of them, a quarter of an hour
-//   node scripts/etcd-suite.mjs TestCtlV3 TestAuth    only tests whose names hold one of the words
-//   --jobs 3        how many at once, each in a network of its own
+//   node scripts/etcd-suite.mjs                       all tests, about 15 minutes
+//   node scripts/etcd-suite.mjs TestCtlV3 TestAuth    only tests whose names contain one of the words
+//   --jobs 3        tests at once, each in its own network namespace
 //   --etcd PATH     another server, for example real etcd
-//   --proxy         the end-to-end tests with `etcd grpc-proxy` in front of each member (etcd's build tag cluster_proxy)
-//   --beside PATH   a second server, in the place of etcd's last release: runs the tests of clusters that have both, and of those that move from one
-//                   to the other. One of the two is this program:
+//   --proxy         the end-to-end tests with `etcd grpc-proxy` in front of each member (etcd's tag cluster_proxy)
+//   --beside PATH   a second server, as etcd's "last release": runs the tests of mixed clusters, and of upgrades and
+//                   downgrades between the two. One of them is this program:
 //                       --etcd .reference/3.7/etcd --beside bin/quorate.js
 //                       --beside .reference/3.6/etcd
 //
-// Needs Go, Linux and a build. The last line is "N passed, N failed, N skipped"; a test that cannot run here is named with its reason.
+// Needs Go, Linux and a build. The last line is "N passed, N failed, N skipped". Each skip is printed with its reason.
 import { spawn } from 'node:child_process'
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
@@ -22,7 +22,7 @@ import { copyModule, downloadModule, run } from './go-modules.mjs'
 
 const VERSION = 'v3.7.1'
 const PACKAGES = ['common', 'e2e', 'robustness']
-/** Tests that judge times of some ten milliseconds or load the machine; they run alone. */
+/** Tests that check delays of tens of milliseconds or load the machine; they run alone. */
 const ALONE = /^TestWatchDelay|^TestRobustness/
 /** Tests that use a second server, and their cases that do not. */
 const BESIDE =
@@ -31,12 +31,11 @@ const NOT_BESIDE = ['/TLS', '/^CurrentVersion', '/./ClusterOfSize1']
 const LIMIT_S = 400
 const FAILURE_LINES = 60
 
-const DATABASE = "reads or damages etcd's database file, which lies elsewhere here"
+const DATABASE = "reads or corrupts etcd's database file, which is not quorate's store"
 const ONE_RELEASE = 'the second server has to be one minor version older'
-/** Tests that expect a cluster to rise by itself when its last member of an older etcd has left. */
-const RISES = /^TestReleaseUpgrade$|^TestDowngradeCancellationAfter|^TestDowngradeUpgradeClusterOf3/
-const HELD =
-  'the cluster keeps its version until "etcdctl downgrade cancel" comes after that (docs/operating/migration.md)'
+/** Tests that expect the cluster version to rise when the last member with an older etcd has left. */
+const VERSION_RISES = /^TestReleaseUpgrade$|^TestDowngradeCancellationAfter|^TestDowngradeUpgradeClusterOf3/
+const HELD = 'the cluster keeps its version until "etcdctl downgrade cancel" is run (docs/operating/migration.md)'
 /** Tests, or parts of them, that cannot pass here. */
 const EXCEPTIONS = {
   TestAuthority: "looks for lines that Go's HTTP library writes",
@@ -45,11 +44,11 @@ const EXCEPTIONS = {
   TestCompactHashCheckDetectCorruption: DATABASE,
   TestCompactHashCheckDetectCorruptionWithFeatureGate: DATABASE,
   TestCompactHashCheckDetectCorruptionInterrupt: 'ten revisions are compacted in one step, which nothing interrupts',
-  TestCompactHashCheckDetectCorruptionInterruptWithFeatureGate: 'as the one before',
+  TestCompactHashCheckDetectCorruptionInterruptWithFeatureGate: 'ten revisions are compacted in one step',
   TestCtlV3DefragOffline: DATABASE,
   TestEtcdCorruptHash: DATABASE,
-  TestEtcdPeerCNAuth: 'looks for an alert that Node.js does not send: it compares names behind the handshake',
-  TestEtcdPeerLocalAddr: 'looks for a way to the internet',
+  TestEtcdPeerCNAuth: 'expects a TLS alert that Node.js does not send: names are checked after the handshake',
+  TestEtcdPeerLocalAddr: 'needs a route to the internet',
   TestNoMetricsMissing: "asks for metrics of Go's runtime",
   TestPeriodicCheckDetectsCorruption: DATABASE,
   'TestHTTPLivezReadyzHandler/corrupt': DATABASE,
@@ -74,8 +73,8 @@ if (!existsSync(join(directory, 'ready'))) fetchSuite()
 if (values.proxy && !existsSync(binaryOf('e2e')))
   go('test', '-tags', 'e2e,cluster_proxy', '-c', '-o', binaryOf('e2e'), './e2e')
 const programs = join(directory, 'bin')
-place('etcd', values.etcd)
-place('etcd-last-release', values.beside)
+linkServer('etcd', values.etcd)
+linkServer('etcd-last-release', values.beside)
 const isOneRelease = values.beside === undefined || releaseOf(values.etcd) === releaseOf(values.beside)
 
 const queue = (values.proxy ? ['e2e'] : PACKAGES)
@@ -93,13 +92,14 @@ await drain(alone)
 console.log(`${counts.passed} passed, ${counts.failed} failed, ${counts.skipped} skipped`)
 process.exit(counts.failed === 0 && counts.passed > 0 ? 0 : 1)
 
-/** Makes the server at `path` one of the programs of the tests. */
-function place(name, path) {
+/** Installs the server at `path` under `name` in the tests' program directory. */
+function linkServer(name, path) {
   const target = join(programs, name)
   rmSync(target, { force: true })
   if (path === undefined) return
   if (values.beside === undefined || resolve(path) === quorate) return symlinkSync(resolve(path), target)
-  // Real etcd needs a database. A quorate member leaves one where others run etcd; else the operator writes it (docs/operating/migration.md).
+  // Real etcd needs its database file. A quorate member keeps one while other members run etcd. Otherwise the operator
+  // writes it (docs/operating/migration.md).
   const script = `#!/bin/sh
 for arg; do case $arg in --data-dir=*) member=\${arg#*=}/member ;; esac; done
 if [ -d "$member/store" ] && [ ! -e "$member/snap/db" ]; then
@@ -116,7 +116,7 @@ function releaseOf(path) {
 
 async function drain(queue) {
   for (let next = queue.shift(); next !== undefined; next = queue.shift()) {
-    const reason = EXCEPTIONS[next.test] ?? reasonBeside(next.test)
+    const reason = EXCEPTIONS[next.test] ?? mixedSkipReason(next.test)
     const { outcome, output } =
       reason === undefined ? await runTest(next) : { outcome: 'skipped', output: `    ${reason}` }
     counts[outcome]++
@@ -125,25 +125,25 @@ async function drain(queue) {
   }
 }
 
-function reasonBeside(test) {
+function mixedSkipReason(test) {
   if (values.beside === undefined) return undefined
   if (isOneRelease) return test.startsWith('TestDowngrade') ? ONE_RELEASE : undefined
-  return RISES.test(test) ? HELD : undefined
+  return VERSION_RISES.test(test) ? HELD : undefined
 }
 
 function runTest({ package: name, test }) {
-  const left = Object.keys(EXCEPTIONS).flatMap((part) => (part.startsWith(`${test}/`) ? [`^${part}$`] : []))
-  if (values.beside !== undefined) left.push(...NOT_BESIDE)
+  const excluded = Object.keys(EXCEPTIONS).flatMap((part) => (part.startsWith(`${test}/`) ? [`^${part}$`] : []))
+  if (values.beside !== undefined) excluded.push(...NOT_BESIDE)
   const command = [
     ...[binaryOf(name), '-test.v', `-test.timeout=${LIMIT_S}s`, `-bin-dir=${programs}`],
-    ...[`-test.run=^${test}$`, `-test.skip=${left.join('|')}`],
+    ...[`-test.run=^${test}$`, `-test.skip=${excluded.join('|')}`],
   ]
   // Own network and process namespaces, so that no process outlives its test.
-  const apart = ['--map-root-user', '--net', '--pid', '--fork', '--kill-child', '--mount-proc']
+  const namespaces = ['--map-root-user', '--net', '--pid', '--fork', '--kill-child', '--mount-proc']
   // Run next to the fixtures, since some tests leave a data directory there.
   const cwd = mkdtempSync(join(directory, 'tests/run-'))
   return new Promise((resolve) => {
-    const child = spawn('unshare', [...apart, 'sh', '-c', 'ip link set lo up && exec "$0" "$@"', ...command], {
+    const child = spawn('unshare', [...namespaces, 'sh', '-c', 'ip link set lo up && exec "$0" "$@"', ...command], {
       cwd,
       env: { ...process.env, RESULTS_DIR: cwd },
       stdio: ['ignore', 'pipe', 'pipe'],
@@ -155,20 +155,21 @@ function runTest({ package: name, test }) {
       // Ignore the exit code: it also reports whether the test binary leaked goroutines.
       const [, result] = new RegExp(`^--- (PASS|SKIP): ${test} `, 'm').exec(output) ?? []
       if (result === 'PASS') resolve({ outcome: 'passed', output })
-      else if (result === 'SKIP') resolve({ outcome: 'skipped', output: reasonOf(output) })
-      else resolve({ outcome: 'failed', output: output.split('\n').filter(isTelling).slice(-FAILURE_LINES).join('\n') })
+      else if (result === 'SKIP') resolve({ outcome: 'skipped', output: skipReason(output) })
+      else
+        resolve({ outcome: 'failed', output: output.split('\n').filter(isRelevant).slice(-FAILURE_LINES).join('\n') })
     })
   })
 }
 
-/** Tells lines of a test's judgement from its log, which is longer than what is printed. */
-function isTelling(line) {
+/** Filters out debug and info lines, which would push the failure out of the printed tail. */
+function isRelevant(line) {
   return !/logger\.go:\d+: \S+\t(?:DEBUG|INFO)/.test(line)
 }
 
 /** Returns the last message of a skipped test: it needs binaries with failpoints, or an older release. */
-function reasonOf(output) {
-  return output.match(/^ {4}\S+\.go:\d+: .+$/gm)?.at(-1) ?? '    of no use with this kind of cluster'
+function skipReason(output) {
+  return output.match(/^ {4}\S+\.go:\d+: .+$/gm)?.at(-1) ?? '    does not apply to this kind of cluster'
 }
 
 function binaryOf(name) {
@@ -188,17 +189,17 @@ function fetchSuite() {
   copyModule('go.etcd.io/etcd/tests/v3', VERSION, tests, directory)
   const sample = 'etcd.conf.yml.sample'
   cpSync(join(downloadModule('go.etcd.io/etcd/v3', VERSION, directory), sample), join(directory, sample))
-  // It names directories of etcd's repository, of which each is a module of its own.
+  // Its replacements point into etcd's repository; here those directories are separate modules.
   const module = join(tests, 'go.mod')
-  writeFileSync(module, readFileSync(module, 'utf8').replace(/^replace \([^)]*\)$/m, ''))
-  // etcd members can be built to fail in chosen places, ours cannot. Kills and networks remain.
+  writeFileSync(module, readFileSync(module, 'utf8').relinkServer(/^replace \([^)]*\)$/m, ''))
+  // quorate has no failpoints. Kills and network faults remain.
   const scenarios = join(tests, 'robustness/scenarios/scenarios.go')
   // Where there are two servers, each cluster has members of both.
   writeFileSync(
     scenarios,
     readFileSync(scenarios, 'utf8')
-      .replace('WithGoFailEnabled(true)', 'WithGoFailEnabled(false)')
-      .replace('Weight: 60}', 'Weight: 0}'),
+      .relinkServer('WithGoFailEnabled(true)', 'WithGoFailEnabled(false)')
+      .relinkServer('Weight: 60}', 'Weight: 0}'),
   )
   for (const tool of ['etcdctl', 'etcdutl'])
     go('build', '-o', join(directory, 'bin', tool), `go.etcd.io/etcd/${tool}/v3`)

@@ -21,7 +21,7 @@ if (process.argv.includes('--check')) {
   )
   const wrong = [...stale.map(([name]) => name), ...present.filter((name) => !files.has(name))]
   if (wrong.length > 0) {
-    console.error(`not what "npm run generate" makes: ${wrong.join(', ')}`)
+    console.error(`out of date (run "npm run generate"): ${wrong.join(', ')}`)
     process.exit(1)
   }
 } else {

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds h2spec, the conformance suite for HTTP/2 servers, into .reference/h2spec/.
-# Needs Go and its module proxy; exits 1, naming the reason, where it cannot. The suite http2 is then skipped by name.
+# Needs Go and its module proxy. On failure it prints the reason and exits with 1; the suite http2 is then skipped.
 set -euo pipefail
 dir=$(cd "$(dirname "$0")/.." && pwd)/.reference/h2spec
 version=v2.2.1+incompatible # the newest that the Go module proxy has

@@ -1,5 +1,5 @@
-// Runs the tests that Kubernetes has for what it keeps in etcd against this program: storage, watch cache, compaction, leases, TLS. They come from
-// Go's module proxy.
+// Runs Kubernetes' etcd tests against this program: storage, watch cache, compaction, leases, TLS. They come from Go's
+// module proxy.
 //
 //   node scripts/kubernetes-suite.mjs                 all of them, five minutes
 //   node scripts/kubernetes-suite.mjs TestWatch       only tests whose names match the expression

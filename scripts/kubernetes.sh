@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Brings programs of Kubernetes, as conda-forge builds them, into .reference/:
+# Installs conda-forge's builds of Kubernetes programs into .reference/:
 #   kube-apiserver   the API server alone
 #   helm             for the chart in deploy/helm
-#   kubernetes-node  what scripts/kubernetes-node starts a node with: kubeadm, kubelet and the others, 600 MB
+#   kubernetes-node  for scripts/kubernetes-node: kubeadm, kubelet and the others, 600 MB
 #   scripts/kubernetes.sh [kube-apiserver|helm|kubernetes-node]...      default: all
-# Needs micromamba. Ends at the first that cannot be had, naming the reason; suites that need it are then skipped by name.
+# Needs micromamba. Exits at the first failure and prints the reason; suites that need the tool are then skipped.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)/.reference
 work=$(mktemp -d)
@@ -17,7 +17,7 @@ fetch() {
   [ ! -d "$root/$name" ] || return 0
   command -v micromamba >/dev/null || { echo "$name: micromamba is missing" >&2; return 1; }
   mkdir -p "$work/$name"
-  for package in $packages; do # each alone: they need nothing of each other
+  for package in $packages; do # one at a time: they are independent
     micromamba create --yes --quiet --prefix "$work/env" --override-channels --channel conda-forge "$package" >&2 ||
       { echo "$name: micromamba create failed" >&2; return 1; }
     (cd "$work/env/bin" && for program in "$@"; do [ ! -e "$program" ] || cp "$program" "$work/$name/"; done)

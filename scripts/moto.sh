@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs moto, a server that answers as S3 does, into .reference/moto_server/.
-# Needs Python with venv and its package index; exits 1, naming the reason, where it cannot. Tests that need it are then skipped by name.
+# Installs moto, an S3-compatible server, into .reference/moto_server/.
+# Needs Python with venv and its package index. On failure it prints the reason and exits with 1.
 set -euo pipefail
 dir=$(cd "$(dirname "$0")/.." && pwd)/.reference/moto_server
 version=5.2.1

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
-# Brings what operators run beside etcd into .reference/:
+# Installs programs that operators run with etcd into .reference/:
 #   prometheus   the server
 #   promtool     its tool that tests alert rules
 #   patroni      the Python package; it needs Debian's python3-etcd, python3-psycopg2 and others, and PostgreSQL
 #   mixin        etcd's own alert rules and dashboard (contrib/mixin of its source) as alerts.json and dashboard.json
 # The first three are unpacked from Debian's packages, since an installation would start services.
 #   scripts/operator-tools.sh [prometheus|promtool|patroni|mixin]...      default: all
-# Ends at the first that cannot be had; suites that need it are then skipped by name.
+# Exits at the first failure; suites that need the tool are then skipped.
 set -euo pipefail
 scripts=$(cd "$(dirname "$0")" && pwd)
 root=$scripts/../.reference

@@ -1,4 +1,4 @@
-// npm's `prepare`: makes the program before the package is packed, after `npm ci`, and where it is installed from git.
+// npm's `prepare`: bundles the program before packing, after `npm ci`, and in an installation from git.
 import { spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 const root = join(dirname(fileURLToPath(import.meta.url)), '..')
 const hasTools = () => existsSync(join(root, 'node_modules/esbuild'))
 
-// `npm pack` in a fresh clone. An install that left the tools out meant it.
+// `npm pack` in a fresh clone needs the tools. An installation that omits them does so on purpose.
 if (!hasTools() && ['pack', 'publish'].includes(process.env.npm_command)) run('npm', ['ci', '--ignore-scripts'])
 if (hasTools()) run(process.execPath, [join(root, 'scripts/bundle.mjs')])
 else console.error('quorate: not built, since development packages are not installed')

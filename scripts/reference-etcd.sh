@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Brings real etcd, etcdctl and etcdutl (from 3.5 on) into .reference/VERSION/.
+# Installs real etcd, etcdctl and etcdutl (from 3.5 on) into .reference/VERSION/.
 #   scripts/reference-etcd.sh [3.4|3.5|3.6|3.7]...      default: all
-# 3.4 and 3.5 are Debian's packages, asked for under another suite name: the machine's own apt configuration stays as it is.
+# 3.4 and 3.5 are Debian's packages, fetched from other suites without changing the machine's apt configuration.
 # 3.6 and 3.7 are built by Go from its module proxy.
-# Exits 1, naming the reason, where it cannot; suites that compare are then skipped by name.
+# On failure it prints the reason and exits with 1; suites that compare with etcd are then skipped.
 set -euo pipefail
 scripts=$(cd "$(dirname "$0")" && pwd)
 root=$scripts/../.reference
@@ -16,7 +16,7 @@ fetch() {
   if [ -x "$dir/etcd" ] && [ -x "$dir/etcdctl" ]; then "$dir/etcd" --version | sed -n 1p; return; fi
   work=$(mktemp -d)
   if [ -n "${module_of[$version]:-}" ]; then build "$version" "${module_of[$version]}" "$dir" "$work"; return; fi
-  debian_apt "$work" "$suite" || { echo "reference-etcd: cannot ask for packages" >&2; return 1; }
+  debian_apt "$work" "$suite" || { echo "reference-etcd: cannot fetch the package lists" >&2; return 1; }
   (cd "$work" && "${apt[@]}" download etcd-server etcd-client)
   for deb in "$work"/*.deb; do dpkg -x "$deb" "$work/root"; done
   mkdir -p "$dir"
@@ -27,7 +27,7 @@ fetch() {
   "$dir/etcd" --version | sed -n 1p
 }
 
-# A module of its own names all three, since `go install` refuses modules with replacements.
+# A temporary module requires all three, since `go install` refuses modules with replacements.
 build() {
   local version=$1 module=$2 dir=$3 work=$4 name
   command -v go >/dev/null || { echo "reference-etcd: Go is missing, which builds etcd $version" >&2; return 1; }

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Installs Bun, Deno or pnpm from its makers' npm package into .reference/NAME/. The suite package runs the client with the first two,
-# and installs the packages with the last.
+# Installs Bun, Deno or pnpm from its official npm package into .reference/NAME/. The suite package runs the client
+# with the first two, and installs the packages with the last.
 #   scripts/runtimes.sh bun
-# Exits 1, naming the reason, where it cannot; those tests are then skipped by name.
+# On failure it prints the reason and exits with 1; those tests are then skipped.
 set -euo pipefail
 name=${1:?usage: scripts/runtimes.sh bun|deno|pnpm}
 case $name in
@@ -17,7 +17,7 @@ if [ ! -x "$dir/$name" ]; then
   echo '{ "private": true }' >"$dir/package.json"
   npm install --prefix "$dir" --ignore-scripts --no-save --no-audit --no-fund --silent "$name@$version" ||
     { echo "$name: npm install failed" >&2; exit 1; }
-  # The program is in an optional package for this platform. There may be several, for other processors or C libraries.
+  # The program is in an optional package for this platform. Others may be for other CPUs or C libraries.
   while read -r program; do
     if "$program" --version >/dev/null 2>&1; then
       ln -sf "${program#"$dir"/}" "$dir/$name"

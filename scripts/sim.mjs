@@ -2,7 +2,7 @@
 //
 //   npm run sim -- --seed 7                  one seed, every event printed, then the members' state
 //   npm run sim -- --seed 1 --count 5000     many seeds, failures only
-//   --options '{"crashes":0}'              in place of what the seed draws (test/sim/raft/options.ts)
+//   --options '{"crashes":0}'                overrides what the seed draws (test/sim/raft/options.ts)
 //   --steps N                                events before the faults end (5000, as in the tests)
 import { spawnSync } from 'node:child_process'
 import { dirname, join } from 'node:path'
@@ -40,7 +40,7 @@ function replay() {
     console.log(`${id}: ${state} term=${term} commit=${commit} applied=${applied} last=${lastIndex}`)
   }
   console.log(`trace hash ${world.traceHash.toString(16)}`)
-  console.log(error === undefined ? 'kept every promise' : (error.stack ?? error))
+  console.log(error === undefined ? 'no invariant was violated' : (error.stack ?? error))
   return error === undefined ? 0 : 1
 }
 

@@ -6,8 +6,8 @@ const SKIP = / # (?:SKIP|TODO)\b ?(.*)$/i
 const INDENT = 4
 
 /**
- * Top-level points are the tests that count; nested points are their parts. `skipped` names every point that was skipped, at any depth.
- * A test with nothing but skipped parts has not passed. The parts of a test come before its own line.
+ * Counts top-level points as tests; nested points are their parts. `skipped` names every skipped point, at any depth.
+ * A test with only skipped parts has not passed. The parts of a test come before its own line.
  */
 export function readTap(output) {
   const counts = { passed: 0, failed: 0 }

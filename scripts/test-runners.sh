@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs Vitest, Jest and webpack, beside a link to this package, into .reference/test-runners: examples of the documents run with the
-# first two, and Vite and webpack bundle the client. Exits 1, naming the reason, where it cannot; those tests are then skipped by name.
+# Installs Vitest, Jest and webpack, and a link to this package, into .reference/test-runners. The manual's examples run
+# with the first two; Vite and webpack bundle the client. On failure it prints the reason and exits with 1.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 dir=$root/.reference/test-runners

@@ -6,7 +6,7 @@ import { build } from 'esbuild'
 import { script } from './script.mjs'
 import { TIME_BANNER, TIME_FILE, timeDefines, timeFile } from './time.mjs'
 
-/** Gives the files, by name, and the inputs. */
+/** Returns the files, by name, and the bundled inputs. */
 export async function library(root, options, outside) {
   const common = { ...options, splitting: false, format: 'cjs', sourcemap: false }
   const [code, loader] = await Promise.all([
@@ -19,7 +19,7 @@ export async function library(root, options, outside) {
       outExtension: { '.js': '.cjs' },
     }),
   ])
-  // esbuild names the exports so, for Node.js.
+  // esbuild lists the exports in this form, for Node.js to detect them.
   const names = /0 && \(module\.exports = \{([^}]*)\}\)/.exec(code.text)?.[1].replace(/\s+/g, ' ').replace(/,? $/, '')
   if (names === undefined) throw new Error('the library has no exports')
   return {
@@ -45,6 +45,6 @@ const LOAD = `const plainly = () => require('./library.cjs');
 module.exports = typeof __dirname === 'undefined' ? plainly() : module.exports.loadLibrary(__dirname, plainly);
 `
 
-/** Types of ES modules as those of CommonJS ones: a copy of each file, by `{ file: text }`. */
+/** Returns CommonJS copies of the declarations of ES modules, as a map from file name to text. */
 export const commonJsTypes = (types) =>
   new Map([...types].map(([name, text]) => [name.replace(/ts$/, 'cts'), text.replaceAll(/(from '\.[^']*)\.js'/g, "$1.cjs'")]))

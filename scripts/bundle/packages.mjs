@@ -2,7 +2,7 @@
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 
-/** Loaded from a file of their own when one of their exports is first used: package -> file. Their imports in src/ are plain ones. */
+/** Packages that load from their own file on first use of an export: package -> file. src/ imports them as usual. */
 export const LATE_PACKAGES = new Map([
   ['@grpc/grpc-js', 'grpc-js.cjs'],
   ['yaml', 'yaml.cjs'],
@@ -24,12 +24,13 @@ const AWS_PACKAGES = /^@(aws-sdk|smithy)\//
 
 /**
  * - `LATE_PACKAGES` become modules of getters.
- * - Modules of Node.js and the packages `outside` are required, not imported: an import reads every property of the module, also those
- *   that load more when they are first read. `import 'node:http'` costs 40 ms on Node.js 24, since it loads undici.
- * - With `isLate` some modules of Node.js wait until something of them is used.
- * - A CommonJS package behind `import()`, or as an entry point, gets its exports by name, as Node.js gives them; esbuild has only `default`.
- * - The code of classic-level is inside, its native part stays where it was installed. They must be of one version, so package.json
- *   names it exactly. It is in `bundleDependencies`, since pnpm fails on the install script of a plain dependency.
+ * - Built-in modules and the packages `outside` are required, not imported: an import reads every property of a module,
+ *   also lazy ones. `import 'node:http'` costs 40 ms on Node.js 24, since it loads undici.
+ * - With `isLate`, some built-in modules load on first use.
+ * - A CommonJS package behind `import()`, or as an entry point, gets named exports as in Node.js; esbuild gives it only
+ *   `default`.
+ * - The JavaScript of classic-level is bundled; its addon stays where it was installed. Their versions must match, so
+ *   package.json pins it. It is in `bundleDependencies`, since pnpm fails on the install script of a plain dependency.
  */
 export const packages = (root, outside, isLate = false) => ({
   name: 'packages',

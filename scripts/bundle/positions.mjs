@@ -1,4 +1,4 @@
-// Tables that turn positions in the bundle into those of the sources; src/tools/launch/source-names.ts reads them and has their format.
+// Builds tables that map positions in the bundle to the sources. src/tools/launch/source-names.ts has their format.
 import { decode } from '@jridgewell/sourcemap-codec'
 
 const COLUMN_MAX = 0xfff
@@ -21,8 +21,8 @@ export function positionsOf(map) {
   }
   const table = Buffer.alloc(4 + rows.length * 8)
   table.writeUInt32LE(rows.length)
-  rows.forEach(([place, origin], i) => {
-    table.writeUInt32LE(place, 4 + i * 8)
+  rows.forEach(([position, origin], i) => {
+    table.writeUInt32LE(position, 4 + i * 8)
     table.writeUInt32LE(origin, 8 + i * 8)
   })
   return Buffer.concat([table, Buffer.from(JSON.stringify(sources.map((path) => path.replace(/^(\.\.\/)+/, ''))))])

@@ -10,10 +10,10 @@ export const timeFile = `'use strict'
 const { ${GLOBALS.join(', ')} } = globalThis
 module.exports = { ${GLOBALS.join(', ')}, nextTick: process.nextTick.bind(process) }
 `
-/** The same within a file that stands alone. */
+/** Inline form of `timeFile`, for a standalone bundle. */
 export const timeObject = `const $time = { nextTick: process.nextTick.bind(process) }; for (const name of ${JSON.stringify(GLOBALS)}) $time[name] = globalThis[name];`
 
-/** For esbuild: what stands at the head of a CommonJS file, and what its code then uses in place of the globals. */
+/** Banner of a CommonJS file. `timeDefines` makes its code use `$time` instead of the globals. */
 export const TIME_BANNER = `const $time = require('./${TIME_FILE}');`
 export const timeDefines = {
   ...Object.fromEntries(GLOBALS.map((name) => [name, `$time.${name}`])),

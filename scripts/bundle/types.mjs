@@ -4,13 +4,13 @@ import { join } from 'node:path'
 import ts from 'typescript'
 
 /**
- * Returns `{ file.d.ts: text }` for the files below `directory`. @throws when a declaration cannot be derived from its
- * file alone
+ * Returns `{ file.d.ts: text }` for the files below `directory`.
+ * @throws when a declaration cannot be derived from its file alone
  */
 export function typesOf(directory, entry) {
   const files = new Map()
-  const waiting = [entry]
-  for (const path of waiting) {
+  const queue = [entry]
+  for (const path of queue) {
     const { outputText, diagnostics = [] } = ts.transpileDeclaration(readFileSync(join(directory, path), 'utf8'), {
       fileName: path,
       reportDiagnostics: true,
@@ -20,7 +20,7 @@ export function typesOf(directory, entry) {
     files.set(path.replace(/\.ts$/, '.d.ts'), outputText)
     for (const [, name] of outputText.matchAll(/from '(\.{1,2}\/[^']+)\.js'/g)) {
       const next = join(path, '..', `${name}.ts`)
-      if (!waiting.includes(next)) waiting.push(next)
+      if (!queue.includes(next)) queue.push(next)
     }
   }
   return files

@@ -1,4 +1,4 @@
-// Annotations that .proto files cannot express: types of 64-bit integers, fields always written, fields that stay encoded.
+// Annotations that .proto files cannot express: 64-bit types, fields that are always written or that stay encoded.
 // Keys are full proto names. The generator refuses a name that matches no field, so nothing here goes stale unseen.
 
 /** Proto package -> file and namespace name in src/proto/. Order: a package comes after those that it imports. */

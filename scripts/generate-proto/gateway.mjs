@@ -68,7 +68,7 @@ function reachable(models, names) {
   return new Set([...all].filter(([name]) => found.has(name)).map(([, entry]) => entry))
 }
 
-/** `mvccpb.KeyValue` -> mvccpbKeyValue: names of several packages stand in one file. */
+/** `mvccpb.KeyValue` -> mvccpbKeyValue: one file holds names of several packages. */
 const constant = (file, name) => `${file}${name}`
 
 function emitMessage({ file, message }) {

@@ -1,4 +1,4 @@
-// Reads proto/ and the annotations into a plain description of packages, messages and fields that the emitter prints.
+// Reads proto/ and the annotations into a plain model of packages, messages and fields for the emitter.
 import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import protobuf from 'protobufjs'

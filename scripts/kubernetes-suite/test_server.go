@@ -32,7 +32,7 @@ func freeURL(t testing.TB) []url.URL {
 	return []url.URL{{Scheme: "http", Host: listener.Addr().String()}}
 }
 
-// NewTestConfig has what tests change before they start a server with it.
+// NewTestConfig returns a configuration, which tests may change before they start a server.
 func NewTestConfig(t testing.TB) *embed.Config {
 	cfg := embed.NewConfig()
 	cfg.Dir = t.TempDir()

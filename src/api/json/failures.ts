@@ -25,7 +25,7 @@ const HTTP_STATUS: Readonly<Record<Code, number>> = {
   [Code.unauthenticated]: 401,
 }
 
-export const httpStatusOf = ({ code }: Status): number => HTTP_STATUS[code]
+export const toHttpStatus = ({ code }: Status): number => HTTP_STATUS[code]
 
 export const routingFailures = {
   notFound: { code: Code.notFound, message: 'Not Found' },
@@ -40,21 +40,21 @@ export type ErrorForm = '3.5' | '3.7'
  * lua-resty-etcd compares `http_code` on streams. All others get the form of 3.7, because strict readers of its error
  * type refuse other fields.
  */
-const OLD_READERS = /^(?:Patroni|lua-resty-http)\//
+const LEGACY_USER_AGENTS = /^(?:Patroni|lua-resty-http)\//
 
 export const errorFormFor = (userAgent: string | undefined): ErrorForm =>
-  userAgent !== undefined && OLD_READERS.test(userAgent) ? '3.5' : '3.7'
+  userAgent !== undefined && LEGACY_USER_AGENTS.test(userAgent) ? '3.5' : '3.7'
 
 /** Returns the body for a failed unary call. */
 export function failureJson({ code, message }: Status, form: ErrorForm): string {
   return JSON.stringify(form === '3.5' ? { error: message, code, message } : { code, message })
 }
 
-/** Returns the last line of a failed stream, without its line end. */
+/** Returns the last line of a failed stream, without its newline. */
 export function streamFailureJson(status: Status, form: ErrorForm): string {
   const { code, message } = status
   if (form === '3.7') return escapeHtml(JSON.stringify({ error: { code, message } }))
-  const httpCode = httpStatusOf(status)
+  const httpCode = toHttpStatus(status)
   const old = { grpc_code: code, http_code: httpCode, http_status: STATUS_CODES[httpCode] ?? '' }
   return escapeHtml(JSON.stringify({ error: { code, message, ...old } }))
 }

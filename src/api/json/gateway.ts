@@ -7,11 +7,11 @@ import { type GatewayRoute, gatewayRoutes } from '../../proto/json/index.js'
 import { type ErrorForm, errorFormFor, failureJson, routingFailures } from './failures.js'
 import { HttpOutlet } from './http-outlet.js'
 import { InOrder } from './in-order.js'
-import { type CallSetup, type Held, JsonCall } from './json-call.js'
+import { type CallSetup, type SharedBudget, JsonCall } from './json-call.js'
 import { GATEWAY_LIMITS } from './limits.js'
-import { HttpOrigin, deadlineOf } from './origin.js'
+import { HttpOrigin, parseDeadline } from './origin.js'
 import type { Outlet } from './outlet.js'
-import { Websockets, asksForWebsocket } from './websockets.js'
+import { Websockets, isUpgradeRequest } from './websockets.js'
 
 export interface GatewayOptions {
   readonly invoker: Invoker
@@ -29,7 +29,7 @@ export interface GatewayOptions {
 }
 
 /** Everything about a request except its body. */
-interface Target {
+interface RequestHead {
   readonly path: string
   readonly method: string | undefined
   readonly headers: IncomingHttpHeaders
@@ -40,7 +40,7 @@ interface Target {
 export class Gateway {
   readonly #options: GatewayOptions
   readonly #routes: ReadonlyMap<string, GatewayRoute>
-  readonly #held: Held
+  readonly #budget: SharedBudget
   readonly #inOrder = new InOrder(GATEWAY_LIMITS.pipelinedRequests)
   readonly #websockets: Websockets
   /** Calls in progress. */
@@ -49,14 +49,17 @@ export class Gateway {
 
   constructor(options: GatewayOptions) {
     this.#options = options
-    this.#held = { partialBytes: 0, partialBytesMax: options.partialRequestBytes ?? GATEWAY_LIMITS.partialRequestBytes }
+    this.#budget = {
+      partialBytes: 0,
+      partialBytesMax: options.partialRequestBytes ?? GATEWAY_LIMITS.partialRequestBytes,
+    }
     this.#routes = new Map(gatewayRoutes.map((route) => [route.path, route]))
     this.#websockets = new Websockets(options.clock, options.receiveBytesMax * GATEWAY_LIMITS.jsonFactor)
   }
 
   /** Bytes of incomplete requests. */
   get partialBytes(): number {
-    return this.#held.partialBytes
+    return this.#budget.partialBytes
   }
 
   /** Bytes of responses that wait for their clients' sockets. Visits every call. */
@@ -69,9 +72,9 @@ export class Gateway {
   /** Handles a request; `path` is its decoded path. */
   respond(request: IncomingMessage, response: ServerResponse, path: string): void {
     this.#inOrder.run(request, response, () => {
-      // Without the code for websockets no response is possible.
-      if (asksForWebsocket(request)) this.#talk(request, response, path).catch(() => request.socket.destroy())
-      else this.#answer(request, response, path)
+      // If the websocket module fails to load, no response is possible.
+      if (isUpgradeRequest(request)) this.#serveWebsocket(request, response, path).catch(() => request.socket.destroy())
+      else this.#serveHttp(request, response, path)
     })
   }
 
@@ -81,62 +84,62 @@ export class Gateway {
     for (const call of this.#calls) if (call.isEndless) call.refuse(this.#options.stoppedStatus)
   }
 
-  #answer(request: IncomingMessage, response: ServerResponse, path: string): void {
+  #serveHttp(request: IncomingMessage, response: ServerResponse, path: string): void {
     const { headers, method, socket } = request
     const outlet = new HttpOutlet(response, this.#options.clock, () => call?.drained())
     const errorForm = errorFormFor(headers['user-agent'])
-    const target = { path, method, headers, origin: this.#originOf(headers, socket), errorForm }
-    const call = this.#open(target, outlet, request)
-    let unseenBytes = 0
+    const head = { path, method, headers, origin: this.#origin(headers, socket), errorForm }
+    const call = this.#open(head, outlet, request)
+    let ignoredBytes = 0
     request.on('data', (chunk: Buffer) => {
       if (call !== undefined && !call.isFull) call.push(chunk)
       else {
-        unseenBytes += chunk.length
-        if (unseenBytes > GATEWAY_LIMITS.trailingBytes) socket.destroy()
+        ignoredBytes += chunk.length
+        if (ignoredBytes > GATEWAY_LIMITS.trailingBytes) socket.destroy()
       }
     })
     request.on('end', () => call?.end())
-    response.on('close', () => this.#over(call))
+    response.on('close', () => this.#release(call))
   }
 
-  async #talk(request: IncomingMessage, response: ServerResponse, path: string): Promise<void> {
+  async #serveWebsocket(request: IncomingMessage, response: ServerResponse, path: string): Promise<void> {
     const socket = await this.#websockets.accept(request, response)
     if (socket === undefined) return
-    const origin = this.#originOf({ ...socket.headers, 'user-agent': request.headers['user-agent'] }, request.socket)
-    const target = { path, method: 'POST', headers: socket.headers, origin, errorForm: '3.7' } as const
-    const call = this.#open(target, socket, socket)
+    const origin = this.#origin({ ...socket.headers, 'user-agent': request.headers['user-agent'] }, request.socket)
+    const head = { path, method: 'POST', headers: socket.headers, origin, errorForm: '3.7' } as const
+    const call = this.#open(head, socket, socket)
     socket.listen({
       onText: (text) => call?.push(text),
       onDrain: () => call?.drained(),
-      onClose: () => this.#over(call),
+      onClose: () => this.#release(call),
     })
   }
 
-  #originOf(headers: IncomingHttpHeaders, socket: IncomingMessage['socket']): Call {
+  #origin(headers: IncomingHttpHeaders, socket: IncomingMessage['socket']): Call {
     const { peerOf, commonNameOf } = this.#options
     return new HttpOrigin(headers, peerOf(socket), () => commonNameOf?.(socket))
   }
 
-  /** Returns undefined after it refused the call. */
-  #open(target: Target, outlet: Outlet, source: CallSetup['source']): JsonCall | undefined {
+  /** Starts a call, or sends the refusal and returns undefined. */
+  #open(head: RequestHead, outlet: Outlet, source: CallSetup['source']): JsonCall | undefined {
     const { invoker, clock, receiveBytesMax, stoppedStatus } = this.#options
-    const { errorForm, headers, origin } = target
+    const { errorForm, headers, origin } = head
     const refuse = (status: Status): undefined => {
       if (endpoint !== undefined) invoker.refused(endpoint, origin, status)
       outlet.fail(status, failureJson(status, errorForm))
       return undefined
     }
-    const route = this.#routes.get(target.path)
+    const route = this.#routes.get(head.path)
     const endpoint = route === undefined ? undefined : invoker.find(`/${route.service}/${route.method}`)
     if (route === undefined || endpoint === undefined) return refuse(routingFailures.notFound)
-    if (target.method !== 'POST') return refuse(routingFailures.wrongMethod)
-    const deadlineMs = deadlineOf(headerOf(headers, 'grpc-timeout'), clock)
+    if (head.method !== 'POST') return refuse(routingFailures.wrongMethod)
+    const deadlineMs = parseDeadline(firstHeader(headers, 'grpc-timeout'), clock)
     if (typeof deadlineMs === 'object') return refuse(deadlineMs)
     const call = new JsonCall({
       invoker,
       clock,
       receiveBytesMax,
-      held: this.#held,
+      budget: this.#budget,
       route,
       endpoint,
       outlet,
@@ -150,14 +153,14 @@ export class Gateway {
   }
 
   /** Called when the response is complete, or the client has disconnected. */
-  #over(call: JsonCall | undefined): void {
+  #release(call: JsonCall | undefined): void {
     if (call === undefined) return
     this.#calls.delete(call)
-    call.gone()
+    call.cancel()
   }
 }
 
-const headerOf = (headers: IncomingHttpHeaders, name: string): string | undefined => {
+const firstHeader = (headers: IncomingHttpHeaders, name: string): string | undefined => {
   const value = headers[name]
   return Array.isArray(value) ? value[0] : value
 }

@@ -3,7 +3,7 @@
 import type { ServerResponse } from 'node:http'
 import type { Clock, Status } from '../../env/index.js'
 import { Code } from '../../env/index.js'
-import { httpStatusOf } from './failures.js'
+import { toHttpStatus } from './failures.js'
 import { GATEWAY_LIMITS } from './limits.js'
 import type { Outlet } from './outlet.js'
 
@@ -18,8 +18,8 @@ export class HttpOutlet implements Outlet {
   /** Pieces not passed to the response yet. */
   #pieces: Iterator<Uint8Array> | undefined
   #isEnding = false
-  /** True between the parts of one text. */
-  #isWithinText = false
+  /** Set between the parts of one large message. */
+  #isMidMessage = false
 
   /** `onDrain` is called when another message may follow, after `part` or `message` returned false. */
   constructor(response: ServerResponse, clock: Clock, onDrain: () => void) {
@@ -33,27 +33,27 @@ export class HttpOutlet implements Outlet {
   }
 
   part(json: string): boolean {
-    this.#isWithinText = true
+    this.#isMidMessage = true
     return this.#send(json)
   }
 
-  answer(json: string): void {
+  respond(json: string): void {
     if (this.#response.destroyed) return
-    if (!this.#isWithinText) return this.#answer(200, MESSAGE_FIELDS, json)
-    this.#isWithinText = false
+    if (!this.#isMidMessage) return this.#sendWhole(200, MESSAGE_FIELDS, json)
+    this.#isMidMessage = false
     this.#isEnding = true
     this.#send(json)
   }
 
   message(json: string): boolean {
-    this.#isWithinText = false
+    this.#isMidMessage = false
     return this.#send(`${json}\n`)
   }
 
   fail(status: Status, json: string): void {
     const response = this.#response
     if (response.destroyed || response.writableEnded) return
-    if (this.#isWithinText) {
+    if (this.#isMidMessage) {
       response.destroy()
       return
     }
@@ -62,8 +62,8 @@ export class HttpOutlet implements Outlet {
       this.#send(`${json}\n`)
       return
     }
-    const asks = status.code === Code.unauthenticated && { 'WWW-Authenticate': fieldText(status.message) }
-    this.#answer(httpStatusOf(status), { ...JSON_TYPE, ...asks }, json)
+    const challenge = status.code === Code.unauthenticated && { 'WWW-Authenticate': fieldText(status.message) }
+    this.#sendWhole(toHttpStatus(status), { ...JSON_TYPE, ...challenge }, json)
   }
 
   end(): void {
@@ -77,23 +77,23 @@ export class HttpOutlet implements Outlet {
     const response = this.#response
     if (response.destroyed) return true
     if (!response.headersSent) response.writeHead(200, MESSAGE_FIELDS)
-    return this.#write(piecesOf(Buffer.from(text)))
+    return this.#write(splitIntoPieces(Buffer.from(text)))
   }
 
-  #answer(httpStatus: number, fields: Readonly<Record<string, string>>, json: string): void {
+  #sendWhole(httpStatus: number, fields: Readonly<Record<string, string>>, json: string): void {
     const body = Buffer.from(json)
     this.#response.writeHead(httpStatus, { ...fields, 'Content-Length': body.length })
     this.#isEnding = true
-    this.#write(piecesOf(body))
+    this.#write(splitIntoPieces(body))
   }
 
-  /** Writes pieces; false when the client has to read some first. */
+  /** Writes the pieces. Returns false if the client must read some first. */
   #write(pieces: Iterator<Uint8Array>): boolean {
     this.#pieces = pieces
-    return this.#writeOn()
+    return this.#writePending()
   }
 
-  #writeOn(): boolean {
+  #writePending(): boolean {
     const response = this.#response
     for (let next = this.#pieces?.next(); next !== undefined && next.done !== true; next = this.#pieces?.next()) {
       if (!response.write(next.value)) return this.#awaitDrain()
@@ -111,16 +111,16 @@ export class HttpOutlet implements Outlet {
     response.once('drain', () => {
       stop()
       response.removeListener('close', stop)
-      // A client that reads as fast as we write would block everything else, so yield now and then.
+      // A client that reads as fast as we write would block everything else, so yield after each drain.
       this.#clock.soon(() => {
-        if (!response.destroyed && this.#writeOn() && !this.#isEnding) this.#onDrain()
+        if (!response.destroyed && this.#writePending() && !this.#isEnding) this.#onDrain()
       })
     })
     return false
   }
 }
 
-function* piecesOf(bytes: Uint8Array): Generator<Uint8Array, void, void> {
+function* splitIntoPieces(bytes: Uint8Array): Generator<Uint8Array, void, void> {
   for (let start = 0; start < bytes.length; start += GATEWAY_LIMITS.pieceBytes) {
     yield bytes.subarray(start, start + GATEWAY_LIMITS.pieceBytes)
   }

@@ -2,14 +2,14 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 
-interface Line {
+interface Pipeline {
   /** The most recent response. */
   last: ServerResponse
   waiting: number
 }
 
 export class InOrder {
-  readonly #lines = new WeakMap<IncomingMessage['socket'], Line>()
+  readonly #pipelines = new WeakMap<IncomingMessage['socket'], Pipeline>()
   readonly #waitingMax: number
 
   /** `waitingMax` is the maximum per connection. Beyond it the connection is closed. */
@@ -17,28 +17,26 @@ export class InOrder {
     this.#waitingMax = waitingMax
   }
 
-  /**
-   * Calls `serve` once the responses before `response` are complete; not at all when the connection ends before that.
-   */
+  /** Calls `serve` once the responses before `response` are complete, unless the connection closes first. */
   run({ socket }: IncomingMessage, response: ServerResponse, serve: () => void): void {
-    const line = this.#lines.get(socket)
-    if (line === undefined || isThrough(line.last)) {
-      this.#lines.set(socket, { last: response, waiting: 0 })
+    const pipeline = this.#pipelines.get(socket)
+    if (pipeline === undefined || isComplete(pipeline.last)) {
+      this.#pipelines.set(socket, { last: response, waiting: 0 })
       serve()
       return
     }
-    const before = line.last
-    line.last = response
-    line.waiting++
-    if (line.waiting > this.#waitingMax) {
+    const before = pipeline.last
+    pipeline.last = response
+    pipeline.waiting++
+    if (pipeline.waiting > this.#waitingMax) {
       socket.destroy()
       return
     }
     before.once('close', () => {
-      line.waiting--
+      pipeline.waiting--
       if (!socket.destroyed) serve()
     })
   }
 }
 
-const isThrough = (response: ServerResponse): boolean => response.writableFinished || response.destroyed
+const isComplete = (response: ServerResponse): boolean => response.writableFinished || response.destroyed

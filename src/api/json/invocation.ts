@@ -1,4 +1,4 @@
-// Invokes the service of a JSON call through `calls/`, and converts its responses to text.
+// Invokes the service of a JSON call through the `Invoker`, and converts its responses to text.
 
 import {
   type Endpoint,
@@ -22,7 +22,7 @@ export interface InvocationSetup {
   readonly options: LocalCallOptions
   readonly outlet: Outlet
   readonly errorForm: ErrorForm
-  /** Called when the client reads no more responses for now: none follows until `resume`. */
+  /** Called when the client stops reading. No response follows until `resume`. */
   readonly onBlocked: () => void
 }
 
@@ -41,7 +41,7 @@ export interface Invocation {
 const CANCELED: Status = { code: Code.canceled, message: 'context canceled' }
 
 /** Opens a stream at once; a unary call begins with its request. */
-export function invocationOf(setup: InvocationSetup): Invocation {
+export function startInvocation(setup: InvocationSetup): Invocation {
   const { invoker, endpoint, clock, options, route, outlet, errorForm, onBlocked } = setup
   if (isUnary(endpoint)) {
     const sendPart = (json: string): void => {
@@ -50,13 +50,13 @@ export function invocationOf(setup: InvocationSetup): Invocation {
       onBlocked()
     }
     const call: LocalUnary = new LocalUnary(invoker, endpoint, clock, options, {
-      resolve: (response) => outlet.answer(route.response.toJson(response)),
-      receiveLarge: () => jsonReceiver(route, (json, isLast) => (isLast ? outlet.answer(json) : sendPart(json))),
+      resolve: (response) => outlet.respond(route.response.toJson(response)),
+      receiveLarge: () => jsonReceiver(route, (json, isLast) => (isLast ? outlet.respond(json) : sendPart(json))),
       reject: ({ status }) => outlet.fail(status, failureJson(status, errorForm)),
     })
     return {
       request: (message, sizeBytes) => call.start(message, sizeBytes),
-      halfClose: nothing,
+      halfClose: noop,
       resume: () => call.resume(),
       cancel: () => call.cut('canceled', CANCELED),
       cut: (cause, status) => call.cut(cause, status),
@@ -104,4 +104,4 @@ function jsonReceiver(
   }
 }
 
-const nothing = (): void => undefined
+const noop = (): void => undefined

@@ -1,15 +1,15 @@
-// One JSON call: reads requests from the received text and converts them to those of gRPC clients, which take the same
-// path from there.
+// One JSON call: parses requests from the received text and converts them to gRPC messages. From there they take the
+// same path as requests of gRPC clients.
 
 import { CallFailed } from '../invoker/index.js'
 import { Code, type Status } from '../../env/index.js'
 import { EMPTY_OBJECT, JsonReader, JsonRefused, type JsonValue } from '../../proto/json/index.js'
 import { failureJson } from './failures.js'
-import { type Invocation, type InvocationSetup, invocationOf } from './invocation.js'
+import { type Invocation, type InvocationSetup, startInvocation } from './invocation.js'
 import { GATEWAY_LIMITS } from './limits.js'
 
 /** Memory used by all calls of a gateway. */
-export interface Held {
+export interface SharedBudget {
   /** Bytes of incomplete requests. */
   partialBytes: number
   readonly partialBytesMax: number
@@ -18,7 +18,7 @@ export interface Held {
 export interface CallSetup extends Omit<InvocationSetup, 'onBlocked'> {
   /** Maximum size of a request in gRPC's encoding. */
   readonly receiveBytesMax: number
-  readonly held: Held
+  readonly budget: SharedBudget
   /** The client's input, paused while the client reads no responses. */
   readonly source: { pause(): unknown; resume(): unknown }
 }
@@ -30,12 +30,12 @@ export class JsonCall {
   readonly #valueBytesMax: number
   /** The call takes a single request; the rest of the body is ignored. */
   readonly #isSingle: boolean
-  /** For a unary call undefined until its request is complete. */
+  /** The service call. With a single request it starts only when that request is complete. */
   #invocation: Invocation | undefined
   #partialBytes = 0
-  /** True while the client reads no responses. */
+  /** Set while the client reads no responses. */
   #isBlocked = false
-  /** True when the client sends no more. */
+  /** Set at the end of the client's input. */
   #isEnded = false
   #isFull = false
 
@@ -47,7 +47,7 @@ export class JsonCall {
     if (!this.#isSingle) this.#invocation = this.#invoke()
   }
 
-  /** A stopping server does not wait for such a call. */
+  /** Whether the call can last until the client leaves. A stopping server does not wait for it. */
   get isEndless(): boolean {
     return this.#setup.endpoint.method.endless === true
   }
@@ -56,7 +56,7 @@ export class JsonCall {
     return this.#setup.outlet.queuedBytes
   }
 
-  /** True when no more requests are accepted: further input can be dropped. */
+  /** Whether the call accepts no more requests, so that further input can be dropped. */
   get isFull(): boolean {
     return this.#isFull
   }
@@ -86,7 +86,7 @@ export class JsonCall {
   }
 
   /** Called when the client has disconnected. Idempotent. */
-  gone(): void {
+  cancel(): void {
     this.#dropRequests()
     this.#invocation?.cancel()
   }
@@ -105,7 +105,7 @@ export class JsonCall {
       this.#isBlocked = true
       this.#setup.source.pause()
     }
-    return invocationOf({ ...this.#setup, onBlocked })
+    return startInvocation({ ...this.#setup, onBlocked })
   }
 
   #read(arrivedBytes: number): void {
@@ -122,7 +122,7 @@ export class JsonCall {
         }
       }
     } catch (error) {
-      const status = refusalOf(error)
+      const status = invalidRequestStatus(error)
       if (status === undefined) throw error
       this.refuse(status)
     }
@@ -157,11 +157,11 @@ export class JsonCall {
 
   /** @throws CallFailed when all calls together hold too many bytes. */
   #countPartial(sizeBytes: number): void {
-    const { held } = this.#setup
+    const { budget } = this.#setup
     const addedBytes = sizeBytes - this.#partialBytes
     this.#partialBytes = sizeBytes
-    held.partialBytes += addedBytes
-    if (addedBytes > 0 && held.partialBytes > held.partialBytesMax) throw new CallFailed(TOO_MANY_PARTIAL)
+    budget.partialBytes += addedBytes
+    if (addedBytes > 0 && budget.partialBytes > budget.partialBytesMax) throw new CallFailed(TOO_MANY_PARTIAL)
   }
 }
 
@@ -173,8 +173,8 @@ const tooLarge = (sizeBytes: number, maxBytes: number): CallFailed =>
     message: `grpc: received message larger than max (${sizeBytes} vs. ${maxBytes})`,
   })
 
-/** Returns the status for an invalid request. Undefined: the error is a bug of ours. */
-function refusalOf(error: unknown): Status | undefined {
+/** Returns the status for an invalid request, or undefined if the error is a bug. */
+function invalidRequestStatus(error: unknown): Status | undefined {
   if (error instanceof CallFailed) return error.status
   if (error instanceof JsonRefused) {
     return { code: error.isTooLarge ? Code.resourceExhausted : Code.invalidArgument, message: error.message }

@@ -1,4 +1,4 @@
-// Large responses in JSON and inside the process: the same result as at once, in slices, as fast as they are taken.
+// Large responses, as JSON and in process: they are sent in slices, as fast as the client reads, with the same content.
 
 import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
@@ -11,10 +11,10 @@ import { systemClock } from '../../host/index.js'
 import { etcdserverpb, mvccpb } from '../../proto/index.js'
 import { escapeHtml, gatewayRoutes } from '../../proto/json/index.js'
 import { HttpServer } from '../../net/index.js'
-import { type Shell, Site } from './testing.js'
+import { type HarnessDeps, GatewayHarness } from './testing.js'
 
 const { RangeResponse, ResponseOp, TxnResponse, TxnResponseCodec, WatchResponse, WatchResponseCodec } = etcdserverpb
-const shell: Shell = {
+const shell: HarnessDeps = {
   clock: systemClock,
   serve: (listener) => new HttpServer({ listener, clock: systemClock, headerTimeoutMs: 10_000 }),
 }
@@ -49,8 +49,8 @@ function randomTxn(random: SeededRandom, depth: number): etcdserverpb.TxnRespons
   return make(TxnResponse, { header, succeeded: random.chance(50), responses })
 }
 
-async function post(site: Site, path: string, body = '{}'): Promise<IncomingMessage> {
-  const asked = request({ host: '127.0.0.1', port: site.port, path, method: 'POST', agent: false }).end(body)
+async function post(harness: GatewayHarness, path: string, body = '{}'): Promise<IncomingMessage> {
+  const asked = request({ host: '127.0.0.1', port: harness.port, path, method: 'POST', agent: false }).end(body)
   return ((await once(asked, 'response')) as [IncomingMessage])[0]
 }
 
@@ -60,45 +60,45 @@ async function textOf(response: IncomingMessage): Promise<string> {
   return text
 }
 
-/** Answers the next transaction. */
-async function answer(site: Site, source: ProbeSource): Promise<void> {
-  await site.until(() => site.txns.length > 0)
-  site.txns.pop()!.respond(source)
+/** Responds to the next transaction. */
+async function answer(harness: GatewayHarness, source: ProbeSource): Promise<void> {
+  await harness.until(() => harness.txns.length > 0)
+  harness.txns.pop()!.respond(source)
 }
 
-async function until(isSo: () => boolean): Promise<void> {
-  while (!isSo()) await systemClock.yieldTurn()
+async function until(condition: () => boolean): Promise<void> {
+  while (!condition()) await systemClock.yieldTurn()
 }
 
-function socketTo(site: Site, path: string): WebSocket {
-  const socket = new WebSocket(`ws://127.0.0.1:${site.port}${path}`)
+function socketTo(harness: GatewayHarness, path: string): WebSocket {
+  const socket = new WebSocket(`ws://127.0.0.1:${harness.port}${path}`)
   return socket.on('open', () => socket.send('{}')).on('error', () => undefined)
 }
 
-t.test('a response in parts has the text and the content of the whole one', async (t) => {
-  const site = await Site.open(t, shell)
+t.test('a response sent in parts equals the same response sent at once', async (t) => {
+  const harness = await GatewayHarness.open(t, shell)
   for (const seed of seedsToRun(12)) {
     const random = seededRandom(seed)
     const txn = randomTxn(random, 3)
     const bytes = TxnResponseCodec.encode(txn)
     const sourceOf = (): ProbeSource =>
       Object.assign(new ProbeSource(bytes), { nextBytes: () => random.pick([0, 1, 70_000, 250_000]) })
-    const [response] = await Promise.all([post(site, '/v3/kv/txn'), answer(site, sourceOf())])
+    const [response] = await Promise.all([post(harness, '/v3/kv/txn'), answer(harness, sourceOf())])
     t.ok((await textOf(response)) === jsonOf('/v3/kv/txn', txn), `HTTP, seed ${seed}`)
-    const [heard] = await Promise.all([once(socketTo(site, '/v3/kv/txn'), 'message'), answer(site, sourceOf())])
-    t.ok(String(heard[0]) === jsonOf('/v3/kv/txn', txn), 'websocket')
+    const [events] = await Promise.all([once(socketTo(harness, '/v3/kv/txn'), 'message'), answer(harness, sourceOf())])
+    t.ok(String(events[0]) === jsonOf('/v3/kv/txn', txn), 'websocket')
   }
 })
 
 t.test('large and small messages of a stream keep their order, and its end follows them', async (t) => {
-  const site = await Site.open(t, shell)
+  const harness = await GatewayHarness.open(t, shell)
   const events = Array.from({ length: 300 }, () => mvccpb.EventCodec.encode(make(mvccpb.Event, { kv: pairOf(1000) })))
   const large = make(WatchResponse, { header, watchId: 3n, cancelReason: '<a>', fragment: true, events })
   const small = make(WatchResponse, { created: true })
   const source = new ProbeSource(WatchResponseCodec.encode(large))
-  const asked = post(site, '/v3/watch')
-  await site.until(() => site.watches.length === 1)
-  const { call } = site.watches[0]!
+  const asked = post(harness, '/v3/watch')
+  await harness.until(() => harness.watches.length === 1)
+  const { call } = harness.watches[0]!
   for (const message of [small, source, small, large]) call.send(message)
   call.end()
   const lines = [small, large, small, large].map((each) => `{"result":${escapeHtml(jsonOf('/v3/watch', each))}}\n`)
@@ -106,30 +106,30 @@ t.test('large and small messages of a stream keep their order, and its end follo
   t.equal(source.closeCount, 1)
 })
 
-t.test('a client that reads nothing stops the source, and closes it by leaving', async (t) => {
-  const site = await Site.open(t, shell)
+t.test('a client that reads nothing stops the source, and closes it by disconnecting', async (t) => {
+  const harness = await GatewayHarness.open(t, shell)
   const bytes = TxnResponseCodec.encode(rangeOf(new Array<Uint8Array>(600).fill(pairOf(100_000))))
   const sources = [new ProbeSource(bytes), new ProbeSource(bytes)]
-  const [response] = await Promise.all([post(site, '/v3/kv/txn'), answer(site, sources[0]!)])
-  const socket = socketTo(site, '/v3/kv/txn')
+  const [response] = await Promise.all([post(harness, '/v3/kv/txn'), answer(harness, sources[0]!)])
+  const socket = socketTo(harness, '/v3/kv/txn')
   socket.on('open', () => socket.pause())
-  await answer(site, sources[1]!)
+  await answer(harness, sources[1]!)
   // Enough turns to send everything.
   for (let i = 0; i < 2000; i++) await systemClock.yieldTurn()
   for (const { pulledBytes } of sources) t.ok(pulledBytes < bytes.length / 2, `${pulledBytes} bytes were pulled`)
-  t.ok(site.gateway.queuedBytes > 0 && site.gateway.queuedBytes < 1_000_000)
+  t.ok(harness.gateway.queuedBytes > 0 && harness.gateway.queuedBytes < 1_000_000)
   response.destroy()
   socket.terminate()
   await until(() => sources.every(({ closeCount }) => closeCount > 0))
-  t.same([sources.map(({ closeCount }) => closeCount), site.gateway.queuedBytes], [[1, 1], 0])
+  t.same([sources.map(({ closeCount }) => closeCount), harness.gateway.queuedBytes], [[1, 1], 0])
 })
 
 t.test('a failed source gives an error before the first part, and a broken connection after it', async (t) => {
-  const site = await Site.open(t, shell)
+  const harness = await GatewayHarness.open(t, shell)
   const bytes = TxnResponseCodec.encode(rangeOf(new Array<Uint8Array>(500).fill(pairOf(1000))))
   const failAfter = async (answers: number): Promise<void> => {
     const source = Object.assign(new ProbeSource(bytes), { isSlow: true })
-    await answer(site, source)
+    await answer(harness, source)
     for (let i = 0; i <= answers; i++) {
       await until(() => source.isPulling)
       if (i < answers) source.answer()
@@ -137,10 +137,10 @@ t.test('a failed source gives an error before the first part, and a broken conne
     source.fail(COMPACTED)
     t.equal(source.closeCount, 1)
   }
-  const [refused] = await Promise.all([post(site, '/v3/kv/txn'), failAfter(0)])
+  const [refused] = await Promise.all([post(harness, '/v3/kv/txn'), failAfter(0)])
   t.same([refused.statusCode, await textOf(refused)], [400, '{"code":11,"message":"compacted"}'])
-  await Promise.all([t.rejects(post(site, '/v3/kv/txn').then(textOf)), failAfter(1)])
-  const socket = socketTo(site, '/v3/kv/txn').on('message', () => t.fail('a part is no message'))
+  await Promise.all([t.rejects(post(harness, '/v3/kv/txn').then(textOf)), failAfter(1)])
+  const socket = socketTo(harness, '/v3/kv/txn').on('message', () => t.fail('a part is no message'))
   const [closed] = await Promise.all([once(socket, 'close'), failAfter(1)])
   t.equal(closed[0], 1006)
 })

@@ -5,13 +5,13 @@ export const GATEWAY_LIMITS = {
    * Factor by which a request may be larger in JSON than in gRPC: base64 adds a third, names and white space the rest.
    */
   jsonFactor: 2,
-  /** Nesting depth of lists and objects. Beyond: refused. */
+  /** Nesting depth of lists and objects. Deeper requests are refused. */
   depth: 10_000,
-  /** Bytes of incomplete requests, on all connections together. Beyond: the request that brings more is refused. */
+  /** Bytes of incomplete requests, on all connections together. The request that exceeds it is refused. */
   partialRequestBytes: 256 * 1024 * 1024,
-  /** Pipelined requests of one connection that wait for earlier responses. Beyond: the connection is closed. */
+  /** Pipelined requests of one connection that wait for earlier responses. One more closes the connection. */
   pipelinedRequests: 1000,
-  /** Bytes that are read and ignored after a complete request in its body. Beyond: the connection is closed. */
+  /** Bytes of a body that are ignored after a complete request. One more closes the connection. */
   trailingBytes: 1024 * 1024,
   /** Large responses are written in pieces of this size, as fast as the client reads them. */
   pieceBytes: 256 * 1024,

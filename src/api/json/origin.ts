@@ -8,7 +8,7 @@ const METADATA_PREFIX = 'grpc-metadata-'
 const GATEWAY_MARK = 'grpcgateway-accept'
 
 /** Metadata from `authorization`, `user-agent` and `Grpc-Metadata-...` headers. */
-export class HeaderMetadata implements CallMetadata {
+class HeaderMetadata implements CallMetadata {
   readonly #headers: IncomingHttpHeaders
 
   constructor(headers: IncomingHttpHeaders) {
@@ -38,7 +38,7 @@ export class HttpOrigin implements Call {
     this.#readName = readName
   }
 
-  /** For logs. As in etcd, only tokens identify callers of the gateway: see `GATEWAY_MARK`. */
+  /** Certificate name, for logs only. As in etcd, only tokens identify callers of the gateway: see `GATEWAY_MARK`. */
   get commonName(): string | undefined {
     return this.#readName()
   }
@@ -50,7 +50,7 @@ const UNIT_MS: Readonly<Record<string, number>> = { H: 3_600_000, M: 60_000, S: 
  * Returns the deadline of a `Grpc-Timeout` header on the clock's monotonic scale; undefined without one, or the reason
  * for refusing it.
  */
-export function deadlineOf(header: string | undefined, clock: Clock): number | Status | undefined {
+export function parseDeadline(header: string | undefined, clock: Clock): number | Status | undefined {
   if (header === undefined || header === '') return undefined
   const match = /^([+-]?\d+)([HMSmun])$/.exec(header)
   if (match === null) return { code: Code.invalidArgument, message: `invalid grpc-timeout: ${header}` }

@@ -5,16 +5,16 @@ import type { Status } from '../../env/index.js'
 export interface Outlet {
   /** Bytes that the client's socket has not taken. */
   readonly queuedBytes: number
-  /** Sends the beginning or the next part of a large text, whose last part goes to `answer` or `message`. False as there. */
+  /** Sends a part of a large message, whose last part goes to `respond` or `message`. Returns as `message` does. */
   part(json: string): boolean
   /** Sends the response of a unary call, and ends. */
-  answer(json: string): void
+  respond(json: string): void
   /**
-   * Sends one message of a stream, without its line end. False: the client reads no more for now; the owner is told
-   * when it does.
+   * Sends one message of a stream; `json` has no newline. Returns false if the client has stopped reading. The owner is
+   * called back when it reads again.
    */
   message(json: string): boolean
-  /** Ends the response with `json`, the text of `status`. Within a text in parts it closes the connection instead. */
+  /** Ends the response with `json`, the text of `status`. In mid-message it closes the connection instead. */
   fail(status: Status, json: string): void
   /** Ends a stream successfully. */
   end(): void

@@ -1,4 +1,4 @@
-// Test support: a gateway on a port of its own, in front of services whose calls the test answers.
+// Test support: a gateway on a port of its own, in front of services whose responses the test sends.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { type Socket, connect, createServer } from 'node:net'
@@ -18,24 +18,24 @@ import {
 import { etcdserverpb, v3lockpb } from '../../proto/index.js'
 import { Gateway } from './gateway.js'
 
-export interface PutAsked {
+export interface ReceivedPut {
   readonly key: string
   readonly call: UnaryCall<etcdserverpb.PutResponse>
   readonly canceled: CancelCause[]
 }
 
-export interface WatchAsked {
+export interface ReceivedWatch {
   readonly call: StreamCall<etcdserverpb.WatchResponse | MessageSource>
   /** Keys of requested watches, and further events of the stream. */
-  readonly heard: string[]
+  readonly events: string[]
 }
 
-interface Closing {
+interface Teardown {
   teardown(close: () => void): void
 }
 
 /** Parts of the shell that the test passes in. */
-export interface Shell {
+export interface HarnessDeps {
   readonly clock: Clock
   /** Creates a server for connections that were accepted elsewhere. */
   readonly serve: (listener: (request: IncomingMessage, response: ServerResponse) => void) => {
@@ -45,17 +45,22 @@ export interface Shell {
 
 export const REQUEST_BYTES_MAX = 100_000
 
-export class Site {
+export class GatewayHarness {
   readonly gateway: Gateway
-  readonly puts: PutAsked[] = []
-  readonly watches: WatchAsked[] = []
+  readonly puts: ReceivedPut[] = []
+  readonly watches: ReceivedWatch[] = []
   readonly txns: UnaryCall<etcdserverpb.TxnResponse | MessageSource>[] = []
   readonly locks: UnaryCall<v3lockpb.LockResponse>[] = []
   readonly port: number
   /** Called for each request to a service. */
-  onAsked: () => void = () => undefined
+  onRequest: () => void = () => undefined
 
-  private constructor(t: Closing, gateway: (site: Site) => Gateway, port: number, sockets: ReadonlySet<Socket>) {
+  private constructor(
+    t: Teardown,
+    gateway: (harness: GatewayHarness) => Gateway,
+    port: number,
+    sockets: ReadonlySet<Socket>,
+  ) {
     this.gateway = gateway(this)
     this.port = port
     t.teardown(() => {
@@ -63,9 +68,9 @@ export class Site {
     })
   }
 
-  static async open(t: Closing, { clock, serve }: Shell): Promise<Site> {
+  static async open(t: Teardown, { clock, serve }: HarnessDeps): Promise<GatewayHarness> {
     const sockets = new Set<Socket>()
-    const http = serve((request, response) => site.gateway.respond(request, response, request.url ?? ''))
+    const http = serve((request, response) => harness.gateway.respond(request, response, request.url ?? ''))
     const server = createServer({ allowHalfOpen: true }, (socket) => {
       sockets.add(socket)
       http.accept(socket)
@@ -74,55 +79,55 @@ export class Site {
     t.teardown(() => void server.close())
     const address = server.address()
     const port = typeof address === 'object' && address !== null ? address.port : 0
-    const site: Site = new Site(t, (opened) => gatewayOf(opened, clock), port, sockets)
-    return site
+    const harness: GatewayHarness = new GatewayHarness(t, (opened) => createGateway(opened, clock), port, sockets)
+    return harness
   }
 
-  /** Resolves once `isSo` returns true, which is checked after each request to a service. */
-  async until(isSo: () => boolean): Promise<void> {
-    while (!isSo()) await new Promise<void>((resolve) => (this.onAsked = resolve))
+  /** Resolves once `condition` returns true, which is checked after each request to a service. */
+  async until(condition: () => boolean): Promise<void> {
+    while (!condition()) await new Promise<void>((resolve) => (this.onRequest = resolve))
   }
 
   /** Connects a client that writes raw HTTP. */
-  connect(): RawClient {
-    return new RawClient(connect(this.port, '127.0.0.1'))
+  connect(): RawHttpClient {
+    return new RawHttpClient(connect(this.port, '127.0.0.1'))
   }
 }
 
-/** Lets the test answer with a source in place of a message. */
+/** Lets the test respond with a source in place of a message. */
 const withSources = <T extends object>(codec: Codec<T>): Codec<T | MessageSource> => ({
   decode: (bytes, start, end) => codec.decode(bytes, start, end),
   encode: (message) => codec.encode(message as T),
   source: (message) => ('pull' in message ? message : undefined),
 })
 
-function gatewayOf(site: Site, clock: Clock): Gateway {
+function createGateway(harness: GatewayHarness, clock: Clock): Gateway {
   const put = unaryMethod<etcdserverpb.PutRequest, etcdserverpb.PutResponse>({
     ...etcdserverpb.KVService.methods.put,
     handle: ({ key }, call) => {
       const canceled: CancelCause[] = []
       call.onCancel((cause) => {
         canceled.push(cause)
-        site.onAsked()
+        harness.onRequest()
       })
-      site.puts.push({ key: Buffer.from(key).toString(), call, canceled })
-      site.onAsked()
+      harness.puts.push({ key: Buffer.from(key).toString(), call, canceled })
+      harness.onRequest()
     },
   })
   const txn = unaryMethod({
     ...etcdserverpb.KVService.methods.txn,
     response: withSources(etcdserverpb.TxnResponseCodec),
     handle: (_request, call) => {
-      site.txns.push(call)
-      site.onAsked()
+      harness.txns.push(call)
+      harness.onRequest()
     },
   })
   const lock = unaryMethod<v3lockpb.LockRequest, v3lockpb.LockResponse>({
     ...v3lockpb.LockService.methods.lock,
     endless: true,
     handle: (_request, call) => {
-      site.locks.push(call)
-      site.onAsked()
+      harness.locks.push(call)
+      harness.onRequest()
     },
   })
   const watch = streamMethod<etcdserverpb.WatchRequest, etcdserverpb.WatchResponse | MessageSource>({
@@ -130,17 +135,17 @@ function gatewayOf(site: Site, clock: Clock): Gateway {
     response: withSources(etcdserverpb.WatchResponseCodec),
     endless: true,
     open: (call) => {
-      const heard: string[] = []
-      const hear = (what: string): void => {
-        heard.push(what)
-        site.onAsked()
+      const events: string[] = []
+      const record = (what: string): void => {
+        events.push(what)
+        harness.onRequest()
       }
-      site.watches.push({ call, heard })
+      harness.watches.push({ call, events })
       const handler: StreamHandler<etcdserverpb.WatchRequest> = {
-        onMessage: ({ createRequest }) => hear(Buffer.from(createRequest?.key ?? []).toString()),
-        onHalfClose: () => hear('(half-closed)'),
-        onCancel: (cause) => hear(`(${cause})`),
-        onDrain: () => hear('(drained)'),
+        onMessage: ({ createRequest }) => record(Buffer.from(createRequest?.key ?? []).toString()),
+        onHalfClose: () => record('(half-closed)'),
+        onCancel: (cause) => record(`(${cause})`),
+        onDrain: () => record('(drained)'),
       }
       return handler
     },
@@ -159,7 +164,7 @@ function gatewayOf(site: Site, clock: Clock): Gateway {
   })
 }
 
-export class RawClient {
+export class RawHttpClient {
   readonly socket: Socket
   #text = ''
   #onText: () => void = () => undefined
@@ -185,7 +190,7 @@ export class RawClient {
 
   /** Sends a POST with the whole body. */
   post(path: string, body: string, ...headers: readonly string[]): void {
-    this.write(headOf(path, [`Content-Length: ${Buffer.byteLength(body)}`, ...headers]) + body)
+    this.write(requestHead(path, [`Content-Length: ${Buffer.byteLength(body)}`, ...headers]) + body)
   }
 
   /** Resolves with the received text once it matches `wanted`. @throws when the connection ends before that. */
@@ -203,5 +208,5 @@ export class RawClient {
   }
 }
 
-export const headOf = (path: string, headers: readonly string[]): string =>
+export const requestHead = (path: string, headers: readonly string[]): string =>
   [`POST ${path} HTTP/1.1`, 'Host: h', ...headers, '', ''].join('\r\n')

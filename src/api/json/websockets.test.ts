@@ -4,9 +4,9 @@ import { Code } from '../../env/index.js'
 import { systemClock } from '../../host/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { HttpServer } from '../../net/index.js'
-import { type Shell, Site } from './testing.js'
+import { type HarnessDeps, GatewayHarness } from './testing.js'
 
-const shell: Shell = {
+const shell: HarnessDeps = {
   clock: systemClock,
   serve: (listener) => new HttpServer({ listener, clock: systemClock, headerTimeoutMs: 10_000 }),
 }
@@ -18,8 +18,13 @@ interface Talk {
   next(): Promise<string | number>
 }
 
-function talk(site: Site, path: string, protocols: string[] = [], headers: Record<string, string> = {}): Talk {
-  const socket = new WebSocket(`ws://127.0.0.1:${site.port}${path}`, protocols, { headers })
+function talk(
+  harness: GatewayHarness,
+  path: string,
+  protocols: string[] = [],
+  headers: Record<string, string> = {},
+): Talk {
+  const socket = new WebSocket(`ws://127.0.0.1:${harness.port}${path}`, protocols, { headers })
   const texts: string[] = []
   const waiting: (string | number)[] = []
   let wake = (): void => undefined
@@ -46,21 +51,21 @@ function talk(site: Site, path: string, protocols: string[] = [], headers: Recor
 const opened = (socket: WebSocket): Promise<void> => new Promise((resolve) => socket.once('open', () => resolve()))
 
 t.test('each text is a message, on unary calls and streams', async (t) => {
-  const site = await Site.open(t, shell)
-  const asker = talk(site, '/v3/kv/put')
+  const harness = await GatewayHarness.open(t, shell)
+  const asker = talk(harness, '/v3/kv/put')
   await opened(asker.socket)
   asker.socket.send('{"key":"YQ=="}')
-  await site.until(() => site.puts.length > 0)
-  t.equal(site.puts[0]!.key, 'a')
-  site.puts[0]!.call.respond(new etcdserverpb.PutResponse())
+  await harness.until(() => harness.puts.length > 0)
+  t.equal(harness.puts[0]!.key, 'a')
+  harness.puts[0]!.call.respond(new etcdserverpb.PutResponse())
   t.same([await asker.next(), await asker.next()], ['{}', 1000])
 
-  const watcher = talk(site, '/v3/watch')
+  const watcher = talk(harness, '/v3/watch')
   await opened(watcher.socket)
   watcher.socket.send('{"create_request":{"key":"Yg=="}}')
   watcher.socket.send('{"create_request":{"key":"Yw=="}}')
-  await site.until(() => site.watches[0]?.heard.length === 2)
-  const { call, heard } = site.watches[0]!
+  await harness.until(() => harness.watches[0]?.events.length === 2)
+  const { call, events } = harness.watches[0]!
   const response = new etcdserverpb.WatchResponse()
   response.created = true
   call.send(response)
@@ -68,55 +73,55 @@ t.test('each text is a message, on unary calls and streams', async (t) => {
   t.equal(await watcher.next(), '{"result":{"created":true}}')
   t.equal(await watcher.next(), '{"result":{"created":true}}')
   watcher.socket.close()
-  await site.until(() => heard.length === 3)
-  t.same(heard, ['b', 'c', '(canceled)'])
+  await harness.until(() => events.length === 3)
+  t.same(events, ['b', 'c', '(canceled)'])
 
-  const failing = talk(site, '/v3/watch')
+  const failing = talk(harness, '/v3/watch')
   await opened(failing.socket)
-  await site.until(() => site.watches.length === 2)
-  site.watches[1]!.call.fail({ code: Code.notFound, message: 'gone' })
+  await harness.until(() => harness.watches.length === 2)
+  harness.watches[1]!.call.fail({ code: Code.notFound, message: 'gone' })
   t.same([await failing.next(), await failing.next()], ['{"error":{"code":5,"message":"gone"}}', 1000])
-  t.equal(await talk(site, '/v3/nothing').next(), '{"code":5,"message":"Not Found"}')
+  t.equal(await talk(harness, '/v3/nothing').next(), '{"code":5,"message":"Not Found"}')
 })
 
 t.test('accepts a token as a subprotocol or in a cookie', async (t) => {
-  const site = await Site.open(t, shell)
+  const harness = await GatewayHarness.open(t, shell)
   const tokenOf = async (asker: Talk): Promise<string | undefined> => {
-    const count = site.watches.length
+    const count = harness.watches.length
     await opened(asker.socket)
-    await site.until(() => site.watches.length > count)
+    await harness.until(() => harness.watches.length > count)
     asker.socket.terminate()
-    return site.watches[count]!.call.metadata.get('authorization')
+    return harness.watches[count]!.call.metadata.get('authorization')
   }
-  const withProtocol = talk(site, '/v3/watch', ['Bearer', 'abc.12'])
+  const withProtocol = talk(harness, '/v3/watch', ['Bearer', 'abc.12'])
   t.equal(await tokenOf(withProtocol), 'Bearer abc.12')
   t.equal(withProtocol.socket.protocol, 'Bearer')
-  t.equal(await tokenOf(talk(site, '/v3/watch', [], { Cookie: 'a=b; token=xyz.3' })), 'Bearer xyz.3')
-  t.equal(await tokenOf(talk(site, '/v3/watch', [], { Authorization: 'xyz.3' })), undefined)
+  t.equal(await tokenOf(talk(harness, '/v3/watch', [], { Cookie: 'a=b; token=xyz.3' })), 'Bearer xyz.3')
+  t.equal(await tokenOf(talk(harness, '/v3/watch', [], { Authorization: 'xyz.3' })), undefined)
 })
 
 t.test('a client that does not read blocks the service', async (t) => {
-  const site = await Site.open(t, shell)
-  const client = talk(site, '/v3/watch')
+  const harness = await GatewayHarness.open(t, shell)
+  const client = talk(harness, '/v3/watch')
   await opened(client.socket)
-  await site.until(() => site.watches.length > 0)
+  await harness.until(() => harness.watches.length > 0)
   client.socket.pause()
-  const { call, heard } = site.watches[0]!
+  const { call, events } = harness.watches[0]!
   const response = new etcdserverpb.WatchResponse()
   response.cancelReason = 'x'.repeat(50_000)
   let sent = 1
   for (; call.send(response) && sent < 2000; sent++) await new Promise((resolve) => setImmediate(resolve))
   t.ok(sent < 2000, `${sent} messages of 50 KB`)
   client.socket.resume()
-  await site.until(() => heard.includes('(drained)'))
+  await harness.until(() => events.includes('(drained)'))
   while (client.texts.length < sent) await client.next()
 })
 
 t.test('a message beyond the limit closes the socket', async (t) => {
-  const site = await Site.open(t, shell)
-  const client = talk(site, '/v3/kv/put')
+  const harness = await GatewayHarness.open(t, shell)
+  const client = talk(harness, '/v3/kv/put')
   await opened(client.socket)
   client.socket.send('x'.repeat(1_000_000))
   t.equal(await client.next(), 1009)
-  t.same(site.puts, [])
+  t.same(harness.puts, [])
 })

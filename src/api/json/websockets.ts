@@ -14,7 +14,7 @@ const BEARER = 'Bearer'
 const NORMAL_CLOSURE = 1000
 
 /** Node.js marks requests that offer an upgrade to another protocol. */
-export const asksForWebsocket = (request: IncomingMessage): boolean =>
+export const isUpgradeRequest = (request: IncomingMessage): boolean =>
   (request as { readonly upgrade?: unknown }).upgrade === true
 
 interface SocketListener {
@@ -37,8 +37,8 @@ export class Websockets {
   }
 
   /**
-   * Takes over the connection of `response`. Undefined when the request was no valid websocket offer and was answered,
-   * or when the client has disconnected.
+   * Takes over the connection of `response`. Resolves with undefined if the handshake was invalid and has been refused,
+   * or if the client has disconnected.
    */
   async accept(request: IncomingMessage, response: ServerResponse): Promise<JsonSocket | undefined> {
     this.#server ??= await this.#createServer()
@@ -48,7 +48,7 @@ export class Websockets {
     return new Promise((resolve) => {
       socket.once('close', () => resolve(undefined))
       server.handleUpgrade(request, socket, NOTHING, (websocket) =>
-        resolve(new JsonSocket(websocket, headersOf(request), this.#clock)),
+        resolve(new JsonSocket(websocket, authHeaders(request), this.#clock)),
       )
     })
   }
@@ -64,8 +64,8 @@ export class Websockets {
   }
 }
 
-/** Builds the headers of the call: from the offer only the token is used. */
-function headersOf({ headers }: IncomingMessage): IncomingHttpHeaders {
+/** Builds the headers of the call. Only the token is taken from the handshake. */
+function authHeaders({ headers }: IncomingMessage): IncomingHttpHeaders {
   const cookie = /(?:^|;\s*)token=([^;]*)/.exec(headers.cookie ?? '')?.[1]
   const token = cookie ?? /^Bearer\s*,\s*(.*)$/.exec(headers['sec-websocket-protocol'] ?? '')?.[1]
   return token === undefined ? {} : { authorization: `${BEARER} ${token.trim()}` }
@@ -76,8 +76,8 @@ export class JsonSocket implements Outlet {
   readonly #socket: WebSocket
   readonly #clock: Clock
   #listener: SocketListener | undefined
-  /** True between the fragments of one message. */
-  #isWithinText = false
+  /** Set between the fragments of one message. */
+  #isMidMessage = false
 
   constructor(socket: WebSocket, headers: IncomingHttpHeaders, clock: Clock) {
     this.#socket = socket
@@ -116,7 +116,7 @@ export class JsonSocket implements Outlet {
     return this.#sendPaced(json, false)
   }
 
-  answer(json: string): void {
+  respond(json: string): void {
     this.#send(json, true, () => this.end())
   }
 
@@ -125,15 +125,15 @@ export class JsonSocket implements Outlet {
   }
 
   fail(_status: unknown, json: string): void {
-    if (this.#isWithinText) this.#socket.terminate()
-    else this.answer(json)
+    if (this.#isMidMessage) this.#socket.terminate()
+    else this.respond(json)
   }
 
   end(): void {
     this.#socket.close(NORMAL_CLOSURE)
   }
 
-  /** False when the client has to read first. */
+  /** Returns false if the client must read first. */
   #sendPaced(text: string, isLast: boolean): boolean {
     const socket = this.#socket
     if (socket.readyState !== socket.OPEN) return true
@@ -148,7 +148,7 @@ export class JsonSocket implements Outlet {
 
   /** `done` is called in a later turn, in every case. */
   #send(text: string, isLast: boolean, done: () => void): void {
-    this.#isWithinText = !isLast
+    this.#isMidMessage = !isLast
     const timer = this.#clock.after(GATEWAY_LIMITS.stalledWriteMs, () => this.#socket.terminate())
     this.#socket.send(text, { fin: isLast }, () => {
       timer.cancel()

@@ -1,8 +1,8 @@
 import { setMaxListeners } from 'node:events'
 
 /**
- * Calls `start`, and `close` as soon as `signal` aborts, during the start or after it. The returned function closes too
- * and removes the listener from the signal.
+ * Calls `start`, and calls `close` if `signal` aborts during or after it. The returned function also closes, and
+ * removes the listener from the signal.
  * @throws the reason of the signal
  */
 export async function startUnlessAborted(

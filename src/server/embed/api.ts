@@ -19,9 +19,9 @@ export interface EtcdOptions extends FlagOptions {
   readonly dataDir?: string | undefined
   /** Port on 127.0.0.1 for clients. Default: a free one. */
   readonly port?: number | undefined
-  /** In place of `port`. Default: `http://127.0.0.1:0`, a free port. `unix:///path/to/socket` needs no port. */
+  /** Client URLs, instead of `port`. Default: `http://127.0.0.1:0`, a free port. `unix:///path` needs no port. */
   readonly listenClientUrls?: string | readonly string[] | undefined
-  /** Default: none, as there are no other members. */
+  /** Peer URLs. Default: none, as there are no other members. */
   readonly listenPeerUrls?: string | readonly string[] | undefined
   /** Receives the log. Default: no log. */
   readonly logger?: ((line: LogLine) => void) | undefined
@@ -52,7 +52,7 @@ export interface Faults {
 
 /** Control of one embedded server or of a cluster, for programs and tests. */
 export interface Embedded extends AsyncDisposable {
-  /** Client without a connection. It has all permissions, whatever users exist. */
+  /** In-process client. It has all permissions, even with authentication enabled. */
   readonly client: EtcdClient
   readonly clock: TestClock
   readonly faults: Faults
@@ -72,7 +72,7 @@ export interface Etcd extends Embedded {
   readonly endpoints: readonly string[]
 }
 
-/** Options as for one member, without those that follow from the number of members. */
+/** Options of a single server, without those that `startCluster` sets for each member. */
 export type ClusterOptions = Omit<
   EtcdOptions,
   | 'name'
@@ -109,7 +109,7 @@ export interface EtcdCluster extends Embedded {
   leader(): Promise<ClusterMember>
 }
 
-/** The server refuses the value of an option. The message is etcd's. */
+/** Thrown for an invalid option value. The message is etcd's. */
 export class OptionRefused extends Error {
   override readonly name = 'OptionRefused'
 }

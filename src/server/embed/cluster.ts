@@ -8,55 +8,58 @@ import { startUnlessAborted } from './abort.js'
 import { EmbeddedMember } from './embedded-member.js'
 import { Hub } from './hub.js'
 import { MovedClock } from './moved-clock.js'
-import { MEMORY, configOf } from './options.js'
-import { toolsOf } from './tools.js'
+import { MEMORY, embeddedConfig } from './options.js'
+import { createControls } from './controls.js'
 
-const LEADER_LOOK_MS = 5
+const LEADER_POLL_MS = 5
 
-/** Resolves when all members serve. @throws as `startEtcd` */
+/**
+ * Resolves when all members serve clients.
+ * @throws the same errors as `startEtcd`
+ */
 export async function startCluster(size: number, options: ClusterOptions = {}): Promise<EtcdCluster> {
   if (!Number.isInteger(size) || size < 1 || size > 9) throw new RangeError('a cluster has 1 to 9 members')
   const clock = new MovedClock(systemClock)
   let electing: Promise<void> | undefined
   const hub = new Hub(clock, (openMembers) => {
     // Advance the clock instead of waiting for the first election.
-    if (openMembers === size) electing ??= clock.advance(lives[0]!.electionMs)
+    if (openMembers === size) electing ??= clock.advance(embedded[0]!.electionMs)
   })
   const names = Array.from({ length: size }, (_, i) => `m${i + 1}`)
-  // Nobody listens at these URLs. They only identify the members, as etcd requires.
+  // Nothing listens at these URLs. They only identify the members, as etcd requires.
   const peerUrl = (name: string): string => `http://127.0.0.1:${names.indexOf(name) + 1}`
   const initialCluster = names.map((name) => `${name}=${peerUrl(name)}`).join(',')
   const dataDir = options.dataDir ?? MEMORY
   const disk = dataDir === MEMORY ? new MemoryDisk(clock) : undefined
-  const lives = names.map((name) => {
+  const embedded = names.map((name) => {
     const own = { name, initialCluster, initialAdvertisePeerUrls: peerUrl(name) }
-    const config = configOf({ ...options, ...own, dataDir: dataDir === MEMORY ? MEMORY : `${dataDir}/${name}` })
+    const config = embeddedConfig({ ...options, ...own, dataDir: dataDir === MEMORY ? MEMORY : `${dataDir}/${name}` })
     const storage = disk && { stores: new MemoryStores(disk), log: new MemoryLogs(disk) }
     return new EmbeddedMember(config, { clock, logger: options.logger, storage, peers: hub, members: size })
   })
   const stop = async (): Promise<void> => {
-    // Isolated members transfer no leadership to others that are about to stop as well.
-    for (const { id } of lives) if (id !== undefined) hub.isolate(id)
-    await Promise.all([...lives.map((life) => life.stop()), electing])
+    // Isolate first, so that the leader does not transfer leadership to a member that is stopping too.
+    for (const { id } of embedded) if (id !== undefined) hub.isolate(id)
+    await Promise.all([...embedded.map((member) => member.stop()), electing])
   }
-  const tools = toolsOf({ members: lives, clock, disk, stop })
+  const controls = createControls({ members: embedded, clock, disk, stop })
   const start = async (): Promise<void> => {
-    const results = await Promise.allSettled(lives.map((life) => life.start(options.signal)))
+    const results = await Promise.allSettled(embedded.map((member) => member.start(options.signal)))
     const failed = results.find((result) => result.status === 'rejected')
     if (failed === undefined) return
-    await tools.close()
+    await controls.close()
     throw failed.reason
   }
-  const close = await startUnlessAborted(options.signal, start, tools.close)
-  const members = lives.map((life) => memberOf(life, hub))
+  const close = await startUnlessAborted(options.signal, start, controls.close)
+  const members = embedded.map((member) => clusterMember(member, hub))
   return {
-    ...tools,
+    ...controls,
     close,
     [Symbol.asyncDispose]: close,
     reset: async () => {
       hub.rejoinAll()
-      await Promise.all(lives.map((life) => life.start()))
-      await tools.reset()
+      await Promise.all(embedded.map((member) => member.start()))
+      await controls.reset()
     },
     members,
     get endpoints() {
@@ -66,36 +69,36 @@ export async function startCluster(size: number, options: ClusterOptions = {}): 
       for (;;) {
         const leader = members.find(({ isLeader }) => isLeader)
         if (leader !== undefined) return leader
-        await sleep(systemClock, LEADER_LOOK_MS)
+        await sleep(systemClock, LEADER_POLL_MS)
       }
     },
   }
 }
 
-const memberOf = (life: EmbeddedMember, hub: Hub): ClusterMember => ({
-  name: life.name,
+const clusterMember = (member: EmbeddedMember, hub: Hub): ClusterMember => ({
+  name: member.name,
   get endpoint() {
-    return life.clientUrls[0]!
+    return member.clientUrls[0]!
   },
   get isLeader() {
-    return life.isLeader
+    return member.isLeader
   },
   get isRunning() {
-    return life.isRunning
+    return member.isRunning
   },
-  stop: () => life.stop(),
+  stop: () => member.stop(),
   kill: async () => {
-    const { id } = life
+    const { id } = member
     if (id === undefined) return
     hub.isolate(id)
-    await life.stop()
+    await member.stop()
     hub.rejoin(id)
   },
-  start: () => life.start(),
+  start: () => member.start(),
   isolate: () => {
-    if (life.id !== undefined) hub.isolate(life.id)
+    if (member.id !== undefined) hub.isolate(member.id)
   },
   rejoin: () => {
-    if (life.id !== undefined) hub.rejoin(life.id)
+    if (member.id !== undefined) hub.rejoin(member.id)
   },
 })

@@ -24,7 +24,7 @@ import type { EtcdOptions } from './api.js'
 import { WatchStreams } from './watch-streams.js'
 
 const OPEN_FILES_DEFAULT = 1024
-/** Part of the process's memory for its members by default. The rest belongs to the embedding program. */
+/** Default share of the process's memory for its members. The rest belongs to the embedding program. */
 const SERVERS_SHARE = 0.5
 /** The event loop belongs to the embedding program, so the server must not busy-poll it. */
 const NO_BUSY_POLL: BusyPoll = { begin: () => undefined, end: () => undefined }
@@ -32,7 +32,7 @@ const NO_BUSY_POLL: BusyPoll = { begin: () => undefined, end: () => undefined }
 export interface EmbeddedParts {
   readonly clock: Clock
   readonly logger: EtcdOptions['logger']
-  /** Undefined stores files in the data directory. */
+  /** In-memory storage. Without it the member uses files in the data directory. */
   readonly storage: StateStorage | undefined
   readonly peers: ProcessPeers | undefined
   /** Number of members that are started together and share the memory. */
@@ -76,7 +76,7 @@ export class EmbeddedMember {
     return this.#server?.isLeader ?? false
   }
 
-  /** Undefined while the member is stopped. */
+  /** Channel for in-process calls; undefined while the member is stopped. */
   get channel(): LocalChannel | undefined {
     return this.#server?.channel
   }
@@ -109,7 +109,7 @@ export class EmbeddedMember {
       metrics: new MetricsRegistry(),
       openFilesMax: openFileLimit() ?? OPEN_FILES_DEFAULT,
       onFatal: (error) => {
-        logger.error('the server cannot go on', { error })
+        logger.error('fatal error; shutting down', { error })
         void this.stop()
       },
       onRemoved: () => void this.stop(),
@@ -123,26 +123,26 @@ export class EmbeddedMember {
       await server.open()
     } catch (error) {
       if (this.#server === server) this.#server = this.#started = undefined
-      throw signal?.aborted === true ? error : withReasons(error)
+      throw signal?.aborted === true ? error : withCauses(error)
     }
-    this.#config = withPortsOf(this.#config, server)
+    this.#config = withBoundPorts(this.#config, server)
   }
 
-  /** Ends calls under way as the program `etcd` does when it stops. Idempotent. */
+  /** Stops the member and ends its pending calls, as the program `etcd` does. Idempotent. */
   async stop(): Promise<void> {
     const server = this.#server
     this.#server = this.#started = undefined
     // The server's timers do not keep the process alive, and the program may wait for nothing else.
-    const sleep = stayAwake()
-    // The server ends the watches of connections, but not those from this process.
+    const release = stayAwake()
+    // The server ends the watches of network clients, but not in-process ones.
     this.#watches.cut()
     await server?.close()
-    sleep()
+    release()
   }
 }
 
-/** With the reasons that the log has beside the message: they name files and addresses. */
-const withReasons = (error: unknown): unknown => {
+/** Appends the error's causes to its message, because they name the file or address. */
+const withCauses = (error: unknown): unknown => {
   if (!(error instanceof Error)) return error
   const { fields } = error as { readonly fields?: LogFields }
   let { message } = error
@@ -151,13 +151,13 @@ const withReasons = (error: unknown): unknown => {
     if (typeof text === 'string' && !message.includes(text)) message += `: ${text}`
   }
   if (message === error.message) return error
-  const whole = new Error(message, { cause: error })
-  whole.name = error.name
-  return whole
+  const detailed = new Error(message, { cause: error })
+  detailed.name = error.name
+  return detailed
 }
 
-/** Keeps ports that the system chose for the next start. */
-const withPortsOf = (config: ServerConfig, { clientUrls }: Server): ServerConfig => {
+/** Records the ports that the system chose, so that the next start uses them again. */
+const withBoundPorts = (config: ServerConfig, { clientUrls }: Server): ServerConfig => {
   if (urlTexts(config.listenClientUrls).join() !== urlTexts(config.advertiseClientUrls).join()) return config
   const urls = clientUrls.map(parseListenUrl).flatMap((url) => (url.ok ? [url.value] : []))
   return { ...config, listenClientUrls: urls, advertiseClientUrls: urls }

@@ -8,8 +8,8 @@ import type { Etcd, EtcdOptions } from './api.js'
 import { startUnlessAborted } from './abort.js'
 import { EmbeddedMember } from './embedded-member.js'
 import { MovedClock } from './moved-clock.js'
-import { MEMORY, configOf } from './options.js'
-import { toolsOf } from './tools.js'
+import { MEMORY, embeddedConfig } from './options.js'
+import { createControls } from './controls.js'
 
 /**
  * Resolves when clients are served. Does not touch the process outside of the server: no signal handlers, output or
@@ -19,17 +19,17 @@ import { toolsOf } from './tools.js'
 export async function startEtcd(options: EtcdOptions = {}): Promise<Etcd> {
   const clock = new MovedClock(systemClock)
   const disk = (options.dataDir ?? MEMORY) === MEMORY ? new MemoryDisk(clock) : undefined
-  const member = new EmbeddedMember(configOf(options), {
+  const member = new EmbeddedMember(embeddedConfig(options), {
     clock,
     logger: options.logger,
     storage: disk && { stores: new MemoryStores(disk), log: new MemoryLogs(disk) },
     peers: undefined,
     members: 1,
   })
-  const tools = toolsOf({ members: [member], clock, disk, stop: () => member.stop() })
-  const close = await startUnlessAborted(options.signal, () => member.start(options.signal), tools.close)
+  const controls = createControls({ members: [member], clock, disk, stop: () => member.stop() })
+  const close = await startUnlessAborted(options.signal, () => member.start(options.signal), controls.close)
   return {
-    ...tools,
+    ...controls,
     close,
     [Symbol.asyncDispose]: close,
     get endpoint() {
@@ -41,7 +41,7 @@ export async function startEtcd(options: EtcdOptions = {}): Promise<Etcd> {
   }
 }
 
-/** Server for the tests of one file: reset before each test, and closed after the last one. */
+/** Starts a server for the tests of one file. It is reset before each test, and closed after the last one. */
 export async function testEtcd(hooks: TestHooks, options?: EtcdOptions): Promise<Etcd> {
   const tie = tieTo(hooks)
   const etcd = await startEtcd(options)

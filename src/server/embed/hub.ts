@@ -19,8 +19,8 @@ type OnTraced = PeerNetworkOptions['onTraced']
 
 export class Hub implements ProcessPeers {
   readonly #clock: Clock
-  /** Ends of the open members. */
-  readonly #ends = new Map<MemberId, HubEnd>()
+  /** Endpoints of the running members. */
+  readonly #endpoints = new Map<MemberId, HubEndpoint>()
   readonly #queries = new Map<MemberId, Service>()
   /** Members whose links are all cut. */
   readonly #isolated = new Set<MemberId>()
@@ -32,7 +32,7 @@ export class Hub implements ProcessPeers {
   }
 
   connect(id: MemberId, onTraced?: OnTraced): RaftNetwork {
-    return new HubEnd(this, this.#clock, id, onTraced)
+    return new HubEndpoint(this, this.#clock, id, onTraced)
   }
 
   answer(id: MemberId, queries: Service): void {
@@ -54,39 +54,41 @@ export class Hub implements ProcessPeers {
     this.#refresh()
   }
 
-  opened(id: MemberId, end: HubEnd): void {
-    this.#ends.set(id, end)
+  opened(id: MemberId, endpoint: HubEndpoint): void {
+    this.#endpoints.set(id, endpoint)
     this.#refresh()
-    this.#onOpened(this.#ends.size)
+    this.#onOpened(this.#endpoints.size)
   }
 
-  closed(id: MemberId, end: HubEnd): void {
-    if (this.#ends.get(id) !== end) return
-    this.#ends.delete(id)
+  closed(id: MemberId, endpoint: HubEndpoint): void {
+    if (this.#endpoints.get(id) !== endpoint) return
+    this.#endpoints.delete(id)
     this.#refresh()
   }
 
-  /** Returns the other end, or undefined if it is closed or either member is isolated. */
-  reach(from: MemberId, to: MemberId): HubEnd | undefined {
-    return this.#isolated.has(from) || this.#isolated.has(to) || !this.#ends.has(from) ? undefined : this.#ends.get(to)
+  /** Returns the endpoint of `to`, or undefined if it is closed or either member is isolated. */
+  reach(from: MemberId, to: MemberId): HubEndpoint | undefined {
+    return this.#isolated.has(from) || this.#isolated.has(to) || !this.#endpoints.has(from)
+      ? undefined
+      : this.#endpoints.get(to)
   }
 
-  queriesOf(id: MemberId): Service | undefined {
+  queryService(id: MemberId): Service | undefined {
     return this.#queries.get(id)
   }
 
   #refresh(): void {
-    for (const end of this.#ends.values()) end.refresh()
+    for (const endpoint of this.#endpoints.values()) endpoint.refresh()
   }
 }
 
-class HubEnd implements RaftNetwork {
+class HubEndpoint implements RaftNetwork {
   readonly services: readonly Service[] = []
   readonly #hub: Hub
   readonly #clock: Clock
   readonly #id: MemberId
   readonly #onTraced: OnTraced
-  readonly #since = new Map<MemberId, number>()
+  readonly #activeSinceMs = new Map<MemberId, number>()
   #peers: readonly PeerEndpoint[] = []
   #receiver: PeerReceiver<raftpb.Message> | undefined
   /** Messages received in this turn. */
@@ -106,19 +108,19 @@ class HubEnd implements RaftNetwork {
 
   send(messages: readonly raftpb.Message[]): void {
     for (const message of messages) {
-      if (this.#peers.some(({ id }) => id === message.to)) this.#hub.reach(this.#id, message.to)?.take(message)
+      if (this.#peers.some(({ id }) => id === message.to)) this.#hub.reach(this.#id, message.to)?.deliver(message)
     }
   }
 
   sendTraced(request: quoratepeer.TracedRequest): void {
-    for (const { id } of this.#peers) if (id !== this.#id) this.#hub.reach(this.#id, id)?.hear(request)
+    for (const { id } of this.#peers) if (id !== this.#id) this.#hub.reach(this.#id, id)?.deliverTraced(request)
   }
 
-  hear(request: quoratepeer.TracedRequest): void {
+  deliverTraced(request: quoratepeer.TracedRequest): void {
     this.#onTraced?.(request)
   }
 
-  take(message: raftpb.Message): void {
+  deliver(message: raftpb.Message): void {
     this.#inbox.push(message)
     if (this.#inbox.length > 1) return
     this.#clock.soon(() => {
@@ -135,7 +137,7 @@ class HubEnd implements RaftNetwork {
   }
 
   activeSinceMs(id: MemberId): number | undefined {
-    return this.#since.get(id)
+    return this.#activeSinceMs.get(id)
   }
 
   isEtcd(): boolean {
@@ -145,12 +147,12 @@ class HubEnd implements RaftNetwork {
   /** Updates which members are reachable. */
   refresh(): void {
     const up = new Set(this.#peers.map(({ id }) => id).filter((id) => this.#hub.reach(this.#id, id) !== undefined))
-    for (const id of this.#since.keys()) {
+    for (const id of this.#activeSinceMs.keys()) {
       if (up.has(id)) continue
-      this.#since.delete(id)
+      this.#activeSinceMs.delete(id)
       this.#receiver?.onUnreachable(id)
     }
-    for (const id of up) if (!this.#since.has(id)) this.#since.set(id, this.#clock.monotonicMs())
+    for (const id of up) if (!this.#activeSinceMs.has(id)) this.#activeSinceMs.set(id, this.#clock.monotonicMs())
   }
 
   async sendSnapshot(
@@ -188,11 +190,11 @@ class HubEnd implements RaftNetwork {
   }
 
   async query<Req, Res>(to: MemberId, method: QueryMethod<Req, Res>, request: Req, timeoutMs: number): Promise<Res> {
-    const service = this.#hub.reach(this.#id, to) === undefined ? undefined : this.#hub.queriesOf(to)
+    const service = this.#hub.reach(this.#id, to) === undefined ? undefined : this.#hub.queryService(to)
     const served = service?.methods.find(({ name }) => name === method.name)
-    if (served?.kind !== 'unary') throw new PeerUnavailable(`member ${to.toString(16)} cannot be asked`)
+    if (served?.kind !== 'unary') throw new PeerUnavailable(`member ${to.toString(16)} is unreachable`)
     const sent = method.request.encode(request)
-    const answer = await new Promise<unknown>((resolve, reject) => {
+    const response = await new Promise<unknown>((resolve, reject) => {
       const timer = this.#clock.after(timeoutMs, () => {
         call.canceled = true
         cancel?.('deadline')
@@ -216,7 +218,7 @@ class HubEnd implements RaftNetwork {
       }
       served.handle(served.request.decode(sent, 0, sent.length), call, MEMBER)
     })
-    const bytes = served.response.encode(answer)
+    const bytes = served.response.encode(response)
     return method.response.decode(bytes, 0, bytes.length)
   }
 

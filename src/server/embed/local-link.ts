@@ -1,6 +1,6 @@
 // Link to a member in this process, without a socket.
 //
-// The program that started a server has all permissions: its calls are made as a member, whatever users exist.
+// The embedding program has all permissions: it calls as a member, even with authentication enabled.
 
 import type { LocalChannel, LocalCallOptions } from '../../api/invoker/index.js'
 import { CallFailed } from '../../api/invoker/index.js'
@@ -26,7 +26,7 @@ export class LocalLink implements Link {
     try {
       return await this.#running().unary(service, method, request, callOptions(options))
     } catch (error) {
-      throw failureOf(error)
+      throw toClientError(error)
     }
   }
 
@@ -40,7 +40,7 @@ export class LocalLink implements Link {
     try {
       yield* this.#running().messages(service, method, request, callOptions(options), onOpen)
     } catch (error) {
-      throw failureOf(error)
+      throw toClientError(error)
     }
   }
 
@@ -59,5 +59,5 @@ const callOptions = ({ headers, signal }: LinkOptions): LocalCallOptions => ({
   signal,
 })
 
-const failureOf = (error: unknown): unknown =>
+const toClientError = (error: unknown): unknown =>
   error instanceof CallFailed ? errorOf(error.status.code, error.status.message) : error

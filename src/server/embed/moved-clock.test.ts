@@ -4,21 +4,21 @@ import { MovedClock } from './moved-clock.js'
 
 t.test('timers that become due fire in order and once, and the others move closer', async (t) => {
   const clock = new MovedClock(systemClock)
-  const told: string[] = []
+  const fired: string[] = []
   const beforeMs = clock.monotonicMs()
-  clock.after(3_600_000, () => told.push('hour'))
-  clock.after(70_000, () => told.push('minute'))
-  const gone = clock.after(10, () => told.push('cancelled'))
-  const beat = clock.every(25_000, () => told.push('beat'))
+  clock.after(3_600_000, () => fired.push('hour'))
+  clock.after(70_000, () => fired.push('minute'))
+  const gone = clock.after(10, () => fired.push('cancelled'))
+  const beat = clock.every(25_000, () => fired.push('beat'))
   gone.cancel()
   await clock.advance(71_000)
-  t.same(told, ['beat', 'minute'], 'an interval that was missed is no burst')
+  t.same(fired, ['beat', 'minute'], 'missed intervals do not fire in a burst')
   t.ok(clock.monotonicMs() - beforeMs >= 71_000)
   await clock.advance(3_600_000)
-  t.same(told, ['beat', 'minute', 'beat', 'hour'])
+  t.same(fired, ['beat', 'minute', 'beat', 'hour'])
   beat.cancel()
   await clock.advance(3_600_000)
-  t.equal(told.length, 4)
+  t.equal(fired.length, 4)
 })
 
 t.test('time also passes on its own', async (t) => {

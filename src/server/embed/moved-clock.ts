@@ -2,22 +2,22 @@
 
 import type { Clock, Timer } from '../../env/index.js'
 
-/** Half a heartbeat. All steps together cover the slowest usual election. */
+/** One step is half a heartbeat interval. All steps together cover a slow election. */
 const STEP_MS = 50
 const STEPS = 200
-/** Enough turns for a message, its answer, and the effects of the answer. */
+/** Event-loop turns per step: enough for a message, its response, and the effects of the response. */
 const STEP_TURNS = 4
 
 class MovedTimer implements Timer {
   readonly dueMs: number
   readonly #callback: () => void
-  readonly #onOver: (timer: MovedTimer) => void
+  readonly #onDone: (timer: MovedTimer) => void
   #real: Timer
 
-  constructor(clock: Clock, delayMs: number, dueMs: number, callback: () => void, onOver: (timer: MovedTimer) => void) {
+  constructor(clock: Clock, delayMs: number, dueMs: number, callback: () => void, onDone: (timer: MovedTimer) => void) {
     this.dueMs = dueMs
     this.#callback = callback
-    this.#onOver = onOver
+    this.#onDone = onDone
     this.#real = clock.after(delayMs, () => this.fire())
   }
 
@@ -27,14 +27,14 @@ class MovedTimer implements Timer {
   }
 
   /** Fires after `delayMs` from now, because the clock has advanced. */
-  nearer(clock: Clock, delayMs: number): void {
+  reschedule(clock: Clock, delayMs: number): void {
     this.#real.cancel()
     this.#real = clock.after(delayMs, () => this.fire())
   }
 
   cancel(): void {
     this.#real.cancel()
-    this.#onOver(this)
+    this.#onDone(this)
   }
 }
 
@@ -49,11 +49,11 @@ export class MovedClock implements Clock {
 
   /**
    * Advances the clock and resolves when everything due by then has started. The first seconds pass in steps with time
-   * for messages in between: members whose clocks jump together would elect nobody.
-   * @throws RangeError
+   * for messages in between: members whose clocks jump together would elect no leader.
+   * @throws RangeError unless `ms` is finite and not negative
    */
   async advance(ms: number): Promise<void> {
-    if (!(ms >= 0 && ms < Infinity)) throw new RangeError('a clock is put forward by 0 or more milliseconds')
+    if (!(ms >= 0 && ms < Infinity)) throw new RangeError('the clock can only advance by 0 or more milliseconds')
     let leftMs = ms
     for (let step = 0; step < STEPS && leftMs > 0; step++) {
       const stepMs = Math.min(STEP_MS, leftMs)
@@ -72,7 +72,7 @@ export class MovedClock implements Clock {
       // An earlier timer may have cancelled this one.
       if (!this.#timers.has(timer)) continue
       if (timer.dueMs <= nowMs) timer.fire()
-      else timer.nearer(this.#clock, timer.dueMs - nowMs)
+      else timer.reschedule(this.#clock, timer.dueMs - nowMs)
     }
   }
 
@@ -89,8 +89,8 @@ export class MovedClock implements Clock {
   }
 
   after(delayMs: number, callback: () => void): Timer {
-    const onOver = (over: MovedTimer): void => void this.#timers.delete(over)
-    const timer = new MovedTimer(this.#clock, delayMs, this.monotonicMs() + delayMs, callback, onOver)
+    const onDone = (done: MovedTimer): void => void this.#timers.delete(done)
+    const timer = new MovedTimer(this.#clock, delayMs, this.monotonicMs() + delayMs, callback, onDone)
     this.#timers.add(timer)
     return timer
   }

@@ -14,9 +14,9 @@ import { type EtcdOptions, OptionRefused } from './api.js'
 export const MEMORY = ':memory:'
 const PORT_MAX = 65_535
 
-/** @throws OptionRefused, TypeError, RangeError */
-export const configOf = ({ logger, signal: _, port, ...flags }: EtcdOptions): ServerConfig => {
-  const listenClientUrls = flags.listenClientUrls ?? `http://127.0.0.1:${portOf(port)}`
+/** @throws OptionRefused for an invalid value, TypeError for unknown or conflicting options, RangeError for `port` */
+export const embeddedConfig = ({ logger, signal: _, port, ...flags }: EtcdOptions): ServerConfig => {
+  const listenClientUrls = flags.listenClientUrls ?? `http://127.0.0.1:${checkedPort(port)}`
   if (port !== undefined && flags.listenClientUrls !== undefined) {
     throw new TypeError('port and listenClientUrls exclude each other')
   }
@@ -24,35 +24,35 @@ export const configOf = ({ logger, signal: _, port, ...flags }: EtcdOptions): Se
   const given = { ...flags, advertiseClientUrls, listenClientUrls }
   const platform = { ...UNKNOWN_PLATFORM, nodeVersion: process.version, os: goOs(), arch: goArch() }
   const outcome = loadConfig(argumentsOf(given, ['logger', 'signal', 'port']), {}, noFile, platform)
-  if (outcome.kind === 'exit') throw new OptionRefused(withOption(reasonOf(outcome), flags))
+  if (outcome.kind === 'exit') throw new OptionRefused(withOptionName(refusalText(outcome), flags))
   for (const { level, message, fields } of outcome.lines) logger?.({ level, message, fields })
   const { config } = outcome
   return flags.listenPeerUrls === undefined ? { ...config, listenPeerUrls: [] } : config
 }
 
-const portOf = (port = 0): number => {
+const checkedPort = (port = 0): number => {
   if (Number.isInteger(port) && port >= 0 && port <= PORT_MAX) return port
   throw new RangeError(`port: ${port} is not a port`)
 }
 
 const noFile = (): never => {
-  throw new Error('options are no file')
+  throw new Error('an embedded server reads no configuration file')
 }
 
-/** Behind the first line of `stderr` stands how the program is used. */
-const reasonOf = ({ lines, stderr }: Extract<ConfigOutcome, { kind: 'exit' }>): string => {
+/** Returns the error message. Only the first line of `stderr` counts: the rest is the usage text. */
+const refusalText = ({ lines, stderr }: Extract<ConfigOutcome, { kind: 'exit' }>): string => {
   const last = lines.at(-1)
   const error = last?.fields['error']
   return typeof error === 'string' ? error : (last?.message ?? stderr.split('\n', 1)[0]!)
 }
 
-/** A wrong value, as Go's flag package puts it: `invalid value "x" for flag -max-txn-ops: parse error`. */
-const WRONG_VALUE = /^(invalid (?:boolean )?value "(?:[^"\\]|\\.)*" for )(?:flag )?-([a-z0-9-]+)(?=: )/
+/** Matches the error of Go's flag package: `invalid value "x" for flag -max-txn-ops: parse error`. */
+const INVALID_VALUE = /^(invalid (?:boolean )?value "(?:[^"\\]|\\.)*" for )(?:flag )?-([a-z0-9-]+)(?=: )/
 
-/** Some of etcd's messages name a value, not whose it is. */
-const withOption = (message: string, options: Readonly<Record<string, unknown>>): string => {
-  if (WRONG_VALUE.test(message)) {
-    return message.replace(WRONG_VALUE, (_, start: string, flag: string) => `${start}option ${optionName(flag)}`)
+/** Adds the option's name to a message of etcd that names only the flag or the value. */
+const withOptionName = (message: string, options: Readonly<Record<string, unknown>>): string => {
+  if (INVALID_VALUE.test(message)) {
+    return message.replace(INVALID_VALUE, (_, start: string, flag: string) => `${start}option ${optionName(flag)}`)
   }
   if (message.includes('--')) return message
   const hasValue = (value: unknown): boolean => message.includes(JSON.stringify(String(value)))

@@ -5,7 +5,7 @@ import { EtcdError, type LinkedClient } from '../../client/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 
 export async function reset(client: LinkedClient): Promise<void> {
-  await Promise.all([removeAccounts(client), revokeAll(client), client.cluster.disarm()])
+  await Promise.all([resetAuth(client), revokeAll(client), client.cluster.disarm()])
   await client.renewLeases()
   const { revision } = await client.deleteAll('')
   await client.compact(revision).catch((error: unknown) => {
@@ -26,7 +26,7 @@ async function revokeAll(client: LinkedClient): Promise<void> {
   await Promise.all((await client.leases()).map((id) => client.revokeLease(id)))
 }
 
-async function removeAccounts({ auth }: LinkedClient): Promise<void> {
+async function resetAuth({ auth }: LinkedClient): Promise<void> {
   const [isEnabled, users, roles] = await Promise.all([auth.isEnabled(), auth.users(), auth.roles()])
   // `root` cannot be removed while authentication is enabled.
   if (isEnabled) await auth.disable()

@@ -4,8 +4,8 @@ import { systemClock } from '../../host/index.js'
 import { MemoryDisk, MemoryLogs, MemoryStores } from '../../storage/index.js'
 import { EmbeddedMember } from './embedded-member.js'
 import { MovedClock } from './moved-clock.js'
-import { configOf } from './options.js'
-import { toolsOf } from './tools.js'
+import { embeddedConfig } from './options.js'
+import { createControls } from './controls.js'
 
 void t.test('the log that a start replays stays short over restarts, and is released', async (t) => {
   const clock = new MovedClock(systemClock)
@@ -20,22 +20,22 @@ void t.test('the log that a start replays stays short over restarts, and is rele
     return opened
   }
   // With this limit 14 MB of log trigger a snapshot.
-  const member = new EmbeddedMember(configOf({ quorateMemoryLimit: '192Mi' }), {
+  const member = new EmbeddedMember(embeddedConfig({ quorateMemoryLimit: '192Mi' }), {
     clock,
     logger: undefined,
     peers: undefined,
     members: 1,
     storage: { stores: new MemoryStores(disk), log: logs },
   })
-  const tools = toolsOf({ members: [member], clock, disk, stop: () => member.stop() })
-  t.teardown(tools.close)
+  const controls = createControls({ members: [member], clock, disk, stop: () => member.stop() })
+  t.teardown(controls.close)
   for (let run = 0; run < 2; run++) {
     await member.start()
-    for (let i = 0; i < 10; i++) await tools.client.put('key', new Uint8Array(1e6))
+    for (let i = 0; i < 10; i++) await controls.client.put('key', new Uint8Array(1e6))
     await member.stop()
   }
   await member.start()
   t.ok(starts[0]!.bytes > 1e7, 'the first run leaves its entries')
-  t.ok(starts[1]!.bytes < 1e7, `the second one counts them too: ${starts[1]!.bytes} bytes are left`)
-  t.equal(starts[1]!.recovered.entries.length, 0, 'the running member does not hold the list')
+  t.ok(starts[1]!.bytes < 1e7, `the second run counts them towards its snapshot: ${starts[1]!.bytes} bytes are left`)
+  t.equal(starts[1]!.recovered.entries.length, 0, 'the running member has released the entries')
 })

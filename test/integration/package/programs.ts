@@ -134,19 +134,19 @@ export async function testPrograms(t: Test, directory: string): Promise<void> {
     write('types/commonjs.cts', COMMONJS_TYPES)
     const strict = { strict: true, exactOptionalPropertyTypes: true, noUncheckedIndexedAccess: true }
     const common = { ...strict, target: 'es2022', noEmit: true, types: ['node'] }
-    const ways = [
+    const setups = [
       { module: 'node16', files: ['program.mts', 'commonjs.cts'] },
       { module: 'nodenext', files: ['program.mts', 'commonjs.cts'] },
-      // As the compiler's own default has it: without the types of Node.js.
+      // The compiler's default: without the types of Node.js.
       { module: 'nodenext', target: 'esnext', types: [], files: ['program.mts'] },
       { module: 'esnext', moduleResolution: 'bundler', files: ['program.mts'] },
     ]
-    const compile = async (compiler: string, { files, ...way }: (typeof ways)[number]): Promise<void> => {
-      write('types/tsconfig.json', JSON.stringify({ compilerOptions: { ...common, ...way }, files }))
+    const compile = async (compiler: string, { files, ...setup }: (typeof setups)[number]): Promise<void> => {
+      write('types/tsconfig.json', JSON.stringify({ compilerOptions: { ...common, ...setup }, files }))
       t.match(await node(join(repositoryRoot, 'node_modules', compiler, 'bin/tsc'), '-p', 'types'), /^$/)
     }
-    for (const way of ways) await compile('typescript-native', way)
-    // TypeScript 7 no longer has this way, which does not know `exports` of a package.
+    for (const setup of setups) await compile('typescript-native', setup)
+    // TypeScript 7 no longer has this resolution mode, which ignores a package's `exports`.
     write('types/commonjs.ts', COMMONJS_TYPES)
     await compile('typescript', { module: 'commonjs', moduleResolution: 'node10', files: ['commonjs.ts'] })
   })

@@ -1,4 +1,4 @@
-// Common part of an embedded server and an embedded cluster.
+// Controls that embedded servers and clusters share: client, clock, faults and fixtures.
 
 import { LinkedClient, ServerLinks } from '../../client/index.js'
 import { stayAwake, systemClock } from '../../host/index.js'
@@ -10,18 +10,18 @@ import { LocalLink } from './local-link.js'
 import type { MovedClock } from './moved-clock.js'
 import { reset, setNoSpace } from './reset.js'
 
-/** The same as for clients that connect by URL. */
+/** Default timeout of a call, as for clients that connect by URL. */
 const TIMEOUT_MS = 10_000
 
-export interface ToolParts {
+export interface ControlParts {
   readonly members: readonly EmbeddedMember[]
   readonly clock: MovedClock
-  /** Undefined for a real disk. */
+  /** In-memory disk; undefined with a data directory. */
   readonly disk: MemoryDisk | undefined
   readonly stop: () => Promise<void>
 }
 
-export function toolsOf({ members, clock, disk, stop }: ToolParts): Embedded {
+export function createControls({ members, clock, disk, stop }: ControlParts): Embedded {
   // The client uses real time: advancing the clock only affects the servers.
   const links = members.map((member) => new LocalLink(() => member.channel))
   const client = new LinkedClient(new ServerLinks({ links, clock: systemClock, stayAwake, timeoutMs: TIMEOUT_MS }))
