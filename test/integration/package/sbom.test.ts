@@ -81,8 +81,8 @@ for (const [directory, manifest, installed] of [
 
 t.test('a build in another directory gives the same SBOM and licence texts', async (t) => {
   const cwd = new Workbench(t).directory()
-  const sources = ['src', 'scripts', 'docs', 'package.json', 'package-lock.json', 'tsconfig.json', 'tsconfig.base.json']
-  for (const name of [...sources, 'LICENSE', 'NOTICE']) {
+  const files = readdirSync(repositoryRoot).filter((name) => /^[A-Z]+(\.md)?$|\.json$/.test(name))
+  for (const name of ['src', 'scripts', 'docs', ...files]) {
     cpSync(join(repositoryRoot, name), join(cwd, name), { recursive: true })
   }
   symlinkSync(join(repositoryRoot, 'node_modules'), join(cwd, 'node_modules'))
