@@ -23,10 +23,10 @@ import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { clientPackage } from './bundle/client.mjs'
 import { commonJsTypes, library } from './bundle/library.mjs'
-import { licencesOf } from './bundle/licences.mjs'
 import { LATE_PACKAGES, packages } from './bundle/packages.mjs'
 import { positionsOf } from './bundle/positions.mjs'
 import { PARTS, script, serverFromScript } from './bundle/script.mjs'
+import { bundledInputs, thirdPartyFiles } from './bundle/third-party.mjs'
 import { TIME_BANNER, timeDefines } from './bundle/time.mjs'
 import { typesOf } from './bundle/types.mjs'
 import { statusPage } from './bundle/ui.mjs'
@@ -84,11 +84,11 @@ async function bundle() {
     else files.set(basename(path), contents)
   }
   const inputs = [
-    ...results.flatMap(({ metafile }) => Object.keys(metafile.inputs)),
+    ...results.flatMap(({ metafile }) => bundledInputs(metafile)),
     ...server.inputs,
     ...forPrograms.inputs,
   ]
-  files.set('THIRD-PARTY-LICENSES.txt', licencesOf(root, inputs))
+  for (const [name, text] of thirdPartyFiles(root, inputs)) files.set(name, text)
   const types = typesOf(join(root, 'src'), 'index.ts')
   for (const [name, text] of [...types, ...commonJsTypes(types)]) files.set(`types/${name}`, text)
   for (const part of await Promise.all([statusPage(root), clientPackage(root, options)])) {

@@ -39,7 +39,9 @@ t.test('growth stops at the limit', async (t) => {
 
 t.test('the young generation stops growing at the limit, unless a flag sets its size', async (t) => {
   t.ok(largestYoungGeneration(false) > 16, 'which it does by itself')
-  t.equal(largestYoungGeneration(true), 16)
+  // Node.js 26 reports only the pages in use.
+  const bounded = largestYoungGeneration(true)
+  t.ok(bounded > 8 && bounded <= 16, `${bounded} MiB`)
   t.ok(largestYoungGeneration(true, '--max-semi-space-size=16') > 16)
   t.ok(largestYoungGeneration(true, '--max_semi_space_size=16') > 16, 'in the other spelling')
 })

@@ -70,8 +70,12 @@ export const boundYoungGeneration = (bytesMax = Infinity): void => {
 export const growthFactor = (bytes: number, bytesMax = Infinity): number =>
   bytes < 2 * SEMI_SPACE_BYTES && 2 * bytes <= bytesMax ? 2 : 1
 
-const newSpaceBytes = (): number =>
-  getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')?.space_size ?? 2 * SEMI_SPACE_BYTES
+/** Returns the capacity of both halves. Node.js 26 commits pages lazily, so its `space_size` lags behind. */
+const newSpaceBytes = (): number => {
+  const space = getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')
+  if (space === undefined) return 2 * SEMI_SPACE_BYTES
+  return 2 * 2 ** Math.round(Math.log2(space.space_used_size + space.space_available_size))
+}
 
 /** Minimum of bytes allocated between two full collections, if possible. */
 const STRIDE_BYTES = 128 * 1024 * 1024

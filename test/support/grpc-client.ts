@@ -143,6 +143,8 @@ export class GrpcClient {
       'grpc.max_send_message_length': MESSAGE_MAX_BYTES,
       'grpc.use_local_subchannel_pool': 1,
       'grpc.enable_retries': 0,
+      // Node.js 26 refuses an IP address as the TLS server name.
+      ...(tls !== undefined && { 'grpc.ssl_target_name_override': 'localhost' }),
       'grpc.initial_reconnect_backoff_ms': 50,
       'grpc.max_reconnect_backoff_ms': 500,
       'grpc.service_config_disable_resolution': 1,

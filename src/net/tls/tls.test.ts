@@ -190,7 +190,7 @@ t.test('health checks get HTTP/1.1 while gRPC waits', skip, async (t) => {
   served.port.serve({ grpc: 'later', http: (_request, response) => response.end('alive') })
   t.equal(await chosen(['h2', 'http/1.1']), 'http/1.1')
   t.equal(await chosen(['h2']), 'h2')
-  const client = new Client(`127.0.0.1:${served.tcpPort}`, credentials.createSsl(read('ca.crt')))
+  const client = grpcClient(served.tcpPort)
   const early = say(client, 'Say', 'early')
   await until(() => served.port.listeners[0]!.unclaimedCount === 1)
   served.port.serve({ grpc: createGrpcServer(grpcOptions([echoService().service])) })

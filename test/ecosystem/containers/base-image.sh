@@ -16,6 +16,7 @@ chmod 1777 "$root/tmp"
 for directory in bin sbin lib lib64; do ln -s "usr/$directory" "$root/$directory"; done
 
 cp -L "$node" "$root/usr/local/bin/node"
+echo "stands for the licence of Node.js" >"$root/usr/local/LICENSE"
 npm=$(dirname "$(dirname "$(readlink -f "$(command -v npm)")")")
 cp -R "$npm" "$root/usr/local/lib/node_modules/npm"
 ln -s ../lib/node_modules/npm/bin/npm-cli.js "$root/usr/local/bin/npm"

@@ -25,7 +25,7 @@ t.test('uses one server for many tests', async (t) => {
     t.same(await etcd.dump('a/'), { 'a/1': 'é', 'a/2': '' })
     t.equal((await client.get('base64:'))?.value, 'base64:!')
     t.same((await client.get(Uint8Array.of(255)))?.valueBytes, Uint8Array.of(128, 0))
-    await t.rejects(etcd.load({ ok: '1', bad: 'base64:?' }), new TypeError('no base64: base64:?'))
+    await t.rejects(etcd.load({ ok: '1', bad: 'base64:?' }), new TypeError('invalid base64: base64:?'))
     t.equal(await client.get('ok'), undefined, 'all or nothing of a bad fixture')
     await t.rejects(etcd.load({ bad: 1 } as unknown as Record<string, string>), TypeError)
     const many = Object.fromEntries(Array.from({ length: 1200 }, (_, i) => [`many/${i}`, `${i}`]))
