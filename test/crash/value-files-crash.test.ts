@@ -359,7 +359,7 @@ t.test('a slow read fetches its neighbours once, in the background, and does not
 })
 
 t.test(
-  'fetches use at most two threads, share reads with their neighbours, and finish before the store closes',
+  'fetches from a slow disk use two threads, share reads with their neighbours, and finish before the store closes',
   async (t) => {
     const machine = new Machine(8)
     const { fs, clock, random } = machine
@@ -367,7 +367,7 @@ t.test(
     interceptReads(fs, async (_, pass) => {
       reads.total++
       reads.most = Math.max(reads.most, ++reads.now)
-      for (let turns = random.below(4); turns >= 0; turns--) await clock.yieldTurn()
+      for (let turns = 3 + random.below(4); turns >= 0; turns--) await clock.yieldTurn()
       return pass().finally(() => reads.now--)
     })
     const store = await machine.open()
