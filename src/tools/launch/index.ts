@@ -1,3 +1,4 @@
+/** @public The bundle's generated entry point imports it. */
 export { loadScript } from './cached-script.js'
 export { useCompiledCode } from './compiled-code.js'
 export { platformProblem } from './platforms.js'
