@@ -19,8 +19,8 @@ export function connect(options: ConnectOptions): Promise<EtcdClient> {
 }
 
 /**
- * Client for the tests of one file, with a namespace of its own on a server that many files share. It is empty before each
- * test, and leaves nothing behind.
+ * Client for the tests of one file, with a namespace of its own on a server that many files share. It is empty before
+ * each test, and leaves nothing behind.
  */
 export async function testNamespace(hooks: TestHooks, options: ConnectOptions): Promise<EtcdClient> {
   const tie = tieTo(hooks)

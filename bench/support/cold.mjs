@@ -13,7 +13,7 @@ const VALUE = Buffer.alloc(256, 'v')
 const IDLE_MS = 5000
 
 /** Parts of the load, run in order: name, number of writes and number of clients. */
-export const PARTS = [
+const PARTS = [
   { name: 'puts 1 to 1,000', puts: 1000, clients: CLIENTS },
   { name: 'puts to 10,000', puts: 9000, clients: CLIENTS },
   { name: 'puts to 20,000', puts: 10_000, clients: CLIENTS },

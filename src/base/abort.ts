@@ -1,6 +1,6 @@
 /**
- * Settles like `work`, but rejects with the signal's reason as soon as it aborts. The work goes on unobserved then, so it
- * must own nothing that needs closing.
+ * Settles like `work`, but rejects with the signal's reason as soon as it aborts. The work goes on unobserved then, so
+ * it must own nothing that needs closing.
  */
 export function untilAborted<T>(signal: AbortSignal | undefined, work: Promise<T>): Promise<T> {
   if (signal === undefined) return work

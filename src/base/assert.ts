@@ -17,8 +17,3 @@ export function invariant(condition: boolean, message: string, a?: Told, b?: Tol
   const told = [a, b, c]
   throw new InvariantViolation(message.replace(/%/g, () => String(told.shift())))
 }
-
-/** Used in the default branch of an exhaustive switch. */
-export function unreachable(value: never): never {
-  throw new InvariantViolation(`unexpected value ${String(value)}`)
-}

@@ -1,5 +1,5 @@
-// Writes a stream of small pieces to a file in large writes. Awaiting a write for each piece costs an event-loop iteration
-// each, which on a busy machine takes milliseconds.
+// Writes a stream of small pieces to a file in large writes. Awaiting a write for each piece costs an event-loop
+// iteration each, which on a busy machine takes milliseconds.
 
 /** Size of one write. A writer holds two batches: one is written while the other is filled. */
 export const WRITE_BATCH_BYTES = 1024 * 1024
@@ -9,7 +9,9 @@ interface WritableFile {
   write(bytes: Uint8Array, position: number): Promise<void>
 }
 
-/** Writes from the start of the file, front to back, one write at a time. Calls of `add` and `flush` must not overlap. */
+/**
+ * Writes from the start of the file, front to back, one write at a time. Calls of `add` and `flush` must not overlap.
+ */
 export class BatchedWriter {
   readonly #file: WritableFile
   #batch: Uint8Array | undefined
@@ -38,7 +40,10 @@ export class BatchedWriter {
     }
   }
 
-  /** Resolves when all bytes are written; does not sync them. @throws the error of any write */
+  /**
+   * Resolves when all bytes are written; does not sync them.
+   * @throws the error of any write
+   */
   async flush(): Promise<void> {
     if (this.#filled > 0) await this.#startWrite()
     await this.#writing

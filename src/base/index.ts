@@ -1,5 +1,5 @@
 export { untilAborted } from './abort.js'
-export { type Brand } from './brand.js'
+
 export * from './assert.js'
 export { BatchedWriter, writeBatched } from './batched-writer.js'
 export { BLOCK_BYTES, BlockPool, type LentBytes } from './block-pool.js'

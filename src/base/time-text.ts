@@ -1,5 +1,5 @@
-// Moments as operators have them at hand: from logs, `date`, mails and monitoring. Always with a zone, since that of this machine is seldom that
-// of the logs.
+// Moments as operators have them at hand: from logs, `date`, mails and monitoring. Always with a zone, since that of
+// this machine is seldom that of the logs.
 //
 //   2026-01-31T18:00:00Z   2026-01-31 18:00:00.5 +0100   2026/01/31 18:00 UTC     RFC 3339, ISO 8601, Go, journalctl
 //   Sat, 31 Jan 2026 18:00:00 GMT                                                 mails, HTTP, `date -R`

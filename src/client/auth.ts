@@ -40,7 +40,8 @@ export const authOf = (links: Links): AuthApi => {
     method: MethodOf<Req, Res, 'unary'>,
     request: Req,
     options?: CallOptions,
-  ): Promise<void> => void (await links.unary(AuthService, method, sendable(request), checked(options, OPTIONS_OF.call)))
+  ): Promise<void> =>
+    void (await links.unary(AuthService, method, sendable(request), checked(options, OPTIONS_OF.call)))
 
   const allow = (role: string, access: Access, keys: KeyRange, options?: CallOptions): Promise<void> => {
     const permType = ACCESSES[access]

@@ -30,7 +30,11 @@ export const leaderOf = async (
 ): Promise<{ readonly leader: KeyValue | undefined; readonly position: HistoryPosition }> => {
   const { KVService } = etcdserverpb
   const request = rangeRequest(prefixOf(`${name}/`), { sortBy: 'createRevision', limit: 1 })
-  const response = await links.unary(KVService, KVService.methods.range, request, { signal, timeoutMs, repeatable: true })
+  const response = await links.unary(KVService, KVService.methods.range, request, {
+    signal,
+    timeoutMs,
+    repeatable: true,
+  })
   const leader = keyValueIn(response)
   if (leader !== undefined) checkQueued(leader, name)
   return { leader, position: positionOf(response) }

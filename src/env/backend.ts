@@ -68,8 +68,8 @@ export interface Backend extends RowSource {
   view(): BackendView
   /**
    * Writes one atomic batch; calls may overlap and are written in call order, later rows win over earlier ones of the
-   * same batch. When it resolves, the batch is durable (docs/internals/design/0003) and its rows are no longer read, so their
-   * memory may be reused. After a failed write every later one fails.
+   * same batch. When it resolves, the batch is durable (docs/internals/design/0003) and its rows are no longer read, so
+   * their memory may be reused. After a failed write every later one fails.
    */
   write(rows: readonly BackendRow[]): Promise<void>
   /** Makes all completed writes final: no repair of a corrupt end returns to a state before them. */
@@ -83,8 +83,8 @@ export interface Backend extends RowSource {
   /** Returns the bytes that optional work may write before it asks again; 0 on a low disk. Absent without a disk. */
   spareBytes?(): Promise<number>
   /**
-   * Returns the bytes that a defragmentation may write before it asks again. On a low disk it first gives back the space
-   * of the rows that were replaced. Absent without a disk.
+   * Returns the bytes that a defragmentation may write before it asks again. On a low disk it first gives back the
+   * space of the rows that were replaced. Absent without a disk.
    * @throws like `reclaim`
    */
   makeRoom?(): Promise<number>

@@ -1,5 +1,5 @@
-// File operations of the log, the snapshots and the value files, behind an interface so that a simulator can lose, tear and delay
-// writes.
+// File operations of the log, the snapshots and the value files, behind an interface so that a simulator can lose, tear
+// and delay writes.
 
 import { dirname } from 'node:path'
 import type { Sealer } from './sealer.js'
@@ -40,7 +40,10 @@ export interface FileHandle {
    * to the disk instead of two.
    */
   writeDurably(bytes: Uint8Array, position: number): Promise<void>
-  /** Reads up to `length` bytes; shorter only at the end of the file. The result may lie in `scratch`, which has that length. */
+  /**
+   * Reads up to `length` bytes; shorter only at the end of the file. The result may lie in `scratch`, which has that
+   * length.
+   */
   read(position: number, length: number, scratch?: Uint8Array): Promise<Uint8Array>
   /** Fills `target` and blocks meanwhile. Returns the number of bytes, which is smaller only at the end of the file. */
   readNow(target: Uint8Array, position: number): number

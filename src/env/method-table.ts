@@ -6,7 +6,10 @@ import type { Caller } from './caller.js'
 
 /** Encoding of one message type; the codecs of proto/ satisfy it. */
 export interface Codec<T> {
-  /** Decodes `bytes[start, end)`; nested byte fields are views into `bytes`. @throws MalformedMessage */
+  /**
+   * Decodes `bytes[start, end)`; nested byte fields are views into `bytes`.
+   * @throws MalformedMessage
+   */
   decode(bytes: Uint8Array, start: number, end: number): T
   /** Owned result. */
   encode(message: T): Uint8Array
@@ -26,7 +29,8 @@ export interface MessageSource {
   readonly isInMemory?: boolean
   /**
    * Asks for the next bytes, about 64 to 256 KiB. The source calls one method of `sink` once, before `pull` returns or
-   * in a later turn. Not called while a pull is unanswered, nor after the last byte, a failure or `close`. The answer must not wait for the progress of another message.
+   * in a later turn. Not called while a pull is unanswered, nor after the last byte, a failure or `close`. The answer
+   * must not wait for the progress of another message.
    */
   pull(sink: MessageSink): void
   /**

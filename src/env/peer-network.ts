@@ -46,10 +46,10 @@ export interface PeerNetwork<Message> {
   /** Server version that an etcd member gave when a stream from or to it last opened. */
   etcdVersionOf?(id: MemberId): string | undefined
   /**
-   * Streams one snapshot: the message and then `chunks`, each borrowed until the next is requested. They are a bbolt file
-   * for an etcd member, and rows for others. Resolves with true
-   * once everything is durable at the receiver, which has then stepped the message; otherwise with false. Never
-   * rejects; ends early when `signal` aborts, and always ends `chunks`.
+   * Streams one snapshot: the message and then `chunks`, each borrowed until the next is requested. They are a bbolt
+   * file for an etcd member, and rows for others. Resolves with true once everything is durable at the receiver, which
+   * has then stepped the message; otherwise with false. Never rejects; ends early when `signal` aborts, and always ends
+   * `chunks`.
    */
   sendSnapshot(message: Message, chunks: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<boolean>
   /** @throws PeerUnavailable */

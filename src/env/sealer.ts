@@ -1,7 +1,9 @@
 // Authenticated encryption as the storage uses it; encryption/ implements it.
 
 export interface Sealer {
-  /** Encrypts `plain` (borrowed). `context` says where it is stored, and is needed to decrypt it. The result is owned. */
+  /**
+   * Encrypts `plain` (borrowed). `context` says where it is stored, and is needed to decrypt it. The result is owned.
+   */
   seal(plain: Uint8Array, context: Uint8Array): Uint8Array
   /**
    * Decrypts a message into owned bytes. Returns undefined when it is corrupt or belongs to another context.
@@ -27,7 +29,10 @@ export const isSealed = (bytes: Uint8Array): boolean => SEAL_MARK.every((byte, i
 export const withoutKeyring = (path: string): KeyRefused =>
   new KeyRefused(`${path} is encrypted, but its member has no keyring`)
 
-/** Returns the sealer for the encrypted data at `path`. @throws KeyRefused without one */
+/**
+ * Returns the sealer for the encrypted data at `path`.
+ * @throws KeyRefused without one
+ */
 export const sealerFor = (path: string, sealer: Sealer | undefined): Sealer => {
   if (sealer === undefined) throw withoutKeyring(path)
   return sealer

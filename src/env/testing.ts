@@ -1,5 +1,6 @@
 /* eslint-disable no-restricted-syntax -- turns of the real event loop let promises settle, for tests only */
-// For tests of all directories: a clock that they move, so that all that depends on time or turns runs in a fixed order on any machine.
+// For tests of all directories: a clock that they move, so that all that depends on time or turns runs in a fixed order
+// on any machine.
 
 import type { Clock, Timer } from './clock.js'
 
@@ -80,7 +81,9 @@ export class HandClock implements Clock {
     return this.#timers.length
   }
 
-  /** Moves the time and runs nothing, as in a paused process; due timers run late, with the next `tick` or `advance`. */
+  /**
+   * Moves the time and runs nothing, as in a paused process; due timers run late, with the next `tick` or `advance`.
+   */
   skip(ms: number): void {
     this.#nowMs += ms
   }
@@ -103,7 +106,10 @@ export class HandClock implements Clock {
     this.#nowMs = endMs
   }
 
-  /** As `advance` in small steps, until `done`. @throws Error after `limitMs`. */
+  /**
+   * As `advance` in small steps, until `done`.
+   * @throws Error after `limitMs`.
+   */
   async until(done: () => boolean, limitMs = 60_000): Promise<void> {
     const endMs = this.#nowMs + limitMs
     await this.settle()

@@ -3,7 +3,7 @@
 import { lchown, lstat, readdir, rm, stat, statfs, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 
-export type DirectoryState =
+type DirectoryState =
   | { readonly kind: 'missing' }
   | {
       readonly kind: 'directory'
@@ -13,7 +13,7 @@ export type DirectoryState =
       readonly permission: string
     }
 
-export interface DiskState {
+interface DiskState {
   /** Equal for paths on one file system. */
   readonly device: number
   readonly totalBytes: number

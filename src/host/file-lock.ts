@@ -15,7 +15,10 @@ import { FileLocked, type FileLock } from '../env/index.js'
 import { isLockedByOthers } from './kernel-locks.js'
 import { takePidLock } from './pid-lock.js'
 
-/** Locks a file. @throws FileLocked when it is held; any other error (no such file) unchanged. */
+/**
+ * Locks a file.
+ * @throws FileLocked when it is held; any other error (no such file) unchanged.
+ */
 export const lockFile = (path: string): Promise<FileLock> =>
   hasAbstractSockets ? lockBySocket(path) : lockByPidFile(path)
 

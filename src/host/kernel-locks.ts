@@ -4,9 +4,10 @@
 //   7: FLOCK  ADVISORY  WRITE 20962 fe:00:10362900 0 EOF      etcd, on its database
 //   8: -> FLOCK  ...                                          waits for it
 //
-// The last but two columns are the device, major and minor in hex, and the inode. The device is that of the file system, which `stat` does not
-// tell everywhere: on btrfs each subvolume has a number of its own there. /proc/self/mountinfo has the right one for the mount that an open file
-// belongs to. Locks of processes in other PID namespaces are not listed, but those of the first kind belong to none.
+// The last but two columns are the device, major and minor in hex, and the inode. The device is that of the file
+// system, which `stat` does not tell everywhere: on btrfs each subvolume has a number of its own there.
+// /proc/self/mountinfo has the right one for the mount that an open file belongs to. Locks of processes in other PID
+// namespaces are not listed, but those of the first kind belong to none.
 
 import { open, readFile } from 'node:fs/promises'
 

@@ -1,10 +1,10 @@
-// Locks by a file `<path>.lock`, for systems without abstract sockets. The file holds `PID START` (process-start.ts) and is
-// stale when no such process runs. In doubt it counts as held.
+// Locks by a file `<path>.lock`, for systems without abstract sockets. The file holds `PID START` (process-start.ts)
+// and is stale when no such process runs. In doubt it counts as held.
 //
 // Judging and replacing that file takes several steps, so only one process does it at a time: it creates a claim,
-// `<path>.claim-PID-START-NONCE`, and goes on only if it then finds no claim of another running process. Of two claimants
-// the later one sees the earlier. The name identifies the claimant, so a claim is never incomplete, and removing a stale
-// one cannot hit its successor.
+// `<path>.claim-PID-START-NONCE`, and goes on only if it then finds no claim of another running process. Of two
+// claimants the later one sees the earlier. The name identifies the claimant, so a claim is never incomplete, and
+// removing a stale one cannot hit its successor.
 //
 // Earlier releases write the PID alone, make no claims, and take a file with a START for held.
 
@@ -28,7 +28,10 @@ interface Holder {
 
 let ownStart: Promise<string> | undefined
 
-/** Locks a file, and returns the function that releases it. @throws FileLocked */
+/**
+ * Locks a file, and returns the function that releases it.
+ * @throws FileLocked
+ */
 export const takePidLock = async (path: string): Promise<() => Promise<void>> => {
   await stat(path)
   const self = { pid: process.pid, start: await (ownStart ??= processStart(process.pid)) }
@@ -46,7 +49,10 @@ export const takePidLock = async (path: string): Promise<() => Promise<void>> =>
   }
 }
 
-/** Returns the path of the only claim of a running process. @throws FileLocked */
+/**
+ * Returns the path of the only claim of a running process.
+ * @throws FileLocked
+ */
 const takeClaim = async (path: string, { pid, start }: Holder): Promise<string> => {
   const [directory, prefix] = [dirname(path), `${basename(path)}.claim-`]
   const own = `${prefix}${pid}-${start}-${randomBytes(4).toString('hex')}`

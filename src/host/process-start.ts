@@ -1,16 +1,22 @@
-// Identifies one run of a process. The system gives a process id to another process later, but not with the same start time.
+// Identifies one run of a process. The system gives a process id to another process later, but not with the same start
+// time.
 
 import { readFile } from 'node:fs/promises'
 
 const QUERY_TIMEOUT_MS = 30_000
 
-/** Returns a text of letters and digits that is the same for the whole life of the process, or '' if the system does not report it. */
+/**
+ * Returns a text of letters and digits that is the same for the whole life of the process, or '' if the system does not
+ * report it.
+ */
 export const processStart = async (pid: number, platform = process.platform): Promise<string> => {
   const text = await query(pid, platform).catch(() => '')
   return text.replace(/[^0-9A-Za-z]/g, '')
 }
 
-/** Asks only systems that store the start time: others derive it from the clock, and it changes when the clock is set. */
+/**
+ * Asks only systems that store the start time: others derive it from the clock, and it changes when the clock is set.
+ */
 const query = async (pid: number, platform: NodeJS.Platform): Promise<string> => {
   switch (platform) {
     case 'linux': {

@@ -11,7 +11,7 @@ export interface Zone {
   readonly silentDomain?: string | undefined
 }
 
-export interface ZoneService {
+interface ZoneService {
   readonly host: string
   readonly port: number
   readonly priority?: number

@@ -44,10 +44,10 @@ const LOOK_MS = 10
 const LOOK_MS_MAX = 200
 
 /**
- * Stops the growth of the young generation at `SEMI_SPACE_BYTES` per half, or at `bytesMax` for both. Its maximum size is fixed when a process
- * starts, but V8 reads the growth factor each time, after collections that many objects survived. V8 may shrink it
- * later, so the checks continue; a step between two checks is one too many, which only makes the pauses longer. A size
- * set by a flag is kept.
+ * Stops the growth of the young generation at `SEMI_SPACE_BYTES` per half, or at `bytesMax` for both. Its maximum size
+ * is fixed when a process starts, but V8 reads the growth factor each time, after collections that many objects
+ * survived. V8 may shrink it later, so the checks continue; a step between two checks is one too many, which only makes
+ * the pauses longer. A size set by a flag is kept.
  */
 export const boundYoungGeneration = (bytesMax = Infinity): void => {
   if (isGiven(/semi[-_]space/)) return

@@ -6,7 +6,6 @@ export type {
   DowngradeOutcome,
   HashKvResponse,
   JoinRequest,
-  LeaseApi,
   LeaseTimeToLive,
   MemberAddOutcome,
   MemberApi,
@@ -23,10 +22,9 @@ export type { ApplyOutcome } from '../core/apply/index.js'
 export type { WatchSink } from '../core/mvcc/index.js'
 export { type KindDurations, RequestDurations, kindOf } from './inflight/request-durations.js'
 export type { LongBarrier } from './inflight/read-barrier.js'
-export type { PeerSnapshotParts } from './snapshot/peer-snapshots.js'
+
 export { type Capture, CommitFailed } from './state/backend-committer.js'
 export {
-  BootstrapFailed,
   type FirstStart,
   type InitialMember,
   type Started,
@@ -40,17 +38,16 @@ export type { VersionMark } from './cluster/held-version.js'
 export { DataInconsistent } from './cluster/corruption-checks.js'
 export { VersionTooLow } from './cluster/cluster-version.js'
 export { isLowerVersion } from './cluster/version-rules.js'
-export { CannotStandAlone, forceNewCluster, withoutUnfinished } from './state/force-new-cluster.js'
+export { forceNewCluster, withoutUnfinished } from './state/force-new-cluster.js'
 export { type DatabaseWrite, type LeftDatabase, asCompleted, leaveDatabase } from './snapshot/left-database.js'
 export { type LoadedState, type LoadOptions, loadState } from './state/load-state.js'
 export { Member } from './member.js'
 export type { LoginParts, MemberOptions, MemberParts } from './member-parts.js'
 export { tokenOf } from './auth-calls.js'
 export { queryStatus, readQueryStatus } from './cluster/query-status.js'
-export type { PeerSender } from './consensus/raft-driver.js'
+
 export {
   type DatabaseReceipt,
-  MalformedRows,
   type LogReaches,
   type OpenStore,
   type ReceivedStore,

@@ -3,7 +3,7 @@
 
 import type { Clock, Timer } from '../env/index.js'
 
-export const LARGE_READ_BYTES = 256 * 1024 * 1024
+const LARGE_READ_BYTES = 256 * 1024 * 1024
 export const READ_QUEUE = {
   /** Maximum of waiting reads that can be refused. Beyond it the client with the most of them loses its newest. */
   lengthMax: 1024,

@@ -1,11 +1,11 @@
-export { BadListenUrl, type ListenAddress, type ListenSpec, addressText, listenSpecOf, listenSpecs } from './address.js'
-export { ServicePort, type ServicePortOptions } from './service-port.js'
-export { GRPC_LIMITS, createGrpcServer } from './grpc/index.js'
-export { HTTP2_LIMITS } from './http2/index.js'
+export { type ListenSpec, listenSpecOf, listenSpecs } from './address.js'
+export { ServicePort } from './service-port.js'
+export { createGrpcServer } from './grpc/index.js'
+
 export type { GrpcServer, GrpcServerOptions, RequestListener } from './grpc-server.js'
-export { type TextResponse, getFromMember, getFromMemberAfterLookup } from './http-client.js'
+export { getFromMember, getFromMemberAfterLookup } from './http-client.js'
 export { HttpServer } from './http1.js'
-export { ListenFailed, Listener, type ListenerOptions, type ProtocolServers } from './listener.js'
+
 export { addressOf } from './remote.js'
 export { createPeerNetwork } from './rafthttp/index.js'
 export {
@@ -16,9 +16,7 @@ export {
   type LinkReport,
   type LinkSurvey,
   type Occupant,
-  PEER_LIMITS,
   type PeerNetworkOptions,
-  type QueryGuard,
   type RaftNetwork,
   queryPeer,
   isRemovalReport,
@@ -26,8 +24,8 @@ export {
   peerFrameBytes,
 } from './peer/index.js'
 export { opensslCiphers, suitesFit } from './tls/cipher-suites.js'
-export { type NameLookup, systemNames } from './tls/client-names.js'
+export { systemNames } from './tls/client-names.js'
 export { type PeerDialTls, peerRequestOptions, secured } from './tls/peer-tls.js'
-export { type PairFiles, selfSignedPair } from './tls/self-signed.js'
-export { type OnReplaced, type TlsMaterial, trustedCas, readPair, revokedSerials, tlsFiles } from './tls/tls-files.js'
-export { type AllowedNames, type TlsSettings, commonNameOf } from './tls/tls-settings.js'
+export { selfSignedPair } from './tls/self-signed.js'
+export { type OnReplaced, type TlsMaterial, trustedCas, revokedSerials, tlsFiles } from './tls/tls-files.js'
+export { type TlsSettings, commonNameOf } from './tls/tls-settings.js'

@@ -2,7 +2,7 @@
 
 import { Invoker, type InvokerOptions } from '../api/invoker/index.js'
 import { Client, type ServiceError, credentials } from '@grpc/grpc-js'
-import { type AddressInfo, connect, type Socket } from 'node:net'
+import { connect, type Socket } from 'node:net'
 import {
   type CancelCause,
   type Clock,
@@ -53,7 +53,7 @@ export const textCodec: Codec<string> = {
 }
 
 /** Events of the service, as text. */
-export class Events {
+class Events {
   readonly all: string[] = []
   readonly #waiting: { readonly text: string; readonly resolve: () => void }[] = []
 
@@ -343,5 +343,3 @@ export async function until(condition: () => boolean): Promise<void> {
     await new Promise((resolve) => setTimeout(resolve, 2))
   }
 }
-
-export type { AddressInfo }

@@ -1,5 +1,5 @@
-// Text of any bytes. Members of etcd 3.5 and 3.6 take names of users and roles that are not UTF-8, so their logs and databases
-// may hold some.
+// Text of any bytes. Members of etcd 3.5 and 3.6 take names of users and roles that are not UTF-8, so their logs and
+// databases may hold some.
 //
 // A byte that belongs to no character becomes an unpaired surrogate, 0xdc00 more than the byte. Text from clients never
 // contains one, so each text stands for one sequence of bytes.

@@ -8,7 +8,10 @@ export class MalformedDowngrade extends Error {
 export const encodeDowngradeJson = (target: string | undefined): string =>
   `{"target-version":${JSON.stringify(target ?? '')},"enabled":${target !== undefined}}`
 
-/** Returns the target version of the downgrade in progress; undefined when there is none. @throws MalformedDowngrade */
+/**
+ * Returns the target version of the downgrade in progress; undefined when there is none.
+ * @throws MalformedDowngrade
+ */
 export function decodeDowngradeJson(text: string): string | undefined {
   let value: unknown
   try {

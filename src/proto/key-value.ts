@@ -44,7 +44,10 @@ export class KeyValueView {
   lease: LeaseId = NO_LEASE
   readonly #reader = new Reader(EMPTY_BYTES, 0, 0, 0)
 
-  /** Reads `bytes[start, end)`. @throws MalformedMessage; the view must not be used then. */
+  /**
+   * Reads `bytes[start, end)`.
+   * @throws MalformedMessage; the view must not be used then.
+   */
   load(bytes: Uint8Array, start = 0, end = bytes.length): this {
     this.bytes = bytes
     this.keyStart = this.keyEnd = this.valueStart = this.valueEnd = start

@@ -6,7 +6,9 @@ import { type LentBytes, putVarint, varintSize } from '../base/index.js'
 import type { ClientError } from './error-catalogue.js'
 import * as pb from './generated/etcdserverpb.js'
 
-/** All pairs of one field, each with its tag and length. Pulled like a `MessageSource` of env/; `close` is idempotent. */
+/**
+ * All pairs of one field, each with its tag and length. Pulled like a `MessageSource` of env/; `close` is idempotent.
+ */
 export interface LazyPairs {
   readonly count: number
   readonly sizeBytes: number

@@ -10,8 +10,8 @@ const METHODS = new Set(['PUT', 'POST', 'DELETE', 'QGET', 'SYNC'])
 
 /**
  * True when the content of a normal log entry is a v2 request: its field 2 is then the text of a method, which an
- * InternalRaftRequest has never held there. False for bytes that are no message at all. Go writes fields in ascending order: only a message
- * that begins with field 1 or 2 can have a method, so most requests are told by their first byte.
+ * InternalRaftRequest has never held there. False for bytes that are no message at all. Go writes fields in ascending
+ * order: only a message that begins with field 1 or 2 can have a method, so most requests are told by their first byte.
  */
 export const isLegacyRequest = (bytes: Uint8Array, start = 0, end = bytes.length): boolean => {
   if (bytes[start] !== ID_TAG && bytes[start] !== METHOD_TAG) return false

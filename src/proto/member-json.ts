@@ -32,7 +32,10 @@ export function decodeMemberJson(text: string): MemberRecord & { readonly isProm
   return memberOf(parseWithIds(text), text)
 }
 
-/** Decodes the page `/members` of a peer port. @throws MalformedMember */
+/**
+ * Decodes the page `/members` of a peer port.
+ * @throws MalformedMember
+ */
 export function decodeMemberListJson(text: string): MemberRecord[] {
   const values = parseWithIds(text)
   if (!Array.isArray(values)) throw new MalformedMember(`no list of members: ${text}`)
@@ -56,7 +59,7 @@ function memberOf(value: unknown, text: string): ReturnType<typeof decodeMemberJ
 }
 
 /** Encodes JSON like Go's encoding/json: `<`, `>` and `&` are escaped. */
-export const goJson = (value: unknown): string =>
+const goJson = (value: unknown): string =>
   JSON.stringify(value).replace(
     /[<>&\u2028\u2029]/g,
     (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,

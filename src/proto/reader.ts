@@ -55,7 +55,10 @@ export class Reader {
     this.depth = depth
   }
 
-  /** Starts again with other bytes. @throws RangeError like the constructor. */
+  /**
+   * Starts again with other bytes.
+   * @throws RangeError like the constructor.
+   */
   reset(bytes: Uint8Array, start: number, end: number, depth: number): void {
     checkRange(bytes, start, end)
     this.bytes = bytes

@@ -25,13 +25,13 @@ export interface FieldModel {
   readonly strict?: boolean
 }
 
-export interface MessageModel {
+interface MessageModel {
   readonly name: string
   readonly full: string
   readonly fields: readonly FieldModel[]
 }
 
-export interface ServiceModel {
+interface ServiceModel {
   readonly name: string
   readonly full: string
   readonly methods: readonly {

@@ -121,7 +121,10 @@ export function linksPage(member: Member, { survey }: RaftNetwork): LinksBody {
     const { name = '', peerUrls: urls = [] } = member.state.membership.get(id) ?? {}
     return { id: hexId(id), name, urls, isEtcd, works, dialError, detour, dialsUs: dialedAt !== undefined }
   })
-  return { ...(links !== undefined && { links }), ...(reportedVersion !== SERVER_VERSION && { heldVersion: reportedVersion }) }
+  return {
+    ...(links !== undefined && { links }),
+    ...(reportedVersion !== SERVER_VERSION && { heldVersion: reportedVersion }),
+  }
 }
 
 /** Passes received messages to the member. */

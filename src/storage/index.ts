@@ -7,14 +7,14 @@ export { NO_VOLUME, type StoreSurvey, type StoreVolume, storeBytesOf, surveyStor
 
 // etcd's log and snapshot files.
 export { WalCorrupt, MalformedRecord } from './format/errors.js'
-export { createWal, hasWal, openWal, readWal, type OpenedWal } from './wal/open.js'
-export { type SalvagedLog, salvageLog, visitEntries } from './wal/salvage.js'
+export { createWal, hasWal, openWal, readWal } from './wal/open.js'
+export { salvageLog, visitEntries } from './wal/salvage.js'
 export { sealLog } from './wal/seal-log.js'
-export { type LogSurvey, surveyLog } from './wal/survey.js'
+export { surveyLog } from './wal/survey.js'
 export { SEGMENT_BYTES, type Wal, type WalOptions } from './wal/wal.js'
-export { type Metadata } from './format/messages.js'
+
 export { listSnapFiles, readSnapFile, receivedDatabaseName } from './snap/snap-directory.js'
-export { decodeV2Store, encodeV2Store, type SnapshotMember, type SnapshotMembership } from './snap/v2-store.js'
+export { decodeV2Store, encodeV2Store } from './snap/v2-store.js'
 
 // etcd's database files.
 export * from './bbolt/index.js'

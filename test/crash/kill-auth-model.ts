@@ -7,8 +7,8 @@ export const KEYS = ['vault/0', 'vault/1', 'vault/2', 'vault/3', 'own/0/0']
 const GRANTED_KEYS = 4
 
 /** Values of the protocol. */
-export const READ = 0
-export const WRITE = 1
+const READ = 0
+const WRITE = 1
 const READWRITE = 2
 
 export interface Permission {

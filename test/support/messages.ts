@@ -120,7 +120,7 @@ export interface StatusResponse {
   isLearner: boolean
 }
 
-export interface ListedMember {
+interface ListedMember {
   ID: string
   name: string
   peerURLs: string[]

@@ -12,6 +12,7 @@ interface Tools {
 /**
  * `findTool` returns the path of a program, undefined when this machine has none; etcd's tools are selected by version,
  * by default 3.5.
+ * @public
  */
 export const { findTool, missingTool } = (await import(
   pathToFileURL(join(repositoryRoot, 'scripts/tools.mjs')).href

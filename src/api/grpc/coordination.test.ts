@@ -291,7 +291,8 @@ t.test('random clients: one holder at a time, in the order of their keys, and no
           if (holder !== undefined) problems.push(`${holder} and ${lease} hold the lock`)
           holder = String(lease)
           const createdAt = await site.createRevision(key)
-          if (createdAt <= lastCreatedAt) problems.push(`the key of revision ${createdAt} after that of ${lastCreatedAt}`)
+          if (createdAt <= lastCreatedAt)
+            problems.push(`the key of revision ${createdAt} after that of ${lastCreatedAt}`)
           lastCreatedAt = createdAt
           seen.locked++
           await sleep(random.below(15))

@@ -88,7 +88,7 @@ export function throwIfDisconnected(signal: AbortSignal): void {
  * Returns the status of an inner failure: its text, but UNKNOWN as code (as in etcd, whose services use a client for
  * these calls).
  */
-export function statusOf(error: unknown): Status {
+function statusOf(error: unknown): Status {
   if (!(error instanceof CallFailed)) return unmappedError(error)
   const { code, message } = error.status
   const isKept = code === Code.canceled || code === Code.deadlineExceeded || code === Code.unknown

@@ -56,7 +56,7 @@ const DEFAULT_QUOTA_BYTES = 2 * 1024 ** 3
 /** etcdctl divides by the size of the database. */
 const DB_SIZE_MIN_BYTES = 1
 
-export function statusResponse(member: MemberApi): etcdserverpb.StatusResponse {
+function statusResponse(member: MemberApi): etcdserverpb.StatusResponse {
   const status = member.status()
   const response = new etcdserverpb.StatusResponse()
   response.header = member.header()

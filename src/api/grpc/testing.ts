@@ -95,7 +95,7 @@ interface Version {
   readonly kv: Uint8Array | undefined
 }
 
-export class FakeAuth implements AuthApi {
+class FakeAuth implements AuthApi {
   readonly submitted: etcdserverpb.InternalRaftRequest[] = []
   /** Outcome of the next request. */
   outcome: ApplyOutcome = { response: undefined, status: errors.userNotFound, swept: undefined }
@@ -324,7 +324,7 @@ export class FakeWatch implements WatchRequests {
   }
 }
 
-export class FakeLeases {
+class FakeLeases {
   readonly renewals: { readonly id: LeaseId; readonly waiter: ResultWaiter<number> }[] = []
   /** When set, renewals complete at once. */
   ttl: number | undefined
@@ -361,7 +361,7 @@ export class FakeLeases {
 }
 
 /** Records all calls, and returns `outcome` at once. */
-export class FakeCluster implements ClusterApi {
+class FakeCluster implements ClusterApi {
   readonly calls: string[] = []
   reportedVersion = '3.7.1'
   /** Refusal of all calls; undefined for success. */

@@ -49,10 +49,10 @@ export interface ClientHttpDeps extends MonitoringDeps {
   readonly statusPage: StatusPageOptions | undefined
 }
 
-export const GATEWAY_PREFIX = '/v3/'
+const GATEWAY_PREFIX = '/v3/'
 
 /** Content of /debug/vars. */
-export interface DebugVars {
+interface DebugVars {
   readonly commandLine: readonly string[]
   readonly fileDescriptorLimit: number
   /** Memory statistics, with the names of `process.memoryUsage`. */

@@ -1,7 +1,6 @@
 export { type AccessOptions } from './access.js'
 export {
   type ClientHttpDeps,
-  type DebugVars,
   type MonitoringDeps,
   type VersionSource,
   createClientHandler,
@@ -22,4 +21,3 @@ export {
   sendGuessed,
   sendJson,
 } from './respond.js'
-export type { StatusPageOptions } from './status-page.js'

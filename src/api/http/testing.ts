@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net'
 import type { Test } from 'tap'
 import type { Respond } from './respond.js'
 
-export interface TestResponse {
+interface TestResponse {
   readonly status: number
   readonly headers: IncomingMessage['headers']
   readonly body: string

@@ -193,7 +193,10 @@ export class RawHttpClient {
     this.write(requestHead(path, [`Content-Length: ${Buffer.byteLength(body)}`, ...headers]) + body)
   }
 
-  /** Resolves with the received text once it matches `wanted`. @throws when the connection ends before that. */
+  /**
+   * Resolves with the received text once it matches `wanted`.
+   * @throws when the connection ends before that.
+   */
   async seen(wanted: RegExp): Promise<string> {
     while (!wanted.test(this.#text)) {
       if (this.socket.destroyed) throw new Error(`no ${wanted} in ${JSON.stringify(this.#text)}`)

@@ -98,7 +98,7 @@ function linesOf(points: readonly Point[]): Point[][] {
 }
 
 /** Rounds up to 1, 2 or 5 times a power of ten, so that the scale rarely changes. */
-export function roundUp(value: number): number {
+function roundUp(value: number): number {
   if (value <= 0) return 0
   const power = 10 ** Math.floor(Math.log10(value))
   return ([1, 2, 5].find((step) => step * power >= value) ?? 10) * power

@@ -4,7 +4,7 @@ import { type Latency, latencyBetween } from './latency.js'
 import type { Buckets, MetricsText } from './metrics-text.js'
 
 /** Period of rates and latencies before the newest reading. */
-export const WINDOW_MS = 10_000
+const WINDOW_MS = 10_000
 
 export interface Reading {
   readonly atMs: number

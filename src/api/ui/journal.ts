@@ -18,7 +18,7 @@ export interface HistoryWait {
 }
 
 /** One member cannot dial another at its listed URLs. */
-export interface BrokenLink {
+interface BrokenLink {
   readonly from: string
   readonly to: string
   readonly toId: string

@@ -24,7 +24,7 @@ export function latencyBetween(earlier: Buckets, later: Buckets): Latency {
 }
 
 /** Interpolates linearly within a bucket, like Prometheus' `histogram_quantile`. */
-export function quantile({ bounds, counts }: Buckets, share: number): Quantile | undefined {
+function quantile({ bounds, counts }: Buckets, share: number): Quantile | undefined {
   const count = counts.at(-1) ?? 0
   if (count <= 0) return undefined
   const rank = share * count

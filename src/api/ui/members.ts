@@ -38,7 +38,7 @@ export interface Listed {
   readonly clientUrls: readonly string[]
 }
 
-export const hexOf = (id: string): string => BigInt(id === '' ? 0 : id).toString(16)
+const hexOf = (id: string): string => BigInt(id === '' ? 0 : id).toString(16)
 
 /** Lists the members, sorted by name. */
 export async function listMembers(gateway: GatewayClient): Promise<readonly Listed[]> {

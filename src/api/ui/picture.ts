@@ -16,7 +16,7 @@ import {
 } from './members.js'
 import { MetricsText } from './metrics-text.js'
 
-export interface Trouble {
+interface Trouble {
   readonly obstacle: Obstacle
   readonly text: string
 }

@@ -64,7 +64,13 @@ export const timelinesOf = (files: readonly ArchiveFile[]): Timeline[] => {
       timelineOf(timeline).fulls.push({ ...file, revision: Number(revision), timeMs: Number(time) * 1000, timeline })
     } else if (log !== null) {
       const [, first, time, timeline, writer] = log as unknown as [string, string, string, string, string]
-      timelineOf(timeline).logs.push({ ...file, after: Number(first) - 1, timeMs: Number(time) * 1000, timeline, writer })
+      timelineOf(timeline).logs.push({
+        ...file,
+        after: Number(first) - 1,
+        timeMs: Number(time) * 1000,
+        timeline,
+        writer,
+      })
     }
   }
   for (const { fulls, logs } of timelines.values()) {
@@ -74,5 +80,5 @@ export const timelinesOf = (files: readonly ArchiveFile[]): Timeline[] => {
   return [...timelines.values()].sort((a, b) => startMsOf(a) - startMsOf(b))
 }
 
-export const startMsOf = ({ fulls, logs }: Timeline): number =>
+const startMsOf = ({ fulls, logs }: Timeline): number =>
   [...fulls, ...logs].reduce((first, { timeMs }) => Math.min(first, timeMs), Infinity)

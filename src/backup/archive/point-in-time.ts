@@ -40,7 +40,11 @@ export class NotInArchive extends Error {
  * `timelineId` limits the search to one timeline.
  * @throws NotInArchive
  */
-export const findPointInTime = async (archive: Archive, target: RecoveryTarget, timelineId?: string): Promise<PointInTime> => {
+export const findPointInTime = async (
+  archive: Archive,
+  target: RecoveryTarget,
+  timelineId?: string,
+): Promise<PointInTime> => {
   const timeline = await chooseTimeline(archive, target, timelineId)
   const first = timeline.fulls[0]!.revision
   const revision = await revisionOf(archive, timeline, target)
@@ -121,11 +125,17 @@ const logsAround = (archive: Archive, timeline: Timeline, full: FullFile, to: nu
     return next === undefined ? wanted : [...wanted, next]
   })
 
-const chooseTimeline = async (archive: Archive, target: RecoveryTarget, timelineId: string | undefined): Promise<Timeline> => {
+const chooseTimeline = async (
+  archive: Archive,
+  target: RecoveryTarget,
+  timelineId: string | undefined,
+): Promise<Timeline> => {
   const { location } = archive.store
   const timelines = archive.timelines.filter(({ id, fulls }) => fulls.length > 0 && (timelineId ?? id) === id)
   if (timelines.length === 0) {
-    throw new NotInArchive(timelineId === undefined ? `${location}: no full snapshot` : `${location}: no span ${timelineId}`)
+    throw new NotInArchive(
+      timelineId === undefined ? `${location}: no full snapshot` : `${location}: no span ${timelineId}`,
+    )
   }
   const all: { readonly timeline: Timeline; readonly revision: number; readonly timeMs: number }[] = []
   // A timeline whose key is missing takes part, so that it is refused rather than replaced by an older one.

@@ -58,7 +58,7 @@ export interface LogSource extends ByteSource {
 
 export const isCorruption = (item: LogItem): item is CorruptBytes => !('payload' in item)
 
-export const HEAD_BYTES = 16
+const HEAD_BYTES = 16
 const TAIL_BYTES = 4
 const MARK = 0xb5
 const BLOCK_BYTES = 1024 * 1024

@@ -1,6 +1,13 @@
 // Opens a point in time of an archive as a state that can be written to a data directory.
 
-import { type PointInTime, cover, findPointInTime, NotInArchive, type LogPiece, type RecoveryTarget } from './point-in-time.js'
+import {
+  type PointInTime,
+  cover,
+  findPointInTime,
+  NotInArchive,
+  type LogPiece,
+  type RecoveryTarget,
+} from './point-in-time.js'
 import type { Archive } from './archive.js'
 import { readRun } from './log-scan.js'
 import { HISTORY_BYTES_MAX, type MergedState, mergeState } from './merge.js'

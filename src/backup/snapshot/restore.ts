@@ -55,7 +55,7 @@ export interface RestoreOptions extends RestoreTarget {
 }
 
 /** The restore was refused before it wrote anything. */
-export class RestoreRefused extends Error {
+class RestoreRefused extends Error {
   override readonly name = 'RestoreRefused'
 }
 

@@ -52,8 +52,8 @@ export class AuthRequests {
   }
 
   /**
-   * Applies the message of `request` that concerns users and roles; undefined when there is none. The permission is already
-   * checked.
+   * Applies the message of `request` that concerns users and roles; undefined when there is none. The permission is
+   * already checked.
    */
   apply(request: etcdserverpb.InternalRaftRequest, index: Index): ApplyOutcome | undefined {
     if (request.authenticate !== undefined) return this.#authenticate(request.authenticate, index)

@@ -60,9 +60,9 @@ export class Membership {
   }
 
   /**
-   * Minor version of the etcd 3 whose members apply entries like this cluster does: releases differ in some transactions
-   * (state-machine.ts). `NEWEST_RELEASE` until the version is decided. A downgrade begins with members of the newer
-   * release.
+   * Minor version of the etcd 3 whose members apply entries like this cluster does: releases differ in some
+   * transactions (state-machine.ts). `NEWEST_RELEASE` until the version is decided. A downgrade begins with members of
+   * the newer release.
    */
   get release(): number {
     return this.#release

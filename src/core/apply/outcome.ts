@@ -3,7 +3,10 @@ import type { Status } from '../../env/index.js'
 import type { RangeQuery } from '../mvcc/index.js'
 import type { etcdserverpb } from '../../proto/index.js'
 
-/** Any answer that an applied request can have. The header holds the revision that it has to name; the service completes the rest. */
+/**
+ * Any answer that an applied request can have. The header holds the revision that it has to name; the service completes
+ * the rest.
+ */
 export interface AppliedResponse {
   header: etcdserverpb.ResponseHeader | undefined
 }

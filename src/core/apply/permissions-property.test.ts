@@ -1,5 +1,5 @@
-// Compares permission checks with a slow model, over random users, roles, permissions and requests. No request may read or
-// write a key to which its caller has no right.
+// Compares permission checks with a slow model, over random users, roles, permissions and requests. No request may read
+// or write a key to which its caller has no right.
 //
 //   CASES=200000 SEED=7 node dist/core/apply/permissions-property.test.js
 import t from 'tap'

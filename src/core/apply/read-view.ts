@@ -10,7 +10,10 @@ export interface RequestRange {
   readonly end: Key | undefined
 }
 
-export const requestRange = (key: Uint8Array, end: Uint8Array): RequestRange => ({ key: keyOf(key), end: rangeEnd(end) })
+export const requestRange = (key: Uint8Array, end: Uint8Array): RequestRange => ({
+  key: keyOf(key),
+  end: rangeEnd(end),
+})
 
 export const covers = (span: RequestRange, key: Key): boolean =>
   span.end === undefined ? key === span.key : key >= span.key && (span.end === OPEN_END || key < span.end)

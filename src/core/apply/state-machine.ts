@@ -256,9 +256,9 @@ export class StateMachine {
   }
 
   /**
-   * Before 3.7 the ranges in a transaction's own lists, not those in nested ones, never stop its writes: etcd leaves them
-   * out on every member but the one whose client waits (server/etcdserver/server.go, `removeNeedlessRangeReqs`). Here
-   * that member looks at them before it proposes (member/inflight/txn-ranges.ts).
+   * Before 3.7 the ranges in a transaction's own lists, not those in nested ones, never stop its writes: etcd leaves
+   * them out on every member but the one whose client waits (server/etcdserver/server.go, `removeNeedlessRangeReqs`).
+   * Here that member looks at them before it proposes (member/inflight/txn-ranges.ts).
    */
   *#txnSteps(request: etcdserverpb.InternalRaftRequest, txn: etcdserverpb.TxnRequest): Steps<ApplyOutcome> {
     const all = request.txn!

@@ -1,5 +1,5 @@
-// Test support for this directory: a state machine on any backend, short forms of requests, and responses in a comparable
-// form.
+// Test support for this directory: a state machine on any backend, short forms of requests, and responses in a
+// comparable form.
 
 import { AuthStore, type Grant } from '../auth/index.js'
 import {
@@ -198,7 +198,7 @@ export function entry(index: number, data: Uint8Array, term = 1): raftpb.Entry {
   return made
 }
 
-export const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1')
+const bytes = (text: string): Uint8Array => Buffer.from(text, 'latin1')
 
 type Fields<T> = { readonly [K in keyof T]?: T[K] extends Uint8Array | undefined ? string : T[K] }
 
@@ -308,7 +308,7 @@ export const account = {
 // --- responses
 
 /** Formats a KeyValue: key=value create/mod/version, and the lease if there is one. */
-export function kvText(bytes: Uint8Array): string {
+function kvText(bytes: Uint8Array): string {
   const kv = mvccpb.KeyValueCodec.decode(bytes, 0, bytes.length)
   const lease = kv.lease === NO_LEASE ? '' : ` lease ${kv.lease}`
   return `${latin1(kv.key)}=${latin1(kv.value)} ${kv.createRevision}/${kv.modRevision}/${kv.version}${lease}`
@@ -346,7 +346,10 @@ export function plainResponse(response: object): Plain {
   return { revision }
 }
 
-/** Reads a range without a pause. @throws when its revision is compacted. */
+/**
+ * Reads a range without a pause.
+ * @throws when its revision is compacted.
+ */
 function rangeOf(store: Store, query: RangeQuery): { kvs: Uint8Array[]; count: number; more: boolean } {
   const oldest = (query.revision || store.revision) - (query.subLimit === Infinity ? 0 : 1)
   const view = store.pin(oldest, { canceled: false, onRevoked: () => undefined })

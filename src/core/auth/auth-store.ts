@@ -33,7 +33,10 @@ export class AuthStore {
       this.#revision = Math.max(FIRST_REVISION, Number(Buffer.from(value).readBigUInt64BE()))
   }
 
-  /** Loads the value of a row of the bucket `authUsers`; borrowed. @throws MalformedMessage */
+  /**
+   * Loads the value of a row of the bucket `authUsers`; borrowed.
+   * @throws MalformedMessage
+   */
   loadUser(value: Uint8Array): void {
     const user = authpb.UserCodec.decode(copyBytes(value))
     this.#users.set(textOf(user.name), user)

@@ -1,5 +1,5 @@
-// Compares the permissions of users, the order of a role's permissions and the sort behind it with answers of etcd and Go, which
-// testdata/etcd-answers.sh records. Takes others too:
+// Compares the permissions of users, the order of a role's permissions and the sort behind it with answers of etcd and
+// Go, which testdata/etcd-answers.sh records. Takes others too:
 //
 //   src/core/auth/testdata/etcd-answers.sh 3.7.1 100 > FILE; ANSWERS=FILE node dist/core/auth/etcd-answers.test.js
 import { readFileSync } from 'node:fs'

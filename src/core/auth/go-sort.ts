@@ -1,9 +1,9 @@
-// Sorts as Go's `sort.Sort` does (src/sort/zsortinterface.go, since Go 1.19), elements that compare as equal included. etcd
-// stores the permissions of a role in the order that it leaves, which decides about later grants.
+// Sorts as Go's `sort.Sort` does (src/sort/zsortinterface.go, since Go 1.19), elements that compare as equal included.
+// etcd stores the permissions of a role in the order that it leaves, which decides about later grants.
 //
-// It is a pattern-defeating quicksort: short parts by insertion, others around a pivot that is a median; what looks sorted is
-// tried by insertion first; after a lopsided partition some elements are scattered, and after too many of them heapsort takes
-// over. The scattering is random only in name: its seed is the length.
+// It is a pattern-defeating quicksort: short parts by insertion, others around a pivot that is a median; what looks
+// sorted is tried by insertion first; after a lopsided partition some elements are scattered, and after too many of
+// them heapsort takes over. The scattering is random only in name: its seed is the length.
 
 /** Reports whether `a` must come before `b`. */
 type Less<T> = (a: T, b: T) => boolean

@@ -21,7 +21,9 @@ export const singleKey = (key: Key): KeyRange => ({ lo: key, hi: `${key}\0` as K
 
 export const isInverted = ({ lo, hi }: KeyRange): boolean => hi <= lo
 
-/** The union of ranges. Adjacent ones are merged: permissions to `[a, b)` and `[b, c)` give a permission for `[a, c)`. */
+/**
+ * The union of ranges. Adjacent ones are merged: permissions to `[a, b)` and `[b, c)` give a permission for `[a, c)`.
+ */
 export class KeyRangeUnion {
   readonly #granted: readonly KeyRange[]
   readonly #ordersEnds: boolean

@@ -18,7 +18,9 @@ import type { KeyRange } from './range-tree.js'
 
 const { PermissionType } = authpb
 
-/** The minor version of etcd 3 since which permissions with the same key are ordered by their ends (see `RangeTree`). */
+/**
+ * The minor version of etcd 3 since which permissions with the same key are ordered by their ends (see `RangeTree`).
+ */
 const FIRST_ORDERING_ENDS = 7
 
 /** Keys of leases that are checked per step. */
@@ -97,8 +99,9 @@ export class Permissions {
   }
 
   /**
-   * As `check`, for reads that do not go through the log: their caller must have been checked against the current auth store. A newer
-   * revision is that of another history, or of a leader that this member lags behind (etcd's `doSerialize`).
+   * As `check`, for reads that do not go through the log: their caller must have been checked against the current auth
+   * store. A newer revision is that of another history, or of a leader that this member lags behind (etcd's
+   * `doSerialize`).
    */
   checkRead(caller: Caller, request: object): Status | undefined {
     if (!this.#authStore.enabled) return undefined
@@ -115,7 +118,10 @@ export class Permissions {
       : errors.permissionDenied
   }
 
-  /** The caller's auth revision does not matter here, as in etcd: root can repair users and roles while others change them. */
+  /**
+   * The caller's auth revision does not matter here, as in etcd: root can repair users and roles while others change
+   * them.
+   */
   #checkRoot(name: string): Status | undefined {
     if (name === '') return errors.userNameEmpty
     if (this.#authStore.user(name) === undefined) return errors.userNotFound

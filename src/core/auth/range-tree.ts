@@ -1,6 +1,7 @@
-// Decides as etcd does whether permissions cover a range, also where one of them is turned around, with its end before its
-// key. Such ranges make the answer depend on the shape of etcd's tree, hence on the order of the permissions, so this is
-// the same tree: red-black, ordered by key and, since 3.7, by end (server/auth/range_perm_cache.go, pkg/adt/interval_tree.go).
+// Decides as etcd does whether permissions cover a range, also where one of them is turned around, with its end before
+// its key. Such ranges make the answer depend on the shape of etcd's tree, hence on the order of the permissions, so
+// this is the same tree: red-black, ordered by key and, since 3.7, by end (server/auth/range_perm_cache.go,
+// pkg/adt/interval_tree.go).
 
 import type { Key } from '../../base/index.js'
 

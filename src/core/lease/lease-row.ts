@@ -25,7 +25,10 @@ export const deleteLeaseRow = (rows: RowSink, id: LeaseId): void => {
   rows.delete('lease', leaseRowKey(id))
 }
 
-/** Decodes a row. @throws MalformedMessage for rows that `putLeaseRow` cannot have written. */
+/**
+ * Decodes a row.
+ * @throws MalformedMessage for rows that `putLeaseRow` cannot have written.
+ */
 export const readLeaseRow = (key: Uint8Array, value: Uint8Array): leasepb.Lease => {
   const row = leasepb.LeaseCodec.decode(value, 0, value.length)
   if (key.length !== KEY_BYTES) throw new MalformedMessage(`lease row key of ${key.length} bytes`)

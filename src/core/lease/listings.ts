@@ -1,6 +1,6 @@
 // Copies the keys of a map in steps, as of the moment of the call, while the map changes. A map iterates in order of
-// insertion, and each entry has a number that rises in that order. So a copy stops at the first entry that is newer than
-// itself, and takes an entry at once that is deleted before the copy has reached it.
+// insertion, and each entry has a number that rises in that order. So a copy stops at the first entry that is newer
+// than itself, and takes an entry at once that is deleted before the copy has reached it.
 
 /** Entries per step. */
 const STEP = 2048

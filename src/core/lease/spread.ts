@@ -7,8 +7,9 @@ export const SPREAD_MIN_LEASES = 1000
 export const SPREAD_PER_SECOND = 750
 
 /**
- * Returns a function that takes deadlines in ascending order and moves them so that any 1000 ms hold at most `perSecond`:
- * each is at least a second after the one `perSecond` positions before it. They stay ascending, and none gets earlier.
+ * Returns a function that takes deadlines in ascending order and moves them so that any 1000 ms hold at most
+ * `perSecond`: each is at least a second after the one `perSecond` positions before it. They stay ascending, and none
+ * gets earlier.
  */
 export function deadlineSpreader(perSecond = SPREAD_PER_SECOND): (deadlineMs: number) => number {
   const recent = new Float64Array(perSecond).fill(-Infinity)

@@ -12,8 +12,9 @@ const BYTES_PER_MS = 1024 * 1024
 const BACK_OFF_FACTOR = 200
 const BACK_OFF_MS_MAX = 60_000
 /**
- * The factor is divided by one more for each this many fast reads before the slow one, down to a minimum. Such a read has
- * more likely waited for a processor or the collector than for the disk, and asynchronous reads cost several times as much.
+ * The factor is divided by one more for each this many fast reads before the slow one, down to a minimum. Such a read
+ * has more likely waited for a processor or the collector than for the disk, and asynchronous reads cost several times
+ * as much.
  */
 const FAST_READS_PER_STEP = 8
 const BACK_OFF_FACTOR_MIN = 2

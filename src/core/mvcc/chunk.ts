@@ -73,7 +73,10 @@ export class ChunkView {
     this.#firstMain = this.main(0)
   }
 
-  /** Checks what the constructor skips for speed: offsets and revisions must ascend. @throws CorruptStore */
+  /**
+   * Checks what the constructor skips for speed: offsets and revisions must ascend.
+   * @throws CorruptStore
+   */
   check(): void {
     for (let i = 0; i < this.count; i++) {
       const room = this.end(i) - this.start(i)

@@ -24,7 +24,10 @@ const NUMBERS_BYTES = 6 * 8 + LEASE_BYTES
 /** Hints are written here and copied out within one call, since their size is not known before. */
 const SCRATCH = Buffer.allocUnsafeSlow(64 * 1024)
 
-/** Returns the hint of a row; owned. @throws CorruptStore for a malformed row. */
+/**
+ * Returns the hint of a row; owned.
+ * @throws CorruptStore for a malformed row.
+ */
 export function hintOf({ key, value }: BackendSlice[number]): Uint8Array {
   if (isDeadRowKey(key)) {
     SCRATCH[0] = DEAD
@@ -157,7 +160,10 @@ export class HintReader {
     this.#visit = visit
   }
 
-  /** The hints are frozen. @throws CorruptStore */
+  /**
+   * The hints are frozen.
+   * @throws CorruptStore
+   */
   add(hints: readonly Uint8Array[]): void {
     for (const hint of hints) {
       const isList = hint[0] === DEAD

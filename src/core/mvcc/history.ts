@@ -15,8 +15,8 @@ import type { ChangedKey, HistoryReader } from './watch/index.js'
 const SLICE_BYTES = 768 * 1024
 const FETCH_ROWS_MAX = 64
 /**
- * Size of the rows that are fetched together for previous values. Each fetch takes a turn, in which writers add dozens of
- * revisions: with small fetches a watcher that is behind would never catch up.
+ * Size of the rows that are fetched together for previous values. Each fetch takes a turn, in which writers add dozens
+ * of revisions: with small fetches a watcher that is behind would never catch up.
  */
 const PREVIOUS_BYTES = 2 * 1024 * 1024
 

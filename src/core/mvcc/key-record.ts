@@ -7,10 +7,10 @@
 //   compact 5                                 {5t} {}
 //   compact 6                                 the key is gone
 //
-// Most keys are in their first generation. Its newest revision with its size, create revision and version are stored in pages
-// (32 bytes a key): the collector does not look into those, as it would into a million objects. Its earlier revisions
-// form a chain (revision-chains.ts). Ended generations are objects. Keys are stored in pages of their own in the order of
-// their creation, so that new ones are written side by side.
+// Most keys are in their first generation. Its newest revision with its size, create revision and version are stored in
+// pages (32 bytes a key): the collector does not look into those, as it would into a million objects. Its earlier
+// revisions form a chain (revision-chains.ts). Ended generations are objects. Keys are stored in pages of their own in
+// the order of their creation, so that new ones are written side by side.
 
 import type { Key } from '../../base/index.js'
 import type { KeyNames } from './key-leaves.js'

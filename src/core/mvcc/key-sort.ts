@@ -1,6 +1,6 @@
 // Sorts many keys by a few bytes at a time, most significant first. Each round packs those bytes and the key's position
-// into one number, and sorts the numbers natively. A sort by comparisons would fetch each string from memory some twenty
-// times, and step over its long prefix each time.
+// into one number, and sorts the numbers natively. A sort by comparisons would fetch each string from memory some
+// twenty times, and step over its long prefix each time.
 
 import type { Key } from '../../base/index.js'
 import type { Steps } from './slices.js'

@@ -1,10 +1,10 @@
 // Puts that etcd loses, so that hashes and database files can leave them out.
 //
-// One transaction at revision 4 deletes `k` with an open end and puts it again: rows 4.0 (tombstone) and 4.1. A compaction
-// at exactly 4 keeps one revision of each key that is not newer; etcd takes the tombstone and removes 4.1, though its
-// index still has it. Here the key stays. Its row counts in no hash and no database file from that compaction on, until
-// the key is put again and a later compaction removes the row. New transactions of this kind are refused
-// (api/grpc/txn-conflicts.ts), but logs of etcd may have them.
+// One transaction at revision 4 deletes `k` with an open end and puts it again: rows 4.0 (tombstone) and 4.1. A
+// compaction at exactly 4 keeps one revision of each key that is not newer; etcd takes the tombstone and removes 4.1,
+// though its index still has it. Here the key stays. Its row counts in no hash and no database file from that
+// compaction on, until the key is put again and a later compaction removes the row. New transactions of this kind are
+// refused (api/grpc/txn-conflicts.ts), but logs of etcd may have them.
 
 import type { BackendView } from '../../env/index.js'
 import { concatBytes } from '../../base/index.js'

@@ -11,7 +11,10 @@ import { nextKey } from './key-index.js'
 
 /** Default limit of the values fetched for later pages. */
 const AHEAD_BYTES_MAX = 16 * 1024 * 1024
-/** Rows have few of the larger pairs, so that later pages seldom need one again: reading ahead would only delay this page. */
+/**
+ * Rows have few of the larger pairs, so that later pages seldom need one again: reading ahead would only delay this
+ * page.
+ */
 export const SHARING_PAIR_BYTES_MAX = CHUNK_BYTES / 8
 /** Read-ahead is dropped after this many deleted keys in a row, ... */
 const SKIPPED_MAX = 16

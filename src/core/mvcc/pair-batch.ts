@@ -1,6 +1,7 @@
 // Some pairs of a response, by revision and size, and the reading of their values. Adjacent keys were written at
-// different times, so values that are not in memory are read in log order: each row once, and neighbouring rows together.
-// Since the sizes are known, each value can go straight to its place in the response, in whatever order it arrives.
+// different times, so values that are not in memory are read in log order: each row once, and neighbouring rows
+// together. Since the sizes are known, each value can go straight to its place in the response, in whatever order it
+// arrives.
 
 import { varintSize } from '../../base/index.js'
 import type { ChunkView } from './chunk.js'
@@ -12,7 +13,10 @@ import type { Steps } from './slices.js'
 /** Takes the KeyValue `bytes[start, end)`, borrowed, of pair `i`. */
 export type OnPair = (i: number, bytes: Uint8Array, start: number, end: number) => void
 
-/** Work between two chances to pause, in bytes copied. A lookup counts as `PAIR_COST`, a read from the backend as `ROW_COST`. */
+/**
+ * Work between two chances to pause, in bytes copied. A lookup counts as `PAIR_COST`, a read from the backend as
+ * `ROW_COST`.
+ */
 const STEP_BYTES = 256 * 1024
 const PAIR_COST = 1024
 const ROW_COST = 16 * 1024

@@ -44,7 +44,10 @@ export class PairEncoder {
     return this.#blocks.shift()
   }
 
-  /** Encodes pairs of up to `windowBytes`, at least one. @throws CorruptStore */
+  /**
+   * Encodes pairs of up to `windowBytes`, at least one.
+   * @throws CorruptStore
+   */
   *fillSteps(windowBytes: number): Steps<void> {
     const batch = yield* this.#read.batchSteps(windowBytes)
     const { offsets, sizeBytes } = batch

@@ -1,5 +1,5 @@
-// The store as of one turn, for reads that last longer: as long as a client takes to read a large response. A view holds
-// back compactions, and the state that a snapshot replaces, but only for a limited time. Then it is revoked.
+// The store as of one turn, for reads that last longer: as long as a client takes to read a large response. A view
+// holds back compactions, and the state that a snapshot replaces, but only for a limited time. Then it is revoked.
 
 import type { Clock, Timer } from '../../env/index.js'
 import type { KeyIndex } from './key-index.js'

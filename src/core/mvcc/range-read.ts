@@ -37,7 +37,9 @@ export class RangeRead {
   more = false
   /** Number of pairs in the response. */
   length = 0
-  /** Size of the pairs with their tags and lengths, and of the largest one. Upper bounds until `selectSteps` has ended. */
+  /**
+   * Size of the pairs with their tags and lengths, and of the largest one. Upper bounds until `selectSteps` has ended.
+   */
   sizeBytes = 0
   largestBytes = 0
   /** Key of the last pair, if the range is in key order and has more. */
@@ -175,8 +177,8 @@ export class RangeRead {
   }
 
   /**
-   * A list that fits into the cache is likely to be requested again; a larger one would only push its own rows out. A list
-   * in pages counts as a whole and may take half: its rows also hold revisions that writers have replaced.
+   * A list that fits into the cache is likely to be requested again; a larger one would only push its own rows out. A
+   * list in pages counts as a whole and may take half: its rows also hold revisions that writers have replaced.
    */
   #style(isLong: boolean): ReadStyle {
     const { rowBytes, cacheBytesMax } = this.#log

@@ -306,7 +306,8 @@ t.test('a list read page by page fetches rows for several pages at once', async 
   const whole = await readsOf(
     () => new Promise((done) => startRange(store, query('key/', 'key0'), done, 16 * 1024 * 1024)),
   )
-  // `pages` also reads each page with a filter, which reads nothing ahead, to compare it: count those reads, to subtract them.
+  // `pages` also reads each page with a filter, which reads nothing ahead, to compare it: count those reads, to
+  // subtract them.
   const alone = await readsOf(async () => {
     for (let i = 0; i < MANY; i += 500) rangeOf(store, query(manyKey(i), 'key0', { limit: 500, minMod: 1 }))
   })

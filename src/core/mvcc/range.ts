@@ -76,7 +76,9 @@ export interface RangeResult {
   readonly kvs: Uint8Array[]
 }
 
-/** Reads a single key at revision `at`, the most frequent read. Undefined for other queries, and when the value is cold. */
+/**
+ * Reads a single key at revision `at`, the most frequent read. Undefined for other queries, and when the value is cold.
+ */
 export function tryGet(index: KeyIndex, log: RevisionLog, query: RangeQuery, at: number): RangeResult | undefined {
   if (query.end !== undefined || query.keysOnly) return undefined
   const state = new KeyState()

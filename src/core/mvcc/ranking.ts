@@ -97,7 +97,8 @@ const EQUAL = 2
 
 /**
  * Sorts by value with one value in memory. Each round takes a group of ids whose order is open, reads their values, and
- * ranks them by how they differ from one of them. Equal ranks form smaller groups. Groups beyond `length` stay unsorted.
+ * ranks them by how they differ from one of them. Equal ranks form smaller groups. Groups beyond `length` stay
+ * unsorted.
  */
 function* byValueSteps(
   walk: MatchWalk,

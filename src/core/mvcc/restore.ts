@@ -74,7 +74,10 @@ export class Restore {
     return this.#leases.size
   }
 
-  /** Reads all hints of the backend. `onAdded` may end that by throwing. @throws CorruptStore */
+  /**
+   * Reads all hints of the backend. `onAdded` may end that by throwing.
+   * @throws CorruptStore
+   */
   async scan(onAdded?: (hints: readonly Uint8Array[]) => void): Promise<void> {
     for await (const hints of hintsOf(this.#backend)) {
       this.#reader.add(hints)
@@ -84,14 +87,17 @@ export class Restore {
   }
 
   /**
-   * Adds the next rows, which are borrowed until it returns. @throws CorruptStore when rows are malformed or out of
-   * order.
+   * Adds the next rows, which are borrowed until it returns.
+   * @throws CorruptStore when rows are malformed or out of order.
    */
   add(slice: BackendSlice): void {
     this.#reader.add(slice.map(hintOf))
   }
 
-  /** Called after the last row. @throws CorruptStore */
+  /**
+   * Called after the last row.
+   * @throws CorruptStore
+   */
   end(): void {
     this.#reader.end()
   }

@@ -287,7 +287,8 @@ export class RevisionLog {
   // Reading
 
   /**
-   * Returns the KeyValue of an existing revision; frozen, and valid without limit. Undefined when its row must be fetched.
+   * Returns the KeyValue of an existing revision; frozen, and valid without limit. Undefined when its row must be
+   * fetched.
    * @throws CorruptStore when the revision is missing.
    */
   tryRead(main: number, sub: number): Uint8Array | undefined {
@@ -346,7 +347,10 @@ export class RevisionLog {
     return view && this.checked(view, main, sub)
   }
 
-  /** Returns `view`. @throws CorruptStore when it does not have the revision. */
+  /**
+   * Returns `view`.
+   * @throws CorruptStore when it does not have the revision.
+   */
   checked(view: ChunkView, main: number, sub: number): ChunkView {
     if (view.find(main, sub) < 0) throw missing(main, sub)
     return view

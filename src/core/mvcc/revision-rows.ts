@@ -21,7 +21,10 @@ export class RevisionRows {
   #main = 0
   #sub = 0
 
-  /** Adds a row after all earlier ones; both parts become frozen. @throws CorruptStore for a malformed key. */
+  /**
+   * Adds a row after all earlier ones; both parts become frozen.
+   * @throws CorruptStore for a malformed key.
+   */
   add(sink: RowSink, { key, value }: RevisionRow): void {
     const tombstone = isTombstoneKey(key)
     const bytes = concatBytes([key, value])

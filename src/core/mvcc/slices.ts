@@ -42,8 +42,8 @@ interface Task<T = unknown> {
 }
 
 /**
- * Runs sliced work in rotation, one slice per turn of the event loop. Short tasks go first, for up to half of the slice,
- * so that they never wait behind long ones. Callers bound the number of tasks, since each holds a request.
+ * Runs sliced work in rotation, one slice per turn of the event loop. Short tasks go first, for up to half of the
+ * slice, so that they never wait behind long ones. Callers bound the number of tasks, since each holds a request.
  */
 export class SliceRunner {
   readonly #clock: Clock

@@ -483,7 +483,10 @@ export class Store implements WatchSource {
 
 const wholePages = (bytes: number): number => Math.ceil(bytes / PAGE_BYTES) * PAGE_BYTES
 
-/** Returns the revision in a row of `meta` about compactions, -1 without the row. @throws CorruptStore */
+/**
+ * Returns the revision in a row of `meta` about compactions, -1 without the row.
+ * @throws CorruptStore
+ */
 const compactionRow = (backend: Backend, name: string): number => {
   const bucket: Bucket = 'meta'
   const row = backend.get(bucket, Buffer.from(name))

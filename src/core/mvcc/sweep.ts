@@ -1,4 +1,5 @@
-// One pass over the chunks: hashes their revisions, drops dead chunks, and rewrites others without their dead revisions.
+// One pass over the chunks: hashes their revisions, drops dead chunks, and rewrites others without their dead
+// revisions.
 
 import { KeyValueView } from '../../proto/index.js'
 import { Chunk } from './chunk-directory.js'
@@ -105,8 +106,8 @@ export class Sweep {
   }
 
   /**
-   * Processes up to about `revisionsMax` further revisions, as far as their rows are there, and stops once `changedBytes`
-   * has reached `changedBytesMax`. Returns true when the pass is over.
+   * Processes up to about `revisionsMax` further revisions, as far as their rows are there, and stops once
+   * `changedBytes` has reached `changedBytesMax`. Returns true when the pass is over.
    */
   step(revisionsMax: number, rewriting: Rewriting, changedBytesMax: number): boolean {
     this.#log.pack()

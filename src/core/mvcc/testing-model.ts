@@ -145,7 +145,7 @@ const hash = (
   return crc
 }
 
-export const storedKey = ({ main, sub, value }: ModelChange): Uint8Array => {
+const storedKey = ({ main, sub, value }: ModelChange): Uint8Array => {
   const bytes = new Uint8Array(value === undefined ? 18 : 17)
   writeRevisionKey(bytes, 0, main, sub, value === undefined)
   return bytes

@@ -17,8 +17,9 @@ const DELETE_STEP = 128
 const DELETE_STEP_BYTES = 64 * 1024
 
 /**
- * A write transaction is never undone: the caller has checked everything before the first change. It may stay open across
- * turns. Its changes are in the index and the log at once, but under a revision that no reader is given before `end`.
+ * A write transaction is never undone: the caller has checked everything before the first change. It may stay open
+ * across turns. Its changes are in the index and the log at once, but under a revision that no reader is given before
+ * `end`.
  */
 export class WriteTxn {
   /** The store's revision when the transaction began. */

@@ -10,10 +10,10 @@ import type { Message } from './pb.js'
 import type { Raft } from './raft.js'
 import type { VoteResult } from './quorum.js'
 
-export type Campaign = 'preElection' | 'election' | 'transfer'
+type Campaign = 'preElection' | 'election' | 'transfer'
 
 /** Marks a vote request as part of a leadership transfer: voters grant it in spite of their lease. */
-export const TRANSFER_CONTEXT: Uint8Array = Buffer.from('CampaignTransfer', 'latin1')
+const TRANSFER_CONTEXT: Uint8Array = Buffer.from('CampaignTransfer', 'latin1')
 
 export const isTransferVote = (message: Message): boolean => equalBytes(message.context, TRANSFER_CONTEXT)
 

@@ -9,7 +9,7 @@ import { ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2 } 
 import type { ConfChange } from './pb.js'
 
 /** A change that the configuration cannot take: an outcome, since a proposal may carry anything. */
-export interface InvalidChange {
+interface InvalidChange {
   readonly kind: 'invalid'
   readonly reason: string
 }

@@ -16,8 +16,8 @@ export interface ConfStateView {
 
 /**
  * All lists ascend. Invariants: voters and outgoing never meet learners; `learnersNext` are outgoing voters that become
- * learners when the joint configuration is left; outside a joint configuration `outgoing` and `learnersNext` are empty and
- * `autoLeave` is false.
+ * learners when the joint configuration is left; outside a joint configuration `outgoing` and `learnersNext` are empty
+ * and `autoLeave` is false.
  */
 export interface Configuration {
   readonly voters: readonly MemberId[]
@@ -63,7 +63,10 @@ export const confStateOf = (members: Configuration): ConfState => {
   return state
 }
 
-/** Returns `members` after checking the invariants above. @throws InvariantViolation */
+/**
+ * Returns `members` after checking the invariants above.
+ * @throws InvariantViolation
+ */
 export const checked = (members: Configuration): Configuration => {
   const error = contradiction(members)
   invariant(error === undefined, 'membership: %', error)

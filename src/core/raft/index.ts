@@ -1,13 +1,10 @@
-export { asV2 } from './config-change.js'
 export { decodeConfChange, encodeConfChange } from './conf-change-entry.js'
-export { ENTRY_OVERHEAD_BYTES } from './entry-bytes.js'
-export { EntriesLost, type LogPosition } from './log.js'
+
+export { EntriesLost } from './log.js'
 export { RawNode } from './node.js'
-export type { AppendJob, Acceptance, Ready, SoftState } from './node.js'
-export type { ProgressState } from './progress.js'
-export { MAX_PENDING_READS } from './read-index.js'
-export type { ReadState } from './read-index.js'
+export type { AppendJob, Acceptance, Ready } from './node.js'
+
 export { DEFAULT_LIMITS } from './settings.js'
 export type { RaftConfig, RaftState } from './settings.js'
 export type { PeerStatus, RaftStatus } from './status.js'
-export type { ProposalDropReason, RaftEvent, RaftTracer, Role } from './trace.js'
+export type { RaftEvent } from './trace.js'

@@ -162,8 +162,8 @@ export class RaftLog {
   }
 
   /**
-   * Reports whether a log that ends at `end` is at least as up to date as this one, so that its owner may get this node's
-   * vote (Raft paper 5.4.1).
+   * Reports whether a log that ends at `end` is at least as up to date as this one, so that its owner may get this
+   * node's vote (Raft paper 5.4.1).
    */
   isUpToDate(end: LogPosition): boolean {
     return end.term > this.lastTerm || (end.term === this.lastTerm && end.index >= this.lastIndex)
@@ -221,7 +221,10 @@ export class RaftLog {
     return { index: toIndex(Math.min(from, Math.max(this.#compacted.index - 1, 0))), term: NO_TERM }
   }
 
-  /** Raises the commit index; never lowers it. @throws EntriesLost when the log does not reach that far. */
+  /**
+   * Raises the commit index; never lowers it.
+   * @throws EntriesLost when the log does not reach that far.
+   */
   commitTo(to: Index): void {
     if (to <= this.#committed) return
     if (to > this.lastIndex) throw new EntriesLost(to, this.lastIndex)

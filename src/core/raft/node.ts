@@ -97,7 +97,8 @@ export class RawNode {
 
   /**
    * Starts as a follower of the recovered term.
-   * @throws InvariantViolation when configuration or state contradict themselves, for example a commit index beyond the log.
+   * @throws InvariantViolation when configuration or state contradict themselves, for example a commit index beyond the
+   * log.
    */
   constructor(config: RaftConfig, state: RaftState) {
     this.raft = new Raft(config, state)
@@ -351,8 +352,8 @@ export class RawNode {
   }
 
   /**
-   * The term to which proposals made now are bound: those that are not applied before the first entry of a later term never will be.
-   * NO_TERM when nobody can promise that.
+   * The term to which proposals made now are bound: those that are not applied before the first entry of a later term
+   * never will be. NO_TERM when nobody can promise that.
    */
   get proposalTerm(): Term {
     return this.raft.role === 'leader' || this.raft.leaderBindsProposals ? this.raft.term : NO_TERM

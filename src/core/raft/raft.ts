@@ -71,7 +71,10 @@ export class Raft {
   electionTimeout = 0
   /** Target of a leadership transfer, else NO_MEMBER. */
   transferee: MemberId = NO_MEMBER
-  /** Others' proposals that arrived during the transfer: appended should it fail, while their owners keep them for the next term. */
+  /**
+   * Others' proposals that arrived during the transfer: appended should it fail, while their owners keep them for the
+   * next term.
+   */
   held: Payload[] = []
   heldBytes = 0
   /** Follower: the leader of this term takes no proposal of another term (`BINDS_PROPOSALS`). */
@@ -90,7 +93,10 @@ export class Raft {
   /** Messages that leave once everything handed to storage before them is durable. */
   outboxAfterAppend: Message[] = []
   readStates: ReadState[] = []
-  /** Leader: heartbeats, appends to build at the next `ready`; collected so that one turn sends each peer at most one round. */
+  /**
+   * Leader: heartbeats, appends to build at the next `ready`; collected so that one turn sends each peer at most one
+   * round.
+   */
   heartbeatWanted = false
   appendsWanted = false
   /** Leader: the wanted heartbeats are regular ones. Those that only confirm reads leave read replicas out. */

@@ -1,5 +1,6 @@
 // Appends to read replicas, which no commit waits for. The leader holds them back and feeds one replica at a time, so
-// that the number of its messages follows neither the number of writes nor that of replicas (docs/operating/replicas.md).
+// that the number of its messages follows neither the number of writes nor that of replicas
+// (docs/operating/replicas.md).
 //
 // Holding an append only delays a message, which consensus allows at any time. A replica is fed
 //   - when the owner calls `feedNext`, and with each regular heartbeat,

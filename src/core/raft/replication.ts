@@ -11,9 +11,10 @@ import { encodePosition } from './read-index.js'
 import { maybeHold } from './replica-feed.js'
 
 /**
- * `rejectHint` of a leader's appends and heartbeats, which have no other use for it: this leader takes a forwarded proposal only in the
- * term that the proposal names. A proposal that was forwarded in an earlier term and is not in the log before the first entry of a later
- * one will then never be there, and may be made again. Differs: etcd's leaders take proposals of any age, and so did release 0.1.0.
+ * `rejectHint` of a leader's appends and heartbeats, which have no other use for it: this leader takes a forwarded
+ * proposal only in the term that the proposal names. A proposal that was forwarded in an earlier term and is not in the
+ * log before the first entry of a later one will then never be there, and may be made again. Differs: etcd's leaders
+ * take proposals of any age, and so did release 0.1.0.
  */
 export const BINDS_PROPOSALS = toIndex(1)
 

@@ -11,7 +11,9 @@ import type { RaftTracer } from './trace.js'
 export interface RaftConfig {
   /** ID of this member: never 0, and never reused for another member. */
   readonly id: MemberId
-  /** Ticks without a leader before a campaign; the actual timeout is drawn from [electionTicks, 2 * electionTicks - 1]. */
+  /**
+   * Ticks without a leader before a campaign; the actual timeout is drawn from [electionTicks, 2 * electionTicks - 1].
+   */
   readonly electionTicks: number
   /** Ticks between heartbeats, below `electionTicks`. */
   readonly heartbeatTicks: number
@@ -84,8 +86,8 @@ export interface RaftState {
 }
 
 /**
- * etcd's limits and our own (docs/reference/limits.md). The window to one follower is smaller than etcd's: otherwise all entries
- * since a snapshot would leave in one turn of the leader once a member has installed it.
+ * etcd's limits and our own (docs/reference/limits.md). The window to one follower is smaller than etcd's: otherwise
+ * all entries since a snapshot would leave in one turn of the leader once a member has installed it.
  */
 export const DEFAULT_LIMITS = {
   maxSizePerMessageBytes: 256 * 1024,

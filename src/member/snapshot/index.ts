@@ -1,10 +1,7 @@
-export { type DatabaseReceipt, type ReceiveDatabase, SnapshotUnusable } from './arriving-rows.js'
+export { type DatabaseReceipt, SnapshotUnusable } from './arriving-rows.js'
 export { buildStore } from './copied-store.js'
-export { ClientSnapshots, ClientSnapshotEnded, databaseBuckets } from './client-snapshots.js'
-export { PeerSnapshotInstaller, type MemberState } from './installer.js'
-export { PeerSnapshotReceiver } from './receiver.js'
-export { MalformedRows } from './row-stream.js'
-export { PeerSnapshotSender } from './sender.js'
+export { ClientSnapshotEnded, databaseBuckets } from './client-snapshots.js'
+
 export type { IndexBuilder, ReceivedStore } from './store-build.js'
 export {
   type LogReaches,

@@ -128,7 +128,7 @@ export class PeerSnapshotInstaller {
 }
 
 /** Exchanges the state in one turn. Resolves when the old one has no readers. */
-export function adoptState(state: MemberState, next: LoadedState): Promise<void> {
+function adoptState(state: MemberState, next: LoadedState): Promise<void> {
   // Waiting rows belong to the old state.
   state.rows.take()
   state.lessor.adopt(next.lessor)

@@ -9,7 +9,7 @@ import { type Started, recoveredCommit } from './bootstrap.js'
 import type { LoadedState } from './load-state.js'
 
 /** This member cannot form a cluster. */
-export class CannotStandAlone extends Error {
+class CannotStandAlone extends Error {
   override readonly name = 'CannotStandAlone'
 }
 

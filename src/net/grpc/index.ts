@@ -1,2 +1,1 @@
 export { createGrpcServer } from './server.js'
-export { GRPC_LIMITS } from './limits.js'

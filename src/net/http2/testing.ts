@@ -53,7 +53,7 @@ export interface Frame {
 const NAMES = ['DATA', 'HEADERS', 'PRIORITY', 'RST', 'SETTINGS', 'PUSH', 'PING', 'GOAWAY', 'WINDOW', 'CONTINUATION']
 
 /** Formats a frame: `RST 1 PROTOCOL_ERROR`, `DATA 3 44 end`. */
-export function frameText({ type, flags, id, payload }: Frame): string {
+function frameText({ type, flags, id, payload }: Frame): string {
   const name = NAMES[type] ?? String(type)
   const end = (flags & 1) !== 0 ? ' end' : ''
   if (type === 0) return `${name} ${id} ${payload.length}${end}`

@@ -1,6 +1,6 @@
-export { peerFrameBytes, PEER_LIMITS } from './limits.js'
-export { createPeerNetwork } from './network.js'
+export { peerFrameBytes } from './limits.js'
+
 export type { KnownEntries, LinkReport, LinkSurvey, Occupant, PeerNetworkOptions, RaftNetwork } from './options.js'
-export { type QueryGuard, queryPeer, guardedQueries, isRemovalReport } from './queries.js'
+export { queryPeer, guardedQueries, isRemovalReport } from './queries.js'
 export type { ProxyTunnel } from './dial.js'
 export { type Keepalive, memberLinks } from './member-link.js'

@@ -34,7 +34,7 @@ const CONTROL = tableOf([
 const FORWARDED = tableOf([MessageType.MsgProp, MessageType.MsgReadIndex, MessageType.MsgTransferLeader])
 
 export const isForAppendLane = (type: number): boolean => APPEND[type] === true
-export const isForControlLane = (type: number): boolean => CONTROL[type] === true
+const isForControlLane = (type: number): boolean => CONTROL[type] === true
 /** Urgent messages do not wait for credit. */
 export const isUrgent = (type: number): boolean => URGENT[type] === true
 export const isProposal = (type: number): boolean => type === MessageType.MsgProp

@@ -48,7 +48,13 @@ export async function queryEtcd<Req, Res>(
     // An address that swallows packets leaves time for the others.
     const shareMs = Math.max(1, Math.ceil((deadlineMs - performance.now()) / (urls.length - i)))
     try {
-      const options = { ...querier.optionsFor(url), ...query, headers, bytesMax: RESPONSE_BYTES_MAX, retriesStale: true }
+      const options = {
+        ...querier.optionsFor(url),
+        ...query,
+        headers,
+        bytesMax: RESPONSE_BYTES_MAX,
+        retriesStale: true,
+      }
       const bytes = read(await requestMember(url, shareMs, options))
       return method.response.decode(bytes, 0, bytes.length)
     } catch (error) {

@@ -75,7 +75,7 @@ async function leadsTo(address: string, dns: readonly string[], names: NameLooku
 }
 
 /** Maximum of forward lookups that run or wait; more fail at once. */
-export const LOOKUPS_MAX = 16
+const LOOKUPS_MAX = 16
 
 /**
  * Looks names up with the system's resolver. One forward lookup runs at a time: it occupies one of the few threads that

@@ -45,7 +45,10 @@ export class JsonCursor {
     }
   }
 
-  /** Advances to the next token and returns its first byte. @throws JsonRefused */
+  /**
+   * Advances to the next token and returns its first byte.
+   * @throws JsonRefused
+   */
   read(): number {
     const first = this.peek()
     this.#start = this.#pos++
@@ -65,7 +68,10 @@ export class JsonCursor {
     return first
   }
 
-  /** Skips the next value. @throws JsonRefused */
+  /**
+   * Skips the next value.
+   * @throws JsonRefused
+   */
   skip(): void {
     let depth = 0
     do {

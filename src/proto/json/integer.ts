@@ -37,7 +37,8 @@ export function integerOf(text: string, { min, max }: IntegerRange): bigint | un
 }
 
 /**
- * Returns the digits of `whole.fraction` times ten to the `exponent`; undefined if that is not an integer, empty for zero.
+ * Returns the digits of `whole.fraction` times ten to the `exponent`; undefined if that is not an integer, empty for
+ * zero.
  */
 function shifted(whole: string, fraction: string, exponent: number): string | undefined {
   if (whole === '' && fraction === '') return ''

@@ -6,7 +6,10 @@ import { KeyValueView } from '../key-value.js'
 /** Reused by all calls, and emptied after each, so that it keeps no response in memory. */
 const pair = new KeyValueView()
 
-/** Returns the JSON of one encoded mvccpb.KeyValue. @throws MalformedMessage */
+/**
+ * Returns the JSON of one encoded mvccpb.KeyValue.
+ * @throws MalformedMessage
+ */
 export function keyValueText(bytes: Uint8Array): string {
   const content = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   const { keyStart, keyEnd, createRevision, modRevision, version, valueStart, valueEnd, lease } = pair.load(bytes)

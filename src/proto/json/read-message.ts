@@ -7,7 +7,10 @@ import type { AnyRecord, JsonField, MessageType } from './field.js'
 import { INT32, INT64, type IntegerRange, UINT32, UINT64, integerOf, numberInString } from './integer.js'
 import { JsonRefused } from './types.js'
 
-/** `depth` is the number of enclosing messages. @throws JsonRefused */
+/**
+ * `depth` is the number of enclosing messages.
+ * @throws JsonRefused
+ */
 export function readMessage(cursor: JsonCursor, type: MessageType, depth: number): AnyRecord {
   // The limit of messages in the log.
   if (depth > DEPTH_MAX) throw new JsonRefused('proto: exceeded max recursion depth')

@@ -60,7 +60,8 @@ export class JsonScanner {
 
   /**
    * Continues with `bytes[pos, end)`. Returns the end of the value and is then ready for the next one; -1 when it is
-   * incomplete. @throws JsonRefused
+   * incomplete.
+   * @throws JsonRefused
    */
   scan(bytes: Uint8Array, pos: number, end: number): number {
     while (pos < end) {

@@ -22,7 +22,10 @@ export const loadJsonSuite = async (): Promise<JsonSuite> => {
   return { ...suite, codecs: new Map(codecs) }
 }
 
-/** Returns the first value of a body; undefined when there is none. @throws JsonRefused */
+/**
+ * Returns the first value of a body; undefined when there is none.
+ * @throws JsonRefused
+ */
 export const parseJson = (body: string | Uint8Array): JsonValue | undefined => {
   const reader = new JsonReader({ maxBytes: 2 ** 24, maxDepth: 10_000 })
   reader.push(typeof body === 'string' ? Buffer.from(body) : body)

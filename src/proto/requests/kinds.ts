@@ -37,7 +37,7 @@ export type Need =
  * Members that authorize a logged request by the need of its kind. Permissions for keys are always checked when a write
  * is applied.
  */
-export type Authorizer =
+type Authorizer =
   /** The member that received the call. */
   | 'receiver'
   /** All members that apply it. */

@@ -103,7 +103,11 @@ const REPLACED: RebuildRecord = {
 }
 
 /** Returns what a successful step changes, as far as the plan depends on it. */
-function effectOf(step: StartStep, survey: DirectorySurvey, intent: Intent): { survey?: Partial<DirectorySurvey>; learnt?: Learnt } {
+function effectOf(
+  step: StartStep,
+  survey: DirectorySurvey,
+  intent: Intent,
+): { survey?: Partial<DirectorySurvey>; learnt?: Learnt } {
   const { store, database, record } = survey
   const isSealed = intent.hasKeys
   const converted = store.kind === 'found' ? { ...store, needsUpgrade: false, isSealed } : store

@@ -112,7 +112,10 @@ const REPLACE_BY_HAND =
   'put back a copy of the data directory, restore a snapshot, or remove the member from its cluster and add it again'
 
 /** Rule: the directory must be free, readable with the given keys, and without leftovers. */
-function access({ hasKeys, memberDir }: Intent, { inUse, keyring, hasLeftovers }: DirectorySurvey): StartStep | undefined {
+function access(
+  { hasKeys, memberDir }: Intent,
+  { inUse, keyring, hasLeftovers }: DirectorySurvey,
+): StartStep | undefined {
   if (inUse !== undefined) return refuse(inUse, 'stop the other server that uses this directory')
   if (!hasKeys && keyring === 'unused') return { kind: 'remove keyring' }
   if (!hasKeys && keyring !== 'missing') {
@@ -180,7 +183,11 @@ export const isRepeat = (record: RebuildRecord | undefined, nowMs: number): bool
   nowMs - record.beganMs < REPEAT_MS
 
 /** Rule: a corrupt member is replaced if it can be, and a member never starts from scratch beside its own data. */
-function consistency(intent: Intent, { store, database, log, record }: DirectorySurvey, learnt: Learnt): StartStep | undefined {
+function consistency(
+  intent: Intent,
+  { store, database, log, record }: DirectorySurvey,
+  learnt: Learnt,
+): StartStep | undefined {
   // Opening makes a corrupt store again from the log, if that reaches back far enough.
   const withoutLog = store.kind === 'corrupt' && log !== 'present' ? store.error : undefined
   const corruption = learnt.corruption ?? (database.kind === 'unknown' ? database.error : withoutLog)
@@ -205,7 +212,11 @@ function consistency(intent: Intent, { store, database, log, record }: Directory
 export const SAME_WAL_DIR = 'a member needs the --wal-dir that it was started with before'
 
 /** Rule: data is converted only when nothing refuses the start. The encrypted copy has the current format. */
-function conversion({ hasKeys }: Intent, { store, log, keyring }: DirectorySurvey, { isEncrypted }: Learnt): StartStep | undefined {
+function conversion(
+  { hasKeys }: Intent,
+  { store, log, keyring }: DirectorySurvey,
+  { isEncrypted }: Learnt,
+): StartStep | undefined {
   if (hasKeys && keyring !== 'complete' && log === 'present' && isEncrypted !== true) return { kind: 'encrypt' }
   return store.kind === 'found' && store.needsUpgrade ? { kind: 'upgrade' } : undefined
 }

@@ -9,7 +9,7 @@ import { type ClusterId, type MemberId, clusterId, hexId, memberId } from '../..
 import type { FileSystem, PeerEndpoint } from '../../env/index.js'
 import { writeWhole } from '../../storage/index.js'
 
-export type RebuildStage = 'replacing' | 'replaced' | 'joining' | 'done'
+type RebuildStage = 'replacing' | 'replaced' | 'joining' | 'done'
 const STAGES: readonly string[] = ['replacing', 'replaced', 'joining', 'done'] satisfies RebuildStage[]
 
 /**

@@ -144,7 +144,13 @@ async function open(
   const { dataDir, firstState, formation, report } = parts
   await firstState?.forget()
   if (first === undefined) await formation?.recall()
-  const data = await openData(first ?? formation?.start ?? planRestart(config, env.logger), config, env, parts, resources)
+  const data = await openData(
+    first ?? formation?.start ?? planRestart(config, env.logger),
+    config,
+    env,
+    parts,
+    resources,
+  )
   await formation?.settle(data.started)
   await dataDir.watchKeys(resources)
   report.step('bootstrap successfully')
@@ -171,7 +177,12 @@ function learnFrom(error: unknown, { kind }: StartStep, { logger }: Environment)
  * Runs a step if the disk has space for it.
  * @throws StartFailed with the path and the bytes
  */
-async function withSpace<T>(step: StartStep, survey: DirectorySurvey, dataDir: DataDir, work: () => Promise<T>): Promise<T> {
+async function withSpace<T>(
+  step: StartStep,
+  survey: DirectorySurvey,
+  dataDir: DataDir,
+  work: () => Promise<T>,
+): Promise<T> {
   const needs = await dataDir.needs(step, survey)
   if (needs === undefined) return work()
   const { path, spaceBytes, freeBytes } = needs

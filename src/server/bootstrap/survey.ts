@@ -36,7 +36,7 @@ export interface DirectorySurvey {
   readonly record: RebuildRecord | undefined
 }
 
-export type StoreState =
+type StoreState =
   /** There is no store, or none to which an entry was applied. */
   | { readonly kind: 'empty' }
   | { readonly kind: 'corrupt'; readonly error: Error }
@@ -119,7 +119,7 @@ interface Stores {
 }
 
 /** Finds the member's store: the one with the highest applied index (member/snapshot/stores.ts). */
-export async function surveyStores({ surveyStore }: Pick<SurveyParts, 'surveyStore'>): Promise<Stores> {
+async function surveyStores({ surveyStore }: Pick<SurveyParts, 'surveyStore'>): Promise<Stores> {
   let state: StoreState = { kind: 'empty' }
   let applied: AppliedPoint | undefined
   let received: AppliedPoint | undefined

@@ -14,7 +14,7 @@ import type { AuthTokenConfig, LoggingConfig, ServerConfig, TlsConfig, TlsFiles 
 import type { Settings } from './settings.js'
 import { type ListenUrl, canonicalHost, isIp, urlTexts } from './urls.js'
 
-export const DEFAULT_QUOTA_BYTES = 2 * 1024 ** 3
+const DEFAULT_QUOTA_BYTES = 2 * 1024 ** 3
 const LARGE_QUOTA_BYTES = 8 * 1024 ** 3
 const RECOMMENDED_REQUEST_BYTES = 10 * 1024 * 1024
 /**

@@ -115,7 +115,7 @@ const readBytes = (path: string, readFile: ReadFile): { readonly content: Uint8A
 }
 
 /** etcd's message for a file that cannot be read. */
-export const fileError = (path: string, error: unknown): string => {
+const fileError = (path: string, error: unknown): string => {
   switch ((error as { readonly code?: unknown } | undefined)?.code) {
     case 'ENOENT':
       return `open ${path}: no such file or directory`

@@ -4,7 +4,7 @@ import { type Effect, WORKS, inert } from './flag-row.js'
 import { type Parsed, failed, parsed, parseBoolean } from './go-number.js'
 import { compareText, quote } from './go-text.js'
 
-export type GateStage = 'ALPHA' | 'BETA'
+type GateStage = 'ALPHA' | 'BETA'
 
 interface GateSpec {
   readonly initial: boolean

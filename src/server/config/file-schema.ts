@@ -10,15 +10,15 @@ import { INTEGER_RANGES } from './go-number.js'
 import { compareText } from './go-text.js'
 
 /** Key without a flag. */
-export type FileOnlyKey = 'client-transport-security.allowed-cn'
+type FileOnlyKey = 'client-transport-security.allowed-cn'
 
-export interface Leaf {
+interface Leaf {
   /** Setting that gets the value; undefined only checks its type. */
   readonly target: FlagName | FileOnlyKey | undefined
   /** Go's name of the type, for error messages. */
   readonly type: string
 }
-export type Branch = Map<string, Leaf | Branch>
+type Branch = Map<string, Leaf | Branch>
 
 /** Value for a flag or a key. It has the type that the flag's kind has in a file. */
 export interface FileEntry {

@@ -42,7 +42,7 @@ export interface KindValues {
 export type FlagKind = keyof KindValues
 
 /** Replacement of a deprecated flag. */
-export type Successor = { readonly flag: string } | { readonly gate: string }
+type Successor = { readonly flag: string } | { readonly gate: string }
 
 export interface FlagRow<K extends FlagKind = FlagKind> {
   readonly kind: K

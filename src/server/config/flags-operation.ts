@@ -2,7 +2,7 @@
 
 import { WORKS, inert, limited, row } from './flag-row.js'
 
-export const DEFAULT_ROTATION = '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}'
+const DEFAULT_ROTATION = '{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}'
 
 export const monitoringFlags = {
   'enable-pprof': row(

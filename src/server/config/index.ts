@@ -1,12 +1,11 @@
-export { type DefaultHost } from './default-cluster.js'
 export { argumentsOf, optionName } from './option-types.js'
 export { humanBytes } from './build-config.js'
 export { parseDuration } from './duration.js'
-export { type FeatureGate, type GateName } from './feature-gates.js'
+export { type GateName } from './feature-gates.js'
 export { type Parsed, parseBoolean, parseInteger } from './go-number.js'
 export { quote } from './go-text.js'
 export { CIPHER_SUITES, HTTP2_SUITES } from './start-checks.js'
-export { flagDocs } from './flag-docs.js'
+
 export {
   type LookupHost,
   clusterText,
@@ -18,29 +17,19 @@ export {
 export { MEMORY_BYTES_MIN } from './memory-limit.js'
 export { BUILD_LINES, SERVER_VERSION } from './help.js'
 export { suggestionFor } from './suggestion.js'
-export { type Platform, UNKNOWN_PLATFORM, loadConfig } from './load-config.js'
+export { UNKNOWN_PLATFORM, loadConfig } from './load-config.js'
 export type { ConfigOutcome, ExitOutcome, LogLine, RunOutcome } from './outcome.js'
-export type {
-  AuthTokenConfig,
-  CompactionPolicy,
-  LogRotation,
-  LoggingConfig,
-  ServerConfig,
-  TlsConfig,
-  TlsFiles,
-} from './server-config.js'
+export type { LoggingConfig, ServerConfig, TlsFiles } from './server-config.js'
 export {
   type ListenUrl,
   canonicalHost,
   isIp,
   isTls,
-  isUnix,
   joinHostPort,
   parseCluster,
   parseListenUrl,
   parsePeerUrls,
   parseUrlList,
-  socketPath,
   splitHostPort,
   urlTexts,
 } from './urls.js'

@@ -107,7 +107,7 @@ export interface LoggingConfig {
   readonly rotation: LogRotation | undefined
 }
 
-export interface TracingConfig {
+interface TracingConfig {
   readonly enabled: boolean
   /** Target of the collector for gRPC. */
   readonly address: string

@@ -4,7 +4,7 @@ import type { Environment } from './environment.js'
 import { type Platform, UNKNOWN_PLATFORM, loadConfig } from './load-config.js'
 import type { ConfigOutcome, ExitOutcome, LogLine, RunOutcome } from './outcome.js'
 
-export const noFiles = (path: string): Uint8Array => {
+const noFiles = (path: string): Uint8Array => {
   throw Object.assign(new Error(`no file ${path}`), { code: 'ENOENT' })
 }
 

@@ -5,7 +5,7 @@ import { compareText } from './go-text.js'
 
 export { canonicalHost, isIp, joinHostPort, splitHostPort } from '../../base/index.js'
 
-export type Scheme = 'http' | 'https' | 'unix' | 'unixs'
+type Scheme = 'http' | 'https' | 'unix' | 'unixs'
 
 /** One URL of a flag's list. Frozen. */
 export interface ListenUrl {

@@ -58,7 +58,7 @@ function sizeIn(text: string | undefined): number {
 }
 
 /** The discovery service does not admit this member to the cluster. The message is etcd's. */
-export class JoinRefused extends Error {
+class JoinRefused extends Error {
   override readonly name = 'JoinRefused'
 }
 

@@ -5,7 +5,13 @@ import { errorText } from '../../base/index.js'
 import { Client, type TlsHandshake, parseEndpoint } from '../../client/index.js'
 import { splitHostPort } from '../config/index.js'
 import type { Clock, LogFields, Logger } from '../../env/index.js'
-import { type DiscoveryParts, type Registration, type Registered, joinCluster, registerAndList } from './join-cluster.js'
+import {
+  type DiscoveryParts,
+  type Registration,
+  type Registered,
+  joinCluster,
+  registerAndList,
+} from './join-cluster.js'
 import { RemoteDiscoveryService } from './service.js'
 
 type HostCredentials = (host: string) => TlsHandshake

@@ -6,7 +6,7 @@ import { type PageSink, TreeShape } from './tree-shape.js'
 
 /** Page of the free list, which is empty. Pages 0 and 1 are the metas. */
 export const FREELIST_PAGE = 2
-export const FIRST_PAGE = 3
+const FIRST_PAGE = 3
 const PAGE_BYTES = 4096
 /** Larger pages could hold more elements than their count field can express. */
 const WRITTEN_PAGE_BYTES_MAX = 65_536

@@ -3,8 +3,8 @@
 
 import { MalformedRecord } from './errors.js'
 
-export const WIRE_VARINT = 0
-export const WIRE_BYTES = 2
+const WIRE_VARINT = 0
+const WIRE_BYTES = 2
 
 export const varintSizeOfId = (value: bigint): number => {
   let size = 1

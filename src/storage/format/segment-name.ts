@@ -10,7 +10,7 @@ export interface SegmentName {
 export const segmentName = (sequence: number, index: number): string => `${hex16(sequence)}-${hex16(index)}.wal`
 
 /** Returns undefined for names of other files. */
-export const parseSegmentName = (name: string): SegmentName | undefined => {
+const parseSegmentName = (name: string): SegmentName | undefined => {
   const match = /^([0-9a-f]{16})-([0-9a-f]{16})\.wal$/.exec(name)
   if (match === null) return undefined
   const sequence = Number.parseInt(match[1]!, 16)

@@ -11,7 +11,7 @@
 import { hexId, memberId, type MemberId } from '../../base/index.js'
 import { MalformedRecord } from '../format/errors.js'
 
-export interface SnapshotMember {
+interface SnapshotMember {
   readonly id: MemberId
   readonly peerUrls: readonly string[]
   readonly isLearner: boolean

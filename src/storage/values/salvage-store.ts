@@ -105,7 +105,12 @@ export class SalvagedStore {
       throw error
     }
     await catalogue.close()
-    return new SalvagedStore(directory, options, new StoreFileCorrupt(directory, 'LevelDB has lost all its rows'), false)
+    return new SalvagedStore(
+      directory,
+      options,
+      new StoreFileCorrupt(directory, 'LevelDB has lost all its rows'),
+      false,
+    )
   }
 
   /**
@@ -169,7 +174,8 @@ export class SalvagedStore {
       const bytes = Buffer.allocUnsafe(end - start)
       const row = readRecord(bytes.subarray(0, file.readNow(bytes, start)), 0, bytes.length, seedOf(number, start))
       const value = row && this.#valueOf(row, false)
-      if (value === undefined) throw new StoreFileCorrupt(`${stem}.val`, `the record at offset ${start} has just changed`)
+      if (value === undefined)
+        throw new StoreFileCorrupt(`${stem}.val`, `the record at offset ${start} has just changed`)
       return value
     }
   }

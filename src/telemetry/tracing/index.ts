@@ -1,1 +1,1 @@
-export { Tracing, type TracingOptions } from './tracing.js'
+export { Tracing } from './tracing.js'

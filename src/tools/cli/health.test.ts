@@ -62,7 +62,10 @@ t.test('the exit code tells whether the member is healthy', async (t) => {
     stderr: '',
   })
   t.same(await run([`${url}/livez?verbose`]), { code: 1, stdout: '', stderr: '/livez?verbose\n' })
-  t.match(await run([`${url}/stuck`, '--command-timeout=20ms']), { code: 1, stderr: /\/stuck: no response within 20 ms/ })
+  t.match(await run([`${url}/stuck`, '--command-timeout=20ms']), {
+    code: 1,
+    stderr: /\/stuck: no response within 20 ms/,
+  })
 })
 
 t.test('takes the endpoints, flags and variables of status', async (t) => {

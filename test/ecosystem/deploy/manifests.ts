@@ -13,7 +13,7 @@ interface Named {
   readonly name: string
 }
 
-export interface Container {
+interface Container {
   readonly command: readonly string[]
   readonly startupProbe?: Probe
   readonly readinessProbe?: Probe
@@ -21,7 +21,7 @@ export interface Container {
   readonly volumeMounts?: readonly Named[]
 }
 
-export interface PodSpec {
+interface PodSpec {
   readonly containers: readonly Container[]
   readonly volumes?: readonly (Named & { readonly secret?: { readonly secretName: string } })[]
 }

@@ -81,7 +81,8 @@ const read = async (from: string, { flags = [], laterMs = HOUR_MS, meanwhile }: 
     onProgress: () => undefined,
   })
   await state.read('begin a cluster')
-  if (last.startsWith('waits') !== ((await state.describe()) === UNREAD)) throw new Error(`another state after: ${last}`)
+  if (last.startsWith('waits') !== ((await state.describe()) === UNREAD))
+    throw new Error(`another state after: ${last}`)
   return last
 }
 

@@ -368,7 +368,8 @@ t.test('archives to a bucket', { skip: missingObjectStorage() }, async (t) => {
     const caughtUp = (): Promise<unknown> =>
       waitFor(
         'the whole archive',
-        async () => (await listTimelines(await Archive.open(store))).some((span) => span.lastRevision >= model.revision),
+        async () =>
+          (await listTimelines(await Archive.open(store))).some((span) => span.lastRevision >= model.revision),
         { timeoutMs: 30_000, intervalMs: 200, detail: () => archivers.log.slice(-4000) },
       )
     await caughtUp()

@@ -13,7 +13,7 @@ import { SlowDisk } from './slow-disk.js'
 /**
  * Small keys under `k/`, all on one lease; large values under `large/`; leases without keys; watchers of one stream.
  */
-export const SIZES = { keys: 60_000, largeValues: 64, largeBytes: 128 * 1024, leases: 40_000, watchers: 40_000 }
+const SIZES = { keys: 60_000, largeValues: 64, largeBytes: 128 * 1024, leases: 40_000, watchers: 40_000 }
 
 const BIG_LEASE = 1n as LeaseId
 const RENEWED_LEASE = 2n as LeaseId

@@ -88,7 +88,7 @@ interface Cluster {
   hasHadLeader: boolean
 }
 
-export class Violation extends Error {
+class Violation extends Error {
   override readonly name = 'Violation'
 }
 

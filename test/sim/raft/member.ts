@@ -30,7 +30,7 @@ export const hashEntry = (hash: number, entry: Entry): number => {
   return h >>> 0
 }
 
-export const encodeImage = (image: Image): Uint8Array =>
+const encodeImage = (image: Image): Uint8Array =>
   Buffer.from(JSON.stringify([image.applied, image.hash, image.removed.map(String)]))
 
 const decodeImage = (snapshot: Snapshot): Image => {

@@ -12,7 +12,7 @@ const PLACES = 5
 const HEALTHY_MS = 300_000
 const CALL_MS = 2_000
 
-export const ROOT = { name: 'root', password: 'secret' }
+const ROOT = { name: 'root', password: 'secret' }
 export const APP = { name: 'app', password: 'secret' }
 
 export interface PlacesOptions {

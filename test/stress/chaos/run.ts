@@ -23,7 +23,7 @@ const LOAD_TIMEOUT_MS = 30_000
 /** A member that is away sometimes misses entries that are dropped. */
 const DEFAULT_FLAGS = ['--snapshot-count=500', '--experimental-snapshot-catchup-entries=500']
 
-export const LIMITS = { electionMaxMs: 3 * ELECTION_TIMEOUT_MS, writeGapMaxMs: 5_000 }
+const LIMITS = { electionMaxMs: 3 * ELECTION_TIMEOUT_MS, writeGapMaxMs: 5_000 }
 
 export interface RunOptions {
   readonly subject: Subject

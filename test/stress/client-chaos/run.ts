@@ -21,7 +21,7 @@ const GROWTH_BYTES_MAX = 8_000_000
 setFlagsFromString('--expose-gc')
 const collectGarbage = runInNewContext('gc') as () => void
 
-export const heapBytes = (): number => {
+const heapBytes = (): number => {
   collectGarbage()
   return process.memoryUsage().heapUsed
 }

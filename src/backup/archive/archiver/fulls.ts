@@ -92,7 +92,11 @@ export const takeFulls = async (options: FullsOptions): Promise<void> => {
  * Returns the revision of the users and roles in the newest snapshot of a timeline, or `live` if that needs no reading.
  * They may have changed while no archiver ran: a new password of its own user always restarts it.
  */
-const archivedAuthRevision = async ({ store, logger }: FullsOptions, timelineId: string, live: number): Promise<number> => {
+const archivedAuthRevision = async (
+  { store, logger }: FullsOptions,
+  timelineId: string,
+  live: number,
+): Promise<number> => {
   if (live <= UNUSED_AUTH_REVISION) return live
   let file: ArchiveReader | undefined
   try {

@@ -96,7 +96,8 @@ export class ArchiveKeyCheck {
         const next = timeline.fulls[i + 1]
         const isGrowing = timeline === current && next === undefined
         let reason = isGrowing ? newest : known.get(full.name)
-        if (!isGrowing && !known.has(full.name)) reason = await refusalOf(archive.fresh(), timeline, full, next, isThorough)
+        if (!isGrowing && !known.has(full.name))
+          reason = await refusalOf(archive.fresh(), timeline, full, next, isThorough)
         if (!isGrowing) verdicts.set(full.name, reason)
         if (reason === undefined) continue
         const toMs = next?.timeMs ?? (await archive.reachOf(timeline)).timeMs
@@ -136,7 +137,8 @@ async function refusalOf(
     if (full !== undefined) await (await archive.store.open(full.name, HEAD_BYTES)).close()
     await archive.scanAll(archive.logsUntil(timeline, next?.timeMs ?? Infinity))
     if (full === undefined) return undefined
-    const last = next === undefined ? (await archive.endOf(timeline)).revision : Math.max(full.revision, next.revision - 1)
+    const last =
+      next === undefined ? (await archive.endOf(timeline)).revision : Math.max(full.revision, next.revision - 1)
     const revision = isThorough ? last : full.revision
     await findPointInTime(archive, { kind: 'revision', revision }, timeline.id)
     await cover(archive, timeline, full, revision)

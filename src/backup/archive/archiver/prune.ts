@@ -19,7 +19,8 @@ export const prune = async ({ store, logger, nowMs, keepMs, currentTimeline }: P
   const archive = await Archive.open(store)
   const oldestMs = nowMs - keepMs
   const removed: string[] = []
-  for (const timeline of archive.timelines) removed.push(...(await outdated(archive, timeline, oldestMs, timeline.id === currentTimeline)))
+  for (const timeline of archive.timelines)
+    removed.push(...(await outdated(archive, timeline, oldestMs, timeline.id === currentTimeline)))
   // Remove snapshots first: a snapshot without its log would look like a restorable point in time.
   removed.sort()
   for (const name of removed) await store.remove(name)
@@ -27,7 +28,12 @@ export const prune = async ({ store, logger, nowMs, keepMs, currentTimeline }: P
   return removed
 }
 
-const outdated = async (archive: Archive, timeline: Timeline, oldestMs: number, isCurrent: boolean): Promise<string[]> => {
+const outdated = async (
+  archive: Archive,
+  timeline: Timeline,
+  oldestMs: number,
+  isCurrent: boolean,
+): Promise<string[]> => {
   // A finished timeline that ended before `oldestMs` is removed as a whole.
   if (!isCurrent && newestNameMs(timeline) < oldestMs && (await archive.reachOf(timeline)).timeMs < oldestMs) {
     return [...timeline.fulls, ...timeline.logs].map(({ name }) => name)

@@ -67,7 +67,10 @@ const RAW_WATCH = {
   kind: etcdserverpb.WatchService.methods.watch.kind,
   request: etcdserverpb.WatchRequestCodec,
   response: {
-    decode: (bytes: Uint8Array): RawWatchResponse => ({ bytes, response: etcdserverpb.WatchResponseCodec.decode(bytes) }),
+    decode: (bytes: Uint8Array): RawWatchResponse => ({
+      bytes,
+      response: etcdserverpb.WatchResponseCodec.decode(bytes),
+    }),
     encode: ({ bytes }: RawWatchResponse) => bytes,
   },
 }

@@ -1,3 +1,3 @@
-export { type BucketOptions, S3Bucket } from './bucket.js'
-export { type ClientSettings, connectS3 } from './client.js'
-export { type S3Options, S3Store } from './store.js'
+export { S3Bucket } from './bucket.js'
+export { connectS3 } from './client.js'
+export { S3Store } from './store.js'

@@ -49,7 +49,10 @@ export interface TokenKeeper {
 }
 
 export interface PasswordHasher {
-  /** Returns a bcrypt hash as stored in `authpb.User`. @throws PasswordRefused */
+  /**
+   * Returns a bcrypt hash as stored in `authpb.User`.
+   * @throws PasswordRefused
+   */
   hash(password: string): Promise<Uint8Array>
   /**
    * Compares a password. For an unknown user `hash` is undefined: the result is false and takes as long as for a wrong

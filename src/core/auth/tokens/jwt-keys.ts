@@ -24,14 +24,15 @@ export interface JwtKeys {
 }
 
 /** Thrown for keys that can neither sign nor verify tokens. */
-export class UnusableKeys extends Error {
+class UnusableKeys extends Error {
   override readonly name = 'UnusableKeys'
 }
 
 export const isSignMethod = (name: string): boolean => FAMILIES.has(name)
 
 /**
- * Parses key files; empty bytes stand for a missing file. `method` must satisfy `isSignMethod`. @throws UnusableKeys
+ * Parses key files; empty bytes stand for a missing file. `method` must satisfy `isSignMethod`.
+ * @throws UnusableKeys
  */
 export function jwtKeys(method: string, privateFile: Uint8Array, publicFile: Uint8Array): JwtKeys {
   const family = FAMILIES.get(method)

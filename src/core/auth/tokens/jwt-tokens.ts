@@ -32,7 +32,10 @@ interface KeyFiles {
   readonly privateFile: Uint8Array
 }
 
-/** Reads the keys and watches their files. @throws Error with etcd's text when the options cannot work. */
+/**
+ * Reads the keys and watches their files.
+ * @throws Error with etcd's text when the options cannot work.
+ */
 export async function openJwtTokens(options: JwtOptions, seams: JwtSeams): Promise<TokenKeeper> {
   try {
     const files = await readOptions(options, seams)

@@ -5,7 +5,7 @@ import type { Checked } from './api.js'
 /** Beyond it the entry that was verified first is evicted, and verified again at its next use. */
 export const REMEMBERED_TOKENS_MAX = 10_000
 /** Longer tokens are verified each time: together with `REMEMBERED_TOKENS_MAX` this limits the memory. */
-export const REMEMBERED_TOKEN_CHARS_MAX = 4_096
+const REMEMBERED_TOKEN_CHARS_MAX = 4_096
 
 interface Remembered {
   readonly checked: Checked

@@ -1,6 +1,6 @@
-// Random tokens that every member knows because they are derived from the log: 16 letters, a dot, an index. etcd members
-// take the index before the login's entry, ours that of the entry itself, so a token is valid with either. They are kept only
-// in memory, for a time after their last use on this member.
+// Random tokens that every member knows because they are derived from the log: 16 letters, a dot, an index. etcd
+// members take the index before the login's entry, ours that of the entry itself, so a token is valid with either. They
+// are kept only in memory, for a time after their last use on this member.
 
 import type { Clock, Random } from '../../../env/index.js'
 import type { Checked, Grant, TokenKeeper } from './api.js'
@@ -20,9 +20,9 @@ export interface SimpleTokensOptions {
 }
 
 /** Beyond it the least recently used token is evicted, approximately. */
-export const SIMPLE_TOKENS_MAX = 100_000
+const SIMPLE_TOKENS_MAX = 100_000
 /** Maximum of requests that wait for their token's entry; more are refused. */
-export const TOKEN_WAITS_MAX = 10_000
+const TOKEN_WAITS_MAX = 10_000
 
 const LETTERS = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ'
 const PREFIX_LENGTH = 16
@@ -133,7 +133,9 @@ export class SimpleTokens implements TokenKeeper {
     return owner.checked
   }
 
-  /** Finds the entry of a token with etcd's index. It is kept under that from then on, so that the next check is fast. */
+  /**
+   * Finds the entry of a token with etcd's index. It is kept under that from then on, so that the next check is fast.
+   */
   #rename(token: string, index: number): Entry | undefined {
     const prefix = token.slice(0, token.indexOf('.'))
     const known = tokenText({ prefix, index: index + 1 })

@@ -54,7 +54,10 @@ export class Chores {
     this.#onWork()
   }
 
-  /** Continues the chores in rotation, and renews the allowance. @throws the rejection of an awaited promise. */
+  /**
+   * Continues the chores in rotation, and renews the allowance.
+   * @throws the rejection of an awaited promise.
+   */
   run(budget: number): void {
     if (this.#failure !== undefined) throw this.#failure.error
     this.#left = budget

@@ -28,11 +28,14 @@ export interface WatchSource {
   readonly revision: number
   /** Revision of the last compaction; 0 or negative when there was none. Never above `revision`. */
   readonly compactRevision: number
-  /** Returns the encoded mvccpb.KeyValue of the key before the change's revision, valid until the next read; undefined without one. */
+  /**
+   * Returns the encoded mvccpb.KeyValue of the key before the change's revision, valid until the next read; undefined
+   * without one.
+   */
   tryPrevious(change: ChangedKey): Uint8Array | undefined | typeof COLD
   /**
-   * Like `tryPrevious` for the first of `changes`: at least one, and as many as may be fetched together. The results are
-   * frozen.
+   * Like `tryPrevious` for the first of `changes`: at least one, and as many as may be fetched together. The results
+   * are frozen.
    */
   fetchPrevious(changes: readonly ChangedKey[]): Promise<(Uint8Array | undefined)[]>
   /**

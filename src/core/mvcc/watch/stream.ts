@@ -153,7 +153,9 @@ export class HubStream implements EventStream {
     if (watcher !== undefined && !this.#closed) this.#sendControl(this.#remove(watcher, ''))
   }
 
-  /** Cancels a watcher whose permission is gone, and returns false for it. Checks once for each change of permissions. */
+  /**
+   * Cancels a watcher whose permission is gone, and returns false for it. Checks once for each change of permissions.
+   */
   confirm(watcher: Watcher): boolean {
     const host = this.#host
     if (watcher.permissionEpoch === host.permissionEpoch) return true

@@ -26,7 +26,7 @@ const LETTERS = new Map<number, string>([
   [ConfChangeType.ConfChangeUpdateNode, 'u'],
 ])
 
-export const describeChange = (change: ConfChangeV2): string => {
+const describeChange = (change: ConfChangeV2): string => {
   const list = change.changes.map(({ type, nodeId }) => `${LETTERS.get(type)}${nodeId}`).join(' ')
   const transition =
     change.transition === ConfChangeTransition.ConfChangeTransitionJointExplicit

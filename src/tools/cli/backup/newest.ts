@@ -95,7 +95,9 @@ const checkNames = async (store: Store): Promise<void> => {
   const remedy = others.some((name) => name.endsWith('.db'))
     ? 'a snapshot file is restored by `quorate snapshot restore`'
     : 'name the directory with the full-*.db files'
-  throw new Error(`${store.location} holds no archive, but ${named}; ${remedy}. An empty cluster needs an empty directory`)
+  throw new Error(
+    `${store.location} holds no archive, but ${named}; ${remedy}. An empty cluster needs an empty directory`,
+  )
 }
 
 const withStore = async <T>(from: string, use: (store: Store) => Promise<T>): Promise<T> => {

@@ -46,7 +46,10 @@ t.test('describes what was restored and what is missing', async (t) => {
   )
   const at = (minute: number) => ({ kind: 'time', timeMs: START_MS + minute * MINUTE_MS }) as const
   t.notMatch(summaryOf(pointOf(), at(10.1), timelines, 'x.db'), /Nothing is known/)
-  t.match(summaryOf(pointOf(), at(11), timelines, 'x.db'), /Nothing is known of the time from 2026-01-31T00:10:00.000Z on/)
+  t.match(
+    summaryOf(pointOf(), at(11), timelines, 'x.db'),
+    /Nothing is known of the time from 2026-01-31T00:10:00.000Z on/,
+  )
 })
 
 t.test('names other histories with the same point in time', async (t) => {

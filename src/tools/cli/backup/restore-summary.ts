@@ -1,6 +1,11 @@
 // Summary of a restore, with everything that its user should know about the restored point in time.
 
-import { isoTime, type OpenPointInTime, type TimelineRange, type RecoveryTarget } from '../../../backup/archive/index.js'
+import {
+  isoTime,
+  type OpenPointInTime,
+  type TimelineRange,
+  type RecoveryTarget,
+} from '../../../backup/archive/index.js'
 
 /** Without changes an archiver records at this interval that nothing is missing, possibly with a small delay. */
 const KNOWN_AFTER_MS = 15_000

@@ -120,9 +120,9 @@ export class HandMade implements History {
   }
 }
 
-export const EVERYTHING = { key: 'a', end: 'z' }
+const EVERYTHING = { key: 'a', end: 'z' }
 
-export const requestOf = (words: string): Request => ({
+const requestOf = (words: string): Request => ({
   then: words.split(' ').map((word): Action => {
     if (word.startsWith('-')) return { type: 'delete', key: word.slice(1) }
     const [key, value] = word.split('=') as [string, string]

@@ -11,7 +11,7 @@ export const checkWatches = (segments: readonly WatchSegment[], truth: Truth): V
   segments.flatMap((segment) => new SegmentCheck(segment, truth).run())
 
 /** Returns the changes that pass a filter, from a revision on. */
-export const matching = (truth: Truth, filter: WatchFilter, from: number): Change[] => {
+const matching = (truth: Truth, filter: WatchFilter, from: number): Change[] => {
   const found: Change[] = []
   for (let revision = Math.max(2, from); revision <= truth.revision; revision++)
     found.push(...truth.changesAt(revision).filter((change) => matches(filter, change.type, change.kv.key)))
@@ -22,7 +22,7 @@ const matches = (filter: WatchFilter, type: 'put' | 'delete', key: string): bool
   inRange(filter, key) && !(type === 'put' ? filter.noPut : filter.noDelete)
 
 /** Returns the first revision that a segment must contain; undefined when it was never created. */
-export const firstRevisionOf = ({ startRevision, createdRevision }: WatchSegment): number | undefined => {
+const firstRevisionOf = ({ startRevision, createdRevision }: WatchSegment): number | undefined => {
   if (startRevision !== 0) return startRevision
   return createdRevision === undefined ? undefined : createdRevision + 1
 }

@@ -10,7 +10,7 @@ import { waitFor } from '../../../support/wait.js'
 import type { ReferenceVersion } from '../../../support/reference-etcd.js'
 import { Network } from './network.js'
 
-export const HEARTBEAT_MS = 100
+const HEARTBEAT_MS = 100
 export const ELECTION_TIMEOUT_MS = 1000
 
 const PROBE_TIMEOUT_MS = 500
