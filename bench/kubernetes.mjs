@@ -52,7 +52,7 @@ for (const need of ['go', 'openssl', kinds.includes('etcd') && 'etcd 3.7', ...se
 
 const workbench = new Workbench()
 const lab = workbench.own(new CertificateLab())
-lab.authority('ca')
+lab.createCa('ca')
 for (const name of ['server', 'client']) lab.certificate('ca', name)
 const generator = join(workbench.directory(), 'kubernetes-load')
 execFileSync('go', ['build', '-o', generator, '.'], {
