@@ -61,7 +61,7 @@ import { OPTIONS_OF, checkLease, checkRevision, checked, checkedClose } from './
 import { hasCode } from './retry.js'
 import { elect, lock, tryLock } from './turn.js'
 import { txnOf } from './txn.js'
-import { Watcher } from './watch.js'
+import { ClientWatch } from './watch.js'
 
 const { KVService } = etcdserverpb
 const PAGE_SIZE = 1000
@@ -155,15 +155,15 @@ export class LinkedClient implements EtcdClient {
   }
 
   watch(key: Data, options?: WatchOptions): Watch {
-    return new Watcher(this.#links, one(key), checked(options, OPTIONS_OF.watch))
+    return new ClientWatch(this.#links, one(key), checked(options, OPTIONS_OF.watch))
   }
 
   watchPrefix(prefix: Data, options?: WatchOptions): Watch {
-    return new Watcher(this.#links, prefixOf(prefix), checked(options, OPTIONS_OF.watch))
+    return new ClientWatch(this.#links, prefixOf(prefix), checked(options, OPTIONS_OF.watch))
   }
 
   watchAll(keys: Keys, options?: WatchOptions): Watch {
-    return new Watcher(this.#links, rangeOf(keys), checked(options, OPTIONS_OF.watch))
+    return new ClientWatch(this.#links, rangeOf(keys), checked(options, OPTIONS_OF.watch))
   }
 
   follow(prefix: Data, options?: FollowOptions): Promise<LiveMap> {

@@ -8,7 +8,7 @@ import type { Links } from './links.js'
 import { OPTIONS_OF, checked } from './options.js'
 import { keyValueIn, rangeRequest } from './requests.js'
 import { persist } from './retry.js'
-import { Watcher } from './watch.js'
+import { ClientWatch } from './watch.js'
 
 /**
  * Every key of a queue has a lease. One without would block the queue for ever.
@@ -56,7 +56,7 @@ export async function* observe(
     const keys = leader === undefined ? prefixOf(`${name}/`) : one(leader.keyBytes)
     let isClosed = true
     try {
-      for await (const { type, previous: _, ...found } of new Watcher(links, keys, { signal }, { after: position })) {
+      for await (const { type, previous: _, ...found } of new ClientWatch(links, keys, { signal }, { after: position })) {
         isClosed = leader !== undefined && type === 'put'
         if (!isClosed) break
         yield (told = found)

@@ -12,7 +12,7 @@ import { OPTIONS_OF, checked } from './options.js'
 import { keyValuesIn, rangeRequest } from './requests.js'
 import { persist } from './retry.js'
 import { shared } from './signals.js'
-import { Watcher } from './watch.js'
+import { ClientWatch } from './watch.js'
 
 const PAGE_SIZE = 1000
 const ESCAPED_BYTE = 0xdc00
@@ -178,7 +178,7 @@ class WatchedMap implements LiveMap {
 
   /** Applies changes until the watch ends. */
   async #watch(after: HistoryPosition): Promise<void> {
-    const watch = new Watcher(this.#links, this.#keys, { signal: this.signal }, { after })
+    const watch = new ClientWatch(this.#links, this.#keys, { signal: this.signal }, { after })
     let changes: WatchEvent[] = []
     for await (const change of watch) {
       changes.push(change)

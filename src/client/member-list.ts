@@ -25,7 +25,7 @@ const PROOF_TTL_S = 5
 
 const { ClusterService, LeaseService, MemberListRequest } = etcdserverpb
 
-export interface DiscoveryParts {
+export interface MemberListParts {
   readonly links: ServerLinks
   readonly linkTo: (endpoint: string) => Link
   readonly random: Random
@@ -33,14 +33,14 @@ export interface DiscoveryParts {
 }
 
 export class MemberDiscovery {
-  readonly #parts: DiscoveryParts
+  readonly #parts: MemberListParts
   /** Links to members, by endpoint. */
   #found = new Map<string, Link>()
   #refreshedMs = 0
   #isRefreshing = false
   #timer: Timer | undefined
 
-  constructor(parts: DiscoveryParts) {
+  constructor(parts: MemberListParts) {
     this.#parts = parts
   }
 

@@ -29,7 +29,7 @@ import { OwnKey, type QueueKey } from './queue-key.js'
 import { comparesOf, keyValueIn, operationOf } from './requests.js'
 import { type Persistence, hasCode, persist } from './retry.js'
 import { shared, untilFirstOf } from './signals.js'
-import { Watcher } from './watch.js'
+import { ClientWatch } from './watch.js'
 
 const { KVService, TxnRequest } = etcdserverpb
 const TTL_S = 10
@@ -295,7 +295,7 @@ class Turn {
     { signal, isBackground = false }: Persistence,
   ): Promise<boolean> {
     try {
-      for await (const _ of new Watcher(this.#links, one(key), { signal, only: 'delete' }, { after, isBackground })) {
+      for await (const _ of new ClientWatch(this.#links, one(key), { signal, only: 'delete' }, { after, isBackground })) {
         return true
       }
     } catch (error) {

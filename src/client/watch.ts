@@ -75,7 +75,7 @@ type State =
 const DISCONNECTED: State = { name: 'disconnected' }
 const ENDED: State = { name: 'ended' }
 
-export class Watcher implements Watch, Follower {
+export class ClientWatch implements Watch, Follower {
   readonly ready: Promise<number>
   readonly #links: Links
   readonly #keys: KeyRange

@@ -88,7 +88,7 @@ export interface CallMetadata {
   get(name: string): string | undefined
 }
 
-export interface Call {
+export interface ServerCall {
   readonly metadata: CallMetadata
   /** Address and port of the client, for logs. */
   readonly peer: string
@@ -100,7 +100,7 @@ export interface Call {
   readonly deadlineMs: number | undefined
 }
 
-export interface UnaryCall<Res> extends Call {
+export interface UnaryCall<Res> extends ServerCall {
   /** Whether the client is gone or its deadline has passed: a response would be lost. */
   readonly canceled: boolean
   /** Sends the response; only the first call of `respond` or `fail` has an effect. `message` is frozen. */
@@ -110,7 +110,7 @@ export interface UnaryCall<Res> extends Call {
   onCancel(listener: (cause: CancelCause) => void): void
 }
 
-export interface StreamCall<Res> extends Call {
+export interface StreamCall<Res> extends ServerCall {
   /**
    * Queues one message, in order. False once `bufferedBytes` is above the transport's high-water mark: the caller then
    * waits for `onDrain` before it sends more. Messages are never dropped while the stream is open, and ignored after

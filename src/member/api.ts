@@ -5,7 +5,7 @@
 
 import type { Index, Key, LeaseId, MemberId, Term } from '../base/index.js'
 import type { ApplyOutcome } from '../core/apply/index.js'
-import type { Call, Caller, LogEntry, Status } from '../env/index.js'
+import type { ServerCall, Caller, LogEntry, Status } from '../env/index.js'
 import type { WatchSink } from '../core/mvcc/index.js'
 import type { etcdserverpb, raftpb } from '../proto/index.js'
 
@@ -75,7 +75,7 @@ export interface MemberApi {
    * call is allowed. All other methods with a `caller` check it themselves.
    */
   check(request: object, caller: Caller): Status | undefined
-  readonly auth: AuthApi
+  readonly auth: MemberAuthApi
   /**
    * Proposes a request and waits until it is applied here. `request` is owned; the member sets its header and id. The
    * member also enforces the backlog and size limits and the timeout, with etcd's errors.
@@ -106,11 +106,11 @@ export interface MemberApi {
   openWatch(sink: WatchSink, caller: Caller): WatchRequests
 
   readonly leases: LeaseApi
-  readonly cluster: ClusterApi
+  readonly cluster: MemberClusterApi
 
   /** Returns the members in no particular order; owned. */
   members(): etcdserverpb.Member[]
-  status(): MemberStatus
+  status(): OwnStatus
   /** Returns a checksum of the whole backend, for tests of clusters. */
   hash(): Promise<number>
   /** Hashes the keys at `revision`; 0 is the newest. */
@@ -134,17 +134,17 @@ export interface ClientSnapshotBlob {
   readonly version: string
 }
 
-export interface AuthApi {
+export interface MemberAuthApi {
   /**
    * Identifies the caller of `call`. Returns undefined when the token needs a longer check: use `callerLater`. With
    * authentication off every caller is anonymous.
    */
-  callerNow(call: Call): Caller | undefined
+  callerNow(call: ServerCall): Caller | undefined
   /**
    * Identifies the caller, waiting for a token that is not known here yet. Never rejects. Abort `gaveUp` to stop
    * waiting.
    */
-  callerLater(call: Call, gaveUp: AbortSignal): Promise<Caller>
+  callerLater(call: ServerCall, gaveUp: AbortSignal): Promise<Caller>
   /** Checks a password and returns a token. Abort `gaveUp` to stop waiting. */
   authenticate(name: string, password: string, gaveUp: AbortSignal): Promise<etcdserverpb.AuthenticateResponse | Status>
   /** Like `propose`, for requests of the Auth service. Passwords are hashed first. */
@@ -174,7 +174,7 @@ export interface LeaseApi {
 }
 
 /** Changes membership and leadership. Each change goes through the log and fails like a proposal. */
-export interface ClusterApi {
+export interface MemberClusterApi {
   /** `peerUrls` are valid and sorted. */
   add(peerUrls: readonly string[], isLearner: boolean): Promise<MemberAddOutcome>
   remove(id: MemberId): Promise<MembersOutcome>
@@ -279,7 +279,7 @@ export interface WatchRequests {
 }
 
 /** Fields of the response to `Maintenance.Status`. */
-export interface MemberStatus {
+export interface OwnStatus {
   /** `major.minor.patch` of the server. */
   readonly version: string
   /** Size of the backend, and the part of it in use. */

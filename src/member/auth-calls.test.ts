@@ -10,7 +10,7 @@ import {
   enableAuth,
   grantRole,
 } from '../core/auth/index.js'
-import { ANONYMOUS, type Call, type Caller, type Status, UNKNOWN, silentLogger } from '../env/index.js'
+import { ANONYMOUS, type ServerCall, type Caller, type Status, UNKNOWN, silentLogger } from '../env/index.js'
 import { authpb, errors, etcdserverpb, quoratepeer } from '../proto/index.js'
 import { AuthCalls } from './auth-calls.js'
 import type { ReadWaiter } from './api.js'
@@ -104,7 +104,7 @@ const setUp = ({ isEnabled = true, certificatesNameUsers = false } = {}) => {
   return { authStore, tokens, proposals, state, calls, logged }
 }
 
-const call = (metadata: Record<string, string>, commonName?: string): Call => ({
+const call = (metadata: Record<string, string>, commonName?: string): ServerCall => ({
   metadata: { get: (name) => metadata[name] },
   peer: 'test',
   deadlineMs: undefined,
@@ -117,7 +117,7 @@ t.test('a token takes precedence over a certificate; without authentication ever
   const { calls, tokens, authStore } = setUp({ certificatesNameUsers: true })
   tokens.set('good', { name: 'ann', authRevision: 3 })
   const bob: Caller = { kind: 'user', name: 'bob', authRevision: authStore.revision }
-  const rows: readonly (readonly [Call, Caller])[] = [
+  const rows: readonly (readonly [ServerCall, Caller])[] = [
     [call({}), ANONYMOUS],
     [call({ token: 'good' }), ann],
     [call({ authorization: 'good' }), ann],

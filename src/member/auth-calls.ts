@@ -11,9 +11,9 @@ import {
   keepsWiderPermission,
   reordersPermissions,
 } from '../core/auth/index.js'
-import { ANONYMOUS, type Call, type Caller, type Clock, type Logger, type Status, UNKNOWN } from '../env/index.js'
+import { ANONYMOUS, type ServerCall, type Caller, type Clock, type Logger, type Status, UNKNOWN } from '../env/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
-import type { AuthApi, MemberApi } from './api.js'
+import type { MemberAuthApi, MemberApi } from './api.js'
 import type { Cluster } from './cluster/cluster.js'
 import type { ReadBarrier } from './inflight/read-barrier.js'
 import type { LoginParts } from './member-parts.js'
@@ -40,14 +40,14 @@ const GRANT_ATTEMPTS = 3
 /** Metadata key set by the JSON gateway, whose own certificate says nothing about its client. */
 const THROUGH_GATEWAY = 'grpcgateway-accept'
 
-export class AuthCalls implements AuthApi {
+export class AuthCalls implements MemberAuthApi {
   readonly #host: AuthHost
 
   constructor(host: AuthHost) {
     this.#host = host
   }
 
-  callerNow(call: Call): Caller | undefined {
+  callerNow(call: ServerCall): Caller | undefined {
     const { authStore, login } = this.#host
     if (!authStore.enabled) return ANONYMOUS
     const token = tokenOf(call)
@@ -57,7 +57,7 @@ export class AuthCalls implements AuthApi {
     return checked === undefined ? this.#unknown(token) : { kind: 'user', ...checked }
   }
 
-  async callerLater(call: Call, gaveUp: AbortSignal): Promise<Caller> {
+  async callerLater(call: ServerCall, gaveUp: AbortSignal): Promise<Caller> {
     const token = tokenOf(call)
     if (token === undefined) return this.callerNow(call) ?? UNKNOWN
     const over = new AbortController()
@@ -80,7 +80,7 @@ export class AuthCalls implements AuthApi {
     return UNKNOWN
   }
 
-  #callerByCertificate({ commonName, metadata }: Call): Caller {
+  #callerByCertificate({ commonName, metadata }: ServerCall): Caller {
     const { authStore, login } = this.#host
     if (commonName === undefined || login?.certificatesNameUsers !== true) return ANONYMOUS
     if (metadata.get(THROUGH_GATEWAY) !== undefined) return ANONYMOUS
@@ -239,7 +239,7 @@ function revocationOf({ name, perm }: etcdserverpb.AuthRoleGrantPermissionReques
 }
 
 /** Returns the token that a client sent; undefined without one. */
-export function tokenOf({ metadata }: Pick<Call, 'metadata'>): string | undefined {
+export function tokenOf({ metadata }: Pick<ServerCall, 'metadata'>): string | undefined {
   const token = metadata.get('token') ?? metadata.get('authorization')
   return token?.startsWith(BEARER) === true ? token.slice(BEARER.length) : token
 }

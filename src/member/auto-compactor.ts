@@ -4,7 +4,7 @@
 import type { Clock, Logger, Timer } from '../env/index.js'
 import type { Store } from '../core/mvcc/index.js'
 import { errors } from '../proto/index.js'
-import type { Leadership } from './consensus/leadership.js'
+import type { LeaderTracker } from './consensus/leadership.js'
 import type { Proposer } from './inflight/proposer.js'
 import { compactionRequest } from './requests.js'
 
@@ -12,7 +12,7 @@ export interface CompactorOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly store: Pick<Store, 'revision'>
-  readonly leadership: Pick<Leadership, 'isLeader'>
+  readonly leadership: Pick<LeaderTracker, 'isLeader'>
   readonly proposer: Pick<Proposer, 'submitAsync'>
 }
 

@@ -1,7 +1,7 @@
 export type {
-  AuthApi,
+  MemberAuthApi,
   MemberObserver,
-  ClusterApi,
+  MemberClusterApi,
   DowngradeApi,
   DowngradeOutcome,
   HashKvResponse,
@@ -9,7 +9,7 @@ export type {
   LeaseTimeToLive,
   MemberAddOutcome,
   MemberApi,
-  MemberStatus,
+  OwnStatus,
   MembersOutcome,
   ProposalWaiter,
   ReadWaiter,

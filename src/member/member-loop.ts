@@ -32,7 +32,7 @@ import { Cluster } from './cluster/cluster.js'
 import { reachPeers } from './cluster/peers.js'
 import { Applier, type ApplierListener } from './consensus/applier.js'
 import { HeartbeatGaps } from './consensus/heartbeat-gaps.js'
-import { Leadership } from './consensus/leadership.js'
+import { LeaderTracker } from './consensus/leadership.js'
 import { isLowerVersion } from './cluster/version-rules.js'
 import type { EntryReaders, LogRetention } from './consensus/log-retention.js'
 import { RaftDriver, type RaftObserver } from './consensus/raft-driver.js'
@@ -78,7 +78,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
   readonly barrier: ReadBarrier
   /** Lag of a read replica; undefined on other members. */
   readonly lag: ReplicaLag | undefined
-  readonly leadership: Leadership
+  readonly leadership: LeaderTracker
   readonly committer: BackendCommitter
   readonly proposer: Proposer
   readonly noSpace: NoSpaceAlarm
@@ -158,7 +158,7 @@ export class MemberLoop implements StateMachineListener, RaftObserver, ApplierLi
       isMidEntry: () => machine.isMidEntry,
     }))
     this.lag = options.readReplica && new ReplicaLag({ clock, ids, driver, machine })
-    const leadership = (this.leadership = new Leadership({ self, clock, barrier, tickMs: heartbeatMs }))
+    const leadership = (this.leadership = new LeaderTracker({ self, clock, barrier, tickMs: heartbeatMs }))
     const committer = (this.committer = new BackendCommitter({
       store,
       rows,

@@ -1,6 +1,6 @@
 // Options and parts from which a member is built.
 
-import type { WatchOptions } from './watch-pump.js'
+import type { WatchPumpOptions } from './watch-pump.js'
 import type { PeerSnapshotParts } from './snapshot/peer-snapshots.js'
 import type { AlarmSet, AppliedPoint, Membership, RowBuffer } from '../core/apply/index.js'
 import type { AuthStore, HashNow, PasswordHasher, TokenKeeper } from '../core/auth/index.js'
@@ -68,7 +68,7 @@ export interface MemberOptions {
   readonly corruption: CorruptionOptions
   /** Interval of the leader's check whether a downgrade is complete; 0 disables it. */
   readonly downgradeCheckMs: number
-  readonly watch: WatchOptions
+  readonly watch: WatchPumpOptions
 }
 
 /** Checks credentials and issues tokens. Owned by the caller. */

@@ -11,7 +11,7 @@ import { AuthCalls } from './auth-calls.js'
 import type {
   HashKvResponse,
   MemberApi,
-  MemberStatus,
+  OwnStatus,
   ProposalWaiter,
   ReadWaiter,
   ResultWaiter,
@@ -305,7 +305,7 @@ export class Member implements MemberApi {
     return this.#parts.membership.members().map(memberMessage)
   }
 
-  status(): MemberStatus {
+  status(): OwnStatus {
     const { store, alarms, membership } = this.#parts
     return {
       version: this.#options.serverVersion,

@@ -16,7 +16,7 @@ const PROGRESS_CHECK_MS = 100
 /** Ticks after which watchers are checked although users or roles keep changing. */
 const UNCHECKED_TICKS_MAX = 10
 
-export interface WatchOptions {
+export interface WatchPumpOptions {
   /** Responses to watchers that request fragments are split at this size. */
   readonly fragmentBytes: number
   /** Idle time after which watchers that request progress notifications get one. */
@@ -44,7 +44,7 @@ export class WatchPump {
     clock: Clock
     random: Random
     header: (revision: number) => etcdserverpb.ResponseHeader
-    watch: WatchOptions
+    watch: WatchPumpOptions
   }) {
     this.#clock = options.clock
     this.#store = options.store

@@ -4,13 +4,13 @@
 import { errorText } from '../base/index.js'
 import { type AuthStore, FIRST_REVISION, ROOT } from '../core/auth/index.js'
 import { CallFailed, type LocalChannel, type MethodDescriptor } from '../api/invoker/index.js'
-import { type Call, type Clock, type FileSystem, type EventHistory, MEMBER, type Status, sleep } from '../env/index.js'
+import { type ServerCall, type Clock, type FileSystem, type EventHistory, MEMBER, type Status, sleep } from '../env/index.js'
 import type { Member } from '../member/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import { StartFailed } from './start-failed.js'
 
 const { AuthService } = etcdserverpb
-const ORIGIN: Call = { metadata: { get: () => undefined }, peer: 'member', deadlineMs: undefined }
+const ORIGIN: ServerCall = { metadata: { get: () => undefined }, peer: 'member', deadlineMs: undefined }
 const PAUSE_MS = 100
 /** Pause while waiting for members whose release has no authentication. Each attempt adds a log entry. */
 const UPGRADE_PAUSE_MS = 1000

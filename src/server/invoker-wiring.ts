@@ -3,7 +3,7 @@
 import type { Audit } from '../telemetry/audit/index.js'
 import { Invoker, LocalChannel } from '../api/invoker/index.js'
 import { type ServerConfig, parsePeerUrls } from './config/index.js'
-import type { Call, CallObserver, Caller, Counter, Service } from '../env/index.js'
+import type { ServerCall, CallObserver, Caller, Counter, Service } from '../env/index.js'
 import { GrpcMetrics, STANDARD_METHODS } from '../telemetry/metrics/index.js'
 import type { Member } from '../member/index.js'
 import { type HealthState, RequestGate, coordinationServices, createServices } from '../api/grpc/index.js'
@@ -57,8 +57,8 @@ export function createInvoker(config: ServerConfig, env: ServerEnvironment, part
     onSlowRead: parts.onSlowRead,
     traces,
   })
-  const identify = (call: Call): Caller | undefined => member.auth.callerNow(call)
-  const identifyLater = (call: Call, gaveUp: AbortSignal): Promise<Caller> => member.auth.callerLater(call, gaveUp)
+  const identify = (call: ServerCall): Caller | undefined => member.auth.callerNow(call)
+  const identifyLater = (call: ServerCall, gaveUp: AbortSignal): Promise<Caller> => member.auth.callerLater(call, gaveUp)
   // Services that build on others call them like a client, but do not count as clients in the metrics.
   const innerOptions = { gate: openGate(), requests: log, identify, identifyLater, services: basic, clock }
   const inner = audit?.invoker(innerOptions, 'services') ?? new Invoker(innerOptions)

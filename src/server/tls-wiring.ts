@@ -29,7 +29,7 @@ export interface PeerTls {
   readonly dial: PeerDialTls
 }
 
-export interface ClientTls {
+export interface ClientPortTls {
   readonly listen: TlsSettings | undefined
   /** Like `listen`, but also compares names in certificates with addresses. */
   readonly metrics: TlsSettings | undefined
@@ -67,7 +67,7 @@ export async function openPeerTls(config: ServerConfig, parts: TlsParts): Promis
  * Differs: unusable files end the start here; etcd detects them when its member already runs.
  * @throws StartFailed
  */
-export async function openClientTls(config: ServerConfig, parts: TlsParts): Promise<ClientTls> {
+export async function openClientTls(config: ServerConfig, parts: TlsParts): Promise<ClientPortTls> {
   const { logger } = parts
   const clientUrls = [...config.listenClientUrls, ...config.listenClientHttpUrls]
   const files = await effectiveFiles('client', config, clientUrls, parts)

@@ -11,7 +11,7 @@ import { restoreMember } from '#src/server/import/index.js'
 import { directoriesIn } from '#src/server/import/testing.js'
 import { encodeKeyValue } from '#src/proto/index.js'
 import {
-  type Row,
+  type LeafRow,
   createWal,
   encodeRevisionKey,
   hasWal,
@@ -34,7 +34,7 @@ const START = {
   token: 'token',
 } satisfies FirstStart
 
-const revisionRows: Row[] = Array.from({ length: REVISIONS }, (_, i) => ({
+const revisionRows: LeafRow[] = Array.from({ length: REVISIONS }, (_, i) => ({
   key: encodeRevisionKey(i + 2, 0, false),
   value: encodeKeyValue(keyOf(Buffer.from(`k${i}`)), i + 2, i + 2, 1, Buffer.alloc(9000, i), NO_LEASE),
 }))

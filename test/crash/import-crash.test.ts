@@ -10,7 +10,7 @@ import { appliedRows } from '#src/member/snapshot/testing.js'
 import { IDS, WAL_OPTIONS, databaseOf, metaRows, directoriesIn, writeDirectory } from '#src/server/import/testing.js'
 import { quickClock } from '#src/env/testing.js'
 import { encodeKeyValue } from '#src/proto/index.js'
-import { type Row, encodeMemberRow, encodeRevisionKey, openWal } from '#src/storage/index.js'
+import { type LeafRow, encodeMemberRow, encodeRevisionKey, openWal } from '#src/storage/index.js'
 import { runDiskSteps } from '../support/disk-steps.js'
 import { SimDirectories } from '../support/sim-directories.js'
 import { SimFileSystem, untilCrash } from '../support/sim-file-system.js'
@@ -22,7 +22,7 @@ const PLACES = directoriesIn(MEMBER)
 const DATABASE = `${PLACES.snapDir}/db`
 const APPLIED = 5
 
-const revisionRows = (count: number): Row[] =>
+const revisionRows = (count: number): LeafRow[] =>
   Array.from({ length: count }, (_, i) => ({
     key: encodeRevisionKey(i + 2, 0, false),
     value: encodeKeyValue(keyOf(Buffer.from(`k${i}`)), i + 2, i + 2, 1, Buffer.alloc(9000, i), NO_LEASE),

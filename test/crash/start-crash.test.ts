@@ -21,7 +21,7 @@ import { MemoryBudget } from '#src/server/memory-budget.js'
 import { Resources } from '#src/server/resources.js'
 import { StoreMemory } from '#src/server/store-memory.js'
 import {
-  type Row,
+  type LeafRow,
   encodeMemberRow,
   encodeRevisionKey,
   isEncrypted,
@@ -130,7 +130,7 @@ async function ofFormat1(machine: Machine): Promise<void> {
   const clock = new HandClock({ turns: 'process' })
   const store = await openDiskStore(STORE, { fs, clock, logger: silentLogger, hintOf, openCatalogue: catalogue })
   const rows: BackendRow[] = []
-  const meta: Row[] = []
+  const meta: LeafRow[] = []
   for (const bucket of BUCKETS) {
     for await (const slice of store.scan(bucket, EMPTY_BYTES, undefined)) {
       if (bucket === 'meta') meta.push(...slice)

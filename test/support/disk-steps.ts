@@ -5,7 +5,7 @@ import type { EtcdDirectory } from '#src/server/import/index.js'
 import { type DiskParts, runDiskStep } from '#src/server/bootstrap/disk-steps.js'
 import { type DiskStep, type Intent, nextStep } from '#src/server/bootstrap/plan.js'
 import { surveyDirectory } from '#src/server/bootstrap/survey.js'
-import { NO_VOLUME, type Row } from '#src/storage/index.js'
+import { NO_VOLUME, type LeafRow } from '#src/storage/index.js'
 
 /** Resolves when the data could be opened or a cluster bootstrapped. Rejects with a refusal. */
 export async function runDiskSteps(
@@ -39,7 +39,7 @@ export async function runDiskSteps(
   const surveyStore = async (dir: StoreDirectory) => {
     if (!(await directories.list()).includes(dir)) return undefined
     const backend = await directories.open(dir)
-    const rows: Row[] = []
+    const rows: LeafRow[] = []
     for await (const slice of backend.scan('meta', EMPTY_BYTES, undefined)) rows.push(...slice)
     await backend.close()
     const meta = (key: Uint8Array) => rows.find((row) => equalBytes(row.key, key))?.value

@@ -3,7 +3,7 @@ import t from 'tap'
 import type { LeaseId } from '../../base/index.js'
 import { seededRandom, seedsToRun } from '../../base/testing.js'
 import { CallFailed, Invoker, LocalChannel } from '../invoker/index.js'
-import type { Call } from '../../env/index.js'
+import type { ServerCall } from '../../env/index.js'
 import { type ClusterNode, SimCluster } from '../../member/testing-cluster.js'
 import { MemoryBackend } from '../../core/mvcc/testing.js'
 import { createRevisionOf, etcdserverpb, keyOfKeyValue, v3electionpb, v3lockpb } from '../../proto/index.js'
@@ -19,7 +19,7 @@ const { LockService } = v3lockpb
 const { ElectionService } = v3electionpb
 
 const TTL_SECONDS = 600
-const ORIGIN: Call = { metadata: { get: () => undefined }, peer: 'test', deadlineMs: undefined }
+const ORIGIN: ServerCall = { metadata: { get: () => undefined }, peer: 'test', deadlineMs: undefined }
 
 /** A member, as seen by its clients. */
 class Site {

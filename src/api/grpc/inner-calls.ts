@@ -5,7 +5,7 @@
 
 import type { LeaseId } from '../../base/index.js'
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
-import { type Call, Code, type Status, type UnaryCall } from '../../env/index.js'
+import { type ServerCall, Code, type Status, type UnaryCall } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { errors, unmappedError } from './error-catalogue.js'
 
@@ -15,9 +15,9 @@ const { WatchRequest, WatchService } = etcdserverpb
 /** All methods throw `CallFailed`. Requests are given away, responses are owned. */
 export class InnerCalls {
   readonly #channel: LocalChannel
-  readonly #origin: Call
+  readonly #origin: ServerCall
 
-  constructor(channel: LocalChannel, origin: Call) {
+  constructor(channel: LocalChannel, origin: ServerCall) {
     this.#channel = channel
     this.#origin = origin
   }

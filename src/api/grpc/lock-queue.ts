@@ -11,7 +11,7 @@
 
 import { type LeaseId, NO_LEASE, copyBytes } from '../../base/index.js'
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
-import type { Call, Clock, Status } from '../../env/index.js'
+import type { ServerCall, Clock, Status } from '../../env/index.js'
 import { createRevisionOf, errors, etcdserverpb, keyBytesOf, mvccpb } from '../../proto/index.js'
 import { InnerCalls, throwIfDisconnected } from './inner-calls.js'
 import { type Queue, entry, exactly, keyIn, newestBefore, queueOf } from './queue-requests.js'
@@ -58,7 +58,7 @@ export class Participant {
   readonly #options: LockQueueOptions
 
   /** `signal` aborts when the client of `call` disconnects. */
-  constructor(options: LockQueueOptions, call: Call, name: Uint8Array, signal: AbortSignal) {
+  constructor(options: LockQueueOptions, call: ServerCall, name: Uint8Array, signal: AbortSignal) {
     this.calls = new InnerCalls(options.channel, call)
     // Copied: the call may wait for hours, and would keep the whole request in memory.
     this.name = copyBytes(name)

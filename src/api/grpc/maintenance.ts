@@ -2,7 +2,7 @@
 
 import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import { type Service, type UnaryCall, streamMethod, unaryMethod } from '../../env/index.js'
-import type { DowngradeOutcome, MemberApi, MemberStatus } from '../../member/index.js'
+import type { DowngradeOutcome, MemberApi, OwnStatus } from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { ProposalResponder, checked } from './responses.js'
 import { errors, unmappedError } from './error-catalogue.js'
@@ -77,7 +77,7 @@ function statusResponse(member: MemberApi): etcdserverpb.StatusResponse {
   return response
 }
 
-function statusErrors(member: MemberApi, { alarms }: MemberStatus): string[] {
+function statusErrors(member: MemberApi, { alarms }: OwnStatus): string[] {
   const found = member.leader === NO_MEMBER ? [errors.noLeader.message] : []
   for (const { memberId, alarm } of alarms) found.push(`memberID:${memberId} alarm:${alarmName(alarm)}`)
   return found

@@ -4,15 +4,15 @@
 import { type Index, type Key, type LeaseId, type MemberId, NO_MEMBER, type Term, keyOf } from '../../base/index.js'
 import { type Caller, type CancelCause, MEMBER, type Status, type StreamCall, type UnaryCall } from '../../env/index.js'
 import type {
-  AuthApi,
-  ClusterApi,
+  MemberAuthApi,
+  MemberClusterApi,
   DowngradeApi,
   DowngradeOutcome,
   HashKvResponse,
   LeaseTimeToLive,
   MemberAddOutcome,
   MemberApi,
-  MemberStatus,
+  OwnStatus,
   MembersOutcome,
   JoinRequest,
   Replacement,
@@ -95,7 +95,7 @@ interface Version {
   readonly kv: Uint8Array | undefined
 }
 
-class FakeAuth implements AuthApi {
+class FakeAuth implements MemberAuthApi {
   readonly submitted: etcdserverpb.InternalRaftRequest[] = []
   /** Outcome of the next request. */
   outcome: ApplyOutcome = { response: undefined, status: errors.userNotFound, swept: undefined }
@@ -147,7 +147,7 @@ export class FakeMember implements MemberApi {
   readonly auth = new FakeAuth()
   readonly cluster = new FakeCluster()
   clusterVersion: string | undefined = '3.7.0'
-  statusFacts: Partial<MemberStatus> = {}
+  statusFacts: Partial<OwnStatus> = {}
   memberIds: bigint[] = [5n, 2n ** 64n - 1n, 1n]
   hashKvOutcome: HashKvResponse = { kind: 'ok', hash: 7, compactRevision: -1, hashRevision: 3, revision: 9 }
   defragmentFailure: Error | undefined
@@ -245,7 +245,7 @@ export class FakeMember implements MemberApi {
     return this.memberIds.map((id) => make(etcdserverpb.Member, { id: id as MemberId }))
   }
 
-  status(): MemberStatus {
+  status(): OwnStatus {
     return {
       version: '3.7.1',
       dbSizeBytes: 20480,
@@ -361,7 +361,7 @@ class FakeLeases {
 }
 
 /** Records all calls, and returns `outcome` at once. */
-class FakeCluster implements ClusterApi {
+class FakeCluster implements MemberClusterApi {
   readonly calls: string[] = []
   reportedVersion = '3.7.1'
   /** Refusal of all calls; undefined for success. */

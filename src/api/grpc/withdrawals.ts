@@ -7,7 +7,7 @@
 // a client that waits on it with the same lease is told that the session has expired.
 
 import { CallFailed, type LocalChannel } from '../invoker/index.js'
-import { type Call, type Clock, MEMBER, sleep } from '../../env/index.js'
+import { type ServerCall, type Clock, MEMBER, sleep } from '../../env/index.js'
 import { errors, etcdserverpb } from '../../proto/index.js'
 import { type Queue, createdAt, deletion, onlyIf, operation } from './queue-requests.js'
 
@@ -30,7 +30,7 @@ export interface LeftKey {
   readonly reuse: 'never' | 'later' | 'now'
 }
 
-const ORIGIN: Call = { metadata: { get: () => undefined }, peer: 'member', deadlineMs: undefined }
+const ORIGIN: ServerCall = { metadata: { get: () => undefined }, peer: 'member', deadlineMs: undefined }
 
 export class Withdrawals {
   readonly #channel: LocalChannel

@@ -9,7 +9,7 @@
 import {
   ANONYMOUS,
   type AnswerWatcher,
-  type Call,
+  type ServerCall,
   type CallGate,
   type CallObserver,
   type Caller,
@@ -64,9 +64,9 @@ export interface InvokerOptions {
    * Identifies the caller; without it every caller is anonymous. Returns undefined if that takes time; `identifyLater`
    * then does it.
    */
-  readonly identify?: ((call: Call) => Caller | undefined) | undefined
+  readonly identify?: ((call: ServerCall) => Caller | undefined) | undefined
   /** Never rejects. Its result is ignored after `gaveUp` has aborted. */
-  readonly identifyLater?: ((call: Call, gaveUp: AbortSignal) => Promise<Caller>) | undefined
+  readonly identifyLater?: ((call: ServerCall, gaveUp: AbortSignal) => Promise<Caller>) | undefined
 }
 
 export class Invoker {
@@ -77,8 +77,8 @@ export class Invoker {
   readonly #clock: Clock
   readonly #gate: CallGate | undefined
   readonly #observer: CallObserver | undefined
-  readonly #identify: (call: Call) => Caller | undefined
-  readonly #identifyLater: ((call: Call, gaveUp: AbortSignal) => Promise<Caller>) | undefined
+  readonly #identify: (call: ServerCall) => Caller | undefined
+  readonly #identifyLater: ((call: ServerCall, gaveUp: AbortSignal) => Promise<Caller>) | undefined
 
   constructor(options: InvokerOptions) {
     this.#endpoints = endpointsOf(options.services, options.requests)
@@ -129,11 +129,11 @@ export class Invoker {
   }
 
   /** Returns undefined if identifying takes a while; `#callerLater` then does it. */
-  #callerNow({ isPublic }: Endpoint, call: Invoked & Call): Caller | undefined {
+  #callerNow({ isPublic }: Endpoint, call: Invoked & ServerCall): Caller | undefined {
     return call.caller ?? (isPublic ? ANONYMOUS : this.#identify(call))
   }
 
-  #callerLater(call: Call, gaveUp: AbortSignal): Promise<Caller> {
+  #callerLater(call: ServerCall, gaveUp: AbortSignal): Promise<Caller> {
     return this.#identifyLater?.(call, gaveUp) ?? Promise.resolve(ANONYMOUS)
   }
 
@@ -189,7 +189,7 @@ export class Invoker {
   }
 
   /** Reports a call that its adapter refused for its headers or its encoding. */
-  refused(_endpoint: Endpoint, _call: Call, _status: Status): void {
+  refused(_endpoint: Endpoint, _call: ServerCall, _status: Status): void {
     // Metrics leave these calls out, as etcd's do. The audit log overrides this.
   }
 
@@ -199,7 +199,7 @@ export class Invoker {
   }
 
   /** Counts the call from here on. Returns false if its deadline has passed, which ends it. */
-  #start({ info }: Endpoint, call: Invoked & Call): boolean {
+  #start({ info }: Endpoint, call: Invoked & ServerCall): boolean {
     call.startedMs = this.#clock.monotonicMs()
     this.#observer?.started(info)
     if (call.deadlineMs === undefined || call.startedMs < call.deadlineMs) return true

@@ -1,6 +1,6 @@
 // Common part of calls from inside the process: their origin, cancellation and deadline.
 
-import type { Call, CallMetadata, CancelCause, Caller, Clock, Status, Timer } from '../../env/index.js'
+import type { ServerCall, CallMetadata, CancelCause, Caller, Clock, Status, Timer } from '../../env/index.js'
 import { Code } from '../../env/index.js'
 import { NOT_STARTED } from './invoker.js'
 
@@ -16,7 +16,7 @@ export interface LocalCallOptions {
    * Call on whose behalf this one is made. Its metadata identifies the caller at the time of each request. Its end does
    * not end this call; use `signal` for that.
    */
-  readonly origin: Call
+  readonly origin: ServerCall
   /** Replaces the caller of `origin`. */
   readonly caller?: Caller | undefined
   /** Cancels the call. */
@@ -36,13 +36,13 @@ export class CallFailed extends Error {
   }
 }
 
-export abstract class LocalCall implements Call {
+export abstract class LocalCall implements ServerCall {
   /** Start time; set by the invoker. */
   startedMs = NOT_STARTED
   trail: unknown = undefined
   readonly caller: Caller | undefined
   readonly deadlineMs: number | undefined
-  readonly #origin: Call
+  readonly #origin: ServerCall
   readonly #signal: AbortSignal | undefined
   readonly #clock: Clock
   #timer: Timer | undefined
@@ -68,7 +68,7 @@ export abstract class LocalCall implements Call {
     return this.#origin.commonName
   }
 
-  get via(): Call['via'] {
+  get via(): ServerCall['via'] {
     return this.#origin.via ?? 'process'
   }
 

@@ -7,7 +7,7 @@ import type { Invoker } from './invoker.js'
 import { CallFailed, type LocalCallOptions } from './local-call.js'
 import { type LocalRequests, LocalStream, type StreamReceiver } from './local-stream.js'
 import { LocalUnary } from './local-unary.js'
-import { MessageReader } from './message-reader.js'
+import { ResponseIterator } from './message-reader.js'
 
 interface ServiceName {
   readonly name: string
@@ -84,7 +84,7 @@ export class LocalChannel {
     options: LocalCallOptions,
     onOpen?: (send: (request: Req) => void) => void,
   ): AsyncGenerator<Res, void, void> {
-    const reader = new MessageReader<Res>()
+    const reader = new ResponseIterator<Res>()
     const stream = this.stream(service, method, reader, options)
     reader.begin(stream)
     try {

@@ -10,7 +10,7 @@ interface Flow {
   resume(): void
 }
 
-export class MessageReader<Res> implements StreamReceiver<Res> {
+export class ResponseIterator<Res> implements StreamReceiver<Res> {
   #flow: Flow | undefined
   #resolve: ((message: Res | undefined) => void) | undefined
   #reject: ((failure: CallFailed) => void) | undefined

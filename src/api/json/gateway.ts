@@ -2,7 +2,7 @@
 
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http'
 import type { Invoker } from '../invoker/index.js'
-import type { Call, Clock, Status } from '../../env/index.js'
+import type { ServerCall, Clock, Status } from '../../env/index.js'
 import { type GatewayRoute, gatewayRoutes } from '../../proto/json/index.js'
 import { type ErrorForm, errorFormFor, failureJson, routingFailures } from './failures.js'
 import { HttpOutlet } from './http-outlet.js'
@@ -33,7 +33,7 @@ interface RequestHead {
   readonly path: string
   readonly method: string | undefined
   readonly headers: IncomingHttpHeaders
-  readonly origin: Call
+  readonly origin: ServerCall
   readonly errorForm: ErrorForm
 }
 
@@ -115,7 +115,7 @@ export class Gateway {
     })
   }
 
-  #origin(headers: IncomingHttpHeaders, socket: IncomingMessage['socket']): Call {
+  #origin(headers: IncomingHttpHeaders, socket: IncomingMessage['socket']): ServerCall {
     const { peerOf, commonNameOf } = this.#options
     return new HttpOrigin(headers, peerOf(socket), () => commonNameOf?.(socket))
   }

@@ -1,7 +1,7 @@
 // Converts the headers of an HTTP request to the caller, metadata and deadline of a call.
 
 import type { IncomingHttpHeaders } from 'node:http'
-import { type Call, type CallMetadata, type Clock, Code, type Status } from '../../env/index.js'
+import { type ServerCall, type CallMetadata, type Clock, Code, type Status } from '../../env/index.js'
 
 const METADATA_PREFIX = 'grpc-metadata-'
 /** Marks a call that came through the gateway: its caller is not identified by a certificate. */
@@ -25,7 +25,7 @@ class HeaderMetadata implements CallMetadata {
 }
 
 /** The client of an HTTP request. */
-export class HttpOrigin implements Call {
+export class HttpOrigin implements ServerCall {
   readonly via = 'gateway'
   readonly deadlineMs = undefined
   readonly metadata: CallMetadata

@@ -1,7 +1,7 @@
 // Access to the data: the sign-in form when authentication is on, and explanations of refusals.
 
 import { part, setText } from './dom.js'
-import { type GatewayClient, Refused } from './gateway.js'
+import { type GatewayClient, GatewayRefused } from './gateway.js'
 import type { Picture } from './picture.js'
 
 const REFUSALS: Readonly<Record<string, string>> = {
@@ -55,7 +55,7 @@ export class AccessView {
       password.value = ''
       this.#onChange()
     } catch (error) {
-      if (!(error instanceof Refused)) throw error
+      if (!(error instanceof GatewayRefused)) throw error
       const isWrong = /authentication failed/.test(error.message)
       setText(part('sign-in-error'), isWrong ? 'Wrong user name or password.' : error.message)
       password.select()

@@ -11,8 +11,8 @@ export type Obstacle =
   | 'denied'
   | 'failed'
 
-export class Refused extends Error {
-  override readonly name = 'Refused'
+export class GatewayRefused extends Error {
+  override readonly name = 'GatewayRefused'
   readonly obstacle: Obstacle
 
   constructor(obstacle: Obstacle, message: string) {
@@ -33,7 +33,7 @@ export const isReachable = (url: string, page: string): boolean =>
 /** Fetches a path of this member as text. `path` is relative to the page, which may be behind a proxy. */
 export async function fetchText(path: string): Promise<string> {
   const response = await ask(path, {})
-  if (!response.ok) throw new Refused('failed', `${path} responded with status ${response.status}.`)
+  if (!response.ok) throw new GatewayRefused('failed', `${path} responded with status ${response.status}.`)
   return response.text()
 }
 
@@ -70,17 +70,17 @@ async function ask(url: string, options: RequestInit): Promise<Response> {
     return await fetch(url, { ...options, cache: 'no-store', signal: AbortSignal.timeout(TIMEOUT_MS) })
   } catch (error) {
     const isSlow = error instanceof DOMException && error.name === 'TimeoutError'
-    throw new Refused('lost', isSlow ? `No response within ${TIMEOUT_MS / 1000} s.` : 'No connection.')
+    throw new GatewayRefused('lost', isSlow ? `No response within ${TIMEOUT_MS / 1000} s.` : 'No connection.')
   }
 }
 
-function refusalOf(status: number, text: string): Refused {
+function refusalOf(status: number, text: string): GatewayRefused {
   const message = messageOf(text)
   // Codes do not distinguish these from other refusals; etcd's texts do, and they are the same in all its releases.
   if (/user name is empty|invalid auth token|revision of auth store is old/.test(message))
-    return new Refused('anonymous', message)
-  if (/permission denied/.test(message)) return new Refused('denied', message)
-  return new Refused(status === 404 ? 'off' : 'failed', message)
+    return new GatewayRefused('anonymous', message)
+  if (/permission denied/.test(message)) return new GatewayRefused('denied', message)
+  return new GatewayRefused(status === 404 ? 'off' : 'failed', message)
 }
 
 const messageOf = (text: string): string => {

@@ -28,7 +28,7 @@ interface BrokenLink {
   readonly works: boolean
 }
 
-export interface EventHistory {
+export interface ShownHistory {
   /** Member ID in hex; empty without a response. */
   readonly id: string
   readonly build: Release['build']
@@ -43,16 +43,16 @@ export interface EventHistory {
  * Returns an empty history if the member does not respond. `urls` are its client URLs; an empty text stands for the
  * member that served the page.
  */
-export async function readEventHistory(urls: readonly string[]): Promise<EventHistory> {
+export async function readEventHistory(urls: readonly string[]): Promise<ShownHistory> {
   const reachable = urls.filter((url) => url === '' || isReachable(url, location.href))
-  const read = async (url: string): Promise<EventHistory> => {
+  const read = async (url: string): Promise<ShownHistory> => {
     const base = url === '' || url.endsWith('/') ? url : `${url}/`
     return eventHistoryOf(JSON.parse(await fetchText(`${base}quorate/journal`)))
   }
   return Promise.any(reachable.map(read)).catch(() => eventHistoryOf({}))
 }
 
-export function eventHistoryOf(page: unknown): EventHistory {
+export function eventHistoryOf(page: unknown): ShownHistory {
   const member = textField(page, 'name')
   const broken = listField(page, 'links').filter((link) => textField(link, 'dialError') !== '')
   const build = fieldOf(page, 'build')

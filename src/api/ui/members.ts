@@ -1,10 +1,10 @@
 // The members of the cluster, combined from this member's list, the status of each member that the browser reaches, and
 // this member's metrics about the others.
 
-import { type GatewayClient, Refused, fieldOf, isReachable, listField, textField } from './gateway.js'
+import { type GatewayClient, GatewayRefused, fieldOf, isReachable, listField, textField } from './gateway.js'
 import type { MetricsText } from './metrics-text.js'
 
-export interface MemberStatus {
+export interface ShownStatus {
   readonly version: string
   readonly term: number
   /** ID of the leader in hex; undefined when the member knows none. */
@@ -22,7 +22,7 @@ export interface MemberView {
   readonly isLearner: boolean
   readonly isSelf: boolean
   /** Status that the member reported; undefined when the browser got none. */
-  readonly status: MemberStatus | undefined
+  readonly status: ShownStatus | undefined
   /** Whether this member is connected to it; undefined when unknown. */
   readonly isLinked: boolean | undefined
   /** Whether it is an etcd member. */
@@ -67,16 +67,16 @@ export async function askStatus(
   gateway: GatewayClient,
   urls: readonly string[],
   id: string,
-): Promise<MemberStatus | undefined> {
+): Promise<ShownStatus | undefined> {
   const asked = urls
     .filter((url) => url === '' || isReachable(url, location.href))
     .map((url) => askOne(gateway, url, id))
   return Promise.any(asked).catch(() => undefined)
 }
 
-async function askOne(gateway: GatewayClient, url: string, id: string): Promise<MemberStatus> {
+async function askOne(gateway: GatewayClient, url: string, id: string): Promise<ShownStatus> {
   const body = await gateway.call(url, 'maintenance/status')
-  if (hexOf(textField(fieldOf(body, 'header'), 'member_id')) !== id) throw new Refused('failed', 'another member')
+  if (hexOf(textField(fieldOf(body, 'header'), 'member_id')) !== id) throw new GatewayRefused('failed', 'another member')
   const leader = hexOf(textField(body, 'leader'))
   return {
     version: textField(body, 'version'),
@@ -89,7 +89,7 @@ async function askOne(gateway: GatewayClient, url: string, id: string): Promise<
 }
 
 /** Returns this member's status from its metrics, which do not include the term. */
-export const statusOfMetrics = (metrics: MetricsText, self: string): MemberStatus => ({
+export const statusOfMetrics = (metrics: MetricsText, self: string): ShownStatus => ({
   version: metrics.samples('etcd_server_version')[0]?.labels['server_version'] ?? '',
   term: 0,
   leader: metrics.total('etcd_server_is_leader') === 1 ? self : undefined,

@@ -1,12 +1,12 @@
 // A snapshot of the cluster's state, taken every two seconds.
 
 import { type Figures, Readings } from './figures.js'
-import { type GatewayClient, type Obstacle, Refused, fetchText } from './gateway.js'
-import { type EventHistory, readEventHistory } from './journal.js'
+import { type GatewayClient, type Obstacle, GatewayRefused, fetchText } from './gateway.js'
+import { type ShownHistory, readEventHistory } from './journal.js'
 import {
   type Listed,
   type MemberView,
-  type MemberStatus,
+  type ShownStatus,
   askStatus,
   listMembers,
   membersOfMetrics,
@@ -32,7 +32,7 @@ export interface Picture {
   readonly self: string
   readonly members: readonly MemberView[]
   /** Event history of each member that was asked; the first is that of the member that served the page. */
-  readonly eventHistories: readonly EventHistory[]
+  readonly eventHistories: readonly ShownHistory[]
   /** Metrics of this member; undefined before its first response. */
   readonly metrics: MetricsText | undefined
   /** Rates and latencies of this member; undefined before its second response. */
@@ -96,14 +96,14 @@ export class Observer {
   }
 
   /** Skips etcd members, which have no event history. */
-  #readEventHistories(members: readonly Listed[]): Promise<readonly EventHistory[]> {
+  #readEventHistories(members: readonly Listed[]): Promise<readonly ShownHistory[]> {
     const metrics = this.#readings.newest?.metrics
     const self = metrics === undefined ? '' : selfOf(metrics)
     const others = members.filter(({ id }) => id !== self && !(metrics && seenBySelf(metrics, id).isEtcd))
     return Promise.all([readEventHistory(['']), ...others.map(({ clientUrls }) => readEventHistory(clientUrls))])
   }
 
-  async #askAll(members: readonly Listed[]): Promise<Map<string, MemberStatus | undefined>> {
+  async #askAll(members: readonly Listed[]): Promise<Map<string, ShownStatus | undefined>> {
     const metrics = this.#readings.newest?.metrics
     const self = metrics === undefined ? '' : selfOf(metrics)
     const ask = async ({ id, clientUrls }: Listed) =>
@@ -117,7 +117,7 @@ const troubleOf = async (work: Promise<void>): Promise<Trouble | undefined> => {
     await work
     return undefined
   } catch (error) {
-    if (error instanceof Refused) return { obstacle: error.obstacle, text: error.message }
+    if (error instanceof GatewayRefused) return { obstacle: error.obstacle, text: error.message }
     throw error
   }
 }

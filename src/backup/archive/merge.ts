@@ -15,7 +15,7 @@ import {
   encodeMetaRows,
   encodeRevisionKey,
   type EtcdDatabase,
-  type Row,
+  type LeafRow,
 } from '../../storage/index.js'
 import type { LeaseTtls } from './lease-log.js'
 import type { KeyChange } from './revisions.js'
@@ -97,7 +97,7 @@ async function* keyRows({ database, changes }: MergeSource): AsyncGenerator<Back
 
 const view = new KeyValueView()
 
-const rowOf = ({ main, sub, isDelete, keyValue }: KeyChange): Row => ({
+const rowOf = ({ main, sub, isDelete, keyValue }: KeyChange): LeafRow => ({
   key: encodeRevisionKey(main, sub, isDelete),
   value: isDelete ? encodeTombstone(view.load(keyValue).key()) : keyValue,
 })
@@ -114,7 +114,7 @@ async function* chosen(
   }
 }
 
-const compactedAt = (revision: number): Row[] =>
+const compactedAt = (revision: number): LeafRow[] =>
   encodeMetaRows({
     consistentIndex: undefined,
     term: undefined,
@@ -125,7 +125,7 @@ const compactedAt = (revision: number): Row[] =>
   })
 
 /** Each lease starts with its full TTL again, as after an election. */
-const leaseRows = (leases: LeaseTtls): Row[] =>
+const leaseRows = (leases: LeaseTtls): LeafRow[] =>
   [...leases]
     .map(([id, ttl]) => {
       const lease = new leasepb.Lease()
@@ -192,7 +192,7 @@ class LiveRows {
   }
 
   /** @throws MalformedRow MalformedMessage */
-  add(row: Row): void {
+  add(row: LeafRow): void {
     const { main, tombstone, keyValue } = decodeRevisionRow(row)
     const position = this.#rows++
     this.sizeBytes += row.key.length + row.value.length

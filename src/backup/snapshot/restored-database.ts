@@ -10,7 +10,7 @@ import {
   encodeRevisionKey,
   type EtcdDatabase,
   type EtcdMeta,
-  type Row,
+  type LeafRow,
 } from '../../storage/index.js'
 
 /** Contents of an etcd database, read from a file or assembled. */
@@ -68,7 +68,7 @@ export const restoredState = (state: StoredState, { members, bumpRevision }: Res
 export const bumpedState = (state: StoredState, by: number): StoredState => {
   if (by === 0) return state
   const revision = state.revision + by
-  const added: Row = { key: encodeRevisionKey(revision, 0, false), value: EMPTY_BYTES }
+  const added: LeafRow = { key: encodeRevisionKey(revision, 0, false), value: EMPTY_BYTES }
   const meta = encodeMetaRows({ ...NO_META, scheduledCompactRevision: revision })
   const buckets = state.buckets.map((bucket) => {
     if (bucket.name === 'key') return withLastRow(bucket, added)
@@ -78,7 +78,7 @@ export const bumpedState = (state: StoredState, by: number): StoredState => {
 }
 
 /** Replaces rows with the same keys by `changed` and inserts the others in order. For small buckets. */
-export const withRows = ({ name, rows }: DatabaseBucket, changed: readonly Row[]): DatabaseBucket => ({
+export const withRows = ({ name, rows }: DatabaseBucket, changed: readonly LeafRow[]): DatabaseBucket => ({
   name,
   rows: async function* () {
     const all = [...changed]
@@ -89,14 +89,14 @@ export const withRows = ({ name, rows }: DatabaseBucket, changed: readonly Row[]
   },
 })
 
-export const bucketOf = (name: string, rows: readonly Row[]): DatabaseBucket => ({
+export const bucketOf = (name: string, rows: readonly LeafRow[]): DatabaseBucket => ({
   name,
   rows: async function* () {
     yield rows
   },
 })
 
-const withLastRow = ({ name, rows, measure }: DatabaseBucket, last: Row): DatabaseBucket => ({
+const withLastRow = ({ name, rows, measure }: DatabaseBucket, last: LeafRow): DatabaseBucket => ({
   name,
   ...(measure !== undefined && {
     measure: async (row: (keyBytes: number, valueBytes: number) => void) => {
@@ -110,7 +110,7 @@ const withLastRow = ({ name, rows, measure }: DatabaseBucket, last: Row): Databa
   },
 })
 
-async function* storedRows(database: EtcdDatabase, name: string): AsyncGenerator<readonly Row[], void, undefined> {
+async function* storedRows(database: EtcdDatabase, name: string): AsyncGenerator<readonly LeafRow[], void, undefined> {
   yield* database.file.bucket(name)?.scan() ?? []
 }
 
@@ -124,4 +124,4 @@ const measureRevisions = async (
   }
 }
 
-const byKey = (a: Row, b: Row): number => compareBytes(a.key, b.key)
+const byKey = (a: LeafRow, b: LeafRow): number => compareBytes(a.key, b.key)

@@ -3,9 +3,9 @@ import t from 'tap'
 import { type Key, bytesOfKey } from '../../base/index.js'
 import { seededRandom } from '../../base/testing.js'
 import { KeyRangeUnion, isInverted, rangeOf } from './key-ranges.js'
-import type { KeyRange } from './range-tree.js'
+import type { PermissionRange } from './range-tree.js'
 
-const range = (key: string, end = ''): KeyRange => rangeOf(bytesOfKey(key as Key), bytesOfKey(end as Key))
+const range = (key: string, end = ''): PermissionRange => rangeOf(bytesOfKey(key as Key), bytesOfKey(end as Key))
 
 t.test('decodes ranges like requests', async (t) => {
   t.same(range('a'), { lo: 'a', hi: 'a\0' })
@@ -42,7 +42,7 @@ t.test('a union covers a range when it contains each point at which a gap could 
   const random = seededRandom()
   const keys = ['a', 'a\0', 'ab', 'b', 'b\0', 'ba', 'c', '\xff', '\xff\xff']
   const pick = (): string => keys[random.below(keys.length)]!
-  const any = (): KeyRange => {
+  const any = (): PermissionRange => {
     const one = range(pick(), [pick(), '', '\0'][random.below(3)])
     return isInverted(one) ? any() : one
   }

@@ -1,7 +1,7 @@
 // Ranges of keys in requests and permissions, and unions of them.
 
 import { type Key, keyOf } from '../../base/index.js'
-import { type KeyRange, RangeTree } from './range-tree.js'
+import { type PermissionRange, RangeTree } from './range-tree.js'
 
 /** Sorts after every key: no byte has this code unit. */
 const OPEN_END = '\u0100' as Key
@@ -10,37 +10,37 @@ const OPEN_END = '\u0100' as Key
  * Returns the range of a request or permission: an empty end for a single key, one zero byte for the open end. An empty
  * key, which old versions of etcd stored, is behind all others there.
  */
-export function rangeOf(keyBytes: Uint8Array, end: Uint8Array): KeyRange {
+export function rangeOf(keyBytes: Uint8Array, end: Uint8Array): PermissionRange {
   const key = keyOf(keyBytes)
   const lo = key === '' ? OPEN_END : key
   if (end.length === 0) return { lo, hi: `${key}\0` as Key }
   return { lo, hi: end.length === 1 && end[0] === 0 ? OPEN_END : keyOf(end) }
 }
 
-export const singleKey = (key: Key): KeyRange => ({ lo: key, hi: `${key}\0` as Key })
+export const singleKey = (key: Key): PermissionRange => ({ lo: key, hi: `${key}\0` as Key })
 
-export const isInverted = ({ lo, hi }: KeyRange): boolean => hi <= lo
+export const isInverted = ({ lo, hi }: PermissionRange): boolean => hi <= lo
 
 /**
  * The union of ranges. Adjacent ones are merged: permissions to `[a, b)` and `[b, c)` give a permission for `[a, c)`.
  */
 export class KeyRangeUnion {
-  readonly #granted: readonly KeyRange[]
+  readonly #granted: readonly PermissionRange[]
   readonly #ordersEnds: boolean
   /** Ascending; undefined when a granted range is turned around. Invariant: they neither overlap nor touch. */
-  readonly #merged: readonly KeyRange[] | undefined
+  readonly #merged: readonly PermissionRange[] | undefined
   /** Tree of the ranges, built for the first query that `#merged` cannot answer. */
   #tree: RangeTree | undefined
 
   /** `granted` is frozen. Its order, and `ordersEnds` of `RangeTree`, matter for inverted ranges. */
-  constructor(granted: readonly KeyRange[], ordersEnds = true) {
+  constructor(granted: readonly PermissionRange[], ordersEnds = true) {
     this.#granted = granted
     this.#ordersEnds = ordersEnds
     this.#merged = granted.some(isInverted) ? undefined : merged(granted)
   }
 
   /** Reports whether the union contains every possible key of `range`; for an inverted one, whether etcd says so. */
-  covers(range: KeyRange): boolean {
+  covers(range: PermissionRange): boolean {
     const ranges = this.#merged
     if (ranges === undefined || isInverted(range))
       return (this.#tree ??= new RangeTree(this.#granted, this.#ordersEnds)).covers(range)
@@ -57,7 +57,7 @@ export class KeyRangeUnion {
   }
 }
 
-function merged(ranges: readonly KeyRange[]): KeyRange[] {
+function merged(ranges: readonly PermissionRange[]): PermissionRange[] {
   const joined: { lo: Key; hi: Key }[] = []
   for (const { lo, hi } of [...ranges].sort((a, b) => (a.lo < b.lo ? -1 : a.lo > b.lo ? 1 : 0))) {
     const last = joined.at(-1)

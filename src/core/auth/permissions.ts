@@ -5,7 +5,7 @@ import type { Caller, Status } from '../../env/index.js'
 import type { Key, LeaseId } from '../../base/index.js'
 import {
   type AccessVisitor,
-  type Access,
+  type KeyAccess,
   authpb,
   errors,
   etcdserverpb,
@@ -14,7 +14,7 @@ import {
 } from '../../proto/index.js'
 import type { AuthStore } from './auth-store.js'
 import { KeyRangeUnion, rangeOf, singleKey } from './key-ranges.js'
-import type { KeyRange } from './range-tree.js'
+import type { PermissionRange } from './range-tree.js'
 
 const { PermissionType } = authpb
 
@@ -110,7 +110,7 @@ export class Permissions {
   }
 
   /** Checks a user who was identified earlier against the users and roles of now. */
-  checkReader(name: string, range: KeyRange): Status | undefined {
+  checkReader(name: string, range: PermissionRange): Status | undefined {
     const authStore = this.#authStore
     if (!authStore.enabled || authStore.isRoot(name)) return undefined
     return authStore.user(name) !== undefined && this.#permittedTo(name).read.covers(range)
@@ -160,11 +160,11 @@ export const callerOf = (header: etcdserverpb.RequestHeader | undefined): Caller
 
 const nameOf = (caller: Caller): string => (caller.kind === 'user' ? caller.name : '')
 
-type PermittedRanges = Readonly<Record<Access, KeyRangeUnion>>
+type PermittedRanges = Readonly<Record<KeyAccess, KeyRangeUnion>>
 
 /** Returns the combined permissions of a user's roles; missing roles allow nothing. */
 function permittedRanges(authStore: AuthStore, name: string, ordersEnds: boolean): PermittedRanges {
-  const ranges: Record<Access, KeyRange[]> = { read: [], write: [] }
+  const ranges: Record<KeyAccess, PermissionRange[]> = { read: [], write: [] }
   for (const role of authStore.user(name)?.roles ?? []) {
     for (const { permType, key, rangeEnd } of authStore.role(role)?.keyPermission ?? []) {
       const range = rangeOf(key, rangeEnd)
@@ -183,7 +183,7 @@ class KeyCheck implements AccessVisitor {
   /** Rights of the caller, looked up for the first key. */
   #permitted: PermittedRanges | 'all' | undefined
   /** Leases that are left to `restSteps`. The order does not matter: all failures of one check have the same status. */
-  #rest: { readonly right: Access; readonly ids: Iterable<LeaseId> }[] | undefined
+  #rest: { readonly right: KeyAccess; readonly ids: Iterable<LeaseId> }[] | undefined
   #visited = 0
   refusal: Status | undefined
 
@@ -194,11 +194,11 @@ class KeyCheck implements AccessVisitor {
     this.#permittedTo = rightsOf
   }
 
-  range(right: Access, key: Uint8Array, rangeEnd: Uint8Array): boolean {
+  range(right: KeyAccess, key: Uint8Array, rangeEnd: Uint8Array): boolean {
     return this.#covers(right, rangeOf(key, rangeEnd))
   }
 
-  lease(right: Access, id: LeaseId): boolean {
+  lease(right: KeyAccess, id: LeaseId): boolean {
     if (!this.#looksAtLeases()) return true
     for (const key of this.#leases.keysOf(id)) {
       if (++this.#visited > LEASE_KEYS_STEP) return this.#postpone(right, [id])
@@ -207,7 +207,7 @@ class KeyCheck implements AccessVisitor {
     return true
   }
 
-  leases(right: Access): boolean {
+  leases(right: KeyAccess): boolean {
     return !this.#looksAtLeases() || this.#postpone(right, this.#leases.ids())
   }
 
@@ -228,12 +228,12 @@ class KeyCheck implements AccessVisitor {
     return undefined
   }
 
-  #postpone(right: Access, ids: Iterable<LeaseId>): true {
+  #postpone(right: KeyAccess, ids: Iterable<LeaseId>): true {
     ;(this.#rest ??= []).push({ right, ids })
     return true
   }
 
-  #covers(right: Access, range: KeyRange): boolean {
+  #covers(right: KeyAccess, range: PermissionRange): boolean {
     this.#permitted ??= this.#identify()
     if (this.#permitted === undefined) return false
     if (this.#permitted === 'all' || this.#permitted[right].covers(range)) return true

@@ -6,7 +6,7 @@
 import type { Key } from '../../base/index.js'
 
 /** Half-open: `[lo, hi)`. Turned around when `hi` is not behind `lo`: it then contains no key. */
-export interface KeyRange {
+export interface PermissionRange {
   readonly lo: Key
   readonly hi: Key
 }
@@ -24,7 +24,7 @@ class Node {
   readonly children: [left: Node | undefined, right: Node | undefined] = [undefined, undefined]
   isRed = true
 
-  constructor({ lo, hi }: KeyRange, parent: Node | undefined) {
+  constructor({ lo, hi }: PermissionRange, parent: Node | undefined) {
     this.lo = lo
     this.hi = hi
     this.highest = hi
@@ -37,14 +37,14 @@ export class RangeTree {
   readonly #ordersEnds: boolean
 
   /** The order of `ranges` matters. `ordersEnds`: ranges with the same key are ordered by their ends. */
-  constructor(ranges: readonly KeyRange[], ordersEnds: boolean) {
+  constructor(ranges: readonly PermissionRange[], ordersEnds: boolean) {
     this.#ordersEnds = ordersEnds
     for (const range of ranges) this.#insert(range)
     noteHighest(this.#root)
   }
 
   /** Reports whether the ranges that overlap `asked` leave no gap, begin at or before its key, and reach its end. */
-  covers(asked: KeyRange): boolean {
+  covers(asked: PermissionRange): boolean {
     const [first, ...others] = overlapping(this.#root, asked)
     if (first === undefined || first.lo > asked.lo) return false
     let end = first.hi
@@ -55,7 +55,7 @@ export class RangeTree {
     return end >= asked.hi
   }
 
-  #insert(range: KeyRange): void {
+  #insert(range: PermissionRange): void {
     let parent: Node | undefined
     let side: Side = LEFT
     for (let next = this.#root; next !== undefined; next = next.children[side]) {
@@ -119,7 +119,7 @@ function noteHighest(node: Node | undefined): void {
 }
 
 /** Returns ranges in the order of the tree. Where one is turned around, some are missed, as in etcd. */
-function overlapping(node: Node | undefined, asked: KeyRange): KeyRange[] {
+function overlapping(node: Node | undefined, asked: PermissionRange): PermissionRange[] {
   if (node === undefined) return []
   const [left, right] = node.children
   const place = compare(asked, node)
@@ -129,7 +129,7 @@ function overlapping(node: Node | undefined, asked: KeyRange): KeyRange[] {
 }
 
 /** Orders two ranges; overlapping ones are equal. For an inverted range, the order of the comparisons decides. */
-function compare(a: KeyRange, b: KeyRange): number {
+function compare(a: PermissionRange, b: PermissionRange): number {
   if (a.lo < b.lo && a.hi <= b.lo) return -1
   return a.lo >= b.hi ? 1 : 0
 }

@@ -1,7 +1,7 @@
 import type { Key } from '../../base/index.js'
 
 /** One change of one key, in the form that watches receive. Frozen. */
-export class Change {
+export class StoredChange {
   readonly key: Key
   readonly kind: 'put' | 'delete'
   readonly main: number

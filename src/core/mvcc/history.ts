@@ -2,7 +2,7 @@
 
 import { copyBytes } from '../../base/index.js'
 import { encodeDeletion, KeyValueView } from '../../proto/index.js'
-import { Change } from './change.js'
+import { StoredChange } from './change.js'
 import type { Chunk } from './chunk-directory.js'
 import { CHUNK_BYTES, type ChunkView } from './chunk.js'
 import type { KeyIndex } from './key-index.js'
@@ -49,8 +49,8 @@ export class LogReader implements HistoryReader {
     this.#to = to
   }
 
-  next(limit: number): readonly Change[] | Promise<void> | undefined {
-    const changes: Change[] = []
+  next(limit: number): readonly StoredChange[] | Promise<void> | undefined {
+    const changes: StoredChange[] = []
     const log = this.#log
     log.pack()
     for (let bytes = 0; this.#main <= this.#to && changes.length < limit && bytes < SLICE_BYTES;) {
@@ -69,7 +69,7 @@ export class LogReader implements HistoryReader {
   }
 
   /** Appends changes of one row, moves the position behind them, and returns their size. */
-  #read({ view, next }: Row, changes: Change[], limit: number): number {
+  #read({ view, next }: Row, changes: StoredChange[], limit: number): number {
     const from = view.seek(this.#main, this.#sub)
     const end = Math.min(view.seek(this.#to + 1, 0), from + limit - changes.length)
     if (end < view.count) {
@@ -88,8 +88,8 @@ export class LogReader implements HistoryReader {
       const [start, stop, main, sub] = [view.valueStart(i) - first, view.end(i) - first, view.main(i), view.sub(i)]
       const kv = this.#kv.load(copy, start, stop)
       const key = kv.key()
-      if (view.tombstone(i)) changes.push(new Change(key, 'delete', main, sub, encodeDeletion(key, main), 0))
-      else changes.push(new Change(key, 'put', main, sub, copy.subarray(start, stop), kv.createRevision))
+      if (view.tombstone(i)) changes.push(new StoredChange(key, 'delete', main, sub, encodeDeletion(key, main), 0))
+      else changes.push(new StoredChange(key, 'put', main, sub, copy.subarray(start, stop), kv.createRevision))
     }
     return copy.length
   }

@@ -1,5 +1,5 @@
 export { hashBackend } from './backend-hash.js'
-export { Change } from './change.js'
+export { StoredChange } from './change.js'
 export { ChunkBuilder, ChunkView, isDeadRowKey } from './chunk.js'
 export { type CompactionObserver, FINISHED_COMPACT_KEY, SCHEDULED_COMPACT_KEY } from './compaction.js'
 export { CorruptStore } from './corrupt-store.js'

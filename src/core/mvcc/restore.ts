@@ -19,7 +19,7 @@ const STEP = 1024
 /** Called for every live key that has a lease. */
 export type OnLeasedKey = (key: Key, lease: LeaseId) => void
 
-export interface RestoreOptions {
+export interface StoreLoadOptions {
   readonly logger: Logger
   /** Maximum of bytes of rows cached after a read or write. Default 96 MiB. */
   readonly cacheBytes?: number
@@ -56,7 +56,7 @@ export class Restore {
 
   constructor(
     backend: Backend,
-    { logger, cacheBytes = CACHE_BYTES, aheadBytes, rowMemory, indexesAtOnce = false }: RestoreOptions,
+    { logger, cacheBytes = CACHE_BYTES, aheadBytes, rowMemory, indexesAtOnce = false }: StoreLoadOptions,
   ) {
     this.#backend = backend
     this.log = new RevisionLog(backend, cacheBytes, rowMemory, aheadBytes)

@@ -4,7 +4,7 @@ import t from 'tap'
 import { EMPTY_BYTES, type Key, type LeaseId, leaseId, NO_LEASE } from '../../base/index.js'
 import { seededRandom, seedsToRun } from '../../base/testing.js'
 import { type Backend, type BackendRow, type BackendSlice, type Random, silentLogger } from '../../env/index.js'
-import type { Change } from './change.js'
+import type { StoredChange } from './change.js'
 import { isDeadRowKey } from './chunk.js'
 import { OPEN_END } from './key-index.js'
 import { RangeQuery, SortOrder, SortTarget } from './range.js'
@@ -57,7 +57,7 @@ class Run {
   failure: unknown
   /** Values returned by the store, with copies to compare them with while they are held. */
   kept: { bytes: Uint8Array; expected: Uint8Array }[] = []
-  published: Change[] = []
+  published: StoredChange[] = []
   counts = { txns: 0, ranges: 0, hashes: 0, compactions: 0, defragmentations: 0, crashes: 0, histories: 0, lost: 0 }
 
   constructor(seed: number) {
@@ -214,7 +214,7 @@ class Run {
     }
   }
 
-  checkChange(change: Change, expected: Model['changes'][number]): void {
+  checkChange(change: StoredChange, expected: Model['changes'][number]): void {
     this.check(
       change.key === expected.key &&
         change.main === expected.main &&
@@ -300,10 +300,10 @@ class Run {
     if (from > model.revision) return
     const to = from + this.random.below(model.revision - from + 1)
     const reader = store.history(from, to)
-    const got: Change[] = []
+    const got: StoredChange[] = []
     for (let slice = reader.next(3); slice !== undefined; slice = reader.next(1 + this.random.below(5)))
       if (slice instanceof Promise) await this.complete(awaitSteps(slice))
-      else got.push(...(slice as Change[]))
+      else got.push(...(slice as StoredChange[]))
     // At the compact revision itself, a change superseded within that revision may or may not remain.
     const isSure = ({ main }: { main: number }): boolean => main > model.compactRevision
     const expected = model.changes.filter(({ main }) => main >= from && main <= to)

@@ -5,7 +5,7 @@ import { invariant, type Key } from '../../base/index.js'
 import type { Backend, Bucket, Clock, RowSink } from '../../env/index.js'
 import { BackgroundRunner } from './background.js'
 import { BlockingReads } from './blocking-reads.js'
-import type { Change } from './change.js'
+import type { StoredChange } from './change.js'
 import { type CompactionObserver, Compactor, FINISHED_COMPACT_KEY, SCHEDULED_COMPACT_KEY } from './compaction.js'
 import { CorruptStore } from './corrupt-store.js'
 import { CompactionHashes, type HashKvResult, hashKvSteps } from './hash.js'
@@ -16,7 +16,7 @@ import { LOST_PUTS_KEY } from './lost-puts.js'
 import { COMPACTION_GRACE_MS, PinnedView, SNAPSHOT_GRACE_MS, type ViewHolder } from './pinned-view.js'
 import { type RangeQuery, type RangeResult, tryGet } from './range.js'
 import { ReadPins } from './read-pins.js'
-import { type OnLeasedKey, Restore, type RestoreOptions } from './restore.js'
+import { type OnLeasedKey, Restore, type StoreLoadOptions } from './restore.js'
 import { mainOf, REVISION_KEY_BYTES } from './revision-key.js'
 import { RevisionLog } from './revision-log.js'
 import { RevisionView } from './revision-view.js'
@@ -24,7 +24,7 @@ import { SliceRunner, type Steps } from './slices.js'
 import { type ChangedKey, COLD, type WatchSource } from './watch/index.js'
 import { WriteTxn } from './write-txn.js'
 
-export interface StoreOptions extends RestoreOptions {
+export interface StoreOptions extends StoreLoadOptions {
   readonly clock: Clock
   /** Revisions between two pauses of a compaction that keeps up with the writers. Default 1000. */
   readonly compactionBatchLimit?: number
@@ -58,7 +58,7 @@ export interface StoreListener {
    * Called for the transaction that made `revision`, before `WriteTxn.end` returns. `changes` is frozen and not empty,
    * or undefined when they were too many to keep: read the revision from history.
    */
-  onTxn(revision: number, changes: readonly Change[] | undefined): void
+  onTxn(revision: number, changes: readonly StoredChange[] | undefined): void
 }
 
 export type CompactOutcome = {
@@ -224,7 +224,7 @@ export class Store implements WatchSource {
   }
 
   /** Ends the open transaction; `revision` is new when it changed something. */
-  readonly #finishTxn = (revision: number, changes: readonly Change[] | undefined): void => {
+  readonly #finishTxn = (revision: number, changes: readonly StoredChange[] | undefined): void => {
     this.#count(this.#txn)
     this.#txn = undefined
     if (revision === this.#revision) return

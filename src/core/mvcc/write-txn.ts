@@ -2,14 +2,14 @@
 
 import { invariant, type Key, type LeaseId } from '../../base/index.js'
 import { encodeDeletion, encodeKeyValue, encodeTombstone, leaseBytesOf } from '../../proto/index.js'
-import { Change } from './change.js'
+import { StoredChange } from './change.js'
 import { type KeyIndex, OPEN_END } from './key-index.js'
 import { type KeyRecord, KeyState } from './key-record.js'
 import type { RevisionLog } from './revision-log.js'
 import type { Steps } from './slices.js'
 
 /** Shared, never written to. */
-const NO_CHANGES: Change[] = []
+const NO_CHANGES: StoredChange[] = []
 /** Listeners read a revision with more changes than this from the history. */
 const KEPT_CHANGES_MAX = 1024
 /** A step of a deletion ends after this many index records, or after keys of this size. */
@@ -26,8 +26,8 @@ export class WriteTxn {
   readonly beginRevision: number
   readonly #index: KeyIndex
   readonly #log: RevisionLog
-  readonly #onEnd: (revision: number, changes: readonly Change[] | undefined) => void
-  #changes: Change[] | undefined = NO_CHANGES
+  readonly #onEnd: (revision: number, changes: readonly StoredChange[] | undefined) => void
+  #changes: StoredChange[] | undefined = NO_CHANGES
   #changeCount = 0
   /** Number of operations so far, for the metrics. */
   puts = 0
@@ -41,7 +41,7 @@ export class WriteTxn {
     index: KeyIndex,
     log: RevisionLog,
     beginRevision: number,
-    onEnd: (revision: number, changes: readonly Change[] | undefined) => void,
+    onEnd: (revision: number, changes: readonly StoredChange[] | undefined) => void,
   ) {
     this.#index = index
     this.#log = log
@@ -71,7 +71,7 @@ export class WriteTxn {
     const kv = encodeKeyValue(key, create, main, version, value, lease)
     record.setSizes(kv.length, leaseBytesOf(lease))
     this.#log.append(main, sub, false, kv)
-    if (this.#keepsChanges()) this.#note(new Change(key, 'put', main, sub, kv, create))
+    if (this.#keepsChanges()) this.#note(new StoredChange(key, 'put', main, sub, kv, create))
   }
 
   /** Deletes a key; false when it does not exist. */
@@ -136,7 +136,7 @@ export class WriteTxn {
     const sub = this.#changeCount++
     this.#index.tombstone(record, main, sub)
     this.#log.append(main, sub, true, encodeTombstone(key))
-    if (this.#keepsChanges()) this.#note(new Change(key, 'delete', main, sub, encodeDeletion(key, main), 0))
+    if (this.#keepsChanges()) this.#note(new StoredChange(key, 'delete', main, sub, encodeDeletion(key, main), 0))
   }
 
   #keepsChanges(): boolean {
@@ -145,7 +145,7 @@ export class WriteTxn {
   }
 
   /** Most transactions have a single change, and an array that grows allocates room for seventeen. */
-  #note(change: Change): void {
+  #note(change: StoredChange): void {
     if (this.#changes === NO_CHANGES) this.#changes = [change]
     else this.#changes?.push(change)
   }

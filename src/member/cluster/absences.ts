@@ -5,7 +5,7 @@ import type { Membership } from '../../core/apply/index.js'
 import { type MemberId, hexId } from '../../base/index.js'
 import type { Clock, EventHistory, Status } from '../../env/index.js'
 import { type MemberRecord, errors } from '../../proto/index.js'
-import type { Leadership } from '../consensus/leadership.js'
+import type { LeaderTracker } from '../consensus/leadership.js'
 import type { LinkActivity } from '../consensus/connectivity.js'
 import type { AutomaticChanges } from './automatic-changes.js'
 import { describeMembers, unsteadyOf } from './reconfig-checks.js'
@@ -26,7 +26,7 @@ export interface AbsencesHost {
   readonly links: LinkActivity
   readonly clock: Pick<Clock, 'monotonicMs'>
   readonly eventHistory: EventHistory
-  readonly leadership: Pick<Leadership, 'isLeader'>
+  readonly leadership: Pick<LeaderTracker, 'isLeader'>
   readonly own: AutomaticChanges
 }
 

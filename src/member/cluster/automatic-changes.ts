@@ -5,7 +5,7 @@ import type { Membership } from '../../core/apply/index.js'
 import type { MemberId } from '../../base/index.js'
 import { type Clock, Code, type Logger, type Status } from '../../env/index.js'
 import { type MemberRecord, encodeMemberJson, errors, raftpb } from '../../proto/index.js'
-import type { Leadership } from '../consensus/leadership.js'
+import type { LeaderTracker } from '../consensus/leadership.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
 import type { ConfigProposals } from './config-proposals.js'
 import type { LinkActivity } from '../consensus/connectivity.js'
@@ -33,7 +33,7 @@ export interface AutomaticChangesHost {
   readonly links: LinkActivity
   readonly clock: Clock
   readonly logger: Logger
-  readonly leadership: Pick<Leadership, 'isLeader'>
+  readonly leadership: Pick<LeaderTracker, 'isLeader'>
   readonly barrier: Pick<ReadBarrier, 'passed'>
   readonly config: Pick<ConfigProposals, 'submit'>
   readonly etcdMembers: Pick<EtcdMembers, 'any'>

@@ -4,7 +4,7 @@
 import type { Membership, RowBuffer } from '../../core/apply/index.js'
 import { type MemberId, NO_MEMBER, hexId } from '../../base/index.js'
 import type { Backend, Clock, Logger, Status, Timer } from '../../env/index.js'
-import type { Leadership } from '../consensus/leadership.js'
+import type { LeaderTracker } from '../consensus/leadership.js'
 import type { Proposer } from '../inflight/proposer.js'
 import { errors } from '../../proto/index.js'
 import { clusterVersionRequest } from '../requests.js'
@@ -41,7 +41,7 @@ export interface ClusterVersionOptions {
   readonly committer: Pick<BackendCommitter, 'noteRows'>
   readonly clock: Clock
   readonly logger: Logger
-  readonly leadership: Pick<Leadership, 'isLeader' | 'leader'>
+  readonly leadership: Pick<LeaderTracker, 'isLeader' | 'leader'>
   readonly queries: Pick<PeerQueries, 'versionsOf'>
   readonly etcdMembers: Pick<EtcdMembers, 'any' | 'check'>
   readonly held: Pick<HeldVersion, 'isHeld' | 'reportedVersion' | 'hold' | 'check'>

@@ -6,8 +6,8 @@ import { type ClusterId, type MemberId, NO_MEMBER, type Term } from '../../base/
 import type { Backend, Clock, EventHistory, LabelledMetrics, Logger, PeerNetwork, Status } from '../../env/index.js'
 import type { Store } from '../../core/mvcc/index.js'
 import { errors, raftpb } from '../../proto/index.js'
-import type { ClusterApi, JoinRequest, MemberAddOutcome, MembersOutcome, Replacement } from '../api.js'
-import type { Leadership } from '../consensus/leadership.js'
+import type { MemberClusterApi, JoinRequest, MemberAddOutcome, MembersOutcome, Replacement } from '../api.js'
+import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { AppliedWaits } from '../inflight/applied-waits.js'
 import type { Proposer } from '../inflight/proposer.js'
@@ -63,7 +63,7 @@ export interface ClusterParts {
   readonly metrics: LabelledMetrics
   readonly ids: RequestIds
   readonly driver: RaftDriver
-  readonly leadership: Leadership
+  readonly leadership: LeaderTracker
   readonly barrier: ReadBarrier
   readonly proposer: Proposer
   readonly appliedWaits: AppliedWaits
@@ -82,7 +82,7 @@ export interface ClusterParts {
   readonly onDiffers: () => Promise<boolean>
 }
 
-export class Cluster implements ClusterApi {
+export class Cluster implements MemberClusterApi {
   readonly leaderCalls: LeaderCalls
   readonly version: ClusterVersion
   readonly corruption: CorruptionChecks

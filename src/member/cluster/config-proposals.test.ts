@@ -1,7 +1,7 @@
 import t from 'tap'
 import { type MemberId, NO_MEMBER, term } from '../../base/index.js'
 import { type MemberRecord, errors, raftpb } from '../../proto/index.js'
-import { type ConfigOutcome, ConfigProposals } from './config-proposals.js'
+import { type ConfChangeOutcome, ConfigProposals } from './config-proposals.js'
 import { HandClock } from '../../env/testing.js'
 
 const MEMBERS: readonly MemberRecord[] = [
@@ -32,8 +32,8 @@ const setup = () => {
   })
   clock.every(100, () => proposals.tick(clock.monotonicMs()))
   /** Collects the outcomes that have arrived so far. */
-  const submit = (): ConfigOutcome[] => {
-    const outcomes: ConfigOutcome[] = []
+  const submit = (): ConfChangeOutcome[] => {
+    const outcomes: ConfChangeOutcome[] = []
     void proposals.submit(new raftpb.ConfChange()).then((outcome) => outcomes.push(outcome))
     return outcomes
   }

@@ -5,7 +5,7 @@ import type { ConfigDecision } from '../../core/apply/index.js'
 import { NO_MEMBER, NO_TERM, type Term } from '../../base/index.js'
 import type { Clock, Status } from '../../env/index.js'
 import { type MemberRecord, errors, raftpb } from '../../proto/index.js'
-import type { Leadership } from '../consensus/leadership.js'
+import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { RequestIds } from '../inflight/request-ids.js'
 import type { TimeoutCauses } from '../inflight/timeout-cause.js'
@@ -13,14 +13,14 @@ import type { TimeoutCauses } from '../inflight/timeout-cause.js'
 /** Maximum of pending changes; more are refused. */
 const CHANGES_MAX = 1000
 
-export type ConfigOutcome =
+export type ConfChangeOutcome =
   | { readonly kind: 'ok'; readonly members: readonly MemberRecord[] }
   | { readonly kind: 'refused'; readonly status: Status }
 
 interface PendingChange {
   readonly change: raftpb.ConfChange
   readonly startedMs: number
-  readonly settle: (outcome: ConfigOutcome) => void
+  readonly settle: (outcome: ConfChangeOutcome) => void
   /** Whether consensus has accepted the change. */
   taken: boolean
   isUnsent: boolean
@@ -36,20 +36,20 @@ export class ConfigProposals {
   readonly #clock: Clock
   readonly #ids: Pick<RequestIds, 'next'>
   readonly #timeoutMs: number
-  readonly #leadership: Pick<Leadership, 'leader'>
+  readonly #leadership: Pick<LeaderTracker, 'leader'>
   readonly #driver: Pick<RaftDriver, 'proposeConfChange'>
   readonly #causes: Pick<TimeoutCauses, 'of'>
   /** Pending changes by id, in order of arrival and thus of expiry. */
   readonly #pending = new Map<bigint, PendingChange>()
   /** Applied changes that are not answered yet. */
-  #decided: { readonly pending: PendingChange; readonly outcome: ConfigOutcome }[] = []
+  #decided: { readonly pending: PendingChange; readonly outcome: ConfChangeOutcome }[] = []
   #closed = false
 
   constructor(options: {
     clock: Clock
     ids: Pick<RequestIds, 'next'>
     timeoutMs: number
-    leadership: Pick<Leadership, 'leader'>
+    leadership: Pick<LeaderTracker, 'leader'>
     driver: Pick<RaftDriver, 'proposeConfChange'>
     causes: Pick<TimeoutCauses, 'of'>
   }) {
@@ -66,7 +66,7 @@ export class ConfigProposals {
   }
 
   /** `change` is owned; its id is set here. Returns the members right after the change. Never rejects. */
-  submit(change: raftpb.ConfChange): Promise<ConfigOutcome> {
+  submit(change: raftpb.ConfChange): Promise<ConfChangeOutcome> {
     if (this.#closed) return Promise.resolve(refusedBy(errors.stopped))
     if (this.#pending.size >= CHANGES_MAX) return Promise.resolve(refusedBy(errors.tooManyRequests))
     const id = this.#ids.next()
@@ -118,7 +118,7 @@ export class ConfigProposals {
     const pending = this.#pending.get(id)
     if (pending === undefined) return
     this.#pending.delete(id)
-    const outcome: ConfigOutcome =
+    const outcome: ConfChangeOutcome =
       decision.kind === 'accepted' ? { kind: 'ok', members } : { kind: 'refused', status: decision.status }
     this.#decided.push({ pending, outcome })
   }
@@ -155,4 +155,4 @@ export class ConfigProposals {
   }
 }
 
-const refusedBy = (status: Status): ConfigOutcome => ({ kind: 'refused', status })
+const refusedBy = (status: Status): ConfChangeOutcome => ({ kind: 'refused', status })

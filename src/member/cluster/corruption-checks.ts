@@ -5,7 +5,7 @@ import { type MemberId, NO_MEMBER, formatMs, hexId } from '../../base/index.js'
 import type { Clock, Logger, Timer } from '../../env/index.js'
 import type { HashKvResult, Store } from '../../core/mvcc/index.js'
 import { errors } from '../../proto/index.js'
-import type { Leadership } from '../consensus/leadership.js'
+import type { LeaderTracker } from '../consensus/leadership.js'
 import type { Proposer } from '../inflight/proposer.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
 import { corruptAlarmRequest } from '../requests.js'
@@ -42,7 +42,7 @@ export interface CorruptionHost {
   readonly corruption: CorruptionOptions
   readonly membership: Pick<Membership, 'members'>
   readonly store: Pick<Store, 'hashKv' | 'compactionHashes'>
-  readonly leadership: Pick<Leadership, 'isLeader'>
+  readonly leadership: Pick<LeaderTracker, 'isLeader'>
   readonly queries: Pick<PeerQueries, 'hashOf'>
   readonly barrier: Pick<ReadBarrier, 'passed'>
   readonly proposer: Pick<Proposer, 'submitAsync'>

@@ -7,7 +7,7 @@ import type { MemberId } from '../../base/index.js'
 import type { Clock, Logger, Status, Timer } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
 import type { DowngradeApi, DowngradeOutcome } from '../api.js'
-import type { Leadership } from '../consensus/leadership.js'
+import type { LeaderTracker } from '../consensus/leadership.js'
 import type { Proposer } from '../inflight/proposer.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
 import { downgradeRequest } from '../requests.js'
@@ -25,7 +25,7 @@ export interface DowngradeOptions {
   readonly downgradeCheckMs: number
   readonly clock: Clock
   readonly logger: Logger
-  readonly leadership: Pick<Leadership, 'isLeader'>
+  readonly leadership: Pick<LeaderTracker, 'isLeader'>
   readonly queries: Pick<PeerQueries, 'serverVersionOf'>
   readonly releases: Pick<ReleaseSupport, 'whyNot'>
   readonly barrier: Pick<ReadBarrier, 'passed'>

@@ -4,7 +4,7 @@
 import { type MemberId, NO_MEMBER, RingQueue } from '../../base/index.js'
 import { type Clock, type PeerNetwork, PeerUnavailable, type QueryMethod, type Status } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
-import type { Leadership } from '../consensus/leadership.js'
+import type { LeaderTracker } from '../consensus/leadership.js'
 
 /** Pause between two attempts, and between two checks for a leader. */
 const PAUSE_MS = 50
@@ -34,7 +34,7 @@ export interface LeaderQuery<Req, Res, T> {
 
 export interface LeaderCallsOptions {
   readonly self: MemberId
-  readonly leadership: Pick<Leadership, 'leader'>
+  readonly leadership: Pick<LeaderTracker, 'leader'>
   readonly network: Pick<PeerNetwork<never>, 'query'>
   readonly clock: Clock
   readonly timeoutMs: number

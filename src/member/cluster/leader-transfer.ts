@@ -5,7 +5,7 @@ import type { Membership } from '../../core/apply/index.js'
 import { type MemberId, NO_MEMBER, formatMs, hexId } from '../../base/index.js'
 import { type Clock, type Logger, type Status, sleep } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
-import type { Leadership } from '../consensus/leadership.js'
+import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import { type LinkActivity, byConnection } from '../consensus/connectivity.js'
 
@@ -22,7 +22,7 @@ export interface LeaderTransferHost {
   readonly electionMs: number
   /** Limit for a transfer requested by an operator. */
   readonly timeoutMs: number
-  readonly leadership: Pick<Leadership, 'leader'>
+  readonly leadership: Pick<LeaderTracker, 'leader'>
   readonly driver: Pick<RaftDriver, 'transferLeader'>
 }
 

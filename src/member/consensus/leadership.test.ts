@@ -6,13 +6,13 @@ import { errors } from '../../proto/index.js'
 import { EtcdMembers } from '../cluster/etcd-members.js'
 import { HeldVersion } from '../cluster/held-version.js'
 import { ClusterVersion, VersionTooLow } from '../cluster/cluster-version.js'
-import { Leadership } from './leadership.js'
+import { LeaderTracker } from './leadership.js'
 import { HandClock } from '../../env/testing.js'
 
 const [A, B] = [1n as MemberId, 2n as MemberId]
 
 t.test('reports another leader only when it differs from the last known one', async (t) => {
-  const leadership = new Leadership({
+  const leadership = new LeaderTracker({
     self: A,
     tickMs: 100,
     clock: new HandClock(),
@@ -35,7 +35,7 @@ t.test('reports another leader only when it differs from the last known one', as
 })
 
 t.test('a leader is sure while its ticks are on time', async (t) => {
-  const leadership = new Leadership({
+  const leadership = new LeaderTracker({
     self: A,
     tickMs: 100,
     clock: new HandClock(),

@@ -21,7 +21,7 @@ export interface LeadershipChange {
   readonly lost: boolean
 }
 
-export class Leadership {
+export class LeaderTracker {
   readonly #self: MemberId
   readonly #tickMs: number
   readonly #clock: Pick<Clock, 'monotonicMs'>

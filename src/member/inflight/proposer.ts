@@ -7,7 +7,7 @@ import { NO_MEMBER, type Term } from '../../base/index.js'
 import { type Caller, type Clock, MEMBER, type Status } from '../../env/index.js'
 import { costOf, errors, etcdserverpb } from '../../proto/index.js'
 import type { MemberObserver, ProposalWaiter } from '../api.js'
-import type { Leadership } from '../consensus/leadership.js'
+import type { LeaderTracker } from '../consensus/leadership.js'
 import type { RaftDriver } from '../consensus/raft-driver.js'
 import type { BackendCommitter } from '../state/backend-committer.js'
 import { PendingProposals } from './pending-proposals.js'
@@ -38,7 +38,7 @@ export interface ProposerOptions {
   readonly bytesMax?: number | undefined
   readonly throttles?: readonly Throttle[]
   readonly driver: Pick<RaftDriver, 'isLeader' | 'propose'>
-  readonly leadership: Pick<Leadership, 'leader'>
+  readonly leadership: Pick<LeaderTracker, 'leader'>
   readonly committer: Pick<BackendCommitter, 'overloaded'>
   readonly causes: Pick<TimeoutCauses, 'of'>
   readonly durations: RequestDurations

@@ -4,7 +4,7 @@ import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import type { Status } from '../../env/index.js'
 import type { Membership } from '../../core/apply/index.js'
 import { errors } from '../../proto/index.js'
-import type { Leadership } from '../consensus/leadership.js'
+import type { LeaderTracker } from '../consensus/leadership.js'
 import { type LinkActivity, countConnectedSince, isConnectedSince, quorumOf } from '../consensus/connectivity.js'
 
 export interface TimeoutFacts {
@@ -60,7 +60,7 @@ export interface TimeoutCausesOptions {
   readonly self: MemberId
   readonly electionTicks: number
   readonly heartbeatMs: number
-  readonly leadership: Leadership
+  readonly leadership: LeaderTracker
   readonly membership: Membership
   readonly links: LinkActivity
 }

@@ -5,7 +5,7 @@ import type { LeaseId } from '../../base/index.js'
 import { type Clock, MEMBER, type Timer } from '../../env/index.js'
 import { CHECKPOINTS_PER_ENTRY, EXPIRED_SCAN_MS, type Lessor } from '../../core/lease/index.js'
 import type { ProposalWaiter } from '../api.js'
-import type { Leadership } from '../consensus/leadership.js'
+import type { LeaderTracker } from '../consensus/leadership.js'
 import type { Proposer } from '../inflight/proposer.js'
 import { leaseCheckpointRequest, leaseRevokeRequest } from '../requests.js'
 import type { LeaseClock } from './lease-clock.js'
@@ -16,7 +16,7 @@ const CHECKPOINT_ENTRIES_PER_SCAN = 10
 
 export class LeaseKeeper {
   readonly #lessor: Lessor
-  readonly #leadership: Pick<Leadership, 'confirm'>
+  readonly #leadership: Pick<LeaderTracker, 'confirm'>
   readonly #proposer: Pick<Proposer, 'submit'>
   readonly #clock: Clock
   readonly #leaseClock: Pick<LeaseClock, 'nowMs'>
@@ -33,7 +33,7 @@ export class LeaseKeeper {
 
   constructor(options: {
     lessor: Lessor
-    leadership: Pick<Leadership, 'confirm'>
+    leadership: Pick<LeaderTracker, 'confirm'>
     proposer: Pick<Proposer, 'submit'>
     clock: Clock
     leaseClock: Pick<LeaseClock, 'nowMs'>

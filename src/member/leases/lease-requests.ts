@@ -10,7 +10,7 @@ import { errors, etcdserverpb, quoratepeer } from '../../proto/index.js'
 import type { LeaseApi, LeaseTimeToLive, MemberApi, ReadWaiter, ResultWaiter } from '../api.js'
 import { type LeaderResult, type LeaderCalls, answered, refusedWith } from '../cluster/leader-calls.js'
 import { readQueryStatus } from '../cluster/query-status.js'
-import type { Leadership } from '../consensus/leadership.js'
+import type { LeaderTracker } from '../consensus/leadership.js'
 import type { AppliedWaits } from '../inflight/applied-waits.js'
 import type { ReadBarrier } from '../inflight/read-barrier.js'
 import type { RequestIds } from '../inflight/request-ids.js'
@@ -25,7 +25,7 @@ export interface LeaseHost {
   readonly onFatal: (error: Error) => void
   readonly requestTimeoutMs: number
   readonly member: Pick<MemberApi, 'propose'> & { readonly isClosing: boolean }
-  readonly leadership: Pick<Leadership, 'isLeader' | 'confirm'>
+  readonly leadership: Pick<LeaderTracker, 'isLeader' | 'confirm'>
   readonly leaderCalls: Pick<LeaderCalls, 'ask'>
   readonly ids: Pick<RequestIds, 'next'>
   readonly appliedWaits: Pick<AppliedWaits, 'wait'>

@@ -15,7 +15,7 @@ import { type OpenStore, discard, otherDirectory } from './stores.js'
 import type { Retired, SwitchedBackend } from './switched-backend.js'
 
 /** Parts of a running member that hold its state and are exchanged. */
-export interface MemberState {
+export interface ExchangedState {
   readonly store: Store
   readonly lessor: Lessor
   readonly alarms: AlarmSet
@@ -36,7 +36,7 @@ export interface InstallerOptions {
   readonly switched: SwitchedBackend
   /** Loads the whole state, in slices. */
   readonly load: (received: ReceivedStore) => Promise<LoadedState>
-  readonly state: MemberState
+  readonly state: ExchangedState
   readonly committer: Pick<BackendCommitter, 'pause' | 'resume'>
   /**
    * Called right after the exchange, in the same turn, for parts that depend on the state, such as watches and the
@@ -128,7 +128,7 @@ export class PeerSnapshotInstaller {
 }
 
 /** Exchanges the state in one turn. Resolves when the old one has no readers. */
-function adoptState(state: MemberState, next: LoadedState): Promise<void> {
+function adoptState(state: ExchangedState, next: LoadedState): Promise<void> {
   // Waiting rows belong to the old state.
   state.rows.take()
   state.lessor.adopt(next.lessor)

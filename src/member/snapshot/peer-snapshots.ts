@@ -3,7 +3,7 @@
 import { PeerSnapshotSender } from './sender.js'
 import { Installation } from './installation.js'
 import { type ReceiverOptions, PeerSnapshotReceiver } from './receiver.js'
-import { type MemberState, PeerSnapshotInstaller } from './installer.js'
+import { type ExchangedState, PeerSnapshotInstaller } from './installer.js'
 import type { AppliedPoint } from '../../core/apply/index.js'
 import type { ClusterId } from '../../base/index.js'
 import type {
@@ -44,7 +44,7 @@ export interface PeerSnapshotParts {
 
 export interface PeerSnapshotsOptions {
   readonly clusterId: ClusterId
-  readonly state: MemberState
+  readonly state: ExchangedState
   /** Stores for snapshots. Without them this member neither sends nor receives any. */
   readonly snapshots: PeerSnapshotParts | undefined
   readonly network: PeerNetwork<raftpb.Message>

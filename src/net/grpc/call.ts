@@ -4,7 +4,7 @@
 
 import { type Endpoint, type Invoker, NOT_STARTED, type SliceQueue, type Sliced } from '../../api/invoker/index.js'
 import {
-  type Call,
+  type ServerCall,
   type CallMetadata,
   type CancelCause,
   type Clock,
@@ -14,7 +14,7 @@ import {
   type Status,
 } from '../../env/index.js'
 import { grpcText } from './grpc-text.js'
-import { ErrorCode, type Http2Stream, type Http2Request, type StreamReader } from '../http2/index.js'
+import { Http2Error, type Http2Stream, type Http2Request, type StreamReader } from '../http2/index.js'
 import { RESPONSE_FIELDS, failureFields, trailersOf } from './response-fields.js'
 import { Deadline, type DeadlineOwner, type Deadlines } from './deadlines.js'
 import { MESSAGE_HEAD_BYTES, isStatus, unpack } from './framing.js'
@@ -58,7 +58,7 @@ const OK: Status = { code: Code.ok, message: '' }
 const RESET: Status = { code: Code.canceled, message: 'context canceled' }
 const MALFORMED: unique symbol = Symbol('malformed')
 
-export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
+export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwner {
   readonly #stream: Http2Stream
   readonly #request: Http2Request
   readonly #endpoint: Endpoint
@@ -249,7 +249,7 @@ export abstract class BaseCall implements Call, StreamReader, DeadlineOwner {
     const wasEnded = this.#isEnded
     if (wasEnded && this.#lastStatus === undefined) return
     if (!this.#stream.dropSources())
-      this.#stream.reset(cause === 'deadline' ? ErrorCode.cancel : ErrorCode.internalError)
+      this.#stream.reset(cause === 'deadline' ? Http2Error.cancel : Http2Error.internalError)
     this.#close(status)
     if (!wasEnded) this.notify(cause)
   }

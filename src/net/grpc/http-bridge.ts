@@ -7,7 +7,7 @@ import { Duplex } from 'node:stream'
 import { PreparedField } from '../hpack/index.js'
 import { createAnyMethodServer } from '../any-method.js'
 import type { RequestListener } from '../grpc-server.js'
-import { ErrorCode } from '../http2/protocol.js'
+import { Http2Error } from '../http2/protocol.js'
 import type { Http2Stream, Http2Request, StreamReader } from '../http2/index.js'
 
 /** Maximum of response bytes queued at a stream before its handler has to wait. */
@@ -133,7 +133,7 @@ class BridgedRequest implements StreamReader {
   #fail(): void {
     if (this.#isOver) return
     this.#isOver = true
-    this.#stream.reset(ErrorCode.internalError)
+    this.#stream.reset(Http2Error.internalError)
   }
 }
 

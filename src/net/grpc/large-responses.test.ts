@@ -6,7 +6,7 @@ import { seededRandom, seedsToRun } from '../../base/testing.js'
 import { TURN_BYTES } from '../../api/invoker/index.js'
 import { ProbeSource } from '../../api/invoker/testing.js'
 import { Code, PieceSource } from '../../env/index.js'
-import { ErrorCode, HTTP2_LIMITS } from '../http2/index.js'
+import { Http2Error, HTTP2_LIMITS } from '../http2/index.js'
 import { frame } from '../http2/testing.js'
 import { framed } from '../testing.js'
 import { Bench, type Exchange, MemoryClient, OPEN_WINDOW } from './testing.js'
@@ -181,13 +181,13 @@ interface Scene {
   readonly exchange: Exchange
 }
 
-const INTERNAL = `reset ${ErrorCode.internalError}`
+const INTERNAL = `reset ${Http2Error.internalError}`
 /** Ways to end a call, with what the client sees before the first byte of a message, and within it. */
 const ENDS: Record<string, [(scene: Scene) => unknown, string | undefined, string | undefined]> = {
   reset: [({ client, exchange }) => client.cancel(exchange), undefined, undefined],
   'lost connection': [({ client }) => client.destroy(), undefined, undefined],
   'protocol error': [({ client }) => client.send(frame(0, 0, 0)), undefined, undefined],
-  deadline: [({ bench }) => bench.clock.tick(10_100), 'status 4', `reset ${ErrorCode.cancel}`],
+  deadline: [({ bench }) => bench.clock.tick(10_100), 'status 4', `reset ${Http2Error.cancel}`],
   shutdown: [({ bench }) => Promise.all([bench.server.close(10), bench.clock.advance(100)]), 'status 14', INTERNAL],
 }
 

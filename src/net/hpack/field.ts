@@ -4,7 +4,7 @@
 import { corruptBase64At } from './base64.js'
 
 /** Role of a request's field; `bad` fields must not appear in HTTP/2 at all. */
-export const FieldKind = {
+export const HeaderKind = {
   plain: 0,
   method: 1,
   scheme: 2,
@@ -26,29 +26,29 @@ export const FieldKind = {
   foreignPseudo: 14,
   bad: 15,
 } as const
-export type FieldKind = (typeof FieldKind)[keyof typeof FieldKind]
+export type HeaderKind = (typeof HeaderKind)[keyof typeof HeaderKind]
 
 /** Overhead per field according to RFC 7541, 4.1. */
 export const FIELD_OVERHEAD_BYTES = 32
 
-const KINDS = new Map<string, FieldKind>([
-  [':method', FieldKind.method],
-  [':scheme', FieldKind.scheme],
-  [':path', FieldKind.path],
-  [':authority', FieldKind.authority],
-  [':protocol', FieldKind.protocol],
-  ['content-type', FieldKind.contentType],
-  ['content-length', FieldKind.contentLength],
-  ['te', FieldKind.te],
-  ['grpc-timeout', FieldKind.grpcTimeout],
-  ['grpc-encoding', FieldKind.grpcEncoding],
-  ['host', FieldKind.host],
+const KINDS = new Map<string, HeaderKind>([
+  [':method', HeaderKind.method],
+  [':scheme', HeaderKind.scheme],
+  [':path', HeaderKind.path],
+  [':authority', HeaderKind.authority],
+  [':protocol', HeaderKind.protocol],
+  ['content-type', HeaderKind.contentType],
+  ['content-length', HeaderKind.contentLength],
+  ['te', HeaderKind.te],
+  ['grpc-timeout', HeaderKind.grpcTimeout],
+  ['grpc-encoding', HeaderKind.grpcEncoding],
+  ['host', HeaderKind.host],
   // gRPC servers refuse it too.
-  ['connection', FieldKind.bad],
-  ['keep-alive', FieldKind.hopByHop],
-  ['proxy-connection', FieldKind.hopByHop],
-  ['transfer-encoding', FieldKind.hopByHop],
-  ['upgrade', FieldKind.hopByHop],
+  ['connection', HeaderKind.bad],
+  ['keep-alive', HeaderKind.hopByHop],
+  ['proxy-connection', HeaderKind.hopByHop],
+  ['transfer-encoding', HeaderKind.hopByHop],
+  ['upgrade', HeaderKind.hopByHop],
 ])
 
 /** Frozen. Name and value hold one code unit per byte. */
@@ -57,7 +57,7 @@ export class HeaderField {
   readonly value: string
   /** Size according to RFC 7541, 4.1. */
   readonly sizeBytes: number
-  readonly kind: FieldKind
+  readonly kind: HeaderKind
 
   constructor(name: string, value: string) {
     this.name = name
@@ -67,13 +67,13 @@ export class HeaderField {
   }
 }
 
-function kindOf(name: string, value: string): FieldKind {
-  if (!isValidValue(value)) return FieldKind.bad
+function kindOf(name: string, value: string): HeaderKind {
+  if (!isValidValue(value)) return HeaderKind.bad
   const kind = KINDS.get(name)
   if (kind !== undefined) return kind
-  if (name.charCodeAt(0) === COLON) return FieldKind.foreignPseudo
-  if (!isValidName(name)) return FieldKind.bad
-  return name.endsWith('-bin') && corruptBase64At(value) !== -1 ? FieldKind.badBinary : FieldKind.plain
+  if (name.charCodeAt(0) === COLON) return HeaderKind.foreignPseudo
+  if (!isValidName(name)) return HeaderKind.bad
+  return name.endsWith('-bin') && corruptBase64At(value) !== -1 ? HeaderKind.badBinary : HeaderKind.plain
 }
 
 const COLON = 0x3a

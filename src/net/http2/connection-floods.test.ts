@@ -1,10 +1,10 @@
 import t, { type Test } from 'tap'
 import { realClock, until } from '../testing.js'
 import { HTTP2_LIMITS } from './limits.js'
-import { ErrorCode } from './protocol.js'
+import { Http2Error } from './protocol.js'
 import { type BareServer, GET, POST, RawClient, frame, hex, literal, serveBare, setting, uint32 } from './testing.js'
 
-const CALM = `GOAWAY ${ErrorCode.enhanceYourCalm}`
+const CALM = `GOAWAY ${Http2Error.enhanceYourCalm}`
 
 async function attack(t: Test, body: (server: BareServer, attacker: RawClient) => Promise<void>): Promise<void> {
   const server = await serveBare(realClock)
@@ -123,7 +123,7 @@ t.test('refuses a small block that decodes to a large list (HPACK bomb)', async 
     const bomb = Buffer.concat([GET, big, Buffer.alloc(12_000, 0xbe)])
     attacker.send(frame(1, 5, 1, bomb), frame(1, 5, 3, Buffer.concat([GET, hex('be')])))
     await attacker.until(({ texts }) => texts.includes('DATA 3 0 end'))
-    t.equal(attacker.texts[0], `RST 1 ${ErrorCode.enhanceYourCalm}`)
+    t.equal(attacker.texts[0], `RST 1 ${Http2Error.enhanceYourCalm}`)
     t.equal(attacker.isClosed, false, 'the table is the same on both sides')
   })
 })
@@ -196,7 +196,7 @@ t.test('refuses new streams while too many responses wait unread, and accepts th
   const needed = Math.ceil(HTTP2_LIMITS.queuedBytes / 300_000) + 2 // the largest response does not count
   for (let i = 0; i < needed; i++, id += 2) client.send(frame(1, 5, id, ask))
   client.send(frame(1, 5, id, GET))
-  await client.until(({ texts }) => texts.includes(`RST ${id} ${ErrorCode.refusedStream}`))
+  await client.until(({ texts }) => texts.includes(`RST ${id} ${Http2Error.refusedStream}`))
   client.send(frame(8, 0, 0, uint32(2 ** 30)), frame(4, 0, 0, setting(4, 2 ** 20)))
   const next = id + 2
   await until(() => [...server.connections][0]!.sender.queuedBytes === 0)

@@ -1,6 +1,6 @@
 import t, { type Test } from 'tap'
 import { realClock, until } from '../testing.js'
-import { ErrorCode } from './protocol.js'
+import { Http2Error } from './protocol.js'
 import { HTTP2_LIMITS } from './limits.js'
 import {
   type BareServer,
@@ -16,7 +16,7 @@ import {
   uint32,
 } from './testing.js'
 
-const E = ErrorCode
+const E = Http2Error
 const DATA = 0
 const HEADERS = 1
 const PRIORITY = 2

@@ -13,7 +13,7 @@ import { StreamEnd } from './closed-streams.js'
 import { ControlFrames } from './control-frames.js'
 import { HTTP2_LIMITS } from './limits.js'
 import { Output, type Turns } from './output.js'
-import { ErrorCode, INITIAL_WINDOW_BYTES, STREAM_ID_MAX } from './protocol.js'
+import { Http2Error, INITIAL_WINDOW_BYTES, STREAM_ID_MAX } from './protocol.js'
 import type { ChunkReader } from './read-turns.js'
 import { Receiver, type ReceiverHost } from './receiver.js'
 import type { Http2Request } from './request.js'
@@ -165,7 +165,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
       if (stream.queue === undefined || stream.queue.lazyCount === 0 || ++stream.queue.idleChecks <= checksMax) continue
       if (stream.sendWindow > 0 && (sender.window > 0 || checks <= checksMax)) continue
       const { reader } = stream
-      stream.reset(ErrorCode.internalError)
+      stream.reset(Http2Error.internalError)
       reader?.onReset(true)
     }
   }
@@ -182,12 +182,12 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
   leave(): void {
     if (this.#isLeaving || this.#isEnding) return
     this.#isLeaving = true
-    this.control.goAway(STREAM_ID_MAX, ErrorCode.noError, '')
+    this.control.goAway(STREAM_ID_MAX, Http2Error.noError, '')
     const settle = (): void => {
       timer.cancel()
       if (this.#isEnding || this.#isClosed) return
       this.#receiver.streamIdLimit = this.#receiver.lastStreamId
-      this.control.goAway(this.#receiver.lastStreamId, ErrorCode.noError, '')
+      this.control.goAway(this.#receiver.lastStreamId, Http2Error.noError, '')
     }
     const timer = this.#clock.after(HTTP2_LIMITS.goAwayProbeMs, settle)
     this.#sendPing(PingMark.goAway, settle)
@@ -216,7 +216,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.#onSent()
   }
 
-  resetStream(stream: Http2Stream, code: ErrorCode): void {
+  resetStream(stream: Http2Stream, code: Http2Error): void {
     this.control.rstStream(stream.id, code)
     this.closeStream(stream, StreamEnd.resetByUs)
   }
@@ -290,7 +290,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     this.onQueued()
   }
 
-  onFailure(code: ErrorCode, text: string): void {
+  onFailure(code: Http2Error, text: string): void {
     this.#isEnding = true
     this.control.goAway(this.#receiver.lastStreamId, code, text)
     // The client no longer reads responses.
@@ -349,7 +349,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     if (this.#unended.length === 0) return
     const streams = this.#unended
     this.#unended = []
-    for (const stream of streams) stream.reset(ErrorCode.noError)
+    for (const stream of streams) stream.reset(Http2Error.noError)
   }
 
   /** Returns the number of bytes written. */
@@ -408,7 +408,7 @@ export class Http2Connection implements StreamOwner, SenderOwner, ReceiverHost, 
     while (this.#prefaceBytes < HTTP2_PREFACE.length && pos < chunk.length) {
       if (chunk[pos++] === HTTP2_PREFACE[this.#prefaceBytes++]) continue
       this.#receiver.stop()
-      this.onFailure(ErrorCode.protocolError, 'bad preface')
+      this.onFailure(Http2Error.protocolError, 'bad preface')
       return
     }
     this.#receiver.read(chunk, pos, this.lastReceivedMs)

@@ -2,7 +2,7 @@
 
 import { HTTP2_LIMITS } from './limits.js'
 import type { Output } from './output.js'
-import { type ErrorCode, FRAME_HEAD_BYTES, Flag, FrameType, writeFrameHead, writeUint32 } from './protocol.js'
+import { type Http2Error, FRAME_HEAD_BYTES, Flag, FrameType, writeFrameHead, writeUint32 } from './protocol.js'
 
 /** Payload of the pings with which grpc-go measures the bandwidth-delay product. */
 const GO_PROBE = Buffer.of(2, 4, 16, 16, 9, 14, 7, 7)
@@ -26,7 +26,7 @@ export class ControlFrames {
     this.#onWritten()
   }
 
-  rstStream(id: number, code: ErrorCode): void {
+  rstStream(id: number, code: Http2Error): void {
     const pos = this.#begin(FrameType.rstStream, 0, id, 4)
     writeUint32(this.#output.chunk, pos, code)
   }
@@ -76,7 +76,7 @@ export class ControlFrames {
   }
 
   /** `text` is ASCII. */
-  goAway(lastId: number, code: ErrorCode, text: string): void {
+  goAway(lastId: number, code: Http2Error, text: string): void {
     const pos = this.#begin(FrameType.goAway, 0, 0, 8 + text.length)
     writeUint32(this.#output.chunk, pos, lastId)
     writeUint32(this.#output.chunk, pos + 4, code)

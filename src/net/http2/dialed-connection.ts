@@ -12,7 +12,7 @@ import { HeaderBlock, headerFragment } from './header-block.js'
 import { HTTP2_LIMITS } from './limits.js'
 import { CHUNK_BYTES, Output, type Turns } from './output.js'
 import {
-  ErrorCode,
+  Http2Error,
   Flag,
   FrameType,
   INITIAL_WINDOW_BYTES,
@@ -26,7 +26,7 @@ import { applySettings, clientSettingsFrame } from './settings.js'
 import { Http2Stream, type StreamOwner } from './stream.js'
 
 /** Receives the server's side of a stream. Nothing follows `onEnd`, `onReset` or a reset by the client. */
-export interface ResponseReader {
+export interface ResponseReceiver {
   /** Receives the header fields, and later the trailers. */
   onFields(fields: readonly HeaderField[]): void
   /** Receives a piece of the body: `bytes[start, end)`, frozen. */
@@ -51,7 +51,7 @@ export class ProtocolError extends Error {
 
 interface DialedStream {
   readonly stream: Http2Stream
-  readonly reader: ResponseReader
+  readonly reader: ResponseReceiver
 }
 
 export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
@@ -138,7 +138,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
   }
 
   /** Opens a stream with these header fields. Allowed only while `hasRoom`. */
-  request(fields: readonly PreparedField[], reader: ResponseReader): Http2Stream {
+  request(fields: readonly PreparedField[], reader: ResponseReceiver): Http2Stream {
     const stream = new Http2Stream(this.#nextId, this, this.#sender.streamWindow, -1, false)
     stream.receiveWindow = this.#windowBytes
     this.#nextId += 2
@@ -183,7 +183,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
     this.#sender.endStream(stream, undefined)
   }
 
-  resetStream(stream: Http2Stream, code: ErrorCode): void {
+  resetStream(stream: Http2Stream, code: Http2Error): void {
     this.#control.rstStream(stream.id, code)
     this.#forget(stream)
   }
@@ -233,7 +233,7 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
   #endSocket(): void {
     const socket = this.#socket
     this.#frames.stop()
-    this.#control.goAway(0, ErrorCode.noError, '')
+    this.#control.goAway(0, Http2Error.noError, '')
     this.#output.flush()
     this.#output.close()
     socket.end().unref()
@@ -371,14 +371,14 @@ export class DialedConnection implements StreamOwner, SenderOwner, FrameSink {
 
   #onGoAway(lastId: number): void {
     this.leave()
-    for (const { id } of this.#streams()) if (id > lastId) this.#onReset(id, ErrorCode.refusedStream)
+    for (const { id } of this.#streams()) if (id > lastId) this.#onReset(id, Http2Error.refusedStream)
     this.#owner.onChanged()
   }
 
   #onEnd(id: number): void {
     const exchange = this.#exchanges.get(id)
     if (exchange === undefined) return
-    if (!exchange.stream.isEnded) this.#control.rstStream(id, ErrorCode.noError)
+    if (!exchange.stream.isEnded) this.#control.rstStream(id, Http2Error.noError)
     this.#forget(exchange.stream)
     exchange.reader.onEnd()
   }

@@ -1,7 +1,7 @@
 // A header block split over several frames.
 
 import { HTTP2_LIMITS } from './limits.js'
-import { ErrorCode, Flag, readUint31 } from './protocol.js'
+import { Http2Error, Flag, readUint31 } from './protocol.js'
 
 export class HeaderBlock {
   readonly id: number
@@ -43,19 +43,19 @@ export function headerFragment(
   bytes: Buffer,
   start: number,
   end: number,
-): { readonly flags: number; readonly start: number; readonly end: number } | ErrorCode {
+): { readonly flags: number; readonly start: number; readonly end: number } | Http2Error {
   let paddingBytes = 0
   if ((flags & Flag.padded) !== 0) {
-    if (start === end) return ErrorCode.frameSizeError
+    if (start === end) return Http2Error.frameSizeError
     paddingBytes = bytes[start]!
     start++
   }
   if ((flags & Flag.priority) !== 0) {
-    if (end - start < PRIORITY_BYTES) return ErrorCode.frameSizeError
+    if (end - start < PRIORITY_BYTES) return Http2Error.frameSizeError
     if (readUint31(bytes, start) === id) flags |= SELF_DEPENDENT
     start += PRIORITY_BYTES
   }
-  if (start + paddingBytes > end) return ErrorCode.protocolError
+  if (start + paddingBytes > end) return Http2Error.protocolError
   return { flags, start, end: end - paddingBytes }
 }
 

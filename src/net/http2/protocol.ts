@@ -15,7 +15,7 @@ export const FrameType = {
 
 export const Flag = { ack: 0x1, endStream: 0x1, endHeaders: 0x4, padded: 0x8, priority: 0x20 } as const
 
-export const ErrorCode = {
+export const Http2Error = {
   noError: 0x0,
   protocolError: 0x1,
   internalError: 0x2,
@@ -31,7 +31,7 @@ export const ErrorCode = {
   inadequateSecurity: 0xc,
   http11Required: 0xd,
 } as const
-export type ErrorCode = (typeof ErrorCode)[keyof typeof ErrorCode]
+export type Http2Error = (typeof Http2Error)[keyof typeof Http2Error]
 
 export const Setting = {
   headerTableSize: 1,

@@ -12,7 +12,7 @@ import { FloodGuard } from './flood-guard.js'
 import { FrameReader, type FrameSink } from './frame-reader.js'
 import { HeaderBlock, SELF_DEPENDENT, headerFragment } from './header-block.js'
 import { HTTP2_LIMITS } from './limits.js'
-import { ErrorCode, Flag, FrameType, STREAM_ID_MAX, readUint31, readUint32 } from './protocol.js'
+import { Http2Error, Flag, FrameType, STREAM_ID_MAX, readUint31, readUint32 } from './protocol.js'
 import { Http2Request, areTrailersValid } from './request.js'
 import type { Sender } from './sender.js'
 import { applySettings } from './settings.js'
@@ -35,7 +35,7 @@ export interface ReceiverHost {
   /** Called for a GOAWAY of the client. */
   onPeerLeaving(): void
   /** Tells every stream, writes GOAWAY and stops reading. */
-  onFailure(code: ErrorCode, text: string): void
+  onFailure(code: Http2Error, text: string): void
 }
 
 export class Receiver implements FrameSink {
@@ -99,9 +99,9 @@ export class Receiver implements FrameSink {
 
   onFrame(type: number, flags: number, id: number, bytes: Buffer, start: number, end: number): boolean {
     if (this.#block !== undefined && type !== FrameType.continuation) {
-      this.#fail(ErrorCode.protocolError, 'CONTINUATION expected')
+      this.#fail(Http2Error.protocolError, 'CONTINUATION expected')
     } else if (!this.#hasSettings && (type !== FrameType.settings || (flags & Flag.ack) !== 0)) {
-      this.#fail(ErrorCode.protocolError, 'SETTINGS expected')
+      this.#fail(Http2Error.protocolError, 'SETTINGS expected')
     } else {
       switch (type) {
         case FrameType.data:
@@ -132,7 +132,7 @@ export class Receiver implements FrameSink {
           this.#onGoAway(id, end - start)
           break
         case FrameType.pushPromise:
-          this.#fail(ErrorCode.protocolError, 'PUSH_PROMISE from a client')
+          this.#fail(Http2Error.protocolError, 'PUSH_PROMISE from a client')
           break
         default:
           this.#countIdleFrame() // unknown types are ignored (RFC 9113, 4.1)
@@ -142,7 +142,7 @@ export class Receiver implements FrameSink {
   }
 
   onOversizeFrame(): void {
-    this.#fail(ErrorCode.frameSizeError, 'frame too large')
+    this.#fail(Http2Error.frameSizeError, 'frame too large')
   }
 
   // ---- DATA
@@ -150,17 +150,17 @@ export class Receiver implements FrameSink {
   #onData(flags: number, id: number, bytes: Buffer, start: number, end: number): void {
     const sizeBytes = end - start
     if (id === 0 || id > this.lastStreamId) {
-      this.#fail(ErrorCode.protocolError, 'DATA on an idle stream')
+      this.#fail(Http2Error.protocolError, 'DATA on an idle stream')
       return
     }
     this.#window -= sizeBytes
     if (this.#window < 0) {
-      this.#fail(ErrorCode.flowControlError, 'connection window exceeded')
+      this.#fail(Http2Error.flowControlError, 'connection window exceeded')
       return
     }
     if ((flags & Flag.padded) !== 0) {
       if (sizeBytes === 0 || bytes[start]! >= sizeBytes) {
-        this.#fail(ErrorCode.protocolError, 'padding longer than its frame')
+        this.#fail(Http2Error.protocolError, 'padding longer than its frame')
         return
       }
       end -= bytes[start]!
@@ -179,20 +179,20 @@ export class Receiver implements FrameSink {
     else if (!ended && !this.#countIdleFrame()) return
     const stream = this.#host.streams.get(id)
     if (stream === undefined) this.#onLateData(id)
-    else if (stream.isEndedByPeer) this.#streamError(stream, ErrorCode.streamClosed)
+    else if (stream.isEndedByPeer) this.#streamError(stream, Http2Error.streamClosed)
     else this.#onBody(stream, sizeBytes, bytes, start, end, ended)
   }
 
   #onBody(stream: Http2Stream, frameBytes: number, bytes: Buffer, start: number, end: number, ended: boolean): void {
     stream.receiveWindow -= frameBytes
     if (stream.receiveWindow < 0) {
-      this.#streamError(stream, ErrorCode.flowControlError)
+      this.#streamError(stream, Http2Error.flowControlError)
       return
     }
     if (stream.promisedBytes >= 0) {
       stream.promisedBytes -= end - start
       if (stream.promisedBytes < 0 || (ended && stream.promisedBytes > 0)) {
-        this.#streamError(stream, ErrorCode.protocolError)
+        this.#streamError(stream, Http2Error.protocolError)
         return
       }
     }
@@ -215,7 +215,7 @@ export class Receiver implements FrameSink {
   #onLateData(id: number): void {
     const end = this.#closedStreams.endOf(id)
     if (end === StreamEnd.resetByUs || id > this.streamIdLimit) return
-    this.#host.control.rstStream(id, ErrorCode.streamClosed)
+    this.#host.control.rstStream(id, Http2Error.streamClosed)
     this.#countReset(end === StreamEnd.unknown ? 1 : HTTP2_LIMITS.errorResetCost)
   }
 
@@ -223,7 +223,7 @@ export class Receiver implements FrameSink {
 
   #onHeaders(flags: number, id: number, bytes: Buffer, start: number, end: number): void {
     if (id % 2 === 0) {
-      this.#fail(ErrorCode.protocolError, 'HEADERS on a stream that is not the client’s')
+      this.#fail(Http2Error.protocolError, 'HEADERS on a stream that is not the client’s')
       return
     }
     if ((flags & (Flag.padded | Flag.priority)) !== 0) {
@@ -246,7 +246,7 @@ export class Receiver implements FrameSink {
   #onContinuation(flags: number, id: number, bytes: Buffer, start: number, end: number): void {
     const block = this.#block
     if (block === undefined || block.id !== id) {
-      this.#fail(ErrorCode.protocolError, 'CONTINUATION without HEADERS')
+      this.#fail(Http2Error.protocolError, 'CONTINUATION without HEADERS')
       return
     }
     if (!this.#addToBlock(block, bytes, start, end) || (flags & Flag.endHeaders) === 0) return
@@ -257,7 +257,7 @@ export class Receiver implements FrameSink {
 
   #addToBlock(block: HeaderBlock, bytes: Buffer, start: number, end: number): boolean {
     if (block.add(bytes, start, end)) return true
-    this.#fail(ErrorCode.enhanceYourCalm, 'header block too long')
+    this.#fail(Http2Error.enhanceYourCalm, 'header block too long')
     return false
   }
 
@@ -276,9 +276,9 @@ export class Receiver implements FrameSink {
     if (fields === undefined) return
     const stream = this.#host.streams.get(id)
     if (stream === undefined) this.#onLateHeaders(id)
-    else if (stream.isEndedByPeer) this.#streamError(stream, ErrorCode.streamClosed)
+    else if (stream.isEndedByPeer) this.#streamError(stream, Http2Error.streamClosed)
     else if (!ended || !areTrailersValid(fields) || stream.promisedBytes > 0) {
-      this.#streamError(stream, ErrorCode.protocolError)
+      this.#streamError(stream, Http2Error.protocolError)
     } else this.#onEndedByPeer(stream)
   }
 
@@ -287,30 +287,30 @@ export class Receiver implements FrameSink {
       return this.#decoder.decode(bytes, start, end)
     } catch (error) {
       if (!(error instanceof CompressionError)) throw error
-      this.#fail(ErrorCode.compressionError, error.message)
+      this.#fail(Http2Error.compressionError, error.message)
       return undefined
     }
   }
 
   /** Returns the request, or the code to reset its stream with; undefined when the connection failed. */
-  #request(bytes: Buffer, start: number, end: number): Http2Request | ErrorCode | undefined {
+  #request(bytes: Buffer, start: number, end: number): Http2Request | Http2Error | undefined {
     const { generation } = this.#decoder
     const fields = this.#decode(bytes, start, end)
     if (fields === undefined) return undefined
-    if (this.#decoder.oversize) return ErrorCode.enhanceYourCalm
+    if (this.#decoder.oversize) return Http2Error.enhanceYourCalm
     const request = Http2Request.parse(fields)
-    if (typeof request === 'string') return ErrorCode.protocolError
+    if (typeof request === 'string') return Http2Error.protocolError
     // Cache the block only if it left the table unchanged: otherwise it has to be decoded again.
     if (this.#decoder.generation === generation) this.#requests.add(generation, bytes, start, end, request)
     return request
   }
 
-  #open(id: number, ended: boolean, request: Http2Request | ErrorCode, dependsOnItself: boolean): void {
+  #open(id: number, ended: boolean, request: Http2Request | Http2Error, dependsOnItself: boolean): void {
     const { streams, sender } = this.#host
     if (typeof request === 'number') this.#refuse(id, request)
-    else if (dependsOnItself || (ended && request.contentLength > 0)) this.#refuse(id, ErrorCode.protocolError)
+    else if (dependsOnItself || (ended && request.contentLength > 0)) this.#refuse(id, Http2Error.protocolError)
     else if (streams.size >= this.#streamsMax || sender.holdsTooMuch(streams)) {
-      this.#refuse(id, ErrorCode.refusedStream)
+      this.#refuse(id, Http2Error.refusedStream)
     } else {
       this.#guard.onUse()
       this.#host.openStream(id, request, ended)
@@ -318,51 +318,51 @@ export class Receiver implements FrameSink {
   }
 
   /** Resets a stream that was never opened here. */
-  #refuse(id: number, code: ErrorCode): void {
+  #refuse(id: number, code: Http2Error): void {
     this.#host.control.rstStream(id, code)
     this.#closedStreams.add(id, StreamEnd.resetByUs)
-    this.#countReset(code === ErrorCode.refusedStream ? 1 : HTTP2_LIMITS.errorResetCost)
+    this.#countReset(code === Http2Error.refusedStream ? 1 : HTTP2_LIMITS.errorResetCost)
   }
 
   #onLateHeaders(id: number): void {
     const end = this.#closedStreams.endOf(id)
     if (end === StreamEnd.resetByUs || id > this.streamIdLimit) return
     // The stream was never opened: client ids must rise (RFC 9113, 5.1.1).
-    if (end === StreamEnd.unknown) this.#fail(ErrorCode.protocolError, 'HEADERS on an earlier stream')
-    else this.#fail(ErrorCode.streamClosed, 'HEADERS on a closed stream')
+    if (end === StreamEnd.unknown) this.#fail(Http2Error.protocolError, 'HEADERS on an earlier stream')
+    else this.#fail(Http2Error.streamClosed, 'HEADERS on a closed stream')
   }
 
   // ---- the other frames
 
   #onWindowUpdate(id: number, bytes: Buffer, start: number, end: number): void {
     if (end - start !== 4) {
-      this.#fail(ErrorCode.frameSizeError, 'WINDOW_UPDATE of wrong size')
+      this.#fail(Http2Error.frameSizeError, 'WINDOW_UPDATE of wrong size')
       return
     }
     const increment = readUint31(bytes, start)
     if (id > this.lastStreamId || (increment === 0 && id === 0)) {
-      this.#fail(ErrorCode.protocolError, 'bad WINDOW_UPDATE')
+      this.#fail(Http2Error.protocolError, 'bad WINDOW_UPDATE')
       return
     }
     if (!this.#countIdleFrame()) return
     const { sender, streams } = this.#host
     if (id === 0) {
-      if (!sender.onConnectionCredit(increment)) this.#fail(ErrorCode.flowControlError, 'connection window too large')
+      if (!sender.onConnectionCredit(increment)) this.#fail(Http2Error.flowControlError, 'connection window too large')
       return
     }
     const stream = streams.get(id)
     if (stream === undefined) return
-    if (increment === 0) this.#streamError(stream, ErrorCode.protocolError)
-    else if (!sender.onStreamCredit(stream, increment)) this.#streamError(stream, ErrorCode.flowControlError)
+    if (increment === 0) this.#streamError(stream, Http2Error.protocolError)
+    else if (!sender.onStreamCredit(stream, increment)) this.#streamError(stream, Http2Error.flowControlError)
   }
 
   #onRstStream(id: number, sizeBytes: number): void {
     if (id === 0 || id > this.lastStreamId) {
-      this.#fail(ErrorCode.protocolError, 'RST_STREAM on an idle stream')
+      this.#fail(Http2Error.protocolError, 'RST_STREAM on an idle stream')
       return
     }
     if (sizeBytes !== 4) {
-      this.#fail(ErrorCode.frameSizeError, 'RST_STREAM of wrong size')
+      this.#fail(Http2Error.frameSizeError, 'RST_STREAM of wrong size')
       return
     }
     const stream = this.#host.streams.get(id)
@@ -374,9 +374,9 @@ export class Receiver implements FrameSink {
 
   #onSettings(flags: number, id: number, bytes: Buffer, start: number, end: number): void {
     const isAck = (flags & Flag.ack) !== 0
-    if (id !== 0) this.#fail(ErrorCode.protocolError, 'SETTINGS on a stream')
+    if (id !== 0) this.#fail(Http2Error.protocolError, 'SETTINGS on a stream')
     else if ((end - start) % 6 !== 0 || (isAck && start < end)) {
-      this.#fail(ErrorCode.frameSizeError, 'SETTINGS of wrong size')
+      this.#fail(Http2Error.frameSizeError, 'SETTINGS of wrong size')
     } else if (this.#countIdleFrame() && !isAck) {
       this.#hasSettings = true
       const problem = applySettings(this.#host.sender, this.#host.streams, bytes, start, end)
@@ -386,27 +386,27 @@ export class Receiver implements FrameSink {
   }
 
   #onPing(flags: number, id: number, bytes: Buffer, start: number, end: number): void {
-    if (id !== 0) this.#fail(ErrorCode.protocolError, 'PING on a stream')
-    else if (end - start !== 8) this.#fail(ErrorCode.frameSizeError, 'PING of wrong size')
+    if (id !== 0) this.#fail(Http2Error.protocolError, 'PING on a stream')
+    else if (end - start !== 8) this.#fail(Http2Error.frameSizeError, 'PING of wrong size')
     else if (!this.#countIdleFrame()) return
     else if ((flags & Flag.ack) !== 0) this.#host.onPong(readUint32(bytes, start + 4))
     else {
       this.#host.control.pongOrHold(bytes, start, this.#clock.monotonicMs())
       const complaint = this.#host.onPing()
-      if (complaint !== undefined) this.#fail(ErrorCode.enhanceYourCalm, complaint)
+      if (complaint !== undefined) this.#fail(Http2Error.enhanceYourCalm, complaint)
     }
   }
 
   #onPriority(id: number, bytes: Buffer, start: number, end: number): void {
-    if (id === 0) this.#fail(ErrorCode.protocolError, 'PRIORITY without a stream')
+    if (id === 0) this.#fail(Http2Error.protocolError, 'PRIORITY without a stream')
     else if (!this.#countIdleFrame()) return
-    else if (end - start !== 5) this.#errorById(id, ErrorCode.frameSizeError)
-    else if (readUint31(bytes, start) === id) this.#errorById(id, ErrorCode.protocolError)
+    else if (end - start !== 5) this.#errorById(id, Http2Error.frameSizeError)
+    else if (readUint31(bytes, start) === id) this.#errorById(id, Http2Error.protocolError)
   }
 
   #onGoAway(id: number, sizeBytes: number): void {
-    if (id !== 0) this.#fail(ErrorCode.protocolError, 'GOAWAY on a stream')
-    else if (sizeBytes < 8) this.#fail(ErrorCode.frameSizeError, 'GOAWAY of wrong size')
+    if (id !== 0) this.#fail(Http2Error.protocolError, 'GOAWAY on a stream')
+    else if (sizeBytes < 8) this.#fail(Http2Error.frameSizeError, 'GOAWAY of wrong size')
     else if (this.#countIdleFrame()) this.#host.onPeerLeaving()
   }
 
@@ -415,17 +415,17 @@ export class Receiver implements FrameSink {
   /** Counts a useless frame. False when the flood has led to GOAWAY. */
   #countIdleFrame(): boolean {
     if (this.#guard.onIdleFrame()) return true
-    this.#fail(ErrorCode.enhanceYourCalm, 'too many frames without use')
+    this.#fail(Http2Error.enhanceYourCalm, 'too many frames without use')
     return false
   }
 
   #countReset(cost: number): boolean {
     if (this.#guard.onReset(cost)) return true
-    this.#fail(ErrorCode.enhanceYourCalm, 'too many resets')
+    this.#fail(Http2Error.enhanceYourCalm, 'too many resets')
     return false
   }
 
-  #errorById(id: number, code: ErrorCode): void {
+  #errorById(id: number, code: Http2Error): void {
     const stream = this.#host.streams.get(id)
     if (stream !== undefined) this.#streamError(stream, code)
     else {
@@ -435,7 +435,7 @@ export class Receiver implements FrameSink {
   }
 
   /** Ends a stream after an error of the client. */
-  #streamError(stream: Http2Stream, code: ErrorCode): void {
+  #streamError(stream: Http2Stream, code: Http2Error): void {
     const { reader } = stream
     stream.reset(code)
     reader?.onReset(false)
@@ -443,7 +443,7 @@ export class Receiver implements FrameSink {
   }
 
   /** Ends the connection after an error of the client. */
-  #fail(code: ErrorCode, text: string): void {
+  #fail(code: Http2Error, text: string): void {
     if (this.#isStopped) return
     this.stop()
     this.#host.onFailure(code, text)

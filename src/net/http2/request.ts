@@ -4,7 +4,7 @@
 // proxies in use commit. All others go to HTTP/1 handlers, where a wrong length or a connection field would do harm, so
 // the rules apply to them in full.
 
-import { FieldKind, type HeaderField } from '../hpack/index.js'
+import { HeaderKind, type HeaderField } from '../hpack/index.js'
 
 /** Frozen: requests with equal header blocks share one instance. Values hold one code unit per byte. */
 export class Http2Request {
@@ -30,17 +30,17 @@ export class Http2Request {
   private constructor(fields: readonly HeaderField[], found: RequestFields, isGrpc: boolean) {
     const { parts } = found
     this.fields = fields
-    this.method = parts[FieldKind.method] ?? ''
-    this.scheme = parts[FieldKind.scheme] ?? ''
-    this.path = parts[FieldKind.path] ?? ''
-    this.authority = parts[FieldKind.authority] ?? parts[FieldKind.host] ?? ''
-    this.contentType = parts[FieldKind.contentType] ?? ''
+    this.method = parts[HeaderKind.method] ?? ''
+    this.scheme = parts[HeaderKind.scheme] ?? ''
+    this.path = parts[HeaderKind.path] ?? ''
+    this.authority = parts[HeaderKind.authority] ?? parts[HeaderKind.host] ?? ''
+    this.contentType = parts[HeaderKind.contentType] ?? ''
     this.isGrpc = isGrpc
-    this.grpcTimeout = parts[FieldKind.grpcTimeout]
-    this.grpcEncoding = parts[FieldKind.grpcEncoding]
+    this.grpcTimeout = parts[HeaderKind.grpcTimeout]
+    this.grpcEncoding = parts[HeaderKind.grpcEncoding]
     this.contentLength = isGrpc ? -1 : found.contentLength
     this.hosts = found.hosts
-    this.hasAuthority = parts[FieldKind.authority] !== undefined
+    this.hasAuthority = parts[HeaderKind.authority] !== undefined
     this.badBinary = found.badBinary
   }
 
@@ -49,7 +49,7 @@ export class Http2Request {
     const found = new RequestFields()
     const problem = found.read(fields)
     if (problem !== undefined) return problem
-    const isGrpc = isGrpcContent(found.parts[FieldKind.contentType])
+    const isGrpc = isGrpcContent(found.parts[HeaderKind.contentType])
     const flaw = isGrpc ? undefined : (found.flaw ?? missingPart(found.parts))
     return flaw ?? new Http2Request(fields, found, isGrpc)
   }
@@ -71,12 +71,12 @@ class RequestFields {
     for (let i = 0; i < fields.length; i++) {
       const field = fields[i]!
       const { kind, name } = field
-      if (kind === FieldKind.plain) {
+      if (kind === HeaderKind.plain) {
         regular = true
         continue
       }
-      if (kind >= FieldKind.foreignPseudo) return `field ${name} is not allowed`
-      if (kind > FieldKind.protocol) {
+      if (kind >= HeaderKind.foreignPseudo) return `field ${name} is not allowed`
+      if (kind > HeaderKind.protocol) {
         regular = true
         this.#addRegular(field)
         continue
@@ -84,7 +84,7 @@ class RequestFields {
       if (regular) return `${name} after a regular field`
       if (this.parts[kind] !== undefined) return `${name} twice`
       this.parts[kind] = field.value
-      if (kind === FieldKind.protocol) this.flaw = ':protocol without extended CONNECT'
+      if (kind === HeaderKind.protocol) this.flaw = ':protocol without extended CONNECT'
     }
     return undefined
   }
@@ -93,27 +93,27 @@ class RequestFields {
     const { kind, name, value } = field
     const { parts } = this
     switch (kind) {
-      case FieldKind.contentType:
+      case HeaderKind.contentType:
         if (!isGrpcContent(parts[kind])) parts[kind] = value
         break
-      case FieldKind.contentLength: {
+      case HeaderKind.contentLength: {
         const length = lengthOf(value)
         if (length === undefined || (this.contentLength !== -1 && this.contentLength !== length)) {
           this.flaw = 'bad content-length'
         } else this.contentLength = length
         break
       }
-      case FieldKind.te:
+      case HeaderKind.te:
         if (value !== 'trailers') this.flaw = 'te with another value than trailers'
         break
-      case FieldKind.host:
+      case HeaderKind.host:
         this.hosts++
         parts[kind] ??= value
         break
-      case FieldKind.badBinary:
+      case HeaderKind.badBinary:
         this.badBinary = field
         break
-      case FieldKind.hopByHop:
+      case HeaderKind.hopByHop:
         this.flaw = `field ${name} is not allowed`
         break
       default:
@@ -122,19 +122,19 @@ class RequestFields {
   }
 }
 
-const PARTS = FieldKind.host + 1
+const PARTS = HeaderKind.host + 1
 
 /** Finds a missing pseudo-header field (RFC 9113, 8.3.1 and 8.5). */
 function missingPart(parts: readonly (string | undefined)[]): string | undefined {
-  if (parts[FieldKind.method] === undefined) return 'no :method'
-  if (parts[FieldKind.method] === 'CONNECT') {
-    if (parts[FieldKind.authority] === undefined) return 'CONNECT without :authority'
-    return parts[FieldKind.scheme] === undefined && parts[FieldKind.path] === undefined
+  if (parts[HeaderKind.method] === undefined) return 'no :method'
+  if (parts[HeaderKind.method] === 'CONNECT') {
+    if (parts[HeaderKind.authority] === undefined) return 'CONNECT without :authority'
+    return parts[HeaderKind.scheme] === undefined && parts[HeaderKind.path] === undefined
       ? undefined
       : 'CONNECT with :path'
   }
-  if (parts[FieldKind.scheme] === undefined) return 'no :scheme'
-  return parts[FieldKind.path] === undefined || parts[FieldKind.path] === '' ? 'no :path' : undefined
+  if (parts[HeaderKind.scheme] === undefined) return 'no :scheme'
+  return parts[HeaderKind.path] === undefined || parts[HeaderKind.path] === '' ? 'no :path' : undefined
 }
 
 const GRPC_CONTENT = 'application/grpc'
@@ -148,7 +148,7 @@ function isGrpcContent(contentType: string | undefined): boolean {
 
 /** Trailers may only have regular fields. */
 export const areTrailersValid = (fields: readonly HeaderField[]): boolean =>
-  fields.every(({ kind }) => kind === FieldKind.plain || (kind > FieldKind.protocol && kind < FieldKind.hopByHop))
+  fields.every(({ kind }) => kind === HeaderKind.plain || (kind > HeaderKind.protocol && kind < HeaderKind.hopByHop))
 
 function lengthOf(value: string): number | undefined {
   return /^\d{1,15}$/.test(value) ? Number(value) : undefined

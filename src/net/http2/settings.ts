@@ -2,7 +2,7 @@
 
 import { HTTP2_LIMITS } from './limits.js'
 import {
-  ErrorCode,
+  Http2Error,
   FRAME_BYTES_MAX,
   FRAME_BYTES_MIN,
   FRAME_HEAD_BYTES,
@@ -53,7 +53,7 @@ export function applySettings(
   bytes: Uint8Array,
   start: number,
   end: number,
-): ErrorCode | undefined {
+): Http2Error | undefined {
   for (let pos = start; pos < end; pos += 6) {
     const name = (bytes[pos]! << 8) | bytes[pos + 1]!
     const value = readUint32(bytes, pos + 2)
@@ -62,15 +62,15 @@ export function applySettings(
         sender.onHeaderTableSize(value)
         break
       case Setting.enablePush:
-        if (value > 1) return ErrorCode.protocolError
+        if (value > 1) return Http2Error.protocolError
         break
       case Setting.initialWindowSize:
         if (value > WINDOW_BYTES_MAX || !sender.onInitialWindow(value, streams)) {
-          return ErrorCode.flowControlError
+          return Http2Error.flowControlError
         }
         break
       case Setting.maxFrameSize:
-        if (value < FRAME_BYTES_MIN || value > FRAME_BYTES_MAX) return ErrorCode.protocolError
+        if (value < FRAME_BYTES_MIN || value > FRAME_BYTES_MAX) return Http2Error.protocolError
         sender.onMaxFrameSize(value)
         break
       default:

@@ -4,7 +4,7 @@ import type { LentBytes } from '../../base/index.js'
 import type { MessageSource, Status } from '../../env/index.js'
 import type { PreparedField } from '../hpack/index.js'
 import { HTTP2_LIMITS } from './limits.js'
-import type { ErrorCode } from './protocol.js'
+import type { Http2Error } from './protocol.js'
 import type { SendQueue } from './send-queue.js'
 
 /** Receives the client's side of a stream, until the server ends or resets the stream. */
@@ -35,7 +35,7 @@ export interface StreamOwner {
   /** Writer of sources; undefined where none are sent. */
   readonly sources?: SourceWriter
   endStream(stream: Http2Stream, trailers: readonly PreparedField[] | undefined): void
-  resetStream(stream: Http2Stream, code: ErrorCode): void
+  resetStream(stream: Http2Stream, code: Http2Error): void
   giveCredit(stream: Http2Stream): void
 }
 
@@ -125,7 +125,7 @@ export class Http2Stream {
   }
 
   /** Resets the stream at once; queued bytes are dropped. Idempotent. */
-  reset(code: ErrorCode): void {
+  reset(code: Http2Error): void {
     if (!this.isClosed) this.owner.resetStream(this, code)
   }
 

@@ -4,9 +4,9 @@ import { Code, type Codec, type Status } from '../../env/index.js'
 import { MESSAGE_HEAD_BYTES, MessageReader } from '../grpc/framing.js'
 import { grpcText } from '../grpc/grpc-text.js'
 import type { HeaderField } from '../hpack/index.js'
-import { type DialedConnection, ErrorCode, type Http2Stream, type ResponseReader } from '../http2/index.js'
+import { type DialedConnection, Http2Error, type Http2Stream, type ResponseReceiver } from '../http2/index.js'
 import { writeUint32 } from '../http2/protocol.js'
-import type { ChannelCall, DialedChannel } from './dialed-channel.js'
+import type { DialedCallOptions, DialedChannel } from './dialed-channel.js'
 import { NO_STATUS, grpcStatusIn, httpFailureIn, resetStatus } from './response-status.js'
 
 export interface CallListener<Reply> {
@@ -17,7 +17,7 @@ export interface CallListener<Reply> {
   onEnd(reason: string, code: Code): void
 }
 
-export class DialedCall<Reply> implements ChannelCall, ResponseReader {
+export class DialedCall<Reply> implements DialedCallOptions, ResponseReceiver {
   readonly #channel: DialedChannel
   readonly #path: string
   readonly #codec: Pick<Codec<Reply>, 'decode'>
@@ -67,7 +67,7 @@ export class DialedCall<Reply> implements ChannelCall, ResponseReader {
   cancel(): void {
     this.#isOver = true
     this.#channel.delete(this)
-    this.#stream?.reset(ErrorCode.cancel)
+    this.#stream?.reset(Http2Error.cancel)
   }
 
   // ---- calls of the channel

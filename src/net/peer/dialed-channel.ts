@@ -6,7 +6,7 @@ import { PreparedField } from '../hpack/index.js'
 import type { DialedConnection } from '../http2/index.js'
 import { Dial, type DialOptions, type DialOwner } from './dial.js'
 
-export interface ChannelCall {
+export interface DialedCallOptions {
   /** Called when the connection has room for the call's stream. */
   begin(connection: DialedConnection): void
   /** Called when the call cannot begin, or has lost its connection. */
@@ -21,9 +21,9 @@ export class DialedChannel implements DialOwner {
   /** Header fields of every call; pseudo-header fields come first. */
   readonly #fields: readonly PreparedField[]
   readonly #paths = new Map<string, readonly PreparedField[]>()
-  readonly #calls = new Set<ChannelCall>()
+  readonly #calls = new Set<DialedCallOptions>()
   /** Calls without a stream yet, in order. */
-  readonly #waiting = new Set<ChannelCall>()
+  readonly #waiting = new Set<DialedCallOptions>()
   #isClosed = false
 
   /** @throws Error when `url` is not a member's URL, or needs TLS and `options` have none. */
@@ -87,7 +87,7 @@ export class DialedChannel implements DialOwner {
   }
 
   /** Allowed only until `isSpent`. */
-  add(call: ChannelCall): void {
+  add(call: DialedCallOptions): void {
     this.#calls.add(call)
     const { connection } = this.#dial
     if (this.#waiting.size === 0 && connection?.hasRoom === true) return call.begin(connection)
@@ -95,7 +95,7 @@ export class DialedChannel implements DialOwner {
     this.onChanged()
   }
 
-  delete(call: ChannelCall): void {
+  delete(call: DialedCallOptions): void {
     this.#calls.delete(call)
     this.#waiting.delete(call)
   }

@@ -3,7 +3,7 @@
 
 import type { CallHeaders, Clock, MemberCall, MemberLink, ResponseListener, Timer } from '../../env/index.js'
 import { PreparedField } from '../hpack/index.js'
-import { ErrorCode, Turns } from '../http2/index.js'
+import { Http2Error, Turns } from '../http2/index.js'
 import type { DialOptions } from './dial.js'
 import { DialedChannel } from './dialed-channel.js'
 import { RelayedCall } from './relayed-call.js'
@@ -121,7 +121,7 @@ class DialedLink implements MemberLink {
       const nowMs = clock.monotonicMs()
       if (channel.isSpent && connection?.isIdle !== false) {
         // The member finds the pings too frequent. gRPC's clients halve their rate then.
-        if (connection?.goAwayCode === ErrorCode.enhanceYourCalm) this.#pingMs *= 2
+        if (connection?.goAwayCode === Http2Error.enhanceYourCalm) this.#pingMs *= 2
         timer.cancel()
       } else if (connection === undefined) {
         if (nowMs - heardMs >= CONNECT_MS) giveUp('no answer')

@@ -5,15 +5,15 @@ import { Code, type MemberCall, type ResponseListener, type Status } from '../..
 import { MESSAGE_HEAD_BYTES } from '../grpc/framing.js'
 import { grpcText } from '../grpc/grpc-text.js'
 import type { HeaderField, PreparedField } from '../hpack/index.js'
-import { type DialedConnection, ErrorCode, type Http2Stream, type ResponseReader } from '../http2/index.js'
+import { type DialedConnection, Http2Error, type Http2Stream, type ResponseReceiver } from '../http2/index.js'
 import { readUint32, writeUint32 } from '../http2/protocol.js'
-import type { ChannelCall, DialedChannel } from './dialed-channel.js'
+import type { DialedCallOptions, DialedChannel } from './dialed-channel.js'
 import { NO_STATUS, grpcStatusIn, httpFailureIn, resetStatus } from './response-status.js'
 
 /** Reused, since streams copy it. */
 const HEAD = new Uint8Array(MESSAGE_HEAD_BYTES)
 
-export class RelayedCall implements MemberCall, ChannelCall, ResponseReader {
+export class RelayedCall implements MemberCall, DialedCallOptions, ResponseReceiver {
   readonly #channel: DialedChannel
   readonly #fields: readonly PreparedField[]
   readonly #receiveBytesMax: number
@@ -66,7 +66,7 @@ export class RelayedCall implements MemberCall, ChannelCall, ResponseReader {
   cancel(): void {
     this.#isOver = true
     this.#channel.delete(this)
-    this.#stream?.reset(ErrorCode.cancel)
+    this.#stream?.reset(Http2Error.cancel)
   }
 
   // ---- calls of the channel
@@ -117,7 +117,7 @@ export class RelayedCall implements MemberCall, ChannelCall, ResponseReader {
   }
 
   onReset(code: number): void {
-    this.finish(brokenOff(resetStatus(code)), code !== ErrorCode.refusedStream)
+    this.finish(brokenOff(resetStatus(code)), code !== Http2Error.refusedStream)
   }
 
   /** Starts a message whose body begins at `start`. Returns the position of the first unread byte. */

@@ -3,7 +3,7 @@
 import { Code, type Status } from '../../env/index.js'
 import { headerText } from '../grpc/header-text.js'
 import type { HeaderField } from '../hpack/index.js'
-import { ErrorCode } from '../http2/index.js'
+import { Http2Error } from '../http2/index.js'
 
 const OK: Status = { code: Code.ok, message: '' }
 
@@ -34,18 +34,18 @@ export const NO_STATUS: Status = {
 
 /** Statuses for the error codes of HTTP/2, as grpc-js gives them to the other clients of this program. */
 const RESETS: Readonly<Record<number, Status>> = {
-  [ErrorCode.noError]: NO_STATUS,
-  [ErrorCode.internalError]: {
+  [Http2Error.noError]: NO_STATUS,
+  [Http2Error.internalError]: {
     code: Code.internal,
     message: 'Received RST_STREAM with code 2 (Internal server error)',
   },
-  [ErrorCode.refusedStream]: { code: Code.unavailable, message: 'Stream refused by server' },
-  [ErrorCode.cancel]: { code: Code.canceled, message: 'Call cancelled' },
-  [ErrorCode.enhanceYourCalm]: {
+  [Http2Error.refusedStream]: { code: Code.unavailable, message: 'Stream refused by server' },
+  [Http2Error.cancel]: { code: Code.canceled, message: 'Call cancelled' },
+  [Http2Error.enhanceYourCalm]: {
     code: Code.resourceExhausted,
     message: 'Bandwidth exhausted or memory limit exceeded',
   },
-  [ErrorCode.inadequateSecurity]: { code: Code.permissionDenied, message: 'Protocol not secure enough' },
+  [Http2Error.inadequateSecurity]: { code: Code.permissionDenied, message: 'Protocol not secure enough' },
 }
 
 /** Codes for responses without a gRPC status, such as those of a proxy. */

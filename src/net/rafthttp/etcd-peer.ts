@@ -11,7 +11,7 @@ import { ETCD_LINK_LIMITS } from './limits.js'
 import { Posts } from './posts.js'
 import { probe } from './probe.js'
 import type { StreamKind } from './stream-codecs.js'
-import { type ReaderParts, type EtcdStreamOwner, EtcdStreamReader } from './stream-reader.js'
+import { type StreamReaderParts, type EtcdStreamOwner, EtcdStreamReader } from './stream-reader.js'
 import { EtcdStreamWriter } from './stream-writer.js'
 import { UrlPicker } from './url-picker.js'
 
@@ -35,7 +35,7 @@ export class EtcdPeer implements EtcdStreamOwner {
   /** Time of the last request of an unlisted member. */
   heardMs: number
   version: string | undefined
-  readonly #parts: ReaderParts
+  readonly #parts: StreamReaderParts
   readonly #events: PeerEvents
   readonly #readers: Readonly<Record<StreamKind, EtcdStreamReader>>
   readonly #writers: Readonly<Record<StreamKind, EtcdStreamWriter>>
@@ -47,7 +47,7 @@ export class EtcdPeer implements EtcdStreamOwner {
   #complainedMs: number
   #failure = ''
 
-  constructor(parts: ReaderParts, events: PeerEvents, id: MemberId, urls: readonly string[], isStranger: boolean) {
+  constructor(parts: StreamReaderParts, events: PeerEvents, id: MemberId, urls: readonly string[], isStranger: boolean) {
     const { context } = parts
     this.#parts = parts
     this.#events = events

@@ -20,7 +20,7 @@ import { type EndpointOwner, type StreamTaker, respond } from './endpoints.js'
 import { isEtcdAt } from './probe.js'
 import { queryEtcd } from './queries.js'
 import { postSnapshot } from './snapshot-sender.js'
-import type { ReaderParts } from './stream-reader.js'
+import type { StreamReaderParts } from './stream-reader.js'
 
 export interface LinksOwner {
   /** Tells whether a link in our own protocol is up. */
@@ -34,7 +34,7 @@ export interface LinksOwner {
 export class EtcdLinks implements PeerEvents, EndpointOwner, TurnsOwner {
   readonly #context: PeerContext
   readonly #owner: LinksOwner
-  readonly #parts: ReaderParts
+  readonly #parts: StreamReaderParts
   readonly #snapshots = new IncomingSnapshots()
   readonly #peers = new Map<MemberId, EtcdPeer>()
   #removed: ReadonlySet<MemberId> = new Set()

@@ -3,14 +3,14 @@
 import { type MemberId, NO_MEMBER } from '../../base/index.js'
 import type { LinkHealth } from '../peer/link-health.js'
 import { isFromQuorate } from './headers.js'
-import type { ReaderParts } from './stream-reader.js'
+import type { StreamReaderParts } from './stream-reader.js'
 
 const PATH = '/raft/probing'
 const NOW = /"Now":"([^"]+)"/
 
 /** Sends one probe. Never rejects: the streams report the same failures. */
 export async function probe(
-  { context, dialer }: ReaderParts,
+  { context, dialer }: StreamReaderParts,
   id: MemberId,
   url: string,
   health: LinkHealth,
@@ -25,7 +25,7 @@ export async function probe(
 }
 
 /** Tells whether an etcd member of any cluster responds at `url`. Never rejects. */
-export async function isEtcdAt({ context, dialer }: ReaderParts, url: string): Promise<boolean> {
+export async function isEtcdAt({ context, dialer }: StreamReaderParts, url: string): Promise<boolean> {
   if (context.closed.signal.aborted) return false
   const response = await dialer.get(url, PATH, NO_MEMBER, context.options.dialTimeoutMs).catch(() => undefined)
   return response !== undefined && NOW.test(response.body.toString()) && !isFromQuorate(response.headers)

@@ -38,14 +38,14 @@ export interface EtcdStreamOwner {
   onRemoved(): void
 }
 
-export interface ReaderParts {
+export interface StreamReaderParts {
   readonly context: PeerContext
   readonly dialer: Dialer
   readonly complaints: Complaints
 }
 
 export class EtcdStreamReader {
-  readonly #parts: ReaderParts
+  readonly #parts: StreamReaderParts
   readonly #owner: EtcdStreamOwner
   readonly #kind: StreamKind
   #request: ClientRequest | undefined
@@ -56,7 +56,7 @@ export class EtcdStreamReader {
   #heardMs = 0
   #redial: Timer | undefined
 
-  constructor(parts: ReaderParts, owner: EtcdStreamOwner, kind: StreamKind) {
+  constructor(parts: StreamReaderParts, owner: EtcdStreamOwner, kind: StreamKind) {
     this.#parts = parts
     this.#owner = owner
     this.#kind = kind

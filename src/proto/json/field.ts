@@ -17,7 +17,7 @@ export type FieldKind =
   | 'uint64'
 
 /** A message type, as seen by its fields. */
-export interface MessageType {
+export interface JsonMessageType {
   readonly fields: readonly JsonField[]
   /** Fields by both spellings of their names. */
   readonly fieldNamed: ReadonlyMap<string, JsonField>
@@ -41,7 +41,7 @@ export interface FieldSpec {
   readonly isWide?: boolean
   /** Full name of the oneof. */
   readonly oneof?: string
-  readonly message?: () => MessageType
+  readonly message?: () => JsonMessageType
   readonly values?: Readonly<Record<string, number>>
 }
 
@@ -65,7 +65,7 @@ export class JsonField {
   readonly numbers: ReadonlyMap<string, number>
   /** Names in quotes. */
   readonly valueNames: ReadonlyMap<number, string>
-  readonly #message: (() => MessageType) | undefined
+  readonly #message: (() => JsonMessageType) | undefined
 
   /** Describes field `position` of a message with these fields. */
   constructor(specs: readonly FieldSpec[], position: number) {
@@ -92,7 +92,7 @@ export class JsonField {
   }
 
   /** Type of a message field. A getter, because types may contain each other. */
-  get type(): MessageType {
+  get type(): JsonMessageType {
     if (this.#message === undefined) throw new TypeError(`${this.protoName} holds no message`)
     return this.#message()
   }

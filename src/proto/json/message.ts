@@ -4,7 +4,7 @@
 import { invariant } from '../../base/index.js'
 import type { WireCodec } from '../wire.js'
 import { JsonCursor } from './cursor.js'
-import { type AnyRecord, type FieldSpec, JsonField, type MessageType } from './field.js'
+import { type AnyRecord, type FieldSpec, JsonField, type JsonMessageType } from './field.js'
 import { JsonPartWriter } from './part-writer.js'
 import { readMessage } from './read-message.js'
 import type { JsonCodec, JsonValue } from './types.js'
@@ -17,7 +17,7 @@ interface JsonOptions {
   readonly encodedText?: (bytes: Uint8Array) => string
 }
 
-export class JsonMessage<T extends object> implements JsonCodec<T>, MessageType {
+export class JsonMessage<T extends object> implements JsonCodec<T>, JsonMessageType {
   readonly fields: readonly JsonField[]
   readonly fieldNamed: ReadonlyMap<string, JsonField>
   readonly #Record: new () => T

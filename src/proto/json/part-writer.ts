@@ -1,12 +1,12 @@
 // Converts a message that is decoded in parts to JSON text: the same text as for the whole message.
 
 import { invariant } from '../../base/index.js'
-import type { AnyRecord, JsonField, MessageType } from './field.js'
+import type { AnyRecord, JsonField, JsonMessageType } from './field.js'
 import { isWritten, valueText } from './write-message.js'
 
 /** An object whose closing brace is not written yet. */
 interface OpenObject {
-  readonly type: MessageType
+  readonly type: JsonMessageType
   /** The field written last; if it is a list, its closing bracket is not written yet either. */
   last: JsonField | undefined
 }
@@ -16,7 +16,7 @@ export class JsonPartWriter {
   readonly #open: OpenObject[]
   #text = ''
 
-  constructor(type: MessageType) {
+  constructor(type: JsonMessageType) {
     this.#open = [{ type, last: undefined }]
   }
 

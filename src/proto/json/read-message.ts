@@ -3,7 +3,7 @@
 import { DEPTH_MAX } from '../reader.js'
 import { decodeBase64 } from './base64.js'
 import { type JsonCursor, Token } from './cursor.js'
-import type { AnyRecord, JsonField, MessageType } from './field.js'
+import type { AnyRecord, JsonField, JsonMessageType } from './field.js'
 import { INT32, INT64, type IntegerRange, UINT32, UINT64, integerOf, numberInString } from './integer.js'
 import { JsonRefused } from './types.js'
 
@@ -11,7 +11,7 @@ import { JsonRefused } from './types.js'
  * `depth` is the number of enclosing messages.
  * @throws JsonRefused
  */
-export function readMessage(cursor: JsonCursor, type: MessageType, depth: number): AnyRecord {
+export function readMessage(cursor: JsonCursor, type: JsonMessageType, depth: number): AnyRecord {
   // The limit of messages in the log.
   if (depth > DEPTH_MAX) throw new JsonRefused('proto: exceeded max recursion depth')
   if (cursor.read() !== Token.objectOpen) throw cursor.unexpected()

@@ -1,8 +1,8 @@
 // Converts messages to JSON text, appending piece by piece without a tree in between.
 
-import type { AnyRecord, JsonField, MessageType } from './field.js'
+import type { AnyRecord, JsonField, JsonMessageType } from './field.js'
 
-export function writeMessage(type: MessageType, message: AnyRecord): string {
+export function writeMessage(type: JsonMessageType, message: AnyRecord): string {
   let out = ''
   for (const field of type.fields) {
     const value = message[field.name]

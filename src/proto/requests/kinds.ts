@@ -43,15 +43,15 @@ type Authorizer =
   /** All members that apply it. */
   | 'appliers'
 
-export type Access = 'read' | 'write'
+export type KeyAccess = 'read' | 'write'
 
 /** Receives the keys that a request reads or writes. Each method returns whether to continue. */
 export interface AccessVisitor {
-  range(right: Access, key: Uint8Array, rangeEnd: Uint8Array): boolean
+  range(right: KeyAccess, key: Uint8Array, rangeEnd: Uint8Array): boolean
   /** All keys of a lease. */
-  lease(right: Access, id: LeaseId): boolean
+  lease(right: KeyAccess, id: LeaseId): boolean
   /** All keys of all leases. */
-  leases(right: Access): boolean
+  leases(right: KeyAccess): boolean
 }
 
 const { KVService, WatchService, LeaseService, ClusterService, MaintenanceService, AuthService } = etcdserverpb
@@ -69,7 +69,7 @@ export type ClientMethod = MethodNames<
 >
 
 /** etcd's name for a request about keys or leases, in traces. */
-export type Operation = 'range' | 'put' | 'delete_range' | 'txn' | 'compact' | 'lease_grant' | 'lease_revoke'
+export type TracedOperation = 'range' | 'put' | 'delete_range' | 'txn' | 'compact' | 'lease_grant' | 'lease_revoke'
 
 export interface RequestKind<Req = object> {
   readonly need: Need | ((request: Req) => Need)
@@ -86,7 +86,7 @@ export interface RequestKind<Req = object> {
   /** Keys and options for log lines, never values. */
   readonly text?: (request: Req) => string
   /** Name of the trace span that etcd puts below that of the call. */
-  readonly span?: Operation
+  readonly span?: TracedOperation
   readonly attributes?: (request: Req) => Attribute[]
   /** Codecs of the request and its response, if log lines state their sizes. */
   readonly codecs?: { readonly request: WireCodec<Req>; readonly response: Pick<WireCodec<never>, 'encode'> }

@@ -4,7 +4,7 @@
 import { MILLISECOND_NS, MINUTE_NS, parseDuration } from './duration.js'
 import { type Parsed, failed, parsed } from './go-number.js'
 import { compareText } from './go-text.js'
-import { type LogLine, line } from './outcome.js'
+import { type DeferredLine, line } from './outcome.js'
 import type { AuthTokenConfig } from './server-config.js'
 
 const INVALID = 'auth: invalid auth options'
@@ -12,7 +12,7 @@ const JWT_TTL_NS = 5 * MINUTE_NS
 const JWT_OPTIONS: ReadonlySet<string> = new Set(['sign-method', 'pub-key', 'priv-key', 'ttl'])
 
 /** Adds etcd's log lines about the value to `lines`. */
-export const parseAuthToken = (text: string, lines: LogLine[]): Parsed<AuthTokenConfig> => {
+export const parseAuthToken = (text: string, lines: DeferredLine[]): Parsed<AuthTokenConfig> => {
   const options = optionsOf(text, lines)
   if (options === undefined) return refuse(lines)
   const kind = text.split(',', 1)[0]!
@@ -29,13 +29,13 @@ export const parseAuthToken = (text: string, lines: LogLine[]): Parsed<AuthToken
   }
 }
 
-const refuse = (lines: LogLine[]): Parsed<AuthTokenConfig> => {
+const refuse = (lines: DeferredLine[]): Parsed<AuthTokenConfig> => {
   lines.push(line('warn', 'failed to create token provider', { error: INVALID }))
   return failed(INVALID)
 }
 
 /** Parses the options. Returns undefined if one is not a pair or appears twice. */
-const optionsOf = (text: string, lines: LogLine[]): ReadonlyMap<string, string> | undefined => {
+const optionsOf = (text: string, lines: DeferredLine[]): ReadonlyMap<string, string> | undefined => {
   const options = new Map<string, string>()
   for (const option of text.split(',').slice(1)) {
     const [name = '', value, ...rest] = option.split('=')
@@ -52,7 +52,7 @@ const optionsOf = (text: string, lines: LogLine[]): ReadonlyMap<string, string> 
   return options
 }
 
-const jwtConfig = (options: ReadonlyMap<string, string>, lines: LogLine[]): Parsed<AuthTokenConfig> => {
+const jwtConfig = (options: ReadonlyMap<string, string>, lines: DeferredLine[]): Parsed<AuthTokenConfig> => {
   const given = (name: string): string => options.get(name) ?? ''
   const ttl = given('ttl') === '' ? parsed(JWT_TTL_NS) : parseDuration(given('ttl'))
   if (!ttl.ok) {

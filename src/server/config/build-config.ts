@@ -8,7 +8,7 @@ import { HOUR_NS, MILLISECOND_NS, MINUTE_NS, SECOND_NS } from './duration.js'
 import { etcdDatabaseMs } from './etcd-database.js'
 import { formatGates, resolveGates } from './feature-gates.js'
 import { memoryLimitBytes } from './memory-limit.js'
-import { type LogLine, line } from './outcome.js'
+import { type DeferredLine, line } from './outcome.js'
 import type { Retention } from './retention.js'
 import type { AuthTokenConfig, LoggingConfig, ServerConfig, TlsConfig, TlsFiles } from './server-config.js'
 import type { Settings } from './settings.js'
@@ -33,7 +33,7 @@ export interface ConfigParts {
 }
 
 /** Adds the log lines about the values to `lines`. */
-export const buildConfig = (parts: ConfigParts, lines: LogLine[]): ServerConfig => {
+export const buildConfig = (parts: ConfigParts, lines: DeferredLine[]): ServerConfig => {
   const { settings, logging, authToken, cluster, retention } = parts
   const name = settings.get('name')
   const dataDir = dataDirOf(settings, lines)
@@ -156,7 +156,7 @@ const clusterState = (text: string): ServerConfig['initialClusterState'] =>
 const timerMs = (nanoseconds: number): number => Math.min(2 ** 31 - 1, Math.max(0, nanoseconds / MILLISECOND_NS))
 
 /** With the gate `SetMemberLocalAddr`: the first advertised IP address that other machines can reach. */
-const peerLocalAddress = (settings: Settings, lines: LogLine[]): string | undefined => {
+const peerLocalAddress = (settings: Settings, lines: DeferredLine[]): string | undefined => {
   const gates = resolveGates(settings.get('feature-gates'))
   if (!gates.some(({ name, enabled }) => name === 'SetMemberLocalAddr' && enabled)) return undefined
   const urls = settings.get('initial-advertise-peer-urls')
@@ -175,7 +175,7 @@ const peerLocalAddress = (settings: Settings, lines: LogLine[]): string | undefi
 /** Loopback and unspecified addresses. */
 const NO_SOURCES = /^(?:127\..*|0\.0\.0\.0|\[?::1?\]?)$/
 
-const dataDirOf = (settings: Settings, lines: LogLine[]): string => {
+const dataDirOf = (settings: Settings, lines: DeferredLine[]): string => {
   const given = settings.get('data-dir')
   if (given !== '') return given
   const dataDir = `${settings.get('name')}.etcd`
@@ -187,7 +187,7 @@ const orDefault = (
   settings: Settings,
   flag: 'snapshot-count' | 'snapshot-catchup-entries',
   initial: number,
-  lines: LogLine[],
+  lines: DeferredLine[],
 ): number => {
   const given = settings.get(flag)
   if (given !== 0) return given
@@ -209,7 +209,7 @@ const keepalive = (
   }
 }
 
-const watchProgressNotifyNs = (settings: Settings, lines: LogLine[]): number => {
+const watchProgressNotifyNs = (settings: Settings, lines: DeferredLine[]): number => {
   const given = settings.get('watch-progress-notify-interval')
   if (given === 0) return 10 * MINUTE_NS
   if (given >= PROGRESS_NOTIFY_MIN_NS) return given
@@ -219,7 +219,7 @@ const watchProgressNotifyNs = (settings: Settings, lines: LogLine[]): number => 
   return PROGRESS_NOTIFY_MIN_NS
 }
 
-const bcryptCost = (given: number, lines: LogLine[]): number => {
+const bcryptCost = (given: number, lines: DeferredLine[]): number => {
   const { min, max, initial } = BCRYPT_COSTS
   if (given >= min && given <= max) return given
   lines.push(
@@ -237,7 +237,7 @@ const quotaBytesOf = (configured: number): number | undefined =>
   configured < 0 ? undefined : configured === 0 ? DEFAULT_QUOTA_BYTES : configured
 
 /** Log lines about the quota, which etcd writes when its backend is open. */
-export const quotaLines = (configured: number): LogLine[] => {
+export const quotaLines = (configured: number): DeferredLine[] => {
   const common = { 'quota-name': 'v3-applier' }
   if (configured < 0) {
     return [line('info', 'disabled backend quota', { ...common, 'quota-size-bytes': configured })]

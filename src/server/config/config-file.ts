@@ -5,7 +5,7 @@ import { type FileEntry, readDocument } from './file-schema.js'
 import { parseGates } from './feature-gates.js'
 import { type FlagName, rowOf } from './flag-table.js'
 import { sortedUnique } from './go-text.js'
-import { type ExitOutcome, type LogLine, exit, line } from './outcome.js'
+import { type ExitOutcome, type DeferredLine, exit, line } from './outcome.js'
 import type { Settings } from './settings.js'
 import { parseUrlList, urlTexts } from './urls.js'
 import { parseYaml } from './yaml-document.js'
@@ -31,7 +31,7 @@ export const applyConfigFile = (
   path: string,
   readFile: ReadFile,
   settings: Settings,
-  lines: LogLine[],
+  lines: DeferredLine[],
 ): string | ExitOutcome | undefined => {
   const bytes = readBytes(path, readFile)
   if ('error' in bytes) return bytes.error

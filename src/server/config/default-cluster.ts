@@ -1,6 +1,6 @@
 // Defaults that depend on other values: the cluster of one member, and the host to advertise.
 
-import { type LogLine, line } from './outcome.js'
+import { type DeferredLine, line } from './outcome.js'
 import type { Settings } from './settings.js'
 import { type ListenUrl, joinHostPort } from './urls.js'
 
@@ -16,7 +16,7 @@ const DEFAULT_CLIENT = 'http://localhost:2379'
  * sets the member's name in the default of --initial-cluster. Like etcd, it compares values and not whether they were
  * given.
  */
-export const fillDefaultCluster = (settings: Settings, host: DefaultHost, lines: LogLine[]): void => {
+export const fillDefaultCluster = (settings: Settings, host: DefaultHost, lines: DeferredLine[]): void => {
   let used = false
   const advertise = (
     listen: 'listen-peer-urls' | 'listen-client-urls',

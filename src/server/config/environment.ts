@@ -3,17 +3,17 @@
 import { FLAG_NAMES, type FlagName, variableOf } from './flag-table.js'
 import { isRemovedFlag } from './flags-removed.js'
 import { quote } from './go-text.js'
-import { type LogLine, line } from './outcome.js'
+import { type DeferredLine, line } from './outcome.js'
 import type { Settings } from './settings.js'
 
 export type Environment = Readonly<Record<string, string | undefined>>
 
 export interface EnvironmentResult {
-  readonly lines: readonly LogLine[]
+  readonly lines: readonly DeferredLine[]
   /** Error of the last invalid value in the order of the flag names, as etcd reports it. */
   readonly error: string | undefined
   /** Line with which the process exits if a variable and its flag were both given. */
-  readonly conflict: LogLine | undefined
+  readonly conflict: DeferredLine | undefined
 }
 
 const NAMES_BY_TEXT = [...FLAG_NAMES].sort()
@@ -23,7 +23,7 @@ const SECRET: ReadonlySet<FlagName> = new Set<FlagName>(['discovery-password', '
 
 /** Applies `env` to the settings that the command line left unset. An empty variable counts as missing. */
 export const applyEnvironment = (env: Environment, settings: Settings): EnvironmentResult => {
-  const lines: LogLine[] = []
+  const lines: DeferredLine[] = []
   const fromCommandLine = new Set([...settings.explicit].map(variableOf))
   const used = new Set<string>()
   let error: string | undefined
@@ -46,7 +46,7 @@ export const applyEnvironment = (env: Environment, settings: Settings): Environm
     const fields = { 'variable-name': variable, 'variable-value': shown }
     lines.push(line('info', 'recognized and used environment variable', fields))
   }
-  let conflict: LogLine | undefined
+  let conflict: DeferredLine | undefined
   for (const [variable, value] of Object.entries(env)) {
     if (value === undefined || used.has(variable)) continue
     if (variable === 'ETCD_VERSION' && value !== '') continue

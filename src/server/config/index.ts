@@ -18,7 +18,7 @@ export { MEMORY_BYTES_MIN } from './memory-limit.js'
 export { BUILD_LINES, SERVER_VERSION } from './help.js'
 export { suggestionFor } from './suggestion.js'
 export { UNKNOWN_PLATFORM, loadConfig } from './load-config.js'
-export type { ConfigOutcome, ExitOutcome, LogLine, RunOutcome } from './outcome.js'
+export type { ConfigOutcome, ExitOutcome, DeferredLine, RunOutcome } from './outcome.js'
 export type { LoggingConfig, ServerConfig, TlsFiles } from './server-config.js'
 export {
   type ListenUrl,

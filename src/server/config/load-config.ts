@@ -12,7 +12,7 @@ import { applySuccessors, deprecationLines, removedFlagsProblem } from './succes
 import { quote } from './go-text.js'
 import { type RuntimeNames, versionText } from './help.js'
 import { loggingConfig } from './logging-config.js'
-import { type ConfigOutcome, type ExitOutcome, type LogLine, exit, line } from './outcome.js'
+import { type ConfigOutcome, type ExitOutcome, type DeferredLine, exit, line } from './outcome.js'
 import type { AuthTokenConfig, LoggingConfig } from './server-config.js'
 import { parseRetention } from './retention.js'
 import { Settings } from './settings.js'
@@ -64,8 +64,8 @@ class Loading {
   #settings: Settings
   #logging: LoggingConfig | undefined
   readonly #argv: readonly string[]
-  readonly #early: LogLine[] = []
-  readonly #lines: LogLine[] = []
+  readonly #early: DeferredLine[] = []
+  readonly #lines: DeferredLine[] = []
 
   constructor(argv: readonly string[], settings: Settings) {
     this.#argv = argv
@@ -144,7 +144,7 @@ class Loading {
     this.#lines.push(line('info', 'Running: ', { args: ['etcd', ...this.#argv] }))
   }
 
-  #end(last: LogLine): ExitOutcome {
+  #end(last: DeferredLine): ExitOutcome {
     return exit(1, { earlyLines: this.#early, logging: this.#logging, lines: [...this.#lines, last] })
   }
 

@@ -4,7 +4,7 @@ import type { LogFields } from '../../env/index.js'
 import type { LoggingConfig, ServerConfig } from './server-config.js'
 
 /** Log line to write as soon as its logger exists. */
-export interface LogLine {
+export interface DeferredLine {
   readonly level: 'debug' | 'info' | 'warn' | 'error' | 'panic' | 'fatal'
   readonly message: string
   readonly fields: LogFields
@@ -15,26 +15,26 @@ export interface RunOutcome {
   readonly kind: 'run'
   readonly config: ServerConfig
   /** Lines for standard error in JSON, regardless of the log flags. */
-  readonly earlyLines: readonly LogLine[]
+  readonly earlyLines: readonly DeferredLine[]
   /** Lines for the configured logger, in order and before all others. */
-  readonly lines: readonly LogLine[]
+  readonly lines: readonly DeferredLine[]
 }
 
 /** Write the given outputs in the order of the fields, and exit. */
 export interface ExitOutcome {
   readonly kind: 'exit'
   readonly code: number
-  readonly earlyLines: readonly LogLine[]
+  readonly earlyLines: readonly DeferredLine[]
   /** Logger for `lines`; undefined uses standard error in JSON. */
   readonly logging: LoggingConfig | undefined
-  readonly lines: readonly LogLine[]
+  readonly lines: readonly DeferredLine[]
   readonly stderr: string
   readonly stdout: string
 }
 
 export type ConfigOutcome = RunOutcome | ExitOutcome
 
-export const line = (level: LogLine['level'], message: string, fields: LogFields = {}): LogLine => ({
+export const line = (level: DeferredLine['level'], message: string, fields: LogFields = {}): DeferredLine => ({
   level,
   message,
   fields,

@@ -4,7 +4,7 @@ import { deprecationText } from './flags-deprecated.js'
 import { type RemovedFlag, isRemovedFlag } from './flags-removed.js'
 import { FLAG_NAMES, isFlagName, rowOf } from './flag-table.js'
 import { quote } from './go-text.js'
-import { type LogLine, line } from './outcome.js'
+import { type DeferredLine, line } from './outcome.js'
 import type { Settings } from './settings.js'
 
 /** Moves the values of the given flags. Returns the error if a flag and its successor were both given. */
@@ -57,7 +57,7 @@ const OTHER_WARNINGS = [
 ] as const
 
 /** One warning for each deprecated flag that was given. */
-export const deprecationLines = (settings: Settings): LogLine[] => {
+export const deprecationLines = (settings: Settings): DeferredLine[] => {
   const lines = OTHER_WARNINGS.filter(([name]) => settings.isSet(name)).map(([, text]) => line('warn', text))
   for (const name of FLAG_NAMES) {
     const { successor } = rowOf(name)

@@ -2,7 +2,7 @@
 
 import type { Environment } from './environment.js'
 import { type Platform, UNKNOWN_PLATFORM, loadConfig } from './load-config.js'
-import type { ConfigOutcome, ExitOutcome, LogLine, RunOutcome } from './outcome.js'
+import type { ConfigOutcome, ExitOutcome, DeferredLine, RunOutcome } from './outcome.js'
 
 const noFiles = (path: string): Uint8Array => {
   throw Object.assign(new Error(`no file ${path}`), { code: 'ENOENT' })
@@ -43,5 +43,5 @@ export const errorOf = (given: Given): unknown => {
   return last?.fields['error'] ?? lines.at(-1)?.message
 }
 
-export const messages = (lines: readonly LogLine[]): string[] =>
+export const messages = (lines: readonly DeferredLine[]): string[] =>
   lines.map(({ level, message }) => `${level} ${message}`)

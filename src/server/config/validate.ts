@@ -7,7 +7,7 @@ import { etcdDatabaseRule } from './etcd-database.js'
 import { resolveGates } from './feature-gates.js'
 import { quote } from './go-text.js'
 import { memoryRule } from './memory-limit.js'
-import { type LogLine, line } from './outcome.js'
+import { type DeferredLine, line } from './outcome.js'
 import type { Settings } from './settings.js'
 import { type ListenUrl, isIp, isUnix, parseCluster, splitHostPort, urlTexts } from './urls.js'
 
@@ -24,7 +24,7 @@ const LAG_MIN_NS = 500 * 1_000_000
 const MILLION = 1_000_000
 
 /** Adds the warnings of the rules to `lines`. Returns the error of the first broken rule. */
-export const validate = (settings: Settings, advertiseMissing: boolean, lines: LogLine[]): string | undefined =>
+export const validate = (settings: Settings, advertiseMissing: boolean, lines: DeferredLine[]): string | undefined =>
   listenRules(settings, lines) ??
   advertiseRules(settings, advertiseMissing) ??
   bootstrapRules(settings) ??
@@ -40,7 +40,7 @@ export const validate = (settings: Settings, advertiseMissing: boolean, lines: L
   featureRules(settings, lines) ??
   tlsRules(settings)
 
-const listenRules = (settings: Settings, lines: LogLine[]): string | undefined => {
+const listenRules = (settings: Settings, lines: DeferredLine[]): string | undefined => {
   const before =
     bindProblem(settings.get('listen-peer-urls')) ??
     bindProblem(settings.get('listen-client-urls')) ??
@@ -200,7 +200,7 @@ const tracingRule = (settings: Settings): string | undefined => {
   return why === undefined ? undefined : `distributed tracing configurition is not valid: (${why})`
 }
 
-const featureRules = (settings: Settings, lines: LogLine[]): string | undefined => {
+const featureRules = (settings: Settings, lines: DeferredLine[]): string | undefined => {
   const enabled = new Map(resolveGates(settings.get('feature-gates')).map((gate) => [gate.name, gate.enabled]))
   const [checkpoint, persist] = [enabled.get('LeaseCheckpoint'), enabled.get('LeaseCheckpointPersist')]
   if (checkpoint === true && persist !== true) {

@@ -5,7 +5,7 @@ import { index, term } from '../../base/index.js'
 import { BUCKETS, type Bucket, type FileSystem, type LogEntry, silentLogger } from '../../env/index.js'
 import {
   type BucketRows,
-  type Row,
+  type LeafRow,
   createWal,
   encodeMetaRows,
   planDatabase,
@@ -13,7 +13,7 @@ import {
 } from '../../storage/index.js'
 import type { EtcdDirectory } from './original.js'
 
-export type Rows = Partial<Record<Bucket, readonly Row[]>>
+export type Rows = Partial<Record<Bucket, readonly LeafRow[]>>
 
 export const IDS = { memberId: 1n as MemberId, clusterId: 2n as ClusterId }
 export const WAL_OPTIONS = { clock: { monotonicMs: () => 0 }, logger: silentLogger, segmentBytes: 8192 }
@@ -25,7 +25,7 @@ export const directoriesIn = (memberDir: string): EtcdDirectory => ({
 })
 
 /** Returns the bucket `meta` of a database that contains all entries up to `applied`. */
-export const metaRows = (applied: number, storageVersion?: string): Row[] =>
+export const metaRows = (applied: number, storageVersion?: string): LeafRow[] =>
   encodeMetaRows({
     consistentIndex: applied === 0 ? undefined : index(applied),
     term: applied === 0 ? undefined : term(1),

@@ -9,7 +9,7 @@ import { compareBytes, copyBytes } from '../../base/index.js'
 import type { ByteReadAhead } from './byte-source.js'
 import { BboltCorrupt } from './errors.js'
 import { BUCKET_FLAG, BUCKET_HEADER_BYTES, PageFlag, viewOf } from './format.js'
-import type { BranchPage, LeafPage, Row } from './page.js'
+import type { BranchPage, LeafPage, LeafRow } from './page.js'
 import type { Bounds, PageReader } from './page-reader.js'
 import { PageSet } from './page-set.js'
 
@@ -77,7 +77,7 @@ export class BboltBucket {
    * long as one of their rows does, so copy rows that live long.
    * @throws BboltCorrupt
    */
-  async *scan(lo?: Uint8Array, hi?: Uint8Array): AsyncGenerator<readonly Row[], void, undefined> {
+  async *scan(lo?: Uint8Array, hi?: Uint8Array): AsyncGenerator<readonly LeafRow[], void, undefined> {
     for await (const { rows } of this.leaves(lo, hi)) {
       const inside = trim(rows, lo, hi)
       if (inside.length > 0) yield inside
@@ -99,7 +99,7 @@ export class BboltBucket {
    * Returns the row with the highest key.
    * @throws BboltCorrupt
    */
-  async last(): Promise<Row | undefined> {
+  async last(): Promise<LeafRow | undefined> {
     if (this.#inline !== undefined) return this.#inline.rows.at(-1)
     return this.#lastBelow(this.#root, NO_BOUNDS, 0, this.#pages.readAhead(), new PageSet(this.#pages.meta.highWater))
   }
@@ -146,7 +146,7 @@ export class BboltBucket {
     depth: number,
     ahead: ByteReadAhead,
     reached: PageSet,
-  ): Promise<Row | undefined> {
+  ): Promise<LeafRow | undefined> {
     const page = await this.#read(id, bounds, depth, ahead, reached)
     if (page.flags === PageFlag.LEAF) return page.rows.at(-1)
     const { keys, ids } = page
@@ -182,7 +182,7 @@ const childOf = ({ keys }: BranchPage, lo: Uint8Array | undefined): number => {
   return Math.max(0, (above < 0 ? keys.length : above) - 1)
 }
 
-const trim = (rows: readonly Row[], lo: Uint8Array | undefined, hi: Uint8Array | undefined): readonly Row[] => {
+const trim = (rows: readonly LeafRow[], lo: Uint8Array | undefined, hi: Uint8Array | undefined): readonly LeafRow[] => {
   const [first, last] = [rows[0], rows.at(-1)]
   if (first === undefined || last === undefined) return rows
   const whole =

@@ -17,7 +17,7 @@ import {
   encodeRemovedRow,
   encodeRevisionKey,
 } from './etcd-rows.js'
-import type { Row } from './page.js'
+import type { LeafRow } from './page.js'
 import { type Content, readContent, rowLines, writeContent } from './testing.js'
 
 const OWN_ID = 0x2e1259d415f2a040n
@@ -103,7 +103,7 @@ for (const version of ['3.4', '3.5', '3.7']) {
   t.test(`encodes rows of etcd ${version} to the same bytes`, async (t) => {
     const database = await open(golden(version))
     const content = new Map(await readContent(database.file))
-    const same = (bucket: string, rows: readonly Row[]): void => {
+    const same = (bucket: string, rows: readonly LeafRow[]): void => {
       t.same(rowLines([[bucket, rows]]), rowLines([[bucket, content.get(bucket)!]]))
     }
     same('meta', encodeMetaRows(await database.meta()))
@@ -122,14 +122,14 @@ for (const version of ['3.4', '3.5', '3.7']) {
   })
 }
 
-const rowOf = (key: string | Uint8Array, value: string | Uint8Array = ''): Row => ({
+const rowOf = (key: string | Uint8Array, value: string | Uint8Array = ''): LeafRow => ({
   key: Buffer.from(key as string),
   value: Buffer.from(value as string),
 })
 
 t.test('refuses rows that no etcd writes, with file, bucket and key', async (t) => {
   const lease = new leasepb.Lease()
-  const cases: [string, Row, (database: EtcdDatabase) => Promise<unknown>, RegExp][] = [
+  const cases: [string, LeafRow, (database: EtcdDatabase) => Promise<unknown>, RegExp][] = [
     ['key', rowOf('short'), (d) => collect(d.revisions()), /bucket "key", key 73686f7274: no revision key/],
     ['key', rowOf(encodeRevisionKey(2, 0, false), '\x0a\x01a'), (d) => collect(d.revisions()), /value of revision 0/],
     ['key', rowOf(encodeRevisionKey(2, 0, false), '\x10\x02'), (d) => d.lastRevision(), /: no key/],

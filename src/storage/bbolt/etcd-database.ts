@@ -32,7 +32,7 @@ import {
   MalformedRow,
   type EtcdRevisionRow,
 } from './etcd-rows.js'
-import type { Row } from './page.js'
+import type { LeafRow } from './page.js'
 import { BboltReader } from './reader.js'
 
 /** Errors for rows that etcd never writes; `BboltCorrupt` adds their location. */
@@ -111,13 +111,13 @@ export class EtcdDatabase {
     }
   }
 
-  async #all<T>(bucket: Bucket, decode: (row: Row) => T): Promise<T[]> {
+  async #all<T>(bucket: Bucket, decode: (row: LeafRow) => T): Promise<T[]> {
     const all: T[] = []
     for await (const slice of this.#slices(bucket, decode)) all.push(...slice)
     return all
   }
 
-  async *#slices<T>(bucket: Bucket, decode: (row: Row) => T, from?: Uint8Array): AsyncGenerator<T[], void, undefined> {
+  async *#slices<T>(bucket: Bucket, decode: (row: LeafRow) => T, from?: Uint8Array): AsyncGenerator<T[], void, undefined> {
     const rows = this.file.bucket(bucket)?.scan(from) ?? []
     for await (const slice of rows) yield slice.map((row) => this.#decode(bucket, row, decode))
   }
@@ -128,7 +128,7 @@ export class EtcdDatabase {
     return value === undefined ? undefined : this.#decode(bucket, { key, value }, (row) => decode(row.value))
   }
 
-  #decode<T>(bucket: Bucket, row: Row, decode: (row: Row) => T): T {
+  #decode<T>(bucket: Bucket, row: LeafRow, decode: (row: LeafRow) => T): T {
     try {
       return decode(row)
     } catch (error) {

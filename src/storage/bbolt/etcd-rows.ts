@@ -32,7 +32,7 @@ import {
   type MemberRecord,
 } from '../../proto/index.js'
 import { viewOf } from './format.js'
-import type { Row } from './page.js'
+import type { LeafRow } from './page.js'
 
 /** Thrown for a row that no etcd writes; the reader of the bucket adds file, bucket and key. */
 export class MalformedRow extends Error {
@@ -98,7 +98,7 @@ export const encodeRevisionKey = (main: number, sub: number, tombstone: boolean)
  * Decodes a row of `key`, and checks that the value belongs to the revision.
  * @throws MalformedRow MalformedMessage
  */
-export const decodeRevisionRow = ({ key, value }: Row): EtcdRevisionRow => {
+export const decodeRevisionRow = ({ key, value }: LeafRow): EtcdRevisionRow => {
   const tombstone = key.length === REVISION_BYTES + 1 && key[REVISION_BYTES] === TOMBSTONE
   if ((key.length !== REVISION_BYTES && !tombstone) || key[8] !== SEPARATOR) throw new MalformedRow('no revision key')
   const view = viewOf(key)
@@ -115,47 +115,47 @@ export const decodeRevisionRow = ({ key, value }: Row): EtcdRevisionRow => {
 }
 
 /** @throws MalformedRow MalformedMessage */
-export const decodeLeaseRow = ({ key, value }: Row): leasepb.Lease => {
+export const decodeLeaseRow = ({ key, value }: LeafRow): leasepb.Lease => {
   const lease = leasepb.LeaseCodec.decode(value)
   if (key.length !== 8 || viewOf(key).getBigInt64(0) !== lease.id) throw new MalformedRow(`lease ${hexId(lease.id)}`)
   return lease
 }
 
 /** @throws MalformedRow MalformedMessage */
-export const decodeAlarmRow = ({ key, value }: Row): etcdserverpb.AlarmMember => {
+export const decodeAlarmRow = ({ key, value }: LeafRow): etcdserverpb.AlarmMember => {
   if (value.length > 0) throw new MalformedRow('alarm with a value')
   return etcdserverpb.AlarmMemberCodec.decode(key)
 }
 
 /** @throws MalformedRow MalformedMember */
-export const decodeMemberRow = ({ key, value }: Row): MemberRecord => {
+export const decodeMemberRow = ({ key, value }: LeafRow): MemberRecord => {
   const { isPromote: _, ...member } = decodeMemberJson(utf8Of(value))
   if (member.id !== decodeMemberKey(key)) throw new MalformedRow(`member ${hexId(member.id)}`)
   return member
 }
 
-export const encodeMemberRow = (member: MemberRecord): Row => ({
+export const encodeMemberRow = (member: MemberRecord): LeafRow => ({
   key: memberKeyBytes(member.id),
   value: Buffer.from(encodeMemberJson(member)),
 })
 
 /** @throws MalformedRow */
-export const decodeRemovedRow = ({ key, value }: Row): MemberId => {
+export const decodeRemovedRow = ({ key, value }: LeafRow): MemberId => {
   if (!equalBytes(value, REMOVED)) throw new MalformedRow('not marked as removed')
   return decodeMemberKey(key)
 }
 
-export const encodeRemovedRow = (id: MemberId): Row => ({ key: memberKeyBytes(id), value: REMOVED })
+export const encodeRemovedRow = (id: MemberId): LeafRow => ({ key: memberKeyBytes(id), value: REMOVED })
 
 /** @throws MalformedRow MalformedMessage */
-export const decodeUserRow = ({ key, value }: Row): authpb.User => {
+export const decodeUserRow = ({ key, value }: LeafRow): authpb.User => {
   const user = authpb.UserCodec.decode(value)
   if (!equalBytes(user.name, key)) throw new MalformedRow(`user ${JSON.stringify(utf8Of(user.name))}`)
   return user
 }
 
 /** @throws MalformedRow MalformedMessage */
-export const decodeRoleRow = ({ key, value }: Row): authpb.Role => {
+export const decodeRoleRow = ({ key, value }: LeafRow): authpb.Role => {
   const role = authpb.RoleCodec.decode(value)
   if (!equalBytes(role.name, key)) throw new MalformedRow(`role ${JSON.stringify(utf8Of(role.name))}`)
   return role
@@ -228,7 +228,7 @@ export const encodeConfState = (state: LogConfState): string => {
 }
 
 /** Encodes the bucket `meta` in key order; undefined fields have no row. */
-export const encodeMetaRows = (meta: EtcdMeta): Row[] => {
+export const encodeMetaRows = (meta: EtcdMeta): LeafRow[] => {
   const rows: (readonly [string, Uint8Array | undefined])[] = [
     ['confState', meta.confState && Buffer.from(encodeConfState(meta.confState))],
     ['consistent_index', counterOrNone(meta.consistentIndex)],

@@ -1,6 +1,6 @@
 export { type ByteSource, fileSource, memorySource, withSource } from './byte-source.js'
 export { BboltCorrupt } from './errors.js'
-export { type Row } from './page.js'
+export { type LeafRow } from './page.js'
 export { BboltReader } from './reader.js'
 export { snapshotProblem } from './snapshot-problem.js'
 

@@ -1,7 +1,7 @@
 // Creates pages in file order and returns them in chunks.
 
 import { ELEMENT_BYTES, encodePageHeader, PAGE_HEADER_BYTES, PageFlag, pagesFor } from './format.js'
-import type { Row } from './page.js'
+import type { LeafRow } from './page.js'
 
 export interface ChildPage {
   /** Smallest key of the child. */
@@ -73,7 +73,7 @@ export const encodeLeaf = (
   page: Uint8Array,
   id: number,
   overflow: number,
-  rows: readonly Row[],
+  rows: readonly LeafRow[],
   holds: number,
 ): void => {
   const view = encodePageHeader(page, id, PageFlag.LEAF, rows.length, overflow)

@@ -12,7 +12,7 @@ import {
   viewOf,
 } from './format.js'
 
-export interface Row {
+export interface LeafRow {
   readonly key: Uint8Array
   readonly value: Uint8Array
 }
@@ -20,7 +20,7 @@ export interface Row {
 export interface LeafPage {
   readonly flags: typeof PageFlag.LEAF
   /** Views into the page, in key order. */
-  readonly rows: readonly Row[]
+  readonly rows: readonly LeafRow[]
   /** All keys and values, which are adjacent: the input for hashes of a database. */
   readonly data: Uint8Array
   /** End position of the data. */
@@ -76,7 +76,7 @@ export const contentEnd = (page: Uint8Array): number | undefined => {
 }
 
 const decodeLeaf = (page: Uint8Array, view: DataView, count: number, holds: number): LeafPage => {
-  const rows: Row[] = []
+  const rows: LeafRow[] = []
   const dataStart = PAGE_HEADER_BYTES + count * ELEMENT_BYTES
   let pos = dataStart
   let previous: Uint8Array | undefined

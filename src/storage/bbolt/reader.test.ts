@@ -5,11 +5,11 @@ import { nodeFileSystem } from '../../host/index.js'
 import { temporaryDirectory } from '../../host/testing.js'
 import { type ByteSource, fileSource, memorySource, READ_AHEAD_BYTES } from './byte-source.js'
 import { decodeMeta, encodeMeta, encodePageHeader, type Meta, PageFlag } from './format.js'
-import type { Row } from './page.js'
+import type { LeafRow } from './page.js'
 import { BboltReader } from './reader.js'
 import { type Content, readContent, rowLines, writeContent } from './testing.js'
 
-const rowsOf = (count: number, valueBytes: number): Row[] =>
+const rowsOf = (count: number, valueBytes: number): LeafRow[] =>
   Array.from({ length: count }, (_, i) => ({
     key: Buffer.from(String(i).padStart(17, '0')),
     value: Buffer.alloc(valueBytes, i),

@@ -2,13 +2,13 @@
 
 import { equalBytes } from '../../base/index.js'
 import { type Meta, viewOf } from './format.js'
-import type { Row } from './page.js'
+import type { LeafRow } from './page.js'
 import { type BucketRows, planDatabase } from './plan.js'
 import type { BboltReader } from './reader.js'
 import { writeDatabase } from './writer.js'
 
 /** Rows by bucket, in order. */
-export type Content = readonly (readonly [name: string, rows: readonly Row[]])[]
+export type Content = readonly (readonly [name: string, rows: readonly LeafRow[]])[]
 
 /** `sliceRows` is the number of rows that a source returns at once. */
 export const bucketsOf = (content: Content, sliceRows = 100): BucketRows[] =>
@@ -27,9 +27,9 @@ export const writeContent = async (content: Content, pageBytes?: number, sliceRo
 }
 
 export const readContent = async (reader: BboltReader): Promise<Content> => {
-  const content: [string, Row[]][] = []
+  const content: [string, LeafRow[]][] = []
   for (const bucket of reader.buckets()) {
-    const all: Row[] = []
+    const all: LeafRow[] = []
     for await (const rows of bucket.scan()) all.push(...rows)
     content.push([bucket.name, all])
   }
@@ -60,7 +60,7 @@ export const rowLines = (content: Content): string[] =>
  */
 export const readPlainly = (file: Uint8Array, { pageBytes, root }: Pick<Meta, 'pageBytes' | 'root'>): Content => {
   const view = viewOf(file)
-  const rowsAt = (page: number): Row[] => {
+  const rowsAt = (page: number): LeafRow[] => {
     const isLeaf = view.getUint16(page + 8, true) === 2
     const elements = Array.from({ length: view.getUint16(page + 10, true) }, (_, i) => page + 16 + i * 16)
     if (!isLeaf) return elements.flatMap((at) => rowsAt(Number(view.getBigUint64(at + 8, true)) * pageBytes))

@@ -3,19 +3,19 @@ import t from 'tap'
 import { seededRandom, type SeededRandom } from '../../base/testing.js'
 import { BUCKETS } from '../../env/index.js'
 import { memorySource } from './byte-source.js'
-import type { Row } from './page.js'
+import type { LeafRow } from './page.js'
 import { DatabaseSizer, planDatabase } from './plan.js'
 import { BboltReader } from './reader.js'
 import { bucketsOf, type Content, readContent, readPlainly, rowLines, writeContent } from './testing.js'
 import { openSnapshot, withSha256 } from './trailer.js'
 import { RowsChanged, writeDatabase } from './writer.js'
 
-const row = (key: string, value = ''): Row => ({ key: Buffer.from(key), value: Buffer.from(value) })
+const row = (key: string, value = ''): LeafRow => ({ key: Buffer.from(key), value: Buffer.from(value) })
 const open = (bytes: Uint8Array): Promise<BboltReader> => BboltReader.open(memorySource('test.db', bytes))
 
 /** Ascending keys with gaps of random width, some of them long; values of up to `valueMax` bytes. */
-const randomRows = (random: SeededRandom, count: number, valueMax: number): Row[] => {
-  const rows: Row[] = []
+const randomRows = (random: SeededRandom, count: number, valueMax: number): LeafRow[] => {
+  const rows: LeafRow[] = []
   const noise = random.bytes(valueMax)
   let number = 0
   for (let i = 0; i < count; i++) {

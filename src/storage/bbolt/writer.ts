@@ -5,7 +5,7 @@
 
 import { compareBytes, copyBytes, EMPTY_BYTES } from '../../base/index.js'
 import { BUCKET_FLAG, BUCKET_HEADER_BYTES, encodeMeta, encodePageHeader, PageFlag, viewOf } from './format.js'
-import type { Row } from './page.js'
+import type { LeafRow } from './page.js'
 import { type ChildPage, encodeBranch, encodeLeaf, PageOutput } from './page-writer.js'
 import { type BucketPlan, type BucketRows, type DatabasePlan, FREELIST_PAGE, inlineBytes } from './plan.js'
 import { type PageSink, TreeShape } from './tree-shape.js'
@@ -37,7 +37,7 @@ export async function* writeDatabase(
   encodeMeta(output.page(pageBytes).bytes, 1, { ...meta, txid: TXID - 1n })
   encodePageHeader(output.page(pageBytes).bytes, FREELIST_PAGE, PageFlag.FREELIST, 0, 0)
 
-  const headers: Row[] = []
+  const headers: LeafRow[] = []
   if (buckets.length !== plan.buckets.length) throw new RowsChanged(`${buckets.length} buckets were not counted`)
   for (const [i, bucket] of buckets.entries()) {
     const planned = plan.buckets[i]!
@@ -77,7 +77,7 @@ class TreeWriter implements PageSink {
   readonly #holds: 0 | typeof BUCKET_FLAG
   readonly #shape: TreeShape
   /** Rows of the open leaf. */
-  #open: Row[] = []
+  #open: LeafRow[] = []
   /** Pages that have no branch yet, by level. */
   readonly #children: ChildPage[][] = []
   #lastKey: Uint8Array = EMPTY_BYTES
@@ -89,7 +89,7 @@ class TreeWriter implements PageSink {
     this.#shape = new TreeShape(pageBytes, this)
   }
 
-  add(row: Row): void {
+  add(row: LeafRow): void {
     const { key, value } = row
     if (compareBytes(this.#lastKey, key) >= 0) throw new RangeError('keys of a bucket must ascend')
     this.#shape.row(key.length, value.length)

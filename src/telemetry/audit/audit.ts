@@ -15,10 +15,10 @@ import { FileSink } from './file-sink.js'
 import { LineQueue, type QueueEnvironment, type Sink } from './line-queue.js'
 import { Recorder, type Selection } from './recorder.js'
 import { Refusals } from './refusals.js'
-import { type SocketAddress, SocketSink } from './socket-sink.js'
+import { type SinkAddress, SocketSink } from './socket-sink.js'
 
 export interface AuditOptions extends Selection {
-  readonly output: { readonly file: string; readonly rotation: RotationOptions } | { readonly socket: SocketAddress }
+  readonly output: { readonly file: string; readonly rotation: RotationOptions } | { readonly socket: SinkAddress }
   readonly bufferBytes: number
 }
 

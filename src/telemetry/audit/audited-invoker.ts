@@ -15,7 +15,7 @@ import {
   type UnaryEndpoint,
 } from '../../api/invoker/index.js'
 import {
-  type Call,
+  type ServerCall,
   type Caller,
   Code,
   type Method,
@@ -88,7 +88,7 @@ export class AuditedInvoker extends Invoker {
     else this.refused(endpoint, call, status)
   }
 
-  override refused({ info, isPublic }: Endpoint, call: Call, status: Status, request?: unknown): void {
+  override refused({ info, isPublic }: Endpoint, call: ServerCall, status: Status, request?: unknown): void {
     if (info.service === HEALTH) return
     const caller = isPublic ? undefined : this.#identify?.(call)
     this.#lines.record(this.#lines.ask(info, request, call, caller), outcomeOf(status), undefined)
@@ -133,7 +133,7 @@ class CallLines {
     return { name, methods: name === HEALTH ? methods : methods.map((method) => this.#wrap(name, method)) }
   }
 
-  ask(info: MethodInfo, request: unknown, call: Call, caller: Caller | undefined): AuditedRequest {
+  ask(info: MethodInfo, request: unknown, call: ServerCall, caller: Caller | undefined): AuditedRequest {
     const kind = kindOf(info, request)
     return {
       kind,

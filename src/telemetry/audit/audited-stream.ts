@@ -1,7 +1,7 @@
 // A stream as its service sees it. Each request gets its line with its first response, or with the end of the stream.
 
 import { RingQueue } from '../../base/index.js'
-import type { Call, Caller, Status, StreamCall, StreamHandler, StreamMethod } from '../../env/index.js'
+import type { ServerCall, Caller, Status, StreamCall, StreamHandler, StreamMethod } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { OK, type AuditOutcome, outcomeOf, refusedWatch } from './outcome.js'
 import type { AuditedRequest } from './recorder.js'
@@ -14,7 +14,7 @@ export interface StreamLines {
 }
 
 export class AuditedStream implements StreamCall<unknown> {
-  readonly metadata: Call['metadata']
+  readonly metadata: ServerCall['metadata']
   readonly peer: string
   readonly commonName: string | undefined
   readonly deadlineMs: number | undefined

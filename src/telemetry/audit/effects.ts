@@ -11,7 +11,7 @@
 import type { Index } from '../../base/index.js'
 import type { Caller } from '../../env/index.js'
 import type { ApplyOutcome, MemberObserver, MemberParts } from '../../member/index.js'
-import type { Change } from '../../core/mvcc/index.js'
+import type { StoredChange } from '../../core/mvcc/index.js'
 import { bodyOf, decodeLogged, type etcdserverpb, type raftpb } from '../../proto/index.js'
 import { LargeChanges } from './large-changes.js'
 import { ascii } from './line-writer.js'
@@ -19,7 +19,7 @@ import { field } from './line.js'
 import { OK } from './outcome.js'
 import { type Changes, type Recorder, isDeletion } from './recorder.js'
 
-const NO_CHANGES: readonly Change[] = []
+const NO_CHANGES: readonly StoredChange[] = []
 /** Number of the member's own proposals that are remembered; far more than it has pending. */
 const OWN_IDS_MAX = 4096
 /** Size of the keys of several changes from which they are listed in slices. */
@@ -77,7 +77,7 @@ export class Effects implements MemberObserver {
     this.#entries = entries
   }
 
-  onTxn(revision: number, changes: readonly Change[] | undefined): void {
+  onTxn(revision: number, changes: readonly StoredChange[] | undefined): void {
     const isLarge = changes === undefined || (changes.length > 1 && keyBytesOf(changes) > KEY_BYTES_MAX)
     this.#applying = isLarge ? new LargeChanges(this.#parts.store, revision) : changes
   }
@@ -150,4 +150,4 @@ export class Effects implements MemberObserver {
   }
 }
 
-const keyBytesOf = (changes: readonly Change[]): number => changes.reduce((sum, { key }) => sum + key.length, 0)
+const keyBytesOf = (changes: readonly StoredChange[]): number => changes.reduce((sum, { key }) => sum + key.length, 0)

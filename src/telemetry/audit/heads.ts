@@ -1,6 +1,6 @@
 // Formats the fields that name a call and its caller, once for all similar calls of a connection.
 
-import type { Call, CallMetadata, Caller } from '../../env/index.js'
+import type { ServerCall, CallMetadata, Caller } from '../../env/index.js'
 import { ascii } from './line-writer.js'
 import { field } from './line.js'
 import type { AuditKind } from './subject.js'
@@ -31,7 +31,7 @@ export class Heads {
     this.#via = via
   }
 
-  of(method: string, kind: AuditKind, call: Call, caller: Caller | undefined): Uint8Array {
+  of(method: string, kind: AuditKind, call: ServerCall, caller: Caller | undefined): Uint8Array {
     const client = this.#clientOf(call, caller?.kind === 'user' ? caller.name : undefined)
     for (const head of client.heads) if (head.method === method && head.kind === kind) return head.bytes
     const bytes = ascii(`,"call":"${method}","kind":"${kind}"${client.fields}`)
@@ -39,7 +39,7 @@ export class Heads {
     return bytes
   }
 
-  #clientOf(call: Call, user: string | undefined): ClientFields {
+  #clientOf(call: ServerCall, user: string | undefined): ClientFields {
     const { metadata, peer } = call
     const known = this.#clients.get(peer)
     if (known?.metadata === metadata && known.user === user) return known

@@ -1,7 +1,7 @@
 // The changes of a revision that are too many, or whose keys are too long, to be listed in one turn. They are read from
 // the store's history in slices, as fast as the output takes their lines.
 
-import type { Change, Steps, Store } from '../../core/mvcc/index.js'
+import type { StoredChange, Steps, Store } from '../../core/mvcc/index.js'
 
 const SLICE_CHANGES = 256
 
@@ -26,7 +26,7 @@ export class LargeChanges {
   }
 
   /** Passes all changes to `visit`, some at a time. */
-  *read(visit: (changes: readonly Change[]) => Steps<void> | undefined): Steps<void> {
+  *read(visit: (changes: readonly StoredChange[]) => Steps<void> | undefined): Steps<void> {
     const reader = this.#readers.pop()!
     for (let slice = reader.next(SLICE_CHANGES); slice !== undefined; slice = reader.next(SLICE_CHANGES)) {
       if (slice instanceof Promise) yield slice

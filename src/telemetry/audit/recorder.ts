@@ -2,7 +2,7 @@
 
 import { type Key, copyBytes, keyOf } from '../../base/index.js'
 import type { Random } from '../../env/index.js'
-import type { Change, Steps } from '../../core/mvcc/index.js'
+import type { StoredChange, Steps } from '../../core/mvcc/index.js'
 import { keyText } from './key-text.js'
 import { LargeChanges } from './large-changes.js'
 import type { LineQueue } from './line-queue.js'
@@ -34,7 +34,7 @@ export interface AuditedRequest {
   readonly isFromLog?: boolean
 }
 
-export type Changes = readonly Change[] | LargeChanges
+export type Changes = readonly StoredChange[] | LargeChanges
 
 /** The fields that all lines of one event have. */
 interface AuditEvent {
@@ -60,7 +60,7 @@ const KEY = ascii('","key":"')
 const OK_BEFORE = ascii(',"outcome":"ok","revisionBefore":')
 const PUT_KEY = ascii(',"keys":[{"op":"put","key":"')
 
-export const isDeletion = ({ kind }: Change): boolean => kind === 'delete'
+export const isDeletion = ({ kind }: StoredChange): boolean => kind === 'delete'
 
 export class Recorder {
   readonly #selection: Selection
@@ -105,7 +105,7 @@ export class Recorder {
     else this.#write(event, changes)
   }
 
-  #write(event: AuditEvent, changes: readonly Change[]): void {
+  #write(event: AuditEvent, changes: readonly StoredChange[]): void {
     const deleted = changes.some(isDeletion) ? changes.filter(isDeletion) : undefined
     for (let part = 1, listed = 0; part === 1 || listed < (deleted?.length ?? 0); part++) {
       const line = this.#begin(event, part)
@@ -128,7 +128,7 @@ export class Recorder {
     const untilMs = lines.nowMs + WAIT_MS_MAX
     const begin = (part: number): LineWriter => this.#begin(event, part)
     let part = 1
-    let deleted: Change[] = []
+    let deleted: StoredChange[] = []
     /** Writes lines until the keys that are left are smaller than `restBytes`. */
     function* writeSteps(restBytes: number): Steps<void> {
       while (
@@ -158,7 +158,7 @@ export class Recorder {
   }
 
   /** Like `record` for a successful put without a lease, whose change tells all that its line needs. */
-  recordPut(head: Uint8Array, { key, main }: Change): void {
+  recordPut(head: Uint8Array, { key, main }: StoredChange): void {
     const { prefixes } = this.#selection
     if (!this.#wantsWrites || (prefixes.length > 0 && !prefixes.some((prefix) => key.startsWith(prefix)))) return
     const line = this.#lines.begin().bytes(head).bytes(OK_BEFORE)
@@ -175,7 +175,7 @@ export class Recorder {
   }
 
   /** Reports whether a call touches the selected prefixes; also true for a call without keys. */
-  #isInPrefixes({ keys }: Subject, changes: readonly Change[]): boolean {
+  #isInPrefixes({ keys }: Subject, changes: readonly StoredChange[]): boolean {
     if (this.#selection.prefixes.length === 0 || (keys.length === 0 && changes.length === 0)) return true
     return this.#selection.prefixes.some(
       (prefix) =>
@@ -198,7 +198,7 @@ function writeKeys(line: LineWriter, { keys }: Subject, bytesMax: number): void 
 }
 
 /** Lists one part of the keys, and returns the position of the next. */
-function writeDeleted(line: LineWriter, count: number, deleted: readonly Change[], first: number): number {
+function writeDeleted(line: LineWriter, count: number, deleted: readonly StoredChange[], first: number): number {
   const limit = line.text(',"deletedCount":').integer(count).length + PART_BYTES
   let i = first
   for (; i < deleted.length && line.length < limit; i++) {

@@ -5,17 +5,17 @@ import { type Socket, connect } from 'node:net'
 import type { Clock } from '../../env/index.js'
 import type { Sink } from './line-queue.js'
 
-export type SocketAddress = { readonly path: string } | { readonly host: string; readonly port: number }
+export type SinkAddress = { readonly path: string } | { readonly host: string; readonly port: number }
 
 const CONNECT_MS = 5000
 const KEEPALIVE_MS = 30_000
 
 export class SocketSink implements Sink {
-  readonly #address: SocketAddress
+  readonly #address: SinkAddress
   readonly #clock: Clock
   #socket: Socket | undefined
 
-  constructor(address: SocketAddress, clock: Clock) {
+  constructor(address: SinkAddress, clock: Clock) {
     this.#address = address
     this.#clock = clock
   }

@@ -14,7 +14,7 @@ import {
   type WatchedCall,
 } from '../../env/index.js'
 import { type KindDurations, RequestDurations } from '../../member/index.js'
-import { type Operation, errors, etcdserverpb, isReadOnly, requestKindOf, requestText } from '../../proto/index.js'
+import { type TracedOperation, errors, etcdserverpb, isReadOnly, requestKindOf, requestText } from '../../proto/index.js'
 import { readResponseText, requestBytes, responseBytes } from './response-text.js'
 import { TRACE_MS, type TraceLines } from './trace-lines.js'
 
@@ -136,7 +136,7 @@ const isTxn = (request: unknown): request is etcdserverpb.TxnRequest => request 
 type Counts = (response: never, request: never) => readonly [request: number, response: number]
 
 /** Counts that etcd logs for a successful request and its response. */
-const COUNTS: Readonly<Record<Operation, Counts | undefined>> = {
+const COUNTS: Readonly<Record<TracedOperation, Counts | undefined>> = {
   range: ({ count }: etcdserverpb.RangeResponse) => [0, count],
   put: () => [1, 0],
   delete_range: ({ deleted }: etcdserverpb.DeleteRangeResponse) => [0, deleted],

@@ -5,7 +5,7 @@ import { formatMs } from '../../base/index.js'
 import type { Clock, Logger, Random, WatchedCall } from '../../env/index.js'
 import { formatLogTime } from '../../host/index.js'
 import type { LongBarrier } from '../../member/index.js'
-import { type Operation, type etcdserverpb, isReadOnly, pairCount, requestKindOf } from '../../proto/index.js'
+import { type TracedOperation, type etcdserverpb, isReadOnly, pairCount, requestKindOf } from '../../proto/index.js'
 import { requestBytes } from './response-text.js'
 
 /** Duration above which calls are traced. */
@@ -35,7 +35,7 @@ const CONFIRMED = ['read index received', 'applied index is now lower than readS
 const READ = ['agreement among raft nodes before linearized reading', 'range keys'] as const
 
 /** Traces of successful calls. */
-const TRACES: Readonly<Record<Operation, ((request: never, response: never) => Trace) | undefined>> = {
+const TRACES: Readonly<Record<TracedOperation, ((request: never, response: never) => Trace) | undefined>> = {
   range: rangeTrace,
   put: (request: etcdserverpb.PutRequest, response: etcdserverpb.PutResponse) => ({
     operation: 'put',

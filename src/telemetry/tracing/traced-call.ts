@@ -1,7 +1,7 @@
 // Traced calls as services see them. Each one ends its spans when it ends.
 
 import {
-  type Call,
+  type ServerCall,
   type CallMetadata,
   type CancelCause,
   Code,
@@ -18,7 +18,7 @@ import type { Tracer } from './tracer.js'
 const CANCELED: Status = { code: Code.canceled, message: '' }
 const TOO_LATE: Status = { code: Code.deadlineExceeded, message: 'context deadline exceeded' }
 
-abstract class TracedCall<C extends Call> implements Call, CallMetadata {
+abstract class TracedCall<C extends ServerCall> implements ServerCall, CallMetadata {
   protected readonly call: C
   readonly #tracer: Tracer
   /** Span of the call, followed by those below it. */

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import t, { type Test } from 'tap'
 import { temporaryDirectory } from '../../host/testing.js'
 import { CertificateLab, missingOpenssl } from '../../net/tls/testing-certificates.js'
-import { type HealthOptions, health, ownUrl } from './health.js'
+import { type HealthCommandOptions, health, ownUrl } from './health.js'
 
 t.test('derives the listener from the environment of the server', async (t) => {
   const cases: [Record<string, string>, string][] = [
@@ -34,7 +34,7 @@ interface Output {
   readonly stderr: string
 }
 
-const run = async (args: readonly string[], options: HealthOptions = {}): Promise<Output> => {
+const run = async (args: readonly string[], options: HealthCommandOptions = {}): Promise<Output> => {
   const texts = { stdout: '', stderr: '' }
   const code = await health(args, { env: {}, ...options, print: (text, stream) => (texts[stream] += text) })
   return { code, ...texts }

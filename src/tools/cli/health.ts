@@ -51,7 +51,7 @@ const SCHEMES = /^(?:http|unix)s?:/
 const PRINTED_MAX = 4_096
 const TIMER_MAX_MS = 2 ** 31 - 1
 
-export interface HealthOptions {
+export interface HealthCommandOptions {
   readonly env?: Environment
   readonly print?: (text: string, stream: 'stdout' | 'stderr') => void
 }
@@ -66,7 +66,7 @@ interface Checks {
 
 export const health = async (
   words: readonly string[],
-  { env = process.env, print = printed }: HealthOptions = {},
+  { env = process.env, print = printed }: HealthCommandOptions = {},
 ): Promise<number> => {
   const parsed = parseWords(words, env)
   if (parsed.kind === 'help') {

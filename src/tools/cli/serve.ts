@@ -1,6 +1,6 @@
 // Runs a server with the given configuration until a signal ends it.
 
-import type { LogLine, LoggingConfig, RunOutcome } from '../../server/config/index.js'
+import type { DeferredLine, LoggingConfig, RunOutcome } from '../../server/config/index.js'
 import {
   EARLY_LOGGING,
   LogOutputFailed,
@@ -108,6 +108,6 @@ function mustOpenLogger(logging: LoggingConfig): ProcessLogger {
   }
 }
 
-function write(logger: ProcessLogger, lines: readonly LogLine[]): void {
+function write(logger: ProcessLogger, lines: readonly DeferredLine[]): void {
   for (const { level, message, fields } of lines) logger.log(level, message, fields)
 }

@@ -4,7 +4,7 @@ import { Code, type MemberCall, type MemberLink, type ResponseListener, type Sta
 import { HandClock } from '../../env/testing.js'
 import { errors } from '../../proto/index.js'
 import { type ExchangeContext, UnaryExchange } from './exchange.js'
-import { LargeResponse, LargeResponses } from './large-responses.js'
+import { RelayedResponse, LargeResponses } from './large-responses.js'
 import { PROXY_LIMITS } from './limits.js'
 import { UpstreamLinks } from './links.js'
 
@@ -59,7 +59,7 @@ class Scene implements ExchangeContext {
   readonly large = new LargeResponses(this.clock)
   readonly receiveBytesMax = Infinity
   readonly sent: Call[] = []
-  readonly outcomes: (Uint8Array | LargeResponse | Status)[] = []
+  readonly outcomes: (Uint8Array | RelayedResponse | Status)[] = []
   readonly links = new UpstreamLinks({
     clock: this.clock,
     logger: { warn: () => undefined } as never,
@@ -107,7 +107,7 @@ class Scene implements ExchangeContext {
 /** Returns the bytes of one pull, or its failure; undefined while it is pending. */
 function pull(response: unknown): number | Status | undefined {
   let result: number | Status | undefined
-  ;(response as LargeResponse).pull({
+  ;(response as RelayedResponse).pull({
     onPieces: (pieces) => (result = pieces.reduce((sum, { length }) => sum + length, 0)),
     onFailure: (status) => (result = status),
   })
@@ -155,7 +155,7 @@ t.test('a large response gets its window at once, and is held back while its cli
   }
   t.equal(readBytes, sizeBytes)
   t.ok(heldBytes <= readAheadBytes + 2 * windowBytes)
-  for (const response of scene.outcomes) (response as LargeResponse).close()
+  for (const response of scene.outcomes) (response as RelayedResponse).close()
   t.same([call.isCanceled, scene.clock.timers], [false, 0])
 })
 
@@ -172,7 +172,7 @@ t.test('a few lists get their window with the request, and give it back', async 
 
 t.test('a response gets a wider window when memory becomes free', async (t) => {
   const scene = new Scene()
-  const other = scene.large.counted(new Uint8Array(responseBytes / 2)) as LargeResponse
+  const other = scene.large.counted(new Uint8Array(responseBytes / 2)) as RelayedResponse
   const call = scene.read(responseBytes)
   t.equal(call.windowBytes, windowBytes)
   other.close()
@@ -185,7 +185,7 @@ t.test('unread responses are bounded together, and are given up when there are m
   const few = scene.read(responseBytes)
   scene.clock.tick(2 * unreadMs)
   t.notOk(few.isCanceled)
-  while (scene.outcomes.at(-1) instanceof LargeResponse) scene.read(responseBytes)
+  while (scene.outcomes.at(-1) instanceof RelayedResponse) scene.read(responseBytes)
   t.same([scene.outcomes.length - 1, scene.outcomes.at(-1)], [PROXY_LIMITS.largeResponses, errors.tooManyRequests])
   const heldBytes = scene.sent.reduce((sum, { sentBytes }) => sum + sentBytes, 0)
   t.ok(heldBytes <= responseBytes / 2 + PROXY_LIMITS.largeResponses * 1.5 * windowBytes)
@@ -222,7 +222,7 @@ t.test('a pull completes while the member is silent, and fails with the member',
     onPieces: (pieces: unknown) => results.push(pieces),
     onFailure: (status: Status) => results.push(status),
   }
-  const response = scene.outcomes[0] as LargeResponse
+  const response = scene.outcomes[0] as RelayedResponse
   response.pull(sink)
   scene.clock.tick(100)
   response.pull(sink)

@@ -12,7 +12,7 @@ import {
   type Status,
 } from '../../env/index.js'
 import { errors } from '../../proto/index.js'
-import { LargeResponse, type LargeResponses, type Share } from './large-responses.js'
+import { RelayedResponse, type LargeResponses, type Share } from './large-responses.js'
 import { PROXY_LIMITS } from './limits.js'
 import type { LinkWaiter, UpstreamLinks } from './links.js'
 
@@ -39,7 +39,7 @@ export interface OutcomeListener {
   /** Size up to which the response is needed in one piece. */
   readonly wholeBytesMax: number
   /** Bytes are frozen, and may share memory with others. A `LargeResponse` is owned. */
-  onResponse(response: Uint8Array | LargeResponse): void
+  onResponse(response: Uint8Array | RelayedResponse): void
   onFailure(status: Status): void
 }
 
@@ -67,7 +67,7 @@ export class UnaryExchange implements ResponseListener, LinkWaiter {
   #unsent = 0
   #link: MemberLink | undefined = undefined
   #call: MemberCall | undefined = undefined
-  #response: Uint8Array | LargeResponse | undefined = undefined
+  #response: Uint8Array | RelayedResponse | undefined = undefined
   /** Memory for a large response that is gathered. */
   #share: Share | undefined = undefined
   /** Memory for a window that was widened with the request. */
@@ -130,14 +130,14 @@ export class UnaryExchange implements ResponseListener, LinkWaiter {
     const advanceBytes = Math.min(this.#advance?.sizeBytes ?? 0, sizeBytes)
     const spareBytes = large.spareBytes(Math.min(sizeBytes, PROXY_LIMITS.readAheadBytes) - advanceBytes)
     call.widen(spareBytes)
-    const response = (this.#response = new LargeResponse(large, sizeBytes, advanceBytes + spareBytes, call))
+    const response = (this.#response = new RelayedResponse(large, sizeBytes, advanceBytes + spareBytes, call))
     this.#settle()!.onResponse(response)
     return (piece) => response.push(piece)
   }
 
   onEnd(status: Status, isSent: boolean): void {
     const response = this.#response
-    if (response instanceof LargeResponse) return response.onEnd(status)
+    if (response instanceof RelayedResponse) return response.onEnd(status)
     if (status.code === Code.ok) {
       return response === undefined ? this.#refuse(NO_RESPONSE) : this.#settle()?.onResponse(response)
     }

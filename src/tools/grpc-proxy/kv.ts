@@ -18,7 +18,7 @@ import type { Admission } from './admission.js'
 import { type OutcomeListener, type MethodRoute, UnaryExchange } from './exchange.js'
 import type { Leasing } from './leasing.js'
 import { PROXY_LIMITS } from './limits.js'
-import type { KeyRange, RangeCache } from './range-cache.js'
+import type { RequestedKeys, RangeCache } from './range-cache.js'
 import { ENCODED, type Encoded, headersOf, relayStream, relayUnary, statusFor, tokenOf } from './relay.js'
 import { type Origin, type Upstream, message, routeOf } from './upstream.js'
 
@@ -162,7 +162,7 @@ export class KvProxy {
   ): Method {
     const { upstream, leasing } = this.#parts
     const route = routeOf(KVService, method)
-    const send = async (request: Req, written: readonly KeyRange[], origin: Origin): Promise<Res> => {
+    const send = async (request: Req, written: readonly RequestedKeys[], origin: Origin): Promise<Res> => {
       if (written.length === 0) return this.#read(method, request, origin)
       if (leasing === undefined) return upstream.unary(KVService, method, request, origin)
       const { header, responses } = await leasing.write(message(RequestOp, { [field]: request }), written, origin)
@@ -272,9 +272,9 @@ const RANGES_MAX = 64
 
 const revisionOf = ({ header }: Headed): number => header?.revision ?? 0
 
-function rangesOf(request: object): { touched: KeyRange[]; written: KeyRange[] } {
-  const touched: KeyRange[] = []
-  const written: KeyRange[] = []
+function rangesOf(request: object): { touched: RequestedKeys[]; written: RequestedKeys[] } {
+  const touched: RequestedKeys[] = []
+  const written: RequestedKeys[] = []
   requestKindOf(request).visitKeys?.(request, {
     range(right, key, rangeEnd) {
       touched.push({ key, rangeEnd })

@@ -90,9 +90,9 @@ export class LargeResponses {
   }
 
   /** Returns an encoded response in a form that stays counted until its client has read it. `bytes` are frozen. */
-  counted(bytes: Uint8Array): Uint8Array | LargeResponse {
+  counted(bytes: Uint8Array): Uint8Array | RelayedResponse {
     if (bytes.length <= PROXY_LIMITS.windowBytes) return bytes
-    const response = new LargeResponse(this, bytes.length, bytes.length, undefined)
+    const response = new RelayedResponse(this, bytes.length, bytes.length, undefined)
     response.push(bytes)
     return response
   }
@@ -116,7 +116,7 @@ export class LargeResponses {
 }
 
 /** A response on its way from a member, or from memory, to a client. */
-export class LargeResponse implements MessageSource {
+export class RelayedResponse implements MessageSource {
   readonly sizeBytes: number
   readonly #budget: LargeResponses
   readonly #share: Share

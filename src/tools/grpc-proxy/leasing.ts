@@ -12,7 +12,7 @@ import { rangeIn } from '../../client/index.js'
 import { bytesOfText, createRevisionOf, etcdserverpb, keyBytesOf, leaseOf, valueOf } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 import { type OwnLease, type OwnParts, holdLease, ownCall } from './own-lease.js'
-import type { KeyRange } from './range-cache.js'
+import type { RequestedKeys } from './range-cache.js'
 import { type Origin, failure, message, pause } from './upstream.js'
 import type { WatchFeeds } from './watch-feeds.js'
 import { ProxyWatcher, type WatcherStream } from './watcher.js'
@@ -69,7 +69,7 @@ export class Leasing {
   /** Executes `op` once none of the `written` keys is claimed. */
   async write(
     op: etcdserverpb.RequestOp,
-    written: readonly KeyRange[],
+    written: readonly RequestedKeys[],
     origin: Origin,
   ): Promise<etcdserverpb.TxnResponse> {
     const ranges = written.map((range) => rangeIn(range, this.#prefix))
@@ -170,7 +170,7 @@ export class Leasing {
   }
 }
 
-const createdAt = (range: Partial<KeyRange>, createRevision: number): etcdserverpb.Compare =>
+const createdAt = (range: Partial<RequestedKeys>, createRevision: number): etcdserverpb.Compare =>
   message(Compare, { ...range, target: CompareTarget.CREATE, createRevision })
 
 /** Tells whether a request asks for the current value of one key, without options. */

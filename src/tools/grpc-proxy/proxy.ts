@@ -11,7 +11,7 @@ import { LargeResponses } from './large-responses.js'
 import { Leasing } from './leasing.js'
 import { type OwnParts, ownCall } from './own-lease.js'
 import { RangeCache } from './range-cache.js'
-import { type Registration, ProxyRegistry } from './registry.js'
+import { type ProxyRegistration, ProxyRegistry } from './registry.js'
 import { relayStream, relayUnary, tokenGate } from './relay.js'
 import { type Origin, Upstream, type UpstreamOptions, pause } from './upstream.js'
 import { ProxyWatchCall } from './watch-call.js'
@@ -31,7 +31,7 @@ export interface ProxyOptions extends UpstreamOptions {
   /** Interval at which the members' client URLs replace the endpoints; 0 for never. */
   readonly syncMs: number
   /** Registration of this proxy. Without it, clients see the cluster's members instead of proxies. */
-  readonly registration: Registration | undefined
+  readonly registration: ProxyRegistration | undefined
   /** Prefix of the claims of leased keys; empty disables leasing. */
   readonly leasingPrefix: Uint8Array
   readonly isOrdered: boolean

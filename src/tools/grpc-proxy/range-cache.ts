@@ -11,7 +11,7 @@ import type { Clock } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 
-export interface KeyRange {
+export interface RequestedKeys {
   readonly key: Uint8Array
   readonly rangeEnd: Uint8Array
 }
@@ -37,7 +37,7 @@ export interface CachedRange {
 /** Above all keys, whose code units are bytes. */
 const OPEN_END = '\u0100'
 
-function intervalOf({ key, rangeEnd }: KeyRange): KeyInterval {
+function intervalOf({ key, rangeEnd }: RequestedKeys): KeyInterval {
   const [lo, hi] = [keyOf(key), keyOf(rangeEnd)]
   return { lo, hi: hi === '' ? `${lo}\0` : hi === '\0' ? OPEN_END : hi }
 }
@@ -95,7 +95,7 @@ export class RangeCache {
     if (entry !== undefined) this.#remove(name, entry)
   }
 
-  invalidate(range: KeyRange): void {
+  invalidate(range: RequestedKeys): void {
     if (this.size === 0) return
     const { lo, hi } = intervalOf(range)
     this.#entries.forEach((entry, name) => {

@@ -10,7 +10,7 @@ import { message } from './upstream.js'
 const { KVService, Member, MemberListResponse, PutRequest, RangeRequest } = etcdserverpb
 const LIST_MS = 1000
 
-export interface Registration {
+export interface ProxyRegistration {
   readonly hostName: string
   /** Address under which clients reach this proxy. */
   readonly address: string
@@ -21,11 +21,11 @@ export interface Registration {
 
 export class ProxyRegistry {
   readonly #parts: OwnParts
-  readonly #own: Registration
+  readonly #own: ProxyRegistration
   /** Result of the last read; it serves while the cluster does not respond. */
   #known: etcdserverpb.Member[] = []
 
-  constructor(parts: OwnParts, own: Registration) {
+  constructor(parts: OwnParts, own: ProxyRegistration) {
     this.#parts = parts
     this.#own = own
   }

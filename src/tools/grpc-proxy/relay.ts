@@ -2,7 +2,7 @@
 
 import { EtcdError, statusOf } from '../../client/index.js'
 import {
-  type Call,
+  type ServerCall,
   type CallGate,
   type CallHeaders,
   type Codec,
@@ -26,7 +26,7 @@ const NO_HEADERS: CallHeaders = {}
 const NEEDS_LEADER: CallHeaders = { hasleader: 'true' }
 
 /** Returns the headers that affect a member's response. */
-export function headersOf({ metadata }: Call): CallHeaders {
+export function headersOf({ metadata }: ServerCall): CallHeaders {
   const token = tokenOf(metadata)
   const headers = metadata.get('hasleader') === 'true' ? NEEDS_LEADER : NO_HEADERS
   return token === undefined ? headers : { ...headers, token }

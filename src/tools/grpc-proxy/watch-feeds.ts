@@ -16,7 +16,7 @@ import type { Clock, Counter, Metrics } from '../../env/index.js'
 import { SharedWatchResponse, type etcdserverpb, modRevisionOf, mvccpb } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 import { type Upstream, message } from './upstream.js'
-import { WatchLane, type WatchLaneOwner, type Steps } from './watch-lane.js'
+import { WatchLane, type WatchLaneOwner, type LaneSteps } from './watch-lane.js'
 import type { Feed, ProxyWatcher } from './watcher.js'
 
 type WatchResponse = etcdserverpb.WatchResponse
@@ -109,7 +109,7 @@ export class WatchFeeds implements WatchLaneOwner {
     this.#lanes.delete(lane.name)
   }
 
-  *onCreated(feed: Feed, response: WatchResponse): Steps {
+  *onCreated(feed: Feed, response: WatchResponse): LaneSteps {
     const { revision = 0, memberId } = response.header ?? {}
     const { lane, isReopening } = feed
     const isEarly = !isReopening && feed.from > revision
@@ -136,12 +136,12 @@ export class WatchFeeds implements WatchLaneOwner {
     if (feed.watchers.size > 0) lane.reopen(feed)
   }
 
-  onResponse(feed: Feed, response: WatchResponse, sizeBytes: number): Steps {
+  onResponse(feed: Feed, response: WatchResponse, sizeBytes: number): LaneSteps {
     if (response.canceled) return this.#onCanceled(feed, response)
     return response.events.length > 0 ? this.#onEvents(feed, response, sizeBytes) : this.#onNotice(feed, response)
   }
 
-  *onBroken(feed: Feed): Steps {
+  *onBroken(feed: Feed): LaneSteps {
     this.#hide(feed)
     for (const watcher of feed.watchers) {
       this.add(watcher)
@@ -149,7 +149,7 @@ export class WatchFeeds implements WatchLaneOwner {
     }
   }
 
-  *#onCanceled(feed: Feed, response: WatchResponse): Steps {
+  *#onCanceled(feed: Feed, response: WatchResponse): LaneSteps {
     const { compactRevision } = response
     this.#hide(feed)
     for (const watcher of feed.watchers) {
@@ -162,7 +162,7 @@ export class WatchFeeds implements WatchLaneOwner {
     }
   }
 
-  *#onEvents(feed: Feed, response: WatchResponse, sizeBytes: number): Steps {
+  *#onEvents(feed: Feed, response: WatchResponse, sizeBytes: number): LaneSteps {
     // Most clients have one watcher on a stream, and share the encoding for its id.
     response.watchId = 0n
     // Fragments are passed on together: a watcher cannot start again within a revision.
@@ -186,7 +186,7 @@ export class WatchFeeds implements WatchLaneOwner {
     yield* this.#merge(feed)
   }
 
-  *#onNotice(feed: Feed, response: WatchResponse): Steps {
+  *#onNotice(feed: Feed, response: WatchResponse): LaneSteps {
     const next = (response.header?.revision ?? 0) + 1
     if (!feed.name.startsWith('+')) this.#hide(feed)
     feed.isLive ||= feed.from <= next
@@ -202,7 +202,7 @@ export class WatchFeeds implements WatchLaneOwner {
   }
 
   /** Moves the watchers to the live feed, or to one at the same revision. Without either, offers this one to others. */
-  *#merge(feed: Feed): Steps {
+  *#merge(feed: Feed): LaneSteps {
     if (feed.watchers.size === 0 || feed.name.startsWith('+')) return
     const liveName = `+${feed.kind}`
     yield* this.#join(feed, this.#joinable.get(liveName))
@@ -214,7 +214,7 @@ export class WatchFeeds implements WatchLaneOwner {
   }
 
   /** Moves watchers for as long as `other` is on offer and has passed none of their events. */
-  *#join(feed: Feed, other: Feed | undefined): Steps {
+  *#join(feed: Feed, other: Feed | undefined): LaneSteps {
     if (other === undefined) return
     for (const watcher of feed.watchers) {
       if (other.name === '' || other.from > feed.from) return

@@ -17,18 +17,18 @@ const { WatchRequest, WatchResponseCodec, WatchService } = etcdserverpb
 type WatchResponse = etcdserverpb.WatchResponse
 
 /** Work in steps. Each yields its cost: 1 for a watcher, and 1 for each KiB that it is sent. */
-export type Steps = Generator<number, void, void>
+export type LaneSteps = Generator<number, void, void>
 
 /** Handles the responses of all lanes. */
 export interface WatchLaneOwner {
   readonly upstream: Pick<Upstream, 'stream'>
   readonly clock: Clock
   readonly receiveBytesMax: number
-  onCreated(feed: Feed, response: WatchResponse): Steps
+  onCreated(feed: Feed, response: WatchResponse): LaneSteps
   /** Receives events, notices and the cancellation of an open feed. */
-  onResponse(feed: Feed, response: WatchResponse, sizeBytes: number): Steps
+  onResponse(feed: Feed, response: WatchResponse, sizeBytes: number): LaneSteps
   /** Starts the watchers of a feed again that has lost its stream. */
-  onBroken(feed: Feed): Steps
+  onBroken(feed: Feed): LaneSteps
   /** Counts a step. Returns a promise to wait for when this turn's budget is spent. */
   spend(cost: number): Promise<void> | undefined
   onClosed(lane: WatchLane): void
@@ -236,7 +236,7 @@ export class WatchLane implements FeedLane {
     return failing([feed], { code: Code.resourceExhausted, message: text })
   }
 
-  *#onEnd(status: Status | undefined, hasResponded: boolean): Steps {
+  *#onEnd(status: Status | undefined, hasResponded: boolean): LaneSteps {
     if (
       status?.code === Code.resourceExhausted &&
       status.message.includes('larger than max') &&
@@ -270,7 +270,7 @@ export class WatchLane implements FeedLane {
    * Handles the response to a progress request. It covers the watches that the member had when it was made, but etcd
    * may deliver it after the confirmation of a later one, whose history is still to come.
    */
-  *#onProgress(response: WatchResponse): Steps {
+  *#onProgress(response: WatchResponse): LaneSteps {
     const revision = response.header?.revision ?? 0
     this.#progressReceived++
     let isIncomplete = false
@@ -292,7 +292,7 @@ export class WatchLane implements FeedLane {
   }
 }
 
-function* failing(feeds: readonly Feed[], status: Status): Steps {
+function* failing(feeds: readonly Feed[], status: Status): LaneSteps {
   for (const { watchers } of feeds) {
     for (const { stream } of watchers) {
       stream.fail(status)

@@ -20,7 +20,7 @@ import {
   fileSource,
   openSnapshot,
   planDatabase,
-  type Row,
+  type LeafRow,
   withSha256,
   writeDatabase,
 } from '#src/storage/index.js'
@@ -44,9 +44,9 @@ const directory = (t: Test): string => {
 }
 
 /** Revisions 2 to `count` + 1: most put one of `keys` keys, every 10th deletes one. */
-async function* revisions(count: number, keys: number, valueBytes: number): AsyncGenerator<readonly Row[]> {
+async function* revisions(count: number, keys: number, valueBytes: number): AsyncGenerator<readonly LeafRow[]> {
   const known = new Map<number, { created: number; version: number }>()
-  let slice: Row[] = []
+  let slice: LeafRow[] = []
   for (let main = 2; main < count + 2; main++) {
     const number = (main * 7919) % keys
     const name = keyOf(Buffer.from(`key/${number}`))
@@ -82,7 +82,7 @@ const buckets = (count: number, keys: number, valueBytes: number): BucketRows[] 
     name: 'old',
     clientUrls: [],
   }
-  const small: Partial<Record<string, Row[]>> = {
+  const small: Partial<Record<string, LeafRow[]>> = {
     lease: [{ key: leaseKey, value: leasepb.LeaseCodec.encode(lease) }],
     members: [encodeMemberRow(member)],
     meta: encodeMetaRows({

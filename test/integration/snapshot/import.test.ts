@@ -10,7 +10,7 @@ import { EMPTY_BYTES } from '#src/base/index.js'
 import { seededRandom, type SeededRandom } from '#src/base/testing.js'
 import { nodeFileSystem } from '#src/host/index.js'
 import { authpb } from '#src/proto/index.js'
-import { BboltReader, type Row, fileSource } from '#src/storage/index.js'
+import { BboltReader, type LeafRow, fileSource } from '#src/storage/index.js'
 import { Generator, newWorld } from '../../compat/differential/generator.js'
 import { GrpcSide, type Side, runHistory } from '../../compat/differential/history.js'
 import { type Operation, write } from '../../compat/differential/operation.js'
@@ -95,7 +95,7 @@ const playHistory = async (client: GrpcClient): Promise<void> => {
 
 type Rows = Record<string, string[]>
 /** Replaying a log of etcd 3.4 creates new hashes: there the password is compared, not its hash. */
-type TextOf = (bucket: string, row: Row) => string
+type TextOf = (bucket: string, row: LeafRow) => string
 
 const exactly: TextOf = (_, { key, value }) => `${Buffer.from(key).toString()}: ${Buffer.from(value).toString('hex')}`
 

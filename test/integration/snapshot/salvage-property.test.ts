@@ -17,7 +17,7 @@ import { mainOf, hintOf, scanRevisions } from '#src/core/mvcc/index.js'
 import { MemoryBackend } from '#src/core/mvcc/testing.js'
 import { type SalvageFinding, salvageDataDir } from '#src/backup/snapshot/index.js'
 import { etcdserverpb, keyOfKeyValue, type raftpb, valueOf } from '#src/proto/index.js'
-import { EtcdDatabase, type Row, createWal, memorySource, openDiskStore, openSnapshot } from '#src/storage/index.js'
+import { EtcdDatabase, type LeafRow, createWal, memorySource, openDiskStore, openSnapshot } from '#src/storage/index.js'
 import { stampOf } from '../encryption/secrets.js'
 
 t.setTimeout(0)
@@ -41,7 +41,7 @@ interface Plan {
 interface Made {
   readonly dataDir: string
   /** Rows of the bucket `key` as a snapshot of the intact member has them. */
-  readonly rows: readonly Row[]
+  readonly rows: readonly LeafRow[]
   readonly compacted: number
   readonly leases: number
 }
@@ -93,8 +93,8 @@ async function make(t: Test, { isEncrypted, count, next, purged, stored, committ
   }
 }
 
-async function rowsOf(slices: AsyncIterable<readonly Row[]>): Promise<Row[]> {
-  const rows: Row[] = []
+async function rowsOf(slices: AsyncIterable<readonly LeafRow[]>): Promise<LeafRow[]> {
+  const rows: LeafRow[] = []
   for await (const slice of slices) rows.push(...slice)
   return rows
 }
@@ -102,7 +102,7 @@ async function rowsOf(slices: AsyncIterable<readonly Row[]>): Promise<Row[]> {
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
 
 /** Returns the KeyValue of each key that exists after `rows`. */
-function stateOf(rows: readonly Row[]): Map<string, Uint8Array> {
+function stateOf(rows: readonly LeafRow[]): Map<string, Uint8Array> {
   const state = new Map<string, Uint8Array>()
   for (const { key, value } of rows) {
     if (key.length === 18) state.delete(keyOfKeyValue(value))

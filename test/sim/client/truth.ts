@@ -1,7 +1,7 @@
 // History of the store as the members apply it, and the violations that a run has found. Programs compare their view
 // with it.
 
-import type { Change } from '#src/core/mvcc/change.js'
+import type { StoredChange } from '#src/core/mvcc/change.js'
 import { mvccpb } from '#src/proto/index.js'
 
 export interface Written {
@@ -57,7 +57,7 @@ export class Truth {
   }
 
   /** Takes each revision from the first member that applies it. */
-  onTxn(revision: number, changes: readonly Change[] | undefined): void {
+  onTxn(revision: number, changes: readonly StoredChange[] | undefined): void {
     if (revision <= this.revision) return
     this.revision = revision
     for (const { kind: type, kv } of changes!) {

@@ -22,7 +22,7 @@ import { asCompleted, databaseBuckets, receivedPointOf } from '../../../member/i
 import { mainOf, hintOf, scanRevisions } from '../../../core/mvcc/index.js'
 import { encodeTombstone, keyOfKeyValue, type raftpb } from '../../../proto/index.js'
 import {
-  type Row,
+  type LeafRow,
   SalvagedStore,
   encodeRevisionKey,
   planSnapshotFile,
@@ -197,7 +197,7 @@ async function listLosses(
 }
 
 /** Returns the row key of a tombstone in place of a put that is the newest change of its key; otherwise undefined. */
-function tombstoneKeyFor({ key, value }: Row, store: Replayed['store']): Uint8Array | undefined {
+function tombstoneKeyFor({ key, value }: LeafRow, store: Replayed['store']): Uint8Array | undefined {
   const newest = store.lookup(keyOfKeyValue(value))
   const isNewest = newest !== undefined && Buffer.compare(encodeRevisionKey(newest.mod, newest.sub, false), key) === 0
   return isNewest ? encodeRevisionKey(newest.mod, newest.sub, true) : undefined

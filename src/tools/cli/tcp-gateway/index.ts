@@ -16,7 +16,7 @@ import {
 } from '../../../host/index.js'
 import { type DiscoveryOptions, discoverEndpoints } from './discover.js'
 import { EndpointPool, PooledEndpoint } from './endpoint-pool.js'
-import { type GatewayEndpoint, type GatewayOptions, gatewayOptions, parseGatewayArgs } from './options.js'
+import { type GatewayEndpoint, type TcpGatewayOptions, gatewayOptions, parseGatewayArgs } from './options.js'
 import { TcpProxy } from './tcp-proxy.js'
 
 const DIAL_TIMEOUT_MS = 5_000
@@ -83,7 +83,7 @@ const endpointsFromDns = async (options: DiscoveryOptions, logger: Logger): Prom
  * Checks that the names resolve and that no endpoint is the gateway itself, which would connect to itself without end.
  */
 const hostProblem = async (
-  { listenHost, listenPort, endpoints }: GatewayOptions,
+  { listenHost, listenPort, endpoints }: TcpGatewayOptions,
   listenAddr: string,
 ): Promise<string | undefined> => {
   const own = await addressesOf(listenHost)

@@ -15,7 +15,7 @@ export interface GatewayEndpoint {
   readonly weight?: number
 }
 
-export interface GatewayOptions {
+export interface TcpGatewayOptions {
   readonly listenHost: string
   readonly listenPort: string
   readonly endpoints: readonly GatewayEndpoint[]
@@ -116,8 +116,8 @@ const parseStartArgs = (args: readonly string[]): GatewayRequest => {
 export const gatewayOptions = (
   values: GatewayValues,
   discovered: readonly GatewayEndpoint[],
-): Parsed<GatewayOptions> => {
-  const failed = (error: string): Parsed<GatewayOptions> => ({ ok: false, error })
+): Parsed<TcpGatewayOptions> => {
+  const failed = (error: string): Parsed<TcpGatewayOptions> => ({ ok: false, error })
   const endpoints = [...discovered]
   for (const text of discovered.length > 0 ? [] : values.endpoints) {
     const address = splitHostPort(withoutScheme(text))
