@@ -130,6 +130,27 @@ t.test('an unwritten sector of the last write is a torn tail', async (t) => {
   }
 })
 
+t.test('a corrupt record that ends in zeros just after a sector boundary is not a torn tail', async (t) => {
+  const fs = new SimFileSystem({ random: seededRandom(1) })
+  const wal = await createWal(fs, DIR, SNAP, IDENTITY, options(64_000))
+  for (let at = 1; at <= 60; at++) {
+    const data = Buffer.concat([Buffer.alloc(100, 1), Buffer.alloc(200)])
+    await wal.append(undefined, [{ type: 0, term: term(2), index: index(at), data }])
+  }
+  await wal.close()
+  const path = (await segments(fs))[0]!
+  const whole = fs.content(path).slice()
+  const frames = framesOf(whole).slice(0, -1)
+  const crossing = frames.filter(({ offset, end }) => end - offset > 300 && end % 512 > 0 && end % 512 <= 200)
+  t.ok(crossing.length > 10)
+  for (const { end } of crossing) {
+    const corrupt = whole.slice()
+    corrupt[end - 250]! ^= 2
+    fs.replace(path, corrupt)
+    await t.rejects(read(fs), WalCorrupt)
+  }
+})
+
 t.test('a flipped bit has no effect or is refused with file and offset', async (t) => {
   const bits = Number(process.env.QUORATE_FLIPS ?? 1000)
   const seed = runSeed()

@@ -144,7 +144,9 @@ class SegmentReader {
     const recordOffset = offset + LENGTH_WORD_SIZE
     const frameEnd = recordOffset + size + paddingOf(size)
     const end = Math.min(frameEnd, this.#fileSize)
-    if (!this.#holds(offset, end - offset)) await this.#load(offset, end - offset)
+    // A record may end in zeros, such as its padding. Its last sector is unwritten only if the rest of it is zero too.
+    const sectorEnd = Math.min(Math.ceil(end / SECTOR_SIZE) * SECTOR_SIZE, this.#fileSize)
+    if (!this.#holds(offset, sectorEnd - offset)) await this.#load(offset, sectorEnd - offset)
     const start = recordOffset - this.#blockOffset
     const stop = end - this.#blockOffset
 
@@ -159,7 +161,8 @@ class SegmentReader {
     const headFits = claimed === size || claimed === 'short'
     if (!headMissing && !headFits) throw this.#corrupt(offset, problem)
 
-    if (end < frameEnd || hasZeroSector(this.#block, start, stop, recordOffset)) return this.#torn(offset, problem)
+    const isUnwritten = hasZeroSector(this.#block, start, sectorEnd - this.#blockOffset, recordOffset)
+    if (end < frameEnd || isUnwritten) return this.#torn(offset, problem)
     throw this.#corrupt(offset, problem)
   }
 
