@@ -83,7 +83,13 @@ export default tseslint.config(
       'no-restricted-syntax': ['error', ...everywhere, ...seams],
       'no-restricted-imports': [
         'error',
-        { paths: shellModules.map((name) => ({ name, message: 'Only shell directories touch the outside world.' })) },
+        {
+          paths: shellModules.map((name) => ({
+            name,
+            allowTypeImports: true,
+            message: 'Only shell directories touch the outside world.',
+          })),
+        },
       ],
     },
   },

@@ -1,8 +1,9 @@
-// The only source of randomness for tests: one seed for the whole run, and one generator.
+// Support for all tests: polling, and their only source of randomness, with one seed for the whole run.
 //
 //   SEED=n     replays a run. The test command chooses it; a test file that is started directly draws and prints its own.
 //   SEEDS=n    number of new seeds in tests that try many (`seedsToRun`)
 import { randomInt } from 'node:crypto'
+import { setTimeout as delay } from 'node:timers/promises'
 
 /** Repeatable random numbers. Implements `Random` of env/. Its functions may be destructured. */
 export interface SeededRandom {
@@ -101,4 +102,13 @@ const wholeNumber = (variable: string): number => {
   const text = process.env[variable] ?? ''
   if (!/^\d{1,15}$/.test(text)) throw new RangeError(`${variable} must be a whole number, not "${text}"`)
   return Number(text)
+}
+
+/** Polls in real time until `condition` holds. Tests of processes use `waitFor` of test/support/. */
+export async function until(condition: () => boolean, limitMs = 30_000): Promise<void> {
+  const deadline = performance.now() + limitMs
+  while (!condition()) {
+    if (performance.now() > deadline) throw new Error(`never came true: ${condition.toString()}`)
+    await delay(1)
+  }
 }

@@ -56,7 +56,12 @@ export async function* observe(
     const keys = leader === undefined ? prefixOf(`${name}/`) : one(leader.keyBytes)
     let isClosed = true
     try {
-      for await (const { type, previous: _, ...found } of new ClientWatch(links, keys, { signal }, { after: position })) {
+      for await (const { type, previous: _, ...found } of new ClientWatch(
+        links,
+        keys,
+        { signal },
+        { after: position },
+      )) {
         isClosed = leader !== undefined && type === 'put'
         if (!isClosed) break
         yield (told = found)

@@ -295,7 +295,12 @@ class Turn {
     { signal, isBackground = false }: Persistence,
   ): Promise<boolean> {
     try {
-      for await (const _ of new ClientWatch(this.#links, one(key), { signal, only: 'delete' }, { after, isBackground })) {
+      for await (const _ of new ClientWatch(
+        this.#links,
+        one(key),
+        { signal, only: 'delete' },
+        { after, isBackground },
+      )) {
         return true
       }
     } catch (error) {

@@ -17,6 +17,10 @@ export const sleep = (clock: Pick<Clock, 'after'>, ms: number, signal?: AbortSig
     signal?.addEventListener('abort', onAbort, { once: true })
   })
 
+/** Like `sleep`, but resolves early instead of rejecting: for loops that check `signal` themselves. */
+export const pause = (clock: Pick<Clock, 'after'>, ms: number, signal: AbortSignal | undefined): Promise<void> =>
+  sleep(clock, ms, signal).catch(() => undefined)
+
 export interface RetryPolicy {
   /** Pause after the first failure. */
   readonly pauseMs: number

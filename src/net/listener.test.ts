@@ -4,7 +4,7 @@ import { type Socket, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { Client, credentials } from '@grpc/grpc-js'
 import t from 'tap'
-import { seededRandom } from '../base/testing.js'
+import { seededRandom, until } from '../base/testing.js'
 import { type Clock, silentLogger } from '../env/index.js'
 import { temporaryDirectory } from '../host/testing.js'
 import { listenSpecs } from './address.js'
@@ -12,7 +12,7 @@ import { ServicePort } from './service-port.js'
 import { ListenFailed } from './listener.js'
 import { createGrpcServer } from './grpc/index.js'
 import { HandClock } from '../env/testing.js'
-import { chat, echoService, exchange, grpcOptions, realClock, say, serve, until } from './testing.js'
+import { chat, echoService, exchange, grpcOptions, realClock, say, serve } from './testing.js'
 
 const get = (options: http.RequestOptions): Promise<string> =>
   new Promise((resolve, reject) => {

@@ -334,12 +334,3 @@ export function exchange(tcpPort: number, bytes: string | Buffer): Promise<Buffe
     })
   })
 }
-
-/** Polls a condition that other turns make true. */
-export async function until(condition: () => boolean): Promise<void> {
-  const deadline = performance.now() + 30_000
-  while (!condition()) {
-    if (performance.now() > deadline) throw new Error(`never came true: ${condition.toString()}`)
-    await new Promise((resolve) => setTimeout(resolve, 2))
-  }
-}

@@ -4,7 +4,15 @@
 import { errorText } from '../base/index.js'
 import { type AuthStore, FIRST_REVISION, ROOT } from '../core/auth/index.js'
 import { CallFailed, type LocalChannel, type MethodDescriptor } from '../api/invoker/index.js'
-import { type ServerCall, type Clock, type FileSystem, type EventHistory, MEMBER, type Status, sleep } from '../env/index.js'
+import {
+  type ServerCall,
+  type Clock,
+  type FileSystem,
+  type EventHistory,
+  MEMBER,
+  type Status,
+  sleep,
+} from '../env/index.js'
 import type { Member } from '../member/index.js'
 import { errors, etcdserverpb } from '../proto/index.js'
 import { StartFailed } from './start-failed.js'

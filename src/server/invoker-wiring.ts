@@ -58,7 +58,8 @@ export function createInvoker(config: ServerConfig, env: ServerEnvironment, part
     traces,
   })
   const identify = (call: ServerCall): Caller | undefined => member.auth.callerNow(call)
-  const identifyLater = (call: ServerCall, gaveUp: AbortSignal): Promise<Caller> => member.auth.callerLater(call, gaveUp)
+  const identifyLater = (call: ServerCall, gaveUp: AbortSignal): Promise<Caller> =>
+    member.auth.callerLater(call, gaveUp)
   // Services that build on others call them like a client, but do not count as clients in the metrics.
   const innerOptions = { gate: openGate(), requests: log, identify, identifyLater, services: basic, clock }
   const inner = audit?.invoker(innerOptions, 'services') ?? new Invoker(innerOptions)

@@ -100,9 +100,10 @@ ln -sf ${repositoryRoot}/bin/quorate.js quorate`)
   async run(script: string, env: Readonly<Record<string, string>> = {}): Promise<string> {
     // A background process would keep a pipe open.
     const output = `/run/output-${this.#scripts++}`
-    const shell = `cd ${HOME}; exec timeout ${SCRIPT_TIMEOUT_S} bash -eu -o pipefail -c "$1" >${output} 2>&1`
+    // Without --norc, an outermost bash whose input is a socket reads bashrc.
+    const shell = `cd ${HOME}; exec timeout ${SCRIPT_TIMEOUT_S} bash --norc -eu -o pipefail -c "$1" >${output} 2>&1`
     const spaces = [this.#space('net'), this.#space('mount', 'mnt'), this.#space('pid', 'pid_for_children')]
-    const child = new Child('nsenter', [...spaces, 'bash', '-c', shell, 'bash', script], {
+    const child = new Child('nsenter', [...spaces, 'bash', '--norc', '-c', shell, 'bash', script], {
       env: {
         ...cleanEnvironment(),
         HOME,

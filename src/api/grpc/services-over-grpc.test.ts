@@ -1,4 +1,5 @@
 // The services with their real codecs behind the real client port, called by a grpc-js client.
+import { until } from '../../base/testing.js'
 import { Invoker } from '../invoker/index.js'
 import { Client, Metadata, type ServiceError, credentials } from '@grpc/grpc-js'
 import t from 'tap'
@@ -130,10 +131,6 @@ const statusOf = (stream: NodeJS.EventEmitter): Promise<string> =>
       resolve(code === 0 ? '0 OK' : `${code} ${details}`),
     )
   })
-const until = async (condition: () => boolean): Promise<void> => {
-  for (let i = 0; i < 2000 && !condition(); i++) await new Promise((resolve) => setTimeout(resolve, 1))
-  if (!condition()) throw new Error(`never came true: ${condition.toString()}`)
-}
 
 t.test('writes and reads', async (t) => {
   const { member, unary, close } = await setUp()

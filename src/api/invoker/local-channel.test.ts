@@ -26,7 +26,11 @@ const text: Codec<string> = {
 const SERVICE = { name: 'Talk' }
 const ASK = { name: 'Ask', kind: 'unary', request: text, response: text } as const
 const CHAT = { name: 'Chat', kind: 'bidi_stream', request: text, response: text } as const
-const ORIGIN: ServerCall = { metadata: { get: (name) => `${name} of the client` }, peer: 'client:1', deadlineMs: undefined }
+const ORIGIN: ServerCall = {
+  metadata: { get: (name) => `${name} of the client` },
+  peer: 'client:1',
+  deadlineMs: undefined,
+}
 
 /** Service whose calls the test answers. */
 function setUp(gate?: CallGate) {
@@ -64,7 +68,11 @@ function setUp(gate?: CallGate) {
       },
     }),
   ]
-  const identify = ({ metadata }: ServerCall): Caller => ({ kind: 'user', name: metadata.get('token')!, authRevision: 1 })
+  const identify = ({ metadata }: ServerCall): Caller => ({
+    kind: 'user',
+    name: metadata.get('token')!,
+    authRevision: 1,
+  })
   const invoker = new Invoker({ services: [{ ...SERVICE, methods }], clock, gate, observer, identify })
   return { clock, channel: new LocalChannel(invoker, clock), asked, chats, counted }
 }

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { type IncomingMessage, request } from 'node:http'
 import t from 'tap'
 import { WebSocket } from 'ws'
-import { type SeededRandom, seededRandom, seedsToRun } from '../../base/testing.js'
+import { type SeededRandom, seededRandom, seedsToRun, until } from '../../base/testing.js'
 import { ProbeSource } from '../invoker/testing.js'
 import { Code } from '../../env/index.js'
 import { systemClock } from '../../host/index.js'
@@ -64,10 +64,6 @@ async function textOf(response: IncomingMessage): Promise<string> {
 async function answer(harness: GatewayHarness, source: ProbeSource): Promise<void> {
   await harness.until(() => harness.txns.length > 0)
   harness.txns.pop()!.respond(source)
-}
-
-async function until(condition: () => boolean): Promise<void> {
-  while (!condition()) await systemClock.yieldTurn()
 }
 
 function socketTo(harness: GatewayHarness, path: string): WebSocket {

@@ -76,7 +76,8 @@ export async function askStatus(
 
 async function askOne(gateway: GatewayClient, url: string, id: string): Promise<ShownStatus> {
   const body = await gateway.call(url, 'maintenance/status')
-  if (hexOf(textField(fieldOf(body, 'header'), 'member_id')) !== id) throw new GatewayRefused('failed', 'another member')
+  if (hexOf(textField(fieldOf(body, 'header'), 'member_id')) !== id)
+    throw new GatewayRefused('failed', 'another member')
   const leader = hexOf(textField(body, 'leader'))
   return {
     version: textField(body, 'version'),

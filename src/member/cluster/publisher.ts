@@ -2,7 +2,7 @@
 
 import { type ClusterId, type MemberId, formatMs, hexId } from '../../base/index.js'
 import type { Membership } from '../../core/apply/index.js'
-import { type Clock, type Logger, sleep } from '../../env/index.js'
+import { type Clock, type Logger, pause } from '../../env/index.js'
 import type { Proposer } from '../inflight/proposer.js'
 import { publishRequest } from '../requests.js'
 
@@ -52,7 +52,7 @@ export class Publisher {
       }
       logger.warn('failed to publish local member to cluster through raft', { ...fields, error: refusal.message })
       // The sleep rejects only when `close` is called, which also ends the loop.
-      await sleep(clock, heartbeatMs, signal).catch(() => undefined)
+      await pause(clock, heartbeatMs, signal)
     }
   }
 

@@ -7,19 +7,18 @@ import { raftpb } from '../../proto/index.js'
 import { type PeerSnapshotParts, PeerSnapshots, type PeerSnapshotsOptions } from './peer-snapshots.js'
 import { SnapshotLost, SwitchedBackend } from './index.js'
 
-t.test('an installation is under way until it has ended, also with a failure', async (t) => {
+t.test('an installation is in progress until it has ended, also with a failure', async (t) => {
   const gauge: number[] = []
   const backend = new MemoryBackend()
   // Only the options that an installation without a store uses.
   const work = new PeerSnapshots({
     clusterId: 5n as ClusterId,
     logger: silentLogger,
-    state: {},
+    state: { machine: { applied: { index: index(3), term: term(1) }, adopt: () => undefined } },
     snapshots: {
       store: { directory: 'store', backend },
       switched: new SwitchedBackend(backend),
     } as Partial<PeerSnapshotParts> as PeerSnapshotParts,
-    machine: { applied: { index: index(3), term: term(1) }, adopt: () => undefined },
     installing: { set: (value: number) => gauge.push(value) },
   } as unknown as PeerSnapshotsOptions)
   const snapshot = new raftpb.Snapshot()

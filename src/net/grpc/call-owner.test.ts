@@ -3,6 +3,7 @@
 import http2 from 'node:http2'
 import { gzipSync } from 'node:zlib'
 import t from 'tap'
+import { until } from '../../base/testing.js'
 import {
   type CallGate,
   Code,
@@ -11,7 +12,7 @@ import {
   type RequestWatcher,
   type WatchedCall,
 } from '../../env/index.js'
-import { chat, count, ended, framed, path, say, serve, until } from '../testing.js'
+import { chat, count, ended, framed, path, say, serve } from '../testing.js'
 
 t.test('the gate refuses calls, and may end streams later', async (t) => {
   const refusal = { code: Code.unavailable, message: 'etcdserver: no leader' }

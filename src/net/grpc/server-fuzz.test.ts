@@ -3,10 +3,10 @@
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import t from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom, until } from '../../base/testing.js'
 import { HTTP2_LIMITS } from '../http2/limits.js'
 import { RawClient, frame, hex, literal, setting, uint32 } from '../http2/testing.js'
-import { framed, path, realClock, say, serve, until } from '../testing.js'
+import { framed, path, realClock, say, serve } from '../testing.js'
 
 const CONNECTIONS = Number(process.env.FUZZ_CONNECTIONS ?? 1000)
 const BYTES = Number(process.env.FUZZ_BYTES ?? 500_000)

@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer, connect, type Socket } from 'node:net'
 import { PassThrough } from 'node:stream'
 import t, { type Test } from 'tap'
+import { until } from '../../base/testing.js'
 import { Arrivals } from './arrivals.js'
 
 /** A socket accepted by a server, and the client's end of it. */
@@ -17,10 +18,6 @@ const pair = async (t: Test): Promise<{ accepted: Socket; client: Socket }> => {
     server.close()
   })
   return { accepted, client }
-}
-
-const until = async (isTrue: () => boolean): Promise<void> => {
-  while (!isTrue()) await new Promise((resolve) => setTimeout(resolve, 1))
 }
 
 const bytesOf = (chunks: readonly Buffer[]): number => chunks.reduce((sum, { length }) => sum + length, 0)

@@ -1,5 +1,6 @@
 import t, { type Test } from 'tap'
-import { realClock, until } from '../testing.js'
+import { until } from '../../base/testing.js'
+import { realClock } from '../testing.js'
 import { HTTP2_LIMITS } from './limits.js'
 import { Http2Error } from './protocol.js'
 import { type BareServer, GET, POST, RawClient, frame, hex, literal, serveBare, setting, uint32 } from './testing.js'

@@ -2,7 +2,7 @@
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
 import t, { type Test } from 'tap'
 import { index } from '../../base/index.js'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom, until } from '../../base/testing.js'
 import { type UnaryCall, unaryMethod } from '../../env/index.js'
 import { HandClock } from '../../env/testing.js'
 import { quoratepeer, raftpb } from '../../proto/index.js'
@@ -23,7 +23,6 @@ import {
   message,
   snapshotMessage,
   startMember,
-  until,
 } from './testing.js'
 import { Tunnel } from './tunnel.js'
 

@@ -6,7 +6,7 @@ import { grpcText } from '../grpc/grpc-text.js'
 import type { HeaderField } from '../hpack/index.js'
 import { type DialedConnection, Http2Error, type Http2Stream, type ResponseReceiver } from '../http2/index.js'
 import { writeUint32 } from '../http2/protocol.js'
-import type { DialedCallOptions, DialedChannel } from './dialed-channel.js'
+import type { QueuedCall, DialedChannel } from './dialed-channel.js'
 import { NO_STATUS, grpcStatusIn, httpFailureIn, resetStatus } from './response-status.js'
 
 export interface CallListener<Reply> {
@@ -17,7 +17,7 @@ export interface CallListener<Reply> {
   onEnd(reason: string, code: Code): void
 }
 
-export class DialedCall<Reply> implements DialedCallOptions, ResponseReceiver {
+export class DialedCall<Reply> implements QueuedCall, ResponseReceiver {
   readonly #channel: DialedChannel
   readonly #path: string
   readonly #codec: Pick<Codec<Reply>, 'decode'>

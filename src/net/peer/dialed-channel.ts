@@ -6,7 +6,7 @@ import { PreparedField } from '../hpack/index.js'
 import type { DialedConnection } from '../http2/index.js'
 import { Dial, type DialOptions, type DialOwner } from './dial.js'
 
-export interface DialedCallOptions {
+export interface QueuedCall {
   /** Called when the connection has room for the call's stream. */
   begin(connection: DialedConnection): void
   /** Called when the call cannot begin, or has lost its connection. */
@@ -21,9 +21,9 @@ export class DialedChannel implements DialOwner {
   /** Header fields of every call; pseudo-header fields come first. */
   readonly #fields: readonly PreparedField[]
   readonly #paths = new Map<string, readonly PreparedField[]>()
-  readonly #calls = new Set<DialedCallOptions>()
+  readonly #calls = new Set<QueuedCall>()
   /** Calls without a stream yet, in order. */
-  readonly #waiting = new Set<DialedCallOptions>()
+  readonly #waiting = new Set<QueuedCall>()
   #isClosed = false
 
   /** @throws Error when `url` is not a member's URL, or needs TLS and `options` have none. */
@@ -87,7 +87,7 @@ export class DialedChannel implements DialOwner {
   }
 
   /** Allowed only until `isSpent`. */
-  add(call: DialedCallOptions): void {
+  add(call: QueuedCall): void {
     this.#calls.add(call)
     const { connection } = this.#dial
     if (this.#waiting.size === 0 && connection?.hasRoom === true) return call.begin(connection)
@@ -95,7 +95,7 @@ export class DialedChannel implements DialOwner {
     this.onChanged()
   }
 
-  delete(call: DialedCallOptions): void {
+  delete(call: QueuedCall): void {
     this.#calls.delete(call)
     this.#waiting.delete(call)
   }

@@ -1,9 +1,10 @@
 import t from 'tap'
+import { until } from '../../base/testing.js'
 import { clusterId } from '../../base/index.js'
 import { raftpb } from '../../proto/index.js'
 import { type ClusterView, PeerCode, ackOf, helloOf, checkHello } from './handshake.js'
 import type { PeerNetworkOptions } from './options.js'
-import { type TestMember, connected, join, message, startMember, until } from './testing.js'
+import { type TestMember, connected, join, message, startMember } from './testing.js'
 
 const { MessageType } = raftpb
 

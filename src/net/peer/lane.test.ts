@@ -2,6 +2,7 @@
 
 import { type AddressInfo, type Socket, createServer } from 'node:net'
 import t from 'tap'
+import { until } from '../../base/testing.js'
 import { index } from '../../base/index.js'
 import { type StreamCall, type StreamHandler, streamMethod } from '../../env/index.js'
 import { quoratepeer, raftpb } from '../../proto/index.js'
@@ -11,7 +12,7 @@ import { createGrpcServer } from '../grpc/index.js'
 import { grpcOptions, realClock } from '../testing.js'
 import { ReceivedBatch, type ReceivedFrame, receivedFrameCodec } from './frames.js'
 import { PEER_LIMITS } from './limits.js'
-import { CLUSTER, TestLog, type TestMember, entries, message, startMember, until } from './testing.js'
+import { CLUSTER, TestLog, type TestMember, entries, message, startMember } from './testing.js'
 import { HandClock } from '../../env/testing.js'
 
 const { MessageType } = raftpb

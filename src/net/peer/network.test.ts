@@ -1,8 +1,9 @@
 import t from 'tap'
+import { until } from '../../base/testing.js'
 import { index } from '../../base/index.js'
 import { quoratepeer, raftpb } from '../../proto/index.js'
 import { PEER_LIMITS } from './limits.js'
-import { type TestMember, connected, entries, join, message, startMember, until } from './testing.js'
+import { type TestMember, connected, entries, join, message, startMember } from './testing.js'
 import { HandClock } from '../../env/testing.js'
 
 const { MessageType } = raftpb

@@ -1,11 +1,12 @@
 import { type AddressInfo, createServer } from 'node:net'
 import t from 'tap'
 import { Client, Metadata, credentials } from '@grpc/grpc-js'
+import { until } from '../../base/testing.js'
 import { PeerUnavailable, type UnaryCall, unaryMethod } from '../../env/index.js'
 import { quoratepeer } from '../../proto/index.js'
 import { PEER_LIMITS } from './limits.js'
 import { guardedQueries } from './queries.js'
-import { CLUSTER, type TestMember, connected, join, startMember, until } from './testing.js'
+import { CLUSTER, type TestMember, connected, join, startMember } from './testing.js'
 import { HandClock } from '../../env/testing.js'
 
 const { QueryService } = quoratepeer

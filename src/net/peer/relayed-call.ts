@@ -7,13 +7,13 @@ import { grpcText } from '../grpc/grpc-text.js'
 import type { HeaderField, PreparedField } from '../hpack/index.js'
 import { type DialedConnection, Http2Error, type Http2Stream, type ResponseReceiver } from '../http2/index.js'
 import { readUint32, writeUint32 } from '../http2/protocol.js'
-import type { DialedCallOptions, DialedChannel } from './dialed-channel.js'
+import type { QueuedCall, DialedChannel } from './dialed-channel.js'
 import { NO_STATUS, grpcStatusIn, httpFailureIn, resetStatus } from './response-status.js'
 
 /** Reused, since streams copy it. */
 const HEAD = new Uint8Array(MESSAGE_HEAD_BYTES)
 
-export class RelayedCall implements MemberCall, DialedCallOptions, ResponseReceiver {
+export class RelayedCall implements MemberCall, QueuedCall, ResponseReceiver {
   readonly #channel: DialedChannel
   readonly #fields: readonly PreparedField[]
   readonly #receiveBytesMax: number

@@ -1,4 +1,5 @@
 import t from 'tap'
+import { until } from '../../base/testing.js'
 import { raftpb } from '../../proto/index.js'
 import { PEER_LIMITS } from './limits.js'
 import {
@@ -10,7 +11,6 @@ import {
   message,
   snapshotMessage,
   startMember,
-  until,
 } from './testing.js'
 import { HandClock } from '../../env/testing.js'
 

@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { clusterId, index, memberId, term, type MemberId } from '../../base/index.js'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom, until } from '../../base/testing.js'
 import {
   type LabelledMetrics,
   type LogFields,
@@ -179,15 +179,6 @@ export async function startMember(
 export function join(...members: TestMember[]): void {
   const peers = members.map(({ id, url }) => ({ id, urls: [url] }))
   for (const { network } of members) network.setPeers(peers, [])
-}
-
-/** Polls until `condition` holds. */
-export async function until(condition: () => boolean, limitMs = 10_000): Promise<void> {
-  const deadline = performance.now() + limitMs
-  while (!condition()) {
-    if (performance.now() > deadline) throw new Error(`never came true: ${condition.toString()}`)
-    await new Promise((resolve) => setTimeout(resolve, 2))
-  }
 }
 
 export const connected = (...members: TestMember[]): Promise<void> =>

@@ -1,9 +1,10 @@
 // Tests --raft-read-timeout, --raft-write-timeout and the local address on a link through a proxy that can stall.
 import { type AddressInfo, type Socket, connect, createServer } from 'node:net'
 import t, { type Test } from 'tap'
+import { until } from '../../base/testing.js'
 import { raftpb } from '../../proto/index.js'
 import type { PeerNetworkOptions } from './options.js'
-import { type TestMember, entries, message, startMember, until } from './testing.js'
+import { type TestMember, entries, message, startMember } from './testing.js'
 import { HandClock } from '../../env/testing.js'
 
 /** Forwards connections to a port until it is stalled: then it reads nothing any more. */

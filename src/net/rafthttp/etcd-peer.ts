@@ -47,7 +47,13 @@ export class EtcdPeer implements EtcdStreamOwner {
   #complainedMs: number
   #failure = ''
 
-  constructor(parts: StreamReaderParts, events: PeerEvents, id: MemberId, urls: readonly string[], isStranger: boolean) {
+  constructor(
+    parts: StreamReaderParts,
+    events: PeerEvents,
+    id: MemberId,
+    urls: readonly string[],
+    isStranger: boolean,
+  ) {
     const { context } = parts
     this.#parts = parts
     this.#events = events

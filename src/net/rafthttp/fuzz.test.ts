@@ -3,9 +3,9 @@
 
 import t from 'tap'
 import { hexId, index, memberId } from '../../base/index.js'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom, until } from '../../base/testing.js'
 import { raftpb } from '../../proto/index.js'
-import { connected, entries, message, snapshotMessage, until } from '../peer/testing.js'
+import { connected, entries, message, snapshotMessage } from '../peer/testing.js'
 import { writeLong } from './stream-codecs.js'
 import { FakeEtcd, startSwitched } from './testing.js'
 

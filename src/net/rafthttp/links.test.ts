@@ -1,10 +1,11 @@
 // Links between quorate and etcd members, on loopback sockets.
 
 import t, { type Test } from 'tap'
+import { until } from '../../base/testing.js'
 import { hexId, index, memberId, term } from '../../base/index.js'
 import { PeerUnavailable } from '../../env/index.js'
 import { quoratepeer, raftpb } from '../../proto/index.js'
-import { type TestMember, connected, entries, join, message, startMember, until } from '../peer/testing.js'
+import { type TestMember, connected, entries, join, message, startMember } from '../peer/testing.js'
 import { FakeEtcd, startSwitched } from './testing.js'
 
 const { MessageType } = raftpb

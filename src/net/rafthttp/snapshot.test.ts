@@ -2,9 +2,9 @@
 
 import { createHash } from 'node:crypto'
 import t, { type Test } from 'tap'
-import { seededRandom } from '../../base/testing.js'
+import { seededRandom, until } from '../../base/testing.js'
 import { raftpb } from '../../proto/index.js'
-import { Source, type TestMember, TestReceipt, snapshotMessage, until } from '../peer/testing.js'
+import { Source, type TestMember, TestReceipt, snapshotMessage } from '../peer/testing.js'
 import { writeLong } from './stream-codecs.js'
 import { FakeEtcd, startSwitched } from './testing.js'
 

@@ -1,10 +1,11 @@
 // Streams with an etcd member that stalls, or that a clock of the test ends.
 import { type AddressInfo, type Socket, createServer } from 'node:net'
 import t, { type Test } from 'tap'
+import { until } from '../../base/testing.js'
 import { HandClock } from '../../env/testing.js'
 import { memberId } from '../../base/index.js'
 import { raftpb } from '../../proto/index.js'
-import { entries, message, startMember, until } from '../peer/testing.js'
+import { entries, message, startMember } from '../peer/testing.js'
 import { FakeEtcd } from './testing.js'
 import { createPeerNetwork } from './switch.js'
 

@@ -2,8 +2,8 @@
 
 import { copyFileSync } from 'node:fs'
 import t, { type Test } from 'tap'
+import { until } from '../../base/testing.js'
 import type { TestMember } from '../peer/testing.js'
-import { until } from '../peer/testing.js'
 import { opensslCiphers } from '../tls/cipher-suites.js'
 import { type PeerDialTls, peerRequestOptions } from '../tls/peer-tls.js'
 import { CertificateLab, missingOpenssl } from '../tls/testing-certificates.js'

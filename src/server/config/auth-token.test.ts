@@ -29,7 +29,11 @@ t.test('parses kinds of tokens and the options of signed ones', async (t) => {
 })
 
 t.test('refuses invalid values with the errors of etcd', async (t) => {
-  const refusal: DeferredLine = { level: 'warn', message: 'failed to create token provider', fields: { error: INVALID } }
+  const refusal: DeferredLine = {
+    level: 'warn',
+    message: 'failed to create token provider',
+    fields: { error: INVALID },
+  }
   const option = (text: string, name?: string): DeferredLine => ({
     level: 'error',
     message: 'invalid token option',

@@ -117,7 +117,11 @@ export class EtcdDatabase {
     return all
   }
 
-  async *#slices<T>(bucket: Bucket, decode: (row: LeafRow) => T, from?: Uint8Array): AsyncGenerator<T[], void, undefined> {
+  async *#slices<T>(
+    bucket: Bucket,
+    decode: (row: LeafRow) => T,
+    from?: Uint8Array,
+  ): AsyncGenerator<T[], void, undefined> {
     const rows = this.file.bucket(bucket)?.scan(from) ?? []
     for await (const slice of rows) yield slice.map((row) => this.#decode(bucket, row, decode))
   }

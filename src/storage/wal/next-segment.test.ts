@@ -1,6 +1,7 @@
 import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import t, { type Test } from 'tap'
+import { until } from '../../base/testing.js'
 import type { FileHandle, FileSystem } from '../../env/index.js'
 import { nodeFileSystem } from '../../host/index.js'
 import { temporaryDirectory } from '../../host/testing.js'
@@ -35,9 +36,6 @@ const setUp = (t: Test) => {
   return { next: new NextSegment(fs, path, SEGMENT), pieces, path, disk }
 }
 
-const until = async (isDone: () => boolean): Promise<void> => {
-  while (!isDone()) await new Promise((resolve) => setTimeout(resolve, 1))
-}
 const sum = (pieces: readonly number[]): number => pieces.reduce((total, piece) => total + piece, 0)
 
 t.test('writes zeros in small pieces while the log grows slowly, a megabyte ahead of it', async (t) => {

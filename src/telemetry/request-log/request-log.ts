@@ -14,7 +14,14 @@ import {
   type WatchedCall,
 } from '../../env/index.js'
 import { type KindDurations, RequestDurations } from '../../member/index.js'
-import { type TracedOperation, errors, etcdserverpb, isReadOnly, requestKindOf, requestText } from '../../proto/index.js'
+import {
+  type TracedOperation,
+  errors,
+  etcdserverpb,
+  isReadOnly,
+  requestKindOf,
+  requestText,
+} from '../../proto/index.js'
 import { readResponseText, requestBytes, responseBytes } from './response-text.js'
 import { TRACE_MS, type TraceLines } from './trace-lines.js'
 

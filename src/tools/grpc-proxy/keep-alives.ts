@@ -5,12 +5,19 @@
 // Differs: etcd's proxy renews on a schedule of its own, which keeps a lease alive after its client has fallen silent.
 
 import { type LeaseId, RingQueue } from '../../base/index.js'
-import type { CallHeaders, Clock, Status, StreamCall, StreamHandler } from '../../env/index.js'
+import {
+  type CallHeaders,
+  type Clock,
+  type Status,
+  type StreamCall,
+  type StreamHandler,
+  pause,
+} from '../../env/index.js'
 import { errors, etcdserverpb } from '../../proto/index.js'
 import { isLost, isRefusal } from './exchange.js'
 import { PROXY_LIMITS } from './limits.js'
 import { headersOf, statusFor } from './relay.js'
-import { type Upstream, pause } from './upstream.js'
+import { type Upstream } from './upstream.js'
 
 type Request = etcdserverpb.LeaseKeepAliveRequest
 type Response = etcdserverpb.LeaseKeepAliveResponse

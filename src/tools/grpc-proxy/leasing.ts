@@ -7,13 +7,14 @@
 //
 // Invariant: a value is forgotten before its claim is deleted, and is not served once its lease may have expired.
 
+import { pause } from '../../env/index.js'
 import { NO_LEASE, concatBytes, keyOf, untilAborted } from '../../base/index.js'
 import { rangeIn } from '../../client/index.js'
 import { bytesOfText, createRevisionOf, etcdserverpb, keyBytesOf, leaseOf, valueOf } from '../../proto/index.js'
 import { PROXY_LIMITS } from './limits.js'
 import { type OwnLease, type OwnParts, holdLease, ownCall } from './own-lease.js'
 import type { RequestedKeys } from './range-cache.js'
-import { type Origin, failure, message, pause } from './upstream.js'
+import { type Origin, failure, message } from './upstream.js'
 import type { WatchFeeds } from './watch-feeds.js'
 import { ProxyWatcher, type WatcherStream } from './watcher.js'
 

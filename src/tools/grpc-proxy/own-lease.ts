@@ -2,9 +2,9 @@
 
 import type { LeaseId } from '../../base/index.js'
 import { shared, untilFirstOf } from '../../client/index.js'
-import type { Clock, Logger } from '../../env/index.js'
+import { type Clock, type Logger, pause } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
-import { type Origin, type Upstream, message, pause } from './upstream.js'
+import { type Origin, type Upstream, message } from './upstream.js'
 
 const { LeaseService, LeaseGrantRequest } = etcdserverpb
 const { leaseGrant, leaseKeepAlive, leaseRevoke } = LeaseService.methods

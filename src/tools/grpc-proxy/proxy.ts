@@ -1,7 +1,7 @@
 // The gRPC proxy: etcd's services, served from a cluster. A method without a part of its own is passed on.
 
 import { type MethodOf, type ServiceName, shared } from '../../client/index.js'
-import { type Method, type Metrics, type Service, streamMethod, unaryMethod } from '../../env/index.js'
+import { type Method, type Metrics, type Service, streamMethod, unaryMethod, pause } from '../../env/index.js'
 import { DirectWatchCodec, etcdserverpb, v3electionpb, v3lockpb } from '../../proto/index.js'
 import { Admission } from './admission.js'
 import { loggedService } from './call-log.js'
@@ -13,7 +13,7 @@ import { type OwnParts, ownCall } from './own-lease.js'
 import { RangeCache } from './range-cache.js'
 import { type ProxyRegistration, ProxyRegistry } from './registry.js'
 import { relayStream, relayUnary, tokenGate } from './relay.js'
-import { type Origin, Upstream, type UpstreamOptions, pause } from './upstream.js'
+import { type Origin, Upstream, type UpstreamOptions } from './upstream.js'
 import { ProxyWatchCall } from './watch-call.js'
 import { WatchFeeds } from './watch-feeds.js'
 

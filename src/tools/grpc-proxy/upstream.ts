@@ -2,7 +2,7 @@
 
 import { RingQueue, untilAborted } from '../../base/index.js'
 import { type EtcdError, type MethodOf, type ServiceName, errorOf } from '../../client/index.js'
-import { type CallHeaders, type Clock, Code, type MemberLink, type Status, sleep } from '../../env/index.js'
+import { type CallHeaders, Code, type MemberLink, type Status, pause } from '../../env/index.js'
 import {
   type ExchangeContext,
   type OutcomeListener,
@@ -35,10 +35,6 @@ const REPEATABLE: ReadonlySet<string> = new Set(['Range', 'LeaseTimeToLive', 'Le
 const BULKY = /\/(Snapshot|RangeStream|Watch)$/
 
 export const failure = ({ code, message }: Status): EtcdError => errorOf(code, message)
-
-/** Resolves after `ms`, or early when `signal` aborts. */
-export const pause = (clock: Clock, ms: number, signal: AbortSignal): Promise<void> =>
-  sleep(clock, ms, signal).catch(() => undefined)
 
 export const message = <T extends object>(Message: new () => T, fields: Partial<T>): T =>
   Object.assign(new Message(), fields)

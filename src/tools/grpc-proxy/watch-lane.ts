@@ -5,12 +5,12 @@
 // flow control holds the member back. No client can: watchers that are behind leave their feeds.
 
 import { RingQueue } from '../../base/index.js'
-import { type CallHeaders, type Clock, Code, type Codec, type Status, type Timer } from '../../env/index.js'
+import { type CallHeaders, type Clock, Code, type Codec, type Status, type Timer, pause } from '../../env/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { isLost, isRefusal } from './exchange.js'
 import { PROXY_LIMITS } from './limits.js'
 import { statusFor } from './relay.js'
-import { type Upstream, message, pause } from './upstream.js'
+import { type Upstream, message } from './upstream.js'
 import { Feed, type FeedLane, NO_WATCH, type ProxyWatcher } from './watcher.js'
 
 const { WatchRequest, WatchResponseCodec, WatchService } = etcdserverpb

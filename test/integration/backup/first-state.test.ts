@@ -114,7 +114,8 @@ t.test('--quorate-restore-to-time restores that point in time, and never another
       `"lastRevision":${revision}`,
     )
   await waitFor('the change in the archive', isArchived, { timeoutMs: 60_000 })
-  const timeMs = Date.now()
+  // The archive begins at the time of its first snapshot, rounded up to a second.
+  const timeMs = Math.ceil(Date.now() / 1000) * 1000
   await waitFor('a later time', () => Date.now() > timeMs)
   await put(one.client, 'k', 'bad')
   await archivers.stop()

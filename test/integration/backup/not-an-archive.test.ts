@@ -107,7 +107,7 @@ const cases = async (t: Test, fresh: () => string, put: (at: string, files: File
     [HALF_ZEROED, /^waits: .*\.events is corrupt from byte \d+ on/],
   ]
   for (const [files, outcome] of table) t.match(await read(await made(files)), outcome, Object.keys(files).join())
-  t.match(await read(`${await made({ 'snapshot.db': full })}/snapshot.db`), /^waits: .*is (no directory|an object)/)
+  t.match(await read(`${await made({ 'snapshot.db': full })}/snapshot.db`), /^waits: .*is (not a directory|an object)/)
 
   for (const files of [{}, { [FULL]: full }]) {
     const at = await made(files)

@@ -35,7 +35,16 @@ const copySources = (directory: string): void => {
     mkdirSync(dirname(join(directory, file)), { recursive: true })
     cpSync(join(repositoryRoot, file), join(directory, file))
   }
-  symlinkSync(join(repositoryRoot, 'node_modules'), join(directory, 'node_modules'))
+  // npm pack leaves out the dependencies of a bundled package that it reaches through a link.
+  const { packages } = JSON.parse(readFileSync(join(repositoryRoot, 'package-lock.json'), 'utf8')) as {
+    packages: Record<string, { inBundle?: true }>
+  }
+  mkdirSync(join(directory, 'node_modules'))
+  for (const name of readdirSync(join(repositoryRoot, 'node_modules'))) {
+    const path = `node_modules/${name}`
+    if (packages[path]?.inBundle) cpSync(join(repositoryRoot, path), join(directory, path), { recursive: true })
+    else if (name !== '.package-lock.json') symlinkSync(join(repositoryRoot, path), join(directory, path))
+  }
 }
 
 const skip =

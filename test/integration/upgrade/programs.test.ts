@@ -52,11 +52,10 @@ const compile = (
 /** Makes a package with only the declarations of the commit in `directory`, and returns them. */
 const declare = (commit: string, directory: string): Map<string, string> => {
   const archive = join(directory, 'sources.tar')
-  spawnSync(
-    'git',
-    ['archive', '-o', archive, commit, 'src/index.ts', 'src/client', 'src/server/embed', ...connectOf(commit)],
-    { cwd: repositoryRoot },
-  )
+  const embed = has(commit, 'src/embed') ? 'src/embed' : 'src/server/embed'
+  spawnSync('git', ['archive', '-o', archive, commit, 'src/index.ts', 'src/client', embed, ...connectOf(commit)], {
+    cwd: repositoryRoot,
+  })
   spawnSync('tar', ['-x', '-f', archive], { cwd: directory })
   const types = typesOf(join(directory, 'src'), 'index.ts')
   for (const [name, text] of types) write(join(directory, 'types', name), text)

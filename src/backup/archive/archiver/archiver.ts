@@ -9,7 +9,7 @@
 // Full snapshots and the removal of old files run beside the watch and only need its position.
 
 import type { Client } from '../../../client/index.js'
-import type { Clock, Logger, Metrics } from '../../../env/index.js'
+import { type Clock, type Logger, type Metrics, pause } from '../../../env/index.js'
 import type { ArchiveStore } from '../store.js'
 import { ClockJump } from './clock-jump.js'
 import { Endpoints, EndpointRotation } from './endpoints.js'
@@ -22,7 +22,6 @@ import { type ArchiverMetrics, archiverMetrics } from './metrics.js'
 import { prune } from './prune.js'
 import { type Resumed, resume } from './resume.js'
 import { runSession, Gap, type ArchivePosition } from './session.js'
-import { pause } from './wait.js'
 
 export interface ArchiverOptions {
   readonly store: ArchiveStore

@@ -3,7 +3,7 @@
 
 import { hexId } from '../../../base/index.js'
 import type { Client } from '../../../client/index.js'
-import type { Clock, Logger } from '../../../env/index.js'
+import { type Clock, type Logger, pause } from '../../../env/index.js'
 import { checkedBlobs } from '../../snapshot/index.js'
 import { etcdserverpb } from '../../../proto/index.js'
 import { type ByteSource, EtcdDatabase, openSnapshot } from '../../../storage/index.js'
@@ -12,7 +12,6 @@ import { revisionOf } from '../snapshot-revision.js'
 import type { ArchiveReader, ArchiveStore } from '../store.js'
 import type { ArchiverMetrics } from './metrics.js'
 import type { ArchivePosition } from './session.js'
-import { pause } from './wait.js'
 
 const LOOK_EVERY_MS = 500
 /** Shortest interval between two snapshots that are taken only for changed users or roles. */

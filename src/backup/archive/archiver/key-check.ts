@@ -4,13 +4,12 @@
 // The unit is the interval from one full snapshot to the next. The newest interval is read as a restore would read it.
 // So are all others after the removal of a key; otherwise only their snapshot and the logs at both ends are.
 
-import { type Clock, type Gauge, KeyRefused, type Logger, type Metrics } from '../../../env/index.js'
+import { type Clock, type Gauge, KeyRefused, type Logger, type Metrics, pause } from '../../../env/index.js'
 import { Archive } from '../archive.js'
 import { NotInArchive, cover, findPointInTime, isoTime } from '../point-in-time.js'
 import type { FullFile, Timeline } from '../names.js'
 import { stoppableSource } from '../stoppable-source.js'
 import type { ArchiveSource } from '../store.js'
-import { pause } from './wait.js'
 
 const LOOK_EVERY_MS = 200
 const RETRY_MS = 10_000

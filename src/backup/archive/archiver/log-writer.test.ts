@@ -1,4 +1,5 @@
 import t, { type Test } from 'tap'
+import { until } from '../../../base/testing.js'
 import { keyOf, NO_LEASE } from '../../../base/index.js'
 import { type Clock, type FileSystem, noMetrics, silentLogger } from '../../../env/index.js'
 import { nodeFileSystem, systemClock } from '../../../host/index.js'
@@ -70,10 +71,6 @@ const setUp = (t: Test, logBytesMax: number) => {
     onDurable: (revision) => (durable.revision = revision),
   })
   return { disk, store, log, durable, stop: () => stopping.abort() }
-}
-
-const until = async (holds: () => boolean): Promise<void> => {
-  while (!holds()) await systemClock.yieldTurn()
 }
 
 t.test('a full disk delays the log and loses nothing', async (t) => {

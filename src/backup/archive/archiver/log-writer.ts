@@ -2,13 +2,12 @@
 // appends, are appended together.
 
 import { concatBytes, type LeaseId } from '../../../base/index.js'
-import type { Clock, Logger } from '../../../env/index.js'
+import { type Clock, type Logger, pause } from '../../../env/index.js'
 import { encodeLeases } from '../lease-log.js'
 import { logName } from '../names.js'
 import { encodeRecord, encodeStart, RecordKind } from '../records.js'
 import type { ArchiveStore, ArchiveWriter } from '../store.js'
 import type { ArchiverMetrics } from './metrics.js'
-import { pause } from './wait.js'
 
 /** Adding a record waits while more than this is unwritten. */
 const PENDING_BYTES_MAX = 32 * 1024 * 1024

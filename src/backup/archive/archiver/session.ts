@@ -3,7 +3,7 @@
 import { setMaxListeners } from 'node:events'
 import { hexId, NO_LEASE } from '../../../base/index.js'
 import { type Client, isUnimplemented } from '../../../client/index.js'
-import type { Clock, Logger } from '../../../env/index.js'
+import { type Clock, type Logger, pause } from '../../../env/index.js'
 import { etcdserverpb, leaseOf } from '../../../proto/index.js'
 import { encodeRecord, encodeSeen, RecordKind } from '../records.js'
 import { type KeyChange, RevisionJoiner } from '../revisions.js'
@@ -12,7 +12,6 @@ import type { Lag } from './lag.js'
 import type { LeasePoll } from './lease-poll.js'
 import type { LogWriter } from './log-writer.js'
 import type { ArchiverMetrics } from './metrics.js'
-import { pause } from './wait.js'
 
 const CALL_TIMEOUT_MS = 5_000
 const HEAD_EVERY_MS = 1_000

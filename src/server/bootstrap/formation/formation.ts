@@ -3,7 +3,7 @@
 
 import { errorText, hexId, untilAborted } from '../../../base/index.js'
 import type { ServerConfig } from '../../config/index.js'
-import { type EventHistory, retry, sleep } from '../../../env/index.js'
+import { type EventHistory, retry, sleep, pause } from '../../../env/index.js'
 import { type Respond, onlyGet, sendError, sendJson } from '../../../api/http/index.js'
 import type { FirstStart, Member, Started } from '../../../member/index.js'
 import type { ServerEnvironment } from '../../environment.js'
@@ -200,7 +200,7 @@ export class Formation {
     const { clock, signal } = this.#env
     this.#member = member
     while (this.#describe()?.stage.kind === 'begun' && !member.isClosing) {
-      await sleep(clock, WATCH_MS, signal).catch(() => undefined)
+      await pause(clock, WATCH_MS, signal)
       if (signal?.aborted === true) return
       if (member.leader !== 0n || member.isClosing) continue
       // Only the write of `cluster.json` can fail.

@@ -7,7 +7,7 @@
 
 import { type MemberId, hexId } from '../../../base/index.js'
 import { type ServerConfig, urlTexts } from '../../config/index.js'
-import { type Timer, sleep } from '../../../env/index.js'
+import { type Timer, pause } from '../../../env/index.js'
 import { type Respond, onlyGet, sendError, sendJson } from '../../../api/http/index.js'
 import type { ClusterFacts, Member, Started } from '../../../member/index.js'
 import { computeClusterId, computeMemberId } from '../../../proto/index.js'
@@ -172,7 +172,7 @@ export class KnownCluster implements ClusterFacts {
       const hasOlder = ofMembers.includes(undefined)
       const isFinal = ofMembers.every((response) => response === undefined)
       if (isFinal || this.#isClosed || signal?.aborted === true || clock.monotonicMs() >= deadlineMs) return hasOlder
-      await sleep(clock, CAUSE_PAUSE_MS, signal).catch(() => undefined)
+      await pause(clock, CAUSE_PAUSE_MS, signal)
     }
     return isAutomatic() === false
   }

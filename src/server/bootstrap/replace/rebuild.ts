@@ -2,7 +2,7 @@
 // (docs/internals/design/0018). record.ts describes the stages, and ../plan.ts chooses among the steps of a start.
 
 import { NO_MEMBER, hexId, untilAborted } from '../../../base/index.js'
-import { sleep } from '../../../env/index.js'
+import { pause } from '../../../env/index.js'
 import type { ServerConfig } from '../../config/index.js'
 import type { Member } from '../../../member/index.js'
 import { errors } from '../../../proto/index.js'
@@ -154,7 +154,7 @@ export class Rebuild {
         if (why !== errors.tooManyRequests) eventHistory.waits(VOTE, why?.message)
       } else if (known !== undefined) await member.cluster.promote(member.id)
       // The promotion is refused while the member lags behind. Its own log will soon tell whether it has succeeded.
-      await sleep(clock, isJoin ? VOTE_PAUSE_MS : PROMOTE_PAUSE_MS, signal).catch(() => undefined)
+      await pause(clock, isJoin ? VOTE_PAUSE_MS : PROMOTE_PAUSE_MS, signal)
     }
   }
 
