@@ -31,6 +31,8 @@ const READERS_WAIT_MS = 10_000
 /** The check leaves the first second to clients, then reads 50 MiB a second at most. */
 const CHECK_DELAY_MS = 1000
 const CHECK_PAUSE_MS = 20
+/** Two rows of revisions: the caller's step may overshoot by one, and cleaning afterwards needs room to move one. */
+const STEP_SLACK_BYTES = 32 * 1024
 
 export interface UpkeepParts {
   readonly clock: Clock
@@ -135,8 +137,9 @@ export class Upkeep {
       }
     })
     const now = await room.measure()
-    room.mustFitStep(now, Math.ceil(deadBytesMin / 16))
-    return now.stepBytes
+    const bytesMin = Math.ceil(deadBytesMin / 16)
+    room.mustFitStep(now, bytesMin)
+    return Math.max(bytesMin, now.stepBytes - STEP_SLACK_BYTES)
   }
 
   /** Called when a view was closed. */
