@@ -14,6 +14,8 @@ function largestYoungGeneration(isBounded: boolean, nodeOptions = ''): number {
   const script = `
     import { getHeapSpaceStatistics } from 'node:v8'
     import { boundYoungGeneration } from ${JSON.stringify(url)}
+    // One check in each turn: in real time, V8 may grow twice between two checks.
+    globalThis.setTimeout = (check) => setImmediate(check)
     if (${isBounded}) boundYoungGeneration()
     const waiting = []
     let made = 0
