@@ -68,6 +68,7 @@ export class FetchQueue {
 
   readonly #dispatch = (): void => {
     const waiting = this.#waiting
+    // Probe only after starting a read: otherwise the event loop would spin while a slow disk works.
     if (waiting.length === 0 || this.#reads.size >= this.#window) return
     while (waiting.length > 0 && this.#reads.size < this.#window) {
       const { file, record } = waiting[0]!
