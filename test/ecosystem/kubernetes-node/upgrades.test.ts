@@ -78,7 +78,7 @@ t.test(
     await release.sh('helm uninstall etcd --wait && helm install etcd deploy/helm/quorate -f values.yaml')
     await release.rollout()
     t.same(await secrets(), before)
-    t.equal(await release.etcdctl('get written/0 --print-value-only'), 'x')
+    t.equal(await release.etcdctl('get ledger/0 --print-value-only'), 'ledger/0')
     await release.remove()
   },
 )
