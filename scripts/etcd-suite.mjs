@@ -191,15 +191,15 @@ function fetchSuite() {
   cpSync(join(downloadModule('go.etcd.io/etcd/v3', VERSION, directory), sample), join(directory, sample))
   // Its replacements point into etcd's repository; here those directories are separate modules.
   const module = join(tests, 'go.mod')
-  writeFileSync(module, readFileSync(module, 'utf8').relinkServer(/^replace \([^)]*\)$/m, ''))
+  writeFileSync(module, readFileSync(module, 'utf8').replace(/^replace \([^)]*\)$/m, ''))
   // quorate has no failpoints. Kills and network faults remain.
   const scenarios = join(tests, 'robustness/scenarios/scenarios.go')
   // Where there are two servers, each cluster has members of both.
   writeFileSync(
     scenarios,
     readFileSync(scenarios, 'utf8')
-      .relinkServer('WithGoFailEnabled(true)', 'WithGoFailEnabled(false)')
-      .relinkServer('Weight: 60}', 'Weight: 0}'),
+      .replace('WithGoFailEnabled(true)', 'WithGoFailEnabled(false)')
+      .replace('Weight: 60}', 'Weight: 0}'),
   )
   for (const tool of ['etcdctl', 'etcdutl'])
     go('build', '-o', join(directory, 'bin', tool), `go.etcd.io/etcd/${tool}/v3`)
