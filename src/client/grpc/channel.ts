@@ -1,5 +1,6 @@
 // The facade over grpc-js: a channel to one server, and calls on it. No file outside this directory imports grpc-js.
 
+import type { Socket } from 'node:net'
 import {
   type ChannelCredentials,
   Client,
@@ -12,7 +13,7 @@ import {
 import type { ClientEndpoint } from '../../base/index.js'
 import type { Clock, Codec } from '../../env/index.js'
 import type { MethodOf } from '../link.js'
-import { type ClientTls, credentialsOf } from './credentials.js'
+import { type ClientTls, connectingBy, credentialsOf } from './credentials.js'
 import { type Http2Session, onHalfEnd, sessionOf, writerOf } from './internals.js'
 import { type ChannelRoute, routeTo } from './route.js'
 
@@ -59,13 +60,25 @@ export interface ResponseStream<Res> {
 /** Flow-control window of the connection and of each stream. HTTP/2's 64 KiB would cost a round trip per 64 KiB. */
 const WINDOW_BYTES = 4 * 1024 * 1024
 
+/**
+ * Time without a connection after which dialing starts anew. It doubles up to the maximum, for slow handshakes.
+ * grpc-js never gives up on a dial: one that a load balancer has sent to a vanished server would block all later ones.
+ */
+const DIAL_MS_MIN = 4_000
+const DIAL_MS_MAX = 20_000
+
 /** Returns undefined for errors of another kind. */
 export const callFailure = (error: unknown): CallFailure | undefined =>
   error instanceof Error && 'code' in error && 'details' in error ? (error as CallFailure) : undefined
 
 /** Calls fail with `CallFailure`, or with the reason of a signal that aborted before they were sent. */
 export class GrpcChannel {
-  readonly #client: Client
+  readonly #newClient: () => Client
+  #client: Client
+  /** Start and limit of the current dial; undefined while the channel was last seen connected. */
+  #dial: { readonly sinceMs: number; readonly limitMs: number } | undefined
+  /** Sockets that were opened since the channel was last seen connected. */
+  readonly #dialed = new Set<Socket>()
   readonly #clock: Pick<Clock, 'wallMs'>
   /** Number of open calls that keep the process alive. */
   #foreground = 0
@@ -79,7 +92,11 @@ export class GrpcChannel {
     const route: ChannelRoute = isDirect
       ? { target: endpoint.target, credentials }
       : routeTo(endpoint, credentials, address)
-    this.#client = new Client(route.target, route.credentials, {
+    const noting = connectingBy(route.credentials, (socket, connector) => {
+      this.#dialed.add(socket.once('close', () => this.#dialed.delete(socket)))
+      return connector.connect(socket)
+    })
+    const channelOptions = {
       'grpc.enable_http_proxy': 0,
       'grpc.max_receive_message_length': -1,
       'grpc.enable_channelz': 0,
@@ -87,20 +104,23 @@ export class GrpcChannel {
       ...(route.authority !== undefined && { 'grpc.default_authority': route.authority }),
       ...(endpoint.fileName !== undefined && { 'grpc.ssl_target_name_override': endpoint.fileName }),
       ...settings,
-    })
+    }
+    this.#newClient = () => new Client(route.target, noting, channelOptions)
+    this.#client = this.#newClient()
   }
 
   /** Tells whether there is a connection, and starts one if there is none. */
   connect(): boolean {
-    return this.#client.getChannel().getConnectivityState(true) === connectivityState.READY
+    return this.#state() === connectivityState.READY
   }
 
   /** Waits for a connection. Unless `redials`, a failed dial ends the wait too: a call then fails with its reason. */
   async waitForDial(timeoutMs: number, redials = false): Promise<'done' | 'closed' | 'late'> {
-    const channel = this.#client.getChannel()
     const deadline = this.#clock.wallMs() + timeoutMs
+    this.#limitDial()
     for (;;) {
-      const state = channel.getConnectivityState(true)
+      const channel = this.#client.getChannel()
+      const state = this.#state()
       if (state === connectivityState.SHUTDOWN) return 'closed'
       if (state === connectivityState.READY || (state === connectivityState.TRANSIENT_FAILURE && !redials))
         return 'done'
@@ -109,11 +129,35 @@ export class GrpcChannel {
     }
   }
 
+  /** Returns the state, and starts a dial if there is no connection. */
+  #state(): connectivityState {
+    const state = this.#client.getChannel().getConnectivityState(true)
+    if (state === connectivityState.READY && (this.#dial !== undefined || this.#dialed.size > 0)) {
+      this.#dial = undefined
+      this.#dialed.clear()
+    }
+    return state
+  }
+
+  /** Replaces a channel that has had no connection for too long. Calls on a connection that is draining continue. */
+  #limitDial(): void {
+    const state = this.#state()
+    if (state === connectivityState.READY || state === connectivityState.SHUTDOWN) return
+    const nowMs = this.#clock.wallMs()
+    const { sinceMs, limitMs } = (this.#dial ??= { sinceMs: nowMs, limitMs: DIAL_MS_MIN })
+    if (Math.abs(nowMs - sinceMs) < limitMs) return
+    this.#dial = { sinceMs: nowMs, limitMs: Math.min(2 * limitMs, DIAL_MS_MAX) }
+    const stuck = this.#client
+    this.#client = this.#newClient()
+    stuck.close()
+    for (const socket of this.#dialed) socket.destroy()
+  }
+
   /** Reports each connection and its end, until the channel is closed. */
   onConnectivity(listener: (isConnected: boolean) => void): void {
-    const channel = this.#client.getChannel()
     let isConnected = false
     const check = (): void => {
+      const channel = this.#client.getChannel()
       const state = channel.getConnectivityState(false)
       if ((state === connectivityState.READY) !== isConnected) listener((isConnected = !isConnected))
       if (state !== connectivityState.SHUTDOWN) channel.watchConnectivityState(state, Infinity, check)

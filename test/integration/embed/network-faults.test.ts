@@ -274,3 +274,19 @@ t.test('an idle watch resumes after a compaction and a lost connection', async (
   await etcd.client.put('quiet', '2')
   t.match(await event, [{ key: 'quiet', value: '2', version: 2 }])
 })
+
+t.test('gives up a dial that a load balancer has sent to a vanished server', async (t) => {
+  const etcd = await startEtcd()
+  const relay = await relayTo(etcd.endpoint)
+  const events: string[] = []
+  const client = await connect({ endpoints: relay.endpoint, onEvent: ({ type }) => events.push(type) })
+  t.teardown(() => client.close().then(() => (relay.close(), etcd.close())))
+  await client.put('a', '1')
+  relay.hang()
+  relay.cut()
+  await waitFor('the loss', () => events.includes('disconnected'))
+  await t.rejects(client.get('a', { timeoutMs: 500 }), { code: 'UNAVAILABLE' })
+  relay.admit()
+  t.equal((await client.get('a'))?.value, '1')
+  t.same(events.filter((type) => type.endsWith('connected')).slice(-2), ['disconnected', 'connected'])
+})

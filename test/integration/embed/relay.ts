@@ -9,6 +9,8 @@ export interface Relay {
   lead(endpoint: string): void
   /** Nothing gets through any more, and nothing ends: as with a stopped process. */
   hang(): void
+  /** Lets new connections through, and leaves the others hanging. */
+  admit(): void
   /** Ends what hangs, and lets new connections through. */
   heal(): void
   close(): void
@@ -53,6 +55,7 @@ export const relayAt = async (host: string, port: number, endpoint: string): Pro
     isHanging = false
     cut()
   }
+  const admit = (): void => void (isHanging = false)
   const lead = (other: string): void => void (target = new URL(other))
-  return { endpoint: `http://${host}:${(server.address() as AddressInfo).port}`, cut, lead, hang, heal, close }
+  return { endpoint: `http://${host}:${(server.address() as AddressInfo).port}`, cut, lead, hang, admit, heal, close }
 }
