@@ -34,6 +34,7 @@ t.test('syntax and value errors: plain text with usage on standard error, exit 2
     [['--initial-cluster-state=foo'], 'invalid value "foo" for flag -initial-cluster-state: invalid value'],
     [['--discovery-fallback=foo'], 'invalid value "foo" for flag -discovery-fallback: invalid value'],
     [['--v2-deprecation=bogus'], 'invalid value "bogus" for flag -v2-deprecation: invalid value "bogus"'],
+    [['--v2-deprecation=not-yet'], 'invalid value "not-yet" for flag -v2-deprecation: invalid value "not-yet"'],
     [['--v2-deprecation', 'soon'], 'invalid value "soon" for flag -v2-deprecation: invalid value "soon"'],
     [['--cors='], 'invalid value "" for flag -cors: URL scheme must be http, https, unix, or unixs: '],
     [['--feature-gates=A'], 'invalid value "A" for flag -feature-gates: missing bool value for A'],

@@ -2,7 +2,7 @@
 
 import { WORKS, inert, row } from './flag-row.js'
 
-const V2_STAGES = ['not-yet', 'write-only', 'write-only-skip-check', 'write-only-drop-data', 'gone'] as const
+const V2_STAGES = ['write-only', 'write-only-skip-check', 'write-only-drop-data', 'gone'] as const
 
 export const clusteringFlags = {
   'initial-advertise-peer-urls': row(

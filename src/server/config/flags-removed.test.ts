@@ -54,7 +54,6 @@ t.test('refuses other values on the command line, and logs an error for those fr
   t.match(ignoredIn({ env: { ETCD_DEBUG: 'yes' } }), /--log-level=debug$/)
 })
 
-t.test("accepts etcd 3.5's defaults of flags that still exist", async () => {
-  for (const given of [...sourcesOf('v2-deprecation', 'not-yet'), ...sourcesOf('discovery-fallback', 'proxy')])
-    mustRun(given)
+t.test("accepts etcd 3.5's default of --discovery-fallback", async () => {
+  for (const given of sourcesOf('discovery-fallback', 'proxy')) mustRun(given)
 })
