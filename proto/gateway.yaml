@@ -60,3 +60,7 @@ http:
     - { selector: v3electionpb.Election.Leader, post: /v3/election/leader, body: '*' }
     - { selector: v3electionpb.Election.Observe, post: /v3/election/observe, body: '*' }
     - { selector: v3electionpb.Election.Resign, post: /v3/election/resign, body: '*' }
+    - { selector: quoratepb.Inspect.Usage, post: /v3/quorate/usage, body: '*' }
+    - { selector: quoratepb.Inspect.Keys, post: /v3/quorate/keys, body: '*' }
+    - { selector: quoratepb.Inspect.History, post: /v3/quorate/history, body: '*' }
+    - { selector: quoratepb.Inspect.Activity, post: /v3/quorate/activity, body: '*' }

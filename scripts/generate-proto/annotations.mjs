@@ -15,6 +15,7 @@ export const PACKAGES = {
   v3electionpb: 'v3electionpb',
   'grpc.health.v1': 'healthpb',
   quoratepeer: 'quoratepeer',
+  quoratepb: 'quoratepb',
 }
 
 /**
@@ -79,6 +80,7 @@ export const IDENTIFIERS = {
     'v3electionpb.LeaderKey.lease',
     'quoratepeer.LeaseRenewRequest.id',
     'quoratepeer.LeaseTimeToLiveRequest.id',
+    'quoratepb.KeyEntry.lease',
   ],
   bigint: [
     'etcdserverpb.WatchCreateRequest.watch_id',

@@ -9,12 +9,14 @@ export { formatDuration, formatMs } from './duration.js'
 export { asError, errorText } from './errors.js'
 export * from './host-port.js'
 export * from './ids.js'
+export { LEVEL_BYTES_MAX, OPEN_END, levelsOf, nextLevelLength, prefixEnd, prefixEndBytes } from './key-prefix.js'
 export { escapeKey, unescapeKey } from './key-text.js'
 export { nearestName, unknownOption } from './nearest-name.js'
 export * from './parsed.js'
 export { quote, quotedCharacter } from './quote.js'
 export { RingQueue } from './ring-queue.js'
 export { parsePointInTime } from './time-text.js'
+export { TopList } from './top-list.js'
 export {
   type ClientEndpoint,
   type HostPort,

@@ -1,7 +1,7 @@
 // Converts between the client's types and those of etcd.
 
 import { isUtf8 } from 'node:buffer'
-import { EMPTY_BYTES, type LeaseId } from '../base/index.js'
+import { EMPTY_BYTES, type LeaseId, prefixEndBytes } from '../base/index.js'
 import { mvccpb } from '../proto/index.js'
 import type { Data, KeyValue, KeyValues, Keys } from './api.js'
 
@@ -34,22 +34,13 @@ export interface KeyRange {
 export const prefixOf = (prefix: Data): KeyRange => {
   const key = bytesOf(prefix)
   // A single zero byte means "all keys" as the key, and "up to the last one" as the end.
-  return key.length === 0 ? { key: ZERO, rangeEnd: ZERO } : { key, rangeEnd: endOfPrefix(key) }
+  return key.length === 0 ? { key: ZERO, rangeEnd: ZERO } : { key, rangeEnd: prefixEndBytes(key) }
 }
 
 export const rangeOf = (keys: Keys): KeyRange => {
   if (typeof keys === 'string' || keys instanceof Uint8Array) return prefixOf(keys)
   const [from, to] = [bytesOf(keys.from), keys.to === undefined ? ZERO : bytesOf(keys.to)]
   return { key: from.length === 0 ? ZERO : from, rangeEnd: to.length === 0 ? ZERO : to }
-}
-
-/** First key after all keys with the prefix. */
-export const endOfPrefix = (prefix: Uint8Array): Uint8Array => {
-  const last = prefix.findLastIndex((byte) => byte < 0xff)
-  if (last < 0) return ZERO
-  const end = prefix.slice(0, last + 1)
-  end[last]!++
-  return end
 }
 
 /** Next possible key. */

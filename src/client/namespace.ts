@@ -4,9 +4,10 @@
 //
 // Requests of `Auth` and `Cluster` pass unchanged: they concern the whole cluster.
 
+import { prefixEndBytes } from '../base/index.js'
 import { etcdserverpb, mvccpb } from '../proto/index.js'
 import { EtcdError } from './api.js'
-import { type KeyRange, endOfPrefix } from './data.js'
+import type { KeyRange } from './data.js'
 import type { MethodOf, ServiceName } from './link.js'
 import type { UnaryOptions, Follower, Lifetime, Links } from './links.js'
 
@@ -107,7 +108,7 @@ const keyIn = (key: Uint8Array, prefix: Uint8Array): Uint8Array => {
 
 export const rangeIn = ({ key, rangeEnd }: KeyRange, prefix: Uint8Array): KeyRange => ({
   key: keyIn(key, prefix),
-  rangeEnd: rangeEnd.length === 0 ? rangeEnd : isOpenEnd(rangeEnd) ? endOfPrefix(prefix) : joined(prefix, rangeEnd),
+  rangeEnd: rangeEnd.length === 0 ? rangeEnd : isOpenEnd(rangeEnd) ? prefixEndBytes(prefix) : joined(prefix, rangeEnd),
 })
 
 const copy = <T extends object>(message: T, changes: Partial<T>): T =>

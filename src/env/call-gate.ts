@@ -1,6 +1,7 @@
 // Hooks around each call: the gate decides whether it may reach a service; observers and watchers follow it.
 
-import type { CallMetadata, Code, Method, Status } from './method-table.js'
+import type { Caller } from './caller.js'
+import type { CallMetadata, Code, Method, ServerCall, Status } from './method-table.js'
 
 export interface MethodInfo {
   /** Full name, for example `etcdserverpb.KV`. */
@@ -34,6 +35,26 @@ export interface CallObserver {
   received(method: MethodInfo, sizeBytes: number): void
   sent(method: MethodInfo, sizeBytes: number): void
   handled(method: MethodInfo, code: Code, seconds: number): void
+}
+
+/** Decides on a call once its caller is known. `request` is undefined for a stream. */
+export type CallLimiter = (method: MethodInfo, request: unknown, call: ServerCall, caller: Caller) => Status | undefined
+
+/** A call with the facts that its invoker has gathered. */
+export interface MeasuredCall extends ServerCall {
+  /** The caller; anonymous until the call reaches its service. */
+  readonly identity: Caller
+  /** Returns the request of a unary call or of a server stream, and undefined where there is no single one. */
+  decodeRequest(): unknown
+}
+
+/** Accounts for the load that each client causes. Runs for every call, so it must be cheap. */
+export interface LoadRecorder {
+  /**
+   * `calls` is 1 for a call or a request on a stream, and 0 for a response on a stream without an end. `tookMs` leaves
+   * out waits for other clients.
+   */
+  record(method: MethodInfo, call: MeasuredCall, calls: number, bytes: number, tookMs: number, failed: boolean): void
 }
 
 /** Follows unary calls from the service's start to its response. */

@@ -6,8 +6,8 @@
 import type { Index, Key, LeaseId, MemberId, Term } from '../base/index.js'
 import type { ApplyOutcome } from '../core/apply/index.js'
 import type { ServerCall, Caller, LogEntry, Status } from '../env/index.js'
-import type { WatchSink } from '../core/mvcc/index.js'
-import type { etcdserverpb, raftpb } from '../proto/index.js'
+import type { Steps, WatchSink } from '../core/mvcc/index.js'
+import type { etcdserverpb, quoratepb, raftpb } from '../proto/index.js'
 
 /** Observes requests on their way through the log. Runs for every write, so all calls must be cheap. */
 export interface MemberObserver {
@@ -19,6 +19,10 @@ export interface MemberObserver {
   onBatch(entries: readonly raftpb.Entry[]): void
   /** Called when the request of entry `index` was applied, just before its response is sent. */
   onResult(index: Index, outcome: ApplyOutcome): void
+}
+
+export interface Headed {
+  header: etcdserverpb.ResponseHeader | undefined
 }
 
 export interface ProposalWaiter {
@@ -107,6 +111,7 @@ export interface MemberApi {
 
   readonly leases: LeaseApi
   readonly cluster: MemberClusterApi
+  readonly inspection: InspectionApi
 
   /** Returns the members in no particular order; owned. */
   members(): etcdserverpb.Member[]
@@ -150,6 +155,22 @@ export interface MemberAuthApi {
   /** Like `propose`, for requests of the Auth service. Passwords are hashed first. */
   submit(request: etcdserverpb.InternalRaftRequest, caller: Caller): Promise<ApplyOutcome>
 }
+
+/** Reads the local key index, without a barrier. Requests must be validated, and their `limit` at least 1. */
+export interface InspectionApi {
+  usage(request: quoratepb.UsageRequest, caller: Caller, waiter: ResultWaiter<quoratepb.UsageResponse>): void
+  keys(request: quoratepb.KeysRequest, caller: Caller, waiter: ResultWaiter<quoratepb.KeysResponse>): void
+  history(request: quoratepb.HistoryRequest, caller: Caller, waiter: ResultWaiter<quoratepb.HistoryResponse>): void
+  /** Checks the caller, and runs `report` in rotation with the reads. */
+  activity(
+    request: quoratepb.ActivityRequest,
+    caller: Caller,
+    waiter: ResultWaiter<quoratepb.ActivityResponse>,
+    report: ReportActivity,
+  ): void
+}
+
+export type ReportActivity = (request: quoratepb.ActivityRequest) => Steps<quoratepb.ActivityResponse>
 
 export interface LeaseApi {
   /** Returns a positive id that no lease has. */

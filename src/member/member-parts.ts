@@ -132,7 +132,7 @@ export interface MemberParts {
   readonly clusterFacts?: ClusterFacts | undefined
   /** Wraps a defragmentation; must call `run` once. */
   readonly aroundDefragment?: (run: () => Promise<void>) => Promise<void>
-  /** Returns a check that may refuse a client's write for lack of memory; undefined admits it at once. */
+  /** Returns a check that may refuse a client's write, for a limit or lack of memory; undefined admits it at once. */
   readonly admit?: ((request: etcdserverpb.InternalRaftRequest) => Steps<Status | undefined> | undefined) | undefined
   /** Free space on the member's disks; undefined without a disk. */
   readonly disk?: DiskRoom | undefined

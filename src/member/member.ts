@@ -22,6 +22,7 @@ import type { Cluster } from './cluster/cluster.js'
 import { memberMessage } from './cluster/member-changes.js'
 import { ResponseCompletion, mayRead } from './inflight/response-completion.js'
 import { TxnRanges, hasInvertedRange } from './inflight/txn-ranges.js'
+import { Inspection } from './inspection.js'
 import { LeaseRequests } from './leases/lease-requests.js'
 import { Lifecycle } from './lifecycle.js'
 import { MemberLoop } from './member-loop.js'
@@ -41,6 +42,7 @@ export class Member implements MemberApi {
   readonly state: StateView
   readonly auth: AuthCalls
   readonly leases: LeaseRequests
+  readonly inspection: Inspection
   readonly #parts: MemberParts
   readonly #options: MemberOptions
   readonly #loop: MemberLoop
@@ -90,6 +92,7 @@ export class Member implements MemberApi {
       leaderCalls: cluster.leaderCalls,
     })
     const reads = (this.#reads = new Reads({ store, permissions, metrics, clock, largeReadBytes }))
+    this.inspection = new Inspection({ store, lessor, permissions })
     const runner = new SliceRunner(clock, (cause) => onFatal(new Error('a check of a request failed', { cause })))
     this.#checks = runner
     this.#txnRanges = new TxnRanges({
@@ -215,10 +218,10 @@ export class Member implements MemberApi {
     caller: Caller,
     waiter: ProposalWaiter,
   ): void {
-    this.#checks.run(admission, (noMemory) => {
-      if (noMemory === undefined) this.#submit(request, caller, waiter)
+    this.#checks.run(admission, (refusal) => {
+      if (refusal === undefined) this.#submit(request, caller, waiter)
       // The refusal reveals whether a key exists, so a missing permission goes first.
-      else waiter.onFailed(this.check(bodyOf(request)!, caller) ?? noMemory)
+      else waiter.onFailed(this.check(bodyOf(request)!, caller) ?? refusal)
     })
   }
 

@@ -29,7 +29,8 @@ export const SMALL_READ_BYTES = 64 * 1024
 /** Several ranges keep their rankings from sizing to encoding only if each is this small. */
 const KEPT_RANKING_BYTES = 4 * 1024
 
-const FAILURES: Record<RevokeCause | 'refused' | 'stalled', Status> = {
+/** Statuses of reads that end before their result. */
+export const READ_FAILURES: Record<RevokeCause | 'refused' | 'stalled', Status> = {
   refused: errors.tooManyRequests,
   stalled: errors.responseStalled,
   compaction: errors.responseOutlivedCompaction,
@@ -143,11 +144,11 @@ export class ResponseReader implements ViewHolder, LargeRead {
   }
 
   onDropped(cause: 'refused' | 'stalled' | 'canceled'): void {
-    this.#fail(FAILURES[cause])
+    this.#fail(READ_FAILURES[cause])
   }
 
   onRevoked(cause: RevokeCause): void {
-    this.#fail(FAILURES[cause])
+    this.#fail(READ_FAILURES[cause])
   }
 
   /** Returns a promise for the steps to yield; after a refusal they do not continue. */

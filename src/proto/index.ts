@@ -13,6 +13,7 @@ export * as healthpb from './generated/healthpb.js'
 export * as leasepb from './generated/leasepb.js'
 export * as membershippb from './generated/membershippb.js'
 export * as mvccpb from './generated/mvccpb.js'
+export * as quoratepb from './generated/quoratepb.js'
 export * as quoratepeer from './generated/quoratepeer.js'
 export * as raftpb from './generated/raftpb.js'
 export * as snappb from './generated/snappb.js'
@@ -37,6 +38,7 @@ export {
   costOf,
   fieldOf,
   needOf,
+  operationsOf,
   proposalText,
   requestKindOf,
   requestText,

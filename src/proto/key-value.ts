@@ -211,6 +211,9 @@ export const leaseBytesOf = (lease: LeaseId): number => (lease === NO_LEASE ? 0 
 /** Encodes the stored form of a deletion: only the key. */
 export const encodeTombstone = (key: Key): Uint8Array => encodeDeletion(key, 0)
 
+/** Returns the size of what `encodeTombstone` returns. */
+export const tombstoneBytes = (key: Key): number => lengthSize(key.length)
+
 /** Encodes a deletion for its event: the key and the revision of the deletion. */
 export const encodeDeletion = (key: Key, modRevision: number): Uint8Array => {
   const target = Buffer.allocUnsafe(lengthSize(key.length) + counterSize(modRevision))

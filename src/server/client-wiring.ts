@@ -24,13 +24,13 @@ export async function serveClients(
   wiring: MemberWiring,
   rootPassword: string | undefined,
 ): Promise<LocalChannel | undefined> {
-  const { config, env, ports, eventHistory, monitoring, tracing, audit, resources } = context
+  const { config, env, ports, eventHistory, monitoring, tracing, audit, limits, resources } = context
   const { member, traces, grpcHealth: health } = wiring
   const { clock, logger } = env
   if (member.isClosing) return undefined
   addServerGauges(env.metrics, config, member)
   const onSlowRead = (): void => wiring.countSlowApply()
-  const invoker = createInvoker(config, env, { member, health, traces, tracing, audit, resources, onSlowRead })
+  const invoker = createInvoker(config, env, { member, health, traces, tracing, audit, limits, resources, onSlowRead })
   const channel = new LocalChannel(invoker, clock)
   if (rootPassword !== undefined) {
     const { authStore } = member.state

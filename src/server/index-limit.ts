@@ -7,7 +7,7 @@
 import { type Key, keyOf } from '../base/index.js'
 import { Code, type LabelledMetrics, type Logger, type Status } from '../env/index.js'
 import { DELETED_KEY_BYTES, type IndexSize, type Steps, rangeEnd } from '../core/mvcc/index.js'
-import type { etcdserverpb } from '../proto/index.js'
+import { type etcdserverpb, operationsOf } from '../proto/index.js'
 import { mib } from './memory-budget.js'
 
 export const INDEX_CHECK_MS = 200
@@ -152,9 +152,3 @@ export class IndexLimit {
     return undefined
   }
 }
-
-/** Returns the operations of both branches at any depth: which ones run is known only when they are applied. */
-const operationsOf = (txn: etcdserverpb.TxnRequest | undefined): readonly etcdserverpb.RequestOp[] =>
-  txn === undefined
-    ? []
-    : [...txn.success, ...txn.failure].flatMap((op) => (op.requestTxn === undefined ? op : operationsOf(op.requestTxn)))

@@ -1,15 +1,24 @@
 // Puts the services of a member behind the gate, the metrics, the logs and the traces of calls.
 
+import { quoratepb } from '../proto/index.js'
+import { CallSamples, activityReporter } from '../telemetry/activity/index.js'
 import type { Audit } from '../telemetry/audit/index.js'
 import { Invoker, LocalChannel } from '../api/invoker/index.js'
 import { type ServerConfig, parsePeerUrls } from './config/index.js'
 import type { ServerCall, CallObserver, Caller, Counter, Service } from '../env/index.js'
 import { GrpcMetrics, STANDARD_METHODS } from '../telemetry/metrics/index.js'
 import type { Member } from '../member/index.js'
-import { type HealthState, RequestGate, coordinationServices, createServices } from '../api/grpc/index.js'
+import {
+  type HealthState,
+  RequestGate,
+  coordinationServices,
+  createServices,
+  inspectService,
+} from '../api/grpc/index.js'
 import type { Tracing } from '../telemetry/tracing/index.js'
 import type { ServerEnvironment } from './environment.js'
 import { RequestLog } from '../telemetry/request-log/index.js'
+import type { Limits } from './limits/index.js'
 import type { Resources } from './resources.js'
 import type { TraceLines } from '../telemetry/request-log/index.js'
 
@@ -19,7 +28,8 @@ export interface InvokerParts {
   readonly traces: TraceLines
   readonly tracing: Tracing | undefined
   readonly audit: Audit | undefined
-  /** Takes ownership of the gates. */
+  readonly limits: Limits | undefined
+  /** Takes ownership of the gates and the samples. */
   readonly resources: Resources
   readonly onSlowRead: () => void
 }
@@ -27,7 +37,7 @@ export interface InvokerParts {
 /** Creates the invoker for all calls of clients. */
 export function createInvoker(config: ServerConfig, env: ServerEnvironment, parts: InvokerParts): Invoker {
   const { clock, metrics, logger } = env
-  const { member, health, traces, tracing, audit, resources } = parts
+  const { member, health, traces, tracing, audit, limits, resources } = parts
   const requests = rememberingLast(
     metrics.counters('etcd_server_client_requests_total', '', ['type', 'client_api_version']),
   )
@@ -64,19 +74,42 @@ export function createInvoker(config: ServerConfig, env: ServerEnvironment, part
   const innerOptions = { gate: openGate(), requests: log, identify, identifyLater, services: basic, clock }
   const inner = audit?.invoker(innerOptions, 'services') ?? new Invoker(innerOptions)
   const channel = new LocalChannel(inner, clock)
-  const services = [...basic, ...traced(coordinationServices({ member, clock, channel }))]
+  const samples = resources.use(new CallSamples(clock, env.random))
+  const inspect = createInspect(env, member, samples, limits)
+  const services = [...basic, ...traced([...coordinationServices({ member, clock, channel }), inspect])]
   const clients = openGate((kind, version) => requests(kind, version).inc())
   const gate = env.outerGate?.(clients) ?? clients
   const options = {
     gate: tracing?.gate(gate) ?? gate,
     observer,
     requests: log,
+    limiter: limits?.limiter,
+    load: samples,
     identify,
     identifyLater,
     services,
     clock,
   }
   return audit?.invoker(options, 'clients') ?? new Invoker(options)
+}
+
+function createInspect(
+  { clock, memory }: ServerEnvironment,
+  member: Member,
+  samples: CallSamples,
+  limits: Limits | undefined,
+): Service {
+  const report = activityReporter({
+    clock,
+    samples,
+    lagSteps: (visit) => member.watches.hub.lagSteps(visit),
+    memory: () =>
+      [...memory.held()].map(([name, usedBytes]) =>
+        Object.assign(new quoratepb.MemoryHolder(), { name, usedBytes, shareBytes: memory.shares[name] }),
+      ),
+    limits: () => limits?.states() ?? [],
+  })
+  return inspectService(member, report)
 }
 
 /** Remembers the last instrument, since consecutive clients often have the same version. */

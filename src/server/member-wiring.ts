@@ -22,6 +22,7 @@ import { snapshotLoader } from './bootstrap/open-data.js'
 import { findsCluster } from './bootstrap/plan.js'
 import type { Bootstrapped } from './bootstrap/wiring.js'
 import { gatherDiskMetrics } from './disk/disk-metrics.js'
+import { withLimits } from './limits-wiring.js'
 import { memberOptions } from './member-options.js'
 import { limitIndex, meterMember } from './memory-wiring.js'
 import { keepOwnAddress } from './own-address.js'
@@ -161,7 +162,7 @@ export class MemberWiring {
   }
 
   #createMember(applyWatch: ApplyWatch): Member {
-    const { config, env, dataDir, eventHistory, indexes, tracing, audit, resources } = this.#context
+    const { config, env, dataDir, eventHistory, indexes, tracing, audit, limits, resources } = this.#context
     const { store: opened, backend, state, started, known } = this.#data
     const { applied, rows, store, lessor, alarms, membership, authStore } = state
     const { clock, random, busyPoll, logger, metrics } = env
@@ -174,6 +175,7 @@ export class MemberWiring {
       tracing?.observe(started.memberId, (request) => network.sendTraced(request)),
       audit?.observe({ store, authStore, membership, started, clock }),
     ].filter((observer) => observer !== undefined)
+    resources.use(limits)?.open(store)
     const parts: MemberParts = {
       clock,
       random,
@@ -202,7 +204,7 @@ export class MemberWiring {
       eventHistory,
       observers,
       disk,
-      admit: limitIndex(env, indexes, store, disk?.data, resources),
+      admit: withLimits(limits, limitIndex(env, indexes, store, disk?.data, resources)),
       onFatal: (error) => this.#end(error),
       onRemoved: () => void this.#endAsRemoved(),
       onLongBarrier: (barrier) => this.traces.writeBarrier(barrier),

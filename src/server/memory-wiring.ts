@@ -31,7 +31,7 @@ export function limitIndex(
   store: Store,
   disk: Disk | undefined,
   resources: Resources,
-): MemberParts['admit'] {
+): NonNullable<MemberParts['admit']> {
   const limit = new IndexLimit({
     bytesMax: { bytes: memory.shares.key_index, heapBytes: memory.indexHeapBytes },
     size: () => indexes.size(),

@@ -12,6 +12,7 @@ import { serveClients } from './client-wiring.js'
 import type { ServerEnvironment } from './environment.js'
 import { readRootPassword } from './initial-auth.js'
 import { LoggedEventHistory } from './event-history.js'
+import { readLimits } from './limits-wiring.js'
 import { openLogin } from './login-wiring.js'
 import { MemberWiring } from './member-wiring.js'
 import { reportBudget } from './memory-wiring.js'
@@ -74,6 +75,7 @@ export class Server {
     // Everything that the flags can get wrong comes before the first change of the data directory.
     const { rootPasswordFile } = given
     const rootPassword = rootPasswordFile === '' ? undefined : await readRootPassword(this.#env.fs, rootPasswordFile)
+    const limits = await readLimits(given, this.#env)
     const onProgress = (): void => this.#noteProgress()
     const dataDir = await openDataDir(given, { ...this.#env, signal }, { indexes, onProgress })
     const env = { ...this.#env, signal, fs: dataDir.fs }
@@ -87,7 +89,7 @@ export class Server {
     const audit = resources.use(await openAudit(config, env))
     const login = await openLogin(config, env, () => this.#wiring?.member.state.authStore.revision ?? FIRST_REVISION)
     resources.use(login.tokens)
-    const context = { ...early, config, dial, tracing, audit }
+    const context = { ...early, config, dial, tracing, audit, limits }
 
     const data = await bootstrapMember(context, () => this.#wiring?.member.noteRows())
     const wiring = await MemberWiring.create(context, data, login, this)

@@ -8,6 +8,7 @@ import type { PeerDialTls } from '../net/index.js'
 import type { DataDir } from './bootstrap/data-dir.js'
 import type { ServerEnvironment } from './environment.js'
 import type { LoggedEventHistory } from './event-history.js'
+import type { Limits } from './limits/index.js'
 import type { Ports } from './ports.js'
 import type { Resources } from './resources.js'
 import type { StartReport } from './start-report.js'
@@ -30,6 +31,8 @@ export interface StartContext {
   readonly tracing: Tracing | undefined
   /** Audit log; undefined when it is disabled. */
   readonly audit: Audit | undefined
+  /** Limits by prefix and client; undefined without a limits file. */
+  readonly limits: Limits | undefined
   /** Takes ownership of all that a stage opens, and closes it in reverse order. */
   readonly resources: Resources
 }

@@ -10,7 +10,7 @@ const basics = ['base', 'env', 'proto']
 const state = ['core/mvcc', 'core/lease', 'core/auth', 'core/apply']
 const core = [...basics, 'core/raft', ...state]
 const api = ['api/invoker', 'api/grpc', 'api/json', 'api/http']
-const telemetry = ['telemetry/metrics', 'telemetry/tracing', 'telemetry/audit', 'telemetry/request-log']
+const telemetry = ['metrics', 'tracing', 'audit', 'request-log', 'activity'].map((name) => `telemetry/${name}`)
 const storage = ['storage', 'storage/encryption']
 const shell = [...core, 'host', ...storage, 'member', 'net', ...api, ...telemetry, 'server/config']
 
@@ -38,10 +38,12 @@ const MAY_IMPORT: Record<string, readonly string[]> = {
   'telemetry/tracing': [...basics, 'member', 'client'],
   'telemetry/request-log': [...basics, 'member', 'host'],
   'telemetry/audit': [...basics, 'core/mvcc', 'api/invoker', 'member', 'host'],
+  'telemetry/activity': [...basics, 'core/mvcc'],
   client: basics,
   'backup/snapshot': [...core, 'member', ...storage],
   'backup/archive': [...basics, ...storage, 'client', 'backup/snapshot'],
-  server: [...shell, 'server/import', 'server/discovery'],
+  server: [...shell, 'server/import', 'server/discovery', 'server/limits'],
+  'server/limits': [...basics, 'core/mvcc', 'telemetry/activity', 'telemetry/metrics', 'server/config'],
   'server/config': ['base', 'env'],
   'server/import': [...basics, 'core/mvcc', 'core/apply', 'member', 'storage'],
   'server/discovery': [...basics, 'server/config', 'client'],

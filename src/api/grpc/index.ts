@@ -1,4 +1,5 @@
 export { HealthState } from './health.js'
+export { inspectService } from './inspect.js'
 export { RequestGate } from './request-gate.js'
 export { peerQueryService } from './peer-queries.js'
 export { coordinationServices, createServices } from './services.js'

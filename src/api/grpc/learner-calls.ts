@@ -4,7 +4,7 @@
 import type { MemberId } from '../../base/index.js'
 import type { MethodInfo, Status } from '../../env/index.js'
 import type { MemberApi } from '../../member/index.js'
-import { etcdserverpb, isReadOnly } from '../../proto/index.js'
+import { etcdserverpb, isReadOnly, quoratepb } from '../../proto/index.js'
 import { errors } from './error-catalogue.js'
 
 /** Calls that a replica serves only within its lag bound. */
@@ -13,6 +13,7 @@ const READS: ReadonlyMap<string, readonly string[]> = new Map([
   ['etcdserverpb.Watch', ['Watch']],
   ['etcdserverpb.Lease', ['LeaseTimeToLive', 'LeaseLeases']],
   ['v3electionpb.Election', ['Leader', 'Observe']],
+  ['quoratepb.Inspect', ['Keys', 'History']],
   ['grpc.health.v1.Health', ['Check', 'List', 'Watch']],
 ])
 
@@ -45,7 +46,12 @@ const isForLearners = ({ service, method }: MethodInfo, request: unknown, self: 
   (service === 'etcdserverpb.Maintenance' && method === 'Snapshot') ||
   request instanceof etcdserverpb.StatusRequest ||
   request instanceof etcdserverpb.DefragmentRequest ||
+  request instanceof quoratepb.UsageRequest ||
+  request instanceof quoratepb.ActivityRequest ||
   request instanceof etcdserverpb.AuthenticateRequest ||
   (request instanceof etcdserverpb.MemberListRequest && !request.linearizable) ||
   (request instanceof etcdserverpb.MemberRemoveRequest && request.id === self) ||
-  (request instanceof etcdserverpb.RangeRequest && request.serializable)
+  ((request instanceof etcdserverpb.RangeRequest ||
+    request instanceof quoratepb.KeysRequest ||
+    request instanceof quoratepb.HistoryRequest) &&
+    request.serializable)

@@ -1,13 +1,9 @@
 // Converts results of the member to responses of calls. One small object per call, no closures.
 
 import type { Caller, Status, UnaryCall } from '../../env/index.js'
-import type { MemberApi, ApplyOutcome, ProposalWaiter, ReadWaiter, ResultWaiter } from '../../member/index.js'
+import type { Headed, MemberApi, ApplyOutcome, ProposalWaiter, ReadWaiter, ResultWaiter } from '../../member/index.js'
 import { etcdserverpb } from '../../proto/index.js'
 import { errors } from './error-catalogue.js'
-
-interface Headed {
-  header: etcdserverpb.ResponseHeader | undefined
-}
 
 /** Fills in member and cluster; a revision that is already in the header stays. */
 export function completeResponse<Res extends Headed>(member: MemberApi, response: Res): Res {

@@ -146,6 +146,9 @@ export class FakeMember implements MemberApi {
   readonly checked: object[] = []
   readonly auth = new FakeAuth()
   readonly cluster = new FakeCluster()
+  get inspection(): never {
+    throw new Error('the Inspect service is tested with a real member')
+  }
   clusterVersion: string | undefined = '3.7.0'
   statusFacts: Partial<OwnStatus> = {}
   memberIds: bigint[] = [5n, 2n ** 64n - 1n, 1n]

@@ -46,15 +46,22 @@ export function watchService(member: MemberApi): Service {
 }
 
 class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, WatchSink {
-  readonly #call: StreamCall<etcdserverpb.WatchResponse>
+  readonly call: StreamCall<etcdserverpb.WatchResponse>
+  caller: Caller
   readonly #watchers: WatchRequests
 
   constructor(member: MemberApi, call: StreamCall<etcdserverpb.WatchResponse>, caller: Caller) {
-    this.#call = call
+    this.call = call
+    this.caller = caller
     this.#watchers = member.openWatch(this, caller)
   }
 
+  get owner(): this {
+    return this
+  }
+
   onMessage(request: etcdserverpb.WatchRequest, caller?: Caller): void {
+    if (caller?.kind === 'user') this.caller = caller
     this.#watchers.onRequest(request, caller)
   }
 
@@ -71,15 +78,15 @@ class WatchCall implements StreamHandler<etcdserverpb.WatchRequest>, WatchSink {
   }
 
   send(response: etcdserverpb.WatchResponse): boolean {
-    return this.#call.send(response)
+    return this.call.send(response)
   }
 
   get bufferedBytes(): number {
-    return this.#call.bufferedBytes
+    return this.call.bufferedBytes
   }
 
   onOverflow(): void {
-    this.#call.fail(errors.tooManyRequests)
+    this.call.fail(errors.tooManyRequests)
     this.#watchers.close()
   }
 }

@@ -11,11 +11,14 @@ import {
   type AnswerWatcher,
   type ServerCall,
   type CallGate,
+  type CallLimiter,
   type CallObserver,
   type Caller,
   type Clock,
-  type Code,
+  Code,
   type GatedStream,
+  type LoadRecorder,
+  type MeasuredCall,
   type MethodInfo,
   type RequestWatcher,
   type Service,
@@ -33,13 +36,17 @@ import { SliceQueue } from './slice-queue.js'
 export const NOT_STARTED = -1
 
 /** State of the invoker within the adapter's call object, which saves an object per call. */
-interface Invoked {
+interface Invoked extends MeasuredCall {
   /**
    * Time at which the service was called, on the clock's monotonic scale; `NOT_STARTED` at first. Set by the invoker.
    */
   startedMs: number
   /** The caller if the adapter knows it; otherwise the invoker identifies it. */
   readonly caller?: Caller | undefined
+  /** Set by the invoker; `ANONYMOUS` at first. */
+  identity: Caller
+  /** Size of the messages so far that are not recorded yet. Set by the invoker; 0 at first. */
+  sizeBytes: number
   /** State of an invoker that audits the call. */
   trail?: unknown
   /** Ends the call because its deadline has passed. */
@@ -52,7 +59,10 @@ export interface InvokedUnary extends UnaryCall<unknown>, WatchedCall, Invoked {
   watcher: AnswerWatcher | undefined
 }
 
-export interface InvokedStream extends StreamCall<unknown>, GatedStream, Invoked {}
+export interface InvokedStream extends StreamCall<unknown>, GatedStream, Invoked {
+  /** Request of a server stream, which `decodeRequest` returns. Set by the invoker; undefined at first. */
+  onlyRequest: unknown
+}
 
 export interface InvokerOptions {
   readonly services: readonly Service[]
@@ -60,6 +70,9 @@ export interface InvokerOptions {
   readonly gate?: CallGate | undefined
   readonly observer?: CallObserver | undefined
   readonly requests?: RequestWatcher | undefined
+  readonly limiter?: CallLimiter | undefined
+  /** Gets unary calls only together with `requests`, for which a call keeps its request. */
+  readonly load?: LoadRecorder | undefined
   /**
    * Identifies the caller; without it every caller is anonymous. Returns undefined if that takes time; `identifyLater`
    * then does it.
@@ -77,6 +90,8 @@ export class Invoker {
   readonly #clock: Clock
   readonly #gate: CallGate | undefined
   readonly #observer: CallObserver | undefined
+  readonly #limiter: CallLimiter | undefined
+  readonly #load: LoadRecorder | undefined
   readonly #identify: (call: ServerCall) => Caller | undefined
   readonly #identifyLater: ((call: ServerCall, gaveUp: AbortSignal) => Promise<Caller>) | undefined
 
@@ -87,6 +102,8 @@ export class Invoker {
     this.slices = new SliceQueue(options.clock)
     this.#gate = options.gate
     this.#observer = options.observer
+    this.#limiter = options.limiter
+    this.#load = options.load
     this.#identify = options.identify ?? (() => ANONYMOUS)
     this.#identifyLater = options.identifyLater
   }
@@ -122,14 +139,17 @@ export class Invoker {
   }
 
   #handle(endpoint: UnaryEndpoint, request: unknown, sizeBytes: number, call: InvokedUnary, caller: Caller): void {
-    if (!this.#start(endpoint, call)) return
+    if (!this.#start(endpoint, call, caller)) return
     this.#observer?.received(endpoint.info, sizeBytes)
+    call.sizeBytes = sizeBytes
     call.watcher ??= endpoint.watch?.(request)
-    endpoint.method.handle(request, call, caller)
+    const refusal = this.#limiter?.(endpoint.info, request, call, caller)
+    if (refusal === undefined) endpoint.method.handle(request, call, caller)
+    else call.fail(refusal)
   }
 
   /** Returns undefined if identifying takes a while; `#callerLater` then does it. */
-  #callerNow({ isPublic }: Endpoint, call: Invoked & ServerCall): Caller | undefined {
+  #callerNow({ isPublic }: Endpoint, call: Invoked): Caller | undefined {
     return call.caller ?? (isPublic ? ANONYMOUS : this.#identify(call))
   }
 
@@ -144,8 +164,13 @@ export class Invoker {
       call.fail(refusal)
       return undefined
     }
-    const open = (caller: Caller): StreamHandler<unknown> | undefined =>
-      this.#start(endpoint, call) ? endpoint.method.open(call, caller) : undefined
+    const open = (caller: Caller): StreamHandler<unknown> | undefined => {
+      if (!this.#start(endpoint, call, caller)) return undefined
+      const limited = this.#limiter?.(endpoint.info, undefined, call, caller)
+      if (limited === undefined) return endpoint.method.open(call, caller)
+      call.fail(limited)
+      return undefined
+    }
     if (this.#identifyLater === undefined || endpoint.isPublic)
       return open(this.#callerNow(endpoint, call) ?? ANONYMOUS)
     const stream = new IdentifiedStream({
@@ -158,23 +183,29 @@ export class Invoker {
   }
 
   /** Reports a message received on an open stream. */
-  received(endpoint: Endpoint, sizeBytes: number): void {
-    this.#observer?.received(endpoint.info, sizeBytes)
+  received({ info, method }: StreamEndpoint, call: InvokedStream, message: unknown, sizeBytes: number): void {
+    this.#observer?.received(info, sizeBytes)
+    if (method.kind === 'server_stream') call.onlyRequest = message
+    if (method.endless === true) this.#load?.record(info, call, 1, sizeBytes, 0, false)
+    else call.sizeBytes += sizeBytes
   }
 
-  sent(endpoint: Endpoint, sizeBytes: number): void {
-    this.#observer?.sent(endpoint.info, sizeBytes)
+  sent({ info, method }: Endpoint, call: Invoked, sizeBytes: number): void {
+    this.#observer?.sent(info, sizeBytes)
+    if (method.endless === true && method.kind !== 'unary') this.#load?.record(info, call, 0, sizeBytes, 0, false)
+    else call.sizeBytes += sizeBytes
   }
 
   /**
    * Reports the answer of the service, whether or not the client is still connected. `response` is undefined if the
    * call failed with `status`.
    */
-  answered(call: InvokedUnary, response: unknown, status: Status | undefined): void {
+  answered(endpoint: UnaryEndpoint, call: InvokedUnary, response: unknown, status: Status | undefined): void {
     const { watcher } = call
     if (watcher === undefined) return
     call.watcher = undefined
     watcher.answered(call, response, status)
+    this.#record(endpoint, call, status !== undefined)
   }
 
   /** Reports the end of a unary call, whatever the reason; refused calls too. */
@@ -183,14 +214,23 @@ export class Invoker {
   }
 
   /** Like `ended`, for a stream. */
-  closed({ info }: StreamEndpoint, call: InvokedStream, { code }: Status): void {
+  closed(endpoint: StreamEndpoint, call: InvokedStream, { code }: Status): void {
     this.#gate?.closeStream(call)
-    this.#handled(info, call.startedMs, code)
+    this.#handled(endpoint.info, call.startedMs, code)
+    // Clients end endless streams by canceling them.
+    if (endpoint.method.endless !== true || code === Code.resourceExhausted)
+      this.#record(endpoint, call, code !== Code.ok)
   }
 
   /** Reports a call that its adapter refused for its headers or its encoding. */
   refused(_endpoint: Endpoint, _call: ServerCall, _status: Status): void {
     // Metrics leave these calls out, as etcd's do. The audit log overrides this.
+  }
+
+  #record({ info, method }: Endpoint, call: Invoked, failed: boolean): void {
+    if (this.#load === undefined || call.startedMs === NOT_STARTED) return
+    const tookMs = method.endless === true ? 0 : this.#clock.monotonicMs() - call.startedMs
+    this.#load.record(info, call, 1, call.sizeBytes, tookMs, failed)
   }
 
   #handled(info: MethodInfo, startedMs: number, code: Code): void {
@@ -199,7 +239,8 @@ export class Invoker {
   }
 
   /** Counts the call from here on. Returns false if its deadline has passed, which ends it. */
-  #start({ info }: Endpoint, call: Invoked & ServerCall): boolean {
+  #start({ info }: Endpoint, call: Invoked, caller: Caller): boolean {
+    call.identity = caller
     call.startedMs = this.#clock.monotonicMs()
     this.#observer?.started(info)
     if (call.deadlineMs === undefined || call.startedMs < call.deadlineMs) return true

@@ -1,7 +1,7 @@
 // Common part of calls from inside the process: their origin, cancellation and deadline.
 
 import type { ServerCall, CallMetadata, CancelCause, Caller, Clock, Status, Timer } from '../../env/index.js'
-import { Code } from '../../env/index.js'
+import { ANONYMOUS, Code } from '../../env/index.js'
 import { NOT_STARTED } from './invoker.js'
 
 /** Longest delay of a timer; later deadlines need several. */
@@ -37,8 +37,10 @@ export class CallFailed extends Error {
 }
 
 export abstract class LocalCall implements ServerCall {
-  /** Start time; set by the invoker. */
+  /** Set by the invoker. */
   startedMs = NOT_STARTED
+  identity = ANONYMOUS
+  sizeBytes = 0
   trail: unknown = undefined
   readonly caller: Caller | undefined
   readonly deadlineMs: number | undefined

@@ -48,6 +48,7 @@ export interface LocalRequests<Req> {
 }
 
 export class LocalStream extends LocalCall implements InvokedStream, LocalRequests<unknown>, LargeOwner {
+  onlyRequest: unknown = undefined
   readonly #invoker: Invoker
   readonly #endpoint: StreamEndpoint
   readonly #clock: Clock
@@ -90,6 +91,10 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
     return this.#isPaused
   }
 
+  decodeRequest(): unknown {
+    return this.onlyRequest
+  }
+
   /** Call it once. */
   open(): void {
     if (!this.armCancellation()) return
@@ -100,7 +105,7 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
   /** `sizeBytes`: size in which the client sent the message, if there is a client. */
   request(message: unknown, sizeBytes = 0): void {
     if (this.#isOver) return
-    this.#invoker.received(this.#endpoint, sizeBytes)
+    this.#invoker.received(this.#endpoint, this, message, sizeBytes)
     this.#handler?.onMessage(message)
   }
 
@@ -111,7 +116,7 @@ export class LocalStream extends LocalCall implements InvokedStream, LocalReques
       return true
     }
     const encoding = encodingOf(response, message, this.#receiver?.receiveLarge !== undefined)
-    this.#invoker.sent(this.#endpoint, sizeOf(encoding))
+    this.#invoker.sent(this.#endpoint, this, sizeOf(encoding))
     this.#waiting.push(encoding)
     this.#bufferedBytes += sizeOf(encoding)
     if (!(encoding instanceof Uint8Array)) this.#sourceCount++

@@ -63,12 +63,12 @@ export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
   respond(message: unknown): void {
     if (this.isEnded || this.#large !== undefined) this.#endpoint.method.response.source?.(message)?.close()
     else this.#deliver(message)
-    this.#invoker.answered(this, message, undefined)
+    this.#invoker.answered(this.#endpoint, this, message, undefined)
   }
 
   fail(status: Status): void {
     if (this.#large === undefined) this.#finish(status)
-    this.#invoker.answered(this, undefined, status)
+    this.#invoker.answered(this.#endpoint, this, undefined, status)
   }
 
   /** Stops the delivery of a large response until `resume`. */
@@ -102,7 +102,7 @@ export class LocalUnary extends LocalCall implements InvokedUnary, LargeOwner {
     const { response } = this.#endpoint.method
     const outcome = this.#outcome
     const encoding = encodingOf(response, message, outcome.receiveLarge !== undefined)
-    this.#invoker.sent(this.#endpoint, sizeOf(encoding))
+    this.#invoker.sent(this.#endpoint, this, sizeOf(encoding))
     if (encoding instanceof Uint8Array) {
       this.#succeed()
       outcome.resolve(response.decode(encoding, 0, encoding.length))

@@ -1,10 +1,7 @@
 // Ranges of keys in requests and permissions, and unions of them.
 
-import { type Key, keyOf } from '../../base/index.js'
+import { type Key, OPEN_END, keyOf } from '../../base/index.js'
 import { type PermissionRange, RangeTree } from './range-tree.js'
-
-/** Sorts after every key: no byte has this code unit. */
-const OPEN_END = '\u0100' as Key
 
 /**
  * Returns the range of a request or permission: an empty end for a single key, one zero byte for the open end. An empty
@@ -54,6 +51,13 @@ export class KeyRangeUnion {
     }
     const candidate = ranges[from - 1]
     return candidate !== undefined && hi <= candidate.hi
+  }
+
+  /** Returns the parts of `range` that the union covers, ascending. */
+  partsOf(range: PermissionRange): PermissionRange[] {
+    return (this.#merged ?? merged(this.#granted.filter((granted) => !isInverted(granted))))
+      .map(({ lo, hi }) => ({ lo: lo < range.lo ? range.lo : lo, hi: hi < range.hi ? hi : range.hi }))
+      .filter((part) => !isInverted(part) && this.covers(part))
   }
 }
 

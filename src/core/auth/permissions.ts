@@ -118,6 +118,13 @@ export class Permissions {
       : errors.permissionDenied
   }
 
+  /** Returns the parts of `range` that a caller who has passed `checkRead` may read, ascending. */
+  readableParts(caller: Caller, range: PermissionRange): readonly PermissionRange[] {
+    const name = nameOf(caller)
+    if (!this.#authStore.enabled || caller.kind === 'member' || this.#authStore.isRoot(name)) return [range]
+    return this.#permittedTo(name).read.partsOf(range)
+  }
+
   /**
    * The caller's auth revision does not matter here, as in etcd: root can repair users and roles while others change
    * them.

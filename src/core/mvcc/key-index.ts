@@ -1,13 +1,12 @@
 // The key index: every key with its revisions, in key order, in memory.
 
-import { type Key, keyOf } from '../../base/index.js'
+import { type Key, OPEN_END, keyOf } from '../../base/index.js'
 import { KeyRecord, KeyRecords, KeyState } from './key-record.js'
 import { KeyTree, NOTHING } from './key-tree.js'
 import { LostPuts } from './lost-puts.js'
 import type { Steps } from './slices.js'
 
-/** Sorts after every key: no byte has this code unit. */
-export const OPEN_END = '\u0100' as Key
+export { OPEN_END }
 
 /** Decodes the range end of a request: empty for a single key, one zero byte for an open end. */
 export const rangeEnd = (bytes: Uint8Array): Key | undefined =>

@@ -19,6 +19,7 @@ import {
   LEASE_BYTES_END,
   NO_CHAIN,
   RevisionChains,
+  type RevisionVisitor,
   setSubAndSizes,
   sizesAt,
   subAt,
@@ -245,6 +246,11 @@ export class KeyRecord {
     return sizesAt(this.#page.words, 2 * this.#at + SUB_WORD)
   }
 
+  /** Size of the newest KeyValue; 0 while the key is deleted. */
+  get liveBytes(): number {
+    return this.live ? Math.floor(this.#sizes / LEASE_BYTES_END) : 0
+  }
+
   /** Sets the sizes of the newest KeyValue and of its lease's field. The writer calls it after each put. */
   setSizes(sizeBytes: number, leaseBytes: number): void {
     setSubAndSizes(this.#page.words, 2 * this.#at + SUB_WORD, this.sub, sizeBytes * LEASE_BYTES_END + leaseBytes)
@@ -384,6 +390,20 @@ export class KeyRecord {
     return false
   }
 
+  /** Visits the revisions before (`at`, `subLimit`), newest first. Returns false if `visit` stopped it. */
+  visitBefore(at: number, subLimit: number, visit: RevisionVisitor): boolean {
+    const { main, sub } = this
+    if (main !== 0 && isBefore(main, sub, at, subLimit) && !visit(main, sub, this.#sizes)) return false
+    if (!this.#records.chains.visitBefore(this.#older, at, subLimit, visit)) return false
+    const ended = this.#ended
+    for (let i = newestBegunAt(ended, at, subLimit); i >= 0; i--) {
+      const { revisions } = ended[i]!
+      for (let pos = newestAt(revisions, at, subLimit); pos >= 0; pos -= TRIPLE)
+        if (!visit(revisions[pos]!, revisions[pos + 1]!, revisions[pos + 2]!)) return false
+    }
+    return true
+  }
+
   /** Reports whether the index still knows this revision. */
   contains(main: number, sub: number): boolean {
     if (this.main === main && this.sub === sub) return true
@@ -475,6 +495,19 @@ const newestAt = (revisions: Revisions, at: number, subLimit = Infinity): number
     else hi = mid
   }
   return TRIPLE * (lo - 1)
+}
+
+/** Returns the position of the newest generation with a revision before (`at`, `subLimit`); -1 when there is none. */
+const newestBegunAt = (ended: readonly EndedGeneration[], at: number, subLimit: number): number => {
+  let lo = 0
+  let hi = ended.length
+  while (lo < hi) {
+    const mid = (lo + hi) >>> 1
+    const { revisions } = ended[mid]!
+    if (isBefore(revisions[0]!, revisions[1]!, at, subLimit)) lo = mid + 1
+    else hi = mid
+  }
+  return lo - 1
 }
 
 const holds = (revisions: Revisions, main: number, sub: number): boolean => {

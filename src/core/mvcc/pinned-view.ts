@@ -2,6 +2,7 @@
 // holds back compactions, and the state that a snapshot replaces, but only for a limited time. Then it is revoked.
 
 import type { Clock, Timer } from '../../env/index.js'
+import { IndexReader } from './index-reader.js'
 import type { KeyIndex } from './key-index.js'
 import { PairEncoder } from './pair-encoder.js'
 import type { RangeQuery } from './range.js'
@@ -61,6 +62,11 @@ export class PinnedView {
   /** Returns the state at `revision`, for compares. */
   newest(): RevisionView {
     return new RevisionView(this.#parts.index, this.#parts.log, this.revision, this.#parts.counts)
+  }
+
+  /** Returns the key index as of `revision`. */
+  index(): IndexReader {
+    return new IndexReader(this.#parts.index, this.revision)
   }
 
   /** The query's revision lies between `oldest` and `revision`. */

@@ -37,6 +37,9 @@ export const NO_CHAIN = 0
 export const isBefore = (main: number, sub: number, at: number, subLimit: number): boolean =>
   main < at || (main === at && sub < subLimit)
 
+/** Receives a revision with its sizes (see `sizesAt`), which are 0 for a tombstone. Returns whether to continue. */
+export type RevisionVisitor = (main: number, sub: number, sizes: number) => boolean
+
 const SUB_BITS = 28
 const SUB_MASK = (1 << SUB_BITS) - 1
 /** The field of a lease has less than this many bytes. */
@@ -138,6 +141,19 @@ export class RevisionChains {
       return true
     }
     return false
+  }
+
+  /** Visits the revisions before (`at`, `subLimit`), newest first. Returns false if `visit` stopped it. */
+  visitBefore(chain: number, at: number, subLimit: number, visit: RevisionVisitor): boolean {
+    for (let block = chain; block !== NO_CHAIN; block = this.#older(block)) {
+      const page = this.#page(block)
+      const { numbers, words } = page
+      const first = place(block) + HEAD_NUMBERS
+      if (!isBefore(numbers[first]!, subAt(words, 2 * first + SUB_WORD), at, subLimit)) continue
+      for (let pos = first + 2 * newestIn(page, place(block), at, subLimit); pos >= first; pos -= 2)
+        if (!visit(numbers[pos]!, subAt(words, 2 * pos + SUB_WORD), sizesAt(words, 2 * pos + SUB_WORD))) return false
+    }
+    return true
   }
 
   has(chain: number, main: number, sub: number): boolean {

@@ -10,10 +10,12 @@ import { type CompactionObserver, Compactor, FINISHED_COMPACT_KEY, SCHEDULED_COM
 import { CorruptStore } from './corrupt-store.js'
 import { CompactionHashes, type HashKvResult, hashKvSteps } from './hash.js'
 import { LogReader, previousSteps } from './history.js'
+import { IndexReader } from './index-reader.js'
 import { KeyIndex } from './key-index.js'
 import { KeyState } from './key-record.js'
 import { LOST_PUTS_KEY } from './lost-puts.js'
 import { COMPACTION_GRACE_MS, PinnedView, SNAPSHOT_GRACE_MS, type ViewHolder } from './pinned-view.js'
+import { type PrefixMeter, PrefixMeters } from './prefix-meters.js'
 import { type RangeQuery, type RangeResult, tryGet } from './range.js'
 import { ReadPins } from './read-pins.js'
 import { type OnLeasedKey, Restore, type StoreLoadOptions } from './restore.js'
@@ -111,6 +113,8 @@ export class Store implements WatchSource {
   /** Views that are not released, of replaced states too. */
   readonly #views = new Set<PinnedView>()
   readonly #found = new KeyState()
+  readonly #meters = new PrefixMeters()
+  readonly #onFailure: StoreOptions['onFailure']
   readonly #listeners: StoreListener[] = []
   readonly #counts = { puts: 0, deletes: 0, ranges: 0, txns: 0, putBytes: 0 }
   #revision: number
@@ -126,6 +130,7 @@ export class Store implements WatchSource {
     this.#hashing = new BackgroundRunner(options.clock, () => this.isCompacting)
     this.#backend = parts.backend
     this.#clock = options.clock
+    this.#onFailure = options.onFailure
     this.#index = parts.index
     this.#log = parts.log
     this.#runner = parts.runner
@@ -219,7 +224,7 @@ export class Store implements WatchSource {
   beginWrite(): WriteTxn {
     invariant(this.#txn === undefined, 'one write transaction at a time')
     invariant(!this.#closed, 'the store is open')
-    this.#txn = new WriteTxn(this.#index, this.#log, this.#revision, this.#finishTxn)
+    this.#txn = new WriteTxn(this.#index, this.#log, this.#meters, this.#revision, this.#finishTxn)
     return this.#txn
   }
 
@@ -265,10 +270,20 @@ export class Store implements WatchSource {
     return new RevisionView(this.#index, this.#log, this.#revision, this.#counts)
   }
 
+  /** Returns the key index as of the newest revision, for this turn. */
+  index(): IndexReader {
+    return new IndexReader(this.#index, this.#revision)
+  }
+
   /** Returns the state of a live key. Owned. */
   lookup(key: Key): KeyState | undefined {
-    const state = new KeyState()
     this.#counts.ranges++
+    return this.stateOf(key)
+  }
+
+  /** Like `lookup`, without counting a read. */
+  stateOf(key: Key): KeyState | undefined {
+    const state = new KeyState()
     return this.#index.lookup(key, this.#revision, state) ? state : undefined
   }
 
@@ -421,6 +436,24 @@ export class Store implements WatchSource {
     return EMPTY_ALLOCATED_BYTES + wholePages(this.#rowBytesMax)
   }
 
+  /** Keeps totals of these prefixes from now on, and of no others. New ones are counted in the background. */
+  meterPrefixes(prefixes: readonly Key[]): ReadonlyMap<Key, PrefixMeter> {
+    const meters = this.#meters.choose(prefixes)
+    this.#countMeters()
+    return meters
+  }
+
+  /** Returns the meter with the longest prefix of `key`. */
+  meterOf(key: Key): PrefixMeter | undefined {
+    return this.#meters.innermost(key)
+  }
+
+  #countMeters(): void {
+    const index = this.#index
+    const steps = this.#meters.countSteps(() => (this.#closed || this.#index !== index ? undefined : index))
+    this.#runner.runAsync(steps).catch(this.#onFailure)
+  }
+
   /** Reports that the backend returned the space of deleted rows to the file system. */
   noteReclaimed(): void {
     this.#rowBytesMax = this.#log.rowBytes
@@ -447,6 +480,8 @@ export class Store implements WatchSource {
     this.#compactRevision = next.#compactRevision
     this.#rowBytesMax = next.#rowBytesMax
     next.#closed = true
+    this.#meters.restart()
+    this.#countMeters()
     for (const view of this.#views) view.revokeAfter(SNAPSHOT_GRACE_MS, 'snapshot')
     await before.compactor.stop()
     await before.pins.releasedBelow(Infinity)

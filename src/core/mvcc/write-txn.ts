@@ -5,6 +5,7 @@ import { encodeDeletion, encodeKeyValue, encodeTombstone, leaseBytesOf } from '.
 import { StoredChange } from './change.js'
 import { type KeyIndex, OPEN_END } from './key-index.js'
 import { type KeyRecord, KeyState } from './key-record.js'
+import type { PrefixMeters } from './prefix-meters.js'
 import type { RevisionLog } from './revision-log.js'
 import type { Steps } from './slices.js'
 
@@ -26,6 +27,7 @@ export class WriteTxn {
   readonly beginRevision: number
   readonly #index: KeyIndex
   readonly #log: RevisionLog
+  readonly #meters: PrefixMeters
   readonly #onEnd: (revision: number, changes: readonly StoredChange[] | undefined) => void
   #changes: StoredChange[] | undefined = NO_CHANGES
   #changeCount = 0
@@ -40,11 +42,13 @@ export class WriteTxn {
   constructor(
     index: KeyIndex,
     log: RevisionLog,
+    meters: PrefixMeters,
     beginRevision: number,
     onEnd: (revision: number, changes: readonly StoredChange[] | undefined) => void,
   ) {
     this.#index = index
     this.#log = log
+    this.#meters = meters
     this.beginRevision = beginRevision
     this.#onEnd = onEnd
   }
@@ -66,10 +70,12 @@ export class WriteTxn {
     this.putBytes += key.length + value.length
     const main = this.beginRevision + 1
     const sub = this.#changeCount++
+    const bytesBefore = this.#meters.isEmpty ? 0 : (this.#index.get(key)?.liveBytes ?? 0)
     const record = this.#index.put(key, main, sub)
     const { create, version } = record
     const kv = encodeKeyValue(key, create, main, version, value, lease)
     record.setSizes(kv.length, leaseBytesOf(lease))
+    this.#meters.note(key, bytesBefore, kv.length)
     this.#log.append(main, sub, false, kv)
     if (this.#keepsChanges()) this.#note(new StoredChange(key, 'put', main, sub, kv, create))
   }
@@ -134,6 +140,7 @@ export class WriteTxn {
     const { key } = record
     const main = this.beginRevision + 1
     const sub = this.#changeCount++
+    this.#meters.note(key, record.liveBytes, 0)
     this.#index.tombstone(record, main, sub)
     this.#log.append(main, sub, true, encodeTombstone(key))
     if (this.#keepsChanges()) this.#note(new StoredChange(key, 'delete', main, sub, encodeDeletion(key, main), 0))

@@ -4,6 +4,7 @@
 
 import { type Endpoint, type Invoker, NOT_STARTED, type SliceQueue, type Sliced } from '../../api/invoker/index.js'
 import {
+  ANONYMOUS,
   type ServerCall,
   type CallMetadata,
   type CancelCause,
@@ -65,6 +66,8 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
   readonly #context: ConnectionContext
   /** Set by the invoker. */
   startedMs = NOT_STARTED
+  identity = ANONYMOUS
+  sizeBytes = 0
   trail: unknown = undefined
   #deadline: Deadline | undefined = undefined
   #hasSentHeaders = false
@@ -117,6 +120,7 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
 
   abstract onData(bytes: Buffer, start: number, end: number): void
   abstract onEnd(): void
+  abstract decodeRequest(): unknown
   /** Tells the service that the call ended for another reason than its response. */
   protected abstract notify(cause: CancelCause): void
   /** Reports the end of the call to the invoker. */
@@ -220,7 +224,7 @@ export abstract class BaseCall implements ServerCall, StreamReader, DeadlineOwne
   }
 
   #writeHead(sizeBytes: number): void {
-    this.server.invoker.sent(this.#endpoint, sizeBytes)
+    this.server.invoker.sent(this.#endpoint, this, sizeBytes)
     if (!this.#hasSentHeaders) {
       this.#hasSentHeaders = true
       this.#stream.respond(RESPONSE_FIELDS, false)

@@ -11,6 +11,7 @@ import { GRPC_LIMITS } from './limits.js'
 const UNREAD_PIECES_MAX = 1024
 
 export class StreamRpc extends BaseCall implements InvokedStream, Sliced {
+  onlyRequest: unknown = undefined
   readonly #endpoint: StreamEndpoint
   readonly #method: StreamMethod<unknown, unknown>
   readonly #reader: MessageReader
@@ -46,6 +47,10 @@ export class StreamRpc extends BaseCall implements InvokedStream, Sliced {
 
   get bufferedBytes(): number {
     return this.stream.queuedBytes
+  }
+
+  decodeRequest(): unknown {
+    return this.onlyRequest
   }
 
   /** Calls the service. Called once, after the stream has its reader. */
@@ -178,7 +183,7 @@ export class StreamRpc extends BaseCall implements InvokedStream, Sliced {
     const decoded = this.decode(this.#method, flag, bytes, start, end, grpcText.malformedMessage)
     if (decoded === undefined) return this.server.receiveBytesMax
     this.#isReceived = true
-    this.server.invoker.received(this.#endpoint, decoded.end - decoded.start)
+    this.server.invoker.received(this.#endpoint, this, decoded.message, decoded.end - decoded.start)
     this.#handler?.onMessage(decoded.message)
     return decoded.end - decoded.start
   }

@@ -135,7 +135,7 @@ export class UnaryRpc extends BaseCall implements InvokedUnary, Sliced {
   }
 
   #reportResponse(response: unknown, status: Status | undefined): void {
-    this.server.invoker.answered(this, response, status)
+    this.server.invoker.answered(this.#endpoint, this, response, status)
     this.#bytes = NO_BYTES
   }
 }

@@ -6,6 +6,7 @@ import { keyValueText } from '../json/key-value-text.js'
 import * as authpb from './authpb.js'
 import * as etcdserverpb from './etcdserverpb.js'
 import * as mvccpb from './mvccpb.js'
+import * as quoratepb from './quoratepb.js'
 import * as v3electionpb from './v3electionpb.js'
 import * as v3lockpb from './v3lockpb.js'
 
@@ -577,6 +578,146 @@ const v3electionpbProclaimResponse: JsonMessage<v3electionpb.ProclaimResponse> =
   { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
 ])
 
+const quoratepbUsageRequest: JsonMessage<quoratepb.UsageRequest> = new JsonMessage(quoratepb.UsageRequest, quoratepb.UsageRequestCodec, [
+  { name: 'prefix', protoName: 'prefix', kind: 'bytes' },
+  { name: 'depth', protoName: 'depth', kind: 'uint32' },
+  { name: 'limit', protoName: 'limit', kind: 'uint32' },
+])
+
+const quoratepbPrefixUsage: JsonMessage<quoratepb.PrefixUsage> = new JsonMessage(quoratepb.PrefixUsage, quoratepb.PrefixUsageCodec, [
+  { name: 'prefix', protoName: 'prefix', kind: 'bytes' },
+  { name: 'keys', protoName: 'keys', kind: 'int64' },
+  { name: 'liveBytes', protoName: 'live_bytes', kind: 'int64', jsonName: 'liveBytes' },
+  { name: 'historyBytes', protoName: 'history_bytes', kind: 'int64', jsonName: 'historyBytes' },
+  { name: 'revisions', protoName: 'revisions', kind: 'int64' },
+  { name: 'leasedKeys', protoName: 'leased_keys', kind: 'int64', jsonName: 'leasedKeys' },
+])
+
+const quoratepbUsageResponse: JsonMessage<quoratepb.UsageResponse> = new JsonMessage(quoratepb.UsageResponse, quoratepb.UsageResponseCodec, [
+  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'total', protoName: 'total', kind: 'message', message: () => quoratepbPrefixUsage },
+  { name: 'prefixes', protoName: 'prefixes', kind: 'message', isList: true, message: () => quoratepbPrefixUsage },
+  { name: 'largest', protoName: 'largest', kind: 'message', isList: true, message: () => quoratepbPrefixUsage },
+  { name: 'mostRevised', protoName: 'most_revised', kind: 'message', jsonName: 'mostRevised', isList: true, message: () => quoratepbPrefixUsage },
+  { name: 'reclaimableBytes', protoName: 'reclaimable_bytes', kind: 'int64', jsonName: 'reclaimableBytes' },
+  { name: 'partial', protoName: 'partial', kind: 'bool' },
+])
+
+const quoratepbKeysRequest: JsonMessage<quoratepb.KeysRequest> = new JsonMessage(quoratepb.KeysRequest, quoratepb.KeysRequestCodec, [
+  { name: 'prefix', protoName: 'prefix', kind: 'bytes' },
+  { name: 'from', protoName: 'from', kind: 'bytes' },
+  { name: 'limit', protoName: 'limit', kind: 'uint32' },
+  { name: 'folded', protoName: 'folded', kind: 'bool' },
+  { name: 'deleted', protoName: 'deleted', kind: 'bool' },
+  { name: 'deletedOnly', protoName: 'deleted_only', kind: 'bool', jsonName: 'deletedOnly' },
+  { name: 'serializable', protoName: 'serializable', kind: 'bool' },
+])
+
+const quoratepbKeyEntry: JsonMessage<quoratepb.KeyEntry> = new JsonMessage(quoratepb.KeyEntry, quoratepb.KeyEntryCodec, [
+  { name: 'key', protoName: 'key', kind: 'bytes' },
+  { name: 'isPrefix', protoName: 'is_prefix', kind: 'bool', jsonName: 'isPrefix' },
+  { name: 'modRevision', protoName: 'mod_revision', kind: 'int64', jsonName: 'modRevision' },
+  { name: 'deleted', protoName: 'deleted', kind: 'bool' },
+  { name: 'sizeBytes', protoName: 'size_bytes', kind: 'int64', jsonName: 'sizeBytes' },
+  { name: 'lease', protoName: 'lease', kind: 'int64', isWide: true },
+])
+
+const quoratepbKeysResponse: JsonMessage<quoratepb.KeysResponse> = new JsonMessage(quoratepb.KeysResponse, quoratepb.KeysResponseCodec, [
+  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'entries', protoName: 'entries', kind: 'message', isList: true, message: () => quoratepbKeyEntry },
+  { name: 'next', protoName: 'next', kind: 'bytes' },
+  { name: 'compactRevision', protoName: 'compact_revision', kind: 'int64', jsonName: 'compactRevision' },
+])
+
+const quoratepbHistoryRequest: JsonMessage<quoratepb.HistoryRequest> = new JsonMessage(quoratepb.HistoryRequest, quoratepb.HistoryRequestCodec, [
+  { name: 'key', protoName: 'key', kind: 'bytes' },
+  { name: 'revision', protoName: 'revision', kind: 'int64' },
+  { name: 'limit', protoName: 'limit', kind: 'uint32' },
+  { name: 'serializable', protoName: 'serializable', kind: 'bool' },
+])
+
+const quoratepbKeyRevision: JsonMessage<quoratepb.KeyRevision> = new JsonMessage(quoratepb.KeyRevision, quoratepb.KeyRevisionCodec, [
+  { name: 'revision', protoName: 'revision', kind: 'int64' },
+  { name: 'deleted', protoName: 'deleted', kind: 'bool' },
+  { name: 'sizeBytes', protoName: 'size_bytes', kind: 'int64', jsonName: 'sizeBytes' },
+])
+
+const quoratepbHistoryResponse: JsonMessage<quoratepb.HistoryResponse> = new JsonMessage(quoratepb.HistoryResponse, quoratepb.HistoryResponseCodec, [
+  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'revisions', protoName: 'revisions', kind: 'message', isList: true, message: () => quoratepbKeyRevision },
+  { name: 'more', protoName: 'more', kind: 'bool' },
+  { name: 'compactRevision', protoName: 'compact_revision', kind: 'int64', jsonName: 'compactRevision' },
+])
+
+const quoratepbActivityRequest: JsonMessage<quoratepb.ActivityRequest> = new JsonMessage(quoratepb.ActivityRequest, quoratepb.ActivityRequestCodec, [
+  { name: 'depth', protoName: 'depth', kind: 'uint32' },
+  { name: 'limit', protoName: 'limit', kind: 'uint32' },
+  { name: 'order', protoName: 'order', kind: 'enum', values: quoratepb.ActivityOrder },
+])
+
+const quoratepbClientIdentity: JsonMessage<quoratepb.ClientIdentity> = new JsonMessage(quoratepb.ClientIdentity, quoratepb.ClientIdentityCodec, [
+  { name: 'user', protoName: 'user', kind: 'string' },
+  { name: 'certificate', protoName: 'certificate', kind: 'string' },
+  { name: 'address', protoName: 'address', kind: 'string' },
+  { name: 'agent', protoName: 'agent', kind: 'string' },
+])
+
+const quoratepbLoad: JsonMessage<quoratepb.Load> = new JsonMessage(quoratepb.Load, quoratepb.LoadCodec, [
+  { name: 'client', protoName: 'client', kind: 'message', message: () => quoratepbClientIdentity },
+  { name: 'key', protoName: 'key', kind: 'bytes' },
+  { name: 'calls', protoName: 'calls', kind: 'int64' },
+  { name: 'bytes', protoName: 'bytes', kind: 'int64' },
+  { name: 'microseconds', protoName: 'microseconds', kind: 'int64' },
+  { name: 'failed', protoName: 'failed', kind: 'int64' },
+])
+
+const quoratepbSlowCall: JsonMessage<quoratepb.SlowCall> = new JsonMessage(quoratepb.SlowCall, quoratepb.SlowCallCodec, [
+  { name: 'client', protoName: 'client', kind: 'message', message: () => quoratepbClientIdentity },
+  { name: 'method', protoName: 'method', kind: 'string' },
+  { name: 'key', protoName: 'key', kind: 'bytes' },
+  { name: 'bytes', protoName: 'bytes', kind: 'int64' },
+  { name: 'microseconds', protoName: 'microseconds', kind: 'int64' },
+  { name: 'ageMs', protoName: 'age_ms', kind: 'int64', jsonName: 'ageMs' },
+  { name: 'failed', protoName: 'failed', kind: 'bool' },
+])
+
+const quoratepbWatchStream: JsonMessage<quoratepb.WatchStream> = new JsonMessage(quoratepb.WatchStream, quoratepb.WatchStreamCodec, [
+  { name: 'client', protoName: 'client', kind: 'message', message: () => quoratepbClientIdentity },
+  { name: 'key', protoName: 'key', kind: 'bytes' },
+  { name: 'watchers', protoName: 'watchers', kind: 'int64' },
+  { name: 'lag', protoName: 'lag', kind: 'int64' },
+  { name: 'bufferedBytes', protoName: 'buffered_bytes', kind: 'int64', jsonName: 'bufferedBytes' },
+])
+
+const quoratepbMemoryHolder: JsonMessage<quoratepb.MemoryHolder> = new JsonMessage(quoratepb.MemoryHolder, quoratepb.MemoryHolderCodec, [
+  { name: 'name', protoName: 'name', kind: 'string' },
+  { name: 'usedBytes', protoName: 'used_bytes', kind: 'int64', jsonName: 'usedBytes' },
+  { name: 'shareBytes', protoName: 'share_bytes', kind: 'int64', jsonName: 'shareBytes' },
+])
+
+const quoratepbLimitState: JsonMessage<quoratepb.LimitState> = new JsonMessage(quoratepb.LimitState, quoratepb.LimitStateCodec, [
+  { name: 'rule', protoName: 'rule', kind: 'string' },
+  { name: 'resource', protoName: 'resource', kind: 'string' },
+  { name: 'used', protoName: 'used', kind: 'int64' },
+  { name: 'soft', protoName: 'soft', kind: 'int64' },
+  { name: 'hard', protoName: 'hard', kind: 'int64' },
+  { name: 'refused', protoName: 'refused', kind: 'int64' },
+])
+
+const quoratepbActivityResponse: JsonMessage<quoratepb.ActivityResponse> = new JsonMessage(quoratepb.ActivityResponse, quoratepb.ActivityResponseCodec, [
+  { name: 'header', protoName: 'header', kind: 'message', message: () => etcdserverpbResponseHeader },
+  { name: 'windowMs', protoName: 'window_ms', kind: 'int64', jsonName: 'windowMs' },
+  { name: 'total', protoName: 'total', kind: 'message', message: () => quoratepbLoad },
+  { name: 'clients', protoName: 'clients', kind: 'message', isList: true, message: () => quoratepbLoad },
+  { name: 'prefixes', protoName: 'prefixes', kind: 'message', isList: true, message: () => quoratepbLoad },
+  { name: 'keys', protoName: 'keys', kind: 'message', isList: true, message: () => quoratepbLoad },
+  { name: 'slowest', protoName: 'slowest', kind: 'message', isList: true, message: () => quoratepbSlowCall },
+  { name: 'watchStreams', protoName: 'watch_streams', kind: 'message', jsonName: 'watchStreams', isList: true, message: () => quoratepbWatchStream },
+  { name: 'watchers', protoName: 'watchers', kind: 'int64' },
+  { name: 'memory', protoName: 'memory', kind: 'message', isList: true, message: () => quoratepbMemoryHolder },
+  { name: 'limits', protoName: 'limits', kind: 'message', isList: true, message: () => quoratepbLimitState },
+])
+
 export const gatewayRoutes: readonly GatewayRoute[] = [
   {
     path: '/v3/kv/range',
@@ -985,5 +1126,37 @@ export const gatewayRoutes: readonly GatewayRoute[] = [
     kind: 'unary',
     request: v3electionpbResignRequest,
     response: v3electionpbResignResponse,
+  },
+  {
+    path: '/v3/quorate/usage',
+    service: 'quoratepb.Inspect',
+    method: 'Usage',
+    kind: 'unary',
+    request: quoratepbUsageRequest,
+    response: quoratepbUsageResponse,
+  },
+  {
+    path: '/v3/quorate/keys',
+    service: 'quoratepb.Inspect',
+    method: 'Keys',
+    kind: 'unary',
+    request: quoratepbKeysRequest,
+    response: quoratepbKeysResponse,
+  },
+  {
+    path: '/v3/quorate/history',
+    service: 'quoratepb.Inspect',
+    method: 'History',
+    kind: 'unary',
+    request: quoratepbHistoryRequest,
+    response: quoratepbHistoryResponse,
+  },
+  {
+    path: '/v3/quorate/activity',
+    service: 'quoratepb.Inspect',
+    method: 'Activity',
+    kind: 'unary',
+    request: quoratepbActivityRequest,
+    response: quoratepbActivityResponse,
   },
 ]

@@ -6,6 +6,7 @@
 
 import { EMPTY_BYTES, type LeaseId, NO_LEASE } from '../../base/index.js'
 import * as etcdserverpb from '../generated/etcdserverpb.js'
+import * as quoratepb from '../generated/quoratepb.js'
 import type * as v3electionpb from '../generated/v3electionpb.js'
 import type * as v3lockpb from '../generated/v3lockpb.js'
 import type { WireCodec } from '../wire.js'
@@ -65,7 +66,10 @@ type MethodNames<Service> = Service extends { readonly methods: Record<string, {
 
 /** Name of a method of the client port, apart from health checks. */
 export type ClientMethod = MethodNames<
-  (typeof ETCD_SERVICES)[number] | typeof v3lockpb.LockService | typeof v3electionpb.ElectionService
+  | (typeof ETCD_SERVICES)[number]
+  | typeof v3lockpb.LockService
+  | typeof v3electionpb.ElectionService
+  | typeof quoratepb.InspectService
 >
 
 /** etcd's name for a request about keys or leases, in traces. */
@@ -206,6 +210,13 @@ const KINDS: ReadonlyMap<unknown, RequestKind> = new Map([
     visitKeys: ({ id, keys }, visitor) => !keys || visitor.lease('read', id),
   }),
   row(etcdserverpb.LeaseLeasesRequest, { need: 'user', visitKeys: (_request, visitor) => visitor.leases('read') }),
+  // These two leave out the keys that the user may not read.
+  row(quoratepb.UsageRequest, { need: 'user' }),
+  row(quoratepb.KeysRequest, { need: 'user' }),
+  row(quoratepb.HistoryRequest, {
+    need: 'nothing',
+    visitKeys: ({ key }, visitor) => visitor.range('read', key, EMPTY_BYTES),
+  }),
   row(etcdserverpb.MemberListRequest, { need: 'user' }),
   row(etcdserverpb.StatusRequest, { need: 'user' }),
   row(etcdserverpb.AuthenticateRequest, { need: 'nothing' }),
@@ -254,6 +265,12 @@ export const bodyOf = (request: etcdserverpb.InternalRaftRequest): object | unde
   request.leaseRevoke ??
   request.leaseCheckpoint ??
   fieldOf(request)?.[1]
+
+/** Returns the operations of both branches at any depth: which ones run is known only when they are applied. */
+export const operationsOf = (txn: etcdserverpb.TxnRequest | undefined): readonly etcdserverpb.RequestOp[] =>
+  txn === undefined
+    ? []
+    : [...txn.success, ...txn.failure].flatMap((op) => (op.requestTxn === undefined ? op : operationsOf(op.requestTxn)))
 
 export function costOf(request: etcdserverpb.InternalRaftRequest): number {
   const body = bodyOf(request)

@@ -68,7 +68,7 @@ export async function findMembers(
     report,
     eventHistory,
     monitoring,
-  }: Omit<StartContext, 'config' | 'dial' | 'tracing' | 'audit'>,
+  }: Omit<StartContext, 'config' | 'dial' | 'tracing' | 'audit' | 'limits'>,
 ): Promise<Pick<StartContext, 'config' | 'dial'>> {
   const hasLog = await dataDir.hasLog()
   const bound = withBoundPorts(given, ports.client)

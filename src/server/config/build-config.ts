@@ -106,6 +106,7 @@ export const buildConfig = (parts: ConfigParts, lines: DeferredLine[]): ServerCo
     restoreFrom: settings.get('quorate-restore-from'),
     restoreMaxAgeMs: settings.get('quorate-restore-max-age') / MILLISECOND_NS,
     restoreToTimeMs: parsePointInTime(settings.get('quorate-restore-to-time')),
+    limitsFile: settings.get('quorate-limits-file'),
     rootPasswordFile: settings.get('quorate-root-password-file'),
     backendBatchIntervalMs: timerMs(settings.get('backend-batch-interval') || BACKEND_BATCH_INTERVAL_NS),
     backendBatchLimit: Math.max(1, settings.get('backend-batch-limit') || 10_000),

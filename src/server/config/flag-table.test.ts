@@ -40,6 +40,7 @@ const OWN = [
   'quorate-remove-after',
   'quorate-learner-reads',
   'quorate-learner-max-lag',
+  'quorate-limits-file',
   'quorate-root-password-file',
   'quorate-self-healing',
   'quorate-auto-disarm',

@@ -106,6 +106,12 @@ export const quorateFlags = {
     WORKS,
     "Memory of this member, such as 512MiB, which sizes its caches and buffers. Default: the cgroup's limit, else the machine's memory.",
   ),
+  'quorate-limits-file': row(
+    'string',
+    '',
+    WORKS,
+    'File with limits of the keys and bytes below prefixes, and of the requests per second of clients. It is reloaded when it changes.',
+  ),
   'quorate-root-password-file': row(
     'string',
     '',

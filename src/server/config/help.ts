@@ -18,14 +18,23 @@ const COMMANDS = `  etcd audit
   etcd decrypt
     Decrypt a full snapshot of an archive, or files that an encrypted member set aside.
 
+  etcd du
+    Show the space that prefixes and keys take.
+
   etcd gateway
     Forward TCP connections to the members of a cluster.
+
+  etcd get, put, del, watch
+    Read, write, delete and watch keys, as etcdctl does.
 
   etcd grpc-proxy
     Serve the API in front of a cluster, with shared watches and cached reads.
 
   etcd health
     Check whether members serve clients.
+
+  etcd history
+    Show the revisions of a key, and who made them.
 
   etcd leave
     Remove a member from its cluster gracefully.
@@ -35,6 +44,12 @@ const COMMANDS = `  etcd audit
 
   etcd status
     Show the members of a cluster, their health and their automatic actions.
+
+  etcd top
+    Show the busiest clients, prefixes and keys of a cluster.
+
+  etcd undelete
+    Bring deleted keys back, from history or an archive.
 
   etcd verify
     Check the data directory of a stopped member.

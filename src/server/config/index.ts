@@ -14,7 +14,8 @@ export {
   newClusterProblem,
   urlInequality,
 } from './new-cluster.js'
-export { MEMORY_BYTES_MIN } from './memory-limit.js'
+export { MEMORY_BYTES_MIN, parseSize } from './memory-limit.js'
+export { parseYaml } from './yaml-document.js'
 export { BUILD_LINES, SERVER_VERSION } from './help.js'
 export { suggestionFor } from './suggestion.js'
 export { UNKNOWN_PLATFORM, loadConfig } from './load-config.js'

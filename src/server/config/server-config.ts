@@ -192,6 +192,8 @@ export interface ServerConfig {
   readonly etcdDatabaseMs: number | 'auto'
   /** File with the password of root; empty leaves authentication alone. */
   readonly rootPasswordFile: string
+  /** File with the limits by prefix and client; empty for none. */
+  readonly limitsFile: string
 
   /** Longest time between two commits of the store. */
   readonly backendBatchIntervalMs: number

@@ -28,8 +28,11 @@ const OCTAL: ScalarTag = {
   },
 }
 
-/** Parses a file: maps as `Map`, integers as bigint; null for an empty file. */
-export const parseYaml = (bytes: Uint8Array): Parsed<unknown> => {
+/**
+ * Parses a file: maps as `Map`, integers as bigint; null for an empty file. `isStrict` refuses what etcd drops in
+ * silence: repeated keys, and further documents.
+ */
+export const parseYaml = (bytes: Uint8Array, { isStrict = false } = {}): Parsed<unknown> => {
   const failure = (why: string) => failed(`error converting YAML to JSON: ${why}`)
   const text = decodeYaml(bytes)
   if (!text.ok) return failure(`yaml: ${text.error}`)
@@ -37,7 +40,7 @@ export const parseYaml = (bytes: Uint8Array): Parsed<unknown> => {
     const documents = parseAllDocuments(text.value, {
       version: '1.1',
       intAsBigInt: true,
-      uniqueKeys: false,
+      uniqueKeys: isStrict,
       logLevel: 'silent',
       customTags: (tags) => [
         OCTAL,
@@ -48,7 +51,8 @@ export const parseYaml = (bytes: Uint8Array): Parsed<unknown> => {
     })
     const document = Array.isArray(documents) ? documents[0] : undefined
     if (document === undefined) return parsed(null)
-    const why = documentProblem(document)
+    const hasMore = isStrict && documents.slice(1).some((other) => other.toJS({ maxAliasCount: ALIASES_MAX }) !== null)
+    const why = documentProblem(document) ?? (hasMore ? 'more than one document' : undefined)
     if (why !== undefined) return failure(`yaml: ${why}`)
     const content: unknown = document.toJS({ mapAsMap: true, maxAliasCount: ALIASES_MAX })
     const unfit = jsonProblem(content)

@@ -113,7 +113,7 @@ export interface FlagOptions {
   /** Whether --auto-compaction-retention is a duration (periodic; hours if it has no unit) or a number of revisions (revision). Default: `periodic`. */
   readonly autoCompactionMode?: string | undefined
   /** Phase of the removal of the v2 store; any value means write-only. Default: `write-only`. */
-  readonly v2Deprecation?: 'not-yet' | 'write-only' | 'write-only-skip-check' | 'write-only-drop-data' | 'gone' | undefined
+  readonly v2Deprecation?: 'write-only' | 'write-only-skip-check' | 'write-only-drop-data' | 'gone' | undefined
   /** Maximum number of learners in the cluster. Default: `1`. */
   readonly maxLearners?: number | undefined
   /** Certificate of the client port. */
@@ -246,6 +246,8 @@ export interface FlagOptions {
   readonly quorateAutoDisarm?: boolean | undefined
   /** Memory of this member, such as 512MiB, which sizes its caches and buffers. Default: the cgroup's limit, else the machine's memory. */
   readonly quorateMemoryLimit?: number | string | undefined
+  /** File with limits of the keys and bytes below prefixes, and of the requests per second of clients. It is reloaded when it changes. */
+  readonly quorateLimitsFile?: string | undefined
   /** Create the user root with the password in this file and enable authentication, if the cluster never had a user. */
   readonly quorateRootPasswordFile?: string | undefined
   /** Create a new cluster of only this member from its existing data. Default: `false`. */

@@ -67,8 +67,8 @@ export class AuditedInvoker extends Invoker {
     super.invoke(endpoint, request, sizeBytes, call)
   }
 
-  override answered(call: InvokedUnary, response: unknown, status: Status | undefined): void {
-    super.answered(call, response, status)
+  override answered(endpoint: UnaryEndpoint, call: InvokedUnary, response: unknown, status: Status | undefined): void {
+    super.answered(endpoint, call, response, status)
     this.#finish(call, response, status)
   }
 

@@ -1,7 +1,16 @@
 // Describes a request for its line: kind, keys and other fields. Only the fields named here are ever read, so that no
 // value, password or token can reach the log, also from a request that is added later.
 
-import { EMPTY_BYTES, type LeaseId, NO_LEASE, bytesOfKey, hexId, keyOf, type Key } from '../../base/index.js'
+import {
+  EMPTY_BYTES,
+  type LeaseId,
+  NO_LEASE,
+  bytesOfKey,
+  hexId,
+  keyOf,
+  type Key,
+  prefixEndBytes,
+} from '../../base/index.js'
 import type { MethodInfo } from '../../env/index.js'
 import {
   type AccessVisitor,
@@ -9,6 +18,7 @@ import {
   authpb,
   etcdserverpb as pb,
   hexLease,
+  quoratepb,
   requestKindOf,
   v3electionpb,
   v3lockpb,
@@ -25,9 +35,9 @@ const each = <Name extends ClientMethod>(kind: AuditKind, ...names: Name[]) =>
 /** Kind of each method. All other methods of the Auth service are `auth`. */
 const KINDS: Readonly<Record<Exclude<ClientMethod, AuthMethod> | 'AuthStatus', AuditKind>> = {
   ...each('write', 'Put', 'DeleteRange', 'Txn', 'LeaseRevoke', 'Lock', 'Unlock', 'Campaign', 'Proclaim', 'Resign'),
-  ...each('read', 'Range', 'RangeStream', 'Watch', 'Leader', 'Observe'),
+  ...each('read', 'Range', 'RangeStream', 'Watch', 'Leader', 'Observe', 'Usage', 'Keys', 'History'),
   ...each('lease', 'LeaseGrant', 'LeaseKeepAlive', 'LeaseTimeToLive', 'LeaseLeases'),
-  ...each('status', 'Status', 'MemberList', 'AuthStatus'),
+  ...each('status', 'Status', 'MemberList', 'AuthStatus', 'Activity'),
   ...each('admin', 'Compact', 'Alarm', 'Defragment', 'Hash', 'HashKV', 'Snapshot', 'MoveLeader', 'Downgrade'),
   ...each('admin', 'MemberAdd', 'MemberRemove', 'MemberUpdate', 'MemberPromote'),
 }
@@ -81,6 +91,7 @@ const row = <Req>(Message: new () => Req, describe: Describe<Req>): [unknown, De
 const lease: Describe<{ id: LeaseId }> = (s, { id }) => s.lease(id)
 const account: Describe<{ name: string }> = (s, { name }) => s.with('account', name)
 const role: Describe<{ role: string }> = (s, { role }) => s.with('role', role)
+const prefixed: Describe<{ prefix: Uint8Array }> = (s, { prefix }) => s.range('get', prefix, prefixEndBytes(prefix))
 const queued: Describe<{ name: Uint8Array; lease: LeaseId }> = (s, { name, lease }) => s.queue(name).lease(lease)
 
 const nameIn = (names: Readonly<Record<string, number>>, value: number): string =>
@@ -100,6 +111,9 @@ const ROWS = new Map([
   row(pb.WatchCreateRequest, (s, r) =>
     s.range('watch', r.key, r.rangeEnd).with('atRevision', r.startRevision || undefined),
   ),
+  row(quoratepb.UsageRequest, prefixed),
+  row(quoratepb.KeysRequest, prefixed),
+  row(quoratepb.HistoryRequest, (s, r) => s.range('get', r.key)),
   row(pb.CompactionRequest, (s, r) => s.with('atRevision', r.revision)),
   row(pb.LeaseGrantRequest, (s, r) => s.lease(r.id).with('ttl', r.ttl)),
   row(pb.LeaseRevokeRequest, lease),

@@ -155,6 +155,11 @@ export class Family<C extends Cell> implements FamilyDescription {
     return cell
   }
 
+  clear(): void {
+    this.#cells.clear()
+    this.#order = undefined
+  }
+
   cells(): Iterable<C> {
     return this.#cells.values()
   }

@@ -79,6 +79,21 @@ export class MetricsRegistry implements LabelledMetrics {
     this.#family(name, help, 'counter', []).cell().read = read
   }
 
+  /** Adds a metric whose series come and go: `read` returns the label values and the value of each. */
+  seriesFrom(
+    name: string,
+    help: string,
+    type: 'counter' | 'gauge',
+    labels: readonly string[],
+    read: () => readonly (readonly [values: readonly string[], value: number])[],
+  ): void {
+    const family = this.#family(name, help, type, labels)
+    this.beforeRender(() => {
+      family.clear()
+      for (const [values, value] of read()) family.cell(...values).read = () => value
+    })
+  }
+
   /** Adds a summary that reads its quantiles, 0..1, from `source` when metrics are collected. */
   summaryFrom(name: string, help: string, shares: readonly number[], source: SummarySource): void {
     this.#family(name, help, 'summary', [], shares).cell().source = source

@@ -27,7 +27,7 @@ export class SimClient {
   readonly #clock: Clock
 
   constructor(services: readonly Service[], clock: Clock) {
-    const own = services.filter(({ name }) => name.startsWith('etcdserverpb.'))
+    const own = services.filter(({ name }) => /^(etcdserverpb|quoratepb)\./.test(name))
     this.#methods = new Map(own.flatMap(({ methods }) => methods.map((method) => [method.name, method])))
     this.#clock = clock
   }

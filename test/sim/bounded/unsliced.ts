@@ -3,7 +3,8 @@ import { TxnExecutor } from '#src/core/apply/txn.js'
 import { Lessor } from '#src/core/lease/index.js'
 import { BackgroundRunner } from '#src/core/mvcc/background.js'
 import { BlockingReads } from '#src/core/mvcc/blocking-reads.js'
-import { type Steps, WatchHub } from '#src/core/mvcc/index.js'
+import { IndexReader, type Steps, WatchHub } from '#src/core/mvcc/index.js'
+import { PrefixMeters } from '#src/core/mvcc/prefix-meters.js'
 import { RangeRead } from '#src/core/mvcc/range-read.js'
 import { RevisionView } from '#src/core/mvcc/revision-view.js'
 import { WriteTxn } from '#src/core/mvcc/write-txn.js'
@@ -47,6 +48,9 @@ export const UNSLICED: Readonly<Record<string, readonly [Kind, () => () => void]
   'lists the leases at once': ['list of leases', unsliced(Lessor.prototype, 'listSteps')],
   'measures a range at once': ['read-only transaction', unsliced(RangeRead.prototype, 'countSteps')],
   'ranks a range at once': ['best of a list', unsliced(RangeRead.prototype, 'selectSteps')],
+  'sums up the space at once': ['space by prefix', unsliced(IndexReader.prototype, 'usageSteps')],
+  'searches the index at once': ['search for gone keys', unsliced(IndexReader.prototype, 'keysSteps')],
+  'counts a prefix at once': ['count for a new limit', unsliced(PrefixMeters.prototype, 'countSteps')],
   'compacts at once': ['compaction', withArgument(BackgroundRunner.prototype, 'run', withoutPauses)],
   'sends a huge revision at once': ['watched delete', withArgument(WatchHub.prototype, 'catchUp', () => Infinity)],
   'reads cold rows with blocking calls': ['list', () => replace(BlockingReads.prototype, 'begin', () => () => 0)],

@@ -1,11 +1,12 @@
 // One member with a large store on a slow disk, and the huge requests that clients can send it.
 import { type CompareFields, make, op, request, txnRequest } from '#src/core/apply/testing.js'
-import type { LeaseId } from '#src/base/index.js'
+import type { Key, LeaseId } from '#src/base/index.js'
 import { type SeededRandom, seededRandom } from '#src/base/testing.js'
 import { MEMBER } from '#src/env/index.js'
 import { type ClusterNode, SimCluster } from '#src/member/testing-cluster.js'
-import { etcdserverpb as pb } from '#src/proto/index.js'
-import { HealthState, createServices, peerQueryService } from '#src/api/grpc/index.js'
+import { etcdserverpb as pb, quoratepb } from '#src/proto/index.js'
+import { HealthState, createServices, inspectService, peerQueryService } from '#src/api/grpc/index.js'
+import { CallSamples, activityReporter } from '#src/telemetry/activity/index.js'
 import { type OpenStream, SimClient } from './client.js'
 import { Meter } from './meter.js'
 import { SlowDisk } from './slow-disk.js'
@@ -55,10 +56,15 @@ export class World {
     const parsePeerUrls = (): never => {
       throw new Error('no member is added')
     }
-    world.#client = new SimClient(
-      createServices({ member, clock, health: new HealthState(), parsePeerUrls, ...limits }),
+    const activity = activityReporter({
       clock,
-    )
+      samples: new CallSamples(clock, seededRandom(seed)),
+      lagSteps: (visit) => member.watches.hub.lagSteps(visit),
+      memory: () => [],
+      limits: () => [],
+    })
+    const services = createServices({ member, clock, health: new HealthState(), parsePeerUrls, ...limits })
+    world.#client = new SimClient([...services, inspectService(member, activity)], clock)
     await world.#write([request.grant(RENEWED_LEASE, 1e6)])
     return world
   }
@@ -155,8 +161,18 @@ export class World {
       }
       await this.#client.call('Put', make(pb.PutRequest, { key: 'hot' }))
       await this.#wait(stream, () => stream.messages === 1.5 * SIZES.watchers)
+      await this.#client.call('Activity', new quoratepb.ActivityRequest())
       stream.handler.onCancel('canceled')
       for (let i = 0; i < 100; i++) await this.cluster.clock.yieldTurn()
+    },
+    'space by prefix': () => this.#client.call('Usage', Object.assign(new quoratepb.UsageRequest(), { depth: 3 })),
+    'search for gone keys': () =>
+      this.#client.call('Keys', Object.assign(new quoratepb.KeysRequest(), { deletedOnly: true, limit: 1000 })),
+    'count for a new limit': async () => {
+      const { store } = this.#node.state
+      store.meterPrefixes([])
+      const [meter] = store.meterPrefixes(['k/' as Key]).values()
+      while (meter!.uncounted !== meter!.end) await this.cluster.clock.yieldTurn()
     },
     hash: () => this.#client.call('HashKV', new pb.HashKVRequest()),
     compaction: () => {

@@ -4,7 +4,7 @@
 // notices, and after `onWork` calls `catchUp` in a loop that yields between its calls.
 // No call does work that grows with the number of watchers or the size of a revision (chores.ts).
 
-import { invariant } from '../../../base/index.js'
+import { type Key, invariant } from '../../../base/index.js'
 import type { Random } from '../../../env/index.js'
 import { DEFAULT_CATCH_UP_LIMITS } from './catch-up.js'
 import type { WatchRecheck } from './create.js'
@@ -14,6 +14,7 @@ import type { etcdserverpb } from '../../../proto/index.js'
 import { type RegistryLimits, WatcherRegistry } from './registry.js'
 import type { Change, WatchSource } from './source.js'
 import { HubStream, type WatchSink } from './stream.js'
+import { WatcherState } from './watcher.js'
 
 export type WatchHubLimits = RegistryLimits
 
@@ -46,6 +47,16 @@ export interface WatchHubOptions {
   readonly limits?: Partial<WatchHubLimits>
 }
 
+/** The watchers of one stream. */
+export interface StreamLag {
+  readonly sink: WatchSink
+  readonly watchers: number
+  /** Start of the range of the watcher that lags most, and the revisions that it has not been sent. */
+  readonly key: Key
+  readonly lag: number
+}
+
+const LAG_STEP = 512
 const MIN_PROGRESS_INTERVAL_MS = 100
 const JITTER_STEPS = 1 << 20
 /** Cost of the first check of a user, which unites the permissions of the user's roles. */
@@ -95,6 +106,23 @@ export class WatchHub {
   /** Bytes that wait for clients, in all streams and in the hub. */
   get backlogBytes(): number {
     return this.#registry.backlog.bytes
+  }
+
+  /** Visits the streams that have a watcher, with pauses. */
+  *lagSteps(visit: (stream: StreamLag) => void): Generator<undefined, void, undefined> {
+    let visited = 0
+    for (const stream of this.#registry.streams) {
+      const found = { sink: stream.sink, watchers: 0, key: '' as Key, lag: -1 }
+      for (const { state, range, nextRevision } of stream.watchers) {
+        if (++visited % LAG_STEP === 0) yield
+        if (state === WatcherState.compacted || state === WatcherState.closed) continue
+        const lag = state === WatcherState.synced ? 0 : Math.max(0, this.revision + 1 - nextRevision)
+        found.watchers++
+        if (lag > found.lag) [found.key, found.lag] = [range.lo, lag]
+      }
+      if (found.watchers > 0) visit(found)
+      if (++visited % LAG_STEP === 0) yield
+    }
   }
 
   /** Opens a stream for one Watch call. `nowMs` is monotonic and starts the timer of its progress notices. */

@@ -1,3 +1,3 @@
-export { WatchHub } from './hub.js'
+export { type StreamLag, WatchHub } from './hub.js'
 export { type ChangedKey, COLD, type HistoryReader, type WatchSource } from './source.js'
 export type { HubStream, WatchSink } from './stream.js'

@@ -1,6 +1,7 @@
 // One Watch call: its watchers, their ids, and its responses.
 
 import { invariant } from '../../../base/index.js'
+import type { Caller, ServerCall } from '../../../env/index.js'
 import { SMALL_BYTES } from './backlog.js'
 import { type Chore, UNITS_PER_EVENT } from './chores.js'
 import { CANCEL_REASON, checkCreate, goErrorText, type WatchPermission, type WatchRecheck } from './create.js'
@@ -11,6 +12,8 @@ import { type EventStream, Watcher, WatcherState } from './watcher.js'
 
 /** Receiver of a stream's responses. */
 export interface WatchSink {
+  /** The call and its latest caller, for reports. */
+  readonly owner?: { readonly call: ServerCall; readonly caller: Caller }
   /**
    * Queues one response, in order; never loses one while the stream is open. The record is frozen, since streams may
    * share it. False: the response is accepted, but the client is behind; `HubStream.drained` is called when it has
@@ -50,12 +53,12 @@ const NO_WATCH = -1n
 const THROTTLED_TURNS = 3
 
 export class HubStream implements EventStream {
+  readonly sink: WatchSink
   readonly parked = new Set<Watcher>()
   syncedCount = 0
   unpulledBytes = 0
   largeCount = 0
   readonly #host: StreamHost
-  readonly #sink: WatchSink
   readonly #progressPeriodMs: number
   readonly #watchers = new Map<bigint, Watcher>()
   /** Watchers whose start was in the future when it was last checked. */
@@ -77,7 +80,7 @@ export class HubStream implements EventStream {
   /** Called by `WatchHub.openStream`. */
   constructor(host: StreamHost, sink: WatchSink, nowMs: number, progressPeriodMs: number) {
     this.#host = host
-    this.#sink = sink
+    this.sink = sink
     this.#progressPeriodMs = progressPeriodMs
     this.#nextProgressMs = nowMs + progressPeriodMs
   }
@@ -331,14 +334,14 @@ export class HubStream implements EventStream {
     this.#controlWhileFull++
     if (this.#controlWhileFull > this.#host.limits.controlWhileFullMax) {
       this.close()
-      this.#sink.onOverflow()
+      this.sink.onOverflow()
     }
   }
 
   #send(response: etcdserverpb.WatchResponse): void {
     if (this.#closed) return
     this.#headerRevision = Math.max(this.#headerRevision, response.header!.revision)
-    if (!this.#sink.send(response)) this.#full = true
+    if (!this.sink.send(response)) this.#full = true
     if (!this.#countHeld() || this.#isThrottled) return
     this.#isThrottled = true
     this.#host.throttled.set(this, THROTTLED_TURNS)
@@ -348,7 +351,7 @@ export class HubStream implements EventStream {
   /** Updates the stream's share of the backlog; true when it must not grow. */
   #countHeld(): boolean {
     const { backlog } = this.#host
-    const heldBytes = this.#closed ? 0 : Math.max(0, this.#sink.bufferedBytes - this.unpulledBytes)
+    const heldBytes = this.#closed ? 0 : Math.max(0, this.sink.bufferedBytes - this.unpulledBytes)
     backlog.bytes += heldBytes - this.#heldBytes
     this.#heldBytes = heldBytes
     return heldBytes > SMALL_BYTES && backlog.isFull

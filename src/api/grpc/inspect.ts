@@ -1,0 +1,75 @@
+// quoratepb.Inspect: sizes, keys and revisions from the key index, and the member's activity.
+
+import {
+  type Caller,
+  Code,
+  type Service,
+  type Status,
+  type UnaryCall,
+  type UnaryMethod,
+  unaryMethod,
+} from '../../env/index.js'
+import type { Headed, MemberApi, ReportActivity, ResultWaiter } from '../../member/index.js'
+import { quoratepb } from '../../proto/index.js'
+import { errors } from './error-catalogue.js'
+import { ReadCall } from './responses.js'
+
+const { InspectService } = quoratepb
+const { methods } = InspectService
+
+const LIMIT_DEFAULT = 20
+const LIMIT_MAX = 1000
+const DEPTH_MAX = 16
+const TOO_DEEP: Status = { code: Code.invalidArgument, message: `etcdserver: depth is above ${DEPTH_MAX}` }
+
+type Read<Req, Res> = (request: Req, caller: Caller, waiter: ResultWaiter<Res>) => void
+
+export function inspectService(member: MemberApi, reportActivity: ReportActivity): Service {
+  const { inspection } = member
+  const read =
+    <Req extends InspectRequest, Res extends Headed>(run: Read<Req, Res>): UnaryMethod<Req, Res>['handle'] =>
+    (request, call, caller) => {
+      const refusal = validate(request)
+      if (refusal !== undefined) return call.fail(refusal)
+      new InspectCall(member, request, call, caller, run).start(request.serializable ?? true)
+    }
+  return {
+    name: InspectService.name,
+    methods: [
+      unaryMethod({ ...methods.usage, handle: read(inspection.usage.bind(inspection)) }),
+      unaryMethod({ ...methods.keys, handle: read(inspection.keys.bind(inspection)) }),
+      unaryMethod({ ...methods.history, handle: read(inspection.history.bind(inspection)) }),
+      unaryMethod({
+        ...methods.activity,
+        handle: read((request, caller, waiter) => inspection.activity(request, caller, waiter, reportActivity)),
+      }),
+    ],
+  }
+}
+
+interface InspectRequest {
+  limit: number
+  readonly depth?: number
+  readonly key?: Uint8Array
+  readonly serializable?: boolean
+}
+
+/** Also replaces the limit by the one that applies. */
+function validate(request: InspectRequest): Status | undefined {
+  request.limit = Math.min(request.limit || LIMIT_DEFAULT, LIMIT_MAX)
+  if (request.key?.length === 0) return errors.emptyKey
+  return (request.depth ?? 0) > DEPTH_MAX ? TOO_DEEP : undefined
+}
+
+class InspectCall<Req, Res extends Headed> extends ReadCall<Req, Res> {
+  readonly #run: Read<Req, Res>
+
+  constructor(member: MemberApi, request: Req, call: UnaryCall<Res>, caller: Caller, run: Read<Req, Res>) {
+    super(member, request, call, caller)
+    this.#run = run
+  }
+
+  protected override read(): void {
+    this.#run(this.request, this.caller, this)
+  }
+}

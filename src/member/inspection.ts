@@ -1,0 +1,125 @@
+// Reads of the key index for the Inspect service: sliced, at one revision, and only of keys that the caller may read.
+
+import { type Key, NO_LEASE, keyOf, prefixEnd } from '../base/index.js'
+import type { Permissions } from '../core/auth/index.js'
+import type { Lessor } from '../core/lease/index.js'
+import { type KeyInterval, type PinnedView, type Steps, type Store, UsageReport } from '../core/mvcc/index.js'
+import { headerAt } from '../core/apply/index.js'
+import type { Caller, Status } from '../env/index.js'
+import { errors, type quoratepb } from '../proto/index.js'
+import type { Headed, InspectionApi, ReportActivity, ResultWaiter } from './api.js'
+import { READ_FAILURES } from './response-reader.js'
+
+/** Sliced calls that may run at once; further ones get "too many requests". */
+const RUNNING_MAX = 16
+/** The empty key is no key: a restore stores it to raise the revision. */
+const FIRST_KEY = '\0' as Key
+
+export interface InspectionParts {
+  readonly store: Store
+  readonly lessor: Pick<Lessor, 'leaseOf'>
+  readonly permissions: Pick<Permissions, 'checkRead' | 'readableParts'>
+}
+
+/** A walk through the readable part of a prefix. */
+interface Walk {
+  readonly view: PinnedView
+  readonly prefix: Key
+  readonly intervals: readonly KeyInterval[]
+  readonly isPartial: boolean
+}
+
+export class Inspection implements InspectionApi {
+  readonly #parts: InspectionParts
+  #running = 0
+
+  constructor(parts: InspectionParts) {
+    this.#parts = parts
+  }
+
+  usage(request: quoratepb.UsageRequest, caller: Caller, waiter: ResultWaiter<quoratepb.UsageResponse>): void {
+    this.#walk(request, caller, waiter, function* ({ view, prefix, intervals, isPartial }) {
+      const report = new UsageReport(prefix, request.depth, request.limit)
+      yield* view.index().usageSteps(intervals, report)
+      return Object.assign(report.end(), { partial: isPartial })
+    })
+  }
+
+  keys(request: quoratepb.KeysRequest, caller: Caller, waiter: ResultWaiter<quoratepb.KeysResponse>): void {
+    const { lessor } = this.#parts
+    const { limit, folded, deleted, deletedOnly } = request
+    const from = keyOf(request.from)
+    this.#walk(request, caller, waiter, function* ({ view, prefix, intervals }) {
+      const rest = intervals.map(({ lo, hi }) => ({ lo: lo < from ? from : lo, hi }))
+      const page = yield* view.index().keysSteps(rest, { prefix, limit, folded, deleted, deletedOnly })
+      for (const entry of page.entries)
+        entry.lease = entry.isPrefix || entry.deleted ? NO_LEASE : lessor.leaseOf(keyOf(entry.key))
+      page.compactRevision = view.compactRevision
+      return page
+    })
+  }
+
+  history(request: quoratepb.HistoryRequest, caller: Caller, waiter: ResultWaiter<quoratepb.HistoryResponse>): void {
+    const { store } = this.#parts
+    const refusal = this.#check(request, caller)
+    if (refusal !== undefined) return waiter.onFailed(refusal)
+    const { revision, compactRevision } = store
+    const newest = request.revision > 0 ? request.revision : revision
+    const response = store.index().history(keyOf(request.key), newest, request.limit, compactRevision)
+    waiter.onResult(Object.assign(response, { header: headerAt(revision), compactRevision }))
+  }
+
+  activity(
+    request: quoratepb.ActivityRequest,
+    caller: Caller,
+    waiter: ResultWaiter<quoratepb.ActivityResponse>,
+    report: ReportActivity,
+  ): void {
+    const refusal = this.#check(request, caller)
+    if (refusal === undefined) this.#run(waiter, () => report(request))
+    else waiter.onFailed(refusal)
+  }
+
+  #check(request: object, caller: Caller): Status | undefined {
+    const { store, permissions } = this.#parts
+    return store.isClosed ? errors.stopped : permissions.checkRead(caller, request)
+  }
+
+  #walk<Response extends Headed>(
+    request: { readonly prefix: Uint8Array },
+    caller: Caller,
+    waiter: ResultWaiter<Response>,
+    steps: (walk: Walk) => Steps<Response>,
+  ): void {
+    const refusal = this.#check(request, caller)
+    if (refusal !== undefined) return waiter.onFailed(refusal)
+    const prefix = keyOf(request.prefix)
+    const whole = { lo: prefix || FIRST_KEY, hi: prefixEnd(prefix) }
+    const intervals = this.#parts.permissions.readableParts(caller, whole)
+    const [first] = intervals
+    if (first === undefined) return waiter.onFailed(errors.permissionDenied)
+    const isPartial = first.lo !== whole.lo || first.hi !== whole.hi
+    this.#run(waiter, (view) => steps({ view, prefix, intervals, isPartial }))
+  }
+
+  #run<Response extends Headed>(waiter: ResultWaiter<Response>, steps: (view: PinnedView) => Steps<Response>): void {
+    const { store } = this.#parts
+    if (this.#running >= RUNNING_MAX) return waiter.onFailed(errors.tooManyRequests)
+    this.#running++
+    const view = store.pin(store.revision, {
+      get canceled() {
+        return waiter.call?.canceled === true
+      },
+      onRevoked: (cause) => {
+        this.#running--
+        waiter.onFailed(READ_FAILURES[cause])
+      },
+    })
+    view.run(steps(view), (response) => {
+      this.#running--
+      view.release()
+      response.header = headerAt(view.revision)
+      waiter.onResult(response)
+    })
+  }
+}

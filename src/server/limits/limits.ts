@@ -1,0 +1,189 @@
+// The limits of --quorate-limits-file: reloads the file, and reports limits that are exceeded in the log and in metrics.
+// Metrics name only rules, because the metrics port must not reveal keys.
+
+import { type Parsed, equalBytes, errorText, failed, parsed } from '../../base/index.js'
+import type { Steps } from '../../core/mvcc/index.js'
+import type { CallLimiter, Clock, FileSystem, Logger, Status, Timer } from '../../env/index.js'
+import { type etcdserverpb, quoratepb } from '../../proto/index.js'
+import type { MetricsRegistry } from '../../telemetry/metrics/index.js'
+import { ClientLimits } from './client-limits.js'
+import type { Limit } from './limit.js'
+import { type MeteredStore, PrefixLimits } from './prefix-limits.js'
+import { FILE_BYTES_MAX, type Rules, parseRules } from './rules.js'
+
+export const CHECK_EVERY_MS = 1000
+/** Time between two warnings of one limit. */
+const WARN_EVERY_MS = 60_000
+
+export interface LimitsEnvironment {
+  readonly fs: Pick<FileSystem, 'open'>
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly metrics: MetricsRegistry
+}
+
+export class Limits {
+  readonly #path: string
+  readonly #env: LimitsEnvironment
+  #rules: Rules
+  /** Content or error of the last read, and of the last one that was acted on. */
+  #seen: Parsed<Uint8Array>
+  #handled: Parsed<Uint8Array>
+  #isValid = true
+  #isReading = false
+  #store: MeteredStore | undefined
+  #prefixes: PrefixLimits | undefined
+  #clients: ClientLimits
+  /** For each limit, the time of the last warning of each level, and the refusals that were reported. */
+  readonly #warned = new WeakMap<Limit, { soft: number; hard: number; refused: number }>()
+  #timer: Timer | undefined
+
+  private constructor(path: string, env: LimitsEnvironment, content: Parsed<Uint8Array>, rules: Rules) {
+    this.#path = path
+    this.#env = env
+    this.#seen = this.#handled = content
+    this.#rules = rules
+    this.#clients = new ClientLimits(env.clock, [])
+  }
+
+  /** Reads the file for the first time. Its rules take effect with `open`. */
+  static async read(path: string, env: LimitsEnvironment): Promise<Parsed<Limits>> {
+    const content = await readFile(env.fs, path)
+    const rules = content.ok ? parseRules(content.value) : content
+    return rules.ok ? parsed(new Limits(path, env, content, rules.value)) : rules
+  }
+
+  open(store: MeteredStore): void {
+    this.#store = store
+    this.#apply(this.#rules)
+    this.#addMetrics()
+    this.#timer = this.#env.clock.every(CHECK_EVERY_MS, () => {
+      this.#clients.measure()
+      this.#warn()
+      if (!this.#isReading) void this.#reload()
+    })
+  }
+
+  close(): void {
+    this.#timer?.cancel()
+    this.#store = undefined
+  }
+
+  readonly limiter: CallLimiter = (method, request, call, caller) => this.#clients.check(method, request, call, caller)
+
+  /** See `PrefixLimits.admit`. */
+  admit(request: etcdserverpb.InternalRaftRequest): Steps<Status | undefined> | undefined {
+    return this.#prefixes?.admit(request)
+  }
+
+  states(): quoratepb.LimitState[] {
+    const shown = (level: number): number => (level === Infinity ? -1 : level)
+    return this.#limits.map(({ rule, resource, levels, used, refused }) => {
+      const amounts = { used: used(), soft: shown(levels.soft), hard: shown(levels.hard), refused }
+      return Object.assign(new quoratepb.LimitState(), { rule, resource }, amounts)
+    })
+  }
+
+  get #limits(): readonly Limit[] {
+    return [...(this.#prefixes?.limits ?? []), ...this.#clients.limits]
+  }
+
+  /** Acts on a content only when two reads in a row have it, since editors write files in several steps. */
+  async #reload(): Promise<void> {
+    const { fs, logger } = this.#env
+    this.#isReading = true
+    const content = await readFile(fs, this.#path)
+    this.#isReading = false
+    const isSteady = isSame(content, this.#seen)
+    this.#seen = content
+    if (!isSteady || isSame(content, this.#handled) || this.#store === undefined) return
+    this.#handled = content
+    const rules = content.ok ? parseRules(content.value) : content
+    this.#isValid = rules.ok
+    if (rules.ok) this.#apply(rules.value)
+    else logger.error('failed to reload the limits; the previous ones stay', { path: this.#path, error: rules.error })
+  }
+
+  #apply(rules: Rules): void {
+    const { clock, logger } = this.#env
+    const before = new Map(this.#limits.map((limit) => [`${limit.rule} ${limit.resource}`, limit.refused]))
+    this.#rules = rules
+    this.#prefixes = new PrefixLimits(this.#store!, rules.prefixes)
+    this.#clients = new ClientLimits(clock, rules.clients)
+    for (const limit of this.#limits) {
+      limit.refused = before.get(`${limit.rule} ${limit.resource}`) ?? 0
+      this.#warned.set(limit, { soft: -Infinity, hard: -Infinity, refused: limit.refused })
+    }
+    logger.info('loaded the limits', { path: this.#path, rules: rules.prefixes.length + rules.clients.length })
+  }
+
+  #warn(): void {
+    const { clock, logger } = this.#env
+    const nowMs = clock.monotonicMs()
+    for (const limit of this.#limits) {
+      const { rule, resource, levels, refused } = limit
+      const warned = this.#warned.get(limit)!
+      const used = limit.used()
+      const level = refused > warned.refused ? 'hard' : used > levels.soft ? 'soft' : undefined
+      if (level === undefined || nowMs - warned[level] < WARN_EVERY_MS) continue
+      const client = this.#clients.busiestOf(limit)
+      const fields = { rule, resource, used, limit: levels[level], ...(client && { client }) }
+      if (level === 'soft') logger.warn('a soft limit is exceeded', fields)
+      else logger.warn('a hard limit refuses requests', { ...fields, refused: refused - warned.refused })
+      Object.assign(warned, { [level]: nowMs, refused })
+    }
+  }
+
+  #addMetrics(): void {
+    const { metrics } = this.#env
+    const labels = ['rule', 'resource']
+    const each = (read: (limit: Limit) => number) => () =>
+      this.#limits
+        .map((limit) => [[limit.rule, limit.resource], read(limit)] as const)
+        .filter(([, value]) => value < Infinity)
+    const valid = '0 if the limits file cannot be read or is wrong, so that earlier limits still apply.'
+    metrics.gaugeFrom('quorate_limits_file_valid', valid, () => Number(this.#isValid))
+    const used = 'Live keys or bytes below the prefix of a rule, or the requests per second of its busiest client.'
+    metrics.seriesFrom(
+      'quorate_limit_used',
+      used,
+      'gauge',
+      labels,
+      each((limit) => limit.used()),
+    )
+    metrics.seriesFrom(
+      'quorate_limit_soft',
+      'Amount above which a limit warns.',
+      'gauge',
+      labels,
+      each(({ levels }) => levels.soft),
+    )
+    metrics.seriesFrom(
+      'quorate_limit_hard',
+      'Amount above which a limit refuses.',
+      'gauge',
+      labels,
+      each(({ levels }) => levels.hard),
+    )
+    metrics.seriesFrom(
+      'quorate_limit_refused_total',
+      'Requests that a limit has refused.',
+      'counter',
+      labels,
+      each(({ refused }) => refused),
+    )
+  }
+}
+
+/** Reads one byte more than a valid file has. */
+async function readFile(fs: LimitsEnvironment['fs'], path: string): Promise<Parsed<Uint8Array>> {
+  try {
+    const file = await fs.open(path, 'read')
+    return parsed(await file.read(0, FILE_BYTES_MAX + 1).finally(() => file.close()))
+  } catch (error) {
+    return failed(errorText(error))
+  }
+}
+
+const isSame = (a: Parsed<Uint8Array>, b: Parsed<Uint8Array>): boolean =>
+  a.ok && b.ok ? equalBytes(a.value, b.value) : !a.ok && !b.ok && a.error === b.error

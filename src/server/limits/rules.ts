@@ -1,0 +1,123 @@
+// Parses the file of --quorate-limits-file: YAML that maps the name of each rule to its fields.
+//
+//   events:                                      operator:
+//     prefix: /registry/events/                    user: operator
+//     bytes: { soft: 400MiB, hard: 500MiB }        requests-per-second: { hard: 200 }
+
+import { type Key, type Parsed, failed, keyOf, nearestName, parsed, quote } from '../../base/index.js'
+import type { ClientName } from '../../telemetry/activity/index.js'
+import { parseSize, parseYaml } from '../config/index.js'
+
+/** The file is parsed in one turn. */
+export const FILE_BYTES_MAX = 32 * 1024
+/** Every call is compared with each rule for clients. */
+export const CLIENT_RULES_MAX = 64
+export const RATE = 'requests-per-second'
+
+/** The two levels of a limit; Infinity for one that is not set. */
+export interface Levels {
+  readonly soft: number
+  readonly hard: number
+}
+
+export interface PrefixRule {
+  readonly name: string
+  readonly prefix: Key
+  readonly limits: readonly (readonly [resource: 'bytes' | 'keys', levels: Levels])[]
+}
+
+export interface ClientRule {
+  readonly name: string
+  /** Texts that the client must have. One that ends with `*` stands for any text with that start but the empty one. */
+  readonly patterns: readonly (readonly [field: keyof ClientName, pattern: string])[]
+  readonly rate: Levels
+}
+
+export interface Rules {
+  readonly prefixes: readonly PrefixRule[]
+  readonly clients: readonly ClientRule[]
+}
+
+const CLIENT_FIELDS = ['user', 'certificate', 'address', 'agent'] as const
+const PREFIX_LIMITS = ['bytes', 'keys'] as const
+/** Names become labels of metrics and parts of errors. A slash would invite prefixes, which must not appear there. */
+const NAME = /^[\w.-]{1,63}$/
+
+class WrongRule extends Error {}
+
+type Fields = ReadonlyMap<unknown, unknown>
+
+export function parseRules(bytes: Uint8Array): Parsed<Rules> {
+  if (bytes.length > FILE_BYTES_MAX) return failed(`the file is larger than ${FILE_BYTES_MAX} bytes`)
+  const document = parseYaml(bytes, { isStrict: true })
+  if (!document.ok) return failed(document.error.replace(/^error converting YAML to JSON: /, ''))
+  if (document.value !== null && !(document.value instanceof Map))
+    return failed('the file must map the name of each rule to its fields')
+  const prefixes: PrefixRule[] = []
+  const clients: ClientRule[] = []
+  for (const [name, fields] of (document.value ?? []) as Fields) {
+    try {
+      if (typeof name !== 'string' || !NAME.test(name))
+        throw new WrongRule('a name must be a text of 1 to 63 letters, digits, "_", "." and "-"')
+      const known = fieldsOf(fields, ['prefix', ...PREFIX_LIMITS, ...CLIENT_FIELDS, RATE])
+      if (known.has('prefix')) prefixes.push(prefixRule(name, known))
+      else clients.push(clientRule(name, known))
+    } catch (error) {
+      if (error instanceof WrongRule) return failed(`rule ${quote(String(name))}: ${error.message}`)
+      throw error
+    }
+  }
+  if (clients.length > CLIENT_RULES_MAX) return failed(`the file has more than ${CLIENT_RULES_MAX} rules for clients`)
+  return parsed({ prefixes, clients })
+}
+
+function prefixRule(name: string, fields: Fields): PrefixRule {
+  const foreign = [...CLIENT_FIELDS, RATE].find((field) => fields.has(field))
+  if (foreign !== undefined) throw new WrongRule(`${foreign} belongs into a rule without prefix`)
+  const limits = PREFIX_LIMITS.filter((one) => fields.has(one)).map((one) => [one, levelsOf(fields, one)] as const)
+  if (limits.length === 0) throw new WrongRule('a rule with prefix needs bytes or keys')
+  return { name, prefix: keyOf(Buffer.from(textOf(fields, 'prefix'))), limits }
+}
+
+function clientRule(name: string, fields: Fields): ClientRule {
+  const foreign = PREFIX_LIMITS.find((field) => fields.has(field))
+  if (foreign !== undefined) throw new WrongRule(`${foreign} needs a prefix`)
+  const patterns = CLIENT_FIELDS.filter((one) => fields.has(one)).map((one) => [one, textOf(fields, one)] as const)
+  if (patterns.length === 0) throw new WrongRule(`it needs prefix, or one of ${CLIENT_FIELDS.join(', ')}`)
+  const misplaced = patterns.find(([, pattern]) => pattern.slice(0, -1).includes('*'))
+  if (misplaced !== undefined) throw new WrongRule(`${misplaced[0]} may have a * only at its end`)
+  if (!fields.has(RATE)) throw new WrongRule(`a rule for clients needs ${RATE}`)
+  return { name, patterns, rate: levelsOf(fields, RATE) }
+}
+
+function fieldsOf(value: unknown, known: readonly string[], what = 'it'): Fields {
+  if (!(value instanceof Map) || value.size === 0) throw new WrongRule(`${what} needs fields: ${known.join(', ')}`)
+  for (const field of (value as Fields).keys()) {
+    if (typeof field === 'string' && known.includes(field)) continue
+    const nearest = nearestName(String(field), known)
+    const hint = nearest === undefined ? `known are ${known.join(', ')}` : `did you mean ${nearest}?`
+    throw new WrongRule(`unknown field ${quote(String(field))}; ${hint}`)
+  }
+  return value as Fields
+}
+
+function textOf(fields: Fields, field: string): string {
+  const value = fields.get(field)
+  if (typeof value !== 'string') throw new WrongRule(`${field} must be a text; put it in quotes`)
+  return value
+}
+
+function levelsOf(fields: Fields, resource: string): Levels {
+  const levels = fieldsOf(fields.get(resource), ['soft', 'hard'], resource)
+  const [soft, hard] = ['soft', 'hard'].map((level) => {
+    if (!levels.has(level)) return Infinity
+    const value = levels.get(level)
+    const text = typeof value === 'bigint' || typeof value === 'string' ? String(value) : ''
+    const amount = resource === 'bytes' || /^\d+$/.test(text) ? parseSize(text) : undefined
+    if (amount !== undefined) return amount
+    const form = resource === 'bytes' ? 'a size such as 500MiB' : 'a whole number such as 1000'
+    throw new WrongRule(`${resource}: ${level} must be ${form}`)
+  }) as [number, number]
+  if (soft !== Infinity && soft > hard) throw new WrongRule(`${resource}: soft is above hard`)
+  return { soft, hard }
+}

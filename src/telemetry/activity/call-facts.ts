@@ -1,0 +1,57 @@
+// Names the client of a call and the key that it is about, in texts of bounded length.
+
+import { EMPTY_BYTES, type Key, keyOfRange } from '../../base/index.js'
+import type { Caller, ServerCall } from '../../env/index.js'
+import { etcdserverpb, quoratepb, v3electionpb, v3lockpb } from '../../proto/index.js'
+
+const TEXT_MAX = 128
+export const KEY_BYTES_MAX = 256
+
+/** The fields of `quoratepb.ClientIdentity`; each is empty if it is unknown. */
+export type ClientName = Readonly<quoratepb.ClientIdentity>
+
+export function clientNameOf({ metadata, peer, commonName = '' }: ServerCall, caller: Caller): ClientName {
+  const name = new quoratepb.ClientIdentity()
+  name.user = caller.kind === 'user' ? cut(caller.name) : ''
+  name.certificate = cut(commonName)
+  // Without its port, the address is the same for all connections of a client.
+  const colon = peer.lastIndexOf(':')
+  name.address = colon < 0 ? peer : peer.startsWith('[') ? peer.slice(1, colon - 1) : peer.slice(0, colon)
+  name.agent = cut(metadata.get('user-agent') ?? '')
+  return name
+}
+
+/** Copies a long text: a slice would keep all of it in memory. */
+const cut = (text: string): string => (text.length <= TEXT_MAX ? text : Buffer.from(text.slice(0, TEXT_MAX)).toString())
+
+export interface CallKey {
+  /** The key, or the start of the range; empty for a call without keys. */
+  readonly key: Key
+  readonly isSingle: boolean
+}
+
+const NO_KEY: CallKey = { key: '' as Key, isSingle: false }
+
+/** A transaction counts for the key of its first operation, and without one for that of its first compare. */
+export function callKeyOf(request: unknown): CallKey {
+  while (request instanceof etcdserverpb.TxnRequest) {
+    const op = request.success[0] ?? request.failure[0]
+    request = op?.requestPut ?? op?.requestDeleteRange ?? op?.requestRange ?? op?.requestTxn ?? request.compare[0]
+  }
+  if (
+    request instanceof etcdserverpb.RangeRequest ||
+    request instanceof etcdserverpb.DeleteRangeRequest ||
+    request instanceof etcdserverpb.Compare
+  )
+    return callKey(request.key, request.rangeEnd)
+  if (request instanceof etcdserverpb.PutRequest || request instanceof v3lockpb.UnlockRequest)
+    return callKey(request.key)
+  if (request instanceof v3lockpb.LockRequest || request instanceof v3electionpb.CampaignRequest)
+    return callKey(request.name)
+  return NO_KEY
+}
+
+const callKey = (key: Uint8Array, rangeEnd: Uint8Array = EMPTY_BYTES): CallKey => ({
+  key: keyOfRange(key, 0, Math.min(key.length, KEY_BYTES_MAX)),
+  isSingle: key.length > 0 && rangeEnd.length === 0,
+})
