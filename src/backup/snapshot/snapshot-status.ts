@@ -46,12 +46,19 @@ export const orProblemOf = async <T>(source: ByteSource, read: () => Promise<T>)
 export const snapshotStatus = (source: ByteSource): Promise<SnapshotStatus> =>
   orProblemOf(source, () => statusOf(source))
 
-const statusOf = async (source: ByteSource): Promise<SnapshotStatus> => {
-  const { database: bytes, checksum } = await openSnapshot(source)
-  if (checksum === 'wrong') throw new WrongChecksum(`${source.path}: the SHA-256 at the end is not that of the file`)
+/** @throws WrongChecksum */
+export async function checkedSnapshot(source: ByteSource): ReturnType<typeof openSnapshot> {
+  const snapshot = await openSnapshot(source)
+  if (snapshot.checksum === 'wrong')
+    throw new WrongChecksum(`${source.path}: the SHA-256 at the end is not that of the file`)
   // Like a restore, refuse a truncated checksum and any bytes after it.
   const problem = await snapshotProblem(source)
   if (problem !== undefined) throw new WrongChecksum(problem)
+  return snapshot
+}
+
+const statusOf = async (source: ByteSource): Promise<SnapshotStatus> => {
+  const { database: bytes, checksum } = await checkedSnapshot(source)
   const database = await EtcdDatabase.open(bytes)
   let hash = 0
   await database.file.check((data) => (hash = crc32c(data, hash)))

@@ -9,14 +9,22 @@ export const SUBCOMMANDS: Readonly<Record<string, () => Promise<Command>>> = {
   audit: async () => (await import('./audit.js')).audit,
   backup: async () => (await import('./backup/index.js')).backup,
   decrypt: async () => (await import('./decrypt.js')).decrypt,
+  del: async () => (await import('./keys/kv.js')).del,
+  du: async () => (await import('./keys/du.js')).du,
   gateway: async () => (await import('./tcp-gateway/index.js')).gateway,
+  get: async () => (await import('./keys/kv.js')).get,
   'grpc-proxy': async () => (await import('./grpc-proxy/index.js')).grpcProxy,
   health: async () => (await import('./health.js')).health,
+  history: async () => (await import('./keys/history.js')).history,
   leave: async () => (await import('./leave.js')).leave,
+  put: async () => (await import('./keys/kv.js')).put,
   snapshot: async () => (await import('./snapshot.js')).snapshot,
   status: async () => (await import('./status.js')).status,
+  top: async () => (await import('./keys/top.js')).top,
+  undelete: async () => (await import('./keys/undelete.js')).undelete,
   verify: async () => (await import('./verify.js')).verify,
   version: async () => (await import('./version.js')).version,
+  watch: async () => (await import('./keys/watch.js')).watch,
 }
 
 const server: Command = async (args) => {

@@ -1,11 +1,8 @@
-import { nodeFileSystem } from '../../host/index.js'
 import { type SnapshotStatus, snapshotStatus } from '../../backup/snapshot/index.js'
 import { humanBytes } from '../../server/config/index.js'
-import { fileSource } from '../../storage/index.js'
-import { mustBeFile } from './common/file-error.js'
 import { type Field, FORMAT_FLAG, IGNORED_FLAGS, checkFormat, formatRow } from './common/format.js'
-import { ProgressLine } from './common/progress.js'
 import { CommandFailed, Exit, type Subcommand } from './common/run.js'
+import { readSnapshotFile } from './common/snapshot-file.js'
 
 export const status: Subcommand = {
   usage: '<filename> [flags]',
@@ -18,34 +15,12 @@ export const status: Subcommand = {
     }
     const format = flags.text(FORMAT_FLAG.name)
     checkFormat(format)
-    const found = await read(path)
+    // The file is read three times: for its SHA-256, for pages and hash, and for the keys.
+    const found = await readSnapshotFile(path, 3, snapshotStatus)
     process.stdout.write(formatRow(format, fieldsOf(found)))
     if (!found.hasChecksum)
       process.stderr.write(`${path} has no SHA-256 at its end: restore it with --skip-hash-check\n`)
   },
-}
-
-const read = async (path: string): Promise<SnapshotStatus> => {
-  const fs = nodeFileSystem()
-  await mustBeFile(path, 'stat')
-  const file = await fs.open(path, 'read')
-  const progress = new ProgressLine()
-  try {
-    const source = await fileSource(path, file)
-    let bytes = 0
-    return await snapshotStatus({
-      ...source,
-      read: (position, length) => {
-        bytes += length
-        // The file is read three times: for its SHA-256, for pages and hash, and for the keys.
-        progress.show(`reading ${path}`, Math.min(1, bytes / source.sizeBytes / 3))
-        return source.read(position, length)
-      },
-    })
-  } finally {
-    progress.end()
-    await file.close()
-  }
 }
 
 const fieldsOf = ({ hash, revision, totalKey, totalSize, version }: SnapshotStatus): Field[] => [

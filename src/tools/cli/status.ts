@@ -4,12 +4,12 @@ import { hexId } from '../../base/index.js'
 import type { ClientOptions } from '../../client/index.js'
 import type { etcdserverpb } from '../../proto/index.js'
 import type { Command } from './command.js'
-import { CONNECTION_FLAGS, connectionOf } from './common/connection.js'
+import { CLUSTER_FLAGS, connectionOf } from './common/connection.js'
 import type { FlagValues } from './common/flags.js'
 import { JSON_FLAG, plainText, wantsJson } from './common/format.js'
 import { type MemberPage, isHealthyAt, eventHistoryAt } from './common/journal-page.js'
 import { askAt, membersOf, statusOf } from './common/members.js'
-import { ownServer } from './common/own-server.js'
+import { chosenServers } from './common/own-server.js'
 import { CommandFailed, type Subcommand, exitWith, refuseArguments, runSubcommand } from './common/run.js'
 import { LinkMap, type LinkedMember } from './common/status-links.js'
 import { type ClusterState, type MemberState, statusText } from './common/status-text.js'
@@ -22,13 +22,7 @@ const command: Subcommand = {
     'Without --endpoints, it connects to the server that ETCD_LISTEN_CLIENT_URLS configures, else to 127.0.0.1:2379.\n' +
     'Exit code 0: the cluster and all its members are healthy; 1: they are not.',
   environment: 'ETCDCTL',
-  flags: [
-    { name: 'endpoints', kind: 'string', value: '', help: 'comma-separated gRPC endpoints of any members' },
-    JSON_FLAG,
-    ...CONNECTION_FLAGS,
-    { name: 'command-timeout', kind: 'duration', value: '5s', help: 'timeout of each request' },
-    { name: 'keepalive-time', kind: 'duration', value: '2s', help: 'interval of keepalive pings' },
-  ],
+  flags: [...CLUSTER_FLAGS, JSON_FLAG],
   run: async (flags, args) => {
     refuseArguments('status', args)
     const isJson = wantsJson(flags)
@@ -69,13 +63,11 @@ class Survey {
   readonly #timeoutMs: number
 
   constructor(flags: FlagValues, connection: Omit<ClientOptions, 'endpoint'>) {
-    const endpoints = flags.list('endpoints')
-    const { own, others, isAnonymous = false } = ownServer(connection, flags)
-    const isGiven = endpoints.length > 0
-    this.#endpoints = isGiven ? [...new Set(endpoints)] : [own.endpoint]
-    this.#options = isGiven ? connection : own
-    this.#others = isGiven ? connection : others
-    this.#isAnonymous = !isGiven && isAnonymous
+    const { endpoints, options, others, isAnonymous } = chosenServers(connection, flags)
+    this.#endpoints = endpoints
+    this.#options = options
+    this.#others = others
+    this.#isAnonymous = isAnonymous
     this.#timeoutMs = flags.durationMs('command-timeout') || Infinity
   }
 

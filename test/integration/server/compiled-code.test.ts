@@ -102,3 +102,28 @@ t.test('members run from cached code without grpc-js, and their log names source
     t.notMatch(member.log, /server\.cjs/)
   }
 })
+
+t.test('a plain start loads nothing of the commands or the page', async (t) => {
+  const { workbench, root, program } = install(t)
+  const scripts = readdirSync(join(root, 'bundle')).filter((name) => /\.c?js$/.test(name))
+  const texts = [
+    'LARGEST KEYS',
+    'BUSIEST PREFIX',
+    'Would restore',
+    'Older revisions',
+    'print-value-only',
+    'watch was canceled (',
+  ]
+  for (const text of texts) {
+    const files = scripts
+      .map((name) => join(root, 'bundle', name))
+      .filter((path) => readFileSync(path, 'utf8').includes(text))
+    t.ok(files.length > 0, text)
+    // A file with a syntax error cannot be loaded.
+    for (const path of files) writeFileSync(path, `${readFileSync(path, 'utf8')}\n(`)
+  }
+  rmSync(join(root, 'bundle/ui'), { recursive: true })
+  process.env['XDG_CACHE_HOME'] = root
+  const { members } = await workbench.startCluster({ kind: 'quorate', size: 1, mainPaths: [program] })
+  await members[0]!.client.call('KV/Put', { key: Buffer.from('k') })
+})

@@ -2,14 +2,12 @@ import { dirname } from 'node:path'
 import {
   Archive,
   findLostEnd,
-  isoTime,
   listTimelines,
   type OpenPointInTime,
   openPointInTime,
   stoppableSource,
   type RecoveryTarget,
 } from '../../../backup/archive/index.js'
-import { parsePointInTime } from '../../../base/index.js'
 import { nodeFileSystem, openLogger, systemClock } from '../../../host/index.js'
 import {
   bumpedState,
@@ -26,6 +24,7 @@ import { NEW_MEMBER_FLAGS, type NewMember, newMemberOf } from '../common/new-mem
 import { ProgressLine } from '../common/progress.js'
 import { CommandFailed, Exit, type Subcommand, refuseArguments } from '../common/run.js'
 import { FROM_FLAG, openSource } from './place.js'
+import { targetOf } from './recovery-target.js'
 import { summaryOf } from './restore-summary.js'
 
 const text = (name: string, help: string): Flag => ({ name, kind: 'string', value: '', help })
@@ -122,23 +121,6 @@ const checkOutput = async (path: string): Promise<undefined> => {
     throw new CommandFailed(`--output: ${path} is a directory; name a file in it`, Exit.badArguments)
   }
   if (!(await isDirectory(directory))) throw new CommandFailed(`--output: no directory ${directory}`, Exit.badArguments)
-}
-
-const targetOf = (flags: FlagValues): RecoveryTarget => {
-  const revision = flags.count('to-revision')
-  const time = flags.text('to-time')
-  if (revision > 0 && time !== '') {
-    throw new CommandFailed('only one of --to-revision and --to-time', Exit.badArguments)
-  }
-  if (time === '') return revision > 0 ? { kind: 'revision', revision } : { kind: 'newest' }
-  const timeMs = parsePointInTime(time)
-  if (timeMs === undefined) {
-    const isLocal = parsePointInTime(`${time}Z`) !== undefined
-    const problem = isLocal ? 'has no zone: add Z for UTC, or an offset as in' : 'is not a time with a zone, such as'
-    const example = isLocal ? `${time.trim()}+01:00` : isoTime(systemClock.wallMs())
-    throw new CommandFailed(`--to-time: ${JSON.stringify(time)} ${problem} ${example}`, Exit.badArguments)
-  }
-  return { kind: 'time', timeMs }
 }
 
 /** Returns the revision bump; undefined lets the restore choose it from the content of the store. */

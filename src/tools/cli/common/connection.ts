@@ -23,6 +23,14 @@ export const CONNECTION_FLAGS: readonly Flag[] = [
   duration('keepalive-timeout', '6s', 'timeout of a keepalive ping'),
 ]
 
+/** Flags of commands that make short calls to any members. */
+export const CLUSTER_FLAGS: readonly Flag[] = [
+  text('endpoints', '', 'comma-separated gRPC endpoints of any members'),
+  ...CONNECTION_FLAGS,
+  duration('command-timeout', '5s', 'timeout of each request'),
+  duration('keepalive-time', '2s', 'interval of keepalive pings'),
+]
+
 /**
  * Reads the files, and prompts for a missing password. The command itself handles the flag `keepalive-time`.
  * @throws CommandFailed

@@ -39,3 +39,21 @@ export const ownServer = (connection: Connection, flags: FlagValues, env: Enviro
     isAnonymous: !caFile && connection.user !== undefined,
   }
 }
+
+export interface ChosenServers {
+  readonly endpoints: readonly string[]
+  /** Connection to the endpoints. */
+  readonly options: Connection
+  /** Connection to the members that are not among the endpoints. */
+  readonly others: Connection
+  /** See `OwnServer`. */
+  readonly isAnonymous: boolean
+}
+
+/** Returns the servers of `--endpoints`, and without that flag the own one. */
+export function chosenServers(connection: Connection, flags: FlagValues): ChosenServers {
+  const endpoints = [...new Set(flags.list('endpoints'))]
+  if (endpoints.length > 0) return { endpoints, options: connection, others: connection, isAnonymous: false }
+  const { own, others, isAnonymous = false } = ownServer(connection, flags)
+  return { endpoints: [own.endpoint], options: own, others, isAnonymous }
+}

@@ -1,0 +1,30 @@
+// Sums up a snapshot file by prefix, as a member would that had restored it. Keys stay in memory, values do not.
+
+import { type Key, prefixEnd } from '../../base/index.js'
+import { IndexReader, KeyIndex, type UsageReport, finish } from '../../core/mvcc/index.js'
+import { KeyValueView, etcdserverpb, leaseBytesOf, type quoratepb } from '../../proto/index.js'
+import { type ByteSource, EtcdDatabase } from '../../storage/index.js'
+import { checkedSnapshot, orProblemOf } from './snapshot-status.js'
+
+/** @throws BboltCorrupt WrongChecksum */
+export const snapshotUsage = (source: ByteSource, prefix: Key, report: UsageReport): Promise<quoratepb.UsageResponse> =>
+  orProblemOf(source, async () => {
+    const database = await EtcdDatabase.open((await checkedSnapshot(source)).database)
+    const index = new KeyIndex()
+    const view = new KeyValueView()
+    let revision = 1
+    for await (const rows of database.revisions()) {
+      for (const { main, sub, tombstone, keyValue } of rows) {
+        revision = main
+        const key = view.load(keyValue).key()
+        // A row without a key only raises the revision.
+        if (key === '' || !key.startsWith(prefix)) continue
+        const known = index.get(key)
+        if (!tombstone) index.put(key, main, sub).setSizes(keyValue.length, leaseBytesOf(view.lease))
+        else if (known === undefined) index.add(key, index.records.addTombstone(key, main, sub))
+        else if (known.live) index.tombstone(known, main, sub)
+      }
+    }
+    finish(new IndexReader(index, revision).usageSteps([{ lo: prefix, hi: prefixEnd(prefix) }], report))
+    return Object.assign(report.end(), { header: Object.assign(new etcdserverpb.ResponseHeader(), { revision }) })
+  })

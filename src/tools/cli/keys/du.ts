@@ -1,0 +1,188 @@
+// `quorate du`: the space that prefixes and keys take, in a member, in etcd or in a snapshot file.
+
+import { setTimeout } from 'node:timers/promises'
+import { type Key, NO_LEASE, keyOf, prefixEndBytes } from '../../../base/index.js'
+import { callFailure } from '../../../client/index.js'
+import { Usage, UsageReport } from '../../../core/mvcc/index.js'
+import { KeyValueView, errors, quoratepb } from '../../../proto/index.js'
+import type { FlagValues } from '../common/flags.js'
+import { wantsJson } from '../common/format.js'
+import { ProgressLine } from '../common/progress.js'
+import { bytesText } from '../common/status-text.js'
+import { PageReader } from './pages.js'
+import {
+  ESCAPED_FLAG,
+  NoInspection,
+  Session,
+  badArguments,
+  countWithin,
+  keyArgument,
+  keyCommand,
+  print,
+} from './session.js'
+import { countText, keyText, pluralText, tableText } from './text.js'
+
+const KEYS_SHOWN = 10
+
+/** The result, also as printed by `-w json`. Fields about history are missing where it is unknown. */
+interface Space {
+  readonly source: 'index' | 'reads' | 'snapshot'
+  readonly revision: number
+  /** Whether the user may read only a part of the prefix. */
+  readonly partial: boolean
+  readonly reclaimableBytes?: number
+  readonly total: Row
+  readonly prefixes: readonly Row[]
+  readonly largestKeys: readonly Row[]
+  readonly mostRevisedKeys?: readonly Row[]
+}
+
+interface Row {
+  readonly name: string
+  readonly keys: number
+  readonly liveBytes: number
+  readonly leasedKeys: number
+  readonly historyBytes?: number
+  readonly revisions?: number
+}
+
+export const du = keyCommand('du', {
+  usage: '[prefix] [flags]',
+  summary: 'Shows the space that prefixes and keys take, and what a compaction would free',
+  details: 'A quorate member answers from its key index. From etcd, all keys and values are read, at a slow pace.',
+  flags: [
+    { name: 'depth', kind: 'uint', value: '2', help: 'levels of prefixes to show; a level ends with a slash' },
+    { name: 'limit', kind: 'uint', value: '30', help: 'number of prefixes to show' },
+    { name: 'snapshot', kind: 'string', value: '', help: 'snapshot file to read instead of a member' },
+    { name: 'command-timeout', kind: 'duration', value: '1m0s', help: 'timeout of each request' },
+    ESCAPED_FLAG,
+  ],
+  run: async (flags, args) => {
+    if (args.length > 1) throw badArguments('du takes at most one prefix')
+    const isJson = wantsJson(flags)
+    const request = new quoratepb.UsageRequest()
+    request.prefix = keyArgument(flags, args[0] ?? '')
+    request.depth = countWithin(flags, 'depth', 0, 16)
+    request.limit = countWithin(flags, 'limit', 1, 1000)
+    const space = await measure(flags, request)
+    await print(isJson ? `${JSON.stringify(space)}\n` : spaceText(space))
+  },
+})
+
+async function measure(flags: FlagValues, request: quoratepb.UsageRequest): Promise<Space> {
+  const prefix = keyOf(request.prefix)
+  const report = new UsageReport(prefix, request.depth, request.limit)
+  if (flags.isGiven('snapshot')) {
+    const { snapshotUsage } = await import('../../../backup/snapshot/index.js')
+    const { readSnapshotFile } = await import('../common/snapshot-file.js')
+    const read = readSnapshotFile(flags.text('snapshot'), 2, (file) => snapshotUsage(file, prefix, report))
+    return spaceOf('snapshot', await read)
+  }
+  const session = await Session.open(flags)
+  try {
+    return spaceOf('index', await session.inspect(quoratepb.InspectService.methods.usage, request))
+  } catch (error) {
+    if (!(error instanceof NoInspection)) throw error
+    return spaceOf('reads', await readAll(session, request.prefix, report))
+  }
+}
+
+/** Pauses after each page for as long as it took, so that the server spends at most half of one core on this. */
+async function readAll(session: Session, prefix: Uint8Array, report: UsageReport): Promise<quoratepb.UsageResponse> {
+  const range = { key: prefix.length === 0 ? Uint8Array.of(0) : prefix, rangeEnd: prefixEndBytes(prefix) }
+  const reader = new PageReader(session, range, 0)
+  const [view, usage, progress] = [new KeyValueView(), new Usage('' as Key), new ProgressLine()]
+  for (let read = 0; ;) {
+    const startedMs = performance.now()
+    const page = await reader.next(true).catch((error: unknown) => {
+      progress.end()
+      if (callFailure(error)?.details !== errors.compacted.message) throw error
+      process.stderr.write(
+        `Warning: revision ${reader.revision} was compacted; the remaining keys are of a later one\n`,
+      )
+      reader.revision = 0
+    })
+    if (page === undefined) continue
+    const tookMs = performance.now() - startedMs
+    for (const kv of page.kvs) {
+      usage.reset(view.load(kv).key())
+      report.add(Object.assign(usage, { keys: 1, liveBytes: kv.length, leasedKeys: Number(view.lease !== NO_LEASE) }))
+    }
+    if (reader.isDone) {
+      progress.end()
+      return Object.assign(report.end(), { header: Object.assign(page.header!, { revision: reader.revision }) })
+    }
+    progress.show('reading all keys', read / (read + page.count))
+    read += page.kvs.length
+    await setTimeout(tookMs)
+  }
+}
+
+function spaceOf(source: Space['source'], response: quoratepb.UsageResponse): Space {
+  const knowsHistory = source !== 'reads'
+  const rowOf = ({ prefix, keys, liveBytes, leasedKeys, historyBytes, revisions }: quoratepb.PrefixUsage): Row => ({
+    name: keyText(prefix),
+    keys,
+    liveBytes,
+    leasedKeys,
+    ...(knowsHistory && { historyBytes, revisions }),
+  })
+  const { header, partial, reclaimableBytes, total, prefixes, largest, mostRevised } = response
+  return {
+    source,
+    revision: header!.revision,
+    partial,
+    total: rowOf(total!),
+    prefixes: prefixes.map(rowOf),
+    largestKeys: largest.map(rowOf),
+    ...(knowsHistory && { reclaimableBytes, mostRevisedKeys: mostRevised.map(rowOf) }),
+  }
+}
+
+function spaceText({
+  revision,
+  partial,
+  reclaimableBytes,
+  total,
+  prefixes,
+  largestKeys,
+  mostRevisedKeys = [],
+}: Space): string {
+  const history = ({ historyBytes }: Row): string => (historyBytes === undefined ? '?' : bytesText(historyBytes))
+  const summary = [
+    `Revision ${revision}: ${pluralText(total.keys, 'key')} (${countText(total.leasedKeys)} with a lease), ${bytesText(total.liveBytes)} live` +
+      (reclaimableBytes === undefined ? '.' : `, ${history(total)} of history.`),
+    reclaimableBytes === undefined
+      ? 'This server does not report history: its size, revisions per key and the gain of a compaction are unknown.'
+      : `A compaction would free ${bytesText(reclaimableBytes)}.`,
+    ...(partial ? ['Only keys that you may read are counted.'] : []),
+  ]
+  const byPrefix = asTree(prefixes).map(([row, level]) => [
+    ...[bytesText(row.liveBytes), history(row), countText(row.keys), countText(row.leasedKeys)],
+    '  '.repeat(level) + row.name,
+  ])
+  const largest = largestKeys.slice(0, KEYS_SHOWN).map((row) => [bytesText(row.liveBytes), row.name])
+  const revised = mostRevisedKeys.slice(0, KEYS_SHOWN).map((row) => [countText(row.revisions!), history(row), row.name])
+  return [
+    `${summary.join('\n')}\n`,
+    tableText(['LIVE', 'HISTORY', 'KEYS', 'LEASED', 'PREFIX'], byPrefix, 4),
+    tableText(['LIVE', 'LARGEST KEYS'], largest, 1),
+    tableText(['REVISIONS', 'HISTORY', 'MOST REVISED KEYS'], revised, 2),
+  ]
+    .filter((part) => part !== '')
+    .join('\n')
+}
+
+/** Puts each prefix below its parent, with its level. Siblings keep their order, and parents come first in `rows`. */
+function asTree(rows: readonly Row[], level = 0): [Row, number][] {
+  const isBelow = (row: Row, parent: Row): boolean => row !== parent && row.name.startsWith(parent.name)
+  return rows
+    .filter((row) => !rows.some((parent) => isBelow(row, parent)))
+    .flatMap((root) => [
+      [root, level],
+      ...asTree(
+        rows.filter((row) => isBelow(row, root)),
+        level + 1,
+      ),
+    ])
+}

@@ -1,0 +1,41 @@
+// Reads a range with its values in pages of a few megabytes, from any server.
+
+import { concatBytes } from '../../../base/index.js'
+import { type etcdserverpb, keyBytesOf } from '../../../proto/index.js'
+import type { Session } from './session.js'
+
+const PAGE_BYTES = 4 * 1024 * 1024
+const PAGE_KEYS_FIRST = 16
+/** etcd counts the rest of the range for every page, so small pages would cost it more. */
+const PAGE_KEYS_MAX = 10_000
+
+export class PageReader {
+  /** Revision to read at. 0 is replaced by that of the next page. */
+  revision: number
+  isDone = false
+  readonly #session: Session
+  readonly #rangeEnd: Uint8Array
+  #key: Uint8Array
+  #limit = PAGE_KEYS_FIRST
+
+  constructor(session: Session, { key, rangeEnd }: { key: Uint8Array; rangeEnd: Uint8Array }, revision: number) {
+    this.#session = session
+    this.#key = key
+    this.#rangeEnd = rangeEnd
+    this.revision = revision
+  }
+
+  /** A call that fails can be repeated. */
+  async next(serializable: boolean): Promise<etcdserverpb.RangeResponse> {
+    const range = { key: this.#key, rangeEnd: this.#rangeEnd, limit: this.#limit, revision: this.revision }
+    const page = await this.#session.range({ ...range, serializable })
+    const last = page.kvs.at(-1)
+    this.revision ||= page.header!.revision
+    this.isDone = !page.more || last === undefined
+    if (last === undefined) return page
+    this.#key = concatBytes([keyBytesOf(last), Uint8Array.of(0)])
+    const meanBytes = page.kvs.reduce((sum, kv) => sum + kv.length, 0) / page.kvs.length
+    this.#limit = Math.ceil(Math.min(PAGE_BYTES / meanBytes, 2 * this.#limit, PAGE_KEYS_MAX))
+    return page
+  }
+}

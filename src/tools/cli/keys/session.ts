@@ -1,0 +1,117 @@
+// The frame of the commands about keys: flags, arguments, the connection to one member, and errors.
+
+import { constants } from 'node:os'
+import { bytesOfKey, quote, unescapeKey } from '../../../base/index.js'
+import { Client, type MethodOf, callFailure, isUnimplemented } from '../../../client/index.js'
+import { etcdserverpb, quoratepb } from '../../../proto/index.js'
+import type { Command } from '../command.js'
+import { CLUSTER_FLAGS, connectionOf } from '../common/connection.js'
+import type { Flag, FlagValues } from '../common/flags.js'
+import { JSON_FLAG } from '../common/format.js'
+import { reasonOf } from '../common/members.js'
+import { type ChosenServers, chosenServers } from '../common/own-server.js'
+import { CommandFailed, Exit, type Subcommand, exitWith, runSubcommand } from '../common/run.js'
+
+const { KVService } = etcdserverpb
+const { InspectService } = quoratepb
+
+export const flag = (name: string, help: string): Flag => ({ name, kind: 'bool', value: 'false', help })
+export const ESCAPED_FLAG = flag('escaped', 'read %XX in the key or prefix as a byte')
+
+export const badArguments = (message: string): CommandFailed => new CommandFailed(message, Exit.badArguments)
+
+/** Makes a command that also has the connection flags. An own flag replaces one of those with its name. */
+export const keyCommand =
+  (name: string, command: Subcommand): Command =>
+  (words) => {
+    const common = [...CLUSTER_FLAGS, JSON_FLAG].filter((one) => !command.flags.some((own) => own.name === one.name))
+    // gRPC sends the host name in TLS even for an IP address, for which Node.js would print a warning.
+    process.noDeprecation = true
+    // A reader such as `head` may exit early.
+    process.stdout.on('error', (error: NodeJS.ErrnoException) => {
+      if (error.code === 'EPIPE') process.exit(128 + constants.signals.SIGPIPE)
+      process.stderr.write(`Error: ${error.message}\n`, () => process.exit(Exit.failed))
+    })
+    const run: Subcommand['run'] = (flags, args) =>
+      command.run(flags, args).catch((error: unknown) => {
+        throw callFailure(error) === undefined ? error : new CommandFailed(reasonOf(error))
+      })
+    const all = { ...command, flags: [...command.flags, ...common], environment: 'ETCDCTL', run }
+    return runSubcommand(`quorate ${name}`, all, words).then(exitWith)
+  }
+
+/** Reads a key or prefix of a command with `ESCAPED_FLAG`. */
+export function keyArgument(flags: FlagValues, text: string): Uint8Array {
+  if (!flags.isOn(ESCAPED_FLAG.name)) return Buffer.from(text)
+  const key = unescapeKey(text)
+  if (key === undefined) throw badArguments(`${quote(text)} needs two hex digits after each %`)
+  return bytesOfKey(key)
+}
+
+/** Reads a number flag, which must be within `[least, most]`. */
+export function countWithin(flags: FlagValues, name: string, least: number, most: number): number {
+  const count = flags.count(name)
+  if (count < least || count > most) throw badArguments(`--${name} must be between ${least} and ${most}`)
+  return count
+}
+
+/** Writes to standard output, and waits for a slow reader. */
+export const print = (output: string | Uint8Array): Promise<void> =>
+  new Promise((resolve) => process.stdout.write(output, () => resolve()))
+
+export const serversOf = async (flags: FlagValues): Promise<ChosenServers> =>
+  chosenServers(await connectionOf(flags), flags)
+
+export const timeoutOf = (flags: FlagValues): number => flags.durationMs('command-timeout') || Infinity
+
+/** The member does not have the Inspect service. */
+export class NoInspection extends CommandFailed {
+  constructor() {
+    super('this needs a member of quorate 0.2.0 or later, not etcd, an older release or a proxy')
+  }
+}
+
+export class Session {
+  readonly client: Client
+  readonly #timeoutMs: number
+
+  private constructor(client: Client, timeoutMs: number) {
+    this.client = client
+    this.#timeoutMs = timeoutMs
+  }
+
+  static async open(flags: FlagValues): Promise<Session> {
+    return Session.toAny(await serversOf(flags), timeoutOf(flags))
+  }
+
+  /** Connects to the first endpoint that responds. */
+  static async toAny(
+    { endpoints, options }: Pick<ChosenServers, 'endpoints' | 'options'>,
+    timeoutMs: number,
+  ): Promise<Session> {
+    let failure: unknown = new CommandFailed('it has no client URL')
+    for (const endpoint of endpoints) {
+      try {
+        return new Session(await Client.connect({ ...options, endpoint }), timeoutMs)
+      } catch (error) {
+        failure = error
+      }
+    }
+    throw failure
+  }
+
+  call<Req, Res>(service: { name: string }, method: MethodOf<Req, Res, 'unary'>, request: Req): Promise<Res> {
+    return this.client.unary(service.name, method, request, this.#timeoutMs)
+  }
+
+  range(fields: Partial<etcdserverpb.RangeRequest>): Promise<etcdserverpb.RangeResponse> {
+    return this.call(KVService, KVService.methods.range, Object.assign(new etcdserverpb.RangeRequest(), fields))
+  }
+
+  /** @throws NoInspection */
+  inspect<Req, Res>(method: MethodOf<Req, Res, 'unary'>, request: Req): Promise<Res> {
+    return this.call(InspectService, method, request).catch((error: unknown) => {
+      throw isUnimplemented(error) ? new NoInspection() : error
+    })
+  }
+}

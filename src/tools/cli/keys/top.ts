@@ -1,0 +1,151 @@
+// `quorate top`: the load of the whole cluster by client, prefix and key, redrawn in a terminal.
+
+import { setTimeout } from 'node:timers/promises'
+import { hexId } from '../../../base/index.js'
+import { etcdserverpb, quoratepb } from '../../../proto/index.js'
+import { plainText, wantsJson } from '../common/format.js'
+import { reasonOf } from '../common/members.js'
+import type { ChosenServers } from '../common/own-server.js'
+import { CommandFailed, refuseArguments } from '../common/run.js'
+import {
+  NoInspection,
+  Session,
+  badArguments,
+  countWithin,
+  flag,
+  keyCommand,
+  print,
+  serversOf,
+  timeoutOf,
+} from './session.js'
+import { type MemberActivity, ORDERS, type Order, mergeActivity } from './top-merge.js'
+import { topText } from './top-text.js'
+
+const { ClusterService } = etcdserverpb
+/** A row that is not among this many of one member is missing from the sum of all. */
+const ROWS_PER_MEMBER_MIN = 100
+const INTERVAL_MS_MIN = 100
+/** Switch to the second screen, hide the cursor and clip long lines; and back. */
+const [ENTER, LEAVE] = ['\x1b[?1049h\x1b[?25l\x1b[?7l', '\x1b[?7h\x1b[?25h\x1b[?1049l']
+
+export const top = keyCommand('top', {
+  usage: '[flags]',
+  summary: 'Shows the busiest clients, prefixes and keys, slow calls, watchers and memory of all members',
+  details: 'Rates are those of the last ten seconds. With authentication it needs root.',
+  flags: [
+    { name: 'sort', kind: 'string', value: 'calls', help: 'order of clients, prefixes and keys: calls, bytes or time' },
+    { name: 'depth', kind: 'uint', value: '2', help: 'levels of the prefixes; a level ends with a slash' },
+    { name: 'limit', kind: 'uint', value: '10', help: 'rows of each table' },
+    { name: 'interval', kind: 'duration', value: '2s', help: 'time between two updates' },
+    flag('once', 'print one update, and exit'),
+  ],
+  run: async (flags, args) => {
+    refuseArguments('top', args)
+    const isJson = wantsJson(flags)
+    const order = flags.text('sort') as Order
+    if (!ORDERS.includes(order)) throw badArguments('--sort must be calls, bytes or time')
+    const limit = countWithin(flags, 'limit', 1, 1000)
+    const request = new quoratepb.ActivityRequest()
+    request.depth = countWithin(flags, 'depth', 1, 16)
+    request.limit = Math.max(limit, ROWS_PER_MEMBER_MIN)
+    request.order = ORDERS.indexOf(order)
+    const poller = new Poller(await serversOf(flags), timeoutOf(flags), request)
+    let members = await poller.poll()
+    // Later, the screen shows such failures until the members are back.
+    if (members.every(({ activity }) => activity === undefined)) throw new CommandFailed(members[0]!.problem)
+    const { stdout } = process
+    const redraws = stdout.isTTY && process.env['TERM'] !== 'dumb' && !isJson && !flags.isOn('once')
+    if (redraws) enterScreen()
+    for (; ; members = await poller.poll()) {
+      const merged = mergeActivity(members, order, limit)
+      if (redraws)
+        await print(
+          `\x1b[H${topText(merged, stdout.rows || Infinity)
+            .trimEnd()
+            .replaceAll('\n', '\x1b[K\n')}\x1b[J`,
+        )
+      else await print(isJson ? `${JSON.stringify(merged)}\n` : topText(merged))
+      if (flags.isOn('once')) return
+      if (!redraws && !isJson) await print('\n')
+      await setTimeout(Math.max(INTERVAL_MS_MIN, flags.durationMs('interval')))
+    }
+  },
+})
+
+function enterScreen(): void {
+  process.stdout.write(ENTER)
+  process.on('exit', () => process.stdout.write(LEAVE))
+  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(0))
+}
+
+/** Asks all members for their activity, over connections that stay open. */
+class Poller {
+  readonly #servers: ChosenServers
+  readonly #timeoutMs: number
+  readonly #request: quoratepb.ActivityRequest
+  /** Connections by their endpoints. */
+  readonly #sessions = new Map<string, Session>()
+  /** The last list of members, and the given endpoints that turned out to be theirs. */
+  #members: readonly etcdserverpb.Member[] = []
+  readonly #givenFor = new Map<bigint, string>()
+
+  constructor(servers: ChosenServers, timeoutMs: number, request: quoratepb.ActivityRequest) {
+    this.#servers = servers
+    this.#timeoutMs = timeoutMs
+    this.#request = request
+  }
+
+  /** Never rejects, and returns at least one entry. */
+  async poll(): Promise<MemberActivity[]> {
+    const problems = await Promise.all(this.#servers.endpoints.map((endpoint) => this.#list(endpoint)))
+    if (this.#members.length === 0)
+      return problems.map((problem, i) => ({ name: this.#servers.endpoints[i]!, problem }))
+    const members = await Promise.all(this.#members.map((member) => this.#ask(member)))
+    return members.sort((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }))
+  }
+
+  /** Returns the reason of a failure. The list needs no quorum. */
+  async #list(endpoint: string): Promise<string> {
+    try {
+      const { header, members } = await this.#call([endpoint], this.#servers.options, (session) =>
+        session.call(ClusterService, ClusterService.methods.memberList, new etcdserverpb.MemberListRequest()),
+      )
+      this.#members = members
+      this.#givenFor.set(header!.memberId, endpoint)
+      return ''
+    } catch (error) {
+      return reasonOf(error)
+    }
+  }
+
+  async #ask({ id, name: given, clientUrls }: etcdserverpb.Member): Promise<MemberActivity> {
+    const name = plainText(given) || hexId(id)
+    const endpoint = this.#givenFor.get(id)
+    const { options, others } = this.#servers
+    const ask = (session: Session) => session.inspect(quoratepb.InspectService.methods.activity, this.#request)
+    try {
+      const activity = await (endpoint ? this.#call([endpoint], options, ask) : this.#call(clientUrls, others, ask))
+      if (activity.header?.memberId === id) return { name, activity, problem: '' }
+      return { name, problem: 'another member answers at its client URL' }
+    } catch (error) {
+      return { name, problem: reasonOf(error) }
+    }
+  }
+
+  async #call<T>(
+    endpoints: readonly string[],
+    options: ChosenServers['options'],
+    call: (session: Session) => Promise<T>,
+  ): Promise<T> {
+    const id = endpoints.join()
+    const session = this.#sessions.get(id) ?? (await Session.toAny({ endpoints, options }, this.#timeoutMs))
+    this.#sessions.set(id, session)
+    try {
+      return await call(session)
+    } catch (error) {
+      // A new connection has no backoff to wait for.
+      if (!(error instanceof NoInspection) && this.#sessions.delete(id)) session.client.close()
+      throw error
+    }
+  }
+}

@@ -1,0 +1,102 @@
+// --quorate-limits-file on a real member: every way in is limited, and totals survive a restart and a snapshot.
+import { existsSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import t from 'tap'
+import type { ClusterMember } from '../../support/cluster.js'
+import { waitFor } from '../../support/wait.js'
+import { Workbench } from '../../support/workbench.js'
+import { AUTH_FLAGS, Operator, enableUsers, fill } from './support.js'
+
+t.setTimeout(5 * 60_000)
+const REFUSED = { code: 'RESOURCE_EXHAUSTED', message: /limit "tenant" exceeded/ }
+
+function limitsFlag(workbench: Workbench, text: string): string {
+  const path = join(workbench.directory(), 'limits.yaml')
+  writeFileSync(path, text)
+  return `--quorate-limits-file=${path}`
+}
+
+t.test('a wrong or missing file ends the start before it touches the data', async (t) => {
+  const workbench = new Workbench(t)
+  const dataDir = join(workbench.directory(), 'data')
+  await t.rejects(
+    workbench.start('quorate', { dataDir, flags: [limitsFlag(workbench, 'a: {prefx: /}')] }),
+    /limits-file.*did you mean prefix/,
+  )
+  await t.rejects(
+    workbench.start('quorate', { dataDir, flags: [`--quorate-limits-file=${dataDir}.yaml`] }),
+    /limits-file.*no such file/,
+  )
+  t.notOk(existsSync(dataDir))
+})
+
+t.test('a rate refuses one user on every transport, and a missing permission goes before a limit', async (t) => {
+  const workbench = new Workbench(t)
+  const flag = limitsFlag(
+    workbench,
+    'tenant: { user: greedy, requests-per-second: { hard: 0 } }\nfull: { prefix: /full/, keys: { hard: 0 } }',
+  )
+  const server = await workbench.start('quorate', { flags: [...AUTH_FLAGS, flag] })
+  const anonymous = new Operator(workbench, server.endpoint)
+  await enableUsers(await anonymous.connect(), { greedy: ['/t/'], modest: ['/t/'] })
+  const [greedy, modest] = [await anonymous.as('greedy').connect(), await anonymous.as('modest').connect()]
+  const lease = await modest.lease(600, { keepAlive: false })
+  await fill(modest, 3, (i) => `/t/${i}`, 'v')
+  await t.rejects(greedy.put('/t/0', 'x'), REFUSED)
+  await t.rejects(greedy.get('/t/0'), REFUSED)
+  t.match(await anonymous.as('greedy').attempt('watch', '/t/0'), { code: 1, stderr: REFUSED.message })
+  const post = async (path: string, body: object, authorization = '') =>
+    fetch(`${server.url}/v3/${path}`, { method: 'POST', headers: { authorization }, body: JSON.stringify(body) })
+  const { token } = (await (await post('auth/authenticate', { name: 'greedy', password: 'greedy' })).json()) as {
+    token: string
+  }
+  t.equal((await post('kv/range', { key: btoa('/t/0') }, token)).status, 429)
+  t.match(await (await post('lease/keepalive', { ID: String(lease.id) }, token)).text(), '"TTL":"600"')
+  t.equal((await greedy.delete('/t/0')).deleted, 1)
+  t.ok((await greedy.txn({ if: [{ key: '/t/1', value: 'v' }], then: [{ delete: '/t/1' }] })).ok)
+  t.equal((await modest.get('/t/2'))?.value, 'v')
+
+  await t.rejects(modest.put('/full/k', ''), { code: 'PERMISSION_DENIED' })
+  const root = anonymous.as('root')
+  await t.rejects((await root.connect()).put('/full/k', ''), { message: /limit "full"/ })
+  t.match(await root.run('top', '--once'), /greedy@[^]* 0 +4 {2}default +tenant: requests-per-second\n/)
+})
+
+t.test('a member counts its prefixes again after a restart and after a snapshot', async (t) => {
+  const workbench = new Workbench(t)
+  const flags = [
+    limitsFlag(workbench, 'tenant: { prefix: /t/, keys: { hard: 3000 } }'),
+    '--snapshot-count=5',
+    '--snapshot-catchup-entries=2',
+  ]
+  const cluster = await workbench.startCluster({ kind: 'quorate', size: 3, flags })
+  const leader = await cluster.leader()
+  const follower = cluster.members.find((member) => member !== leader)!
+  const client = await new Operator(workbench, leader.endpoint).connect()
+  const counts = (member: ClusterMember, keys: number) =>
+    waitFor(
+      `${keys} keys`,
+      async () =>
+        (await (await fetch(`${member.clientUrl}/metrics`)).text()).includes(
+          `limit_used{resource="keys",rule="tenant"} ${keys}\n`,
+        ),
+      { timeoutMs: 60_000, intervalMs: 100 },
+    )
+  await fill(client, 1000, (i) => `/t/a${i}`, '')
+  await counts(follower, 1000)
+  await follower.kill()
+  // More than the leader may have in flight to the follower.
+  for (let i = 0; i < 1500; i++) await client.put('x', '')
+  await client.deletePrefix('/t/a1')
+  await fill(client, 2111, (i) => `/t/b${i}`, '')
+  await follower.start()
+  await counts(follower, 3000)
+  await waitFor('a snapshot', () => follower.log.includes('applied snapshot'), { detail: () => follower.log })
+  const other = await new Operator(workbench, follower.endpoint).connect()
+  await t.rejects(other.put('/t/new', ''), REFUSED)
+  const locking = await fetch(`${follower.clientUrl}/v3/lock/lock`, {
+    method: 'POST',
+    body: JSON.stringify({ name: btoa('/t/lock'), lease: String((await other.lease(60)).id) }),
+  })
+  t.match(await locking.text(), /limit \\"tenant\\" exceeded/)
+})
